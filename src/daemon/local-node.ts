@@ -17,7 +17,14 @@ import { homeNotice } from '../settings/home-risk.ts';
 import { buildParts, type NodeParts, type NodeSetup } from './node-parts.ts';
 import { cgroupsProblem } from '../processes/index.ts';
 import type { DoctorReport, PeerFindings } from '../protocol/doctor.ts';
-import { isOwnHost, type Mesh, targetOf } from '../mesh/index.ts';
+import {
+  isOwnHost,
+  type Mesh,
+  promoteMember,
+  reachMember,
+  revokeMember,
+  targetOf,
+} from '../mesh/index.ts';
 import { permissionAdvice } from '../mesh/rules/missing-links/cause-texts.ts';
 import { programHash } from '../platform/program-hash.ts';
 
@@ -155,13 +162,13 @@ export class LocalNode {
         if (purge && !force) await refuseToLoseOnlyCopies(this.#parts);
         return control.leaveAsCopy({ force, purge });
       },
-      promote: async ({ node }) => control.promote(node, nodesWithNames(this.#parts)),
-      revoke: async ({ node }) => control.revoke(node, nodesWithNames(this.#parts)),
+      promote: async ({ node }) => promoteMember(this.#parts, node, nodesWithNames(this.#parts)),
+      revoke: async ({ node }) => revokeMember(this.#parts, node, nodesWithNames(this.#parts)),
       drain: (params) => drain.change(params),
       upgrade: ({ node, step }) => upgrades.send(node, step),
       upgrade_ended: (end) =>
         upgrades.ended(end).catch((error: unknown) => this.#giveWayToOldBuild(error)),
-      reach: ({ node, peers }) => control.reach(node, peers),
+      reach: ({ node, peers }) => reachMember(mesh(), node, peers),
       down: (params) => this.#goDown(params.drain),
       submit: ({ spec }, streams, onEvent, parent, environment) => {
         if (this.#restarting) throw daemonRestarting();
@@ -357,7 +364,7 @@ function peerFindings(mesh: Mesh, id: NodeId, name: string): PeerFindings {
     name,
     state: member?.state ?? null,
     ...(diagnostics.hasStopped(id) ? { stopped: true as const } : {}),
-    ...(mesh.isRestarting(id) ? { restarting: true as const } : {}),
+    ...(mesh.obstacles.isRestarting(id) ? { restarting: true as const } : {}),
     reachable: link !== null,
     elsewhere: links.addressesOf(id).some(({ host, ssh }) => ssh !== true && !isOwnHost(host)),
     dials,

@@ -47,8 +47,8 @@ export function nodeViews(
       ...optionalField('barred', mesh.doubles.whyBarred(self)),
     },
     ...others.map((member): NodeView => ({
-      ...optionalField('refusedSinceMs', mesh.refusedSinceMs(member.id)),
-      ...optionalField('mismatch', mesh.mismatchOf(member.id)),
+      ...optionalField('refusedSinceMs', mesh.obstacles.refusedSinceMs(member.id)),
+      ...optionalField('mismatch', mesh.obstacles.mismatchOf(member.id)),
       ...optionalField('barred', mesh.doubles.whyBarred(member.id)),
       ...absenceFields(mesh, member.id),
       id: member.id,
@@ -77,7 +77,7 @@ export function unseenMembers(mesh: Mesh, self: NodeId): UnseenMember[] {
   return unseen.map(({ node: id, name }) => ({
     id,
     name: name ?? id.slice(0, ID_CHARS_SHOWN),
-    ...optionalField('mismatch', mesh.mismatchOf(id)),
+    ...optionalField('mismatch', mesh.obstacles.mismatchOf(id)),
     ...optionalField('barred', mesh.doubles.whyBarred(id)),
   }));
 }
@@ -96,7 +96,7 @@ const optionalField = <K extends string, V>(key: K, value: V | null | undefined)
 
 /** Why a member has no link, if it has said so. */
 function absenceFields(mesh: Mesh, id: NodeId): Pick<NodeView, 'stopped' | 'restarting'> {
-  if (mesh.isRestarting(id)) return { restarting: true };
+  if (mesh.obstacles.isRestarting(id)) return { restarting: true };
   return mesh.diagnostics.hasStopped(id) ? { stopped: true } : {};
 }
 

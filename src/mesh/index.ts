@@ -9,7 +9,7 @@
 // Over these links the members gossip their load, and find out who is alive (`rules/membership`).
 // `missing-links/` gathers the evidence of why a member has no link.
 // `audit/` keeps a chained log of what other nodes have asked of this one.
-// Begin with `mesh.ts`, which joins these parts. docs/reference/protocol.md and docs/security.md
+// Begin with `mesh.ts`, which joins all of this. docs/reference/protocol.md and docs/security.md
 // have the formats and the reasons.
 
 export {
@@ -22,9 +22,10 @@ export {
 export { Discovery } from './discovery/discovery.ts';
 export { type LoadedIdentity, loadOrCreateIdentity } from './identity/identity.ts';
 export { JoinAndLeave, type MeshSeed } from './join-and-leave.ts';
-export { isOwnHost } from './known-addresses.ts';
+export { isOwnHost } from './own-addresses.ts';
 export { type Peer, targetOf } from './link-table.ts';
 export { Mesh, type MeshOptions } from './mesh.ts';
+export { promoteMember, reachMember, revokeMember } from './member-commands.ts';
 export { requireAdmin } from './require-admin.ts';
 export { sameNameNotices } from './same-names.ts';
 export type { ThisNode } from './this-node.ts';

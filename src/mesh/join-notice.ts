@@ -22,21 +22,25 @@ export function joinNotice({ roles, others, exec, slots, account }: JoinNoticeOp
   const { accept, mode, allow } = exec;
   if (!roles.includes('run') || accept === 'none' || mode === 'off' || slots === 0)
     return ONLY_SUBMITS;
-  if (mode === 'commands' && allow.length === 0) {
+  if (mode === 'commands' && allow.length === 0)
     return 'nobody may run commands here yet: exec.mode is "commands" and exec.allow names none';
-  }
-  const listed = (member: NoticeMember): boolean =>
-    accept === 'members' ||
-    accept.includes(member.node) ||
-    member.roles.some((role) => accept.includes(role));
-  const names = others
-    .filter((member) => member.roles.includes('submit') && listed(member))
-    .map(({ name }) => name);
+
+  const what = mode === 'commands' ? 'the commands that exec.allow names' : 'anything';
+  return `${whoIsAccepted(others, accept)} can now run ${what} here as user ${account}. To limit that, see docs/security.md`;
+}
+
+function whoIsAccepted(
+  members: readonly NoticeMember[],
+  accept: Exclude<Config['exec']['accept'], 'none'>,
+): string {
+  const isAccepted = ({ node, roles }: NoticeMember): boolean =>
+    accept === 'members' || accept.includes(node) || roles.some((role) => accept.includes(role));
+  const present = members.filter((member) => member.roles.includes('submit') && isAccepted(member));
+
   const later =
     accept === 'members'
       ? 'every later member'
       : `later members that exec.accept names (${accept.join(', ')})`;
-  const who = [...names, later].join(', ').replace(/, (?=(every )?later )/, ' and ');
-  const what = mode === 'commands' ? 'the commands that exec.allow names' : 'anything';
-  return `${who} can now run ${what} here as user ${account}. To limit that, see docs/security.md`;
+  if (present.length === 0) return later;
+  return `${present.map(({ name }) => name).join(', ')} and ${later}`;
 }

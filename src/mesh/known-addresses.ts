@@ -1,23 +1,22 @@
-import { networkInterfaces } from 'node:os';
 import type { NodeId } from '../util/index.ts';
 import {
+  type AddressCandidate,
   isSameAddress,
   orderAddresses,
-  type AddressCandidate,
-  type LocalSubnet,
-} from './rules/membership/dialling.ts';
+} from './rules/membership/address-order.ts';
+import { ADDRESSES_MAX } from '../protocol/membership.ts';
 import { isLoopback } from './discovery/interfaces.ts';
+import { isOwnHost, localIpv4Subnets, physicalAddresses } from './own-addresses.ts';
 import type { Address } from './transport/link-interface.ts';
 import { parseHostPort } from '../settings/config-schema.ts';
 
-/** Limit of addresses for one node: as many as its membership record can carry. */
-export const ADDRESSES_MAX = 16;
 const NODES_MAX = 1024;
 /**
  * Limit of kept addresses at which a dial has succeeded. The rest of the room is for those that the
  * node announces.
  */
 const KNOWN_GOOD_MAX = ADDRESSES_MAX / 2;
+const CANDIDATES_MAX = 2 * ADDRESSES_MAX;
 
 interface Known {
   readonly candidates: readonly AddressCandidate[];
@@ -61,19 +60,9 @@ export class KnownAddresses {
    * @returns all known ones, in the order to try them
    */
   learn(id: NodeId, hints: readonly Address[]): Address[] {
-    const known = this.#known.get(id) ?? NONE_KNOWN;
-    const hasNew = hints.some((hint) => !known.candidates.some((one) => isSameAddress(one, hint)));
-    if (hasNew) {
-      const isGood = (hint: Address): boolean =>
-        known.candidates.some((one) => one.source === 'known_good' && isSameAddress(one, hint));
-      const added = hints
-        .filter((hint) => !isGood(hint))
-        .map((hint): AddressCandidate => ({ ...plain(hint), source: 'hint' }));
-      const others = known.candidates.filter(
-        (one) => !added.some((hint) => isSameAddress(one, hint)),
-      );
-      this.#put(id, { ...known, candidates: [...added, ...others] });
-    }
+    const known = this.#of(id);
+    const hasNew = hints.some((hint) => !includesAddress(known.candidates, hint));
+    if (hasNew) this.#put(id, { ...known, candidates: withHintsFirst(known.candidates, hints) });
     return this.addressesOf(id);
   }
 
@@ -83,7 +72,7 @@ export class KnownAddresses {
    * unless a dial there has worked, as through a tunnel.
    */
   learnAnnounced(id: NodeId, announced: readonly Address[]): void {
-    const known = this.#known.get(id) ?? NONE_KNOWN;
+    const known = this.#of(id);
     const isElsewhere = known.wasElsewhere || announced.some(({ host }) => !isOwnHost(host));
     if (!isElsewhere) return void this.learn(id, announced);
 
@@ -93,32 +82,31 @@ export class KnownAddresses {
       (one) => one.source === 'known_good' || !isMisleading(one),
     );
     this.#put(id, { ...known, candidates });
-    this.learn(
-      id,
-      announced.filter((one) => !isMisleading(one)),
-    );
+
+    const usable = announced.filter((one) => !isMisleading(one));
+    this.learn(id, usable);
   }
 
   /** Whether this machine's addresses have changed since the last link; null before the first. */
   hasMovedSinceLink(id: NodeId): boolean | null {
-    const { linkedFrom } = this.#known.get(id) ?? NONE_KNOWN;
+    const { linkedFrom } = this.#of(id);
     return linkedFrom === null ? null : linkedFrom !== this.#ownAddresses();
   }
 
   addressesOf(id: NodeId): Address[] {
-    return this.#ordered(this.#known.get(id) ?? NONE_KNOWN);
+    return this.#ordered(this.#of(id));
   }
 
   /** Notes that a dial to that address succeeded, so it is kept and tried early. */
   dialWorked(id: NodeId, address: Address): void {
-    const known = this.#known.get(id) ?? NONE_KNOWN;
+    const known = this.#of(id);
     const others = known.candidates.filter((one) => !isSameAddress(one, address));
     const candidates = [{ ...plain(address), source: 'known_good' } as const, ...others];
     this.#put(id, { ...known, candidates, lastGood: plain(address) });
   }
 
   forget(id: NodeId, address: Address): void {
-    const known = this.#known.get(id) ?? NONE_KNOWN;
+    const known = this.#of(id);
     const candidates = known.candidates.filter((one) => !isSameAddress(one, address));
     const lastGood = isSameAddress(address, known.lastGood) ? null : known.lastGood;
     this.#put(id, { ...known, candidates, lastGood });
@@ -127,7 +115,7 @@ export class KnownAddresses {
   /** Notes the address of a new link. Call `dialWorked` before, if this node dialled. */
   linked(id: NodeId, remoteAddress: string, dialledByUs: boolean): void {
     const remote = parseHostPort(remoteAddress);
-    const known = this.#known.get(id) ?? NONE_KNOWN;
+    const known = this.#of(id);
     const lastHost = remote.ok ? remote.value.host : null;
     const lastGood = dialledByUs ? known.lastGood : null;
     const wasElsewhere = lastHost !== null && !isOwnHost(lastHost);
@@ -140,25 +128,29 @@ export class KnownAddresses {
    * change, and all before the first link.
    */
   atLastLinkedHost(id: NodeId, addresses: readonly Address[]): readonly Address[] {
-    const { lastHost, lastGood, linkedFrom } = this.#known.get(id) ?? NONE_KNOWN;
+    const { lastHost, lastGood, linkedFrom } = this.#of(id);
     if (linkedFrom === null) return addresses;
     if (linkedFrom !== this.#ownAddresses()) return [];
-    return addresses.filter((one) =>
-      one.ssh === true || lastGood?.ssh === true
-        ? isSameAddress(one, lastGood)
-        : one.host === lastHost || one.host === lastGood?.host,
-    );
+
+    return addresses.filter((one) => {
+      // A way through ssh names no host that could be compared with that of a direct link.
+      if (one.ssh === true || lastGood?.ssh === true) return isSameAddress(one, lastGood);
+      return one.host === lastHost || one.host === lastGood?.host;
+    });
   }
 
+  #of(id: NodeId): Known {
+    return this.#known.get(id) ?? NONE_KNOWN;
+  }
+
+  /** Stores what is known of a node, without the addresses that exceed the limits. */
   #put(id: NodeId, known: Known): void {
     if (!this.#known.has(id) && this.#known.size >= NODES_MAX) return;
-    let good = 0;
-    const candidates = known.candidates.filter(
-      ({ source, ssh }) => source !== 'known_good' || ssh === true || ++good <= KNOWN_GOOD_MAX,
-    );
-    const ordered = this.#ordered({ ...known, candidates });
-    const kept = candidates.filter((one) => ordered.some((other) => isSameAddress(one, other)));
-    this.#known.set(id, { ...known, candidates: kept.slice(0, 2 * ADDRESSES_MAX) });
+
+    const candidates = withFewKnownGood(known.candidates);
+    const dialled = this.#ordered({ ...known, candidates });
+    const kept = candidates.filter((one) => includesAddress(dialled, one));
+    this.#known.set(id, { ...known, candidates: kept.slice(0, CANDIDATES_MAX) });
   }
 
   /**
@@ -176,55 +168,25 @@ export class KnownAddresses {
 const plain = ({ host, port, ssh }: Address): Address =>
   ssh === true ? { host, port, ssh } : { host, port };
 
-/** The addresses of all interfaces of this machine, each with its interface's name and kind. */
-export const localAddresses = () =>
-  Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
-    addresses.map((one) => ({ ...one, name, isVirtual: VIRTUAL_INTERFACE.test(name) })),
-  );
+const includesAddress = (addresses: readonly Address[], address: Address): boolean =>
+  addresses.some((one) => isSameAddress(one, address));
 
-const localIpv4Subnets = (): LocalSubnet[] =>
-  localAddresses().flatMap(({ address, cidr, family }) =>
-    family === 'IPv4' && cidr !== null
-      ? { address, prefixBits: Number(cidr.split('/')[1] ?? 32) }
-      : [],
-  );
-
-/**
- * Identifies the network that this machine is on by its physical IPv4 addresses. Those of
- * containers and tunnels, and temporary IPv6 addresses, come and go without a change of network.
- */
-function physicalAddresses(): string {
-  const physical = localAddresses().filter(
-    ({ isVirtual, family }) => !isVirtual && family === 'IPv4',
-  );
-  return physical.map(({ address }) => address).join();
+/** An address at which a dial has worked keeps its rank and its place. */
+function withHintsFirst(
+  candidates: readonly AddressCandidate[],
+  hints: readonly Address[],
+): AddressCandidate[] {
+  const knownGood = candidates.filter(({ source }) => source === 'known_good');
+  const added = hints
+    .filter((hint) => !includesAddress(knownGood, hint))
+    .map((hint): AddressCandidate => ({ ...plain(hint), source: 'hint' }));
+  return [...added, ...candidates.filter((one) => !includesAddress(added, one))];
 }
 
-const ANY_HOSTS = new Set(['0.0.0.0', '::', '*', '']);
-/**
- * Interfaces of containers, virtual machines and tunnels. Few other machines reach them, so they
- * come last.
- */
-const VIRTUAL_INTERFACE = /^(docker|br-|veth|virbr|cni|flannel|podman|lxc|vmnet|utun)/;
-
-export const isAnyHost = (host: string): boolean => ANY_HOSTS.has(host);
-
-export const isOwnHost = (host: string): boolean =>
-  isLoopback(host) || localAddresses().some(({ address }) => address === host);
-
-/**
- * The addresses to announce, best first. `0.0.0.0` and `::` mean all interfaces or, without a
- * network, loopback.
- */
-export function advertisedAddresses(listenHost: string, port: number): Address[] {
-  if (!isAnyHost(listenHost)) return [{ host: listenHost, port }];
-  const hosts = localAddresses()
-    // Link-local IPv6 needs a zone that only this machine knows.
-    .filter(({ internal, address }) => !internal && !address.startsWith('fe80:'))
-    .filter(({ family }) => family === 'IPv4' || listenHost !== '0.0.0.0')
-    .sort((a, b) => Number(a.isVirtual) - Number(b.isVirtual) || a.family.localeCompare(b.family))
-    .map(({ address }) => address);
-  return (hosts.length > 0 ? hosts : ['127.0.0.1'])
-    .slice(0, ADDRESSES_MAX)
-    .map((host) => ({ host, port }));
+/** Keeps the newest addresses at which a direct dial has worked, and all others. */
+function withFewKnownGood(candidates: readonly AddressCandidate[]): AddressCandidate[] {
+  const surplus = candidates
+    .filter(({ source, ssh }) => source === 'known_good' && ssh !== true)
+    .slice(KNOWN_GOOD_MAX);
+  return candidates.filter((one) => !surplus.includes(one));
 }

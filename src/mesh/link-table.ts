@@ -1,12 +1,13 @@
 import { setMaxListeners } from 'node:events';
 import { err, type Logger, type NodeId, ok, type Random, type Result } from '../util/index.ts';
-import { DIAL_STAGGER_MS, DialSchedule, chooseLink } from './rules/membership/dialling.ts';
+import { DialSchedule, chooseLink } from './rules/membership/dialling.ts';
 import type { LinkSpeed } from './rules/link-meter.ts';
-import { pause } from '../platform/pause.ts';
 import type { Address, DialFailure, PeerLink } from './transport/link-interface.ts';
 import { StreamMux } from '../protocol/stream-mux.ts';
 import { messageFor, mismatchText } from '../protocol/version.ts';
-import { KnownAddresses, isOwnHost } from './known-addresses.ts';
+import { raceDials } from './dial-race.ts';
+import { KnownAddresses } from './known-addresses.ts';
+import { isOwnHost } from './own-addresses.ts';
 import { formatHostPort, parseHostPort } from '../settings/config-schema.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 
@@ -69,6 +70,18 @@ export interface LinkTableOptions {
 /** The address that answered, or why each one did not. */
 type DialResult = Result<Address, readonly string[]>;
 
+interface FailedDial {
+  readonly address: Address;
+  readonly failure: DialFailure;
+}
+
+/** An address from `--peer`. */
+interface StaticPeer {
+  readonly address: Address;
+  /** The node that has answered there. From then on it is dialled by its id. */
+  readonly owner: NodeId | null;
+}
+
 interface Entry {
   readonly peer: Peer;
   readonly link: PeerLink;
@@ -84,14 +97,8 @@ export class LinkTable {
   readonly #links = new Map<NodeId, Entry>();
   readonly #schedule: DialSchedule;
   readonly #knownAddresses = new KnownAddresses();
-  /**
-   * `--peer` addresses, each with the node that answered there: from then on that node is dialled
-   * by its id.
-   */
-  readonly #static = new Map<
-    string,
-    { readonly address: Address; readonly owner: NodeId | null }
-  >();
+  /** By `targetOf` their addresses. */
+  readonly #static = new Map<string, StaticPeer>();
   readonly #stop = new AbortController();
   #timer: NodeJS.Timeout | undefined;
   #lastNumber = 0;
@@ -212,15 +219,11 @@ export class LinkTable {
   accept(link: PeerLink): void {
     if (this.#stop.signal.aborted) return link.close('going down');
     if (link.peer === this.#options.self) return link.close('this is the same node');
+
     const existing = this.#links.get(link.peer);
     if (existing !== undefined) {
-      const choice = chooseLink(
-        this.#options.self,
-        link.peer,
-        existing.link,
-        nowMs() - existing.heardAtMs,
-        link,
-      );
+      const quietMs = nowMs() - existing.heardAtMs;
+      const choice = chooseLink(this.#options.self, link.peer, existing.link, quietMs, link);
       if (choice === 'existing') return link.close('another link of the same nodes stays');
       this.#drop(existing, 'replaced by another link of the same node');
     }
@@ -252,40 +255,19 @@ export class LinkTable {
   }
 
   #register(link: PeerLink): void {
-    const { peer: id, protocol, ownPaths, peerIncarnation: instance, remoteAddress } = link;
-    const number = ++this.#lastNumber;
-    const side = link.dialledByUs ? 'first' : 'second';
-    const mux = new StreamMux((header, payload) => link.sendBulk(header, payload), side);
-    const send = (message: object): boolean =>
-      link.sendControl(JSON.stringify(messageFor(protocol, message)));
-    const heardAtMs = (): number => link.heardAtMs;
-    const remote = parseHostPort(remoteAddress);
-    const isHere = remote.ok && isOwnHost(remote.value.host);
-    const speed = (): LinkSpeed => link.speed;
-    const peer: Peer = {
-      id,
-      number,
-      mux,
-      protocol,
-      ownPaths,
-      instance,
-      isHere,
-      remoteAddress,
-      heardAtMs,
-      speed,
-      send,
-    };
-    const entry: Entry = { peer, link, heardAtMs: nowMs() };
+    const { peer: id, remoteAddress: address, dialledByUs, protocol } = link;
+    const entry: Entry = { peer: peerOver(link, ++this.#lastNumber), link, heardAtMs: nowMs() };
     this.#links.set(id, entry);
-    this.#knownAddresses.linked(id, remoteAddress, link.dialledByUs);
+    this.#knownAddresses.linked(id, address, dialledByUs);
     this.#schedule.linked(id);
-    this.#options.log.info('link up', {
-      peer: id,
-      address: remoteAddress,
-      dialled: link.dialledByUs,
-      protocol,
-    });
-    this.#options.onUp(peer);
+
+    this.#options.log.info('link up', { peer: id, address, dialled: dialledByUs, protocol });
+    this.#options.onUp(entry.peer);
+    this.#listenTo(entry);
+  }
+
+  #listenTo(entry: Entry): void {
+    const { peer, link } = entry;
     link.attach({
       onControl: (json) => {
         entry.heardAtMs = nowMs();
@@ -293,7 +275,7 @@ export class LinkTable {
       },
       onBulk: (frame) => {
         entry.heardAtMs = nowMs();
-        const violation = mux.receive(frame);
+        const violation = peer.mux.receive(frame);
         if (violation !== null) link.close(`protocol violation: ${violation}`);
       },
       onClose: (reason) => this.#drop(entry, reason),
@@ -304,11 +286,13 @@ export class LinkTable {
   #drop(entry: Entry, reason: string): void {
     const { peer, link } = entry;
     if (this.#links.get(peer.id) !== entry) return;
+
     this.#links.delete(peer.id);
     link.close(reason);
     peer.mux.close();
     this.#options.log.info('link down', { peer: peer.id, reason });
     this.#options.onDown(peer, reason);
+
     this.#schedule.unlinked(peer.id, nowMs());
     this.#setDialTimer();
   }
@@ -330,8 +314,7 @@ export class LinkTable {
   }
 
   /**
-   * Tries the addresses of one target, each a moment after the one before (RFC 8305). The first
-   * that answers wins.
+   * Tries the addresses of one target, and takes the link of the first that answers.
    * @param key the peer's id, or `targetOf` a `--peer` address
    * @param expected the peer that must answer; null accepts every member
    */
@@ -340,51 +323,47 @@ export class LinkTable {
     expected: NodeId | null,
     addresses: readonly Address[],
   ): Promise<DialResult> {
-    const race = new AbortController();
-    const { signal } = race;
-    // No `AbortSignal.any`: in Node.js 20, `#stop` would keep an entry for each such signal until
-    // it is aborted itself.
-    const stop = (): void => race.abort();
-    this.#stop.signal.addEventListener('abort', stop);
-    setMaxListeners(0, signal);
-    let linked: Address | null = null;
-    const failures: string[] = [];
-    const failed = new Map<Address, DialFailure['kind']>();
-    const tryOne = async (address: Address, index: number): Promise<void> => {
-      if (index > 0) await pause(index * DIAL_STAGGER_MS, signal);
-      if (signal.aborted) return;
-      const dialled = await this.#options.dial(address, expected, signal);
-      if (dialled.ok) {
-        if (linked !== null || signal.aborted)
-          return dialled.value.close('another address answered first');
-        linked = address;
-        race.abort();
+    const failures: FailedDial[] = [];
+    const winner = await raceDials({
+      addresses,
+      stopped: this.#stop.signal,
+      dial: (address, signal) => this.#options.dial(address, expected, signal),
+      onWon: (address, link) => {
         this.#options.onDialled(key, address, null);
-        return this.#onDialAnswered(key, address, dialled.value);
-      }
-      const { kind, message } = dialled.error;
-      if (!signal.aborted) this.#options.onDialled(key, address, dialled.error);
-      failures.push(message);
-      if (kind === 'protocol_mismatch' && expected !== null) {
-        this.#options.onMismatch(expected, mismatchText(dialled.error.theirs));
-      }
-      this.#options.log.debug('dial failed', { target: key, kind, message });
-      failed.set(address, kind);
-      if (expected === null) return;
-      const kinds = this.#knownAddresses
-        .atLastLinkedHost(expected, addresses)
-        .map((one) => failed.get(one));
-      if (isRefusal(kinds)) this.#options.onRefused(expected);
-    };
-    try {
-      await Promise.all(addresses.map(tryOne));
-    } finally {
-      this.#stop.signal.removeEventListener('abort', stop);
-    }
-    if (linked !== null) return ok(linked);
+        this.#onDialAnswered(key, address, link);
+      },
+      onFailed: (address, failure, wasCalledOff) => {
+        if (!wasCalledOff) this.#options.onDialled(key, address, failure);
+        failures.push({ address, failure });
+        this.#reportFailure(key, expected, failure);
+        if (expected !== null && this.#isDown(expected, addresses, failures))
+          this.#options.onRefused(expected);
+      },
+    });
+    if (winner !== null) return ok(winner);
+
     this.#schedule.failed(key, nowMs());
     this.#setDialTimer();
-    return err(failures);
+    return err(failures.map(({ failure }) => failure.message));
+  }
+
+  #reportFailure(key: string, expected: NodeId | null, failure: DialFailure): void {
+    const { onMismatch, log } = this.#options;
+    if (failure.kind === 'protocol_mismatch' && expected !== null)
+      onMismatch(expected, mismatchText(failure.theirs));
+    log.debug('dial failed', { target: key, kind: failure.kind, message: failure.message });
+  }
+
+  /**
+   * Whether failed dials show that a node is down. A stale port refuses too, so no address at the
+   * host of its last link may be silent or pending.
+   */
+  #isDown(id: NodeId, addresses: readonly Address[], failures: readonly FailedDial[]): boolean {
+    const kinds = this.#knownAddresses
+      .atLastLinkedHost(id, addresses)
+      .map((one) => failures.findLast(({ address }) => address === one)?.failure.kind);
+    const areAllAnswered = kinds.every((kind) => kind === 'refused' || kind === 'wrong_key');
+    return areAllAnswered && kinds.includes('refused');
   }
 
   /**
@@ -397,9 +376,11 @@ export class LinkTable {
       this.#schedule.unwant(key);
       return link.close('this is the same node');
     }
+
     this.#knownAddresses.dialWorked(link.peer, address);
     this.#options.onAddressesChanged();
     this.accept(link);
+
     if (given !== undefined) {
       this.#static.set(key, { address: given.address, owner: link.peer });
       this.#schedule.unwant(key);
@@ -416,11 +397,23 @@ export class LinkTable {
  */
 export const targetOf = (address: Address): string => `address ${formatHostPort(address)}`;
 
-/**
- * Whether failed dials show that a node is down. A stale port refuses too, so no address may be
- * silent or pending.
- */
-const isRefusal = (kinds: readonly (DialFailure['kind'] | undefined)[]): boolean =>
-  kinds.includes('refused') && kinds.every((kind) => kind === 'refused' || kind === 'wrong_key');
+function peerOver(link: PeerLink, number: number): Peer {
+  const { protocol, ownPaths, remoteAddress } = link;
+  const side = link.dialledByUs ? 'first' : 'second';
+  const remote = parseHostPort(remoteAddress);
+  return {
+    id: link.peer,
+    number,
+    mux: new StreamMux((header, payload) => link.sendBulk(header, payload), side),
+    protocol,
+    ownPaths,
+    instance: link.peerIncarnation,
+    isHere: remote.ok && isOwnHost(remote.value.host),
+    remoteAddress,
+    heardAtMs: () => link.heardAtMs,
+    speed: () => link.speed,
+    send: (message) => link.sendControl(JSON.stringify(messageFor(protocol, message))),
+  };
+}
 
 const textOf = (addresses: readonly Address[]): string => addresses.map(formatHostPort).join();

@@ -17,16 +17,18 @@ export function expiryNotice(
   self: NodeId,
   nowWallMs: number,
   reportedBy: string | null = null,
-) {
-  const member = trust.members.get(self);
+): string | null {
   if (trust.revoked.has(self) || reportedBy !== null) {
     const who = reportedBy === null ? '' : `, says ${reportedBy}`;
     const remedy = `\`${cliCommand('leave')}\` gives it a new key, with which a new token (\`meshwork invite\`) lets it in again`;
     return `this node was revoked in its mesh${who}: it may do nothing there any more. ${remedy}`;
   }
+
+  const member = trust.members.get(self);
   if (member === undefined) {
     return `this node is no member of its mesh any more: the time that it was let in for has ended. A new token of an admin (\`meshwork invite\`) and \`${cliCommand('join')}\` bring it back`;
   }
+
   const { expiresWallMs: endsMs } = member;
   return endsMs === null || endsMs - nowWallMs > EXPIRY_WARNING_MS ? null : expiryText(endsMs);
 }
@@ -34,14 +36,9 @@ export function expiryNotice(
 export const expiryText = (endsWallMs: number): string =>
   `this node is a member until ${new Date(endsWallMs).toISOString().slice(0, 10)}; admins that it is linked with renew that by themselves`;
 
-/** Tells people of refused peers, and of a mesh without an admin. */
-export function meshNotices(trust: TrustSet, refusals: ReadonlyMap<NodeId, string>): string[] {
-  const notices = [...refusals].map(
-    ([id, what]) => `the node ${id.slice(0, 8)} of this mesh was refused: it ${what}`,
-  );
-  if (adminsOf(trust).length === 0) {
-    const remedy = `\`${cliCommand('leave')}\` makes this node a mesh of its own, which can`;
-    notices.push(`this mesh has no admin any more: nobody can invite or revoke. ${remedy}`);
-  }
-  return notices;
+/** Warns if the mesh has no admin; else null. */
+export function noAdminNotice(trust: TrustSet): string | null {
+  if (adminsOf(trust).length > 0) return null;
+  const remedy = `\`${cliCommand('leave')}\` makes this node a mesh of its own, which can`;
+  return `this mesh has no admin any more: nobody can invite or revoke. ${remedy}`;
 }

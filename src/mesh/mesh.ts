@@ -1,6 +1,13 @@
-import { type Logger, type MeshId, messageOf, type NodeId, type Random } from '../util/index.ts';
+import {
+  ID_CHARS_SHOWN,
+  type Logger,
+  type MeshId,
+  messageOf,
+  type NodeId,
+  type Random,
+} from '../util/index.ts';
 import type { LoadedIdentity } from './identity/identity.ts';
-import { isValidSignature, nodeIdOf } from './identity/signatures.ts';
+import { type Identity, isSignedBy, nodeIdOf, signText } from './identity/signatures.ts';
 import { WebSocketTransport } from './transport/peer-transport.ts';
 import type {
   Member,
@@ -11,7 +18,13 @@ import { Membership } from './rules/membership/membership.ts';
 import type { TrustSet } from './rules/trust/trust-set.ts';
 import type { DiscoveryState, PeerHint } from './discovery/discovery-interface.ts';
 import type { Discovery } from './discovery/discovery.ts';
-import type { Address, PairContext } from './transport/link-interface.ts';
+import type {
+  Address,
+  PairContext,
+  PeerLink,
+  PeerRefusal,
+  Trust,
+} from './transport/link-interface.ts';
 import type { Facts, Load } from '../protocol/facts.ts';
 import type { MemberMessage } from '../protocol/membership.ts';
 import type { QueryMessage } from '../protocol/job-query.ts';
@@ -21,10 +34,11 @@ import { mismatchText, UNRELEASED_TEXT } from '../protocol/version.ts';
 import type { TunnelMessage } from '../protocol/ports.ts';
 import type { TreeMessage } from '../protocol/sync/tree-session.ts';
 import { DoubleGuard } from './doubles/double-guard.ts';
-import { advertisedAddresses } from './known-addresses.ts';
+import { LinkObstacles, type Mismatch } from './link-obstacles.ts';
 import { LinkTable, type Peer } from './link-table.ts';
 import { MissingLinks } from './missing-links/missing-links.ts';
 import { NearbyMachines } from './nearby.ts';
+import { advertisedAddresses } from './own-addresses.ts';
 import { PeerDiagnostics, withClock } from './peer-diagnostics.ts';
 import { loadAddresses, nextIncarnation, saveIncarnation, AddressSaver } from './stored-state.ts';
 import { TrustService } from './trust-service.ts';
@@ -33,42 +47,19 @@ import { type MachineLoop, nowMs, type RunningMachine } from '../platform/machin
 import type { Home } from '../settings/home-paths.ts';
 import { waitUpTo } from '../platform/pause.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
-import { expiryNotice, meshNotices } from './mesh-notices.ts';
+import { expiryNotice, noAdminNotice } from './mesh-notices.ts';
 
-const REFUSALS_SHOWN_MAX = 8;
 /**
  * How long to wait for the first links after a start. Both ends dial at once, so most take less
  * than a second.
  */
 const FIRST_LINKS_MS = 5000;
-/**
- * How long a restarting peer may refuse connections. That is long enough for an upgrade that is
- * rolled back.
- */
-const RESTART_MS_MAX = 40_000;
 const LEAVE_MS_MAX = 2000;
 
 /**
  * The reason for closing a link begins with this if one side could not read a message of the other.
  */
 const VIOLATION = 'protocol violation';
-
-/** Completes the sentence "it was refused: it …". */
-const REFUSAL_TEXTS = {
-  wrong_mesh: 'says that it is in another mesh',
-  bad_hello: 'sent a malformed greeting',
-} as const;
-
-/** Why this node and a member have no common version of the protocol. */
-export interface Mismatch {
-  /** The reason, as a phrase to follow the member's name in a message. */
-  readonly text: string;
-  /**
-   * The run of the peer's daemon (`Peer.instance`) that had the mismatch. If null, the next link
-   * clears it.
-   */
-  readonly instance: number | null;
-}
 
 export interface MeshOptions {
   readonly home: Home;
@@ -109,6 +100,8 @@ export interface MeshOptions {
  */
 export class Mesh {
   readonly id: MeshId;
+  /** This node's key in this mesh. */
+  readonly identity: Identity;
   readonly submitOnly: boolean;
   readonly links: LinkTable;
   readonly doubles: DoubleGuard;
@@ -116,6 +109,7 @@ export class Mesh {
   readonly transport: WebSocketTransport;
   readonly nearby = new NearbyMachines();
   readonly diagnostics = new PeerDiagnostics();
+  readonly obstacles = new LinkObstacles();
   readonly missingLinks: MissingLinks;
   /**
    * By this time, links should exist to all members that were up when this node started or joined.
@@ -124,53 +118,70 @@ export class Mesh {
   readonly #options: MeshOptions;
   readonly #membership: Membership;
   readonly #membershipLoop: RunningMachine<MembershipInput>;
-  readonly #addresses: AddressSaver;
-  readonly #refusals = new Map<NodeId, string>();
-  readonly #mismatches = new Map<NodeId, Mismatch>();
-  readonly #refusedSinceMs = new Map<NodeId, number>();
+  readonly #addressSaver: AddressSaver;
   #port: number;
   #discoveryState: DiscoveryState = { kind: 'off' };
   #onLeft: () => void = () => undefined;
   #facts: Facts | null = null;
-  #announced = '';
+  /** The addresses that the members were last told, as one text. */
+  #announcedAddresses = '';
 
   private constructor(options: MeshOptions) {
-    const { home, log, random, identity } = options;
-    const self = identity.identity.nodeId;
+    const { home, log, loop, random, meshId } = options;
+    const self = options.identity.identity.nodeId;
     this.#options = options;
-    this.id = options.meshId;
+    this.id = meshId;
+    this.identity = options.identity.identity;
     this.submitOnly = options.submitOnly;
     this.#port = options.listen.port;
-    this.missingLinks = new MissingLinks(this, self, () => options.discovery?.refresh());
+
     const incarnation = nextIncarnation(home.state, log);
-    this.roster = new TrustService({
-      ...options,
-      self,
-      rosterPath: home.trust,
+    this.roster = this.#newRoster();
+    this.doubles = this.#newDoubleGuard();
+    this.transport = this.#newTransport(incarnation);
+    this.links = this.#newLinkTable();
+    this.missingLinks = new MissingLinks(this, self, () => options.discovery?.refresh());
+    this.#addressSaver = new AddressSaver(home.members, () => this.#addressesOfMembers(), log);
+
+    this.#membership = new Membership({ self, mesh: meshId, incarnation, random });
+    this.#membershipLoop = loop.add(this.#membership, { kind: 'timer' }, (effect) =>
+      this.#carryOutMembership(effect),
+    );
+  }
+
+  #newRoster(): TrustService {
+    return new TrustService({
+      ...this.#options,
+      self: this.identity.nodeId,
+      rosterPath: this.#options.home.trust,
       linkedPeers: () => this.links.peers.map(({ id }) => id),
       send: (peer, message) => this.links.get(peer)?.send(message),
       onChanged: (trust, removed) => this.#trustChanged(trust, removed),
     });
-    this.#membership = new Membership({ self, mesh: options.meshId, incarnation, random });
-    this.doubles = new DoubleGuard({
-      ...options,
+  }
+
+  #newDoubleGuard(): DoubleGuard {
+    const expectedPeer = this.identity.nodeId;
+    return new DoubleGuard({
+      ...this.#options,
       trust: () => this.trust,
       nameOf: (node) => this.nameOf(node),
-      dialOwnKey: (address) => this.transport.dial({ ...address, expectedPeer: self }),
+      dialOwnKey: (address) => this.transport.dial({ ...address, expectedPeer }),
       onChanged: () => this.#doublesChanged(),
     });
-    this.transport = new WebSocketTransport({
+  }
+
+  #newTransport(incarnation: number): WebSocketTransport {
+    const { identity, name, home, log } = this.#options;
+    return new WebSocketTransport({
       ...identity,
-      nodeId: self,
+      nodeId: this.identity.nodeId,
       nodeIdOf,
-      authorize: (peer) => {
-        if (this.trust.members.has(peer)) return 'trusted';
-        return this.trust.revoked.has(peer) ? 'revoked' : 'unknown';
-      },
+      authorize: (peer) => this.#trustIn(peer),
       hello: () => ({
         mesh: this.id,
         incarnation,
-        name: options.name,
+        name,
         ownPaths: this.ownPaths,
         daemon: this.doubles.self,
       }),
@@ -178,13 +189,12 @@ export class Mesh {
       sshKey: home.sshKey,
       log,
     });
-    const addressesByNode = () =>
-      new Map(
-        [...this.trust.members.keys()].map((id) => [id, this.links.addressesOf(id)] as const),
-      );
-    this.#addresses = new AddressSaver(home.members, addressesByNode, log);
-    this.links = new LinkTable({
-      self,
+  }
+
+  #newLinkTable(): LinkTable {
+    const { random, log } = this.#options;
+    return new LinkTable({
+      self: this.identity.nodeId,
       random,
       log,
       dial: async (address, expectedPeer, signal) => {
@@ -195,20 +205,13 @@ export class Mesh {
       onDown: (peer, reason) => this.#linkDown(peer, reason),
       onMismatch: (peer, text) => this.#noteMismatch(peer, { text, instance: null }),
       onControl: (peer, json) => this.#receive(peer, json),
-      onRefused: (peer) => {
-        if (this.links.get(peer) === null && !this.#refusedSinceMs.has(peer))
-          this.#refusedSinceMs.set(peer, nowMs());
-        this.#membershipLoop.post({ kind: 'dial_refused', peer });
-      },
+      onRefused: (peer) => this.#dialRefused(peer),
       onDialled: (target, address, failure) => {
         this.diagnostics.dialled(target, address, failure);
         this.missingLinks.dialled(failure);
       },
-      onAddressesChanged: () => this.#addresses.changed(),
+      onAddressesChanged: () => this.#addressSaver.changed(),
     });
-    this.#membershipLoop = options.loop.add(this.#membership, { kind: 'timer' }, (effect) =>
-      this.#carryOutMembership(effect),
-    );
   }
 
   /**
@@ -220,17 +223,9 @@ export class Mesh {
     try {
       const listening = await mesh.transport.listen({
         ...options.listen,
-        onLink: (link) =>
-          void mesh.doubles
-            .admits(link)
-            .then((isAdmitted) => isAdmitted && mesh.links.accept(link)),
+        onLink: (link) => void mesh.#admit(link),
         onPair: options.onPair,
-        onRefused: ({ peer, fault }) => {
-          if (fault.kind === 'protocol_mismatch')
-            mesh.#noteMismatch(peer, { text: mismatchText(fault.theirs), instance: null });
-          else if (mesh.#refusals.size < REFUSALS_SHOWN_MAX)
-            mesh.#refusals.set(peer, REFUSAL_TEXTS[fault.kind]);
-        },
+        onRefused: (refusal) => mesh.#helloRefused(refusal),
       });
       mesh.#port = listening.port;
       mesh.#begin(facts, load);
@@ -262,37 +257,12 @@ export class Mesh {
   }
 
   /**
-   * Since when the member refuses connections (monotonic clock), or null. In the future while the
-   * member restarts.
-   */
-  refusedSinceMs(id: NodeId): number | null {
-    return this.#refusedSinceMs.get(id) ?? null;
-  }
-
-  /** Whether the member's daemon has said that another one follows, which is not overdue yet. */
-  isRestarting(id: NodeId): boolean {
-    return (this.#refusedSinceMs.get(id) ?? -Infinity) > nowMs();
-  }
-
-  /**
-   * Text to put behind the member's name: why it and this node have no common protocol. Null if
-   * nothing is known.
-   */
-  mismatchOf(id: NodeId): string | null {
-    return this.#mismatches.get(id)?.text ?? null;
-  }
-
-  /**
    * Text to put behind the member's name: why it was refused, or has no common protocol. Null if it
    * is only away.
    */
   refusalOf(id: NodeId): string | null {
-    const refusal = this.#refusals.get(id);
-    return (
-      this.doubles.whyBarred(id) ??
-      this.mismatchOf(id) ??
-      (refusal === undefined ? null : `was refused: it ${refusal}`)
-    );
+    const { doubles, obstacles } = this;
+    return doubles.whyBarred(id) ?? obstacles.mismatchOf(id) ?? obstacles.helloFaultOf(id);
   }
 
   get discovery(): DiscoveryState {
@@ -312,19 +282,20 @@ export class Mesh {
    * grant has.
    */
   nameOf(id: NodeId): string {
-    return this.member(id)?.facts.name ?? this.trust.members.get(id)?.name ?? id.slice(0, 8);
+    return (
+      this.member(id)?.facts.name ?? this.trust.members.get(id)?.name ?? id.slice(0, ID_CHARS_SHOWN)
+    );
   }
 
   get notices(): string[] {
-    const { nodeId } = this.#options.identity.identity;
-    const term = expiryNotice(this.trust, nodeId, Date.now(), this.revocationReporter);
-    return [
-      ...(term === null ? [] : [term]),
+    const notices = [
+      expiryNotice(this.trust, this.identity.nodeId, Date.now(), this.revocationReporter),
       ...this.doubles.findings.map(({ found }) => found),
-      ...[...this.#mismatches].map(([peer, { text }]) => `the node ${this.nameOf(peer)} ${text}`),
-      ...meshNotices(this.trust, this.#refusals),
+      ...this.obstacles.notices((id) => this.nameOf(id)),
+      noAdminNotice(this.trust),
       ...this.missingLinks.notices,
     ];
+    return notices.filter((notice) => notice !== null);
   }
 
   /**
@@ -345,7 +316,7 @@ export class Mesh {
   factsChanged(facts: Facts): void {
     this.#facts = facts;
     this.doubles.listensAt(this.addresses);
-    this.#announced = this.addresses.map(formatHostPort).join();
+    this.#announcedAddresses = this.addresses.map(formatHostPort).join();
     this.#membershipLoop.post({ kind: 'local_changed', facts, addresses: this.addresses });
   }
 
@@ -354,9 +325,9 @@ export class Mesh {
    * linked.
    */
   checkAddresses(): void {
-    if (this.#facts === null || this.addresses.map(formatHostPort).join() === this.#announced)
-      return;
-    this.#networkChanged();
+    if (this.#facts === null) return;
+    const present = this.addresses.map(formatHostPort).join();
+    if (present !== this.#announcedAddresses) this.#networkChanged();
   }
 
   loadSampled(load: Load): void {
@@ -392,7 +363,7 @@ export class Mesh {
   }
 
   async stop(reason: string): Promise<void> {
-    this.#addresses.flush();
+    this.#addressSaver.flush();
     this.doubles.stop();
     this.links.stop(reason);
     this.roster.stop();
@@ -401,34 +372,37 @@ export class Mesh {
   }
 
   #begin(facts: Facts, load: Load): void {
-    const { home, log, peers, discovery, listen, identity, name, productVersion } = this.#options;
-    this.#membershipLoop.post({
-      kind: 'trust_changed',
-      trusted: new Set(this.trust.members.keys()),
-    });
+    this.#tellMembershipOf(this.trust);
     this.factsChanged(facts);
     // The load is set before the first link, so that the first heartbeat has it and the peer can
     // send jobs at once.
     this.loadSampled(load);
+
     void this.doubles.search.start();
-    for (const [id, addresses] of loadAddresses(home.members, log)) {
+    this.#dialKnownAddresses();
+    this.#startDiscovery();
+  }
+
+  #dialKnownAddresses(): void {
+    const { home, log, peers } = this.#options;
+    for (const [id, addresses] of loadAddresses(home.members, log))
       if (this.trust.members.has(id)) this.links.want(id, addresses);
-    }
     for (const peer of peers) this.links.wantStatic(peer);
-    discovery?.start(
-      {
-        nodeId: identity.identity.nodeId,
-        name,
-        port: this.port,
-        productVersion,
-        onlyHost: listen.host,
-      },
-      {
-        onHint: (hint) => this.#onHint(hint),
-        onGone: (id) => this.nearby.forget(id),
-        onState: (state) => this.#noteDiscoveryState(state),
-      },
-    );
+  }
+
+  #addressesOfMembers(): Map<NodeId, readonly Address[]> {
+    return new Map([...this.trust.members.keys()].map((id) => [id, this.links.addressesOf(id)]));
+  }
+
+  #startDiscovery(): void {
+    const { discovery, listen, name, productVersion } = this.#options;
+    const { nodeId } = this.identity;
+    const announcement = { nodeId, name, port: this.port, productVersion, onlyHost: listen.host };
+    discovery?.start(announcement, {
+      onHint: (hint) => this.#onHint(hint),
+      onGone: (id) => this.nearby.forget(id),
+      onState: (state) => this.#noteDiscoveryState(state),
+    });
   }
 
   /**
@@ -436,8 +410,7 @@ export class Mesh {
    * nearby.
    */
   #onHint(hint: PeerHint): void {
-    if (hint.claimedId === this.#options.identity.identity.nodeId)
-      return void this.doubles.search.lookAt(hint);
+    if (hint.claimedId === this.identity.nodeId) return void this.doubles.search.lookAt(hint);
     const claimed = hint.claimedId as NodeId;
     if (this.trust.members.has(claimed)) this.links.want(claimed, [hint]);
     else this.nearby.add(hint, nowMs());
@@ -450,22 +423,41 @@ export class Mesh {
     else if (was.kind !== state.kind) this.#options.log.info('mDNS', { state: state.kind });
   }
 
+  #trustIn(peer: NodeId): Trust {
+    if (this.trust.members.has(peer)) return 'trusted';
+    return this.trust.revoked.has(peer) ? 'revoked' : 'unknown';
+  }
+
+  /** Takes a link that a peer has dialled into use, unless a double is in the way. */
+  async #admit(link: PeerLink): Promise<void> {
+    if (await this.doubles.admits(link)) this.links.accept(link);
+  }
+
+  #helloRefused({ peer, fault }: PeerRefusal): void {
+    if (fault.kind === 'protocol_mismatch')
+      this.#noteMismatch(peer, { text: mismatchText(fault.theirs), instance: null });
+    else this.obstacles.noteRefusedHello(peer, fault.kind);
+  }
+
+  #dialRefused(peer: NodeId): void {
+    if (this.links.get(peer) === null) this.obstacles.noteRefusedConnection(peer);
+    this.#membershipLoop.post({ kind: 'dial_refused', peer });
+  }
+
   #noteMismatch(peer: NodeId, mismatch: Mismatch): void {
-    if (!this.trust.members.has(peer) || this.#mismatches.get(peer)?.text === mismatch.text) return;
-    this.#mismatches.set(peer, mismatch);
+    if (!this.trust.members.has(peer) || this.obstacles.mismatchOf(peer) === mismatch.text) return;
+    this.obstacles.noteMismatch(peer, mismatch);
     this.#options.log.warn('no common protocol', { peer, what: mismatch.text });
     this.#options.onChanged();
   }
 
   #linkUp(peer: Peer): void {
-    this.#refusals.delete(peer.id);
-    // If the same run of the peer broke the last link by a mismatch, it will break this one, too.
-    if (this.#mismatches.get(peer.id)?.instance !== peer.instance) this.#mismatches.delete(peer.id);
-    this.#refusedSinceMs.delete(peer.id);
+    this.obstacles.linkUp(peer);
     this.nearby.forget(peer.id);
     this.roster.post({ kind: 'link_up', peer: peer.id });
     this.diagnostics.linkUp(peer.id);
     this.missingLinks.linkUp();
+
     // The peer must not get a record from a moment without a network, which announces loopback.
     this.checkAddresses();
     this.#membershipLoop.post({
@@ -474,6 +466,7 @@ export class Mesh {
       link: peer.number,
       instance: this.doubles.runOf(peer.id) ?? peer.instance,
     });
+
     this.#options.onPeerUp(peer.id);
     this.#options.onChanged();
   }
@@ -483,7 +476,8 @@ export class Mesh {
     if (peer.protocol === 1 && reason.startsWith(VIOLATION)) {
       this.#noteMismatch(peer.id, { text: UNRELEASED_TEXT, instance: peer.instance });
     }
-    if (reason === 'restart') this.#refusedSinceMs.set(peer.id, nowMs() + RESTART_MS_MAX);
+    if (reason === 'restart') this.obstacles.noteRestart(peer.id);
+
     this.roster.post({ kind: 'link_down', peer: peer.id });
     this.diagnostics.linkDown(peer.id, reason);
     this.missingLinks.linkDown(peer.id);
@@ -491,23 +485,18 @@ export class Mesh {
     this.#options.onPeerDown(peer.id, peer.heardAtMs());
   }
 
-  /** Passes a message on to the part that handles its family. A malformed one ends the link. */
+  /** Passes a message on to the receiver of its family. A malformed one ends the link. */
   #receive(peer: Peer, json: string): void {
     const parsed = parsePeerMessage(json);
     if (!parsed.ok) {
       this.#options.log.warn('malformed message', { peer: peer.id, what: parsed.error });
       return this.links.close(peer.id, `${VIOLATION}: ${parsed.error}`);
     }
+
     const { family, message } = parsed.value;
     switch (family) {
       case 'member':
-        this.#membershipLoop.post({ kind: 'message', from: peer.id, msg: message });
-        if (message.t === 'member.heartbeat') {
-          this.diagnostics.onHeartbeat(peer.id, message, nowMs());
-          this.missingLinks.onHeartbeat(peer.id, message);
-          this.#options.onChanged();
-        }
-        return;
+        return this.#receiveMemberMessage(peer.id, message);
       case 'doubles':
         return this.doubles.receive(peer.id, message);
       case 'trust':
@@ -523,6 +512,15 @@ export class Mesh {
     }
   }
 
+  #receiveMemberMessage(from: NodeId, message: MemberMessage): void {
+    this.#membershipLoop.post({ kind: 'message', from, msg: message });
+    if (message.t !== 'member.heartbeat') return;
+
+    this.diagnostics.onHeartbeat(from, message, nowMs());
+    this.missingLinks.onHeartbeat(from, message);
+    this.#options.onChanged();
+  }
+
   /** Cuts off members that lost their rights, and tells membership who is left. */
   #trustChanged(trust: TrustSet, removed: readonly NodeId[]): void {
     for (const node of removed) {
@@ -531,33 +529,30 @@ export class Mesh {
       this.transport.closePeer(node, 'no longer trusted');
     }
     if (removed.length > 0) this.#options.onRevoked();
-    for (const known of [this.#refusedSinceMs, this.#mismatches]) {
-      for (const id of known.keys()) if (!trust.members.has(id)) known.delete(id);
-    }
+
+    this.obstacles.keepOnlyMembers(trust);
+    this.#tellMembershipOf(trust);
+  }
+
+  #tellMembershipOf(trust: TrustSet): void {
     this.#membershipLoop.post({ kind: 'trust_changed', trusted: new Set(trust.members.keys()) });
   }
 
   #carryOutMembership(effect: MembershipEffect): void {
     switch (effect.kind) {
-      case 'send':
-        return this.#sendMemberMessage([this.links.get(effect.to) ?? []].flat(), effect.msg);
+      case 'send': {
+        const peer = this.links.get(effect.to);
+        return this.#sendMemberMessage(peer === null ? [] : [peer], effect.msg);
+      }
       case 'broadcast':
         return this.#sendMemberMessage(this.links.peers, effect.msg);
       case 'sign': {
-        const sig = Buffer.from(
-          this.#options.identity.identity.sign(Buffer.from(effect.text)),
-        ).toString('base64');
+        const sig = signText(this.identity, effect.text);
         return this.#membershipLoop.post({ kind: 'signed', token: effect.token, sig });
       }
       case 'verify': {
-        // A node that is no member has no key here, so nothing counts as signed by it.
-        const spki = Buffer.from(this.trust.members.get(effect.id)?.spki ?? '', 'base64');
-        const genuine = isValidSignature(
-          spki,
-          Buffer.from(effect.text),
-          Buffer.from(effect.sig, 'base64'),
-        );
-        return this.#membershipLoop.post({ kind: 'verified', token: effect.token, ok: genuine });
+        const ok = isSignedBy(this.trust.members.get(effect.id), effect.text, effect.sig);
+        return this.#membershipLoop.post({ kind: 'verified', token: effect.token, ok });
       }
       case 'persist_incarnation':
         return this.#persistIncarnation(effect.incarnation);

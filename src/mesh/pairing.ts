@@ -2,7 +2,8 @@
 // signed grant.
 import { makeInviteSecret, checkPairProof, makePairProof } from './identity/pair-proof.ts';
 import { type Identity, signGrant, verifySet } from './identity/signatures.ts';
-import { type Logger, MeshError, cliCommand } from '../util/index.ts';
+import { type Logger, MeshError, type NodeId, cliCommand } from '../util/index.ts';
+import type { VerifiedStatement } from './rules/trust/authority.ts';
 import { InviteTable, type Redemption } from './rules/trust/invites.ts';
 import { adminsOf, evaluateTrust } from './rules/trust/trust-set.ts';
 import type { Address, DialFailure, PairContext } from './transport/link-interface.ts';
@@ -26,6 +27,8 @@ import { formatHostPort } from '../settings/config-schema.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 
 const PLAIN_ROLES: readonly Role[] = ['submit', 'run'];
+/** Keeps a refusal within what the joiner's schema takes. */
+const REFUSAL_CHARS_MAX = 490;
 
 /** The inviting side: makes tokens, checks the proofs of joiners, and signs their grants. */
 export class Inviter {
@@ -52,10 +55,12 @@ export class Inviter {
     const mesh = this.#mesh();
     const inviter = this.#identity.nodeId;
     requireAdmin(mesh, inviter, 'invite');
+
     const { id, secret } = makeInviteSecret();
     const roles = admin ? ROLES : PLAIN_ROLES;
     const created = this.#invites.create({ id, secret, roles, ttlMs, termMs }, nowMs());
     if (!created.ok) throw new MeshError(created.error.code, created.error.message);
+
     const token = encodeToken({
       mesh: mesh.id,
       inviter,
@@ -74,6 +79,7 @@ export class Inviter {
       const speak = `the inviting node speaks protocol ${protocolsText(PROTOCOLS)}, the joining one ${head.data.protocol}`;
       return refusal('protocol_mismatch', `${speak}: install the newest meshwork on both machines`);
     }
+
     const request = pairRequestSchema.safeParse(raw);
     if (!request.success || request.data.node !== context.peer)
       return refusal('bad_token', 'this is not a pairing request');
@@ -86,29 +92,17 @@ export class Inviter {
    */
   #redeem(request: PairRequest, context: PairContext): PairReply {
     const mesh = this.#mesh();
-    const inviter = this.#identity.nodeId;
-    const proof = {
-      exporter: context.exporter,
-      inviter,
-      joiner: context.peer,
-      invite: request.invite,
-    };
-    const proofOk = checkPairProof(this.#invites.secretOf(request.invite), proof, request.mac);
-    const redeemed = this.#invites.redeem(request.invite, context.peer, proofOk, nowMs());
+    const isProven = this.#provesSecret(request, context);
+    const redeemed = this.#invites.redeem(request.invite, context.peer, isProven, nowMs());
     if (!redeemed.ok) {
-      this.#log.warn('a join was refused', {
-        code: redeemed.error.code,
-        address: context.remoteAddress,
-      });
       const { code, message } = redeemed.error;
-      return code === 'bad_argument' ? refusal('internal', message) : refusal(code, message);
+      this.#log.warn('a join was refused', { code, address: context.remoteAddress });
+      return refusal(code === 'bad_argument' ? 'internal' : code, message);
     }
-    if (mesh.trust.revoked.has(context.peer)) {
-      const remedy = 'run `meshwork leave` on the joining machine, which makes a new one';
-      return refusal('not_permitted', `this key was revoked in the mesh for good: ${remedy}`);
-    }
-    if (!adminsOf(mesh.trust).includes(inviter))
-      return refusal('not_permitted', 'the inviting node is no admin of its mesh any more');
+
+    const obstacle = this.#whyNotLetIn(mesh, context.peer);
+    if (obstacle !== null) return refusal('not_permitted', obstacle);
+
     // There is a grant already if this joiner asks again because the reply was lost.
     if (redeemed.value.grant === null) {
       const grant = this.#makeGrant(mesh, request, context, redeemed.value);
@@ -120,19 +114,34 @@ export class Inviter {
       }
       this.#invites.granted(request.invite, grant.statement);
       mesh.roster.add(grant);
-      this.#log.info('a node joined', {
-        peer: context.peer,
-        name: request.name,
-        address: context.remoteAddress,
-      });
+      const { peer, remoteAddress: address } = context;
+      this.#log.info('a node joined', { peer, name: request.name, address });
     }
-    const statements = mesh.roster.machine.statementsFor([inviter, context.peer]);
-    const others = mesh.members.filter(
-      ({ id, state }) => id !== context.peer && id !== inviter && state === 'alive',
-    );
-    const peers = others.flatMap(({ addresses }) =>
-      addresses.map(({ host, port }) => ({ host, port })),
-    );
+    return this.#welcome(mesh, context.peer);
+  }
+
+  #provesSecret({ invite, mac }: PairRequest, { exporter, peer: joiner }: PairContext): boolean {
+    const session = { exporter, inviter: this.#identity.nodeId, joiner, invite };
+    return checkPairProof(this.#invites.secretOf(invite), session, mac);
+  }
+
+  /** Why even a valid invitation does not let the joiner in; null if it does. */
+  #whyNotLetIn({ trust }: Mesh, joiner: NodeId): string | null {
+    if (trust.revoked.has(joiner)) {
+      const remedy = 'run `meshwork leave` on the joining machine, which makes a new one';
+      return `this key was revoked in the mesh for good: ${remedy}`;
+    }
+    const isAdmin = adminsOf(trust).includes(this.#identity.nodeId);
+    return isAdmin ? null : 'the inviting node is no admin of its mesh any more';
+  }
+
+  /** The reply with which a new member can prove its membership, and find the others. */
+  #welcome(mesh: Mesh, joiner: NodeId): PairReply {
+    const inviter = this.#identity.nodeId;
+    const statements = mesh.roster.machine.statementsFor([inviter, joiner]);
+    const peers = mesh.members
+      .filter(({ id, state }) => id !== joiner && id !== inviter && state === 'alive')
+      .flatMap(({ addresses }) => addresses.map(({ host, port }) => ({ host, port })));
     return { t: 'pair.granted', statements, peers: peers.slice(0, PAIR_PEERS_MAX) };
   }
 
@@ -161,7 +170,7 @@ function refusal(
   code: Extract<PairReply, { t: 'pair.refused' }>['code'],
   message: string,
 ): PairReply {
-  return { t: 'pair.refused', code, message: message.slice(0, 490) };
+  return { t: 'pair.refused', code, message: message.slice(0, REFUSAL_CHARS_MAX) };
 }
 
 export function readToken(text: string): InviteToken {
@@ -170,61 +179,84 @@ export function readToken(text: string): InviteToken {
   return token.value;
 }
 
+interface JoinRequest {
+  readonly name: string;
+  readonly submitOnly: boolean;
+  /** These are tried before the addresses in the token. */
+  readonly addresses: readonly Address[];
+}
+
+interface Granted {
+  readonly statements: readonly VerifiedStatement[];
+  readonly roles: readonly Role[];
+  /** Where the other members are. */
+  readonly peers: readonly Address[];
+}
+
+export interface Joined extends Granted {
+  /** Where the inviter has answered. */
+  readonly address: Address;
+}
+
 /**
  * The joining side: tries the inviter's addresses in turn, proves the secret and checks the reply.
  * Stores nothing.
- * @returns what the reply grants, and the address at which the inviter answered
  */
 export async function joinMesh(
   transport: Pick<Mesh['transport'], 'pair'>,
   identity: Identity,
   token: InviteToken,
-  options: {
-    readonly name: string;
-    readonly submitOnly: boolean;
-    readonly addresses: readonly Address[];
-  },
-) {
-  const addresses = [...options.addresses, ...token.addresses];
-  const failures: string[] = [];
+  { name, submitOnly, addresses }: JoinRequest,
+): Promise<Joined> {
+  const { inviter, invite, secret } = token;
+  const joiner = identity.nodeId;
   // These are the roles that the joiner accepts. The invitation decides whether it becomes an
   // admin.
-  const wants: readonly Role[] = options.submitOnly ? ['submit', 'admin'] : ROLES;
-  const proof = { inviter: token.inviter, joiner: identity.nodeId, invite: token.invite };
-  for (const address of addresses) {
-    const answered = await transport.pair({
-      ...address,
-      expectedPeer: token.inviter,
-      makeRequest: (context): PairRequest => ({
-        t: 'pair.request',
-        protocol: context.protocol ?? PROTOCOLS.newest,
-        invite: token.invite,
-        node: identity.nodeId,
-        name: options.name,
-        wants: [...wants],
-        mac: makePairProof(token.secret, { ...proof, exporter: context.exporter }),
-      }),
-    });
+  const wants: readonly Role[] = submitOnly ? ['submit', 'admin'] : ROLES;
+  const makeRequest = ({ protocol, exporter }: PairContext): PairRequest => ({
+    t: 'pair.request',
+    protocol: protocol ?? PROTOCOLS.newest,
+    invite,
+    node: joiner,
+    name,
+    wants: [...wants],
+    mac: makePairProof(secret, { inviter, joiner, invite, exporter }),
+  });
+
+  const failures: string[] = [];
+  for (const address of [...addresses, ...token.addresses]) {
+    const answered = await transport.pair({ ...address, expectedPeer: inviter, makeRequest });
     if (answered.ok) return { ...checkReply(answered.value, identity, token, wants), address };
-    if (answered.error.kind === 'revoked') {
-      const remedy = `Run \`${cliCommand('leave')}\`, which makes a new one, and join with the same token`;
-      const text = `the key of this node was revoked in that mesh; nothing was changed. ${remedy}`;
-      throw new MeshError('not_permitted', text);
-    }
+    if (answered.error.kind === 'revoked') throw keyRevoked();
     failures.push(withAddress(answered.error, formatHostPort(address)));
   }
+  throw inviterUnreachable(failures);
+}
+
+function keyRevoked(): MeshError {
+  const remedy = `Run \`${cliCommand('leave')}\`, which makes a new one, and join with the same token`;
+  const text = `the key of this node was revoked in that mesh; nothing was changed. ${remedy}`;
+  return new MeshError('not_permitted', text);
+}
+
+function inviterUnreachable(failures: readonly string[]): MeshError {
   const tried = failures.length > 0 ? failures.join('; ') : 'the token names no address';
   const remedy =
     'Is it up, and is its port open? Another address can be given with --peer HOST:PORT';
   const text = `the inviting node could not be reached (${tried}); nothing was changed. ${remedy}`;
-  throw new MeshError('node_unreachable', text);
+  return new MeshError('node_unreachable', text);
 }
 
 const withAddress = ({ message, isCalledOff }: DialFailure, at: string): string =>
   isCalledOff === true ? `${at}: ${message}` : message;
 
 /** Checks that the grant makes this node a member, and gives it no role that it did not ask for. */
-function checkReply(raw: unknown, self: Identity, token: InviteToken, wants: readonly Role[]) {
+function checkReply(
+  raw: unknown,
+  self: Identity,
+  token: InviteToken,
+  wants: readonly Role[],
+): Granted {
   const reply = pairReplySchema.safeParse(raw);
   if (!reply.success)
     throw new MeshError(
@@ -232,6 +264,7 @@ function checkReply(raw: unknown, self: Identity, token: InviteToken, wants: rea
       'the inviting node answered with nonsense; nothing was changed',
     );
   if (reply.data.t === 'pair.refused') throw new MeshError(reply.data.code, reply.data.message);
+
   const statements = verifySet(reply.data.statements);
   const trust = evaluateTrust(statements, token.mesh, Date.now());
   const own = trust.members.get(self.nodeId);
@@ -240,6 +273,7 @@ function checkReply(raw: unknown, self: Identity, token: InviteToken, wants: rea
       'what the inviting node sent does not make this node a member of the mesh that the token names';
     throw new MeshError('bad_token', `${text}; nothing was changed`);
   }
+
   const unasked = own.roles.filter((role) => !wants.includes(role));
   if (unasked.length > 0) {
     const remedy = `Run \`${cliCommand('leave')}\` here, which makes a new key, and join with a new token`;

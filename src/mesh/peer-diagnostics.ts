@@ -31,7 +31,7 @@ export const withClock = (message: MemberMessage): MemberMessage =>
  */
 export class PeerDiagnostics {
   readonly #dials = new RecentMap<string, RecentMap<string, DialAnswer>>(PEERS_MAX);
-  readonly #clocks = new RecentMap<NodeId, readonly number[]>(PEERS_MAX);
+  readonly #clockSamples = new RecentMap<NodeId, readonly number[]>(PEERS_MAX);
   readonly #overloadedSince = new RecentMap<NodeId, number>(PEERS_MAX);
   readonly #stopped = new RecentMap<NodeId, true>(PEERS_MAX);
 
@@ -43,17 +43,19 @@ export class PeerDiagnostics {
   dialled(target: string, address: Address, failure: DialFailure | null): void {
     const answers = this.#dials.getOrCreate(target, () => new RecentMap(ADDRESSES_MAX));
     const at = formatHostPort(address);
-    answers.set(at, { address: at, ...(failure ?? { kind: 'linked', message: `${at} answered` }) });
+    const answer = failure ?? ({ kind: 'linked', message: `${at} answered` } as const);
+    answers.set(at, { address: at, ...answer });
   }
 
   onHeartbeat(peer: NodeId, { clock_ms: clockMs, load }: Heartbeat, nowMs: number): void {
     if (clockMs !== undefined) {
-      const samples = [...(this.#clocks.get(peer) ?? []), clockMs - Date.now()];
-      this.#clocks.set(peer, samples.slice(-CLOCK_SAMPLES_MAX));
+      const samples = [...(this.#clockSamples.get(peer) ?? []), clockMs - Date.now()];
+      this.#clockSamples.set(peer, samples.slice(-CLOCK_SAMPLES_MAX));
     }
-    if (load?.overloaded === false) this.#overloadedSince.delete(peer);
-    else if (load !== null && !this.#overloadedSince.has(peer))
-      this.#overloadedSince.set(peer, nowMs);
+
+    if (load === null) return;
+    if (!load.overloaded) this.#overloadedSince.delete(peer);
+    else if (!this.#overloadedSince.has(peer)) this.#overloadedSince.set(peer, nowMs);
   }
 
   linkUp(peer: NodeId): void {
@@ -72,7 +74,7 @@ export class PeerDiagnostics {
   linkDown(peer: NodeId, reason: string): void {
     if (isStopReason(reason)) this.#stopped.set(peer, true);
     this.#dials.delete(peer);
-    this.#clocks.delete(peer);
+    this.#clockSamples.delete(peer);
     this.#overloadedSince.delete(peer);
   }
 
@@ -84,7 +86,7 @@ export class PeerDiagnostics {
    * How far the peer's clock is ahead of this one; null if the peer does not tell, or has no link.
    */
   clockAheadMs(peer: NodeId): number | null {
-    const samples = this.#clocks.get(peer) ?? [];
+    const samples = this.#clockSamples.get(peer) ?? [];
     return samples.length === 0 ? null : Math.max(...samples);
   }
 

@@ -1,30 +1,12 @@
-// What a node stores about its mesh between starts: its incarnation number, its peers' last
-// addresses, and the roster (`trust.json`) with the signed statements that say who belongs to the
-// mesh.
+// What a node stores of its mesh between starts, besides the roster: its incarnation number, and
+// the last addresses of its peers.
 import { z } from 'zod';
-import {
-  type Logger,
-  MeshError,
-  type MeshId,
-  messageOf,
-  MIB,
-  type NodeId,
-  tryOrWarn,
-} from '../util/index.ts';
+import { type Logger, type NodeId, tryOrWarn } from '../util/index.ts';
 import { formatSshUrl, parseSshDestination } from '../platform/ssh.ts';
 import type { Address } from './transport/link-interface.ts';
-import { INCARNATION_MAX, memberAddressSchema } from '../protocol/membership.ts';
-import {
-  meshIdSchema,
-  nodeIdSchema,
-  type Statement,
-  STATEMENTS_MAX,
-  statementSchema,
-} from '../protocol/trust.ts';
+import { ADDRESSES_MAX, INCARNATION_MAX, memberAddressSchema } from '../protocol/membership.ts';
+import { nodeIdSchema } from '../protocol/trust.ts';
 import { readJsonFile, writeJsonFile } from '../platform/json-file.ts';
-import { ADDRESSES_MAX } from './known-addresses.ts';
-import { verifySet } from './identity/signatures.ts';
-import type { VerifiedStatement } from './rules/trust/authority.ts';
 
 /** Peers whose last addresses are kept: as many as a mesh has members. */
 const PEERS_KEPT_MAX = 1024;
@@ -139,74 +121,4 @@ export class AddressSaver {
     this.#hasSavedOne = known.length > 0;
     saveAddresses(this.#path, new Map(known), this.#log);
   }
-}
-
-/** The largest set of statements takes about 5 MiB. */
-const ROSTER_BYTES_MAX = 16 * MIB;
-
-const rosterSchema = z.strictObject({
-  version: z.literal(1),
-  mesh_id: meshIdSchema,
-  statements: z.array(statementSchema).min(1).max(STATEMENTS_MAX),
-  submit_only: z.boolean().optional(),
-});
-
-interface Roster {
-  readonly meshId: MeshId;
-  readonly statements: readonly VerifiedStatement[];
-  /**
-   * True after a join with `--submit-only`. Null if not, or in a file of the first release: then
-   * the grant decides.
-   */
-  readonly submitOnly: boolean | null;
-}
-
-/**
- * Reads `trust.json` and checks every signature. Null if there is no such file.
- * @throws MeshError `roster_corrupt`
- */
-export function loadRoster(path: string): Roster | null {
-  const read = readJsonFile(path, rosterSchema, ROSTER_BYTES_MAX);
-  if (!read.ok) throw corrupt(path, read.error.what, read.error.cause);
-  const roster = read.value;
-  if (roster === null) return null;
-  const statements = verifySet(roster.statements);
-  const invalid = roster.statements.length - statements.length;
-  if (invalid > 0)
-    throw corrupt(path, `holds ${invalid} statements that are not signed as they say`);
-  if (!statements.some(({ hash }) => hash === roster.mesh_id))
-    throw corrupt(path, 'lacks the first statement of its mesh');
-  return { meshId: roster.mesh_id, statements, submitOnly: roster.submit_only ?? null };
-}
-
-/**
- * Replaces the whole file or nothing. Then it is on the disk, readable by its owner alone.
- * @throws MeshError `io`
- */
-export function saveRoster(
-  path: string,
-  meshId: MeshId,
-  statements: readonly Statement[],
-  submitOnly: boolean,
-): void {
-  try {
-    // The field is written only if true: the first release rejects a file that has it, and the user
-    // may downgrade.
-    const later = submitOnly ? { submit_only: true } : {};
-    const roster = { version: 1, mesh_id: meshId, ...later, statements };
-    writeJsonFile(path, roster, { indent: 1, flush: true });
-  } catch (error) {
-    const what = `cannot write ${path} (${messageOf(error)})`;
-    throw new MeshError(
-      'io',
-      `${what}. The old file is unchanged. Check its folder's owner and free space`,
-      error,
-    );
-  }
-}
-
-function corrupt(path: string, what: string, cause?: unknown): MeshError {
-  const remedy =
-    'To go on, restore it from a backup, or move it away: the node then starts as a mesh of one and must be invited again';
-  return new MeshError('roster_corrupt', `${path} ${what}. Nothing was changed. ${remedy}`, cause);
 }

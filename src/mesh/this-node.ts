@@ -12,8 +12,8 @@ import type { Facts } from '../protocol/facts.ts';
 import type { AuditLog } from './audit/audit-log.ts';
 
 /**
- * The context that all parts of the daemon share. Each part's options extend it with the other
- * parts that it uses.
+ * What all services of the daemon share. The options of each extend this with the other services
+ * that it uses.
  */
 export interface ThisNode {
   readonly home: Home;

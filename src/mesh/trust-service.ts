@@ -1,5 +1,5 @@
 import type { LoadedIdentity } from './identity/identity.ts';
-import { saveRoster } from './stored-state.ts';
+import { saveRoster } from './identity/roster-file.ts';
 import { signGrant, verifyItems } from './identity/signatures.ts';
 import {
   type Logger,
@@ -46,7 +46,7 @@ export class TrustService {
   readonly machine: Omit<TrustMachine, 'step'>;
   readonly post: (input: TrustInput) => void;
   readonly #options: TrustServiceOptions;
-  readonly #remove: () => void;
+  readonly #leaveLoop: () => void;
   readonly #timer: NodeJS.Timeout;
 
   constructor(options: TrustServiceOptions) {
@@ -59,7 +59,7 @@ export class TrustService {
     );
     this.machine = machine;
     this.post = post;
-    this.#remove = remove;
+    this.#leaveLoop = remove;
     this.#timer = setInterval(() => this.#sync(), SYNC_MS);
   }
 
@@ -72,7 +72,7 @@ export class TrustService {
 
   stop(): void {
     clearInterval(this.#timer);
-    this.#remove();
+    this.#leaveLoop();
   }
 
   #carryOut(effect: TrustEffect): void {
@@ -114,12 +114,13 @@ export class TrustService {
    * random peer.
    */
   #sync(): void {
-    const { identity, log, linkedPeers } = this.#options;
+    const { identity, log, random, linkedPeers } = this.#options;
     for (const grant of this.machine.renewalsDue(linkedPeers(), Date.now())) {
       log.info('a grant is renewed', { peer: grant.node });
       this.add(signGrant(identity.identity, grant));
     }
-    const peer = pick(this.#options.random, this.#options.linkedPeers());
+
+    const peer = pick(random, linkedPeers());
     if (peer !== undefined) this.post({ kind: 'sync', peer });
   }
 }

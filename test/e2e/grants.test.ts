@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { loadOrCreateIdentity } from '../../src/mesh/identity/identity.ts';
-import { loadRoster, saveRoster } from '../../src/mesh/stored-state.ts';
+import { loadRoster, saveRoster } from '../../src/mesh/identity/roster-file.ts';
 import { signGrant } from '../../src/mesh/identity/signatures.ts';
 import type { Grant } from '../../src/protocol/trust.ts';
 import { TestMesh, type StatusJson, type TestNode } from '../fixtures/nodes.ts';

@@ -1,5 +1,6 @@
 // Explains where the hash chain of the audit log is broken: which lines are missing, inserted or
 // moved.
+
 /** The position of a line in the audit log. A segment is one of the log's files. */
 export interface LinePosition {
   readonly segment: string;
@@ -39,27 +40,30 @@ export function explainBreaks(
    * fault of its own.
    */
   const known = new Set<number>();
-  const originOf = new Map(breaks.map(({ at, prev }) => [at.index, indexes.get(prev)]));
+  /** For each line at a break, the index of the line that was written before it, if that exists. */
+  const writtenAfter = new Map(breaks.map(({ at, prev }) => [at.index, indexes.get(prev)]));
+
   for (const { at, isBeforeSound } of breaks) {
     const { index } = at;
-    const origin = originOf.get(index);
-    if (known.has(index) || (origin !== undefined && known.has(origin))) continue;
-    if (originOf.get(index + 1) === index - 1) {
+    const predecessor = writtenAfter.get(index);
+    if (known.has(index) || (predecessor !== undefined && known.has(predecessor))) continue;
+
+    if (writtenAfter.get(index + 1) === index - 1) {
       // The next line continues the one before this one, so this one does not belong here.
       known.add(index).add(index + 1);
-      explained.push(misplacedLine(at, origin !== undefined));
-    } else if (origin === undefined) {
+      explained.push(misplacedLine(at, predecessor !== undefined));
+    } else if (predecessor === undefined) {
       const what = isBeforeSound
         ? 'does not follow the line before it: lines between them are missing'
         : 'does not follow the line before it: that one was changed, or lines between them are missing';
       explained.push({ at, kind: 'missing', what });
-    } else if (origin > index) {
-      known.add(origin);
+    } else if (predecessor > index) {
+      known.add(predecessor);
       explained.push(misplacedLine(at, true));
     } else if (!known.has(index - 1)) {
-      // This line was written right after the line at `origin`, so whatever stands between them was
+      // This line was written right after its predecessor, so whatever stands between them was
       // inserted.
-      explained.push(misplacedLine(lines[origin + 1]?.at ?? at, false));
+      explained.push(misplacedLine(lines[predecessor + 1]?.at ?? at, false));
     }
   }
   return explained;

@@ -121,6 +121,7 @@ interface Line {
   readonly at: LinePosition;
   readonly hash: string;
   readonly prev: string | null;
+  /** Kept only of an `unread` line. */
   readonly text: string;
   /**
    * `sound`: its `sum` is right. `unproven`: it has no `sum`. `unread`: it does not end as LINE_END
@@ -139,62 +140,100 @@ function* parsedLines(segments: readonly Segment[]): Generator<Line> {
   }
 }
 
+/** What a walk through the lines has found. */
+interface Findings {
+  readonly faults: readonly Fault[];
+  /** `explainBreaks` has yet to make faults of these. */
+  readonly breaks: readonly ChainBreak[];
+  readonly cut: readonly LinePosition[];
+  readonly gaps: readonly AuditGap[];
+  readonly last: Line | undefined;
+  readonly hasLastWritten: boolean;
+}
+
 /**
- * Goes through the lines from the oldest to the newest, and collects what does not fit.
- * `hasFirstLine`: no older segment was rotated away, so the first line must be the first that was
- * ever written.
+ * @param hasFirstLine no older segment was rotated away, so the first line must be the first that
+ *   was ever written
+ * @param written as in `CheckOptions`
  */
-function checkChain(segments: readonly Segment[], hasFirstLine: boolean, written: string | null) {
+function checkChain(
+  segments: readonly Segment[],
+  hasFirstLine: boolean,
+  written: string | null,
+): Omit<AuditCheck, 'segments'> {
+  const found = walkChain(segments, hasFirstLine, written);
+  const { breaks, cut, gaps, last } = found;
+
+  // Only a damaged log is read a second time.
+  const ofBreaks = breaks.length > 0 ? explainBreaks(breaks, [...parsedLines(segments)]) : [];
+  const faults = [...found.faults, ...ofBreaks];
+  if (last !== undefined && !found.hasLastWritten && faults.length === 0)
+    faults.push({ at: last.at, kind: 'missing', what: END_MISSING });
+
+  const listed = faults.toSorted((a, b) => a.at.index - b.at.index).slice(0, LISTED_MAX);
+  const unlisted = ({ length }: readonly unknown[]): number => Math.max(0, length - LISTED_MAX);
+  return {
+    lines: (last?.at.index ?? -1) + 1,
+    faults: listed.map(auditFaultOf),
+    cut: cut.slice(0, LISTED_MAX).map(placeText),
+    gaps: gaps.slice(0, LISTED_MAX),
+    more: { faults: unlisted(faults), cut: unlisted(cut), gaps: unlisted(gaps) },
+    endsCut: last !== undefined && isCutOff(last),
+    last: last?.hash ?? NO_HASH,
+  };
+}
+
+/** Goes through the lines from the oldest to the newest, and collects what does not fit. */
+function walkChain(
+  segments: readonly Segment[],
+  hasFirstLine: boolean,
+  written: string | null,
+): Findings {
   const faults: Fault[] = [];
   const breaks: ChainBreak[] = [];
-  const cut: string[] = [];
+  const cut: LinePosition[] = [];
   const gaps: AuditGap[] = [];
   let before: Line | undefined;
   let last: Line | undefined;
   let hasLastWritten = written === null;
+
   for (const line of parsedLines(segments)) {
     before = last;
     last = line;
-    const { at, prev, state } = line;
     hasLastWritten ||= line.hash === written;
     if (line.gap !== undefined) gaps.push(line.gap);
+
     if (before?.state === 'unread') {
       // A daemon that starts after a crash continues the chain behind half a line.
-      if (prev === before.hash) cut.push(placeText(before.at));
+      if (line.prev === before.hash) cut.push(before.at);
       else faults.push({ at: before.at, ...CHANGED });
     }
-    if (state === 'changed') faults.push({ at, ...CHANGED });
-    if (state === 'changed' || prev === null) continue;
-    if (before === undefined && hasFirstLine && prev !== NO_HASH)
-      faults.push({ at, kind: 'missing', what: START_MISSING });
-    if ((before?.state === 'sound' || before?.state === 'unproven') && prev !== before.hash)
-      breaks.push({ at, prev, isBeforeSound: before.state === 'sound' });
+    if (line.state === 'changed') faults.push({ at: line.at, ...CHANGED });
+    if (before === undefined && hasFirstLine && isIntact(line) && line.prev !== NO_HASH)
+      faults.push({ at: line.at, kind: 'missing', what: START_MISSING });
+
+    const broken = before === undefined ? null : breakBetween(before, line);
+    if (broken !== null) breaks.push(broken);
   }
-  const endsCut = last?.state === 'unread' && isCutOff(last.text);
-  if (last !== undefined) {
-    // If the line before has a `sum`, this line was written with one, too.
-    const lostItsEnd =
-      last.state === 'unread' || (last.state === 'unproven' && before?.state === 'sound');
-    if (endsCut) cut.push(placeText(last.at));
-    else if (lostItsEnd) faults.push({ at: last.at, ...CHANGED });
-    // Only a damaged log is read a second time.
-    if (breaks.length > 0)
-      for (const fault of explainBreaks(breaks, [...parsedLines(segments)])) faults.push(fault);
-    if (!hasLastWritten && faults.length === 0)
-      faults.push({ at: last.at, kind: 'missing', what: END_MISSING });
-  }
-  const named = faults.toSorted((a, b) => a.at.index - b.at.index).slice(0, LISTED_MAX);
-  const beyond = ({ length }: readonly unknown[]): number => Math.max(0, length - LISTED_MAX);
-  return {
-    lines: (last?.at.index ?? -1) + 1,
-    faults: named.map(auditFaultOf),
-    cut: cut.slice(0, LISTED_MAX),
-    gaps: gaps.slice(0, LISTED_MAX),
-    more: { faults: beyond(faults), cut: beyond(cut), gaps: beyond(gaps) },
-    endsCut,
-    last: last?.hash ?? NO_HASH,
-  };
+
+  if (last !== undefined && isCutOff(last)) cut.push(last.at);
+  else if (last !== undefined && hasLostItsEnd(last, before))
+    faults.push({ at: last.at, ...CHANGED });
+  return { faults, breaks, cut, gaps, last, hasLastWritten };
 }
+
+const isIntact = ({ state }: Line): boolean => state === 'sound' || state === 'unproven';
+
+/** Null if the line follows the one before it, or if either is damaged, which says enough. */
+function breakBetween(before: Line, line: Line): ChainBreak | null {
+  const { at, prev } = line;
+  if (!isIntact(before) || !isIntact(line) || prev === null || prev === before.hash) return null;
+  return { at, prev, isBeforeSound: before.state === 'sound' };
+}
+
+/** If the line before has a `sum`, the last line was written with one, too. */
+const hasLostItsEnd = (last: Line, before: Line | undefined): boolean =>
+  last.state === 'unread' || (last.state === 'unproven' && before?.state === 'sound');
 
 function auditFaultOf({ at, kind, what }: Fault): AuditFault {
   return { segment: at.segment, line: at.line, kind, found: `${placeText(at)} ${what}` };
@@ -206,23 +245,28 @@ function parseLine(at: LinePosition, bytes: Buffer): Line {
   // adds it.
   const whole = text.endsWith('\n') ? bytes : Buffer.concat([bytes, Buffer.from('\n')]);
   const hash = hashOf(whole);
-  const [end, sumPart = '', sum, prev] = LINE_END.exec(text.slice(-LINE_END_BYTES)) ?? [];
+
+  const [end, sumField = '', sum, prev] = LINE_END.exec(text.slice(-LINE_END_BYTES)) ?? [];
   if (end === undefined || prev === undefined)
     return { at, hash, prev: null, text, state: 'unread' };
   if (sum === undefined) return { at, hash, prev, text: '', state: 'unproven' };
+
   const start = text.length - end.length;
-  const rest = Buffer.concat([whole.subarray(0, start), whole.subarray(start + sumPart.length)]);
+  const rest = Buffer.concat([whole.subarray(0, start), whole.subarray(start + sumField.length)]);
   if (sumOf(rest) !== sum) return { at, hash, prev, text: '', state: 'changed' };
-  const [, until, entries, since = ''] = GAP.exec(text) ?? [];
-  const gap =
-    until === undefined
-      ? undefined
-      : { segment: at.segment, line: at.line, entries: Number(entries), since, until };
-  return { at, hash, prev, text: '', state: 'sound', gap };
+  return { at, hash, prev, text: '', state: 'sound', gap: gapReportedIn(text, at) };
 }
 
-/** Whether the text is an incomplete line, as a crash, a full disk or a power failure leaves it. */
-const isCutOff = (text: string): boolean =>
-  text.length <= LINE_BYTES_MAX && !text.trimEnd().endsWith('}') && !PREV.test(text);
+function gapReportedIn(text: string, { segment, line }: LinePosition): AuditGap | undefined {
+  const [, until, entries, since = ''] = GAP.exec(text) ?? [];
+  if (until === undefined) return undefined;
+  return { segment, line, entries: Number(entries), since, until };
+}
+
+/** Whether the line is incomplete, as a crash, a full disk or a power failure leaves it. */
+function isCutOff({ state, text }: Line): boolean {
+  if (state !== 'unread') return false;
+  return text.length <= LINE_BYTES_MAX && !text.trimEnd().endsWith('}') && !PREV.test(text);
+}
 
 const placeText = ({ segment, line }: LinePosition): string => `${segment}, line ${line}`;

@@ -82,12 +82,14 @@ export class ChainedLog {
   #gap: Gap | null = null;
   /** All entries that could not be written since the log was opened. */
   #lost: Gap | null = null;
+  /** Why the last write has failed. */
   #cause = '';
 
   constructor(path: string, options: Rotation, log: Logger) {
     this.#path = path;
     this.#log = log;
     this.#file = new RotatingFile(path, options);
+
     const found = checkAudit(path, { newestOnly: true });
     const [fault] = found.faults;
     if (fault !== undefined) log.error('the audit log is not whole', { path, found: fault.found });
@@ -101,6 +103,7 @@ export class ChainedLog {
   append(entry: AuditEntry): void {
     const at = new Date().toISOString();
     if (this.#write(at, [{ at, ...entry, ...shortenedCommand(entry) }])) return;
+
     const oneMore = (gap: Gap | null): Gap => ({
       entries: (gap?.entries ?? 0) + 1,
       since: gap?.since ?? at,
@@ -141,14 +144,15 @@ export class ChainedLog {
    * @returns false if nothing was written
    */
   #write(at: string, entries: readonly { readonly at: string }[]): boolean {
+    const bodies = this.#gap === null ? entries : [gapEntry(at, this.#gap), ...entries];
+    const lines: Buffer[] = [];
     let last = this.#lastHash;
-    const lines = [...(this.#gap === null ? [] : [gapEntry(at, this.#gap)]), ...entries].map(
-      (entry) => {
-        const line = chainedLine(entry, last);
-        last = hashOf(line);
-        return line;
-      },
-    );
+    for (const body of bodies) {
+      const line = chainedLine(body, last);
+      lines.push(line);
+      last = hashOf(line);
+    }
+
     try {
       this.#file.append(Buffer.concat(lines));
     } catch (error) {
@@ -161,6 +165,7 @@ export class ChainedLog {
         });
       return false;
     }
+
     this.#lastHash = last;
     this.#gap = null;
     return true;

@@ -37,6 +37,7 @@ export function openSegments(path: string): readonly Segment[] {
     if (opened.length > 0 && opened.every(isSame)) return opened;
     closeSegments(opened);
   }
+
   const why = 'no node was started there, or somebody removed its audit log';
   const remedy = `Name the node's folder with --home or MESHWORK_HOME, or start a node there with \`${cliCommand('up')}\``;
   throw new MeshError('io', `there is no ${path}: ${why}. ${remedy}`);
@@ -88,12 +89,14 @@ export function* linesOf({ fd }: Segment): Generator<Buffer> {
     if (chunk.length === 0) break;
     at += chunk.length;
     rest = Buffer.concat([rest, chunk]);
+
     let start = 0;
     for (let end = rest.indexOf(NEWLINE); end >= 0; end = rest.indexOf(NEWLINE, start)) {
       if (!isSkipping) yield rest.subarray(start, end + 1);
       isSkipping = false;
       start = end + 1;
     }
+
     rest = isSkipping ? Buffer.alloc(0) : rest.subarray(start);
     if (rest.length > LINE_BYTES_MAX) {
       yield rest;

@@ -50,26 +50,35 @@ export class DatagramGate {
   check(datagram: Buffer, source: string, nowMs: number): DatagramClass {
     if (datagram.byteLength < HEADER_BYTES) return { kind: 'irrelevant' };
     const isResponse = ((datagram[2] ?? 0) & RESPONSE_BIT) !== 0;
-    const text = datagram.toString('latin1', 0, DATAGRAM_BYTES_MAX).toLowerCase();
+    if (!this.#concernsThisNode(datagram, source, isResponse)) return { kind: 'irrelevant' };
+    if (isOversized(datagram) || !this.#isWithinRate(source, nowMs)) return { kind: 'excess' };
+    return { kind: isResponse ? 'response' : 'query' };
+  }
+
+  #concernsThisNode(datagram: Buffer, source: string, isResponse: boolean): boolean {
     // The first occurrence of a label is plain text, and only later ones are compressed (RFC 1035
     // §4.1.4).
+    const text = datagram.toString('latin1', 0, DATAGRAM_BYTES_MAX).toLowerCase();
     const isOurType = text.includes(TYPE_LABEL);
     const isAboutUs = text.includes(this.#ownLabel);
+    if (!isResponse) return isOurType || isAboutUs || text.includes(LISTING_LABEL);
+
     // Multicast returns this node's own responses to it. Those from elsewhere show a double.
-    const isRelevant = isResponse
-      ? isOurType && !(isAboutUs && this.#isOwnSource(source))
-      : isOurType || isAboutUs || text.includes(LISTING_LABEL);
-    if (!isRelevant) return { kind: 'irrelevant' };
-    const records = COUNTS_AT.reduce((sum, offset) => sum + datagram.readUInt16BE(offset), 0);
-    if (datagram.byteLength > DATAGRAM_BYTES_MAX || records > RECORDS_MAX)
-      return { kind: 'excess' };
+    return isOurType && !(isAboutUs && this.#isOwnSource(source));
+  }
+
+  #isWithinRate(source: string, nowMs: number): boolean {
     const ofSource = this.#sources.getOrCreate(
       source,
       () => new TokenBucket(SOURCE_PER_SECOND_MAX, SOURCE_BURST_MAX, nowMs),
     );
-    if (!ofSource.take(nowMs) || !this.#all.take(nowMs)) return { kind: 'excess' };
-    return { kind: isResponse ? 'response' : 'query' };
+    return ofSource.take(nowMs) && this.#all.take(nowMs);
   }
+}
+
+function isOversized(datagram: Buffer): boolean {
+  const records = COUNTS_AT.reduce((sum, offset) => sum + datagram.readUInt16BE(offset), 0);
+  return datagram.byteLength > DATAGRAM_BYTES_MAX || records > RECORDS_MAX;
 }
 
 /** A label as it appears in a packet: its length, then its characters. */

@@ -3,7 +3,7 @@ import { assert, HOUR_MS, type Logger, messageOf, MS_PER_SECOND } from '../../ut
 import type { Announcement, DiscoveryHandlers, DiscoveryState } from './discovery-interface.ts';
 import { fromThreadSchema, MESSAGE_CHARS_MAX, type ToThread } from './worker-messages.ts';
 import { waitUpTo } from '../../platform/pause.ts';
-import { isAnyHost } from '../known-addresses.ts';
+import { isAnyHost } from '../own-addresses.ts';
 
 const TIMING = {
   pingMs: 5 * MS_PER_SECOND,
@@ -40,7 +40,7 @@ export class Discovery {
   #thread: Worker | null = null;
   #isStopped = false;
   #stateText = '';
-  #unanswered = 0;
+  #unansweredPings = 0;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(options: DiscoveryOptions) {
@@ -88,38 +88,33 @@ export class Discovery {
     if (this.#isStopped || this.#started === null) return;
     let thread: Worker;
     try {
-      thread = new Worker(this.#workerUrl, {
-        name: 'mdns',
-        workerData: this.#started.settings,
-        resourceLimits: RESOURCE_LIMITS,
-        // The library prints to stdout and stderr. Its output goes to the log instead.
-        stdout: true,
-        stderr: true,
-        // The thread reads packets from the network, so it gets neither the daemon's environment
-        // nor its flags.
-        env: {},
-        execArgv: [],
-      });
+      thread = newThread(this.#workerUrl, this.#started.settings);
     } catch (error) {
       return this.#restartAfter(messageOf(error));
     }
+
     this.#thread = thread;
-    this.#unanswered = 0;
+    this.#unansweredPings = 0;
+    this.#listenTo(thread);
+    thread.unref();
+    this.#setTimer(this.#timing.startMsMax, () =>
+      this.#onThreadLost(thread, 'its thread did not start in time'),
+    );
+  }
+
+  #listenTo(thread: Worker): void {
     thread.once('online', () => thread === this.#thread && this.#keepPinging(thread));
     thread.on('message', (message: unknown) => this.#onMessage(thread, message));
     thread.on('messageerror', (error) => this.#onThreadLost(thread, messageOf(error)));
     thread.on('error', (error) => this.#onThreadLost(thread, messageOf(error)));
     thread.on('exit', (code) => this.#onThreadLost(thread, `its thread ended with code ${code}`));
+
     for (const output of [thread.stdout, thread.stderr]) {
       output.on('data', (text) =>
         this.#log.debug('mdns: output', { text: String(text).slice(0, MESSAGE_CHARS_MAX) }),
       );
       output.on('error', (error) => this.#log.debug('mdns: output', { error: error.message }));
     }
-    thread.unref();
-    this.#setTimer(this.#timing.startMsMax, () =>
-      this.#onThreadLost(thread, 'its thread did not start in time'),
-    );
   }
 
   /**
@@ -128,9 +123,9 @@ export class Discovery {
    */
   #keepPinging(thread: Worker): void {
     this.#setTimer(this.#timing.pingMs, () => {
-      if (this.#unanswered >= UNANSWERED_PINGS_MAX)
+      if (this.#unansweredPings >= UNANSWERED_PINGS_MAX)
         return this.#onThreadLost(thread, 'its thread did not answer');
-      this.#unanswered += 1;
+      this.#unansweredPings += 1;
       this.#post({ t: 'ping' });
       this.#keepPinging(thread);
     });
@@ -140,7 +135,8 @@ export class Discovery {
     if (thread !== this.#thread || this.#started === null || this.#isStopped) return;
     const parsed = fromThreadSchema.safeParse(raw);
     if (!parsed.success) return this.#onThreadLost(thread, 'its thread sent something malformed');
-    this.#unanswered = 0;
+    this.#unansweredPings = 0;
+
     const message = parsed.data;
     switch (message.t) {
       case 'pong':
@@ -198,6 +194,21 @@ export class Discovery {
   }
 }
 
+function newThread(url: URL, settings: Announcement): Worker {
+  return new Worker(url, {
+    name: 'mdns',
+    workerData: settings,
+    resourceLimits: RESOURCE_LIMITS,
+    // The library prints to stdout and stderr. Its output goes to the log instead.
+    stdout: true,
+    stderr: true,
+    // The thread reads packets from the network, so it gets neither the daemon's environment nor
+    // its flags.
+    env: {},
+    execArgv: [],
+  });
+}
+
 export const RESTARTS_PER_HOUR_MAX = 10;
 const DELAY_MS_MAX = 60 * MS_PER_SECOND;
 
@@ -220,9 +231,11 @@ export class RestartBudget {
   next(nowMs: number, random: number): number {
     this.#restartsMs = this.#restartsMs.filter((atMs) => nowMs - atMs < HOUR_MS);
     const recent = this.#restartsMs.length;
-    const oldest = this.#restartsMs[recent - RESTARTS_PER_HOUR_MAX];
     const backoffMs = Math.min(this.#firstDelayMs * 2 ** recent, DELAY_MS_MAX) * (0.5 + random);
-    const delayMs = Math.max(backoffMs, oldest === undefined ? 0 : oldest + HOUR_MS - nowMs);
+
+    const oldest = this.#restartsMs[recent - RESTARTS_PER_HOUR_MAX];
+    const untilAllowedMs = oldest === undefined ? 0 : oldest + HOUR_MS - nowMs;
+    const delayMs = Math.max(backoffMs, untilAllowedMs);
     this.#restartsMs.push(nowMs + delayMs);
     return delayMs;
   }

@@ -23,7 +23,7 @@ export const ADDRESSES_MAX = 4;
 export const REPEAT_MS = 30_000;
 
 /** An mDNS answer as it came from the network. Nothing in it is authenticated or checked yet. */
-export interface Sighting {
+export interface MdnsAnswer {
   readonly id: unknown;
   /** Nodes of earlier releases announce no name. */
   readonly name?: unknown;
@@ -57,28 +57,29 @@ export class HintFilter {
    * @returns hints in the order in which to dial them; none for an invalid answer, a recent repeat
    *   or a flood
    */
-  offer(sighting: Sighting, nowMs: number): readonly PeerHint[] {
-    const { id, name, port, source } = sighting;
-    if (typeof id !== 'string' || !isNodeId(id)) return [];
-    if (typeof port !== 'number' || !Number.isInteger(port) || port < 1 || port > 65_535) return [];
-    const claimed = [...sighting.addresses].sort((a, b) => isIP(a) - isIP(b));
-    const hosts = [...new Set([source, ...claimed])].filter(isDialable).slice(0, ADDRESSES_MAX);
-    if (hosts.length === 0) return [];
+  offer(answer: MdnsAnswer, nowMs: number): readonly PeerHint[] {
+    const { id, name, port, source } = answer;
+    const hosts = dialableHostsOf(answer);
+    if (typeof id !== 'string' || !isNodeId(id) || !isPort(port) || hosts.length === 0) return [];
+    const claimedName = typeof name === 'string' && isNodeName(name) ? name : null;
 
     const key = `${id} ${source} ${port}`;
-    const claimedName = typeof name === 'string' && isNodeName(name) ? name : null;
-    const claims = [claimedName, ...hosts].join(' ');
+    const heard = { source, claims: [claimedName, ...hosts].join(' '), forwardedMs: nowMs };
     const before = this.#known.get(key);
+    const isDue = before === undefined ? this.#hasRoomFor(source) : isNews(heard, before);
+    if (isDue && this.#rate.take(nowMs)) {
+      this.#known.set(key, heard);
+      return hosts.map((host) => ({ host, port, claimedId: id, claimedName }));
+    }
+
+    // The announcement was heard just now, so it is the last one to be dropped.
+    if (before !== undefined) this.#known.set(key, before);
+    return [];
+  }
+
+  #hasRoomFor(source: string): boolean {
     const ofSource = [...this.#known.values()].filter((known) => known.source === source);
-    if (before === undefined && ofSource.length >= KNOWN_PER_SOURCE_MAX) return [];
-    const isDue = before?.claims !== claims || nowMs - before.forwardedMs >= REPEAT_MS;
-    const forwards = isDue && this.#rate.take(nowMs);
-    if (before === undefined && !forwards) return [];
-    this.#known.set(
-      key,
-      forwards || before === undefined ? { source, claims, forwardedMs: nowMs } : before,
-    );
-    return forwards ? hosts.map((host) => ({ host, port, claimedId: id, claimedName })) : [];
+    return ofSource.length < KNOWN_PER_SOURCE_MAX;
   }
 
   /**
@@ -90,6 +91,18 @@ export class HintFilter {
     for (const key of keys) this.#known.delete(key);
     return keys.length > 0;
   }
+}
+
+const isNews = (heard: Known, before: Known): boolean =>
+  heard.claims !== before.claims || heard.forwardedMs - before.forwardedMs >= REPEAT_MS;
+
+const isPort = (port: unknown): port is number =>
+  typeof port === 'number' && Number.isInteger(port) && port >= 1 && port <= 65_535;
+
+/** The packet's source first, then the claimed addresses, those of IPv4 before those of IPv6. */
+function dialableHostsOf({ source, addresses }: MdnsAnswer): string[] {
+  const claimed = addresses.toSorted((a, b) => isIP(a) - isIP(b));
+  return [...new Set([source, ...claimed])].filter(isDialable).slice(0, ADDRESSES_MAX);
 }
 
 /**

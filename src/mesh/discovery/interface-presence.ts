@@ -4,8 +4,9 @@ import { isIPv6 } from 'node:net';
 import { Bonjour, type Browser, type Service } from 'bonjour-service';
 import { assert, messageOf, MS_PER_SECOND, systemCodeOf } from '../../util/index.ts';
 import type { DatagramGate } from './datagram-gate.ts';
-import type { Sighting } from './hint-filter.ts';
+import type { MdnsAnswer } from './hint-filter.ts';
 import type { LanInterface } from './interfaces.ts';
+import type { QuerySchedule } from './query-schedule.ts';
 import type { Announcement } from './discovery-interface.ts';
 
 const SERVICE = { type: 'meshwork', protocol: 'tcp' } as const;
@@ -38,8 +39,7 @@ type PresenceState =
   | { readonly kind: 'failed'; readonly message: string };
 
 interface PresenceOptions {
-  /** The network interface, not a link between nodes. */
-  readonly link: LanInterface;
+  readonly lan: LanInterface;
   readonly settings: Announcement;
   /** Addresses to announce on this interface. If empty, this node only searches. */
   readonly advertised: readonly string[];
@@ -53,7 +53,7 @@ interface PresenceOptions {
    * too.
    */
   readonly isForeignSource: (source: string) => boolean;
-  readonly onSighting: (sighting: Sighting) => void;
+  readonly onAnswer: (answer: MdnsAnswer) => void;
   /** Gets the names of nodes that said goodbye, unchecked. */
   readonly onGoodbye: (names: readonly string[]) => void;
   readonly onExcess: () => void;
@@ -116,40 +116,30 @@ export class InterfacePresence {
       bind: '0.0.0.0',
     };
     this.#bonjour = new Bonjour(mdnsOptions, (error: unknown) => this.#onSent(error));
+
     const inner = innerMdnsOf(this.#bonjour);
     // Emitted twice if the port is taken, whatever callback the library has. Unhandled, it would
     // end the thread.
     inner.on('error', (error: unknown) => this.#fail(error));
     inner.on('warning', (error: unknown) => (this.#warning = messageOf(error)));
-    inner.on('response', ({ answers = [] }: DnsPacket) => {
-      const goodbyes = answers.filter(
-        ({ type, ttl, name }) => type === 'PTR' && ttl === 0 && name === SERVICE_NAME,
-      );
-      if (goodbyes.length > 0)
-        options.onGoodbye(goodbyes.map(({ data }) => String(data).split('.')[0] ?? ''));
-    });
-    const send = inner.send;
-    inner.send = (packet, to, sent) => {
-      const then = typeof to === 'function' ? (to as SendCallback) : sent;
-      send(this.#withoutForeignRecords(packet), typeof to === 'function' ? null : to, (error) => {
-        this.#onSent(error);
-        then?.(error);
-      });
-    };
+    inner.on('response', (packet: DnsPacket) => this.#reportGoodbyes(packet));
+    this.#guardSending(inner);
     inner.once('ready', () => this.#announceAndSearch());
   }
 
   state(): PresenceState {
     const failed = (why: string): PresenceState => ({
       kind: 'failed',
-      message: `${this.#options.link.name}: ${why}`,
+      message: `${this.#options.lan.name}: ${why}`,
     });
     if (this.#fatal !== null) return failed(this.#fatal);
     if (this.#sendError !== null) return failed(`cannot send multicast (${this.#sendError})`);
-    if (this.#isSettled && (!this.#hasReceived || this.#unechoedQueries > UNECHOED_QUERIES_MAX))
-      return failed(
-        `multicast seems to be blocked${this.#warning === null ? '' : ` (${this.#warning})`}`,
-      );
+
+    const hearsNothing = !this.#hasReceived || this.#unechoedQueries > UNECHOED_QUERIES_MAX;
+    if (this.#isSettled && hearsNothing) {
+      const warning = this.#warning === null ? '' : ` (${this.#warning})`;
+      return failed(`multicast seems to be blocked${warning}`);
+    }
     return { kind: this.#hasReceived ? 'up' : 'opening' };
   }
 
@@ -189,6 +179,7 @@ export class InterfacePresence {
         this.#bonjour.unpublishAll(() => resolve());
       });
     }
+
     // The socket may have failed during the goodbye.
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -201,9 +192,9 @@ export class InterfacePresence {
    * interface.
    */
   #bindAddress(): string {
-    const { advertised, link } = this.#options;
+    const { advertised, lan } = this.#options;
     const only = advertised.length === 1 ? advertised[0] : undefined;
-    return only === undefined || isIPv6(only) ? link.address : only;
+    return only === undefined || isIPv6(only) ? lan.address : only;
   }
 
   /**
@@ -227,25 +218,45 @@ export class InterfacePresence {
     socket.emit = guarded as Socket['emit'];
   }
 
+  /** Corrects all packets that the library sends, and notes whether they could be sent. */
+  #guardSending(inner: InnerMdns): void {
+    const send = inner.send;
+    inner.send = (packet, to, sent) => {
+      // Without a receiver, the library passes its callback in that place.
+      const hasReceiver = typeof to !== 'function';
+      const then = hasReceiver ? sent : (to as SendCallback);
+      send(this.#withoutForeignRecords(packet), hasReceiver ? to : null, (error) => {
+        this.#onSent(error);
+        then?.(error);
+      });
+    };
+  }
+
+  #reportGoodbyes({ answers = [] }: DnsPacket): void {
+    const names = answers
+      .filter(({ type, ttl, name }) => type === 'PTR' && ttl === 0 && name === SERVICE_NAME)
+      .map(({ data }) => String(data).split('.')[0] ?? '');
+    if (names.length > 0) this.#options.onGoodbye(names);
+  }
+
   /**
    * Whether the library may get a packet. Also notes that multicast works, and which queries others
    * have sent.
    */
   #admits(datagram: Buffer, source: string): boolean {
-    const { gate, isForeignSource, link } = this.#options;
+    const { gate, isForeignSource, lan } = this.#options;
     if (this.#isClosed || isForeignSource(source)) return false;
+
     this.#unechoedQueries = 0;
     if (!this.#hasReceived) {
       this.#hasReceived = true;
       this.#options.onChange();
     }
+
     const { kind } = gate.check(datagram, source, performance.now());
     if (kind === 'excess') this.#options.onExcess();
-    if (
-      kind === 'query' &&
-      !link.addresses.includes(source) &&
-      datagram.readUInt16BE(KNOWN_ANSWERS_AT) === 0
-    )
+    const isForeignQuery = kind === 'query' && !lan.addresses.includes(source);
+    if (isForeignQuery && datagram.readUInt16BE(KNOWN_ANSWERS_AT) === 0)
       this.#foreignQueryMs = performance.now();
     return kind === 'query' || kind === 'response';
   }
@@ -253,31 +264,30 @@ export class InterfacePresence {
   #announceAndSearch(): void {
     if (this.#isClosed) return;
     this.#isReady = true;
-    const { settings, advertised } = this.#options;
-    if (advertised.length > 0) {
-      this.#bonjour.publish({
-        ...SERVICE,
-        name: settings.nodeId,
-        host: `${settings.nodeId}.local`,
-        port: settings.port,
-        // Node ids are unique, so no probe for name conflicts is needed. After a conflict, the
-        // library would send a goodbye packet for the name's first owner.
-        probe: false,
-        disableIPv6: !advertised.some((address) => isIPv6(address)),
-        txt: {
-          id: settings.nodeId,
-          name: settings.name,
-          port: settings.port,
-          version: settings.productVersion,
-        },
-      });
-    }
+    if (this.#options.advertised.length > 0) this.#announce();
     this.#query();
+
     const settled = (): void => {
       this.#isSettled = true;
       this.#options.onChange();
     };
     this.#timers.push(setTimeout(settled, SETTLE_MS));
+  }
+
+  #announce(): void {
+    const { settings, advertised } = this.#options;
+    const { nodeId, name, port, productVersion } = settings;
+    this.#bonjour.publish({
+      ...SERVICE,
+      name: nodeId,
+      host: `${nodeId}.local`,
+      port,
+      // Node ids are unique, so no probe for name conflicts is needed. After a conflict, the
+      // library would send a goodbye packet for the name's first owner.
+      probe: false,
+      disableIPv6: !advertised.some((address) => isIPv6(address)),
+      txt: { id: nodeId, name, port, version: productVersion },
+    });
   }
 
   /**
@@ -297,20 +307,20 @@ export class InterfacePresence {
     this.#unechoedQueries += 1;
     // The library sends the first query when the browser is made.
     if (this.#browser !== null) return this.#browser.update();
-    const report = (service: Service): void => this.#reportSighting(service);
+    const report = (service: Service): void => this.#reportAnswer(service);
     this.#browser = this.#bonjour
       .find(SERVICE, report)
       .on('srv-update', report)
       .on('txt-update', report);
   }
 
-  #reportSighting(service: Service): void {
+  #reportAnswer(service: Service): void {
     if (this.#browser !== null) forgetServices(this.#browser);
     const source = service.referer?.address;
     const id: unknown = service.txt?.id;
     if (source === undefined || id !== service.name) return;
     const { port, addresses = [] } = service;
-    this.#options.onSighting({ id, name: service.txt?.name, port, source, addresses });
+    this.#options.onAnswer({ id, name: service.txt?.name, port, source, addresses });
   }
 
   /**
@@ -365,27 +375,4 @@ function innerMdnsOf(bonjour: Bonjour): InnerMdns {
     'this version of bonjour-service has another inside',
   );
   return mdns as InnerMdns;
-}
-
-const FIRST_WAIT_MS = 1 * MS_PER_SECOND;
-export const WAIT_MS_MAX = 3600 * MS_PER_SECOND;
-
-/**
- * When to query an interface again (RFC 6762 §5.2): each wait is at least twice the last, up to an
- * hour.
- */
-export class QuerySchedule {
-  #lastQueryMs = Number.NEGATIVE_INFINITY;
-  waitMs = 0;
-
-  isDue(nowMs: number): boolean {
-    return nowMs - this.#lastQueryMs >= this.waitMs;
-  }
-
-  noteQuery(nowMs: number): void {
-    const waitedMs =
-      this.waitMs === 0 ? FIRST_WAIT_MS / 2 : Math.max(this.waitMs, nowMs - this.#lastQueryMs);
-    this.waitMs = Math.min(2 * waitedMs, WAIT_MS_MAX);
-    this.#lastQueryMs = nowMs;
-  }
 }

@@ -27,7 +27,7 @@ export function listInterfaces(all: Interfaces = networkInterfaces()): LanInterf
   const found = Object.entries(all).flatMap(
     ([name, infos = []]) => toLanInterface(name, infos) ?? [],
   );
-  const rank = (link: LanInterface): number => (VIRTUAL.test(link.name) ? 1 : 0);
+  const rank = (lan: LanInterface): number => (VIRTUAL.test(lan.name) ? 1 : 0);
   return found.sort((a, b) => rank(a) - rank(b)).slice(0, INTERFACES_MAX);
 }
 
@@ -35,12 +35,14 @@ function toLanInterface(name: string, infos: readonly NetworkInterfaceInfo[]): L
   const usable = infos.filter((info) => !info.internal);
   const ipv4 = usable.filter((info) => info.family === 'IPv4');
   if (ipv4[0] === undefined) return null;
+
   const subnets = new BlockList();
   for (const { cidr } of ipv4) {
     const [network, prefix] = (cidr ?? '').split('/');
     if (network !== undefined && prefix !== undefined)
       subnets.addSubnet(network, Number(prefix), 'ipv4');
   }
+
   return {
     name,
     address: ipv4[0].address,

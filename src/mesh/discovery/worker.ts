@@ -5,9 +5,10 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert, MS_PER_SECOND } from '../../util/index.ts';
 import { DatagramGate } from './datagram-gate.ts';
-import { HintFilter, type Sighting } from './hint-filter.ts';
-import { InterfacePresence, QuerySchedule } from './interface-presence.ts';
+import { HintFilter, type MdnsAnswer } from './hint-filter.ts';
+import { InterfacePresence } from './interface-presence.ts';
 import { isLoopback, listInterfaces, type LanInterface } from './interfaces.ts';
+import { QuerySchedule } from './query-schedule.ts';
 import { MESSAGE_CHARS_MAX, type FromThread, type ToThread } from './worker-messages.ts';
 import type { Announcement } from './discovery-interface.ts';
 
@@ -28,19 +29,16 @@ const settings = workerData as Announcement;
 const { nodeId, onlyHost } = settings;
 const filter = new HintFilter(performance.now());
 const gate = new DatagramGate(nodeId, performance.now(), (source) =>
-  links.some(({ addresses }) => addresses.includes(source)),
+  lans.some(({ addresses }) => addresses.includes(source)),
 );
-/**
- * The mDNS socket of each network interface (here called a link). This map and the next use its
- * `key`.
- */
+/** The mDNS socket of each network interface. This map and the next use its `key`. */
 const presences = new Map<string, InterfacePresence>();
 const schedules = new Map<string, QuerySchedule>();
-let links: readonly LanInterface[] = [];
+let lans: readonly LanInterface[] = [];
 let checkTimer: NodeJS.Timeout | undefined;
 let refreshTimer: NodeJS.Timeout | undefined;
-let reported = '';
-let excess = 0;
+let reportedState = '';
+let droppedPackets = 0;
 let noticeMs = Number.NEGATIVE_INFINITY;
 
 /**
@@ -79,44 +77,44 @@ function checkRegularly(): void {
 
 /** Announces this node on new interfaces, and no longer on those that are gone. */
 function updateInterfaces(needsNewSocket: (presence: InterfacePresence) => boolean): void {
-  links = listInterfaces();
-  const wanted = new Set(links.map(({ key }) => key));
+  lans = listInterfaces();
+  const wanted = new Set(lans.map(({ key }) => key));
   for (const [key, presence] of presences) {
     if (wanted.has(key) && !needsNewSocket(presence)) continue;
     presences.delete(key);
     void presence.close(false);
   }
   for (const key of schedules.keys()) if (!wanted.has(key)) schedules.delete(key);
-  for (const link of links)
-    if (!presences.has(link.key)) presences.set(link.key, openPresence(link));
+
+  for (const lan of lans) if (!presences.has(lan.key)) presences.set(lan.key, openPresence(lan));
   reportState();
 }
 
-function openPresence(link: LanInterface): InterfacePresence {
-  const schedule = schedules.get(link.key) ?? new QuerySchedule();
-  schedules.set(link.key, schedule);
+function openPresence(lan: LanInterface): InterfacePresence {
+  const schedule = schedules.get(lan.key) ?? new QuerySchedule();
+  schedules.set(lan.key, schedule);
   return new InterfacePresence({
-    link,
+    lan,
     schedule,
     settings,
-    advertised: link.addresses.filter((address) => onlyHost === null || address === onlyHost),
+    advertised: lan.addresses.filter((address) => onlyHost === null || address === onlyHost),
     gate,
     isForeignSource: (source) =>
-      !link.contains(source) && links.some((other) => other.contains(source)),
-    onSighting: postHints,
+      !lan.contains(source) && lans.some((other) => other.contains(source)),
+    onAnswer: postHints,
     onGoodbye: (names) => {
       for (const id of names) if (filter.forget(id)) post({ t: 'gone', claimed_id: id });
     },
     onExcess: () => {
-      excess += 1;
+      droppedPackets += 1;
       reportDropped();
     },
     onChange: reportState,
   });
 }
 
-function postHints(sighting: Sighting): void {
-  for (const { claimedId, claimedName, ...address } of filter.offer(sighting, performance.now())) {
+function postHints(answer: MdnsAnswer): void {
+  for (const { claimedId, claimedName, ...address } of filter.offer(answer, performance.now())) {
     if (claimedId !== null)
       post({
         t: 'hint',
@@ -135,21 +133,23 @@ function reportState(): void {
   const states = [...presences.values()].map((presence) => presence.state());
   const isUp = states.some(({ kind }) => kind === 'up');
   if (!isUp && states.some(({ kind }) => kind === 'opening')) return;
+
   const reasons = states.flatMap((state) => (state.kind === 'failed' ? state.message : []));
   const why = reasons.join('; ') || 'no network interface with an IPv4 address is up';
   const isNoRoute = [...presences.values()].some((presence) => presence.isNoRoute);
   const state: FromThread = isUp
     ? { t: 'running' }
     : { t: 'failed', message: why.slice(0, MESSAGE_CHARS_MAX), no_route: isNoRoute };
-  if (JSON.stringify(state) !== reported) post(state);
-  reported = JSON.stringify(state);
+
+  if (JSON.stringify(state) !== reportedState) post(state);
+  reportedState = JSON.stringify(state);
 }
 
 function reportDropped(): void {
-  if (excess === 0 || performance.now() - noticeMs < NOTICE_EVERY_MS) return;
+  if (droppedPackets === 0 || performance.now() - noticeMs < NOTICE_EVERY_MS) return;
   noticeMs = performance.now();
-  post({ t: 'notice', text: `too many or too large mDNS packets: ${excess} dropped` });
-  excess = 0;
+  post({ t: 'notice', text: `too many or too large mDNS packets: ${droppedPackets} dropped` });
+  droppedPackets = 0;
 }
 
 const handlers = { ping: () => post({ t: 'pong' }), refresh, stop };

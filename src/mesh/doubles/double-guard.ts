@@ -6,12 +6,13 @@ import { parsePeerMessage } from '../../protocol/peer-messages.ts';
 import { LINK_PING_MS } from '../../protocol/timings.ts';
 import { formatHostPort, parseHostPort } from '../../settings/config-schema.ts';
 import { err, type NodeId, RecentMap, type Result } from '../../util/index.ts';
-import { isValidSignature } from '../identity/signatures.ts';
+import { isSignedBy } from '../identity/signatures.ts';
 import { isStopReason } from '../peer-diagnostics.ts';
 import {
   daemonText,
   type DoubledNode,
   isOriginalOf,
+  isUntold,
   untoldDaemon,
 } from '../rules/doubles/daemons.ts';
 import { Doubles, type DoublesEffect, type DoublesInput } from '../rules/doubles/doubles.ts';
@@ -55,6 +56,7 @@ export class DoubleGuard {
   readonly #doubles: Doubles;
   readonly #machine: RunningMachine<DoublesInput>;
   readonly #links = new Map<number, OfferedLink>();
+  /** For each peer, the daemon whose link was last let through. */
   readonly #lastUsed = new RecentMap<NodeId, Daemon>(PEERS_MAX);
   #lastNumber = 0;
 
@@ -103,14 +105,17 @@ export class DoubleGuard {
 
   /** Text to put behind a node's name: why it gets no job. Null if no double is in the way. */
   whyBarred(node: NodeId): string | null {
-    if (this.#doubles.standsAside)
-      return BARRED_TEXTS[node === this.self.node ? 'node is doubled' : 'self is doubled'];
-    return this.#doubled(node)?.original === null ? BARRED_TEXTS['node is doubled'] : null;
+    const { standsAside } = this.#doubles;
+    if (standsAside && node !== this.self.node) return BARRED_TEXTS['self is doubled'];
+
+    const isOriginalUnknown = this.#doubled(node)?.original === null;
+    return standsAside || isOriginalUnknown ? BARRED_TEXTS['node is doubled'] : null;
   }
 
   /** The run of the daemon at a peer's link; null if its release does not tell. */
   runOf(peer: NodeId): string | null {
-    return this.#lastUsed.get(peer)?.run || null;
+    const daemon = this.#lastUsed.get(peer);
+    return daemon === undefined || isUntold(daemon) ? null : daemon.run;
   }
 
   listensAt(addresses: readonly MemberAddress[]): void {
@@ -132,8 +137,10 @@ export class DoubleGuard {
   /** A link that may not be used counts as a failed dial, so that other addresses are tried. */
   async screenDialled(dialled: DialledLink, address: Address): Promise<DialledLink> {
     if (!dialled.ok || (await this.admits(dialled.value))) return dialled;
-    const why = this.#doubles.doubledNodes.length > 0 ? 'one identity is on two machines' : null;
-    const message = `the link to ${formatHostPort(address)} is not used: ${why ?? 'it has ended'}`;
+
+    const knowsDoubles = this.#doubles.doubledNodes.length > 0;
+    const why = knowsDoubles ? 'one identity is on two machines' : 'it has ended';
+    const message = `the link to ${formatHostPort(address)} is not used: ${why}`;
     return err({ kind: 'other', message });
   }
 
@@ -161,9 +168,7 @@ export class DoubleGuard {
 
   #isGenuine(daemon: Daemon): boolean {
     const { trust, meshId } = this.#options;
-    const spki = Buffer.from(trust().members.get(daemon.node)?.spki ?? '', 'base64');
-    const text = Buffer.from(daemonText(meshId, daemon));
-    return isValidSignature(spki, text, Buffer.from(daemon.sig, 'base64'));
+    return isSignedBy(trust().members.get(daemon.node), daemonText(meshId, daemon), daemon.sig);
   }
 
   #doubled(node: NodeId): DoubledNode | null {
@@ -183,10 +188,10 @@ export class DoubleGuard {
     switch (effect.kind) {
       case 'ping':
         return link.askForAnswer(() => this.#machine.post({ ...effect, kind: 'answered' }));
-      case 'tell':
-        return void link.sendControl(
-          JSON.stringify({ t: 'doubles.seen', daemons: effect.daemons }),
-        );
+      case 'tell': {
+        const report = { t: 'doubles.seen', daemons: effect.daemons };
+        return void link.sendControl(JSON.stringify(report));
+      }
       case 'use':
         this.#lastUsed.set(link.peer, daemon);
         return settle(true);

@@ -12,6 +12,7 @@ import type { Home } from '../../settings/home-paths.ts';
 import { DAY_MS, type Logger, type MeshId } from '../../util/index.ts';
 import type { LoadedIdentity } from '../identity/identity.ts';
 import { type Lineage, loadLineage, saveLineage } from '../identity/lineage.ts';
+import { signText } from '../identity/signatures.ts';
 import { daemonText } from '../rules/doubles/daemons.ts';
 
 /** For this long a copied home looks for its original. After that it counts as moved. */
@@ -68,7 +69,6 @@ export class OwnDaemon {
       path: home.path.slice(-HOME_PATH_CHARS_MAX),
       addresses,
     };
-    const signature = identity.identity.sign(Buffer.from(daemonText(meshId, daemon)));
-    return { ...daemon, sig: Buffer.from(signature).toString('base64') };
+    return { ...daemon, sig: signText(identity.identity, daemonText(meshId, daemon)) };
   }
 }

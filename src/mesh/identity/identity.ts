@@ -67,12 +67,14 @@ export async function renewIdentity(directory: string, nowWallMs: number): Promi
   } catch (error) {
     if (systemCodeOf(error) !== 'ENOENT') throw notWritable(directory, error);
   }
+
   let made: LoadedIdentity | null = null;
   try {
     made = await createIdentity(directory, nowWallMs);
   } finally {
     if (made === null && existsSync(old)) renameSync(old, directory);
   }
+
   // Whatever else lay beside the old key is the user's.
   const others = (ifThere(() => readdirSync(old)) ?? []).filter(
     (name) => name !== KEY_FILE && name !== CERT_FILE,
@@ -105,8 +107,9 @@ async function createIdentity(
   const identity = identityOf(keys.privateKey, keys.publicKey);
   const certPem = await selfSignedCertificate(identity, nowWallMs);
   const keyPem = keys.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
+
   const temporary = `${directory}.tmp-${randomBytes(6).toString('hex')}`;
-  let written = false;
+  let isWritten = false;
   try {
     mkdirSync(dirname(directory), { recursive: true, mode: IDENTITY_DIR_MODE });
     mkdirSync(temporary, { mode: IDENTITY_DIR_MODE });
@@ -114,12 +117,12 @@ async function createIdentity(
     writeFileSync(join(temporary, KEY_FILE), keyPem, PRIVATE_AND_DURABLE);
     writeFileSync(join(temporary, CERT_FILE), certPem, PRIVATE_AND_DURABLE);
     flushPath(temporary);
-    written = true;
+    isWritten = true;
     renameSync(temporary, directory);
     flushPath(dirname(directory));
   } catch (error) {
     if (existsSync(temporary)) rmSync(temporary, { recursive: true, force: true });
-    if (written && ['ENOTEMPTY', 'EEXIST'].includes(systemCodeOf(error))) return null;
+    if (isWritten && ['ENOTEMPTY', 'EEXIST'].includes(systemCodeOf(error))) return null;
     throw notWritable(directory, error);
   }
   return { identity, keyPem, certPem, created: true };
@@ -128,44 +131,40 @@ async function createIdentity(
 function loadIdentity(directory: string): LoadedIdentity {
   const keyPath = join(directory, KEY_FILE);
   const certPath = join(directory, CERT_FILE);
-  if ((statSync(directory).mode & 0o022) !== 0) {
-    throw corrupt(
-      directory,
-      'is writable by other users',
-      undefined,
-      `run: chmod 700 '${directory}'`,
-    );
-  }
+  requireProtectedFolder(directory);
   const keyPem = readPem(keyPath);
   const certPem = readPem(certPath);
-  if ((statSync(keyPath).mode & 0o077) !== 0) {
-    const remedy = `if nobody else can have read it, run: chmod 600 '${keyPath}'`;
-    throw corrupt(
-      keyPath,
-      'is readable by other users, who may have copied the key',
-      undefined,
-      remedy,
-    );
-  }
+  requirePrivateKeyFile(keyPath);
+
   const privateKey = readOrCorrupt(keyPath, 'is not a private key', () => createPrivateKey(keyPem));
   if (privateKey.asymmetricKeyType !== 'ed25519') throw corrupt(keyPath, 'is not an Ed25519 key');
-  const certificate = readOrCorrupt(
-    certPath,
-    'is not a certificate',
-    () => new X509Certificate(certPem),
+
+  const unreadable = 'is not a certificate';
+  const certificate = readOrCorrupt(certPath, unreadable, () => new X509Certificate(certPem));
+  const isOfKey = readOrCorrupt(certPath, unreadable, () =>
+    certificate.checkPrivateKey(privateKey),
   );
-  if (
-    !readOrCorrupt(certPath, 'is not a certificate', () => certificate.checkPrivateKey(privateKey))
-  ) {
-    throw corrupt(certPath, `does not belong to the key in ${keyPath}`);
-  }
+  if (!isOfKey) throw corrupt(certPath, `does not belong to the key in ${keyPath}`);
   if (!certificate.verify(certificate.publicKey)) throw corrupt(certPath, 'has a wrong signature');
-  return {
-    identity: identityOf(privateKey, createPublicKey(privateKey)),
-    keyPem,
-    certPem,
-    created: false,
-  };
+
+  const identity = identityOf(privateKey, createPublicKey(privateKey));
+  return { identity, keyPem, certPem, created: false };
+}
+
+function requireProtectedFolder(directory: string): void {
+  if ((statSync(directory).mode & 0o022) === 0) return;
+  throw corrupt(
+    directory,
+    'is writable by other users',
+    undefined,
+    `run: chmod 700 '${directory}'`,
+  );
+}
+
+function requirePrivateKeyFile(path: string): void {
+  if ((statSync(path).mode & 0o077) === 0) return;
+  const remedy = `if nobody else can have read it, run: chmod 600 '${path}'`;
+  throw corrupt(path, 'is readable by other users, who may have copied the key', undefined, remedy);
 }
 
 function identityOf(privateKey: KeyObject, publicKey: KeyObject): Identity {

@@ -51,7 +51,7 @@ function proofBytes(
     exporter.byteLength === PAIR_EXPORTER_BYTES,
     `an exporter of ${exporter.byteLength} bytes`,
   );
-  // All parts but the last have a fixed length, so no two inputs give the same bytes.
+  // All fields but the last have a fixed length, so no two inputs give the same bytes.
   return createHmac('sha256', secret)
     .update(exporter)
     .update(inviter)

@@ -14,6 +14,7 @@ import {
 } from '../../protocol/trust.ts';
 import type { VerifiedStatement } from '../rules/trust/authority.ts';
 import type { VerifyItem } from '../rules/trust/trust-machine.ts';
+import type { TrustedNode } from '../rules/trust/trust-set.ts';
 
 /** This node's key. The private half never leaves identity.ts. */
 export interface Identity {
@@ -63,6 +64,20 @@ const hashOf = (statement: Statement): StatementHash =>
 
 type Signer = Pick<Identity, 'sign'>;
 
+/** @returns base64 of the signature over the UTF-8 of the text */
+export const signText = (signer: Signer, text: string): string =>
+  Buffer.from(signer.sign(Buffer.from(text))).toString('base64');
+
+/**
+ * Checks what `signText` has made.
+ * @param member undefined for a node that is no member: it has no key here, so nothing is its word
+ */
+export function isSignedBy(member: TrustedNode | undefined, text: string, sig: string): boolean {
+  if (member === undefined) return false;
+  const spki = Buffer.from(member.spki, 'base64');
+  return isValidSignature(spki, Buffer.from(text), Buffer.from(sig, 'base64'));
+}
+
 export const signGrant = (signer: Signer, grant: UnsignedGrant): VerifiedStatement<Grant> =>
   signed(signer, grant);
 export const signRevoke = (signer: Signer, revoke: UnsignedRevoke): VerifiedStatement<Revoke> =>
@@ -101,16 +116,14 @@ export function createGenesis(identity: Identity, name: string, nowWallMs: numbe
  * time.
  */
 export function verifyItems(items: readonly VerifyItem[]): VerifiedStatement[] {
-  const genuine: VerifiedStatement[] = [];
-  for (const { statement, signerSpki } of items) {
-    const spki = Buffer.from(signerSpki, 'base64');
-    if (nodeIdOf(spki) !== statement.by) continue;
-    if (statement.kind === 'grant' && !keyMatchesNode(statement)) continue;
-    if (!isValidSignature(spki, ascii(signedText(statement)), Buffer.from(statement.sig, 'base64')))
-      continue;
-    genuine.push({ statement, hash: hashOf(statement) });
-  }
-  return genuine;
+  return items.filter(isGenuine).map(({ statement }) => ({ statement, hash: hashOf(statement) }));
+}
+
+function isGenuine({ statement, signerSpki }: VerifyItem): boolean {
+  const spki = Buffer.from(signerSpki, 'base64');
+  if (nodeIdOf(spki) !== statement.by) return false;
+  if (statement.kind === 'grant' && !keyMatchesNode(statement)) return false;
+  return isValidSignature(spki, ascii(signedText(statement)), Buffer.from(statement.sig, 'base64'));
 }
 
 const keyMatchesNode = (grant: Grant): boolean =>

@@ -10,7 +10,8 @@ import { type MemberMessageOf, MISSING_MAX } from '../../protocol/membership.ts'
 import { SIGHTINGS_PROTOCOL } from '../../protocol/version.ts';
 import { formatHostPort, parseHostPort } from '../../settings/config-schema.ts';
 import type { DiscoveryState } from '../discovery/discovery-interface.ts';
-import { isOwnHost } from '../known-addresses.ts';
+import { isOwnHost } from '../own-addresses.ts';
+import type { LinkObstacles } from '../link-obstacles.ts';
 import type { LinkTable, Peer } from '../link-table.ts';
 import type { PeerDiagnostics } from '../peer-diagnostics.ts';
 import type { Member } from '../rules/membership/membership-types.ts';
@@ -37,14 +38,15 @@ interface ObservedMesh {
   readonly links: LinkTable;
   readonly transport: WebSocketTransport;
   readonly diagnostics: PeerDiagnostics;
+  readonly obstacles: LinkObstacles;
   readonly discovery: DiscoveryState;
   readonly listening: Address;
   member(id: NodeId): Member | null;
   nameOf(id: NodeId): string;
-  isRestarting(id: NodeId): boolean;
   refusalOf(id: NodeId): string | null;
 }
 
+/** Answers why a member has no link, and what this node's heartbeats tell others about that. */
 export class MissingLinks {
   readonly #mesh: ObservedMesh;
   readonly #self: NodeId;
@@ -133,8 +135,9 @@ export class MissingLinks {
     this.#reports.set(peer, report);
 
     // A trial waits for the peer's record, which has its port, and may follow its first heartbeat.
-    if (this.#trial.isDue && this.#isHeard(peer))
-      void this.#trial.run(this.#mesh.links.peers.flatMap((one) => this.#trialTargetOf(one) ?? []));
+    if (!this.#trial.isDue || !this.#isHeard(peer)) return;
+    const targets = this.#mesh.links.peers.flatMap((one) => this.#trialTargetOf(one) ?? []);
+    void this.#trial.run(targets);
   }
 
   /** What the next heartbeat tells each peer, as a function of that peer. */
@@ -170,10 +173,11 @@ export class MissingLinks {
     // Many machines have the same address for their containers, so a dial may lead back here.
     const remote = known.filter(({ host, ssh }) => ssh === true || !isOwnHost(host));
     const dialled = remote.length > 0 ? remote : known;
+
     const stopped = diagnostics.hasStopped(id) ? 'stopped' : null;
     return {
       isOnThisMachine: known.length > 0 && remote.length === 0,
-      farewell: this.#mesh.isRestarting(id) ? 'restarting' : stopped,
+      farewell: this.#mesh.obstacles.isRestarting(id) ? 'restarting' : stopped,
       isDialled: links.isDialling(id),
       dials: failedDials(dialled, diagnostics.answersOf(id), this.#mesh.member(id)),
       hasMoved: links.hasMovedSinceLink(id),

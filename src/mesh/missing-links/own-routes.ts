@@ -2,7 +2,7 @@
 import { createSocket } from 'node:dgram';
 import { BlockList, isIPv6 } from 'node:net';
 import type { OwnAddress, Route } from '../../protocol/link-causes.ts';
-import { localAddresses } from '../known-addresses.ts';
+import { localAddresses } from '../own-addresses.ts';
 
 type LocalAddress = ReturnType<typeof localAddresses>[number];
 
@@ -17,7 +17,7 @@ export const ownAddresses = (): OwnAddress[] =>
 function subnetOf(local: LocalAddress): string | null {
   if (local.family !== 'IPv4') return null;
   const mask = local.netmask.split('.').map(Number);
-  const network = local.address.split('.').map((part, at) => Number(part) & (mask[at] ?? 0));
+  const network = local.address.split('.').map((byte, at) => Number(byte) & (mask[at] ?? 0));
   return `${network.join('.')}/${prefixBitsOf(local)}`;
 }
 

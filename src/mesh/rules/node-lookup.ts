@@ -40,22 +40,11 @@ export function lookupNode<T extends Named>(
   typed: string,
   nodes: readonly T[],
 ): Result<T, LookupRefusal> {
+  const matches = nodesMeantBy(typed, nodes);
+  const [match] = matches;
+  if (match !== undefined && matches.length === 1) return ok(match);
+
   const shown = JSON.stringify(typed.slice(0, TYPED_CHARS_SHOWN));
-  const whole = nodes.find((node) => node.id === typed);
-  if (whole !== undefined) return ok(whole);
-  const byId =
-    typed.length < NODE_ID_PREFIX_CHARS_MIN
-      ? []
-      : nodes.filter((node) => node.id.startsWith(typed));
-  const exact = nodes.filter((node) => node.name === typed);
-  const isCaseless = exact.length === 0 && byId.length === 0;
-  const named = isCaseless
-    ? nodes.filter((node) => node.name.toLowerCase() === typed.toLowerCase())
-    : exact;
-  const present = named.filter((node) => node.state === 'alive' || node.state === 'suspect');
-  const matches = [...new Set([...(present.length > 0 ? present : named), ...byId])];
-  const [match, ...more] = matches;
-  if (match !== undefined && more.length === 0) return ok(match);
   if (match !== undefined) {
     const message = `${shown} means more than one node: ${namesWithIds(matches)}; give more of the id`;
     return err({ code: 'ambiguous_node', message });
@@ -64,23 +53,44 @@ export function lookupNode<T extends Named>(
   return err({ code: 'unknown_node', message });
 }
 
+function nodesMeantBy<T extends Named>(typed: string, nodes: readonly T[]): T[] {
+  const byWholeId = nodes.find(({ id }) => id === typed);
+  if (byWholeId !== undefined) return [byWholeId];
+
+  const isIdPrefix = typed.length >= NODE_ID_PREFIX_CHARS_MIN;
+  const byId = isIdPrefix ? nodes.filter(({ id }) => id.startsWith(typed)) : [];
+  const byName = nodes.filter(({ name }) => name === typed);
+  if (byId.length > 0 || byName.length > 0) return [...new Set([...presentOrAll(byName), ...byId])];
+
+  return presentOrAll(nodes.filter(({ name }) => name.toLowerCase() === typed.toLowerCase()));
+}
+
+function presentOrAll<T extends Named>(nodes: T[]): T[] {
+  const present = nodes.filter(({ state }) => state === 'alive' || state === 'suspect');
+  return present.length > 0 ? present : nodes;
+}
+
 /**
  * Suggests what `typed` may have meant: all nodes, a similar name, or the start of an id. '' if
  * nothing fits.
  */
 function hintFor(typed: string, nodes: readonly Named[]): string {
   if (typed.toLowerCase() === 'all') return ' (only `meshwork run --on all` means each node)';
+  const similar = mostSimilarNames(typed, nodes);
+  if (similar.length > 0) return ` (did you mean ${similar.join(' or ')}?)`;
+  const isTooShort = typed.length < NODE_ID_PREFIX_CHARS_MIN;
+  return isTooShort ? ` (an id prefix needs ${NODE_ID_PREFIX_CHARS_MIN} characters)` : '';
+}
+
+function mostSimilarNames(typed: string, nodes: readonly Named[]): string[] {
   const typosMax =
     typed.length > TYPED_CHARS_SHOWN
       ? 0
       : Math.min(TYPOS_MAX, Math.floor(typed.length / CHARS_PER_TYPO));
-  const typos = nodes.map(({ name }) => editDistance(name.toLowerCase(), typed.toLowerCase()));
+  const names = [...new Set(nodes.map(({ name }) => name))];
+  const typos = names.map((name) => editDistance(name.toLowerCase(), typed.toLowerCase()));
   const fewest = Math.min(typosMax, ...typos);
-  const alike = nodes.filter((_, index) => typos[index] === fewest).map(({ name }) => name);
-  if (alike.length > 0) return ` (did you mean ${[...new Set(alike)].join(' or ')}?)`;
-  return typed.length < NODE_ID_PREFIX_CHARS_MIN
-    ? ` (an id prefix needs ${NODE_ID_PREFIX_CHARS_MIN} characters)`
-    : '';
+  return names.filter((_, index) => typos[index] === fewest);
 }
 
 function namesWithIds(nodes: readonly Named[]): string {

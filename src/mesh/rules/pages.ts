@@ -10,10 +10,13 @@ export function pagesOf<T>(items: readonly T[], countMax: number, bytesMax: numb
   for (const item of items) {
     const bytes = bytesInList(item);
     const page = pages.at(-1);
-    const fits = page !== undefined && page.length < countMax && bytes <= bytesLeft;
-    if (fits) page.push(item);
-    else pages.push([item]);
-    bytesLeft = (fits ? bytesLeft : bytesMax) - bytes;
+    if (page !== undefined && page.length < countMax && bytes <= bytesLeft) {
+      page.push(item);
+      bytesLeft -= bytes;
+    } else {
+      pages.push([item]);
+      bytesLeft = bytesMax - bytes;
+    }
   }
   return pages;
 }

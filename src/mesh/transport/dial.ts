@@ -1,41 +1,35 @@
 // Dials another node, directly or through ssh: opens TLS connections, checks that node's key, and
 // makes a link of them.
-import type { IncomingMessage } from 'node:http';
 import { connect, type TLSSocket } from 'node:tls';
 import { randomBytes } from 'node:crypto';
 import { WebSocket } from 'ws';
-import {
-  type NodeId,
-  type Result,
-  base32,
-  err,
-  messageOf,
-  ok,
-  systemCodeOf,
-} from '../../util/index.ts';
+import { type NodeId, type Result, base32, err, ok, systemCodeOf } from '../../util/index.ts';
 import { deadline, pause } from '../../platform/pause.ts';
 import type { Address, DialFailure, PeerLink } from './link-interface.ts';
 import {
   BULK_SUBPROTOCOL,
   CONTROL_SUBPROTOCOL,
-  type HelloFault,
-  type HelloRefusal,
   LINK_ID_HEADER,
   LINK_PATH,
   type PAIR_SUBPROTOCOL,
   readHelloAnswer,
-  REVOKED_TEXT,
 } from '../../protocol/hello.ts';
 import {
   commonProtocol,
-  mismatchText,
   type ProtocolRange,
   PROTOCOLS,
   PROTOCOLS_HEADER,
   protocolsOf,
   protocolsText,
 } from '../../protocol/version.ts';
-import { formatAddress, knockOf, normaliseHost } from './admission-gate.ts';
+import {
+  failureOfError,
+  failureOfHello,
+  failureOfProtocol,
+  failureOfStatus,
+} from './dial-failures.ts';
+import { knockOf } from './knock.ts';
+import { remoteAddressOf } from './remote-address.ts';
 import {
   avoidsProtocol,
   HANDSHAKE_MS,
@@ -62,23 +56,23 @@ export interface Dial extends Address {
   /** The dialled address as text, for messages. */
   readonly at: string;
   /** Aborted when the time is up or the dial is cancelled. The reason is a DialFailure. */
-  readonly due: AbortSignal;
+  readonly givenUp: AbortSignal;
 }
 
 /**
  * Calls `onFailure` with the reason when the dial times out or is cancelled.
  * @returns a function that unsubscribes
  */
-export function onGiveUp({ due }: Dial, onFailure: (failure: DialFailure) => void): () => void {
-  const report = (): void => queueMicrotask(() => onFailure(due.reason as DialFailure));
-  if (due.aborted) report();
-  due.addEventListener('abort', report, { once: true });
-  return () => due.removeEventListener('abort', report);
+export function onGiveUp({ givenUp }: Dial, onFailure: (failure: DialFailure) => void): () => void {
+  const report = (): void => queueMicrotask(() => onFailure(givenUp.reason as DialFailure));
+  if (givenUp.aborted) report();
+  givenUp.addEventListener('abort', report, { once: true });
+  return () => givenUp.removeEventListener('abort', report);
 }
 
 /** The other end of a connection: `host:port`, or the ssh URL that leads to it. */
-export const remoteOf = (dial: Dial, { remoteAddress = '', remotePort = 0 }: TLSSocket): string =>
-  dial.ssh === true ? dial.at : formatAddress(normaliseHost(remoteAddress), remotePort);
+export const remoteOf = (dial: Dial, socket: TLSSocket): string =>
+  dial.ssh === true ? dial.at : remoteAddressOf(socket);
 
 export type Dialled<T> = Result<T, DialFailure>;
 
@@ -101,6 +95,7 @@ function keyCheckForLink(dial: Dial, expectedPeer: NodeId | null): KeyCheck {
       return keyCheckForKey(dial, expectedPeer)(key);
     if (key.peer === local.nodeId && expectedPeer === null)
       return { kind: 'other', message: `${at} is this node itself` };
+
     const trust = local.authorize(key.peer, key.spki);
     if (trust === 'trusted') return null;
     return {
@@ -129,7 +124,7 @@ const SSH_HANDSHAKE_MS = 15_000;
 
 /**
  * Connects by TLS and checks the key. If a flooded node cuts TLS off, connects again until the dial
- * is `due`.
+ * is given up.
  */
 export async function connectSecure(
   dial: Dial,
@@ -139,9 +134,10 @@ export async function connectSecure(
   for (;;) {
     const outcome = await tryConnect(dial, knock, checkKey);
     if (outcome !== 'cut') return outcome;
-    await pause(RETRY_MIN_MS + Math.random() * RETRY_SPREAD_MS, dial.due);
-    if (!dial.due.aborted) continue;
-    const failure = dial.due.reason as DialFailure;
+    await pause(RETRY_MIN_MS + Math.random() * RETRY_SPREAD_MS, dial.givenUp);
+    if (!dial.givenUp.aborted) continue;
+
+    const failure = dial.givenUp.reason as DialFailure;
     const message = `${dial.at} cuts connections off before TLS: it is overloaded, or no node`;
     return err(failure.kind === 'timeout' ? { kind: 'other', message } : failure);
   }
@@ -160,6 +156,7 @@ function tryConnect(
       dial.ssh === true ? openSshPipe(dial, local.sshKey, (failure) => fail(failure)) : null;
     const way = pipe === null ? { host, port } : { socket: pipe.stream };
     const socket = connect({ ...tlsOptionsOf(local), ...way, servername: knock });
+
     const settle = (outcome: Dialled<SecureConnection> | 'cut'): void => {
       clearTimeout(timer);
       unsubscribe();
@@ -172,6 +169,7 @@ function tryConnect(
       message: `${at} did not finish TLS within ${handshakeMs / 1000} s`,
     } as const;
     const timer = deadline(() => fail(late), handshakeMs);
+
     // This listener stays for the socket's whole life: an error without a listener would end the
     // process.
     socket.on('error', (error) => {
@@ -199,71 +197,7 @@ const isReset = (error: unknown): boolean => ['ECONNRESET', 'EPIPE'].includes(sy
 
 const isTlsFault = (error: unknown): boolean => /^(?:EPROTO|ERR_SSL)/.test(systemCodeOf(error));
 
-const UNREACHABLE = [
-  'EHOSTDOWN',
-  'ENETUNREACH',
-  'ENETDOWN',
-  'EADDRNOTAVAIL',
-  'EAFNOSUPPORT',
-  'EINVAL',
-  'ENOTFOUND',
-  'EAI_AGAIN',
-  'EAI_FAIL',
-  'EACCES',
-  'EPERM',
-];
-
-function failureOfError(error: unknown, at: string): DialFailure {
-  const code = systemCodeOf(error);
-  if (code === 'ECONNREFUSED') return { kind: 'refused', message: `nobody listens at ${at}` };
-  if (code === 'ETIMEDOUT') return { kind: 'timeout', message: `${at} did not answer` };
-  const message = `${at} cannot be reached (${code})`;
-  if (code === 'EHOSTUNREACH') return { kind: 'unreachable', message, isNoRoute: true };
-  if (UNREACHABLE.includes(code)) return { kind: 'unreachable', message };
-  return { kind: 'other', message: `the connection to ${at} failed: ${messageOf(error)}` };
-}
-
-function failureOfStatus(
-  { statusCode: status = 0, statusMessage }: IncomingMessage,
-  at: string,
-): DialFailure {
-  const node = `the node at ${at}`;
-  if (statusMessage === REVOKED_TEXT)
-    return { kind: 'revoked', message: `${node} says that this node was revoked` };
-  if (status === 401 || status === 403)
-    return {
-      kind: 'untrusted',
-      message: `${node} does not trust this node: it is in another mesh, or revoked`,
-    };
-  if (status === 429 || status === 503)
-    return { kind: 'other', message: `${node} takes no more connections now` };
-  return {
-    kind: 'other',
-    message: `${at} is no meshwork node of this version (HTTP status ${status})`,
-  };
-}
-
-function failureOfHello(
-  fault: HelloFault | { code: 'refused'; refusal: HelloRefusal },
-  at: string,
-): DialFailure {
-  const code = fault.code === 'refused' ? fault.refusal.code : fault.code;
-  if (code === 'wrong_mesh')
-    return { kind: 'untrusted', message: `the node at ${at} is in another mesh` };
-  if (fault.code === 'bad_hello')
-    return { kind: 'other', message: `the node at ${at} sent a malformed hello (${fault.detail})` };
-  if (code === 'bad_hello')
-    return { kind: 'other', message: `the node at ${at} could not read this node's hello` };
-  if (fault.code === 'protocol_mismatch') return failureOfProtocol(fault.theirs, at);
-  const newest = fault.code === 'refused' ? fault.refusal.protocol : 0;
-  return failureOfProtocol({ oldest: newest, newest }, at);
-}
-
-const failureOfProtocol = (theirs: ProtocolRange, at: string): DialFailure => ({
-  kind: 'protocol_mismatch',
-  message: `the node at ${at} ${mismatchText(theirs)}`,
-  theirs,
-});
+const LINK_ID_BYTES = 16;
 
 type Connecting = Promise<Dialled<SecureConnection>>;
 
@@ -280,33 +214,55 @@ export async function dialAndHangUp(dial: Dial, peer: NodeId): Promise<DialFailu
 }
 
 /** Makes a link to a peer: control socket, hellos in both directions, bulk socket. */
-export async function dialLink(
+export function dialLink(
   dial: Dial,
   expected: NodeId | null,
   linkState: LinkState,
 ): Promise<Dialled<PeerLink>> {
   const knock = knockOf(dial.local.hello().mesh);
-  const open = (checkKey: KeyCheck): Connecting => connectSecure(dial, knock, checkKey);
   const checkKey = keyCheckForLink(dial, expected);
-  if (dial.ssh !== true) {
-    const first = await open(checkKey);
-    return first.ok
-      ? linkOver(dial, linkState, first.value, (peer) => open(keyCheckForKey(dial, peer)))
-      : first;
-  }
-  // Both connect at once: ssh is slow, and a peer does not wait long for the second socket once it
-  // has the first.
-  const [first, second] = await Promise.all([open(checkKey), open(checkKey)]);
-  const end = <T extends Dialled<unknown>>(failure: T): T => {
+  return dial.ssh === true
+    ? linkThroughSsh(dial, linkState, knock, checkKey)
+    : linkDirectly(dial, linkState, knock, checkKey);
+}
+
+async function linkDirectly(
+  dial: Dial,
+  linkState: LinkState,
+  knock: string,
+  checkKey: KeyCheck,
+): Promise<Dialled<PeerLink>> {
+  const first = await connectSecure(dial, knock, checkKey);
+  if (!first.ok) return first;
+  return linkOver(dial, linkState, first.value, (peer) =>
+    connectSecure(dial, knock, keyCheckForKey(dial, peer)),
+  );
+}
+
+/**
+ * Makes both connections at once: ssh is slow, and a peer does not wait long for the second socket
+ * once it has the first.
+ */
+async function linkThroughSsh(
+  dial: Dial,
+  linkState: LinkState,
+  knock: string,
+  checkKey: KeyCheck,
+): Promise<Dialled<PeerLink>> {
+  const open = (): Connecting => connectSecure(dial, knock, checkKey);
+  const [first, second] = await Promise.all([open(), open()]);
+  const fail = (failure: DialFailure): Dialled<never> => {
     for (const one of [first, second]) if (one.ok) one.value.socket.destroy();
-    return failure;
+    return err(failure);
   };
-  if (!first.ok) return end(first);
-  if (!second.ok) return end(second);
-  const mismatch = keyCheckForKey(dial, first.value.key.peer)(second.value.key);
-  if (mismatch !== null) return end(err(mismatch));
+
+  if (!first.ok) return fail(first.error);
+  if (!second.ok) return fail(second.error);
+  const otherKey = keyCheckForKey(dial, first.value.key.peer)(second.value.key);
+  if (otherKey !== null) return fail(otherKey);
+
   const link = await linkOver(dial, linkState, first.value, () => Promise.resolve(second));
-  return link.ok ? link : end(link);
+  return link.ok ? link : fail(link.error);
 }
 
 /**
@@ -326,10 +282,12 @@ async function linkOver(
     const message = `${dial.at} has an earlier release, which could take this node for its original`;
     return err({ kind: 'other', message });
   }
-  const linkId = base32(randomBytes(16));
+
+  const linkId = base32(randomBytes(LINK_ID_BYTES));
   const half = await exchangeHello(dial, control.value, first, linkId, linkState);
   if (!half.ok) return half;
   const link = half.value;
+
   const second = await connectSecond(link.peer);
   // The peer may send at once, so the socket must join the link within the open event.
   const onOpen = (bulk: WebSocket): void => link.joinBulk(bulk);
@@ -340,9 +298,12 @@ async function linkOver(
     link.close(bulk.error.message);
     return bulk;
   }
+
   if (link.endReason === null) return ok(link);
   return err({ kind: 'other', message: `the link to ${dial.at} ended: ${link.endReason}` });
 }
+
+type Subprotocol = typeof CONTROL_SUBPROTOCOL | typeof BULK_SUBPROTOCOL | typeof PAIR_SUBPROTOCOL;
 
 interface OpenedSocket {
   readonly socket: WebSocket;
@@ -356,23 +317,11 @@ interface OpenedSocket {
 export async function openSocket(
   dial: Dial,
   connection: SecureConnection,
-  subprotocol: typeof CONTROL_SUBPROTOCOL | typeof BULK_SUBPROTOCOL | typeof PAIR_SUBPROTOCOL,
+  subprotocol: Subprotocol,
   bulk?: { readonly linkId: string; readonly onOpen: (socket: WebSocket) => void },
 ): Promise<Dialled<OpenedSocket>> {
   return new Promise((resolve) => {
-    // The URL's host is only a header, since the connection exists already.
-    const socket = new WebSocket(`wss://meshwork${LINK_PATH}`, subprotocol, {
-      ...SOCKET_OPTIONS,
-      headers: {
-        [PROTOCOLS_HEADER]: protocolsText(PROTOCOLS),
-        ...(bulk && { [LINK_ID_HEADER]: bulk.linkId }),
-      },
-      createConnection: () => connection.socket,
-      followRedirects: false,
-      // TLS encrypts already, and `ws` skips masking if the mask is zeros. Masks only guard proxies
-      // (RFC 6455 §5.3).
-      generateMask: (mask) => mask.fill(0),
-    });
+    const socket = requestUpgrade(connection, subprotocol, bulk?.linkId);
     let theirs: ProtocolRange = protocolsOf(undefined);
     let settled = false;
     const settle = (outcome: Dialled<OpenedSocket>): void => {
@@ -385,6 +334,7 @@ export async function openSocket(
       }
       resolve(outcome);
     };
+
     socket.on('error', (error) => settle(err(failureOfError(error, dial.at))));
     socket.once('close', () =>
       settle(err({ kind: 'other', message: `${dial.at} closed the connection` })),
@@ -408,6 +358,27 @@ export async function openSocket(
   });
 }
 
+/** @param linkId names the link that a bulk socket is to join */
+function requestUpgrade(
+  { socket }: SecureConnection,
+  subprotocol: Subprotocol,
+  linkId: string | undefined,
+): WebSocket {
+  const headers: Record<string, string> = { [PROTOCOLS_HEADER]: protocolsText(PROTOCOLS) };
+  if (linkId !== undefined) headers[LINK_ID_HEADER] = linkId;
+
+  // The URL's host is only a header, since the connection exists already.
+  return new WebSocket(`wss://meshwork${LINK_PATH}`, subprotocol, {
+    ...SOCKET_OPTIONS,
+    headers,
+    createConnection: () => socket,
+    followRedirects: false,
+    // TLS encrypts already, and `ws` skips masking if the mask is zeros. Masks only guard proxies
+    // (RFC 6455 §5.3).
+    generateMask: (mask) => mask.fill(0),
+  });
+}
+
 /** Resolves with a link that still lacks its bulk socket. */
 async function exchangeHello(
   dial: Dial,
@@ -420,39 +391,38 @@ async function exchangeHello(
   const { mesh } = local.hello();
   // Read now, since a closed connection has no address.
   const remoteAddress = remoteOf(dial, connection.socket);
+  const facts = { key: connection.key, dialledByUs: true, remoteAddress, linkState };
+
   return new Promise((resolve) => {
-    const settle = (outcome: Dialled<PeerSocketLink>, code: number): void => {
+    const settle = (outcome: Dialled<PeerSocketLink>): void => {
       unsubscribe();
       control.off('close', onClose);
-      if (!outcome.ok) closeSocket(control, code, outcome.error.message);
       resolve(outcome);
     };
-    const onClose = (code: number, reason: Buffer): void => {
-      settle(
-        err({ kind: 'other', message: `${at} closed the connection: ${closeText(code, reason)}` }),
-        code,
-      );
+    const fail = (failure: DialFailure, closeCode: number): void => {
+      settle(err(failure));
+      closeSocket(control, closeCode, failure.message);
     };
+    const onClose = (code: number, reason: Buffer): void => {
+      const message = `${at} closed the connection: ${closeText(code, reason)}`;
+      fail({ kind: 'other', message }, code);
+    };
+
     control.once('close', onClose);
     control.once('message', (data, isBinary) => {
       const refuse = (fault: Parameters<typeof failureOfHello>[0]): void =>
-        settle(err(failureOfHello(fault, at)), CLOSE_HELLO_REFUSED);
+        fail(failureOfHello(fault, at), CLOSE_HELLO_REFUSED);
       if (isBinary) return refuse({ code: 'bad_hello', detail: 'binary' });
       const hello = readHelloAnswer(bytesOf(data).toString('utf8'), mesh, protocol);
       if (!hello.ok) return refuse(hello.error);
       if (hello.value.link_id !== linkId)
         return refuse({ code: 'bad_hello', detail: 'another link id' });
+
       // Made within the message event, because more messages may follow in the same packet.
-      const facts = {
-        key: connection.key,
-        hello: hello.value,
-        dialledByUs: true,
-        remoteAddress,
-        linkState,
-      };
-      settle(ok(new PeerSocketLink(control, facts)), 0);
+      settle(ok(new PeerSocketLink(control, { ...facts, hello: hello.value })));
     });
-    const unsubscribe = onGiveUp(dial, (failure) => settle(err(failure), CLOSE_TOO_LATE));
+    const unsubscribe = onGiveUp(dial, (failure) => fail(failure, CLOSE_TOO_LATE));
+
     control.send(JSON.stringify(helloOf(local, linkId, protocol)));
   });
 }

@@ -9,7 +9,8 @@ import {
   type ProtocolRange,
 } from '../../protocol/version.ts';
 import type { InboundConnection } from './inbound-connection.ts';
-import type { PeerLimits, RefusalLog } from './admission-gate.ts';
+import type { PeerLimits } from './peer-limits.ts';
+import type { RefusalLog } from './refusal-log.ts';
 import { type LinkState, PeerSocketLink } from './peer-socket-link.ts';
 import { helloOf, type LocalPeer, type PeerKey } from './tls-peer.ts';
 import {
@@ -30,8 +31,15 @@ const LINK_UP_MS = 5_000;
 export interface HalfLinksOptions extends Pick<ListenOptions, 'onLink' | 'onRefused'> {
   readonly local: LocalPeer;
   readonly linkState: LinkState;
-  readonly bounds: PeerLimits;
+  readonly peerLimits: PeerLimits;
   readonly refusals: RefusalLog;
+}
+
+/** A link whose hellos are exchanged, and that lacks its bulk socket. */
+interface HalfLink {
+  readonly link: PeerSocketLink;
+  /** Called when the bulk socket has come. */
+  readonly complete: () => void;
 }
 
 /**
@@ -40,10 +48,8 @@ export interface HalfLinksOptions extends Pick<ListenOptions, 'onLink' | 'onRefu
  */
 export class HalfLinks {
   readonly #options: HalfLinksOptions;
-  readonly #half = new Map<
-    string,
-    { readonly link: PeerSocketLink; readonly settle: () => void }
-  >();
+  /** By `halfLinkKey`. */
+  readonly #awaitingBulk = new Map<string, HalfLink>();
   readonly #awaitingHello = new Set<WebSocket>();
 
   constructor(options: HalfLinksOptions) {
@@ -51,7 +57,7 @@ export class HalfLinks {
   }
 
   has(peer: NodeId, linkId: string): boolean {
-    return this.#half.has(halfLinkKey(peer, linkId));
+    return this.#awaitingBulk.has(halfLinkKey(peer, linkId));
   }
 
   /**
@@ -64,14 +70,34 @@ export class HalfLinks {
     inbound: InboundConnection,
     theirs: ProtocolRange,
   ): void {
-    const protocol = commonProtocol(theirs);
-    const noteBadHello = (detail: string): void =>
-      this.#options.refusals.note('bad_hello', {
-        peer: key.peer,
-        address: inbound.remoteAddress,
-        detail,
-      });
+    const stopTimer = this.#watchUntilUp(socket, key, inbound);
     const refuse = (fault: HelloFault): void => this.#refuse(socket, key, inbound, fault);
+    const protocol = commonProtocol(theirs);
+    if (protocol === null) return refuse({ code: 'protocol_mismatch', theirs });
+
+    this.#awaitingHello.add(socket);
+    // The link is made within the message event, so that no message that follows the hello is lost.
+    socket.once('message', (data, isBinary) => {
+      this.#awaitingHello.delete(socket);
+      if (socket.readyState !== socket.OPEN) return;
+      if (isBinary) return refuse({ code: 'bad_hello', detail: 'binary' });
+
+      const { mesh } = this.#options.local.hello();
+      const hello = readHello(bytesOf(data).toString('utf8'), mesh, protocol);
+      if (!hello.ok) return refuse(hello.error);
+      this.#makeHalf(socket, key, inbound, hello.value, stopTimer);
+    });
+  }
+
+  /**
+   * Closes a control socket that fails before its hello, or whose link is not up in time.
+   * @returns a function that ends the time limit
+   */
+  #watchUntilUp(socket: WebSocket, key: PeerKey, inbound: InboundConnection): () => void {
+    const from = { peer: key.peer, address: inbound.remoteAddress };
+    const noteBadHello = (detail: string): void =>
+      this.#options.refusals.note('bad_hello', { ...from, detail });
+
     const timer = setTimeout(() => {
       noteBadHello('too late');
       closeSocket(socket, CLOSE_TOO_LATE, 'the link was not up in time');
@@ -85,39 +111,26 @@ export class HalfLinks {
       noteBadHello(error.message);
       socket.terminate();
     });
-    if (protocol === null) return refuse({ code: 'protocol_mismatch', theirs });
-    this.#awaitingHello.add(socket);
-    // The link is made within the message event, so that no message that follows the hello is lost.
-    socket.once('message', (data, isBinary) => {
-      this.#awaitingHello.delete(socket);
-      if (socket.readyState !== socket.OPEN) return;
-      if (isBinary) return refuse({ code: 'bad_hello', detail: 'binary' });
-      const hello = readHello(
-        bytesOf(data).toString('utf8'),
-        this.#options.local.hello().mesh,
-        protocol,
-      );
-      if (!hello.ok) return refuse(hello.error);
-      this.#makeHalf(socket, key, inbound, hello.value, () => clearTimeout(timer));
-    });
+    return () => clearTimeout(timer);
   }
 
   /** Completes a link with its second (bulk) socket. Closes that socket if no link waits for it. */
   acceptBulk(socket: WebSocket, key: PeerKey, inbound: InboundConnection, linkId: string): void {
-    const half = this.#half.get(halfLinkKey(key.peer, linkId));
+    const half = this.#awaitingBulk.get(halfLinkKey(key.peer, linkId));
     if (half === undefined)
       return closeSocket(socket, CLOSE_VIOLATION, 'no control socket waits for this one');
-    half.settle();
+
+    half.complete();
     half.link.joinBulk(socket);
     inbound.markLinked();
-    this.#options.bounds.linkUp(key.peer, performance.now());
+    this.#options.peerLimits.linkUp(key.peer, performance.now());
     this.#options.onLink(half.link);
   }
 
   /** Closes the links that are still being built. Complete ones stay. */
   close(reason: string): void {
     for (const socket of this.#awaitingHello) closeSocket(socket, CLOSE_TOO_LATE, reason);
-    for (const { link } of this.#half.values()) link.close(reason);
+    for (const { link } of this.#awaitingBulk.values()) link.close(reason);
   }
 
   #makeHalf(
@@ -127,14 +140,18 @@ export class HalfLinks {
     hello: Hello,
     stopTimer: () => void,
   ): void {
-    const { bounds, local, linkState, refusals } = this.#options;
+    const { peerLimits, local, linkState, refusals } = this.#options;
     const id = halfLinkKey(key.peer, hello.link_id);
-    if (this.#half.has(id) || !bounds.canLink(key.peer)) {
+    if (this.#awaitingBulk.has(id) || !peerLimits.canLink(key.peer)) {
       refusals.note('peer_limit', { peer: key.peer, address: inbound.remoteAddress });
       return closeSocket(socket, CLOSE_OVERFLOW, 'this peer holds too many links');
     }
+
     let isUp = false;
-    const onClosed = (): void => (isUp ? bounds.linkDown(key.peer) : void this.#half.delete(id));
+    const onClosed = (): void => {
+      if (isUp) peerLimits.linkDown(key.peer);
+      else this.#awaitingBulk.delete(id);
+    };
     const { remoteAddress } = inbound;
     const link = new PeerSocketLink(socket, {
       key,
@@ -144,13 +161,14 @@ export class HalfLinks {
       linkState,
       onClosed,
     });
-    const settle = (): void => {
+    const complete = (): void => {
       isUp = true;
       stopTimer();
-      this.#half.delete(id);
+      this.#awaitingBulk.delete(id);
       inbound.markLinked();
     };
-    this.#half.set(id, { link, settle });
+
+    this.#awaitingBulk.set(id, { link, complete });
     socket.send(JSON.stringify(helloOf(local, hello.link_id, hello.protocol)));
   }
 
@@ -158,6 +176,7 @@ export class HalfLinks {
     const refusal: HelloRefusal = { type: 'refuse', code: fault.code, protocol: PROTOCOLS.newest };
     socket.send(JSON.stringify(refusal));
     closeSocket(socket, CLOSE_HELLO_REFUSED, fault.code);
+
     const { refusals, onRefused } = this.#options;
     const from = { peer: key.peer, address: inbound.remoteAddress };
     if (fault.code === 'bad_hello') refusals.note(fault.code, { ...from, detail: fault.detail });

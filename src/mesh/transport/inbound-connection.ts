@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { formatAddress, normaliseHost, type Ticket } from './admission-gate.ts';
+import type { Ticket } from './admission-gate.ts';
+import { remoteAddressOf } from './remote-address.ts';
 import { HANDSHAKE_MS, type PeerKey } from './tls-peer.ts';
 import { LINGER_MS } from './web-socket.ts';
 import { deadline } from '../../platform/pause.ts';
@@ -24,7 +25,7 @@ export class InboundConnection {
 
   constructor(raw: Socket, ticket: Ticket, onTimeout: () => void) {
     this.#raw = raw;
-    this.remoteAddress = formatAddress(normaliseHost(raw.remoteAddress ?? ''), raw.remotePort ?? 0);
+    this.remoteAddress = remoteAddressOf(raw);
     this.#ticket = ticket;
     this.#timer = deadline(() => {
       onTimeout();

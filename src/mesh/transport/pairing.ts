@@ -14,6 +14,7 @@ import {
 import { exporterOf, HANDSHAKE_MS } from './tls-peer.ts';
 import {
   bytesOf,
+  CLOSE_DONE,
   CLOSE_INTERNAL,
   CLOSE_TOO_LATE,
   CLOSE_VIOLATION,
@@ -31,12 +32,14 @@ export const PAIR_MS = 10_000;
 export async function pairWith(dial: Dial, options: PairOptions): Promise<Dialled<unknown>> {
   const connection = await connectSecure(dial, '', keyCheckForKey(dial, options.expectedPeer));
   if (!connection.ok) return connection;
+
   const { socket, key } = connection.value;
   // Read now, since a closed connection has no address.
   const remoteAddress = remoteOf(dial, socket);
   const exporter = exporterOf(socket);
   const opened = await openSocket(dial, connection.value, PAIR_SUBPROTOCOL);
   if (!opened.ok) return opened;
+
   const context = {
     peer: key.peer,
     peerSpki: key.spki,
@@ -57,11 +60,12 @@ async function requestOnce(
   return new Promise((resolve) => {
     const settle = (outcome: Dialled<unknown>): void => {
       unsubscribe();
-      closeSocket(socket, 1000, '');
+      closeSocket(socket, CLOSE_DONE, '');
       resolve(outcome);
     };
     const fail = (message: string): void =>
       settle(err({ kind: 'other', message: `${dial.at} ${message}` }));
+
     socket.once('message', (data, isBinary) => {
       const reply = isBinary ? undefined : parseJson(bytesOf(data).toString());
       if (reply === undefined) fail('sent a reply that is not JSON');
@@ -89,26 +93,29 @@ export interface PairServeOptions {
 export function servePairing(socket: WebSocket, serving: PairServeOptions): void {
   const close = (code: number, reason: string, detail = reason): void => {
     clearTimeout(timer);
-    if (code !== 1000) serving.onFault(detail);
+    if (code !== CLOSE_DONE) serving.onFault(detail);
     closeSocket(socket, code, reason);
   };
   const expire = (): void => close(CLOSE_TOO_LATE, 'too late');
   let timer = deadline(expire, HANDSHAKE_MS);
-  let asked = false;
+  let hasAsked = false;
+
   const answer = async (request: unknown): Promise<void> => {
     const reply = JSON.stringify(await serving.onPair(request, serving.context));
     if (socket.readyState !== socket.OPEN) return serving.onFault('gone before the reply');
     assert(Buffer.byteLength(reply) <= MESSAGE_BYTES_MAX, 'a pairing reply over its bound');
     socket.send(reply);
-    close(1000, '');
+    close(CLOSE_DONE, '');
   };
+
   socket.on('error', (error) => close(CLOSE_VIOLATION, 'malformed', error.message));
   socket.once('close', () => clearTimeout(timer));
   socket.on('message', (data, isBinary) => {
     if (socket.readyState !== socket.OPEN) return;
-    const request = asked || isBinary ? undefined : parseJson(bytesOf(data).toString());
+    const request = hasAsked || isBinary ? undefined : parseJson(bytesOf(data).toString());
     if (request === undefined) return close(CLOSE_VIOLATION, 'not one pairing request in JSON');
-    asked = true;
+
+    hasAsked = true;
     clearTimeout(timer);
     timer = deadline(expire, PAIR_MS);
     answer(request).catch((error: unknown) =>

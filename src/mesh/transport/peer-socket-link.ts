@@ -52,6 +52,11 @@ export interface LinkFacts {
   readonly onClosed?: () => void;
 }
 
+interface UnsentFrame {
+  readonly header: Uint8Array;
+  readonly payload: Uint8Array;
+}
+
 /** The JSON of a control message, or a frame from the bulk socket. */
 type LinkMessage = string | Uint8Array;
 
@@ -75,7 +80,7 @@ export class PeerSocketLink implements PeerLink {
   readonly #control: WebSocket;
   #bulk: WebSocket | null = null;
   /** Frames that wait for the bulk socket. */
-  readonly #unsent: (readonly [header: Uint8Array, payload: Uint8Array])[] = [];
+  readonly #unsent: UnsentFrame[] = [];
   #unsentBytes = 0;
   readonly #sendBuffer = Buffer.allocUnsafe(SEND_BUFFER_BYTES);
   /**
@@ -174,7 +179,7 @@ export class PeerSocketLink implements PeerLink {
 
   sendBulk(header: Uint8Array, payload: Uint8Array | null): void {
     if (this.endReason !== null || this.#bulk === null) return;
-    this.#unsent.push([header, payload ?? new Uint8Array()]);
+    this.#unsent.push({ header, payload: payload ?? new Uint8Array() });
     this.#unsentBytes += header.byteLength + (payload?.byteLength ?? 0);
     if (this.#unsentBytes <= BULK_QUEUED_BYTES_MAX) return this.#writeBulk();
     this.#unsent.length = 0;
@@ -186,33 +191,46 @@ export class PeerSocketLink implements PeerLink {
    * has ended.
    */
   #writeBulk(): void {
-    for (
-      let [parts] = this.#unsent;
-      parts !== undefined && this.#bulk !== null;
-      [parts] = this.#unsent
-    ) {
-      const [header, payload] = parts;
-      const end = this.#inUseBytes + header.byteLength + payload.byteLength;
-      const fits = end <= SEND_BUFFER_BYTES;
-      if (!fits && this.#inUseBytes > 0 && this.endReason === null) return;
-      const frame = fits
-        ? this.#sendBuffer.subarray(this.#inUseBytes, end)
-        : Buffer.alloc(end - this.#inUseBytes);
-      frame.set(header);
-      frame.set(payload, header.byteLength);
-      this.#unsent.shift();
-      this.#unsentBytes -= frame.byteLength;
-      this.#inUseBytes = end;
+    const bulk = this.#bulk;
+    if (bulk === null) return;
+
+    for (let frame = this.#takeFrame(); frame !== null; frame = this.#takeFrame()) {
+      const end = this.#inUseBytes;
       // Also called if the frame could not be sent. The socket's own events report its end.
-      this.#bulk.send(frame, () => {
+      bulk.send(frame, () => {
         if (this.#inUseBytes === end) this.#inUseBytes = 0;
         this.#writeBulk();
       });
-      this.#sentBytes += frame.byteLength;
-      if (this.#sentBytes - this.#meteredBytes < METERED_BYTES) continue;
-      this.#meteredBytes = this.#sentBytes;
-      this.ping(this.#bulk);
+      this.#countSent(bulk, frame.byteLength);
     }
+  }
+
+  /** Puts the next frame together. Null if there is none, or if it must wait for the buffer. */
+  #takeFrame(): Buffer | null {
+    const [next] = this.#unsent;
+    if (next === undefined) return null;
+    const { header, payload } = next;
+    const bytes = header.byteLength + payload.byteLength;
+    const start = this.#inUseBytes;
+    const fits = start + bytes <= SEND_BUFFER_BYTES;
+    if (!fits && start > 0 && this.endReason === null) return null;
+
+    const frame = fits ? this.#sendBuffer.subarray(start, start + bytes) : Buffer.alloc(bytes);
+    frame.set(header);
+    frame.set(payload, header.byteLength);
+
+    this.#unsent.shift();
+    this.#unsentBytes -= bytes;
+    this.#inUseBytes += bytes;
+    return frame;
+  }
+
+  /** Pings after every METERED_BYTES, so that the pongs show the throughput. */
+  #countSent(bulk: WebSocket, bytes: number): void {
+    this.#sentBytes += bytes;
+    if (this.#sentBytes - this.#meteredBytes < METERED_BYTES) return;
+    this.#meteredBytes = this.#sentBytes;
+    this.ping(bulk);
   }
 
   /** Sets who gets the messages. Those that came earlier are delivered at once. */
@@ -257,38 +275,43 @@ export class PeerSocketLink implements PeerLink {
    * is kept.
    */
   #receive(kind: 'control' | 'bulk', bytes: Buffer, isBinary: boolean): void {
-    if (isBinary !== (kind === 'bulk'))
-      return this.#end(
-        CLOSE_VIOLATION,
-        `${isBinary ? 'binary data' : 'text'} on the ${kind} socket`,
-      );
+    if (isBinary !== (kind === 'bulk')) {
+      const what = isBinary ? 'binary data' : 'text';
+      return this.#end(CLOSE_VIOLATION, `${what} on the ${kind} socket`);
+    }
     if (bytes.byteLength === 0) return this.#end(CLOSE_VIOLATION, `an empty ${kind} message`);
+
     const message = isBinary ? bytes : bytes.toString('utf8');
     if (this.#handlers !== null) return deliver(this.#handlers, message);
+
     this.#waiting.push(message);
     this.#waitingBytes += bytes.byteLength;
-    if (
-      this.#waiting.length > UNATTACHED_MESSAGES_MAX ||
-      this.#waitingBytes > UNATTACHED_BYTES_MAX
-    ) {
-      this.#end(CLOSE_OVERFLOW, 'too much sent before the link was taken up');
-    }
+    const isTooMuch =
+      this.#waiting.length > UNATTACHED_MESSAGES_MAX || this.#waitingBytes > UNATTACHED_BYTES_MAX;
+    if (isTooMuch) this.#end(CLOSE_OVERFLOW, 'too much sent before the link was taken up');
   }
 
   #checkSilence(): void {
     const nowMs = performance.now();
     const { pingMs, silenceMs } = this.#facts.linkState.keepalive;
-    // This process was frozen, so messages of the peer may be waiting unread. The peer was not
-    // silent.
-    const frozen = nowMs - this.#tickedAtMs > 2 * pingMs;
+    const wasFrozen = nowMs - this.#tickedAtMs > 2 * pingMs;
     this.#tickedAtMs = nowMs;
+    if (wasFrozen) return this.#countSilenceAnew(nowMs);
+
     for (const [socket, heardAtMs] of this.#heardAtMs) {
-      const silentMs = frozen ? 0 : nowMs - heardAtMs;
-      if (frozen) this.#heardAtMs.set(socket, nowMs);
+      const silentMs = nowMs - heardAtMs;
       if (silentMs >= silenceMs)
         return this.#end(CLOSE_SILENT, `nothing heard for ${Math.round(silenceMs / 1000)} s`);
       // The control socket is pinged in any case, to measure the round trip.
-      if (frozen || silentMs >= pingMs / 2 || socket === this.#control) this.ping(socket);
+      if (silentMs >= pingMs / 2 || socket === this.#control) this.ping(socket);
+    }
+  }
+
+  /** After a freeze of this process, messages of the peer may be waiting unread. */
+  #countSilenceAnew(nowMs: number): void {
+    for (const socket of this.#heardAtMs.keys()) {
+      this.#heardAtMs.set(socket, nowMs);
+      this.ping(socket);
     }
   }
 
@@ -296,9 +319,11 @@ export class PeerSocketLink implements PeerLink {
     if (this.endReason !== null) return;
     this.endReason = reason;
     this.#stopChecking();
+
     this.#writeBulk();
     closeSocket(this.#control, code, reason);
     if (this.#bulk !== null) closeSocket(this.#bulk, code, reason);
+
     this.#facts.linkState.links.delete(this);
     this.#facts.onClosed?.();
     const handlers = this.#handlers;

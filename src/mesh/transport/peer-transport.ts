@@ -9,9 +9,11 @@ import type {
   PairOptions,
   PeerLink,
 } from './link-interface.ts';
-import { AdmissionGate, PeerLimits, RefusalLog } from './admission-gate.ts';
+import { AdmissionGate } from './admission-gate.ts';
+import { PeerLimits } from './peer-limits.ts';
+import { RefusalLog } from './refusal-log.ts';
 import { LINK_PING_MS, LINK_SILENCE_MS } from '../../protocol/timings.ts';
-import { isOwnHost } from '../known-addresses.ts';
+import { isOwnHost } from '../own-addresses.ts';
 import { routeTo } from '../missing-links/own-routes.ts';
 import { type Dial, dialAndHangUp, dialLink } from './dial.ts';
 import { LinkListener } from './link-listener.ts';
@@ -24,6 +26,12 @@ import { formatHostPort } from '../../settings/config-schema.ts';
 export interface PeerTransportOptions extends LocalPeer {
   readonly log: Logger;
   readonly keepalive?: KeepaliveTimes;
+}
+
+interface RefusedLogin {
+  readonly failure: DialFailure;
+  /** Until then, dials fail in the same way without a try. */
+  readonly untilMs: number;
 }
 
 const DIAL_MS = 6_000;
@@ -44,13 +52,11 @@ export class WebSocketTransport {
   readonly #linkState: LinkState;
   readonly #refusals: RefusalLog;
   readonly #gate = new AdmissionGate();
-  readonly #bounds = new PeerLimits();
+  readonly #peerLimits = new PeerLimits();
   readonly #listenings = new Set<Listening>();
   readonly #closing = new AbortController();
-  readonly #refusedLogins = new RecentMap<
-    string,
-    { readonly failure: DialFailure; readonly untilMs: number }
-  >(REFUSED_LOGINS_MAX);
+  /** By the ssh URL. */
+  readonly #refusedLogins = new RecentMap<string, RefusedLogin>(REFUSED_LOGINS_MAX);
 
   constructor(options: PeerTransportOptions) {
     this.#local = options;
@@ -61,12 +67,13 @@ export class WebSocketTransport {
 
   /** @throws MeshError `port_in_use`, or `io` if the address can't be used */
   async listen(options: ListenOptions): Promise<Listening> {
-    const shared = { local: this.#local, linkState: this.#linkState, refusals: this.#refusals };
     const listener = new LinkListener({
       ...options,
-      ...shared,
+      local: this.#local,
+      linkState: this.#linkState,
+      refusals: this.#refusals,
       gate: this.#gate,
-      bounds: this.#bounds,
+      peerLimits: this.#peerLimits,
     });
     const listening = await listener.listen(options.host, options.port);
     this.#listenings.add(listening);
@@ -78,22 +85,22 @@ export class WebSocketTransport {
    * alone for a while.
    */
   async dial(options: DialOptions): Promise<Result<PeerLink, DialFailure>> {
-    const key = formatSshUrl(options);
-    const refused = options.ssh === true ? this.#refusedLogins.get(key) : undefined;
+    const sshUrl = formatSshUrl(options);
+    const refused = options.ssh === true ? this.#refusedLogins.get(sshUrl) : undefined;
     if (refused !== undefined && performance.now() < refused.untilMs) return err(refused.failure);
+
     const link = await this.#withDeadline(options, DIAL_MS, (dial) =>
       dialLink(dial, options.expectedPeer, this.#linkState),
     );
-    if (!link.ok && link.error.kind === 'refused_login') {
-      this.#refusedLogins.set(key, {
-        failure: link.error,
-        untilMs: performance.now() + REFUSED_LOGIN_MS,
-      });
-      this.#local.log.warn('ssh refused a login; it is tried again later', {
-        why: link.error.message,
-      });
-    }
-    return link.ok ? link : err(await withRoute(link.error, options));
+    if (link.ok) return link;
+
+    if (link.error.kind === 'refused_login') this.#noteRefusedLogin(sshUrl, link.error);
+    return err(await withRoute(link.error, options));
+  }
+
+  #noteRefusedLogin(sshUrl: string, failure: DialFailure): void {
+    this.#refusedLogins.set(sshUrl, { failure, untilMs: performance.now() + REFUSED_LOGIN_MS });
+    this.#local.log.warn('ssh refused a login; it is tried again later', { why: failure.message });
   }
 
   /**
@@ -134,22 +141,29 @@ export class WebSocketTransport {
   ): Promise<T> {
     const { ssh, signal, timeoutMs } = options;
     const at = formatHostPort(options);
-    const due = new AbortController();
-    const end = (failure: DialFailure): void => due.abort(failure);
-    const cancel = (): void =>
-      end({ kind: 'other', message: 'the dial was called off', isCalledOff: true });
+    const givenUp = new AbortController();
+
     const ms = ssh === true ? SSH_DIAL_MS : (timeoutMs ?? usualMs);
-    const timer = deadline(
-      () => end({ kind: 'timeout', message: `${at} did not answer within ${ms / 1000} s` }),
-      ms,
-    );
-    const sources = [this.#closing.signal, ...(signal === undefined ? [] : [signal])];
+    const late: DialFailure = {
+      kind: 'timeout',
+      message: `${at} did not answer within ${ms / 1000} s`,
+    };
+    const timer = deadline(() => givenUp.abort(late), ms);
+
+    const calledOff: DialFailure = {
+      kind: 'other',
+      message: 'the dial was called off',
+      isCalledOff: true,
+    };
+    const cancel = (): void => givenUp.abort(calledOff);
+    const sources = [this.#closing.signal, signal].filter((source) => source !== undefined);
     for (const source of sources) {
       if (source.aborted) cancel();
       source.addEventListener('abort', cancel, { once: true });
     }
+
     try {
-      return await run({ ...options, local: this.#local, at, due: due.signal });
+      return await run({ ...options, local: this.#local, at, givenUp: givenUp.signal });
     } finally {
       clearTimeout(timer);
       for (const source of sources) source.removeEventListener('abort', cancel);

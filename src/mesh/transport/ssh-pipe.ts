@@ -36,6 +36,7 @@ export function openSshPipe(
   );
   const words = [...UNATTENDED_OPTIONS, ...keyWords(key), ...destinationWords(to), REMOTE_LINK];
   const child = spawn('ssh', words, { env, cwd: '/', stdio: ['pipe', 'pipe', 'pipe'] });
+
   let stderrText = '';
   child.stderr
     .setEncoding('utf8')
@@ -43,6 +44,7 @@ export function openSshPipe(
   const stream = Duplex.from({ readable: child.stdout, writable: child.stdin });
   child.once('error', (error) => onEnd(notStarted(error, at)));
   child.once('close', (code) => onEnd(failureOfSsh(code, stderrText, at)));
+
   const end = (): void => {
     const timer = setTimeout(() => child.kill(), LINGER_MS);
     child.once('close', () => clearTimeout(timer));

@@ -28,9 +28,18 @@ export interface LocalPeer {
 /** The first message that this node sends on a link's control socket. */
 export function helloOf(local: LocalPeer, linkId: string, protocol: number): Hello {
   const { mesh, incarnation, name, ownPaths, daemon } = local.hello();
-  const later = protocol === 1 ? {} : { own_paths: ownPaths };
-  const own = protocol < DOUBLES_PROTOCOL || daemon === undefined ? {} : { daemon };
-  return { type: 'hello', protocol, mesh, incarnation, name, ...later, ...own, link_id: linkId };
+  const ofPaths = protocol === 1 ? {} : { own_paths: ownPaths };
+  const ofDaemon = protocol < DOUBLES_PROTOCOL || daemon === undefined ? {} : { daemon };
+  return {
+    type: 'hello',
+    protocol,
+    mesh,
+    incarnation,
+    name,
+    ...ofPaths,
+    ...ofDaemon,
+    link_id: linkId,
+  };
 }
 
 export const avoidsProtocol = (local: LocalPeer, protocol: number): boolean =>
@@ -65,12 +74,10 @@ export const tlsOptionsOf = (local: LocalPeer) =>
 export function peerKeyOf(socket: TLSSocket, nodeIdOf: LocalPeer['nodeIdOf']): PeerKey | null {
   const key = publicKeyOf(socket);
   if (key === null) return null;
-  const curve = key.asymmetricKeyDetails?.namedCurve;
-  if (
-    key.asymmetricKeyType !== 'ed25519' &&
-    !(key.asymmetricKeyType === 'ec' && curve === 'prime256v1')
-  )
-    return null;
+  const isP256 =
+    key.asymmetricKeyType === 'ec' && key.asymmetricKeyDetails?.namedCurve === 'prime256v1';
+  if (key.asymmetricKeyType !== 'ed25519' && !isP256) return null;
+
   const spki = new Uint8Array(key.export({ type: 'spki', format: 'der' }));
   return { peer: nodeIdOf(spki), spki };
 }

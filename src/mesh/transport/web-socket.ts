@@ -8,6 +8,8 @@ const BUFFERED_CHUNKS_MAX = 1024;
 export const LINGER_MS = 1_000;
 /** RFC 6455 §5.5: a close frame has 125 bytes, with 2 for the code. */
 const CLOSE_REASON_BYTES_MAX = 123;
+/** RFC 6455 §7.4.1: the purpose of the connection is fulfilled. */
+export const CLOSE_DONE = 1000;
 /** Close codes of our own (RFC 6455 §7.4.2: 4000 to 4999). */
 export const CLOSE_ASKED = 4000;
 export const CLOSE_HELLO_REFUSED = 4001;

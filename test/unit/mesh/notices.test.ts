@@ -3,7 +3,7 @@ import type { NodeId } from '../../../src/util/ids.ts';
 import type { TrustSet } from '../../../src/mesh/rules/trust/trust-set.ts';
 import type { Role } from '../../../src/protocol/trust.ts';
 import { requireAdmin, secondAdminAdvice } from '../../../src/mesh/require-admin.ts';
-import { meshNotices, expiryNotice } from '../../../src/mesh/mesh-notices.ts';
+import { expiryNotice, noAdminNotice } from '../../../src/mesh/mesh-notices.ts';
 
 const said = (...members: readonly (readonly Role[])[]): string => {
   const entries = members.map((roles, at) => [
@@ -11,7 +11,7 @@ const said = (...members: readonly (readonly Role[])[]): string => {
     { node: `node${at}` as NodeId, name: null, roles },
   ]);
   const trust = { members: new Map(entries as never) } as unknown as TrustSet;
-  return meshNotices(trust, new Map()).join();
+  return noAdminNotice(trust) ?? '';
 };
 
 test('a notice says whether a mesh is left without an admin', () => {

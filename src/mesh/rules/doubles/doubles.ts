@@ -190,8 +190,10 @@ export class Doubles {
    * set aside for a reason that is gone, since messages on them were dropped.
    */
   #applyVerdicts(links: readonly Link[]): void {
-    for (const link of links)
-      if (link.state === (this.#mayUse(link) ? 'aside' : 'used')) this.#close(link);
+    for (const link of links) {
+      const wrongState = this.#mayUse(link) ? 'aside' : 'used';
+      if (link.state === wrongState) this.#close(link);
+    }
 
     for (const link of links.filter(({ state }) => state === 'waiting')) {
       if (this.#mayUse(link)) this.#use(link);

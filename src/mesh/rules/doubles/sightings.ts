@@ -114,7 +114,7 @@ export class Sightings {
   /** @param only the sighting for which the link was pinged; null if the link has ended */
   stopAwaiting(link: number, only: number | null): void {
     for (const sighting of this.#all) {
-      if ((only ?? sighting.number) !== sighting.number) continue;
+      if (only !== null && only !== sighting.number) continue;
       if (sighting.awaitedLinks.delete(link)) this.#forgetPredecessors(sighting);
     }
   }
@@ -123,8 +123,9 @@ export class Sightings {
   witnessLeft(witness: Daemon, end: LinkEnd, nowMs: number): void {
     const all = this.#all;
     const shown = all.filter((one) => isSameRun(one.witness, witness) && !isLingering(one));
+    const hasRoom = all.length <= SIGHTINGS_MAX;
     for (const sighting of shown)
-      sighting.forgetAtMs = nowMs + (all.length > SIGHTINGS_MAX ? 0 : this.#keptMs(sighting, end));
+      sighting.forgetAtMs = nowMs + (hasRoom ? this.#keptMs(sighting, end) : 0);
     this.forgetOutdated(nowMs);
   }
 

@@ -96,7 +96,7 @@ export class Contacts {
    * Rate limit: true if this node last did `act` to the peer at least `everyMs` ago. The interval
    * then restarts.
    */
-  tryAct(act: 'ask' | 'push', peer: NodeId, everyMs: number, nowMs: number): boolean {
+  takeTurnTo(act: 'ask' | 'push', peer: NodeId, everyMs: number, nowMs: number): boolean {
     const lastMs = this.#contacts.get(peer)?.lastMs;
     if (lastMs === undefined || nowMs - (lastMs[act] ?? -Infinity) < everyMs) return false;
     lastMs[act] = nowMs;

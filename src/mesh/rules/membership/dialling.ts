@@ -1,13 +1,10 @@
-import { ADDRESSES_MAX, type DialAddress } from '../../../protocol/membership.ts';
+// When a node dials another, and which link it keeps if both have dialled.
+import type { DialAddress } from '../../../protocol/membership.ts';
 import { MS_PER_SECOND, type NodeId, type Random } from '../../../util/index.ts';
+import { isSameAddress } from './address-order.ts';
 
 const DIAL_BACKOFF_MIN_MS = 250;
 const DIAL_BACKOFF_MAX_MS = 30 * MS_PER_SECOND;
-/**
- * Delay between dialling one address of a peer and the next. Used by the code that carries out a
- * dial.
- */
-export const DIAL_STAGGER_MS = 250;
 export const DIAL_TARGETS_MAX = 2048;
 export const DIALS_UNDER_WAY_MAX = 32;
 
@@ -43,11 +40,11 @@ export class DialSchedule {
   want(key: string, addresses: readonly DialAddress[], nowMs: number): boolean {
     const target = this.#targets.get(key);
     if (target === undefined && this.#targets.size >= DIAL_TARGETS_MAX) return false;
+
     // The failures belong to the old addresses, so new ones are tried at once.
-    if (
-      target === undefined ||
-      (target.state === 'waiting' && !sameAddresses(target.addresses, addresses))
-    )
+    const hasNewAddresses =
+      target?.state === 'waiting' && !sameAddresses(target.addresses, addresses);
+    if (target === undefined || hasNewAddresses)
       this.#targets.set(key, { addresses, failures: 0, state: 'waiting', atMs: nowMs });
     else target.addresses = addresses;
     return true;
@@ -90,7 +87,8 @@ export class DialSchedule {
    */
   resetBackoff(nowMs: number, only?: string): void {
     for (const [key, target] of this.#targets) {
-      if (target.state !== 'waiting' || (only ?? key) !== key) continue;
+      const isMeant = only === undefined || only === key;
+      if (!isMeant || target.state !== 'waiting') continue;
       this.#targets.set(key, { ...target, failures: 0, atMs: Math.min(target.atMs, nowMs) });
     }
   }
@@ -139,9 +137,6 @@ export function dialBackoffMs(failures: number, jitter: number): number {
 const sameAddresses = (a: readonly DialAddress[], b: readonly DialAddress[]): boolean =>
   a.length === b.length && a.every((one, i) => isSameAddress(one, b[i]));
 
-export const isSameAddress = (one: DialAddress, other: DialAddress | null | undefined): boolean =>
-  one.host === other?.host && one.port === other.port && one.ssh === other.ssh;
-
 /**
  * A link that was silent for longer than this is replaced by a new one. This must exceed the
  * heartbeat interval.
@@ -178,66 +173,7 @@ export function chooseLink(
   if (newerBy !== 0) return newerBy > 0 ? 'incoming' : 'existing';
   if (existingQuietMs > LINK_STALE_MS || incoming.dialledByUs === existing.dialledByUs)
     return 'incoming';
-  return incoming.dialledByUs === self < peer ? 'incoming' : 'existing';
-}
 
-/**
- * Where an address was learned, most reliable first: from a packet of the peer, by an earlier link,
- * elsewhere.
- */
-const ADDRESS_SOURCES = ['packet', 'known_good', 'hint'] as const;
-
-export interface AddressCandidate extends DialAddress {
-  readonly source: (typeof ADDRESS_SOURCES)[number];
-}
-
-export interface LocalSubnet {
-  readonly address: string;
-  readonly prefixBits: number;
-}
-
-/**
- * Orders addresses for dialling: most reliable first, slow ssh last. Beyond the limit, direct ones
- * are dropped.
- */
-export function orderAddresses(
-  candidates: readonly AddressCandidate[],
-  local: readonly LocalSubnet[],
-): DialAddress[] {
-  const ordered = new Map<string, DialAddress>();
-  for (const { source: _, ...address } of candidates.toSorted(
-    (a, b) => rankOf(a, local) - rankOf(b, local),
-  )) {
-    const key = `${address.host} ${address.port} ${address.ssh}`;
-    if (ordered.size < ADDRESSES_MAX && !ordered.has(key)) ordered.set(key, address);
-  }
-  const kept = [...ordered.values()];
-  return [...kept.filter(({ ssh }) => ssh !== true), ...kept.filter(({ ssh }) => ssh === true)];
-}
-
-/**
- * Sort key: if there are too many addresses, low ranks are kept. ssh addresses have rank 0, but are
- * dialled last.
- */
-function rankOf(candidate: AddressCandidate, local: readonly LocalSubnet[]): number {
-  if (candidate.ssh === true) return 0;
-  if (candidate.source !== 'hint') return ADDRESS_SOURCES.indexOf(candidate.source);
-  return local.some((subnet) => inSubnet(candidate.host, subnet)) ? 2 : 3;
-}
-
-/**
- * Whether an IPv4 address is in the subnet. False for IPv6 addresses, which therefore stay in the
- * given order.
- */
-function inSubnet(host: string, subnet: LocalSubnet): boolean {
-  const size = 2 ** (32 - subnet.prefixBits);
-  return Math.floor(ipv4Number(host) / size) === Math.floor(ipv4Number(subnet.address) / size);
-}
-
-/** NaN, which equals no number, if the host is no IPv4 address. */
-function ipv4Number(host: string): number {
-  const parts = /^\d{1,3}(\.\d{1,3}){3}$/.test(host) ? host.split('.').map(Number) : [Number.NaN];
-  return parts.every((part) => part <= 255)
-    ? parts.reduce((sum, part) => sum * 256 + part, 0)
-    : Number.NaN;
+  const isOurDialKept = self < peer;
+  return incoming.dialledByUs === isOurDialKept ? 'incoming' : 'existing';
 }

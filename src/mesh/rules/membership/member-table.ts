@@ -1,4 +1,4 @@
-import { MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
+import type { NodeId } from '../../../util/index.ts';
 import { SUSPICION_MS, MEMBER_SILENCE_MS } from '../../../protocol/timings.ts';
 import {
   type DigestEntry,
@@ -11,23 +11,6 @@ import type { Contacts } from './contacts.ts';
 import type { ChangeCause, Member, MembershipEffect } from './membership-types.ts';
 import { mergeClaim, type VersionedState } from './merge-claims.ts';
 import { ageForWire, digestEntry, isNewer, type SignedRecord } from './record.ts';
-
-/**
- * Minimum time between two heartbeats, even if the load changes a lot. Only `drain` and `undrain`
- * send one at once.
- */
-export const HEARTBEAT_MIN_MS = MS_PER_SECOND;
-/**
- * If a timer fires later than this, the process was frozen, and silence of others during that time
- * proves nothing.
- */
-export const FREEZE_LATE_MS = 2 * MS_PER_SECOND;
-/** Time after a freeze to read what arrived meanwhile. Nobody is accused before it is over. */
-export const CATCH_UP_MS = 2 * MS_PER_SECOND;
-/**
- * After sleep, nobody is accused until another node's digest has come, or until this time is over.
- */
-export const WAKE_SYNC_MS_MAX = 10 * MS_PER_SECOND;
 
 interface MemberStatus {
   readonly state: MemberState;
@@ -50,10 +33,8 @@ interface MemberView {
 }
 
 /**
- * All members but this node, with the deadlines that turn a silent one from alive to suspect
- * ("accuse") to dead. Dead and left ones are "tombstones" until they are forgotten. A record is
- * what a member signs about itself, and it raises its incarnation to override all earlier claims
- * about it. A digest lists only the state and versions of each member.
+ * All members but this node, with the deadlines that turn a silent one from alive to suspect to
+ * dead. Those that are dead or have left stay as tombstones until they are forgotten.
  */
 export class MemberTable {
   readonly #views = new Map<NodeId, MemberView>();
@@ -82,6 +63,7 @@ export class MemberTable {
     return [...this.#views].map(([id, view]) => this.#memberOf(id, view));
   }
 
+  /** The table in short: only the state of each member, and the version of its record. */
   digest(nowMs: number): DigestEntry[] {
     return [...this.#views.values()].map(({ signed, status }) =>
       digestEntry(signed.record, status.state, ageForWire(status.state, status.sinceMs, nowMs)),
@@ -107,12 +89,9 @@ export class MemberTable {
   mergeHearsay(entry: DigestEntry, nowMs: number): void {
     const view = this.#views.get(entry.id);
     if (view === undefined) return;
-    const claim = { ...entry, record: null };
-    const merged = mergeClaim(
-      this.versionedState(entry.id),
-      claim,
-      this.#contacts.isRecentlySeen(entry.id, nowMs),
-    );
+
+    const firstHand = this.#contacts.isRecentlySeen(entry.id, nowMs);
+    const merged = mergeClaim(this.versionedState(entry.id), { ...entry, record: null }, firstHand);
     if (merged !== null)
       this.#setStatus(entry.id, view, statusFor(merged.state, entry, nowMs), 'hearsay');
   }
@@ -127,27 +106,23 @@ export class MemberTable {
     // The member was already forgotten here. Other nodes still list it for a while, and must not
     // bring it back.
     if (view === undefined && item.age_ms >= TOMBSTONE_MS) return;
+
     const state = isFromMember ? 'alive' : item.state;
-    const claim = {
-      incarnation: record.incarnation,
-      version: record.version,
-      state,
-      record: record.state_claim,
-    };
+    const { incarnation, version } = record;
+    const claim = { incarnation, version, state, record: record.state_claim };
     const firstHand = isFromMember || this.#contacts.isRecentlySeen(record.id, nowMs);
     const merged = mergeClaim(this.versionedState(record.id), claim, firstHand);
     if (merged === null) return;
-    const kept =
-      view !== undefined &&
-      view.status.state === merged.state &&
-      keepsSinceMs(view, record.incarnation);
-    const status = kept
-      ? view.status
-      : statusFor(merged.state, { state, age_ms: item.age_ms }, nowMs);
+
+    const status =
+      view !== undefined && keepsStatus(view, merged.state, incarnation)
+        ? view.status
+        : statusFor(merged.state, { state, age_ms: item.age_ms }, nowMs);
     const signed =
       view === undefined || merged.takesRecord ? { record, sig: item.sig } : view.signed;
     if (view === undefined && !this.#makeSpace(status)) return;
     this.#views.set(record.id, { signed, status, learnedMs: nowMs });
+
     this.#changed(record.id, view?.status.state ?? null, status.state, 'record');
     if (status.state === 'left') this.#emit({ kind: 'dial_unwanted', peer: record.id });
     else if (!this.#contacts.isLinked(record.id)) this.wantDial(record.id);
@@ -195,30 +170,28 @@ export class MemberTable {
 
   /**
    * Applies deadlines that have passed. `canAccuse` is false after a freeze or sleep, when nobody
-   * may be accused.
+   * may become suspect or dead.
    */
   applyDeadlines(nowMs: number, canAccuse: boolean): void {
     for (const [id, view] of this.#views) {
       if (this.#nextChangeMs(id, view, canAccuse) > nowMs) continue;
-      const { status } = view;
-      if (status.state === 'alive') {
+      const { state } = view.status;
+      if (state === 'alive')
         this.#setStatus(id, view, { state: 'suspect', sinceMs: nowMs }, 'silence');
-      } else if (status.state === 'suspect') {
-        this.#setStatus(
-          id,
-          view,
-          { state: 'dead', sinceMs: status.deadSinceMs ?? nowMs },
-          'unrefuted',
-        );
-        // The link is open but carries nothing. Closing it makes both sides dial, which shows
-        // whether the peer is back.
-        if (this.#contacts.isLinked(id))
-          this.#emit({ kind: 'close_link', peer: id, reason: 'dead: nothing heard' });
-        else this.wantDial(id);
-      } else {
-        this.#forget(id, status.state, 'forgotten');
-      }
+      else if (state === 'suspect') this.#declareDead(id, view, nowMs);
+      else this.#forget(id, state, 'forgotten');
     }
+  }
+
+  #declareDead(id: NodeId, view: MemberView, nowMs: number): void {
+    const sinceMs = view.status.deadSinceMs ?? nowMs;
+    this.#setStatus(id, view, { state: 'dead', sinceMs }, 'unrefuted');
+
+    // An open link carries nothing. Closing it makes both sides dial, which shows whether the peer
+    // is back.
+    if (this.#contacts.isLinked(id))
+      this.#emit({ kind: 'close_link', peer: id, reason: 'dead: nothing heard' });
+    else this.wantDial(id);
   }
 
   nextDeadlineMs(canAccuse: boolean): number {
@@ -230,8 +203,9 @@ export class MemberTable {
   /** When `applyDeadlines` will next change this member; infinity if nothing is due. */
   #nextChangeMs(id: NodeId, view: MemberView, canAccuse: boolean): number {
     const { status } = view;
-    if (status.state === 'dead' || status.state === 'left') return status.sinceMs + TOMBSTONE_MS;
+    if (isTombstone(status.state)) return status.sinceMs + TOMBSTONE_MS;
     if (!canAccuse) return Number.POSITIVE_INFINITY;
+
     const quietMs = Math.max(
       view.learnedMs,
       this.#contacts.get(id)?.heardMs ?? view.learnedMs,
@@ -260,10 +234,12 @@ export class MemberTable {
   #makeSpace(status: MemberStatus): boolean {
     if (this.#views.size < MEMBERS_MAX - 1) return true;
     if (status.state !== 'alive') return false;
+
     const tombstones = [...this.#views].filter(([, view]) => isTombstone(view.status.state));
-    const oldest = tombstones.sort(([, a], [, b]) => a.status.sinceMs - b.status.sinceMs)[0];
+    const [oldest] = tombstones.sort(([, a], [, b]) => a.status.sinceMs - b.status.sinceMs);
     if (oldest === undefined) return false;
-    this.#forget(oldest[0], oldest[1].status.state, 'forgotten');
+    const [id, view] = oldest;
+    this.#forget(id, view.status.state, 'forgotten');
     return true;
   }
 
@@ -289,11 +265,16 @@ export class MemberTable {
 }
 
 /**
- * Whether a member whose state is unchanged keeps its `sinceMs`. Unless it is alive, a new
- * incarnation resets that.
+ * Whether a member keeps its status with its `sinceMs`. Unless it is alive, a new incarnation
+ * resets that even if the state is the same.
  */
-function keepsSinceMs(view: MemberView, incarnation: number): boolean {
-  return view.status.state === 'alive' || view.signed.record.incarnation === incarnation;
+function keepsStatus(
+  { status, signed }: MemberView,
+  state: MemberState,
+  incarnation: number,
+): boolean {
+  if (status.state !== state) return false;
+  return state === 'alive' || signed.record.incarnation === incarnation;
 }
 
 const isTombstone = (state: MemberState): boolean => state === 'dead' || state === 'left';

@@ -23,16 +23,26 @@ import {
 import { LOAD_FIELDS, LOAD_NAMES } from '../../../protocol/load-fields.ts';
 import type { Load } from '../../../protocol/facts.ts';
 import { Contacts } from './contacts.ts';
-import {
-  MemberTable,
-  CATCH_UP_MS,
-  FREEZE_LATE_MS,
-  HEARTBEAT_MIN_MS,
-  WAKE_SYNC_MS_MAX,
-} from './member-table.ts';
+import { MemberTable } from './member-table.ts';
 import { SelfRecord } from './self-record.ts';
 import { HEARTBEAT_MS } from '../../../protocol/timings.ts';
 
+/**
+ * Minimum time between two heartbeats, even if the load changes a lot. Only `drain` and `undrain`
+ * send one at once.
+ */
+const HEARTBEAT_MIN_MS = MS_PER_SECOND;
+/**
+ * If a timer fires later than this, the process was frozen, and silence of others during that time
+ * proves nothing.
+ */
+const FREEZE_LATE_MS = 2 * MS_PER_SECOND;
+/** Time after a freeze to read what arrived meanwhile. Nobody is accused before it is over. */
+const CATCH_UP_MS = 2 * MS_PER_SECOND;
+/**
+ * After sleep, nobody is accused until another node's digest has come, or until this time is over.
+ */
+const WAKE_SYNC_MS_MAX = 10 * MS_PER_SECOND;
 /** Time between two exchanges of digests with a random linked peer, ± 10 %. */
 const SYNC_MS = 10 * MS_PER_SECOND;
 /**
@@ -58,7 +68,10 @@ const VERIFICATIONS_MAX = 256;
  */
 export const VERIFICATIONS_PER_PEER_MAX = 64;
 
-/** A time in which no member is accused, because this process was frozen or the machine slept. */
+/**
+ * A time in which no member is accused, which means called suspect or dead, because this process
+ * was frozen or the machine slept.
+ */
 type GracePeriod =
   | { readonly kind: 'none' }
   | { readonly kind: 'catching_up' | 'syncing'; readonly untilMs: number };
@@ -68,10 +81,6 @@ type GracePeriod =
  * (docs/reference/protocol.md). The daemon passes each event to `step`, carries out the returned
  * effects in order, and calls `step` with `timer` at `nextDeadlineMs()`. merge-claims.ts has the
  * states and their rules, self-record.ts this node's own record.
- *
- * A "record" is a member's signed description of itself, and a "digest" a short form of a node's
- * member table. An "incarnation" is a counter that a member raises to override older claims. To
- * "accuse" is to call it suspect or dead.
  *
  * 1. Only records of trusted ids, verified against their member's key, make rows
  *    (`#recordVerified`).
@@ -112,8 +121,9 @@ export class Membership {
   step(input: MembershipInput, nowMs: number): MembershipEffect[] {
     this.#nowMs = Math.max(this.#nowMs, nowMs);
     this.#syncAtMs ??= this.#nowMs + this.#syncDelayMs();
-    if (this.#timerDueMs !== null && this.#nowMs - this.#timerDueMs > FREEZE_LATE_MS)
-      this.#afterFreeze();
+    const lateMs = this.#timerDueMs === null ? 0 : this.#nowMs - this.#timerDueMs;
+    if (lateMs > FREEZE_LATE_MS) this.#afterFreeze();
+
     this.#handle(input);
     this.#applyDeadlines();
     this.#timerDueMs = this.nextDeadlineMs();
@@ -122,11 +132,11 @@ export class Membership {
 
   nextDeadlineMs(): number | null {
     if (this.#syncAtMs === null) return null;
-    const holdMs = this.#grace.kind === 'none' ? Number.POSITIVE_INFINITY : this.#grace.untilMs;
+    const graceEndMs = this.#grace.kind === 'none' ? Number.POSITIVE_INFINITY : this.#grace.untilMs;
     const heartbeatMs = this.#heartbeatAtMs ?? Number.POSITIVE_INFINITY;
     return Math.min(
       this.#syncAtMs,
-      holdMs,
+      graceEndMs,
       heartbeatMs,
       this.#table.nextDeadlineMs(this.#grace.kind === 'none'),
     );
@@ -222,20 +232,17 @@ export class Membership {
     const { record: signed, effects } = this.#self.signed(token, sig);
     this.#emit(...effects);
     if (signed === null) return;
+
     if (before === null) {
       this.#announcedAtMs = this.#nowMs;
       this.#heartbeatAtMs = this.#nowMs;
     }
     this.#emit({ kind: 'broadcast', msg: { t: 'member.records', items: [selfItem(signed)] } });
+
     const was = before === null ? null : stateOf(before);
-    this.#emit({
-      kind: 'changed',
-      peer: this.#options.self,
-      was,
-      state: stateOf(signed),
-      cause: 'record',
-    });
-    if (stateOf(signed) === 'left' && was !== 'left') this.#emit({ kind: 'left_announced' });
+    const state = stateOf(signed);
+    this.#emit({ kind: 'changed', peer: this.#options.self, was, state, cause: 'record' });
+    if (state === 'left' && was !== 'left') this.#emit({ kind: 'left_announced' });
   }
 
   #loadSampled(load: Load): void {
@@ -243,6 +250,7 @@ export class Membership {
     if (this.#heartbeatAtMs === null) return;
     if (this.#heartbeatAtMs - this.#nowMs < HEARTBEAT_EARLY_MS) this.#heartbeatAtMs = this.#nowMs;
     if (!loadChangedMuch(this.#sentLoad, load)) return;
+
     // Draining is rare, and the user checks at once whether the other nodes know it.
     const isUrgent = (this.#sentLoad?.draining === true) !== (load.draining === true);
     const earliestMs = isUrgent ? this.#nowMs : this.#lastHeartbeatMs + HEARTBEAT_MIN_MS;
@@ -253,13 +261,10 @@ export class Membership {
   #onAccused(incarnation: number, state: MemberState): void {
     // A claim about a higher incarnation counts only with our own signature; `#recordVerified`
     // handles that.
-    if (
-      state === 'alive' ||
-      incarnation !== this.#self.incarnation ||
-      this.#self.announced === null
-    )
-      return;
+    if (incarnation !== this.#self.incarnation) return;
+    if (state === 'alive' || this.#self.announced === null) return;
     if (this.#nowMs - this.#lastRefutedMs < REFUTE_MIN_MS) return;
+
     this.#lastRefutedMs = this.#nowMs;
     this.#emit(...this.#self.raiseAbove(incarnation));
   }
@@ -325,7 +330,7 @@ export class Membership {
     if (known === null || isNewer(msg, known) || msg.incarnation < known.incarnation) {
       // The peer's newest record is missing here, or the peer does not know the records of its own
       // earlier run.
-      if (this.#contacts.tryAct('ask', from, ASK_MIN_MS, this.#nowMs))
+      if (this.#contacts.takeTurnTo('ask', from, ASK_MIN_MS, this.#nowMs))
         this.#send(from, this.#digestMessage(true));
       return;
     }
@@ -353,7 +358,8 @@ export class Membership {
     const known = theirs.get(this.#options.self);
     if (own !== null && (known === undefined || isNewer(own.record, known)))
       items.unshift(selfItem(own));
-    if (items.length === 0 || !this.#contacts.tryAct('push', to, PUSH_MIN_MS, this.#nowMs)) return;
+    if (items.length === 0 || !this.#contacts.takeTurnTo('push', to, PUSH_MIN_MS, this.#nowMs))
+      return;
     for (const page of pageRecords(items)) this.#send(to, { t: 'member.records', items: page });
   }
 
@@ -364,43 +370,35 @@ export class Membership {
   #recordFrom(from: NodeId, item: RecordItem): void {
     const { record } = item;
     if (record.mesh !== this.#options.mesh) return;
-    if (record.id === this.#options.self) {
-      // A record from a run that this node forgot, as after a restored disk, or from a double. If
-      // genuine, the incarnation is raised.
-      const own = { incarnation: this.#self.incarnation, version: this.#self.version };
-      if (isNewer(record, own)) this.#askToVerify(item, from);
-      else this.#onAccused(record.incarnation, item.state);
-      return;
-    }
+    if (record.id === this.#options.self) return this.#ownRecordFrom(from, item);
     if (!this.#trusted.has(record.id)) return;
+
     const known = this.#table.versionedState(record.id);
     if (known === null || isNewer(record, known)) return this.#askToVerify(item, from);
     if (from === record.id) return;
     this.#table.mergeHearsay(digestEntry(record, item.state, item.age_ms), this.#nowMs);
   }
 
+  /**
+   * A newer record stems from a run that this node forgot, as after a restored disk, or from a
+   * double. If it is genuine, the incarnation is raised.
+   */
+  #ownRecordFrom(from: NodeId, item: RecordItem): void {
+    if (isNewer(item.record, this.#self)) this.#askToVerify(item, from);
+    else this.#onAccused(item.record.incarnation, item.state);
+  }
+
   #askToVerify(item: RecordItem, from: NodeId): void {
+    const { record, sig } = item;
     const open = [...this.#verifying.values()];
-    const isOpen = open.some(
-      (other) => other.item.sig === item.sig && other.item.record.id === item.record.id,
-    );
-    const ofPeer = open.filter((other) => other.from === from).length;
-    if (
-      isOpen ||
-      open.length >= VERIFICATIONS_MAX ||
-      ofPeer >= VERIFICATIONS_PER_PEER_MAX ||
-      !recordFits(item.record)
-    )
-      return;
+    const isOpen = open.some((one) => one.item.sig === sig && one.item.record.id === record.id);
+    const ofPeer = open.filter((one) => one.from === from);
+    const hasRoom = open.length < VERIFICATIONS_MAX && ofPeer.length < VERIFICATIONS_PER_PEER_MAX;
+    if (isOpen || !hasRoom || !recordFits(record)) return;
+
     const token = ++this.#lastToken;
     this.#verifying.set(token, { item, from });
-    this.#emit({
-      kind: 'verify',
-      token,
-      id: item.record.id,
-      text: recordText(item.record),
-      sig: item.sig,
-    });
+    this.#emit({ kind: 'verify', token, id: record.id, text: recordText(record), sig });
   }
 
   /**
@@ -419,23 +417,30 @@ export class Membership {
   }
 
   #applyDeadlines(): void {
-    if (this.#grace.kind !== 'none' && this.#nowMs >= this.#grace.untilMs) {
-      if (this.#grace.kind === 'syncing') this.#table.restartClocks(this.#nowMs);
-      this.#grace = { kind: 'none' };
-    }
-    if (this.#heartbeatAtMs !== null && this.#nowMs >= this.#heartbeatAtMs) {
-      this.#lastHeartbeatMs = this.#nowMs;
-      this.#heartbeatAtMs = this.#nowMs + HEARTBEAT_MS;
-      this.#sentLoad = this.#load?.load ?? null;
-      const msg = this.#nextHeartbeat();
-      if (msg !== null) this.#emit({ kind: 'broadcast', msg });
-    }
-    if (this.#syncAtMs !== null && this.#nowMs >= this.#syncAtMs) {
-      this.#syncAtMs = this.#nowMs + this.#syncDelayMs();
-      const peer = pick(this.#options.random, this.#contacts.linkedPeers());
-      if (peer !== undefined) this.#send(peer, this.#digestMessage(true));
-    }
+    const hasCome = (atMs: number | null): boolean => atMs !== null && this.#nowMs >= atMs;
+    if (this.#grace.kind !== 'none' && hasCome(this.#grace.untilMs)) this.#endGrace();
+    if (hasCome(this.#heartbeatAtMs)) this.#broadcastHeartbeat();
+    if (hasCome(this.#syncAtMs)) this.#exchangeDigests();
     this.#table.applyDeadlines(this.#nowMs, this.#grace.kind === 'none');
+  }
+
+  #endGrace(): void {
+    if (this.#grace.kind === 'syncing') this.#table.restartClocks(this.#nowMs);
+    this.#grace = { kind: 'none' };
+  }
+
+  #broadcastHeartbeat(): void {
+    this.#lastHeartbeatMs = this.#nowMs;
+    this.#heartbeatAtMs = this.#nowMs + HEARTBEAT_MS;
+    this.#sentLoad = this.#load?.load ?? null;
+    const msg = this.#nextHeartbeat();
+    if (msg !== null) this.#emit({ kind: 'broadcast', msg });
+  }
+
+  #exchangeDigests(): void {
+    this.#syncAtMs = this.#nowMs + this.#syncDelayMs();
+    const peer = pick(this.#options.random, this.#contacts.linkedPeers());
+    if (peer !== undefined) this.#send(peer, this.#digestMessage(true));
   }
 
   #syncDelayMs(): number {
@@ -505,12 +510,9 @@ const LOAD_CHANGE_PERCENT = 5;
  * Whether others should know the new load before the next heartbeat, because they place jobs by it.
  */
 export function loadChangedMuch(was: Load | null, is: Load): boolean {
-  return (
-    was === null ||
-    was.cluster !== is.cluster ||
-    LOAD_NAMES.some((name) =>
-      differsMuch(LOAD_FIELDS[name].kind, Number(was[name] ?? 0), Number(is[name] ?? 0)),
-    )
+  if (was === null || was.cluster !== is.cluster) return true;
+  return LOAD_NAMES.some((name) =>
+    differsMuch(LOAD_FIELDS[name].kind, Number(was[name] ?? 0), Number(is[name] ?? 0)),
   );
 }
 

@@ -55,6 +55,15 @@ export function mergeClaim(
     };
   }
   if (claim.incarnation < view.incarnation) return null;
+  return mergeWithinIncarnation(view, claim, firstHand);
+}
+
+/** Merges a claim that came with a record of the incarnation that is known here. */
+function mergeWithinIncarnation(
+  view: VersionedState,
+  claim: Claim,
+  firstHand: boolean,
+): Merged | null {
   const takesRecord =
     claim.version > view.version && (view.state !== 'left' || claim.record === 'left');
   // A member that leaves announces it in a new version of its record, so an equal or older version

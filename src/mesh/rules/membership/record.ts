@@ -12,6 +12,10 @@ import {
 import { bytesOfText } from '../../../util/index.ts';
 import { pagesOf } from '../pages.ts';
 
+/**
+ * A member's description of itself. The member raises the record's `incarnation` to override all
+ * that others have claimed about it, and its `version` with every change.
+ */
 export interface SignedRecord {
   readonly record: MemberRecord;
   readonly sig: string;
@@ -31,8 +35,11 @@ export function recordText(record: MemberRecord): string {
 function sortedJson(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(sortedJson).join(',')}]`;
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
-  const fields = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1));
-  return `{${fields.map(([key, field]) => `${JSON.stringify(key)}:${sortedJson(field)}`).join(',')}}`;
+
+  const fields = Object.entries(value)
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([key, field]) => `${JSON.stringify(key)}:${sortedJson(field)}`);
+  return `{${fields.join(',')}}`;
 }
 
 /** The length of `text` in UTF-8. Pure rules have no TextEncoder. */
@@ -84,8 +91,6 @@ const ENVELOPE_BYTES = 256;
  * `RECORD_PAGES_MAX` messages.
  */
 export function pageRecords(items: readonly RecordItem[]): RecordItem[][] {
-  return pagesOf(items, RECORDS_PER_MESSAGE_MAX, MEMBER_MESSAGE_BYTES_MAX - ENVELOPE_BYTES).slice(
-    0,
-    RECORD_PAGES_MAX,
-  );
+  const bytesMax = MEMBER_MESSAGE_BYTES_MAX - ENVELOPE_BYTES;
+  return pagesOf(items, RECORDS_PER_MESSAGE_MAX, bytesMax).slice(0, RECORD_PAGES_MAX);
 }

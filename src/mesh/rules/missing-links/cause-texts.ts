@@ -1,5 +1,5 @@
 // Words the causes of missing links, for `doctor`, `status`, `add` and `service install`.
-import { append, cliCommand, namesOf, quoteWord, unreachable } from '../../../util/index.ts';
+import { cliCommand, namesOf, quoteWord, unreachable } from '../../../util/index.ts';
 import type { LinkCause, NetworkFault, OwnNetwork } from '../../../protocol/link-causes.ts';
 import { isDenied, isIpv6, networkFaultOf } from './cause.ts';
 
@@ -104,23 +104,30 @@ export interface MemberFinding {
 
 /** The notices about the network: one for each cause, with all members that have it. */
 export function networkNotices(own: OwnNetwork, members: readonly MemberFinding[]): string[] {
-  const byCause = new Map<string, { readonly name: string; readonly cause: LinkCause }[]>();
-  for (const { name, cause } of members)
-    if (cause !== null && isWorthNotice(cause))
-      append(byCause, JSON.stringify(cause), { name, cause });
+  return [...missingLinkNotices(own, members), ...denialNotices(own, members)];
+}
 
-  const ofMissing = [...byCause.values()].flatMap((group) => {
-    const names = namesOf(group.map(({ name }) => name));
-    return group
-      .slice(0, 1)
-      .map(({ cause }) => `no link to ${names}. ${noticeOf(explainCause(cause, names, own))}`);
+function missingLinkNotices(own: OwnNetwork, members: readonly MemberFinding[]): string[] {
+  const byCause = new Map<string, { readonly cause: LinkCause; readonly names: string[] }>();
+  for (const { name, cause } of members) {
+    if (cause === null || !isWorthNotice(cause)) continue;
+    const key = JSON.stringify(cause);
+    byCause.set(key, { cause, names: [...(byCause.get(key)?.names ?? []), name] });
+  }
+
+  return [...byCause.values()].map(({ cause, names }) => {
+    const missing = namesOf(names);
+    return `no link to ${missing}. ${noticeOf(explainCause(cause, missing, own))}`;
   });
+}
+
+function denialNotices(own: OwnNetwork, members: readonly MemberFinding[]): string[] {
   const isOwnDenialTold = members.some(({ cause }) => cause?.kind === 'denied');
-  const ofDenied = [
-    ...(isDenied(own) && !isOwnDenialTold ? [explainOwnDenial(own)] : []),
-    ...members.filter((member) => member.isDenied).map(({ name }) => explainDenialOf(name, own)),
-  ];
-  return [...ofMissing, ...ofDenied.map(noticeOf)];
+  const ofOwn = isDenied(own) && !isOwnDenialTold ? [explainOwnDenial(own)] : [];
+  const ofOthers = members
+    .filter((member) => member.isDenied)
+    .map(({ name }) => explainDenialOf(name, own));
+  return [...ofOwn, ...ofOthers].map(noticeOf);
 }
 
 /** Says that mDNS fails with this message, unless `networkNotices` has the reason already. */

@@ -1,7 +1,13 @@
 // Works out from a mesh's signed grants and revocations who is or was an admin, and which
 // revocations count.
 import { append, type MeshId, type NodeId, compareTexts } from '../../../util/index.ts';
-import type { Grant, StatementHash, Revoke, Statement } from '../../../protocol/trust.ts';
+import {
+  type Grant,
+  type Revoke,
+  ROLES,
+  type Statement,
+  type StatementHash,
+} from '../../../protocol/trust.ts';
 
 /** A statement whose signature and hash were checked. The rules of trust reason about no others. */
 export interface VerifiedStatement<S extends Statement = Statement> {
@@ -79,15 +85,11 @@ export function evaluateStatements(
     const level = frontier.toSorted(compareRank);
     for (const authority of level) authorities.set(authority.node, authority);
     for (const authority of level) {
+      const signed = revokesBy.get(authority.node)?.values() ?? [];
       const revoker = revokers.get(authority.node);
-      for (const [node, revoke] of revokesBy.get(authority.node) ?? []) {
-        // Rules 4 and 3: a revocation of itself is in force already, and a revoked authority can't
-        // strike back.
-        if (
-          node === authority.node ||
-          (revoker !== undefined && outranksOrIs(authorities.get(node), revoker))
-        )
-          continue;
+      for (const revoke of signed) {
+        if (!mayRevoke(revoke.statement, revoker, authorities)) continue;
+        const { node } = revoke.statement;
         append(revocationsInForce, node, revoke);
         const best = revokers.get(node);
         if (best === undefined || compareRank(authority, best) < 0) revokers.set(node, authority);
@@ -101,8 +103,20 @@ export function evaluateStatements(
 const compareRank = (a: Authority, b: Authority): number =>
   a.depth - b.depth || compareTexts(a.node, b.node);
 
-const outranksOrIs = (one: Authority | undefined, other: Authority): boolean =>
-  one !== undefined && compareRank(one, other) <= 0;
+/**
+ * Whether an authority's revocation comes into force. That of itself is in force already (rule 4),
+ * and a revoked authority can't strike back (rule 3).
+ * @param revoker who has revoked the signer, if anybody has
+ */
+function mayRevoke(
+  { by, node }: Revoke,
+  revoker: Authority | undefined,
+  authorities: Rulings['authorities'],
+): boolean {
+  if (node === by) return false;
+  const target = authorities.get(node);
+  return revoker === undefined || target === undefined || compareRank(target, revoker) > 0;
+}
 
 /**
  * The admins one grant further from the genesis. Of several grants for one node, that of smallest
@@ -131,15 +145,18 @@ function nextAuthorities(
  * lists count.
  */
 function makeIsVoid(revocationsInForce: Rulings['revocationsInForce']): Rulings['isVoid'] {
-  const keptBy = new Map<StatementHash, ReadonlySet<StatementHash>>();
+  const keptSets = new Map<StatementHash, ReadonlySet<StatementHash>>();
+  const keptBy = ({ statement, hash }: VerifiedStatement<Revoke>): ReadonlySet<StatementHash> => {
+    const kept = keptSets.get(hash) ?? new Set(statement.kept);
+    keptSets.set(hash, kept);
+    return kept;
+  };
+
   return (grant) => {
     const revokes = revocationsInForce.get(grant.statement.by) ?? [];
     const byOthers = revokes.filter(({ statement }) => statement.by !== statement.node);
-    return (byOthers.length > 0 ? byOthers : revokes).some(({ statement, hash }) => {
-      const kept = keptBy.get(hash) ?? new Set(statement.kept);
-      keptBy.set(hash, kept);
-      return !kept.has(grant.hash);
-    });
+    const deciding = byOthers.length > 0 ? byOthers : revokes;
+    return deciding.some((revoke) => !keptBy(revoke).has(grant.hash));
   };
 }
 
@@ -159,7 +176,7 @@ function isGenesis(grant: Grant): boolean {
   return (
     grant.mesh === '' &&
     grant.by === grant.node &&
-    grant.roles.length === 3 &&
+    grant.roles.length === ROLES.length &&
     grant.expires === undefined
   );
 }
@@ -191,6 +208,7 @@ export function relevantStatements(rulings: Rulings): VerifiedStatement[] {
   const ordered = new Map<StatementHash, VerifiedStatement>(
     grants.map((grant) => [grant.hash, grant]),
   );
+
   const named = new Set<NodeId>(grants.map(({ statement }) => statement.node));
   for (const [signer, revokes] of rulings.revokesBy) {
     const isAuthority = rulings.authorities.has(signer);
@@ -236,6 +254,7 @@ export function chainsOf(rulings: Rulings, nodes: readonly NodeId[]): Set<Statem
       step = issuer.via;
     }
   };
+
   for (const grants of rulings.grantsBy.values()) {
     for (const grant of grants)
       if (wanted.has(grant.statement.node) && !rulings.isVoid(grant)) follow(grant);

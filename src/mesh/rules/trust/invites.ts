@@ -86,11 +86,16 @@ export class InviteTable {
       const remedy = 'Wait until some are used or end';
       return refuse('limit', `${INVITES_OPEN_MAX} invitations are open; none was made. ${remedy}`);
     }
+
     const state = { kind: 'open', triesLeft: INVITE_TRIES_MAX } as const;
     this.#invites.set(id, { ...invite, expiresAtMs: nowMs + ttlMs, state });
-    const closed = [...this.#invites.values()].filter((one) => !isOpen(one, nowMs));
-    for (const old of closed.slice(0, -INVITES_CLOSED_MAX)) this.#invites.delete(old.id);
+    this.#forgetOldestClosed(nowMs);
     return ok({ expiresInMs: ttlMs });
+  }
+
+  #forgetOldestClosed(nowMs: number): void {
+    const closed = [...this.#invites.values()].filter((one) => !isOpen(one, nowMs));
+    for (const { id } of closed.slice(0, -INVITES_CLOSED_MAX)) this.#invites.delete(id);
   }
 
   openCount(nowMs: number): number {
@@ -117,6 +122,7 @@ export class InviteTable {
       if (state.kind === 'open') invite.state = afterWrongProof(state.triesLeft);
       return refuse('bad_token', UNKNOWN);
     }
+
     switch (state.kind) {
       case 'open':
         if (nowMs >= invite.expiresAtMs) return refuse('token_expired', EXPIRED);

@@ -1,5 +1,5 @@
 import type { MeshId, NodeId } from '../../../util/index.ts';
-import type { Statement, StatementHash } from '../../../protocol/trust.ts';
+import type { Grant, Revoke, Statement, StatementHash } from '../../../protocol/trust.ts';
 import {
   evaluateStatements,
   type Rulings,
@@ -26,6 +26,11 @@ const EXPIRED_KEPT_MS = 2 * EXPIRY_TOLERANCE_MS;
  * below 1 MiB.
  */
 const KEPT_TOTAL_MAX = 16_384;
+
+interface Evaluation {
+  readonly rulings: Rulings | null;
+  readonly relevant: readonly VerifiedStatement[];
+}
 
 export interface OfferResult {
   readonly stored: readonly VerifiedStatement[];
@@ -59,8 +64,7 @@ export class StatementStore {
   readonly #revokes = new Map<string, StatementHash>();
   #grants = 0;
   #keptHashCount = 0;
-  #rulings: Rulings | null = null;
-  #relevant: readonly VerifiedStatement[] = [];
+  #evaluation: Evaluation = { rulings: null, relevant: [] };
 
   constructor(meshId: MeshId) {
     this.meshId = meshId;
@@ -74,7 +78,7 @@ export class StatementStore {
    * Who is an authority, and which revocations count. Null until the mesh's first grant is stored.
    */
   get rulings(): Rulings | null {
-    return this.#rulings;
+    return this.#evaluation.rulings;
   }
 
   /**
@@ -82,7 +86,7 @@ export class StatementStore {
    * signer.
    */
   get relevant(): readonly VerifiedStatement[] {
-    return this.#relevant;
+    return this.#evaluation.relevant;
   }
 
   hasSignature(sig: string): boolean {
@@ -98,26 +102,22 @@ export class StatementStore {
    * depend on them.
    */
   isSuperseded(statement: Statement, nowWallMs: number): boolean {
-    if (
-      statement.kind !== 'grant' ||
-      statement.expires === undefined ||
-      statement.roles.includes('admin')
-    )
-      return false;
+    if (statement.kind !== 'grant' || statement.roles.includes('admin')) return false;
     const { node, expires } = statement;
-    return expires + EXPIRED_KEPT_MS <= nowWallMs && (this.#lastExpiries.get(node) ?? 0) > expires;
+    if (expires === undefined || expires + EXPIRED_KEPT_MS > nowWallMs) return false;
+    return (this.#lastExpiries.get(node) ?? 0) > expires;
   }
 
   removeSuperseded(nowWallMs: number): void {
     const outlived = this.all.filter(({ statement }) => this.isSuperseded(statement, nowWallMs));
     if (outlived.length === 0) return;
     for (const { hash } of outlived) this.#remove(hash);
-    [this.#rulings, this.#relevant] = this.#evaluate(this.all);
+    this.#evaluation = this.#evaluate(this.all);
   }
 
-  #evaluate(statements: readonly VerifiedStatement[]): [Rulings | null, VerifiedStatement[]] {
+  #evaluate(statements: readonly VerifiedStatement[]): Evaluation {
     const rulings = evaluateStatements(statements, this.meshId);
-    return [rulings, rulings === null ? [] : relevantStatements(rulings)];
+    return { rulings, relevant: rulings === null ? [] : relevantStatements(rulings) };
   }
 
   /**
@@ -127,8 +127,9 @@ export class StatementStore {
   offer(candidates: readonly VerifiedStatement[]): OfferResult {
     const fresh = candidates.filter(({ hash }) => !this.#entries.has(hash));
     if (fresh.length === 0) return { stored: [], irrelevant: 0, refused: 0 };
-    const [tentative, relevant] = this.#evaluate([...this.all, ...fresh]);
-    const wanted = new Set(relevant.map(({ hash }) => hash));
+    const tentative = this.#evaluate([...this.all, ...fresh]);
+    const wanted = new Set(tentative.relevant.map(({ hash }) => hash));
+
     const stored: VerifiedStatement[] = [];
     let refused = 0;
     let irrelevant = 0;
@@ -138,43 +139,48 @@ export class StatementStore {
       else if (this.#insert(entry)) stored.push(entry);
       else refused += 1;
     }
-    if (stored.length > 0) {
-      // If all candidates were stored, the rulings that were computed for them are still right.
-      [this.#rulings, this.#relevant] =
-        irrelevant + refused === 0 ? [tentative, relevant] : this.#evaluate(this.all);
-    }
+
+    // If all candidates were stored, the rulings that were computed for them are still right.
+    const areAllStored = irrelevant + refused === 0;
+    if (stored.length > 0) this.#evaluation = areAllStored ? tentative : this.#evaluate(this.all);
     return { stored, irrelevant, refused };
   }
 
-  /**
-   * A revocation replaces one of larger hash that its signer made of the same node. False if the
-   * store is full.
-   */
+  /** @returns false if the store is full */
   #insert({ statement, hash }: VerifiedStatement): boolean {
-    if (statement.kind === 'grant') {
-      const issued = this.#grantsByIssuer.get(statement.by) ?? 0;
-      if (this.#grants >= GRANTS_MAX || issued >= GRANTS_PER_ISSUER_MAX) return false;
-      this.#grants += 1;
-      this.#grantsByIssuer.set(statement.by, issued + 1);
-      this.#keys.set(statement.node, statement.spki);
-      const ends = statement.expires ?? Infinity;
-      this.#lastExpiries.set(
-        statement.node,
-        Math.max(ends, this.#lastExpiries.get(statement.node) ?? 0),
-      );
-    } else {
-      const signerAndNode = `${statement.by} ${statement.node}`;
-      const known = this.#revokes.get(signerAndNode);
-      const kept = keptGrantCount(statement);
-      const replaced = known === undefined ? undefined : this.#entries.get(known)?.statement;
-      if (known === undefined && this.#revokes.size >= REVOKES_MAX) return false;
-      if (this.#keptHashCount + kept - keptGrantCount(replaced) > KEPT_TOTAL_MAX) return false;
-      this.#keptHashCount += kept;
-      if (known !== undefined) this.#remove(known);
-      this.#revokes.set(signerAndNode, hash);
-    }
+    const hasRoom =
+      statement.kind === 'grant' ? this.#indexGrant(statement) : this.#indexRevoke(statement, hash);
+    if (!hasRoom) return false;
+
     this.#entries.set(hash, { statement, hash });
     this.#signatures.add(statement.sig);
+    return true;
+  }
+
+  #indexGrant({ by, node, spki, expires = Infinity }: Grant): boolean {
+    const issued = this.#grantsByIssuer.get(by) ?? 0;
+    if (this.#grants >= GRANTS_MAX || issued >= GRANTS_PER_ISSUER_MAX) return false;
+
+    this.#grants += 1;
+    this.#grantsByIssuer.set(by, issued + 1);
+    this.#keys.set(node, spki);
+    this.#lastExpiries.set(node, Math.max(expires, this.#lastExpiries.get(node) ?? 0));
+    return true;
+  }
+
+  /** A revocation replaces one of larger hash that its signer made of the same node. */
+  #indexRevoke(revoke: Revoke, hash: StatementHash): boolean {
+    const signerAndNode = `${revoke.by} ${revoke.node}`;
+    const known = this.#revokes.get(signerAndNode);
+    if (known === undefined && this.#revokes.size >= REVOKES_MAX) return false;
+
+    const kept = keptGrantCount(revoke);
+    const replaced = known === undefined ? undefined : this.#entries.get(known)?.statement;
+    if (this.#keptHashCount + kept - keptGrantCount(replaced) > KEPT_TOTAL_MAX) return false;
+
+    this.#keptHashCount += kept;
+    if (known !== undefined) this.#remove(known);
+    this.#revokes.set(signerAndNode, hash);
     return true;
   }
 

@@ -16,13 +16,19 @@ import {
   type UnsignedGrant,
 } from '../../../protocol/trust.ts';
 import { type VerifiedStatement, chainsOf } from './authority.ts';
-import { keptGrants, renewalsDue, type TrustSet, trustSetOf } from './trust-set.ts';
+import {
+  keptGrants,
+  renewalsDue,
+  type TrustedNode,
+  type TrustSet,
+  trustSetOf,
+} from './trust-set.ts';
 import { StatementStore } from './statement-store.ts';
 import { bytesInList, pagesOf } from '../pages.ts';
 
 export const PAGE_BYTES_MAX = 256 * KIB;
 /**
- * The part of a page that statements may fill. The largest statement (KEPT_MAX hashes) takes less
+ * The share of a page that statements may fill. The largest statement (KEPT_MAX hashes) takes less
  * than a quarter.
  */
 const STATEMENTS_BYTES_MAX = PAGE_BYTES_MAX - KIB;
@@ -95,6 +101,12 @@ export interface TrustClock {
   readonly wallMs: number;
 }
 
+interface Unsent {
+  readonly entry: VerifiedStatement;
+  /** The peer that has sent it, and need not get it back. */
+  readonly from: NodeId | null;
+}
+
 interface Peer {
   verifying: number;
   readonly digests: TokenBucket;
@@ -117,12 +129,10 @@ export class TrustMachine {
   readonly #peers = new Map<NodeId, Peer>();
   #trust: TrustSet;
   #persisting = false;
-  /**
-   * New statements go to peers only once saved. This list is being saved; the other waits for the
-   * next write.
-   */
-  #unsentSaving: { entry: VerifiedStatement; from: NodeId | null }[] = [];
-  #unsentNext: { entry: VerifiedStatement; from: NodeId | null }[] = [];
+  /** The new statements that are being saved. They go to peers only after that. */
+  #unsentSaving: Unsent[] = [];
+  /** The new statements that wait for the next write. */
+  #unsentNext: Unsent[] = [];
 
   /** @param statements verified; those without effect in this mesh are dropped */
   constructor(
@@ -187,23 +197,12 @@ export class TrustMachine {
     const rulings = this.#store.rulings;
     if (rulings === null) return [];
     const chain = chainsOf(rulings, nodes);
-    const chosen = new Set<StatementHash>();
-    let bytesLeft = STATEMENTS_BYTES_MAX;
-    for (const needed of [true, false]) {
-      for (const { statement, hash } of this.#store.relevant) {
-        if (
-          chain.has(hash) !== needed ||
-          chosen.size >= PAGE_STATEMENTS_MAX ||
-          bytesInList(statement) > bytesLeft
-        )
-          continue;
-        bytesLeft -= bytesInList(statement);
-        chosen.add(hash);
-      }
-    }
-    return this.#store.relevant
-      .filter(({ hash }) => chosen.has(hash))
-      .map(({ statement }) => statement);
+    const { relevant } = this.#store;
+    const needed = relevant.filter(({ hash }) => chain.has(hash));
+    const others = relevant.filter(({ hash }) => !chain.has(hash));
+
+    const chosen = fillOnePage([...needed, ...others]);
+    return relevant.filter(({ hash }) => chosen.has(hash)).map(({ statement }) => statement);
   }
 
   #linkUp(peer: NodeId, clock: TrustClock): TrustEffect[] {
@@ -228,11 +227,13 @@ export class TrustMachine {
 
   #onDigest(from: NodeId, peer: Peer, message: TrustDigest, { nowMs }: TrustClock): TrustEffect[] {
     if (!peer.digests.take(nowMs)) return [misbehaved(from, 'sent too many digests')];
+
     const theirs = new Set(message.have);
     const missing = this.#store.relevant.filter(
       ({ hash }) => !theirs.has(hash.slice(0, DIGEST_CHARS)),
     );
     const effects = this.#send(from, missing);
+
     if (message.exchange) {
       for (const { hash } of this.#store.all) theirs.delete(hash.slice(0, DIGEST_CHARS));
       if (theirs.size > 0) effects.push(this.#digest(from, false));
@@ -251,18 +252,25 @@ export class TrustMachine {
       (statement) =>
         !this.#store.hasSignature(statement.sig) && !this.#store.isSuperseded(statement, wallMs),
     );
-    const claimed = new Map<NodeId, string>();
-    const items: VerifyItem[] = [];
-    for (const statement of unknown) {
-      if (statement.kind === 'grant') claimed.set(statement.node, statement.spki);
-      const signerSpki = this.#store.keyOf(statement.by) ?? claimed.get(statement.by);
-      if (signerSpki !== undefined) items.push({ statement, signerSpki });
-    }
+    const items = this.#withKeysOfSigners(unknown);
     if (items.length === 0) return [];
+
     if (peer.verifying + items.length > VERIFYING_PER_PEER_MAX)
       return [misbehaved(from, 'sent too many statements')];
     peer.verifying += items.length;
     return [{ kind: 'verify', peer: from, items }];
+  }
+
+  /** A signer's key is stored, or comes in an earlier grant. Without one, nothing is checked. */
+  #withKeysOfSigners(statements: readonly Statement[]): VerifyItem[] {
+    const claimed = new Map<NodeId, string>();
+    const items: VerifyItem[] = [];
+    for (const statement of statements) {
+      if (statement.kind === 'grant') claimed.set(statement.node, statement.spki);
+      const signerSpki = this.#store.keyOf(statement.by) ?? claimed.get(statement.by);
+      if (signerSpki !== undefined) items.push({ statement, signerSpki });
+    }
+    return items;
   }
 
   #onVerified(
@@ -295,6 +303,7 @@ export class TrustMachine {
       this.#store.removeSuperseded(clock.wallMs);
       effects.push(...this.#reevaluate(clock), ...this.#persist());
     }
+
     const who = from ?? this.#self;
     if (irrelevant > 0)
       effects.push(
@@ -364,6 +373,20 @@ export class TrustMachine {
   }
 }
 
+/** The hashes of the statements that fit into one page, if the earlier ones are taken first. */
+function fillOnePage(entries: readonly VerifiedStatement[]): Set<StatementHash> {
+  const chosen = new Set<StatementHash>();
+  let bytesLeft = STATEMENTS_BYTES_MAX;
+  for (const { statement, hash } of entries) {
+    if (chosen.size >= PAGE_STATEMENTS_MAX) break;
+    const bytes = bytesInList(statement);
+    if (bytes > bytesLeft) continue;
+    bytesLeft -= bytes;
+    chosen.add(hash);
+  }
+  return chosen;
+}
+
 const misbehaved = (peer: NodeId, what: string): TrustEffect => ({
   kind: 'misbehaved',
   peer,
@@ -373,16 +396,12 @@ const misbehaved = (peer: NodeId, what: string): TrustEffect => ({
 function sameTrust(a: TrustSet, b: TrustSet): boolean {
   if (a.members.size !== b.members.size || a.revoked.size !== b.revoked.size) return false;
   if (a.nextExpiryWallMs !== b.nextExpiryWallMs) return false;
-  for (const node of b.revoked) if (!a.revoked.has(node)) return false;
-  for (const [node, member] of b.members) {
-    const other = a.members.get(node);
-    if (
-      other === undefined ||
-      other.name !== member.name ||
-      other.expiresWallMs !== member.expiresWallMs
-    )
-      return false;
-    if (other.roles.join() !== member.roles.join()) return false;
-  }
-  return true;
+  if (![...b.revoked].every((node) => a.revoked.has(node))) return false;
+  return [...b.members.values()].every((member) => sameMember(member, a.members.get(member.node)));
 }
+
+const sameMember = (one: TrustedNode, other: TrustedNode | undefined): boolean =>
+  other !== undefined &&
+  one.name === other.name &&
+  one.expiresWallMs === other.expiresWallMs &&
+  one.roles.join() === other.roles.join();

@@ -59,11 +59,14 @@ export function evaluateTrust(
 export function trustSetOf(rulings: Rulings | null, meshId: MeshId, nowWallMs: number): TrustSet {
   const members = new Map<NodeId, TrustedNode>();
   if (rulings === null) return { meshId, members, revoked: new Set(), nextExpiryWallMs: null };
+
   const valid = validGrants(rulings, nowWallMs);
   for (const [node, grants] of valid)
     if (!rulings.revocationsInForce.has(node)) members.set(node, trustedNodeOf(node, grants));
+
   const ends = [...valid.values()].flat().flatMap(({ statement }) => statement.expires ?? []);
   const nextExpiryWallMs = ends.length === 0 ? null : Math.min(...ends) + EXPIRY_TOLERANCE_MS;
+
   const named = grantedNodes(rulings);
   const revoked = new Set([...rulings.revocationsInForce.keys()].filter((node) => named.has(node)));
   return { meshId, members, revoked, nextExpiryWallMs };
@@ -133,27 +136,37 @@ export function renewalsDue(
   nowWallMs: number,
 ): UnsignedGrant[] {
   if (members.get(by.self)?.roles.includes('admin') !== true) return [];
-  return by.linked.flatMap((node): UnsignedGrant[] => {
+
+  return by.linked.flatMap((node): UnsignedGrant | [] => {
     const member = members.get(node);
-    if (member === undefined || member.expiresWallMs === null) return [];
-    const endsMs = member.expiresWallMs;
-    const last = statements.find(
-      ({ statement: one }) => one.kind === 'grant' && one.node === node && one.expires === endsMs,
-    );
-    if (last === undefined) return [];
-    const lastsMs = Math.max(0, endsMs - last.statement.at);
-    if (endsMs - nowWallMs > lastsMs / 2) return [];
+    const term = member === undefined ? null : termOf(member, statements);
+    if (member === undefined || term === null) return [];
+    if (term.endsWallMs - nowWallMs > term.lastsMs / 2) return [];
+
     const { spki, name, roles } = member;
-    const who = { node, spki, ...(name === null ? {} : { name }), roles: [...roles] };
-    return [
-      {
-        kind: 'grant',
-        mesh: meshId,
-        ...who,
-        by: by.self,
-        at: nowWallMs,
-        expires: nowWallMs + lastsMs,
-      },
-    ];
+    return {
+      kind: 'grant',
+      mesh: meshId,
+      node,
+      spki,
+      ...(name === null ? {} : { name }),
+      roles: [...roles],
+      by: by.self,
+      at: nowWallMs,
+      expires: nowWallMs + term.lastsMs,
+    };
   });
+}
+
+/** The time for which a member's last grant holds; null if its membership has no end. */
+function termOf(
+  { node, expiresWallMs: endsWallMs }: TrustedNode,
+  statements: readonly VerifiedStatement[],
+): { readonly endsWallMs: number; readonly lastsMs: number } | null {
+  if (endsWallMs === null) return null;
+  const last = statements.find(
+    ({ statement: one }) => one.kind === 'grant' && one.node === node && one.expires === endsWallMs,
+  );
+  if (last === undefined) return null;
+  return { endsWallMs, lastsMs: Math.max(0, endsWallMs - last.statement.at) };
 }

@@ -7,7 +7,7 @@ import {
   KNOWN_MAX,
   KNOWN_PER_SOURCE_MAX,
   REPEAT_MS,
-  type Sighting,
+  type MdnsAnswer,
 } from '../../../../src/mesh/discovery/hint-filter.ts';
 
 const PEER = 'p'.repeat(52);
@@ -15,7 +15,7 @@ const LATER_MS = 60_000;
 
 const idOf = (n: number): string =>
   n.toString(2).replaceAll('0', 'a').replaceAll('1', 'b').padStart(52, 'c');
-const sighting = (over: Partial<Sighting> = {}): Sighting => ({
+const answer = (over: Partial<MdnsAnswer> = {}): MdnsAnswer => ({
   id: PEER,
   port: 47_470,
   source: '10.0.0.2',
@@ -26,7 +26,7 @@ const sighting = (over: Partial<Sighting> = {}): Sighting => ({
 describe('HintFilter', () => {
   it('HintFilter passes a new announcement on, its packet source first, with no name', () => {
     const hints = new HintFilter(0).offer(
-      sighting({ addresses: ['192.168.1.2', '10.0.0.2', 'fd00::2'] }),
+      answer({ addresses: ['192.168.1.2', '10.0.0.2', 'fd00::2'] }),
       0,
     );
     expect(hints.map((hint) => hint.host)).toEqual(['10.0.0.2', '192.168.1.2', 'fd00::2']);
@@ -38,7 +38,7 @@ describe('HintFilter', () => {
     });
   });
 
-  it.each<[string, Partial<Sighting>]>([
+  it.each<[string, Partial<MdnsAnswer>]>([
     ['no id', { id: undefined }],
     ['a short id', { id: 'abc' }],
     ['an id with a path', { id: '../../etc/passwd' }],
@@ -53,30 +53,30 @@ describe('HintFilter', () => {
     ],
   ])('HintFilter drops %s', (_what, over) => {
     const filter = new HintFilter(0);
-    expect(filter.offer(sighting(over), 0)).toEqual([]);
+    expect(filter.offer(answer(over), 0)).toEqual([]);
     expect(filter.size).toBe(0);
   });
 
   it('HintFilter says the same once per interval, and a changed address at once', () => {
     const filter = new HintFilter(0);
-    expect(filter.offer(sighting(), 0)).toHaveLength(1);
-    expect(filter.offer(sighting(), REPEAT_MS - 1)).toEqual([]);
-    expect(filter.offer(sighting({ addresses: ['10.0.0.3'] }), REPEAT_MS - 1)).toHaveLength(2);
-    expect(filter.offer(sighting({ addresses: ['10.0.0.3'] }), 2 * REPEAT_MS)).toHaveLength(2);
-    expect(filter.offer(sighting({ source: '10.0.0.9' }), 2 * REPEAT_MS)).toHaveLength(2);
+    expect(filter.offer(answer(), 0)).toHaveLength(1);
+    expect(filter.offer(answer(), REPEAT_MS - 1)).toEqual([]);
+    expect(filter.offer(answer({ addresses: ['10.0.0.3'] }), REPEAT_MS - 1)).toHaveLength(2);
+    expect(filter.offer(answer({ addresses: ['10.0.0.3'] }), 2 * REPEAT_MS)).toHaveLength(2);
+    expect(filter.offer(answer({ source: '10.0.0.9' }), 2 * REPEAT_MS)).toHaveLength(2);
   });
 
   it('HintFilter cuts the addresses of one announcement', () => {
     const addresses = Array.from({ length: 50 }, (_, n) => `10.0.1.${n}`);
-    expect(new HintFilter(0).offer(sighting({ addresses }), 0)).toHaveLength(ADDRESSES_MAX);
+    expect(new HintFilter(0).offer(answer({ addresses }), 0)).toHaveLength(ADDRESSES_MAX);
   });
 
   it('HintFilter takes few names from one source, so that a forger there leaves room for others', () => {
     const filter = new HintFilter(0);
     let passed = 0;
-    for (let n = 0; n < 5000; n++) passed += filter.offer(sighting({ id: idOf(n) }), n).length;
+    for (let n = 0; n < 5000; n++) passed += filter.offer(answer({ id: idOf(n) }), n).length;
     expect(passed).toBe(KNOWN_PER_SOURCE_MAX);
-    expect(filter.offer(sighting({ source: '10.0.0.3', addresses: [] }), 5000)).toHaveLength(1);
+    expect(filter.offer(answer({ source: '10.0.0.3', addresses: [] }), 5000)).toHaveLength(1);
   });
 
   it('HintFilter is bounded in number and rate when the sources are forged too, and works again afterwards', () => {
@@ -86,19 +86,19 @@ describe('HintFilter', () => {
     for (let n = 0; n < 5000; n++) {
       const source = `10.1.${n >> 8}.${n & 255}`;
       passed += filter.offer(
-        sighting({ id: idOf(n), source, addresses: [] }),
+        answer({ id: idOf(n), source, addresses: [] }),
         (n * seconds) / 5,
       ).length;
     }
     expect(filter.size).toBeLessThanOrEqual(KNOWN_MAX);
     expect(passed).toBeLessThanOrEqual(FORWARDED_BURST_MAX + FORWARDED_PER_SECOND_MAX * seconds);
-    expect(filter.offer(sighting(), LATER_MS)).toHaveLength(1);
+    expect(filter.offer(answer(), LATER_MS)).toHaveLength(1);
   });
 
   it('HintFilter offers again what the rate held back', () => {
     const filter = new HintFilter(0);
     const all = Array.from({ length: FORWARDED_BURST_MAX + 1 }, (_, n) =>
-      sighting({ id: idOf(n), source: `10.2.0.${n}`, addresses: [] }),
+      answer({ id: idOf(n), source: `10.2.0.${n}`, addresses: [] }),
     );
     const first = all.filter((one) => filter.offer(one, 0).length > 0);
     expect(first).toHaveLength(FORWARDED_BURST_MAX);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { QuerySchedule, WAIT_MS_MAX } from '../../../../src/mesh/discovery/interface-presence.ts';
+import { QuerySchedule, WAIT_MS_MAX } from '../../../../src/mesh/discovery/query-schedule.ts';
 
 describe('QuerySchedule', () => {
   it('QuerySchedule doubles every wait at least, however late the looks are, up to an hour', () => {

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { loadOrCreateIdentity } from '../../../../src/mesh/identity/identity.ts';
-import { loadRoster, saveRoster } from '../../../../src/mesh/stored-state.ts';
+import { loadRoster, saveRoster } from '../../../../src/mesh/identity/roster-file.ts';
 import {
   createGenesis,
   type Identity,

@@ -1,24 +1,23 @@
 import { describe, expect, test } from 'vitest';
 import {
   ADDRESSES_MAX,
-  addressGroup,
   AdmissionGate,
   FAILURES_PER_ADDRESS_BURST,
-  formatAddress,
   MEMBER_PENDING_PER_ADDRESS_MAX,
   MEMBERS_PER_ADDRESS_BURST,
-  normaliseHost,
+  PENDING_MAX,
+  PENDING_PER_ADDRESS_MAX,
+  PENDING_YIELDS_AFTER_MS,
+  type Ticket,
+} from '../../../../src/mesh/transport/admission-gate.ts';
+import {
   PEER_LINKS_MAX,
   PEER_PENDING_MAX,
   PEER_SOCKETS_BURST,
   PeerLimits,
-  PENDING_MAX,
-  PENDING_PER_ADDRESS_MAX,
-  PENDING_YIELDS_AFTER_MS,
-  REFUSAL_LOG_INTERVAL_MS,
-  RefusalLog,
-  type Ticket,
-} from '../../../../src/mesh/transport/admission-gate.ts';
+} from '../../../../src/mesh/transport/peer-limits.ts';
+import { REFUSAL_LOG_INTERVAL_MS, RefusalLog } from '../../../../src/mesh/transport/refusal-log.ts';
+import { addressGroup, remoteAddressOf } from '../../../../src/mesh/transport/remote-address.ts';
 import { base32, type NodeId } from '../../../../src/util/ids.ts';
 import { type LogFields, silentLogger } from '../../../../src/util/log.ts';
 
@@ -142,11 +141,13 @@ describe('addresses', () => {
     expect(addressGroup(host)).toBe(group);
   });
 
-  test('addresses are shown as people write them', () => {
-    expect(formatAddress('::1', 1)).toBe('[::1]:1');
-    expect(formatAddress('fe80::1%eth0', 1)).toBe('[fe80::1%eth0]:1');
-    expect(formatAddress('node.local', 1)).toBe('node.local:1');
-    expect(normaliseHost('::FFFF:1.2.3.4')).toBe('1.2.3.4');
+  test.each([
+    { host: '::1', shown: '[::1]:1' },
+    { host: 'fe80::1%eth0', shown: '[fe80::1%eth0]:1' },
+    { host: 'node.local', shown: 'node.local:1' },
+    { host: '::FFFF:1.2.3.4', shown: '1.2.3.4:1' },
+  ])('a connection from $host is shown as $shown', ({ host, shown }) => {
+    expect(remoteAddressOf({ remoteAddress: host, remotePort: 1 })).toBe(shown);
   });
 });
 

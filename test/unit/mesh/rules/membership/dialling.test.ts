@@ -1,6 +1,6 @@
 import { expect, test, describe } from 'vitest';
+import { orderAddresses } from '../../../../../src/mesh/rules/membership/address-order.ts';
 import {
-  orderAddresses,
   chooseLink,
   dialBackoffMs,
   DIALS_UNDER_WAY_MAX,

@@ -1,0 +1,103 @@
+import { ID_CHARS_SHOWN, type NodeId } from '../util/index.ts';
+import { nowMs } from '../platform/machine-loop.ts';
+import type { Peer } from './link-table.ts';
+import type { TrustSet } from './rules/trust/trust-set.ts';
+
+const REFUSED_HELLOS_MAX = 8;
+/**
+ * How long a restarting peer may refuse connections. That is long enough for an upgrade that is
+ * rolled back.
+ */
+const RESTART_MS_MAX = 40_000;
+
+/** Each text follows a node's name. */
+const HELLO_FAULT_TEXTS = {
+  wrong_mesh: 'was refused: it says that it is in another mesh',
+  bad_hello: 'was refused: it sent a malformed greeting',
+} as const;
+
+type HelloFaultKind = keyof typeof HELLO_FAULT_TEXTS;
+
+/** Why this node and a member have no common version of the protocol. */
+export interface Mismatch {
+  /** The reason, as a phrase to follow the member's name in a message. */
+  readonly text: string;
+  /**
+   * The run of the peer's daemon (`Peer.instance`) that had the mismatch. If null, the next link
+   * clears it.
+   */
+  readonly instance: number | null;
+}
+
+/**
+ * Remembers the members whose machines answer, and that have no link nevertheless: their daemon is
+ * down or restarts, it has no protocol in common with this node, or its hello was refused here.
+ */
+export class LinkObstacles {
+  readonly #refusedHellos = new Map<NodeId, HelloFaultKind>();
+  readonly #mismatches = new Map<NodeId, Mismatch>();
+  readonly #refusedSinceMs = new Map<NodeId, number>();
+
+  /**
+   * Since when the member refuses connections (monotonic clock), or null. In the future while the
+   * member restarts.
+   */
+  refusedSinceMs(id: NodeId): number | null {
+    return this.#refusedSinceMs.get(id) ?? null;
+  }
+
+  /** Whether the member's daemon has said that another one follows, which is not overdue yet. */
+  isRestarting(id: NodeId): boolean {
+    return (this.#refusedSinceMs.get(id) ?? -Infinity) > nowMs();
+  }
+
+  /** Text to follow the member's name: why it and this node have no common protocol; else null. */
+  mismatchOf(id: NodeId): string | null {
+    return this.#mismatches.get(id)?.text ?? null;
+  }
+
+  /** Text to follow the member's name: why this node has refused its hello; else null. */
+  helloFaultOf(id: NodeId): string | null {
+    const kind = this.#refusedHellos.get(id);
+    return kind === undefined ? null : HELLO_FAULT_TEXTS[kind];
+  }
+
+  notices(nameOf: (id: NodeId) => string): string[] {
+    const ofMismatches = [...this.#mismatches].map(
+      ([id, { text }]) => `the node ${nameOf(id)} ${text}`,
+    );
+    const ofHellos = [...this.#refusedHellos].map(
+      ([id, kind]) =>
+        `the node ${id.slice(0, ID_CHARS_SHOWN)} of this mesh ${HELLO_FAULT_TEXTS[kind]}`,
+    );
+    return [...ofMismatches, ...ofHellos];
+  }
+
+  noteRefusedHello(id: NodeId, kind: HelloFaultKind): void {
+    if (this.#refusedHellos.size < REFUSED_HELLOS_MAX) this.#refusedHellos.set(id, kind);
+  }
+
+  noteMismatch(id: NodeId, mismatch: Mismatch): void {
+    this.#mismatches.set(id, mismatch);
+  }
+
+  noteRefusedConnection(id: NodeId): void {
+    if (!this.#refusedSinceMs.has(id)) this.#refusedSinceMs.set(id, nowMs());
+  }
+
+  noteRestart(id: NodeId): void {
+    this.#refusedSinceMs.set(id, nowMs() + RESTART_MS_MAX);
+  }
+
+  linkUp({ id, instance }: Peer): void {
+    this.#refusedHellos.delete(id);
+    this.#refusedSinceMs.delete(id);
+    // If the same run of the peer broke the last link by a mismatch, it will break this one, too.
+    if (this.#mismatches.get(id)?.instance !== instance) this.#mismatches.delete(id);
+  }
+
+  keepOnlyMembers({ members }: TrustSet): void {
+    for (const known of [this.#refusedSinceMs, this.#mismatches])
+      for (const id of known.keys()) if (!members.has(id)) known.delete(id);
+  }
+}

@@ -1,0 +1,138 @@
+// Carries out what a user asks about one other member: `revoke`, `promote`, and a new link to it.
+import { cliCommand, MeshError, type NodeId } from '../util/index.ts';
+import type { PromoteReport, RevokeReport } from '../protocol/control-reports.ts';
+import type { Revoke, UnsignedGrant } from '../protocol/trust.ts';
+import { formatHostPort, parsePeerAddress } from '../settings/config-schema.ts';
+import { requireDiskSpace } from '../settings/ensure-home.ts';
+import { signGrant, signRevoke } from './identity/signatures.ts';
+import type { Mesh } from './mesh.ts';
+import { requireAdmin } from './require-admin.ts';
+import { lookupNode } from './rules/node-lookup.ts';
+import type { VerifiedStatement } from './rules/trust/authority.ts';
+import type { TrustedNode } from './rules/trust/trust-set.ts';
+import type { ThisNode } from './this-node.ts';
+import type { Address } from './transport/link-interface.ts';
+
+type ActingNode = Pick<ThisNode, 'mesh' | 'self' | 'home' | 'audit'>;
+type Nodes = Parameters<typeof lookupNode>[1];
+
+/**
+ * Revokes another member for good. Its jobs here end at once; other nodes learn of the revocation
+ * once linked.
+ * @param typed the member's name, or the beginning of its id
+ * @throws MeshError if that names no other node
+ */
+export function revokeMember(here: ActingNode, typed: string, nodes: Nodes): RevokeReport {
+  const mesh = here.mesh();
+  const { id: node, name } = nodeNamed(typed, nodes);
+  if (node === here.self()) {
+    const text = `that is this node: \`${cliCommand('leave')}\` takes it out of its mesh; nothing was changed`;
+    throw new MeshError('refused', text);
+  }
+  requireAdmin(mesh, here.self(), 'revoke');
+
+  const revocation = signRevocationOf(node, mesh);
+  mesh.roster.add(revocation);
+  here.audit.append({ event: 'trust', by: here.self(), outcome: `revoked ${node}` });
+  return { node, name, notices: keptGrantNotices(revocation.statement) };
+}
+
+/** Signs a revocation that keeps the grants by which the node has let others in. */
+export function signRevocationOf(node: NodeId, mesh: Mesh): VerifiedStatement<Revoke> {
+  return signRevoke(mesh.identity, {
+    kind: 'revoke',
+    mesh: mesh.id,
+    node,
+    by: mesh.identity.nodeId,
+    at: Date.now(),
+    kept: mesh.roster.machine.keptGrants(node),
+  });
+}
+
+function keptGrantNotices({ kept = [] }: Revoke): string[] {
+  if (kept.length === 0) return [];
+  const letIn =
+    kept.length === 1
+      ? 'the node that it had let in stays'
+      : `the ${kept.length} nodes that it had let in stay`;
+  return [`${letIn}: revoke what is not yours, too`];
+}
+
+/**
+ * Makes a member an admin by signing a further grant, which never expires.
+ * @param typed as for `revokeMember`
+ */
+export function promoteMember(here: ActingNode, typed: string, nodes: Nodes): PromoteReport {
+  const mesh = here.mesh();
+  const { id: node, name } = nodeNamed(typed, nodes);
+  requireAdmin(mesh, here.self(), 'promote');
+  const member = mesh.trust.members.get(node);
+  if (member === undefined)
+    throw new MeshError('refused', `${name} is no member any more; nothing was changed`);
+  if (member.roles.includes('admin')) return { node, name, changed: false, notices: [] };
+  requireDiskSpace(here.home);
+
+  mesh.roster.add(signGrant(mesh.identity, adminGrantFor(member, name, mesh)));
+  here.audit.append({ event: 'trust', by: here.self(), outcome: `promoted ${node}` });
+
+  const notices: string[] = [];
+  if (member.expiresWallMs !== null)
+    notices.push('its membership has no end any more, as that of every admin');
+  if (mesh.links.get(node) === null)
+    notices.push(
+      `${name} is unreachable, and learns of it once it is linked: keep this node in the mesh until then`,
+    );
+  return { node, name, changed: true, notices };
+}
+
+function adminGrantFor(
+  { node, spki, roles }: TrustedNode,
+  name: string,
+  mesh: Mesh,
+): UnsignedGrant {
+  return {
+    kind: 'grant',
+    mesh: mesh.id,
+    by: mesh.identity.nodeId,
+    at: Date.now(),
+    node,
+    spki,
+    name,
+    roles: [...roles, 'admin'],
+  };
+}
+
+/**
+ * Reconnects to a member at these addresses.
+ * @throws MeshError `unknown_node`, `bad_argument`, `node_unreachable`
+ */
+export async function reachMember(
+  mesh: Mesh,
+  node: NodeId,
+  peers: readonly string[],
+): Promise<{ readonly address: string }> {
+  if (!mesh.trust.members.has(node))
+    throw new MeshError('unknown_node', `${node} is no member of this mesh`);
+  const addresses = peers.map(readPeerOption);
+
+  // A user asks for this, so ssh addresses that refused the login lately are tried, too.
+  mesh.transport.forgetRefusedLogins();
+  const reached = await mesh.links.reach(node, addresses);
+  if (!reached.ok) throw new MeshError('node_unreachable', reached.error.join('; '));
+  return { address: formatHostPort(reached.value) };
+}
+
+/** @throws MeshError `bad_argument` */
+export function readPeerOption(text: string): Address {
+  const parsed = parsePeerAddress(text);
+  if (parsed.ok && (parsed.value.port > 0 || parsed.value.ssh === true)) return parsed.value;
+  const what = parsed.ok ? 'needs a port above 0' : parsed.error;
+  throw new MeshError('bad_argument', `--peer ${what}; nothing was changed`);
+}
+
+function nodeNamed(typed: string, nodes: Nodes): Nodes[number] {
+  const found = lookupNode(typed, nodes);
+  if (!found.ok)
+    throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
+  return found.value;
+}

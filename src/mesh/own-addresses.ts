@@ -1,0 +1,59 @@
+// The addresses of this machine, and those of them that this node announces.
+import { networkInterfaces } from 'node:os';
+import { ADDRESSES_MAX } from '../protocol/membership.ts';
+import { isLoopback } from './discovery/interfaces.ts';
+import type { LocalSubnet } from './rules/membership/address-order.ts';
+import type { Address } from './transport/link-interface.ts';
+
+const ANY_HOSTS = new Set(['0.0.0.0', '::', '*', '']);
+/**
+ * Interfaces of containers, virtual machines and tunnels. Few other machines reach them, so they
+ * come last.
+ */
+const VIRTUAL_INTERFACE = /^(docker|br-|veth|virbr|cni|flannel|podman|lxc|vmnet|utun)/;
+
+/** The addresses of all interfaces of this machine, each with its interface's name and kind. */
+export const localAddresses = () =>
+  Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
+    addresses.map((one) => ({ ...one, name, isVirtual: VIRTUAL_INTERFACE.test(name) })),
+  );
+
+export const localIpv4Subnets = (): LocalSubnet[] =>
+  localAddresses().flatMap(({ address, cidr, family }) =>
+    family === 'IPv4' && cidr !== null
+      ? { address, prefixBits: Number(cidr.split('/')[1] ?? 32) }
+      : [],
+  );
+
+/**
+ * Identifies the network that this machine is on by its physical IPv4 addresses. Those of
+ * containers and tunnels, and temporary IPv6 addresses, come and go without a change of network.
+ */
+export function physicalAddresses(): string {
+  const physical = localAddresses().filter(
+    ({ isVirtual, family }) => !isVirtual && family === 'IPv4',
+  );
+  return physical.map(({ address }) => address).join();
+}
+
+export const isAnyHost = (host: string): boolean => ANY_HOSTS.has(host);
+
+export const isOwnHost = (host: string): boolean =>
+  isLoopback(host) || localAddresses().some(({ address }) => address === host);
+
+/**
+ * The addresses to announce, best first. `0.0.0.0` and `::` mean all interfaces or, without a
+ * network, loopback.
+ */
+export function advertisedAddresses(listenHost: string, port: number): Address[] {
+  if (!isAnyHost(listenHost)) return [{ host: listenHost, port }];
+  const hosts = localAddresses()
+    // Link-local IPv6 needs a zone that only this machine knows.
+    .filter(({ internal, address }) => !internal && !address.startsWith('fe80:'))
+    .filter(({ family }) => family === 'IPv4' || listenHost !== '0.0.0.0')
+    .sort((a, b) => Number(a.isVirtual) - Number(b.isVirtual) || a.family.localeCompare(b.family))
+    .map(({ address }) => address);
+  return (hosts.length > 0 ? hosts : ['127.0.0.1'])
+    .slice(0, ADDRESSES_MAX)
+    .map((host) => ({ host, port }));
+}

@@ -1,0 +1,32 @@
+// The address of a connection's other end: as people read it, and as limits count it.
+import { isIP, type Socket } from 'node:net';
+import { formatHostPort } from '../../settings/config-schema.ts';
+
+/**
+ * `::ffff:10.0.0.1`, an IPv4 peer on a dual-stack socket (RFC 4291 §2.5.5.2), becomes `10.0.0.1`.
+ */
+const normaliseHost = (host: string): string =>
+  host.replace(/^::ffff:(?=\d+\.\d+\.\d+\.\d+$)/i, '');
+
+/** `10.0.0.1:47470`, `[fe80::1]:47470`. */
+export const remoteAddressOf = ({
+  remoteAddress = '',
+  remotePort = 0,
+}: Pick<Socket, 'remoteAddress' | 'remotePort'>): string =>
+  formatHostPort({ host: normaliseHost(remoteAddress), port: remotePort });
+
+/**
+ * Limits count the /64 of an IPv6 address as one, since one machine may own it; link-local
+ * addresses count singly.
+ */
+export function addressGroup(host: string): string {
+  const normal = normaliseHost(host);
+  if (isIP(normal) !== 6 || /^fe[89ab]/i.test(normal)) return normal;
+
+  const [head = '', tail = ''] = (normal.split('%')[0] ?? '').split('::');
+  const left = head === '' ? [] : head.split(':');
+  const right = tail === '' ? [] : tail.split(':');
+  const zeros = Array.from({ length: Math.max(0, 8 - left.length - right.length) }, () => '0');
+  const groups = [...left, ...zeros, ...right].slice(0, 4);
+  return `${groups.map((group) => group.toLowerCase()).join(':')}::/64`;
+}
