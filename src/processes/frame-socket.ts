@@ -78,11 +78,11 @@ export class FrameSocket {
     this.#socket.destroy();
   }
 
-  #write(channel: Channel, parts: readonly Uint8Array[]): void {
+  #write(channel: Channel, pieces: readonly Uint8Array[]): void {
     if (!this.#socket.writable) return;
-    const bytes = parts.reduce((sum, part) => sum + part.byteLength, 0);
+    const bytes = pieces.reduce((sum, piece) => sum + piece.byteLength, 0);
     this.#socket.cork();
-    for (const part of [encodeFramePrefix(channel, bytes), ...parts]) this.#socket.write(part);
+    for (const piece of [encodeFramePrefix(channel, bytes), ...pieces]) this.#socket.write(piece);
     this.#socket.uncork();
   }
 

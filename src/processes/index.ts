@@ -7,8 +7,11 @@
 // `process-tree.ts` and `control-groups.ts` find all its descendants, so that a cancel or a time
 // limit ends them all. On Linux, `views/` puts the command into a mount namespace that shows the
 // executor's copy of a project at the project's own path. Begin with `runner/attempt.ts`, which
-// follows one command from the daemon's request to its last byte of output.
+// takes one request of the daemon, and `runner/command-run.ts`, which follows its command from the
+// start to the last byte of output.
 
+
+export { carriesCookie } from './attempt-cookie.ts';
 export { leftoverGroups, cgroupsProblem, leaveJobGroup } from './control-groups.ts';
 export { FrameSocket } from './frame-socket.ts';
 export {
@@ -18,7 +21,6 @@ export {
   type OtherMachines,
 } from './launcher-interface.ts';
 export {
-  carriesCookie,
   isServerOfView,
   type JobTree,
   killTrees,

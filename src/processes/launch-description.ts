@@ -1,8 +1,8 @@
 // The one description of how a command's process is started; each `StartMode` carries it out. A
 // view is not a `StartMode`: it wraps the command in programs that pass on the settings which their
 // own process was started with.
-import { failed, lookUpCommand, type NotStarted, type Program } from './program-search.ts';
-import { COOKIE_NAME, cookieOf } from './process-tree.ts';
+import { cookieOf, JOB_VARIABLE } from './attempt-cookie.ts';
+import { failed, isNotStarted, lookUpCommand, type NotStarted, type Program } from './program-search.ts';
 import { droppedByShell, type JobId, wrapInShell } from '../util/index.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 
@@ -29,7 +29,7 @@ export type ForkWrapper = <T>(fork: () => T) => T;
 export interface StartRequest {
   readonly order: ProcessOrder;
   readonly program: Program;
-  readonly inPlace: ForkWrapper;
+  readonly wrapFork: ForkWrapper;
 }
 
 /** What to execute, as which user and in which environment. */
@@ -46,11 +46,11 @@ type StartMode = 'pipes' | 'sockets' | 'terminal' | 'script';
 
 interface ProcessOption {
   /**
-   * The shell line that sets the option, which works in every way; null if the order does not ask
+   * The shell line that sets the option, which works in every mode; null if the order does not ask
    * for it.
    */
   line(order: RunnerRun): string | null;
-  /** The ways that set the option by themselves, and so spare the command a shell. */
+  /** The modes that set the option by themselves, and so spare the command a shell. */
   readonly builtInto?: readonly StartMode[];
 }
 
@@ -66,32 +66,33 @@ const OPTIONS: readonly ProcessOption[] = [
   { line: ({ merge }) => (merge ? 'exec 2>&1' : null), builtInto: ['pipes', 'terminal'] },
 ];
 
-export const optionLines = (order: RunnerRun, way: StartMode): string[] =>
-  OPTIONS.flatMap(({ line, builtInto = [] }) =>
-    builtInto.includes(way) ? [] : (line(order) ?? []),
-  );
-
-/**
- * Describes the start of a child of this process, which must be forked inside `around`; or says why
- * none can start.
- */
-export async function describeLaunch(
-  { order, program, inPlace }: StartRequest,
-  way: Exclude<StartMode, 'script'>,
-): Promise<(Executable & { readonly around: ForkWrapper }) | NotStarted> {
-  // node-pty sets uid and gid, but keeps root's supplementary groups. So terminals always use
-  // setpriv.
-  const executable = await asUser(
-    behindShell(program, optionLines(order, way), order.env),
-    order,
-    way === 'terminal',
-  );
-  if ('kind' in executable) return executable;
-  const cookie = { ...cookieOf(order), [COOKIE_NAME]: order.item ?? order.job };
-  const env = { ...executable.env, ...shellLevelOf(order, way === 'sockets'), ...cookie };
-  return { ...executable, env, around: (fork) => withUmask(order.umask, () => inPlace(fork)) };
+/** The shell lines for those options of the order that this mode does not set by itself. */
+export function optionLines(order: RunnerRun, mode: StartMode): string[] {
+  const needingShell = OPTIONS.filter(({ builtInto = [] }) => !builtInto.includes(mode));
+  return needingShell.flatMap((option) => option.line(order) ?? []);
 }
 
+/**
+ * Describes the start of a child of this process, which must be forked inside `wrapFork`; or says
+ * why none can start.
+ */
+export async function describeLaunch(
+  { order, program, wrapFork }: StartRequest,
+  mode: Exclude<StartMode, 'script'>,
+): Promise<(Executable & { readonly wrapFork: ForkWrapper }) | NotStarted> {
+  const withOptions = behindShell(program, optionLines(order, mode), order.env);
+  const executable = await asUser(withOptions, order, mode);
+  if (isNotStarted(executable)) return executable;
+
+  const cookie = { ...cookieOf(order), [JOB_VARIABLE]: order.item ?? order.job };
+  return {
+    ...executable,
+    env: { ...executable.env, ...shellLevelOf(order, mode), ...cookie },
+    wrapFork: (fork) => withUmask(order.umask, () => wrapFork(fork)),
+  };
+}
+
+/** Has a shell run the lines `first`, and then become the program. Without lines, none is needed. */
 function behindShell(program: Program, first: readonly string[], env: RunnerRun['env']): Program {
   if (first.length === 0) return program;
   const { cwd, file, args } = program;
@@ -118,12 +119,11 @@ function withUmask<T>(umask: number, fork: () => T): T {
  * is set: it assumes a remote login. Setting SHLVL tells bash that it has a parent shell. Unlike
  * `--norc`, the variable also reaches a bash that the command starts, as make and npm do.
  */
-function shellLevelOf(
-  { env, stdin_stream: stdin }: RunnerRun,
-  hasSockets: boolean,
-): RunnerRun['env'] {
-  const seemsRemote = (hasSockets && stdin !== null) || 'SSH_CLIENT' in env || 'SSH2_CLIENT' in env;
-  return seemsRemote && !/^[1-9]\d?$/.test(env['SHLVL'] ?? '') ? { SHLVL: '1' } : {};
+function shellLevelOf({ env, stdin_stream }: RunnerRun, mode: StartMode): RunnerRun['env'] {
+  const isStdinSocket = mode === 'sockets' && stdin_stream !== null;
+  const seemsRemote = isStdinSocket || 'SSH_CLIENT' in env || 'SSH2_CLIENT' in env;
+  const hasParentShell = /^[1-9]\d?$/.test(env['SHLVL'] ?? '');
+  return seemsRemote && !hasParentShell ? { SHLVL: '1' } : {};
 }
 
 /**
@@ -135,15 +135,13 @@ const LOADER_VARIABLE =
 
 /**
  * Decides how to run the command as the job's user: by uid and gid, with which Node.js clears all
- * supplementary groups, or through setpriv(1) if the user has some. setpriv runs as root, so env(1)
- * adds LOADER_VARIABLEs after it.
+ * supplementary groups, or through setpriv(1) if the user has some.
  */
 async function asUser(
   program: Program,
-  order: RunnerRun,
-  idsBySetpriv: boolean,
+  { user, env }: RunnerRun,
+  mode: StartMode,
 ): Promise<Executable | NotStarted> {
-  const { user, env } = order;
   const ownUid = process.geteuid?.() ?? 0;
   if (user === null || (user.uid === ownUid && ownUid !== 0)) return { ...program, env, ids: null };
   if (ownUid !== 0) {
@@ -151,14 +149,27 @@ async function asUser(
       `this daemon is not root, so it cannot run commands as user ${user.uid}. Nothing was run.`,
     );
   }
-  const groups = [...new Set(user.groups)].filter((group) => group !== user.gid);
-  if (groups.length === 0 && !idsBySetpriv)
-    return { ...program, env, ids: { uid: user.uid, gid: user.gid } };
+
+  const { uid, gid } = user;
+  const groups = [...new Set(user.groups)].filter((group) => group !== gid);
+  // node-pty sets uid and gid, but keeps root's supplementary groups. So terminals always use
+  // setpriv.
+  if (groups.length === 0 && mode !== 'terminal') return { ...program, env, ids: { uid, gid } };
+  return throughSetpriv(program, { uid, gid, groups }, env);
+}
+
+/** setpriv runs as root, so it gets no LOADER_VARIABLE: env(1) adds those after it. */
+async function throughSetpriv(
+  program: Program,
+  { uid, gid, groups }: NonNullable<RunnerRun['user']>,
+  env: RunnerRun['env'],
+): Promise<Executable | NotStarted> {
   const setpriv = await lookUpCommand('setpriv', process.env['PATH'], '/');
   if (setpriv.kind !== 'found') {
-    const what = `setpriv (util-linux), which sets the supplementary groups of user ${user.uid}`;
+    const what = `setpriv (util-linux), which sets the supplementary groups of user ${uid}`;
     return failed(`${what}, is not here. Nothing was run.`);
   }
+
   // setpriv searches PATH as well. So a command found by its bare name is passed by that name,
   // which keeps its argv[0].
   const name = program.argv0.includes('/') ? program.file : program.argv0;
@@ -168,15 +179,15 @@ async function asUser(
       `"${name}" cannot be run with loader variables such as LD_PRELOAD as another user. Nothing was run.`,
     );
   }
-  const held = groups.length === 0 ? ['--clear-groups'] : ['--groups', groups.join(',')];
-  const ids = ['--reuid', String(user.uid), '--regid', String(user.gid), ...held];
-  const args = [...ids, '--', ...envCall, name, ...program.args];
+
+  const groupOptions = groups.length === 0 ? ['--clear-groups'] : ['--groups', groups.join(',')];
+  const options = ['--reuid', String(uid), '--regid', String(gid), ...groupOptions];
   const harmless = Object.entries(env).filter(([variable]) => !LOADER_VARIABLE.test(variable));
   return {
     cwd: program.cwd,
     file: setpriv.file,
     argv0: 'setpriv',
-    args,
+    args: [...options, '--', ...envCall, name, ...program.args],
     env: Object.fromEntries(harmless),
     ids: null,
   };

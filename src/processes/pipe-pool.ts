@@ -16,11 +16,15 @@ export interface Pipe {
 
 const POOL_LOW_COUNT = 16;
 const BATCH_TIMEOUT_MS = 15_000;
+/** After this many failures in a row, the next recipe is tried. */
 const FAILURES_MAX = 3;
 
+/** A way to have a shell make a batch of pipes. */
 interface Recipe {
-  readonly file: string;
+  readonly shell: string;
+  /** By here-documents, or by process substitution: see `make-pipes.sh`. */
   readonly way: 'document' | 'process';
+  /** The descriptors at which the shell opens the pipes. */
   readonly fds: readonly number[];
 }
 
@@ -32,9 +36,9 @@ const fdsFrom = (first: number, count: number): number[] =>
  * BusyBox.
  */
 const RECIPES: readonly Recipe[] = [
-  { file: 'bash', way: 'document', fds: fdsFrom(10, 32) },
-  { file: 'sh', way: 'document', fds: fdsFrom(3, 7) },
-  { file: 'bash', way: 'process', fds: fdsFrom(10, 16) },
+  { shell: 'bash', way: 'document', fds: fdsFrom(10, 32) },
+  { shell: 'sh', way: 'document', fds: fdsFrom(3, 7) },
+  { shell: 'bash', way: 'process', fds: fdsFrom(10, 16) },
 ];
 
 export function closeQuietly(fd: number, log: Logger): void {
@@ -90,21 +94,17 @@ export class PipePool {
       this.#pipes.push(...(await makeBatch(recipe)));
       this.#failures = 0;
     } catch (error) {
-      this.#log.warn('cannot make pipes', { shell: recipe.file, error: messageOf(error) });
-      if (++this.#failures % FAILURES_MAX === 0) this.#recipe++;
+      this.#log.warn('cannot make pipes', { shell: recipe.shell, error: messageOf(error) });
+      this.#failures += 1;
+      if (this.#failures % FAILURES_MAX === 0) this.#recipe += 1;
     }
   }
 }
 
 async function makeBatch(recipe: Recipe): Promise<Pipe[]> {
-  const args = [
-    ...(recipe.file === 'bash' ? ['--norc'] : []),
-    '-c',
-    fillScript(MAKE_PIPES),
-    'sh',
-    recipe.way,
-  ];
-  const shell = spawn(recipe.file, [...args, ...recipe.fds.map(String)], {
+  const options = recipe.shell === 'bash' ? ['--norc'] : [];
+  const scriptArgs = [recipe.way, ...recipe.fds.map(String)];
+  const shell = spawn(recipe.shell, [...options, '-c', fillScript(MAKE_PIPES), 'sh', ...scriptArgs], {
     stdio: ['pipe', 'pipe', 'ignore'],
     timeout: BATCH_TIMEOUT_MS,
   });

@@ -22,40 +22,62 @@ export interface Program {
 
 export const failed = (message: string): NotStarted => ({ kind: 'failed', message });
 
-/**
- * Finds the program that a run request names, and checks its links and that its directory can be
- * entered.
- * @param known the files that were found for earlier items of a group, by name. They are not
- *   searched for again
- */
-export async function findProgram(
-  order: RunnerRun,
-  known: Map<string, Lookup>,
-): Promise<Program | NotStarted> {
-  const { command, cwd } = order;
-  const problem =
-    (await whyNotLinked(order.links ?? [])) ?? (known.size > 0 ? null : await cwdProblem(cwd));
-  if (problem !== null) return failed(problem);
-  const find = async (name: string): Promise<Lookup> => {
-    const lookup = known.get(name) ?? (await lookUpCommand(name, order.env['PATH'], cwd));
-    if (lookup.kind === 'found') known.set(name, lookup);
-    return lookup;
-  };
-  if (command.kind === 'argv') {
-    const [name = '', ...args] = command.argv;
-    const lookup = await find(name);
-    if (lookup.kind === 'found') return { file: lookup.file, argv0: name, args, cwd };
+/** Tells the result of a step that could not go on from what the step was to make. */
+export const isNotStarted = (result: Program | NotStarted): result is NotStarted =>
+  'kind' in result;
+
+/** The shells for a command that is a line, the best first. */
+const SHELLS = ['bash', '/bin/bash', 'sh', '/bin/sh'];
+
+/** Finds the programs of one attempt. What it has found for an item of a group serves later ones. */
+export class ProgramFinder {
+  readonly #found = new Map<string, Lookup>();
+
+  get remembersPrograms(): boolean {
+    return this.#found.size > 0;
+  }
+
+  forget(): void {
+    this.#found.clear();
+  }
+
+  /** Finds the program that a request names, once its links and its directory have been checked. */
+  async find(order: RunnerRun): Promise<Program | NotStarted> {
+    const lostLink = await whyNotLinked(order.links ?? []);
+    if (lostLink !== null) return failed(lostLink);
+
+    const badDirectory = this.remembersPrograms ? null : await cwdProblem(order.cwd);
+    if (badDirectory !== null) return failed(badDirectory);
+
+    const { command } = order;
+    return command.kind === 'argv'
+      ? this.#findNamed(command.argv, order)
+      : this.#findShell(command.line, order);
+  }
+
+  async #findNamed(argv: readonly string[], order: RunnerRun): Promise<Program | NotStarted> {
+    const [name = '', ...args] = argv;
+    const lookup = await this.#lookUp(name, order);
+    if (lookup.kind === 'found') return { file: lookup.file, argv0: name, args, cwd: order.cwd };
     return { kind: 'not_executable', code: lookup.code, message: lookup.message };
   }
-  for (const shell of ['bash', '/bin/bash', 'sh', '/bin/sh']) {
-    const lookup = await find(shell);
+
+  async #findShell(line: string, order: RunnerRun): Promise<Program | NotStarted> {
     // `--` is only added if the line looks like an option, so that process lists show the usual
     // `bash -c LINE`.
-    const guard = /^[-+]/.test(command.line) ? ['--'] : [];
-    if (lookup.kind === 'found')
-      return { file: lookup.file, argv0: shell, args: ['-c', ...guard, command.line], cwd };
+    const args = /^[-+]/.test(line) ? ['-c', '--', line] : ['-c', line];
+    for (const shell of SHELLS) {
+      const lookup = await this.#lookUp(shell, order);
+      if (lookup.kind === 'found') return { file: lookup.file, argv0: shell, args, cwd: order.cwd };
+    }
+    return failed('there is no bash and no sh on that node. Nothing was run.');
   }
-  return failed('there is no bash and no sh on that node. Nothing was run.');
+
+  async #lookUp(name: string, { env, cwd }: RunnerRun): Promise<Lookup> {
+    const lookup = this.#found.get(name) ?? (await lookUpCommand(name, env['PATH'], cwd));
+    if (lookup.kind === 'found') this.#found.set(name, lookup);
+    return lookup;
+  }
 }
 
 async function cwdProblem(cwd: string): Promise<string | null> {
@@ -92,26 +114,31 @@ export async function lookUpCommand(
   searchPath: string | undefined,
   cwd: string,
 ): Promise<Lookup> {
-  const missing = (code: 126 | 127, why: string): Lookup => ({
-    kind: 'missing',
-    code,
-    message: `${name}: ${why}`,
-  });
-  if (name.includes('/')) {
-    const file = path.resolve(cwd, name);
-    const state = await inspect(file);
-    if (state === 'executable') return { kind: 'found', file };
-    return missing(state === SHELL_ERRORS['ENOENT'] ? 127 : 126, state);
-  }
-  let isDenied = false;
-  for (const folder of name === '' ? [] : (searchPath ?? DEFAULT_PATH).split(':')) {
-    const file = path.resolve(cwd, folder, name);
-    const state = await inspect(file);
-    if (state === 'executable') return { kind: 'found', file };
-    isDenied ||= state === DENIED;
-  }
-  return isDenied ? missing(126, DENIED) : missing(127, 'command not found');
+  if (!name.includes('/')) return searchInPath(name, searchPath ?? DEFAULT_PATH, cwd);
+
+  const file = path.resolve(cwd, name);
+  const obstacle = await whyNotExecutable(file);
+  if (obstacle === null) return { kind: 'found', file };
+  return missing(name, obstacle.code === 'ENOENT' ? 127 : 126, obstacle.text);
 }
+
+async function searchInPath(name: string, searchPath: string, cwd: string): Promise<Lookup> {
+  const folders = name === '' ? [] : searchPath.split(':');
+  let isDenied = false;
+  for (const folder of folders) {
+    const file = path.resolve(cwd, folder, name);
+    const obstacle = await whyNotExecutable(file);
+    if (obstacle === null) return { kind: 'found', file };
+    isDenied ||= obstacle.code === 'EACCES';
+  }
+  return isDenied ? missing(name, 126, DENIED) : missing(name, 127, 'command not found');
+}
+
+const missing = (name: string, code: 126 | 127, why: string): Lookup => ({
+  kind: 'missing',
+  code,
+  message: `${name}: ${why}`,
+});
 
 const DENIED = 'Permission denied';
 const SHELL_ERRORS: Readonly<Record<string, string>> = {
@@ -121,13 +148,16 @@ const SHELL_ERRORS: Readonly<Record<string, string>> = {
   ENAMETOOLONG: 'File name too long',
 };
 
-/** `executable`, or why the file can't be executed, in a shell's words. */
-async function inspect(file: string): Promise<string> {
+/** The system's code for what keeps a file from being executed, and a shell's words for it. */
+async function whyNotExecutable(
+  file: string,
+): Promise<{ readonly code: string; readonly text: string } | null> {
   try {
     const stat = await userFiles.stat(file);
-    if (stat.isDirectory()) return 'Is a directory';
-    return (stat.mode & ANY_EXECUTE_BIT) === 0 ? DENIED : 'executable';
+    if (stat.isDirectory()) return { code: 'EISDIR', text: 'Is a directory' };
+    return (stat.mode & ANY_EXECUTE_BIT) === 0 ? { code: 'EACCES', text: DENIED } : null;
   } catch (error) {
-    return SHELL_ERRORS[systemCodeOf(error)] ?? messageOf(error);
+    const code = systemCodeOf(error);
+    return { code, text: SHELL_ERRORS[code] ?? messageOf(error) };
   }
 }

@@ -39,7 +39,7 @@ import type { WatchedProcess } from './watched-process.ts';
 import { leftoverGroups } from './control-groups.ts';
 
 const CLOSE_DEADLINE_MS = 8000;
-const REFUSED_KNOWN_MAX = 32;
+const REFUSALS_LOGGED_MAX = 32;
 const NOT_UNDERSTOOD = 'the runner, of another version, does not understand this';
 const NOT_ALIVE = 'the runner is not running. Nothing was run.';
 
@@ -101,15 +101,22 @@ export interface ClientOptions {
   readonly contain?: boolean;
 }
 
+/** An attempt whose end has not been reported to a handler yet. */
 interface OpenAttempt {
   readonly name: AttemptKey;
   /** Null for an attempt of an earlier daemon that was not adopted yet. */
   handlers: RunHandlers | null;
   /** Set if the attempt ended before it was adopted. */
   result: RunResult | null;
-  /** Reports that the command was not run; null once its process exists. */
-  notRun: ((message: string) => void) | null;
+  /** Null once the runner has begun to start the command. */
+  reportNotRun: ((message: string) => void) | null;
 }
+
+/**
+ * A daemon that ends the runner goes from `alive` through `closing` to `closed`. After an unasked
+ * loss of the connection, the state is `dying` until all attempts are ended, and then `dead`.
+ */
+type ConnectionState = 'alive' | 'closing' | 'closed' | 'dying' | 'dead';
 
 /**
  * The daemon's interface to the runner: the separate process that owns commands and logs, and
@@ -125,15 +132,15 @@ export class RunnerClient {
   readonly #options: ClientOptions;
   readonly #open = new Map<string, OpenAttempt>();
   readonly #reads = new Pending<number, ReadEnd>();
-  readonly #stdins = new Pending<number, number | null>();
+  readonly #stdinResumptions = new Pending<number, number | null>();
   readonly #steers = new Pending<number, SteerEnd>();
-  #lastSteer = 0;
-  readonly #refused = new Set<string>();
+  #lastSteerId = 0;
+  readonly #loggedRefusals = new Set<string>();
   readonly #onReady: (problem: string | null) => void;
   #hello: FromRunnerOf<'runner.hello'> | null = null;
   #isReady = false;
   #isReleased = false;
-  #state: 'alive' | 'closing' | 'closed' | 'dying' | 'dead' = 'alive';
+  #state: ConnectionState = 'alive';
   #deathMessage = '';
   #onDied: ((message: string) => void)[] = [];
   #onIdle: (() => void) | null = null;
@@ -183,14 +190,17 @@ export class RunnerClient {
    */
   run(request: RunRequest, handlers: RunHandlers): void {
     const name = attemptKey(request);
-    const notRun = (message: string): void => endUnstarted(this.mux, request, handlers, message);
-    if (this.#state !== 'alive') return notRun(NOT_ALIVE);
-    if (this.#open.has(attemptName(name))) return notRun('this attempt is running already.');
-    this.#open.set(attemptName(name), { name, handlers, result: null, notRun });
+    const reportNotRun = (message: string): void => endUnstarted(this.mux, request, handlers, message);
+    if (this.#state !== 'alive') return reportNotRun(NOT_ALIVE);
+    if (this.#open.has(attemptName(name))) return reportNotRun('this attempt is running already.');
+
+    this.#open.set(attemptName(name), { name, handlers, result: null, reportNotRun });
     const { logBytesMax, contain = true } = this.#options;
-    if (this.#send({ t: 'runner.run', log_bytes_max: logBytesMax, ...request, contain })) return;
+    const fits = this.#send({ t: 'runner.run', log_bytes_max: logBytesMax, ...request, contain });
+    if (fits) return;
+
     this.#open.delete(attemptName(name));
-    notRun('the command and its environment exceed 1 MiB. Nothing was run.');
+    reportNotRun('the command and its environment exceed 1 MiB. Nothing was run.');
   }
 
   /**
@@ -200,8 +210,9 @@ export class RunnerClient {
   adopt(name: AttemptKey, handlers: RunHandlers): void {
     const open = this.#open.get(attemptName(name));
     const end = (result: RunResult): void => void setImmediate(() => handlers.onEnded(result));
-    if (open?.handlers !== null)
+    if (open === undefined || open.handlers !== null)
       return end(emptyResult({ kind: 'unknown', message: 'the runner has no such attempt' }));
+
     open.handlers = handlers;
     if (open.result === null) return;
     this.#open.delete(attemptName(name));
@@ -228,7 +239,7 @@ export class RunnerClient {
       });
       return;
     }
-    this.#reads.add(streamId, null, (end) => this.#isReleased || onEnd(end));
+    this.#reads.add(streamId, null, this.#unlessReleased(onEnd));
     this.#send({ t: 'runner.read', ...request });
   }
 
@@ -256,7 +267,7 @@ export class RunnerClient {
    */
   resumeStdin(name: AttemptKey, streamId: number, onOffset: (bytes: number | null) => void): void {
     if (this.#state !== 'alive') return void setImmediate(() => onOffset(null));
-    this.#stdins.add(streamId, null, (bytes) => this.#isReleased || onOffset(bytes));
+    this.#stdinResumptions.add(streamId, null, this.#unlessReleased(onOffset));
     this.#send({ t: 'runner.resume_stdin', ...attemptKey(name), stream_id: streamId });
   }
 
@@ -267,14 +278,20 @@ export class RunnerClient {
   /** Does what `attach` or Ctrl-Z ask for. Never rejects. */
   steer(name: AttemptKey, steering: Steering): Promise<SteerEnd> {
     if (this.#state !== 'alive') return Promise.resolve('ended');
-    const id = ++this.#lastSteer;
+    const id = ++this.#lastSteerId;
     this.#send({ t: 'runner.steer', ...attemptKey(name), id, steering });
     return this.#steers.wait(id, null);
   }
 
+  #unlessReleased<Answer>(onAnswer: (answer: Answer) => void): (answer: Answer) => void {
+    return (answer) => {
+      if (!this.#isReleased) onAnswer(answer);
+    };
+  }
+
   #settleRequests(): void {
     this.#reads.settleAll(NO_RUNNER_READ);
-    this.#stdins.settleAll(null);
+    this.#stdinResumptions.settleAll(null);
     this.#steers.settleAll('ended');
   }
 
@@ -319,18 +336,22 @@ export class RunnerClient {
    * take about 15 s.
    */
   async close(): Promise<void> {
-    if (this.#state !== 'alive')
-      return this.#state === 'closed' ? undefined : this.#process.whenExited();
+    if (this.#state === 'closed') return;
+    if (this.#state !== 'alive') return this.#process.whenExited();
     this.#state = 'closing';
+
     // A stopped runner could end neither its jobs nor itself.
     this.#process.kill('SIGCONT');
     this.#send({ t: 'runner.stop' });
     if (this.#running.length > 0) {
-      await waitUpTo(new Promise<void>((resolve) => (this.#onIdle = resolve)), CLOSE_DEADLINE_MS);
+      const idle = new Promise<void>((resolve) => (this.#onIdle = resolve));
+      await waitUpTo(idle, CLOSE_DEADLINE_MS);
     }
+
     this.#frames.end();
     await waitUpTo(this.#process.whenExited(), CLOSE_DEADLINE_MS);
     if (this.#process.exitMessage() !== null) return;
+
     this.#options.log.error('the runner does not end: killing it', { pid: this.pid });
     this.#process.kill('SIGKILL');
     await this.#process.whenExited();
@@ -377,48 +398,63 @@ export class RunnerClient {
     }
     if (message.t !== 'runner.kept' && message.t !== 'runner.ended')
       return `it sent ${message.t} before it was ready`;
-    const name = attemptKey(message);
-    const kept: KeptAttempt =
-      message.t === 'runner.kept'
-        ? {
-            ...name,
-            kind: 'running',
-            isBackground: message.durable,
-            stdinBytes: message.stdin_bytes,
-          }
-        : { ...name, kind: 'ended', result: runResultSchema.parse(message) };
+
+    const kept = keptAttemptOf(message);
     this.kept.push(kept);
+    const name = attemptKey(kept);
     const result = kept.kind === 'ended' ? kept.result : null;
-    this.#open.set(attemptName(name), { name, handlers: null, result, notRun: null });
+    this.#open.set(attemptName(name), { name, handlers: null, result, reportNotRun: null });
     return null;
   }
 
   #onMessage(message: FromRunner): string | null {
-    const { t } = message;
-    if (t === 'runner.ended') return this.#onAttemptEnded(message);
-    if (t === 'runner.refused') return this.#onRefused(message);
-    if (t === 'runner.read_end') this.#reads.settle(message.stream_id, message.end);
-    else if (t === 'runner.stdin_at') this.#stdins.settle(message.stream_id, message.bytes);
-    else if (t === 'runner.steered') this.#steers.settle(message.id, message.steered ?? 'ended');
-    else if (t === 'runner.items')
-      this.#open.get(attemptName(message))?.handlers?.onLastItemRuns?.(message.ended, message.pid);
-    else if (t === 'runner.waits' || t === 'runner.started') {
-      const open = this.#open.get(attemptName(message));
-      if (open !== undefined) open.notRun = null;
-      open?.handlers?.onStarted('pid' in message ? message.pid : null);
-    } else return `it sent ${t satisfies 'runner.hello' | 'runner.kept' | 'runner.ready'} again`;
+    switch (message.t) {
+      case 'runner.waits':
+        return this.#onStarted(message, null);
+      case 'runner.started':
+        return this.#onStarted(message, message.pid);
+      case 'runner.items': {
+        const handlers = this.#open.get(attemptName(message))?.handlers;
+        handlers?.onLastItemRuns?.(message.ended, message.pid);
+        return null;
+      }
+      case 'runner.ended':
+        return this.#onAttemptEnded(message);
+      case 'runner.refused':
+        return this.#onRefused(message);
+      case 'runner.read_end':
+        this.#reads.settle(message.stream_id, message.end);
+        return null;
+      case 'runner.stdin_at':
+        this.#stdinResumptions.settle(message.stream_id, message.bytes);
+        return null;
+      case 'runner.steered':
+        this.#steers.settle(message.id, message.steered ?? 'ended');
+        return null;
+      case 'runner.hello':
+      case 'runner.kept':
+      case 'runner.ready':
+        return `it sent ${message.t} again`;
+    }
+  }
+
+  #onStarted(name: AttemptKey, pid: number | null): null {
+    const open = this.#open.get(attemptName(name));
+    if (open === undefined) return null;
+    open.reportNotRun = null;
+    open.handlers?.onStarted(pid);
     return null;
   }
 
   #onAttemptEnded(message: FromRunnerOf<'runner.ended'>): string | null {
-    const open = this.#open.get(attemptName(message));
+    const name = attemptName(message);
+    const open = this.#open.get(name);
     if (open === undefined)
-      return this.#state === 'alive'
-        ? `it spoke of ${attemptName(message)}, which it was not given`
-        : null;
+      return this.#state === 'alive' ? `it spoke of ${name}, which it was not given` : null;
+
     open.result = runResultSchema.parse(message);
     if (open.handlers !== null) {
-      this.#open.delete(attemptName(message));
+      this.#open.delete(name);
       open.handlers.onEnded(open.result);
     }
     if (this.#running.length === 0) this.#onIdle?.();
@@ -429,47 +465,55 @@ export class RunnerClient {
    * A runner of another version ignored a request unknown to it. Callers that wait for an answer
    * get one.
    */
-  #onRefused({ order, job, attempt, stream_id: id }: RunnerRefused): null {
-    if (!this.#refused.has(order) && this.#refused.size < REFUSED_KNOWN_MAX) {
-      this.#refused.add(order);
-      this.#options.log.warn('the runner, of another version, does not understand an order', {
-        order,
-        pid: this.pid,
-      });
-    }
+  #onRefused({ order, job, attempt, stream_id: streamId }: RunnerRefused): null {
+    this.#logRefusalOnce(order);
     if (order === 'runner.run' && job !== null && attempt !== null) {
-      const open = this.#open.get(attemptName({ job, attempt }));
-      this.#open.delete(attemptName({ job, attempt }));
-      open?.notRun?.(`${NOT_UNDERSTOOD}. Nothing was run.`);
+      const name = attemptName({ job, attempt });
+      const open = this.#open.get(name);
+      this.#open.delete(name);
+      open?.reportNotRun?.(`${NOT_UNDERSTOOD}. Nothing was run.`);
     }
     if (order === 'runner.steer') this.#steers.settleAll('older');
-    if (id === null) return null;
-    if (this.#reads.contextOf(id) !== undefined)
-      this.mux.receive(encodeStreamHeader(FRAME_ABORT, id));
-    this.#reads.settle(id, readFailed(NOT_UNDERSTOOD));
-    this.#stdins.settle(id, null);
+    if (streamId !== null) this.#failRequestOfStream(streamId);
     return null;
   }
 
-  /** If the connection was lost, ends the runner and all its attempts. */
+  #logRefusalOnce(order: string): void {
+    if (this.#loggedRefusals.has(order) || this.#loggedRefusals.size >= REFUSALS_LOGGED_MAX) return;
+    this.#loggedRefusals.add(order);
+    this.#options.log.warn('the runner, of another version, does not understand an order', {
+      order,
+      pid: this.pid,
+    });
+  }
+
+  #failRequestOfStream(streamId: number): void {
+    const isRead = this.#reads.contextOf(streamId) !== undefined;
+    if (isRead) this.mux.receive(encodeStreamHeader(FRAME_ABORT, streamId));
+    this.#reads.settle(streamId, readFailed(NOT_UNDERSTOOD));
+    this.#stdinResumptions.settle(streamId, null);
+  }
+
   async #onClose(reason: string | null): Promise<void> {
     if (!this.#isReady)
       return this.#onReady(reason ?? this.#process.exitMessage() ?? 'it closed the connection');
     if (this.#state === 'closed') return;
-    const meant = this.#state === 'closing';
-    this.#state = meant ? 'closed' : 'dying';
-    if (!meant) {
-      // Without the connection the runner is of no use, and it must be gone before another one
-      // starts.
-      this.#process.kill('SIGKILL');
-      await this.#process.whenExited();
-      this.#deathMessage = `the runner died: ${reason ?? this.#process.exitMessage() ?? 'no reason known'}`;
-      this.#options.log.error(this.#deathMessage, { pid: this.pid, attempts: this.#open.size });
-    }
-    await this.#endAttempts(
-      meant ? 'the runner was closed before it could tell how this ended' : this.#deathMessage,
-    );
-    if (meant) return;
+    if (this.#state !== 'closing') return this.#onConnectionLost(reason);
+
+    this.#state = 'closed';
+    await this.#endAttempts('the runner was closed before it could tell how this ended');
+  }
+
+  /** Without the connection the runner is of no use, and it must be gone before another one starts. */
+  async #onConnectionLost(reason: string | null): Promise<void> {
+    this.#state = 'dying';
+    this.#process.kill('SIGKILL');
+    await this.#process.whenExited();
+
+    this.#deathMessage = `the runner died: ${reason ?? this.#process.exitMessage() ?? 'no reason known'}`;
+    this.#options.log.error(this.#deathMessage, { pid: this.pid, attempts: this.#open.size });
+    await this.#endAttempts(this.#deathMessage);
+
     this.#state = 'dead';
     for (const callback of this.#onDied.splice(0)) callback(this.#deathMessage);
   }
@@ -493,6 +537,14 @@ export class RunnerClient {
       handlers?.onEnded(emptyResult({ kind: 'unknown', message }));
     this.#onIdle?.();
   }
+}
+
+function keptAttemptOf(message: FromRunnerOf<'runner.kept' | 'runner.ended'>): KeptAttempt {
+  const name = attemptKey(message);
+  if (message.t === 'runner.ended')
+    return { ...name, kind: 'ended', result: runResultSchema.parse(message) };
+  const { durable: isBackground, stdin_bytes: stdinBytes } = message;
+  return { ...name, kind: 'running', isBackground, stdinBytes };
 }
 
 /** Reports an attempt that was not run, and ends its streams. Both happen asynchronously. */

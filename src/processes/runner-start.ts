@@ -59,27 +59,33 @@ export interface RunnerOptions extends ClientOptions {
  * attempts.
  */
 export async function startRunner(options: RunnerOptions): Promise<RunnerClient> {
-  const { socketPath, log } = options;
+  const { socketPath } = options;
   if (Buffer.byteLength(socketPath) > SOCKET_PATH_BYTES_MAX) {
     const message = `${socketPath} is too long for a socket (${SOCKET_PATH_BYTES_MAX} bytes): choose a shorter MESHWORK_HOME`;
     throw new MeshError('daemon_start_failed', message);
   }
-  const pid = lockHolder(path.join(path.dirname(socketPath), 'runner.lock'));
-  const found = pid === null ? null : watchPid(pid);
-  if (found !== null) {
-    // A stopped runner would not answer, although it has jobs.
-    found.kill('SIGCONT');
-    try {
-      return await handshake(options, found, ANSWER_DEADLINE_MS);
-    } catch (error) {
-      log.warn('the runner of an earlier daemon is of no use: ending it', {
-        pid: found.pid,
-        error: messageOf(error),
-      });
-      await end(found);
-    }
+
+  return (await connectToEarlierRunner(options)) ?? spawnRunner(options);
+}
+
+/** Null if there is none, or if it was of no use and has been ended. */
+async function connectToEarlierRunner(options: RunnerOptions): Promise<RunnerClient | null> {
+  const pid = lockHolder(path.join(path.dirname(options.socketPath), 'runner.lock'));
+  const runner = pid === null ? null : watchPid(pid);
+  if (runner === null) return null;
+
+  // A stopped runner would not answer, although it has jobs.
+  runner.kill('SIGCONT');
+  try {
+    return await handshake(options, runner, ANSWER_DEADLINE_MS);
+  } catch (error) {
+    options.log.warn('the runner of an earlier daemon is of no use: ending it', {
+      pid: runner.pid,
+      error: messageOf(error),
+    });
+    await end(runner);
+    return null;
   }
-  return spawnRunner(options);
 }
 
 async function end(runner: WatchedProcess): Promise<void> {

@@ -4,35 +4,40 @@ import { fchownSync, openSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
 import { closeQuietly, type Pipe } from './pipe-pool.ts';
-import { failed, type NotStarted } from './program-search.ts';
-import { MARK_DESCRIPTOR } from './process-tree.ts';
+import { failed, isNotStarted, type NotStarted } from './program-search.ts';
+import { MARK_DESCRIPTOR } from './attempt-cookie.ts';
 import { assert, type Logger, messageOf, systemCodeOf } from '../util/index.ts';
 import { ifThere } from '../platform/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { TerminalSize } from '../protocol/job-spec.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
-import { type StartRequest, describeLaunch } from './launch-description.ts';
+import { describeLaunch, type ProcessOrder, type StartRequest } from './launch-description.ts';
 
 export interface Exit {
   readonly code: number | null;
   readonly signal: string | null;
 }
 
-export type Spawned =
-  | {
-      readonly kind: 'spawned';
-      readonly pid: number;
-      readonly exited: Promise<Exit>;
-      /** A terminal's stdin emits `typed` with the bytes that it is about to type. */
-      readonly stdin: Writable | null;
-      readonly stdout: Readable;
-      /** Null if stderr is merged into stdout. */
-      readonly stderr: Readable | null;
-      readonly resize: ((size: TerminalSize) => void) | null;
-      /** The path of its terminal, if it has one. */
-      readonly device?: string | undefined;
-    }
-  | NotStarted;
+/** The first process of a command, with this process's ends of its streams. */
+export interface SpawnedProcess {
+  readonly kind: 'spawned';
+  readonly pid: number;
+  readonly exited: Promise<Exit>;
+  /** A terminal's stdin emits `typed` with the bytes that it is about to type. */
+  readonly stdin: Writable | null;
+  readonly stdout: Readable;
+  /** Null if stderr is merged into stdout. */
+  readonly stderr: Readable | null;
+  readonly resize: ((size: TerminalSize) => void) | null;
+  /** The path of its terminal, if it has one. */
+  readonly device?: string | undefined;
+}
+
+export type Spawned = SpawnedProcess | NotStarted;
+
+/** The pipe of each stream. There is none for a stream that is unused, merged, or a socket pair. */
+type CommandPipes = Readonly<Record<'stdin' | 'stdout' | 'stderr', Pipe | undefined>>;
+type Stdio = (number | 'ignore' | 'pipe')[];
 
 /**
  * Starts a command as the leader of its own session and process group.
@@ -44,57 +49,36 @@ export async function spawnCommand(
   log: Logger,
 ): Promise<Spawned> {
   const { order } = start;
-  const [stdout, ...more] = pipes ?? [];
-  const stderr = order.merge ? undefined : more.shift();
-  const stdin = hasStdin(order) ? more.shift() : undefined;
-  const theirs = [stdin?.readFd, stdout?.writeFd, stderr?.writeFd].filter((fd) => fd !== undefined);
-  const ours = [stdin?.writeFd, stdout?.readFd, stderr?.readFd].filter((fd) => fd !== undefined);
-  let unneeded = [...ours, ...theirs];
+  const assigned = assignPipes(pipes ?? [], order);
+  const { runnersEnds, childsEnds } = endsOf(assigned);
+  const toClose = new Set([...runnersEnds, ...childsEnds]);
   try {
     const launch = await describeLaunch(start, pipes === null ? 'sockets' : 'pipes');
-    if ('kind' in launch) return launch;
+    if (isNotStarted(launch)) return launch;
+
+    giveToUser(childsEnds, order);
+    const markFd = openMark(order);
+    if (markFd !== null) toClose.add(markFd);
+
     const { file, args, argv0, cwd, env, ids } = launch;
-    const { user, mark } = order;
-    // `> /dev/stderr` opens the pipe again, so it must belong to the job's user.
-    if (user !== null && process.geteuid?.() === 0)
-      for (const fd of theirs) fchownSync(fd, user.uid, user.gid);
-    const stdio: (number | 'ignore' | 'pipe')[] =
-      stdout === undefined
-        ? [hasStdin(order) ? 'pipe' : 'ignore', 'pipe', order.merge ? 'ignore' : 'pipe']
-        : [stdin?.readFd ?? 'ignore', stdout.writeFd, (stderr ?? stdout).writeFd];
-    // macOS hides the environment of Apple's programs, so the command's processes are recognised by
-    // an inherited descriptor of the file `mark`. That file is missing if the disk was full, which
-    // the runner has logged.
-    const markFd =
-      system.protectsOwnPrograms && mark !== undefined ? ifThere(() => openSync(mark, 'r')) : null;
-    if (markFd !== null) {
-      unneeded.push(markFd);
-      stdio.push(...Array<'ignore'>(MARK_DESCRIPTOR - stdio.length).fill('ignore'), markFd);
-    }
+    const stdio = withMark(stdioOf(assigned, order), markFd);
     // execa is not used here: it takes 60 % longer (measured) and ends processes by itself.
-    const child = launch.around(() =>
+    const child = launch.wrapFork(() =>
       spawn(file, args, { argv0, cwd, env, detached: true, stdio, ...ids }),
     );
-    if (child.pid === undefined) return startFailure((await once(child, 'error'))[0], order);
-    unneeded = unneeded.filter((fd) => !ours.includes(fd));
-    const output = readerOf(stdout) ?? child.stdout;
-    assert(output !== null, 'a child without output');
-    const input =
-      stdin === undefined
-        ? child.stdin
-        : new Socket({ fd: stdin.writeFd, readable: false, writable: true });
-    const streams = { stdin: input, stdout: output, stderr: readerOf(stderr) ?? child.stderr };
-    return {
-      kind: 'spawned',
-      pid: child.pid,
-      exited: exitOf(child, log),
-      ...streams,
-      resize: null,
-    };
+    if (child.pid === undefined) {
+      const [error]: unknown[] = await once(child, 'error');
+      return startFailure(error, order);
+    }
+
+    for (const fd of runnersEnds) toClose.delete(fd);
+    const streams = streamsOf(child, assigned);
+    const exited = exitOf(child, log);
+    return { kind: 'spawned', pid: child.pid, exited, ...streams, resize: null };
   } catch (error) {
     return startFailure(error, order);
   } finally {
-    for (const fd of unneeded) closeQuietly(fd, log);
+    for (const fd of toClose) closeQuietly(fd, log);
   }
 }
 
@@ -103,8 +87,64 @@ const hasStdin = (order: RunnerRun): boolean => order.stdin_stream !== null;
 export const pipesNeeded = (order: RunnerRun): number =>
   1 + (order.merge ? 0 : 1) + (hasStdin(order) ? 1 : 0);
 
+function assignPipes(pipes: readonly Pipe[], order: RunnerRun): CommandPipes {
+  const [stdout, ...others] = pipes;
+  const stderr = order.merge ? undefined : others.shift();
+  const stdin = hasStdin(order) ? others.shift() : undefined;
+  return { stdin, stdout, stderr };
+}
+
+function endsOf({ stdin, stdout, stderr }: CommandPipes) {
+  return {
+    runnersEnds: [stdin?.writeFd, stdout?.readFd, stderr?.readFd].filter((fd) => fd !== undefined),
+    childsEnds: [stdin?.readFd, stdout?.writeFd, stderr?.writeFd].filter((fd) => fd !== undefined),
+  };
+}
+
+/** `> /dev/stderr` opens the pipe again, so it must belong to the job's user. */
+function giveToUser(fds: readonly number[], { user }: RunnerRun): void {
+  if (user === null || process.geteuid?.() !== 0) return;
+  for (const fd of fds) fchownSync(fd, user.uid, user.gid);
+}
+
+/**
+ * Opens the file that the command inherits at MARK_DESCRIPTOR; null if this system needs none. The
+ * file is missing if the disk was full, which the runner has logged.
+ */
+function openMark({ mark }: ProcessOrder): number | null {
+  if (!system.protectsOwnPrograms || mark === undefined) return null;
+  return ifThere(() => openSync(mark, 'r'));
+}
+
+function stdioOf({ stdin, stdout, stderr }: CommandPipes, order: RunnerRun): Stdio {
+  if (stdout !== undefined)
+    return [stdin?.readFd ?? 'ignore', stdout.writeFd, (stderr ?? stdout).writeFd];
+  // What Node.js calls a pipe is a socket pair.
+  return [hasStdin(order) ? 'pipe' : 'ignore', 'pipe', order.merge ? 'ignore' : 'pipe'];
+}
+
+function withMark(stdio: Stdio, markFd: number | null): Stdio {
+  if (markFd === null) return stdio;
+  const unused = Array<'ignore'>(MARK_DESCRIPTOR - stdio.length).fill('ignore');
+  return [...stdio, ...unused, markFd];
+}
+
+function streamsOf(
+  child: ChildProcess,
+  pipes: CommandPipes,
+): Pick<SpawnedProcess, 'stdin' | 'stdout' | 'stderr'> {
+  const stdout = readerOf(pipes.stdout) ?? child.stdout;
+  assert(stdout !== null, 'a child without output');
+  const stdin = writerOf(pipes.stdin) ?? child.stdin;
+  const stderr = readerOf(pipes.stderr) ?? child.stderr;
+  return { stdin, stdout, stderr };
+}
+
 const readerOf = (pipe: Pipe | undefined): Socket | undefined =>
   pipe && new Socket({ fd: pipe.readFd, readable: true, writable: false });
+
+const writerOf = (pipe: Pipe | undefined): Socket | undefined =>
+  pipe && new Socket({ fd: pipe.writeFd, readable: false, writable: true });
 
 function exitOf(child: ChildProcess, log: Logger): Promise<Exit> {
   child.on('error', (error) =>
@@ -136,7 +176,6 @@ export function startFailure(error: unknown, { command }: Pick<RunnerRun, 'comma
   const code = systemCodeOf(error);
   if (code in NOT_EXECUTABLE)
     return { kind: 'not_executable', code: 126, message: `${name}: ${NOT_EXECUTABLE[code]}` };
-  return failed(
-    `${SHORTAGES[code] ?? `cannot start a process: ${messageOf(error)}`}. Nothing was run.`,
-  );
+  const why = SHORTAGES[code] ?? `cannot start a process: ${messageOf(error)}`;
+  return failed(`${why}. Nothing was run.`);
 }

@@ -8,13 +8,15 @@ import { promisify } from 'node:util';
 import { whenThere } from '../platform/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 
+/** The kinds of system calls in which a thread may wait for input. */
 type Wait = 'read' | 'select' | 'poll' | 'epoll' | 'unknown';
+type CallNumbers = Readonly<Record<Wait, readonly number[]>>;
 
 /**
  * The numbers of the system calls that wait for input, from unistd.h. What io_uring waits for is
  * not shown.
  */
-const CALLS: Readonly<Record<string, Readonly<Record<Wait, readonly number[]>>>> = {
+const CALLS: Readonly<Record<string, CallNumbers>> = {
   x64: {
     read: [0, 19, 275],
     select: [23, 270],
@@ -29,7 +31,9 @@ const CALLS: Readonly<Record<string, Readonly<Record<Wait, readonly number[]>>>>
  * among them.
  */
 const DESCRIPTORS_MAX = 256;
+/** `struct pollfd` of poll(2) begins with the descriptor, which the awaited events follow. */
 const POLLFD_BYTES = 8;
+const POLLFD_EVENTS_AT = 4;
 const POLLIN = 1;
 /**
  * A program that has switched one of these off handles keys or line ends itself, or asks for a
@@ -51,18 +55,16 @@ export async function isTerminalRead(device: string, pids: readonly number[]): P
   return waits.includes(true) || CHANGED_MODE.test(await settingsOf(device));
 }
 
-async function waitsFor(
-  device: string,
-  folder: string,
-  calls: (typeof CALLS)[string],
-): Promise<boolean> {
+/** @param folder that of the process in /proc */
+async function waitsFor(device: string, folder: string, calls: CallNumbers): Promise<boolean> {
   for (const thread of await readdir(`${folder}/task`)) {
     const line = await unlessGone(readFile(`${folder}/task/${thread}/syscall`, 'latin1'));
-    const [call = -1, first = 0, second = 0] = (line ?? 'running').split(' ').map(Number);
+    const [call = -1, ...args] = (line ?? 'running').split(' ').map(Number);
     const wait = (Object.keys(calls) as Wait[]).find((kind) => calls[kind].includes(call));
     if (wait === undefined) continue;
     if (wait === 'unknown') return true;
-    for (const fd of await descriptorsOf(folder, wait, first, second)) {
+
+    for (const fd of await awaitedDescriptors(folder, wait, args)) {
       const target = await unlessGone(readlink(`${folder}/fd/${fd}`));
       if (target === device || target === '/dev/tty') return true;
     }
@@ -70,36 +72,57 @@ async function waitsFor(
   return false;
 }
 
-/** The descriptors from which a system call with these first two arguments waits for input. */
-async function descriptorsOf(
+/** The descriptors from which a system call with these arguments waits for input. */
+async function awaitedDescriptors(
   folder: string,
-  wait: Wait,
-  first: number,
-  second: number,
+  wait: Exclude<Wait, 'unknown'>,
+  [first = 0, second = 0]: readonly number[],
 ): Promise<number[]> {
   if (wait === 'read') return [first];
-  if (wait === 'epoll') {
-    const watched = (await readFile(`${folder}/fdinfo/${first}`, 'latin1')).matchAll(
-      /^tfd: +(\d+) events: +(\w+)/gm,
-    );
-    return [...watched].flatMap(([, fd, events = '']) =>
-      Number.parseInt(events, 16) & POLLIN ? Number(fd) : [],
-    );
-  }
-  const address = wait === 'poll' ? first : second;
-  const count = wait === 'poll' ? second : first;
-  if (address === 0) return [];
-  const indexes = Array.from({ length: Math.min(count, DESCRIPTORS_MAX) }, (_, at) => at);
-  const list = Buffer.alloc(
-    wait === 'poll' ? indexes.length * POLLFD_BYTES : Math.ceil(indexes.length / 8),
-  );
-  const memory = await open(`${folder}/mem`);
-  await memory.read(list, 0, list.length, address).finally(() => memory.close());
-  if (wait === 'select') return indexes.filter((fd) => (list.readUInt8(fd >> 3) >> (fd % 8)) & 1);
-  const entries = indexes.map((at) => list.subarray(at * POLLFD_BYTES));
-  return entries
-    .filter((entry) => entry.readInt16LE(4) & POLLIN)
+  if (wait === 'epoll') return descriptorsOfEpoll(folder, first);
+  if (wait === 'poll') return descriptorsOfPoll(folder, { address: first, count: second });
+  return descriptorsOfSelect(folder, { count: first, address: second });
+}
+
+/** A list in the memory of another process. The address 0 stands for no list. */
+interface ListInMemory {
+  readonly address: number;
+  readonly count: number;
+}
+
+async function descriptorsOfEpoll(folder: string, epollFd: number): Promise<number[]> {
+  const info = await readFile(`${folder}/fdinfo/${epollFd}`, 'latin1');
+  return [...info.matchAll(/^tfd: +(\d+) events: +(\w+)/gm)]
+    .filter(([, , events = '']) => Number.parseInt(events, 16) & POLLIN)
+    .map(([, fd]) => Number(fd));
+}
+
+async function descriptorsOfPoll(folder: string, list: ListInMemory): Promise<number[]> {
+  if (list.address === 0) return [];
+  const indexes = examinedIndexes(list);
+  const entries = await readMemory(folder, list.address, indexes.length * POLLFD_BYTES);
+  return indexes
+    .map((index) => entries.subarray(index * POLLFD_BYTES))
+    .filter((entry) => entry.readInt16LE(POLLFD_EVENTS_AT) & POLLIN)
     .map((entry) => entry.readInt32LE(0));
+}
+
+/** select(2) takes one bit for each descriptor. */
+async function descriptorsOfSelect(folder: string, list: ListInMemory): Promise<number[]> {
+  if (list.address === 0) return [];
+  const fds = examinedIndexes(list);
+  const bits = await readMemory(folder, list.address, Math.ceil(fds.length / 8));
+  return fds.filter((fd) => (bits.readUInt8(fd >> 3) >> (fd % 8)) & 1);
+}
+
+const examinedIndexes = ({ count }: ListInMemory): number[] =>
+  Array.from({ length: Math.min(count, DESCRIPTORS_MAX) }, (_, index) => index);
+
+async function readMemory(folder: string, address: number, size: number): Promise<Buffer> {
+  const bytes = Buffer.alloc(size);
+  const memory = await open(`${folder}/mem`);
+  await memory.read(bytes, 0, size, address).finally(() => memory.close());
+  return bytes;
 }
 
 /** Processes, threads and descriptors of a build come and go while they are examined. */
@@ -125,24 +148,35 @@ type SuspendKey = 'stops' | 'is_read' | 'is_its_own';
  */
 export async function suspendKeyOf(leaderPid: number, device: string): Promise<SuspendKey> {
   const settings = await settingsOf(device);
-  const isSignal = /\sisig\s/.test(settings) && /\ssusp = \^Z/.test(settings);
-  if (!system.hasProc) {
-    // Without /proc, a process's signal handling is unknown. A shell at its prompt reads single
-    // keys, not lines.
-    const foreground = Number(await outputOf('ps', ['-o', 'tpgid=', '-p', String(leaderPid)]));
-    return foreground === leaderPid && isSignal && /\sicanon\s/.test(settings)
-      ? 'stops'
-      : 'is_its_own';
-  }
+  return system.hasProc ? suspendKeyByProc(leaderPid, settings) : suspendKeyByPs(leaderPid, settings);
+}
+
+async function suspendKeyByProc(leaderPid: number, settings: string): Promise<SuspendKey> {
   const [stat, status] = await Promise.all([
     readFile(`/proc/${leaderPid}/stat`, 'latin1'),
     readFile(`/proc/${leaderPid}/status`, 'latin1'),
   ]);
-  const foreground = Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[5]);
-  if (foreground !== leaderPid || hasSignal(status, 'SigIgn', 'SIGTSTP')) return 'is_its_own';
-  if (isSignal) return 'stops';
+  const fieldsAfterName = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  const foregroundGroup = Number(fieldsAfterName[5]);
+
+  if (foregroundGroup !== leaderPid || hasSignal(status, 'SigIgn', 'SIGTSTP')) return 'is_its_own';
+  if (makesSignalOfCtrlZ(settings)) return 'stops';
   return hasSignal(status, 'SigCgt', 'SIGTSTP') ? 'is_read' : 'is_its_own';
 }
+
+/**
+ * Without /proc, a process's signal handling is unknown. But a shell at its prompt reads single
+ * keys, not lines.
+ */
+async function suspendKeyByPs(leaderPid: number, settings: string): Promise<SuspendKey> {
+  const foregroundGroup = Number(await outputOf('ps', ['-o', 'tpgid=', '-p', String(leaderPid)]));
+  const readsLines = /\sicanon\s/.test(settings);
+  const stops = foregroundGroup === leaderPid && makesSignalOfCtrlZ(settings) && readsLines;
+  return stops ? 'stops' : 'is_its_own';
+}
+
+const makesSignalOfCtrlZ = (settings: string): boolean =>
+  /\sisig\s/.test(settings) && /\ssusp = \^Z/.test(settings);
 
 const settingsOf = (device: string): Promise<string> =>
   outputOf('stty', [system.hasProc ? '-F' : '-f', device, '-a']);
@@ -151,9 +185,11 @@ const settingsOf = (device: string): Promise<string> =>
 export const ignoresInterrupt = async (pid: number): Promise<boolean> =>
   hasSignal(await readFile(`/proc/${pid}/status`, 'latin1'), 'SigIgn', 'SIGINT');
 
+/** Whether a process ignores (`SigIgn`) or catches (`SigCgt`) a signal, by its status in /proc. */
 function hasSignal(status: string, mask: 'SigIgn' | 'SigCgt', signal: NodeJS.Signals): boolean {
-  const bits = BigInt(`0x${new RegExp(`^${mask}:\\s*(\\w+)`, 'm').exec(status)?.[1] ?? '0'}`);
-  return ((bits >> BigInt(constants.signals[signal] - 1)) & 1n) === 1n;
+  const hexDigits = new RegExp(`^${mask}:\\s*(\\w+)`, 'm').exec(status)?.[1] ?? '0';
+  const bitOfSignal = 1n << BigInt(constants.signals[signal] - 1);
+  return (BigInt(`0x${hexDigits}`) & bitOfSignal) !== 0n;
 }
 
 async function outputOf(file: string, args: readonly string[]): Promise<string> {

@@ -8,8 +8,8 @@ import type { RunnerRun } from '../protocol/runner.ts';
 import { closeQuietly } from './pipe-pool.ts';
 import { libraryPath } from '../platform/libraries.ts';
 import { isIdInUse } from '../platform/signals.ts';
-import { failed } from './program-search.ts';
-import { type Exit, type Spawned, startFailure } from './spawn.ts';
+import { failed, isNotStarted } from './program-search.ts';
+import { type Exit, type Spawned, type SpawnedProcess, startFailure } from './spawn.ts';
 import { type StartRequest, describeLaunch } from './launch-description.ts';
 
 /**
@@ -82,29 +82,33 @@ export async function spawnTerminal(
   size: TerminalSize,
   log: Logger,
 ): Promise<Spawned> {
-  const { order } = start;
   const library = loadLibrary(log);
   if (library === null) return failed(NO_TERMINALS);
   const launch = await describeLaunch(start, 'terminal');
-  if ('kind' in launch) return launch;
+  if (isNotStarted(launch)) return launch;
+
   const { file, args, cwd, env } = launch;
   const screen = { name: env['TERM'] ?? DEFAULT_TERM, cols: size.columns, rows: size.rows };
+  const options = { ...screen, cwd, env: withoutGpgTty(env), encoding: null };
   try {
-    const options = { ...screen, cwd, env: withoutGpgTty(env), encoding: null };
-    const terminal = launch.around(() => library.spawn(file, [...args], options));
-    const held = holdOpen(terminal, log);
-    const { pid, ptsName } = terminal;
-    const { user } = order;
-    // The job's user must be able to open the terminal by its name, which is known only a moment
-    // after the start.
-    if (user !== null && process.geteuid?.() === 0 && ptsName !== undefined)
-      tryOrWarn(log, 'cannot give a terminal to its user', { pid }, () =>
-        chownSync(ptsName, user.uid, user.gid),
-      );
-    return wrapTerminal(terminal, held, log);
+    const terminal = launch.wrapFork(() => library.spawn(file, [...args], options));
+    const heldFd = holdOpen(terminal, log);
+    giveToUser(terminal, start.order, log);
+    return new TerminalProcess(terminal, heldFd, log);
   } catch (error) {
-    return startFailure(error, order);
+    return startFailure(error, start.order);
   }
+}
+
+/**
+ * The job's user must be able to open the terminal by its name, which is known only a moment after
+ * the start.
+ */
+function giveToUser({ pid, ptsName }: Terminal, { user }: RunnerRun, log: Logger): void {
+  if (user === null || process.geteuid?.() !== 0 || ptsName === undefined) return;
+  tryOrWarn(log, 'cannot give a terminal to its user', { pid }, () =>
+    chownSync(ptsName, user.uid, user.gid),
+  );
 }
 
 /**
@@ -130,36 +134,6 @@ function holdOpen({ pid, ptsName }: Terminal, log: Logger): number | null {
   return tryOrWarn(log, 'cannot hold a terminal', { pid }, open) ?? null;
 }
 
-/**
- * Finds out when the command exits, which the library reports too late. `onSilent` follows its last
- * output.
- */
-function watchExit(terminal: Terminal, chunksRead: () => number, onSilent: () => void) {
-  const startMs = performance.now();
-  let hasExited = false;
-  let chunksBefore = 0;
-  let pollsLeft = POLLS_AFTER_EXIT_MAX;
-  const poll = (): void => {
-    const isSilent = chunksRead() === chunksBefore;
-    chunksBefore = chunksRead();
-    if (hasExited) {
-      pollsLeft -= 1;
-      if (isSilent || pollsLeft === 0) return onSilent();
-    } else if (!isIdInUse(terminal.pid)) {
-      // A thread of the library reaps the command at once, so its pid is free.
-      hasExited = true;
-      // Little output can be left, but it would be lost if nobody read it now.
-      terminal.resume();
-    }
-    const shareMs = (performance.now() - startMs) * POLL_SHARE_OF_AGE;
-    timer = setTimeout(
-      poll,
-      hasExited ? SILENT_MS : Math.min(POLL_MS_MAX, Math.max(POLL_MS_MIN, shareMs)),
-    );
-  };
-  let timer = setTimeout(poll, POLL_MS_MIN);
-  return { hasExited: () => hasExited, stop: () => clearTimeout(timer) };
-}
 
 /**
  * Types bytes at a terminal. The library's own `write` spins while the terminal is full, and goes
@@ -180,49 +154,12 @@ function writeInput(terminal: Terminal, bytes: Uint8Array, done: (error?: Error)
   done();
 }
 
-/**
- * Wraps a terminal as the streams and the exit of a command.
- * @param heldFd from `holdOpen`; closed after the exit
- */
-function wrapTerminal(terminal: Terminal, heldFd: number | null, log: Logger): Spawned {
-  let isOver = false;
-  let chunks = 0;
-  const release = (): void => {
-    watch.stop();
-    if (heldFd !== null) closeQuietly(heldFd, log);
-    heldFd = null;
-  };
-  const watch = watchExit(terminal, () => chunks, release);
-  if (heldFd === null) watch.stop();
-  const stdout = new Readable({
-    highWaterMark: READ_AHEAD_BYTES,
-    read: () => terminal.resume(),
-    destroy: (error, done) => {
-      // Closing the terminal sends SIGHUP to the command.
-      if (!isOver) terminal.kill('SIGHUP');
-      done(error);
-    },
-  });
-  const exited = new Promise<Exit>((resolve) => {
-    terminal.onData((chunk) => {
-      chunks += 1;
-      if (!stdout.destroyed && !stdout.push(Buffer.from(chunk)) && !watch.hasExited())
-        terminal.pause();
-    });
-    // Called after the last output, up to 200 ms late if other processes hold the terminal.
-    terminal.onExit(({ exitCode, signal }) => {
-      isOver = true;
-      release();
-      if (!stdout.destroyed) stdout.push(null);
-      resolve(
-        signal ? { code: null, signal: signalName(signal) } : { code: exitCode, signal: null },
-      );
-    });
-  });
+/** The stdin of a command on a terminal. Closing it types Ctrl-D. */
+function keyboardOf(terminal: Terminal): Writable {
   let isClosed = false;
-  const stdin: Writable = new Writable({
+  const keyboard: Writable = new Writable({
     write: (chunk: Uint8Array, _encoding, done) => {
-      stdin.emit('typed', chunk);
+      keyboard.emit('typed', chunk);
       writeInput(terminal, chunk, done);
     },
     destroy: (error, done) => {
@@ -231,20 +168,109 @@ function wrapTerminal(terminal: Terminal, heldFd: number | null, log: Logger): S
       writeInput(terminal, END_OF_INPUT, () => done(error));
     },
   });
-  const resize = ({ columns, rows }: TerminalSize): void => {
-    if (!isOver)
-      tryOrWarn(log, 'cannot resize a terminal', { pid: terminal.pid }, () =>
-        terminal.resize(columns, rows),
-      );
+  return keyboard;
+}
+
+/**
+ * A command on a terminal. It ends in three steps: its process exits, its last output comes and this
+ * process lets go of the terminal, and then the library reports the exit.
+ */
+class TerminalProcess implements SpawnedProcess {
+  readonly kind = 'spawned';
+  readonly pid: number;
+  readonly device: string | undefined;
+  readonly exited: Promise<Exit>;
+  readonly stdin: Writable;
+  readonly stdout: Readable;
+  readonly stderr = null;
+  readonly #terminal: Terminal;
+  readonly #log: Logger;
+  readonly #startMs = performance.now();
+  #heldFd: number | null;
+  #pollTimer: NodeJS.Timeout | undefined;
+  #hasOutputSincePoll = false;
+  #hasExited = false;
+  #isExitReported = false;
+
+  /** @param heldFd from `holdOpen`; closed after the exit */
+  constructor(terminal: Terminal, heldFd: number | null, log: Logger) {
+    this.pid = terminal.pid;
+    this.device = terminal.ptsName;
+    this.#terminal = terminal;
+    this.#heldFd = heldFd;
+    this.#log = log;
+
+    this.stdin = keyboardOf(terminal);
+    this.stdout = new Readable({
+      highWaterMark: READ_AHEAD_BYTES,
+      read: () => terminal.resume(),
+      destroy: (error, done) => {
+        // Closing the terminal sends SIGHUP to the command.
+        if (!this.#isExitReported) terminal.kill('SIGHUP');
+        done(error);
+      },
+    });
+
+    if (heldFd !== null) this.#pollTimer = setTimeout(() => this.#pollForExit(), POLL_MS_MIN);
+    terminal.onData((chunk) => this.#onOutput(chunk));
+    this.exited = new Promise((resolve) => {
+      terminal.onExit(({ exitCode, signal }) => {
+        this.#onExitReported();
+        resolve(
+          signal ? { code: null, signal: signalName(signal) } : { code: exitCode, signal: null },
+        );
+      });
+    });
+  }
+
+  readonly resize = ({ columns, rows }: TerminalSize): void => {
+    if (this.#isExitReported) return;
+    tryOrWarn(this.#log, 'cannot resize a terminal', { pid: this.pid }, () =>
+      this.#terminal.resize(columns, rows),
+    );
   };
-  return {
-    kind: 'spawned',
-    pid: terminal.pid,
-    exited,
-    stdin,
-    stdout,
-    stderr: null,
-    resize,
-    device: terminal.ptsName,
-  };
+
+  #onOutput(chunk: string | Uint8Array): void {
+    this.#hasOutputSincePoll = true;
+    if (this.stdout.destroyed) return;
+    const wantsMore = this.stdout.push(Buffer.from(chunk));
+    if (!wantsMore && !this.#hasExited) this.#terminal.pause();
+  }
+
+  #pollForExit(): void {
+    this.#hasOutputSincePoll = false;
+    // A thread of the library reaps the command at once, so its pid is free after the exit.
+    if (isIdInUse(this.pid)) {
+      const shareMs = (performance.now() - this.#startMs) * POLL_SHARE_OF_AGE;
+      const pauseMs = Math.min(POLL_MS_MAX, Math.max(POLL_MS_MIN, shareMs));
+      this.#pollTimer = setTimeout(() => this.#pollForExit(), pauseMs);
+      return;
+    }
+
+    this.#hasExited = true;
+    // Little output can be left, but it would be lost if nobody read it now.
+    this.#terminal.resume();
+    this.#releaseOnceSilent(POLLS_AFTER_EXIT_MAX);
+  }
+
+  #releaseOnceSilent(pollsLeft: number): void {
+    this.#pollTimer = setTimeout(() => {
+      if (!this.#hasOutputSincePoll || pollsLeft === 1) return this.#release();
+      this.#hasOutputSincePoll = false;
+      this.#releaseOnceSilent(pollsLeft - 1);
+    }, SILENT_MS);
+  }
+
+  #release(): void {
+    clearTimeout(this.#pollTimer);
+    if (this.#heldFd !== null) closeQuietly(this.#heldFd, this.#log);
+    this.#heldFd = null;
+  }
+
+  /** Called after the last output, up to 200 ms late if other processes hold the terminal. */
+  #onExitReported(): void {
+    this.#isExitReported = true;
+    this.#release();
+    if (!this.stdout.destroyed) this.stdout.push(null);
+  }
 }

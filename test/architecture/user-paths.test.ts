@@ -16,9 +16,9 @@ const MAY_TOUCH: Record<string, string> = {
     sync/origin/tree-jobs platform/storage/instance-lock processes/runner-start processes/views/made-paths
     sync/thread/sync-thread platform/disk-space platform/file-fault platform/plain-path platform/replace-file platform/ssh
     platform/json-file`,
-  'the trees in MESHWORK_HOME': `sync/files/* processes/views/path-views sync/executor/project-path
+  'the trees in MESHWORK_HOME': `sync/files/* processes/views/path-views processes/views/view-cache sync/executor/project-path
     sync/executor/prepare-stamps sync/executor/tree-sessions`,
-  'descriptors, terminals and control groups': `processes/control-groups processes/pipe-pool
+  'descriptors, terminals and control groups': `processes/control-group* processes/pipe-pool
     platform/descriptors processes/spawn processes/terminal processes/terminal-keys`,
   'the system, and the account that runs commands': `platform/process-table platform/system/* platform/run-program platform/machine/cgroup
     platform/machine/facts-file platform/machine/hardware platform/machine/listening-ports platform/machine/load

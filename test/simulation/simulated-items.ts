@@ -1,7 +1,7 @@
 import type { Exit } from '../../src/processes/spawn.ts';
 import type { JobId } from '../../src/util/ids.ts';
 import { GroupRun } from '../../src/processes/runner/group-run.ts';
-import { type Cause, outcomeOf } from '../../src/processes/runner/attempt.ts';
+import { type Cause, outcomeOf } from '../../src/processes/runner/command-run.ts';
 import type { Command } from '../../src/protocol/job-spec.ts';
 import {
   emptyResult,

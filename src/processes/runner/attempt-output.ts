@@ -28,7 +28,7 @@ type OutputOrder = Pick<RunnerRun, 'log_bytes_max' | 'durable' | 'terminal'>;
  * The position of a "holding" reader, which must miss no byte, so that the command waits for it.
  * The position outlives a lost link, so that the next reader can resume there.
  */
-interface BlockingReader {
+interface Holder {
   reader: LogReader | null;
   offset: number;
 }
@@ -37,7 +37,7 @@ interface BlockingReader {
  * Aborts a holder's reader but keeps its position. The reader is detached first, so `#onHolderEnd`
  * ignores its end.
  */
-function cutOff(holder: BlockingReader): void {
+function cutOff(holder: Holder): void {
   const { reader } = holder;
   holder.reader = null;
   reader?.abort();
@@ -56,12 +56,13 @@ export interface OutputHandlers {
  */
 export class AttemptOutput {
   readonly log: OutputLog;
-  readonly #holders = new Map<LogStream, BlockingReader>();
+  readonly #holders = new Map<LogStream, Holder>();
   readonly #handlers: OutputHandlers;
   readonly #aheadBytesMax: number;
+  /** False if the daemon wants no log on the disk. */
   readonly #isRecorded: boolean;
   isBackground: boolean;
-  #isDropped = false;
+  #hasDroppedOutput = false;
 
   constructor(folder: string, order: OutputOrder, handlers: OutputHandlers, log: Logger) {
     this.isBackground = order.durable;
@@ -76,7 +77,7 @@ export class AttemptOutput {
    * time.
    */
   get isCut(): boolean {
-    return this.#isDropped || this.isLost;
+    return this.#hasDroppedOutput || this.isLost;
   }
 
   /**
@@ -92,11 +93,11 @@ export class AttemptOutput {
    * `hasCapacity`.
    */
   isAhead(stream: OutputStream): boolean {
-    return this.#ahead(stream) > 1;
+    return this.#leadOverReaders(stream) > 1;
   }
 
   hasCapacity(stream: OutputStream): boolean {
-    return this.#ahead(stream) <= 0.5;
+    return this.#leadOverReaders(stream) <= 0.5;
   }
 
   /**
@@ -104,9 +105,13 @@ export class AttemptOutput {
    * the earlier one.
    */
   read(mux: StreamMux, order: ReadOrder, onEnd: (end: ReadEnd) => void): void {
+    const mayHold = order.holds && !this.isBackground && !this.log.isEnded;
+    if (mayHold) this.#readAsHolder(mux, order, onEnd);
+    else new LogReader(this.log, mux, order, { onEnd }).start();
+  }
+
+  #readAsHolder(mux: StreamMux, order: ReadOrder, onEnd: (end: ReadEnd) => void): void {
     const { stream, offset } = order;
-    if (!order.holds || this.isBackground || this.log.isEnded)
-      return new LogReader(this.log, mux, order, { onEnd }).start();
     const holder = this.#holders.get(stream) ?? { reader: null, offset: 0 };
     cutOff(holder);
     const reader = new LogReader(this.log, mux, order, {
@@ -148,7 +153,7 @@ export class AttemptOutput {
    * If the reader itself closed the stream, drops its position. After a lost link, the position is
    * kept.
    */
-  #onHolderEnd(stream: LogStream, holder: BlockingReader, reader: LogReader, cutBy: CutBy): void {
+  #onHolderEnd(stream: LogStream, holder: Holder, reader: LogReader, cutBy: CutBy): void {
     if (holder.reader !== reader) return;
     holder.reader = null;
     if (cutBy === 'link') this.#handlers.onCapacity();
@@ -162,7 +167,7 @@ export class AttemptOutput {
    * How far the command is ahead of its slowest holding reader, as a share of what is allowed:
    * above 1 it waits.
    */
-  #ahead(stream: OutputStream): number {
+  #leadOverReaders(stream: OutputStream): number {
     let ahead = 0;
     for (const [held, { offset, reader }] of this.#holders) {
       if (held !== stream && held !== 'merged') continue;
@@ -180,7 +185,7 @@ export class AttemptOutput {
     for (const [stream, { offset }] of this.#holders) {
       if (offsetIn(end, stream) > offset - KEPT_BEHIND_BYTES) return false;
     }
-    if (this.isBackground && this.#isRecorded) this.#isDropped = true;
+    if (this.isBackground && this.#isRecorded) this.#hasDroppedOutput = true;
     return true;
   }
 }

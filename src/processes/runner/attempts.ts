@@ -1,6 +1,6 @@
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import type { ControlGroup } from '../control-groups.ts';
+import type { ControlGroup } from '../control-group.ts';
 import { killTrees } from '../process-tree.ts';
 import {
   attemptKey,
@@ -65,23 +65,21 @@ export class Attempts {
     return this.#running.size === 0 && this.#lost.size === 0;
   }
 
-  /**
-   * Messages that tell a new daemon about all attempts here.
-   */
+  /** Messages that tell a new daemon about all attempts here. */
   kept(): FromRunner[] {
-    const kept: FromRunner[] = [];
-    for (const { key, attempt } of this.#running.values())
-      kept.push({
-        t: 'runner.kept',
-        ...key,
-        durable: attempt.output.isBackground,
-        stdin_bytes: attempt.stdinBytes,
-      });
-    for (const key of this.#lost.values())
-      kept.push({ t: 'runner.kept', ...key, durable: true, stdin_bytes: 0 });
-    for (const { key, result } of this.#ended.values())
-      kept.push({ t: 'runner.ended', ...key, ...result });
-    return kept;
+    const running = [...this.#running.values()].map(({ key, attempt }): FromRunner => ({
+      t: 'runner.kept',
+      ...key,
+      durable: attempt.output.isBackground,
+      stdin_bytes: attempt.stdinBytes,
+    }));
+    const lost = [...this.#lost.values()].map(
+      (key): FromRunner => ({ t: 'runner.kept', ...key, durable: true, stdin_bytes: 0 }),
+    );
+    const ended = [...this.#ended.values()].map(
+      ({ key, result }): FromRunner => ({ t: 'runner.ended', ...key, ...result }),
+    );
+    return [...running, ...lost, ...ended];
   }
 
   running(key: AttemptKey): Attempt | undefined {
@@ -101,6 +99,8 @@ export class Attempts {
       if (parsed === null) this.#lost.set(name, key);
       else this.#ended.set(name, { key, result: parsed, log: output });
     }
+
+    // A control group may outlast the attempt's result, and may still have processes.
     const strays = [...leftovers.keys()]
       .filter((name) => !this.#lost.has(name))
       .flatMap((name) => parseAttemptName(name) ?? []);
@@ -113,33 +113,48 @@ export class Attempts {
    * @returns null, or what is wrong with the request; "it" in that text is the daemon
    */
   run(order: RunnerRun, mux: StreamMux): string | null {
+    const fault = this.#whyNotRunnable(order, mux);
+    if (fault !== null) return fault;
+
     const key = attemptKey(order);
     const name = attemptName(key);
-    const streams = [order.stdout_stream, order.stderr_stream, order.stdin_stream].filter(
-      (id) => id !== null,
+    const mark = path.join(this.#journal, name);
+    const attempt = new Attempt({ ...order, mark }, mux, this.#hostOf(key));
+    this.#running.set(name, { key, attempt });
+
+    // The command runs even without this file. Its processes are then orphaned only if runner and
+    // daemon are killed.
+    tryOrWarn(this.#options.log, 'cannot note an attempt', { job: key.job }, () =>
+      writeFileSync(mark, '', { mode: 0o600 }),
     );
+    void attempt.run().then((result) => this.#onEnded(key, result, attempt.output.log));
+    return null;
+  }
+
+  #whyNotRunnable(order: RunnerRun, mux: StreamMux): string | null {
+    const name = attemptName(order);
     if (this.#running.has(name) || this.#ended.has(name) || this.#lost.has(name))
       return `it ordered ${name} twice`;
     if (this.#running.size >= ATTEMPTS_OPEN_MAX)
       return `it ordered more than ${ATTEMPTS_OPEN_MAX} attempts at once`;
-    if (!mux.canOpen(streams)) return `it named streams that cannot be opened, for ${name}`;
-    const marked = { ...order, mark: path.join(this.#journal, name) };
-    const attempt = new Attempt(marked, mux, {
-      ...this.#options,
-      folder: this.#folderOf(name),
-      onStarted: (pid) => this.#options.tell({ t: 'runner.started', ...key, pid }),
-      onLastItemRuns: (ended, pid) =>
-        this.#options.tell({ t: 'runner.items', ...key, pid, ended: [...ended] }),
-      onWaiting: () => this.#options.tell({ t: 'runner.waits', ...key }),
-    });
-    this.#running.set(name, { key, attempt });
-    // The command runs even without this file. Its processes are then orphaned only if runner and
-    // daemon are killed.
-    tryOrWarn(this.#options.log, 'cannot note an attempt', { job: key.job }, () =>
-      writeFileSync(marked.mark, '', { mode: 0o600 }),
-    );
-    void attempt.run().then((result) => this.#onEnded(key, result, attempt.output.log));
-    return null;
+
+    const streams = [order.stdout_stream, order.stderr_stream, order.stdin_stream];
+    const canOpen = mux.canOpen(streams.filter((id) => id !== null));
+    return canOpen ? null : `it named streams that cannot be opened, for ${name}`;
+  }
+
+  #hostOf(key: AttemptKey): AttemptHost {
+    const { pool, groups, log, stopGraceMs, tell } = this.#options;
+    return {
+      pool,
+      groups,
+      log,
+      stopGraceMs,
+      folder: this.#folderOf(attemptName(key)),
+      onStarted: (pid) => tell({ t: 'runner.started', ...key, pid }),
+      onWaiting: () => tell({ t: 'runner.waits', ...key }),
+      onLastItemRuns: (ended, pid) => tell({ t: 'runner.items', ...key, pid, ended: [...ended] }),
+    };
   }
 
   /**
@@ -148,7 +163,7 @@ export class Attempts {
    */
   cancelAll(only: 'foreground' | 'all'): void {
     for (const { attempt } of this.#running.values()) {
-      if (only === 'all' || !attempt.output.isBackground) attempt.end('cancelled');
+      if (only === 'all' || !attempt.output.isBackground) attempt.cancel();
     }
   }
 
@@ -274,10 +289,11 @@ export class Attempts {
 
 function endUnknown(output: OutputLog, message: string): RunResult {
   const { stdout, stderr } = output.ends;
-  const bytes = { stdout_bytes: stdout, stderr_bytes: stderr, truncated: false };
   const result: RunResult = {
     outcome: { kind: 'unknown', message },
-    ...bytes,
+    stdout_bytes: stdout,
+    stderr_bytes: stderr,
+    truncated: false,
     left_running: 0,
     duration_ms: 0,
   };

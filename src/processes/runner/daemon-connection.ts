@@ -1,9 +1,9 @@
 import { rmSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
 import { messageOf, unreachable } from '../../util/index.ts';
-import type { ControlGroup } from '../control-groups.ts';
+import type { ControlGroup } from '../control-group.ts';
 import { FrameSocket } from '../frame-socket.ts';
-import type { ToRunner, ToRunnerOf } from '../../protocol/runner.ts';
+import type { RunnerRefused, ToRunner, ToRunnerOf } from '../../protocol/runner.ts';
 import { PROTOCOL_VERSION } from '../../protocol/version.ts';
 import { Attempts, type AttemptsOptions } from './attempts.ts';
 import { parseOrder } from './orders.ts';
@@ -15,9 +15,11 @@ const KEY_DEADLINE_MS = 5000;
 const UNVERIFIED_MAX = 8;
 const FLUSH_DEADLINE_MS = 2000;
 
-export interface ServiceOptions extends Omit<AttemptsOptions, 'tell' | 'onIdle'> {
+export interface ConnectionOptions extends Omit<AttemptsOptions, 'tell' | 'onIdle'> {
   readonly socketPath: string;
+  /** The content of `runner.key`, which a daemon must show. */
   readonly key: string;
+  /** Tells this runner process from earlier and later ones. */
   readonly instance: string;
   /** After this time without a daemon, foreground attempts are ended, and an idle runner ends. */
   readonly daemonGraceMs: number;
@@ -29,7 +31,7 @@ export interface ServiceOptions extends Omit<AttemptsOptions, 'tell' | 'onIdle'>
  * connection ends no attempt by itself.
  */
 export class DaemonConnection {
-  readonly #options: ServiceOptions;
+  readonly #options: ConnectionOptions;
   readonly #attempts: Attempts;
   #server: Server | null = null;
   #daemon: FrameSocket | null = null;
@@ -43,7 +45,7 @@ export class DaemonConnection {
   #finish: () => void = () => undefined;
   #fail: (error: Error) => void = () => undefined;
 
-  constructor(options: ServiceOptions) {
+  constructor(options: ConnectionOptions) {
     this.#options = options;
     this.#attempts = new Attempts({
       ...options,
@@ -54,13 +56,13 @@ export class DaemonConnection {
 
   /**
    * Resolves when the runner has stopped, see `stop`.
-   * @param left the control groups that earlier runners left
+   * @param leftovers the control groups that earlier runners left
    */
-  run(left: ReadonlyMap<string, ControlGroup>): Promise<void> {
+  run(leftovers: ReadonlyMap<string, ControlGroup>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#finish = resolve;
       this.#fail = reject;
-      this.#attempts.restore(left);
+      this.#attempts.restore(leftovers);
       this.#listen();
       this.#limitTimeWithoutDaemon(CONNECT_DEADLINE_MS);
     });
@@ -97,6 +99,7 @@ export class DaemonConnection {
     this.#server = server;
     server.on('error', (error) => this.#fail(error));
     rmSync(socketPath, { force: true });
+    // Only this account may use the socket, from its first moment on.
     const umaskBefore = process.umask(0o177);
     server.listen(socketPath);
     process.umask(umaskBefore);
@@ -130,12 +133,17 @@ export class DaemonConnection {
   #onControl(from: FrameSocket, json: string): string | null {
     const order = parseOrder(json);
     if (typeof order === 'string') return order;
-    if (from !== this.#daemon) {
-      const isDaemon = order.t === 'runner.connect' && order.key === this.#options.key;
-      if (!isDaemon || this.#daemon !== null || this.#isStopping) return 'it is not the daemon';
-      this.#serve(from);
-      return null;
-    }
+    return from === this.#daemon ? this.#onOrder(order, from) : this.#onFirstOrder(order, from);
+  }
+
+  #onFirstOrder(order: ToRunner | RunnerRefused, from: FrameSocket): string | null {
+    const hasKey = order.t === 'runner.connect' && order.key === this.#options.key;
+    if (!hasKey || this.#daemon !== null || this.#isStopping) return 'it is not the daemon';
+    this.#serve(from);
+    return null;
+  }
+
+  #onOrder(order: ToRunner | RunnerRefused, from: FrameSocket): string | null {
     if (order.t === 'runner.connect') return 'it showed the key twice';
     if (order.t === 'runner.run') return this.#attempts.run(order, from.mux);
     // This is no request, but the answer that `parseOrder` has made for one that it does not
@@ -179,7 +187,7 @@ export class DaemonConnection {
       case 'runner.expect':
         return;
       case 'runner.cancel':
-        return attempt?.end('cancelled', order.signal);
+        return attempt?.cancel(order.signal);
       case 'runner.read':
         return this.#attempts.read(order, daemon.mux);
       case 'runner.park':

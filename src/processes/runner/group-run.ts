@@ -24,12 +24,12 @@ export class GroupRun {
   readonly #group: Group;
   readonly #onLastItemRuns: (ended: readonly ItemEnd[]) => void;
   readonly #ended: ItemEnd[] = [];
-  #firstMs = 0;
-  #timer: NodeJS.Timeout | undefined;
-  #bytes = 0;
+  #startMs = 0;
+  #reportTimer: NodeJS.Timeout | undefined;
+  #outputBytes = 0;
   #isClosed = false;
   #hasReported = false;
-  #last: RunResult | null = null;
+  #lastResult: RunResult | null = null;
 
   /**
    * @param onLastItemRuns is called with the ended items, once the running item is known to be the
@@ -45,25 +45,27 @@ export class GroupRun {
   next(): { readonly item: JobId; readonly command: Command } | null {
     const index = this.#ended.length;
     const command = this.#group.commands[index];
-    const { slowMs, groupMs } = groupLimits(this.#group.commands.length, this.#group.item_ms);
-    if (index === 0) this.#firstMs = performance.now();
-    else if (this.#isClosed || performance.now() - this.#firstMs > groupMs) return null;
     if (command === undefined) return null;
-    this.#timer = setTimeout(() => this.#reportLastItem(), slowMs);
+
+    const { slowMs, groupMs } = groupLimits(this.#group.commands.length, this.#group.item_ms);
+    if (index === 0) this.#startMs = performance.now();
+    else if (this.#isClosed || performance.now() - this.#startMs > groupMs) return null;
+
+    this.#reportTimer = setTimeout(() => this.#reportLastItem(), slowMs);
     return { item: itemIdOf(this.#job, index), command };
   }
 
   onOutput(bytes: number): void {
-    this.#bytes += bytes;
-    if (!this.#hasReported && this.#bytes > OUTPUT_BYTES_MAX) this.#reportLastItem();
+    this.#outputBytes += bytes;
+    if (!this.#hasReported && this.#outputBytes > OUTPUT_BYTES_MAX) this.#reportLastItem();
   }
 
   /** Call this when an item's processes are gone, and all its output has been read. */
   onItemEnded(result: RunResult): void {
-    clearTimeout(this.#timer);
+    clearTimeout(this.#reportTimer);
     const { outcome, stdout_bytes, stderr_bytes, duration_ms } = result;
     this.#ended.push({ outcome, stdout_bytes, stderr_bytes, duration_ms });
-    this.#last = result;
+    this.#lastResult = result;
     const hasEndedByItself = outcome.kind === 'exited' || outcome.kind === 'signaled';
     const hasFailed = outcome.kind !== 'exited' || outcome.code !== 0;
     if (!hasEndedByItself || result.left_running > 0 || (this.#group.halts && hasFailed))
@@ -77,18 +79,18 @@ export class GroupRun {
 
   /** The result of the last item, with the output sizes and durations of all items added up. */
   get result(): RunResult {
-    assert(this.#last !== null, 'the first item of a group begins in any case');
+    assert(this.#lastResult !== null, 'the first item of a group begins in any case');
     const sum = (field: 'stdout_bytes' | 'stderr_bytes' | 'duration_ms'): number =>
       this.#ended.reduce((total, item) => total + item[field], 0);
     const sums = { stdout_bytes: sum('stdout_bytes'), stderr_bytes: sum('stderr_bytes') };
-    return { ...this.#last, ...sums, duration_ms: sum('duration_ms'), items: this.#ended };
+    return { ...this.#lastResult, ...sums, duration_ms: sum('duration_ms'), items: this.#ended };
   }
 
   #reportLastItem(): void {
     this.#hasReported = true;
     this.close();
     this.#onLastItemRuns(this.#ended);
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#reportLastItem(), REPORT_AGAIN_MS);
+    clearTimeout(this.#reportTimer);
+    this.#reportTimer = setTimeout(() => this.#reportLastItem(), REPORT_AGAIN_MS);
   }
 }

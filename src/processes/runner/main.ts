@@ -98,13 +98,15 @@ async function main(log: Logger): Promise<void> {
     'usage: runner SOCKET (absolute) [MILLISECONDS WITHOUT A DAEMON [MILLISECONDS FROM SIGTERM TO SIGKILL]]';
   if (socketPath === undefined || !path.isAbsolute(socketPath)) throw new Error(usage);
   closeInherited(log);
+
   const home = path.dirname(socketPath);
   const lock = await waitForLock(path.join(home, 'runner.lock'));
   const keyFile = path.join(home, 'runner.key');
   const pool = new PipePool(log);
   void pool.fill();
   const groups = new ControlGroups(home, log);
-  const service = new DaemonConnection({
+
+  const connection = new DaemonConnection({
     socketPath,
     key: makeKey(keyFile),
     instance: randomBytes(16).toString('hex'),
@@ -115,9 +117,10 @@ async function main(log: Logger): Promise<void> {
     stopGraceMs: Number(stopGraceMs ?? DEFAULT_TIMEOUTS.stopGraceMs),
     log,
   });
-  process.on('SIGTERM', () => service.stop());
-  process.on('SIGINT', () => service.stop());
-  await service.run(leftoverGroups(home, log));
+  process.on('SIGTERM', () => connection.stop());
+  process.on('SIGINT', () => connection.stop());
+  await connection.run(leftoverGroups(home, log));
+
   groups.close();
   rmSync(keyFile, { force: true });
   lock.release();

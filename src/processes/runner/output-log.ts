@@ -85,10 +85,12 @@ export class OutputLog {
   readonly #log: Logger;
   readonly #mayDrop: MayDrop;
   readonly segments: Segment[] = [];
+  /** How many bytes of stdout and of stderr have been appended, also those that were dropped since. */
   ends: Offsets = { stdout: 0, stderr: 0 };
-  #bytes = 0;
+  #diskBytes = 0;
   #uncheckedBytes = CHECK_EVERY_BYTES_MAX;
   #checkEveryBytes = CHECK_EVERY_BYTES_MAX;
+  /** The open file of the newest segment. */
   #fd: number | null = null;
   isEnded = false;
   /**
@@ -131,8 +133,8 @@ export class OutputLog {
   append(stream: OutputStream, chunk: Uint8Array): void {
     assert(!this.isEnded, 'output after the result');
     const kind = stream === 'stdout' ? RECORD_STDOUT : RECORD_STDERR;
-    const place =
-      (this.isInMemory ? null : this.#writeToDisk(kind, chunk)) ?? this.#writeToMemory(kind, chunk);
+    const onDisk = this.isInMemory ? null : this.#writeToDisk(kind, chunk);
+    const place = onDisk ?? this.#writeToMemory(kind, chunk);
     this.ends = { ...this.ends, [stream]: this.ends[stream] + chunk.byteLength };
     for (const follower of this.followers) follower.appended(stream, chunk, place);
   }
@@ -157,17 +159,24 @@ export class OutputLog {
    */
   trim(mayDrop: MayDrop = this.#mayDrop): void {
     const head = this.#headCount();
-    while (this.#bytes > this.#bytesMax) {
-      const next = this.segments[head];
-      const after = this.segments[head + 1];
-      if (next === undefined || after === undefined || next.memory !== null || !mayDrop(after.base))
-        return;
-      const drop = (): boolean => ifThere(() => unlinkSync(next.path)) ?? true;
-      if (tryOrWarn(this.#log, 'cannot drop output', { file: next.path }, drop) === undefined)
-        return;
+    while (this.#diskBytes > this.#bytesMax) {
+      const oldest = this.segments[head];
+      const following = this.segments[head + 1];
+      if (oldest === undefined || following === undefined || oldest.memory !== null) return;
+      if (!mayDrop(following.base) || !this.#removeFile(oldest.path)) return;
+
       this.segments.splice(head, 1);
-      this.#bytes -= next.bytes;
+      this.#diskBytes -= oldest.bytes;
     }
+  }
+
+  /** @returns whether the file is gone */
+  #removeFile(file: string): boolean {
+    const remove = (): boolean => {
+      ifThere(() => unlinkSync(file));
+      return true;
+    };
+    return tryOrWarn(this.#log, 'cannot drop output', { file }, remove) ?? false;
   }
 
   /**
@@ -189,23 +198,31 @@ export class OutputLog {
 
   #writeToMemory(kind: number, payload: Uint8Array): Place {
     const size = RECORD_HEADER_BYTES + payload.byteLength;
-    let segment = this.segments.at(-1);
-    if (
-      segment === undefined ||
-      segment.memory === null ||
-      segment.bytes + size > segment.memory.byteLength
-    ) {
-      const memory = Buffer.allocUnsafe(Math.max(SEGMENT_BYTES_MIN, SEGMENT_HEADER_BYTES + size));
-      const number = (segment?.number ?? -1) + 1;
-      segment = { number, path: 'memory', base: this.ends, bytes: SEGMENT_HEADER_BYTES, memory };
-      this.segments.push(segment);
-    }
+    const segment = this.#memorySegmentWithRoom(size);
     const at = segment.bytes;
     segment.memory?.set(encodeRecordHeader(kind, payload.byteLength), at);
     segment.memory?.set(payload, at + RECORD_HEADER_BYTES);
     segment.bytes += size;
+
     this.#trimMemory();
     return { segment, at };
+  }
+
+  /** The newest segment if it is in memory and has room for so many bytes; else a new one. */
+  #memorySegmentWithRoom(size: number): Segment {
+    const newest = this.segments.at(-1);
+    const capacity = newest?.memory?.byteLength ?? 0;
+    if (newest !== undefined && newest.bytes + size <= capacity) return newest;
+
+    const segment = {
+      number: (newest?.number ?? -1) + 1,
+      path: 'memory',
+      base: this.ends,
+      bytes: SEGMENT_HEADER_BYTES,
+      memory: Buffer.allocUnsafe(Math.max(SEGMENT_BYTES_MIN, SEGMENT_HEADER_BYTES + size)),
+    };
+    this.segments.push(segment);
+    return segment;
   }
 
   /** Drops segments that the disk refused and no reader needs. The newest one stays. */
@@ -234,7 +251,7 @@ export class OutputLog {
       const written = writevSync(fd, [encodeRecordHeader(kind, payload.byteLength), payload]);
       if (written !== size) throw new Error(`the disk took ${written} of ${size} bytes`);
       segment.bytes += size;
-      this.#bytes += size;
+      this.#diskBytes += size;
       return { segment, at: sizeBefore };
     } catch (error) {
       this.#fallBackToMemory(error, sizeBefore);
@@ -247,7 +264,7 @@ export class OutputLog {
    * first bytes.
    */
   #checkDiskSpace(bytes: number): void {
-    if (this.#bytes + bytes <= UNRESERVED_BYTES) return;
+    if (this.#diskBytes + bytes <= UNRESERVED_BYTES) return;
     this.#uncheckedBytes += bytes;
     if (this.#uncheckedBytes < this.#checkEveryBytes) return;
     this.#uncheckedBytes = bytes;
@@ -259,18 +276,10 @@ export class OutputLog {
   #startSegment(): Segment {
     const number = (this.segments.at(-1)?.number ?? -1) + 1;
     this.#closeFile();
-    if (this.#bytes === 0) mkdirSync(this.folder, { recursive: true, mode: 0o700 });
+    if (this.#diskBytes === 0) mkdirSync(this.folder, { recursive: true, mode: 0o700 });
     const file = path.join(this.folder, segmentName(number));
-    const fd = openSync(file, 'ax', 0o600);
-    try {
-      const written = writevSync(fd, [encodeSegmentHeader(this.ends)]);
-      if (written !== SEGMENT_HEADER_BYTES) throw new Error('the disk took half a header');
-    } catch (error) {
-      closeSync(fd);
-      unlinkSync(file);
-      throw error;
-    }
-    this.#fd = fd;
+    this.#fd = createSegmentFile(file, this.ends);
+
     const segment = {
       number,
       path: file,
@@ -279,7 +288,7 @@ export class OutputLog {
       memory: null,
     };
     this.segments.push(segment);
-    this.#bytes += SEGMENT_HEADER_BYTES;
+    this.#diskBytes += SEGMENT_HEADER_BYTES;
     this.trim();
     return segment;
   }
@@ -320,7 +329,7 @@ export class OutputLog {
       if (header === null && number === numbers.at(-1)) unlinkSync(file);
       if (header === null) continue;
       this.segments.push({ number, path: file, ...header, memory: null });
-      this.#bytes += header.bytes;
+      this.#diskBytes += header.bytes;
     }
     const last = this.segments.at(-1);
     if (last === undefined) return null;
@@ -330,6 +339,23 @@ export class OutputLog {
     // `end` may add a result in a new segment: the log's writer is dead, so nobody else appends.
     this.isEnded = tail.result !== null;
     return tail.result;
+  }
+}
+
+/**
+ * Makes a segment's file with its whole header, or throws and leaves no file.
+ * @returns the open file
+ */
+function createSegmentFile(file: string, base: Offsets): number {
+  const fd = openSync(file, 'ax', 0o600);
+  try {
+    const written = writevSync(fd, [encodeSegmentHeader(base)]);
+    if (written !== SEGMENT_HEADER_BYTES) throw new Error('the disk took half a header');
+    return fd;
+  } catch (error) {
+    closeSync(fd);
+    unlinkSync(file);
+    throw error;
   }
 }
 

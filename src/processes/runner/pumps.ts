@@ -31,9 +31,11 @@ export class OutputPump {
   #source: Readable | null = null;
   #sourceEnded = false;
   #staysOpen = false;
+  /** The bytes that came after the process tree had gone; null until then. */
   #drainedBytes: number | null = null;
-  #idle: NodeJS.Timeout | undefined;
+  #silenceTimer: NodeJS.Timeout | undefined;
   #resolveDone: () => void = () => undefined;
+  /** Set while all output is dropped: see `dropRest`. */
   #onDropped: (() => void) | null = null;
 
   /** @param bytesMax bytes beyond this are read and dropped; null = no limit */
@@ -97,7 +99,7 @@ export class OutputPump {
   end(): void {
     if (this.#sourceEnded) return;
     this.#sourceEnded = true;
-    clearTimeout(this.#idle);
+    clearTimeout(this.#silenceTimer);
     if (!this.#staysOpen) this.#source?.destroy();
     this.#resolveDone();
   }
@@ -117,15 +119,18 @@ export class OutputPump {
   #onData(chunk: Uint8Array): void {
     if (this.#sourceEnded) return;
     if (this.#onDropped !== null) return this.#onDropped();
+
     const bytesLeft = Math.max(0, this.#bytesMax - this.bytes);
     this.bytes += chunk.byteLength;
     if (chunk.byteLength > bytesLeft) this.truncated = true;
     if (bytesLeft > 0) this.#append(chunk.subarray(0, bytesLeft));
-    if (this.#drainedBytes === null) {
-      if (this.#output.isAhead(this.stream)) this.#source?.pause();
-      return;
-    }
-    this.#drainedBytes += chunk.byteLength;
+
+    if (this.#drainedBytes !== null) this.#onDrained(this.#drainedBytes + chunk.byteLength);
+    else if (this.#output.isAhead(this.stream)) this.#source?.pause();
+  }
+
+  #onDrained(totalBytes: number): void {
+    this.#drainedBytes = totalBytes;
     if (this.#drainedBytes > DRAIN_BYTES_MAX) this.end();
     else if (!this.#staysOpen) this.#endOnceSilent();
   }
@@ -136,8 +141,8 @@ export class OutputPump {
   }
 
   #endOnceSilent(): void {
-    clearTimeout(this.#idle);
-    this.#idle = setTimeout(() => {
+    clearTimeout(this.#silenceTimer);
+    this.#silenceTimer = setTimeout(() => {
       const bytesBefore = this.bytes;
       // On a busy machine this timer may fire before the pipe was read. `setImmediate` lets it be
       // read once more first.
@@ -161,9 +166,9 @@ export class StdinPump {
   #sink: Writable | null = null;
   /** Bytes that have arrived, including those that the command has not read yet. */
   bytes = 0;
-  #pendingCount = 0;
-  #ended = false;
-  #closed = false;
+  #writesUnderWay = 0;
+  #hasAllArrived = false;
+  #isClosed = false;
 
   constructor(windowBytes: number, log: Logger) {
     this.#windowBytes = windowBytes;
@@ -181,10 +186,12 @@ export class StdinPump {
       onEnd: () => this.#onEnd(incoming),
       // A pipe can't signal that input was cut off, so the command sees a normal end. The sender
       // decides what follows.
-      onAbort: () => void (mux.isDead || this.#onEnd(incoming)),
+      onAbort: () => {
+        if (!mux.isDead) this.#onEnd(incoming);
+      },
     });
     this.#incoming = incoming;
-    if (this.#closed || this.#ended) {
+    if (this.#isClosed || this.#hasAllArrived) {
       incoming.abort();
       return false;
     }
@@ -208,13 +215,13 @@ export class StdinPump {
         this.#log.warn('cannot write to stdin', { error: messageOf(error) });
       this.close();
     });
-    if (this.#ended || this.#closed) this.#endIfWritten();
+    if (this.#hasAllArrived || this.#isClosed) this.#endIfWritten();
     else this.#incoming?.grant(this.#windowBytes);
   }
 
   /** Closes stdin at once, even if bytes wait for the pipe, and tells its source to stop. */
   close(): void {
-    this.#closed = true;
+    this.#isClosed = true;
     this.#incoming?.abort();
     this.#sink?.destroy();
   }
@@ -224,9 +231,9 @@ export class StdinPump {
     if (incoming !== this.#incoming) return;
     this.bytes += bytes.byteLength;
     if (sink === null || sink.destroyed) return;
-    this.#pendingCount++;
+    this.#writesUnderWay++;
     sink.write(bytes, (error) => {
-      this.#pendingCount--;
+      this.#writesUnderWay--;
       if (error !== null && error !== undefined) return;
       incoming.consumed(bytes.byteLength);
       this.#endIfWritten();
@@ -235,7 +242,7 @@ export class StdinPump {
 
   #onEnd(incoming: IncomingStream): void {
     if (incoming !== this.#incoming) return;
-    this.#ended = true;
+    this.#hasAllArrived = true;
     this.#endIfWritten();
   }
 
@@ -244,6 +251,6 @@ export class StdinPump {
    * sockets.
    */
   #endIfWritten(): void {
-    if ((this.#ended || this.#closed) && this.#pendingCount === 0) this.#sink?.destroy();
+    if ((this.#hasAllArrived || this.#isClosed) && this.#writesUnderWay === 0) this.#sink?.destroy();
   }
 }

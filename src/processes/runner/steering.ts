@@ -1,4 +1,4 @@
-import type { Spawned } from '../spawn.ts';
+import type { SpawnedProcess } from '../spawn.ts';
 import { ignoresInterrupt, isTerminalRead, suspendKeyOf } from '../terminal-keys.ts';
 import type { ProcessTree } from '../process-tree.ts';
 import { type Logger, messageOf, RecentMap, TerminalModes, unreachable } from '../../util/index.ts';
@@ -23,17 +23,18 @@ const REACTION_MS = 80;
 const REACTIONS_MAX = 6;
 const CTRL_Z = 0x1a;
 
-type Command = Extract<Spawned, { kind: 'spawned' }>;
 
 /**
  * Carries out what `attach` and Ctrl-Z ask of a running command: types, resizes, stops and
  * continues.
  */
 export class CommandSteering {
-  readonly #command: Command;
+  readonly #command: SpawnedProcess;
   readonly #processTree: ProcessTree;
   readonly #log: Logger;
+  /** Null if the command has no terminal. */
   readonly #modes: TerminalModes | null;
+  /** The last piece of input of each client that types. */
   readonly #typists = new RecentMap<
     string,
     { readonly count: number; readonly typed: Promise<void> }
@@ -44,7 +45,7 @@ export class CommandSteering {
   /** How often the program had left the alternate screen when Ctrl-Z was last typed. */
   #screensLeftAtKey = 0;
 
-  constructor(command: Command, processTree: ProcessTree, log: Logger) {
+  constructor(command: SpawnedProcess, processTree: ProcessTree, log: Logger) {
     this.#command = command;
     this.#processTree = processTree;
     this.#log = log;
@@ -94,7 +95,7 @@ export class CommandSteering {
         if (submitterSize !== null) this.resize(submitterSize);
         return;
       case 'suspend':
-        if (await this.#isSuspended()) this.#setStopped(true);
+        if (await this.#wouldShellSuspend()) this.#setStopped(true);
         return;
       case 'stop':
       case 'continue':
@@ -147,13 +148,14 @@ export class CommandSteering {
 
   async #redraw(size: TerminalSize): Promise<void> {
     this.#size = size;
-    this.#command.resize?.({ ...size, columns: size.columns + (size.columns > 1 ? -1 : 1) });
+    const otherColumns = size.columns > 1 ? size.columns - 1 : size.columns + 1;
+    this.#command.resize?.({ ...size, columns: otherColumns });
     await pause(REDRAW_MS);
     this.resize(this.#size);
   }
 
   /** Whether the Ctrl-Z that was just typed would have stopped the command under a shell. */
-  async #isSuspended(): Promise<boolean> {
+  async #wouldShellSuspend(): Promise<boolean> {
     const { pid, device } = this.#command;
     if (device === undefined) return false;
     try {

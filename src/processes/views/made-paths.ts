@@ -28,6 +28,7 @@ export class MadePaths {
   readonly #listFile: string;
   /** Serializes the work on each path, since two commands may ask for the same symlink at once. */
   readonly #queue = new KeyedQueue();
+  /** A command has asked for a path since `tidy` began, which therefore stops. */
   #isWanted = false;
 
   /**
@@ -77,20 +78,21 @@ export class MadePaths {
    * own in its place.
    */
   async #isOwnLink(path: string): Promise<boolean> {
-    const now = await whenThere(userFiles.readlink(path), UNREADABLE);
-    if (now === null) return false;
+    const target = await whenThere(userFiles.readlink(path), UNREADABLE);
+    if (target === null) return false;
+
     const all = this.#read().map(parseLine);
-    const targets = all.filter((made) => made.path === path).map(({ target }) => target);
-    if (targets.includes(now)) return true;
-    if (!targets.includes(undefined)) return false;
-    // The links of earlier releases lead to a tree, or to another path that they made.
+    const recorded = all.filter((made) => made.path === path).map((made) => made.target);
+    if (recorded.includes(target)) return true;
+    return recorded.includes(undefined) && this.#fitsEarlierRelease(target, all);
+  }
+
+  /** The links of earlier releases lead to a tree, or to another path that they made. */
+  #fitsEarlierRelease(target: string, all: readonly MadePath[]): boolean {
     const trees = join(dirname(this.#listFile), 'for');
-    const places = [
-      trees,
-      ifThere(() => realpathSync(trees)) ?? trees,
-      ...all.map((made) => made.path),
-    ];
-    return places.some((place) => isAtOrBelow(place, now));
+    const realTrees = ifThere(() => realpathSync(trees)) ?? trees;
+    const places = [trees, realTrees, ...all.map((made) => made.path)];
+    return places.some((place) => isAtOrBelow(place, target));
   }
 
   get isEmpty(): boolean {
@@ -104,21 +106,27 @@ export class MadePaths {
   async tidy(): Promise<void> {
     this.#isWanted = false;
     const lines = this.#read();
-    const all = lines.map(parseLine);
-    const busy: string[] = [];
+    const paths = new Set(lines.map(parseLine).flatMap(pathsOf));
     // Projects share folders such as ~/src, which only the first of them has made, so the deepest
     // path goes first.
-    for (const path of [...new Set(all.flatMap(pathsOf))].toSorted((a, b) => b.length - a.length)) {
+    const deepestFirst = [...paths].toSorted((a, b) => b.length - a.length);
+
+    const busy: string[] = [];
+    for (const path of deepestFirst) {
       if (this.#isWanted) return;
       await this.#queue.run(path, async () => {
         if (!(await tryRemove(path, await this.#isOwnLink(path)))) busy.push(path);
       });
     }
     if (this.#isWanted) return;
-    const settled = new Set(
-      lines.filter((line) => !busy.some((path) => isAtOrBelow(parseLine(line).topmostMade, path))),
-    );
-    const kept = this.#read().filter((line) => !settled.has(line));
+
+    const hasBusyPath = (line: string): boolean =>
+      busy.some((path) => isAtOrBelow(parseLine(line).topmostMade, path));
+    this.#removeLines(new Set(lines.filter((line) => !hasBusyPath(line))));
+  }
+
+  #removeLines(removed: ReadonlySet<string>): void {
+    const kept = this.#read().filter((line) => !removed.has(line));
     replaceFile(this.#listFile, kept.map((line) => `${line}\n`).join(''));
   }
 

@@ -46,7 +46,7 @@ export interface ViewPlan {
    * The folder for the tree's build servers. Null in a trial, which mounts over /sys instead: no
    * program is there.
    */
-  readonly kept: string | null;
+  readonly serverFolder: string | null;
   /** Root needs no user namespace. */
   readonly isRoot: boolean;
 }
@@ -55,7 +55,7 @@ export function trialPlan(isRoot: boolean): ViewPlan {
   return {
     tree: '/',
     shown: [{ folder: 'tmp', path: isRoot ? '/tmp' : TRIAL_PATH }],
-    kept: null,
+    serverFolder: null,
     isRoot,
   };
 }
@@ -77,27 +77,27 @@ function unshareOptions({ isRoot }: ViewPlan): string[] {
   return [...user, '--mount', '--propagation', 'private'];
 }
 
-const privateFolderOf = ({ kept }: ViewPlan): string => (kept === null ? '/sys' : `${kept}/own`);
+/** The folder that the view covers with one of its own, for its scripts and its servers' sockets. */
+const privateFolderOf = ({ serverFolder }: ViewPlan): string =>
+  serverFolder === null ? '/sys' : `${serverFolder}/own`;
 
-function argumentsOf(plan: ViewPlan): string[] {
-  const { tree, shown, kept, isRoot } = plan;
-  const paths = shown.flatMap(({ folder, path, isInHome }) => [
+/** The arguments of `make.sh`, which explains them. */
+function argumentsOfMake(plan: ViewPlan): string[] {
+  const { tree, shown, serverFolder, isRoot } = plan;
+  const privateFolder = privateFolderOf(plan);
+  const script = privateFolderScript({
+    serverFolder: serverFolder ?? privateFolder,
+    privateFolder,
+    paths: shown.map(({ folder, path, isInHome }) => ({ path, real: join(tree, folder), isInHome })),
+    hasOneAccount: !isRoot,
+  });
+
+  const threeForEachFolder = shown.flatMap(({ folder, path, isInHome }) => [
     folder,
     path,
     isInHome ? '' : ownPathOf(path, shown),
   ]);
-  const outside = shown.map(({ folder, path, isInHome }) => ({
-    path,
-    real: join(tree, folder),
-    isInHome,
-  }));
-  const own = privateFolderOf(plan);
-  return [
-    tree,
-    own,
-    privateFolderScript({ kept: kept ?? own, own, paths: outside, hasOneAccount: !isRoot }),
-    ...paths,
-  ];
+  return [tree, privateFolder, script, ...threeForEachFolder];
 }
 
 /**
@@ -105,8 +105,12 @@ function argumentsOf(plan: ViewPlan): string[] {
  * daemon ends. It starts the view's keeper on descriptor 3, which alone keeps the right to mount.
  */
 export function holderArguments(plan: ViewPlan): string[] {
-  const script = `${fillScript(MAKE_VIEW)}\nsh keep <&3 >&3 2>/dev/null &\nexec ${dropRights(plan)} sh end 3<&-`;
-  return [...unshareOptions(plan), '/bin/sh', '-c', script, 'sh', ...argumentsOf(plan)];
+  const script = [
+    fillScript(MAKE_VIEW),
+    'sh keep <&3 >&3 2>/dev/null &',
+    `exec ${dropRights(plan)} sh end 3<&-`,
+  ].join('\n');
+  return [...unshareOptions(plan), '/bin/sh', '-c', script, 'sh', ...argumentsOfMake(plan)];
 }
 
 /**
@@ -144,8 +148,9 @@ export function wordsWithOwnView(
   cwd: string,
   named: readonly string[],
 ): string[] {
-  const make = ['/bin/sh', '-c', fillScript(MAKE_VIEW), 'sh', ...argumentsOf(plan)];
-  const places = { own: `'"$${VIEW_VARIABLE}"'`, kept: `'${quoted(plan.kept ?? '')}'`, port };
+  const make = ['/bin/sh', '-c', fillScript(MAKE_VIEW), 'sh', ...argumentsOfMake(plan)];
+  // These stand in values that are in single quotes, so each closes the quotes and opens them again.
+  const places = { own: `'"$${VIEW_VARIABLE}"'`, kept: `'${quoted(plan.serverFolder ?? '')}'`, port };
   const script = fillScript(OWN_VIEW, {
     path: quoted(systemPath()),
     options: unshareOptions(plan).join(' '),
@@ -158,16 +163,10 @@ export function wordsWithOwnView(
       .map(([name, value]) => `export ${name}=${withPlaces(quoted(value), places)}`)
       .join('\n'),
   });
-  return [
-    '/bin/sh',
-    '-c',
-    script,
-    script,
-    'unshare',
-    '',
-    ...make,
-    ...wordsInView(command, cwd, plan.shown, []),
-  ];
+
+  // The script gets its own text as $0, then its first step, and a PATH that it fills in itself.
+  const firstStep = ['/bin/sh', '-c', script, script, 'unshare', ''];
+  return [...firstStep, ...make, ...wordsInView(command, cwd, plan.shown, [])];
 }
 
 /**

@@ -25,7 +25,8 @@ import WRAPPER from './wrapper.sh' with { type: 'text' };
  * as SIGUSR1.
  */
 export const IGNORE_SIGNALS = "trap '' HUP INT QUIT PIPE ALRM TERM TSTP USR1 USR2";
-const PLACES = { own: `"$${VIEW_VARIABLE}"`, kept: '"$mw_kept"', port: '' };
+/** How a script in the view names the folders of build servers. */
+const SERVER_PLACES = { own: `"$${VIEW_VARIABLE}"`, kept: '"$mw_kept"', port: '' };
 
 interface PlaceInView extends ShownPlace {
   readonly isInHome?: boolean | undefined;
@@ -33,9 +34,10 @@ interface PlaceInView extends ShownPlace {
 
 export interface ViewLayout {
   /** The folder on the disk that the tree's build servers may fill. */
-  readonly kept: string;
-  readonly own: string;
+  readonly serverFolder: string;
+  readonly privateFolder: string;
   readonly paths: readonly PlaceInView[];
+  /** The view lies in a user namespace with one account, where programs such as sudo can't work. */
   readonly hasOneAccount: boolean;
 }
 
@@ -51,59 +53,67 @@ function placesScript(paths: readonly PlaceInView[]): string {
  * @returns shell lines that fill the current folder, the view's private one, with the scripts and
  *   wrappers
  */
-export function privateFolderScript({ kept, own, paths, hasOneAccount }: ViewLayout): string {
-  const places = { kept: quoted(kept), own: quoted(own) };
-  const needAccounts = hasOneAccount ? USER_SWITCHERS : [];
-  const servers = SERVER_WRAPPERS.map(
-    ({ programs, line }) => [programs.split(' '), withPlaces(line, PLACES)] as const,
-  );
-  const names = [
-    ...new Set([
-      ...servers.flatMap(([programs]) => programs),
-      ...CONTAINER_CLIENTS,
-      ...needAccounts,
-    ]),
-  ];
-  const wrapper = fillScript(WRAPPER, {
-    ...places,
-    swaps: paths
-      .map(({ path, real }) => `mw_swap ${quoted(path)} ${quoted(real)} "\${1-}"`)
-      .join('; '),
-    servers: servers
-      .map(([programs, line]) => `case $mw_name in ${programs.join('|')}) ${line};; esac`)
-      .join('\n'),
-    containers: CONTAINER_CLIENTS.join('|'),
-    needAccounts: needAccounts.join('|') || "''",
+export function privateFolderScript(layout: ViewLayout): string {
+  const wrapped = wrappedPrograms(layout);
+  const keep = fillScript(KEEP, {
+    own: quoted(layout.privateFolder),
+    places: placesScript(layout.paths),
   });
-  const appended = APPENDED_WORDS.map(
-    ([name, words]) => `export ${name}="\${${name}:+$${name} }"${withPlaces(words, PLACES)}`,
-  );
-  const before = [...appended, ...LINES_BEFORE].join('\n');
-  const write = (file: string, text: string): string => `printf '%s\\n' ${quoted(text)} > ${file}`;
-  const root = paths[0]?.path ?? '';
-  const proof = {
-    places: placesScript(paths),
-    refusal: quoted(`meshwork: ${lostPlaceMessage(root)}`),
-  };
+  const end = fillScript(END, { signs: SERVER_MARKERS.map((sign) => `-e ${quoted(sign)}`).join(' ') });
+
   return [
-    `mkdir -p commands ${names.map((name) => `wrappers/${name}`).join(' ')}`,
-    write(
-      'enter',
-      fillScript(ENTER, {
-        ...places,
-        ...proof,
-        root: quoted(root),
-        wrapped: quoted(names.join(' ')),
-        before,
-      }),
-    ),
-    write('keep', fillScript(KEEP, { ...places, ...proof })),
-    write(
-      'end',
-      fillScript(END, { signs: SERVER_MARKERS.map((sign) => `-e ${quoted(sign)}`).join(' ') }),
-    ),
-    `wrapper=${quoted(wrapper)}`,
-    `for name in ${names.join(' ')}; do printf '%s\\n' "$wrapper" > "wrappers/$name/$name"; done`,
+    `mkdir -p commands ${wrapped.map((name) => `wrappers/${name}`).join(' ')}`,
+    lineToWrite('enter', enterScript(layout, wrapped)),
+    lineToWrite('keep', keep),
+    lineToWrite('end', end),
+    `wrapper=${quoted(wrapperScript(layout))}`,
+    `for name in ${wrapped.join(' ')}; do printf '%s\\n' "$wrapper" > "wrappers/$name/$name"; done`,
     'chmod 755 wrappers/*/*',
   ].join('\n');
+}
+
+const lineToWrite = (file: string, text: string): string =>
+  `printf '%s\\n' ${quoted(text)} > ${file}`;
+
+const programsNeedingAccounts = ({ hasOneAccount }: ViewLayout): readonly string[] =>
+  hasOneAccount ? USER_SWITCHERS : [];
+
+/** The programs in front of which `wrapper.sh` stands in a command's PATH. */
+function wrappedPrograms(layout: ViewLayout): string[] {
+  const withServers = SERVER_WRAPPERS.flatMap(({ programs }) => programs.split(' '));
+  return [...new Set([...withServers, ...CONTAINER_CLIENTS, ...programsNeedingAccounts(layout)])];
+}
+
+function enterScript(layout: ViewLayout, wrapped: readonly string[]): string {
+  const root = layout.paths[0]?.path ?? '';
+  const exports = APPENDED_WORDS.map(
+    ([name, words]) => `export ${name}="\${${name}:+$${name} }"${withPlaces(words, SERVER_PLACES)}`,
+  );
+  return fillScript(ENTER, {
+    kept: quoted(layout.serverFolder),
+    own: quoted(layout.privateFolder),
+    root: quoted(root),
+    wrapped: quoted(wrapped.join(' ')),
+    places: placesScript(layout.paths),
+    refusal: quoted(`meshwork: ${lostPlaceMessage(root)}`),
+    before: [...exports, ...LINES_BEFORE].join('\n'),
+  });
+}
+
+function wrapperScript(layout: ViewLayout): string {
+  const swaps = layout.paths.map(
+    ({ path, real }) => `mw_swap ${quoted(path)} ${quoted(real)} "\${1-}"`,
+  );
+  const servers = SERVER_WRAPPERS.map(({ programs, line }) => {
+    const pattern = programs.replaceAll(' ', '|');
+    return `case $mw_name in ${pattern}) ${withPlaces(line, SERVER_PLACES)};; esac`;
+  });
+  return fillScript(WRAPPER, {
+    kept: quoted(layout.serverFolder),
+    own: quoted(layout.privateFolder),
+    swaps: swaps.join('; '),
+    servers: servers.join('\n'),
+    containers: CONTAINER_CLIENTS.join('|'),
+    needAccounts: programsNeedingAccounts(layout).join('|') || "''",
+  });
 }

@@ -1,7 +1,8 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { afterEach, expect, it } from 'vitest';
 import { system } from '../../../src/platform/system/this-system.ts';
-import { findLeftovers, type ProcessTree } from '../../../src/processes/process-tree.ts';
+import { findLeftovers } from '../../../src/processes/leftovers.ts';
+import type { ProcessTree } from '../../../src/processes/process-tree.ts';
 
 const started: ChildProcess[] = [];
 afterEach(() => {
@@ -19,6 +20,6 @@ it('the runner finds what a process started that had ended before it was looked 
     if (started.length === 0) started.push(spawn('sleep', ['1000'], { stdio: 'ignore' }));
     return found.filter((row) => row !== null);
   };
-  const hunt: Pick<ProcessTree, 'scan'> = { scan };
-  expect((await findLeftovers(hunt, leader, 0)).map(({ pid }) => pid)).toEqual([started[0]?.pid]);
+  const processTree: Pick<ProcessTree, 'scan'> = { scan };
+  expect((await findLeftovers(processTree, leader, 0)).map(({ pid }) => pid)).toEqual([started[0]?.pid]);
 });

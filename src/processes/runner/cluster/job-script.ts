@@ -1,5 +1,5 @@
 import { droppedByShell, fillScript, quoted, wrapInShell } from '../../../util/index.ts';
-import { cookieOf } from '../../process-tree.ts';
+import { cookieOf } from '../../attempt-cookie.ts';
 import { IGNORE_SIGNALS } from '../../views/view-scripts.ts';
 import type { RunnerRun } from '../../../protocol/runner.ts';
 import { optionLines } from '../../launch-description.ts';
@@ -27,21 +27,31 @@ export function jobScript(
   { folder, command, env: given }: NonNullable<RunnerRun['launch']>,
 ): string {
   const env = { ...given, ...cookieOf(order) };
-  const isName = (name: string): boolean => /^[A-Za-z_]\w*$/.test(name);
-  // `order.env` is the launcher's environment, which the script inherits. The command's own is
-  // `env`.
-  const unwanted = Object.keys(order.env).filter(
-    (name) => isName(name) && !(name in env) && !name.startsWith('SLURM'),
-  );
   const words = wrapInShell(command, { carried: droppedByShell(env) });
   return [
     fillScript(BEGIN, { folder: quoted(folder), cwd: quoted(order.cwd), ...NAMES }),
-    // The prefix `command` keeps the shell from exiting if a variable is read-only.
-    ...['OLDPWD', ...unwanted].map((name) => `command unset ${name} 2>/dev/null`),
-    ...Object.entries(env).flatMap(([name, value]) =>
-      isName(name) ? `command export ${name}=${quoted(value)} 2>/dev/null` : [],
-    ),
+    ...linesToReplaceEnvironment(order.env, env),
     ...optionLines(order, 'script'),
     `exec ${words.map(quoted).join(' ')}\n`,
   ].join('\n');
 }
+
+/**
+ * The script inherits the launcher's environment, and keeps of it only Slurm's variables. The prefix
+ * `command` keeps the shell from exiting if a variable is read-only.
+ */
+function linesToReplaceEnvironment(
+  ofLauncher: RunnerRun['env'],
+  ofCommand: RunnerRun['env'],
+): string[] {
+  const unwanted = Object.keys(ofLauncher).filter(
+    (name) => isShellName(name) && !(name in ofCommand) && !name.startsWith('SLURM'),
+  );
+  const wanted = Object.entries(ofCommand).filter(([name]) => isShellName(name));
+  return [
+    ...['OLDPWD', ...unwanted].map((name) => `command unset ${name} 2>/dev/null`),
+    ...wanted.map(([name, value]) => `command export ${name}=${quoted(value)} 2>/dev/null`),
+  ];
+}
+
+const isShellName = (name: string): boolean => /^[A-Za-z_]\w*$/.test(name);

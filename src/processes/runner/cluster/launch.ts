@@ -24,15 +24,15 @@ type LaunchSpec = NonNullable<RunnerRun['launch']>;
  * A command that a launcher such as `srun` runs on another machine. Runner and script talk through
  * a shared folder.
  */
-export class Launch {
+export class ClusterLaunch {
   readonly #order: RunnerRun;
   readonly #spec: LaunchSpec;
   readonly #log: Logger;
   #hasBegun: Promise<boolean> | null = null;
 
-  constructor(order: RunnerRun, launched: LaunchSpec, log: Logger) {
+  constructor(order: RunnerRun, spec: LaunchSpec, log: Logger) {
     this.#order = order;
-    this.#spec = launched;
+    this.#spec = spec;
     this.#log = log;
   }
 
@@ -80,9 +80,10 @@ export class Launch {
   }
 
   async end(exit: Exit): Promise<LaunchedEnd> {
-    const said = await whenThere(readFile(this.#path(LAUNCH_FILES.said), 'utf8'));
-    const needed = `${this.#order.cwd} and ${dirname(this.#spec.folder)}`;
-    return launchedEnd({ exit, hasBegun: await this.#hasBegunElsePrevent(), said, needed });
+    const srunOutput = await whenThere(readFile(this.#path(LAUNCH_FILES.said), 'utf8'));
+    const hasBegun = await this.#hasBegunElsePrevent();
+    const sharedFolders = `${this.#order.cwd} and ${dirname(this.#spec.folder)}`;
+    return launchedEnd({ exit, hasBegun, srunOutput, sharedFolders });
   }
 
   /** Removes the launch's folder, after which the command can no longer begin. Never rejects. */

@@ -25,41 +25,49 @@ interface LauncherExit {
    * The messages of srun itself; null for another launcher, which writes its messages to the
    * command's stderr.
    */
-  readonly said: string | null;
+  readonly srunOutput: string | null;
   /** The folders that the other machine must see, as a text for people. */
-  readonly needed: string;
+  readonly sharedFolders: string;
 }
 
 /** Derives a command's outcome from the exit and the messages of its launcher. */
-export function launchedEnd({ exit, hasBegun, said, needed }: LauncherExit): LaunchedEnd {
-  const lines = (said ?? '').split(/\r?\n/).filter((line) => line !== '' && !ROUTINE.test(line));
-  const messages = lines.map((line) => line.replace(/^srun: (error: )?/, ''));
-  const words = messages.join('; ').slice(-SRUN_CHARS_MAX);
+export function launchedEnd(launcher: LauncherExit): LaunchedEnd {
+  const { exit, hasBegun, srunOutput } = launcher;
+  const complaints = complaintsIn(srunOutput ?? '');
   if (!hasBegun) {
-    const ending = `its launcher ended with ${exit.signal ?? exit.code} before the command began`;
-    const unseen = `the cluster's machines must see ${needed}: put that on a disk that all of them share`;
-    const guess = exit.signal === null ? `${ending}; ${unseen}` : ending;
-    const why = words === '' ? guess : `Slurm says: ${words}`;
-    return {
-      outcome: {
-        kind: 'spawn_failed',
-        message: `Nothing was run: ${why}`.slice(0, MESSAGE_CHARS_MAX),
-      },
-    };
+    const why = complaints === '' ? guessWhyNotBegun(launcher) : `Slurm says: ${complaints}`;
+    const message = `Nothing was run: ${why}`.slice(0, MESSAGE_CHARS_MAX);
+    return { outcome: { kind: 'spawn_failed', message } };
   }
+
   if (exit.code === null)
     return { outcome: { kind: 'unknown', message: `its launcher was ended by ${exit.signal}` } };
-  if (MACHINE_LOST.test(words))
-    return { outcome: { kind: 'unknown', message: `Slurm says "${words}"` } };
-  const note = exit.code === 0 || words === '' ? undefined : `Slurm says: ${words}`;
-  // srun exits with 139 both for SIGSEGV and for `exit 139`. Only its message tells the two apart.
-  const isSignal = said !== null && !said.includes('Exited with exit code');
-  const number = exit.code - SIGNAL_CODE_BASE;
-  const [signal] =
-    Object.entries(constants.signals).find(([, each]) => isSignal && each === number) ?? [];
-  return {
-    outcome:
-      signal === undefined ? { kind: 'exited', code: exit.code } : { kind: 'signaled', signal },
-    note,
-  };
+  if (MACHINE_LOST.test(complaints))
+    return { outcome: { kind: 'unknown', message: `Slurm says "${complaints}"` } };
+
+  const note = exit.code === 0 || complaints === '' ? undefined : `Slurm says: ${complaints}`;
+  return { outcome: outcomeOfCode(exit.code, srunOutput), note };
+}
+
+/** The last of srun's messages that are not routine, in one line; '' if there are none. */
+function complaintsIn(srunOutput: string): string {
+  const lines = srunOutput.split(/\r?\n/).filter((line) => line !== '' && !ROUTINE.test(line));
+  const messages = lines.map((line) => line.replace(/^srun: (error: )?/, ''));
+  return messages.join('; ').slice(-SRUN_CHARS_MAX);
+}
+
+function guessWhyNotBegun({ exit, sharedFolders }: LauncherExit): string {
+  const ending = `its launcher ended with ${exit.signal ?? exit.code} before the command began`;
+  if (exit.signal !== null) return ending;
+  return `${ending}; the cluster's machines must see ${sharedFolders}: put that on a disk that all of them share`;
+}
+
+/** srun exits with 139 both for SIGSEGV and for `exit 139`. Only its message tells the two apart. */
+function outcomeOfCode(code: number, srunOutput: string | null): Outcome {
+  if (srunOutput === null || srunOutput.includes('Exited with exit code'))
+    return { kind: 'exited', code };
+
+  const signals = Object.entries(constants.signals);
+  const [signal] = signals.find(([, number]) => number === code - SIGNAL_CODE_BASE) ?? [];
+  return signal === undefined ? { kind: 'exited', code } : { kind: 'signaled', signal };
 }

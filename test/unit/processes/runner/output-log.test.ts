@@ -14,7 +14,7 @@ import path from 'node:path';
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
-import { LogCursor } from '../../../../src/processes/runner/log-reader.ts';
+import { LogCursor } from '../../../../src/processes/runner/log-cursor.ts';
 import {
   OutputLog,
   offsetIn,

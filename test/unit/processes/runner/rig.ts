@@ -7,7 +7,8 @@ import { fileURLToPath } from 'node:url';
 import { buildSync } from 'esbuild';
 import { makeJobId, type JobId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
-import { enterGroup, baseGroupName, ownGroup } from '../../../../src/processes/control-groups.ts';
+import { enterGroup } from '../../../../src/processes/control-group.ts';
+import { baseGroupName, ownGroup } from '../../../../src/processes/control-groups.ts';
 import type {
   RunnerClient,
   ReadRequest,

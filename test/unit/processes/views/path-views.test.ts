@@ -11,7 +11,8 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { type PathView, PathViews } from '../../../../src/processes/views/path-views.ts';
+import type { PathView } from '../../../../src/processes/views/held-view.ts';
+import { PathViews } from '../../../../src/processes/views/path-views.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import {
   serverFolderOf,

@@ -1,0 +1,91 @@
+// "Leftovers" are the processes that outlive their command's first process. Some have been
+// forgotten, as after `sleep 600 &`. Others still owe output, as in `tee >(gzip)` or `> >(sort)`.
+import { isIdInUse } from '../platform/signals.ts';
+import { lastPid, pidCount, PIDS_MIN, pipeReaderAt } from '../platform/system/linux.ts';
+import type { ProcessRow } from '../platform/system/system-interface.ts';
+import { system } from '../platform/system/this-system.ts';
+import type { ProcessTree } from './process-tree.ts';
+
+/** How long leftovers may write nothing before they count as idle. */
+const SILENCE_MS_MAX = 200;
+/** How long they may work on their piped input without writing anything. */
+const COMPUTING_MS_MAX = 600_000;
+/** No machine can start PIDS_MIN processes within this time. */
+const PIDS_MIN_MS = 1000;
+const NEW_PIDS_ROUNDS_MAX = 20;
+
+/**
+ * Finds the leftovers of a command. Usually there are none, which a scan of the newest pids shows
+ * quickly.
+ * @param ageMs the time since the command's start
+ */
+export async function findLeftovers(
+  processTree: Pick<ProcessTree, 'scan'>,
+  leaderPid: number,
+  ageMs: number,
+): Promise<ProcessRow[]> {
+  const hasProcessGroup = isIdInUse(-leaderPid);
+  const found = hasProcessGroup ? await processTree.scan() : [];
+  // Without /proc, a search for processes that left the process group is too slow to run after
+  // every command.
+  if (found.length > 0 || !system.hasProc) return found;
+
+  let checkedPid = leaderPid;
+  for (let round = 0; round < NEW_PIDS_ROUNDS_MAX; round++) {
+    const newestPid = lastPid();
+    if (newestPid === null || newestPid < checkedPid || mayPidsHaveWrapped(ageMs)) break;
+    if (newestPid === checkedPid) return [];
+
+    const amongNewest = await processTree.scan(checkedPid + 1, newestPid);
+    const members = amongNewest.length > 0 ? await processTree.scan() : [];
+    if (members.length > 0) return members;
+    // A process may have started another one and ended, just before the scan reached it.
+    checkedPid = newestPid;
+  }
+  return processTree.scan();
+}
+
+/** Whether the system may have given out all its pids within this time, and begun anew. */
+const mayPidsHaveWrapped = (ms: number): boolean =>
+  ms >= PIDS_MIN_MS && ms >= (PIDS_MIN_MS * pidCount()) / PIDS_MIN;
+
+interface CommandOutput {
+  writtenBytes(): number;
+  /** Whether a slow reader keeps the command from writing. */
+  isHeldBack(): boolean;
+}
+
+/**
+ * Waits for as long as leftovers write or work on piped input, and `mayWait` allows it.
+ * @returns those that are still there
+ */
+export async function waitWhileLeftoversWork(
+  processTree: ProcessTree,
+  found: readonly ProcessRow[],
+  output: CommandOutput,
+  mayWait: () => boolean,
+): Promise<readonly ProcessRow[]> {
+  let leftovers = found;
+  let wroteAtMs = performance.now();
+  while (leftovers.length > 0 && mayWait()) {
+    const bytesBefore = output.writtenBytes();
+    const ticksBefore = new Map(leftovers.map(({ pid }) => [pid, pipeReaderAt(pid)?.ticks]));
+    leftovers = await processTree.waitUntilGone(leftovers, SILENCE_MS_MAX, []);
+
+    if (output.writtenBytes() > bytesBefore || output.isHeldBack()) {
+      wroteAtMs = performance.now();
+      continue;
+    }
+    if (performance.now() - wroteAtMs >= COMPUTING_MS_MAX) break;
+    if (!leftovers.some(({ pid }) => worksOnPipedInput(pid, ticksBefore.get(pid)))) break;
+  }
+  return leftovers;
+}
+
+/** @param ticksBefore its processor time a moment ago; undefined if it had no pipe as stdin then */
+function worksOnPipedInput(pid: number, ticksBefore: number | undefined): boolean {
+  const reader = pipeReaderAt(pid);
+  // A process that has just closed its pipe is about to write its result and exit.
+  if (reader === null) return ticksBefore !== undefined;
+  return reader.isBusy || reader.ticks > (ticksBefore ?? 0);
+}
