@@ -12,7 +12,8 @@
 import { randomBytes, randomInt } from 'node:crypto';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { LocalDirectories } from '../platform/machine/directory-proofs.ts';
-import { captureLoginEnvironment, resolveExecUser } from '../platform/machine/login-environment.ts';
+import { resolveExecUser } from '../platform/machine/exec-user.ts';
+import { captureLoginEnvironment } from '../platform/machine/login-environment.ts';
 import { MachineProbe } from '../platform/machine/system-probe.ts';
 import { leaveJobGroup } from '../processes/index.ts';
 import { loadOrCreateIdentity, openAuditLog } from '../mesh/index.ts';
@@ -31,7 +32,7 @@ import {
 import { classListsWith } from '../commands/rules/classes/class-lists.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import { replaceFile } from '../platform/replace-file.ts';
-import { dieIfBlocked } from '../platform/user-files.ts';
+import { dieIfBlocked } from '../platform/held-threads.ts';
 import { connectDaemon } from '../client/api-client.ts';
 import { HistoryStore, openLauncher } from '../jobs/index.ts';
 import { serveControl } from './control/server.ts';

@@ -64,9 +64,9 @@ function write(folder: string, name: string, code: Buffer): void {
     .map((file) => ({ file, ms: lstatSync(file).mtimeMs }))
     .sort((a, b) => b.ms - a.ms);
   for (const { file } of newestFirst.slice(FILES_MAX - 1)) rmSync(file, { force: true });
-  const part = `${folder}/${name}.${process.pid}`;
-  writeFileSync(part, Buffer.concat([checksum, code]), { mode: 0o600 });
-  renameSync(part, `${folder}/${name}`);
+  const unfinished = `${folder}/${name}.${process.pid}`;
+  writeFileSync(unfinished, Buffer.concat([checksum, code]), { mode: 0o600 });
+  renameSync(unfinished, `${folder}/${name}`);
 }
 
 /**
@@ -76,31 +76,42 @@ function write(folder: string, name: string, code: Buffer): void {
  *   of its own
  */
 export function loadBundle<T>(bundle: string, use = ''): T {
-  const { version, platform, arch, execPath, execArgv } = process;
   const filename = `${__dirname}/${bundle}`;
   const source = readFileSync(filename);
-  // V8 compares only the length of the source, so it would run the old code of a patched bundle.
-  const checksum = crc32([use, execPath, ...execArgv].join(' '), crc32(source));
-  const name = `${bundle}-${version}-${platform}-${arch}-${checksum}`;
+  const name = cacheNameOf(bundle, source, use);
   const folder = orNull(codeCacheFolder);
-  const cachedData =
-    orNull(() => (folder === null ? null : read(`${folder}/${name}`))) ?? undefined;
+  const cachedData = folder === null ? null : orNull(() => read(`${folder}/${name}`));
+
   const text = `(function (require, module, __filename) {${source.toString()}\n})`;
-  const script = new Script(text, { filename, cachedData });
-  if (folder !== null && script.cachedDataRejected !== false) {
-    const save = (): void => {
-      process.off('exit', save);
-      // A cleaner of /tmp may have removed the folder meanwhile, and somebody else may have made it
-      // anew.
-      orNull(() => codeCacheFolder() === folder && write(folder, name, script.createCachedData()));
-    };
-    process.on('exit', save);
-    setTimeout(save, SAVE_AFTER_MS).unref();
-  }
+  const script = new Script(text, { filename, cachedData: cachedData ?? undefined });
+  const hasUsedCache = script.cachedDataRejected === false;
+  if (folder !== null && !hasUsedCache) saveLater(script, folder, name);
+
   const file = { exports: {} as T };
   // `require` is slow to find the built-in modules of Node.js, and a bundle asks for them a hundred
   // times.
   const load = (id: string): unknown => process.getBuiltinModule(id) ?? require(id);
   script.runInThisContext()(load, file, filename);
   return file.exports;
+}
+
+function cacheNameOf(bundle: string, source: Buffer, use: string): string {
+  const { version, platform, arch, execPath, execArgv } = process;
+  // V8 compares only the length of the source, so it would run the old code of a patched bundle.
+  const checksum = crc32([use, execPath, ...execArgv].join(' '), crc32(source));
+  return `${bundle}-${version}-${platform}-${arch}-${checksum}`;
+}
+
+/** Saves the script's code at this process's exit or after SAVE_AFTER_MS, whichever comes first. */
+function saveLater(script: Script, folder: string, name: string): void {
+  const save = (): void => {
+    process.off('exit', save);
+    orNull(() => {
+      // A cleaner of /tmp may have removed the folder meanwhile, and somebody else may have made it
+      // anew.
+      if (codeCacheFolder() === folder) write(folder, name, script.createCachedData());
+    });
+  };
+  process.on('exit', save);
+  setTimeout(save, SAVE_AFTER_MS).unref();
 }

@@ -12,10 +12,13 @@ export function readAt(
   size: number,
   into: Buffer = Buffer.allocUnsafeSlow(size),
 ): Buffer {
-  let at = 0;
-  for (let got = -1; at < size && got !== 0; at += got)
-    got = readSync(fd, into, at, size - at, offset + at);
-  return into.subarray(0, at);
+  let filled = 0;
+  while (filled < size) {
+    const count = readSync(fd, into, filled, size - filled, offset + filled);
+    if (count === 0) break;
+    filled += count;
+  }
+  return into.subarray(0, filled);
 }
 
 /**

@@ -45,9 +45,14 @@ export function fileFault(error: unknown, place: string): MeshError | null {
   const ofSandbox = sandboxText(error, code);
   if (ofSandbox !== null) return new MeshError('io', `${ofSandbox} (${code})`, error);
   const path = 'path' in error && typeof error.path === 'string' ? error.path : place;
+
   const closed = code === 'EACCES' ? pathDeniedToOwner(path) : null;
-  const own = `a file mode keeps this account out of what it owns: \`chmod u+rwX '${closed}'\` lets it in`;
-  return new MeshError('io', `${path}: ${closed === null ? remedy : own} (${code})`, error);
+  const advice = closed === null ? remedy : remedyForOwner(closed);
+  return new MeshError('io', `${path}: ${advice} (${code})`, error);
+}
+
+function remedyForOwner(closedPath: string): string {
+  return `a file mode keeps this account out of what it owns: \`chmod u+rwX '${closedPath}'\` lets it in`;
 }
 
 export function explainingFaults<T>(place: string, act: () => T): T {

@@ -120,10 +120,8 @@ export class MachineLoop {
     this.#timerAtMs = next;
     if (next === Infinity) return;
     const now = nowMs();
-    const waitMs = Math.min(
-      TIMER_MS_MAX,
-      Math.max(0, Math.ceil(Math.max(next, this.#catchUpUntilMs) - now)),
-    );
+    const wakeAtMs = Math.max(next, this.#catchUpUntilMs);
+    const waitMs = Math.min(TIMER_MS_MAX, Math.max(0, Math.ceil(wakeAtMs - now)));
     this.#timer = setTimeout(() => this.#onTimeout(now + waitMs), waitMs);
   }
 
@@ -134,7 +132,8 @@ export class MachineLoop {
   #onTimeout(dueMs: number): void {
     this.#timerAtMs = Infinity;
     const now = nowMs();
-    if (now - dueMs > LATE_MS && now - this.#catchUpUntilMs > CATCH_UPS_APART_MS) {
+    const hasStalled = now - dueMs > LATE_MS;
+    if (hasStalled && now - this.#catchUpUntilMs > CATCH_UPS_APART_MS) {
       this.#catchUpUntilMs = now + CATCH_UP_MS;
       return this.#setTimer();
     }

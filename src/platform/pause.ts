@@ -21,9 +21,11 @@ export async function pollFor<T>(
   everyMs: number,
   msMax: number,
 ) {
-  for (const untilMs = performance.now() + msMax; ; await pause(everyMs)) {
+  const untilMs = performance.now() + msMax;
+  for (;;) {
     const found = await find();
     if (found !== null || performance.now() > untilMs) return found;
+    await pause(everyMs);
   }
 }
 
@@ -36,7 +38,11 @@ const DEADLINE_STEPS = 10;
  */
 export function deadline(onOver: () => void, ms: number): NodeJS.Timeout {
   let stepsLeft = DEADLINE_STEPS;
-  const step = (): void => (--stepsLeft > 0 ? void timer.refresh() : onOver());
+  const step = (): void => {
+    stepsLeft -= 1;
+    if (stepsLeft > 0) timer.refresh();
+    else onOver();
+  };
   const timer = setTimeout(step, Math.ceil(ms / DEADLINE_STEPS));
   return timer;
 }

@@ -28,20 +28,24 @@ export function moveToPlainPath(folder: string, home: string): void {
   const found = lstatSync(folder, { throwIfNoEntry: false });
   const plainRoot = join(home, PLAIN_FOLDER);
   if (!AWKWARD.test(folder) || AWKWARD.test(plainRoot) || found?.isSymbolicLink() === true) return;
-  const usual = join(
-    plainRoot,
-    createHash('sha256').update(folder).digest('hex').slice(0, NAME_CHARS),
-  );
+
+  const plain = unusedPlainPath(folder, plainRoot);
+  mkdirSync(plain, { recursive: true, mode: 0o700 });
+
+  // A rename can't move trees to another file system, so they stay.
+  const mustStay =
+    found !== undefined && ifThere(() => renameSync(folder, plain), ['EXDEV']) === null;
+  if (mustStay) removeWithFolder(plain);
+  else symlinkSync(plain, folder);
+}
+
+function unusedPlainPath(folder: string, plainRoot: string): string {
+  const hash = createHash('sha256').update(folder).digest('hex');
+  const usual = join(plainRoot, hash.slice(0, NAME_CHARS));
   // Trees that lie there are those of a MESHWORK_HOME that was moved or removed by hand, and may
   // hold the only results.
   const isTaken = (ifThere(() => readdirSync(usual)) ?? []).length > 0;
-  const plain = isTaken ? join(plainRoot, randomBytes(NAME_CHARS / 2).toString('hex')) : usual;
-  mkdirSync(plain, { recursive: true, mode: 0o700 });
-  // A rename can't move trees to another file system, so they stay.
-  const isMoved =
-    found === undefined || ifThere(() => renameSync(folder, plain) ?? true, ['EXDEV']) === true;
-  if (isMoved) symlinkSync(plain, folder);
-  else removeWithFolder(plain);
+  return isTaken ? join(plainRoot, randomBytes(NAME_CHARS / 2).toString('hex')) : usual;
 }
 
 /**

@@ -49,7 +49,7 @@ export function writeTemporary(
   const temporary = temporaryOf(path);
   try {
     closing(openSync(temporary, 'w', PRIVATE_FILE_MODE), (fd) => {
-      for (const part of [content].flat()) writeFileSync(fd, part);
+      for (const piece of [content].flat()) writeFileSync(fd, piece);
       if (flush) fsyncSync(fd);
     });
   } catch (error) {

@@ -7,6 +7,8 @@ const fs = process.getBuiltinModule('node:fs');
 const net = () => process.getBuiltinModule('node:net');
 const streams = () => process.getBuiltinModule('node:stream');
 
+const STDIN_FD = 0;
+const STDERR_FD = 2;
 const READ_BYTES_MAX = 65_536;
 /** How long a write waits if a descriptor that somebody else has made non-blocking is full. */
 const FULL_PAUSE_MS = 2;
@@ -26,18 +28,28 @@ const ACCESS_MODE = 0o3;
 export function keepFlagsOfSharedStreams(mayWait: boolean): void {
   for (const [fd, name] of (['stdin', 'stdout', 'stderr'] as const).entries()) {
     const ofNode = Object.getOwnPropertyDescriptor(process, name);
+    const openByNode = () => ofNode?.get?.call(process) as Readable | Writable;
     const open = (): Readable | Writable => {
-      const stats = fs.fstatSync(fd);
-      if (!stats.isFIFO() && !stats.isSocket())
-        return ofNode?.get?.call(process) as Readable | Writable;
-      return Object.assign(fd === 0 ? inputOf(fd) : outputOf(fd, mayWait && fd === 2), { fd });
+      const stream = isPipeOrSocket(fd) ? sharedStreamOf(fd, mayWait) : openByNode();
+      // Without a listener, a write error would end the process. The caller of `write` still gets
+      // the error.
+      if (fd !== STDIN_FD) stream.on('error', () => undefined);
+      return stream;
     };
-    let stream: Readable | Writable | undefined;
-    // Without a listener, a write error would end the process. The caller of `write` still gets the
-    // error.
-    const get = (): unknown => (stream ??= fd === 0 ? open() : open().on('error', () => undefined));
-    Object.defineProperty(process, name, { ...ofNode, get });
+
+    let opened: Readable | Writable | undefined;
+    Object.defineProperty(process, name, { ...ofNode, get: () => (opened ??= open()) });
   }
+}
+
+function isPipeOrSocket(fd: number): boolean {
+  const stats = fs.fstatSync(fd);
+  return stats.isFIFO() || stats.isSocket();
+}
+
+function sharedStreamOf(fd: number, mayWait: boolean): Readable | Writable {
+  const stream = fd === STDIN_FD ? inputOf(fd) : outputOf(fd, mayWait && fd === STDERR_FD);
+  return Object.assign(stream, { fd });
 }
 
 /**
@@ -45,11 +57,9 @@ export function keepFlagsOfSharedStreams(mayWait: boolean): void {
  * would take 2 ms.
  */
 export function isStdinNull(): boolean {
-  const stats = orNull(() => fs.fstatSync(0));
-  return (
-    stats === null ||
-    (stats.isCharacterDevice() && stats.rdev === orNull(() => fs.statSync('/dev/null'))?.rdev)
-  );
+  const stats = orNull(() => fs.fstatSync(STDIN_FD));
+  if (stats === null) return true;
+  return stats.isCharacterDevice() && stats.rdev === orNull(() => fs.statSync('/dev/null'))?.rdev;
 }
 
 /**
@@ -104,28 +114,12 @@ function inputOf(fd: number): Readable {
  * makes a read wait. A thread that waited in a read would keep the process from ending.
  */
 function readWhenReady(fd: number): Readable {
-  const own = openAgain(fd, fs.constants.O_RDONLY);
-  const mustBlock = own === null && (flagsOf(fd) & fs.constants.O_NONBLOCK) === 0;
-  const buffer = Buffer.allocUnsafe(READ_BYTES_MAX);
   let isWanted = false;
-  const callback = (count: number): boolean => {
+  const socket = socketThatReadsOnce(fd, (bytes) => {
     isWanted = false;
-    input.push(Buffer.from(buffer.subarray(0, count)));
-    return false;
-  };
-  const options = {
-    fd: own ?? fd,
-    readable: true,
-    writable: false,
-    manualStart: true,
-    onread: { buffer, callback },
-  };
-  const socket = new (net().Socket)(options) as Net.Socket & {
-    _handle: { setBlocking(blocks: boolean): void };
-  };
-  // Node.js makes every descriptor that it watches non-blocking, so that flag is cleared again at
-  // once.
-  if (mustBlock) socket['_handle'].setBlocking(true);
+    input.push(bytes);
+  });
+
   // Within the callback of a read, Node.js would read again without asking whether there is more.
   const goOn = (): void =>
     void setImmediate(() => {
@@ -144,6 +138,33 @@ function readWhenReady(fd: number): Readable {
   socket.on('end', () => input.push(null)).on('error', (error) => input.destroy(error));
   // A paused stdin does not keep the process alive.
   return input.on('pause', () => socket.pause()).on('resume', goOn);
+}
+
+/** A socket that pauses after each read, and leaves the flags of `fd` as they are. */
+function socketThatReadsOnce(fd: number, onBytes: (bytes: Buffer) => void): Net.Socket {
+  const own = openAgain(fd, fs.constants.O_RDONLY);
+  const mustBlock = own === null && (flagsOf(fd) & fs.constants.O_NONBLOCK) === 0;
+
+  const buffer = Buffer.allocUnsafe(READ_BYTES_MAX);
+  const callback = (count: number): boolean => {
+    onBytes(Buffer.from(buffer.subarray(0, count)));
+    return false;
+  };
+  const options = {
+    fd: own ?? fd,
+    readable: true,
+    writable: false,
+    manualStart: true,
+    onread: { buffer, callback },
+  };
+  const socket = new (net().Socket)(options) as Net.Socket & {
+    _handle: { setBlocking(blocks: boolean): void };
+  };
+
+  // Node.js makes every descriptor that it watches non-blocking, so that flag is cleared again at
+  // once.
+  if (mustBlock) socket['_handle'].setBlocking(true);
+  return socket;
 }
 
 /**
@@ -183,10 +204,8 @@ function writtenByThread(fd: number, isTextSync: boolean): Writable {
       if (typeof chunk !== 'string') return writeRest(chunk, done);
       const bytes = Buffer.from(chunk, encoding);
       // If this write fails, the next one does, too, and reports it.
-      writeRest(
-        bytes.subarray(isTextSync ? (orNull(() => fs.writeSync(fd, bytes)) ?? 0) : 0),
-        done,
-      );
+      const writtenCount = isTextSync ? orNull(() => fs.writeSync(fd, bytes)) : null;
+      writeRest(bytes.subarray(writtenCount ?? 0), done);
     },
   });
   // At its exit Node.js would wait for the thread that writes to a stalled reader, so the process

@@ -61,13 +61,10 @@ export class SmallFileReader {
     const known = textCache.get(path);
     if (known?.stamp === found.stamp) return known.text;
     const file = await whenThere(userFiles.readStart(path, FILE_BYTES_MAX), UNREADABLE);
-    // Only \n is left as a line end: patterns with both `^` and `[^\n]` are very slow on \r, U+2028
-    // and U+2029.
-    const text =
-      file?.bytes
-        .toString()
-        .replaceAll(/\r\n?|[\u2028\u2029]/g, (end) => (end[0] === '\r' ? '\n' : ' ')) ?? null;
-    if (text !== null && text.length <= KEPT_CHARS_MAX && found.isSettled)
+    if (file === null) return null;
+
+    const text = withPlainLineEnds(file.bytes.toString());
+    if (text.length <= KEPT_CHARS_MAX && found.isSettled)
       textCache.set(path, { stamp: found.stamp, text });
     return text;
   }
@@ -87,6 +84,10 @@ export class SmallFileReader {
     return found;
   }
 }
+
+/** Leaves only \n as a line end: patterns with both `^` and `[^\n]` are very slow on the others. */
+const withPlainLineEnds = (text: string): string =>
+  text.replaceAll(/\r\n?|[\u2028\u2029]/g, (end) => (end[0] === '\r' ? '\n' : ' '));
 
 /** Resolves the links in an absolute path, of which the last parts need not exist yet. */
 export async function realPathOf(path: string): Promise<string> {

@@ -1,7 +1,7 @@
 // Parses ssh destinations, builds ssh's command line, and explains its failures.
 import { existsSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
-import { err, ok, type Result } from '../util/index.ts';
+import { err, ok, PORT_MAX, type Result } from '../util/index.ts';
 
 export interface SshDestination {
   /** `[USER@]HOST`, as ssh takes it. HOST may be an alias from the user's ssh config. */
@@ -29,19 +29,13 @@ export const isSshUrl = (text: string): boolean => text.startsWith(SCHEME);
 
 /** Reads `[USER@]HOST` or `ssh://[USER@]HOST[:PORT]`. The error says what is accepted. */
 export function parseSshDestination(text: string): Result<SshDestination, string> {
-  const {
-    user,
-    ipv6,
-    host = ipv6,
-    port: digits = '0',
-  } = (isSshUrl(text) ? URL : PLAIN).exec(text)?.groups ?? {};
-  const port = Number(digits);
-  if (
-    host === undefined ||
-    text.length > CHARS_MAX ||
-    port > 65_535 ||
-    (ipv6 !== undefined && !isIPv6(ipv6))
-  ) {
+  const groups = (isSshUrl(text) ? URL : PLAIN).exec(text)?.groups ?? {};
+  const { user, ipv6 } = groups;
+  const host = groups['host'] ?? ipv6;
+  const port = Number(groups['port'] ?? 0);
+
+  const hasBadAddress = ipv6 !== undefined && !isIPv6(ipv6);
+  if (host === undefined || hasBadAddress || text.length > CHARS_MAX || port > PORT_MAX) {
     return err(
       `${JSON.stringify(text)} names no machine for ssh: give [USER@]HOST or ${SCHEME}[USER@]HOST[:PORT]`,
     );
@@ -102,25 +96,18 @@ export const SSH_FAILED = 255;
 
 export type SshFault = 'host_unknown' | 'refused_login' | 'unreachable' | 'other';
 
+const HOST_UNKNOWN =
+  /Host key verification failed|REMOTE HOST IDENTIFICATION HAS CHANGED|host key is known/i;
+const REFUSED_LOGIN =
+  /Permission denied|Too many authentication failures|no more authentication methods/i;
+const UNREACHABLE =
+  /Could not resolve|Connection (refused|timed out|closed|reset)|No route to host|Network is unreachable|port \d+: /i;
+
 /** Finds out why ssh failed, by its error messages, which are the same in all languages. */
 export function sshFaultOf(stderr: string): SshFault {
-  if (
-    /Host key verification failed|REMOTE HOST IDENTIFICATION HAS CHANGED|host key is known/i.test(
-      stderr,
-    )
-  ) {
-    return 'host_unknown';
-  }
-  if (
-    /Permission denied|Too many authentication failures|no more authentication methods/i.test(
-      stderr,
-    )
-  ) {
-    return 'refused_login';
-  }
-  const isAway =
-    /Could not resolve|Connection (refused|timed out|closed|reset)|No route to host|Network is unreachable|port \d+: /i;
-  return isAway.test(stderr) ? 'unreachable' : 'other';
+  if (HOST_UNKNOWN.test(stderr)) return 'host_unknown';
+  if (REFUSED_LOGIN.test(stderr)) return 'refused_login';
+  return UNREACHABLE.test(stderr) ? 'unreachable' : 'other';
 }
 
 /**

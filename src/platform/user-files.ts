@@ -1,44 +1,23 @@
 // How the daemon and the runner touch paths that a user or a peer names. A call on such a path may
 // never return: macOS blocks it until somebody answers a dialog, and a dead network mount for ever.
-// So none is made on the main thread. Node.js has a pool of four threads, which journals need too,
-// so these calls use at most IN_POOL_MAX. While those hang, further calls go to a spare process
-// with many threads, so that other folders can still be used.
-import { type ChildProcess, spawn } from 'node:child_process';
-import fs, { type Stats } from 'node:fs';
+// So none is made on the main thread: `file-calls.ts` finds another. This file knows which paths are
+// being waited for, so that a job can tell its user.
+import type fs from 'node:fs';
 import { join } from 'node:path';
-import {
-  err,
-  escapeControls,
-  isAtOrBelow,
-  KeyedQueue,
-  messageOf,
-  ok,
-  type Result,
-  shortened,
-} from '../util/index.ts';
-import { Pending } from './pending-requests.ts';
+import { escapeControls, isAtOrBelow, KeyedQueue, shortened } from '../util/index.ts';
+import { CallDispatcher, type Operation, type Path, type PlainOperation } from './file-calls.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
 import { syncThreadPosition } from './thread-position.ts';
-import ANSWER_CALLS from './user-files.program.cjs' with { type: 'text' };
 
-const IN_POOL_MAX = 2;
-const SPARE_THREADS = 256;
-/** A call that takes longer than this counts as blocked. */
-const BLOCKED_MS = 500;
-const SPARE_IDLE_MS = 10_000;
 /** Calls that may be open at once. Each job makes a few. */
 const OPEN_MAX = 65_536;
-
-type Reading = 'access' | 'lstat' | 'readlink' | 'realpath' | 'stat';
-type Plain = Reading | 'mkdir' | 'rename' | 'rmdir' | 'symlink' | 'unlink';
-type Path = string | Buffer;
 
 export interface FileStart {
   readonly bytes: Buffer;
   readonly isWhole: boolean;
 }
 
-interface UserFiles extends Pick<typeof fs.promises, Plain> {
+interface UserFiles extends Pick<typeof fs.promises, PlainOperation> {
   readdir(folder: string): Promise<string[]>;
   /**
    * Opens a path, and reads at most its first `bytesMax`. Null if it is no file; a FIFO is not
@@ -49,155 +28,6 @@ interface UserFiles extends Pick<typeof fs.promises, Plain> {
   exists(path: Path): Promise<boolean>;
   /** Whether one of these paths exists, relative to the folder. */
   hasAny(folder: string, names: readonly string[]): Promise<boolean>;
-}
-
-type Operation = Plain | 'readdir' | 'readStart';
-
-/**
- * Makes one call. The spare process gets this function as text, so it uses nothing but its
- * parameters and globals.
- */
-async function perform(
-  { promises, constants }: typeof fs,
-  operation: Operation,
-  args: unknown[],
-): Promise<unknown> {
-  if (operation !== 'readStart') return Reflect.apply(promises[operation], promises, args);
-  const [path, bytesMax] = args as [Path, number];
-  const file = await promises.open(
-    path,
-    constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY,
-  );
-  try {
-    const stats = await file.stat();
-    if (!stats.isFile()) return null;
-    const { buffer, bytesRead } = await file.read({
-      buffer: Buffer.alloc(Math.min(stats.size, bytesMax)),
-    });
-    return { bytes: buffer.subarray(0, bytesRead), isWhole: stats.size <= bytesMax };
-  } finally {
-    await file.close();
-  }
-}
-
-const SPARE_PROGRAM = `const perform = ${perform.toString()};\n${ANSWER_CALLS}`;
-
-interface Call {
-  readonly operation: Operation;
-  readonly args: unknown[];
-  readonly resolve: (value: unknown) => void;
-  readonly reject: (error: unknown) => void;
-}
-
-interface SpareAnswer {
-  readonly id: number;
-  readonly value?: unknown;
-  readonly fault?: { readonly message: string };
-}
-
-/**
- * The process that makes calls while the threads of this one hang. It ends when it has had none for
- * a while.
- */
-class SpareProcess {
-  readonly #calls = new Pending<number, Result<unknown, Error>>();
-  #child: ChildProcess | null = null;
-  #idle: NodeJS.Timeout | undefined;
-  #lastId = 0;
-
-  submit(call: Call): void {
-    clearTimeout(this.#idle);
-    const id = (this.#lastId += 1);
-    this.#calls.add(id, null, (answer) => {
-      if (!answer.ok) call.reject(answer.error);
-      else
-        call.resolve(
-          call.operation.endsWith('stat') ? withMethods(answer.value as Stats) : answer.value,
-        );
-    });
-    try {
-      const child = (this.#child ??= this.#start());
-      child.channel?.ref();
-      child.send({ id, operation: call.operation, args: call.args });
-    } catch (error) {
-      this.#end(messageOf(error));
-    }
-  }
-
-  #start(): ChildProcess {
-    const child = spawn(process.execPath, ['-e', SPARE_PROGRAM], {
-      argv0: 'meshwork-files',
-      cwd: '/',
-      env: { ...process.env, UV_THREADPOOL_SIZE: String(SPARE_THREADS) },
-      stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
-      serialization: 'advanced',
-    });
-    const onLost = (why: unknown): void =>
-      void (child === this.#child && this.#end(messageOf(why ?? 'it was killed')));
-    child.on('message', (answer: SpareAnswer) => this.#onAnswer(answer));
-    child.on('error', onLost).on('exit', onLost).unref();
-    return child;
-  }
-
-  #onAnswer({ id, value, fault }: SpareAnswer): void {
-    this.#calls.settle(
-      id,
-      fault === undefined ? ok(value) : err(Object.assign(new Error(fault.message), fault)),
-    );
-    if (this.#calls.size > 0) return;
-    this.#child?.channel?.unref();
-    this.#idle = setTimeout(() => this.#end('it was idle'), SPARE_IDLE_MS).unref();
-  }
-
-  #end(why: string): void {
-    this.#child?.kill('SIGKILL');
-    this.#child = null;
-    this.#calls.settleAll(err(new Error(`the process that looks at files is lost (${why})`)));
-  }
-}
-
-/**
- * Restores the prototype that stats lose in IPC. It comes from a sample, as Node.js does not export
- * BigIntStats.
- */
-const withMethods = (stats: Stats): unknown =>
-  Object.setPrototypeOf(
-    stats,
-    Object.getPrototypeOf(fs.statSync('/', { bigint: typeof stats.ino === 'bigint' })),
-  );
-
-/**
- * Lets IN_POOL_MAX calls run in this process at once, and gives the others to the spare process
- * while those hang.
- */
-class CallDispatcher {
-  readonly #spare = new SpareProcess();
-  readonly #queue: Call[] = [];
-  #running = 0;
-  #isJammed = false;
-  #jam: NodeJS.Timeout | undefined;
-
-  submit(call: Call): void {
-    if (this.#running < IN_POOL_MAX) return void this.#run(call);
-    if (this.#isJammed) return this.#spare.submit(call);
-    this.#queue.push(call);
-    this.#jam ??= setTimeout(() => {
-      this.#isJammed = true;
-      for (const waiting of this.#queue.splice(0)) this.#spare.submit(waiting);
-    }, BLOCKED_MS).unref();
-  }
-
-  async #run(first: Call): Promise<void> {
-    this.#running += 1;
-    for (let call: Call | undefined = first; call !== undefined; call = this.#queue.shift()) {
-      await holdingThread(perform(fs, call.operation, call.args)).then(call.resolve, call.reject);
-      this.#isJammed = false;
-      this.#jam?.refresh();
-    }
-    clearTimeout(this.#jam);
-    this.#jam = undefined;
-    this.#running -= 1;
-  }
 }
 
 const dispatcher = new CallDispatcher();
@@ -273,10 +103,10 @@ const REPORT_AFTER_MS = 2000;
 const BLOCKED_CHECKS = 8;
 
 /** The paths on which a call has been waiting for `ms` or longer. */
-export const blockedPaths = (ms = REPORT_AFTER_MS): string[] => [
-  ...[...underWay].filter(([, sinceMs]) => performance.now() - sinceMs >= ms).map(([path]) => path),
-  ...syncThreadPosition.blockedFor(ms),
-];
+export function blockedPaths(ms = REPORT_AFTER_MS): string[] {
+  const overdue = [...underWay].filter(([, sinceMs]) => performance.now() - sinceMs >= ms);
+  return [...overdue.map(([path]) => path), ...syncThreadPosition.blockedFor(ms)];
+}
 
 /** The whole text must fit into a line of progress. */
 const SHOWN_CHARS_MAX = 100;
@@ -320,47 +150,23 @@ export async function reportIfBlocked<T>(
   const startMs = performance.now();
   const watch = { near };
   watched.add(watch);
+
   const checkMs = afterMs / BLOCKED_CHECKS;
-  let checks = 0;
+  let blockedChecks = 0;
   const timer = setInterval(() => {
-    const path = blockerOf(near, startMs, checks * checkMs);
-    checks = path === undefined ? 0 : checks + 1;
-    if (path === undefined || checks < BLOCKED_CHECKS) return;
+    const path = blockerOf(near, startMs, blockedChecks * checkMs);
+    blockedChecks = path === undefined ? 0 : blockedChecks + 1;
+    if (path === undefined || blockedChecks < BLOCKED_CHECKS) return;
     clearInterval(timer);
     report(blockedText(path));
   }, checkMs).unref();
+
   try {
     return await work();
   } finally {
     watched.delete(watch);
     clearInterval(timer);
   }
-}
-
-/**
- * When each piece of work began that occupies a thread of this process and may block, in monotonic
- * ms.
- */
-const heldThreads = new Map<Promise<unknown>, number>();
-
-/**
- * Awaits work that occupies a thread of this process, and registers it meanwhile for
- * `dieIfBlocked`.
- */
-export function holdingThread<T>(work: Promise<T>): Promise<T> {
-  heldThreads.set(work, performance.now());
-  return work.finally(() => heldThreads.delete(work));
-}
-
-/**
- * Kills this process if one of its threads is blocked, since a normal exit would hang. Call it as
- * the last step.
- */
-export function dieIfBlocked(): void {
-  const isBlocked = [...heldThreads.values()].some(
-    (sinceMs) => performance.now() - sinceMs >= BLOCKED_MS,
-  );
-  if (isBlocked) process.kill(process.pid, 'SIGKILL');
 }
 
 /**

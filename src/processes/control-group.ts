@@ -120,4 +120,3 @@ export function foldersIn(folder: string): string[] {
     .filter((entry) => entry.isDirectory())
     .map((entry) => path.join(folder, entry.name));
 }
-

@@ -10,7 +10,6 @@
 // takes one request of the daemon, and `runner/command-run.ts`, which follows its command from the
 // start to the last byte of output.
 
-
 export { carriesCookie } from './attempt-cookie.ts';
 export { leftoverGroups, cgroupsProblem, leaveJobGroup } from './control-groups.ts';
 export { FrameSocket } from './frame-socket.ts';
@@ -20,12 +19,7 @@ export {
   type Launcher,
   type OtherMachines,
 } from './launcher-interface.ts';
-export {
-  isServerOfView,
-  type JobTree,
-  killTrees,
-  membersOf,
-} from './process-tree.ts';
+export { isServerOfView, type JobTree, killTrees, membersOf } from './process-tree.ts';
 export { lookUpCommand } from './program-search.ts';
 export type { RunHandlers, Runner, RunnerClient, RunRequest } from './runner-client.ts';
 export { startRunner } from './runner-start.ts';

@@ -2,7 +2,13 @@
 // view is not a `StartMode`: it wraps the command in programs that pass on the settings which their
 // own process was started with.
 import { cookieOf, JOB_VARIABLE } from './attempt-cookie.ts';
-import { failed, isNotStarted, lookUpCommand, type NotStarted, type Program } from './program-search.ts';
+import {
+  failed,
+  isNotStarted,
+  lookUpCommand,
+  type NotStarted,
+  type Program,
+} from './program-search.ts';
 import { droppedByShell, type JobId, wrapInShell } from '../util/index.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 

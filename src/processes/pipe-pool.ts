@@ -104,10 +104,14 @@ export class PipePool {
 async function makeBatch(recipe: Recipe): Promise<Pipe[]> {
   const options = recipe.shell === 'bash' ? ['--norc'] : [];
   const scriptArgs = [recipe.way, ...recipe.fds.map(String)];
-  const shell = spawn(recipe.shell, [...options, '-c', fillScript(MAKE_PIPES), 'sh', ...scriptArgs], {
-    stdio: ['pipe', 'pipe', 'ignore'],
-    timeout: BATCH_TIMEOUT_MS,
-  });
+  const shell = spawn(
+    recipe.shell,
+    [...options, '-c', fillScript(MAKE_PIPES), 'sh', ...scriptArgs],
+    {
+      stdio: ['pipe', 'pipe', 'ignore'],
+      timeout: BATCH_TIMEOUT_MS,
+    },
+  );
   try {
     await whenPipesMade(shell);
     const pipes = openEnds(recipe.fds.map((fd) => `/proc/${shell.pid}/fd/${fd}`));

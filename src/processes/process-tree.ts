@@ -23,8 +23,6 @@ export interface JobTree extends AttemptKey {
   readonly leaderPid: number | null;
 }
 
-
-
 /**
  * Finds a job's processes: those in the leader's process group or session, those that `isOurs`
  * recognises, those `known` from earlier (pid → start tag), and all descendants of these.
@@ -214,8 +212,6 @@ export class ProcessTree {
     tryOrWarn(this.#log, 'cannot signal a process', { job: this.#tree.job, target, signal }, kill);
   }
 }
-
-
 
 /**
  * Adds the rows of those `pids` that the table lacks, because it was read only for a range of pids.

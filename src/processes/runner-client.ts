@@ -190,7 +190,8 @@ export class RunnerClient {
    */
   run(request: RunRequest, handlers: RunHandlers): void {
     const name = attemptKey(request);
-    const reportNotRun = (message: string): void => endUnstarted(this.mux, request, handlers, message);
+    const reportNotRun = (message: string): void =>
+      endUnstarted(this.mux, request, handlers, message);
     if (this.#state !== 'alive') return reportNotRun(NOT_ALIVE);
     if (this.#open.has(attemptName(name))) return reportNotRun('this attempt is running already.');
 

@@ -148,7 +148,9 @@ type SuspendKey = 'stops' | 'is_read' | 'is_its_own';
  */
 export async function suspendKeyOf(leaderPid: number, device: string): Promise<SuspendKey> {
   const settings = await settingsOf(device);
-  return system.hasProc ? suspendKeyByProc(leaderPid, settings) : suspendKeyByPs(leaderPid, settings);
+  return system.hasProc
+    ? suspendKeyByProc(leaderPid, settings)
+    : suspendKeyByPs(leaderPid, settings);
 }
 
 async function suspendKeyByProc(leaderPid: number, settings: string): Promise<SuspendKey> {

@@ -134,7 +134,6 @@ function holdOpen({ pid, ptsName }: Terminal, log: Logger): number | null {
   return tryOrWarn(log, 'cannot hold a terminal', { pid }, open) ?? null;
 }
 
-
 /**
  * Types bytes at a terminal. The library's own `write` spins while the terminal is full, and goes
  * on after it was closed, when its descriptor may be that of another job's terminal or log.

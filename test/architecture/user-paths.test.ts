@@ -22,10 +22,10 @@ const MAY_TOUCH: Record<string, string> = {
     platform/descriptors processes/spawn processes/terminal processes/terminal-keys`,
   'the system, and the account that runs commands': `platform/process-table platform/system/* platform/run-program platform/machine/cgroup
     platform/machine/facts-file platform/machine/hardware platform/machine/listening-ports platform/machine/load
-    platform/machine/login-environment platform/machine/system-probe jobs/origin/sent-environment`,
+    platform/machine/login-environment platform/machine/exec-user platform/machine/system-probe jobs/origin/sent-environment`,
   'the package that runs': 'client/program-folder',
   'the current directory, for fronts only': 'platform/current-folder',
-  'any path, on other threads': 'platform/user-files',
+  'any path, on other threads': 'platform/file-calls',
 };
 /** These functions of the files above take any path, so only the named files may call them. */
 const LENT: Record<string, string> = {

@@ -3,10 +3,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { realpath } from 'node:fs/promises';
-import {
-  captureLoginEnvironment,
-  resolveExecUser,
-} from '../../platform/machine/login-environment.ts';
+import { resolveExecUser } from '../../platform/machine/exec-user.ts';
+import { captureLoginEnvironment } from '../../platform/machine/login-environment.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { cgroupsProblem } from '../../processes/control-groups.ts';
 import { PathViews } from '../../processes/views/path-views.ts';

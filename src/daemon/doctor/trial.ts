@@ -12,7 +12,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
-import { resolveExecUser } from '../../platform/machine/login-environment.ts';
+import { resolveExecUser } from '../../platform/machine/exec-user.ts';
 import { formatDuration, messageOf, type NodeId } from '../../util/index.ts';
 import { pause, waitUpTo } from '../../platform/pause.ts';
 import type { Check, DoctorReport } from '../../protocol/doctor.ts';

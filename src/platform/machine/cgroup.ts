@@ -64,9 +64,9 @@ const cpuLimitV1 = (dir: string, accountingDir: string | undefined): Limit => ({
 function memoryLimit(dir: string, limitFile: string, usageFile: string, cacheField: string): Limit {
   const used = (): number | null => {
     const usage = numberIn(readText(dir, usageFile));
-    return usage === null
-      ? null
-      : Math.max(0, usage - (fieldOf(readText(dir, 'memory.stat'), cacheField) ?? 0));
+    if (usage === null) return null;
+    const cache = fieldOf(readText(dir, 'memory.stat'), cacheField) ?? 0;
+    return Math.max(0, usage - cache);
   };
   return { limit: Number(readText(dir, limitFile)), used };
 }
@@ -77,10 +77,10 @@ function memoryLimit(dir: string, limitFile: string, usageFile: string, cacheFie
  */
 function groupDirectories(root: string, controller: string): string[] {
   const mount = mountOf(readText(root, 'proc/self/mountinfo'), controller);
+  // Each line reads `id:controllers:path`.
   const lines = [...readText(root, 'proc/self/cgroup').matchAll(/^\d+:([^:\n]*):(.*)$/gm)];
-  const own = lines.find(([, controllers = '']) =>
-    controllers.split(',').includes(controller),
-  )?.[2];
+  const [, , own] =
+    lines.find(([, controllers = '']) => controllers.split(',').includes(controller)) ?? [];
   if (mount === null || own === undefined) return [];
   const below = relative(mount.root, own);
   // In a container without its own cgroup namespace, the path lies outside of the mount. Then the
@@ -99,11 +99,11 @@ function mountOf(
     const [mount = '', superBlock = ''] = line.split(' - ');
     const [type, , options = ''] = superBlock.split(' ');
     const [, , , root, point] = mount.split(' ');
-    const isIt =
+    const hasController =
       controller === ''
         ? type === 'cgroup2'
         : type === 'cgroup' && options.split(',').includes(controller);
-    if (isIt && root !== undefined && point !== undefined) return { point, root };
+    if (hasController && root !== undefined && point !== undefined) return { point, root };
   }
   return null;
 }

@@ -36,31 +36,29 @@ export async function detectGpus(options: HardwareOptions): Promise<readonly str
 }
 
 async function nvidiaGpus(options: HardwareOptions): Promise<readonly string[]> {
+  const { root, nvidiaSmi, env, timeoutMs = PROBE_TIMEOUT_MS } = options;
+
   // Containers see the host's /proc/driver/nvidia. Only a device file shows that they may use the
   // GPU.
-  const hasDevice = (await namesIn(join(options.root, 'dev'))).some((name) =>
-    /^nvidia\d+$/.test(name),
-  );
-  if (hasDevice) {
-    const folder = join(options.root, 'proc/driver/nvidia/gpus');
-    const names: string[] = [];
-    for (const bus of (await namesIn(folder)).slice(0, GPUS_MAX)) {
-      const model = /^Model:\s*(.+)$/m.exec(
-        (await textOf(join(folder, bus, 'information'))) ?? '',
-      )?.[1];
-      if (model !== undefined) names.push(model);
-    }
-    if (names.length > 0) return names;
-  }
-  if (options.nvidiaSmi === null) return hasDevice ? ['NVIDIA GPU'] : [];
-  const { nvidiaSmi: file, env, timeoutMs = PROBE_TIMEOUT_MS } = options;
-  const names = await outputOf({
-    file,
-    args: ['--query-gpu=name', '--format=csv,noheader'],
-    env,
-    timeoutMs,
-  });
+  const hasDevice = (await namesIn(join(root, 'dev'))).some((name) => /^nvidia\d+$/.test(name));
+  const ofDriver = hasDevice ? await modelsOfNvidiaDriver(root) : [];
+  if (ofDriver.length > 0) return ofDriver;
+  if (nvidiaSmi === null) return hasDevice ? ['NVIDIA GPU'] : [];
+
+  const args = ['--query-gpu=name', '--format=csv,noheader'];
+  const names = await outputOf({ file: nvidiaSmi, args, env, timeoutMs });
   return (names ?? '').split('\n').filter((line) => line.trim() !== '');
+}
+
+async function modelsOfNvidiaDriver(root: string): Promise<string[]> {
+  const folder = join(root, 'proc/driver/nvidia/gpus');
+  const models: string[] = [];
+  for (const bus of (await namesIn(folder)).slice(0, GPUS_MAX)) {
+    const information = (await textOf(join(folder, bus, 'information'))) ?? '';
+    const model = /^Model:\s*(.+)$/m.exec(information)?.[1];
+    if (model !== undefined) models.push(model);
+  }
+  return models;
 }
 
 async function mayHaveGraphics(options: HardwareOptions): Promise<boolean> {

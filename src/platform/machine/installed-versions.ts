@@ -56,6 +56,14 @@ const INSTALLED_MAX = 48;
 const VERSION_CHARS_MAX = 24;
 const JOBS_MAX = 4096;
 
+/** A folder in which a manager may have installed a version of a tool. */
+interface VersionFolder {
+  readonly tool: string;
+  readonly folder: string;
+  /** The folder's own name, which mostly has the version in it. */
+  readonly name: string;
+}
+
 interface Installed {
   readonly version: string;
   /**
@@ -73,10 +81,11 @@ interface Installed {
 export class InstalledVersions {
   readonly #env: Environment;
   readonly #home: string;
-  readonly #ask: (name: string, path: string) => Promise<string>;
+  readonly #askVersion: (name: string, path: string) => Promise<string>;
   readonly #completePath: (path: string) => string;
   readonly #chosen = new RecentMap<JobId, readonly string[]>(JOBS_MAX);
   #installed: ReadonlyMap<string, Installed> = new Map();
+  /** The folders that the last probe has seen, as one text. */
   #listed: string | null = null;
 
   /**
@@ -86,12 +95,12 @@ export class InstalledVersions {
   constructor(
     env: Environment,
     home: string,
-    ask: (name: string, path: string) => Promise<string>,
+    askVersion: (name: string, path: string) => Promise<string>,
     completePath = (path: string): string => path,
   ) {
     this.#env = env;
     this.#home = home;
-    this.#ask = ask;
+    this.#askVersion = askVersion;
     this.#completePath = completePath;
   }
 
@@ -111,15 +120,21 @@ export class InstalledVersions {
     const listed = folders.map(({ folder }) => folder).join('\n');
     if (listed === this.#listed) return false;
     this.#listed = listed;
-    const installed = new Map<string, Installed>();
-    for (const { tool, folder, name } of folders.slice(0, FOLDERS_MAX)) {
-      const found = await this.#installedIn(tool, folder, name);
-      const key = installedName(tool, found?.version ?? '');
-      if (found !== null && !installed.has(key) && installed.size < INSTALLED_MAX)
-        installed.set(key, found);
-    }
-    this.#installed = installed;
+
+    this.#installed = await this.#installedAmong(folders.slice(0, FOLDERS_MAX));
     return true;
+  }
+
+  /** Of two folders with the same version of a tool, the first counts. */
+  async #installedAmong(folders: readonly VersionFolder[]): Promise<Map<string, Installed>> {
+    const installed = new Map<string, Installed>();
+    for (const candidate of folders) {
+      const found = await this.#installedIn(candidate);
+      if (found === null) continue;
+      const key = installedName(candidate.tool, found.version);
+      if (!installed.has(key) && installed.size < INSTALLED_MAX) installed.set(key, found);
+    }
+    return installed;
   }
 
   /**
@@ -149,48 +164,40 @@ export class InstalledVersions {
    */
   loginFor<T extends { readonly env: Environment }>(job: JobId, login: T): T {
     const chosen = this.chosenFor(job).flatMap((name) => this.#installed.get(name) ?? []);
-    const usual = login.env['PATH'] ?? '';
-    const PATH = [
-      ...chosen.flatMap(({ programs }) => programs ?? []),
-      this.#completePath(usual),
-    ].join(':');
-    if (chosen.length === 0 && PATH === usual) return login;
+    const loginPath = login.env['PATH'] ?? '';
+    const chosenFolders = chosen.flatMap(({ programs }) => programs ?? []);
+    const PATH = [...chosenFolders, this.#completePath(loginPath)].join(':');
+    if (chosen.length === 0 && PATH === loginPath) return login;
+
     const variables = Object.fromEntries(chosen.flatMap((one) => Object.entries(one.variables)));
     return { ...login, env: { ...login.env, ...variables, PATH } };
   }
 
-  async #foldersOf({ variable, usual, versions, tool }: Manager) {
-    const data = usual.replace(/^\.local\/share/, (share) => this.#env['XDG_DATA_HOME'] || share);
-    const installsFolder = join(
-      this.#env[variable] || (data.startsWith('/') ? data : join(this.#home, data)),
-      versions,
+  async #foldersOf(manager: Manager): Promise<VersionFolder[]> {
+    const installs = join(this.#homeOf(manager), manager.versions);
+    if (manager.tool !== undefined) return versionFoldersIn(installs, manager.tool);
+
+    const lists = (await namesIn(installs)).map((plugin) =>
+      versionFoldersIn(join(installs, plugin), familyOfPlugin(plugin)),
     );
-    const parents =
-      tool === undefined
-        ? (await namesIn(installsFolder)).map((plugin) => ({
-            tool: familyOfPlugin(plugin),
-            folder: join(installsFolder, plugin),
-          }))
-        : [{ tool, folder: installsFolder }];
-    const lists = parents
-      .filter((parent) => KNOWN_TOOLS.has(parent.tool))
-      .map(async (parent) =>
-        (await namesIn(parent.folder)).map((name) => ({
-          tool: parent.tool,
-          folder: join(parent.folder, name),
-          name,
-        })),
-      );
     return (await Promise.all(lists)).flat();
   }
 
+  #homeOf({ variable, usual }: Manager): string {
+    const named = this.#env[variable];
+    if (named) return named;
+
+    const folder = usual.replace(/^\.local\/share/, (share) => this.#env['XDG_DATA_HOME'] || share);
+    return folder.startsWith('/') ? folder : join(this.#home, folder);
+  }
+
   /** Null if the folder has no such program, or if its version can't be learnt. */
-  async #installedIn(tool: string, folder: string, name: string): Promise<Installed | null> {
+  async #installedIn({ tool, folder, name }: VersionFolder): Promise<Installed | null> {
     const path = PROGRAM_FOLDERS.map((below) => join(folder, below)).join(':');
     for (const program of MANAGED_TOOLS.get(tool) ?? [tool]) {
       const file = await findExecutable(program, path);
       if (file === null) continue;
-      const version = WHOLE_VERSION.exec(name)?.[1] ?? (await this.#ask(program, file));
+      const version = WHOLE_VERSION.exec(name)?.[1] ?? (await this.#askVersion(program, file));
       if (version === '' || version.length > VERSION_CHARS_MAX) return null;
       // Select the toolchain by variable: a `cargo` ahead of rustup's in the PATH would reject
       // `cargo +nightly`.
@@ -212,6 +219,11 @@ export class InstalledVersions {
     const [one, other] = await Promise.all([statOf(cargo), statOf(join(dirname(cargo), 'rustup'))]);
     return one !== null && one.ino === other?.ino;
   }
+}
+
+async function versionFoldersIn(parent: string, tool: string): Promise<VersionFolder[]> {
+  if (!KNOWN_TOOLS.has(tool)) return [];
+  return (await namesIn(parent)).map((name) => ({ tool, folder: join(parent, name), name }));
 }
 
 const namesIn = async (folder: string): Promise<string[]> =>

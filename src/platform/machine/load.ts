@@ -6,8 +6,6 @@ import type { MeasuredLoad } from './machine-interface.ts';
 import { type CgroupLimits, findCgroupLimits, readText } from './cgroup.ts';
 import { KIB } from '../../util/index.ts';
 
-export type LoadSampler = ReturnType<typeof createLoadSampler>;
-
 export interface LoadSamplerOptions {
   readonly hasProc: boolean;
   readonly root: string;
@@ -25,80 +23,136 @@ export interface LoadSamplerOptions {
  */
 const INTERVAL_MS_MIN = 200;
 
-interface CpuTimes {
-  readonly atMs: number;
-  /** In ticks or milliseconds. Only their ratio is used. */
+/** Counters of processor time, in ticks or milliseconds. Only their ratio is used. */
+interface BusyTime {
   readonly busy: number;
   readonly total: number;
+}
+
+interface CpuTimes extends BusyTime {
+  readonly atMs: number;
   readonly groupNanoseconds: number | null;
 }
 
-/**
- * `sample` measures CPU use since the last call, memory, and CPU pressure. Cgroup limits count for
- * the first two.
- */
-export function createLoadSampler(options: LoadSamplerOptions) {
-  const linux = options.hasProc;
-  const proc = join(options.root, 'proc');
-  let limits: CgroupLimits = {};
-  let allowed: ReadonlySet<number> | null = null;
-  let machineCores = 1;
-  let machineBytes = 0;
-  let cpuPercent: number | null = null;
+/** The size of the machine, and what this process may use of it. */
+interface Capacity {
+  readonly machineCores: number;
+  readonly machineBytes: number;
+  /** The numbers of the cores that affinity and cpusets allow; null if they are unknown. */
+  readonly allowedCores: ReadonlySet<number> | null;
+  readonly limits: CgroupLimits;
+}
 
-  const refreshLimits = (): void => {
-    machineCores = Math.max(1, cpus().length);
-    machineBytes = machineMemory(linux, proc).total;
-    if (!linux) return;
-    limits = findCgroupLimits(options.root);
-    allowed = allowedCoresIn(readText(proc, 'self/status'));
-    machineCores = countCores(readText(proc, 'stat')) || machineCores;
+/** Where the sampler gets its numbers. */
+interface Counters {
+  capacity(): Capacity;
+  busyTime(allowedCores: Capacity['allowedCores']): BusyTime;
+  loadAverage(): number;
+  memory(): MachineMemory;
+  cpuPressure(): number | null;
+}
+
+function countersOfProc(root: string): Counters {
+  const read = (name: string): string => readText(join(root, 'proc'), name);
+  return {
+    capacity: () => ({
+      machineCores: countCores(read('stat')) || coresByNode(),
+      machineBytes: memoryIn(read('meminfo')).total,
+      allowedCores: allowedCoresIn(read('self/status')),
+      limits: findCgroupLimits(root),
+    }),
+    busyTime: (allowedCores) => procTimes(read('stat'), allowedCores),
+    loadAverage: () => Number.parseFloat(read('loadavg')) || 0,
+    memory: () => memoryIn(read('meminfo')),
+    cpuPressure: () => pressureIn(read('pressure/cpu')),
   };
-  /**
-   * Cores that this process may use, by affinity and quota. With a quota, this may be a fraction.
-   */
-  const cores = (): number =>
-    Math.min(allowed?.size ?? machineCores, limits.cpu?.limit ?? Infinity);
-  const readTimes = (): CpuTimes => ({
-    atMs: options.nowMs(),
-    ...(linux ? procTimes(readText(proc, 'stat'), allowed) : timesOfAllCores()),
-    groupNanoseconds: limits.cpu?.used() ?? null,
-  });
-  const load1m = (): number => {
-    const whole = linux ? Number.parseFloat(readText(proc, 'loadavg')) || 0 : (loadavg()[0] ?? 0);
+}
+
+const COUNTERS_OF_NODE: Counters = {
+  capacity: () => ({
+    machineCores: coresByNode(),
+    machineBytes: totalmem(),
+    allowedCores: null,
+    limits: {},
+  }),
+  busyTime: timesOfAllCores,
+  loadAverage: () => loadavg()[0] ?? 0,
+  memory: () => ({ total: totalmem(), available: freemem() }),
+  cpuPressure: () => null,
+};
+
+const coresByNode = (): number => Math.max(1, cpus().length);
+
+/** Measures the use of processor and memory, for which cgroup limits count, and CPU pressure. */
+export class LoadSampler {
+  readonly #options: LoadSamplerOptions;
+  readonly #counters: Counters;
+  #capacity: Capacity;
+  #lastTimes: CpuTimes;
+  #lastCpuPercent: number | null = null;
+
+  constructor(options: LoadSamplerOptions) {
+    this.#options = options;
+    this.#counters = options.hasProc ? countersOfProc(options.root) : COUNTERS_OF_NODE;
+    this.#capacity = this.#counters.capacity();
+    this.#lastTimes = this.#readTimes();
+  }
+
+  refreshLimits(): void {
+    this.#capacity = this.#counters.capacity();
+  }
+
+  /** Cores that this process may use, by affinity and quota. With a quota, this may be a fraction. */
+  cores(): number {
+    const { allowedCores, machineCores, limits } = this.#capacity;
+    return Math.min(allowedCores?.size ?? machineCores, limits.cpu?.limit ?? Infinity);
+  }
+
+  memoryBytes(): number {
+    const { machineBytes, limits } = this.#capacity;
+    return Math.min(machineBytes, limits.memory?.limit ?? Infinity);
+  }
+
+  /** The processor's use is that since the last call. */
+  sample(): MeasuredLoad {
+    const { machineCores, limits } = this.#capacity;
     // The kernel counts the whole machine. This node gets the same share of the load as of the
     // cores.
-    return round(whole * (cores() / machineCores), 2);
-  };
-  const measureCpu = (load: number): number => {
-    if (options.nowMs() - previous.atMs >= INTERVAL_MS_MIN) {
-      const current = readTimes();
-      cpuPercent = busyPercent(previous, current, limits.cpu?.limit) ?? cpuPercent;
-      previous = current;
-    }
-    return cpuPercent ?? Math.min(100, (load / cores()) * 100);
-  };
+    const load = round(this.#counters.loadAverage() * (this.cores() / machineCores), 2);
 
-  refreshLimits();
-  let previous = readTimes();
-  return {
-    refreshLimits,
-    cores,
-    memoryBytes: (): number => Math.min(machineBytes, limits.memory?.limit ?? Infinity),
-    sample(): MeasuredLoad {
-      const load = load1m();
-      const { availableBytes = null, isShort = null } = options.memory() ?? {};
-      const memory = measureMemory(machineMemory(linux, proc), limits.memory, availableBytes);
-      return {
-        cpu_percent: round(measureCpu(load), 1),
-        memory_percent: round(memory.percent, 1),
-        memory_available_bytes: memory.availableBytes,
-        load_1m: load,
-        psi_cpu_some_avg10: linux ? pressureIn(readText(proc, 'pressure/cpu')) : null,
-        ...(isShort === null ? {} : { isMemoryShort: isShort }),
-      };
-    },
-  };
+    const { availableBytes = null, isShort = null } = this.#options.memory() ?? {};
+    const memory = measureMemory(this.#counters.memory(), limits.memory, availableBytes);
+
+    const cpuPercent = this.#measureCpu() ?? Math.min(100, (load / this.cores()) * 100);
+    return {
+      cpu_percent: round(cpuPercent, 1),
+      memory_percent: round(memory.percent, 1),
+      memory_available_bytes: memory.availableBytes,
+      load_1m: load,
+      psi_cpu_some_avg10: this.#counters.cpuPressure(),
+      ...(isShort === null ? {} : { isMemoryShort: isShort }),
+    };
+  }
+
+  /** Null until two readings of the counters differ. */
+  #measureCpu(): number | null {
+    if (this.#options.nowMs() - this.#lastTimes.atMs >= INTERVAL_MS_MIN) {
+      const times = this.#readTimes();
+      const percent = busyPercent(this.#lastTimes, times, this.#capacity.limits.cpu?.limit);
+      this.#lastCpuPercent = percent ?? this.#lastCpuPercent;
+      this.#lastTimes = times;
+    }
+    return this.#lastCpuPercent;
+  }
+
+  #readTimes(): CpuTimes {
+    const { allowedCores, limits } = this.#capacity;
+    return {
+      atMs: this.#options.nowMs(),
+      ...this.#counters.busyTime(allowedCores),
+      groupNanoseconds: limits.cpu?.used() ?? null,
+    };
+  }
 }
 
 /**
@@ -112,18 +166,17 @@ function busyPercent(
 ): number | null {
   const total = after.total - before.total;
   if (total <= 0) return null;
-  const machine = ((after.busy - before.busy) / total) * 100;
-  let group = 0;
-  if (
-    quotaCores !== undefined &&
-    before.groupNanoseconds !== null &&
-    after.groupNanoseconds !== null
-  ) {
-    const grantedNanoseconds = (after.atMs - before.atMs) * 1e6 * quotaCores;
-    group = ((after.groupNanoseconds - before.groupNanoseconds) / grantedNanoseconds) * 100;
-  }
+
+  const ofCores = ((after.busy - before.busy) / total) * 100;
+  const ofQuota = quotaCores === undefined ? 0 : percentOfQuota(before, after, quotaCores);
   // Counters go back when a core goes offline.
-  return Math.min(100, Math.max(0, machine, group));
+  return Math.min(100, Math.max(0, ofCores, ofQuota));
+}
+
+function percentOfQuota(before: CpuTimes, after: CpuTimes, quotaCores: number): number {
+  if (before.groupNanoseconds === null || after.groupNanoseconds === null) return 0;
+  const grantedNanoseconds = (after.atMs - before.atMs) * 1e6 * quotaCores;
+  return ((after.groupNanoseconds - before.groupNanoseconds) / grantedNanoseconds) * 100;
 }
 
 type MachineMemory = Readonly<Record<'total' | 'available', number>>;
@@ -147,10 +200,9 @@ function measureMemory(
   return { percent: Math.min(100, Math.max(0, percent)), availableBytes: available };
 }
 
-function machineMemory(linux: boolean, proc: string): MachineMemory {
-  const text = linux ? readText(proc, 'meminfo') : '';
+function memoryIn(meminfo: string): MachineMemory {
   const bytesOf = (name: string): number | null => {
-    const kib = new RegExp(`^${name}:\\s*(\\d+)`, 'm').exec(text)?.[1];
+    const kib = new RegExp(`^${name}:\\s*(\\d+)`, 'm').exec(meminfo)?.[1];
     return kib === undefined ? null : Number(kib) * KIB;
   };
   return {
@@ -163,10 +215,7 @@ function machineMemory(linux: boolean, proc: string): MachineMemory {
  * Clock ticks of the allowed cores (null: all). proc(5): user nice system idle iowait irq softirq
  * steal, guests.
  */
-function procTimes(
-  stat: string,
-  allowed: ReadonlySet<number> | null,
-): { busy: number; total: number } {
+function procTimes(stat: string, allowed: ReadonlySet<number> | null): BusyTime {
   let busy = 0;
   let total = 0;
   const wholeMachine = allowed === null || allowed.size >= countCores(stat);
@@ -177,17 +226,19 @@ function procTimes(
       ? label === 'cpu'
       : label !== 'cpu' && allowed.has(Number(label.slice(3)));
     if (!wanted) continue;
+
     const ticks = fields.slice(0, 8).map(Number);
+    const [, , , idle = 0, waitingForDisk = 0] = ticks;
     const sum = ticks.reduce((a, b) => a + b, 0);
     total += sum;
-    busy += sum - (ticks[3] ?? 0) - (ticks[4] ?? 0);
+    busy += sum - idle - waitingForDisk;
   }
   return { busy, total };
 }
 
 const countCores = (stat: string): number => stat.match(/^cpu\d+ /gm)?.length ?? 0;
 
-function timesOfAllCores(): { busy: number; total: number } {
+function timesOfAllCores(): BusyTime {
   const all = cpus().map(({ times }) => times);
   const busy = all.reduce((sum, { user, nice, sys, irq }) => sum + user + nice + sys + irq, 0);
   return { busy, total: all.reduce((sum, { idle }) => sum + idle, busy) };

@@ -14,7 +14,7 @@ import {
 } from '../../protocol/facts.ts';
 import { type FactsFile, openFactsFile, overrideFacts, overrideLoad } from './facts-file.ts';
 import { detectGpus } from './hardware.ts';
-import { createLoadSampler } from './load.ts';
+import { LoadSampler } from './load.ts';
 import { KNOWN_TOOLS } from './version-questions.ts';
 import { findExecutable, pathStamp, scanTools } from './path-scan.ts';
 import { isShim, type ToolCaller, ToolVersions } from './tool-versions.ts';
@@ -26,6 +26,7 @@ import { nowMs } from '../machine-loop.ts';
 const START_WAIT_MS = 2000;
 const FACTS_FILE_POLL_MS = 1000;
 const PROBE_INTERVAL_MS = 60_000;
+/** Once in so many probes, GPUs and the versions of all tools are detected anew. */
 const FULL_PROBE_EVERY = 60;
 const RETRIES_MAX = 3;
 /** A probe of the version managers' folders is reused for jobs that come within this time. */
@@ -62,7 +63,7 @@ export class MachineProbe {
   readonly #laterFolders: LaterFolders;
   readonly #factsFile: FactsFile | null;
   readonly #versions;
-  readonly #sampler = createLoadSampler({
+  readonly #sampler = new LoadSampler({
     hasProc: system.hasProc,
     root: '/',
     nowMs,
@@ -76,12 +77,13 @@ export class MachineProbe {
   #tools: Record<string, string> = {};
   #gpus: readonly string[] = [];
   #onBattery = false;
+  /** The PATH's stamp at the last scan; null before the first, and '' to have the scan repeated. */
   #pathStamp: string | null = null;
-  #probes = 0;
+  #probeCount = 0;
   #managersSeenMs = Number.NEGATIVE_INFINITY;
-  #retries = 0;
-  #probing = false;
-  #reported = '';
+  #incompleteScans = 0;
+  #isProbing = false;
+  #reportedFactsJson = '';
   #firstProbe: Promise<void> = Promise.resolve();
   #onFacts: (facts: DetectedFacts) => void = () => undefined;
 
@@ -119,7 +121,7 @@ export class MachineProbe {
     await waitUpTo(this.#firstProbe, START_WAIT_MS);
     this.#onFacts = onFacts;
     const facts = this.facts();
-    this.#reported = JSON.stringify(facts);
+    this.#reportedFactsJson = JSON.stringify(facts);
     this.#every(PROBE_INTERVAL_MS, () => this.#detect());
     if (this.#factsFile !== null) this.#every(FACTS_FILE_POLL_MS, () => this.#pollFactsFile());
     return facts;
@@ -188,26 +190,47 @@ export class MachineProbe {
   ): Promise<ReadonlyMap<string, CalledTool>> {
     const found = new Map<string, CalledTool>();
     if (names.length === 0) return found;
-    const { tools, overridden } = this.facts();
+
+    const facts = this.facts();
     for (const name of new Set(names)) {
-      const usual = await findExecutable(name, this.#path);
-      // If jobs run as another user, they get that user's login environment, whatever the caller's
-      // PATH is.
-      const path =
-        this.#options.user === null
-          ? await findExecutable(name, caller.env['PATH'] ?? this.#path)
-          : usual;
-      if ((await isSameFile(path, usual)) && (path === null || overridden || !isShim(path))) {
-        if (!(await this.hasTool(name))) continue;
-        // The facts lack a tool that was installed since the last scan.
-        const version =
-          tools[name] ?? (path === null ? '' : await this.#versions.versionFor(name, path, caller));
-        found.set(name, { path, version });
-      } else if (path !== null) {
-        found.set(name, { path, version: await this.#versions.versionFor(name, path, caller) });
-      }
+      const tool = await this.#toolOf(name, caller, facts);
+      if (tool !== null) found.set(name, tool);
     }
     return found;
+  }
+
+  async #toolOf(
+    name: string,
+    caller: ToolCaller,
+    facts: DetectedFacts,
+  ): Promise<CalledTool | null> {
+    const nodesPath = await findExecutable(name, this.#path);
+    // If jobs run as another user, they get that user's login environment, whatever the caller's
+    // PATH is.
+    const path =
+      this.#options.user === null
+        ? await findExecutable(name, caller.env['PATH'] ?? this.#path)
+        : nodesPath;
+
+    const dependsOnCaller = path !== null && isShim(path) && !facts.overridden;
+    const factsApply = (await isSameFile(path, nodesPath)) && !dependsOnCaller;
+    if (factsApply) return this.#toolByFacts(name, path, caller, facts);
+    if (path === null) return null;
+    return { path, version: await this.#versions.versionFor(name, path, caller) };
+  }
+
+  async #toolByFacts(
+    name: string,
+    path: string | null,
+    caller: ToolCaller,
+    { tools }: DetectedFacts,
+  ): Promise<CalledTool | null> {
+    if (!(await this.hasTool(name))) return null;
+    const version = tools[name];
+    if (version !== undefined || path === null) return { path, version: version ?? '' };
+
+    // The facts lack a tool that was installed since the last scan.
+    return { path, version: await this.#versions.versionFor(name, path, caller) };
   }
 
   stop(): void {
@@ -248,11 +271,11 @@ export class MachineProbe {
    * overlap.
    */
   async #detect(): Promise<void> {
-    if (this.#probing) return;
-    this.#probing = true;
+    if (this.#isProbing) return;
+    this.#isProbing = true;
     try {
-      const full = this.#probes % FULL_PROBE_EVERY === 0;
-      this.#probes += 1;
+      const full = this.#probeCount % FULL_PROBE_EVERY === 0;
+      this.#probeCount += 1;
       if (full) this.#forgetTools();
       this.#sampler.refreshLimits();
       this.managers.forget();
@@ -264,7 +287,7 @@ export class MachineProbe {
       ]);
       this.#reportChangedFacts();
     } finally {
-      this.#probing = false;
+      this.#isProbing = false;
     }
   }
 
@@ -286,22 +309,24 @@ export class MachineProbe {
     // programs.
     if (this.#factsFile?.current().tools !== undefined) return;
     if (stamp === this.#pathStamp) return;
+
     const stubs = await system.stubs();
-    const found = new Map(
-      [...(await scanTools(this.#path))].filter(([, path]) => !stubs.has(path)),
-    );
+    const scanned = await scanTools(this.#path);
+    const found = new Map([...scanned].filter(([, path]) => !stubs.has(path)));
+
     const tools: Record<string, string> = {};
     for (const name of [...found.keys()].sort()) tools[name] = this.#tools[name] ?? '';
     // Tools are usable at once, even before their versions are known.
     this.#tools = tools;
     this.#pathStamp = stamp;
+
     const complete = await this.#versions.detectAll(
       found,
       (name, version) => (tools[name] = version),
     );
-    this.#retries = complete ? 0 : this.#retries + 1;
+    this.#incompleteScans = complete ? 0 : this.#incompleteScans + 1;
     // Tries again in a minute, but not endlessly, since the tool may always hang.
-    if (!complete && this.#retries <= RETRIES_MAX) this.#pathStamp = '';
+    if (!complete && this.#incompleteScans <= RETRIES_MAX) this.#pathStamp = '';
   }
 
   async #detectInstalled(): Promise<void> {
@@ -337,8 +362,8 @@ export class MachineProbe {
   #reportChangedFacts(): void {
     const facts = this.facts();
     const text = JSON.stringify(facts);
-    if (text === this.#reported) return;
-    this.#reported = text;
+    if (text === this.#reportedFactsJson) return;
+    this.#reportedFactsJson = text;
     this.#onFacts(facts);
   }
 }

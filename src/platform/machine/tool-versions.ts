@@ -63,19 +63,16 @@ export class ToolVersions {
    */
   async versionFor(name: string, path: string, { env, cwd, pins }: ToolCaller): Promise<string> {
     const own = this.#options;
+    const PATH = env['PATH'] ?? own.env['PATH'] ?? '';
+    const ask = async (where: ToolVersionsOptions, dependsOn: unknown): Promise<string> =>
+      (await whenThere(this.#versionOf(name, path, where, dependsOn), NO_ACCESS)) ?? '';
+    if (!isShim(path)) return ask({ ...own, env: { ...own.env, PATH } }, []);
+
     // Only settings of version managers are taken from the caller's environment, since others may
     // be secrets.
-    const settings = Object.entries(env).filter(
-      ([variable]) => isShim(path) && MANAGER_VARIABLE.test(variable),
-    );
-    const asked = {
-      ...own.env,
-      ...Object.fromEntries(settings),
-      PATH: env['PATH'] ?? own.env['PATH'] ?? '',
-    };
-    const where = { ...own, env: asked, cwd: isShim(path) ? cwd : own.cwd };
-    const dependsOn = isShim(path) ? [cwd, pins, settings] : [];
-    return (await whenThere(this.#versionOf(name, path, where, dependsOn), NO_ACCESS)) ?? '';
+    const settings = Object.entries(env).filter(([variable]) => MANAGER_VARIABLE.test(variable));
+    const withSettings = { ...own.env, ...Object.fromEntries(settings), PATH };
+    return ask({ ...own, env: withSettings, cwd }, [cwd, pins, settings]);
   }
 
   /**

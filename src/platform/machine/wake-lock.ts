@@ -56,26 +56,31 @@ export class WakeLock {
       stdio: ['pipe', 'ignore', 'pipe'],
     });
     this.#child = child;
+
     let errorText = '';
-    const ended = (why: string): void => {
-      if (this.#child !== child) return;
-      this.#child = null;
-      if (this.#notBeforeMs === Number.NEGATIVE_INFINITY)
-        this.#options.log.warn('this machine may fall asleep while it runs jobs of other nodes', {
-          program,
-          why,
-        });
-      this.#notBeforeMs = this.#nowMs() + RETRY_MS;
+    child.stderr.on('data', (chunk: Buffer) => {
+      errorText = `${errorText}${chunk}`.slice(0, REASON_CHARS_MAX);
+    });
+
+    const onEnded = (why: string): void => {
+      if (this.#child === child) this.#onFailure(program, why);
     };
-    child.stderr.on(
-      'data',
-      (chunk: Buffer) => (errorText = `${errorText}${chunk}`.slice(0, REASON_CHARS_MAX)),
-    );
-    child.stdin.on('error', (error) => ended(messageOf(error)));
-    child.once('error', (error) => ended(messageOf(error)));
+    child.stdin.on('error', (error) => onEnded(messageOf(error)));
+    child.once('error', (error) => onEnded(messageOf(error)));
     child.once('close', (code, signal) =>
-      ended(errorText.trim() || `it ended with ${code ?? signal}`),
+      onEnded(errorText.trim() || `it ended with ${code ?? signal}`),
     );
     child.unref();
+  }
+
+  #onFailure(program: string, why: string): void {
+    this.#child = null;
+    const isFirstFailure = this.#notBeforeMs === Number.NEGATIVE_INFINITY;
+    if (isFirstFailure)
+      this.#options.log.warn('this machine may fall asleep while it runs jobs of other nodes', {
+        program,
+        why,
+      });
+    this.#notBeforeMs = this.#nowMs() + RETRY_MS;
   }
 }

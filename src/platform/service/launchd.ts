@@ -128,7 +128,7 @@ function xmlOf(value: Value, indent: string): string {
     return `${indent}<array>\n${items}${indent}</array>\n`;
   }
   const entries = Object.entries(value).map(
-    ([key, part]) => `${inner}<key>${escaped(key)}</key>\n${xmlOf(part, inner)}`,
+    ([key, child]) => `${inner}<key>${escaped(key)}</key>\n${xmlOf(child, inner)}`,
   );
   return `${indent}<dict>\n${entries.join('')}${indent}</dict>\n`;
 }

@@ -13,6 +13,17 @@ import {
   reasonOf,
 } from './service-host.ts';
 
+/** What differs between a service of the user and one of the whole machine. */
+const BY_SCOPE = {
+  user: { editOption: '--user ', unitLines: [], serviceLines: [], wantedBy: 'default.target' },
+  system: {
+    editOption: '',
+    unitLines: ['Wants=network-online.target', 'After=network-online.target'],
+    serviceLines: ['User=root'],
+    wantedBy: 'multi-user.target',
+  },
+} as const;
+
 /** The place for units of administrators, or of the user (systemd.unit(5)). */
 function unitFile(name: string, scope: ServiceScope): string {
   const own = process.env['XDG_CONFIG_HOME'] || join(homedir(), '.config');
@@ -50,14 +61,11 @@ export class Systemd implements ServiceHost {
 
   /** systemd enables a service by a link in this folder. */
   get deepestFolder(): string {
-    return join(
-      dirname(this.file),
-      this.#scope === 'user' ? 'default.target.wants' : 'multi-user.target.wants',
-    );
+    return join(dirname(this.file), `${BY_SCOPE[this.#scope].wantedBy}.wants`);
   }
 
   get editCommand(): string {
-    return `systemctl ${this.#scope === 'user' ? '--user ' : ''}edit ${this.#unit}`;
+    return `systemctl ${BY_SCOPE[this.#scope].editOption}edit ${this.#unit}`;
   }
 
   textOf(command: ServiceCommand): string {
@@ -153,32 +161,38 @@ export function systemdUnit(
   scope: ServiceScope,
   name: string,
 ): string {
-  const isSystem = scope === 'system';
-  const edit = isSystem ? `systemctl edit ${name}` : `systemctl --user edit ${name}`;
-  return `# Written by \`meshwork service install\`, and again at upgrades. \`${edit}\` keeps changes of yours apart from it.
-[Unit]
-Description=meshwork node in ${escaped(home)}
-${isSystem ? 'Wants=network-online.target\nAfter=network-online.target\n' : ''}# An address that the node listens on may come late. A node that can never start is given up after some minutes.
-StartLimitIntervalSec=300
-StartLimitBurst=50
+  const { editOption, unitLines, serviceLines, wantedBy } = BY_SCOPE[scope];
+  const variables = Object.entries(env).map(
+    ([key, value]) => `Environment=${quotedForUnit(`${key}=${value}`)}`,
+  );
 
-[Service]
-Type=exec
-ExecStart=${words.map(word).join(' ')}
-${Object.entries(env)
-  .map(([key, value]) => `Environment=${quotedForUnit(`${key}=${value}`)}\n`)
-  .join('')}${isSystem ? 'User=root\n' : ''}WorkingDirectory=/
-Restart=on-failure
-RestartSec=2
-# Jobs belong to a companion process that outlives a restart of the daemon. When the service is stopped, the daemon ends both.
-KillMode=process
-TimeoutStopSec=30
-# Each job gets a control group of its own. One that takes too much memory does not end the node, nor do many processes.
-Delegate=yes
-OOMPolicy=continue
-TasksMax=infinity
-
-[Install]
-WantedBy=${isSystem ? 'multi-user.target' : 'default.target'}
-`;
+  const lines = [
+    `# Written by \`meshwork service install\`, and again at upgrades. \`systemctl ${editOption}edit ${name}\` keeps changes of yours apart from it.`,
+    '[Unit]',
+    `Description=meshwork node in ${escaped(home)}`,
+    ...unitLines,
+    '# An address that the node listens on may come late. A node that can never start is given up after some minutes.',
+    'StartLimitIntervalSec=300',
+    'StartLimitBurst=50',
+    '',
+    '[Service]',
+    'Type=exec',
+    `ExecStart=${words.map(word).join(' ')}`,
+    ...variables,
+    ...serviceLines,
+    'WorkingDirectory=/',
+    'Restart=on-failure',
+    'RestartSec=2',
+    '# Jobs belong to a companion process that outlives a restart of the daemon. When the service is stopped, the daemon ends both.',
+    'KillMode=process',
+    'TimeoutStopSec=30',
+    '# Each job gets a control group of its own. One that takes too much memory does not end the node, nor do many processes.',
+    'Delegate=yes',
+    'OOMPolicy=continue',
+    'TasksMax=infinity',
+    '',
+    '[Install]',
+    `WantedBy=${wantedBy}`,
+  ];
+  return `${lines.join('\n')}\n`;
 }

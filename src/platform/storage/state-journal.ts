@@ -60,28 +60,17 @@ export class StateJournal<E extends object> {
 
   constructor(opened: OpenedJournal | string, options: StateJournalOptions<E>) {
     this.#options = options;
-    const { of, log, schema, apply, rewriteBytesMin } = options;
+    this.#journal = typeof opened === 'string' ? null : opened.journal;
     this.#writeError = typeof opened === 'string' ? opened : null;
-    if (this.#writeError !== null)
-      log.error(`the journal of ${of} cannot be opened`, { error: this.#writeError });
-    const { journal, entries, damage } =
-      typeof opened === 'string' ? { journal: null, entries: [], damage: [] } : opened;
-    this.#journal = journal;
-    let unknownCount = 0;
-    for (const raw of entries) {
-      const entry = schema.safeParse(raw);
-      if (entry.success) apply(entry.data);
-      else unknownCount += 1;
-    }
-    for (const { line, offset, bytes, what } of damage.slice(0, DAMAGE_LOGGED_MAX)) {
-      log.error(`the journal of ${of} is damaged`, { line, offset, bytes, what });
-    }
-    if (unknownCount > 0)
-      log.error(`entries of the journal of ${of} are not understood`, { entries: unknownCount });
-    this.skippedCount = damage.length + unknownCount;
-    this.hasLostEntries =
-      unknownCount > 0 || damage.some(({ offset }) => offset !== journal?.bytes);
-    this.#rewriteAtBytes = Math.max(rewriteBytesMin, (journal?.bytes ?? 0) * REWRITE_GROWTH);
+    if (typeof opened === 'string')
+      options.log.error(`the journal of ${options.of} cannot be opened`, { error: opened });
+
+    const losses = typeof opened === 'string' ? NO_LOSSES : replay(opened, options);
+    this.skippedCount = losses.skippedCount;
+    this.hasLostEntries = losses.hasLostEntries;
+
+    const bytes = this.#journal?.bytes ?? 0;
+    this.#rewriteAtBytes = Math.max(options.rewriteBytesMin, bytes * REWRITE_GROWTH);
   }
 
   get writeError(): string | null {
@@ -135,12 +124,12 @@ export class StateJournal<E extends object> {
 
   async #rewrite(journal: Journal): Promise<void> {
     const { of, log, entries, rewriteBytesMin } = this.#options;
-    const refusals = this.#failedWrites;
+    const failedBefore = this.#failedWrites;
     try {
       await journal.rewrite(entries());
       this.#rewriteAtBytes = Math.max(rewriteBytesMin, journal.bytes * REWRITE_GROWTH);
       // The rewritten journal is complete, unless another append failed meanwhile.
-      if (this.#failedWrites === refusals) this.#writeError = null;
+      if (this.#failedWrites === failedBefore) this.#writeError = null;
     } catch (error) {
       this.#rewriteAtBytes = journal.bytes + rewriteBytesMin;
       log.warn(`the journal of ${of} cannot be rewritten`, { error: messageOf(error) });
@@ -150,4 +139,31 @@ export class StateJournal<E extends object> {
       this.rewrite();
     }
   }
+}
+
+const NO_LOSSES = { skippedCount: 0, hasLostEntries: false };
+
+/** Applies the entries of a journal to its owner's state, and logs what has to be skipped. */
+function replay<E>(
+  { journal, entries, damage }: OpenedJournal,
+  { of, log, schema, apply }: StateJournalOptions<E>,
+): typeof NO_LOSSES {
+  let unknownCount = 0;
+  for (const raw of entries) {
+    const entry = schema.safeParse(raw);
+    if (entry.success) apply(entry.data);
+    else unknownCount += 1;
+  }
+
+  for (const { line, offset, bytes, what } of damage.slice(0, DAMAGE_LOGGED_MAX))
+    log.error(`the journal of ${of} is damaged`, { line, offset, bytes, what });
+  if (unknownCount > 0)
+    log.error(`entries of the journal of ${of} are not understood`, { entries: unknownCount });
+
+  // A torn last line has been cut off, so it began where the journal ends now.
+  const hasDamageWithin = damage.some(({ offset }) => offset !== journal.bytes);
+  return {
+    skippedCount: damage.length + unknownCount,
+    hasLostEntries: unknownCount > 0 || hasDamageWithin,
+  };
 }

@@ -12,12 +12,13 @@ const amountOf = (text: unknown): number =>
 export function limitsOf(pid: number | 'self'): Limits | null {
   const text = ifThere(() => readFileSync(`/proc/${pid}/limits`, 'utf8'), NO_ACCESS) ?? '';
   if (text === '') return null;
-  const rows = new Map(
-    text.split('\n').map((row) => [/^Max (.*?) {2}/.exec(row)?.[1], row.split(/ {2,}/)]),
-  );
+
+  // A row reads `Max open files    1024    524288    files`.
+  const nameOf = (row: string): string | undefined => /^Max (.*?) {2}/.exec(row)?.[1];
+  const columnsByName = new Map(text.split('\n').map((row) => [nameOf(row), row.split(/ {2,}/)]));
   return Object.fromEntries(
     Object.entries(ULIMITS).map(([option, { name }]) => {
-      const [, soft, hard] = rows.get(name) ?? [];
+      const [, soft, hard] = columnsByName.get(name) ?? [];
       return [option, { soft: amountOf(soft), hard: amountOf(hard) }];
     }),
   );
@@ -49,9 +50,17 @@ let carried: ReturnType<typeof limitsToCarry> | undefined;
 
 /** The limits that the caller of this process has set, and that its commands therefore get. */
 export function callersLimits(): ReturnType<typeof limitsToCarry> {
-  if (!system.hasProc) return (carried ??= limitsToCarry(ownLimits(), null, null));
-  // The session's parent, such as a terminal or sshd, has the default limits. Differences are the
-  // user's choice.
-  const starter = (): number => system.process(system.process(process.pid)?.sid ?? 0)?.ppid || 1;
-  return (carried ??= limitsToCarry(ownLimits(), limitsOf(process.ppid), limitsOf(starter())));
+  carried ??= system.hasProc
+    ? limitsToCarry(ownLimits(), limitsOf(process.ppid), limitsOf(parentOfSession()))
+    : limitsToCarry(ownLimits(), null, null);
+  return carried;
+}
+
+/**
+ * The session's parent, such as a terminal or sshd, has the default limits. Differences are the
+ * user's choice.
+ */
+function parentOfSession(): number {
+  const sessionLeader = system.process(process.pid)?.sid ?? 0;
+  return system.process(sessionLeader)?.ppid || 1;
 }

@@ -17,6 +17,8 @@ import { portsNotFree } from './tried-ports.ts';
 
 const PS = '/bin/ps';
 const LSOF = '/usr/sbin/lsof';
+/** No warnings, and numbers for hosts and ports, whose names are slow to look up. */
+const LSOF_OPTIONS = ['-w', '-n', '-P'];
 const SYSCTL = '/usr/sbin/sysctl';
 const PS_COLUMNS = ['-o', 'pid=,ppid=,pgid=,rss=,stat=,lstart='];
 /**
@@ -131,31 +133,27 @@ export class Macos implements System {
 
   /** `ps -E` prints the variables after the arguments, with nothing but blanks between them all. */
   async environments(): Promise<(pid: number) => string> {
-    const list = async (flags: string): Promise<Map<number, string>> =>
-      new Map(
-        linesIn((await this.#run(PS, flags, '-o', 'pid=,command=')) ?? '').map(({ pid, line }) => [
-          pid,
-          line,
-        ]),
-      );
-    const [words, all] = await Promise.all([list('-axww'), list('-axwwE')]);
+    const [withoutVariables, withVariables] = await Promise.all([
+      this.#commandLines('-axww'),
+      this.#commandLines('-axwwE'),
+    ]);
     return (pid) => {
-      const start = words.get(pid);
-      const line = all.get(pid) ?? '';
-      if (start === undefined || !line.startsWith(`${start} `)) return '';
-      return `${line.slice(start.length)} `.replaceAll(' ', '\0');
+      const words = withoutVariables.get(pid);
+      const line = withVariables.get(pid) ?? '';
+      if (words === undefined || !line.startsWith(`${words} `)) return '';
+      return `${line.slice(words.length)} `.replaceAll(' ', '\0');
     };
   }
 
+  async #commandLines(flags: string): Promise<ReadonlyMap<number, string>> {
+    const output = await this.#run(PS, flags, '-o', 'pid=,command=');
+    return new Map(linesIn(output ?? '').map(({ pid, line }) => [pid, line]));
+  }
+
   async filesAt(descriptor: number): Promise<ReadonlyMap<number, string>> {
-    const output =
-      (await this.#run(LSOF, '-w', '-n', '-P', '-d', String(descriptor), '-F', 'fn')) ?? '';
-    return new Map(
-      [...output.matchAll(/^p(\d+)\nf.*\nn(.*)$/gm)].map(([, pid, path = '']) => [
-        Number(pid),
-        path,
-      ]),
-    );
+    const output = await this.#run(LSOF, ...LSOF_OPTIONS, '-d', String(descriptor), '-F', 'fn');
+    const files = [...(output ?? '').matchAll(/^p(\d+)\nf.*\nn(.*)$/gm)];
+    return new Map(files.map(([, pid, path = '']) => [Number(pid), path]));
   }
 
   commandLineOf(pid: number): string {
@@ -182,16 +180,7 @@ export class Macos implements System {
     const paths = files.map(({ path }) => Buffer.from(path, 'latin1').toString());
     // For more paths, one list of all open files is quicker than lsof's search for each of them.
     const named = paths.length > PATHS_PER_LSOF_MAX ? [] : ['--', ...paths];
-    const inodes = new Set<number>();
-    // lsof(8), "Output for other programs": `f` begins a file, `a` is its access and `i` its inode.
-    // A mapping is listed as `txt` or `mem`, without an access.
-    let isWritten = false;
-    for (const line of this.#runLsof(named).split('\n')) {
-      if (line.startsWith('f'))
-        isWritten = query?.countsUnclear === true && (line === 'ftxt' || line === 'fmem');
-      else if (line === 'aw' || line === 'au') isWritten = true;
-      else if (line.startsWith('i') && isWritten) inodes.add(Number(line.slice(1)));
-    }
+    const inodes = writtenInodesInLsof(this.#runLsof(named), query);
     return files.filter(({ stat }) => inodes.has(stat.ino));
   }
 
@@ -240,26 +229,15 @@ export class Macos implements System {
    * it finds nothing.
    */
   async #visibleListeners(): Promise<Listener[]> {
-    const output = await this.#run(LSOF, '-w', '-n', '-P', '-iTCP', '-sTCP:LISTEN', '-F', 'tn');
+    const output = await this.#run(LSOF, ...LSOF_OPTIONS, '-iTCP', '-sTCP:LISTEN', '-F', 'tn');
     return listenersInLsof(output ?? '');
   }
 
   async ownConnections(): Promise<ReadonlySet<string>> {
-    const output = await this.#run(
-      LSOF,
-      '-w',
-      '-n',
-      '-P',
-      '-a',
-      '-u',
-      String(process.getuid?.()),
-      '-iTCP',
-      '-F',
-      'n',
-    );
-    return new Set(
-      output?.replaceAll(/\[::(?:ffff:)?127\.0\.0\.1\]/g, '127.0.0.1').match(/(?<=^n).*->.*/gm),
-    );
+    const ofThisAccount = ['-a', '-u', String(process.getuid?.())];
+    const output = await this.#run(LSOF, ...LSOF_OPTIONS, ...ofThisAccount, '-iTCP', '-F', 'n');
+    const withPlainIpv4 = output?.replaceAll(/\[::(?:ffff:)?127\.0\.0\.1\]/g, '127.0.0.1');
+    return new Set(withPlainIpv4?.match(/(?<=^n).*->.*/gm));
   }
 
   /**
@@ -300,14 +278,15 @@ export class Macos implements System {
    * is a failure.
    */
   #runLsof(named: readonly string[]): string {
-    const args = ['-w', '-n', '-P', '-F', 'fai', ...named];
+    const args = [...LSOF_OPTIONS, '-F', 'fai', ...named];
     const { status, signal, error, stdout, stderr } = spawnSync(
       this.#pathOf(LSOF),
       args,
       PROGRAM_OPTIONS,
     );
-    if (status === 0 || (status === 1 && (stderr === '' || stderr.includes('status error on'))))
-      return stdout;
+    const hasMissedFiles = status === 1 && (stderr === '' || stderr.includes('status error on'));
+    if (status === 0 || hasMissedFiles) return stdout;
+
     const why = error?.message ?? signal ?? (stderr.split('\n')[0] || `exit code ${status}`);
     const left =
       'so files that a program may be writing were left as they are. Try again once it works';
@@ -366,6 +345,22 @@ export const openPortsInNetstat = (table: string): number[] =>
   [...table.matchAll(/^tcp\S*\s+\d+\s+\d+\s+\S+\.(\d+)\s+\S+\s+LISTEN/gm)].map(([, port]) =>
     Number(port),
   );
+
+/**
+ * lsof(8), "Output for other programs": `f` begins a file, `a` is its access and `i` its inode. A
+ * mapping is listed as `txt` or `mem`, without an access.
+ */
+function writtenInodesInLsof(text: string, query?: WriterQuery): ReadonlySet<number> {
+  const inodes = new Set<number>();
+  let isWritten = false;
+  for (const line of text.split('\n')) {
+    const isMapping = line === 'ftxt' || line === 'fmem';
+    if (line.startsWith('f')) isWritten = isMapping && query?.countsUnclear === true;
+    else if (line === 'aw' || line === 'au') isWritten = true;
+    else if (line.startsWith('i') && isWritten) inodes.add(Number(line.slice(1)));
+  }
+  return inodes;
+}
 
 function listeningFamily(host: string, socketType: string): 'ipv4' | 'ipv6' | 'both' {
   if (host === '[::1]') return 'ipv6';

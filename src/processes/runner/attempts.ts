@@ -73,12 +73,17 @@ export class Attempts {
       durable: attempt.output.isBackground,
       stdin_bytes: attempt.stdinBytes,
     }));
-    const lost = [...this.#lost.values()].map(
-      (key): FromRunner => ({ t: 'runner.kept', ...key, durable: true, stdin_bytes: 0 }),
-    );
-    const ended = [...this.#ended.values()].map(
-      ({ key, result }): FromRunner => ({ t: 'runner.ended', ...key, ...result }),
-    );
+    const lost = [...this.#lost.values()].map((key): FromRunner => ({
+      t: 'runner.kept',
+      ...key,
+      durable: true,
+      stdin_bytes: 0,
+    }));
+    const ended = [...this.#ended.values()].map(({ key, result }): FromRunner => ({
+      t: 'runner.ended',
+      ...key,
+      ...result,
+    }));
     return [...running, ...lost, ...ended];
   }
 

@@ -172,7 +172,9 @@ export class CommandRun {
     this.#host.stdin?.close();
     if (why === null) return { outcome: outcomeOf(this.#cause ?? 'cancelled', NO_EXIT) };
     if (why.kind === 'failed')
-      return { outcome: { kind: 'spawn_failed', message: why.message.slice(0, MESSAGE_CHARS_MAX) } };
+      return {
+        outcome: { kind: 'spawn_failed', message: why.message.slice(0, MESSAGE_CHARS_MAX) },
+      };
 
     this.#writeNotice(why.message);
     return { outcome: { kind: 'exited', code: why.code } };
@@ -194,7 +196,9 @@ export class CommandRun {
     started.steering.close();
     stdin?.close();
 
-    const leftRunning = this.#mayHaveLeftovers() ? await this.#endLeftovers(started, startMs, durationMs) : 0;
+    const leftRunning = this.#mayHaveLeftovers()
+      ? await this.#endLeftovers(started, startMs, durationMs)
+      : 0;
     const cause = (this.#cause ??= 'exited');
     await this.#ending;
 
@@ -281,7 +285,11 @@ export class CommandRun {
    * `keeps_leftovers` they go on.
    * @returns how many were ended
    */
-  async #endLeftovers({ pid, processTree }: StartedCommand, startMs: number, durationMs: number): Promise<number> {
+  async #endLeftovers(
+    { pid, processTree }: StartedCommand,
+    startMs: number,
+    durationMs: number,
+  ): Promise<number> {
     const found = await findLeftovers(processTree, pid, durationMs);
 
     const areKept = this.#order.keeps_leftovers === true;
@@ -332,7 +340,12 @@ export class CommandRun {
   }
 
   /** Waits until the last output is in the log, and makes the result. */
-  async #finish({ outcome, leftRunning = 0, durationMs = 0, note }: CommandEnd): Promise<RunResult> {
+  async #finish({
+    outcome,
+    leftRunning = 0,
+    durationMs = 0,
+    note,
+  }: CommandEnd): Promise<RunResult> {
     const { launch, output } = this.#host;
     for (const pump of this.#pumps) {
       if (this.#started === null) pump.end();

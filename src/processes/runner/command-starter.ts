@@ -5,7 +5,13 @@ import type { ControlGroup } from '../control-group.ts';
 import type { ControlGroups } from '../control-groups.ts';
 import type { ForkWrapper, ProcessOrder, StartRequest } from '../launch-description.ts';
 import { closeQuietly, type PipePool } from '../pipe-pool.ts';
-import { failed, isNotStarted, type NotStarted, type Program, ProgramFinder } from '../program-search.ts';
+import {
+  failed,
+  isNotStarted,
+  type NotStarted,
+  type Program,
+  ProgramFinder,
+} from '../program-search.ts';
 import { pipesNeeded, spawnCommand, type Spawned } from '../spawn.ts';
 import { spawnTerminal } from '../terminal.ts';
 import type { ClusterLaunch } from './cluster/launch.ts';

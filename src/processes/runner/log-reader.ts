@@ -65,7 +65,8 @@ export class LogReader implements LogFollower {
     this.#handlers = handlers;
     // A read ends at the offset `until`, or else at the log's present end, unless it is to `follow`
     // new output.
-    this.#untilOffset = order.until ?? (follow ? Number.POSITIVE_INFINITY : offsetIn(log.ends, stream));
+    this.#untilOffset =
+      order.until ?? (follow ? Number.POSITIVE_INFINITY : offsetIn(log.ends, stream));
     this.#firstOffset = offset;
     this.#cursor = new LogCursor(log, stream, offset);
     this.#outgoing = mux.openOutgoing(order.stream_id, order.window_bytes, {
@@ -176,7 +177,8 @@ export class LogReader implements LogFollower {
       return this.#endStream(read.to);
     }
     this.#cursor.closeFile();
-    if (this.#log.isEnded || Number.isFinite(this.#untilOffset)) this.#endStream(this.#cursor.offset);
+    if (this.#log.isEnded || Number.isFinite(this.#untilOffset))
+      this.#endStream(this.#cursor.offset);
     else this.#isCaughtUp = true;
   }
 
@@ -205,4 +207,3 @@ export class LogReader implements LogFollower {
     this.#handlers.onEnd(end, cutBy);
   }
 }
-

@@ -11,7 +11,7 @@ import { PipePool } from '../pipe-pool.ts';
 import { type LogFields, type Logger, messageOf, tryOrWarn } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { DEFAULT_TIMEOUTS } from '../../protocol/timings.ts';
-import { dieIfBlocked } from '../../platform/user-files.ts';
+import { dieIfBlocked } from '../../platform/held-threads.ts';
 import { pause } from '../../platform/pause.ts';
 import { DaemonConnection } from './daemon-connection.ts';
 import { ifThere } from '../../platform/if-there.ts';

@@ -251,6 +251,7 @@ export class StdinPump {
    * sockets.
    */
   #endIfWritten(): void {
-    if ((this.#hasAllArrived || this.#isClosed) && this.#writesUnderWay === 0) this.#sink?.destroy();
+    if ((this.#hasAllArrived || this.#isClosed) && this.#writesUnderWay === 0)
+      this.#sink?.destroy();
   }
 }

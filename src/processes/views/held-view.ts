@@ -6,13 +6,23 @@ import { type AddressInfo, createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 import type { Duplex } from 'node:stream';
 import { messageOf } from '../../util/index.ts';
-import { type ServerPlaces, VIEW_VARIABLE, withPlaces } from '../../commands/rules/environment/server-tools.ts';
+import {
+  type ServerPlaces,
+  VIEW_VARIABLE,
+  withPlaces,
+} from '../../commands/rules/environment/server-tools.ts';
 import { deadline } from '../../platform/pause.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import { lookUpCommand } from '../program-search.ts';
 import { ViewKeeper } from './view-keeper.ts';
-import { holderArguments, serverVariables, systemPath, type ViewPlan, wordsInView } from './view-making.ts';
+import {
+  holderArguments,
+  serverVariables,
+  systemPath,
+  type ViewPlan,
+  wordsInView,
+} from './view-making.ts';
 
 /** A view is ready after some 20 ms if the machine is not busy. */
 const READY_MS_MAX = 30_000;
@@ -56,7 +66,11 @@ export class HeldView implements PathView {
    * Starts the process that makes a view and keeps it alive. Rejects with its error output.
    * @param onMade gets each topmost folder or link that is made on the disk for the view
    */
-  static async start(plan: ViewPlan, user: ViewUser, onMade: (path: string) => void): Promise<HeldView> {
+  static async start(
+    plan: ViewPlan,
+    user: ViewUser,
+    onMade: (path: string) => void,
+  ): Promise<HeldView> {
     const port = String(await freePort());
     const nsenter = await lookUpCommand('nsenter', systemPath(), '/');
     if (nsenter.kind !== 'found') throw new Error('nsenter is not installed');
@@ -149,7 +163,10 @@ function whenReady(holder: ChildProcess, onMade: (path: string) => void): Promis
       stdin?.destroy();
       reject(new Error(why));
     };
-    const late = deadline(() => fail(`it was not made within ${READY_MS_MAX / 1000} s`), READY_MS_MAX);
+    const late = deadline(
+      () => fail(`it was not made within ${READY_MS_MAX / 1000} s`),
+      READY_MS_MAX,
+    );
     holder.once('error', (error) => fail(messageOf(error)));
     holder.once('close', (code) => fail(errorText.trim() || `unshare ended with ${code}`));
 

@@ -141,7 +141,9 @@ export class ViewCache {
 
     // A command may have asked for a view meanwhile, which has replaced the promise.
     const idle = entries
-      .filter(({ key, promised, cached }) => cached.users === 0 && this.#views.get(key) === promised)
+      .filter(
+        ({ key, promised, cached }) => cached.users === 0 && this.#views.get(key) === promised,
+      )
       .toSorted((one, other) => other.cached.usedAtMs - one.cached.usedAtMs);
     const kept = idle.filter(({ cached }) => isWorthKeeping(cached)).slice(0, IDLE_MAX);
     for (const { key, cached } of idle.filter((entry) => !kept.includes(entry))) {

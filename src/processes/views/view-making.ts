@@ -88,7 +88,11 @@ function argumentsOfMake(plan: ViewPlan): string[] {
   const script = privateFolderScript({
     serverFolder: serverFolder ?? privateFolder,
     privateFolder,
-    paths: shown.map(({ folder, path, isInHome }) => ({ path, real: join(tree, folder), isInHome })),
+    paths: shown.map(({ folder, path, isInHome }) => ({
+      path,
+      real: join(tree, folder),
+      isInHome,
+    })),
     hasOneAccount: !isRoot,
   });
 
@@ -150,7 +154,11 @@ export function wordsWithOwnView(
 ): string[] {
   const make = ['/bin/sh', '-c', fillScript(MAKE_VIEW), 'sh', ...argumentsOfMake(plan)];
   // These stand in values that are in single quotes, so each closes the quotes and opens them again.
-  const places = { own: `'"$${VIEW_VARIABLE}"'`, kept: `'${quoted(plan.serverFolder ?? '')}'`, port };
+  const places = {
+    own: `'"$${VIEW_VARIABLE}"'`,
+    kept: `'${quoted(plan.serverFolder ?? '')}'`,
+    port,
+  };
   const script = fillScript(OWN_VIEW, {
     path: quoted(systemPath()),
     options: unshareOptions(plan).join(' '),

@@ -59,7 +59,9 @@ export function privateFolderScript(layout: ViewLayout): string {
     own: quoted(layout.privateFolder),
     places: placesScript(layout.paths),
   });
-  const end = fillScript(END, { signs: SERVER_MARKERS.map((sign) => `-e ${quoted(sign)}`).join(' ') });
+  const end = fillScript(END, {
+    signs: SERVER_MARKERS.map((sign) => `-e ${quoted(sign)}`).join(' '),
+  });
 
   return [
     `mkdir -p commands ${wrapped.map((name) => `wrappers/${name}`).join(' ')}`,

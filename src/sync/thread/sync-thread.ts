@@ -11,7 +11,7 @@ import {
 import { pause, waitUpTo } from '../../platform/pause.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { syncThreadPosition } from '../../platform/thread-position.ts';
-import { holdingThread } from '../../platform/user-files.ts';
+import { holdingThread } from '../../platform/held-threads.ts';
 import type { ProjectFiles } from './origin-operations.ts';
 import type { ExecutorFiles } from './executor-operations.ts';
 import { GIT_LEFTOVERS_FOLDER } from '../../protocol/sync/git-calls.ts';

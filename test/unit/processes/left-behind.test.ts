@@ -21,5 +21,7 @@ it('the runner finds what a process started that had ended before it was looked 
     return found.filter((row) => row !== null);
   };
   const processTree: Pick<ProcessTree, 'scan'> = { scan };
-  expect((await findLeftovers(processTree, leader, 0)).map(({ pid }) => pid)).toEqual([started[0]?.pid]);
+  expect((await findLeftovers(processTree, leader, 0)).map(({ pid }) => pid)).toEqual([
+    started[0]?.pid,
+  ]);
 });

@@ -11,10 +11,8 @@ import {
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import {
-  createGitCheckouts,
-  LocalDirectories,
-} from '../../../../src/platform/machine/directory-proofs.ts';
+import { LocalDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
+import { GitCheckouts } from '../../../../src/platform/machine/git-checkouts.ts';
 import { cwdEvidenceSchema } from '../../../../src/protocol/job-spec.ts';
 import { firstOf } from '../../../fixtures/short-run.ts';
 import { thorough } from '../../../fixtures/soak.ts';
@@ -161,7 +159,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
       const repo = join(folder(), 'repo');
       repository(repo);
       spoil(repo);
-      const checkout = await createGitCheckouts({ env, home: '/nonexistent', timeoutMs }).inspect(
+      const checkout = await new GitCheckouts({ env, home: '/nonexistent', timeoutMs }).inspect(
         repo,
       );
       expect(checkout).toMatchObject({ commit: null, why: expect.stringContaining(named) });
@@ -172,7 +170,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     const repo = join(folder(), 'repo');
     const commit = repository(repo);
     writeTree(repo, { 'build/out.o': 'x' });
-    const checkouts = createGitCheckouts({ env, home: '/nonexistent', timeoutMs });
+    const checkouts = new GitCheckouts({ env, home: '/nonexistent', timeoutMs });
     expect(await checkouts.inspect(repo)).toMatchObject({ commit });
     expect(await checkouts.inspect(join(repo, 'build'))).toMatchObject({
       commit: null,
@@ -192,7 +190,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
       git(repo, 'commit', '-q', '-m', 'submodule');
       git(repo, 'config', 'submodule.lib.ignore', 'all');
       const head = git(repo, 'rev-parse', 'HEAD').trim();
-      const checkouts = createGitCheckouts({ env, home: '/nonexistent', timeoutMs });
+      const checkouts = new GitCheckouts({ env, home: '/nonexistent', timeoutMs });
       expect(await checkouts.inspect(repo)).toMatchObject({ commit: head });
       git(repo, 'worktree', 'add', '-q', join(root, 'linked'));
       expect(await checkouts.inspect(join(root, 'linked/src'))).toMatchObject({
@@ -208,11 +206,9 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     const home = join(folder(), 'home');
     repository(home);
     mkdirSync(join(home, 'plain'));
+    expect(await new GitCheckouts({ env, home, timeoutMs }).inspect(join(home, 'src'))).toBeNull();
     expect(
-      await createGitCheckouts({ env, home, timeoutMs }).inspect(join(home, 'src')),
-    ).toBeNull();
-    expect(
-      await createGitCheckouts({ env, home: join(home, 'src'), timeoutMs }).inspect(
+      await new GitCheckouts({ env, home: join(home, 'src'), timeoutMs }).inspect(
         join(home, 'plain'),
       ),
     ).toBeNull();
@@ -225,7 +221,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     repository(other);
     writeFileSync(join(other, 'README'), 'other');
     git(other, 'commit', '-q', '-a', '-m', 'second');
-    const checkouts = createGitCheckouts({
+    const checkouts = new GitCheckouts({
       env: { ...env, GIT_DIR: join(other, '.git') },
       home: '/nonexistent',
       timeoutMs,
@@ -242,11 +238,11 @@ describe('a checkout is clean only if its files are those of the commit', () => 
       home: '/nonexistent',
       timeoutMs: 200,
     };
-    expect(await createGitCheckouts(slow).inspect(join(root, 'repo'))).toMatchObject({
+    expect(await new GitCheckouts(slow).inspect(join(root, 'repo'))).toMatchObject({
       why: 'git status took too long',
     });
     const none = { env: { PATH: '/nowhere' }, home: '/nonexistent' };
-    expect(await createGitCheckouts(none).inspect(join(root, 'repo'))).toMatchObject({
+    expect(await new GitCheckouts(none).inspect(join(root, 'repo'))).toMatchObject({
       why: 'git is not on PATH here',
     });
   });
@@ -263,7 +259,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
       join(root, 'bin/git-real'),
     );
     const ownEnv = { PATH: `${root}/bin:/usr/bin:/bin` };
-    const checkouts = createGitCheckouts({ env: ownEnv, home: '/nonexistent', timeoutMs });
+    const checkouts = new GitCheckouts({ env: ownEnv, home: '/nonexistent', timeoutMs });
     const first = checkouts.inspect(repo);
     await vi.waitUntil(() => existsSync(join(root, 'count')), { timeout: 60_000 });
     // The first look has begun: what changes now must be seen by those who ask from now on.

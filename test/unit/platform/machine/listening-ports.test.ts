@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { listeningRows } from '../../../../src/platform/system/linux.ts';
+import { listeningRows } from '../../../../src/platform/system/linux-sockets.ts';
 import { openPortsInNetstat } from '../../../../src/platform/system/macos.ts';
 
 test('tables of the system are read without connections that are under way', () => {

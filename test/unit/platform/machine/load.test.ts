@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { createLoadSampler, type LoadSampler } from '../../../../src/platform/machine/load.ts';
+import { LoadSampler } from '../../../../src/platform/machine/load.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -32,7 +32,7 @@ function machine(files: Readonly<Record<string, string>> = {}) {
   const root = folder();
   writeTree(root, { ...MACHINE, ...files });
   const clock = { nowMs: 0 };
-  const sampler: LoadSampler = createLoadSampler({
+  const sampler = new LoadSampler({
     hasProc: true,
     root,
     nowMs: () => clock.nowMs,
@@ -188,7 +188,7 @@ describe('load in a container', () => {
 
 describe('load elsewhere', () => {
   it('the sampler of load on other systems uses what Node.js offers, and the measured available memory', () => {
-    const sampler = createLoadSampler({
+    const sampler = new LoadSampler({
       hasProc: false,
       root: folder(),
       nowMs: () => 0,

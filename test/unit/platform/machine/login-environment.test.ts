@@ -2,12 +2,14 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import {
-  captureLoginEnvironment,
   currentUser,
   type ExecUser,
-  joinPaths,
   parsePasswd,
   resolveExecUser,
+} from '../../../../src/platform/machine/exec-user.ts';
+import {
+  captureLoginEnvironment,
+  joinPaths,
 } from '../../../../src/platform/machine/login-environment.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';

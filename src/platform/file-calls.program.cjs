@@ -1,4 +1,4 @@
-// The spare process of user-files.ts, which puts its function `perform` before this text.
+// The spare process of file-calls.ts, which puts its function `perform` before this text.
 const fs = require('node:fs');
 
 /** An exit would wait for blocked threads. */

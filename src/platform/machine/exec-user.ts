@@ -1,0 +1,128 @@
+// The account as which a node runs commands: the daemon's own, or the one that `exec.user` names.
+import { readFile } from 'node:fs/promises';
+import { MeshError } from '../../util/index.ts';
+import { ownAccount } from '../own-account.ts';
+import { outputOf } from '../run-program.ts';
+import { system } from '../system/this-system.ts';
+import { findExecutable } from './path-scan.ts';
+
+export interface ExecUser {
+  readonly name: string;
+  readonly uid: number;
+  readonly gid: number;
+  /** Supplementary groups; empty for this process's own user, whose groups are inherited. */
+  readonly groups: number[];
+  readonly home: string;
+  readonly shell: string;
+  /** Whether this process runs as that user. */
+  readonly own: boolean;
+}
+
+const LOOKUP_TIMEOUT_MS = 15_000;
+/**
+ * Names that useradd(8) and directory services allow. None can be mistaken for an option of getent
+ * or id.
+ */
+const USER_NAME = /^[A-Za-z_][A-Za-z0-9._@-]{0,255}$/;
+
+/** The user of this process. HOME wins over the account database, as in every program. */
+export function currentUser(env: Readonly<Record<string, string | undefined>>): ExecUser {
+  const account = ownAccount();
+  const homeByVariable = env['HOME']?.startsWith('/') === true ? env['HOME'] : null;
+  return {
+    uid: process.getuid?.() ?? -1,
+    gid: process.getgid?.() ?? -1,
+    groups: [],
+    own: true,
+    name: account.name,
+    home: homeByVariable ?? account.home ?? '/',
+    shell: account.shell ?? '/bin/sh',
+  };
+}
+
+/**
+ * Finds the user that `exec.user` names; '' is this process's own. Throws if commands can't be run
+ * as that user.
+ */
+export async function resolveExecUser(
+  name: string,
+  env: NodeJS.ProcessEnv,
+  runId = runLookup,
+): Promise<ExecUser> {
+  const own = currentUser(env);
+  if (name === '' || name === own.name) return own;
+  if (!USER_NAME.test(name)) throw badUser(name, 'is not a user name');
+  if (own.uid !== 0)
+    throw badUser(name, `needs a daemon that runs as root; this one runs as ${own.name}`);
+
+  const entry = system.hasAccountFiles ? await passwdEntry(name) : await darwinEntry(name);
+  if (entry === null) throw badUser(name, 'names no account of this machine');
+
+  const listedGroups = (await runId('/usr/bin/id', ['-G', name])) ?? '';
+  const groups = listedGroups.split(/\s+/).filter(Boolean).map(Number);
+  const needsSetpriv = groups.some((group) => group !== entry.gid);
+  if (needsSetpriv && (await findExecutable('setpriv', env['PATH'] ?? '')) === null) {
+    const remedy =
+      'install it, or start the daemon as that user. macOS has none: set UserName in the launchd plist';
+    throw badUser(
+      name,
+      `is in several groups, which only setpriv (util-linux) can give to its commands: ${remedy}`,
+    );
+  }
+  return { ...entry, groups, own: false };
+}
+
+type AccountEntry = Omit<ExecUser, 'groups' | 'own'>;
+
+async function passwdEntry(name: string): Promise<AccountEntry | null> {
+  const fromFile = parsePasswd(await readFile('/etc/passwd', 'utf8'), name);
+  // The file lacks accounts of directory services.
+  return (
+    fromFile ?? parsePasswd((await runLookup('/usr/bin/getent', ['passwd', name])) ?? '', name)
+  );
+}
+
+/** passwd(5): `name:password:uid:gid:gecos:home:shell`; an empty shell means /bin/sh. */
+export function parsePasswd(text: string, name: string): AccountEntry | null {
+  for (const line of text.split('\n')) {
+    const [account, , uidText, gidText, , home, shell] = line.split(':');
+    if (account !== name || shell === undefined) continue;
+    const uid = Number(uidText);
+    const gid = Number(gidText);
+    if (!Number.isInteger(uid) || !Number.isInteger(gid)) continue;
+    return { name, uid, gid, home: home || '/', shell: shell || '/bin/sh' };
+  }
+  return null;
+}
+
+async function darwinEntry(name: string): Promise<AccountEntry | null> {
+  const keys = ['UniqueID', 'PrimaryGroupID', 'NFSHomeDirectory', 'UserShell'];
+  const text = (await runLookup('/usr/bin/dscl', ['.', '-read', `/Users/${name}`, ...keys])) ?? '';
+  const field = (key: string): string =>
+    new RegExp(`^${key}:\\s*(.+)$`, 'm').exec(text)?.[1]?.trim() ?? '';
+
+  const uid = Number(field('UniqueID') || Number.NaN);
+  const gid = Number(field('PrimaryGroupID') || Number.NaN);
+  if (!Number.isInteger(uid) || !Number.isInteger(gid)) return null;
+  return {
+    name,
+    uid,
+    gid,
+    home: field('NFSHomeDirectory') || '/',
+    shell: field('UserShell') || '/bin/sh',
+  };
+}
+
+const runLookup = (file: string, args: readonly string[]): Promise<string | null> =>
+  outputOf({
+    file,
+    args,
+    env: { PATH: '/usr/bin:/bin', LC_ALL: 'C' },
+    timeoutMs: LOOKUP_TIMEOUT_MS,
+  });
+
+const badUser = (name: string, why: string): MeshError =>
+  new MeshError(
+    'bad_config',
+    `exec.user "${name}" ${why}. Correct the setting or remove it; nothing was started.`,
+  );

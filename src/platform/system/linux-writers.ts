@@ -1,0 +1,134 @@
+// Finds out which files other processes are writing on Linux, through descriptors or through memory.
+import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
+import { basename } from 'node:path';
+import { ifThere, UNREADABLE } from '../if-there.ts';
+import { allPids, readProc, statOf } from './proc-files.ts';
+import type { FileIdentity } from './system-interface.ts';
+
+/** O_WRONLY or O_RDWR. The kernel shows the flags as an octal number. */
+const WRITING = 0o3;
+/**
+ * A shared, writable mapping in /proc/PID/maps, see proc(5): permissions, offset, device, inode and
+ * path.
+ */
+const WRITABLE_MAPPING = /w[x-]s [\da-f]+ ([\da-f]+):([\da-f]+) (\d+) +(\/[^\n]*)/g;
+const ANY_DISK = '*';
+/** PF_KTHREAD among the flags in /proc/PID/stat: see the kernel's sched.h. */
+const KERNEL_THREAD = 0x20_0000;
+/** The children of kthreadd, which starts all threads of the kernel. Not every kernel lists them. */
+const CHILDREN_OF_KERNEL = '/proc/2/task/2/children';
+
+/**
+ * Finds which of the files another process has open or mapped for writing. Compares inodes, since
+ * processes may see a tree at other paths. Names are checked first, because reading them never
+ * waits for a mount, as `stat` may.
+ */
+export function writtenInodes(files: readonly FileIdentity[]): ReadonlySet<number> {
+  const names = new Set(files.map(({ path }) => basename(path)));
+  const hasOtherNames = files.some(({ stat }) => stat.nlink > 1);
+  // A file that was hard-linked to another name and then replaced still shows its old name, marked
+  // as deleted.
+  const mayBeWanted = (path: string): boolean =>
+    hasOtherNames || names.has(basename(path)) || path.endsWith(' (deleted)');
+
+  const wanted = new Set(files.map(({ stat }) => `${stat.dev ?? ANY_DISK} ${stat.ino}`));
+  const isWanted = ({ dev, ino }: Inode): boolean =>
+    wanted.has(`${dev} ${ino}`) || wanted.has(`${ANY_DISK} ${ino}`);
+
+  const written = new Set<number>();
+  for (const pid of pidsThatMayWrite()) {
+    for (const opened of openedForWriting(pid, mayBeWanted))
+      if (isWanted(opened)) written.add(opened.ino);
+    // On Btrfs and overlayfs a mapping has another device than `stat` gives, so the name may stand
+    // in for that.
+    for (const mapped of writableMappingsOf(pid))
+      if (isWanted(mapped) || names.has(mapped.name)) written.add(mapped.ino);
+  }
+  return written;
+}
+
+/** The files that a process has open for writing, among those whose paths pass `mayBeWanted`. */
+function openedForWriting(pid: number, mayBeWanted: (path: string) => boolean): Inode[] {
+  const opened: Inode[] = [];
+  for (const fd of ifThere(() => readdirSync(`/proc/${pid}/fd`), UNREADABLE) ?? []) {
+    const link = `/proc/${pid}/fd/${fd}`;
+    const path = ifThere(() => readlinkSync(link, 'latin1'), UNREADABLE) ?? '';
+    if (!path.startsWith('/') || !mayBeWanted(path) || !isForWriting(pid, fd)) continue;
+
+    const stat = ifThere(() => statSync(link), UNREADABLE);
+    if (stat !== null) opened.push(stat);
+  }
+  return opened;
+}
+
+function isForWriting(pid: number, fd: string): boolean {
+  const info = ifThere(() => readFileSync(`/proc/${pid}/fdinfo/${fd}`, 'utf8'), UNREADABLE) ?? '';
+  const flags = Number.parseInt(/^flags:\s*(\d+)/m.exec(info)?.[1] ?? '0', 8);
+  return (flags & WRITING) !== 0;
+}
+
+/**
+ * The other processes, without those known as threads of the kernel, which are most of all and have
+ * no files. A program that has got the pid of such a thread is no child of the kernel.
+ */
+function pidsThatMayWrite(): number[] {
+  const pids = new Set(allPids());
+  for (const pid of knownProcesses.keys()) if (!pids.has(pid)) knownProcesses.delete(pid);
+
+  for (const pid of readProc(CHILDREN_OF_KERNEL).split(' ').map(Number))
+    if (knownProcesses.get(pid)?.isKernelThread === true) pids.delete(pid);
+  pids.delete(process.pid);
+  return [...pids];
+}
+
+interface Inode {
+  readonly dev: number;
+  readonly ino: number;
+}
+
+interface MappedFile extends Inode {
+  readonly name: string;
+}
+
+/** What was last read of each living process. */
+const knownProcesses = new Map<
+  number,
+  {
+    /** The process's start, its page faults and the size of its memory. */
+    readonly activity: string;
+    readonly files: readonly MappedFile[];
+    readonly isKernelThread: boolean;
+  }
+>();
+
+/**
+ * The files that a process can write through memory, which needs no open descriptor. The list of
+ * all mappings is long, and most processes sleep. One that maps a file grows, and its first write
+ * is a page fault; only then is it read anew.
+ */
+function writableMappingsOf(pid: number): readonly MappedFile[] {
+  const { flags, minorFaults, majorFaults, startTicks, virtualBytes } = statOf(pid);
+  const activity = [startTicks, minorFaults, majorFaults, virtualBytes].join(' ');
+  const known = knownProcesses.get(pid);
+  if (known?.activity === activity) return known.files;
+  const files = readWritableMappings(pid);
+  const isKernelThread = (Number(flags) & KERNEL_THREAD) !== 0;
+  knownProcesses.set(pid, { activity, files, isKernelThread });
+  return files;
+}
+
+function readWritableMappings(pid: number): MappedFile[] {
+  const maps = ifThere(() => readFileSync(`/proc/${pid}/maps`, 'latin1'), UNREADABLE) ?? '';
+  return [...maps.matchAll(WRITABLE_MAPPING)].map(([, major = '', minor = '', ino, path = '']) => ({
+    dev: deviceNumber(Number.parseInt(major, 16), Number.parseInt(minor, 16)),
+    ino: Number(ino),
+    name: basename(path),
+  }));
+}
+
+/**
+ * As makedev(3): the low byte of the minor number, 12 bits of the major one, and the rest of the
+ * minor one.
+ */
+const deviceNumber = (major: number, minor: number): number =>
+  (minor % 2 ** 8) + major * 2 ** 8 + Math.floor(minor / 2 ** 8) * 2 ** 20;

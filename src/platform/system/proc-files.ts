@@ -1,0 +1,41 @@
+// Reads the files of /proc, which may vanish or be closed to this account at any time.
+import { promises, readdirSync, readFileSync } from 'node:fs';
+import { ifThere, NO_ACCESS, UNREADABLE, whenThere } from '../if-there.ts';
+
+const DIGITS = /^[0-9]+$/;
+
+/**
+ * A file of /proc, or '' if it can't be read. Invalid UTF-8 becomes U+FFFD; other encodings are
+ * slow.
+ */
+export const readProc = (file: string): string =>
+  ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '';
+
+/** For the files of /proc and /sys that the kernel is slow to make. '' if one can't be read. */
+export const readProcAsync = async (file: string): Promise<string> =>
+  (await whenThere(promises.readFile(file, 'utf8'), UNREADABLE))?.trim() ?? '';
+
+export const allPids = (): number[] =>
+  readdirSync('/proc').flatMap((name) => (DIGITS.test(name) ? [Number(name)] : []));
+
+/** Fields of `/proc/PID/stat`, see proc(5). All are undefined if the process is gone. */
+export function statOf(pid: number | 'self') {
+  const stat = readProc(`/proc/${pid}/stat`);
+  // The name before the state may hold any byte.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  return {
+    state: fields[0] || undefined,
+    ppid: fields[1],
+    pgid: fields[2],
+    sid: fields[3],
+    terminalDevice: fields[4],
+    foregroundPgid: fields[5],
+    flags: fields[6],
+    minorFaults: fields[7],
+    majorFaults: fields[9],
+    userTicks: fields[11],
+    systemTicks: fields[12],
+    startTicks: fields[19],
+    virtualBytes: fields[20],
+  };
+}
