@@ -24,6 +24,9 @@ import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
  */
 const UNASKED_MS_MAX = 2000;
 
+type AskedJob = TunnelMessageOf<'port.ask'>['jobs'][number];
+type ReportOfJob = TunnelMessageOf<'port.list'>['jobs'][number];
+
 export interface ExecutorPortsOptions {
   readonly log: Logger;
   /** The attempts that run here, each with its origin. */
@@ -86,16 +89,20 @@ export class ExecutorPorts {
     if (job !== null) this.#served.add(job);
     return this.#queue.run('', async () => {
       if (this.#whyNoForwarding(origin) !== null) return [...ports];
+
       // A port that is open here now may be closed during the wait, and is then free again.
       const others = ports.filter((port) => !this.#back.has(port));
       const taken = others.length === 0 ? new Set() : await system.listeningPorts(others);
+
       const failed: number[] = [];
       for (const port of ports) {
-        const back =
-          this.#back.get(port) ?? (taken.has(port) ? null : await this.#open(origin, port));
+        const mustOpen = !this.#back.has(port) && !taken.has(port);
+        const back = mustOpen ? await this.#open(origin, port) : this.#back.get(port);
         if (back?.origin !== origin) failed.push(port);
+        // The job may have ended meanwhile.
         else if (job !== null && this.#served.has(job)) back.jobs.add(job);
       }
+
       this.#closeUnused();
       return failed;
     });
@@ -134,15 +141,21 @@ export class ExecutorPorts {
   ended(job: JobId): void {
     this.#forwards.delete(job);
     if (!this.#served.delete(job)) return;
-    const used = [...this.#back].filter(([, { jobs }]) => jobs.delete(job));
+
+    const used = [...this.#back].filter(([, { jobs }]) => jobs.has(job));
+    for (const [, { jobs }] of used) jobs.delete(job);
     this.#closeUnused();
-    for (const [port, { origin }] of used) {
-      const closeConnections = (): void =>
-        void (
-          this.#back.get(port)?.origin === origin || this.#tunnels.resetPort(origin, port, true)
-        );
-      if (!this.#back.has(port)) setTimeout(closeConnections, LAST_BYTES_MS).unref();
-    }
+
+    for (const [port, { origin }] of used)
+      if (!this.#back.has(port)) this.#resetConnectionsLater(origin, port);
+  }
+
+  /** The connections of a closed port get time for their last bytes, and stay if it opens again. */
+  #resetConnectionsLater(origin: NodeId, port: number): void {
+    setTimeout(() => {
+      const isOpenAgain = this.#back.get(port)?.origin === origin;
+      if (!isOpenAgain) this.#tunnels.resetPort(origin, port, true);
+    }, LAST_BYTES_MS).unref();
   }
 
   /** The ports that lead back from here to origins, each with the first of its jobs. */
@@ -161,11 +174,14 @@ export class ExecutorPorts {
    * An origin may reach only the ports on which its own job listens, or which that job forwards.
    */
   admit({ node, job, port }: Destination): readonly LoopbackHost[] | null {
-    const tree = this.#options.running().find((one) => one.job === job && one.from === node);
+    const tree = this.#runningJob(node, job);
     if (tree === undefined || this.#options.accessRefusal(node) !== null) return null;
-    return this.#forwardOf(node, job) === port
-      ? LOCALHOST
-      : (this.#listeners.of(tree).get(port) ?? null);
+    if (this.#forwardOf(node, job) === port) return LOCALHOST;
+    return this.#listeners.of(tree).get(port) ?? null;
+  }
+
+  #runningJob(origin: NodeId, job: JobId): JobTree | undefined {
+    return this.#options.running().find((one) => one.job === job && one.from === origin);
   }
 
   /**
@@ -176,34 +192,44 @@ export class ExecutorPorts {
     try {
       await this.#scan();
       const isRefused = this.#options.accessRefusal(origin) !== null;
-      const jobs: TunnelMessageOf<'port.list'>['jobs'] = [];
-      for (const { job, attempt, back: named, forward } of asked) {
-        if (!this.#options.running().some((one) => one.job === job && one.from === origin))
-          continue;
+
+      const jobs: ReportOfJob[] = [];
+      for (const one of asked) {
+        const { job, attempt, forward } = one;
+        if (this.#runningJob(origin, job) === undefined) continue;
         if (forward !== undefined) this.#noteForward(origin, { job, attempt }, forward);
-        const wanted = isRefused ? [] : named;
+
+        const wanted = isRefused ? [] : one.back;
         // An earlier daemon has started this job, and its ports were closed with that daemon.
         if (wanted.length > 0 && !this.#served.has(job))
           await this.openBackPorts(origin, job, wanted);
-        for (const [port, { jobs: users }] of this.#back)
-          if (!wanted.includes(port)) users.delete(job);
-        const back = wanted.filter((port) => this.#back.get(port)?.jobs.has(job) === true);
-        const forwarded = this.#forwardOf(origin, job);
-        const listening = isRefused ? [] : [...this.#listeners.of({ job, attempt }).keys()];
-        const all = forwarded === undefined ? listening : [forwarded];
-        jobs.push({
-          job,
-          attempt,
-          back,
-          listens: all.slice(0, PORTS_MAX),
-          unlisted: all[PORTS_MAX],
-        });
+        const back = this.#keepOnlyBackPorts(job, wanted);
+
+        const ports = isRefused ? [] : this.#reachablePortsOf(origin, one);
+        const listens = ports.slice(0, PORTS_MAX);
+        jobs.push({ job, attempt, back, listens, unlisted: ports[PORTS_MAX] });
       }
+
       this.#closeUnused();
       this.#tunnels.linkTo(origin)?.send({ t: 'port.list', jobs });
     } catch (error) {
       this.#warn(error);
     }
+  }
+
+  /**
+   * Takes a job off the ports that its origin no longer wants to lead back.
+   * @returns those of the wanted ones that are open for it
+   */
+  #keepOnlyBackPorts(job: JobId, wanted: readonly number[]): number[] {
+    for (const [port, { jobs }] of this.#back) if (!wanted.includes(port)) jobs.delete(job);
+    return wanted.filter((port) => this.#back.get(port)?.jobs.has(job) === true);
+  }
+
+  /** The one port that a job of `ports open` forwards, or else those on which the job listens. */
+  #reachablePortsOf(origin: NodeId, asked: AskedJob): number[] {
+    const forwarded = this.#forwardOf(origin, asked.job);
+    return forwarded === undefined ? [...this.#listeners.of(asked).keys()] : [forwarded];
   }
 
   stop(): void {
@@ -220,16 +246,17 @@ export class ExecutorPorts {
     try {
       await this.#listeners.refresh();
     } finally {
-      clearTimeout(this.#nextScan);
-      if (
-        !this.#isStopped &&
-        this.#options.running().some((tree) => this.#listeners.of(tree).size > 0)
-      )
-        this.#nextScan = setTimeout(
-          () => void this.#scan().catch(this.#warn),
-          UNASKED_MS_MAX,
-        ).unref();
+      this.#planNextScan();
     }
+  }
+
+  #planNextScan(): void {
+    clearTimeout(this.#nextScan);
+    if (this.#isStopped) return;
+
+    const anyListens = this.#options.running().some((tree) => this.#listeners.of(tree).size > 0);
+    const scan = (): void => void this.#scan().catch(this.#warn);
+    if (anyListens) this.#nextScan = setTimeout(scan, UNASKED_MS_MAX).unref();
   }
 
   readonly #warn = (error: unknown): void =>
@@ -257,9 +284,9 @@ export class ExecutorPorts {
     port: number,
     jobs: ReadonlySet<JobId>,
   ): Promise<void> {
-    const isOwn = await isOfOwnAccount(socket.on('error', () => socket.destroy())).catch(
-      this.#warn,
-    );
+    socket.on('error', () => socket.destroy());
+    const isOwn = await isOfOwnAccount(socket).catch(this.#warn);
+
     // Origins of earlier releases refuse a job that has ended, as one may have during the wait
     // above.
     const job = [...jobs].at(-1);

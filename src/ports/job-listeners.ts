@@ -33,12 +33,12 @@ const REACHED_AT: Readonly<Record<Listener['on'], readonly LoopbackHost[]>> = {
 type Ports = ReadonlyMap<number, readonly LoopbackHost[]>;
 
 /**
- * Finds the localhost ports on which commands listen. A "cookie" is a variable that marks an
- * attempt's processes.
+ * Finds the localhost ports on which commands listen.
  */
 export class JobListeners {
   readonly #running: () => readonly JobTree[];
   #found = new Map<string, Ports>();
+  /** The pids of the processes that listened at the last search. */
   #servers: readonly number[] = [];
   #last = { mark: '', endMs: Number.NEGATIVE_INFINITY, tookMs: 0 };
   #scanning: Promise<void> | null = null;
@@ -62,9 +62,12 @@ export class JobListeners {
   async #scanIfDue(): Promise<void> {
     const ageMs = nowMs() - this.#last.endMs;
     if (ageMs < Math.min(PAUSE_MS_MAX, this.#last.tookMs * SCAN_COST_FACTOR)) return;
+
     const mark = await system.listenersMark(this.#servers);
+    const looksUnchanged = mark !== '' && mark === this.#last.mark;
     const hasNewJob = this.#running().some((tree) => !this.#found.has(attemptName(tree)));
-    if (mark !== '' && mark === this.#last.mark && !hasNewJob && ageMs < AGE_MS_MAX) return;
+    if (looksUnchanged && !hasNewJob && ageMs < AGE_MS_MAX) return;
+
     const startMs = nowMs();
     const found = await searchListeners(this.#running());
     this.#found = new Map(

@@ -84,8 +84,9 @@ const addressText = (host = '', port = 0): string =>
  * localhost.
  */
 export async function isOfOwnAccount(socket: Socket): Promise<boolean> {
-  const name = `${addressText(socket.remoteAddress, socket.remotePort)}->${addressText(socket.localAddress, socket.localPort)}`;
+  const theirEnd = addressText(socket.remoteAddress, socket.remotePort);
+  const ourEnd = addressText(socket.localAddress, socket.localPort);
   for (let checks = 0; checks < CHECKS_MAX; checks++)
-    if ((await freshList()).has(name)) return true;
+    if ((await freshList()).has(`${theirEnd}->${ourEnd}`)) return true;
   return false;
 }

@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import {
   type AttemptKey,
   type JobId,
@@ -8,7 +9,6 @@ import {
   MeshError,
   messageOf,
   cliCommand,
-  PORT_MAX,
 } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { ApiResults, ListedPort } from '../protocol/control-reports.ts';
@@ -17,6 +17,7 @@ import { type JobSpec, PORTS_MAX } from '../protocol/job-spec.ts';
 import { JOBS_ASKED_MAX, type TunnelMessageOf } from '../protocol/ports.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { EPHEMERAL_PORT_MIN, listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
+import { portNotice, portsToTry } from './rules/origin-port.ts';
 import type { HeldPort } from './taken-ports.ts';
 import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
 
@@ -27,13 +28,6 @@ import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
 const POLL_MS_MIN = 200;
 const POLL_MS_MAX = 1000;
 const AGE_PER_POLL = 20;
-const PORTS_TRIED_MAX = 100;
-const ROOT_PORT_MAX = 1023;
-/**
- * Ports up to ROOT_PORT_MAX belong to this machine's services. The search begins this much higher:
- * 80 becomes 8080.
- */
-const ROOT_PORT_SHIFT = 8000;
 const NOTICES_MAX = 8;
 
 /** An attempt of this origin that runs on another node. */
@@ -58,6 +52,9 @@ interface OpenPort {
   readonly close: () => void;
 }
 
+type ReportOfJob = TunnelMessageOf<'port.list'>['jobs'][number];
+type PortOfJob = ListedPort & { readonly job: JobId };
+
 interface Watched extends RemoteJob {
   readonly sinceMs: number;
   /**
@@ -68,7 +65,7 @@ interface Watched extends RemoteJob {
   /** The ports there that the user has closed. They stay closed, even if the job listens anew. */
   readonly closed: Set<number>;
   /** The notices that were sent to the job's client, each with the job's port that it is about. */
-  readonly reported: Map<string, number>;
+  readonly notified: Map<string, number>;
   /**
    * The ports that the executor forwards to this machine for the job, according to its last report.
    */
@@ -98,18 +95,22 @@ export class OriginPorts {
   /**
    * Call this when an attempt is sent or reattached. Its ports stay open while its link is lost.
    */
-  watch(there: RemoteJob): void {
-    if (this.#jobs.get(there.job)?.attempt === there.attempt) return;
-    this.forget(there.job);
-    if (!there.comeHere && there.back.length === 0 && there.forward === undefined) return;
-    const fresh = {
+  watch(remote: RemoteJob): void {
+    if (this.#jobs.get(remote.job)?.attempt === remote.attempt) return;
+    this.forget(remote.job);
+
+    const usesPorts = remote.comeHere || remote.back.length > 0 || remote.forward !== undefined;
+    if (!usesPorts) return;
+
+    this.#jobs.set(remote.job, {
+      ...remote,
+      sinceMs: nowMs(),
       opened: new Map(),
-      closed: new Set<number>(),
-      reported: new Map(),
+      closed: new Set(),
+      notified: new Map(),
       backPorts: [],
       withheld: null,
-    };
-    this.#jobs.set(there.job, { ...there, ...fresh, sinceMs: nowMs() });
+    });
     if (this.#timer === null) this.#timer = setTimeout(this.#poll, POLL_MS_MIN).unref();
   }
 
@@ -144,21 +145,7 @@ export class OriginPorts {
   of(job: JobId): { readonly ports: JobPort[]; readonly notices: string[] } {
     const watched = this.#jobs.get(job);
     if (watched === undefined) return { ports: [], notices: [] };
-    const { name: node, opened, backPorts, reported, withheld } = watched;
-    const here = [...opened].flatMap(([there, one]) =>
-      one === null ? [] : { port: one.port, port_there: there },
-    );
-    const lines = [...opened].map(([there, one]) => portNotice(watched, there, one));
-    return {
-      ports: [
-        ...here.map((one) => ({ ...one, node, leads: 'there' as const })),
-        ...backPorts.map((port) => ({ port, port_there: port, node, leads: 'here' as const })),
-      ],
-      notices: [
-        ...lines.filter((line) => reported.has(line)),
-        ...(withheld === null ? [] : [withheld]),
-      ],
-    };
+    return { ports: openPortsOf(watched), notices: validNoticesOf(watched) };
   }
 
   /**
@@ -166,10 +153,8 @@ export class OriginPorts {
    * is this machine.
    */
   isForwardedTo(node: NodeId, port: number): boolean {
-    const ports = [...this.#jobs.values()].flatMap(
-      (one) => (one.node === node && one.opened.get(port)) || [],
-    );
-    return ports.some((here) => here.port === port || this.#tunnels.linkTo(node)?.isHere === true);
+    const openedHere = this.#jobsOn(node).flatMap(({ opened }) => opened.get(port) ?? []);
+    return openedHere.some((here) => here.port === port || this.#isThisMachine(node));
   }
 
   /**
@@ -178,7 +163,7 @@ export class OriginPorts {
    */
   isServedAt(node: NodeId, job: JobId, port: number): boolean {
     const isOwn = this.#jobs.get(job)?.opened.has(port) === true;
-    return isOwn || this.isForwardedTo(node, port) || this.#tunnels.linkTo(node)?.isHere === true;
+    return isOwn || this.isForwardedTo(node, port) || this.#isThisMachine(node);
   }
 
   /** The ports that are open here for jobs on other nodes. */
@@ -192,8 +177,7 @@ export class OriginPorts {
 
   /** The ports that another node leads back here. */
   heldThere(node: NodeId): HeldPort[] {
-    const there = [...this.#jobs.values()].filter((one) => one.node === node);
-    return there.flatMap(({ job, backPorts }) =>
+    return this.#jobsOn(node).flatMap(({ job, backPorts }) =>
       backPorts.map((port) => ({ port, job, leadsTo: 'this machine', isOwn: true })),
     );
   }
@@ -203,27 +187,29 @@ export class OriginPorts {
    * @throws MeshError `bad_argument` if the port to close is not open
    */
   report(close: number | undefined, commandOf: (job: JobId) => string): ApiResults['ports'] {
-    const list = (): (ListedPort & { readonly job: JobId })[] =>
-      [...this.#jobs.keys()]
-        .flatMap((job) => {
-          const byHand =
-            this.#jobs.get(job)?.forward === undefined ? {} : { by_hand: true as const };
-          return this.of(job).ports.map((port) => ({
-            ...port,
-            job,
-            command: commandOf(job),
-            ...byHand,
-          }));
-        })
-        .toSorted((one, other) => one.port - other.port);
-    if (close === undefined) return { ports: list() };
-    const closed = list().filter(({ port }) => port === close);
+    if (close === undefined) return { ports: this.#list(commandOf) };
+
+    const closed = this.#list(commandOf).filter(({ port }) => port === close);
     this.#close(close, closed);
-    return { ports: list(), closed };
+    return { ports: this.#list(commandOf), closed };
+  }
+
+  #list(commandOf: (job: JobId) => string): PortOfJob[] {
+    const all = [...this.#jobs.values()].flatMap((watched) => {
+      const { job, forward } = watched;
+      const byHand = forward === undefined ? {} : { by_hand: true as const };
+      return openPortsOf(watched).map((port) => ({
+        ...port,
+        job,
+        command: commandOf(job),
+        ...byHand,
+      }));
+    });
+    return all.toSorted((one, other) => one.port - other.port);
   }
 
   /** Closes a port of this machine for all jobs that have it, and resets its connections. */
-  #close(port: number, found: readonly (JobPort & { readonly job: JobId })[]): void {
+  #close(port: number, found: readonly PortOfJob[]): void {
     if (found.length === 0) {
       const remedy = `\`${cliCommand('ports')}\` lists those that are`;
       throw new MeshError(
@@ -247,9 +233,8 @@ export class OriginPorts {
    * connects.
    */
   admit({ node, port }: Pick<Destination, 'node' | 'port'>): readonly LoopbackHost[] | null {
-    return [...this.#jobs.values()].some((one) => one.node === node && backOf(one).includes(port))
-      ? LOCALHOST
-      : null;
+    const isNamed = this.#jobsOn(node).some((watched) => wantedBackPortsOf(watched).includes(port));
+    return isNamed ? LOCALHOST : null;
   }
 
   /**
@@ -260,17 +245,10 @@ export class OriginPorts {
     if (this.#busy.has(node)) return;
     this.#busy.add(node);
     try {
-      for (const watched of [...this.#jobs.values()].filter((one) => one.node === node)) {
-        const reported = jobs.find(
-          ({ job, attempt }) => job === watched.job && attempt === watched.attempt,
-        );
-        watched.backPorts = backOf(watched).filter((port) => reported?.back.includes(port));
-        const isWanted = (port: number): boolean =>
-          watched.comeHere || port === watched.forward?.port_there;
-        await this.#updatePorts(watched, reported?.listens.filter(isWanted) ?? []);
-        const withheld = reported === undefined ? null : withheldNotice(watched, reported);
-        if (withheld !== null && watched.withheld === null) watched.notify(withheld);
-        watched.withheld = withheld;
+      for (const watched of this.#jobsOn(node)) {
+        const { job, attempt } = watched;
+        const report = jobs.find((one) => one.job === job && one.attempt === attempt);
+        await this.#applyReport(watched, report);
       }
     } catch (error) {
       this.#log.warn('the ports of jobs cannot be opened', { error: messageOf(error) });
@@ -279,50 +257,47 @@ export class OriginPorts {
     }
   }
 
-  async #updatePorts(watched: Watched, listens: readonly number[]): Promise<void> {
-    const { job, opened, closed, reported } = watched;
-    for (const [there, one] of opened) {
-      if (listens.includes(there)) continue;
-      one?.close();
-      opened.delete(there);
-    }
-    for (const there of listens) {
+  async #applyReport(watched: Watched, report: ReportOfJob | undefined): Promise<void> {
+    watched.backPorts = wantedBackPortsOf(watched).filter((port) => report?.back.includes(port));
+
+    const isWanted = (port: number): boolean =>
+      watched.comeHere || port === watched.forward?.port_there;
+    const listening = report?.listens.filter(isWanted) ?? [];
+    closeAllBut(watched, listening);
+    await this.#openMissing(watched, listening);
+
+    const withheld = report === undefined ? null : withheldNotice(watched, report);
+    if (withheld !== null && watched.withheld === null) watched.notify(withheld);
+    watched.withheld = withheld;
+  }
+
+  async #openMissing(watched: Watched, listening: readonly number[]): Promise<void> {
+    const { job, opened, closed } = watched;
+    for (const there of listening) {
       if (opened.has(there) || closed.has(there)) continue;
-      const one = await this.#queue.run('', () => this.#open(watched, there, listens));
-      if (this.#jobs.get(job) !== watched) return one?.close();
-      opened.set(there, one);
-      const line = portNotice(watched, there, one);
-      // Test suites open many ephemeral ports, so the user is notified only of the first one of
-      // each job.
-      const isOneOfMany =
-        there >= EPHEMERAL_PORT_MIN && Math.max(...reported.values()) >= EPHEMERAL_PORT_MIN;
-      if (reported.has(line) || reported.size >= NOTICES_MAX || isOneOfMany) continue;
-      reported.set(line, there);
-      watched.notify(line);
+
+      const here = await this.#queue.run('', () => this.#open(watched, there, listening));
+      const isForgotten = this.#jobs.get(job) !== watched;
+      if (isForgotten) return here?.close();
+
+      opened.set(there, here);
+      announcePort(watched, there, here);
     }
   }
 
-  /**
-   * Opens the same port here, or else the next free port that the job does not listen on itself.
-   */
+  /** Opens the first free one of the ports that may stand for the job's port `there`. */
   async #open(
     { node, job, forward }: Watched,
     there: number,
-    others: readonly number[],
+    listening: readonly number[],
   ): Promise<OpenPort | null> {
-    const first = there > ROOT_PORT_MAX ? there + 1 : there + ROOT_PORT_SHIFT;
-    const next = Array.from({ length: PORTS_TRIED_MAX }, (_, at) => first + at);
-    const same = there > ROOT_PORT_MAX || forward !== undefined ? [there] : [];
-    const free = next.filter((one) => one <= PORT_MAX && !others.includes(one));
-    for (const port of forward?.port === undefined ? [...same, ...free] : [forward.port]) {
+    const onSocket = (socket: Socket): void =>
+      this.#tunnels.forward(socket, { node, job, port: there });
+
+    for (const port of portsToTry({ there, forward }, listening)) {
       const taken = await system.listeningPorts([port]);
       if (taken.has(port)) continue;
-      const to = { node, job, port: there };
-      const close = await listenOnLoopback(
-        port,
-        (socket) => this.#tunnels.forward(socket, to),
-        this.#log,
-      );
+      const close = await listenOnLoopback(port, onSocket, this.#log);
       if (close !== null) return { port, close };
     }
     return null;
@@ -333,52 +308,88 @@ export class OriginPorts {
     // To answer, a node scans all its processes. So it is not asked while all its jobs are very
     // young.
     const older = all.filter(({ sinceMs }) => nowMs() - sinceMs >= POLL_MS_MIN / 2);
-    for (const node of new Set(older.map((one) => one.node))) {
-      const asked = all.filter((one) => one.node === node).slice(0, JOBS_ASKED_MAX);
-      const jobs = asked.map((one) => ({
-        ...attemptKey(one),
-        back: backOf(one),
-        forward: one.forward?.port_there,
-      }));
-      if (!this.#busy.has(node)) this.#tunnels.linkTo(node)?.send({ t: 'port.ask', jobs });
-    }
+    for (const node of new Set(older.map((one) => one.node)))
+      if (!this.#busy.has(node)) this.#askForPorts(node);
+
     const youngest = all.at(-1);
-    const pauseMs = Math.min(
-      POLL_MS_MAX,
-      Math.max(POLL_MS_MIN, (nowMs() - (youngest?.sinceMs ?? 0)) / AGE_PER_POLL),
-    );
-    this.#timer = youngest === undefined ? null : setTimeout(this.#poll, pauseMs).unref();
+    this.#timer =
+      youngest === undefined ? null : setTimeout(this.#poll, pollPauseMsFor(youngest)).unref();
   };
+
+  #askForPorts(node: NodeId): void {
+    const asked = this.#jobsOn(node).slice(0, JOBS_ASKED_MAX);
+    const jobs = asked.map((watched) => ({
+      ...attemptKey(watched),
+      back: wantedBackPortsOf(watched),
+      forward: watched.forward?.port_there,
+    }));
+    this.#tunnels.linkTo(node)?.send({ t: 'port.ask', jobs });
+  }
+
+  #jobsOn(node: NodeId): Watched[] {
+    return [...this.#jobs.values()].filter((watched) => watched.node === node);
+  }
+
+  /** Two nodes may run on one machine, and then share its ports. */
+  #isThisMachine(node: NodeId): boolean {
+    return this.#tunnels.linkTo(node)?.isHere === true;
+  }
 }
 
-const backOf = ({ back, closed }: Watched): number[] => back.filter((port) => !closed.has(port));
+const pollPauseMsFor = ({ sinceMs }: Watched): number =>
+  Math.min(POLL_MS_MAX, Math.max(POLL_MS_MIN, (nowMs() - sinceMs) / AGE_PER_POLL));
 
-function portNotice(
-  { name: node, forward }: RemoteJob,
-  there: number,
-  here: OpenPort | null,
-): string {
-  const taken = (port: number): string =>
-    `${port} is taken here${port > ROOT_PORT_MAX ? '' : ', or only for root'}`;
-  if (here === null) {
-    const why =
-      forward?.port === undefined
-        ? `none of ${PORTS_TRIED_MAX} ports is free`
-        : taken(forward.port);
-    return `port ${there} of ${node} is not open here: ${why}`;
+const wantedBackPortsOf = ({ back, closed }: Watched): number[] =>
+  back.filter((port) => !closed.has(port));
+
+function openPortsOf({ name: node, opened, backPorts }: Watched): JobPort[] {
+  const leadingThere = [...opened].flatMap(([there, here]): JobPort[] =>
+    here === null ? [] : [{ port: here.port, port_there: there, node, leads: 'there' }],
+  );
+  const leadingHere = backPorts.map((port): JobPort => ({
+    port,
+    port_there: port,
+    node,
+    leads: 'here',
+  }));
+  return [...leadingThere, ...leadingHere];
+}
+
+function closeAllBut({ opened }: Watched, listening: readonly number[]): void {
+  for (const [there, here] of opened) {
+    if (listening.includes(there)) continue;
+    here?.close();
+    opened.delete(there);
   }
-  const isLow = there <= ROOT_PORT_MAX && forward === undefined;
-  const why = isLow ? `no port below ${ROOT_PORT_MAX + 1} is taken unasked` : taken(there);
-  const other =
-    here.port === there
-      ? ''
-      : `, port ${there}${forward?.port === undefined ? `, since ${why}` : ''}`;
-  return `localhost:${here.port} leads to ${node}${other}; \`${cliCommand(`ports close ${here.port}`)}\` frees it`;
+}
+
+const noticeOf = ({ name, forward }: RemoteJob, there: number, here: OpenPort | null): string =>
+  portNotice({ there, forward }, here?.port ?? null, name);
+
+/** Tells the job's client of a port, unless it knows, or has been told of too many. */
+function announcePort(watched: Watched, there: number, here: OpenPort | null): void {
+  const { notified } = watched;
+  const line = noticeOf(watched, there, here);
+  // Test suites open many ephemeral ports, so the user is notified only of the first one of each
+  // job.
+  const isOneOfMany =
+    there >= EPHEMERAL_PORT_MIN && Math.max(...notified.values()) >= EPHEMERAL_PORT_MIN;
+  if (notified.has(line) || notified.size >= NOTICES_MAX || isOneOfMany) return;
+
+  notified.set(line, there);
+  watched.notify(line);
+}
+
+function validNoticesOf(watched: Watched): string[] {
+  const { opened, notified, withheld } = watched;
+  const ofPorts = [...opened].map(([there, here]) => noticeOf(watched, there, here));
+  const shown = ofPorts.filter((line) => notified.has(line));
+  return withheld === null ? shown : [...shown, withheld];
 }
 
 function withheldNotice(
   { name, comeHere, forward }: RemoteJob,
-  { listens, unlisted }: TunnelMessageOf<'port.list'>['jobs'][number],
+  { listens, unlisted }: ReportOfJob,
 ): string | null {
   if (forward !== undefined && !listens.includes(forward.port_there))
     return `${name} opens no port by hand: it runs an earlier release, no longer takes your jobs (exec.accept), or restricts commands (exec.user, exec.mode, exec.deny)`;

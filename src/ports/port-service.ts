@@ -14,7 +14,7 @@ interface PortServiceOptions extends ExecutorPortsOptions, UsersServersOptions {
 }
 
 /**
- * Joins the parts that handle TCP ports of jobs: the origin's side, the executor's side, and the
+ * Joins all that handles TCP ports of jobs: the origin's side, the executor's side, and the
  * connections.
  */
 export class PortService {

@@ -76,23 +76,29 @@ export class TakenPorts {
    */
   notices(command: string): string[] {
     const held = this.#attempt.held();
-    const atComplaint = [...this.#heldAtComplaint.values()];
-    const named = [
-      ...held.filter(({ port }) => mayListenOn(command, port)),
-      ...atComplaint.filter(({ port }) => this.#complainedOf.has(port)),
-    ];
-    const possible = [
-      ...held.filter(
-        ({ job }) => !this.#attempt.isOutputRead || this.#attempt.commandOf(job) === command,
-      ),
-      ...atComplaint,
-    ];
-    // Nobody asks for an ephemeral port by default, and a test suite may hold dozens.
-    const guessed = this.#hasComplaintNamedPort
-      ? []
-      : possible.filter(({ port }) => port < EPHEMERAL_PORT_MIN);
-    const suspects = named.length > 0 ? named : guessed;
+    const named = this.#namedPorts(held, command);
+    const suspects = named.length > 0 ? named : this.#guessedPorts(held, command);
     return [...new Set(suspects.map((one) => this.#noticeOf(one)))].slice(0, NOTICES_MAX);
+  }
+
+  /** The held ports whose numbers stand in the command, or in a complaint of its output. */
+  #namedPorts(held: readonly HeldPort[], command: string): HeldPort[] {
+    const inCommand = held.filter(({ port }) => mayListenOn(command, port));
+    const atComplaint = [...this.#heldAtComplaint.values()];
+    return [...inCommand, ...atComplaint.filter(({ port }) => this.#complainedOf.has(port))];
+  }
+
+  /** The held ports that the command may have tried to open without saying so. */
+  #guessedPorts(held: readonly HeldPort[], command: string): HeldPort[] {
+    if (this.#hasComplaintNamedPort) return [];
+
+    const { isOutputRead, commandOf } = this.#attempt;
+    const withoutWitness = isOutputRead
+      ? held.filter(({ job }) => commandOf(job) === command)
+      : held;
+    const possible = [...withoutWitness, ...this.#heldAtComplaint.values()];
+    // Nobody asks for an ephemeral port by default, and a test suite may hold dozens.
+    return possible.filter(({ port }) => port < EPHEMERAL_PORT_MIN);
   }
 
   #noticeOf({ port, job, leadsTo, isOwn }: HeldPort): string {

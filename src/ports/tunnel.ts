@@ -3,6 +3,7 @@ import type { IncomingStream, OutgoingStream, StreamMux } from '../protocol/stre
 import { nowMs } from '../platform/machine-loop.ts';
 import { ByteRing } from './byte-ring.ts';
 
+/** The node that answers begins its stream with the number of bytes that it has received so far. */
 const OFFSET_BYTES = 8;
 /** How long a connection waits for a new link before it is reset. */
 const RELINK_MS_MAX = 60_000;
@@ -163,25 +164,34 @@ export class Tunnel {
    * last window.
    */
   #onRead(chunk: Buffer): void {
-    for (let [first] = this.#kept; first !== undefined; [first] = this.#kept) {
-      if (this.#readBytes - this.#keptFrom - first.byteLength < this.#windowBytes) break;
-      this.#keptFrom += first.byteLength;
-      this.#kept.shift();
-    }
+    this.#forgetBeforeLastWindow();
     this.#kept.push(chunk);
     this.#lastUsedMs = nowMs();
     this.#readBytes += chunk.byteLength;
+
     const out = this.#streams?.out;
     out?.write(chunk);
-    if (out?.queuedBytes !== 0) this.#socket.pause();
+    if (out === undefined || out.queuedBytes > 0) this.#socket.pause();
   }
 
+  #forgetBeforeLastWindow(): void {
+    for (let oldest = this.#kept[0]; oldest !== undefined; oldest = this.#kept[0]) {
+      const bytesAfterIt = this.#readBytes - this.#keptFrom - oldest.byteLength;
+      if (bytesAfterIt < this.#windowBytes) return;
+      this.#keptFrom += oldest.byteLength;
+      this.#kept.shift();
+    }
+  }
+
+  /** At the node that has offered the streams, the first bytes are the answer: see OFFSET_BYTES. */
   #onReceived(bytes: Buffer, from: IncomingStream): void {
-    const start = this.#isSending ? 0 : OFFSET_BYTES;
-    if (bytes.byteLength < start) return this.reset();
-    if (start > 0) this.#sendFrom(bytes.readDoubleBE());
-    from.consumed(start);
-    if (!this.#isClosed && bytes.byteLength > start) this.#onArrived(bytes.subarray(start));
+    const answerBytes = this.#isSending ? 0 : OFFSET_BYTES;
+    if (bytes.byteLength < answerBytes) return this.reset();
+    if (answerBytes > 0) this.#sendFrom(bytes.readDoubleBE());
+    from.consumed(answerBytes);
+
+    const payload = bytes.subarray(answerBytes);
+    if (!this.#isClosed && payload.byteLength > 0) this.#onArrived(payload);
   }
 
   #onArrived(piece: Buffer | 'end'): void {
@@ -191,7 +201,8 @@ export class Tunnel {
   }
 
   #writeNext(): void {
-    const piece = this.#isWriting ? undefined : this.#arrived.shift();
+    if (this.#isWriting) return;
+    const piece = this.#arrived.shift();
     if (piece === undefined) return;
     if (piece === 'end') return this.#onReceivedEnd();
     const from = this.#streams?.in;

@@ -41,6 +41,7 @@ export interface Destination {
 interface Entry {
   readonly tunnel: Tunnel;
   readonly port: number;
+  /** Whether it has the larger flow-control window. */
   readonly wide: boolean;
   /**
    * The job, if this node accepted the TCP connection and so sends `port.connect` on each new link;
@@ -89,19 +90,28 @@ export class Tunnels {
   receive(node: NodeId, message: TunnelMessageOf<'port.connect' | 'port.done'>): void {
     const known = this.#byNode.get(node)?.get(message.id);
     if (message.t === 'port.done') return known?.tunnel.onDone(message.is_whole);
-    const { id, job, port, forth, back, received, wide = false } = message;
+
     const link = this.linkTo(node);
     if (link === null) return;
-    const isPossible = link.mux.canOpen([forth, back]);
-    const isNew = isPossible && known === undefined && received === null && this.#makeRoom(node);
-    const hosts = isNew ? this.#options.admit({ node, job, port }) : null;
-    const entry =
-      hosts === null
-        ? known
-        : this.#add(node, id, dialLoopback(hosts, port), { port, wide, offeredFor: null });
+
+    const { id, forth, back, received } = message;
+    const canOpenStreams = link.mux.canOpen([forth, back]);
+    const isNew = known === undefined && received === null;
+    const entry = isNew && canOpenStreams ? this.#connectIfAdmitted(node, message) : known;
+
     if (entry === undefined) link.send({ t: 'port.done', id, is_whole: false });
-    else if (isPossible) entry.tunnel.answer(link.mux, back, forth, received ?? 0);
+    else if (canOpenStreams) entry.tunnel.answer(link.mux, back, forth, received ?? 0);
     else entry.tunnel.reset();
+  }
+
+  /** Connects to the server that another node asks for. Undefined if it may not, or has too many. */
+  #connectIfAdmitted(node: NodeId, message: TunnelMessageOf<'port.connect'>): Entry | undefined {
+    const { id, job, port, wide = false } = message;
+    if (!this.#makeRoom(node)) return undefined;
+
+    const hosts = this.#options.admit({ node, job, port });
+    if (hosts === null) return undefined;
+    return this.#add(node, id, dialLoopback(hosts, port), { port, wide, offeredFor: null });
   }
 
   linkUp(node: NodeId): void {
@@ -131,31 +141,25 @@ export class Tunnels {
 
   /**
    * At the limit, resets a half-closed connection: its client may be long gone, while its server
-   * keeps the socket. It picks the port with the most such connections, and there the one that has
-   * been idle longest. A timeout instead would cut off clients that end their request and wait long
+   * keeps the socket. A timeout instead would cut off clients that end their request and wait long
    * for the answer.
    * @returns whether one more connection fits
    */
   #makeRoom(node: NodeId): boolean {
     const entries = this.#byNode.get(node);
     if (entries === undefined || entries.size < TUNNELS_MAX) return true;
-    const halfClosed = [...entries.values()].filter(
-      ({ tunnel }) => tunnel.halfClosedQuietSinceMs !== null,
-    );
-    const counts = new Map<number, number>();
-    for (const { port } of halfClosed) counts.set(port, (counts.get(port) ?? 0) + 1);
-    const countAt = ({ port }: Entry): number => counts.get(port) ?? 0;
-    const sinceMs = ({ tunnel }: Entry): number => tunnel.halfClosedQuietSinceMs ?? 0;
-    const [first] = halfClosed.toSorted(
-      (a, b) => countAt(b) - countAt(a) || sinceMs(a) - sinceMs(b),
-    );
-    first?.tunnel.reset();
-    if (first === undefined)
-      this.#options.log.warn('a connection through a port was reset: too many', {
-        node,
-        most: TUNNELS_MAX,
-      });
-    return first !== undefined;
+
+    const expendable = mostExpendable([...entries.values()]);
+    if (expendable !== undefined) {
+      expendable.tunnel.reset();
+      return true;
+    }
+
+    this.#options.log.warn('a connection through a port was reset: too many', {
+      node,
+      most: TUNNELS_MAX,
+    });
+    return false;
   }
 
   #add(node: NodeId, id: string, socket: Socket, about: Omit<Entry, 'tunnel'>): Entry {
@@ -178,4 +182,15 @@ export class Tunnels {
     if (link.mux.size + 2 > STREAMS_MAX || (wide && isBeforeProtocol4(link))) return tunnel.reset();
     link.send({ t: 'port.connect', id, job, port, wide, ...tunnel.offer(link.mux) });
   }
+}
+
+/** Picks the port with the most half-closed connections, and there the one that has been idle longest. */
+function mostExpendable(entries: readonly Entry[]): Entry | undefined {
+  const halfClosed = entries.filter(({ tunnel }) => tunnel.halfClosedQuietSinceMs !== null);
+  const counts = new Map<number, number>();
+  for (const { port } of halfClosed) counts.set(port, (counts.get(port) ?? 0) + 1);
+
+  const countAt = ({ port }: Entry): number => counts.get(port) ?? 0;
+  const sinceMs = ({ tunnel }: Entry): number => tunnel.halfClosedQuietSinceMs ?? 0;
+  return halfClosed.toSorted((a, b) => countAt(b) - countAt(a) || sinceMs(a) - sinceMs(b))[0];
 }
