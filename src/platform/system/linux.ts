@@ -11,12 +11,7 @@ import {
 } from './linux-sockets.ts';
 import { writtenInodes } from './linux-writers.ts';
 import { allPids, readProc, readProcAsync, statOf } from './proc-files.ts';
-import type {
-  FileIdentity,
-  ProcessRow,
-  ProcessTable,
-  System,
-} from './system-interface.ts';
+import type { FileIdentity, ProcessRow, ProcessTable, System } from './system-interface.ts';
 import { portsNotFree } from './tried-ports.ts';
 
 /** Every Linux has at least this many pids, unless somebody has lowered pid_max. */

@@ -4,18 +4,30 @@ import { every } from '../../../src/platform/intervals.ts';
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-test('tasks that began at different times are called together, once in each interval, until they are stopped', () => {
+function startTwoTasks() {
   const calls: string[] = [];
   const stopFirst = every(1000, () => calls.push(`first ${performance.now()}`));
   vi.advanceTimersByTime(300);
   const stopSecond = every(1000, () => calls.push(`second ${performance.now()}`));
   vi.advanceTimersByTime(1800);
+  return { calls, stopFirst, stopSecond };
+}
+
+test('tasks that began at different times are called together, once in each interval', () => {
+  const { calls } = startTwoTasks();
   expect(calls).toEqual(['first 1000', 'second 1000', 'first 2000', 'second 2000']);
+});
+
+test('a task that was stopped is called no more', () => {
+  const { calls, stopFirst, stopSecond } = startTwoTasks();
+  calls.length = 0;
+
   stopFirst();
   vi.advanceTimersByTime(1000);
   stopSecond();
   vi.advanceTimersByTime(5000);
-  expect(calls.slice(4)).toEqual(['second 3000']);
+
+  expect(calls).toEqual(['second 3000']);
 });
 
 test('a timer that fires a little early does not have the next call follow at once', () => {

@@ -135,7 +135,7 @@ describe('the core loop', () => {
     expect(machine.steps).toHaveLength(2);
   });
 
-  test('the core loop outlives a step and an effect that throw: what they left is dropped, reported, and the others go on', () => {
+  test('the core loop ends only the input whose step or effect throws', () => {
     const { loop, faults } = newLoop();
     const done: string[] = [];
     const machine = new Recorder();
@@ -170,25 +170,36 @@ describe('the core loop', () => {
     expect(faults.length).toBeLessThanOrEqual(12);
   });
 
-  test('the core loop forgets what is removed, once, and all of it when stopped', () => {
+  test('the core loop forgets a machine that is removed, and no other if that is repeated', () => {
     const { loop } = newLoop();
-    const a = new Recorder();
-    const b = new Recorder();
-    const [first, second] = [a, b].map((machine) => loop.add(machine, 'timer', () => undefined));
-    first?.remove();
-    first?.remove();
-    first?.post('x');
-    expect(a.steps).toEqual([]);
-    b.deadlineMs = performance.now() + 10;
-    second?.post('y');
+    const removed = new Recorder();
+    const kept = new Recorder();
+    const toRemoved = loop.add(removed, 'timer', () => undefined);
+    const toKept = loop.add(kept, 'timer', () => undefined);
+
+    toRemoved.remove();
+    toRemoved.remove();
+    toRemoved.post('x');
+    kept.deadlineMs = performance.now() + 10;
+    toKept.post('y');
     vi.advanceTimersByTime(20);
-    expect(b.steps).toHaveLength(2);
-    b.deadlineMs = performance.now() + 10;
-    second?.post('z');
+
+    expect(removed.steps).toEqual([]);
+    expect(kept.steps).toHaveLength(2);
+  });
+
+  test('the core loop steps no machine once it is stopped', () => {
+    const { loop } = newLoop();
+    const machine = new Recorder();
+    const { post } = loop.add(machine, 'timer', () => undefined);
+    machine.deadlineMs = performance.now() + 10;
+    post('in time');
+
     loop.stop();
-    second?.post('late');
+    post('late');
     vi.advanceTimersByTime(100);
-    expect(b.steps.at(-1)).toBe('z');
+
+    expect(machine.steps).toEqual(['in time']);
     expect(vi.getTimerCount()).toBe(0);
   });
 });

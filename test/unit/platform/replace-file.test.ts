@@ -10,33 +10,33 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-it.each([
-  ['at once', (path: string, content: string) => replaceFile(path, content)],
-  [
-    'forced to the disk',
-    (path: string, content: string) => replaceFile(path, content, { flush: true }),
-  ],
-  ['meanwhile', replaceFileAsync],
-])(
-  'replaceFile puts a private file in place whole, or leaves all as it was: %s',
-  async (_how, replace) => {
-    const path = join(folder, 'file');
-    await replace(path, 'a first, longer text');
-    await replace(path, 'a second text');
-    expect(readFileSync(path, 'utf8')).toBe('a second text');
-    expect(statSync(path).mode & 0o777).toBe(0o600);
-
-    const taken = join(folder, 'taken');
-    mkdirSync(taken);
-    await expect((async () => replace(taken, 'text'))()).rejects.toThrow(/EISDIR/);
-    await expect((async () => replace(join(folder, 'missing/file'), 'text'))()).rejects.toThrow(
-      /ENOENT/,
-    );
-    expect(readdirSync(folder).toSorted()).toEqual(['file', 'taken']);
+const WAYS = [
+  { how: 'at once', replace: async (path: string, content: string) => replaceFile(path, content) },
+  {
+    how: 'forced to the disk',
+    replace: async (path: string, content: string) => replaceFile(path, content, { flush: true }),
   },
-);
+  { how: 'meanwhile', replace: replaceFileAsync },
+];
 
-it('replaceFile writes the parts of a file one after the other', () => {
+it.each(WAYS)('replaceFile puts a private file in place whole: $how', async ({ replace }) => {
+  const path = join(folder, 'file');
+  await replace(path, 'a first, longer text');
+  await replace(path, 'a second text');
+  expect(readFileSync(path, 'utf8')).toBe('a second text');
+  expect(statSync(path).mode & 0o777).toBe(0o600);
+  expect(readdirSync(folder)).toEqual(['file']);
+});
+
+it.each(WAYS)('replaceFile leaves all as it was if it fails: $how', async ({ replace }) => {
+  const taken = join(folder, 'taken');
+  mkdirSync(taken);
+  await expect(replace(taken, 'text')).rejects.toThrow(/EISDIR/);
+  await expect(replace(join(folder, 'missing/file'), 'text')).rejects.toThrow(/ENOENT/);
+  expect(readdirSync(folder)).toEqual(['taken']);
+});
+
+it('replaceFile writes the pieces of a file one after the other', () => {
   const path = join(folder, 'file');
   replaceFile(path, [Buffer.from('ab'), new Uint8Array(), Buffer.from('c')]);
   expect(readFileSync(path, 'utf8')).toBe('abc');

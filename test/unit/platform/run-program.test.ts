@@ -34,13 +34,27 @@ describe('runProgram', () => {
     expect(existsSync(mark)).toBe(false);
   });
 
-  it('runProgram gives exit code and both streams, with only the environment given and stdin empty', async () => {
+  it('runProgram gives the exit code and both streams', async () => {
+    expect(await sh('echo out; echo err >&2; exit 3')).toEqual({
+      kind: 'exited',
+      code: 3,
+      stdout: Buffer.from('out\n'),
+      stderr: Buffer.from('err\n'),
+    });
+  });
+
+  it('runProgram passes on only the environment that it was given', async () => {
     process.env['SECRET_OF_THE_TEST'] = 'leaked';
-    const end = await sh('cat; echo "$GIVEN$SECRET_OF_THE_TEST"; echo err >&2; exit 3');
+    const end = await sh('echo "$GIVEN$SECRET_OF_THE_TEST"');
     delete process.env['SECRET_OF_THE_TEST'];
-    expect(end).toMatchObject({ kind: 'exited', code: 3 });
-    if (end.kind === 'exited')
-      expect([String(end.stdout), String(end.stderr)]).toEqual(['yes\n', 'err\n']);
+    expect(end).toMatchObject({ kind: 'exited', stdout: Buffer.from('yes\n') });
+  });
+
+  it('runProgram gives a program an empty stdin', async () => {
+    expect(await sh('cat; echo end')).toMatchObject({
+      kind: 'exited',
+      stdout: Buffer.from('end\n'),
+    });
   });
 
   it('runProgram ends the whole group at the time-out', async () => {

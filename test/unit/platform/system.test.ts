@@ -3,58 +3,99 @@ import { once } from 'node:events';
 import { closeSync, openSync, statSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { basename, join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { Macos } from '../../../src/platform/system/macos.ts';
 import { system as own } from '../../../src/platform/system/this-system.ts';
 import { ImitatedMac } from '../../fixtures/imitated-mac.ts';
 import { lacks } from '../../fixtures/needs.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../fixtures/temporary-folder.ts';
+import { until } from '../../fixtures/until.ts';
 
 const folder = temporaryFolders();
 const IS_LINUX = process.platform === 'linux';
 const adapterOn = (mac: ImitatedMac): Macos =>
   new Macos((program) => join(mac.folder, 'bin', basename(program)));
 
-function sleeper(...fds: readonly number[]) {
+function startHolderOf(fds: readonly number[]): void {
   const child = spawn('sleep', ['98764'], {
     stdio: ['ignore', 'ignore', 'ignore', ...fds],
     detached: true,
   });
   onTestFinished(() => void child.kill('SIGKILL'));
-  return { child, pid: child.pid ?? 0 };
 }
 
 describe.each([
   ['this system', own] as const,
   ...(IS_LINUX ? [['macOS, with stand-ins', adapterOn(new ImitatedMac())] as const] : []),
 ])('the adapter for %s', (_name, system) => {
-  it('the adapter of the system knows a process while it lives', async () => {
-    const { child, pid } = sleeper();
-    const row = system.process(pid) ?? expect.unreachable();
-    expect(row).toMatchObject({ pid, ppid: process.pid, pgid: pid, sid: pid });
-    expect([
-      system.isStillRunning(pid, row.startTag),
-      system.isStillRunning(pid, '1'),
-      system.mayBeAlive(row),
-    ]).toEqual([true, false, true]);
-    const { rows, bytesOf } = await system.processes();
-    expect(rows).toContainEqual(row);
-    expect([bytesOf(process.pid) > 2 ** 20, bytesOf(2 ** 30)]).toEqual([true, 0]);
-    // Linux shows no command line until it has loaded the program.
-    await expect.poll(() => system.commandLineOf(pid).trim()).toBe('sleep 98764');
-    expect(system.ownCommandLines()).toContainEqual({
-      pid,
-      line: expect.stringMatching(/^sleep 98764/),
+  describe('a process that lives and then ends', () => {
+    async function observeLife() {
+      const child = spawn('sleep', ['98764'], { stdio: 'ignore', detached: true });
+      const pid = child.pid ?? 0;
+      const exited = once(child, 'exit');
+      const whileAlive = await observeAlive(pid).finally(() => child.kill('SIGKILL'));
+      await exited;
+
+      const afterExit = {
+        row: system.process(pid),
+        mayBeAlive: system.mayBeAlive(whileAlive.row),
+        commandLine: system.commandLineOf(pid),
+      };
+      return { pid, whileAlive, afterExit, rowsAfterExit: (await system.processes()).rows };
+    }
+
+    async function observeAlive(pid: number) {
+      const row = system.process(pid) ?? expect.unreachable();
+      const { rows, bytesOf } = await system.processes();
+      // Linux shows no command line until it has loaded the program.
+      await until(
+        'it has its command line',
+        () => system.commandLineOf(pid).trim() === 'sleep 98764',
+      );
+      return {
+        row,
+        rows,
+        isRunning: {
+          byOwnTag: system.isStillRunning(pid, row.startTag),
+          byOtherTag: system.isStillRunning(pid, '1'),
+        },
+        mayBeAlive: system.mayBeAlive(row),
+        bytes: { ofThisProcess: bytesOf(process.pid), ofNoProcess: bytesOf(2 ** 30) },
+        ownCommandLines: system.ownCommandLines(),
+      };
+    }
+
+    let seen: Awaited<ReturnType<typeof observeLife>>;
+    beforeAll(async () => void (seen = await observeLife()));
+
+    it('the adapter of the system knows a process while it lives', () => {
+      const { pid, whileAlive } = seen;
+      expect(whileAlive.row).toMatchObject({ pid, ppid: process.pid, pgid: pid, sid: pid });
+      expect(whileAlive.rows).toContainEqual(whileAlive.row);
+      expect(whileAlive.mayBeAlive).toBe(true);
     });
-    child.kill('SIGKILL');
-    await once(child, 'exit');
-    expect([system.process(pid), system.mayBeAlive(row), system.commandLineOf(pid)]).toEqual([
-      null,
-      false,
-      '',
-    ]);
-    expect((await system.processes()).rows).not.toContainEqual(row);
+
+    it('the adapter of the system tells a process from another one with its pid', () => {
+      expect(seen.whileAlive.isRunning).toEqual({ byOwnTag: true, byOtherTag: false });
+    });
+
+    it('the adapter of the system knows the memory of a process', () => {
+      expect(seen.whileAlive.bytes.ofThisProcess).toBeGreaterThan(2 ** 20);
+      expect(seen.whileAlive.bytes.ofNoProcess).toBe(0);
+    });
+
+    it("the adapter of the system knows the command lines of this account's processes", () => {
+      expect(seen.whileAlive.ownCommandLines).toContainEqual({
+        pid: seen.pid,
+        line: expect.stringMatching(/^sleep 98764/),
+      });
+    });
+
+    it('the adapter of the system knows nothing of a process that has ended', () => {
+      expect(seen.afterExit).toEqual({ row: null, mayBeAlive: false, commandLine: '' });
+      expect(seen.rowsAfterExit).not.toContainEqual(seen.whileAlive.row);
+    });
   });
 
   it('the adapter of the system tells the variables of a process from its words', async () => {
@@ -69,10 +110,8 @@ describe.each([
     // Linux shows no variables until it has loaded the program.
     await once(child.stdout, 'data');
     const environmentOf = await system.environments();
-    expect([environmentOf(child.pid ?? 0), environmentOf(2 ** 30)]).toEqual([
-      '\0FIRST=a\0LAST=b\0',
-      '',
-    ]);
+    expect(environmentOf(child.pid ?? 0)).toBe('\0FIRST=a\0LAST=b\0');
+    expect(environmentOf(2 ** 30)).toBe('');
   });
 
   it('the adapter of the system names the boot', () =>
@@ -82,7 +121,7 @@ describe.each([
     const root = folder();
     writeTree(root, { written: '', read: '', closed: '' });
     const fds = [openSync(join(root, 'written'), 'a'), openSync(join(root, 'read'), 'r')];
-    sleeper(...fds);
+    startHolderOf(fds);
     for (const fd of fds) closeSync(fd);
     const files = ['written', 'read', 'closed'].map((name) => ({
       path: join(root, name),
@@ -109,25 +148,38 @@ describe.each([
     },
   );
 
-  it('the adapter of the system finds the ports that something listens on now', async () => {
+  async function listeningServer() {
     const server = createServer().listen(0, '127.0.0.1');
+    onTestFinished(() => void server.close());
     await once(server, 'listening');
-    const { port } = server.address() as AddressInfo;
+    return { server, port: (server.address() as AddressInfo).port };
+  }
+
+  it('the adapter of the system finds a port for as long as something listens on it', async () => {
+    const { server, port } = await listeningServer();
     expect(await system.listeningPorts([port])).toContain(port);
+    await once(server.close(), 'close');
+    expect(await system.listeningPorts([port])).not.toContain(port);
+  });
+
+  it('the adapter of the system knows which process listens on a port', async () => {
+    const { port } = await listeningServer();
     expect(await system.listenersOf([process.pid])).toContainEqual({
       pid: process.pid,
       port,
       on: 'ipv4',
     });
     expect(await system.listenersOf([1])).not.toContainEqual(expect.objectContaining({ port }));
+  });
+
+  it('the adapter of the system finds a connection of this account for as long as it is open', async () => {
+    const { port } = await listeningServer();
     const client = connect(port, '127.0.0.1');
     await once(client, 'connect');
     const name = `127.0.0.1:${client.localPort}->127.0.0.1:${port}`;
     await expect.poll(() => system.ownConnections()).toContain(name);
     await once(client.destroy(), 'close');
     expect(await system.ownConnections()).not.toContain(name);
-    await once(server.close(), 'close');
-    expect(await system.listeningPorts([port])).not.toContain(port);
   });
 });
 
@@ -142,13 +194,13 @@ describe.runIf(IS_LINUX)('macOS (the stand-ins need Linux)', () => {
     const local = String(await once(ps.stdout, 'data')).trim();
     mac.set({ timezone: 'PST8' });
     const otherSecond = local.replace(/\d(?= \d{4}$)/, (digit) => String((Number(digit) + 1) % 10));
-    const tags = [tag, local, otherSecond, `${local} UTC`];
-    expect(tags.map((written) => system.isStillRunning(process.pid, written))).toEqual([
-      true,
-      true,
-      false,
-      false,
-    ]);
+    const isKnownBy = (written: string): boolean => system.isStillRunning(process.pid, written);
+    expect({
+      ownTag: isKnownBy(tag),
+      localTime: isKnownBy(local),
+      otherSecond: isKnownBy(otherSecond),
+      localTimeAsUtc: isKnownBy(`${local} UTC`),
+    }).toEqual({ ownTag: true, localTime: true, otherSecond: false, localTimeAsUtc: false });
   });
 
   it('the adapter for macOS takes no process for dead because ps fails', () => {

@@ -32,9 +32,10 @@ describe('work that hangs while a folder does not answer', () => {
   }
 
   it("work that hangs while a folder does not answer is not told of another project's folder", async () => {
-    const told = [begin('/w/app', '/w/app/src'), begin('/w/app2', null)];
+    const hanging = begin('/w/app', '/w/app/src');
+    const slow = begin('/w/app2', null);
     await vi.advanceTimersByTimeAsync(5000);
-    expect(told).toEqual([['/w/app/src'], []]);
+    expect({ hanging, slow }).toEqual({ hanging: ['/w/app/src'], slow: [] });
   });
 
   it('work that hangs while a folder does not answer is told nothing if this process stood still, and the answer comes right after', async () => {
@@ -52,7 +53,7 @@ describe('work that hangs while a folder does not answer', () => {
     await vi.advanceTimersByTimeAsync(5000);
     const slow = begin('/w/b', null);
     await vi.advanceTimersByTimeAsync(5000);
-    expect([first, slow]).toEqual([['/mnt/tool'], []]);
+    expect({ first, slow }).toEqual({ first: ['/mnt/tool'], slow: [] });
     const second = begin('/w/c', '/mnt/tool');
     await vi.advanceTimersByTimeAsync(5000);
     expect(second).toEqual(['/mnt/tool']);

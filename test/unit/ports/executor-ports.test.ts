@@ -79,63 +79,76 @@ it('an executor leads a connection back for a job that still runs once its accou
   expect(lead.mock.calls.map(([, to]) => to)).toEqual([{ node, job: first, port }]);
 });
 
-it.each([
-  [[], [5432]],
-  [['psql'], Array.from({ length: 32 }, (_, at) => 7000 + at)],
-])(
-  'an executor forwards a port only if no command is denied (%j), and names the first one that it cannot list',
-  async (deny, listens) => {
-    const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5432 };
-    const tree = { job: asked.job, attempt: 1, leaderPid: process.ppid, from: asked.node };
-    const send = vi.fn(() => true);
-    const ports = new ExecutorPorts(
-      {
-        ...ACCEPTING,
-        running: () => [tree],
-        config: { exec: { mode: 'shell', deny } },
-        user: null,
-      },
-      new Tunnels({
-        log,
-        link: () => ({ protocol: 4, send, mux: {} as StreamMux }),
-        admit: () => null,
-      }),
-    );
-    onTestFinished(() => {
-      ports.stop();
-      vi.restoreAllMocks();
-    });
-    const many = Array.from({ length: 40 }, (_, at) => ({
-      pid: process.ppid,
-      port: 7000 + at,
-      on: 'ipv4' as const,
-    }));
-    vi.spyOn(system, 'listenersOf').mockResolvedValue(many);
-    await ports.answer(asked.node, {
-      t: 'port.ask',
-      jobs: [{ job: asked.job, attempt: 1, back: [], forward: 5432 }],
-    });
-    const unlisted = deny.length === 0 ? undefined : 7032;
-    expect(send).toHaveBeenCalledWith({
-      t: 'port.list',
-      jobs: [expect.objectContaining({ listens, unlisted })],
-    });
-    expect(ports.admit(asked) !== null).toBe(deny.length === 0);
+/** An executor with a job of `ports open`, which asks for port 5432 and listens on 40 others. */
+async function askToForward(deny: string[]) {
+  const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5432 };
+  const tree = { job: asked.job, attempt: 1, leaderPid: process.ppid, from: asked.node };
+  const send = vi.fn(() => true);
+  const ports = new ExecutorPorts(
+    { ...ACCEPTING, running: () => [tree], config: { exec: { mode: 'shell', deny } }, user: null },
+    new Tunnels({
+      log,
+      link: () => ({ protocol: 4, send, mux: {} as StreamMux }),
+      admit: () => null,
+    }),
+  );
+  onTestFinished(() => {
+    ports.stop();
+    vi.restoreAllMocks();
+  });
+
+  const many = Array.from({ length: 40 }, (_, at) => ({
+    pid: process.ppid,
+    port: 7000 + at,
+    on: 'ipv4' as const,
+  }));
+  vi.spyOn(system, 'listenersOf').mockResolvedValue(many);
+  await ports.answer(asked.node, {
+    t: 'port.ask',
+    jobs: [{ job: asked.job, attempt: 1, back: [], forward: 5432 }],
+  });
+  return { ports, asked, send };
+}
+
+const listOf = (report: object) => ({ t: 'port.list', jobs: [expect.objectContaining(report)] });
+
+it('an executor forwards a port if no command is denied', async () => {
+  const { ports, asked, send } = await askToForward([]);
+  expect(send).toHaveBeenCalledWith(listOf({ listens: [5432], unlisted: undefined }));
+  expect(ports.admit(asked)).not.toBeNull();
+});
+
+it('an executor forwards no port if a command is denied', async () => {
+  const { ports, asked } = await askToForward(['psql']);
+  expect(ports.admit(asked)).toBeNull();
+});
+
+it("an executor names the first one of a job's ports that it cannot list", async () => {
+  const { send } = await askToForward(['psql']);
+  const listens = Array.from({ length: 32 }, (_, at) => 7000 + at);
+  expect(send).toHaveBeenCalledWith(listOf({ listens, unlisted: 7032 }));
+});
+
+it.each([{ deny: [] }, { deny: ['psql'] }])(
+  'a forwarded port opens nothing for another node or at another port, with $deny denied',
+  async ({ deny }) => {
+    const { ports, asked } = await askToForward(deny);
     expect(ports.admit({ ...asked, node: 'another' as NodeId })).toBeNull();
     expect(ports.admit({ ...asked, port: 5433 })).toBeNull();
   },
 );
 
-it('an executor logs the one port that a job forwards, and closes it when its origin loses a role', async () => {
+/** An executor with a job whose origin has asked to forward port 5432, and then port 5433. */
+async function askToForwardTwice() {
   const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5432 };
   const key = { job: asked.job, attempt: 1 };
   const append = vi.fn();
-  let refusal: string | null = null;
+  const access = { refusal: null as string | null };
   const ports = new ExecutorPorts(
     {
       log,
       audit: { append },
-      accessRefusal: () => refusal,
+      accessRefusal: () => access.refusal,
       running: () => [{ ...key, leaderPid: process.ppid, from: asked.node }],
       config: { exec: { mode: 'shell', deny: [] } },
       user: null,
@@ -143,13 +156,23 @@ it('an executor logs the one port that a job forwards, and closes it when its or
     new Tunnels({ log, link: () => null, admit: () => null }),
   );
   onTestFinished(() => ports.stop());
+
   for (const forward of [5432, 5433])
     await ports.answer(asked.node, { t: 'port.ask', jobs: [{ ...key, back: [], forward }] });
+  return { ports, asked, key, append, access };
+}
+
+it('a job forwards only the one port that its executor has logged', async () => {
+  const { ports, asked, key, append } = await askToForwardTwice();
   expect(append.mock.calls).toEqual([
     [{ event: 'port', ...key, by: asked.node, port: 5432, outcome: 'opened' }],
   ]);
   expect(ports.admit({ ...asked, port: 5433 })).toBeNull();
+});
+
+it('an executor closes a forwarded port when its origin loses a role', async () => {
+  const { ports, asked, access } = await askToForwardTwice();
   expect(ports.admit(asked)).not.toBeNull();
-  refusal = 'does not let this origin submit (no role submit)';
+  access.refusal = 'does not let this origin submit (no role submit)';
   expect(ports.admit(asked)).toBeNull();
 });

@@ -64,28 +64,36 @@ it('an origin admits a node to a port that leads back while any of its jobs has 
   expect(ports.admit(asked)).toBeNull();
 });
 
-it('an origin takes no port below 1024 unasked, says how to free one, and says once which ones stay closed', async () => {
+/** An origin that is told twice that its job listens on port 443, and on more than can be listed. */
+async function afterTwoReports() {
   const ports = new OriginPorts(new Tunnels({ log, link: () => null, admit: () => null }), log);
   onTestFinished(() => ports.stop());
   const node = 'tower' as NodeId;
   const job = 'job' as JobId;
-  const lines = [] as string[];
-  ports.watch({
-    job,
-    attempt: 1,
-    node,
-    name: 'tower',
-    comeHere: true,
-    back: [],
-    notify: (line) => lines.push(line),
-  });
+  const lines: string[] = [];
+  const notify = (line: string): void => void lines.push(line);
+  ports.watch({ job, attempt: 1, node, name: 'tower', comeHere: true, back: [], notify });
+
   const jobs = [{ job, attempt: 1, back: [], listens: [443], unlisted: 7033 }];
   for (let times = 0; times < 2; times++) await ports.receive(node, { t: 'port.list', jobs });
-  expect(lines).toEqual([
-    expect.stringMatching(
-      /^localhost:(8\d{3}) leads to tower, port 443, .*unasked; `meshwork ports close \1` frees it$/,
-    ),
+  return { lines, notices: ports.of(job).notices };
+}
+
+it('an origin opens a higher port in place of one below 1024', async () => {
+  const { lines } = await afterTwoReports();
+  expect(lines[0]).toMatch(
+    /^localhost:(8\d{3}) leads to tower, port 443, .*unasked; `meshwork ports close \1` frees it$/,
+  );
+});
+
+it('an origin says once which ports stay closed', async () => {
+  const { lines } = await afterTwoReports();
+  expect(lines.slice(1)).toEqual([
     expect.stringMatching(/from 7033 on stay closed; `meshwork ports open tower:7033`/),
   ]);
-  expect(ports.of(job).notices).toEqual(lines);
+});
+
+it("an origin keeps the notices about a job's ports for later questions", async () => {
+  const { lines, notices } = await afterTwoReports();
+  expect(notices).toEqual(lines);
 });

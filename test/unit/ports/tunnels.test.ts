@@ -80,7 +80,7 @@ async function rig(
     there,
     relink,
     dial: () => connect({ port: here, host: '127.0.0.1', allowHalfOpen: true }),
-    streamsOpen: () => links.map(({ mux }) => mux.size),
+    streamsOpen: () => ({ here: links[0]?.mux.size, there: links[1]?.mux.size }),
   };
 }
 
@@ -99,7 +99,7 @@ it.each(firstOf([1, 2, 3, drawSeed()], 2))(
     );
     const echoes = await Promise.all(sent.map((bytes) => buffer(dial().end(bytes))));
     expect(echoes.map(hashOf)).toEqual(sent.map(hashOf));
-    await expect.poll(streamsOpen).toEqual([0, 0]);
+    await expect.poll(streamsOpen).toEqual({ here: 0, there: 0 });
   },
 );
 
@@ -143,7 +143,7 @@ it.each([
   await expect(buffer(client)).rejects.toMatchObject({
     code: expect.stringMatching(/ECONNRESET|EPIPE/),
   });
-  await expect.poll(streamsOpen).toEqual([0, 0]);
+  await expect.poll(streamsOpen).toEqual({ here: 0, there: 0 });
 });
 
 function withFakeTimeouts(): void {
@@ -158,7 +158,7 @@ it('a connection is forgotten although its last message was lost with the link',
   const resets = vi.spyOn(Tunnel.prototype, 'reset');
   onTestFinished(() => resets.mockRestore());
   await buffer(dial().end('hello'));
-  await expect.poll(streamsOpen).toEqual([0, 0]);
+  await expect.poll(streamsOpen).toEqual({ here: 0, there: 0 });
   withFakeTimeouts();
   relink();
   vi.runOnlyPendingTimers();
@@ -201,8 +201,8 @@ it('the origin ends connections to its server after the last job that names it, 
   client.write('hello');
   await once(client, 'data');
   withFakeTimeouts();
-  const jobs = [JOB, 'other' as JobId];
-  for (const job of jobs)
+  const lastJob = 'other' as JobId;
+  for (const job of [JOB, lastJob])
     origin.watch({
       job,
       attempt: 1,
@@ -215,10 +215,11 @@ it('the origin ends connections to its server after the last job that names it, 
   const streamsAfter = (job: JobId): number | undefined => {
     origin.forget(job);
     vi.advanceTimersByTime(60_000);
-    return streamsOpen()[1];
+    return streamsOpen().there;
   };
   const failed = once(client, 'error');
-  expect(jobs.map(streamsAfter)).toEqual([2, 0]);
+  expect(streamsAfter(JOB)).toBe(2);
+  expect(streamsAfter(lastJob)).toBe(0);
   await failed;
 });
 
@@ -251,7 +252,9 @@ it.runIf(thorough)(
         );
       await expect.poll(() => ends).toBeGreaterThan(clients);
     }
-    expect(Math.max(...streamsOpen())).toBeLessThanOrEqual(2 * 512);
+    expect(streamsOpen().here).toBeLessThanOrEqual(2 * 512);
+    expect(streamsOpen().there).toBeLessThanOrEqual(2 * 512);
+
     kept[0]?.end('late');
     expect(String(await answer)).toBe('late');
   },

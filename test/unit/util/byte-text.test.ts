@@ -31,6 +31,9 @@ describe('byte strings', () => {
     expect(isUtf8('\xff')).toBe(false);
     expect(isUtf8('\xed\xa0\x80')).toBe(false);
     expect(isUtf8('\xc0\xaf')).toBe(false);
+  });
+
+  it('a byte that is not UTF-8 is shown as the replacement character', () => {
     expect(textOfBytes('caf\xe9.txt')).toBe('caf\ufffd.txt');
   });
 });

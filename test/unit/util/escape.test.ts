@@ -24,7 +24,7 @@ describe('escapeControls', () => {
     expect(escapeControls('a\n\tb\r', '\n\t')).toBe('a\n\tb\\u000d');
   });
 
-  test('escapeControls leaves no control in any text, and shows a text without them as it is', () => {
+  test('escapeControls leaves no control in any text', () => {
     fc.assert(
       fc.property(fc.string({ unit: anyCharacter }), (text) => {
         const shown = escapeControls(text);
@@ -32,6 +32,14 @@ describe('escapeControls', () => {
           // oxlint-disable-next-line no-control-regex -- they are what is looked for
           /[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/,
         );
+      }),
+    );
+  });
+
+  test('escapeControls changes nothing in a text that it has escaped', () => {
+    fc.assert(
+      fc.property(fc.string({ unit: anyCharacter }), (text) => {
+        const shown = escapeControls(text);
         expect(escapeControls(shown)).toBe(shown);
       }),
     );

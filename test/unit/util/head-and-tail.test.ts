@@ -20,7 +20,8 @@ describe('HeadAndTail', () => {
           for (const piece of pieces) kept.push(piece);
           const whole = joined(pieces);
           const dropped = Math.max(0, whole.byteLength - headMax - tailMax);
-          expect([kept.totalBytes, kept.droppedBytes]).toEqual([whole.byteLength, dropped]);
+          expect(kept.totalBytes).toBe(whole.byteLength);
+          expect(kept.droppedBytes).toBe(dropped);
           const { head, tail } = kept.parts();
           if (dropped === 0)
             expect({ head, tail }).toEqual({ head: whole, tail: new Uint8Array(0) });

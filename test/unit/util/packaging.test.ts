@@ -14,6 +14,9 @@ const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as
 
 test('the product says the version of its package', () => {
   expect(VERSION).toBe(manifest.version);
+});
+
+test('the package asks for the oldest Node.js that the product accepts', () => {
   expect(manifest.engines.node).toBe(`^${NODE_VERSION_MIN} || >=22.3`);
 });
 
@@ -34,5 +37,8 @@ test.runIf(thorough)('the package holds the example of every setting and what a 
     expect.arrayContaining([...linked, ...examples, 'README.md', 'CHANGELOG.md', 'package.json']),
   );
   expect(paths.filter((path) => /^(src|test|scripts)\//.test(path))).toEqual([]);
+});
+
+test('the package installs the commands meshwork and mw', () => {
   expect(manifest.bin).toEqual({ meshwork: 'dist/cli.js', mw: 'dist/cli.js' });
 });

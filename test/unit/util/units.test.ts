@@ -62,8 +62,10 @@ describe('a duration', () => {
     expect(parseDuration('30d')).toMatchObject({
       error: expect.stringContaining('too long: give 24d at most'),
     });
+  });
+
+  test('a duration of 0 is refused as too short', () => {
     expect(parseDuration('0')).toMatchObject({ error: expect.stringContaining('too short') });
-    expect(parseSize('99999999T')).toMatchObject({ error: expect.stringContaining('too large') });
   });
 
   test.each([
@@ -104,6 +106,10 @@ describe('a size', () => {
     ['7b', 7],
   ])('the size %j is %i bytes', (text, bytes) => {
     expect(parseSize(text)).toEqual({ ok: true, value: bytes });
+  });
+
+  test('a size that is only too large is refused as such', () => {
+    expect(parseSize('99999999T')).toMatchObject({ error: expect.stringContaining('too large') });
   });
 
   test.each(['', '0', '0.5', '-1', '5X', 'G', '1G2M', '1e3', '99999999T', 'lots'])(

@@ -10,7 +10,7 @@ import {
 } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, expect, it, vi } from 'vitest';
+import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { LocalDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
 import { GitCheckouts } from '../../../../src/platform/machine/git-checkouts.ts';
 import { cwdEvidenceSchema } from '../../../../src/protocol/job-spec.ts';
@@ -70,10 +70,18 @@ describe('evidence', () => {
       clean_commit: null,
       git_prefix: null,
     });
-    expect((await machine(home, 'boot').evidence(home)).home_relative).toBe('');
-    expect((await machine(home, 'boot').evidence('/')).home_relative).toBeNull();
-    expect((await machine('/', 'boot').evidence(home)).home_relative).toBeNull();
   });
+
+  it.each([
+    { what: 'the home itself', home: '/usr', cwd: '/usr', inHome: '' },
+    { what: 'a directory outside of the home', home: '/usr', cwd: '/', inHome: null },
+    { what: 'any directory if the home is /', home: '/', cwd: '/usr', inHome: null },
+  ])(
+    'the evidence of $what has $inHome as its place in the home',
+    async ({ home, cwd, inHome }) => {
+      expect((await machine(home, 'boot').evidence(cwd)).home_relative).toBe(inHome);
+    },
+  );
 
   it('the evidence of a directory knows a home behind a symbolic link', async () => {
     const root = folder();
@@ -97,7 +105,7 @@ describe('evidence', () => {
     });
   });
 
-  it('the evidence of a directory holds the commit of a clean checkout, and can leave git out', async () => {
+  it('the evidence of a directory holds the commit of a clean checkout, unless git is to be left out', async () => {
     const root = folder();
     const commit = repository(join(root, 'repo'));
     const directories = machine('/nonexistent', 'boot');
@@ -166,22 +174,37 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     },
   );
 
-  it('ignored files do not count, but a directory without tracked files proves nothing', async () => {
-    const repo = join(folder(), 'repo');
-    const commit = repository(repo);
-    writeTree(repo, { 'build/out.o': 'x' });
-    const checkouts = new GitCheckouts({ env, home: '/nonexistent', timeoutMs });
-    expect(await checkouts.inspect(repo)).toMatchObject({ commit });
-    expect(await checkouts.inspect(join(repo, 'build'))).toMatchObject({
-      commit: null,
-      prefix: 'build',
+  describe('a checkout with an ignored file', () => {
+    async function inspectThreePlaces() {
+      const repo = join(folder(), 'repo');
+      const commit = repository(repo);
+      writeTree(repo, { 'build/out.o': 'x' });
+      const checkouts = new GitCheckouts({ env, home: '/nonexistent', timeoutMs });
+      return {
+        commit,
+        root: await checkouts.inspect(repo),
+        ignoredFolder: await checkouts.inspect(join(repo, 'build')),
+        gitFolder: await checkouts.inspect(join(repo, '.git')),
+      };
+    }
+    let found: Awaited<ReturnType<typeof inspectThreePlaces>>;
+    beforeAll(async () => void (found = await inspectThreePlaces()));
+
+    it('ignored files leave a checkout clean', () => {
+      expect(found.root).toMatchObject({ commit: found.commit });
     });
-    expect(await checkouts.inspect(join(repo, '.git'))).toBeNull();
+
+    it('a directory without tracked files proves no commit', () => {
+      expect(found.ignoredFolder).toMatchObject({ commit: null, prefix: 'build' });
+    });
+
+    it('the folder .git is no checkout', () => {
+      expect(found.gitFolder).toBeNull();
+    });
   });
 
-  it.runIf(thorough)(
-    'linked worktrees count; a submodule that changed spoils what holds it',
-    async () => {
+  describe.runIf(thorough)('a checkout with a submodule', () => {
+    async function inspectAroundChange() {
       const root = folder();
       repository(join(root, 'lib'));
       const repo = join(root, 'repo');
@@ -191,16 +214,26 @@ describe('a checkout is clean only if its files are those of the commit', () => 
       git(repo, 'config', 'submodule.lib.ignore', 'all');
       const head = git(repo, 'rev-parse', 'HEAD').trim();
       const checkouts = new GitCheckouts({ env, home: '/nonexistent', timeoutMs });
-      expect(await checkouts.inspect(repo)).toMatchObject({ commit: head });
+      const unchanged = await checkouts.inspect(repo);
+
       git(repo, 'worktree', 'add', '-q', join(root, 'linked'));
-      expect(await checkouts.inspect(join(root, 'linked/src'))).toMatchObject({
-        commit: head,
-        prefix: 'src',
-      });
+      const linked = await checkouts.inspect(join(root, 'linked/src'));
+
       writeFileSync(join(repo, 'lib/README'), 'changed');
-      expect(await checkouts.inspect(repo)).toMatchObject({ commit: null });
-    },
-  );
+      return { head, unchanged, linked, changed: await checkouts.inspect(repo) };
+    }
+    let found: Awaited<ReturnType<typeof inspectAroundChange>>;
+    beforeAll(async () => void (found = await inspectAroundChange()));
+
+    it('a checkout is clean only until its submodule changes', () => {
+      expect(found.unchanged).toMatchObject({ commit: found.head });
+      expect(found.changed).toMatchObject({ commit: null });
+    });
+
+    it('a linked work tree counts as a checkout', () => {
+      expect(found.linked).toMatchObject({ commit: found.head, prefix: 'src' });
+    });
+  });
 
   it('a home, and what lies above one, is no project', async () => {
     const home = join(folder(), 'home');
@@ -372,7 +405,7 @@ describe('an explicit target', () => {
     });
   });
 
-  it('an explicit target is refused where the directory is missing, naming both paths, or would leave the home', async () => {
+  it('an explicit target is refused where the directory is missing, with both paths named', async () => {
     const here = folder();
     const there = folder();
     mkdirSync(join(here, 'p'));
@@ -384,12 +417,18 @@ describe('an explicit target', () => {
         `the directory "${there}/p" (for "${here}/p" at the origin) does not exist on that node.`,
       ),
     });
-    for (const path of ['../..', '/etc', 'p/../../x']) {
-      const refused = await machine(there, 'boot').resolve(
+  });
+
+  it.each(['../..', '/etc', 'p/../../x'])(
+    'an explicit target is refused where %s would leave the home',
+    async (path) => {
+      const home = folder();
+      const evidence = await machine(home, 'boot').evidence(home, { git: false });
+      const refused = await machine(folder(), 'boot').resolve(
         { ...evidence, home_relative: path },
         true,
       );
       expect(refused).toMatchObject({ ok: false, code: 'cwd_missing' });
-    }
-  });
+    },
+  );
 });

@@ -120,18 +120,34 @@ describe('MESHWORK_FACTS_FILE', () => {
     expect(facts.poll()).toBe(true);
   });
 
-  it('MESHWORK_FACTS_FILE keeps the last good content while the file is broken or gone, warns once a minute, and recovers', () => {
+  /** Polls a file that is broken for 50 s, and then once more when it is gone after 70 s. */
+  function spoilFactsFile() {
     const { open, path, warnings, clock } = factsFile('{"cores": 1}');
     const facts = open();
+    const changes: boolean[] = [];
+
     writeFileSync(path, '{"cor');
-    for (clock.nowMs = 1000; clock.nowMs < 50_000; clock.nowMs += 1000)
-      expect(facts.poll()).toBe(false);
-    expect(warnings).toHaveLength(1);
+    for (clock.nowMs = 1000; clock.nowMs < 50_000; clock.nowMs += 1000) changes.push(facts.poll());
+    const inFirstMinute = warnings.length;
+
     rmSync(path);
     clock.nowMs = 70_000;
-    expect(facts.poll()).toBe(false);
-    expect(warnings).toHaveLength(2);
+    changes.push(facts.poll());
+    return { facts, path, changes, warningCounts: { inFirstMinute, inAll: warnings.length } };
+  }
+
+  it('MESHWORK_FACTS_FILE keeps the last good content while the file is broken or gone', () => {
+    const { facts, changes } = spoilFactsFile();
+    expect(changes).not.toContain(true);
     expect(facts.current()).toEqual({ cores: 1 });
+  });
+
+  it('a facts file that is broken or gone is warned of once a minute', () => {
+    expect(spoilFactsFile().warningCounts).toEqual({ inFirstMinute: 1, inAll: 2 });
+  });
+
+  it('a facts file that was broken counts again once it is mended', () => {
+    const { facts, path } = spoilFactsFile();
     writeFileSync(path, '{"cores": 4}');
     expect(facts.poll()).toBe(true);
     expect(facts.current()).toEqual({ cores: 4 });

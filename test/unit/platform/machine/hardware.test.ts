@@ -21,19 +21,26 @@ describe('GPUs', () => {
     expect(await look()).toEqual(['NVIDIA L4']);
   });
 
-  it('the search for GPUs asks nvidia-smi where only that is there, and takes its failure for none', async () => {
+  it('the search for GPUs asks nvidia-smi where only that is there', async () => {
     const root = folder();
-    const good = writeScript(join(root, 'nvidia-smi'), 'echo "NVIDIA A100"; echo "NVIDIA A100"');
-    const bad = writeScript(join(root, 'broken'), 'echo "has failed because"; exit 9');
-    expect(await detectGpus({ root, nvidiaSmi: good, env, timeoutMs: 60_000 })).toEqual([
+    const nvidiaSmi = writeScript(
+      join(root, 'nvidia-smi'),
+      'echo "NVIDIA A100"; echo "NVIDIA A100"',
+    );
+    expect(await detectGpus({ root, nvidiaSmi, env, timeoutMs: 60_000 })).toEqual([
       'NVIDIA A100',
       'NVIDIA A100',
     ]);
-    expect(await detectGpus({ root, nvidiaSmi: bad, env, timeoutMs: 60_000 })).toEqual([]);
+  });
+
+  it('the search for GPUs finds none if nvidia-smi fails', async () => {
+    const root = folder();
+    const nvidiaSmi = writeScript(join(root, 'broken'), 'echo "has failed because"; exit 9');
+    expect(await detectGpus({ root, nvidiaSmi, env, timeoutMs: 60_000 })).toEqual([]);
   });
 
   it.runIf(process.platform === 'linux')(
-    'the search for GPUs names those of other makers, and waits for no program in this thread',
+    'the search for GPUs names those of other makers without blocking this thread',
     async () => {
       const root = folder();
       writeTree(root, { 'dev/dri/renderD128': '' });
@@ -67,6 +74,9 @@ describe('available memory of macOS', () => {
       'Pages occupied by compressor:             30000.',
     ];
     expect(availableIn(lines.join('\n'), 16 * 2 ** 30)).toBe(16 * 2 ** 30 - 320_000 * 16_384);
+  });
+
+  it('available memory of macOS is unknown if vm_stat fails', () => {
     expect(availableIn('vm_stat: failed', 16 * 2 ** 30)).toBeNull();
   });
 });

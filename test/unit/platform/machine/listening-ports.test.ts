@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { listeningRows } from '../../../../src/platform/system/linux-sockets.ts';
 import { openPortsInNetstat } from '../../../../src/platform/system/macos.ts';
 
-test('tables of the system are read without connections that are under way', () => {
+test('the TCP tables of Linux are read without connections that are under way', () => {
   const rows = [
     '  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode',
     '   0: 0100007F:1538 00000000:0000 0A 00000000:00000000 00:00000000 00000000   110        0 21001 1',
@@ -10,6 +10,9 @@ test('tables of the system are read without connections that are under way', () 
     '   2: 00000000000000000000000000000000:0050 00000000000000000000000000000000:0000 0A 0 0 0',
   ];
   expect(listeningRows(rows.join('\n')).map(({ port }) => port)).toEqual([5432, 80]);
+});
+
+test('the table of netstat is read without connections that are under way', () => {
   const table = [
     'Active Internet connections (including servers)',
     'Proto Recv-Q Send-Q  Local Address          Foreign Address        (state)',

@@ -57,7 +57,7 @@ describe('load on Linux', () => {
     });
   });
 
-  it('the sampler of load on Linux gives the share of busy time between two readings; waiting for disks is not busy, steal is', () => {
+  it('the sampler of load on Linux counts stolen time as busy, but not the wait for disks', () => {
     const { sampler, clock, write } = machine();
     clock.nowMs = 1000;
     write({
@@ -98,12 +98,17 @@ describe('load on Linux', () => {
     expect(sampler.sample().cpu_percent).toBe(0);
   });
 
-  it('the sampler of load on Linux looks only at the cores it may use, and takes its share of the load', () => {
+  it('the sampler of load on Linux looks only at the cores it may use', () => {
     const { sampler, clock, write } = machine({ 'proc/self/status': 'Cpus_allowed_list:\t0,2\n' });
     expect(sampler.cores()).toBe(2);
     clock.nowMs = 1000;
     write({ 'proc/stat': stat([core(100, 0), core(0, 100), core(0, 100), core(0, 100)]) });
-    expect(sampler.sample()).toMatchObject({ cpu_percent: 50, load_1m: 1 });
+    expect(sampler.sample().cpu_percent).toBe(50);
+  });
+
+  it('the sampler of load on Linux takes the same share of the load as of the cores', () => {
+    const { sampler } = machine({ 'proc/self/status': 'Cpus_allowed_list:\t0,2\n' });
+    expect(sampler.sample().load_1m).toBe(1);
   });
 
   it('the sampler of load on Linux does without pressure information', () => {
@@ -166,7 +171,8 @@ describe('load in a container', () => {
       'sys/fs/cgroup/memory/memory.usage_in_bytes': `${GIB}\n`,
       'sys/fs/cgroup/memory/memory.stat': 'cache 1\ntotal_inactive_file 0\n',
     });
-    expect([sampler.cores(), sampler.memoryBytes()]).toEqual([2, 2 * GIB]);
+    expect(sampler.cores()).toBe(2);
+    expect(sampler.memoryBytes()).toBe(2 * GIB);
     clock.nowMs = 1000;
     write({
       'proc/stat': stat([core(0, 100)]),
@@ -182,7 +188,8 @@ describe('load in a container', () => {
       'sys/fs/cgroup/memory/memory.limit_in_bytes': '9223372036854771712\n',
       'sys/fs/cgroup/cpu.max': 'max 100000\n',
     });
-    expect([sampler.cores(), sampler.memoryBytes()]).toEqual([4, 16 * GIB]);
+    expect(sampler.cores()).toBe(4);
+    expect(sampler.memoryBytes()).toBe(16 * GIB);
   });
 });
 

@@ -1,4 +1,4 @@
-import { rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MachineProbe, type NodeProbe } from '../../../../src/platform/machine/system-probe.ts';
@@ -30,7 +30,7 @@ function probeOf(bin: string, factsFile: string | null = null): NodeProbe {
 }
 
 describe('the probe of this machine', () => {
-  it('the probe of this machine detects facts and measures load that the wire accepts', async () => {
+  it('the probe of this machine detects facts that the wire accepts', async () => {
     const bin = folder();
     writeScript(join(bin, 'ninja'), 'echo 1.99.0');
     const probe = probeOf(bin);
@@ -47,8 +47,11 @@ describe('the probe of this machine', () => {
     // long is asked again.
     await probe.whenProbed();
     await expect.poll(() => probe.facts().tools['ninja'], { timeout: 80_000 }).toBe('1.99.0');
+  });
+
+  it('the probe of this machine measures a load that the wire accepts', () => {
     const load = {
-      ...probe.sampleLoad(),
+      ...probeOf(folder()).sampleLoad(),
       jobs_running: 0,
       jobs_queued: 0,
       slots_free: 1,
@@ -67,7 +70,7 @@ describe('the probe of this machine', () => {
     expect(await probe.hasTool('no-such-tool')).toBe(false);
   });
 
-  it("the probe of this machine finds the tools of a caller's PATH, and speaks for its own", async () => {
+  it("the probe of this machine gives the version of each tool that a caller's PATH leads to", async () => {
     const bin = folder();
     const theirs = folder();
     const path = join(folder(), 'facts.json');
@@ -96,7 +99,7 @@ describe('the probe of this machine', () => {
     });
   });
 
-  it('the probe of this machine lets a facts file speak for the tools, and tells of its changes', async () => {
+  async function probeWithFactsFile() {
     const bin = folder();
     writeScript(join(bin, 'git'), 'echo git version 2.1.0');
     const path = join(bin, 'facts.json');
@@ -104,15 +107,27 @@ describe('the probe of this machine', () => {
     const probe = probeOf(bin, path);
     const told: DetectedFacts[] = [];
     const facts = await probe.start((changed) => told.push(changed));
+    return { probe, facts, path, told };
+  }
+
+  it('the probe of this machine lets a facts file speak for its facts and its load', async () => {
+    const { probe, facts } = await probeWithFactsFile();
     expect(facts).toMatchObject({ tools: { 'house-tool': '3.0' }, cores: 8, overridden: true });
     expect(probe.sampleLoad().cpu_percent).toBe(95);
+  });
+
+  it('the tools of a facts file hide the known tools of the PATH, and no other program', async () => {
+    const { probe } = await probeWithFactsFile();
     expect(await probe.hasTool('house-tool')).toBe(true);
     expect(await probe.hasTool('git')).toBe(false);
     expect(await probe.hasTool('sh')).toBe(true);
+  });
+
+  it('the probe of this machine tells of the changes of a facts file', async () => {
+    const { probe, path, told } = await probeWithFactsFile();
     writeFileSync(path, '{"cpu_percent": 5}');
     await expect.poll(() => told.at(-1)?.tools['git'], { timeout: 80_000 }).toBe('2.1.0');
     expect(probe.sampleLoad().cpu_percent).toBe(5);
-    rmSync(path);
   });
 
   it('the probe of this machine refuses a bad facts file before anything starts', () => {

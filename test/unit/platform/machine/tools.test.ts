@@ -61,11 +61,16 @@ describe('tools on PATH', () => {
     }
   });
 
-  it('the search for tools is bounded', () => {
-    expect(
-      pathDirectories(Array.from({ length: 200 }, (_, index) => `/d${index}`).join(':')),
-    ).toHaveLength(64);
+  it('the search for tools reads at most 64 folders of a PATH', () => {
+    const path = Array.from({ length: 200 }, (_, index) => `/d${index}`).join(':');
+    expect(pathDirectories(path)).toHaveLength(64);
+  });
+
+  it("all known tools fit into a node's facts", () => {
     expect(KNOWN_TOOLS.size).toBeLessThanOrEqual(TOOLS_MAX);
+  });
+
+  it('each tool that is asked for its version is a known tool', () => {
     for (const name of VERSION_PROBES.keys()) expect(KNOWN_TOOLS).toContain(name);
   });
 
@@ -101,12 +106,13 @@ describe('versions', () => {
     expect(question && parseVersion(output, question)).toBe(version);
   });
 
-  it('the reader of versions asks once per file, in the environment of jobs, and again when the file changed', async () => {
+  /** A git that takes its version from the environment of jobs, and notes each of its runs. */
+  function countedGit() {
     const root = folder();
-    const count = join(root, 'count');
+    const runs = join(root, 'count');
     const tool = writeScript(
       join(root, 'git'),
-      `echo run >> ${count}`,
+      `echo run >> ${runs}`,
       'echo "git version 1.$MINOR.0"',
     );
     const versions = asking({ MINOR: '7' });
@@ -115,34 +121,47 @@ describe('versions', () => {
       versions.detectAll(new Map([['git', tool]]), (name, version) =>
         seen.push(`${name} ${version}`),
       );
+    return { tool, runs, versions, seen, ask };
+  }
+
+  it('the reader of versions asks a tool once, in the environment of jobs', async () => {
+    const { runs, seen, ask } = countedGit();
     expect(await ask()).toBe(true);
     await ask();
     expect(seen).toEqual(['git 1.7.0', 'git 1.7.0']);
-    expect(readFileSync(count, 'utf8')).toBe('run\n');
+    expect(readFileSync(runs, 'utf8')).toBe('run\n');
+  });
+
+  it('the reader of versions asks a tool again when its file has changed', async () => {
+    const { tool, versions, seen, ask } = countedGit();
+    await ask();
+
     writeFileSync(tool, '#!/bin/sh\necho git version 2.0.1\n');
     chmodSync(tool, 0o755);
     await ask();
-    expect(seen[2]).toBe('git 2.0.1');
     versions.forget();
     await ask();
-    expect(seen[3]).toBe('git 2.0.1');
+
+    expect(seen).toEqual(['git 1.7.0', 'git 2.0.1', 'git 2.0.1']);
   });
 
-  it('the reader of versions runs nothing but what it knows to ask, and takes a failing tool for one without a version', async () => {
+  async function versionsOf(name: string, path: string): Promise<Record<string, string>> {
+    const seen: Record<string, string> = {};
+    await asking().detectAll(new Map([[name, path]]), (tool, version) => (seen[tool] = version));
+    return seen;
+  }
+
+  it('the reader of versions runs no tool that it does not know how to ask', async () => {
     const root = folder();
     const trace = join(root, 'ran');
     const gradle = writeScript(join(root, 'gradle'), `touch ${trace}`, 'echo 8.0');
-    const broken = writeScript(join(root, 'cmake'), 'echo 9.9.9; exit 1');
-    const seen = new Map<string, string>();
-    await asking().detectAll(
-      new Map([
-        ['gradle', gradle],
-        ['cmake', broken],
-      ]),
-      (name, version) => seen.set(name, version),
-    );
-    expect([...seen]).toEqual([['cmake', '']]);
+    expect(await versionsOf('gradle', gradle)).toEqual({});
     expect(() => readFileSync(trace)).toThrow('ENOENT');
+  });
+
+  it('the reader of versions takes a failing tool for one without a version', async () => {
+    const broken = writeScript(join(folder(), 'cmake'), 'echo 9.9.9; exit 1');
+    expect(await versionsOf('cmake', broken)).toEqual({ cmake: '' });
   });
 
   it('the reader of versions reads what lies beside a tool instead of running it', async () => {
@@ -169,32 +188,45 @@ describe('versions', () => {
     });
   });
 
-  it("versions are asked for as a caller's shell runs the tool, once, and by shims for each project", async () => {
+  function toolsOfCaller() {
     const root = folder();
     const log = join(root, 'log');
-    const plain = writeScript(join(root, 'node'), `echo plain >> ${log}`, 'echo "v$MAJOR.0.0"');
-    const shim = writeScript(
-      join(root, 'shims/ruby'),
-      `echo "$PWD" >> ${log}`,
-      'echo "ruby $RBENV_VERSION"',
-    );
     mkdirSync(join(root, 'project'));
-    const versions = asking({ MAJOR: '7' });
-    const caller = {
-      env: { PATH: '/usr/bin:/bin', MAJOR: '8', RBENV_VERSION: '3.1.2' },
-      cwd: join(root, 'project'),
-      pins: {},
+    return {
+      versions: asking({ MAJOR: '7' }),
+      plain: writeScript(join(root, 'node'), `echo plain >> ${log}`, 'echo "v$MAJOR.0.0"'),
+      shim: writeScript(
+        join(root, 'shims/ruby'),
+        `echo "$PWD" >> ${log}`,
+        'echo "ruby $RBENV_VERSION"',
+      ),
+      caller: {
+        env: { PATH: '/usr/bin:/bin', MAJOR: '8', RBENV_VERSION: '3.1.2' },
+        cwd: join(root, 'project'),
+        pins: {},
+      },
+      runs: () => readFileSync(log, 'utf8'),
     };
-    for (let time = 0; time < 2; time++) {
+  }
+
+  it("a caller's plain tool is asked for its version once, without the caller's variables", async () => {
+    const { versions, plain, caller, runs } = toolsOfCaller();
+    for (let time = 0; time < 2; time++)
       expect(await versions.versionFor('node', plain, caller)).toBe('7.0.0');
-      expect(await versions.versionFor('ruby', shim, caller)).toBe('3.1.2');
-    }
-    expect(await versions.versionFor('ruby', shim, { ...caller, pins: { ruby: '3.2' } })).toBe(
-      '3.1.2',
-    );
-    expect(readFileSync(log, 'utf8')).toBe(`plain\n${caller.cwd}\n${caller.cwd}\n`);
+    expect(runs()).toBe('plain\n');
+  });
+
+  it("a version manager's shim is asked in the caller's project, once for each set of pins", async () => {
+    const { versions, shim, caller, runs } = toolsOfCaller();
+    for (const pins of [{}, {}, { ruby: '3.2' }] as Record<string, string>[])
+      expect(await versions.versionFor('ruby', shim, { ...caller, pins })).toBe('3.1.2');
+    expect(runs()).toBe(`${caller.cwd}\n${caller.cwd}\n`);
+  });
+
+  it("a caller's tool has no version if it can't be asked for one, or is gone", async () => {
+    const { versions, plain, caller } = toolsOfCaller();
     expect(await versions.versionFor('gradle', plain, caller)).toBe('');
-    expect(await versions.versionFor('node', join(root, 'gone'), caller)).toBe('');
+    expect(await versions.versionFor('node', `${plain}-gone`, caller)).toBe('');
   });
 
   it('versions are asked for again after `forget`, since the default of a version manager may have changed', async () => {

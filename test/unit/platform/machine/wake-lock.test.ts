@@ -63,7 +63,7 @@ describe('a machine', () => {
     },
   );
 
-  it('a machine that refuses is asked again later, and the reason is logged once', async () => {
+  it('a machine that refuses is asked again later, without a second warning', async () => {
     const { lock, warnings, clock, seen } = machine(
       'linux',
       'systemd-inhibit',

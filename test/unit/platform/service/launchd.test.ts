@@ -44,25 +44,59 @@ function macWith(...lines: readonly string[]) {
   };
 }
 
-it('an agent of launchd is loaded into the session of the screen, started again after a restart, and forgotten when it is stopped', async () => {
-  const { home, service, target, domain, since, end } = macWith();
-  const file = join(home, 'Library/LaunchAgents/meshwork.plist');
+/** A Mac on which the service's file is written, and the service enabled. */
+async function macWithService() {
+  const mac = macWith();
+  const file = join(mac.home, 'Library/LaunchAgents/meshwork.plist');
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, '');
-  expect(await service.whyUnusable()).toBeNull();
-  await service.enable();
-  expect(since()).toEqual([`bootout ${target}`, `enable ${target}`]);
-  await service.start();
-  expect(since()).toEqual([`bootstrap ${domain} ${file}`]);
+  await mac.service.enable();
+  return { ...mac, file, callsToEnable: mac.since() };
+}
+
+async function macWithRunningService() {
+  const mac = await macWithService();
+  await mac.service.start();
+  return { ...mac, callsToStart: mac.since() };
+}
+
+it('launchd can be used where somebody is logged in at the screen', async () => {
+  expect(await macWith().service.whyUnusable()).toBeNull();
+});
+
+it('an agent of launchd is unloaded before it is enabled', async () => {
+  const { callsToEnable, target } = await macWithService();
+  expect(callsToEnable).toEqual([`bootout ${target}`, `enable ${target}`]);
+});
+
+it('an agent of launchd is started by loading it into the session of the screen', async () => {
+  const { service, callsToStart, domain, file } = await macWithRunningService();
+  expect(callsToStart).toEqual([`bootstrap ${domain} ${file}`]);
   expect(await service.state()).toEqual({ enabled: true, pid: 4711 });
+});
+
+it('an agent of launchd that runs is not started again', async () => {
+  const { service, since } = await macWithRunningService();
   await service.start();
   expect(since()).toEqual(['']);
+});
+
+it('an agent of launchd whose process has ended is started again without being loaded anew', async () => {
+  const { service, target, since, end } = await macWithRunningService();
   end();
   expect(await service.state()).toEqual({ enabled: true, pid: null });
   await service.start();
   expect(since()).toEqual([`kickstart ${target}`]);
+});
+
+it('an agent of launchd that is stopped stays enabled', async () => {
+  const { service } = await macWithRunningService();
   await service.stop();
   expect(await service.state()).toEqual({ enabled: true, pid: null });
+});
+
+it('an agent of launchd that is removed leaves no file', async () => {
+  const { service, file } = await macWithService();
   await service.remove();
   expect(existsSync(file)).toBe(false);
 });

@@ -11,32 +11,49 @@ const file = (): string => join(folder(), 'a.journal');
 const entriesOf = (path: string): readonly unknown[] => openJournal(path).entries;
 
 describe('a journal', () => {
-  it('a journal gives back what was appended, in order, and is readable by its owner alone', async () => {
-    const path = file();
-    const { journal, entries, damage } = openJournal(path);
+  it('a new journal is empty', () => {
+    const { journal, entries, damage } = openJournal(file());
     expect({ entries, damage, bytes: journal.bytes }).toEqual({
       entries: [],
       damage: [],
       bytes: 0,
     });
+  });
+
+  it('a journal gives back what was appended, in order', async () => {
+    const path = file();
+    const { journal } = openJournal(path);
     journal.append({ n: 1, text: 'a\nb\0 \u2028 ü' });
     journal.append([2]);
     expect(journal.bytes).toBe(statSync(path).size);
-    expect(statSync(path).mode & 0o777).toBe(0o600);
     await journal.sync();
     await journal.close();
     expect(entriesOf(path)).toEqual([{ n: 1, text: 'a\nb\0 \u2028 ü' }, [2]]);
   });
 
-  it('a journal cuts a torn end off, tells it, and appends whole lines behind', () => {
+  it('a journal is readable by its owner alone', () => {
+    const path = file();
+    openJournal(path).journal.append({ n: 1 });
+    expect(statSync(path).mode & 0o777).toBe(0o600);
+  });
+
+  function reopenWithTornEnd() {
     const path = file();
     openJournal(path).journal.append({ n: 1 });
     appendFileSync(path, '0badf00d {"n":');
-    const reopened = openJournal(path);
+    return { path, reopened: openJournal(path) };
+  }
+
+  it('a journal tells of a torn end, which it leaves out', () => {
+    const { reopened } = reopenWithTornEnd();
     expect(reopened.entries).toEqual([{ n: 1 }]);
     expect(reopened.damage).toEqual([
       { line: 2, offset: 17, bytes: 14, what: 'the last record is not whole' },
     ]);
+  });
+
+  it('a journal appends whole lines in place of a torn end', () => {
+    const { path, reopened } = reopenWithTornEnd();
     reopened.journal.append({ n: 2 });
     expect(openJournal(path)).toMatchObject({ entries: [{ n: 1 }, { n: 2 }], damage: [] });
   });
@@ -106,7 +123,7 @@ describe('a rewrite', () => {
     expect(entriesOf(path)).toEqual([{ n: 98 }, { n: 99 }, { n: 100 }, { n: 101 }]);
   });
 
-  it('the rewrite of a journal writes more than a slice, is waited for by close, and loses nothing to a busy appender', async () => {
+  it('a long rewrite of a journal loses nothing to a busy appender', async () => {
     const path = file();
     const { journal } = openJournal(path);
     const text = 'x'.repeat(10_000);

@@ -9,7 +9,8 @@ it('the tracker of terminal modes follows modes wherever the output is split', (
     modes.read(output.slice(at));
     expect(modes.names).toEqual(['1049', '1', 'keypad', '25']);
     modes.read(modes.resetSequence);
-    expect([modes.names, modes.altScreenExits]).toEqual([[], 1]);
+    expect(modes.names).toEqual([]);
+    expect(modes.altScreenExits).toBe(1);
   }
 });
 

@@ -3,7 +3,17 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { groupFolder, outsideJobs, ownGroup } from '../../../../src/processes/control-groups.ts';
-import { GONE_MS, groupOf, isAlive, makeDaemon, makeRig, newJob, type Rig, run } from './rig.ts';
+import {
+  GONE_MS,
+  groupOf,
+  isAlive,
+  makeDaemon,
+  makeRig,
+  newJob,
+  type Ran,
+  type Rig,
+  run,
+} from './rig.ts';
 import { isLacking } from '../../../fixtures/needs.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { until } from '../../../fixtures/until.ts';
@@ -54,32 +64,41 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
   });
 
   it.runIf(thorough)(
-    'a process that clears its environment and leaves its session is ended when the command is cancelled, and by a time limit',
+    'a process that clears its environment and leaves its session is ended when the command is cancelled',
     async () => {
-      const one = escape();
-      const two = escape();
-      const cancelled = run(rig.runner, `${one.line}; sleep 98765`);
-      // Long enough that it has escaped by then, also where the machine stands still for a while.
-      const limited = run(rig.runner, `${two.line}; sleep 98765`, { timeout_ms: 10_000 });
-      const pid = await pidIn(one.file);
+      const { line, file } = escape();
+      const cancelled = run(rig.runner, `${line}; sleep 98765`);
+      const pid = await pidIn(file);
       cancelled.cancel();
       expect((await cancelled.result).outcome.kind).toBe('cancelled');
-      expect((await limited.result).outcome.kind).toBe('timeout');
-      expect([pid, await pidIn(two.file)].filter(isAlive)).toEqual([]);
+      expect(isAlive(pid)).toBe(false);
     },
   );
 
-  it('a process that clears its environment and leaves its session is ended on a terminal, and as the child of one that made a group of its own', async () => {
-    const one = escape();
-    const two = escape();
-    const terminal = { columns: 80, rows: 24 };
-    await run(rig.runner, one.line, { terminal }).result;
+  it.runIf(thorough)(
+    'a process that clears its environment and leaves its session is ended by a time limit',
+    async () => {
+      const { line, file } = escape();
+      // Long enough that it has escaped by then, also where the machine stands still for a while.
+      const limited = run(rig.runner, `${line}; sleep 98765`, { timeout_ms: 10_000 });
+      expect((await limited.result).outcome.kind).toBe('timeout');
+      expect(isAlive(await pidIn(file))).toBe(false);
+    },
+  );
+
+  it('a process that clears its environment and leaves its session is ended on a terminal', async () => {
+    const { line, file } = escape();
+    await run(rig.runner, line, { terminal: { columns: 80, rows: 24 } }).result;
+    expect(isAlive(await pidIn(file))).toBe(false);
+    await until('its group is gone', () => groups(rig.home).length === 0, GONE_MS);
+  });
+
+  it('a process that clears its environment and leaves its session is ended as the child of one that made a group of its own', async () => {
+    const { line, file } = escape();
     const nested = `own=$(sed -n 's/^0:://p' /proc/self/cgroup); at=$(find /sys/fs/cgroup -type d -path "*$own" | head -1); mkdir $at/inner && echo $$ > $at/inner/cgroup.procs || exit 9`;
-    expect((await run(rig.runner, `${nested}; ${two.line}`).result).outcome).toEqual({
-      kind: 'exited',
-      code: 0,
-    });
-    expect([await pidIn(one.file), await pidIn(two.file)].filter(isAlive)).toEqual([]);
+    const { outcome } = await run(rig.runner, `${nested}; ${line}`).result;
+    expect(outcome).toEqual({ kind: 'exited', code: 0 });
+    expect(isAlive(await pidIn(file))).toBe(false);
     await until('its groups are gone', () => groups(rig.home).length === 0, GONE_MS);
   });
 
@@ -146,49 +165,59 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
 });
 
 describe.skipIf('why' in trial)('a command in a control group', () => {
-  it.runIf(thorough)(
-    'a command in a control group sees and does what it would without',
-    async () => {
-      const off = await makeRig(undefined, { contain: false });
-      const job = newJob();
-      const line =
-        'cat /proc/1/comm; readlink /proc/self/ns/pid /proc/self/ns/cgroup /proc/self/ns/mnt; grep -v ^0:: /proc/self/cgroup; ulimit -a; nice; exit 7';
-      // One after the other: each runner ends what carries the job's mark when its command exits.
-      const inside = await run(rig.runner, line, { job }).result;
-      const outside = await run(off.runner, line, { job }).result;
-      expect(inside).toMatchObject({
-        outcome: { kind: 'exited', code: 7 },
-        stdout: outside.stdout,
-      });
-      const pids = await run(rig.runner, 'cat /proc/$PPID/cmdline').result;
-      expect(pids.stdout).toContain('program.mjs');
-      const killed = await run(rig.runner, 'kill -TERM $$; sleep 98765').result;
-      expect(killed.outcome).toEqual({ kind: 'signaled', signal: 'SIGTERM' });
-      await off.close();
-    },
-  );
+  it.runIf(thorough)('a command in a control group sees what it would see without', async () => {
+    const off = await makeRig(undefined, { contain: false });
+    const job = newJob();
+    const line =
+      'cat /proc/1/comm; readlink /proc/self/ns/pid /proc/self/ns/cgroup /proc/self/ns/mnt; grep -v ^0:: /proc/self/cgroup; ulimit -a; nice; exit 7';
+    // One after the other: each runner ends what carries the job's mark when its command exits.
+    const inside = await run(rig.runner, line, { job }).result;
+    const outside = await run(off.runner, line, { job }).result;
+    expect(inside).toMatchObject({
+      outcome: { kind: 'exited', code: 7 },
+      stdout: outside.stdout,
+    });
+    await off.close();
+  });
 
-  it.runIf(thorough)(
-    'a command in a control group was born there, many at once, and nothing stays of the groups',
-    async () => {
+  it.runIf(thorough)('a command in a control group is a child of the runner', async () => {
+    const { stdout } = await run(rig.runner, 'cat /proc/$PPID/cmdline').result;
+    expect(stdout).toContain('program.mjs');
+  });
+
+  it.runIf(thorough)('a command in a control group can end by a signal', async () => {
+    const { outcome } = await run(rig.runner, 'kill -TERM $$; sleep 98765').result;
+    expect(outcome).toEqual({ kind: 'signaled', signal: 'SIGTERM' });
+  });
+
+  describe.runIf(thorough)('many commands at once', () => {
+    let results: (Ran & { readonly job: string })[];
+    beforeAll(async () => {
       const all = Array.from({ length: 60 }, () =>
         run(rig.runner, 'sed -n s/^0:://p /proc/self/cgroup'),
       );
-      for (const each of all) {
-        const { stdout, outcome, left_running } = await each.result;
+      results = await Promise.all(all.map(async ({ job, result }) => ({ job, ...(await result) })));
+    });
+
+    it('each of many commands at once is born in its own control group', () => {
+      for (const { job, stdout, outcome, left_running } of results) {
         expect({ outcome, left_running }).toEqual({
           outcome: { kind: 'exited', code: 0 },
           left_running: 0,
         });
-        expect(stdout).toContain(`/${each.job}.1\n`);
+        expect(stdout).toContain(`/${job}.1\n`);
       }
-      await until('all groups are gone', () => groups(rig.home).length === 0, GONE_MS);
-      const runner = readFileSync(`/proc/${rig.runner.pid}/cgroup`, 'utf8');
-      expect(runner).toBe(readFileSync('/proc/self/cgroup', 'utf8'));
-    },
-  );
+    });
 
-  // A measurement: time is printed, not judged.
+    it('no control group stays after many commands at once', async () => {
+      await until('all groups are gone', () => groups(rig.home).length === 0, GONE_MS);
+    });
+
+    it('the runner is back in its own control group after many commands at once', () => {
+      const ofRunner = readFileSync(`/proc/${rig.runner.pid}/cgroup`, 'utf8');
+      expect(ofRunner).toBe(readFileSync('/proc/self/cgroup', 'utf8'));
+    });
+  });
 
   it('a command in a control group leaves no group where nothing could be started', async () => {
     const result = await run(rig.runner, ['/no/such/program']).result;

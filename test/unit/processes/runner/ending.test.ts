@@ -163,9 +163,12 @@ describe('a time limit', () => {
     job.cancel();
     writeFileSync(go, '');
     expect((await job.result).outcome.kind).toBe('timeout');
-    const late = start('echo ready', 60_000);
-    const result = await late.job.result;
-    late.job.cancel();
+  });
+
+  it('a cancellation after the end of a command changes nothing', async () => {
+    const { job } = start('echo ready', 60_000);
+    const result = await job.result;
+    job.cancel();
     expect(result.outcome).toEqual({ kind: 'exited', code: 0 });
   });
 });
@@ -269,7 +272,7 @@ describe('what a command leaves running', () => {
 
 describe('the runner', () => {
   it.runIf(thorough)(
-    'the runner outlives its daemon; foreground attempts do so for a grace time, and an idle runner for another',
+    'without a daemon, the runner ends its foreground attempts after one grace time and itself after a second',
     async () => {
       const line = 'setsid sleep 98765 & nohup sleep 98765 & echo ready; wait';
       const graceMs = 700;
@@ -305,28 +308,49 @@ describe('the runner', () => {
     },
   );
 
-  it.runIf(thorough)(
-    'after a runner is killed, outcomes are unknown, trees are gone, and another can start',
-    async () => {
-      const other = await makeRig();
-      const job = run(other.runner, 'setsid sleep 98765 & echo ready; sleep 98765');
+  describe.runIf(thorough)('a runner that is killed while a command runs', () => {
+    let other: Rig;
+    let job: Run;
+    let deathMessage: string;
+    let survivors: number[];
+    beforeAll(async () => {
+      other = await makeRig();
+      job = run(other.runner, 'setsid sleep 98765 & echo ready; sleep 98765');
       await job.started;
       await until('the tree stands', () => alive(job.job).length >= 2);
+
       const died = new Promise<string>((resolve) => other.runner.onDied(resolve));
       process.kill(other.runner.pid, 'SIGKILL');
+      deathMessage = await died;
+      survivors = alive(job.job);
+    });
+    afterAll(() => other.close());
+
+    it('the outcome of a command is unknown if its runner is killed', async () => {
       const result = await job.result;
       expect(result.outcome.kind).toBe('unknown');
-      expect(result.streams).toEqual(['aborted', 'aborted']);
-      expect(await died).toContain('SIGKILL');
-      expect(alive(job.job)).toEqual([]);
-      const refused = await run(other.runner, 'echo x').result;
-      expect(refused.outcome).toMatchObject({ kind: 'spawn_failed' });
+      expect(result.streams).toEqual({ stdout: 'aborted', stderr: 'aborted' });
+    });
+
+    it('the daemon learns by which signal its runner was killed', () => {
+      expect(deathMessage).toContain('SIGKILL');
+    });
+
+    it('no process of a command outlives a runner that is killed', () => {
+      expect(survivors).toEqual([]);
+    });
+
+    it('a runner that was killed takes no command', async () => {
+      const { outcome } = await run(other.runner, 'echo x').result;
+      expect(outcome).toMatchObject({ kind: 'spawn_failed' });
+    });
+
+    it('another runner can start after one was killed', async () => {
       const next = await other.start();
       expect(next.instance).not.toBe(other.runner.instance);
       expect(await run(next, 'echo x').result).toMatchObject({ stdout: 'x\n' });
-      await other.close();
-    },
-  );
+    });
+  });
 
   it('the runner is the only one on its MESHWORK_HOME', async () => {
     const file = path.join(rig.home, 'runner.lock');
@@ -350,7 +374,7 @@ describe('the runner', () => {
     expect(readdirSync(folder).filter((name) => name.startsWith('lock'))).toEqual([]);
   });
 
-  it('the runner serves nobody but who has the key, and nobody is in that one’s way', async () => {
+  it('the runner serves only the client that has the key, whatever others have sent', async () => {
     const home = mkdtempSync(path.join(folder, 'raw-'));
     const socketPath = path.join(home, 'runner.sock');
     const child = spawn(process.execPath, [rig.runnerPath, socketPath], { stdio: 'ignore' });
@@ -390,7 +414,7 @@ describe('the runner', () => {
     idle.destroy();
   });
 
-  it('a runner that gets a signal to end ends its trees, and tells so', async () => {
+  it('a runner that gets a signal to end cancels its commands', async () => {
     const other = await makeRig();
     const job = run(other.runner, 'setsid sleep 98765 & sleep 98765');
     await job.started;
@@ -401,20 +425,21 @@ describe('the runner', () => {
     await other.close();
   });
 
-  it('the runner that cannot start says so', async () => {
-    const options = {
+  it.each([
+    { why: 'its program is missing', socketPath: () => path.join(folder, 'a.sock') },
+    {
+      why: 'the path of its socket is too long',
+      socketPath: () => `/tmp/${'x'.repeat(120)}/a.sock`,
+    },
+  ])('the start of a runner fails if $why', async ({ socketPath }) => {
+    const started = startRunner({
       runnerPath: '/no/such/runner.js',
+      socketPath: socketPath(),
       logPath: path.join(folder, 'log'),
       log: silentLogger,
       logBytesMax: 1e6,
-    };
-    const failure = { code: 'daemon_start_failed' };
-    await expect(
-      startRunner({ ...options, socketPath: path.join(folder, 'a.sock') }),
-    ).rejects.toMatchObject(failure);
-    await expect(
-      startRunner({ ...options, socketPath: `/tmp/${'x'.repeat(120)}/a.sock` }),
-    ).rejects.toMatchObject(failure);
+    });
+    await expect(started).rejects.toMatchObject({ code: 'daemon_start_failed' });
   });
 });
 

@@ -126,27 +126,29 @@ describe('what a command does is what comes back', () => {
     expect(result).toMatchObject({
       truncated: false,
       left_running: 0,
-      streams: ['ended', 'ended'],
+      streams: { stdout: 'ended', stderr: 'ended' },
     });
   });
 
-  it('a script whose interpreter is missing is 126, one without a #! line runs in sh', async () => {
-    const bad = path.join(folder, 'bad');
-    const plain = path.join(folder, 'plain');
-    writeFileSync(bad, '#!/no/such/interpreter\n');
-    writeFileSync(plain, 'echo plain $1\n');
-    chmodSync(bad, 0o755);
-    chmodSync(plain, 0o755);
-    expect(await run(rig.runner, [bad]).result).toMatchObject({
-      outcome: { kind: 'exited', code: 126 },
-    });
-    expect(await run(rig.runner, [plain, 'x']).result).toMatchObject({ stdout: 'plain x\n' });
+  function executable(name: string, content: string): string {
+    const file = path.join(folder, name);
+    writeFileSync(file, content);
+    chmodSync(file, 0o755);
+    return file;
+  }
+
+  it('a script whose interpreter is missing exits with 126', async () => {
+    const script = executable('bad', '#!/no/such/interpreter\n');
+    expect(await run(rig.runner, [script]).result).toMatchObject({ outcome: exited(126) });
+  });
+
+  it('a script without a #! line runs in sh', async () => {
+    const script = executable('plain', 'echo plain $1\n');
+    expect(await run(rig.runner, [script, 'x']).result).toMatchObject({ stdout: 'plain x\n' });
   });
 
   it('a program is found in the PATH of the job', async () => {
-    const tool = path.join(folder, 'my-tool');
-    writeFileSync(tool, '#!/bin/sh\necho "tool $0 $1"\n');
-    chmodSync(tool, 0o755);
+    const tool = executable('my-tool', '#!/bin/sh\necho "tool $0 $1"\n');
     const env = { ...BASE_ENV, PATH: `${folder}:/usr/bin:/bin` };
     expect(await run(rig.runner, ['my-tool', 'x'], { env }).result).toMatchObject({
       stdout: `tool ${tool} x\n`,
@@ -154,6 +156,10 @@ describe('what a command does is what comes back', () => {
     expect(await run(rig.runner, ['my-tool', 'x']).result).toMatchObject({
       outcome: { code: 127 },
     });
+  });
+
+  it('a program with a relative path is found in the directory of the job', async () => {
+    executable('my-tool', '#!/bin/sh\necho "tool $0 $1"\n');
     const relative = await run(rig.runner, ['./my-tool'], { cwd: folder }).result;
     expect(relative.outcome).toEqual({ kind: 'exited', code: 0 });
   });
@@ -188,28 +194,40 @@ describe('what a command does is what comes back', () => {
     expect(statSync(file).mode & 0o777).toBe(0o666 & ~umask);
   });
 
-  it('a command runs in its directory, and says so where there is none', async () => {
+  it('a command runs in its directory', async () => {
     expect(await run(rig.runner, 'pwd', { cwd: folder }).result).toMatchObject({
       stdout: `${folder}\n`,
     });
+  });
+
+  it('a command whose directory is missing is refused with that reason', async () => {
     const gone = await run(rig.runner, 'pwd', { cwd: `${folder}/gone` }).result;
     expect(gone.outcome).toEqual({
       kind: 'spawn_failed',
       message: `the directory ${folder}/gone does not exist on that node. Nothing was run.`,
     });
-    expect(gone.streams).toEqual(['ended', 'ended']);
+    expect(gone.streams).toEqual({ stdout: 'ended', stderr: 'ended' });
+  });
+
+  it('a command whose directory is a file is refused', async () => {
     const file = await run(rig.runner, 'pwd', { cwd: '/etc/passwd' }).result;
     expect(file.outcome).toMatchObject({ kind: 'spawn_failed' });
   });
 
-  it('a line of 120,000 bytes works, a longer than the system takes is refused clearly', async () => {
+  it('a line of 120,000 bytes works', async () => {
     const line = `: ${'x'.repeat(119_980)}; echo end`;
     expect(await run(rig.runner, line).result).toMatchObject({ stdout: 'end\n' });
+  });
+
+  it('a word that is longer than the system takes is refused with that reason', async () => {
     const long = await run(rig.runner, ['echo', 'x'.repeat(140_000)]).result;
     expect(long.outcome).toMatchObject({
       kind: 'spawn_failed',
       message: expect.stringContaining('longer than'),
     });
+  });
+
+  it('a command that does not fit into a message to the runner is refused with that reason', async () => {
     const longest = await run(
       rig.runner,
       Array.from({ length: 20 }, () => 'x'.repeat(60_000)),
@@ -218,7 +236,7 @@ describe('what a command does is what comes back', () => {
       kind: 'spawn_failed',
       message: expect.stringContaining('1 MiB'),
     });
-    expect(longest.streams).toEqual(['ended', 'ended']);
+    expect(longest.streams).toEqual({ stdout: 'ended', stderr: 'ended' });
   });
 });
 
@@ -253,6 +271,9 @@ describe('output', () => {
       stderr: 'end\n',
     });
     expect(result.stdout).toHaveLength(1000);
+  });
+
+  it('output that just reaches its bound is whole', async () => {
     const exact = await run(rig.runner, 'head -c 1000 /dev/zero', { output_bytes_max: 1000 })
       .result;
     expect(exact).toMatchObject({ stdout_bytes: 1000, truncated: false });
@@ -270,7 +291,7 @@ describe('output', () => {
     const result = await job.result;
     expect(result.outcome).toMatchObject({ kind: 'cancelled' });
     expect(result.stdout_bytes).toBeLessThan(3 * 1024 * 1024);
-    expect(result.streams[0]).toBe('aborted');
+    expect(result.streams.stdout).toBe('aborted');
   });
 });
 
@@ -386,8 +407,9 @@ describe("a command does not read bash's start-up files", () => {
 });
 
 describe.runIf(thorough)('many commands', () => {
-  it('many commands at once each get their own output, and no descriptor stays open', async () => {
-    const open = (): number => readdirSync(`/proc/${rig.runner.pid}/fd`).length;
+  const open = (): number => readdirSync(`/proc/${rig.runner.pid}/fd`).length;
+
+  it('many commands at once each get their own output, through pipes that are closed afterwards', async () => {
     const jobs = Array.from({ length: 60 }, (_, index) => {
       const job = run(rig.runner, `cat; echo ${index}`, { stdin: index % 2 === 0 });
       if (index % 4 === 0) job.stdin?.write(Buffer.alloc(100_000, 'x'));
@@ -405,6 +427,9 @@ describe.runIf(thorough)('many commands', () => {
     }
     // Pipes at hand, a few descriptors of Node's own, and nothing for the jobs that ended.
     await until('the descriptors of ended commands are closed', () => open() < 160);
+  });
+
+  it('many commands that cannot start leave no descriptor open', async () => {
     await Promise.all(
       Array.from({ length: 60 }, () => run(rig.runner, ['no-such-x'], { cwd: folder }).result),
     );

@@ -11,7 +11,9 @@ import {
   makePlainRig,
   makeRig,
   newJob,
+  type Ran,
   type Rig,
+  type Run,
   run,
   type RunOptions,
 } from './rig.ts';
@@ -85,7 +87,7 @@ describe.each([
     expect(ends.map(({ stdout }) => stdout)).toEqual(['a\nb\n', 'c\n']);
   });
 
-  it('a group in the runner gives an item the variables, signals and descriptors that it would have alone, and an id of its own', async () => {
+  it('a group in the runner gives an item the variables, signals and descriptors that it would have alone', async () => {
     const env = { LC_ALL: 'xx_YY', 'BASH_FUNC_f%%': '() { :; }' };
     const lookAround =
       'env | sort | grep -v ^MESHWORK_JOB_ID; ls /dev/fd/; trap -p; grep ^Sig[BI] /proc/self/status; exit 0';
@@ -102,6 +104,9 @@ describe.each([
       { stdout: alone.stdout, stderr: alone.stderr },
       { stdout: 'xx_YY\n', stderr: '' },
     ]);
+  });
+
+  it('a group in the runner gives an item an id of its own', async () => {
     const group = start(['echo $MESHWORK_JOB_ID']);
     expect((await group.result).stdout).toBe(`${itemIdOf(group.job, 0)}\n`);
   });
@@ -111,24 +116,38 @@ describe.each([
     ['writes much', 'head -c 3000000 /dev/zero', {}],
   ])('a group in the runner begins no item after one that %s', async (_what, item, options) => {
     const { items, stderr } = await start([item, 'echo later >&2'], options).result;
-    expect([items?.length, stderr]).toEqual([1, '']);
+    expect(items).toHaveLength(1);
+    expect(stderr).toBe('');
   });
 
-  it('a group in the runner gives an item what its leftovers write, ends these, and begins no other', async () => {
-    const group = start(['sleep 600 & echo late > >(cat)', 'echo next']);
-    expect(await group.result).toMatchObject({
-      stdout: 'late\n',
-      left_running: 1,
-      items: [{ stdout_bytes: 5 }],
+  describe('an item that leaves processes behind', () => {
+    let group: Run;
+    let result: Ran;
+    beforeAll(async () => {
+      group = start(['sleep 600 & echo late > >(cat)', 'echo next']);
+      result = await group.result;
     });
-    expect(alive(itemIdOf(group.job, 0))).toEqual([]);
+
+    it('a group in the runner gives an item what its leftovers write', () => {
+      expect(result.stdout).toBe('late\n');
+      expect(result.items?.[0]?.stdout_bytes).toBe(5);
+    });
+
+    it('a group in the runner ends the leftovers of an item', () => {
+      expect(result.left_running).toBe(1);
+      expect(alive(itemIdOf(group.job, 0))).toEqual([]);
+    });
+
+    it('a group in the runner begins no item after one with leftovers', () => {
+      expect(result.items).toHaveLength(1);
+    });
   });
 
   it.each([
     ['SIGINT', 'INT'],
     ['SIGTERM', 'TERM'],
   ] as const)(
-    'a group in the runner says that a slow item is the last one, and ends it by %s',
+    'a slow item, which the runner has reported as the last of its group, is ended by %s',
     async (signal, name) => {
       let isReported = false;
       const slow = `trap 'trap "" TERM; echo ${name}; exit 7' ${name}; echo on; while :; do sleep 0.05; done 2>/dev/null`;
@@ -136,7 +155,8 @@ describe.each([
       await until('it is told', () => isReported && group.output() > 0);
       rig.runner.cancel(group.job, 1, signal);
       const { items, outcome, stdout } = await group.result;
-      expect([outcome.kind, stdout]).toEqual(['cancelled', `on\n${name}\n`]);
+      expect(outcome.kind).toBe('cancelled');
+      expect(stdout).toBe(`on\n${name}\n`);
       expect(items).toMatchObject([{ outcome: { kind: 'cancelled', code: 7 } }]);
     },
   );
@@ -165,12 +185,18 @@ describe.each([
   });
 });
 
-it('a group in the runner orders only as many items as fit into a message, and at least one', () => {
-  const group = { commands: Array.from({ length: 128 }, () => commandOf('true')), halts: false };
-  const countWith = (bytes: number): number =>
-    groupRequest(group, () => commandOf('x'.repeat(bytes))).items.commands.length;
-  expect([100, 100_000, 500_000].map(countWith)).toEqual([128, 2, 1]);
-});
+it.each([
+  { itemBytes: 100, count: 128 },
+  { itemBytes: 100_000, count: 2 },
+  { itemBytes: 500_000, count: 1 },
+])(
+  'a request to the runner has $count of 128 items with $itemBytes bytes each',
+  ({ itemBytes, count }) => {
+    const group = { commands: Array.from({ length: 128 }, () => commandOf('true')), halts: false };
+    const request = groupRequest(group, () => commandOf('x'.repeat(itemBytes)));
+    expect(request.items.commands).toHaveLength(count);
+  },
+);
 
 it.each([
   [128, undefined, 250, 1000],

@@ -7,7 +7,7 @@ import { OutputLog } from '../../../../src/processes/runner/output-log.ts';
 import { StreamMux } from '../../../../src/protocol/stream-mux.ts';
 import { MIB, silentLogger } from '../../../../src/util/index.ts';
 
-it('after much output, writes in quick succession are gathered, and one after a pause goes at once', () => {
+it('after much output, only the first one of several writes in quick succession is sent at once', () => {
   const folder = mkdtempSync(join(tmpdir(), 'mw-log-'));
   vi.useFakeTimers();
   onTestFinished(() => {

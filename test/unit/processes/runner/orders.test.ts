@@ -82,7 +82,7 @@ function isTaken(json: string): boolean {
 }
 
 describe('orders are read by hand as the schema says', () => {
-  it("the runner's reader of orders takes what the schema takes, unchanged", () => {
+  it("the runner's reader of orders takes each order to run that the schema takes, unchanged", () => {
     const text = fc
       .string({ unit: 'grapheme', minLength: 1, maxLength: 50 })
       .filter((each) => !each.includes('\0'));
@@ -129,11 +129,14 @@ describe('orders are read by hand as the schema says', () => {
       }),
       { numRuns: 100 },
     );
+  });
+
+  it("the runner's reader of orders takes the other orders that the schema takes, unchanged", () => {
     for (const other of others)
       expect(parseOrder(JSON.stringify(other))).toEqual(toRunnerSchema.parse(other));
   });
 
-  it("the runner's reader of orders refuses what the schema refuses", () => {
+  it("the runner's reader of orders refuses an order to run with a field that the schema refuses", () => {
     for (const [field, values] of Object.entries({ ...bad, ...more, ...streams })) {
       for (const value of [undefined, ...values]) {
         const order = { ...run, [field]: value };
@@ -143,6 +146,9 @@ describe('orders are read by hand as the schema says', () => {
         expect(isTaken(JSON.stringify(order)), `${field} ${JSON.stringify(value)}`).toBe(false);
       }
     }
+  });
+
+  it("the runner's reader of orders refuses another order that lacks a field, as the schema does", () => {
     for (const order of others) {
       for (const field of Object.keys(order)) {
         const without = { ...order, [field]: undefined };
@@ -155,24 +161,21 @@ describe('orders are read by hand as the schema says', () => {
         );
       }
     }
-    for (const json of [
-      '',
-      '{',
-      '[]',
-      'null',
-      '1',
-      '{"t":"x"}',
-      `{"t":"runner.cancel","job":"${job}"}`,
-    ]) {
-      expect(isTaken(json)).toBe(false);
-    }
   });
+
+  it.each(['', '{', '[]', 'null', '1', '{"t":"x"}', `{"t":"runner.cancel","job":"${job}"}`])(
+    "the runner's reader of orders does not take %j",
+    (json) => expect(isTaken(json)).toBe(false),
+  );
 
   it("the runner's reader of orders answers what it does not understand with what that was about, as the schema says", () => {
     const about = { order: 'runner.later', job, attempt: 2, stream_id: 7 };
     const { order, ...rest } = about;
     const refusal = parseOrder(JSON.stringify({ t: order, ...rest, colour: 'red' }));
     expect(fromRunnerSchema.parse(refusal)).toEqual({ t: 'runner.refused', ...about });
+  });
+
+  it("the runner's reader of orders repeats nothing malformed when it refuses an order", () => {
     const bare = parseOrder(JSON.stringify({ t: 'x'.repeat(1000), job: '../x', stream_id: -1 }));
     const none = { job: null, attempt: null, stream_id: null };
     expect(fromRunnerSchema.parse(bare)).toEqual({
@@ -180,7 +183,10 @@ describe('orders are read by hand as the schema says', () => {
       order: 'x'.repeat(40),
       ...none,
     });
-    for (const json of ['', '{', '[]', 'null', '1', '{"t":1}'])
-      expect(typeof parseOrder(json)).toBe('string');
   });
+
+  it.each(['', '{', '[]', 'null', '1', '{"t":1}'])(
+    "the runner's reader of orders calls %j malformed",
+    (json) => expect(typeof parseOrder(json)).toBe('string'),
+  );
 });

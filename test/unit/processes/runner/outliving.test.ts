@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { DEFAULT_TIMEOUTS } from '../../../../src/protocol/timings.ts';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import type {
   KeptAttempt,
   RunHandlers,
@@ -36,8 +36,8 @@ function isLogged(home: string, job: string): boolean {
   );
 }
 
-describe('a runner that outlives its daemon', () => {
-  it('a runner that outlives its daemon refuses orders that it does not understand, as of a later build, and goes on with all else', async () => {
+describe('orders that a runner does not understand, as those of a later build', () => {
+  async function sendThemWhileCommandRuns() {
     const rig = await makeRig();
     const { runner } = rig;
     const gate = path.join(rig.home, 'go');
@@ -45,30 +45,48 @@ describe('a runner that outlives its daemon', () => {
       stdin: true,
     });
     await job.started;
+
     runner.resize(first(job.job), { columns: 0, rows: 0 });
-    expect(await read(runner, job.job, { offset: -1 }).end).toMatchObject({
-      ok: false,
-      kind: 'io',
-    });
-    const stdinAt = new Promise((resolve) =>
+    const readEnd = await read(runner, job.job, { offset: -1 }).end;
+    const stdinOffset = await new Promise((resolve) =>
       runner.resumeStdin({ job: job.job, attempt: -1 }, runner.mux.nextId(), resolve),
     );
-    expect(await stdinAt).toBeNull();
-    const refused = await run(runner, 'true', { cwd: '', stdin: true }).result;
-    expect(refused).toMatchObject({
-      outcome: { kind: 'spawn_failed', message: expect.stringContaining('another version') },
-      streams: ['ended', 'ended'],
-    });
+    const refusedRun = await run(runner, 'true', { cwd: '', stdin: true }).result;
+
     writeFileSync(gate, '');
-    expect(await job.result).toMatchObject({
+    const earlierRun = await job.result;
+    await rig.close();
+    return { readEnd, stdinOffset, refusedRun, earlierRun };
+  }
+  let answers: Awaited<ReturnType<typeof sendThemWhileCommandRuns>>;
+  beforeAll(async () => void (answers = await sendThemWhileCommandRuns()));
+
+  it('a read that the runner does not understand fails', () => {
+    expect(answers.readEnd).toMatchObject({ ok: false, kind: 'io' });
+  });
+
+  it('stdin is not resumed by an order that the runner does not understand', () => {
+    expect(answers.stdinOffset).toBeNull();
+  });
+
+  it('a command that the runner does not understand is not run', () => {
+    expect(answers.refusedRun).toMatchObject({
+      outcome: { kind: 'spawn_failed', message: expect.stringContaining('another version') },
+      streams: { stdout: 'ended', stderr: 'ended' },
+    });
+  });
+
+  it('a command goes on while the runner refuses orders that it does not understand', () => {
+    expect(answers.earlierRun).toMatchObject({
       outcome: { kind: 'exited', code: 5 },
       stdout: 'out\n',
     });
-    await rig.close();
   });
+});
 
+describe('a runner that outlives its daemon', () => {
   it.runIf(thorough)(
-    'a runner that outlives its daemon goes on, and the next daemon takes over what runs',
+    'a runner that outlives its daemon hands what runs to the next daemon',
     async () => {
       const daemon = await makeDaemon('while ! [ -e go ]; do sleep 0.05; done');
       await until('the tree stands', () => alive(daemon.job).length >= 1);
@@ -169,7 +187,7 @@ describe('a runner that outlives its daemon', () => {
   );
 
   it.runIf(thorough)(
-    'if runner and daemon are killed together, the next runner ends what they left, and calls the outcome unknown',
+    'if runner and daemon are killed together, the next runner reports what they left with an unknown outcome',
     async () => {
       const daemon = await makeDaemon('echo out; setsid sleep 98765 & wait');
       await until('the tree stands', () => alive(daemon.job).length >= 2);
@@ -196,7 +214,8 @@ describe('a runner that outlives its daemon', () => {
     await daemon.kill();
     process.kill(daemon.runnerPid, 'SIGSTOP');
     const rig = await makeRig(daemon.home);
-    expect([rig.runner.pid, kept(rig.runner).kind]).toEqual([daemon.runnerPid, 'running']);
+    expect(rig.runner.pid).toBe(daemon.runnerPid);
+    expect(kept(rig.runner).kind).toBe('running');
     await rig.close();
     expect(alive(daemon.job)).toEqual([]);
   });

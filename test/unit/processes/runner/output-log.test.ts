@@ -70,21 +70,21 @@ interface Piece {
 /** All that can be read from an offset on, in the pieces that gaps make of it. */
 function readAll(log: OutputLog, stream: LogStream, offset: number, blockMax = 70_000): Piece[] {
   const cursor = new LogCursor(log, stream, offset);
-  const pieces: { at: number; parts: Uint8Array[] }[] = [{ at: offset, parts: [] }];
+  const pieces: { at: number; chunks: Uint8Array[] }[] = [{ at: offset, chunks: [] }];
   for (;;) {
     const read = cursor.read(blockMax);
     if (read.kind === 'tail') break;
-    if (read.kind === 'gap') pieces.push({ at: read.to, parts: [] });
-    else pieces.at(-1)?.parts.push(Buffer.from(read.bytes));
+    if (read.kind === 'gap') pieces.push({ at: read.to, chunks: [] });
+    else pieces.at(-1)?.chunks.push(Buffer.from(read.bytes));
   }
   cursor.closeFile();
   return pieces
-    .map(({ at, parts }) => ({ at, bytes: Buffer.concat(parts) }))
+    .map(({ at, chunks }) => ({ at, bytes: Buffer.concat(chunks) }))
     .filter(({ bytes }, index) => index === 0 || bytes.byteLength > 0);
 }
 
 /** Every piece is what was written at its place, and the last one reaches the end. */
-function expectTrue(
+function expectAsWritten(
   log: OutputLog,
   model: Model,
   stream: LogStream,
@@ -106,14 +106,25 @@ const diskBytes = (log: OutputLog): number =>
   );
 
 describe('an output log', () => {
-  it('an output log costs nothing before the first byte, and one file for a result alone', () => {
+  it('an output log has no folder before its first byte', () => {
+    expect(() => statSync(newLog(MIB).folder)).toThrow('ENOENT');
+  });
+
+  it('an output log keeps a result alone in one file', () => {
     const log = newLog(MIB);
-    expect(() => statSync(log.folder)).toThrow('ENOENT');
     log.end('{"a":1}');
     expect(readdirSync(log.folder)).toEqual(['000000.log']);
+    expect(OutputLog.load(log.folder, MIB, silentLogger)?.result).toBe('{"a":1}');
+  });
+
+  it('an output log is readable by its owner alone', () => {
+    const log = newLog(MIB);
+    log.end('{"a":1}');
     expect(statSync(log.folder).mode & 0o777).toBe(0o700);
     expect(statSync(path.join(log.folder, '000000.log')).mode & 0o777).toBe(0o600);
-    expect(OutputLog.load(log.folder, MIB, silentLogger)?.result).toBe('{"a":1}');
+  });
+
+  it('no output log is loaded from a folder that does not exist', () => {
     expect(OutputLog.load(newFolder(), MIB, silentLogger)).toBeNull();
   });
 
@@ -138,7 +149,7 @@ describe('an output log', () => {
               expect(offsetIn(of.ends, stream)).toBe(size);
               for (const offset of [0, 1, salt % (size + 1), size - 1, size]) {
                 if (offset < 0 || offset > size) continue;
-                expect(expectTrue(of, model, stream, offset)).toHaveLength(1);
+                expect(expectAsWritten(of, model, stream, offset)).toHaveLength(1);
               }
             }
           };
@@ -166,29 +177,29 @@ describe('an output log', () => {
     for (const of of [log, loaded]) {
       if (of === undefined) throw new Error('no log');
       for (const stream of STREAMS) {
-        const pieces = expectTrue(of, model, stream, 0);
+        const pieces = expectAsWritten(of, model, stream, 0);
         expect(pieces).toHaveLength(2);
         const share = { merged: 1, stdout: 2 / 3, stderr: 1 / 3 }[stream];
         expect(pieces[0]?.bytes.byteLength).toBeGreaterThan(0.4 * MIB * share);
         expect(pieces[1]?.bytes.byteLength).toBeGreaterThan(0.3 * MIB * share);
         // In the gap: what is behind it.
         const inGap = (pieces[0]?.bytes.byteLength ?? 0) + 5;
-        const behind = expectTrue(of, model, stream, inGap);
+        const behind = expectAsWritten(of, model, stream, inGap);
         expect(behind[0]?.bytes.byteLength).toBe(0);
         expect(behind[1]?.at).toBe(pieces[1]?.at);
       }
     }
   });
 
-  it('an output log drops nothing that somebody needs, and does so once it is needed no more', () => {
+  it('an output log drops output only once nobody needs it', () => {
     let needed = true;
     const log = newLog(MIB, () => !needed);
     const model = new Model();
     for (let round = 0; round < 300; round++) model.write(log, 'stdout', 10_000);
-    expect(expectTrue(log, model, 'stdout', 0)).toHaveLength(1);
+    expect(expectAsWritten(log, model, 'stdout', 0)).toHaveLength(1);
     needed = false;
     log.trim();
-    expect(expectTrue(log, model, 'stdout', 0)).toHaveLength(2);
+    expect(expectAsWritten(log, model, 'stdout', 0)).toHaveLength(2);
     expect(diskBytes(log)).toBeLessThan(1.15 * MIB);
   });
 
@@ -198,8 +209,8 @@ describe('an output log', () => {
     model.write(log, 'stderr', 5);
     for (let round = 0; round < 200; round++) model.write(log, 'stdout', 60_000);
     model.write(log, 'stderr', 7);
-    expectTrue(log, model, 'stderr', 0);
-    expect(expectTrue(log, model, 'stderr', 6)).toHaveLength(1);
+    expectAsWritten(log, model, 'stderr', 0);
+    expect(expectAsWritten(log, model, 'stderr', 6)).toHaveLength(1);
   });
 
   it('an output log is read back from a tail torn at any byte, and goes on with the right offsets', () => {

@@ -85,7 +85,7 @@ describe('reads of an output log', () => {
     expect(after.bytes().toString()).toBe('20000\n');
   });
 
-  it('reads of an output log are refused past the end, and where there is no log', async () => {
+  it('an output log can be read up to its end, and no further', async () => {
     const job = run(rig.runner, 'echo hello');
     await job.result;
     expect(await read(rig.runner, job.job, { offset: 7 }).end).toMatchObject({
@@ -99,7 +99,15 @@ describe('reads of an output log', () => {
       next_offset: 6,
       ended: true,
     });
+  });
+
+  it('the output of an unknown job cannot be read', async () => {
     expect(await read(rig.runner, newJob()).end).toMatchObject({ ok: false, kind: 'unknown' });
+  });
+
+  it('the output log of an attempt that was dropped is gone', async () => {
+    const job = run(rig.runner, 'echo hello');
+    await job.result;
     rig.runner.drop({ job: job.job, attempt: 1 });
     expect(await read(rig.runner, job.job).end).toMatchObject({ ok: false, kind: 'unknown' });
     expect(readdirSync(path.join(rig.home, 'jobs'))).not.toContain(`${job.job}.1`);
@@ -232,24 +240,34 @@ describe('a reader that loses its link', () => {
     },
   );
 
-  it('a reader that loses its link is not told as gone; one that closes is, by SIGPIPE; and after detach neither', async () => {
-    const start = (): ReturnType<typeof run> =>
-      run(rig.runner, 'while :; do echo x || exit 9; sleep 0.01; done');
-    const parked = start();
-    const closed = start();
-    const detached = start();
-    await Promise.all([parked.started, closed.started, detached.started]);
-    rig.runner.park({ job: parked.job, attempt: 1 });
-    rig.runner.detach({ job: detached.job, attempt: 1 });
-    for (const each of [parked, closed, detached]) each.abortStdout();
-    expect((await closed.ended).outcome.kind).toMatch(/exited|signaled/);
-    await new Promise((resolve) => setImmediate(resolve));
-    for (const each of [parked, detached]) {
-      expect(alive(each.job).length).toBeGreaterThan(0);
-      each.cancel();
-      expect((await each.ended).outcome.kind).toBe('cancelled');
-    }
+  const WRITER = 'while :; do echo x || exit 9; sleep 0.01; done';
+
+  it('a command whose reader closes its stream is ended by the broken pipe', async () => {
+    const writer = run(rig.runner, WRITER);
+    await writer.started;
+    writer.abortStdout();
+    expect((await writer.ended).outcome.kind).toMatch(/exited|signaled/);
   });
+
+  it.each(['park', 'detach'] as const)(
+    'after `%s`, a command does not notice that the stream of its reader is closed',
+    async (order) => {
+      const spared = run(rig.runner, WRITER);
+      const witness = run(rig.runner, WRITER);
+      await Promise.all([spared.started, witness.started]);
+      rig.runner[order]({ job: spared.job, attempt: 1 });
+      spared.abortStdout();
+
+      // When the witness has ended, a broken pipe would have ended the other command, too.
+      witness.abortStdout();
+      await witness.ended;
+      await new Promise((resolve) => setImmediate(resolve));
+
+      expect(alive(spared.job).length).toBeGreaterThan(0);
+      spared.cancel();
+      expect((await spared.ended).outcome.kind).toBe('cancelled');
+    },
+  );
 
   it('a reader that loses its link has stdin go on with what follows the bytes that arrived', async () => {
     let sentBytes = 0;
@@ -300,33 +318,42 @@ describe('merged output', () => {
       stdout_bytes: stdout.length,
       stderr_bytes: 0,
     });
+  });
+
+  it("merged output has the runner's own message about a missing program", async () => {
     const missing = await run(rig.runner, ['no-such-x'], { merge: true }).result;
     expect(missing.stdout).toBe('meshwork: no-such-x: command not found\n');
   });
 });
 
 describe('the attempt mark', () => {
-  it('the attempt mark is carried by later attempts only, and tells their processes apart', async () => {
+  let other: Rig;
+  beforeAll(async () => void (other = await makeRig()));
+  afterAll(() => other.close());
+
+  it('the attempt mark is carried by later attempts only', async () => {
     const job = newJob();
-    const other = await makeRig();
     const print = async (attempt: number) =>
       (await run(other.runner, 'env | grep -E "^(MESHWORK|MW)_"', { job, attempt }).result).stdout;
     expect(await print(1)).toBe(`MESHWORK_JOB_ID=${job}\n`);
     expect((await print(2)).split('\n').sort()).toEqual(
       ['', `MESHWORK_JOB_ID=${job}`, `MW_ATTEMPT=${job}.2`].sort(),
     );
+  });
+
+  it('the attempt mark tells the processes of two attempts of one job apart', async () => {
+    const job = newJob();
     const sleep = 'setsid sleep 98765 & sleep 98765';
     const first = run(rig.runner, sleep, { job, attempt: 3 });
-    const third = run(other.runner, sleep, { job, attempt: 4 });
-    await Promise.all([first.started, third.started]);
+    const second = run(other.runner, sleep, { job, attempt: 4 });
+    await Promise.all([first.started, second.started]);
     await until('both trees stand', () => alive(job).length >= 4);
     rig.runner.cancel(job, 3);
     await first.result;
     await until('the other tree is still seen', () => alive(job).length >= 2);
     other.runner.cancel(job, 4);
-    await third.result;
+    await second.result;
     expect(alive(job)).toEqual([]);
-    await other.close();
   });
 });
 

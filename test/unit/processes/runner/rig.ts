@@ -50,7 +50,8 @@ export interface Ran extends RunResult {
   readonly stdout: string;
   readonly stderr: string;
   readonly stdoutSha256: string;
-  readonly streams: readonly ('ended' | 'aborted')[];
+  /** How each output stream was closed. */
+  readonly streams: Readonly<Record<'stdout' | 'stderr', 'ended' | 'aborted'>>;
 }
 
 export interface RunOptions extends Partial<Omit<RunRequest, 'command'>> {
@@ -237,7 +238,7 @@ export function run(
   const result = (async (): Promise<Ran> => {
     const [outcome, outEnd, errEnd] = await Promise.all([ended, out.end, err.end]);
     const texts = { stdout: out.text(), stderr: err.text(), stdoutSha256: hash.digest('hex') };
-    return { ...outcome, ...texts, streams: [outEnd, errEnd] };
+    return { ...outcome, ...texts, streams: { stdout: outEnd, stderr: errEnd } };
   })();
   return {
     job,

@@ -18,18 +18,21 @@ afterAll(() => rig.close());
 
 const terminal = { columns: 77, rows: 33 };
 const env = { ...BASE_ENV, TERM: 'vt100' };
+const AS_NOBODY = { terminal, env, user: { uid: 65_534, gid: 65_534, groups: [] }, cwd: '/' };
 
 describe('a command on a pseudo-terminal', () => {
-  it('a command on a pseudo-terminal finds the size and kind that were asked for, and its output is stdout', async () => {
-    const line =
-      'test -t 0 && test -t 1 && test -t 2 && stty size && echo $TERM && echo e >&2 && exit 3';
-    const result = await run(rig.runner, line, { terminal, env }).result;
-    expect(result).toMatchObject({
-      stdout: '33 77\r\nvt100\r\ne\r\n',
-      stderr: '',
+  it('a command on a pseudo-terminal finds the size and kind that were asked for', async () => {
+    const line = 'test -t 0 && test -t 1 && test -t 2 && stty size && echo $TERM && exit 3';
+    expect(await run(rig.runner, line, { terminal, env }).result).toMatchObject({
+      stdout: '33 77\r\nvt100\r\n',
       outcome: { kind: 'exited', code: 3 },
     });
-    expect(result.streams).toEqual(['ended', 'ended']);
+  });
+
+  it('all output of a command on a pseudo-terminal is stdout', async () => {
+    const result = await run(rig.runner, 'echo o; echo e >&2', { terminal, env }).result;
+    expect(result).toMatchObject({ stdout: 'o\r\ne\r\n', stderr: '' });
+    expect(result.streams).toEqual({ stdout: 'ended', stderr: 'ended' });
   });
 
   it('a command on a pseudo-terminal reads what is typed, and the end of it', async () => {
@@ -47,7 +50,7 @@ describe('a command on a pseudo-terminal', () => {
     expect(outcome).toEqual({ kind: 'exited', code: 0 });
   });
 
-  it('a command on a pseudo-terminal is interrupted by Ctrl-C, and says by which signal it ended', async () => {
+  it('a command on a pseudo-terminal is ended by SIGINT when Ctrl-C is typed', async () => {
     const job = run(rig.runner, 'echo ready; exec sleep 98765', { terminal, env, stdin: true });
     await until('it is ready', () => job.output() > 0);
     job.stdin?.write(new Uint8Array([3]));
@@ -126,15 +129,18 @@ describe('a command on a pseudo-terminal', () => {
   );
 
   it.skipIf(lacks('root'))(
-    'a command of another user has none of root’s groups, and may open its terminal by name',
+    'a command of another user on a pseudo-terminal has none of root’s groups',
     async () => {
-      const user = { uid: 65_534, gid: 65_534, groups: [] };
-      // It is given to the user in the moment after the start.
-      const line = 'id -u; id -G; until [ -w "$(tty)" ]; do sleep 0.01; done; echo x > "$(tty)"';
-      const { stdout } = await run(rig.runner, line, { terminal, env, user, cwd: '/' }).result;
-      expect(stdout).toBe('65534\r\n65534\r\nx\r\n');
+      const { stdout } = await run(rig.runner, 'id -u; id -G', AS_NOBODY).result;
+      expect(stdout).toBe('65534\r\n65534\r\n');
     },
   );
+
+  it.skipIf(lacks('root'))('a command of another user may open its terminal by name', async () => {
+    // It is given to the user in the moment after the start.
+    const line = 'until [ -w "$(tty)" ]; do sleep 0.01; done; echo x > "$(tty)"';
+    expect((await run(rig.runner, line, AS_NOBODY).result).stdout).toBe('x\r\n');
+  });
 
   it.runIf(thorough)(
     'a command on a pseudo-terminal is refused where the library is missing',

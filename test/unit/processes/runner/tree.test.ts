@@ -63,13 +63,17 @@ describe('who belongs to a tree', () => {
   });
 });
 
-it('who may still end by itself has the time for it, also where this process was held up meanwhile', async () => {
+it('a process gets its whole time to end by itself, although the runner was held up meanwhile', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'performance'] });
   onTestFinished(() => void vi.useRealTimers());
   const child = spawn('sleep', ['98765'], { stdio: 'ignore', detached: true });
   const pid = child.pid ?? 0;
-  const hunt = new ProcessTree({ job: newJob(), attempt: 1, leaderPid: pid }, null, silentLogger);
-  const waiting = hunt.waitUntilGone(await hunt.scan(), 200, []);
+  const processTree = new ProcessTree(
+    { job: newJob(), attempt: 1, leaderPid: pid },
+    null,
+    silentLogger,
+  );
+  const waiting = processTree.waitUntilGone(await processTree.scan(), 200, []);
   // The clock goes on, and nobody gets to run.
   const heldUp = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000);
   await vi.advanceTimersByTimeAsync(5);

@@ -70,9 +70,9 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
     const path = temporaryFolder();
     const trees = [temporaryTree(), temporaryTree()];
     const opened = await Promise.all(trees.map((tree) => views.open(tree, [{ folder: '', path }])));
-    expect(opened.map((view) => view?.isAlive)).toEqual([true, true]);
+    for (const view of opened) expect(view?.isAlive).toBe(true);
     views.close();
-    await expect.poll(() => opened.map((view) => view?.isAlive)).toEqual([false, false]);
+    for (const view of opened) await expect.poll(() => view?.isAlive).toBe(false);
   });
 
   it('a view that a command made for itself leaves no folder, although the daemon restarts', async () => {
@@ -112,11 +112,9 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
         undefined,
         NOBODY,
       );
-      expect([said, readdirSync(home), readdirSync(`${home}/code/app`)]).toEqual([
-        'src\n',
-        ['code', 'new'],
-        [],
-      ]);
+      expect(said).toBe('src\n');
+      expect(readdirSync(home)).toEqual(['code', 'new']);
+      expect(readdirSync(`${home}/code/app`)).toEqual([]);
       views.close();
     },
   );
@@ -214,16 +212,25 @@ describe.skipIf(isSkipped)(
       const asked = line(
         'pwd -P; ls; echo "${SBT_GLOBAL_SERVER_DIR#"$MW_VIEW"}"; ls "$MW_VIEW" | head -1; grep CapEff /proc/$$/status; wait; echo $PATH',
       );
-      const said = saidIn(view, asked, path, '/bin:/x', NOBODY).split('\n');
-      expect(said).toEqual([
-        path,
-        'src',
-        '/sbt',
-        'commands',
-        'CapEff:\t0000000000000000',
-        expect.stringMatching(/\/bin:\/x$/),
-        '',
-      ]);
+      const [cwd, files, serverFolder, firstPrivateFile, capabilities, searchPath, ...rest] =
+        saidIn(view, asked, path, '/bin:/x', NOBODY).split('\n');
+      expect({
+        cwd,
+        files,
+        serverFolder,
+        firstPrivateFile,
+        capabilities,
+        searchPath,
+        rest,
+      }).toEqual({
+        cwd: path,
+        files: 'src',
+        serverFolder: '/sbt',
+        firstPrivateFile: 'commands',
+        capabilities: 'CapEff:\t0000000000000000',
+        searchPath: expect.stringMatching(/\/bin:\/x$/),
+        rest: [''],
+      });
     });
 
     it.runIf(thorough)(
