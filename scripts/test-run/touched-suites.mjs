@@ -25,7 +25,7 @@ const TOUCHED = [
   [/^src\/(mcp|client)\//, ['test/e2e/mcp-', 'test/contract/mcp-tools']],
   [/^src\/web\//, ['test/e2e/ui']],
   [/^src\/ports\//, ['test/netns/ports']],
-  [/^src\/(sync\/|daemon\/(local-projects|project-requests)|protocol\/sync)/, FILES],
+  [/^src\/(sync\/|daemon\/(local-projects|project-|shelf-|secret-)|protocol\/sync)/, FILES],
   [/^src\/compat\//, ['test/mesh/old-']],
   [/^src\/(jobs|platform\/storage)\//, JOBS],
   [/^src\/mesh\/(?!discovery)/, LINKS],

@@ -1,10 +1,10 @@
 // How is a node joined together?
 //
 // This file starts and ends the daemon: it takes the lock of MESHWORK_HOME, reads the settings,
-// opens the logs, and waits for a signal or for `down`. `node-parts.ts` builds and connects the
-// parts of the node: the mesh, the origin and executor of jobs, the runner and the ports.
+// opens the logs, and waits for a signal or for `down`. `node-services.ts` builds and connects the
+// services of the node: the mesh, the origin and executor of jobs, the runner and the ports.
 // `local-projects.ts` does the same for project files, and `sync-worker.ts` for the thread that
-// moves them. `local-node.ts` starts and stops the parts, and answers the requests of clients.
+// moves them. `local-node.ts` starts and stops the services, and answers the requests of clients.
 // `control/` serves the socket through which the CLI, the MCP server and the page use the node.
 // `doctor/` has the checks of `meshwork doctor`; most of them run in the client's process, so that
 // they work without a daemon. No rule about jobs, files or trust belongs in this folder.
@@ -35,7 +35,7 @@ import { replaceFile } from '../platform/replace-file.ts';
 import { dieIfBlocked } from '../platform/held-threads.ts';
 import { connectDaemon } from '../client/api-client.ts';
 import { HistoryStore, openLauncher } from '../jobs/index.ts';
-import { serveControl } from './control/server.ts';
+import { type ControlServer, serveControl } from './control/server.ts';
 import { type Ending, LocalNode } from './local-node.ts';
 import { type ConfigFlags, loadConfig, nodeName } from '../settings/load-config.ts';
 import { openDaemonLog } from './daemon-log.ts';
@@ -43,7 +43,8 @@ import { ensureHome, requireFreeNames } from '../settings/ensure-home.ts';
 import type { Home } from '../settings/home-paths.ts';
 import { givenName, ensureHostName } from '../settings/host-name.ts';
 import { acquireLock } from '../settings/daemon-lock.ts';
-import type { NodeSetup } from './node-parts.ts';
+import type { NodeSetup } from './node-services.ts';
+import type { Config } from '../settings/config-schema.ts';
 import { withinWish } from './wished-network.ts';
 import { ownLimits } from '../platform/system/limits.ts';
 
@@ -140,9 +141,11 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
       'bad_config',
       `${home.config}: classes: ${lists.error}; nothing was started`,
     );
+
   // Until both have passed, the folder may be one of the user's, named by mistake.
   requireFreeNames(home);
   const identity = await loadOrCreateIdentity(home.identity, Date.now());
+
   const logging = { path: home.daemonLog, level: config.log.level, bytesMax: config.log.bytes_max };
   const { log, close: closeLog } = openDaemonLog({ ...logging, alsoStderr: !flags.detached });
   if (flags.detached) leaveJobGroup(log);
@@ -155,22 +158,12 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   process.on('uncaughtExceptionMonitor', (error) =>
     log.error('crashed', { error: messageOf(error), stack: error.stack }),
   );
+
   // On a Mac, reading the resource limits waits for all threads. So they are cached before any
   // starts.
   ownLimits();
-  const user = await resolveExecUser(config.exec.user, process.env);
-  const login = await captureLoginEnvironment({ user, daemonEnv: process.env });
-  if (login.warning !== null) log.warn('the login environment', { warning: login.warning });
-  const probe = new MachineProbe({
-    env: login.env,
-    home: login.home,
-    readLoginPath: async () =>
-      (await captureLoginEnvironment({ user, daemonEnv: process.env })).env['PATH'] ?? '',
-    user: user.own ? null : user,
-    labels: config.labels,
-    factsFile: process.env['MESHWORK_FACTS_FILE'] ?? null,
-    log,
-  });
+  const { user, login, probe } = await examineAccount(config, log);
+
   const history = new HistoryStore(home.history, () => node.id, log);
   const hostName = ensureHostName(home);
   const owner = user.own ? null : { uid: user.uid, gid: user.gid };
@@ -191,6 +184,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
     newLeaseId: () => base32(randomBytes(16)) as LeaseId,
     startedWith: { flags: options.flagWords, detached: flags.detached },
   });
+
   try {
     return await serveUntilStopped(node, options, log);
   } finally {
@@ -198,6 +192,25 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
     audit.close();
     closeLog();
   }
+}
+
+/** Finds the account that runs commands, its login environment, and a probe for its tools. */
+async function examineAccount(config: Config, log: Logger) {
+  const user = await resolveExecUser(config.exec.user, process.env);
+  const captureLogin = () => captureLoginEnvironment({ user, daemonEnv: process.env });
+  const login = await captureLogin();
+  if (login.warning !== null) log.warn('the login environment', { warning: login.warning });
+
+  const probe = new MachineProbe({
+    env: login.env,
+    home: login.home,
+    readLoginPath: async () => (await captureLogin()).env['PATH'] ?? '',
+    user: user.own ? null : user,
+    labels: config.labels,
+    factsFile: process.env['MESHWORK_FACTS_FILE'] ?? null,
+    log,
+  });
+  return { user, login, probe };
 }
 
 async function serveUntilStopped(
@@ -213,17 +226,10 @@ async function serveUntilStopped(
     const control = await serveControl(home.controlSocket, VERSION, node.handlers, log);
     rmSync(home.restarting, { force: true });
     log.info('ready', { pid: process.pid, node: node.id, port: node.port });
+
     const { why, comesBack } = await Promise.race([stopAsked, node.whenDown]);
     log.info('going down', { why });
-    if (comesBack) {
-      // This marker makes new clients wait for the next daemon.
-      const mark = (): void => writeFileSync(home.restarting, '');
-      tryOrWarn(log, 'commands cannot be told that another daemon follows', {}, mark);
-      void control.stopListening();
-    }
-    endSoon(0);
-    await (comesBack ? node.release(why) : node.stopWithJobs(why));
-    await control.close(comesBack);
+    await (comesBack ? handOver(node, control, why, { home, log }) : shutDown(node, control, why));
     return 0;
   } catch (error) {
     endSoon(EXIT_FAILED);
@@ -234,6 +240,29 @@ async function serveUntilStopped(
       : node.stopWithJobs('could not start'));
     throw error;
   }
+}
+
+/** Leaves the jobs to the daemon that follows. */
+async function handOver(
+  node: LocalNode,
+  control: ControlServer,
+  why: string,
+  { home, log }: Pick<NodeSetup, 'home' | 'log'>,
+): Promise<void> {
+  // This marker makes new clients wait for the next daemon.
+  const mark = (): void => writeFileSync(home.restarting, '');
+  tryOrWarn(log, 'commands cannot be told that another daemon follows', {}, mark);
+  void control.stopListening();
+
+  endSoon(0);
+  await node.release(why);
+  await control.close(true);
+}
+
+async function shutDown(node: LocalNode, control: ControlServer, why: string): Promise<void> {
+  endSoon(0);
+  await node.stopWithJobs(why);
+  await control.close(false);
 }
 
 function endSoon(code: number): void {

@@ -41,11 +41,11 @@ const namesOfNodes = ({ nameIfKnown }: ThisNode, nodes: readonly NodeId[]): stri
  * Names the files that exist only in a tree here, or in a tree of this node's projects on a linked
  * node.
  */
-export async function onlyCopiesAtStake(parts: OnlyCopiesOptions): Promise<string[]> {
-  const { self, mesh, files, jobs } = parts;
+export async function onlyCopiesAtStake(here: OnlyCopiesOptions): Promise<string[]> {
+  const { self, mesh, files, jobs } = here;
   const linesOf = async (node: NodeId): Promise<string[]> => {
     const trees = await (node === self() ? files.onlyCopies() : jobs.askForOnlyCopies(node));
-    return trees.map((tree) => onlyCopiesText(tree, namesOfNodes(parts, [node])));
+    return trees.map((tree) => onlyCopiesText(tree, namesOfNodes(here, [node])));
   };
   const nodes = [self(), ...mesh().links.peers.map(({ id }) => id)];
   return (await Promise.all(nodes.map(linesOf))).flat();
@@ -55,9 +55,9 @@ export async function onlyCopiesAtStake(parts: OnlyCopiesOptions): Promise<strin
  * Call this before `leave --purge`.
  * @throws MeshError `refused` if the only copy of a file is at stake
  */
-export async function refuseToLoseOnlyCopies(parts: OnlyCopiesOptions & Shelves): Promise<void> {
-  const held = (await parts.files.listStores()).flatMap(heldChangesTexts);
-  const losses = [...held, ...(await onlyCopiesAtStake(parts))];
+export async function refuseToLoseOnlyCopies(here: OnlyCopiesOptions & Shelves): Promise<void> {
+  const held = (await here.files.listStores()).flatMap(heldChangesTexts);
+  const losses = [...held, ...(await onlyCopiesAtStake(here))];
   if (losses.length === 0) return;
   const remedy = `Save it first. \`${cliCommand('leave --purge --force')}\` gives up what lies on this node`;
   throw new MeshError(
@@ -74,42 +74,43 @@ export async function refuseToLoseOnlyCopies(parts: OnlyCopiesOptions & Shelves)
  * @returns lines for the user about what is kept
  */
 export async function settleDataLeftBehind(
-  parts: DataLeftBehindOptions,
+  here: DataLeftBehindOptions,
   purge: boolean,
   givesUp = false,
 ): Promise<string[]> {
   try {
-    const elsewhere = nodesUsed(parts);
-    if (purge) return await removeFrom(parts, elsewhere, givesUp);
-    const here = await keptHere(parts);
-    if (elsewhere.length === 0) return here;
-    const remedy =
-      'there `meshwork workspaces rm` removes the files; the output goes by itself (jobs.keep_days)';
-    return [...here, `${namesOfNodes(parts, elsewhere)} may keep ${OURS}: ${remedy}`];
+    return await (purge ? removeFromOthers(here, givesUp) : whatIsKept(here));
   } catch (error) {
     return [`what stays behind here and elsewhere could not be found out (${messageOf(error)})`];
   }
 }
 
-async function removeFrom(
-  parts: DataLeftBehindOptions,
-  known: readonly NodeId[],
-  givesUp: boolean,
-): Promise<string[]> {
-  const linked = parts.mesh().links.peers.map(({ id }) => id);
+async function whatIsKept(here: DataLeftBehindOptions): Promise<string[]> {
+  const elsewhere = nodesUsed(here);
+  const kept = [...(await treesKeptHere(here)), ...outputKeptHere(here)];
+  if (elsewhere.length === 0) return kept;
+
+  const remedy =
+    'there `meshwork workspaces rm` removes the files; the output goes by itself (jobs.keep_days)';
+  return [...kept, `${namesOfNodes(here, elsewhere)} may keep ${OURS}: ${remedy}`];
+}
+
+async function removeFromOthers(here: DataLeftBehindOptions, givesUp: boolean): Promise<string[]> {
+  const known = nodesUsed(here);
+  const linked = here.mesh().links.peers.map(({ id }) => id);
   // This node may have forgotten that it used another one, so all linked nodes are asked.
   const asked = [...new Set([...known, ...linked])];
   const all = await Promise.all(
-    asked.map(async (node) => ({ node, why: await parts.jobs.askToForget(node, givesUp) })),
+    asked.map(async (node) => ({ node, why: await here.jobs.askToForget(node, givesUp) })),
   );
+
   const answers = all.filter(({ node }) => known.includes(node));
   const done = answers.filter(({ why }) => why === null).map(({ node }) => node);
-  return [
-    ...(done.length === 0 ? [] : [`removed from ${namesOfNodes(parts, done)}: ${OURS}`]),
-    ...answers.flatMap(({ node, why }) =>
-      why === null ? [] : `${namesOfNodes(parts, [node])} may keep ${OURS}: ${why}`,
-    ),
-  ];
+  const failures = answers
+    .filter(({ why }) => why !== null)
+    .map(({ node, why }) => `${namesOfNodes(here, [node])} may keep ${OURS}: ${why}`);
+  if (done.length === 0) return failures;
+  return [`removed from ${namesOfNodes(here, done)}: ${OURS}`, ...failures];
 }
 
 /** Other members on which jobs of this node ran, or to which its projects were sent. */
@@ -121,17 +122,26 @@ function nodesUsed({ self, mesh, originJobs, projects }: DataLeftBehindOptions):
   );
 }
 
-async function keptHere(parts: DataLeftBehindOptions): Promise<string[]> {
-  const { self, mesh, executorJobs, files, config } = parts;
-  const { workspaces } = await files.list();
+async function treesKeptHere(here: DataLeftBehindOptions): Promise<string[]> {
+  const { workspaces } = await here.files.list();
+  if (workspaces.length === 0) return [];
+
   const size = formatSize(workspaces.reduce((sum, one) => sum + one.bytes, 0));
   const projects = workspaces.length === 1 ? 'a project' : `${workspaces.length} projects`;
-  const whose = namesOfNodes(parts, [...new Set(workspaces.map(({ origin }) => origin))]);
-  const ofFiles = `this node keeps files of ${projects} of ${whose} (${size}): \`${cliCommand('workspaces rm')}\` removes those that are copies`;
+  const whose = namesOfNodes(here, [...new Set(workspaces.map(({ origin }) => origin))]);
+  return [
+    `this node keeps files of ${projects} of ${whose} (${size}): \`${cliCommand('workspaces rm')}\` removes those that are copies`,
+  ];
+}
+
+function outputKeptHere({ self, mesh, executorJobs, config }: DataLeftBehindOptions): string[] {
   const ran = executorJobs
     .records('')
     .filter((job) => job.mesh === mesh().id && job.origin_id !== self());
+  if (ran.length === 0) return [];
+
   const commands = ran.length === 1 ? 'a command' : `${ran.length} commands`;
-  const ofOutput = `this node keeps the output of ${commands} of others for ${config.jobs.keep_days} days at most (jobs.keep_days)`;
-  return [...(workspaces.length > 0 ? [ofFiles] : []), ...(ran.length > 0 ? [ofOutput] : [])];
+  return [
+    `this node keeps the output of ${commands} of others for ${config.jobs.keep_days} days at most (jobs.keep_days)`,
+  ];
 }

@@ -23,7 +23,7 @@ const drainedFileContent = (): string =>
 export interface DrainControlOptions extends ThisNode {
   readonly jobs: { readonly questions: Pick<PeerQuestions, 'ask'> };
   readonly origin: Pick<Origin, 'countStrandedBy'>;
-  readonly state: Pick<OwnLoad, 'reportLoad'>;
+  readonly loadReporter: Pick<OwnLoad, 'reportLoad'>;
 }
 
 /**
@@ -53,8 +53,10 @@ export class DrainControl {
     if (!found.ok)
       throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
     const { id, name } = found.value;
+
     const changed =
       id === self ? this.#setDrained(drain, self) : await this.#changeOther(id, name, drain);
+
     const stranded = drain ? await this.#countStranded(id) : 0;
     // The advice names the node as the user typed it, since other nodes may have the same name.
     const undrain = cliCommand(typed === undefined ? 'undrain' : `undrain ${quoteWord(typed)}`);
@@ -78,19 +80,20 @@ export class DrainControl {
   /** @returns false if nothing had to be changed */
   #setDrained(drain: boolean, by: NodeId): boolean {
     if (drain === this.#isDrained) return false;
-    const { home, audit, state } = this.#options;
+    const { home, audit, loadReporter } = this.#options;
     if (drain) replaceFile(home.drained, drainedFileContent(), { flush: true });
     else {
       rmSync(home.drained, { force: true });
       flushPath(dirname(home.drained));
     }
+
     this.#isDrained = drain;
     audit.append({
       event: 'trust',
       by,
       outcome: drain ? 'drained this node' : 'undrained this node',
     });
-    state.reportLoad();
+    loadReporter.reportLoad();
     return true;
   }
 
@@ -107,6 +110,7 @@ export class DrainControl {
       const text = `${name} runs a release that knows no \`${command}\`; nothing was changed. Install the newest meshwork there and run \`meshwork restart\``;
       throw new MeshError('protocol_mismatch', text);
     }
+
     const answer = await jobs.questions.ask(id, { kind: 'drain', drain }, REQUEST_MS_MAX);
     if (answer.kind === 'drain') return answer.changed;
     if (answer.kind === 'error' && answer.code !== 'job_unreachable') {

@@ -50,14 +50,14 @@ export class LoadHistory {
       this.#current = { atS, count: 0, cpu: 0, memory: 0, slots: 0 };
       this.#unwritten.push(offset);
     }
+
     const open = this.#current;
     open.count += 1;
     open.cpu += load.cpu_percent;
     open.memory += load.memory_percent;
-    open.slots = Math.min(
-      SLOTS_MAX,
-      Math.max(open.slots, load.jobs_running - (load.jobs_slotless ?? 0)),
-    );
+    const slotsInUse = load.jobs_running - (load.jobs_slotless ?? 0);
+    open.slots = Math.min(SLOTS_MAX, Math.max(open.slots, slotsInUse));
+
     this.#ring.writeUInt32BE(atS, offset);
     this.#ring.writeUInt8(Math.round(open.cpu / open.count), offset + 4);
     this.#ring.writeUInt8(Math.round(open.memory / open.count), offset + 5);
@@ -69,11 +69,8 @@ export class LoadHistory {
    */
   last(seconds: number): LoadSample[] {
     const samples: LoadSample[] = [];
-    for (
-      let back = Math.min(LOAD_SAMPLES_MAX - 1, Math.ceil(seconds / LOAD_SAMPLE_S));
-      back >= 0;
-      back--
-    ) {
+    const backMax = Math.min(LOAD_SAMPLES_MAX - 1, Math.ceil(seconds / LOAD_SAMPLE_S));
+    for (let back = backMax; back >= 0; back--) {
       const atS = this.#current.atS - back * LOAD_SAMPLE_S;
       const at = offsetOf(atS);
       if (atS <= 0 || this.#ring.readUInt32BE(at) !== atS) continue;

@@ -67,7 +67,7 @@ export interface LocalProjectsOptions extends ThisNode {
   readonly executorJobs: Pick<ExecutorService, 'runningJobs' | 'post'>;
 }
 
-/** Connects the parts of this node that sync project files, as an origin and as an executor. */
+/** Connects the services of this node that sync project files, as an origin and as an executor. */
 export class LocalProjects implements ProjectSync {
   readonly service: ProjectService;
   readonly secrets: SecretDecisions;
@@ -101,6 +101,7 @@ export class LocalProjects implements ProjectSync {
     this.#registry = new ProjectRegistry(join(home.workspaces, 'projects.json'), log);
     this.#jobs = new TreeJobs(join(home.workspaces, 'jobs'), log);
     this.secrets = new SecretDecisions(home.secrets);
+
     const shared = {
       ...options,
       registry: this.#registry,
@@ -111,6 +112,7 @@ export class LocalProjects implements ProjectSync {
       isOpen: (job: JobId) => options.originJobs.isOpen(job),
       receiverOf: (node: NodeId) => this.#receiverOf(node),
     };
+
     const projects = new ProjectService(shared);
     this.service = projects;
     const rounds = new RoundQueue({
@@ -125,10 +127,12 @@ export class LocalProjects implements ProjectSync {
       rounds,
       isAboutToStart: (job) => options.originJobs.isAboutToStart(job),
     });
+
     const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
     const mirrors = { ...shared, shipped, turns: new KeyedQueue() };
     this.#oldStarts = new OldStarts(mirrors);
     this.returns = new AllJobEnds({ ...mirrors, rounds, starts: this.#oldStarts, projects });
+
     this.sync = new JobStarts({
       ...shared,
       projects,
@@ -146,6 +150,7 @@ export class LocalProjects implements ProjectSync {
       rounds,
       isRunningCommands: () => options.executorJobs.runningJobs.length > 0,
     });
+
     this.preparer = new DependencyInstaller(shared);
     this.#oldOrigins = new OldOrigins({ ...shared, folder: home.workspaces });
     this.sessions = new TreeSessions({
@@ -200,9 +205,8 @@ export class LocalProjects implements ProjectSync {
   async followRenamed(cwd: string): Promise<void> {
     await whenResponsive(cwd);
     for (const project of await this.#options.files.followRenamed(cwd)) {
-      for (const job of this.#jobs.all.filter(
-        ({ terms }) => terms.scan.project.key === project.key,
-      ))
+      const jobs = this.#jobs.all.filter(({ terms }) => terms.scan.project.key === project.key);
+      for (const job of jobs)
         this.#jobs.update(job, { terms: { ...job.terms, scan: { ...job.terms.scan, project } } });
     }
   }

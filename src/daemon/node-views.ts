@@ -14,6 +14,7 @@ import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
 import { clusterNotices } from '../jobs/index.ts';
 import { type Mesh, sameNameNotices, type ThisNode } from '../mesh/index.ts';
 import type { LinkSpeed } from '../mesh/rules/link-meter.ts';
+import type { Member } from '../mesh/rules/membership/membership-types.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 
 const ALWAYS_USABLE = {
@@ -113,52 +114,62 @@ export function statusReport(
   nowMs: number,
 ): StatusReport {
   const others = mesh.members.filter(({ id }) => id !== self);
-  const addresses = mesh.addresses.map(formatHostPort);
-  const linkToSelf: LinkReport = { state: 'alive', reachable: true, age_ms: 0, addresses };
   const nodes = [
-    nodeReport(mesh, { id: self, name: own.facts.name, ...own }, mesh.ownPaths, linkToSelf),
-    ...others.map(({ id, facts, load, state, reachable, ...member }) =>
-      nodeReport(
-        mesh,
-        { id, name: facts.name, facts, load },
-        mesh.links.get(id)?.ownPaths === true,
-        {
-          state,
-          reachable,
-          age_ms: Math.max(0, Math.round(nowMs - (member.loadAtMs ?? member.heardAtMs))),
-          addresses: member.addresses.map(formatHostPort),
-          ...absenceFields(mesh, id),
-          ...optionalField('away', own.away?.get(id)),
-          ...optionalField('protocol', mesh.links.get(id)?.protocol),
-          ...speedFields(mesh.links.speedOf(id)),
-          ...sshField(mesh.links.get(id)?.remoteAddress),
-        },
-      ),
-    ),
+    ownReport(mesh, { id: self, name: own.facts.name, ...own }),
+    ...others.map((member) => memberReport(mesh, member, own.away?.get(member.id), nowMs)),
     ...unseenMembers(mesh, self).map((one) =>
       nodeReport(mesh, { ...one, facts: null, load: null }, false, NO_LINK),
     ),
   ];
-  const taken = new Set(
-    nodes.filter(({ reachable }) => reachable).flatMap((node) => node.addresses),
-  );
+  const reachable = nodes.filter((node) => node.reachable);
+
   return {
     mesh_id: mesh.id,
     local_node: self,
     daemon_pid: process.pid,
     notices: [
       ...mesh.notices,
-      ...nodes.flatMap((node) => {
-        const older = node.reachable ? olderNodeReport(node) : null;
-        return older === null ? [] : `${node.name} ${older.found}. ${older.advice}`;
-      }),
+      ...reachable.flatMap(olderReleaseNotices),
       ...sameNameNotices(nodes.filter(({ state }) => state !== 'left')),
       ...clusterNotices([{ ...own, reachable: true }, ...others]),
       ...notices,
     ],
     nodes,
-    nearby: mesh.nearby.list(nowMs, taken),
+    nearby: mesh.nearby.list(nowMs, new Set(reachable.flatMap((node) => node.addresses))),
   };
+}
+
+function ownReport(mesh: Mesh, self: Described): NodeReport {
+  const addresses = mesh.addresses.map(formatHostPort);
+  const link: LinkReport = { state: 'alive', reachable: true, age_ms: 0, addresses };
+  return nodeReport(mesh, self, mesh.ownPaths, link);
+}
+
+function memberReport(
+  mesh: Mesh,
+  member: Member,
+  away: NodeAway | undefined,
+  nowMs: number,
+): NodeReport {
+  const { id, facts, load, state, reachable } = member;
+  const peer = mesh.links.get(id);
+  const link = {
+    state,
+    reachable,
+    age_ms: Math.max(0, Math.round(nowMs - (member.loadAtMs ?? member.heardAtMs))),
+    addresses: member.addresses.map(formatHostPort),
+    ...absenceFields(mesh, id),
+    ...optionalField('away', away),
+    ...optionalField('protocol', peer?.protocol),
+    ...speedFields(mesh.links.speedOf(id)),
+    ...sshField(peer?.remoteAddress),
+  };
+  return nodeReport(mesh, { id, name: facts.name, facts, load }, peer?.ownPaths === true, link);
+}
+
+function olderReleaseNotices(node: NodeReport): string[] {
+  const older = olderNodeReport(node);
+  return older === null ? [] : [`${node.name} ${older.found}. ${older.advice}`];
 }
 
 /** A link's speed as `status` and `explain` report it. */

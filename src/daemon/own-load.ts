@@ -35,7 +35,7 @@ const SLEPT_MS = 10_000;
 interface Measured {
   readonly atMs: number;
   readonly machine: MeasuredLoad;
-  readonly hasCapacity: boolean;
+  readonly hasDiskSpace: boolean;
 }
 
 /**
@@ -109,36 +109,43 @@ export class OwnLoad {
       this.#measured = {
         atMs: nowMs(),
         machine: this.#options.probe.sampleLoad(),
-        hasCapacity: this.#hasDiskSpace(),
+        hasDiskSpace: this.#hasDiskSpace(),
       };
     return this.#measured;
   }
 
   load(): Load {
-    const { config, origin, executor, drain } = this.#options;
-    const { machine, hasCapacity } = this.#measureLoadAndDiskSpace();
-    const { isMemoryShort, ...measured } = machine;
-    const { cpu_percent: cpu, load_per_core: perCore, memory_percent: memory } = config.overloaded;
-    const cores = this.#detected?.cores ?? 1;
-    const usableMemory = executor.usableMemory(measured.memory_available_bytes);
+    const { origin, executor, drain, launcher } = this.#options;
+    const measured = this.#measureLoadAndDiskSpace();
+    const { isMemoryShort: _, ...machine } = measured.machine;
+    const usableMemory = executor.usableMemory(machine.memory_available_bytes);
+
     // A node that hands its commands to a cluster adapts this machine's load before it is reported.
-    return this.#options.launcher.load({
-      ...measured,
+    return launcher.load({
+      ...machine,
       jobs_running: executor.jobsRunning,
       jobs_slotless: executor.jobsSlotless,
       jobs_queued: origin.jobsQueued,
       slots_free: executor.slotsFree,
-      // Nodes that can't start commands or keep their output count as overloaded, so that others
-      // get the jobs.
-      overloaded:
-        !executor.runnerAnswers ||
-        !hasCapacity ||
-        measured.cpu_percent >= cpu ||
-        measured.load_1m / cores >= perCore ||
-        (isMemoryShort ?? measured.memory_percent >= memory),
+      overloaded: this.#isOverloaded(measured),
       ...(drain.isDrained ? { draining: true } : {}),
       ...(usableMemory === null ? {} : { memory_room_bytes: usableMemory }),
     });
+  }
+
+  #isOverloaded({ machine, hasDiskSpace }: Measured): boolean {
+    const { config, executor } = this.#options;
+    // Nodes that can't start commands or keep their output count as overloaded, so that others get
+    // the jobs.
+    if (!executor.runnerAnswers || !hasDiskSpace) return true;
+
+    const limits = config.overloaded;
+    const cores = this.#detected?.cores ?? 1;
+    return (
+      machine.cpu_percent >= limits.cpu_percent ||
+      machine.load_1m / cores >= limits.load_per_core ||
+      (machine.isMemoryShort ?? machine.memory_percent >= limits.memory_percent)
+    );
   }
 
   readonly loadOfDay = async (seconds: number): Promise<LoadHistoryReport> => ({
@@ -184,9 +191,11 @@ export class OwnLoad {
     this.#wallMs = wallMs;
     this.#monotonicMs = monotonicMs;
     if (gapMs > SLEPT_MS) mesh().woke(gapMs);
+
     this.reportLoad();
     this.#history.note(this.load(), wallMs);
     this.#wakeLock.keepAwake(config.share.keep_awake && executor.worksForOthers);
+
     this.#samples += 1;
     if (this.#samples % ADDRESS_CHECK_SAMPLES === 0) mesh().checkAddresses();
   }

@@ -43,14 +43,14 @@ export interface UpgradeControlOptions extends ThisNode {
 interface Transfer {
   readonly id: string;
   readonly by: NodeId;
-  readonly parts: Buffer[];
+  readonly chunks: Buffer[];
   readonly expiry: NodeJS.Timeout;
 }
 
 /**
- * The daemon's part of `upgrade`: forwards a client's requests to another node, and receives a
- * package from an admin. A separate process (src/cli/mesh/install-upgrade.ts) installs the package,
- * since it must outlive this daemon.
+ * Forwards a client's requests of `upgrade` to another node, and receives a package from an admin.
+ * A separate process (src/cli/mesh/install-upgrade.ts) installs the package, since it must outlive
+ * this daemon.
  */
 export class UpgradeControl {
   readonly #node: UpgradeControlOptions;
@@ -80,6 +80,7 @@ export class UpgradeControl {
         by: self(),
         outcome: `sent to ${mesh().nameOf(to)} (${to})`,
       });
+
     const answer = await jobs.questions.ask(to, { kind: 'upgrade', step }, STEP_MS_MAX);
     if (answer.kind === 'upgrade') return { outcome: answer.outcome, message: answer.message };
     throw answer.kind === 'error'
@@ -159,20 +160,28 @@ export class UpgradeControl {
 
   #handleStep(by: NodeId, step: UpgradeStep): UpgradeResult {
     if (step.step === 'offer') return this.#handleOffer(by, step);
-    if (step.step === 'result') {
-      if (this.#isBusy) return PENDING;
-      const message =
-        'does not know how the upgrade ended: `meshwork status` shows its version. Try again';
-      return this.#last?.id === step.id ? this.#last : { outcome: 'failed', message };
-    }
+    if (step.step === 'result') return this.#resultOf(step.id);
+
     const transfer = this.#transfer;
     if (transfer?.id !== step.id || transfer.by !== by)
       return refused('dropped this transfer, since it stalled or another upgrade began. Try again');
     if (step.step === 'install') return this.#install(transfer, step.sha256);
-    transfer.expiry.refresh();
-    transfer.parts.push(Buffer.from(step.bytes, 'base64'));
-    if (transfer.parts.reduce((sum, { length }) => sum + length, 0) <= program.PACKAGE_BYTES_MAX)
-      return PENDING;
+    return this.#addChunk(transfer, Buffer.from(step.bytes, 'base64'));
+  }
+
+  #resultOf(id: string): UpgradeResult {
+    if (this.#isBusy) return PENDING;
+    const message =
+      'does not know how the upgrade ended: `meshwork status` shows its version. Try again';
+    return this.#last?.id === id ? this.#last : { outcome: 'failed', message };
+  }
+
+  #addChunk({ chunks, expiry }: Transfer, chunk: Buffer): UpgradeResult {
+    expiry.refresh();
+    chunks.push(chunk);
+    const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
+    if (bytes <= program.PACKAGE_BYTES_MAX) return PENDING;
+
     this.#dropTransfer();
     return refused(`takes no package of more than ${program.PACKAGE_BYTES_MAX} bytes`);
   }
@@ -186,6 +195,7 @@ export class UpgradeControl {
     { id, version, build }: Extract<UpgradeStep, { step: 'offer' }>,
   ): UpgradeResult {
     if (this.#isBusy) return refused('is being upgraded already. Try again in a minute');
+
     // The folder may have been installed anew since this daemon started.
     const newer = [VERSION, program.manifestOf(this.#root).version].find((own) =>
       isOlderVersion(version, own),
@@ -194,13 +204,15 @@ export class UpgradeControl {
       return { outcome: 'newer', message: `has the newer version ${newer}, and is left alone` };
     if (program.buildHashOf(this.#root) === build && programHash(this.#cliPath) === STARTED_PROGRAM)
       return { outcome: 'same', message: 'has this build already' };
+
     const obstacle = this.#whyRefused(by) ?? program.whyIrreplaceable(this.#root, version);
     if (obstacle !== null) return refused(obstacle);
+
     this.#dropTransfer();
     this.#transfer = {
       id,
       by,
-      parts: [],
+      chunks: [],
       expiry: setTimeout(() => this.#dropTransfer(), 2 * STEP_MS_MAX).unref(),
     };
     return PENDING;
@@ -222,16 +234,22 @@ export class UpgradeControl {
     return join(this.#root, 'dist/cli.js');
   }
 
-  #install({ id, by, parts }: Transfer, sha256: string): UpgradeResult {
+  #install({ id, by, chunks }: Transfer, sha256: string): UpgradeResult {
     this.#dropTransfer();
-    const packed = Buffer.concat(parts);
+    const packed = Buffer.concat(chunks);
     if (program.sha256Of(packed) !== sha256) return refused('got a damaged package. Try again');
-    const { home, audit, log } = this.#node;
-    audit.append({
+
+    this.#node.audit.append({
       event: 'upgrade',
       by,
       outcome: `began: version ${VERSION} gets the package ${sha256}`,
     });
+    this.#startInstaller(id, by, packed);
+    return PENDING;
+  }
+
+  #startInstaller(id: string, by: NodeId, packed: Buffer): void {
+    const { home, log } = this.#node;
     const words = [this.#cliPath, '--home', home.path, 'upgrade', '--install', `${id}:${by}`];
     const installer = spawn(process.execPath, words, {
       cwd: '/',
@@ -239,6 +257,7 @@ export class UpgradeControl {
       stdio: ['pipe', 'ignore', 'ignore'],
     });
     this.#isInstalling = true;
+
     const onGone = (how: unknown): void => {
       this.#isInstalling = false;
       const message = `could not install it: the process for that ended (${messageOf(how)})`;
@@ -247,12 +266,12 @@ export class UpgradeControl {
     installer
       .once('error', onGone)
       .once('exit', (code, signal) => onGone(signal ?? `exit ${code}`));
+
     installer.stdin.on('error', (error) =>
       log.warn('the package was not read', { error: messageOf(error) }),
     );
     installer.stdin.end(packed);
     installer.unref();
-    return PENDING;
   }
 
   #dropTransfer(): void {

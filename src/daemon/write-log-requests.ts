@@ -13,16 +13,16 @@ interface WriteLogOptions {
   readonly projects: LocalProjects;
 }
 
-export function writeLogHandlers(options: () => WriteLogOptions) {
+export function writeLogHandlers(options: WriteLogOptions) {
   return {
-    writes_open: (params) => openWriteLog(options(), params),
+    writes_open: (params) => openWriteLog(options, params),
     writes_part_ended: async ({ log, job }) => {
-      await options().files.endPartInWriteLog(log, job);
+      await options.files.endPartInWriteLog(log, job);
       return {};
     },
-    writes_judge: ({ log, parts }) => options().files.judgeWriteLog(log, parts),
+    writes_judge: ({ log, parts }) => options.files.judgeWriteLog(log, parts),
     writes_close: async ({ log, take_back: jobs }) => ({
-      taken_back: await options().files.closeWriteLog(log, jobs),
+      taken_back: await options.files.closeWriteLog(log, jobs),
     }),
   } satisfies Partial<ApiHandlers>;
 }

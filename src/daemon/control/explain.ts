@@ -25,6 +25,7 @@ const PENDING_MAX = 1024;
 /** How often to decide again while links to more nodes are expected. */
 const RECHECK_MS = 100;
 
+type Refusals = ReadonlyMap<NodeId, readonly Reason[]>;
 type Candidate = ExplainReport['candidates'][number];
 
 export interface ExplainBasis {
@@ -85,7 +86,7 @@ export class ExplainService {
     const request = submission.placement;
     const { rules, random, historyOf } = this.#basis;
     const basis = { rules, random, history: historyOf(submission) };
-    const decide = (refusals: ReadonlyMap<NodeId, readonly Reason[]>): Placement =>
+    const decide = (refusals: Refusals): Placement =>
       place(request, {
         ...basis,
         nodes: this.#origin.candidates(),
@@ -94,36 +95,37 @@ export class ExplainService {
       });
     const isFinal = (placement: Placement): boolean =>
       placement.kind === 'candidates' || !this.#origin.mayChangeWithLinks(placement, nowMs());
-    const refusals = new Map(submission.leftOut);
-    const first = decide(refusals);
+
+    const first = decide(new Map(submission.leftOut));
     if (!isFinal(first)) return null;
-    const keep = (id: NodeId, reasons: readonly Reason[]): void => {
-      if (reasons.length > 0) refusals.set(id, [...(refusals.get(id) ?? []), ...reasons]);
-    };
-    // A `bound` command takes its project along only to a named node, so a missing directory there
-    // is irrelevant, unless this machine lacks what the job requires (`mustLeave`): then automatic
-    // routing sends it away, too.
-    const isIrrelevant = ({ code }: Reason): boolean =>
-      request.jobClass === 'bound' &&
-      request.mustLeave === undefined &&
-      (code === 'files' || code === 'cwd_missing');
-    const ordered = first.kind === 'candidates' ? first.ordered : [];
-    const outAlready = this.#reachableRejected(submission, new Set(ordered.map(({ id }) => id)));
-    await Promise.all([
-      ...ordered.map(async (node) => keep(node.id, await this.#ask(node.id, submission, node))),
-      ...outAlready.map(async (id) => {
-        const reasons = await this.#ask(id, submission);
-        // A real job would not ask this node, so neither its silence nor an already known reason
-        // counts as a refusal.
-        const known = first.rejected.find((node) => node.id === id)?.reasons ?? [];
-        const counts = (reason: Reason): boolean =>
-          reason.code !== 'unreachable' && !isKnownReason(reason, known) && !isIrrelevant(reason);
-        keep(id, reasons.filter(counts));
-      }),
-    ]);
+
+    const refusals = await this.#askNodes(submission, first);
     if (refusals.size === 0) return first;
     const last = decide(refusals);
     return isFinal(last) ? last : null;
+  }
+
+  /** @returns the reasons against each node: those of the submission, and those that it answers */
+  async #askNodes(submission: Submission, placement: Placement): Promise<Refusals> {
+    const candidates = placement.kind === 'candidates' ? placement.ordered : [];
+    const rejected = this.#reachableRejected(submission, new Set(candidates.map(({ id }) => id)));
+
+    const refusals = new Map(submission.leftOut);
+    const keep = (id: NodeId, reasons: readonly Reason[]): void => {
+      if (reasons.length > 0) refusals.set(id, [...(refusals.get(id) ?? []), ...reasons]);
+    };
+    await Promise.all([
+      ...candidates.map(async (node) => keep(node.id, await this.#ask(node.id, submission, node))),
+      ...rejected.map(async (id) => {
+        const answered = await this.#ask(id, submission);
+        const known = placement.rejected.find((node) => node.id === id)?.reasons ?? [];
+        keep(
+          id,
+          answered.filter((reason) => isFurtherReason(reason, known, submission)),
+        );
+      }),
+    ]);
+    return refusals;
   }
 
   /**
@@ -156,19 +158,40 @@ export class ExplainService {
     const { installed, spared } = ranked;
     if (this.#pending.size >= PENDING_MAX)
       return [{ code: 'other', text: 'too many questions at once' }];
+
     const key = `${submission.job} ${node}`;
     const giveUp = (): Reason[] => [{ code: 'unreachable', text: 'did not answer in time' }];
     const answer = this.#pending.wait(key, null, { waitMs: ANSWER_MS_MAX, giveUp });
+
     const isSelf = this.#origin.candidates().some(({ id, isSelf: own }) => own && id === node);
-    if (
-      !this.#send(
-        node,
-        reserveMessage(submission, { attempt: 1, dryRun: true, isSelf, installed, spared }),
-      )
-    )
+    const dryRun = reserveMessage(submission, {
+      attempt: 1,
+      dryRun: true,
+      isSelf,
+      installed,
+      spared,
+    });
+    if (!this.#send(node, dryRun))
       this.#pending.settle(key, [{ code: 'unreachable', text: 'has no link to this node' }]);
     return answer;
   }
+}
+
+/** Whether the answer of a node that was rejected already adds to the `known` reasons. */
+function isFurtherReason(
+  reason: Reason,
+  known: readonly Reason[],
+  { placement: request }: Submission,
+): boolean {
+  // A real job would not ask this node, so its silence is no refusal.
+  if (reason.code === 'unreachable' || isKnownReason(reason, known)) return false;
+
+  // A `bound` command takes its project along only to a named node, so a missing directory there is
+  // irrelevant, unless this machine lacks what the job requires (`mustLeave`): then automatic
+  // routing sends it away, too.
+  const staysHere = request.jobClass === 'bound' && request.mustLeave === undefined;
+  const isAboutFiles = reason.code === 'files' || reason.code === 'cwd_missing';
+  return !(staysHere && isAboutFiles);
 }
 
 function reportOf(

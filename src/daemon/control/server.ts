@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { chmodSync, rmSync } from 'node:fs';
-import { createServer, type Socket } from 'node:net';
+import { createServer, type Server, type Socket } from 'node:net';
 import { dirname } from 'node:path';
 import { FrameSocket } from '../../processes/index.ts';
 import {
@@ -33,15 +33,17 @@ import {
   apiRequestSchema,
 } from '../../protocol/control-requests.ts';
 import { FRAME_BYTES_MAX } from '../../protocol/framing.ts';
-import { type ClientEnvironment, NESTING_MAX } from '../../protocol/job-spec.ts';
+import type { ClientEnvironment } from '../../protocol/job-spec.ts';
 import { PROTOCOL_VERSION } from '../../protocol/version.ts';
 import type { PlainMethod } from '../../client/connection.ts';
 import type { ClientStreams, LogsTarget, ParentJob, SubmittedJob } from '../../jobs/index.ts';
 import { socketAddress } from '../../settings/socket-address.ts';
 import { deadline } from '../../platform/pause.ts';
+import { type NestedJobs, parentOf, refusalInsideJob } from './nested-clients.ts';
 
 const CLIENTS_MAX = 256;
 const HELLO_TIMEOUT_MS = 5000;
+const GOODBYE_MS_MAX = 500;
 /** Unanswered requests of one client. A batch keeps far fewer open. */
 const REQUESTS_OPEN_MAX = 4096;
 const ISSUES_SHOWN_MAX = 3;
@@ -118,6 +120,26 @@ export async function serveControl(
     const session = new ControlSession(socket, served, () => sessions.delete(session));
     sessions.add(session);
   });
+
+  await listenPrivately(server, socketPath);
+  server.on('error', (error) =>
+    log.error('control socket', { error: messageOf(error), code: systemCodeOf(error) }),
+  );
+
+  let allGone: Promise<void> | null = null;
+  const stopListening = (): Promise<void> =>
+    (allGone ??= new Promise((resolve) => void server.close(() => resolve())));
+  return {
+    stopListening,
+    close: (comesBack) => {
+      const gone = stopListening();
+      for (const session of sessions) session.end('the daemon is going down', comesBack);
+      return gone;
+    },
+  };
+}
+
+async function listenPrivately(server: Server, socketPath: string): Promise<void> {
   // This process holds the daemon's lock, so a socket file that exists belongs to a dead daemon.
   rmSync(socketPath, { force: true });
   const umask = process.umask(0o177);
@@ -136,20 +158,6 @@ export async function serveControl(
   } finally {
     process.umask(umask);
   }
-  server.on('error', (error) =>
-    log.error('control socket', { error: messageOf(error), code: systemCodeOf(error) }),
-  );
-  let allGone: Promise<void> | null = null;
-  const stopListening = (): Promise<void> =>
-    (allGone ??= new Promise((resolve) => void server.close(() => resolve())));
-  return {
-    stopListening,
-    close: (comesBack) => {
-      const gone = stopListening();
-      for (const session of sessions) session.end('the daemon is going down', comesBack);
-      return gone;
-    },
-  };
 }
 
 interface ServedNode {
@@ -207,13 +215,13 @@ class ControlSession {
     });
   }
 
-  /** Says goodbye, and closes the connection half a second later at the latest. */
+  /** Says goodbye, and closes the connection after GOODBYE_MS_MAX at the latest. */
   end(reason: string, comesBack = false): void {
     this.#hasSaidBye = true;
     this.#send({ t: 'bye', comes_back: comesBack, last_request: this.#lastRequest });
     this.#channel.end();
     // A client that never closes its side must not keep the daemon from ending.
-    setTimeout(() => this.#channel.close(reason), 500).unref();
+    setTimeout(() => this.#channel.close(reason), GOODBYE_MS_MAX).unref();
   }
 
   /** @returns why to close the connection, if the text is no JSON; else null */
@@ -231,6 +239,7 @@ class ControlSession {
     const isHello = isTable(raw) && raw['t'] === 'hello';
     const parsed = (isHello ? apiHelloSchema : apiRequestSchema).safeParse(raw);
     if (!parsed.success) return this.#refuseMalformed(raw, parsed.error.issues);
+
     const message = parsed.data;
     if (message.t === 'hello') {
       clearTimeout(this.#helloTimer);
@@ -239,11 +248,13 @@ class ControlSession {
       this.#hello = message;
       return;
     }
+
     if (this.#hello === null) return this.#channel.close('a request before hello');
     // `bye` has told the client that later requests have no effect, so it may repeat them at the
     // next daemon.
     if (this.#hasSaidBye) return;
     this.#lastRequest = Math.max(this.#lastRequest, message.id);
+
     const refusal = this.#refusal(message);
     if (refusal !== null) return this.#answerError(message.id, refusal);
     this.#requestsOpen += 1;
@@ -256,7 +267,7 @@ class ControlSession {
   #refuseMalformed(raw: unknown, issues: readonly Issue[]): void {
     const id = isTable(raw) ? raw['id'] : null;
     const shown = issues.slice(0, ISSUES_SHOWN_MAX).map((issue) => {
-      const where = issue.path.filter((part) => part !== 'params' && part !== 'spec').join('.');
+      const where = issue.path.filter((key) => key !== 'params' && key !== 'spec').join('.');
       return where === '' ? issue.message : `${where}: ${issue.message}`;
     });
     if (typeof id !== 'number')
@@ -379,89 +390,6 @@ class ControlSession {
       message: `the answer is larger than ${FRAME_BYTES_MAX} bytes`,
     });
   }
-}
-
-export interface NestedJobs {
-  /**
-   * The job's nesting depth. Null unless the job runs here, or was submitted here and is
-   * unfinished.
-   */
-  depthOf(job: string): number | null;
-  /**
-   * Whether `name`, an id or the beginning of one, means a job that the job `parent` itself
-   * submitted.
-   */
-  isWithin(name: string, parent: string): boolean;
-}
-
-const QUERY_METHODS = [
-  'status',
-  'doctor',
-  'environment',
-  'explain',
-  'classify',
-  'split_offer',
-  'circumstances',
-  'estimate',
-];
-/** A split run keeps such a log. It changes only files that its own job could change. */
-const WRITE_LOG_METHODS = ['writes_open', 'writes_part_ended', 'writes_judge', 'writes_close'];
-const JOB_METHODS = [
-  'job',
-  'wait',
-  'logs',
-  'cancel',
-  'attach',
-  'detach',
-  'signal',
-  'resize',
-  'steer',
-] as const;
-
-const isAboutJob = (
-  request: ApiRequest,
-): request is Extract<ApiRequest, { method: (typeof JOB_METHODS)[number] }> =>
-  JOB_METHODS.some((method) => method === request.method);
-
-/**
- * Limits what a process inside a job may ask of the daemon; null if the request is allowed. This
- * prevents mistakes and is no security boundary, since the client itself names its `parent`.
- */
-function refusalInsideJob(
-  request: ApiRequest,
-  parent: string | null,
-  nested: NestedJobs,
-): ApiErrorBody | null {
-  const depth = parent === null ? null : nested.depthOf(parent);
-  if (parent === null || depth === null) return null;
-  if ([...QUERY_METHODS, ...WRITE_LOG_METHODS].includes(request.method)) return null;
-  // Without names, this decides nothing. A split run asks it which variables and files other nodes
-  // lack.
-  if (request.method === 'secrets' && request.params.files.length === 0) return null;
-  const refusal = (code: ApiErrorBody['code'], why: string) => ({
-    code,
-    message: `refused inside job ${parent}: ${why}`,
-  });
-  if (request.method === 'submit') {
-    const why = `it is ${depth} jobs deep, and jobs in jobs go ${NESTING_MAX} deep at most; nothing was run`;
-    return depth < NESTING_MAX ? null : refusal('nested_too_deep', why);
-  }
-  if (!isAboutJob(request))
-    return refusal('not_permitted', 'a job cannot steer the mesh; nothing was done');
-  if (nested.isWithin(request.params.job, parent)) return null;
-  return refusal(
-    'not_permitted',
-    'a job may follow and end only the jobs that it submitted; nothing was done',
-  );
-}
-
-/**
- * The parent of what a client submits, with the depth of the new job; null if the client runs in no
- * known job.
- */
-function parentOf(parent: string | null, nested: NestedJobs): ParentJob | null {
-  const depth = parent === null ? null : nested.depthOf(parent);
-  return parent === null || depth === null ? null : { job: parent as JobId, depth: depth + 1 };
 }
 
 function errorBodyOf(error: unknown): ApiErrorBody {

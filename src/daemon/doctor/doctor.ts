@@ -1,5 +1,4 @@
-import { existsSync, lstatSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import {
   hasCode,
   isTable,
@@ -12,12 +11,13 @@ import {
 import { fileFault } from '../../platform/file-fault.ts';
 import type { Check, DoctorReport } from '../../protocol/doctor.ts';
 import { sameNameNotices } from '../../mesh/same-names.ts';
-import { configSchema } from '../../settings/config-schema.ts';
+import { type Config, configSchema } from '../../settings/config-schema.ts';
 import { nodeName } from '../../settings/load-config.ts';
 import { firstHostName, givenName } from '../../settings/host-name.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import { buildChecks } from './builds.ts';
 import { advice, checkOf, commandIn, fault, type Finding, pass } from './check.ts';
+import { claudeFinding } from './claude-code.ts';
 import { clusterFinding, controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
 import { localNetworkFinding, multicastFinding, portFinding } from './network.ts';
 import { peerChecks } from './peers.ts';
@@ -29,13 +29,11 @@ import {
   settingsFindings,
 } from './stored-files.ts';
 import { TRIAL, trialChecks } from './trial.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/if-there.ts';
 import { holderOf } from '../../settings/daemon-lock.ts';
 import { programHash } from '../../platform/program-hash.ts';
 import { type ApiClient, connectDaemon } from '../../client/api-client.ts';
 import { reportAfterDials } from '../../client/link-reports.ts';
-import { findExecutable } from '../../platform/machine/path-scan.ts';
-import { tableOf } from '../../settings/toml-file.ts';
 
 /**
  * Runs `meshwork doctor`: checks this machine, its agents and each peer, and changes nothing.
@@ -47,64 +45,82 @@ export async function examine(
   agents: () => Promise<readonly Finding[]>,
   trial: AbortSignal | null,
 ): Promise<readonly Check[]> {
-  const failedReport = (error: unknown) => ({
+  const daemon = await checkDaemon(home).catch((error: unknown): DaemonReport => ({
     finding: failedCheck('daemon', error),
     api: null,
     report: null,
-  });
-  const { finding, api, report } = await checkDaemon(home).catch(failedReport);
+  }));
   try {
     const settings = await settingsFindings(home);
     const config = settings.config ?? configSchema.parse({});
-    // An unreadable home is ignored here, because the check of the home reports it.
-    const byHostName = (): string =>
-      nodeName(config, firstHostName(home, ['ENOENT', 'ENOTDIR', 'EACCES']));
-    const node = report?.name ?? (config.name || givenName(home)) ?? byHostName();
-    const steps: readonly [name: string, run: () => Findings][] = [
-      ['disk', () => diskFindings(home)],
-      ['limits', () => limitsFinding(api?.daemon.pid ?? process.pid)],
-      ['port', () => report && portFinding(report)],
-      ['multicast', () => report && multicastFinding(report)],
-      ['local network', () => report && localNetworkFinding(report)],
-      ['runner', () => report && runnerFinding(report)],
-      ['names', () => report && nameFindings(report)],
-      ['peers', () => report && unansweredFindings(report)],
-      ['own paths', () => (config.exec.launcher === '' ? ownPathFinding(home, report) : null)],
-      ['cluster', () => clusterFinding(home, config.exec)],
-      ['control groups', () => controlGroupFinding(report)],
-      ['login environment', () => loginFindings(config.exec.user, report)],
-      ['home', () => homeFindings(home)],
-      ['audit log', () => auditFinding(home, report)],
-      ['admins', () => report && adminFinding(report)],
-      ['Claude Code', () => claudeFinding(process.env['HOME'] ?? '', process.env['PATH'] ?? '')],
-      ['agents', agents],
-    ];
-    const found = await Promise.all(steps.map(([name, run]) => findingsOrFault(name, run)));
-    const own = [nodeVersionFinding(), finding, ...settings.findings, ...found.flat()];
-    const peers = api === null || report === null ? [] : await peerChecks(api, report);
-    const failedBuilds = (error: unknown): Check[] => [checkOf(node, failedCheck('builds', error))];
-    const builds =
-      api === null || report === null ? [] : await buildChecks(api).catch(failedBuilds);
-    const checks = groupedByNode([
-      ...own.map((one) => checkOf(node, one)),
-      ...doubleChecks(report),
-      ...peers,
-      ...builds,
-    ]);
-    if (trial === null) return checks;
-    const tried =
-      api === null || report === null
-        ? [
-            checkOf(
-              node,
-              fault(TRIAL, 'nothing was tried, since that needs the daemon', finding.remedy),
-            ),
-          ]
-        : await trialChecks(api, report, config.exec.user, trial);
-    return groupedByNode([...checks, ...tried]);
+    const node = daemon.report?.name ?? nameWithoutDaemon(home, config);
+
+    const ofMachine = await machineFindings(home, config, daemon, agents);
+    const own = [nodeVersionFinding(), daemon.finding, ...settings.findings, ...ofMachine];
+    const ofMesh = await meshChecks(daemon, node);
+    const tried = trial === null ? [] : await tryNodes(daemon, node, config, trial);
+    return groupedByNode([...own.map((one) => checkOf(node, one)), ...ofMesh, ...tried]);
   } finally {
-    api?.close();
+    daemon.api?.close();
   }
+}
+
+function nameWithoutDaemon(home: Home, config: Config): string {
+  const chosen = config.name || givenName(home);
+  // An unreadable home is ignored here, because the check of the home reports it.
+  return chosen ?? nodeName(config, firstHostName(home, ['ENOENT', 'ENOTDIR', 'EACCES']));
+}
+
+/** Runs all checks of this machine at once. One that throws becomes a fault under its name. */
+async function machineFindings(
+  home: Home,
+  config: Config,
+  { api, report }: DaemonReport,
+  agents: () => Promise<readonly Finding[]>,
+): Promise<Finding[]> {
+  const steps: readonly [name: string, run: () => Findings][] = [
+    ['disk', () => diskFindings(home)],
+    ['limits', () => limitsFinding(api?.daemon.pid ?? process.pid)],
+    ['port', () => report && portFinding(report)],
+    ['multicast', () => report && multicastFinding(report)],
+    ['local network', () => report && localNetworkFinding(report)],
+    ['runner', () => report && runnerFinding(report)],
+    ['names', () => report && nameFindings(report)],
+    ['peers', () => report && unansweredFindings(report)],
+    ['own paths', () => (config.exec.launcher === '' ? ownPathFinding(home, report) : null)],
+    ['cluster', () => clusterFinding(home, config.exec)],
+    ['control groups', () => controlGroupFinding(report)],
+    ['login environment', () => loginFindings(config.exec.user, report)],
+    ['home', () => homeFindings(home)],
+    ['audit log', () => auditFinding(home, report)],
+    ['admins', () => report && adminFinding(report)],
+    ['Claude Code', () => claudeFinding(process.env['HOME'] ?? '', process.env['PATH'] ?? '')],
+    ['agents', agents],
+  ];
+  const found = await Promise.all(steps.map(([name, run]) => findingsOrFault(name, run)));
+  return found.flat();
+}
+
+async function meshChecks({ api, report }: DaemonReport, ownName: string): Promise<Check[]> {
+  if (api === null || report === null) return [];
+
+  const peers = await peerChecks(api, report);
+  const builds = await buildChecks(api).catch((error: unknown) => [
+    checkOf(ownName, failedCheck('builds', error)),
+  ]);
+  return [...doubleChecks(report), ...peers, ...builds];
+}
+
+async function tryNodes(
+  { api, report, finding }: DaemonReport,
+  ownName: string,
+  config: Config,
+  interrupted: AbortSignal,
+): Promise<Check[]> {
+  if (api !== null && report !== null)
+    return trialChecks(api, report, config.exec.user, interrupted);
+  const found = 'nothing was tried, since that needs the daemon';
+  return [checkOf(ownName, fault(TRIAL, found, finding.remedy))];
 }
 
 function groupedByNode(checks: readonly Check[]): Check[] {
@@ -139,10 +155,8 @@ const unansweredFindings = ({ unanswered }: DoctorReport): readonly Finding[] =>
 const runnerFinding = ({ runner }: DoctorReport): Finding =>
   runner === null ? pass('runner', 'answers') : fault('runner', runner, commandIn(runner));
 
-const doubleChecks = (report: DoctorReport | null): readonly Check[] =>
-  (report?.doubles ?? []).map(({ name, found, remedy }) =>
-    checkOf(name, fault('identity', found, remedy)),
-  );
+const doubleChecks = ({ doubles = [] }: DoctorReport): readonly Check[] =>
+  doubles.map(({ name, found, remedy }) => checkOf(name, fault('identity', found, remedy)));
 
 /** Reports nodes that share a name, since the user can't choose between them by name. */
 const nameFindings = ({ id, name, peers }: DoctorReport): readonly Finding[] =>
@@ -193,22 +207,32 @@ async function checkDaemon(home: Home): Promise<DaemonReport> {
   } catch (error) {
     return { finding: connectFailure(home, error), api: null, report: null };
   }
-  const { pid, version } = api.daemon;
+
   try {
     const report = await reportAfterDials(api);
-    const otherVersion = `has version ${version}, and this program has ${VERSION}: it was started before an upgrade`;
-    const otherBuild = `runs another build than this program (pid ${pid}): it was started before an upgrade, or from elsewhere`;
-    if (version === VERSION && report.program === programHash())
-      return { finding: pass(DAEMON, `runs, version ${version}, pid ${pid}`), api, report };
-    const found = version === VERSION ? otherBuild : otherVersion;
-    return { finding: fault(DAEMON, found, cliCommand('restart')), api, report };
+    return { finding: buildFinding(api, report), api, report };
   } catch (error) {
-    const isOld = hasCode(error, 'protocol_mismatch');
-    const found = isOld
-      ? `is older than this program (version ${version}, pid ${pid}): it was started before an upgrade`
-      : `runs (pid ${pid}), and does not say how it is: ${messageOf(error)}`;
-    return { finding: fault(DAEMON, found, cliCommand('restart')), api, report: null };
+    return { finding: noReportFinding(api, error), api, report: null };
   }
+}
+
+/** Whether the daemon runs the same build as this program. */
+function buildFinding({ daemon: { pid, version } }: ApiClient, report: DoctorReport): Finding {
+  if (version === VERSION && report.program === programHash())
+    return pass(DAEMON, `runs, version ${version}, pid ${pid}`);
+
+  const found =
+    version === VERSION
+      ? `runs another build than this program (pid ${pid}): it was started before an upgrade, or from elsewhere`
+      : `has version ${version}, and this program has ${VERSION}: it was started before an upgrade`;
+  return fault(DAEMON, found, cliCommand('restart'));
+}
+
+function noReportFinding({ daemon: { pid, version } }: ApiClient, error: unknown): Finding {
+  const found = hasCode(error, 'protocol_mismatch')
+    ? `is older than this program (version ${version}, pid ${pid}): it was started before an upgrade`
+    : `runs (pid ${pid}), and does not say how it is: ${messageOf(error)}`;
+  return fault(DAEMON, found, cliCommand('restart'));
 }
 
 function connectFailure(home: Home, error: unknown): Finding {
@@ -239,61 +263,4 @@ export function nodeVersionFinding(version = process.versions.node): Finding {
   return isOld
     ? fault('Node.js', `is version ${version}; meshwork needs ${NODE_VERSION_MIN} or newer`)
     : pass('Node.js', `version ${version}`);
-}
-
-const NAME = 'Claude Code';
-const ADD = 'claude mcp add meshwork -s user -- meshwork mcp';
-
-/**
- * Whether Claude Code can start its MCP server `meshwork`. Null without Claude Code, or if only the
- * plugin has it.
- */
-async function claudeFinding(userHome: string, searchPath: string): Promise<Finding | null> {
-  const file = join(userHome, '.claude.json');
-  const text = ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS);
-  if (text === null) return null;
-  let settings: unknown;
-  try {
-    settings = JSON.parse(text);
-  } catch (error) {
-    return fault(
-      NAME,
-      `${file} cannot be read, and so no MCP server is found: ${messageOf(error)}`,
-    );
-  }
-  const places = [settings, ...Object.values(tableOf(tableOf(settings)['projects']))];
-  const servers = places.flatMap(
-    (place) => tableOf(tableOf(place)['mcpServers'])['meshwork'] ?? [],
-  );
-  // The plugin brings its own MCP server, and is checked separately.
-  const hasPlugin =
-    lstatSync(join(userHome, '.claude/skills/meshwork'), { throwIfNoEntry: false }) !== undefined;
-  if (servers.length === 0) {
-    return hasPlugin
-      ? null
-      : pass(NAME, `does not use meshwork; \`${cliCommand('setup claude')}\` sets that up`);
-  }
-  for (const server of servers) {
-    const problem = await missingToStart(tableOf(server), searchPath);
-    if (problem !== null)
-      return fault(
-        NAME,
-        `cannot start its MCP server meshwork: ${problem}`,
-        `claude mcp remove meshwork; ${ADD}`,
-      );
-  }
-  return pass(NAME, 'has the MCP server meshwork');
-}
-
-async function missingToStart(
-  server: Record<string, unknown>,
-  searchPath: string,
-): Promise<string | null> {
-  const { command, args } = server;
-  if (typeof command !== 'string') return 'no command is given';
-  if ((await findExecutable(command, searchPath)) === null) return `there is no program ${command}`;
-  // As in `node /path/to/cli.js mcp`.
-  const [script] = Array.isArray(args) ? (args as unknown[]) : [];
-  const isGone = typeof script === 'string' && script.startsWith('/') && !existsSync(script);
-  return isGone ? `there is no ${script}` : null;
 }

@@ -15,7 +15,7 @@ import { PassThrough } from 'node:stream';
 import { resolveExecUser } from '../../platform/machine/exec-user.ts';
 import { formatDuration, messageOf, type NodeId } from '../../util/index.ts';
 import { pause, waitUpTo } from '../../platform/pause.ts';
-import type { Check, DoctorReport } from '../../protocol/doctor.ts';
+import type { Check, DoctorReport, PeerFindings } from '../../protocol/doctor.ts';
 import { TRIAL_PREFIX } from '../../protocol/groups.ts';
 import type { JobSpec, TerminalSize } from '../../protocol/job-spec.ts';
 import type { ApiClient } from '../../client/api-client.ts';
@@ -153,18 +153,26 @@ export async function trialChecks(
   interrupted: AbortSignal,
 ): Promise<Check[]> {
   const self = { id: report.id, name: report.name, reachable: true, protocol: null };
-  const each = [self, ...report.peers.filter(({ state }) => state !== 'left')].map(async (peer) => {
-    const { id, name, reachable, protocol } = peer;
-    if (!reachable) return [checkOf(name, fault(TRIAL, 'nothing was tried, since it has no link'))];
-    const trial = { api, node: id as NodeId, root: null, interrupted };
-    const findings = await (
-      protocol === 1 ? tryAll(trial) : tryInProject(trial, peer === self ? execUser : '')
-    ).catch((error: unknown) => [
-      fault(TRIAL, `could not be made: ${messageOf(error)}`, commandIn(messageOf(error))),
-    ]);
-    return findings.map((finding) => checkOf(name, finding));
+  const nodes = [self, ...report.peers.filter(({ state }) => state !== 'left')];
+  const each = nodes.map(async (node) => {
+    const trial = { api, node: node.id as NodeId, root: null, interrupted };
+    const findings = await tryNode(trial, node, node === self ? execUser : '');
+    return findings.map((finding) => checkOf(node.name, finding));
   });
   return (await Promise.all(each)).flat();
+}
+
+async function tryNode(
+  trial: Trial,
+  { reachable, protocol }: Pick<PeerFindings, 'reachable' | 'protocol'>,
+  execUser: string,
+): Promise<Finding[]> {
+  if (!reachable) return [fault(TRIAL, 'nothing was tried, since it has no link')];
+  try {
+    return await (protocol === 1 ? tryAll(trial) : tryInProject(trial, execUser));
+  } catch (error) {
+    return [fault(TRIAL, `could not be made: ${messageOf(error)}`, commandIn(messageOf(error)))];
+  }
 }
 
 /** @param execUser the account that must be able to write into the project here, or '' */
@@ -208,41 +216,59 @@ async function tryAll(trial: Trial): Promise<Finding[]> {
 
 /** Runs one step. A finding named TRIAL means that further steps would be useless. */
 async function tryStep(trial: Trial, step: Step): Promise<Finding> {
-  const spec = specOf(trial, step);
-  const { job, hasStarted, ended } = submit(trial, step, spec);
+  const { job, hasStarted, ended } = submit(trial, step, specOf(trial, step));
   const over = new AbortController();
   const stop = (): void => over.abort();
   trial.interrupted.addEventListener('abort', stop);
   const settled = ended.then(stop, stop);
-  const notTried = (why: string): string =>
-    `${step === FILES ? 'nothing' : 'not all'} was tried: ${why}`;
+
   try {
-    for (const untilMs = performance.now() + STEP_MS_MAX; !over.signal.aborted;) {
-      if (performance.now() > untilMs)
-        return fault(
-          TRIAL,
-          notTried(`the job for "${step.name}" took more than ${formatDuration(STEP_MS_MAX)}`),
-        );
-      await pause(QUEUE_MS, over.signal);
-      const why = over.signal.aborted || hasStarted() ? null : await whyBusy(trial, spec);
-      if (why !== null && !hasStarted()) return pass(TRIAL, notTried(why));
-    }
-    if (trial.interrupted.aborted) return fault(TRIAL, notTried('it was interrupted'));
-    const end = await ended;
-    if (step.hasWorked(end)) return pass(step.name, step.worked);
-    const why = end.result.reason === 'refused' ? await whyBusy(trial, spec) : null;
-    if (why !== null) return pass(TRIAL, notTried(why));
-    const what = whatHappened(end);
-    const isLost = end.result.reason === 'lost' || end.result.reason === 'unknown';
-    return isLost
-      ? fault(TRIAL, notTried(what))
-      : fault(step.name, `${step.failed}: ${what}`, commandIn(what));
+    const cutShort = await awaitStep(trial, step, hasStarted, over.signal);
+    return cutShort ?? (await judgeStep(trial, step, await ended));
   } finally {
     trial.interrupted.removeEventListener('abort', stop);
     if (!over.signal.aborted || trial.interrupted.aborted) job.cancel();
     await waitUpTo(settled, CANCEL_MS_MAX);
   }
 }
+
+/**
+ * Waits until the step's job is `over`.
+ * @returns the finding if the wait was given up; null if the job has ended
+ */
+async function awaitStep(
+  trial: Trial,
+  step: Step,
+  hasStarted: () => boolean,
+  over: AbortSignal,
+): Promise<Finding | null> {
+  const untilMs = performance.now() + STEP_MS_MAX;
+  while (!over.aborted) {
+    if (performance.now() > untilMs) {
+      const why = `the job for "${step.name}" took more than ${formatDuration(STEP_MS_MAX)}`;
+      return fault(TRIAL, notTried(step, why));
+    }
+    await pause(QUEUE_MS, over);
+    const busy = over.aborted || hasStarted() ? null : await whyBusy(trial, specOf(trial, step));
+    if (busy !== null && !hasStarted()) return pass(TRIAL, notTried(step, busy));
+  }
+  return trial.interrupted.aborted ? fault(TRIAL, notTried(step, 'it was interrupted')) : null;
+}
+
+async function judgeStep(trial: Trial, step: Step, end: StepEnd): Promise<Finding> {
+  if (step.hasWorked(end)) return pass(step.name, step.worked);
+
+  const { reason } = end.result;
+  const busy = reason === 'refused' ? await whyBusy(trial, specOf(trial, step)) : null;
+  if (busy !== null) return pass(TRIAL, notTried(step, busy));
+
+  const what = whatHappened(end);
+  if (reason === 'lost' || reason === 'unknown') return fault(TRIAL, notTried(step, what));
+  return fault(step.name, `${step.failed}: ${what}`, commandIn(what));
+}
+
+const notTried = (step: Step, why: string): string =>
+  `${step === FILES ? 'nothing' : 'not all'} was tried: ${why}`;
 
 const specOf = ({ node, root }: Trial, { script, stdin, terminal }: Step): JobSpec => ({
   ...NOOP_JOB,

@@ -34,7 +34,7 @@ export interface LocalJobsOptions extends ThisNode {
   readonly executorJobs: ExecutorJobs;
   readonly output: LocalOutput;
   readonly localSteering?: { isStopped(attempt: AttemptKey): boolean };
-  readonly state?: { loadOfDay(seconds: number): Promise<LoadHistoryReport> };
+  readonly loadReporter?: { loadOfDay(seconds: number): Promise<LoadHistoryReport> };
   /**
    * Only jobs of this mesh are reported, so that members learn nothing about earlier meshes. Null:
    * all jobs.
@@ -63,7 +63,7 @@ export class LocalJobs {
       case 'watch': {
         const { since_ms: sinceMs, samples_s: seconds } = question;
         const load =
-          seconds === undefined ? undefined : await this.#options.state?.loadOfDay(seconds);
+          seconds === undefined ? undefined : await this.#options.loadReporter?.loadOfDay(seconds);
         // `list` hides ended groups (`isListed`), but a watcher must also learn that a group has
         // ended.
         const changed = origin.records(({ finished_ms: atMs }) => (atMs ?? sinceMs) >= sinceMs);

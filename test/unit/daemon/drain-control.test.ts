@@ -58,7 +58,7 @@ function rig(
       },
     },
     origin: { countStrandedBy: () => 1 },
-    state: { reportLoad: () => (told += 1) },
+    loadReporter: { reportLoad: () => (told += 1) },
   } as unknown as DrainControlOptions;
   return { options, control: new DrainControl(options), home, audit, asked, told: () => told };
 }

@@ -1,9 +1,6 @@
 import { expect, test } from 'vitest';
 import { ok } from '../../../src/util/result.ts';
-import {
-  ProjectRequests,
-  type ProjectRequestsOptions,
-} from '../../../src/daemon/project-requests.ts';
+import { ShelfRequests, type ShelfRequestsOptions } from '../../../src/daemon/shelf-requests.ts';
 import { NO_CHANGES } from '../../../src/protocol/sync/changes.ts';
 import { RightOfWay } from '../../../src/sync/origin/right-of-way.ts';
 import { jobId } from '../jobs/rules/scheduling/origin-world.ts';
@@ -29,7 +26,7 @@ test('apply drops the advice that it has just followed, and tells what still has
       noteApplied: () => undefined,
     },
   };
-  const requests = new ProjectRequests(options as unknown as ProjectRequestsOptions);
+  const requests = new ShelfRequests(options as unknown as ShelfRequestsOptions);
   const applied = await requests.apply({ job: JOB }, new AbortController().signal);
   expect([applied.changes.returned, applied.notices]).toEqual([['a.c'], [OPEN]]);
 });

@@ -1,0 +1,69 @@
+// Finds the project, and the paths in it, that a user means by what was typed.
+import { basename, dirname, join, relative, resolve } from 'node:path';
+import { bytesOfText, type ErrorCode, MeshError } from '../util/index.ts';
+import { UNREADABLE, whenThere } from '../platform/if-there.ts';
+import { userFiles, whenResponsive } from '../platform/user-files.ts';
+import type { Project, ProjectFiles, ShelvedJob } from '../sync/index.ts';
+
+export const unchangedError = (code: ErrorCode, why: string): MeshError =>
+  new MeshError(code, `${why}; nothing was changed`);
+
+/** @throws MeshError `no_project` */
+export async function projectAt(
+  files: Pick<ProjectFiles, 'findProject'>,
+  cwd: string,
+): Promise<Project> {
+  await whenResponsive(cwd);
+  const found = await files.findProject(cwd, null);
+  if (!found.ok) throw new MeshError('no_project', found.error.message);
+  if (found.value === null) throw unchangedError('no_project', `${cwd} lies in no project`);
+  return found.value;
+}
+
+/**
+ * Makes an absolute path relative to the project's root, as bytes. It need not exist.
+ * @throws `bad_argument`
+ */
+export async function pathInProject(
+  { job, project: { root } }: ShelvedJob,
+  path: string,
+): Promise<string> {
+  const real = async (one: string): Promise<string> =>
+    (await whenThere(userFiles.realpath(one), UNREADABLE)) ??
+    join(await real(dirname(one)), basename(one));
+  const spellings = [path, join(await real(dirname(path)), basename(path)), await real(path)];
+
+  const inside = spellings
+    .map((one) => relative(root, one))
+    .find((one) => one !== '..' && !one.startsWith('../'));
+  if (inside !== undefined) return bytesOfText(inside);
+  throw unchangedError(
+    'bad_argument',
+    `${path} does not lie in ${root}, the project of job ${job}`,
+  );
+}
+
+/**
+ * The path below the root, as bytes, of a file named relative to `cwd` or the root; a folder's ends
+ * in a slash.
+ */
+export async function pathBelow({ root }: Project, cwd: string, file: string): Promise<string> {
+  const isFromRoot =
+    !(await userFiles.exists(resolve(cwd, file))) && (await userFiles.exists(resolve(root, file)));
+  const absolute = resolve(isFromRoot ? root : cwd, file);
+
+  const below = relative(root, absolute);
+  if (below === '')
+    throw unchangedError(
+      'bad_argument',
+      `${file} is the whole project: name files or folders in it`,
+    );
+  if (below === '..' || below.startsWith('../'))
+    throw unchangedError('bad_argument', `${file} does not lie in ${root}: decide there`);
+
+  const isHere = await userFiles.exists(absolute);
+  const isFolder = isHere ? (await userFiles.stat(absolute)).isDirectory() : file.endsWith('/');
+  if (isHere && isFolder && (await userFiles.lstat(absolute)).isSymbolicLink())
+    throw unchangedError('bad_argument', `${file} is a link to a folder: name that folder`);
+  return `${bytesOfText(below)}${isFolder ? '/' : ''}`;
+}

@@ -1,0 +1,180 @@
+// Carries out `meshwork secrets`: shows or changes what was decided about a project's secrets.
+import { resolve } from 'node:path';
+import { bytesOfText, escapeControls, MeshError, textOfBytes } from '../util/index.ts';
+import {
+  describesMachine,
+  isAgentCredential,
+  looksSecret,
+} from '../commands/rules/environment/variable-tables.ts';
+import type { SecretDecision } from '../commands/rules/secret-files.ts';
+import { userFiles } from '../platform/user-files.ts';
+import type { ApiResults, SecretsReport } from '../protocol/control-reports.ts';
+import type { ApiParams } from '../protocol/control-requests.ts';
+import { type ClientEnvironment, ENV_NAME } from '../protocol/job-spec.ts';
+import { type Project, type ProjectFiles, settingsOf, variableKey } from '../sync/index.ts';
+import type { LocalProjects } from './local-projects.ts';
+import { pathBelow, projectAt } from './project-paths.ts';
+
+export interface SecretRequestsOptions {
+  readonly files: ProjectFiles;
+  readonly projects: LocalProjects;
+}
+
+/** By the path below the project's root, as bytes. */
+type Decisions = ReadonlyMap<string, SecretDecision>;
+
+/** Which of a project's secrets would be sent or withheld under some decisions. */
+interface SecretsScan {
+  readonly undecided: readonly string[];
+  readonly skipped: readonly string[];
+  readonly tracked: readonly string[];
+  /** The dependency folders, as bytes. */
+  readonly dependencies: readonly string[];
+  readonly notices: readonly string[];
+}
+
+/** @param environment the submitter's variables */
+export async function answerSecrets(
+  options: SecretRequestsOptions,
+  { cwd, decision, files: names }: ApiParams<'secrets'>,
+  environment: ClientEnvironment | null,
+): Promise<ApiResults['secrets']> {
+  const { secrets } = options.projects;
+  const project = await projectAt(options.files, cwd);
+  const { paths, variables } = await readNames(project, cwd, names);
+
+  const decided = new Map(Object.entries(secrets.of(project.root)));
+  for (const path of paths) {
+    if (decision === 'ask') decided.delete(path);
+    else decided.set(path, decision);
+  }
+  const scan = await scanSecrets(options, project, decided);
+
+  // No decision holds for a tracked file, unless the user chose to skip it before git tracked it.
+  const isSentAnyway = (path: string): boolean =>
+    decision !== 'ask' && isTracked(path, scan) && secrets.of(project.root)[path] !== 'skip';
+  if (decision === 'send') refuseDependencyFolder(paths, scan);
+  if (decision === 'skip') refuseToSkip(paths.filter(isSentAnyway));
+
+  const keys = [...paths.filter((path) => !isSentAnyway(path)), ...variables.map(variableKey)];
+  if (keys.length > 0) secrets.decide(project.root, keys, decision === 'ask' ? null : decision);
+
+  return {
+    root: project.root,
+    notices: await noticesOf(project, paths, scan),
+    files: listFiles(decided, scan),
+    variables: listVariables(secrets.variablesOf(project.root), environment ?? {}),
+  };
+}
+
+/** Sorts what the user has typed into paths, as bytes below the root, and variables. */
+async function readNames(project: Project, cwd: string, names: readonly string[]) {
+  const meant = await Promise.all(names.map((name) => variableNamed(project, cwd, name)));
+  const files = names.filter((_, at) => meant[at] === null);
+  const paths = await Promise.all(files.map((file) => pathBelow(project, cwd, file)));
+  return { paths, variables: meant.filter((variable) => variable !== null) };
+}
+
+/**
+ * The variable that a user means by `$NAME`, or by NAME in capitals if no file has that name; else
+ * null.
+ */
+async function variableNamed({ root }: Project, cwd: string, name: string): Promise<string | null> {
+  const variable = name.startsWith('$') ? name.slice(1) : name;
+  if (!ENV_NAME.test(variable) || (variable === name && name !== name.toUpperCase())) return null;
+  const isFile =
+    (await userFiles.exists(resolve(cwd, name))) || (await userFiles.exists(resolve(root, name)));
+  return isFile ? null : variable;
+}
+
+async function scanSecrets(
+  { files, projects }: SecretRequestsOptions,
+  project: Project,
+  decided: Decisions,
+): Promise<SecretsScan> {
+  const request = projects.service.scanRequest(project, await settingsOf(project));
+  const scan = { ...request, secrets: Object.fromEntries(decided) };
+  const scanned = await files.survey({ scan, isBusy: false, budget: null, nodesWithTree: [] });
+  if (!scanned.ok) {
+    const notices = [`the project cannot be looked through: ${scanned.error.message}`];
+    return { undecided: [], skipped: [], tracked: [], dependencies: [], notices };
+  }
+
+  const { undecided, withheld, tracked, dependencies } = scanned.value;
+  const skipped = withheld.filter((path) => !undecided.includes(path));
+  const folders = dependencies.map(({ folder }) => bytesOfText(folder));
+  return { undecided, skipped, tracked, dependencies: folders, notices: [] };
+}
+
+const isTracked = (path: string, { tracked }: SecretsScan): boolean =>
+  tracked.includes(escapeControls(textOfBytes(path)));
+
+/** @throws MeshError if the first path in a dependency folder is a whole folder */
+function refuseDependencyFolder(paths: readonly string[], { dependencies }: SecretsScan): void {
+  const path = paths.find((one) => dependencies.some((folder) => one.startsWith(`${folder}/`)));
+  if (path?.endsWith('/') === true) throw new MeshError('bad_argument', whyDependenciesStay(path));
+}
+
+function refuseToSkip(trackedPaths: readonly string[]): void {
+  if (trackedPaths.length === 0) return;
+  const files = trackedPaths.map((path) => textOfBytes(path));
+  throw new MeshError('bad_argument', whyTrackedAreSent(files));
+}
+
+async function noticesOf(
+  project: Project,
+  paths: readonly string[],
+  scan: SecretsScan,
+): Promise<string[]> {
+  const areThere = await Promise.all(paths.map((path) => existsIn(project, path)));
+  const missing = paths.filter((_, at) => areThere[at] === false).map((path) => textOfBytes(path));
+
+  const notices = [...scan.notices];
+  if (missing.length > 0) notices.push(`not there now: ${missing.join(', ')}`);
+  if (scan.tracked.length > 0)
+    notices.push(
+      `tracked, so git's version is sent whatever is decided: ${scan.tracked.join(', ')}`,
+    );
+  return notices;
+}
+
+function listFiles(decided: Decisions, scan: SecretsScan): SecretsReport['files'] {
+  const all = new Map<string, SecretDecision | null>(scan.undecided.map((path) => [path, null]));
+  for (const path of scan.skipped) all.set(path, 'skip');
+  for (const [path, decision] of decided)
+    if (decision === 'skip' || !isTracked(path, scan)) all.set(textOfBytes(path), decision);
+
+  return [...all]
+    .map(([path, decision]) => ({ path, decision }))
+    .toSorted((a, b) => (a.path < b.path ? -1 : 1));
+}
+
+/** Lists the variables with a decision, and the submitter's that look secret. */
+function listVariables(
+  decided: Readonly<Record<string, SecretDecision>>,
+  environment: ClientEnvironment,
+): NonNullable<SecretsReport['variables']> {
+  const isSecret = (name: string): boolean =>
+    ENV_NAME.test(name) &&
+    looksSecret(name, environment[name] ?? '') &&
+    !describesMachine(name) &&
+    !isAgentCredential(name, environment);
+  const names = new Set([...Object.keys(decided), ...Object.keys(environment).filter(isSecret)]);
+  return [...names].toSorted().map((name) => ({ name, decision: decided[name] ?? null }));
+}
+
+function whyTrackedAreSent(files: readonly string[]): string {
+  const names = files.map((file) => escapeControls(file)).join(', ');
+  const remedy =
+    'name it in .meshworkignore, or take it out of git (`git rm --cached FILE`, and a line in .gitignore)';
+  return `${names}: in git's index, and what is tracked goes along with the repository; nothing was changed. To keep one here, ${remedy}`;
+}
+
+function whyDependenciesStay(path: string): string {
+  const folder = escapeControls(textOfBytes(path)).slice(0, -1);
+  const remedy = `name the files in it, or \`[ship] ignored = [${JSON.stringify(folder)}]\` in .meshwork.toml sends it as it is`;
+  return `${folder}: dependencies, which go along without a decision where they work; nothing was changed. To send some to every node, ${remedy}`;
+}
+
+const existsIn = ({ root }: Project, path: string): Promise<boolean> =>
+  userFiles.exists(Buffer.from(`${bytesOfText(root)}/${path}`, 'latin1'));
