@@ -28,15 +28,16 @@ describe('a look at a cluster', () => {
     });
   });
 
-  it('the check of a cluster takes a rejected job for a fault, but not a full cluster', async () => {
-    const home = temporaryFolder();
-    expect(await slurmFinding(refusing('Invalid account'), home)).toMatchObject({
+  it('the check of a cluster takes a rejected job for a fault', async () => {
+    expect(await slurmFinding(refusing('Invalid account'), temporaryFolder())).toMatchObject({
       ok: false,
       found: expect.stringContaining('Invalid account'),
     });
-    expect(await slurmFinding(refusing('Requested nodes are busy'), home)).toMatchObject({
-      ok: true,
-    });
+  });
+
+  it('the check of a cluster takes a full cluster for no fault', async () => {
+    const full = refusing('Requested nodes are busy');
+    expect(await slurmFinding(full, temporaryFolder())).toMatchObject({ ok: true });
   });
 
   it('the check of a cluster waits in the queue for as long as it takes', async () => {

@@ -21,7 +21,7 @@ const ranOn = (node: NodeId) =>
 function dataLeftBehind(options: Partial<DataLeftBehindOptions> = {}) {
   const asked: NodeId[] = [];
   const mesh = { id: MESH, trust: { members: new Map([SELF, DESK, TOWER].map((id) => [id, {}])) } };
-  const parts: DataLeftBehindOptions = {
+  const here: DataLeftBehindOptions = {
     ...fakeNode({
       self: () => SELF,
       mesh: () => ({ ...mesh, links: { peers: [{ id: DESK }] } }),
@@ -42,7 +42,7 @@ function dataLeftBehind(options: Partial<DataLeftBehindOptions> = {}) {
     },
     ...options,
   };
-  return { settle: (purge: boolean) => settleDataLeftBehind(parts, purge), asked };
+  return { settle: (purge: boolean) => settleDataLeftBehind(here, purge), asked };
 }
 
 test('`leave` names what is here of others, and which members have something of this node', async () => {
@@ -64,7 +64,7 @@ test("`leave --purge` has the others remove this node's data, and names those th
   expect(asked).toEqual([DESK, TOWER]);
 });
 
-test('`leave` says nothing where nothing is left, and keeps nobody where the disk fails', async () => {
+test('`leave` says nothing where nothing is left', async () => {
   const none = {
     originJobs: { records: () => [] },
     projects: { sentTo: [] },
@@ -72,6 +72,9 @@ test('`leave` says nothing where nothing is left, and keeps nobody where the dis
   };
   const empty = { list: async () => ({ workspaces: [] }) };
   expect(await dataLeftBehind({ ...none, files: empty }).settle(false)).toEqual([]);
+});
+
+test('a disk that fails keeps no node from leaving', async () => {
   const broken = { list: () => Promise.reject(new Error('EIO')) };
   expect(await dataLeftBehind({ files: broken }).settle(false)).toEqual([
     expect.stringMatching(/could not.*EIO/),

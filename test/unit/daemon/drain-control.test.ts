@@ -64,64 +64,86 @@ function rig(
 }
 
 describe('this node', () => {
-  test('this node is drained by anybody at it, once, and stays so when its daemon starts again', async () => {
-    const { options, control, home, audit, told } = rig(['submit', 'run']);
-    expect(await control.change({ drain: true })).toMatchObject({
-      name: 'here',
-      draining: true,
-      changed: true,
-    });
+  /** A node that is no admin, after `drain`. */
+  async function drained() {
+    const node = rig(['submit', 'run']);
+    return { ...node, report: await node.control.change({ drain: true }) };
+  }
+
+  test('a node that is no admin may drain itself', async () => {
+    const { report } = await drained();
+    expect(report).toMatchObject({ name: 'here', draining: true, changed: true });
+  });
+
+  test('a second `drain` changes nothing', async () => {
+    const { control, audit, told } = await drained();
     expect(await control.change({ drain: true })).toMatchObject({ draining: true, changed: false });
-    expect([control.isDrained, told(), audit.length]).toEqual([true, 1, 1]);
+    expect(control.isDrained).toBe(true);
+    expect(told()).toBe(1);
+    expect(audit).toHaveLength(1);
+  });
+
+  test('a node stays drained when its daemon starts again', async () => {
+    const { options } = await drained();
+    expect(new DrainControl(options).isDrained).toBe(true);
+  });
+
+  test('`undrain` ends what an earlier daemon has drained', async () => {
+    const { options, home } = await drained();
     const next = new DrainControl(options);
-    expect(next.isDrained).toBe(true);
-    expect(await next.change({ node: 'here', drain: false })).toMatchObject({
-      changed: true,
-      notices: [],
-    });
-    expect([next.isDrained, existsSync(home.drained)]).toEqual([false, false]);
-    expect(await next.change({ drain: false })).toMatchObject({ changed: false });
+    const report = await next.change({ node: 'here', drain: false });
+    expect(report).toMatchObject({ changed: true, notices: [] });
+    expect(next.isDrained).toBe(false);
+    expect(existsSync(home.drained)).toBe(false);
+  });
+
+  test('a second `undrain` changes nothing, so the audit log has one of each', async () => {
+    const { control, audit } = await drained();
+    await control.change({ drain: false });
+    expect(await control.change({ drain: false })).toMatchObject({ changed: false });
     expect(audit).toMatchObject([
       { by: SELF, outcome: 'drained this node' },
       { by: SELF, outcome: 'undrained this node' },
     ]);
   });
 
-  test('this node does what an admin of its own trust set asks, and nobody else', () => {
-    const { options, control, audit } = rig();
-    const members = options.mesh().trust.members as unknown as Map<
-      NodeId,
-      { roles: readonly Role[] }
-    >;
-    const byDesk = new DrainControl({
-      ...options,
-      mesh: () => ({ trust: { members: members.set(DESK, { roles: ['admin'] }) } }) as never,
-    });
-    expect(control.answer(DESK, { kind: 'drain', drain: true })).toMatchObject({
-      code: 'not_permitted',
-    });
-    expect([control.isDrained, audit]).toEqual([false, []]);
-    expect(byDesk.answer(DESK, { kind: 'drain', drain: true })).toEqual({
-      kind: 'drain',
-      changed: true,
-    });
-    expect([byDesk.isDrained, audit[0]?.by]).toEqual([true, DESK]);
+  test('a node is not drained by a member that is no admin', () => {
+    const { control, audit } = rig();
+    const answer = control.answer(DESK, { kind: 'drain', drain: true });
+    expect(answer).toMatchObject({ code: 'not_permitted' });
+    expect(control.isDrained).toBe(false);
+    expect(audit).toEqual([]);
+  });
+
+  test('a node is drained by an admin of its own trust set', () => {
+    const { options, audit } = rig();
+    const members = new Map([[DESK, { roles: ['admin'] }]]);
+    const control = new DrainControl({ ...options, mesh: () => ({ trust: { members } }) as never });
+    const answer = control.answer(DESK, { kind: 'drain', drain: true });
+    expect(answer).toEqual({ kind: 'drain', changed: true });
+    expect(control.isDrained).toBe(true);
+    expect(audit[0]?.by).toBe(DESK);
   });
 });
 
 describe('another node', () => {
-  test('another node is asked, and then those that understand it which of their jobs wait for it', async () => {
+  test('`drain` of another node asks that node alone, and says which jobs wait for it', async () => {
     const { control, asked } = rig();
     const report = await control.change({ node: 'desk', drain: true });
     expect(report).toMatchObject({ node: DESK, name: 'desk', draining: true, changed: true });
     expect(report.notices).toEqual([
       expect.stringMatching(/^1 queued job waits.*`meshwork undrain desk`.*cancel/),
     ]);
-    expect([asked, control.isDrained]).toEqual([['drain desk'], false]);
+    expect(asked).toEqual(['drain desk']);
+    expect(control.isDrained).toBe(false);
+  });
+
+  test('`drain` asks the nodes that understand it which of their jobs wait for the drained one', async () => {
+    const { control, asked } = rig();
     expect((await control.change({ drain: true })).notices).toEqual([
       expect.stringContaining('1 queued job'),
     ]);
-    expect(asked).toEqual(['drain desk', 'stranded desk']);
+    expect(asked).toEqual(['stranded desk']);
   });
 
   test('another node is undrained by what was typed, since others may have its name', async () => {

@@ -35,9 +35,8 @@ it('the history of load has one day in a file of fixed size, however long it run
   const history = new LoadHistory(path, silentLogger);
   for (let atS = 0; atS < 2 * 86_400; atS += 10) history.note(load(1), (START_S + atS) * 1000);
   const samples = history.last(7 * 86_400);
-  expect([samples.length, samples[0]?.[0], statSync(path).size]).toEqual([
-    8640,
-    START_S + 86_400,
-    69_120,
-  ]);
+  expect(samples).toHaveLength(8640);
+  const [oldestAtS] = samples[0] ?? [];
+  expect(oldestAtS).toBe(START_S + 86_400);
+  expect(statSync(path).size).toBe(69_120);
 });

@@ -19,10 +19,15 @@ function limited() {
 }
 
 describe('a limited log', () => {
-  it('a limited log writes so many lines of a kind about a peer, counts the rest, and tells with the next one', () => {
-    const { lines, log, pass } = limited();
+  it('a limited log writes so many lines of a kind about a peer, and no more', () => {
+    const { lines, log } = limited();
     for (let i = 0; i < 50; i++) log.warn('malformed', { peer: 'a' });
     expect(lines.length).toBe(LOG_LINES_PER_WINDOW_MAX);
+  });
+
+  it('a limited log tells once, in its next line, how many it has dropped', () => {
+    const { lines, log, pass } = limited();
+    for (let i = 0; i < 50; i++) log.warn('malformed', { peer: 'a' });
     pass(LOG_WINDOW_MS);
     log.warn('malformed', { peer: 'a', what: 'x' });
     expect(lines.at(-1)?.fields).toEqual({
@@ -43,11 +48,15 @@ describe('a limited log', () => {
     expect(lines.length).toBe(LOG_LINES_PER_WINDOW_MAX + 3);
   });
 
-  it('a limited log says at the end what is unsaid, and remembers a bounded number of kinds', () => {
+  it('a limited log says at the end what is unsaid', () => {
     const { lines, log, flush } = limited();
     for (let i = 0; i < 12; i++) log.warn('last', { peer: 'a' });
     flush();
     expect(lines.at(-1)).toEqual({ message: 'last', fields: { peer: 'a', suppressed: 2 } });
+  });
+
+  it('a limited log remembers a bounded number of kinds', () => {
+    const { lines, log } = limited();
     for (let i = 0; i < LOG_LINES_PER_WINDOW_MAX; i++) log.warn('last', { peer: 'a' });
     for (let i = 0; i < LOG_KINDS_MAX; i++) log.warn(`kind ${i}`);
     const before = lines.length;

@@ -9,7 +9,7 @@ const JOB = jobId(1);
 const HELD = `a.c is held: \`meshwork apply ${JOB}\` applies it here`;
 const OPEN = `a program here is writing to dev.db: once it is closed, \`meshwork apply ${JOB}\` brings the change`;
 
-test('apply drops the advice that it has just followed, and tells what still has to wait', async () => {
+test("`apply` keeps of a round's notices only those that it has not just followed", async () => {
   const late = { changes: NO_CHANGES, notices: [HELD, OPEN], advice: [HELD], missing: null };
   const options = {
     files: {
@@ -28,5 +28,6 @@ test('apply drops the advice that it has just followed, and tells what still has
   };
   const requests = new ShelfRequests(options as unknown as ShelfRequestsOptions);
   const applied = await requests.apply({ job: JOB }, new AbortController().signal);
-  expect([applied.changes.returned, applied.notices]).toEqual([['a.c'], [OPEN]]);
+  expect(applied.changes.returned).toEqual(['a.c']);
+  expect(applied.notices).toEqual([OPEN]);
 });

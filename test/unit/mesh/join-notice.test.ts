@@ -40,12 +40,14 @@ describe('what join says about who may run what', () => {
     );
   });
 
-  test.each([
-    { ...options, roles: ['submit'] as const },
-    { ...options, slots: 0 },
-    { ...options, exec: { ...options.exec, accept: 'none' as const } },
-    { ...options, exec: { ...options.exec, mode: 'off' as const } },
-  ])('`join` says so if a node only submits', (closed) => {
-    expect(joinNotice(closed)).toBe('nobody may run commands here; this node only submits');
+  test.each<{ why: string; closed: Partial<JoinNoticeOptions> }>([
+    { why: 'it lacks the role', closed: { roles: ['submit'] } },
+    { why: 'it has no slots', closed: { slots: 0 } },
+    { why: 'it accepts nobody', closed: { exec: { ...options.exec, accept: 'none' } } },
+    { why: 'exec.mode is off', closed: { exec: { ...options.exec, mode: 'off' } } },
+  ])('`join` says that a node only submits if $why', ({ closed }) => {
+    expect(joinNotice({ ...options, ...closed })).toBe(
+      'nobody may run commands here; this node only submits',
+    );
   });
 });

@@ -60,10 +60,15 @@ describe('the addresses where a last link may have stood', () => {
   const home = { host: '192.168.1.20', port: 47470 };
   const all = [at(1, 1000), at(1, 2000), at(2), home];
 
-  test('the addresses where a last link may have stood are all before the first link, then those at its host, whatever their port', () => {
+  test('the addresses where a last link may have stood are all before the first link', () => {
     const book = new KnownAddresses();
     book.dialWorked(NODE, home);
     expect(book.atLastLinkedHost(NODE, all)).toEqual(all);
+  });
+
+  test('the addresses where a last link may have stood are those at its host, whatever their port', () => {
+    const book = new KnownAddresses();
+    book.dialWorked(NODE, home);
     book.linked(NODE, '203.0.113.1:40000', false);
     expect(book.atLastLinkedHost(NODE, all)).toEqual([at(1, 1000), at(1, 2000)]);
     book.linked(NODE, '198.51.100.7:40000', false);

@@ -1,4 +1,4 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { NodeId } from '../../../src/util/ids.ts';
 import { silentLogger } from '../../../src/util/log.ts';
 import { seededRandom } from '../../../src/util/random.ts';
@@ -166,9 +166,9 @@ describe('the link table', () => {
       for (const link of orders[first as 'own']) a.table.accept(link);
       for (const link of ordersB[second as 'own']) b.table.accept(link);
       await settled();
-      expect([byA.atDialler.closedWith, byA.atListener.closedWith]).toEqual([null, null]);
-      expect([byB.atDialler.closedWith, byB.atListener.closedWith]).not.toContain(null);
-      expect([a.table.peers.length, b.table.peers.length]).toEqual([1, 1]);
+      for (const end of Object.values(byA)) expect(end.closedWith).toBeNull();
+      for (const end of Object.values(byB)) expect(end.closedWith).not.toBeNull();
+      for (const { table } of [a, b]) expect(table.peers).toHaveLength(1);
       expect(a.table.get(B)?.send({ hello: 1 })).toBe(true);
       await vi.waitFor(() => expect(b.events.at(-1)).toBe('a said {"hello":1}'), POLL);
       for (const { events } of [a, b]) {
@@ -180,32 +180,47 @@ describe('the link table', () => {
     },
   );
 
-  test('the link table dials a wanted node by its id until it is linked, and again when the link goes', async () => {
+  /** A wants itself and B, which refuses the first dial and answers all later ones. */
+  async function linkedAtSecondDial() {
     const links: FakeLink[] = [];
     let refusals = 1;
-    const { table, events, dials } = newTable(A, async () => {
+    const node = newTable(A, async () => {
       if (refusals-- > 0) return err(REFUSED);
       const { atDialler } = pairOfLinks(A, B);
       links.push(atDialler);
       return ok(atDialler);
     });
-    table.want(A, [AT_B]);
-    table.want(B, [AT_B]);
-    await vi.waitFor(() => expect(table.get(B)).not.toBeNull(), POLL);
+    onTestFinished(() => node.table.stop('test'));
+    node.table.want(A, [AT_B]);
+    node.table.want(B, [AT_B]);
+    await vi.waitFor(() => expect(node.table.get(B)).not.toBeNull(), POLL);
+    return { ...node, links };
+  }
+
+  test('the link table dials a wanted node by its id until it is linked', async () => {
+    const { events, dials } = await linkedAtSecondDial();
     expect(events).toEqual(['refused by b', 'up b 1']);
     expect(dials).toEqual(['10.9.9.2 b', '10.9.9.2 b']);
+  });
+
+  test('the link table dials a wanted node once more when its link goes', async () => {
+    const { events, dials, links } = await linkedAtSecondDial();
     links[0]?.close('the cable');
     await vi.waitFor(() => expect(links).toHaveLength(2), POLL);
     expect(events.slice(2)).toEqual(['down b: the cable', 'up b 1']);
-    table.unwant(B);
-    links[1]?.close('gone');
-    await settled();
-    expect(table.get(B)).toBeNull();
     expect(dials).toHaveLength(3);
-    table.stop('test');
   });
 
-  test('the link table tries several addresses; the first that answers wins, and the late one is closed', async () => {
+  test('the link table dials no node again that is no longer wanted', async () => {
+    const { table, dials, links } = await linkedAtSecondDial();
+    table.unwant(B);
+    links[0]?.close('gone');
+    await settled();
+    expect(table.get(B)).toBeNull();
+    expect(dials).toHaveLength(2);
+  });
+
+  test('of several addresses, the link table keeps only the link of the first that answers', async () => {
     const late = pairOfLinks(A, B).atDialler;
     const quick = pairOfLinks(A, B).atDialler;
     let answerLate = (): void => undefined;
@@ -220,21 +235,18 @@ describe('the link table', () => {
     answerLate();
     await settled();
     expect(dials).toHaveLength(2);
-    expect([quick.closedWith, late.closedWith]).toEqual([null, 'another address answered first']);
+    expect(quick.closedWith).toBeNull();
+    expect(late.closedWith).toBe('another address answered first');
     table.stop('test');
   });
 
-  test('the link table leaves nothing at what lives as long as it, and warns of no leak, however many addresses are dialled', async () => {
+  test('the link table leaks no listener, however many addresses are dialled', async () => {
     const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
-    const spies = (['addEventListener', 'removeEventListener'] as const).map((name) =>
-      vi.spyOn(EventTarget.prototype, name),
-    );
+    const added = vi.spyOn(EventTarget.prototype, 'addEventListener');
+    const removed = vi.spyOn(EventTarget.prototype, 'removeEventListener');
     const anys = vi.spyOn(AbortSignal, 'any');
-    const listening = (): number[] =>
-      spies.map(
-        (spy) =>
-          spy.mock.calls.filter(([type, listener]) => type === 'abort' && listener !== null).length,
-      );
+    const abortListeners = (spy: typeof added | typeof removed): number =>
+      spy.mock.calls.filter(([type, listener]) => type === 'abort' && listener !== null).length;
     let waiting = 0;
     let answer = (): void => undefined;
     const together = new Promise<void>((resolve) => (answer = resolve));
@@ -250,9 +262,9 @@ describe('the link table', () => {
     for (const node of [B, C]) table.want(node, addresses);
     await vi.waitFor(() => expect(waiting).toBe(32), POLL);
     answer();
-    await vi.waitFor(() => expect(listening()[1]).toBe(listening()[0]), POLL);
+    await vi.waitFor(() => expect(abortListeners(removed)).toBe(abortListeners(added)), POLL);
     expect(dials.length).toBeGreaterThanOrEqual(32);
-    expect(listening()[0]).toBeGreaterThanOrEqual(34);
+    expect(abortListeners(added)).toBeGreaterThanOrEqual(34);
     expect(anys).not.toHaveBeenCalled();
     expect(warned.mock.calls).toEqual([]);
     table.stop('test');
@@ -330,13 +342,19 @@ describe('the link table', () => {
     await vi.waitFor(() => expect(self.closedWith).toBe('this is the same node'), POLL);
     table.dialAllNow();
     await settled();
-    expect([events, dials.length]).toEqual([[], 1]);
+    expect(events).toEqual([]);
+    expect(dials).toHaveLength(1);
+    table.stop('test');
+  });
+
+  test('the link table takes no link from its own node', () => {
+    const { table } = newTable(A, never);
     table.accept(pairOfLinks(A, A).atListener);
     expect(table.peers).toEqual([]);
     table.stop('test');
   });
 
-  test('the link table lets a newer run of a node replace its links, and turns away an older one', () => {
+  test('the link table keeps only the link to the newest run of a node', () => {
     const { table, events } = newTable(A, never);
     const [old, fresh, stale] = [1, 7, 3].map((run) => pairOfLinks(B, A, [run, 1]).atListener);
     if (old === undefined || fresh === undefined || stale === undefined)
@@ -349,11 +367,9 @@ describe('the link table', () => {
       'down b: replaced by another link of the same node',
       'up b 7',
     ]);
-    expect([old.closedWith === null, fresh.closedWith, stale.closedWith === null]).toEqual([
-      false,
-      null,
-      false,
-    ]);
+    expect(old.closedWith).not.toBeNull();
+    expect(fresh.closedWith).toBeNull();
+    expect(stale.closedWith).not.toBeNull();
     table.stop('test');
   });
 
@@ -371,24 +387,32 @@ describe('the link table', () => {
     table.stop('test');
   });
 
-  test('the link table stops: links go down once, streams are aborted, nothing is dialled or taken any more', async () => {
+  test('a link table that stops ends each link once, with its streams', async () => {
+    const { table, events } = newTable(A, never);
+    const onAbort = vi.fn();
+    table.accept(pairOfLinks(B, A).atListener);
+    table.get(B)?.mux.openOutgoing(2, 0, { onAbort });
+
+    table.stop('going down');
+    table.stop('going down');
+    await settled();
+
+    expect(events).toEqual(['up b 1', 'down b: going down']);
+    expect(onAbort).toHaveBeenCalledTimes(1);
+  });
+
+  test('a link table that has stopped makes no further link', async () => {
     const { table, events, dials } = newTable(A, never);
-    const link = pairOfLinks(B, A).atListener;
-    table.accept(link);
-    let aborted = 0;
-    table.get(B)?.mux.openOutgoing(2, 0, {
-      onAbort: () => {
-        aborted += 1;
-      },
-    });
-    table.stop('going down');
-    table.stop('going down');
-    table.want(C, [AT_B]);
     const late = pairOfLinks(C, A).atListener;
+    table.stop('going down');
+
+    table.want(C, [AT_B]);
     table.accept(late);
     await settled();
-    expect(events).toEqual(['up b 1', 'down b: going down']);
-    expect([aborted, dials, late.closedWith]).toEqual([1, [], 'going down']);
+
+    expect(events).toEqual([]);
+    expect(dials).toEqual([]);
+    expect(late.closedWith).toBe('going down');
   });
 });
 

@@ -14,6 +14,11 @@ describe('machines nearby', () => {
     nearby.add(hint('aaaaaaaaaa', '10.0.0.1'), 0);
     nearby.add(hint('cccccccccc', '10.0.0.1'), 1);
     expect(nearby.list(2)).toEqual([{ name: 'cccccccc', address: '10.0.0.1:47470' }]);
+  });
+
+  test("a machine at a member's address is not listed as nearby", () => {
+    const nearby = new NearbyMachines();
+    nearby.add(hint('cccccccccc', '10.0.0.1'), 1);
     expect(nearby.list(2, new Set(['10.0.0.1:47470']))).toEqual([]);
   });
 });

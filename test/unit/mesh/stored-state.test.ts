@@ -39,12 +39,18 @@ test('the first address of a member is saved at once, and later ones together', 
 });
 
 describe("a node's incarnation", () => {
-  test("a node's incarnation grows with every start, and is on the disk before it is used", () => {
+  test("a node's incarnation grows with every start", () => {
     const path = join(folder(), 'state.json');
     const first = nextIncarnation(path, silentLogger);
     expect(nextIncarnation(path, silentLogger)).toBe(first + 1);
     saveIncarnation(path, 500);
     expect(nextIncarnation(path, silentLogger)).toBe(501);
+  });
+
+  test("a node's incarnation is in a private file before it is used", () => {
+    const path = join(folder(), 'state.json');
+    saveIncarnation(path, 500);
+    nextIncarnation(path, silentLogger);
     expect(JSON.parse(readFileSync(path, 'utf8'))).toEqual({ version: 1, incarnation: 501 });
     expect(statSync(path).mode & 0o077).toBe(0);
   });
@@ -130,20 +136,31 @@ describe('machines nearby', () => {
     expect(nearby.list(1100)).toHaveLength(64);
   });
 
-  test('machines nearby go when they are silent, join, or turn out to be ourselves', () => {
+  test('machines nearby go when they are silent', () => {
     const nearby = new NearbyMachines();
     nearby.add({ ...hint(1), claimedId: A }, 0);
     nearby.add({ ...hint(2), claimedId: B }, 100_000);
     expect(nearby.list(9_000_000)).toHaveLength(2);
     expect(nearby.list(9_000_001)).toEqual([{ name: 'm2', address: '10.0.0.2:47470' }]);
+  });
+
+  test('a machine nearby goes when it is forgotten, as after it has joined', () => {
+    const nearby = new NearbyMachines();
+    nearby.add({ ...hint(2), claimedId: B }, 100_000);
     nearby.forget(B);
     expect(nearby.list(9_000_001)).toEqual([]);
   });
 
-  test('machines nearby keep the address that was seen first, and have a name in any case', () => {
+  test('a machine nearby keeps the address that was seen first', () => {
     const nearby = new NearbyMachines();
     nearby.add({ ...hint(1, null), claimedId: A }, 0);
     nearby.add({ ...hint(2, null), claimedId: A }, 1);
+    expect(nearby.list(2)).toMatchObject([{ address: '10.0.0.1:47470' }]);
+  });
+
+  test('a machine nearby that announces no name is called by its id, or else its host', () => {
+    const nearby = new NearbyMachines();
+    nearby.add({ ...hint(1, null), claimedId: A }, 0);
     nearby.add(hint(3, null), 2);
     expect(nearby.list(2)).toEqual([
       { name: 'aaaaaaaa', address: '10.0.0.1:47470' },

@@ -24,6 +24,7 @@ import { lineSpec } from '../../../fixtures/plain-spec.ts';
 
 const folder = temporaryFolders();
 const SPEC = lineSpec('true');
+const NO_IO = { stdin: null, onStdout: () => undefined, onStderr: () => undefined };
 const RESULT = { state: 'finished', return_code: 0 } as RunObject;
 
 let daemon: FakeDaemon;
@@ -120,17 +121,30 @@ const failed = (code: string) =>
   expect.objectContaining({ ok: false, error: expect.objectContaining({ code }) });
 
 describe('the control socket', () => {
-  test("the control socket is the user's own, says who answers, and answers each method", async () => {
+  test("the control socket is the user's own", () => {
     expect(statSync(path).mode & 0o777).toBe(0o600);
+  });
+
+  test('the control socket says which daemon answers', async () => {
+    expect((await client()).daemon).toEqual({ pid: process.pid, version: '9.9.9' });
+  });
+
+  test('the control socket answers each request with the result of its handler', async () => {
     const api = await client();
-    expect(api.daemon).toEqual({ pid: process.pid, version: '9.9.9' });
     expect(await api.call('status', {})).toEqual({ mesh_id: 'm' });
     expect(await api.call('down', { drain: true })).toEqual({ jobs_ended: 1 });
     expect(await api.call('cancel', { job: JOB })).toMatchObject({ cancelled: false });
-    await expect(api.call('settings', {})).rejects.toMatchObject({
+  });
+
+  test("the control socket passes on the code and message of a handler's error", async () => {
+    await expect((await client()).call('settings', {})).rejects.toMatchObject({
       code: 'not_permitted',
       message: 'no settings today',
     });
+  });
+
+  test('the control socket answers a bug of a handler as an internal error', async () => {
+    const api = await client();
     await expect(api.call('explain', { spec: SPEC })).rejects.toMatchObject({ code: 'internal' });
   });
 
@@ -216,27 +230,60 @@ describe('the control socket', () => {
     await expect(api.call('status', {})).rejects.toMatchObject({ code: 'limit' });
     expect(await api.call('down', { drain: false })).toEqual({ jobs_ended: 0 });
   });
+});
 
-  test('the control socket lets a job of this node look, submit and follow what it submitted, but not steer', async () => {
+describe('a client inside a job of this node', () => {
+  beforeEach(() => {
     vi.stubEnv('MESHWORK_JOB_ID', JOB);
     daemon.running = JOB;
-    const api = await client();
-    expect(await api.call('status', {})).toEqual({ mesh_id: 'm' });
-    for (const steering of ['leave', 'restart', 'settings'] as const) {
-      await expect(api.call(steering, {})).rejects.toMatchObject({ code: 'not_permitted' });
-    }
-    await expect(api.call('jobs', { all: true })).rejects.toMatchObject({ code: 'not_permitted' });
-    const io = { stdin: null, onStdout: () => undefined, onStderr: () => undefined };
-    const nested = await api.submit(SPEC, io).job;
-    expect(daemon.jobs[0]?.parent).toEqual({ job: JOB, depth: 1 });
-    expect(await api.call('cancel', { job: nested })).toEqual({ cancelled: true, job: nested });
-    for (const foreign of ['cancel', 'job'] as const) {
-      await expect(api.call(foreign, { job: JOB })).rejects.toMatchObject({
+  });
+
+  test('a job may ask for the status', async () => {
+    expect(await (await client()).call('status', {})).toEqual({ mesh_id: 'm' });
+  });
+
+  test.each(['leave', 'restart', 'settings'] as const)(
+    'a job may not ask for `%s`',
+    async (method) => {
+      await expect((await client()).call(method, {})).rejects.toMatchObject({
         code: 'not_permitted',
       });
-    }
+    },
+  );
+
+  test('a job may not list all jobs', async () => {
+    const api = await client();
+    await expect(api.call('jobs', { all: true })).rejects.toMatchObject({ code: 'not_permitted' });
+  });
+
+  test('a job is the parent of what it submits', async () => {
+    await (await client()).submit(SPEC, NO_IO).job;
+    expect(daemon.jobs[0]?.parent).toEqual({ job: JOB, depth: 1 });
+  });
+
+  test('a job may cancel what it has submitted', async () => {
+    const api = await client();
+    const nested = await api.submit(SPEC, NO_IO).job;
+    expect(await api.call('cancel', { job: nested })).toEqual({ cancelled: true, job: nested });
+  });
+
+  test.each(['cancel', 'job'] as const)(
+    'a job may not ask for `%s` of a job that it has not submitted',
+    async (method) => {
+      const api = await client();
+      await api.submit(SPEC, NO_IO).job;
+      await expect(api.call(method, { job: JOB })).rejects.toMatchObject({ code: 'not_permitted' });
+    },
+  );
+
+  test('a job that is three jobs deep may submit none', async () => {
     daemon.depth = 3;
-    await expect(api.submit(SPEC, io).result).rejects.toMatchObject({ code: 'nested_too_deep' });
+    const { result } = (await client()).submit(SPEC, NO_IO);
+    await expect(result).rejects.toMatchObject({ code: 'nested_too_deep' });
+  });
+
+  test('a client may steer the mesh once its job has ended', async () => {
+    const api = await client();
     daemon.running = '';
     expect(await api.call('leave', {})).toMatchObject({ mesh_id: '' });
   });
@@ -292,7 +339,8 @@ describe('a submitted job', () => {
     outputs.stdout.end();
     outputs.stderr.end();
     expect(await job.result).toEqual(RESULT);
-    expect([stdout.text(), stderr.text()]).toEqual(['output', 'err']);
+    expect(stdout.text()).toBe('output');
+    expect(stderr.text()).toBe('err');
     expect(events).toEqual([{ kind: 'accepted', job: open?.job }]);
   });
 
@@ -351,7 +399,7 @@ describe('a submitted job', () => {
     expect(await api.call('status', {})).toEqual({ mesh_id: 'm' });
   });
 
-  test('a submitted job is refused where it is larger than a frame, or names streams in use', async () => {
+  test('a submitted job is refused where it is larger than a frame', async () => {
     const api = await client();
     const argv = Array.from({ length: 20 }, () => 'x'.repeat(100_000));
     const huge = api.submit(
@@ -359,6 +407,10 @@ describe('a submitted job', () => {
       { stdin: null, onStdout: () => undefined, onStderr: () => undefined },
     );
     await expect(huge.result).rejects.toMatchObject({ code: 'bad_argument' });
+    expect(daemon.jobs).toEqual([]);
+  });
+
+  test('a submitted job is refused where it names streams in use', async () => {
     const raw = new RawClient().hello();
     const streams = { stdin: null, stdout: 1, stderr: 1 };
     raw.request(1, 'submit', { spec: SPEC, streams, window_bytes: 1000 });

@@ -123,50 +123,50 @@ describe('a peer', () => {
     expect(await faultsOf(peer)).toEqual([expect.stringMatching(fault)]);
   });
 
-  test('a peer that is well, left, overloaded, drained, or takes no jobs by choice has none', async () => {
-    const none = await Promise.all([
-      faultsOf({}),
-      faultsOf({ state: 'left', reachable: false }),
-      faultsOf({ overloaded_ms: 3_600_000 }),
-      faultsOf({ clock_ahead_ms: null }),
-      faultsOf({}, refuses('not_accepted', 'takes no jobs from others')),
-      faultsOf({}, refuses('draining', 'is drained until `meshwork undrain laptop`')),
-    ]);
-    expect(none.flat()).toEqual([]);
+  test.each<{ that: string; peer?: Partial<PeerFindings>; api?: ApiClient }>([
+    { that: 'is well' },
+    { that: 'has left', peer: { state: 'left', reachable: false } },
+    { that: 'is overloaded', peer: { overloaded_ms: 3_600_000 } },
+    { that: 'does not tell its clock', peer: { clock_ahead_ms: null } },
+    { that: 'takes no jobs by choice', api: refuses('not_accepted', 'takes no jobs from others') },
+    { that: 'is drained', api: refuses('draining', 'is drained until `meshwork undrain laptop`') },
+  ])('a peer that $that has no fault', async ({ peer = {}, api }) => {
+    expect(await faultsOf(peer, api)).toEqual([]);
   });
 });
 
-test('a single admin is no fault, and advice says what makes another one; without any that is a fault', () => {
-  const findingOf = (...admins: string[]) => adminFinding({ name: 'desk', admins, peers: [PEER] });
-  expect(findingOf('desk')).toMatchObject({ ok: true, remedy: 'meshwork promote NODE' });
-  expect(findingOf('laptop')).toMatchObject({
-    ok: true,
-    remedy: 'on laptop: meshwork promote NODE',
-  });
-  expect(findingOf('desk', 'laptop')).toMatchObject({ ok: true, remedy: null });
-  expect(findingOf()).toMatchObject({ ok: false, remedy: 'meshwork leave' });
+test.each([
+  { admins: ['desk'], ok: true, remedy: 'meshwork promote NODE' },
+  { admins: ['laptop'], ok: true, remedy: 'on laptop: meshwork promote NODE' },
+  { admins: ['desk', 'laptop'], ok: true, remedy: null },
+  { admins: [], ok: false, remedy: 'meshwork leave' },
+])('on desk, the admins $admins lead to the remedy $remedy', ({ admins, ok, remedy }) => {
+  expect(adminFinding({ name: 'desk', admins, peers: [PEER] })).toMatchObject({ ok, remedy });
 });
 
-test('Node.js is compared by numbers', () => {
-  const ok = (version: string): boolean => nodeVersionFinding(version).ok;
-  expect(['18.20.0', '20.9.0', '20.19.0', '20.20.1', '22.3.0', '100.0.0'].map(ok)).toEqual([
-    false,
-    false,
-    true,
-    true,
-    true,
-    true,
-  ]);
+test.each([
+  { version: '18.20.0', ok: false },
+  { version: '20.9.0', ok: false },
+  { version: '20.19.0', ok: true },
+  { version: '20.20.1', ok: true },
+  { version: '22.3.0', ok: true },
+  { version: '100.0.0', ok: true },
+])('Node.js $version is new enough: $ok', ({ version, ok }) => {
+  expect(nodeVersionFinding(version).ok).toBe(ok);
 });
 
-test('mDNS that does not work is a fault, and mDNS that is off is none', () => {
-  const finding = (state: 'off' | 'failed') =>
-    multicastFinding({
-      mdns: { state, message: 'EADDRINUSE' },
-      peers: [],
-    } as unknown as DoctorReport);
-  expect(finding('off').ok).toBe(true);
-  expect(finding('failed')).toMatchObject({
+const mdnsFinding = (state: 'off' | 'failed') =>
+  multicastFinding({
+    mdns: { state, message: 'EADDRINUSE' },
+    peers: [],
+  } as unknown as DoctorReport);
+
+test('mDNS that is off is no fault', () => {
+  expect(mdnsFinding('off').ok).toBe(true);
+});
+
+test('mDNS that does not work is a fault', () => {
+  expect(mdnsFinding('failed')).toMatchObject({
     ok: false,
     found: expect.stringContaining('EADDRINUSE') as string,
   });

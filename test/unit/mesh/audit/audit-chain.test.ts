@@ -40,8 +40,8 @@ function writtenByFirstRelease(lines: number): string {
   return path;
 }
 
-const faultsOf = (path: string): [string, number, string][] =>
-  checkAudit(path).faults.map(({ segment, line, kind }) => [segment, line, kind]);
+const faultsOf = (path: string) =>
+  checkAudit(path).faults.map(({ segment, line, kind }) => ({ segment, line, kind }));
 
 /** Edits the lines of a file. */
 function edit(path: string, change: (lines: string[]) => readonly string[]): void {
@@ -55,40 +55,56 @@ const forged = `{"at":"2026-01-01T00:00:00.000Z","event":"start","job":"forged",
 const TAMPERED: readonly [
   string,
   (lines: string[]) => readonly string[],
-  readonly [number, string][],
+  readonly { line: number; kind: string }[],
 ][] = [
   ['nothing', (lines) => lines, []],
-  ['a line changed', (lines) => lines.with(3, changed(lines[3])), [[4, 'changed']]],
-  ['the first line changed', (lines) => lines.with(0, changed(lines[0])), [[1, 'changed']]],
-  ['the last line changed', (lines) => lines.with(7, changed(lines[7])), [[8, 'changed']]],
+  ['a line changed', (lines) => lines.with(3, changed(lines[3])), [{ line: 4, kind: 'changed' }]],
+  [
+    'the first line changed',
+    (lines) => lines.with(0, changed(lines[0])),
+    [{ line: 1, kind: 'changed' }],
+  ],
+  [
+    'the last line changed',
+    (lines) => lines.with(7, changed(lines[7])),
+    [{ line: 8, kind: 'changed' }],
+  ],
   [
     "the last line's own sum changed",
     (lines) => lines.with(7, (lines[7] ?? '').replace('"sum"', '"sun"')),
-    [[8, 'changed']],
+    [{ line: 8, kind: 'changed' }],
   ],
-  ['a line made unreadable', (lines) => lines.with(3, 'x\n'), [[4, 'changed']]],
-  ['a line missing', (lines) => lines.toSpliced(3, 1), [[4, 'missing']]],
-  ['three lines missing', (lines) => lines.toSpliced(3, 3), [[4, 'missing']]],
-  ['the first line missing', (lines) => lines.slice(1), [[1, 'missing']]],
-  ['a line inserted', (lines) => lines.toSpliced(3, 0, forged), [[4, 'inserted']]],
-  ['a line repeated', (lines) => lines.toSpliced(3, 0, lines[2] ?? ''), [[3, 'inserted']]],
-  ['a copy elsewhere', (lines) => lines.toSpliced(5, 0, lines[2] ?? ''), [[6, 'moved']]],
+  ['a line made unreadable', (lines) => lines.with(3, 'x\n'), [{ line: 4, kind: 'changed' }]],
+  ['a line missing', (lines) => lines.toSpliced(3, 1), [{ line: 4, kind: 'missing' }]],
+  ['three lines missing', (lines) => lines.toSpliced(3, 3), [{ line: 4, kind: 'missing' }]],
+  ['the first line missing', (lines) => lines.slice(1), [{ line: 1, kind: 'missing' }]],
+  ['a line inserted', (lines) => lines.toSpliced(3, 0, forged), [{ line: 4, kind: 'inserted' }]],
+  [
+    'a line repeated',
+    (lines) => lines.toSpliced(3, 0, lines[2] ?? ''),
+    [{ line: 3, kind: 'inserted' }],
+  ],
+  [
+    'a copy elsewhere',
+    (lines) => lines.toSpliced(5, 0, lines[2] ?? ''),
+    [{ line: 6, kind: 'moved' }],
+  ],
   [
     'two lines swapped',
     (lines) => lines.with(3, lines[4] ?? '').with(4, lines[3] ?? ''),
-    [[4, 'moved']],
+    [{ line: 4, kind: 'moved' }],
   ],
   [
     'a line moved on',
     (lines) => lines.toSpliced(6, 0, lines[2] ?? '').toSpliced(2, 1),
-    [[3, 'moved']],
+    [{ line: 3, kind: 'moved' }],
   ],
   [
     'two faults',
     (lines) => lines.with(1, changed(lines[1])).toSpliced(5, 1),
     [
-      [2, 'changed'],
-      [6, 'missing'],
+      { line: 2, kind: 'changed' },
+      { line: 6, kind: 'missing' },
     ],
   ],
 ];
@@ -97,7 +113,7 @@ describe('checking the audit log', () => {
   test.each(TAMPERED)('checking the audit log finds %s', (_what, tamper, faults) => {
     const path = written(8);
     edit(path, tamper);
-    expect(faultsOf(path)).toEqual(faults.map(([line, kind]) => ['audit.log', line, kind]));
+    expect(faultsOf(path)).toEqual(faults.map((fault) => ({ segment: 'audit.log', ...fault })));
   });
 
   test('checking the audit log finds every changed bit of every byte', () => {
@@ -112,35 +128,57 @@ describe('checking the audit log', () => {
     expect(unseen).toEqual([]);
   });
 
-  test('checking the audit log finds changes in what the first release wrote, and goes on with its chain', () => {
+  /** A log of the first release, to which this one has added a line. */
+  function continued() {
     const path = writtenByFirstRelease(5);
     const audit = openAuditLog(path, LARGE, silentLogger);
     audit.append({ event: 'end' });
     audit.close();
+    return { path, audit };
+  }
+
+  test('the audit log goes on with the chain that the first release wrote', () => {
+    const { path, audit } = continued();
     expect(audit.notice).toBeNull();
     expect(faultsOf(path)).toEqual([]);
+  });
+
+  test('checking the audit log finds changes in what the first release wrote', () => {
+    const { path } = continued();
     edit(path, (lines) => lines.with(2, changed(lines[2])));
     expect(checkAudit(path).faults).toMatchObject([
       { line: 4, found: expect.stringContaining('was changed, or lines') },
     ]);
   });
 
-  test('checking the audit log follows the chain from one segment to the next; the oldest may be gone, no other one', () => {
+  test('checking the audit log follows the chain from one segment to the next', () => {
     const path = written(30, SMALL);
-    const names = readdirSync(dirname(path)).sort();
-    expect(names.length).toBeGreaterThan(5);
-    expect(checkAudit(path)).toMatchObject({
-      segments: names.length,
-      lines: 30,
-      faults: [],
-      cut: [],
-    });
-    rmSync(join(dirname(path), names.at(-1) ?? ''));
-    expect(faultsOf(path)).toEqual([]);
+    const segments = readdirSync(dirname(path)).length;
+    expect(segments).toBeGreaterThan(5);
+    expect(checkAudit(path)).toMatchObject({ segments, lines: 30, faults: [], cut: [] });
+  });
+
+  function withoutOldestSegment(): string {
+    const path = written(30, SMALL);
+    const oldest = readdirSync(dirname(path)).sort().at(-1) ?? '';
+    rmSync(join(dirname(path), oldest));
+    return path;
+  }
+
+  test('the oldest segment of the audit log may be gone', () => {
+    expect(faultsOf(withoutOldestSegment())).toEqual([]);
+  });
+
+  test('checking the audit log finds a change in an older segment', () => {
+    const path = withoutOldestSegment();
     edit(`${path}.2`, (lines) => lines.with(1, changed(lines[1])));
-    expect(faultsOf(path)).toEqual([['audit.log.2', 2, 'changed']]);
+    expect(faultsOf(path)).toEqual([{ segment: 'audit.log.2', line: 2, kind: 'changed' }]);
+  });
+
+  test('checking the audit log finds that a segment in the middle is gone', () => {
+    const path = withoutOldestSegment();
     rmSync(`${path}.2`);
-    expect(faultsOf(path)).toEqual([['audit.log.1', 1, 'missing']]);
+    expect(faultsOf(path)).toEqual([{ segment: 'audit.log.1', line: 1, kind: 'missing' }]);
   });
 
   test('checking the audit log finds lines removed from the end where the daemon tells what it wrote last', () => {
@@ -205,7 +243,9 @@ describe('checking the audit log', () => {
     edit(path, (lines) => lines.with(1, `${'x'.repeat(5_000_000)}\n`));
     expect(checkAudit(path)).toMatchObject({ lines: 4, faults: [{ line: 2, kind: 'changed' }] });
     edit(path, (lines) => [...lines.slice(0, 3), `${'x'.repeat(5_000_000)}${lines[3] ?? ''}`]);
-    expect(faultsOf(path)).toEqual([2, 4].map((line) => ['audit.log', line, 'changed']));
+    expect(faultsOf(path)).toEqual(
+      [2, 4].map((line) => ({ segment: 'audit.log', line, kind: 'changed' })),
+    );
   });
 
   test('checking the audit log names the first faults and counts the others', () => {

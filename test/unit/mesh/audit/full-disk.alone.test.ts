@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import type * as fsModule from 'node:fs';
 import { join } from 'node:path';
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { checkAudit } from '../../../../src/mesh/audit/audit-chain.ts';
 import { openAuditLog } from '../../../../src/mesh/audit/audit-log.ts';
@@ -51,19 +51,40 @@ test('a full disk costs the audit log whole lines, never half ones, and the chai
   });
 });
 
-test('a loss of audit entries is told while the disk is full and after it, and noted in the log once there is room', () => {
+/** A log that has lost one entry. The disk is still full. */
+function withLostEntry() {
   const path = join(folder(), 'audit.log');
   const audit = openAuditLog(path, { bytesMax: 100_000, segmentsMax: 1 }, silentLogger);
+  onTestFinished(() => void (disk.full = false));
   expect(audit.lossNotice()).toBeNull();
   disk.full = true;
   audit.append({ event: 'start', job: 'lost' });
+  return { path, audit };
+}
+
+test('a loss of audit entries is told while the disk is full', () => {
+  const { path, audit } = withLostEntry();
   expect(audit.lossNotice()).toMatch(
     /cannot be written, and lacks 1 entry since .*: its disk is full: make room there/,
   );
   expect(checkAudit(path).lines).toBe(0);
+  audit.close();
+});
+
+test('a loss of audit entries is still told after the disk has room again', () => {
+  const { audit } = withLostEntry();
   disk.full = false;
   expect(audit.lossNotice()).toMatch(/lacks 1 entry since .* can be again/);
   expect(audit.lossNotice()).toMatch(/lacks 1 entry since/);
+  audit.close();
+});
+
+test('a loss of audit entries is noted once in the log when there is room', () => {
+  const { path, audit } = withLostEntry();
+  audit.lossNotice();
+  disk.full = false;
+  audit.lossNotice();
+  audit.lossNotice();
   audit.close();
   expect(checkAudit(path)).toMatchObject({
     lines: 1,

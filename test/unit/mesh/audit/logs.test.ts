@@ -7,7 +7,6 @@ import {
   readFileSync,
   rmSync,
   statSync,
-  writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
@@ -46,33 +45,39 @@ function brokenAt(lines: readonly string[]): number {
 }
 
 describe('the audit log', () => {
-  test('the audit log chains its lines from a first one without a predecessor, across restarts and segments', () => {
+  function written(count: number, rotation = SMALL): string {
     const path = join(folder(), 'audit.log');
-    const first = openAuditLog(path, { bytesMax: 100_000, segmentsMax: 3 }, silentLogger);
-    write(first, 2);
-    first.close();
-    expect(JSON.parse(linesOf(path)[0] ?? '')).toMatchObject({
-      event: 'start',
-      job: 'job 0',
-      prev: '0'.repeat(64),
-    });
+    const audit = openAuditLog(path, rotation, silentLogger);
+    write(audit, count);
+    audit.close();
+    return path;
+  }
+
+  test('the first line of the audit log has no predecessor', () => {
+    const [first = ''] = linesOf(written(2));
+    expect(JSON.parse(first)).toMatchObject({ event: 'start', job: 'job 0', prev: '0'.repeat(64) });
+  });
+
+  test('the audit log chains its lines across restarts and segments', () => {
+    const path = written(2, { bytesMax: 100_000, segmentsMax: 3 });
     const second = openAuditLog(path, SMALL, silentLogger);
     write(second, 10, 2);
     second.close();
+
     const lines = linesOf(path);
     expect(lines.map((line) => (JSON.parse(line) as { job: string }).job)).toEqual(
       Array.from({ length: 12 }, (_, i) => `job ${i}`),
     );
     expect(brokenAt(lines)).toBe(-1);
     expect(existsSync(`${path}.1`)).toBe(true);
-    expect(statSync(path).mode & 0o777).toBe(0o600);
   });
 
-  test('the audit log keeps each segment and their number within bounds; what is left is one chain', () => {
-    const path = join(folder(), 'audit.log');
-    const audit = openAuditLog(path, SMALL, silentLogger);
-    write(audit, 100);
-    audit.close();
+  test("a new segment of the audit log is the user's own", () => {
+    expect(statSync(written(12)).mode & 0o777).toBe(0o600);
+  });
+
+  test('the audit log keeps each segment and their number within bounds', () => {
+    const path = written(100);
     expect(readdirSync(dirname(path)).sort()).toEqual([
       'audit.log',
       'audit.log.1',
@@ -81,9 +86,14 @@ describe('the audit log', () => {
     ]);
     for (const name of readdirSync(dirname(path)))
       expect(statSync(join(dirname(path), name)).size).toBeLessThanOrEqual(1000);
-    expect(brokenAt(linesOf(path))).toBe(-1);
-    // A start right after the turn-over continues the chain of the segment before.
-    writeFileSync(path, '');
+  });
+
+  test('what is left of the audit log after many segments is one chain', () => {
+    expect(brokenAt(linesOf(written(100)))).toBe(-1);
+  });
+
+  test('a start right after a turn-over continues the chain of the segment before', () => {
+    const path = written(100);
     rmSync(path);
     const again = openAuditLog(path, SMALL, silentLogger);
     write(again, 1);
@@ -119,7 +129,7 @@ describe('the audit log', () => {
     expect(JSON.parse(lines[3] ?? '')).toMatchObject({ job: 'job 2' });
   });
 
-  test('the audit log says once, loudly, that it cannot turn over, stops nothing, and goes on when it can', () => {
+  test('an audit log that cannot turn over for a while costs one error, and not its chain', () => {
     const path = join(folder(), 'audit.log');
     const { log, errors } = errorsOf();
     const audit = openAuditLog(path, SMALL, log);
@@ -150,22 +160,34 @@ describe("the daemon's log", () => {
   const open = (path: string, level: 'debug' | 'info' = 'info') =>
     openDaemonLog({ path, level, bytesMax: 2000, alsoStderr: false });
 
-  test("the daemon's log is JSON lines of its level, twice its bound at most, and silent once closed", () => {
+  /** A log that has turned over several times, and was written to after it was closed. */
+  function busyLog(): string {
     const path = join(folder(), 'daemon.log');
     const { log, close } = open(path);
-    log.debug('unheard');
     for (let i = 0; i < 200; i++) log.info(`héllo ${i}`, { i });
     log.error('last', { why: 'test' });
+    log.debug('unheard');
     close();
     log.error('too late');
+    return path;
+  }
+
+  test("the daemon's log takes twice its bound at most", () => {
+    const path = busyLog();
     expect(readdirSync(dirname(path)).sort()).toEqual(['daemon.log', 'daemon.log.1']);
     for (const name of [path, `${path}.1`]) expect(statSync(name).size).toBeLessThanOrEqual(2000);
-    const lines = readFileSync(path, 'utf8')
+  });
+
+  test("the daemon's log has, as JSON lines, what is said at its level while it is open", () => {
+    const lines = readFileSync(busyLog(), 'utf8')
       .trimEnd()
       .split('\n')
       .map((line) => JSON.parse(line) as { msg: string });
     expect(lines.at(-1)).toMatchObject({ msg: 'last', why: 'test' });
-    expect(statSync(path).mode & 0o777).toBe(0o600);
+  });
+
+  test("the daemon's log is the user's own", () => {
+    expect(statSync(busyLog()).mode & 0o777).toBe(0o600);
   });
 
   test("the daemon's log appends to what a run before wrote", () => {

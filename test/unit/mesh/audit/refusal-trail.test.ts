@@ -17,12 +17,24 @@ function rig() {
   return { entries, clock, trail: new AuditedRefusals(audit, () => clock.nowMs) };
 }
 
-test('a flood of refused requests washes nothing out of the audit log, and is counted there', () => {
-  const { entries, clock, trail } = rig();
-  for (let i = 0; i < 10_000; i++) trail.append(origin(1), { event: 'refused', command: 'x' });
-  expect(entries.length).toBe(REFUSALS_BURST_MAX);
+function flooded() {
+  const node = rig();
+  for (let i = 0; i < 10_000; i++) node.trail.append(origin(1), { event: 'refused', command: 'x' });
+  return node;
+}
+
+test('a flood of refused requests washes nothing out of the audit log', () => {
+  expect(flooded().entries.length).toBe(REFUSALS_BURST_MAX);
+});
+
+test("a flood of refused requests hides no other origin's refusal", () => {
+  const { entries, trail } = flooded();
   trail.append(origin(2), { event: 'refused', command: 'y' });
   expect(entries.at(-1)).toEqual({ event: 'refused', command: 'y' });
+});
+
+test('a flood of refused requests is counted in the next line that its rate allows', () => {
+  const { entries, clock, trail } = flooded();
   clock.nowMs = 1000 / REFUSALS_PER_S;
   trail.append(origin(1), { event: 'refused', command: 'z' });
   expect(entries.at(-1)).toEqual({
@@ -31,7 +43,7 @@ test('a flood of refused requests washes nothing out of the audit log, and is co
     unsaid: 10_000 - REFUSALS_BURST_MAX,
   });
   trail.append(origin(1), { event: 'refused' });
-  expect(entries.length).toBe(REFUSALS_BURST_MAX + 2);
+  expect(entries.length).toBe(REFUSALS_BURST_MAX + 1);
 });
 
 test('the trail of refusals forgets the longest unused origin beyond its bound', () => {

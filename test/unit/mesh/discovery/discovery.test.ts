@@ -66,20 +66,30 @@ describe('Discovery', () => {
     await Promise.all(running.splice(0).map(async (discovery) => discovery.stop()));
   });
 
-  it('Discovery passes hints and states on, and stops', async () => {
+  /** Its thread has said twice that it runs, and has then sent a hint. */
+  async function afterHint(): Promise<Run> {
     const hint = { t: 'hint', host: '10.0.0.2', port: 47_470, claimed_id: PEER };
-    const { discovery, states, hints } = run(
+    const started = run(
       threadOf(
         `answer(); say({ t: 'running' }); say({ t: 'running' }); say(${JSON.stringify(hint)});`,
       ),
     );
-    await vi.waitFor(() => expect(hints).toHaveLength(1), POLL);
+    await vi.waitFor(() => expect(started.hints).toHaveLength(1), POLL);
+    return started;
+  }
+
+  it('Discovery passes hints on', async () => {
+    const { hints } = await afterHint();
     expect(hints[0]).toEqual({
       host: '10.0.0.2',
       port: 47_470,
       claimedId: PEER,
       claimedName: null,
     });
+  });
+
+  it('Discovery reports each state once, from its start to its stop', async () => {
+    const { discovery, states } = await afterHint();
     await discovery.stop();
     await discovery.stop();
     expect(states.map((state) => state.kind)).toEqual(['starting', 'running', 'off']);
@@ -125,16 +135,13 @@ describe('Discovery', () => {
       /memory|did not (start in time|answer)/,
       100,
     ],
-  ])(
-    'Discovery says so when the thread %s, and starts it again',
-    async (_what, code, reason, pingMs) => {
-      const { states } = run(threadOf(code), null, pingMs);
-      await vi.waitFor(
-        () => expect(states.map(messageOf)).toContainEqual(expect.stringMatching(reason)),
-        POLL,
-      );
-    },
-  );
+  ])('Discovery says so when the thread %s', async (_what, code, reason, pingMs) => {
+    const { states } = run(threadOf(code), null, pingMs);
+    await vi.waitFor(
+      () => expect(states.map(messageOf)).toContainEqual(expect.stringMatching(reason)),
+      POLL,
+    );
+  });
 
   it('Discovery goes on after a failure', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'meshwork-mdns-'));
@@ -166,11 +173,15 @@ describe('Discovery', () => {
 });
 
 describe('RestartBudget', () => {
-  it('RestartBudget backs off with jitter and is bounded per hour', () => {
+  it('RestartBudget backs off with jitter', () => {
     const budget = new RestartBudget(1000);
     expect(budget.next(0, 0)).toBe(500);
     expect(budget.next(1000, 0.5)).toBe(2000);
-    let nowMs = 3000;
+  });
+
+  it('RestartBudget allows a bounded number of restarts in an hour', () => {
+    const budget = new RestartBudget(1000);
+    let nowMs = 0;
     const restarts: number[] = [];
     for (let n = 0; n < 100; n++) {
       nowMs += budget.next(nowMs, 0.5);

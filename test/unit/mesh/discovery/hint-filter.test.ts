@@ -57,13 +57,25 @@ describe('HintFilter', () => {
     expect(filter.size).toBe(0);
   });
 
-  it('HintFilter says the same once per interval, and a changed address at once', () => {
+  it('HintFilter passes the same announcement on once per interval', () => {
     const filter = new HintFilter(0);
     expect(filter.offer(answer(), 0)).toHaveLength(1);
     expect(filter.offer(answer(), REPEAT_MS - 1)).toEqual([]);
-    expect(filter.offer(answer({ addresses: ['10.0.0.3'] }), REPEAT_MS - 1)).toHaveLength(2);
-    expect(filter.offer(answer({ addresses: ['10.0.0.3'] }), 2 * REPEAT_MS)).toHaveLength(2);
-    expect(filter.offer(answer({ source: '10.0.0.9' }), 2 * REPEAT_MS)).toHaveLength(2);
+    expect(filter.offer(answer(), REPEAT_MS)).toHaveLength(1);
+  });
+
+  it('HintFilter passes a changed address on at once, and again after the interval', () => {
+    const filter = new HintFilter(0);
+    const changed = answer({ addresses: ['10.0.0.3'] });
+    filter.offer(answer(), 0);
+    expect(filter.offer(changed, REPEAT_MS - 1)).toHaveLength(2);
+    expect(filter.offer(changed, 2 * REPEAT_MS)).toHaveLength(2);
+  });
+
+  it('HintFilter passes an announcement from another source on at once', () => {
+    const filter = new HintFilter(0);
+    filter.offer(answer(), 0);
+    expect(filter.offer(answer({ source: '10.0.0.9' }), 0)).toHaveLength(2);
   });
 
   it('HintFilter cuts the addresses of one announcement', () => {
@@ -79,19 +91,29 @@ describe('HintFilter', () => {
     expect(filter.offer(answer({ source: '10.0.0.3', addresses: [] }), 5000)).toHaveLength(1);
   });
 
-  it('HintFilter is bounded in number and rate when the sources are forged too, and works again afterwards', () => {
+  const FLOOD_S = 10;
+
+  function floodedFromForgedSources() {
     const filter = new HintFilter(0);
     let passed = 0;
-    const seconds = 10;
     for (let n = 0; n < 5000; n++) {
       const source = `10.1.${n >> 8}.${n & 255}`;
       passed += filter.offer(
         answer({ id: idOf(n), source, addresses: [] }),
-        (n * seconds) / 5,
+        (n * FLOOD_S) / 5,
       ).length;
     }
+    return { filter, passed };
+  }
+
+  it('HintFilter is bounded in number and rate when the sources are forged too', () => {
+    const { filter, passed } = floodedFromForgedSources();
     expect(filter.size).toBeLessThanOrEqual(KNOWN_MAX);
-    expect(passed).toBeLessThanOrEqual(FORWARDED_BURST_MAX + FORWARDED_PER_SECOND_MAX * seconds);
+    expect(passed).toBeLessThanOrEqual(FORWARDED_BURST_MAX + FORWARDED_PER_SECOND_MAX * FLOOD_S);
+  });
+
+  it('HintFilter works again after a flood from forged sources', () => {
+    const { filter } = floodedFromForgedSources();
     expect(filter.offer(answer(), LATER_MS)).toHaveLength(1);
   });
 

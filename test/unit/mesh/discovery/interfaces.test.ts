@@ -32,33 +32,40 @@ const keyOf = (info: NetworkInterfaceInfo): string | undefined =>
 
 describe('listInterfaces', () => {
   it('listInterfaces takes what has an IPv4 address and is not loopback, real ones first', () => {
-    const links = listInterfaces({
+    const lans = listInterfaces({
       lo: [ipv4('127.0.0.1', { internal: true })],
       docker0: [ipv4('172.17.0.1')],
       eth0: [ipv6('fd00::5'), ipv4('192.168.1.5'), ipv4('10.0.0.5')],
       wlan0: [ipv6('fd01::5')],
       gone: undefined,
     });
-    expect(links.map((link) => link.name)).toEqual(['eth0', 'docker0']);
-    expect(links[0]?.address).toBe('192.168.1.5');
-    expect(links[0]?.addresses).toEqual(['fd00::5', '192.168.1.5', '10.0.0.5']);
+    expect(lans.map((lan) => lan.name)).toEqual(['eth0', 'docker0']);
+    expect(lans[0]?.address).toBe('192.168.1.5');
+    expect(lans[0]?.addresses).toEqual(['fd00::5', '192.168.1.5', '10.0.0.5']);
   });
 
   it('listInterfaces is bounded and keeps the real ones', () => {
     const bridges = Object.fromEntries(
       Array.from({ length: 50 }, (_, n) => [`br-${n}`, [ipv4(`172.18.${n}.1`)]]),
     );
-    const links = listInterfaces({ ...bridges, eth0: [ipv4('192.168.1.5')] });
-    expect(links).toHaveLength(INTERFACES_MAX);
-    expect(links[0]?.name).toBe('eth0');
+    const lans = listInterfaces({ ...bridges, eth0: [ipv4('192.168.1.5')] });
+    expect(lans).toHaveLength(INTERFACES_MAX);
+    expect(lans[0]?.name).toBe('eth0');
   });
 
-  it('listInterfaces knows its subnets', () => {
-    const [link] = listInterfaces({ eth0: [ipv4('192.168.1.5'), ipv4('10.0.0.5')] });
-    expect(
-      ['192.168.1.77', '10.0.0.1', '10.0.1.1', '::1', 'x'].map((one) => link?.contains(one)),
-    ).toEqual([true, true, false, false, false]);
-  });
+  it.each([
+    { address: '192.168.1.77', isInside: true },
+    { address: '10.0.0.1', isInside: true },
+    { address: '10.0.1.1', isInside: false },
+    { address: '::1', isInside: false },
+    { address: 'x', isInside: false },
+  ])(
+    '$address is in a subnet of 192.168.1.5/24 or 10.0.0.5/24: $isInside',
+    ({ address, isInside }) => {
+      const [lan] = listInterfaces({ eth0: [ipv4('192.168.1.5'), ipv4('10.0.0.5')] });
+      expect(lan?.contains(address)).toBe(isInside);
+    },
+  );
 
   it('listInterfaces gives another key to another address and to another device', () => {
     const keys = [

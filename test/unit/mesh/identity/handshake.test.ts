@@ -80,17 +80,26 @@ async function handshake(): Promise<Handshake> {
 }
 
 describe('a mutual TLS handshake with these identities', () => {
-  it('a mutual TLS handshake with these identities is TLS 1.3, shows each side the other id, and gives both the same exporter', async () => {
-    const { protocol, client, server } = await handshake();
-    expect(protocol).toBe('TLSv1.3');
-    expect(client.peer).toBe(inviter.identity.nodeId);
-    expect(server.peer).toBe(joiner.identity.nodeId);
-    expect(client.exporter).toHaveLength(PAIR_EXPORTER_BYTES);
-    expect(client.exporter.equals(server.exporter)).toBe(true);
+  let first: Handshake;
+  beforeAll(async () => {
+    first = await handshake();
   });
 
-  it('a mutual TLS handshake with these identities carries a proof that holds in this session alone', async () => {
-    const first = await handshake();
+  it('two identities shake hands by TLS 1.3', () => {
+    expect(first.protocol).toBe('TLSv1.3');
+  });
+
+  it('a handshake shows each side the id of the other', () => {
+    expect(first.client.peer).toBe(inviter.identity.nodeId);
+    expect(first.server.peer).toBe(joiner.identity.nodeId);
+  });
+
+  it('a handshake gives both sides the same exporter', () => {
+    expect(first.client.exporter).toHaveLength(PAIR_EXPORTER_BYTES);
+    expect(first.client.exporter.equals(first.server.exporter)).toBe(true);
+  });
+
+  it('a pairing proof holds only in the TLS session for which it was made', async () => {
     const second = await handshake();
     const { id: invite, secret } = makeInviteSecret();
     const ids = { inviter: inviter.identity.nodeId, joiner: joiner.identity.nodeId, invite };

@@ -44,14 +44,21 @@ async function refusal(): Promise<MeshError> {
 }
 
 describe('identity', () => {
-  it('an identity is made once, private, and the same when loaded again', async () => {
+  it('an identity is made where there is none', async () => {
     const made = await loadOrCreateIdentity(directory, NOW_WALL_MS);
     expect(made.created).toBe(true);
     expect(isNodeId(made.identity.nodeId)).toBe(true);
+    expect(readdirSync(home)).toEqual(['identity']);
+  });
+
+  it('a new identity is private', async () => {
+    await loadOrCreateIdentity(directory, NOW_WALL_MS);
     expect(statSync(directory).mode & 0o777).toBe(0o700);
     expect(statSync(join(directory, 'key.pem')).mode & 0o777).toBe(0o600);
-    expect(readdirSync(home)).toEqual(['identity']);
+  });
 
+  it('an identity is the same when it is loaded again', async () => {
+    const made = await loadOrCreateIdentity(directory, NOW_WALL_MS);
     const loaded = await loadOrCreateIdentity(directory, NOW_WALL_MS);
     expect(loaded.created).toBe(false);
     expect(loaded.identity.nodeId).toBe(made.identity.nodeId);

@@ -101,12 +101,21 @@ describe('signed statements', () => {
 });
 
 describe('the roster file', () => {
-  it('the roster file is private and comes back as it was', () => {
+  it('there is no roster before one is saved', () => {
     expect(loadRoster(path)).toBeNull();
+  });
+
+  it('the roster file is private', () => {
+    const { meshId, genesis } = pairOfNodes();
+    saveRoster(path, meshId, [genesis.statement], false);
+    saveRoster(path, meshId, [genesis.statement], false);
+    expect(statSync(path).mode & 0o777).toBe(0o600);
+  });
+
+  it('the roster comes back as it was saved last', () => {
     const { meshId, genesis, grant } = pairOfNodes();
     saveRoster(path, meshId, [genesis.statement], false);
     saveRoster(path, meshId, [genesis.statement, grant.statement], false);
-    expect(statSync(path).mode & 0o777).toBe(0o600);
     expect(readdirSync(home).toSorted()).toEqual(['a', 'b', 'trust.json']);
     expect(loadRoster(path)).toEqual({ meshId, statements: [genesis, grant], submitOnly: null });
   });

@@ -24,7 +24,8 @@ test.each([
 test('a new link is pinged on after its first answers, which busy daemons have delayed', () => {
   const meter = meterWith([9, 7, 5]);
   for (let pings = 0; pings < 100 && meter.needsMorePings; pings++) meter.onControlPong(0, 1);
-  expect([meter.speedAt(0), meter.needsMorePings]).toEqual([{ rttMs: 1 }, false]);
+  expect(meter.speedAt(0)).toEqual({ rttMs: 1 });
+  expect(meter.needsMorePings).toBe(false);
 });
 
 /** Sends a portion of bytes and a ping every `sendMs`. The link needs `linkMs` for each portion. */

@@ -47,7 +47,7 @@ describe('the admission gate', () => {
     expect(gate.admit('10.0.0.2', 0, never)).not.toBeNull();
   });
 
-  test('the oldest connection gives way once it has had its time, and counts as a failure', () => {
+  test('the oldest connection gives way once it has had its time', () => {
     const gate = new AdmissionGate();
     const evicted: number[] = [];
     for (let i = 0; i < PENDING_PER_ADDRESS_MAX; i++)
@@ -92,7 +92,7 @@ describe('the admission gate', () => {
     expect(gate.pendingCount).toBe(0);
   });
 
-  test('the lane for those who knock is bounded, too', () => {
+  test('the rate of those who knock and then fail is bounded', () => {
     const gate = new AdmissionGate();
     let admitted = 0;
     for (let ms = 0; ms < 10_000; ms++) {
@@ -102,8 +102,14 @@ describe('the admission gate', () => {
     }
     expect(admitted).toBeLessThanOrEqual(MEMBERS_PER_ADDRESS_BURST + 200);
     expect(gate.admit('10.0.0.1', 10_000, never)).toBeNull();
-    const later = Array.from({ length: 20 }, () => gate.admitMember('10.0.0.2', 0, never));
-    expect(later.filter((ticket) => ticket !== null)).toHaveLength(MEMBER_PENDING_PER_ADDRESS_MAX);
+  });
+
+  test('the connections of an address that knocks are bounded', () => {
+    const gate = new AdmissionGate();
+    const tickets = Array.from({ length: 20 }, () => gate.admitMember('10.0.0.2', 0, never));
+    expect(tickets.filter((ticket) => ticket !== null)).toHaveLength(
+      MEMBER_PENDING_PER_ADDRESS_MAX,
+    );
   });
 
   test('the admission gate bounds all connections together; the oldest gives way to another address', () => {
@@ -154,7 +160,7 @@ describe('addresses', () => {
 describe('the bounds of a trusted peer', () => {
   const peer = base32(new Uint8Array(32)) as NodeId;
 
-  test('the bounds of a trusted peer hold its sockets that are in no link, its rate and its links', () => {
+  test('a trusted peer has a bounded number of sockets that are in no link', () => {
     const bounds = new PeerLimits();
     const releases = Array.from({ length: PEER_PENDING_MAX }, () => bounds.admitSocket(peer, 0));
     expect(releases.every((release) => release !== null)).toBe(true);
@@ -163,6 +169,10 @@ describe('the bounds of a trusted peer', () => {
     releases[0]?.();
     expect(bounds.admitSocket(peer, 0)).not.toBeNull();
     expect(bounds.admitSocket(peer, 0)).toBeNull();
+  });
+
+  test('a trusted peer has a bounded number of links', () => {
+    const bounds = new PeerLimits();
     for (let i = 0; i < PEER_LINKS_MAX; i++) bounds.linkUp(peer, 0);
     expect(bounds.canLink(peer)).toBe(false);
     bounds.linkDown(peer);

@@ -200,27 +200,41 @@ describe('a link', () => {
     expect(here.closed).toHaveLength(1);
   });
 
-  test('a close before attach is told to who attaches later; long and strange reasons are cut and cleaned', async () => {
+  /** The peer has sent a last message and has closed the link, before this end is attached. */
+  async function attachedAfterClose(reason: string): Promise<Recorded> {
     const { ours, theirs } = await linkedPair();
     theirs.sendControl('{"last":true}');
-    theirs.close(`\u001b[31m${'é'.repeat(100)}`);
+    theirs.close(reason);
     await until('the end of the link', () => !ours.sendControl('{}'));
     const here = record(ours);
     await until('onClose', () => here.closed.length > 0);
+    return here;
+  }
+
+  test('who attaches to a closed link still gets its last message', async () => {
+    const here = await attachedAfterClose('gone');
     expect(here.control).toEqual(['{"last":true}']);
+  });
+
+  test('a long and strange reason for closing a link is cut and cleaned', async () => {
+    const here = await attachedAfterClose(`\u001b[31m${'é'.repeat(100)}`);
     expect(here.closed[0]).toMatch(/^\?\[31mé{50,}$/);
   });
 
-  test('a link is closed by closePeer, and when the transport ends', async () => {
+  test('a link is closed by closePeer', async () => {
     const { a, b, ours, theirs } = await linkedPair();
     const here = record(ours);
     b.transport.closePeer(a.identity.nodeId, 'revoked');
     await until('closed', () => here.closed[0] === 'revoked');
-    const second = await dialOk(a, b);
-    const recorded = record(second);
-    await b.transport.close('this node goes down');
-    await until('closed', () => recorded.closed[0] === 'this node goes down');
     expect(theirs.sendControl('{}')).toBe(false);
+  });
+
+  test('a new link to a peer whose last one was closed ends with the transport', async () => {
+    const { a, b } = await linkedPair();
+    b.transport.closePeer(a.identity.nodeId, 'revoked');
+    const here = record(await dialOk(a, b));
+    await b.transport.close('this node goes down');
+    await until('closed', () => here.closed[0] === 'this node goes down');
   });
 
   test('a link is closed when the peer does not read its control messages', async () => {
@@ -247,7 +261,8 @@ describe('a link', () => {
     // Several silences long, kept alive by pings alone.
     const aliveUntilMs = performance.now() + 2500;
     await until('time to pass', () => performance.now() > aliveUntilMs);
-    expect([here.closed, there.closed]).toEqual([[], []]);
+    expect(here.closed).toEqual([]);
+    expect(there.closed).toEqual([]);
     proxy.freeze();
     await until('closed at both', () => here.closed.length > 0 && there.closed.length > 0);
     expect(here.closed[0]).toMatch(/^nothing heard/);
@@ -285,19 +300,28 @@ describe('a dial fails with', () => {
     expect(b.logged.filter(({ fields }) => fields['kind'] !== 'flood')).toEqual([]);
   });
 
-  test('a dial fails with untrusted, where we do not trust its key, or it ours', async () => {
+  const loggedKinds = ({ logged }: TestPeer): unknown[] =>
+    logged.map(({ fields }) => fields['kind']);
+
+  test('a dial fails with untrusted, where we do not trust its key', async () => {
     const { a, b } = await twoPeers();
     a.trust.set(b.identity.nodeId, 'revoked');
     expect(await dialError(a, b)).toMatchObject({ kind: 'untrusted' });
-    expect(b.logged.map(({ fields }) => fields['kind'])).not.toContain('untrusted');
-    a.trust.set(b.identity.nodeId, 'trusted');
+    expect(loggedKinds(b)).not.toContain('untrusted');
+  });
+
+  test('a dial fails with untrusted, where it does not know our key', async () => {
+    const { a, b } = await twoPeers();
     b.trust.clear();
     expect(await dialError(a, b)).toMatchObject({ kind: 'untrusted' });
+    expect(loggedKinds(b)).toContain('untrusted');
+  });
+
+  test('a dial fails with revoked, where it knows that our key was revoked', async () => {
+    const { a, b } = await twoPeers();
     b.trust.set(a.identity.nodeId, 'revoked');
     expect(await dialError(a, b)).toMatchObject({ kind: 'revoked' });
-    expect(b.logged.map(({ fields }) => fields['kind'])).toEqual(
-      expect.arrayContaining(['untrusted', 'revoked']),
-    );
+    expect(loggedKinds(b)).toContain('revoked');
   });
 
   test('a dial fails with untrusted, where it is in another mesh', async () => {

@@ -239,21 +239,26 @@ describe('an upgrade is refused with a plain HTTP status', () => {
     },
   );
 
-  test('an upgrade is refused with a plain HTTP status for a key that is unknown, revoked, our own, or missing', async () => {
-    const peer = await target();
-    const text = upgradeText('/meshwork', UPGRADE_HEADERS);
-    const pair = upgradeText('/meshwork', {
-      ...UPGRADE_HEADERS,
-      'Sec-WebSocket-Protocol': 'meshwork.pair.1',
-    });
-    expect(await say(peer, stranger, text)).toMatch(/^HTTP\/1.1 403 /);
-    peer.trust.set(stranger.nodeId, 'revoked');
-    expect(await say(peer, stranger, pair)).toMatch(/^HTTP\/1.1 403 /);
-    expect(await say(peer, own, text)).toMatch(/^HTTP\/1.1 403 /);
-    expect(await say(peer, null, text)).toMatch(/^HTTP\/1.1 401 /);
-    expect(await say(peer, null, pair)).toMatch(/^HTTP\/1.1 401 /);
-    expect(kinds(peer)).toEqual(['untrusted', 'revoked', 'self', 'no_certificate']);
-  });
+  test.each([
+    { key: 'unknown', asks: 'control', status: 403, logged: 'untrusted' },
+    { key: 'revoked', asks: 'pair', status: 403, logged: 'revoked' },
+    { key: 'own', asks: 'control', status: 403, logged: 'self' },
+    { key: 'missing', asks: 'control', status: 401, logged: 'no_certificate' },
+    { key: 'missing', asks: 'pair', status: 401, logged: 'no_certificate' },
+  ] as const)(
+    'an upgrade to $asks is refused with HTTP $status if the key is $key',
+    async ({ key, asks, status, logged }) => {
+      const peer = await target();
+      if (key === 'revoked') peer.trust.set(stranger.nodeId, 'revoked');
+      const identity = { unknown: stranger, revoked: stranger, own, missing: null }[key];
+      const headers = { ...UPGRADE_HEADERS, 'Sec-WebSocket-Protocol': `meshwork.${asks}.1` };
+
+      const answer = await say(peer, identity, upgradeText('/meshwork', headers));
+
+      expect(answer).toMatch(new RegExp(`^HTTP/1.1 ${status} `));
+      expect(kinds(peer)).toEqual([logged]);
+    },
+  );
 
   test('an upgrade is refused with a plain HTTP status for a bulk socket that names the link of another key', async () => {
     const peer = await target();
@@ -463,10 +468,10 @@ describe('a link is closed, and memory stays flat, on', () => {
     });
     const beforeBytes = process.memoryUsage().rss;
     // At the pace of the other side, so that what waits here does not count.
-    for (const part of bytes) {
+    for (const chunk of bytes) {
       const socket = link[which];
       if (socket.destroyed) break;
-      if (!socket.write(part)) {
+      if (!socket.write(chunk)) {
         await new Promise<void>((resolve) =>
           socket.once('drain', resolve).once('close', () => resolve()),
         );
@@ -591,7 +596,7 @@ describe('pairing', () => {
 });
 
 describe('who never finishes', () => {
-  test('a client that never finishes is cut within the deadline, at every stage, and keeps nobody else out', async () => {
+  test('clients that never finish, at any stage, are cut while a trusted peer links', async () => {
     const peer = await target();
     const dialler = await startPeer(friend, cleanup);
     dialler.trust.set(own.nodeId, 'trusted');
@@ -657,7 +662,7 @@ describe('who never finishes', () => {
       const again = await dialler.transport.dial(options);
       flooding.on = false;
       await Promise.all(floods);
-      expect([linked, again]).toMatchObject([{ ok: true }, { ok: true }]);
+      expect({ linked, again }).toMatchObject({ linked: { ok: true }, again: { ok: true } });
       expect(peer.logged.length).toBeLessThan(12);
     },
   );

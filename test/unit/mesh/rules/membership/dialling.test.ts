@@ -25,13 +25,25 @@ test.each([
 });
 
 describe('a target', () => {
-  test('a target is dialled at once, then backed off, and given out once at a time', () => {
+  test('a target is dialled at once', () => {
     const dials = schedule();
     dials.want('b', at(2), 0);
     expect(dials.nextDeadlineMs()).toBe(0);
     expect(dials.takeDue(0)).toEqual([{ key: 'b', addresses: at(2) }]);
+  });
+
+  test('a target is not given out again while it is being dialled', () => {
+    const dials = schedule();
+    dials.want('b', at(2), 0);
+    dials.takeDue(0);
     expect(dials.takeDue(0)).toEqual([]);
     expect(dials.nextDeadlineMs()).toBeNull();
+  });
+
+  test('a target is dialled again some time after a failure', () => {
+    const dials = schedule();
+    dials.want('b', at(2), 0);
+    dials.takeDue(0);
     dials.failed('b', 100);
     const next = dials.nextDeadlineMs() ?? 0;
     expect(next).toBeGreaterThanOrEqual(225);
@@ -40,13 +52,20 @@ describe('a target', () => {
     expect(dials.takeDue(next)).toHaveLength(1);
   });
 
-  test('a target is left alone while linked, and dialled at once when the link closes', () => {
+  test('a target is left alone while it is linked', () => {
     const dials = schedule();
     dials.want('b', at(2), 0);
     dials.linked('b');
     expect(dials.nextDeadlineMs()).toBeNull();
     dials.want('b', at(3), 50);
     expect(dials.nextDeadlineMs()).toBeNull();
+  });
+
+  test('a target is dialled at once, at its newest addresses, when its link closes', () => {
+    const dials = schedule();
+    dials.want('b', at(2), 0);
+    dials.linked('b');
+    dials.want('b', at(3), 50);
     dials.unlinked('b', 60);
     expect(dials.takeDue(60)).toEqual([{ key: 'b', addresses: at(3) }]);
   });
@@ -72,7 +91,7 @@ describe('a target', () => {
     expect(dials.nextDeadlineMs()).toBe(1);
   });
 
-  test('`hurry` voids the back-off of every dial', () => {
+  test('`resetBackoff` voids the back-off of every dial', () => {
     const dials = schedule();
     dials.want('b', at(2), 0);
     for (let i = 0; i < 9; i++) {
@@ -102,15 +121,27 @@ describe('a target', () => {
   });
 });
 
-test('dials under way and targets are bounded, and the longest due go first', () => {
+/** More targets are due than may be dialled at once. The last one has been due the longest. */
+function crowded() {
   const dials = schedule();
   for (let i = 0; i < DIALS_UNDER_WAY_MAX + 5; i++) dials.want(`n${i}`, at(i), 100 - i);
-  const first = dials.takeDue(100);
+  return { dials, first: dials.takeDue(100) };
+}
+
+test('the dials under way are bounded', () => {
+  const { dials, first } = crowded();
   expect(first).toHaveLength(DIALS_UNDER_WAY_MAX);
-  expect(first[0]?.key).toBe(`n${DIALS_UNDER_WAY_MAX + 4}`);
   expect(dials.nextDeadlineMs()).toBeNull();
   dials.linked(first[0]?.key ?? '');
   expect(dials.takeDue(100)).toHaveLength(1);
+});
+
+test('the dial that has been due the longest goes first', () => {
+  expect(crowded().first[0]?.key).toBe(`n${DIALS_UNDER_WAY_MAX + 4}`);
+});
+
+test('a full schedule takes new addresses, but no new target', () => {
+  const dials = schedule();
   for (let i = 0; i < DIAL_TARGETS_MAX; i++) dials.want(`m${i}`, at(1), 0);
   expect(dials.want('one more', at(1), 0)).toBe(false);
   expect(dials.want('m0', at(2), 0)).toBe(true);
@@ -132,24 +163,27 @@ test('of two links of the same runs the one that the smaller id dialled stays', 
   expect(chooseLink(B, A, theirs, 0, ours)).toBe('existing');
 });
 
-test('both ends keep the same link, in whatever order they see the two', () => {
-  // At A `ours` is A's dial; the same link is `theirs` at B.
-  const keptByA = (first: boolean): string => {
-    const choice = first ? chooseLink(A, B, ours, 0, theirs) : chooseLink(A, B, theirs, 0, ours);
-    return (choice === 'existing') === first ? 'dialled by A' : 'dialled by B';
-  };
-  const keptByB = (first: boolean): string => {
-    const choice = first ? chooseLink(B, A, theirs, 0, ours) : chooseLink(B, A, ours, 0, theirs);
-    return (choice === 'existing') === first ? 'dialled by A' : 'dialled by B';
-  };
-  expect([keptByA(true), keptByA(false), keptByB(true), keptByB(false)]).toEqual(
-    Array(4).fill('dialled by A'),
-  );
-});
+test.each([
+  { end: 'A', first: 'A', kept: 'existing' },
+  { end: 'A', first: 'B', kept: 'incoming' },
+  { end: 'B', first: 'A', kept: 'existing' },
+  { end: 'B', first: 'B', kept: 'incoming' },
+])(
+  '$end keeps the link that A has dialled, if it sees that of $first first',
+  ({ end, first, kept }) => {
+    const { self, peer } = end === 'A' ? { self: A, peer: B } : { self: B, peer: A };
+    const existing = { peerIncarnation: 1, dialledByUs: first === end };
+    const incoming = { peerIncarnation: 1, dialledByUs: first !== end };
+    expect(chooseLink(self, peer, existing, 0, incoming)).toBe(kept);
+  },
+);
 
-test('a link that carried nothing for a while gives way, and so does one that its dialler dialled again', () => {
+test('a link that carried nothing for a while gives way', () => {
   expect(chooseLink(A, B, ours, 3001, theirs)).toBe('incoming');
   expect(chooseLink(A, B, ours, 2999, theirs)).toBe('existing');
+});
+
+test('a link gives way if its dialler has dialled again', () => {
   expect(chooseLink(A, B, ours, 0, ours)).toBe('incoming');
   expect(chooseLink(B, A, theirs, 0, theirs)).toBe('incoming');
 });

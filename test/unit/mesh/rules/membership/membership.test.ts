@@ -17,23 +17,40 @@ const linkedRig = (): { rig: Rig; link: number } => {
   return { rig, link };
 };
 
+/** B has closed its link, and refuses a new one. */
+function refusedRig(): Rig {
+  const { rig, link } = linkedRig();
+  rig.step({ kind: 'link_down', peer: B, link });
+  rig.step({ kind: 'dial_refused', peer: B });
+  return rig;
+}
+
 describe('a peer that goes', () => {
-  test('a peer that closes its link and refuses a redial is suspect at once, dead 4 s later, and redialled all the while', () => {
+  test('a peer that closes its link is unreachable, but still alive', () => {
     const { rig, link } = linkedRig();
     rig.step({ kind: 'link_down', peer: B, link });
-    expect(rig.state(B)).toBe('alive');
-    expect(rig.core.member(B)?.reachable).toBe(false);
-    expect(rig.kinds('dial_wanted')).toHaveLength(1);
-    rig.step({ kind: 'dial_refused', peer: B });
+    expect(rig.core.member(B)).toMatchObject({ state: 'alive', reachable: false });
+  });
+
+  test('a peer that refuses a redial is suspect at once, and dead 4 s later', () => {
+    const rig = refusedRig();
     expect(rig.state(B)).toBe('suspect');
     rig.pass(3999);
     expect(rig.state(B)).toBe('suspect');
     rig.pass(2);
     expect(rig.state(B)).toBe('dead');
+  });
+
+  test('a peer that has closed its link is dialled on, even when it is dead', () => {
+    const { rig, link } = linkedRig();
+    rig.step({ kind: 'link_down', peer: B, link });
+    expect(rig.kinds('dial_wanted')).toHaveLength(1);
+    rig.step({ kind: 'dial_refused', peer: B });
+    rig.pass(4001);
     expect(rig.kinds('dial_unwanted')).toHaveLength(0);
   });
 
-  test('a silent peer is suspect after 5 s and dead 4 s later, and its link is closed', () => {
+  test('a silent peer is suspect after 5 s and dead 4 s later', () => {
     const { rig } = linkedRig();
     rig.pass(4999);
     expect(rig.state(B)).toBe('alive');
@@ -41,10 +58,15 @@ describe('a peer that goes', () => {
     expect(rig.state(B)).toBe('suspect');
     rig.pass(4000);
     expect(rig.state(B)).toBe('dead');
+  });
+
+  test('the link of a peer that has died of silence is closed', () => {
+    const { rig } = linkedRig();
+    rig.pass(9001);
     expect(rig.kinds('close_link')).toHaveLength(1);
   });
 
-  test('heartbeats keep a peer alive, and a late end of a replaced link changes nothing', () => {
+  test('heartbeats keep a peer alive in spite of the late end of a replaced link', () => {
     const { rig, link } = linkedRig();
     const newer = rig.link(B);
     expect(newer).not.toBe(link);
@@ -89,13 +111,22 @@ describe('load and facts', () => {
     expect(rig.core.member(B)?.load?.cpu_percent).toBe(50);
   });
 
-  test('a heartbeat goes every 2 s, and early but not within 1 s when the load changed much', () => {
+  /** Ten seconds with the same load have passed. */
+  function calmRig(): Rig {
     const { rig } = linkedRig();
     rig.step({ kind: 'load', load: load() });
     rig.pass(10_000);
-    const calm = rig.sent('member.heartbeat').length;
-    expect(calm).toBeGreaterThanOrEqual(5);
-    expect(calm).toBeLessThanOrEqual(6);
+    return rig;
+  }
+
+  test('a heartbeat goes every 2 s', () => {
+    const heartbeats = calmRig().sent('member.heartbeat').length;
+    expect(heartbeats).toBeGreaterThanOrEqual(5);
+    expect(heartbeats).toBeLessThanOrEqual(6);
+  });
+
+  test('a heartbeat goes every second while the load changes much', () => {
+    const rig = calmRig();
     rig.take();
     for (let i = 0; i < 10; i++) {
       rig.pass(1000);
@@ -206,31 +237,62 @@ describe('what others say', () => {
     expect(rig.state(B)).toBe('alive');
   });
 
-  test('what others say makes an unlinked member suspect at once, dead 4 s later, with the age that they gave', () => {
+  /** C has said that B is dead, and that it will forget B in 10 s. */
+  function toldOfDeath(): Rig {
     const rig = new Rig();
     rig.link(C);
     rig.records(C, item(B, 1, {}, { state: 'dead', age_ms: TOMBSTONE_MS - 10_000 }));
+    return rig;
+  }
+
+  test('what others say makes an unlinked member suspect at once, and dead 4 s later', () => {
+    const rig = toldOfDeath();
     expect(rig.state(B)).toBe('suspect');
     rig.pass(4001);
     expect(rig.state(B)).toBe('dead');
-    rig.pass(6000);
+  });
+
+  test('a member that others call dead is forgotten when they forget it', () => {
+    const rig = toldOfDeath();
+    rig.pass(10_001);
     expect(rig.state(B)).toBe('unknown');
+  });
+
+  test('what others say brings no forgotten member back', () => {
+    const rig = toldOfDeath();
+    rig.pass(10_001);
     rig.records(C, item(B, 1, {}, { state: 'dead', age_ms: TOMBSTONE_MS }));
     expect(rig.state(B)).toBe('unknown');
   });
 
-  test('what others say does not make a member leave: its own record does', () => {
+  test('what others say does not make a member leave', () => {
     const rig = new Rig();
     rig.link(C);
     rig.records(C, item(B, 1));
     rig.from(C, { t: 'member.digest', reply: false, entries: [entry(B, 1, { state: 'left' })] });
     expect(rig.state(B)).toBe('alive');
+  });
+
+  /** C has passed on the record with which B left 5 s ago. */
+  function toldOfLeaving(): Rig {
+    const rig = new Rig();
+    rig.link(C);
+    rig.records(C, item(B, 1));
     rig.records(
       C,
       item(B, 1, { version: 2, state_claim: 'left' }, { state: 'left', age_ms: 5000 }),
     );
+    return rig;
+  }
+
+  test('a member leaves by its own record, at the time that others give', () => {
+    const rig = toldOfLeaving();
     expect(rig.state(B)).toBe('left');
     expect(rig.core.member(B)?.sinceMs).toBe(rig.nowMs - 5000);
+  });
+
+  test('a member that has left comes back only with a higher incarnation', () => {
+    const rig = toldOfLeaving();
     rig.records(C, item(B, 1, { version: 3 }));
     expect(rig.state(B)).toBe('left');
     rig.records(C, item(B, 2));
@@ -254,10 +316,15 @@ describe('what others say', () => {
 });
 
 describe('records', () => {
-  test('records of strangers, other meshes and wrong signatures make no row', () => {
+  test('records of strangers and of other meshes are not even checked', () => {
     const { rig } = linkedRig();
     rig.records(B, item(nodeId('x'), 1), item(C, 1, { mesh: 'n'.repeat(52) as MeshId }));
     expect(rig.kinds('verify')).toEqual([]);
+    expect(rig.core.members().map(({ id }) => id)).toEqual([A, B]);
+  });
+
+  test('a record makes no row unless its own signature check has passed', () => {
+    const { rig } = linkedRig();
     rig.answers.verify = false;
     rig.records(B, item(C, 1));
     const verify = rig.out.find((effect) => effect.kind === 'verify');
@@ -345,7 +412,7 @@ describe('anti-entropy', () => {
     ).toEqual([B]);
   });
 
-  test('a digest goes every 10 s to one linked peer, which answers with its own', () => {
+  test('a digest goes every 10 s to one linked peer', () => {
     const { rig } = linkedRig();
     for (let i = 0; i < 20; i++) {
       rig.pass(2000);
@@ -354,7 +421,10 @@ describe('anti-entropy', () => {
     const asked = rig.sent('member.digest').filter(({ reply }) => reply).length;
     expect(asked).toBeGreaterThanOrEqual(3);
     expect(asked).toBeLessThanOrEqual(4);
-    rig.take();
+  });
+
+  test('a digest that asks for a reply gets a digest and the missing records', () => {
+    const { rig } = linkedRig();
     rig.from(B, { t: 'member.digest', reply: true, entries: [] });
     expect(rig.sent('member.digest', B)).toHaveLength(1);
     expect(rig.sent('member.records', B)).toHaveLength(1);
@@ -375,18 +445,32 @@ describe('anti-entropy', () => {
 });
 
 describe('trust', () => {
-  test('a member that loses trust loses the link and the row, and is not read again', () => {
+  function afterLossOfTrust(): Rig {
     const { rig } = linkedRig();
     rig.step({ kind: 'trust_changed', trusted: new Set([C]) });
+    return rig;
+  }
+
+  test('a member that loses trust loses its link and its row', () => {
+    const rig = afterLossOfTrust();
     expect(rig.kinds('close_link')).toEqual([
       { kind: 'close_link', peer: B, reason: 'no longer trusted' },
     ]);
     expect(rig.kinds('dial_unwanted')).toHaveLength(1);
     expect(rig.state(B)).toBe('unknown');
+  });
+
+  test('a member that has lost trust is not read again', () => {
+    const rig = afterLossOfTrust();
     rig.take();
     rig.records(B, item(B, 5));
     rig.from(B, { t: 'member.digest', reply: true, entries: [] });
     expect(rig.take()).toEqual([]);
+  });
+
+  test('a new link of a member that has lost trust is closed', () => {
+    const rig = afterLossOfTrust();
+    rig.take();
     rig.link(B);
     expect(rig.kinds('close_link')).toHaveLength(1);
   });
@@ -429,11 +513,21 @@ describe('a process that did not run', () => {
     expect(rig.state(B)).toBe('suspect');
   });
 
-  test('after sleep, links are closed, the incarnation is raised, and nobody is accused before a digest or 10 s', () => {
-    const { rig, link } = linkedRig();
+  test('after sleep, links are closed', () => {
+    const { rig } = linkedRig();
     rig.step({ kind: 'woke', gapMs: 3_600_000 });
     expect(rig.kinds('close_link')).toHaveLength(1);
+  });
+
+  test('after sleep, the incarnation is raised', () => {
+    const { rig } = linkedRig();
+    rig.step({ kind: 'woke', gapMs: 3_600_000 });
     expect(rig.core.selfRecord()?.record.incarnation).toBe(2);
+  });
+
+  test('after sleep, nobody is accused for 10 s if no digest comes', () => {
+    const { rig, link } = linkedRig();
+    rig.step({ kind: 'woke', gapMs: 3_600_000 });
     rig.step({ kind: 'link_down', peer: B, link });
     rig.step({ kind: 'dial_refused', peer: B });
     rig.pass(9999);
@@ -469,13 +563,18 @@ describe('a process that did not run', () => {
 });
 
 describe('leaving', () => {
-  test('leaving is announced in a signed record, once, and is final', () => {
+  test('leaving is announced in a signed record', () => {
     const { rig } = linkedRig();
     rig.step({ kind: 'leave' });
     expect(rig.sent('member.records')[0]?.items[0]).toMatchObject({
       state: 'left',
       record: { state_claim: 'left', incarnation: 1, version: 2 },
     });
+  });
+
+  test('leaving is final, so nothing announces it again or takes it back', () => {
+    const { rig } = linkedRig();
+    rig.step({ kind: 'leave' });
     rig.step({ kind: 'leave' });
     rig.from(B, { t: 'member.accuse', incarnation: 1, state: 'left' });
     rig.step({ kind: 'local_changed', facts: facts('again'), addresses: [] });

@@ -12,18 +12,21 @@ import {
 } from '../../../../../src/protocol/membership.ts';
 import { B, facts, item, nodeId, record } from './fixtures.ts';
 
-test('what is signed does not depend on the order of keys, and survives the wire', () => {
+test('what is signed does not depend on the order of keys', () => {
   const one = record(B, 3, {
     facts: { ...facts('x'), tools: { b: '1', a: '2' }, labels: { é: 'ü' } },
   });
   const { facts: own, version, ...rest } = one;
   const other = { facts: { ...own, tools: { a: '2', b: '1' } }, ...rest, version };
   expect(recordText(other)).toBe(recordText(one));
-  const ascii = record(B, 3, {
+});
+
+test('what is signed survives the wire', () => {
+  const sent = record(B, 3, {
     facts: { ...facts('x'), cores: 0.5, labels: { gpu: 'a "b" \n ü 😀' } },
   });
-  const arrived = memberRecordSchema.parse(JSON.parse(JSON.stringify(ascii)));
-  expect(recordText(arrived)).toBe(recordText(ascii));
+  const arrived = memberRecordSchema.parse(JSON.parse(JSON.stringify(sent)));
+  expect(recordText(arrived)).toBe(recordText(sent));
 });
 
 test.each([
@@ -48,7 +51,7 @@ test.each(['', 'abc', 'äöü', '€', '😀', 'a😀ü€'])(
   },
 );
 
-test('records are paged by size, and the pages are bounded', () => {
+test('large records fill a bounded number of pages by their size', () => {
   const tools = Object.fromEntries(
     Array.from({ length: 250 }, (_, i) => [`tool-${i}`.padEnd(60, 'x'), 'v'.repeat(60)]),
   );
@@ -61,6 +64,12 @@ test('records are paged by size, and the pages are bounded', () => {
     expect(bytes).toBeLessThanOrEqual(MEMBER_MESSAGE_BYTES_MAX);
     expect(bytes).toBeGreaterThan(MEMBER_MESSAGE_BYTES_MAX / 2);
   }
+});
+
+test('no records make no page', () => {
   expect(pageRecords([])).toEqual([]);
+});
+
+test('small records fill a page by their number', () => {
   expect(pageRecords(Array.from({ length: 300 }, () => item(nodeId('d'), 1)))[0]).toHaveLength(256);
 });

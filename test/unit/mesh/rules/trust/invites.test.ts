@@ -31,15 +31,27 @@ const codeOf = (result: ReturnType<InviteTable['redeem']>): string =>
   result.ok ? 'ok' : result.error.code;
 
 describe('an invitation', () => {
-  it('an invitation binds to the first right proof; that node may repeat it and gets the same grant, others are refused', () => {
-    const book = bookWith();
-    const first = book.redeem(inviteId(0), nodeId(1), true, 10);
+  it('an invitation gives its roles for the first right proof', () => {
+    const first = bookWith().redeem(inviteId(0), nodeId(1), true, 10);
     expect(first).toEqual({ ok: true, value: { roles: ['submit', 'run'], grant: null } });
-    const grant = { kind: 'grant', node: nodeId(1), sig: 'x' } as unknown as Grant;
+  });
+
+  const grant = { kind: 'grant', node: nodeId(1), sig: 'x' } as unknown as Grant;
+
+  function usedBook(): InviteTable {
+    const book = bookWith();
+    book.redeem(inviteId(0), nodeId(1), true, 10);
     book.granted(inviteId(0), grant);
-    const again = book.redeem(inviteId(0), nodeId(1), true, TTL_MS * 2);
+    return book;
+  }
+
+  it('the node that has used an invitation gets the same grant again, even after its end', () => {
+    const again = usedBook().redeem(inviteId(0), nodeId(1), true, TTL_MS * 2);
     expect(again.ok && again.value.grant).toBe(grant);
-    expect(codeOf(book.redeem(inviteId(0), nodeId(2), true, 20))).toBe('token_used');
+  });
+
+  it('a used invitation refuses other nodes', () => {
+    expect(codeOf(usedBook().redeem(inviteId(0), nodeId(2), true, 20))).toBe('token_used');
   });
 
   it('an invitation keeps no grant of another node', () => {
@@ -56,7 +68,7 @@ describe('an invitation', () => {
     expect(book.openCount(TTL_MS)).toBe(0);
   });
 
-  it('an invitation stands five wrong proofs, and refuses the sixth try even if right', () => {
+  it('five wrong proofs make an invitation void, and no other', () => {
     const book = bookWith(2);
     for (let n = 0; n < INVITE_TRIES_MAX; n++) {
       expect(codeOf(book.redeem(inviteId(0), nodeId(n + 1), false, 1))).toBe('bad_token');
@@ -82,18 +94,18 @@ describe('an invitation', () => {
     expect(book.redeem(inviteId(1), nodeId(1), false, 1)).toEqual(unknown);
     expect(book.redeem(inviteId(2), nodeId(1), false, 1)).toEqual(unknown);
     expect(book.redeem(inviteId(3), nodeId(1), false, TTL_MS + 1)).toEqual(unknown);
+  });
+
+  it('only a known invitation has a secret', () => {
+    const book = bookWith();
     expect(book.secretOf(inviteId(99))).toBeNull();
     expect(book.secretOf(inviteId(0))).toBe(SECRET);
   });
 
-  it('an invitation lasts a bounded time', () => {
-    for (const ttlMs of [0, -1, 999, INVITE_TTL_MS_MAX + 1, Number.NaN]) {
-      const made = new InviteTable().create(
-        { id: inviteId(0), secret: SECRET, roles: ['submit'], ttlMs },
-        0,
-      );
-      expect(made).toMatchObject({ ok: false, error: { code: 'bad_argument' } });
-    }
+  it.each([0, -1, 999, INVITE_TTL_MS_MAX + 1, Number.NaN])('no invitation lasts %d ms', (ttlMs) => {
+    const invite = { id: inviteId(0), secret: SECRET, roles: ['submit'] as const, ttlMs };
+    const made = new InviteTable().create(invite, 0);
+    expect(made).toMatchObject({ ok: false, error: { code: 'bad_argument' } });
   });
 });
 

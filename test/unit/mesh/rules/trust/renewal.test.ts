@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../../../src/util/ids.ts';
 import type { VerifiedStatement } from '../../../../../src/mesh/rules/trust/authority.ts';
 import { TrustMachine } from '../../../../../src/mesh/rules/trust/trust-machine.ts';
@@ -72,25 +72,36 @@ it('a node that missed a revocation trusts the revoked one no longer than its gr
   expect(at(91)).toMatchObject([{ kind: 'changed', removed: [A] }]);
 });
 
-it.runIf(thorough)(
-  'twenty years of renewals leave a few statements, and a late copy of an old one is not even verified',
-  () => {
-    const first = forTerm(A);
-    const machine = machineOf(G, first);
-    let most = 0;
+describe.runIf(thorough)('after twenty years of renewals', () => {
+  const first = forTerm(A);
+  const machine = machineOf(G, first);
+  let most = 0;
+  let daysWithoutGrant = 0;
+
+  beforeAll(() => {
     for (let day = 0; day < 20 * 365; day += 1) {
       const wallMs = day * DAY_MS;
       machine.step({ kind: 'tick' }, { nowMs: 0, wallMs });
       for (const grant of machine.renewalsDue([A], wallMs)) {
         machine.step({ kind: 'add', entry: signed(grant) }, { nowMs: 0, wallMs });
       }
-      expect(machine.trust.members.has(A)).toBe(true);
+      if (!machine.trust.members.has(A)) daysWithoutGrant += 1;
       most = Math.max(most, machine.statementCount);
     }
+  });
+
+  it('a member whose grant is renewed for twenty years is a member on every day', () => {
+    expect(daysWithoutGrant).toBe(0);
+  });
+
+  it('twenty years of renewals leave a few statements', () => {
     expect(most).toBeLessThan(6);
+  });
+
+  it('a late copy of a grant of twenty years ago is not even verified', () => {
     const clock = { nowMs: 0, wallMs: 20 * 365 * DAY_MS };
     machine.step({ kind: 'link_up', peer: B }, clock);
     const message = { t: 'trust.statements' as const, mesh, statements: [first.statement] };
     expect(machine.step({ kind: 'message', peer: B, message }, clock)).toEqual([]);
-  },
-);
+  });
+});

@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import type { MeshId, NodeId } from '../../../../../src/util/ids.ts';
 import { pick, seededRandom } from '../../../../../src/util/random.ts';
 import type { VerifiedStatement } from '../../../../../src/mesh/rules/trust/authority.ts';
@@ -68,10 +68,15 @@ function settle(machine: TrustMachine, input: TrustInput, clock = CLOCK): TrustE
 }
 
 describe('a link', () => {
-  it('a link starts with a digest, and what the other side lacks follows', () => {
+  it('a link starts with a digest', () => {
     const machine = machineOf(G, toA, toB);
     const [first] = ofKind(machine.step({ kind: 'link_up', peer: A }, CLOCK), 'send');
     expect(first).toMatchObject({ peer: A, message: { t: 'trust.digest', mesh, exchange: false } });
+  });
+
+  it('a digest is answered with the statements that it lacks', () => {
+    const machine = machineOf(G, toA, toB);
+    machine.step({ kind: 'link_up', peer: A }, CLOCK);
     const sent = ofKind(
       machine.step({ kind: 'message', peer: A, message: digest(genesis, toA) }, CLOCK),
       'send',
@@ -165,13 +170,20 @@ describe('a statement', () => {
     expect(machine.trust.members.has(C)).toBe(true);
   });
 
-  it('a statement by a stranger or by a member without admin is not stored', () => {
+  it('a statement by a stranger is not stored', () => {
     const machine = machineOf(G, toA, toB);
     machine.step({ kind: 'link_up', peer: B }, CLOCK);
     const before = machine.statementCount;
     expect(
       settle(machine, { kind: 'message', peer: B, message: page(makeGrant(mesh, Z, C)) }),
     ).toEqual([]);
+    expect(machine.statementCount).toBe(before);
+  });
+
+  it('a statement by a member without admin is reported instead of stored', () => {
+    const machine = machineOf(G, toA, toB);
+    machine.step({ kind: 'link_up', peer: B }, CLOCK);
+    const before = machine.statementCount;
     const byMember = settle(machine, {
       kind: 'message',
       peer: B,
@@ -268,28 +280,44 @@ describe('bounds', () => {
     expect(checking).toBe(VERIFYING_PER_PEER_MAX);
   });
 
-  it('an admin cannot fill the store, and revocations still get in', () => {
+  function floodedByAdmin() {
     const machine = machineOf(G, toA);
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
     const flood = Array.from({ length: GRANTS_PER_ISSUER_MAX + 50 }, (_, n) =>
       makeGrant(mesh, A, B, { at: n }),
     );
     const effects = machine.step({ kind: 'verified', peer: A, genuine: flood, forged: 0 }, CLOCK);
+    return { machine, effects };
+  }
+
+  it('an admin cannot fill the store', () => {
+    const { machine, effects } = floodedByAdmin();
     expect(ofKind(effects, 'misbehaved')).toMatchObject([
       { what: 'sent 50 statements more than are kept' },
     ]);
     expect(machine.statementCount).toBe(GRANTS_PER_ISSUER_MAX + 2);
+  });
+
+  it('a revocation still gets in after a flood of grants', () => {
+    const { machine } = floodedByAdmin();
     machine.step({ kind: 'add', entry: makeRevoke(mesh, G, A) }, CLOCK);
     expect([...machine.trust.members.keys()]).toEqual([G]);
   });
+});
 
-  it('pages hold what the wire takes, and one page holds what a newcomer needs', () => {
+describe('more statements than fit into a page', () => {
+  let machine: TrustMachine;
+
+  beforeAll(() => {
     const crowd = Array.from({ length: 700 }, (_, n) =>
       makeGrant(mesh, G, B, { at: n, name: 'n'.repeat(63) }),
     );
     const toC = makeGrant(mesh, A, C);
     const kept = Array.from({ length: KEPT_MAX }, (_, n) => makeGrant(mesh, G, Z, { at: n }).hash);
-    const machine = machineOf(G, ...crowd, makeRevoke(mesh, G, B, kept), toA, toC);
+    machine = machineOf(G, ...crowd, makeRevoke(mesh, G, B, kept), toA, toC);
+  });
+
+  it('many statements are all sent, in pages that the wire takes', () => {
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
     const sent = ofKind(
       machine.step({ kind: 'message', peer: A, message: digest() }, CLOCK),
@@ -303,7 +331,9 @@ describe('bounds', () => {
       message.t === 'trust.statements' ? message.statements : [],
     ).length;
     expect(count).toBe(machine.statementCount);
+  });
 
+  it('of many statements, one page holds what a newcomer needs', () => {
     const first = machine.statementsFor([G, C]);
     expect(JSON.stringify(first).length).toBeLessThanOrEqual(PAGE_BYTES_MAX);
     const joined = new TrustMachine(
@@ -312,7 +342,7 @@ describe('bounds', () => {
       first.map((statement: Statement) => verified(statement)),
       0,
     );
-    expect([G, A, C].map((node) => joined.trust.members.has(node))).toEqual([true, true, true]);
+    expect([...joined.trust.members.keys()]).toEqual(expect.arrayContaining([G, A, C]));
   });
 });
 

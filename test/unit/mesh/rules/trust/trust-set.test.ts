@@ -62,7 +62,7 @@ describe('grants', () => {
     expect(evaluateTrust([genesis, grant(G, A)], other.mesh, 0).members.size).toBe(0);
   });
 
-  it('grants add up; the newest name counts', () => {
+  it('a member has the roles of all its grants, under its newest name', () => {
     const trust = evaluated([
       genesis,
       grant(G, A, { roles: ['submit'], name: 'old', at: 1 }),
@@ -77,16 +77,23 @@ describe('grants', () => {
     expect(trust.members.get(G)).toMatchObject({ roles: ['submit', 'run', 'admin'], name: null });
   });
 
-  it("grants end on the receiver's clock, a day late, and with them what hangs on them", () => {
-    const ends = 1_000_000_000;
-    const statements = [genesis, grant(G, A, { ...ADMIN, expires: ends }), grant(A, B)];
-    const at = (wallMs: number): NodeId[] => [...evaluated(statements, wallMs).members.keys()];
+  const ends = 1_000_000_000;
+  const ending = [genesis, grant(G, A, { ...ADMIN, expires: ends }), grant(A, B)];
+
+  it("a grant ends a day late by the receiver's clock, with all that hangs on it", () => {
+    const at = (wallMs: number): NodeId[] => [...evaluated(ending, wallMs).members.keys()];
     expect(at(ends + EXPIRY_TOLERANCE_MS - 1)).toEqual([G, A, B]);
     expect(at(ends + EXPIRY_TOLERANCE_MS)).toEqual([G]);
-    expect(evaluated(statements, ends).nextExpiryWallMs).toBe(ends + EXPIRY_TOLERANCE_MS);
-    expect(evaluated(statements, ends * 9).nextExpiryWallMs).toBeNull();
-    expect(evaluated(statements, 0).members.get(A)?.expiresWallMs).toBe(ends);
-    const extended = evaluated([...statements, grant(G, A, { roles: ['run'] })], ends * 9);
+  });
+
+  it('the trust set says when a grant ends', () => {
+    expect(evaluated(ending, ends).nextExpiryWallMs).toBe(ends + EXPIRY_TOLERANCE_MS);
+    expect(evaluated(ending, ends * 9).nextExpiryWallMs).toBeNull();
+    expect(evaluated(ending, 0).members.get(A)?.expiresWallMs).toBe(ends);
+  });
+
+  it('a grant without an end outlasts one that has ended', () => {
+    const extended = evaluated([...ending, grant(G, A, { roles: ['run'] })], ends * 9);
     expect(extended.members.get(A)).toMatchObject({ roles: ['run'], expiresWallMs: null });
   });
 });
@@ -264,11 +271,20 @@ describe('for any set of statements', () => {
     );
   });
 
-  it('nobody is both member and revoked, and a revocation by a ruling authority is never undone by a grant', () => {
+  it('nobody is both member and revoked', () => {
+    fc.assert(
+      fc.property(statements, (list) => {
+        const trust = evaluated(list);
+        for (const id of trust.members.keys()) expect(trust.revoked.has(id)).toBe(false);
+      }),
+      { numRuns: fewer(500) },
+    );
+  });
+
+  it('a revocation by a ruling authority is never undone by a grant', () => {
     fc.assert(
       fc.property(statements, node, node, (list, by, about) => {
         const trust = evaluated(list);
-        for (const id of trust.members.keys()) expect(trust.revoked.has(id)).toBe(false);
         const after = evaluated([...list, grant(by, about, { at: 77 })]);
         for (const id of trust.revoked)
           expect(after.members.has(id) && !after.revoked.has(id)).toBe(false);
