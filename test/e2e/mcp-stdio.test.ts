@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
 import { CLI, prepareHome, processesAt, run, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
 import { knownTools } from '../fixtures/side-steps.ts';
 
@@ -38,12 +39,6 @@ afterEach(async () => {
 
 type Answer = Awaited<ReturnType<RawMcp['answer']>>;
 const METHOD_NOT_FOUND = -32_601;
-
-/** Makes a costly run in the first test that asks for it, with that test's folders. */
-function shared<T>(makeRun: () => Promise<T>): () => Promise<T> {
-  let made: Promise<T> | undefined;
-  return () => (made ??= makeRun());
-}
 
 describe('stdio', () => {
   describe('a client of revision 2026-07-28', () => {
@@ -179,7 +174,7 @@ describe('a server that finds no daemon', () => {
     expect((await run(home, ['status'])).code).toBe(0);
   });
 
-  const withWrongSettings = shared(async () => {
+  const withWrongSettings = sharedRun(async () => {
     writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\nslotz = 4\n');
     await prepareHome(home);
     const session = await McpSession.start(home, project, knownTools());
@@ -212,7 +207,7 @@ describe('a server that finds no daemon', () => {
 });
 
 describe('a server that was started without the MESHWORK_HOME of its user', () => {
-  const besideRunningNode = shared(async () => {
+  const besideRunningNode = sharedRun(async () => {
     const userHome = join(root, 'user');
     mkdirSync(userHome);
     await prepareHome(home);
@@ -258,7 +253,7 @@ describe('a server that was started without the MESHWORK_HOME of its user', () =
 });
 
 describe('the project, and the settings', () => {
-  const withProjectAndRoot = shared(async () => {
+  const withProjectAndRoot = sharedRun(async () => {
     const other = join(root, 'other');
     const rooted = join(root, 'rooted');
     for (const folder of [other, rooted]) mkdirSync(folder);
