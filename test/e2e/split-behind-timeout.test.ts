@@ -3,11 +3,11 @@
  * have their own file.
  */
 import { expect, it } from 'vitest';
-import { nodesOf, SPLIT_MS_MAX, SplitMesh } from '../fixtures/split-mesh.ts';
+import { BOTH, LONG, nodesOf, SplitMesh } from '../fixtures/split-mesh.ts';
 
 const mesh = new SplitMesh();
 
-it('a suite is split behind timeout, make and a pipe', { timeout: SPLIT_MS_MAX }, async () => {
+it('a suite is split behind timeout, make and a pipe', LONG, async () => {
   const test = "require('node:test')('passes', () => {});";
   const project = mesh.project({
     'a.test.js': test,
@@ -15,5 +15,6 @@ it('a suite is split behind timeout, make and a pipe', { timeout: SPLIT_MS_MAX }
     Makefile: 'check:\n\tnode --test\n',
   });
   const { split } = await project.compare('timeout 200 make check | cat');
-  expect([split.code, split.tests.passed, nodesOf(split)]).toEqual([0, 2, ['here', 'there']]);
+  expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
+  expect(nodesOf(split)).toEqual(BOTH);
 });

@@ -4,10 +4,12 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { bareHome } from '../fixtures/bare-machine.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import {
+  BOTH,
   type Files,
+  LONG,
   nodesOf,
-  SPLIT_MS_MAX,
   SplitMesh,
   type SplitProject,
 } from '../fixtures/split-mesh.ts';
@@ -67,79 +69,103 @@ const SUBTESTS = `func TestCart(t *testing.T) {
   t.Run("adds (tax) twice", func(t *testing.T) { t.Log("fine") })
 }`;
 
-describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_MS_MAX }, () => {
-  it('a split run of go test fails as the plain run does behind make, with its output, the message and a line that runs the subtest', async () => {
+describe.skipIf(GO_FOLDER === null)('a split run of go test', LONG, () => {
+  const runBehindMake = sharedRun(() => {
     const project = projectWith('', {
       'b/cart_test.go': `${HEADER}${SUBTESTS}`,
       'untested/p.go': 'package p\n',
       Makefile: `test:\n\t@${GO_TEST} ./...\n`,
     });
-    const { split, plainOutput } = await project.compare('make test 2>/dev/null', {
-      env: { FAIL: '1' },
-    });
-    expect(nodesOf(split)).toEqual(['here', 'there']);
-    expect(project.ran.map((line) => line.split(' ')[0])).toEqual(['a', 'b']);
+    return project.compare('make test 2>/dev/null', { env: { FAIL: '1' } });
+  });
+
+  it('a split run of go test behind make runs each package once, on one of both nodes', async () => {
+    const { project, split } = await runBehindMake();
+    expect(nodesOf(split)).toEqual(BOTH);
+    expect(project.namesThatRan).toEqual(['a', 'b']);
+  });
+
+  it('a split run of go test fails as the plain run does, with the same output', async () => {
+    const { split, plainOutput } = await runBehindMake();
     expect(split.tests).toMatchObject({ passed: 3, failed: 2, skipped: 0 });
     expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
+  });
+
+  it('a split run of go test names a failed subtest with only its message', async () => {
+    const { split } = await runBehindMake();
     const [failure] = split.tests.failures;
     expect(failure).toMatchObject({
       name: 'TestCart/adds_(tax)',
       message: expect.stringContaining('got 119'),
     });
     expect(failure?.message).not.toContain('=== RUN');
-    const alone = await project.plain(`${failure?.rerun} -v`, { FAIL: '1' });
-    expect(alone.code).toBe(1);
-    expect(alone.stdout.toString().match(/(?<==== RUN +)\S+/g)).toEqual([
-      'TestCart',
-      'TestCart/adds_(tax)',
-    ]);
   });
 
-  it('a split run of go test passes with -v although output lacks a newline, and heeds -run and -count', async () => {
-    const { split, plainOutput } = await projectWith(SUBTESTS).compare(
-      `${GO_TEST} -v -count 2 ./... -run Cart`,
-    );
-    expect([split.code, nodesOf(split)]).toEqual([0, ['here', 'there']]);
-    expect(split.tests).toMatchObject({ passed: 12, failed: 0 });
+  it('a split run of go test gives a line that runs a failed subtest alone', async () => {
+    const { project, split } = await runBehindMake();
+    const [failure] = split.tests.failures;
+    const alone = await project.plain(`${failure?.rerun} -v`, { FAIL: '1' });
+    const started = alone.stdout.toString().match(/(?<==== RUN +)\S+/g);
+    expect(alone.code).toBe(1);
+    expect(started).toEqual(['TestCart', 'TestCart/adds_(tax)']);
+  });
+
+  const verboseRun = sharedRun(() =>
+    projectWith(SUBTESTS).compare(`${GO_TEST} -v -count 2 ./... -run Cart`),
+  );
+
+  it('a split run of go test heeds -run and -count', async () => {
+    const { split } = await verboseRun();
+    expect(split).toMatchObject({ code: 0, tests: { passed: 12, failed: 0 } });
+    expect(nodesOf(split)).toEqual(BOTH);
+  });
+
+  it('a split run of go test prints what the plain run does with -v, although output lacks a newline', async () => {
+    const { split, plainOutput } = await verboseRun();
     expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
   });
 
   it('a split run of go test keeps the packages together if the settings of go have -p=1', async () => {
     const project = projectWith('', { goenv: 'GOFLAGS=-p=1\n' });
     const split = await project.split(`GOENV=$PWD/goenv ${GO_TEST} ./...`);
-    expect([split.code, split.parts?.length, split.tests.passed]).toEqual([0, 1, 2]);
+    expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
+    expect(split.parts).toHaveLength(1);
     expect(split.notices).toContainEqual(expect.stringContaining("its packages can't run apart"));
   });
 
   it.each([
-    [
-      'a test skips itself',
-      'func TestShop(t *testing.T) { if key == "" { t.Skip() }; t.Error("refused") }',
-    ],
-    [
-      'TestMain runs nothing',
-      'func TestMain(m *testing.M) { if key != "" { m.Run(); os.Exit(1) } }',
-    ],
-  ])('a split run of go test fails if %s on a node that is not sent a secret', async (_, test) => {
-    const library = 'package p\nimport "os"\nvar key = os.Getenv("SHOP_API_KEY")\n';
-    const project = projectWith(test, inBoth('p.go', library));
-    const split = await project.split(`${GO_TEST} ./...`, { env: { SHOP_API_KEY: 'k' } });
-    expect(split.code).toBe(1);
-    expect(split.tests).toMatchObject({ passed: 2, failed: 2, skipped: 0 });
-    expect(split.notices).toContainEqual(
-      expect.stringContaining('ran here again, since there skipped tests'),
-    );
-  });
+    {
+      what: 'a test skips itself',
+      test: 'func TestShop(t *testing.T) { if key == "" { t.Skip() }; t.Error("refused") }',
+    },
+    {
+      what: 'TestMain runs nothing',
+      test: 'func TestMain(m *testing.M) { if key != "" { m.Run(); os.Exit(1) } }',
+    },
+  ])(
+    'a split run of go test fails if $what on a node that is not sent a secret',
+    async ({ test }) => {
+      const library = 'package p\nimport "os"\nvar key = os.Getenv("SHOP_API_KEY")\n';
+      const project = projectWith(test, inBoth('p.go', library));
+      const split = await project.split(`${GO_TEST} ./...`, { env: { SHOP_API_KEY: 'k' } });
+      expect(split.code).toBe(1);
+      expect(split.tests).toMatchObject({ passed: 2, failed: 2, skipped: 0 });
+      expect(split.notices).toContainEqual(
+        expect.stringContaining('ran here again, since there skipped tests'),
+      );
+    },
+  );
 
   it('a split run of go test runs packages here whose tests name a secret, since they may return early elsewhere', async () => {
     const project = projectWith(
       'func TestShop(t *testing.T) { if os.Getenv("SHOP_API_KEY") != "" { t.Fail() } }',
     );
     const split = await project.split(`${GO_TEST} ./...`, { env: { SHOP_API_KEY: 'k' } });
-    expect([split.code, split.tests.failed, project.ran]).toEqual([1, 2, ['a here', 'b here']]);
+    expect(split).toMatchObject({ code: 1, tests: { failed: 2 } });
+    expect(project.ran).toEqual(['a here', 'b here']);
   });
 
-  it('a split run of go test runs a test here that another node does not compile, and merges only the events and coverage that count', async () => {
+  const runWithNativeTests = sharedRun(async () => {
     const project = projectWith('', {
       ...inBoth('p.go', 'package p\nfunc F() int { return 1 }\n'),
       ...inBoth(
@@ -153,17 +179,29 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
     const split = await project.split(command, {
       env: { PATH: `${project.root}/bin:${mesh.path}` },
     });
+    return { project, split };
+  });
+
+  it('a split run of go test runs a test here that another node does not compile', async () => {
+    const { split } = await runWithNativeTests();
     expect(split.tests).toMatchObject({ passed: 2, failed: 2 });
     expect(split.notices).toContainEqual(expect.stringContaining('since there found other tests'));
-    const events = split.stdout.trim().split('\n');
-    const ends = events.map((line) => JSON.parse(line) as { Action: string; Test?: string });
-    expect(
-      ends.filter(({ Test, Action }) => Test === 'TestWorks' && Action === 'pass'),
-    ).toHaveLength(2);
+  });
+
+  it('a split run of go test prints only the events that count of a package that has run twice', async () => {
+    const { split } = await runWithNativeTests();
+    const lines = split.stdout.trim().split('\n');
+    const events = lines.map((line) => JSON.parse(line) as { Action: string; Test?: string });
+    const passes = events.filter(({ Test, Action }) => Test === 'TestWorks' && Action === 'pass');
+    expect(passes).toHaveLength(2);
     expect(split.stderr).toBe('');
+  });
+
+  it('a split run of go test merges only the coverage that counts of a package that has run twice', async () => {
+    const { project } = await runWithNativeTests();
     const [mode, ...blocks] = project.text('c.out').trim().split('\n');
-    expect([mode, ...blocks.toSorted()]).toEqual([
-      'mode: set',
+    expect(mode).toBe('mode: set');
+    expect(blocks.toSorted()).toEqual([
       expect.stringMatching(/^example\.invalid\/m\/a\/p\.go:\S+ 1 1$/),
       expect.stringMatching(/^example\.invalid\/m\/b\/p\.go:\S+ 1 1$/),
     ]);
@@ -189,14 +227,21 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
       `${GO_TEST} -failfast ./...`,
     );
     expect(new Set(split.tests.failures.map(({ name }) => name))).toEqual(new Set(['TestFirst']));
-    expect([split.tests.passed, nodesOf(split)]).toEqual([0, ['here', 'there']]);
+    expect(split.tests.passed).toBe(0);
+    expect(nodesOf(split)).toEqual(BOTH);
   });
 
-  it('a split run of go test counts the tests of the one package in the folder of -C, and passes other commands of go on', async () => {
-    const { split, plainOutput } = await projectWith(SUBTESTS).compare(
-      'go help test | grep -c .; go -C a test -vet=off',
-    );
-    expect([split.code, split.tests.passed]).toEqual([0, 4]);
+  const runAfterHelp = sharedRun(() =>
+    projectWith(SUBTESTS).compare('go help test | grep -c .; go -C a test -vet=off'),
+  );
+
+  it('a split run of go test counts the tests of the one package in the folder of -C', async () => {
+    const { split } = await runAfterHelp();
+    expect(split).toMatchObject({ code: 0, tests: { passed: 4 } });
+  });
+
+  it('a split run passes the other commands of go on', async () => {
+    const { split, plainOutput } = await runAfterHelp();
     expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
   });
 });

@@ -3,13 +3,15 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { isLacking, lacks } from '../fixtures/needs.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import {
+  BOTH,
   type Files,
+  LONG,
   nodesOf,
-  SPLIT_MS_MAX,
+  otherNoticesOf,
   SplitMesh,
   type SplitProject,
-  type SplitRan,
 } from '../fixtures/split-mesh.ts';
 
 const scriptIn = (folder: string): string =>
@@ -23,7 +25,6 @@ const lacksJest = isLacking(
 );
 
 const mesh = new SplitMesh();
-const BOTH = ['here', 'there'];
 const FAILING = 'a group fails (if $FAIL) [1+1]';
 
 const testOf = (name: string, more = ''): string =>
@@ -42,6 +43,15 @@ const COVERED = {
   'a.test.js': testOf('a', "require('./lib/both.js').a();"),
   'b.test.js': testOf('b', "require('./lib/both.js').b();"),
 };
+const SECRET = { SHOP_API_KEY: 'sk-test-123456' };
+const PAYING =
+  "(require('./shop.js').key ? test : test.skip)('pays', () => { throw new Error('declined'); });";
+/** Each file has a test that fails with the secret, and skips itself without it. */
+const NEEDS_SECRET = {
+  'shop.js': 'exports.key = process.env.SHOP_API_KEY;',
+  'a.test.js': testOf('a') + PAYING,
+  'b.test.js': testOf('b') + PAYING,
+};
 
 /** @param settings members of the object in jest.config.js */
 function jestProject(files: Files, settings = '', script = NEWEST): SplitProject {
@@ -53,40 +63,44 @@ function jestProject(files: Files, settings = '', script = NEWEST): SplitProject
   });
 }
 
-const namesIn = (ran: readonly string[]): string[] => ran.map((line) => line.split(' ')[0] ?? '');
+describe.skipIf(lacksJest)('a split run of jest', LONG, () => {
+  const failingRun = sharedRun(() =>
+    jestProject(WITH_FAILURE).compare('npm test', { env: { FAIL: '1' } }),
+  );
 
-/**
- * The runner is installed outside of these projects, of which the other node's parts take notice.
- */
-const noticesOf = ({ notices }: SplitRan): string[] =>
-  notices.filter((one) => !one.includes('outside the project'));
-
-describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () => {
-  it('a split run of jest runs each file once, and names a failed test with a line that runs it alone', async () => {
-    const project = jestProject(WITH_FAILURE);
-    const { split, plainOutput } = await project.compare('npm test', { env: { FAIL: '1' } });
+  it('a split run of jest counts its tests as the plain run does', async () => {
+    const { split, plainOutput } = await failingRun();
     expect(plainOutput).toContain('1 failed, 1 todo, 3 passed');
     expect(split).toMatchObject({ code: 1, tests: { passed: 3, failed: 1, skipped: 1 } });
-    expect(noticesOf(split)).toEqual([]);
+    expect(otherNoticesOf(split)).toEqual([]);
+  });
+
+  it('a split run of jest runs each file once, on one of both nodes', async () => {
+    const { project, split } = await failingRun();
+    expect(nodesOf(split)).toEqual(BOTH);
+    expect(project.namesThatRan).toEqual(['a', 'b', 'c']);
+  });
+
+  it('a split run of jest names a failed test with its message', async () => {
+    const { split } = await failingRun();
     expect(split.tests.failures).toMatchObject([
       { name: FAILING, message: expect.stringContaining('boom <&>') },
     ]);
-    expect(nodesOf(split)).toEqual(BOTH);
-    expect(namesIn(project.ran)).toEqual(['a', 'b', 'c']);
+  });
 
-    const alone = await project.plain(split.tests.failures[0]?.rerun ?? '', { FAIL: '1' });
-    expect(alone.stderr.toString()).toMatch(
-      /Tests: +1 failed, (?:2 skipped|1 skipped, 1 todo), 3 total/,
-    );
+  it('a split run of jest gives a line that runs a failed test alone', async () => {
+    const { project, split } = await failingRun();
+    const alone = await project.rerun(split.tests.failures[0], { FAIL: '1' });
+    expect(alone.stderr).toMatch(/Tests: +1 failed, (?:2 skipped|1 skipped, 1 todo), 3 total/);
   });
 
   it.for([
-    ['the newest jest', NEWEST, 'babel'],
-    ['the oldest jest', OLDEST, 'babel'],
-    ['V8', NEWEST, 'v8'],
-  ] as const)(
-    'a split run of jest gives reporters, processor and thresholds the results of all parts, with %s',
-    async ([, script, provider], { skip }) => {
+    { what: 'the newest jest', script: NEWEST, provider: 'babel' },
+    { what: 'the oldest jest', script: OLDEST, provider: 'babel' },
+    { what: 'V8', script: NEWEST, provider: 'v8' },
+  ])(
+    'a split run of jest gives reporters, processor and thresholds the results of all parts, with $what',
+    async ({ script, provider }, { skip }) => {
       skip(provider === 'v8' && lacks('views'));
       const reporter = `module.exports = class {
       cases = 0;
@@ -140,28 +154,22 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     const project = jestProject(files);
     const { split } = await project.compare('NODE_OPTIONS=--experimental-vm-modules ./jest -u');
     expect(split).toMatchObject({ code: 0, tests: { passed: 3, failed: 0 } });
-    expect(noticesOf(split)).toEqual([]);
+    expect(otherNoticesOf(split)).toEqual([]);
     expect(nodesOf(split)).toEqual(BOTH);
     expect(project.text('__snapshots__/b.test.js.snap')).toContain('"b"');
   });
 
-  it('a split run of jest runs a test here that skips itself without a secret, but not one that -t skips', async () => {
-    const paying =
-      "(require('./shop.js').key ? test : test.skip)('pays', () => { throw new Error('declined'); });";
-    const shop = { 'shop.js': 'exports.key = process.env.SHOP_API_KEY;' };
-    const project = jestProject({
-      ...shop,
-      'a.test.js': testOf('a') + paying,
-      'b.test.js': testOf('b') + paying,
-    });
-    const env = { SHOP_API_KEY: 'sk-test-123456' };
-    const { split } = await project.compare('./jest', { env });
+  it('a split run of jest runs a test here that skips itself without a secret', async () => {
+    const { split } = await jestProject(NEEDS_SECRET).compare('./jest', { env: SECRET });
     expect(split).toMatchObject({ code: 1, tests: { passed: 2, failed: 2, skipped: 0 } });
+  });
 
-    project.forgetWhatRan();
-    const filtered = await project.split('./jest -t works', { env });
-    expect(filtered).toMatchObject({ code: 0, tests: { passed: 2, skipped: 2 } });
-    expect(project.ran.map((line) => line.split(' ')[1]).toSorted()).toEqual(BOTH);
+  it('a split run of jest runs no file again for the tests that -t skips', async () => {
+    const project = jestProject(NEEDS_SECRET);
+    const split = await project.split('./jest -t works', { env: SECRET });
+    const nodeOfEachRun = project.ran.map((line) => line.split(' ')[1]);
+    expect(split).toMatchObject({ code: 0, tests: { passed: 2, skipped: 2 } });
+    expect(nodeOfEachRun.toSorted()).toEqual(BOTH);
   });
 
   it('a split run of jest counts no failure for the files that --bail keeps from running', async () => {
@@ -171,7 +179,7 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     ]);
     const split = await jestProject(Object.fromEntries(failing) as Files).split('./jest --bail');
     expect(split).toMatchObject({ code: 1 });
-    expect(noticesOf(split)).toEqual([]);
+    expect(otherNoticesOf(split)).toEqual([]);
     expect(new Set(split.tests.failures.map(({ name }) => name))).toEqual(new Set(['works']));
     expect(split.tests.failed).toBeLessThan(4);
   });
@@ -188,17 +196,17 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     ]);
   });
 
-  it('a split run of jest passes if --onlyChanged or --passWithNoTests finds no test', async () => {
-    const project = jestProject(TWO_FILES);
-    await project.plain(
-      'git add -A && git -c user.name=a -c user.email=a@example.com commit -qm first',
-    );
-    for (const command of ['./jest --onlyChanged', './jest --passWithNoTests nothing'])
-      expect(await project.split(command)).toMatchObject({
-        code: 0,
-        tests: { passed: 0, failed: 0 },
-      });
-  });
+  it.each(['--onlyChanged', '--passWithNoTests nothing'])(
+    'a split run of `jest %s` passes although it finds no test',
+    async (options) => {
+      const project = jestProject(TWO_FILES);
+      await project.plain(
+        'git add -A && git -c user.name=a -c user.email=a@example.com commit -qm first',
+      );
+      const split = await project.split(`./jest ${options}`);
+      expect(split).toMatchObject({ code: 0, tests: { passed: 0, failed: 0 } });
+    },
+  );
 
   it('a split run of jest runs whole, with counts, if a sequencer of the project orders the files', async () => {
     const sequencer = 'module.exports = class { sort(tests) { return tests; } cacheResults() {} };';
@@ -208,7 +216,7 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     );
     const split = await project.split('./jest');
     expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
-    expect(noticesOf(split)).toEqual([expect.stringContaining('testSequencer')]);
+    expect(otherNoticesOf(split)).toEqual([expect.stringContaining('testSequencer')]);
     expect(project.ran).toEqual(['a here', 'b here']);
   });
 
@@ -222,6 +230,6 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     };
     const split = await jestProject(files, "globalSetup: './setup.js'").split('./jest');
     expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
-    expect(noticesOf(split)).toEqual([expect.stringContaining('globalSetup')]);
+    expect(otherNoticesOf(split)).toEqual([expect.stringContaining('globalSetup')]);
   });
 });

@@ -4,10 +4,10 @@ import { readJunit } from '../../src/split/suites/junit.ts';
 import { installInto } from '../fixtures/installed-tool.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { type Files, SPLIT_MS_MAX, SplitMesh } from '../fixtures/split-mesh.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
+import { BOTH, type Files, LONG, SplitMesh } from '../fixtures/split-mesh.ts';
 import { splitOver } from '../fixtures/split-outcome.ts';
 
-const BOTH = ['here', 'there'];
 const newest = toolFolder('mocha');
 const oldest = toolFolder('mocha-10');
 const c8 = toolFolder('c8');
@@ -46,7 +46,8 @@ const FULL_COVERAGE = /lib\.js +\| +100 \| +100 \| +100 \| +100/;
 
 /** What has to hold with each version of mocha. */
 function testEachVersion(mesh: SplitMesh): void {
-  it('a split run of mocha runs each test once with the settings, hooks and globals of the plain run, and counts its failures', async () => {
+  /** In each file, the first test passes only with all settings, hooks and globals. */
+  const failingRun = sharedRun(async () => {
     const bodyOf = (name: string): string => `describe('${name}', () => {
   it('is set up', () => { hook('${name}'); assert.deepEqual([byFile, byRequire, bySibling], [1, 2, 3]); });
   it('adds (tax)', () => assert.equal(119, 120));
@@ -62,23 +63,40 @@ function testEachVersion(mesh: SplitMesh): void {
       'package.json': JSON.stringify({ mocha: { require: './hooks.js' } }),
     });
     const { split } = await project.compare('mocha more/c.js');
-    expect(split).toMatchObject({
-      code: 3,
-      notices: [],
-      tests: { passed: 3, failed: 3, skipped: 3 },
-    });
-    expect(splitOver(split)).toEqual(BOTH);
-    expect(project.ran.map((line) => line.split(' ')[0])).toEqual(NAMES);
     const failure = split.tests.failures.find(({ file }) => file === 'test/b.js');
+    return { project, split, failure };
+  });
+
+  it('a split run of mocha has the settings, hooks and globals of the plain run', async () => {
+    const { split } = await failingRun();
+    expect(split).toMatchObject({ notices: [], tests: { passed: 3, failed: 3, skipped: 3 } });
+  });
+
+  it('a split run of mocha runs each test once, on one of both nodes', async () => {
+    const { project, split } = await failingRun();
+    expect(splitOver(split)).toEqual(BOTH);
+    expect(project.namesThatRan).toEqual(NAMES);
+  });
+
+  it('the exit code of a split run of mocha counts the failures of all parts', async () => {
+    const { split } = await failingRun();
+    expect(split.code).toBe(3);
+  });
+
+  it('a split run of mocha names a failed test with its message', async () => {
+    const { failure } = await failingRun();
     expect(failure).toMatchObject({
       name: 'b adds (tax)',
       message: expect.stringContaining('119'),
     });
-    const alone = await project.plain(failure?.rerun ?? '');
-    expect([alone.code, alone.stdout.toString()]).toEqual([
-      1,
-      expect.stringMatching(/0 passing.*\n +1 failing/),
-    ]);
+  });
+
+  it('a split run of mocha gives a line that runs a failed test alone', async () => {
+    const { project, failure } = await failingRun();
+    expect(await project.rerun(failure)).toMatchObject({
+      code: 1,
+      stdout: expect.stringMatching(/0 passing.*\n +1 failing/),
+    });
   });
 
   it('a split run of mocha lets `.only` and --grep silence the tests of other parts', async () => {
@@ -89,29 +107,41 @@ function testEachVersion(mesh: SplitMesh): void {
     const { split } = await mesh
       .project({ ...FAILING, ...only })
       .compare('mocha --grep no --invert');
-    expect([split.tests.passed, split.tests.failed, splitOver(split)]).toEqual([2, 0, BOTH]);
+    expect(split.tests).toMatchObject({ passed: 2, failed: 0 });
+    expect(splitOver(split)).toEqual(BOTH);
   });
 
-  it('a split run of mocha is split under --parallel, with one report of xunit', async () => {
+  const parallelRun = sharedRun(() => {
     const project = mesh.project({
       ...PASSING,
       'test/d.js': testFile("it('d', () => assert.fail());"),
     });
     const command = 'mocha --parallel --jobs 2 -R xunit -O output=out/all.xml';
-    const { split } = await project.compare(command, { differing: /all\.xml/ });
-    expect([split.tests.passed, split.tests.failed, splitOver(split)]).toEqual([3, 1, BOTH]);
+    return project.compare(command, { differing: /all\.xml/ });
+  });
+
+  it('a suite of mocha is split under --parallel', async () => {
+    const { split } = await parallelRun();
+    expect(split.tests).toMatchObject({ passed: 3, failed: 1 });
+    expect(splitOver(split)).toEqual(BOTH);
+  });
+
+  it('a split run of mocha leaves one report of xunit', async () => {
+    const { project } = await parallelRun();
     expect(readJunit(project.text('out/all.xml'))).toHaveLength(4);
   });
 }
 
-describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, () => {
+describe.skipIf(newest === null)('a suite of mocha', LONG, () => {
   const mesh = meshWith(newest, c8, nyc);
   testEachVersion(mesh);
 
   it('a split run of mocha keeps the command that follows it', async () => {
     const project = mesh.project(PASSING);
     const { split } = await project.compare('mocha && echo done >linted && exit 4');
-    expect([split.code, splitOver(split), project.text('linted')]).toEqual([4, BOTH, 'done\n']);
+    expect(split.code).toBe(4);
+    expect(splitOver(split)).toEqual(BOTH);
+    expect(project.text('linted')).toBe('done\n');
   });
 
   it('a split run of mocha does not count the tests that --bail kept from running as failures', async () => {
@@ -120,66 +150,79 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
     expect(split.tests.failures.map(({ name }) => name).join()).toMatch(/^[abc]1(?:,[abc]1)?$/);
   });
 
-  it('a split run of mocha names a hook that fails, and says how to run it', async () => {
+  const runWithFailingHook = sharedRun(() => {
     const body =
       "describe('shop', () => { before(() => assert.fail('closed')); it('sells', () => {}); });";
     const project = mesh.project({ ...PASSING, 'test/d.js': testFile(body) });
-    const { split } = await project.compare('mocha');
+    return project.compare('mocha');
+  });
+
+  it('a split run of mocha names a hook that fails', async () => {
+    const { split } = await runWithFailingHook();
     expect(split.tests).toMatchObject({
       passed: 3,
       failures: [{ message: expect.stringContaining('closed') }],
     });
-    expect((await project.plain(split.tests.failures[0]?.rerun ?? '')).code).toBe(1);
   });
 
-  it.each([
-    [
-      'a root hook fails',
-      { 'test/z.js': testFile('before(() => assert.fail());') },
-      'belongs to all files',
-    ],
-    [
-      "a file can't be loaded",
-      { 'test/z.js': "require('missing');" },
-      'before it had listed its tests',
-    ],
-    [
-      'its reporter is not one of its own',
-      {
+  it('a split run of mocha gives a line that runs a failed hook', async () => {
+    const { project, split } = await runWithFailingHook();
+    expect(await project.rerun(split.tests.failures[0])).toMatchObject({ code: 1 });
+  });
+
+  it.each<{ what: string; files: Files; why: string }>([
+    {
+      what: 'a root hook fails',
+      files: { 'test/z.js': testFile('before(() => assert.fail());') },
+      why: 'belongs to all files',
+    },
+    {
+      what: 'a file cannot be loaded',
+      files: { 'test/z.js': "require('missing');" },
+      why: 'before it had listed its tests',
+    },
+    {
+      what: 'its reporter is not one of its own',
+      files: {
         '.mocharc.json': '{ "reporter": "./strict.js" }',
         'strict.js': 'module.exports = class { done(failures, end) { end(9); } };',
       },
-      'the reporter ./strict.js',
-    ],
-  ])('a split run of mocha runs whole if %s', async (_, files, why) => {
+      why: 'the reporter ./strict.js',
+    },
+  ])('a split run of mocha runs whole if $what', async ({ files, why }) => {
     const { split } = await mesh.project({ ...PASSING, ...files }).compare('mocha');
     expect(split.code).not.toBe(0);
     expect(split.notices).toEqual([expect.stringContaining(why)]);
   });
 
   it.each([
-    ['skips itself', "it('pays', function () { if (!key) this.skip(); assert.fail(); });"],
-    ['is not defined', "it('t', () => {}); if (key) it('pays', () => assert.fail());"],
+    {
+      what: 'skips itself',
+      body: "it('pays', function () { if (!key) this.skip(); assert.fail(); });",
+    },
+    {
+      what: 'is not defined',
+      body: "it('t', () => {}); if (key) it('pays', () => assert.fail());",
+    },
   ])(
-    'a split run of mocha fails if a test fails here that %s without a secret',
-    async (_, body) => {
+    'a split run of mocha fails if a test fails here that $what without a secret',
+    async ({ body }) => {
       const files = filesOf(['a', 'b'], () => `const key = require('../key.js');\n${body}`);
       const project = mesh.project({
         ...files,
         'key.js': 'module.exports = process.env.SHOP_API_KEY;',
       });
       const { split } = await project.compare('mocha', { env: { SHOP_API_KEY: 'sk-1' } });
-      expect(split.tests.failures).toMatchObject(
-        [1, 2].map(() => ({ name: 'pays', node: 'here' })),
-      );
+      const failedHere = { name: 'pays', node: 'here' };
+      expect(split.tests.failures).toMatchObject([failedHere, failedHere]);
       expect(split.notices.join()).toContain('ran here again');
     },
   );
 
   it.runIf(c8 !== null && nyc !== null && !lacks('views')).each([
-    ['c8', 'c8', null],
-    ["the project's nyc", 'npx nyc', nyc],
-  ])('a split run of mocha has its whole coverage under %s', async (_, tool, dependency) => {
+    { tool: 'c8', dependency: null },
+    { tool: 'npx nyc', dependency: nyc },
+  ])('a split run of mocha has its whole coverage under $tool', async ({ tool, dependency }) => {
     const project = mesh.project(COVERING);
     if (dependency !== null) installInto(project.root, dependency);
     const split = await project.split(`${tool} ${ALL_COVERED}`);
@@ -205,6 +248,6 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
   );
 });
 
-describe.runIf(oldest !== null)('a suite of mocha 10', { timeout: SPLIT_MS_MAX }, () => {
+describe.runIf(oldest !== null)('a suite of mocha 10', LONG, () => {
   testEachVersion(meshWith(oldest));
 });

@@ -3,18 +3,18 @@
  * newest.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/split/suites/junit.ts';
 import { bareHome } from '../fixtures/bare-machine.ts';
 import { installInto } from '../fixtures/installed-tool.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { type Files, SPLIT_MS_MAX, SplitMesh, type SplitRan } from '../fixtures/split-mesh.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
+import { BOTH, type Files, LONG, SplitMesh, type SplitRan } from '../fixtures/split-mesh.ts';
 import { splitOver } from '../fixtures/split-outcome.ts';
 
-const BOTH = ['here', 'there'];
 const tsx = toolFolder('tsx');
 const newest = toolFolder('node-24');
 
@@ -29,6 +29,13 @@ const filesOf = (names: readonly string[], bodyOf: (name: string) => string): Fi
   Object.fromEntries(names.map((name) => [`test/${name}.test.js`, testFile(bodyOf(name))]));
 
 const PASSING = filesOf(['a', 'b', 'c'], (name) => `test('${name}', () => { hook('${name}'); });`);
+/** The fourth file never ends by itself, and has a test that fails. */
+const WITH_LINGERING = {
+  ...PASSING,
+  'test/d.test.js': testFile(
+    "test('a lingers', () => { setInterval(() => {}, 1000); }); test('no', () => assert.fail());",
+  ),
+};
 /** Each file covers one function, so that only all of them together cover everything. */
 const COVERING = {
   'lib.js': 'exports.a = () => {\n  return 1;\n};\nexports.b = () => {\n  return 2;\n};\n',
@@ -39,7 +46,7 @@ const WITH_ENUM =
   "import { test } from 'node:test';\nenum Kind { One }\ntest('t', () => void Kind.One);";
 const IN_TYPESCRIPT = { 'a.test.ts': WITH_ENUM, 'b.test.ts': WITH_ENUM };
 
-/** The lines in which the runner counts its tests. */
+/** The lines in which the test runner counts its tests. */
 const countLinesOf = (output: string): string[] =>
   output.match(/^(?:#|ℹ) (?:tests|suites|pass|fail|cancelled|skipped|todo) \d+$/gm) ?? [];
 const failedNames = ({ tests }: SplitRan): string[] =>
@@ -54,7 +61,7 @@ const versionIn = (folder: string | null): string =>
 
 /** What has to hold on each version of Node.js. */
 function testEachVersion(mesh: SplitMesh): void {
-  it('a split run of `node --test` runs each file once, prints one report, and says how to run a failed subtest', async () => {
+  const failingRun = sharedRun(async () => {
     const nested = `describe('cart', () => {
   test('sums', async (t) => { await t.test('adds (tax)', () => { hook('subtest'); assert.equal(119, 120); }); });
   test('other', () => { hook('other'); });
@@ -66,35 +73,46 @@ function testEachVersion(mesh: SplitMesh): void {
       'test/plain.test.js': 'console.log("no test");',
     });
     const { split, plainOutput } = await project.compare('node --test');
+    const failure = split.tests.failures.find(({ name }) => name === 'adds (tax)');
+    return { project, split, plainOutput, failure };
+  });
+
+  it('a split run of `node --test` runs each file once, on one of both nodes', async () => {
+    const { project, split } = await failingRun();
     expect(splitOver(split)).toEqual(BOTH);
+    expect(project.namesThatRan).toEqual(['a', 'b', 'c', 'other', 'subtest']);
+  });
+
+  it('a split run of `node --test` prints one report, with the counts of the plain run', async () => {
+    const { split, plainOutput } = await failingRun();
     expect(split.tests).toMatchObject({ passed: 5, failed: 2, skipped: 1 });
     expect(countLinesOf(split.stdout)).toEqual(countLinesOf(plainOutput));
-    expect(project.ran.map((line) => line.split(' ')[0])).toEqual([
-      'a',
-      'b',
-      'c',
-      'other',
-      'subtest',
-    ]);
-    const failure = split.tests.failures.find(({ name }) => name === 'adds (tax)');
+  });
+
+  it('a split run of `node --test` names a failed subtest with its file and message', async () => {
+    const { failure } = await failingRun();
     expect(failure).toMatchObject({
       file: 'test/[id] *.test.js',
       message: expect.stringContaining('119'),
     });
-    const alone = await project.plain(failure?.rerun ?? '');
-    expect(alone.code).toBe(1);
-    expect(countLinesOf(alone.stdout.toString()).join()).toMatch(/pass 0,. fail 2/);
   });
 
-  it('a split run of `node --test` passes under --test-force-exit and a filter, and writes the report that is asked for', async () => {
-    const lingering =
-      "test('a lingers', () => { setInterval(() => {}, 1000); }); test('no', () => assert.fail());";
-    const project = mesh.project({ ...PASSING, 'test/d.test.js': testFile(lingering) });
-    const forced = await project.compare(
-      "node --test --test-force-exit --test-name-pattern '^[abc]'",
-    );
-    expect(forced.split).toMatchObject({ code: 0, notices: [], tests: { passed: 4, failed: 0 } });
-    expect(splitOver(forced.split)).toEqual(BOTH);
+  it('a split run of `node --test` gives a line that runs a failed subtest alone', async () => {
+    const { project, failure } = await failingRun();
+    const alone = await project.rerun(failure);
+    expect(alone.code).toBe(1);
+    expect(countLinesOf(alone.stdout).join()).toMatch(/pass 0,. fail 2/);
+  });
+
+  it('a split run of `node --test` passes under --test-force-exit and a filter', async () => {
+    const command = "node --test --test-force-exit --test-name-pattern '^[abc]'";
+    const { split } = await mesh.project(WITH_LINGERING).compare(command);
+    expect(split).toMatchObject({ code: 0, notices: [], tests: { passed: 4, failed: 0 } });
+    expect(splitOver(split)).toEqual(BOTH);
+  });
+
+  it('a split run of `node --test` writes the report that is asked for, of the files that are named', async () => {
+    const project = mesh.project(WITH_LINGERING);
     const command =
       'node --test --test-reporter=junit --test-reporter-destination=all.xml test/[abc].test.js';
     const { split } = await project.compare(command, { differing: /all\.xml/ });
@@ -102,7 +120,7 @@ function testEachVersion(mesh: SplitMesh): void {
     expect(readJunit(project.text('all.xml')).map(({ name }) => name)).toEqual(['a', 'b', 'c']);
   });
 
-  it("a split run of `node --test` names hooks that fail, and a file that can't be loaded", async () => {
+  it('a split run of `node --test` names the failures outside of tests, in hooks and in loading a file', async () => {
     const project = mesh.project({
       'a.test.js': testFile(
         "describe('outer', () => describe('inner', () => { after(() => assert.fail('late')); test('t', () => {}); }));",
@@ -124,7 +142,7 @@ function testEachVersion(mesh: SplitMesh): void {
     });
   });
 
-  it('a split run of `node --test` lets a reporter from .npmrc see all tests, and set the exit code', async () => {
+  it('a split run of `node --test` lets a reporter from .npmrc set the exit code by all tests', async () => {
     const reporter = `module.exports = async function* (events) {
   let passed = 0;
   for await (const { type } of events) if (type === 'test:pass') passed += 1;
@@ -138,7 +156,9 @@ function testEachVersion(mesh: SplitMesh): void {
       '.npmrc': 'node-options=--test-reporter=./strict.cjs',
     });
     const { split } = await project.compare('npm test');
-    expect([split.code, splitOver(split), failedNames(split)]).toEqual([7, BOTH, ['a reporter']]);
+    expect(split.code).toBe(7);
+    expect(splitOver(split)).toEqual(BOTH);
+    expect(failedNames(split)).toEqual(['a reporter']);
   });
 
   it.skipIf(lacks('views'))(
@@ -154,7 +174,7 @@ function testEachVersion(mesh: SplitMesh): void {
     },
   );
 
-  it('a split run of `node --test` breaks no process of Node.js that is no runner', async () => {
+  it('a split run of `node --test` breaks no process of Node.js that is no test runner', async () => {
     const project = mesh.project({
       'tool.js': 'console.log(process.argv.length);',
       'worker.js': "new (require('node:worker_threads').Worker)('./tool.js');",
@@ -168,38 +188,38 @@ function testEachVersion(mesh: SplitMesh): void {
       'node $flag --allow-fs-read="$PWD/tool.js" "$PWD/tool.js"',
     ];
     const { split, plainOutput } = await project.compare(lines.join(' && '));
-    expect([split.code, split.tests]).toEqual([0, undefined]);
+    expect(split.code).toBe(0);
+    expect(split.tests).toBeUndefined();
     expect(plainOutput).toContain(split.stdout);
   });
 }
 
-describe('a suite of `node --test`', { timeout: SPLIT_MS_MAX }, () => {
+describe('a suite of `node --test`', LONG, () => {
   const mesh = new SplitMesh({ path: tsx === null ? [] : [tsx] });
   testEachVersion(mesh);
 
   it.each([
-    ['a test', "test('pays', (t) => (key ? assert.fail('declined') : t.skip()));"],
-    [
-      'a suite',
-      "test('t', () => {}); describe('s', { skip: !key }, () => test('pays', () => assert.fail()));",
-    ],
+    { what: 'a test', body: "test('pays', (t) => (key ? assert.fail('declined') : t.skip()));" },
+    {
+      what: 'a suite',
+      body: "test('t', () => {}); describe('s', { skip: !key }, () => test('pays', () => assert.fail()));",
+    },
   ])(
-    'a suite of `node --test` fails if %s fails here that skips itself without a secret',
-    async (_, body) => {
+    'a suite of `node --test` fails if $what fails here that skips itself without a secret',
+    async ({ body }) => {
       const files = filesOf(['a', 'b'], () => `const key = require('../key.js');\n${body}`);
       const project = mesh.project({
         ...files,
         'key.js': 'module.exports = process.env.SHOP_API_KEY;',
       });
       const { split } = await project.compare('node --test', { env: { SHOP_API_KEY: 'sk-1' } });
-      expect(split.tests.failures).toMatchObject(
-        [1, 2].map(() => ({ name: 'pays', node: 'here' })),
-      );
+      const failedHere = { name: 'pays', node: 'here' };
+      expect(split.tests.failures).toMatchObject([failedHere, failedHere]);
       expect(split.notices.join()).toContain('there skipped tests');
     },
   );
 
-  it('a suite of `node --test` runs whole under --test-shard, and is counted all the same', async () => {
+  it('a suite of `node --test` runs whole, with counts, under --test-shard', async () => {
     const { split } = await mesh.project(PASSING).compare('node --test --test-shard=1/2');
     const why = expect.stringContaining("--test-shard can't hold for parts");
     expect(split).toMatchObject({ notices: [why], tests: { passed: 2 } });
@@ -209,64 +229,63 @@ describe('a suite of `node --test`', { timeout: SPLIT_MS_MAX }, () => {
     const project = mesh.project({ ...IN_TYPESCRIPT, 'package.json': '{}' });
     installInto(project.root, tsx ?? '');
     const { split } = await project.compare('npx tsx --test *.test.ts');
-    expect([split.tests.passed, splitOver(split)]).toEqual([2, BOTH]);
+    expect(split.tests.passed).toBe(2);
+    expect(splitOver(split)).toEqual(BOTH);
   });
 
   it.runIf(tsx !== null)(
     'a suite of `node --test` is counted behind a tsx that only this machine has',
     async () => {
       const { split } = await mesh.project(IN_TYPESCRIPT).compare('tsx --test *.test.ts');
-      expect([split.tests.passed, splitOver(split)]).toEqual([
-        2,
-        expect.stringContaining('outside the project'),
-      ]);
+      expect(split.tests.passed).toBe(2);
+      expect(splitOver(split)).toEqual(expect.stringContaining('outside the project'));
     },
   );
 });
 
-describe.runIf(newest !== null)(
-  'a suite of the newest `node --test`',
-  { timeout: SPLIT_MS_MAX },
-  () => {
-    // A node's jobs get the PATH of a login, in which /etc/profile puts the system's Node.js first.
-    beforeAll(() => writeFileSync(join(bareHome(), '.profile'), `PATH="${newest}:$PATH"\n`));
-    const mesh = new SplitMesh({ path: [newest ?? ''], tools: { node: versionIn(newest) } });
-    testEachVersion(mesh);
+describe.runIf(newest !== null)('a suite of the newest `node --test`', LONG, () => {
+  // A node's jobs get the PATH of a login, in which /etc/profile puts the system's Node.js first.
+  const profile = (): string => join(bareHome(), '.profile');
+  beforeAll(() => writeFileSync(profile(), `PATH="${newest}:$PATH"\n`));
+  afterAll(() => rmSync(profile()));
+  const mesh = new SplitMesh({ path: [newest ?? ''], tools: { node: versionIn(newest) } });
+  testEachVersion(mesh);
 
-    it('a suite of the newest `node --test` judges the thresholds of a config file on the whole', async () => {
-      const settings = {
-        test: { 'experimental-test-coverage': true, 'test-coverage-functions': 100 },
-      };
-      const files = { ...COVERING, 'settings.json': JSON.stringify(settings) };
-      const command = 'node --experimental-config-file=settings.json --test';
-      const covered = await mesh.project(files).compare(command);
-      expect([covered.split.code, splitOver(covered.split)]).toEqual([0, BOTH]);
-      const lacking = await mesh
-        .project({ ...files, 'lib.js': `${files['lib.js']}exports.c = () => 3;` })
-        .compare(command);
-      expect([splitOver(lacking.split), failedNames(lacking.split)]).toEqual([
-        BOTH,
-        ['coverage or a reporter'],
-      ]);
-    });
+  /** Compares a run whose config file demands that all functions are covered. */
+  const compareWithThreshold = (files: Files) => {
+    const test = { 'experimental-test-coverage': true, 'test-coverage-functions': 100 };
+    const project = mesh.project({ ...files, 'settings.json': JSON.stringify({ test }) });
+    return project.compare('node --experimental-config-file=settings.json --test');
+  };
 
-    it('a suite of the newest `node --test` brings the snapshots of all parts home', async () => {
-      const project = mesh.project(
-        filesOf(['a', 'b'], (name) => `test('t', (t) => t.assert.snapshot('${name}'));`),
-      );
-      const { split } = await project.compare('node --test --test-update-snapshots');
-      expect(splitOver(split)).toEqual(BOTH);
-      expect(
-        ['a', 'b'].every((name) => existsSync(join(project.root, `test/${name}.test.js.snapshot`))),
-      ).toBe(true);
-    });
+  it('a suite of the newest `node --test` passes if only all parts together reach the threshold of a config file', async () => {
+    const { split } = await compareWithThreshold(COVERING);
+    expect(split.code).toBe(0);
+    expect(splitOver(split)).toEqual(BOTH);
+  });
 
-    it('a suite of the newest `node --test` is left alone without isolation, so that its global setup runs once', async () => {
-      const setup =
-        "exports.globalSetup = () => require('node:fs').appendFileSync('setups', 'once');";
-      const project = mesh.project({ ...PASSING, 'setup.cjs': setup });
-      await project.compare('node --test --test-isolation=none --test-global-setup=./setup.cjs');
-      expect(project.text('setups')).toBe('once');
-    });
-  },
-);
+  it('a suite of the newest `node --test` fails if all parts together miss the threshold of a config file', async () => {
+    const lib = `${COVERING['lib.js']}exports.c = () => 3;`;
+    const { split } = await compareWithThreshold({ ...COVERING, 'lib.js': lib });
+    expect(splitOver(split)).toEqual(BOTH);
+    expect(failedNames(split)).toEqual(['coverage or a reporter']);
+  });
+
+  it('a suite of the newest `node --test` brings the snapshots of all parts home', async () => {
+    const project = mesh.project(
+      filesOf(['a', 'b'], (name) => `test('t', (t) => t.assert.snapshot('${name}'));`),
+    );
+    const { split } = await project.compare('node --test --test-update-snapshots');
+    expect(splitOver(split)).toEqual(BOTH);
+    const snapshots = ['test/a.test.js.snapshot', 'test/b.test.js.snapshot'];
+    expect(snapshots.filter((path) => existsSync(join(project.root, path)))).toEqual(snapshots);
+  });
+
+  it('a suite of the newest `node --test` is left alone without isolation, so that its global setup runs once', async () => {
+    const setup =
+      "exports.globalSetup = () => require('node:fs').appendFileSync('setups', 'once');";
+    const project = mesh.project({ ...PASSING, 'setup.cjs': setup });
+    await project.compare('node --test --test-isolation=none --test-global-setup=./setup.cjs');
+    expect(project.text('setups')).toBe('once');
+  });
+});

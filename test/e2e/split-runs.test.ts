@@ -1,6 +1,6 @@
 /**
- * What holds for `run --split` with any runner. `node --test` and a project's own runner stand for
- * them all here.
+ * What holds for `run --split` with any test runner. `node --test` and a project's own test runner
+ * stand for them all here.
  */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { readJunit } from '../../src/split/suites/junit.ts';
@@ -11,10 +11,13 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/until.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import {
+  BOTH,
   type Files,
+  LONG,
   nodesOf,
-  SPLIT_MS_MAX,
+  printedBy,
   SplitMesh,
   type SplitProject,
 } from '../fixtures/split-mesh.ts';
@@ -23,8 +26,8 @@ const mesh = new SplitMesh();
 const UNITS = ['a', 'b', 'c', 'd'];
 
 /**
- * A project whose runner is a shell script. The unit `b` fails if FAIL is set, and each unit writes
- * a snapshot. With SKIP, units skip themselves without SHOP_API_KEY. With PICKY, the runner fails
+ * A project whose test runner is a shell script. The unit that FAIL names fails, and each unit writes
+ * a snapshot. With SKIP, units skip themselves without SHOP_API_KEY. With PICKY, the script fails
  * unless it is given no unit.
  */
 function ownProject(): SplitProject {
@@ -45,7 +48,11 @@ exit \${code:-0}\n`;
 }
 
 const REPORT = /^report\.xml$/;
-const unitsIn = (ran: readonly string[]): string[] => ran.map((line) => line.split(' ')[0] ?? '');
+
+/** What the mesh remembers of a suite that takes long enough to be split unasked. */
+const LONG_HISTORY = { alone_ms: 40_000, costs_ms: [], was_hinted: true };
+const historyOf = (project: SplitProject, command: string) =>
+  commandHistory(homeAt(mesh.node('here').home), project.root, command);
 
 function nodeProject(scripts: Files, more: Files = {}): SplitProject {
   const test = (name: string): string =>
@@ -58,7 +65,7 @@ function nodeProject(scripts: Files, more: Files = {}): SplitProject {
   });
 }
 
-describe('what a caught runner inherits', { timeout: SPLIT_MS_MAX }, () => {
+describe('what a caught test runner inherits', LONG, () => {
   /** Each of the project's two tests passes if this line of bash succeeds. */
   const projectThatChecks = (line: string): SplitProject => {
     const test = `require('node:test')('t', () => void require('node:child_process').execFileSync('bash', ['-c', ${JSON.stringify(line)}]));`;
@@ -87,7 +94,7 @@ describe('what a caught runner inherits', { timeout: SPLIT_MS_MAX }, () => {
     expect(run).toMatchObject({ code: 0, tests: { passed: 2 } });
   });
 
-  it('a suite whose runner has a further descriptor runs whole, and with that descriptor', async () => {
+  it('a suite whose test runner has a further descriptor runs whole, and with that descriptor', async () => {
     const project = mesh.project({ 'a.test.js': "require('node:test')('t', () => {});" });
     const line = 'node --test --test-reporter=tap --test-reporter-destination=/dev/fd/7 7>report';
     const run = await project.split(line);
@@ -95,13 +102,13 @@ describe('what a caught runner inherits', { timeout: SPLIT_MS_MAX }, () => {
     expect(project.text('report')).toContain('# pass 1');
   });
 
-  it('a suite whose runner is given input runs whole', async () => {
+  it('a suite whose test runner is given input runs whole', async () => {
     const run = await projectThatChecks('true').split('node --test <hook');
     expect(run.notices).toEqual([expect.stringMatching(/runs whole.*given input/)]);
   });
 });
 
-describe.skipIf(lacks('Linux'))('DYLD_* on a Mac', { timeout: SPLIT_MS_MAX }, () => {
+describe.skipIf(lacks('Linux'))('DYLD_* on a Mac', LONG, () => {
   /** With these, the run's first process sees a Mac. The imitation removes its own option. */
   const onMac = (): string[] => [
     `--env=NODE_OPTIONS=${new ImitatedMac().env.NODE_OPTIONS} --no-warnings`,
@@ -115,47 +122,65 @@ describe.skipIf(lacks('Linux'))('DYLD_* on a Mac', { timeout: SPLIT_MS_MAX }, ()
     expect(run.stdout).toBe("/it's/lib\n");
   });
 
-  it('a command that sets DYLD_* on a Mac meets no catcher in its PATH, and is told so', async () => {
-    const line = 'export DYLD_LIBRARY_PATH=lib; echo "$PATH"';
-    const run = await mesh.project({}).split(line, { options: onMac() });
+  const runThatSetsDyld = sharedRun(() =>
+    mesh.project({}).split('export DYLD_LIBRARY_PATH=lib; echo "$PATH"', { options: onMac() }),
+  );
+
+  it('a command that sets DYLD_* on a Mac meets no catcher in its PATH', async () => {
+    const run = await runThatSetsDyld();
     expect(run.stdout).not.toContain('catchers');
+  });
+
+  it('a command that sets DYLD_* on a Mac is told that it runs whole, and what to do', async () => {
+    const run = await runThatSetsDyld();
     expect(run.notices).toEqual([expect.stringMatching(/runs whole.*DYLD_.*--env/)]);
   });
 });
 
-describe('the command of a split run', { timeout: SPLIT_MS_MAX }, () => {
-  it('the command of a split run runs once and here, with the steps before and after its runner', async () => {
+describe('the command of a split run', LONG, () => {
+  const runWithSteps = sharedRun(async () => {
     const project = nodeProject({
       pretest: './hook pre',
       test: 'node --test && ./hook lint',
       posttest: './hook post',
     });
     const split = await project.split('npm test', { options: ['--junit', 'out/all.xml'] });
+    return { project, split };
+  });
+
+  it('a suite is split between the other steps of its command', async () => {
+    const { split } = await runWithSteps();
     expect(split).toMatchObject({
       code: 0,
       success: true,
       notices: [],
       tests: { passed: 2, failed: 0 },
     });
-    expect(nodesOf(split)).toEqual(['here', 'there']);
-    expect(project.ran.filter((line) => !/^[ab] /.test(line))).toEqual([
-      'lint here',
-      'post here',
-      'pre here',
-    ]);
+    expect(nodesOf(split)).toEqual(BOTH);
+  });
+
+  it('the steps before and after the test runner of a split run run once and here', async () => {
+    const { project } = await runWithSteps();
+    const steps = project.ran.filter((line) => !/^[ab] /.test(line));
+    expect(steps).toEqual(['lint here', 'post here', 'pre here']);
+  });
+
+  it('--junit of a split run writes one report of all parts', async () => {
+    const { project } = await runWithSteps();
     expect(readJunit(project.text('out/all.xml'))).toHaveLength(2);
   });
 
   it.each([
-    ['a script that replaces NODE_OPTIONS', 'npm run other', ''],
-    ['node-options in .npmrc', 'npm test', 'node-options=--no-warnings'],
-    ['make and a pipe', 'make check | cat', ''],
-    ['a tool that drops all variables but the PATH', 'env -i PATH="$PATH" node --test', ''],
-  ])('the command of a split run is split behind %s', async (_, command, npmrc) => {
+    { what: 'a script that replaces NODE_OPTIONS', command: 'npm run other' },
+    { what: 'node-options in .npmrc', command: 'npm test', npmrc: 'node-options=--no-warnings' },
+    { what: 'make and a pipe', command: 'make check | cat' },
+    { what: 'a tool that keeps only the PATH', command: 'env -i PATH="$PATH" node --test' },
+  ])('the command of a split run is split behind $what', async ({ command, npmrc = '' }) => {
     const scripts = { test: 'node --test', other: 'NODE_OPTIONS=--no-warnings node --test' };
     const project = nodeProject(scripts, { '.npmrc': npmrc, Makefile: 'check:\n\tnode --test\n' });
     const split = await project.split(command);
-    expect([split.code, split.tests.passed, nodesOf(split)]).toEqual([0, 2, ['here', 'there']]);
+    expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
+    expect(nodesOf(split)).toEqual(BOTH);
   });
 
   it('the command of a split run fails with its own exit code if a step after the passing tests fails', async () => {
@@ -163,7 +188,7 @@ describe('the command of a split run', { timeout: SPLIT_MS_MAX }, () => {
     expect(split).toMatchObject({ code: 4, success: false, tests: { passed: 2, failed: 0 } });
   });
 
-  it('the command of a split run has a runner that one of its tests starts left alone', async () => {
+  it('a split run leaves a test runner alone that one of its tests starts', async () => {
     const inner = `const { NODE_TEST_CONTEXT, ...env } = process.env;
 require('node:test')('outer', () => void require('node:child_process').execSync('node --test inner.js', { env }));`;
     const project = nodeProject(
@@ -175,62 +200,114 @@ require('node:test')('outer', () => void require('node:child_process').execSync(
     );
   });
 
-  it('the command of a split run has simply run if it starts no runner, and one line says so', async () => {
-    const { code, stdout, stderr } = await mesh
-      .project({})
-      .start(['--split', '--', 'echo whole; exit 3']).done;
-    expect([code, stdout.toString()]).toEqual([3, 'whole\n']);
-    expect(stderr.toString()).toMatch(/^meshwork: the suite runs whole: no runner .*\n$/);
+  const runWithoutTests = sharedRun(() => mesh.project({}).splitAsText('echo whole; exit 3'));
+
+  it('the command of a split run simply runs if it starts no test runner', async () => {
+    expect(await runWithoutTests()).toMatchObject({ code: 3, stdout: 'whole\n' });
   });
 
-  it('the command of a split run runs on the node that was named if it names no runner, and is refused for no node', async () => {
+  it('a split run says in one line that its command has started no test runner', async () => {
+    const { stderr } = await runWithoutTests();
+    expect(stderr).toMatch(/^meshwork: the suite runs whole: no runner .*\n$/);
+  });
+
+  it('the command of a split run runs on the node that was named if it names no test runner', async () => {
     const project = mesh.project({});
-    expect(await project.split('./hook all', { options: ['--on', 'there'] })).toMatchObject({
-      executed_on: 'there',
-    });
-    expect(await project.split('./hook all', { options: ['--os', 'windows'] })).toMatchObject({
-      reason: 'refused',
-    });
+    const split = await project.split('./hook all', { options: ['--on', 'there'] });
+    expect(split.executed_on).toBe('there');
     expect(project.ran).toEqual(['all there']);
+  });
+
+  it('the command of a split run is refused if its options leave no node', async () => {
+    const project = mesh.project({});
+    const split = await project.split('./hook all', { options: ['--os', 'windows'] });
+    expect(split.reason).toBe('refused');
+    expect(project.ran).toEqual([]);
   });
 });
 
-describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
-  it('the verdict of a split run follows the output of the parts, each under its node and failures last', async () => {
+describe('what a split run with a failure prints and leaves', LONG, () => {
+  const failingRun = sharedRun(async () => {
     const project = ownProject();
-    const { code, stdout, stderr } = await project.start(['--split', '--', './test.sh'], {
-      FAIL: 'b',
-    }).done;
-    expect(stderr.toString()).toMatch(/^meshwork: \d units? on there:$/m);
-    expect(stderr.toString()).toMatch(
+    const printed = await project.splitAsText('./test.sh', { FAIL: 'b' });
+    return { project, ...printed };
+  });
+
+  it('a split run prints the output of each part once, under its node', async () => {
+    const { stdout, stderr } = await failingRun();
+    expect(stdout.trim().split('\n').toSorted()).toEqual(['ran a', 'ran b', 'ran c', 'ran d']);
+    expect(stderr).toMatch(/^meshwork: \d units? on there:$/m);
+  });
+
+  it('a split run prints the output of a failed part last', async () => {
+    const { stdout } = await failingRun();
+    expect(stdout).toMatch(/ran b\n(ran .\n)?$/);
+  });
+
+  it('a split run ends with its failures and one line that sums it up', async () => {
+    const { stderr } = await failingRun();
+    expect(stderr).toMatch(
       /\nmeshwork: failed on t?here: b: t\n {4}boom\n {4}to run it here: \.\/test\.sh b\nmeshwork: 4 units on here and there: 3 passed, 1 failed, in .* on here alone\)\n$/,
     );
-    expect(code).toBe(3);
-    expect(stdout.toString().trim().split('\n').toSorted()).toEqual([
-      'ran a',
-      'ran b',
-      'ran c',
-      'ran d',
+  });
+
+  it("a split run says the list line of a project's own test runner first and once", async () => {
+    const { stderr } = await failingRun();
+    const withoutHeadings = stderr.replaceAll(/^meshwork: \d units? on t?here:\n/gm, '');
+    expect(withoutHeadings.split('\n')).toEqual([
+      '',
+      'meshwork: the units are listed by `cat units`, as [split] in .meshwork.toml says',
+      expect.stringMatching(/^meshwork: failed on t?here: b: t$/),
+      '    boom',
+      '    to run it here: ./test.sh b',
+      expect.stringMatching(/^meshwork: 4 units on here and there: 3 passed, 1 failed, in /),
+      '',
     ]);
-    expect(stdout.toString()).toMatch(/ran b\n(ran .\n)?$/);
+  });
+
+  it('a split run ends with the exit code of its failed part', async () => {
+    const { code } = await failingRun();
+    expect(code).toBe(3);
+  });
+
+  it('a split run brings home the files that its parts have written', async () => {
+    const { project } = await failingRun();
     expect(UNITS.map((unit) => project.text(`${unit}.snap`))).toEqual(Array(4).fill('new\n'));
   });
 
-  it('the verdict of a split run is that of a whole run if a part fails without a failed test, until the settings change', async () => {
+  it("a split run merges the reports of a project's own test runner", async () => {
+    const { project } = await failingRun();
+    expect(readJunit(project.text('report.xml'))).toHaveLength(4);
+  });
+});
+
+describe('the verdict of a split run', LONG, () => {
+  const runsOfPickySuite = sharedRun(async () => {
     const project = ownProject();
-    const { split } = await project.compare('./test.sh', { env: { PICKY: '1' } });
-    expect(split.notices.join()).toMatch(/runs whole: a part on t?here ended with exit 9/);
-    expect(split).toMatchObject({ code: 0, executed_on: 'here' });
-    const again = await project.split('./test.sh', { env: { PICKY: '1' } });
-    expect([again.code, again.parts, again.notices.join()]).toEqual([
-      0,
-      [],
-      expect.stringContaining('until its'),
-    ]);
-    project.write({
-      '.meshwork.toml': project.text('.meshwork.toml').replace('cat units', 'sort units'),
-    });
-    expect(nodesOf(await project.split('./test.sh'))).toEqual(['here', 'there']);
+    const { split: first } = await project.compare('./test.sh', { env: { PICKY: '1' } });
+    const second = await project.split('./test.sh', { env: { PICKY: '1' } });
+
+    const settings = project.text('.meshwork.toml');
+    project.write({ '.meshwork.toml': settings.replace('cat units', 'sort units') });
+    const withOtherSettings = await project.split('./test.sh');
+    return { first, second, withOtherSettings };
+  });
+
+  it('the verdict of a split run is that of a whole run if a part fails without a failed test', async () => {
+    const { first } = await runsOfPickySuite();
+    expect(first.notices.join()).toMatch(/runs whole: a part on t?here ended with exit 9/);
+    expect(first).toMatchObject({ code: 0, executed_on: 'here' });
+  });
+
+  it('a suite that has passed only as a whole is not split the next time', async () => {
+    const { second } = await runsOfPickySuite();
+    expect(second).toMatchObject({ code: 0, parts: [] });
+    expect(second.notices.join()).toContain('until its');
+  });
+
+  it('a suite that has passed only as a whole is split again once its settings change', async () => {
+    const { withOtherSettings } = await runsOfPickySuite();
+    expect(nodesOf(withOtherSettings)).toEqual(BOTH);
   });
 
   it('the verdict of a split run counts no skip of another node, but what that unit does here', async () => {
@@ -244,19 +321,25 @@ describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
     expect(split.notices.join()).toMatch(/units? ran here again, since there skipped tests/);
   });
 
-  it('the verdict of a split run names only the node that ran the suite if it holds a lock, or is known to be short', async () => {
+  /** The first run shows how short the suite is. */
+  const runsOfShortSuite = sharedRun(async () => {
     const project = ownProject();
-    const locked = await project.split('./test.sh', { options: ['--lock', 'db'] });
-    expect([locked.executed_on, locked.notices.join()]).toEqual([
-      'here',
-      expect.stringContaining('holds a lock'),
-    ]);
-    const short = await project.split('./test.sh');
-    expect([short.parts?.length, short.notices.join()]).toEqual([
-      1,
-      expect.stringContaining('too short'),
-    ]);
-    expect(short.route).toMatch(/^4 units on t?here: 4 passed/);
+    const withLock = await project.split('./test.sh', { options: ['--lock', 'db'] });
+    const withoutLock = await project.split('./test.sh');
+    return { withLock, withoutLock };
+  });
+
+  it('the verdict of a split run names only this node if the suite holds a lock', async () => {
+    const { withLock } = await runsOfShortSuite();
+    expect(withLock.executed_on).toBe('here');
+    expect(withLock.notices.join()).toContain('holds a lock');
+  });
+
+  it('the verdict of a split run names only one node if the suite is known to be short', async () => {
+    const { withoutLock } = await runsOfShortSuite();
+    expect(withoutLock.parts).toHaveLength(1);
+    expect(withoutLock.notices.join()).toContain('too short');
+    expect(withoutLock.route).toMatch(/^4 units on t?here: 4 passed/);
   });
 
   it('the verdict of a split run counts the units of a node that dies, which run elsewhere', async () => {
@@ -272,76 +355,103 @@ describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
     });
     expect(run).toMatchObject({ code: 0, executed_on: 'here', tests: { passed: 4, failed: 0 } });
     expect(run.notices.join()).toMatch(/there dropped out, so its \d+ \w+ ran elsewhere/);
-    expect(unitsIn(project.ran.filter((line) => line.endsWith(' here')))).toEqual(UNITS);
+    expect(project.namesThatRanOn('here')).toEqual(UNITS);
   });
+});
 
-  it('the verdict of a split run reaches cluster_bash, and job_output if the call has not waited', async () => {
+describe('the verdict of a split run in MCP', LONG, () => {
+  const VERDICT = {
+    return_code: 3,
+    tests: {
+      passed: 3,
+      failed: 1,
+      failures: [{ file: 'b', message: 'boom', rerun: './test.sh b' }],
+    },
+  };
+
+  const callsOfOneSession = sharedRun(async () => {
     const { root } = ownProject();
     const mcp = await McpSession.start(mesh.node('here').home, root);
     onTestFinished(() => mcp.close());
     const asked = { command: './test.sh', split: true, cwd: root, env: { FAIL: 'b' } };
-    const tests = {
-      passed: 3,
-      failed: 1,
-      failures: [{ file: 'b', message: 'boom', rerun: './test.sh b' }],
-    };
     const waited = await mcp.call('cluster_bash', { ...asked, wait_s: 200 });
-    expect(waited.document).toMatchObject({
-      return_code: 3,
-      tests,
-      stdout: expect.stringContaining('ran a'),
-    });
-    const job = String(
-      (await mcp.call('cluster_bash', { ...asked, wait_s: 0 })).document['job_id'],
-    );
-    expect((await mesh.node('here').run(['wait', job])).code).toBe(3);
-    expect((await mcp.call('job_output', { job_id: job })).document).toMatchObject({
-      return_code: 3,
-      tests,
-    });
+
+    const started = await mcp.call('cluster_bash', { ...asked, wait_s: 0 });
+    const job = String(started.document['job_id']);
+    const { code: codeOfWait } = await mesh.node('here').run(['wait', job]);
+    const fetched = await mcp.call('job_output', { job_id: job });
+    return { waited, codeOfWait, fetched };
+  });
+
+  it('the verdict of a split run reaches cluster_bash', async () => {
+    const { waited } = await callsOfOneSession();
+    expect(waited.document).toMatchObject({ ...VERDICT, stdout: expect.stringContaining('ran a') });
+  });
+
+  it('the verdict of a split run reaches `wait` and job_output if cluster_bash has not waited', async () => {
+    const { codeOfWait, fetched } = await callsOfOneSession();
+    expect(codeOfWait).toBe(3);
+    expect(fetched.document).toMatchObject(VERDICT);
   });
 });
 
-describe('a split run that is cut short', { timeout: SPLIT_MS_MAX }, () => {
+describe('a split run that is cut short', LONG, () => {
   const runsThere = async (): Promise<boolean> =>
     (await mesh.node('there').ask((api) => api.call('jobs', { all: false }))).jobs.some(
       ({ state }) => state === 'running',
     );
 
-  it.each([
-    ['SIGINT', 130],
-    ['SIGTERM', 143],
-  ] as const)(
-    'a split run that is cut short ends all parts at %s, and says that it was cancelled and not that it failed',
-    async (signal, code) => {
+  describe.each([
+    { signal: 'SIGINT', code: 130 },
+    { signal: 'SIGTERM', code: 143 },
+  ] as const)('by $signal', ({ signal, code }) => {
+    const cancelledRun = sharedRun(async () => {
       const project = ownProject();
-      const history = commandHistory(homeAt(mesh.node('here').home), project.root, './test.sh');
-      await history.write({ alone_ms: 40_000, costs_ms: [], was_hinted: true });
+      await historyOf(project, './test.sh').write(LONG_HISTORY);
       project.hold();
       const running = project.start(['--split', '--junit', 'all.xml', '--', './test.sh']);
       await project.untilRunsThere();
+
       running.child.kill(signal);
-      const ended = await running.done;
-      expect([ended.code, await runsThere()]).toEqual([code, false]);
-      expect(ended.stderr.toString()).toMatch(
-        /: \d passed, 0 failed, the rest cancelled, in [^(]*\n$/,
-      );
-      expect(ended.stderr.toString()).not.toContain('to run it here');
+      const ended = printedBy(await running.done);
+      return { project, ended, stillRunsThere: await runsThere() };
+    });
+
+    it(`a split run ends with all its parts at ${signal}`, async () => {
+      const { ended, stillRunsThere } = await cancelledRun();
+      expect(ended.code).toBe(code);
+      expect(stillRunsThere).toBe(false);
+    });
+
+    it(`a split run says at ${signal} that it was cancelled, and not that it failed`, async () => {
+      const { ended } = await cancelledRun();
+      expect(ended.stderr).toMatch(/: \d passed, 0 failed, the rest cancelled, in [^(]*\n$/);
+      expect(ended.stderr).not.toContain('to run it here');
+    });
+
+    it(`the report of --junit ends with a failure for the tests that ${signal} has cancelled`, async () => {
+      const { project } = await cancelledRun();
       expect(readJunit(project.text('all.xml')).at(-1)).toMatchObject({
         name: './test.sh',
         status: 'failed',
       });
-      expect((await history.read()).alone_ms).toBe(40_000);
-    },
-  );
+    });
 
-  it('a split run that is cut short does not blame an unknown runner if it is cancelled before its runner starts', async () => {
+    it(`a split run that ${signal} has cut short does not change the suite's known duration`, async () => {
+      const { project } = await cancelledRun();
+      const history = await historyOf(project, './test.sh').read();
+      expect(history.alone_ms).toBe(LONG_HISTORY.alone_ms);
+    });
+  });
+
+  it('a split run that is cut short does not blame an unknown test runner if it is cancelled before its test runner starts', async () => {
     const project = nodeProject({ pretest: './hook pre && sleep 200', test: 'node --test' });
     const running = project.start(['--split', '--', 'npm test']);
     await until('pretest runs', () => project.ran.length > 0);
     running.child.kill('SIGTERM');
     const { code, stderr } = await running.done;
-    expect([code, stderr.toString()]).toEqual([143, expect.not.stringContaining('no runner')]);
+    expect(code).toBe(143);
+    expect(stderr.toString()).not.toContain('no runner');
   });
 
   it('a split run that is cut short ends all parts at its time limit', async () => {
@@ -354,27 +464,31 @@ describe('a split run that is cut short', { timeout: SPLIT_MS_MAX }, () => {
   });
 });
 
-it(
-  'a long suite gets one hint, and is split unasked under [split] auto',
-  { timeout: SPLIT_MS_MAX },
-  async () => {
-    const project = nodeProject({ test: 'node --test', build: 'tsc' });
-    const offer = (line: string) => {
-      const spec = lineSpec(line, { cwd: project.root, target: { kind: 'bash' }, sync: SHIPPED });
-      return mesh.node('here').ask((api) => api.call('split_offer', { spec, took_ms: 31_000 }));
-    };
-    expect((await offer('npm test')).hint).toMatch(/run --split .*-- 'npm test'/);
-    expect([(await offer('npm test')).hint, (await offer('npm run build')).hint]).toEqual([
-      null,
-      null,
-    ]);
-    const history = { alone_ms: 40_000, costs_ms: [], was_hinted: true };
-    await commandHistory(homeAt(mesh.node('here').home), project.root, 'npm test').write(history);
-    project.write({ '.meshwork.toml': '[split]\nauto = true\n' });
+describe('a long command without --split', LONG, () => {
+  const SCRIPTS = { test: 'node --test', build: 'tsc' };
+
+  /** The hint that this line gets after it has run long. */
+  async function hintFor(project: SplitProject, line: string): Promise<string | null> {
+    const spec = lineSpec(line, { cwd: project.root, target: { kind: 'bash' }, sync: SHIPPED });
+    const { hint } = await mesh.node('here').call('split_offer', { spec, took_ms: 31_000 });
+    return hint;
+  }
+
+  it('a long suite gets a hint about --split only once', async () => {
+    const project = nodeProject(SCRIPTS);
+    expect(await hintFor(project, 'npm test')).toMatch(/run --split .*-- 'npm test'/);
+    expect(await hintFor(project, 'npm test')).toBeNull();
+  });
+
+  it('a long command that is no suite gets no hint about --split', async () => {
+    expect(await hintFor(nodeProject(SCRIPTS), 'npm run build')).toBeNull();
+  });
+
+  it('a long suite is split unasked under [split] auto', async () => {
+    const project = nodeProject(SCRIPTS, { '.meshwork.toml': '[split]\nauto = true\n' });
+    await historyOf(project, 'npm test').write(LONG_HISTORY);
     const { code, stderr } = await project.start(['--auto', '--shim', '--', 'npm', 'test']).done;
-    expect([code, stderr.toString()]).toEqual([
-      0,
-      expect.stringContaining('2 files on here and there: 2 passed'),
-    ]);
-  },
-);
+    expect(code).toBe(0);
+    expect(stderr.toString()).toContain('2 files on here and there: 2 passed');
+  });
+});

@@ -4,7 +4,8 @@ import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { isLacking, lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { type Files, nodesOf, SPLIT_MS_MAX, SplitMesh } from '../fixtures/split-mesh.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
+import { BOTH, type Files, LONG, nodesOf, SplitMesh } from '../fixtures/split-mesh.ts';
 
 const MOCHA = toolFolder('mocha');
 const PYTEST = toolFolder('pytest-9');
@@ -19,7 +20,7 @@ const mesh = new SplitMesh({
 });
 
 /** Every unit fails on `there`, and with RED here too. */
-const OWN_RUNNER: Files = {
+const OWN_TEST_RUNNER: Files = {
   '.meshwork.toml': '[split]\nlist = "cat units"\nrun = "./test.sh {}"\n',
   units: 'a\nb\n',
   'test.sh': `#!/bin/sh
@@ -42,15 +43,23 @@ def test_it():
 const ctestOf = (name: string): string =>
   `add_test(${name} sh -c [=[case $MESHWORK_HOME in */there) exit 1 ;; esac]=])\n`;
 
-const RUNNERS: readonly { runner: string; command: string; files: Files; isMissing?: boolean }[] = [
-  { runner: "a project's own", command: './test.sh', files: OWN_RUNNER },
+interface TestRunner {
+  readonly name: string;
+  readonly command: string;
+  /** A suite of two units, each of which fails only on `there`. */
+  readonly files: Files;
+  readonly isMissing?: boolean;
+}
+
+const TEST_RUNNERS: readonly TestRunner[] = [
+  { name: 'a script of the project', command: './test.sh', files: OWN_TEST_RUNNER },
   {
-    runner: 'node --test',
+    name: 'node --test',
     command: 'node --test',
     files: { 'a.test.js': NODE_TEST, 'b.test.js': NODE_TEST },
   },
   {
-    runner: 'vitest',
+    name: 'vitest',
     command: 'node_modules/.bin/vitest run --globals',
     files: {
       'node_modules/.bin/vitest': `#!/bin/sh\nexec node '${resolve('node_modules/vitest/vitest.mjs')}' "$@"\n`,
@@ -60,7 +69,7 @@ const RUNNERS: readonly { runner: string; command: string; files: Files; isMissi
     },
   },
   {
-    runner: 'jest',
+    name: 'jest',
     isMissing: lacksJest,
     command: './jest',
     files: {
@@ -71,50 +80,55 @@ const RUNNERS: readonly { runner: string; command: string; files: Files; isMissi
     },
   },
   {
-    runner: 'mocha',
+    name: 'mocha',
     isMissing: MOCHA === null,
     command: 'mocha --ui tdd',
     files: { 'test/a.js': FAILS_THERE, 'test/b.js': FAILS_THERE },
   },
   {
-    runner: 'pytest',
+    name: 'pytest',
     isMissing: PYTEST === null,
     command: 'pytest',
     files: { 'test_a.py': PYTHON_TEST, 'test_b.py': PYTHON_TEST },
   },
   {
-    runner: 'ctest',
+    name: 'ctest',
     isMissing: lacks('ctest'),
     command: 'ctest --test-dir checks',
     files: { 'checks/CTestTestfile.cmake': ctestOf('a') + ctestOf('b') },
   },
 ];
 
-describe('second tries of units', { timeout: SPLIT_MS_MAX }, () => {
-  it.each(RUNNERS.filter(({ isMissing }) => isMissing !== true))(
-    'with the runner $runner, a unit that fails only on another node passes, and its failure is not on stdout',
-    async ({ command, files }) => {
-      const split = await mesh.project(files).split(command);
-      expect(split).toMatchObject({ code: 0, tests: { passed: 2, failed: 0 } });
-      expect(split.stdout).not.toMatch(/fails there|only there/);
-      expect(split.notices).toContainEqual(
-        expect.stringContaining('ran here again, since there failed what it has never passed'),
-      );
-    },
-  );
+const INSTALLED = TEST_RUNNERS.filter(({ isMissing }) => isMissing !== true);
 
+describe.each(INSTALLED)('second tries with $name', LONG, ({ name, command, files }) => {
+  const runThatFailsThere = sharedRun(() => mesh.project(files).split(command));
+
+  it(`with ${name}, a unit that fails only on another node passes by its second try`, async () => {
+    const split = await runThatFailsThere();
+    expect(split).toMatchObject({ code: 0, tests: { passed: 2, failed: 0 } });
+    expect(split.notices).toContainEqual(
+      expect.stringContaining('ran here again, since there failed what it has never passed'),
+    );
+  });
+
+  it(`with ${name}, the failure of a unit's first try is not on stdout`, async () => {
+    const split = await runThatFailsThere();
+    expect(split.stdout).not.toMatch(/fails there|only there/);
+  });
+});
+
+describe('the run after a second try', LONG, () => {
   it.each([
     { fate: 'has passed here', env: {}, code: 0 },
     { fate: 'has failed here too', env: { RED: '1' }, code: 1 },
   ])(
     'a unit that has failed on another node and $fate does not go there again',
     async ({ env, code }) => {
-      const project = mesh.project(OWN_RUNNER);
+      const project = mesh.project(OWN_TEST_RUNNER);
       const first = await project.split('./test.sh', { env });
-      expect({ code: first.code, nodes: nodesOf(first) }).toEqual({
-        code,
-        nodes: ['here', 'there'],
-      });
+      expect(first.code).toBe(code);
+      expect(nodesOf(first)).toEqual(BOTH);
       const [tried = ''] = project.ran.filter((line) => line.endsWith(' there'));
 
       project.forgetWhatRan();

@@ -5,10 +5,12 @@ import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { isLacking, lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import {
+  BOTH,
   type Files,
+  LONG,
   nodesOf,
-  SPLIT_MS_MAX,
   SplitMesh,
   type SplitProject,
 } from '../fixtures/split-mesh.ts';
@@ -18,10 +20,8 @@ const OWN_VITEST = resolve('node_modules/vitest/vitest.mjs');
 const COVERAGE_FROM_VITEST = '../../@vitest/coverage-v8/dist/index.js';
 const NEWEST_NODE = toolFolder('node-24');
 const PNPM = toolFolder('pnpm');
-const BOTH = ['here', 'there'];
 const FAILING = `says "no" & 'never' (1)`;
-const LONG = { timeout: SPLIT_MS_MAX };
-/** Tests that are not about the way to the runner spare themselves the start of npm. */
+/** Tests that are not about the way to the test runner spare themselves the start of npm. */
 const VITEST = 'node_modules/.bin/vitest';
 
 const installedVitest = (major: number): string =>
@@ -52,9 +52,6 @@ function projectOf(files: Files, { on = mesh, vitest = OWN_VITEST } = {}): Split
   });
 }
 
-const namesThatRan = (project: SplitProject): string[] =>
-  project.ran.map((line) => line.replace(/ \w+$/, ''));
-
 /** `a.test.js` is a part of the name `data.test.js`, and vitest's own filters match substrings. */
 const SUITE = {
   'a.test.js': noting('a'),
@@ -64,6 +61,12 @@ describe('outer', () => {
   test(${JSON.stringify(FAILING)}, () => { if (process.env.FAIL) throw new Error('boom <&>'); });
   test(${JSON.stringify(`${FAILING} again`)}, () => {});
 });`,
+};
+
+const THROWS_LATE = {
+  'a.test.js':
+    "test('t', async () => { Promise.reject(new Error('late')); await new Promise(setImmediate); });",
+  'b.test.js': noting('b'),
 };
 
 const HALVES = {
@@ -79,50 +82,80 @@ const HALVES = {
   }),
 };
 
-async function expectFailureToBeNamed(project: SplitProject): Promise<void> {
-  const { split } = await project.compare('npm test', { env: { FAIL: '1' } });
-  const failure = {
-    file: "it's here.test.js",
-    name: `outer ${FAILING}`,
-    message: expect.stringContaining('boom <&>'),
-  };
-  expect(split).toMatchObject({
-    code: 1,
-    tests: { passed: 4, failed: 1, skipped: 1, failures: [failure] },
+/**
+ * What has to hold with each version of vitest.
+ * @param vitest the name and version, for titles
+ */
+function testEachVersion(vitest: string, projectWith: (files: Files) => SplitProject): void {
+  const failingRun = sharedRun(() =>
+    projectWith(SUITE).compare('npm test', { env: { FAIL: '1' } }),
+  );
+
+  it(`a split suite of ${vitest} runs each file once, on one of both nodes`, async () => {
+    const { project, split } = await failingRun();
+    expect(nodesOf(split)).toEqual(BOTH);
+    expect(split.notices).toEqual([]);
+    expect(project.namesThatRan).toEqual(['a', 'data', 'quoted']);
   });
-  expect([nodesOf(split), split.notices]).toEqual([BOTH, []]);
-  expect(split.changes.conflicts).toEqual([]);
-  expect(namesThatRan(project)).toEqual(['a', 'data', 'quoted']);
-  expect(split.stdout?.match(/Tests .*/g)).toEqual(['Tests  1 failed | 4 passed | 1 todo (6)']);
 
-  const alone = await project.plain(split.tests.failures[0]?.rerun ?? '', { FAIL: '1' });
-  expect([alone.code, alone.stdout.toString()]).toEqual([
-    1,
-    expect.stringMatching(/Tests +1 failed \| \d skipped/),
-  ]);
-}
+  it(`a split suite of ${vitest} prints one summary of all tests`, async () => {
+    const { split } = await failingRun();
+    expect(split).toMatchObject({ code: 1, tests: { passed: 4, failed: 1, skipped: 1 } });
+    expect(split.stdout.match(/Tests .*/g)).toEqual(['Tests  1 failed | 4 passed | 1 todo (6)']);
+  });
 
-async function expectCoverageToBeMerged(project: SplitProject): Promise<void> {
-  const { split, plainOutput } = await project.compare(`${VITEST} run --coverage -u`);
-  expect([split.code, nodesOf(split), split.notices]).toEqual([0, BOTH, []]);
-  expect(split.stdout).toMatch(/Snapshots +2 written/);
-  expect(split.stdout?.match(/All files.*/g)).toEqual(plainOutput.match(/All files.*/g));
+  it(`the caches of a split suite of ${vitest} cause no conflict`, async () => {
+    const { split } = await failingRun();
+    expect(split.changes.conflicts).toEqual([]);
+  });
+
+  it(`a split suite of ${vitest} names a failed test with its file and message`, async () => {
+    const { split } = await failingRun();
+    expect(split.tests.failures).toMatchObject([
+      {
+        file: "it's here.test.js",
+        name: `outer ${FAILING}`,
+        message: expect.stringContaining('boom <&>'),
+      },
+    ]);
+  });
+
+  it(`a split suite of ${vitest} gives a line that runs a failed test alone`, async () => {
+    const { project, split } = await failingRun();
+    expect(await project.rerun(split.tests.failures[0], { FAIL: '1' })).toMatchObject({
+      code: 1,
+      stdout: expect.stringMatching(/Tests +1 failed \| \d skipped/),
+    });
+  });
+
+  describe.skipIf(lacks('views'))('with coverage', () => {
+    const coveredRun = sharedRun(() => projectWith(HALVES).compare(`${VITEST} run --coverage -u`));
+
+    it(`a split suite of ${vitest} merges the coverage of its parts`, async () => {
+      const { split, plainOutput } = await coveredRun();
+      expect(split).toMatchObject({ code: 0, notices: [] });
+      expect(nodesOf(split)).toEqual(BOTH);
+      expect(split.stdout.match(/All files.*/g)).toEqual(plainOutput.match(/All files.*/g));
+    });
+
+    it(`a split suite of ${vitest} counts the snapshots that all parts have brought home`, async () => {
+      const { split } = await coveredRun();
+      expect(split.stdout).toMatch(/Snapshots +2 written/);
+    });
+  });
 }
 
 describe('a split suite of vitest', LONG, () => {
-  it('a split suite of vitest runs each file once, prints one summary, and names a failure with a line that runs it alone', async () => {
-    await expectFailureToBeNamed(projectOf(SUITE));
-  });
+  testEachVersion('vitest', projectOf);
 
   it.skipIf(lacks('views'))(
-    'a split suite of vitest merges coverage, judges its thresholds on the whole, and brings snapshots home',
+    'a split suite of vitest fails if all parts together miss a threshold of coverage',
     async () => {
-      await expectCoverageToBeMerged(projectOf(HALVES));
-      const uncovered = projectOf({
+      const project = projectOf({
         ...HALVES,
         'lib.js': `${HALVES['lib.js']}export function three() {}\n`,
       });
-      const split = await uncovered.split(`${VITEST} run --coverage -u`);
+      const split = await project.split(`${VITEST} run --coverage -u`);
       expect(split).toMatchObject({
         code: 1,
         tests: { passed: 2, failures: [{ name: 'coverage' }] },
@@ -130,7 +163,7 @@ describe('a split suite of vitest', LONG, () => {
     },
   );
 
-  it('a split suite of vitest feeds the reporters of the config file once, and ends with the exit code that one sets', async () => {
+  const runWithReporters = sharedRun(() => {
     const project = projectOf({
       ...SUITE,
       'strict.js': `export default class {
@@ -141,12 +174,21 @@ describe('a split suite of vitest', LONG, () => {
         outputFile: { json: 'out/all.json' },
       }),
     });
-    const { split } = await project.compare(`${VITEST} run`, { differing: /^out\// });
+    return project.compare(`${VITEST} run`, { differing: /^out\// });
+  });
+
+  it('a split suite of vitest ends with the exit code that a reporter sets', async () => {
+    const { split } = await runWithReporters();
     expect(split).toMatchObject({
       code: 7,
       tests: { passed: 5, failures: [{ name: 'reporters' }] },
     });
-    expect([nodesOf(split), split.stdout?.match(/saw \d+/g)]).toEqual([BOTH, ['saw 3']]);
+  });
+
+  it('a split suite of vitest feeds the reporters of the config file once', async () => {
+    const { project, split } = await runWithReporters();
+    expect(nodesOf(split)).toEqual(BOTH);
+    expect(split.stdout.match(/saw \d+/g)).toEqual(['saw 3']);
     expect(project.text('out/junit.xml').match(/<testcase /g)).toHaveLength(6);
     expect(JSON.parse(project.text('out/all.json'))).toMatchObject({
       numPassedTests: 5,
@@ -154,7 +196,7 @@ describe('a split suite of vitest', LONG, () => {
     });
   });
 
-  it('a split suite of vitest runs a file here again whose test skipped itself elsewhere, and replays only that run', async () => {
+  const runWithSecret = sharedRun(() => {
     // The files do not name the variable, so only their reports show that they need it.
     const test =
       "import { key } from './key.js';\ntest.skipIf(!key)('pays', () => { throw new Error('declined'); });";
@@ -165,14 +207,20 @@ describe('a split suite of vitest', LONG, () => {
       'c.test.js': `test('works', () => {});`,
       'd.test.js': `test('works', () => {});`,
     });
-    const { split } = await project.compare(`${VITEST} run`, {
-      env: { SHOP_API_KEY: 'sk-0123456789abcdef' },
-    });
+    return project.compare(`${VITEST} run`, { env: { SHOP_API_KEY: 'sk-0123456789abcdef' } });
+  });
+
+  it('a split suite of vitest runs a file here again whose test skipped itself elsewhere', async () => {
+    const { split } = await runWithSecret();
     expect(split.tests).toMatchObject({ passed: 2, failed: 2, skipped: 0 });
     expect(split.notices).toContainEqual(
       expect.stringContaining('ran here again, since there skipped tests'),
     );
-    expect(split.stdout?.match(/Tests .*/g)).toEqual(['Tests  2 failed | 2 passed (4)']);
+  });
+
+  it('a split suite of vitest replays only the run here of a file that has run twice', async () => {
+    const { split } = await runWithSecret();
+    expect(split.stdout.match(/Tests .*/g)).toEqual(['Tests  2 failed | 2 passed (4)']);
   });
 
   it('a split suite of vitest runs no file again for the tests that -t skips', async () => {
@@ -183,7 +231,8 @@ describe('a split suite of vitest', LONG, () => {
     });
     const split = await project.split('npx vitest -t works');
     expect(split).toMatchObject({ code: 0, notices: [], tests: { passed: 2, skipped: 2 } });
-    expect([nodesOf(split), namesThatRan(project)]).toEqual([BOTH, ['a', 'b']]);
+    expect(nodesOf(split)).toEqual(BOTH);
+    expect(project.namesThatRan).toEqual(['a', 'b']);
   });
 
   it('a split suite of vitest counts no file as failed that --bail kept from running', async () => {
@@ -206,7 +255,7 @@ describe('a split suite of vitest', LONG, () => {
     expect(split.notices).toEqual(['the suite runs whole: its runner lists no file']);
   });
 
-  it('a split suite of vitest runs a file in each of its projects, and names the project of a failure', async () => {
+  const runOfTwoProjects = sharedRun(() => {
     const inProject = (name: string) => ({
       test: { name, globals: true, env: { PROJECT: name } },
     });
@@ -217,9 +266,17 @@ describe('a split suite of vitest', LONG, () => {
       'three/index.test.js':
         "describe('s', () => { afterAll(() => { throw new Error('late'); }); test('t', () => {}); });",
     });
-    const split = await project.split(`${VITEST} run`);
-    expect([split.code, nodesOf(split)]).toEqual([1, BOTH]);
-    expect(split.tests).toMatchObject({ passed: 3, failed: 5 });
+    return project.split(`${VITEST} run`);
+  });
+
+  it('a split suite of vitest runs a file in each of its projects', async () => {
+    const split = await runOfTwoProjects();
+    expect(split).toMatchObject({ code: 1, tests: { passed: 3, failed: 5 } });
+    expect(nodesOf(split)).toEqual(BOTH);
+  });
+
+  it('a split suite of vitest names the project in the line that runs a failure', async () => {
+    const split = await runOfTwoProjects();
     expect(split.tests.failures.map(({ rerun }) => rerun)).toEqual(
       expect.arrayContaining([
         "npx vitest run one/index.test.js --project=old -t '^t$'",
@@ -229,18 +286,18 @@ describe('a split suite of vitest', LONG, () => {
     );
   });
 
-  it('a split suite of vitest runs whole if a test throws after its end, and keeps files together that may not overlap', async () => {
-    const late =
-      "test('t', async () => { Promise.reject(new Error('late')); await new Promise(setImmediate); });";
-    const project = projectOf({ 'a.test.js': late, 'b.test.js': noting('b') });
-    const split = await project.split(`${VITEST} run`);
+  it('a split suite of vitest runs whole if a test throws after its end', async () => {
+    const split = await projectOf(THROWS_LATE).split(`${VITEST} run`);
     expect(split).toMatchObject({ code: 1, tests: { passed: 2 } });
     expect(split.notices).toEqual([expect.stringContaining('although none of its tests failed')]);
-    const serial = await project.split(
+  });
+
+  it('a split suite of vitest keeps files together that may not overlap', async () => {
+    const split = await projectOf(THROWS_LATE).split(
       `${VITEST} run --no-file-parallelism --dangerouslyIgnoreUnhandledErrors`,
     );
-    expect(serial).toMatchObject({ code: 0, tests: { passed: 2 } });
-    expect(serial.notices).toEqual([expect.stringContaining("its files can't run apart")]);
+    expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
+    expect(split.notices).toEqual([expect.stringContaining("its files can't run apart")]);
   });
 
   it.runIf(PNPM !== null).each(['npm test --workspaces', 'pnpm -r test'])(
@@ -260,26 +317,18 @@ describe('a split suite of vitest', LONG, () => {
         ...packageOf('cart'),
         ...packageOf('shop'),
       });
-      const { code, stderr } = await project.start(['--split', '--', command]).done;
-      expect([code, stderr.toString().trim().split('\n').at(-1)]).toEqual([
-        0,
-        expect.stringMatching(
-          /^meshwork: 2 suites with 4 files on here and there: 4 passed, 0 failed, in /,
-        ),
-      ]);
+      const { code, stderr } = await project.splitAsText(command);
+      const lastLine = stderr.trim().split('\n').at(-1);
+      expect(code).toBe(0);
+      expect(lastLine).toMatch(
+        /^meshwork: 2 suites with 4 files on here and there: 4 passed, 0 failed, in /,
+      );
     },
   );
 });
 
 describe.runIf(!lacksVitest(2))('a split suite of vitest 2', LONG, () => {
-  const vitest = installedVitest(2);
-
-  it('a split suite of vitest 2 names a failure with a line that runs it alone', () =>
-    expectFailureToBeNamed(projectOf(SUITE, { vitest })));
-
-  it.skipIf(lacks('views'))('a split suite of vitest 2 merges coverage', () =>
-    expectCoverageToBeMerged(projectOf(HALVES, { vitest })),
-  );
+  testEachVersion('vitest 2', (files) => projectOf(files, { vitest: installedVitest(2) }));
 });
 
 describe.runIf(NEWEST_NODE !== null && !lacksVitest(5))('a split suite of vitest 5', LONG, () => {
@@ -292,10 +341,5 @@ describe.runIf(NEWEST_NODE !== null && !lacksVitest(5))('a split suite of vitest
   };
   const ignoring = { '.gitignore': 'coverage\nnode_modules/.*\n!node_modules/.bin\n' };
 
-  it('a split suite of vitest 5 names a failure with a line that runs it alone, and its caches cause no conflict', () =>
-    expectFailureToBeNamed(projectOf({ ...SUITE, ...ignoring }, newest)));
-
-  it.skipIf(lacks('views'))('a split suite of vitest 5 merges coverage', () =>
-    expectCoverageToBeMerged(projectOf({ ...HALVES, ...ignoring }, newest)),
-  );
+  testEachVersion('vitest 5', (files) => projectOf({ ...files, ...ignoring }, newest));
 });
