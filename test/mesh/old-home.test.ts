@@ -7,6 +7,7 @@ import { CLI, processesAt, TestMesh, type StatusJson, type TestNode } from '../f
 import { until } from '../fixtures/until.ts';
 import {
   buildAt,
+  FIFTH_RELEASE,
   FOURTH_RELEASE,
   hasCommit,
   RELEASED,
@@ -16,7 +17,9 @@ import {
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { someOf } from '../fixtures/soak.ts';
 
-const RELEASES = [RELEASED, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE].filter(hasCommit);
+const RELEASES = [RELEASED, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE].filter(
+  hasCommit,
+);
 
 /**
  * What users of the released version have and cannot make again is there after an update in place:
