@@ -37,7 +37,7 @@ class CaughtProject {
   constructor(files: Texts = {}) {
     writeTree(this.root, files);
     writeTree(this.sdk, { 'lib/start.ld': 'of the sdk\n', 'real/lib/start.ld': 'behind it\n' });
-    for (const name of ['arm-gcc', 'arm-objcopy', 'flash'])
+    for (const name of ['arm-gcc', 'arm-ld', 'arm-nm', 'arm-objcopy', 'flash'])
       writeScript(join(this.sdk, 'bin', name), `echo ${name} "$@"`);
     for (const name of ['avr-gcc-9', 'avr-size'])
       writeScript(join(this.sdk, 'real/bin', name), `echo ${name} "$@"`);
@@ -126,11 +126,19 @@ describe.skipIf(lacks('Linux', 'make'))("what a build takes from a compiler's pa
     expect(project.compilations).toHaveLength(1);
   });
 
-  it('a script that searches the PATH, as configure does, finds the real linker', async () => {
-    const project = new CaughtProject();
-    const line = 'command -v arm-objcopy';
-    expect(await project.caught(line)).toEqual(await project.plain(line));
+  it('a script outside of make finds objcopy beside the compiler that `command -v` names', async () => {
+    const line = '$(dirname $(command -v arm-gcc))/arm-objcopy a';
+    expect(await new CaughtProject().caught(line)).toEqual({ code: 0, output: 'arm-objcopy a\n' });
   });
+
+  it.each(['arm-ld', 'arm-nm'])(
+    'a script that searches the PATH, as configure does, finds the real %s',
+    async (name) => {
+      const project = new CaughtProject();
+      const line = `command -v ${name}`;
+      expect(await project.caught(line)).toEqual(await project.plain(line));
+    },
+  );
 });
 
 describe.skipIf(lacks('Linux')).each([

@@ -23,6 +23,8 @@ export const TOOLS: readonly string[] = ['ccache', 'cmake', 'gmake', 'make', 'me
 /** A Makefile looks for these beside its compiler, also with a prefix or a version in the name. */
 const TOOLCHAIN_NAME =
   /^llvm-|(?:^|-)(?:addr2line|ar|as|c\+\+filt|cpp|dsymutil|gcov|gdb|gfortran|ld(?:\.\w+)?|lipo|lld|nm|objcopy|objdump|ranlib|readelf|size|strings|strip|windres)(?:-[\d.]+)?$/;
+/** configure notes these by their names, so their links can stand in the PATH of any program. */
+const NOTED_BY_NAME = /(?:^|-)(?:ar|objcopy|objdump|ranlib|readelf|size|strip)(?:-[\d.]+)?$/;
 const SCRIPT = 'catch-build.sh';
 /**
  * A compiler's catcher is a link to a file of this name, since ccache passes over such links when it
@@ -34,8 +36,8 @@ export interface BuildCatchers {
   /** For the PATH: a folder for each one that has compilers. */
   readonly compilers: readonly string[];
   /**
-   * The same with links to the linker and its like. Only make and ninja get these, since configure
-   * would note the links.
+   * The same with links to the whole toolchain. Only make and ninja get these, since configure
+   * would note the link to the linker.
    */
   readonly toolchains: readonly string[];
   /** These three are folders for the PATH, too. */
@@ -116,8 +118,9 @@ function addCompilers(draft: string, final: string, folder: CompilerFolder, at: 
     addLinks(shadow, real, links);
     return shadow;
   };
+  const notedByName = folder.toolchain.filter((name) => NOTED_BY_NAME.test(name));
   const inPath = [
-    shadowOf(folder.path, `compilers-${at}`, []),
+    shadowOf(folder.path, `compilers-${at}`, notedByName),
     shadowOf(folder.path, `toolchain-${at}`, folder.toolchain),
   ];
 
