@@ -17,10 +17,10 @@ import type { BuildLog } from './build-log.ts';
 import type { BuildNodes } from './build-nodes.ts';
 import type { CaughtProgram } from './catching/caught-programs.ts';
 import type { CompileSlot } from './slots/compile-slot.ts';
-import { compileThere, type Parcel } from './slots/compile-there.ts';
+import { compileThere } from './slots/compile-there.ts';
 import { type Compilation, pathFrom } from './compilers/compiler-arguments.ts';
 import type { Survey } from './compilers/compiler-surveys.ts';
-import { listFiles } from './sources/header-list.ts';
+import { makeParcel, type Parcel } from './sources/parcel.ts';
 import type { KeptCause } from './kept-causes.ts';
 import type { NodeProof } from './compilers/node-proof.ts';
 import { SlotPool } from './slots/slot-pool.ts';
@@ -226,14 +226,9 @@ export class CompileQueue {
 
   async #list(file: CaughtProgram, sending: Sending): Promise<void> {
     const { compilation, compiler } = sending;
-    const listed = await listFiles(file, compilation, compiler);
-    if (!listed.ok) return this.#keepHere(file, listed.error);
-
-    const entries = this.#sources.gather(compilation, compiler, listed.value);
-    if (!entries.ok) return this.#keepHere(file, entries.error);
-
-    const parcel = { compilation, compiler, listed: listed.value, entries: entries.value };
-    this.#files.set(file, { name: 'ready', sending, parcel });
+    const parcel = await makeParcel(file, compilation, compiler, this.#sources);
+    if (parcel.ok) this.#files.set(file, { name: 'ready', sending, parcel: parcel.value });
+    else this.#keepHere(file, parcel.error);
   }
 
   async #send(

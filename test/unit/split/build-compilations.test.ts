@@ -90,10 +90,10 @@ describe('the text of a source', () => {
   });
 
   it.each([
-    { text: 'puts("/*" __TIMESTAMP__ "*/");', reads: true },
-    { text: '/* Do not use __DATE__. */', reads: false },
-  ])('the text `$text` reads the clock: $reads', ({ text, reads }) => {
-    expect(findingsIn(text).readsClock).toBe(reads);
+    { text: 'puts("/*" __TIMESTAMP__ "*/");', names: true },
+    { text: '/* Do not use __DATE__. */', names: false },
+  ])('the text `$text` names the clock: $names', ({ text, names }) => {
+    expect(findingsIn(text).namesClock).toBe(names);
   });
 
   it.each([

@@ -1,8 +1,8 @@
 /** Inputs that aim at the ways in which another node could make another object. */
 import { hash } from 'node:crypto';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { compareCompiler } from '../../../src/split/builds/compilers/compilers.ts';
 import type { KeptCause } from '../../../src/split/builds/kept-causes.ts';
 import { identifyInCall } from '../../../src/split/builds/compilers/own-compiler.ts';
@@ -30,6 +30,8 @@ interface Input {
   readonly setup?: string;
   /** They follow `-g -c -o a.o`, and the default is the source's name. */
   readonly args?: readonly string[];
+  /** An option that a script in the place of the compiler adds, on both nodes. */
+  readonly added?: string;
   readonly folder?: string;
   readonly variables?: Variables;
   readonly compilers?: readonly string[];
@@ -204,6 +206,37 @@ const SAME: readonly Input[] = [
     args: ['-Wextra', 'a.c'],
     compilers: GCC,
   },
+  { what: '-pipe', source: 'int a;\n', args: ['-pipe', '-MD', 'a.c'] },
+  { what: '-nostdinc++', source: 'int a;\n', args: ['-x', 'c++', '-nostdinc++', 'a.c'] },
+  {
+    what: 'an unused macro for the date in a header',
+    source: '#include "b.h"\nint a;\n',
+    files: { 'b.h': '#define BUILT __DATE__\n' },
+  },
+  {
+    what: 'a date that -D has fixed',
+    source: 'char *built = __DATE__;\n',
+    args: ['-Wno-builtin-macro-redefined', '-D__DATE__="never"', 'a.c'],
+  },
+  {
+    what: '__has_include behind a byte order mark',
+    source: '\uFEFF#if __has_include("b.h")\nint found;\n#endif\nint any;\n',
+    files: { 'b.h': '' },
+    compilers: GCC,
+  },
+  {
+    what: '__has_include behind a comment of two lines',
+    source: '#if 1 /* one\ntwo */ && __has_include("b.h")\nint found;\n#endif\nint any;\n',
+    files: { 'b.h': '' },
+    compilers: GCC,
+  },
+  {
+    what: '#pragma once in two headers that differ only in their times',
+    source: '#include "b.h"\n#include "c.h"\n',
+    files: { 'b.h': '#pragma once\nint b;\n', 'c.h': '#pragma once\nint b;\n' },
+    setup: 'touch -t 202001010000 b.h',
+    compilers: GCC,
+  },
   {
     what: 'C++20 with a source_location',
     source:
@@ -220,6 +253,35 @@ const KEPT: readonly (Input & { readonly kind: KeptCause['kind'] })[] = [
     kind: 'clock',
     source: 'char *built = WHEN;\n',
     args: ['-DWHEN=__DATE__', 'a.c'],
+    compilers: GCC,
+  },
+  {
+    what: '__TIME__ and no warnings',
+    kind: 'clock',
+    source: '#include "b.h"\nchar *built = BUILT;\n',
+    files: { 'b.h': '#define BUILT __TIME__\n' },
+    args: ['-w', 'a.c'],
+  },
+  {
+    what: 'a script that adds a map of prefixes',
+    kind: 'added option',
+    source: 'char *file = __FILE__;\n',
+    added: '-ffile-prefix-map=@=.',
+    args: ['@/a.c'],
+    compilers: ['gcc', 'clang'],
+  },
+  {
+    what: 'a script that adds a dependency file',
+    kind: 'further file',
+    source: 'int a;\n',
+    added: '-MD',
+    compilers: ['gcc', 'clang'],
+  },
+  {
+    what: 'a script that adds a report on the stack',
+    kind: 'further file',
+    source: 'int a;\n',
+    added: '-fstack-usage',
     compilers: GCC,
   },
   {
@@ -319,13 +381,22 @@ const KEPT: readonly (Input & { readonly kind: KeptCause['kind'] })[] = [
 
 const newFolder = temporaryFolders();
 
+function scriptThatAdds(option: string, compiler: string): string {
+  // Under root, distccd compiles as nobody, who could not enter a private TMPDIR.
+  const folder = mkdtempSync('/tmp/mw-compiler-');
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  chmodSync(folder, 0o755);
+  writeScript(join(folder, compiler), `exec ${compiler} ${option} "$@"`);
+  return join(folder, compiler);
+}
+
 describe.skipIf(lacks('Linux', 'distccd', 'gcc'))('another node', () => {
   let bench: CompileBench;
   beforeAll(() => void (bench = new CompileBench()));
   afterAll(() => bench.close());
 
   async function prepare(compiler: string, input: Input) {
-    const { source, files, setup = '', args = ['a.c'], folder = '', variables = {} } = input;
+    const { source, files, setup = '', args = ['a.c'], added, folder = '', variables = {} } = input;
     const root = newFolder();
     const withRoot = (text: string): string => text.replaceAll('@', root);
     writeTree(root, { 'a.c': withRoot(source), ...files });
@@ -334,7 +405,8 @@ describe.skipIf(lacks('Linux', 'distccd', 'gcc'))('another node', () => {
     });
 
     const cwd = join(root, folder);
-    const words = [compiler, '-g', '-c', '-o', 'a.o', ...args.map(withRoot)];
+    const program = added === undefined ? compiler : scriptThatAdds(withRoot(added), compiler);
+    const words = [program, '-g', '-c', '-o', 'a.o', ...args.map(withRoot)];
     const dependencies = (): string | null =>
       args.some((word) => /^-MM?D$/.test(word)) ? readFileSync(join(cwd, 'a.d'), 'utf8') : null;
     return {

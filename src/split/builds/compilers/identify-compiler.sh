@@ -13,7 +13,8 @@ shift 3
 folder=$(mktemp -d "${TMPDIR:-/tmp}/meshwork-sample-XXXXXX") || exit
 trap 'rm -rf "$folder"' EXIT
 trap 'exit 1' HUP INT TERM PIPE
-source=$folder/sample$ending object=$folder/sample.o
+source=$folder/sample$ending object=$folder/made/sample.o
+mkdir "$folder/made" || exit
 echo 'int f(int a, int b); int f(int a, int b) { return a + 1 > a ? a / b : f(b, a); }' >"$source"
 
 tell() {
@@ -39,9 +40,12 @@ fi
 # A node gets all headers from the other machine, so its own do not count.
 unset CPATH C_INCLUDE_PATH CPLUS_INCLUDE_PATH
 set -- "$@" -w -nostdinc
-macros=$("$compiler" "$@" -dM -E "$source") || exit 0
-tell macros "$(printf '%s\n' "$macros" | sort | cksum)"
+"$compiler" "$@" -dM -E "$source" -o "$folder/macros" || exit 0
+tell macros "$(sort "$folder/macros" | cksum)"
 "$compiler" "$@" -### -c "$source" -o "$object" 2>&1 | sed -n 's/^ /starts /p'
 tell assembler "$("$compiler" "$@" -Wa,--version -c -x assembler /dev/null -o "$object")"
 "$compiler" "$@" -g0 -c "$source" -o "$object" || exit 0
+for file in "$folder"/made/*; do
+  [ "$file" = "$object" ] || tell writes "${file##*/}"
+done
 tell sample "$(cksum <"$object")"

@@ -30,6 +30,8 @@ export interface OwnCompiler extends Compiler {
   readonly headerFolders: readonly HeaderFolder[];
   /** The names of the files that it reads unasked: gcc's stdc-predef.h, or the settings of an SDK. */
   readonly implicitFiles: readonly string[];
+  /** The names of the files that it writes unasked, beside an object. */
+  readonly furtherFiles: readonly string[];
   /** With any map of prefixes, clang 15 and later also drop the `./` of `__FILE__`. */
   readonly tidiesMappedPaths: boolean;
 }
@@ -58,6 +60,7 @@ export async function identifyInCall(
     implicitFiles: read.files
       .map((path) => basename(path))
       .filter((name) => name !== `sample${use.ending}`),
+    furtherFiles: answersIn(description, 'writes'),
     tidiesMappedPaths: answersIn(description, 'knows').includes('-fno-file-reproducible'),
   };
 }

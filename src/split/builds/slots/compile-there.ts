@@ -20,7 +20,7 @@ import type { CompileAnswer } from './distcc-messages.ts';
 import type { KeptCause } from '../kept-causes.ts';
 import { readMakeRule } from '../compilers/make-rule.ts';
 import type { OwnCompiler } from '../compilers/own-compiler.ts';
-import type { Entry } from '../sources/path-walk.ts';
+import type { Parcel } from '../sources/parcel.ts';
 
 const LIST_TARGET = 'meshwork-files';
 const LIST_TO_STDOUT: readonly string[] = ['-MD', '-MF', '-', '-MT', LIST_TARGET];
@@ -29,15 +29,6 @@ const MESSAGE_CHARS_MAX = 200;
 const NOT_STARTED_CODES: readonly number[] = [126, 127];
 /** In a status of wait(2), these hold the signal that has ended the process. */
 const SIGNAL_BITS = 0x7f;
-
-/** A compilation with all that another node needs for it. */
-export interface Parcel {
-  readonly compilation: Compilation;
-  readonly compiler: OwnCompiler;
-  /** The source and its headers, as the compiler here spells them. */
-  readonly listed: readonly string[];
-  readonly entries: readonly Entry[];
-}
 
 export type Outcome =
   | { readonly kind: 'object'; readonly object: Buffer }
@@ -105,6 +96,8 @@ function commandOf({ compilation, compiler }: Parcel, program: string, root: str
 function isPassedOn({ role, name }: Option, compiler: OwnCompiler): boolean {
   // It only chooses folders of headers, so clang would warn that it has no use.
   if (name.startsWith('-stdlib=')) return !isClang(compiler);
+  // gcc would send its list of files into the pipe to the assembler.
+  if (name === '-pipe') return false;
   return role !== 'dependency file' && role !== 'prefix map';
 }
 

@@ -45,7 +45,7 @@ export class Mirror {
     const cleaning = isUsable ? '' : `rm -rf root-${this.#rootCount}\n`;
     const command = Buffer.from(`${cleaning}${commandFor(root)}\n`);
     const archive = tarArchiveOf([
-      { kind: 'file', name: COMMAND, content: command },
+      { kind: 'file', name: COMMAND, content: command, modifiedS: 0 },
       ...lacking.map((entry) => memberOf(entry, rootName + entry.path)),
     ]);
 
@@ -71,7 +71,9 @@ function isCopyOf(copy: Entry | undefined, entry: Entry): boolean {
 }
 
 function memberOf(entry: Entry, name: string): Member {
-  if (entry.kind === 'file') return { kind: 'file', name, content: readFileSync(entry.path) };
+  // For `#pragma once`, gcc takes two files with the same text and the same time for one.
+  if (entry.kind === 'file')
+    return { kind: 'file', name, content: readFileSync(entry.path), modifiedS: entry.modifiedS };
   if (entry.kind !== 'link') return { kind: 'folder', name };
   return { kind: 'link', name, target: relative(dirname(entry.path), entry.target) || '.' };
 }

@@ -1,8 +1,8 @@
 // Writes an archive in GNU's format, which the tar of macOS and that of BusyBox read as well.
 const BLOCK_BYTES = 512;
 const NAME_BYTES_MAX = 100;
-/** Any time in the past would do. tar warns of the future, and of the first second of 1970. */
-const MODIFIED_S = 1_000_000_000;
+/** All times are moved below this, since tar warns of a time that is in its machine's future. */
+const PAST_S = 1_000_000_000;
 const TYPES = { file: '0', link: '2', folder: '5', 'long target': 'K', 'long name': 'L' } as const;
 /** Where each field of a header begins. */
 const AT = {
@@ -21,7 +21,20 @@ const AT = {
 export type Member =
   | { readonly kind: 'folder'; readonly name: string }
   | { readonly kind: 'link'; readonly name: string; readonly target: string }
-  | { readonly kind: 'file'; readonly name: string; readonly content: Buffer };
+  | {
+      readonly kind: 'file';
+      readonly name: string;
+      readonly content: Buffer;
+      readonly modifiedS: number;
+    };
+
+interface Header {
+  readonly type: keyof typeof TYPES;
+  readonly name: string;
+  readonly size: number;
+  readonly target?: string;
+  readonly modifiedS?: number;
+}
 
 export const tarArchiveOf = (members: readonly Member[]): Buffer =>
   Buffer.concat([...members.flatMap(blocksOf), Buffer.alloc(2 * BLOCK_BYTES)]);
@@ -32,7 +45,7 @@ function blocksOf(member: Member): Buffer[] {
   return [
     ...blocksIfLong('long target', target),
     ...blocksIfLong('long name', member.name),
-    headerOf(member.kind, member.name, content.length, target),
+    headerOf({ ...member, type: member.kind, size: content.length }),
     ...padded(content),
   ];
 }
@@ -41,7 +54,7 @@ function blocksOf(member: Member): Buffer[] {
 function blocksIfLong(type: 'long target' | 'long name', text: string): Buffer[] {
   if (Buffer.byteLength(text) < NAME_BYTES_MAX) return [];
   const content = Buffer.from(`${text}\0`);
-  return [headerOf(type, '././@LongLink', content.length, ''), ...padded(content)];
+  return [headerOf({ type, name: '././@LongLink', size: content.length }), ...padded(content)];
 }
 
 const padded = (content: Buffer): Buffer[] => [
@@ -49,7 +62,10 @@ const padded = (content: Buffer): Buffer[] => [
   Buffer.alloc((BLOCK_BYTES - (content.length % BLOCK_BYTES)) % BLOCK_BYTES),
 ];
 
-function headerOf(type: keyof typeof TYPES, name: string, size: number, target: string): Buffer {
+/** Times that differ stay different. tar also warns of the first second of 1970. */
+const movedToPast = (timeS: number): number => 1 + (Math.abs(timeS) % PAST_S);
+
+function headerOf({ type, name, size, target = '', modifiedS = 0 }: Header): Buffer {
   const header = Buffer.alloc(BLOCK_BYTES);
   const writeNumber = (value: number, at: number, end: number): number =>
     header.write(`${value.toString(8).padStart(end - at - 1, '0')}\0`, at);
@@ -59,7 +75,7 @@ function headerOf(type: keyof typeof TYPES, name: string, size: number, target: 
   writeNumber(0, AT.user, AT.group);
   writeNumber(0, AT.group, AT.size);
   writeNumber(size, AT.size, AT.modified);
-  writeNumber(MODIFIED_S, AT.modified, AT.sum);
+  writeNumber(movedToPast(modifiedS), AT.modified, AT.sum);
   header.write(TYPES[type], AT.type);
   header.write(target, AT.target, NAME_BYTES_MAX);
   header.write('ustar  ', AT.format);

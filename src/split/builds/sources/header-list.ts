@@ -10,6 +10,7 @@ import {
   withEnding,
   wordsOf,
 } from '../compilers/compiler-arguments.ts';
+import { CLOCK_MACROS, namesClock } from './source-text.ts';
 import { isClang } from '../compilers/compilers.ts';
 import type { KeptCause } from '../kept-causes.ts';
 import { readMakeRule } from '../compilers/make-rule.ts';
@@ -34,7 +35,7 @@ export async function listFiles(
 
   const listings = listingsFor(compilation, place.scratchFile);
   for (const listing of listings) {
-    const ran = await runListing(place, listingWords(compilation, listing), compiler);
+    const ran = await runListing(place, compilation, listing, compiler);
     if (ran?.output.includes('pch_preprocess') === true) return err({ kind: 'precompiled header' });
     if (ran?.code !== 0) return err({ kind: 'not listed' });
     if (ran.output !== '') return err({ kind: 'messages' });
@@ -42,6 +43,17 @@ export async function listFiles(
 
   const rule = readMakeRule(readFileSync(pathFrom(compilation.cwd, listings[0].file), 'utf8'));
   return rule === null ? err({ kind: 'not listed' }) : ok(rule.files);
+}
+
+/** Many projects define a macro for the date in a common header, and use it in one file. */
+export async function readsClock(place: CallPlace, compilation: Compilation): Promise<boolean> {
+  const { program, source } = compilation;
+  // A macro that stands for itself stays in the preprocessed text wherever it is used.
+  const kept = CLOCK_MACROS.map((name) => `-D${name}=${name}`);
+  const words = [program, ...kept, ...preprocessingOptions(compilation), source];
+
+  const ran = await place.runAside([...words, '-o', place.scratchFile]);
+  return ran?.code !== 0 || namesClock(readFileSync(place.scratchFile, 'latin1'));
 }
 
 const includesPrecompiled = ({ cwd, options }: Compilation): boolean =>
@@ -66,20 +78,20 @@ function listingsFor({ options, object }: Compilation, scratch: string): [Listin
   return [complete, { file, args: ['-MM', ...args] }];
 }
 
-function listingWords(
-  { program, source, options }: Compilation,
-  { file, args }: Listing,
-): string[] {
+function preprocessingOptions({ options }: Compilation): string[] {
   const others = options.filter(({ role }) => role !== 'dependency file');
   // Warnings are left to the compilation, which sees the same text.
-  return [program, ...wordsOf(others), '-w', '-E', ...args, '-MF', file, source];
+  return [...wordsOf(others), '-w', '-E'];
 }
 
 async function runListing(
   place: CallPlace,
-  words: readonly string[],
+  compilation: Compilation,
+  { file, args }: Listing,
   compiler: OwnCompiler,
 ): ReturnType<CallPlace['runAside']> {
+  const { program, source } = compilation;
+  const words = [program, ...preprocessingOptions(compilation), ...args, '-MF', file, source];
   if (isClang(compiler)) return place.runAside([...words, '-Qunused-arguments']);
 
   // With this option, gcc prints a pragma for each precompiled header that it would use.

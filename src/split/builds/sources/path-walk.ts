@@ -12,6 +12,7 @@ export interface FileEntry {
   readonly kind: 'file';
   readonly path: string;
   readonly bytes: number;
+  readonly modifiedS: number;
   /** The same for all names of a hard link. */
   readonly identity: string;
   /** While this is the same, so is the content. Null if the file is too young to tell. */
@@ -75,7 +76,8 @@ function readEntry(path: string): Entry {
     const identity = `${stats.dev} ${stats.ino}`;
     const isSettled = Date.now() - stats.ctimeMs > SETTLED_MS;
     const stamp = isSettled ? `${identity} ${stats.size} ${stats.mtimeMs} ${stats.ctimeMs}` : null;
-    return { kind: 'file', path, bytes: stats.size, identity, stamp };
+    const modifiedS = Math.floor(stats.mtimeMs / MS_PER_SECOND);
+    return { kind: 'file', path, bytes: stats.size, modifiedS, identity, stamp };
   }
 
   const isLink = stats?.isSymbolicLink() === true;

@@ -28,6 +28,12 @@ interface Text extends TextFindings {
   readonly name: string;
 }
 
+interface Gathered {
+  readonly entries: readonly Entry[];
+  /** The name of a text that has a macro such as `__DATE__`, which the source need not use. */
+  readonly textWithClock: string | null;
+}
+
 interface Link {
   readonly path: string;
   readonly target: string | null;
@@ -43,7 +49,7 @@ export class SourceFiles {
     compilation: Compilation,
     compiler: OwnCompiler,
     listed: readonly string[],
-  ): Result<Entry[], KeptCause> {
+  ): Result<Gathered, KeptCause> {
     const walk = new PathWalk();
     const folders = searchedFolders(compilation, compiler);
     for (const folder of [compilation.cwd, ...folders]) walk.follow(folder);
@@ -62,7 +68,8 @@ export class SourceFiles {
     }
 
     const { pathAboveRoot, entries } = walk;
-    return pathAboveRoot === null ? ok(entries) : err({ kind: 'odd path', subject: pathAboveRoot });
+    if (pathAboveRoot !== null) return err({ kind: 'odd path', subject: pathAboveRoot });
+    return ok({ entries, textWithClock: texts.find(({ namesClock }) => namesClock)?.name ?? null });
   }
 
   #textOf({ path, stamp }: FileEntry): Text {
@@ -128,8 +135,7 @@ function macrosOf({ options }: Compilation): Text {
 }
 
 function causeInTexts(texts: readonly Text[], listed: readonly string[]): KeptCause | null {
-  for (const { name, readsClock, readsFileInAssembly, absoluteIncludes } of texts) {
-    if (readsClock) return { kind: 'clock', subject: name };
+  for (const { name, readsFileInAssembly, absoluteIncludes } of texts) {
     if (readsFileInAssembly) return { kind: 'file in assembly' };
     if (absoluteIncludes.some((path) => listed.includes(path)))
       return { kind: 'absolute include', subject: name };

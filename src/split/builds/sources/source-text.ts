@@ -3,8 +3,8 @@
 // side of compiling here.
 
 export interface TextFindings {
-  /** Another node has another clock and zone, and its copies have other times. */
-  readonly readsClock: boolean;
+  /** If the file uses the macro, it gets another node's clock and zone, or the time of a copy. */
+  readonly namesClock: boolean;
   /** The assembler reads a file, which no list of headers has. */
   readonly readsFileInAssembly: boolean;
   /** Such a path leads another node out of its mirror. */
@@ -16,7 +16,8 @@ export interface TextFindings {
   readonly askedHeaders: readonly string[] | null;
 }
 
-const CLOCK = /\b__(?:DATE|TIME|TIMESTAMP)__\b/;
+export const CLOCK_MACROS: readonly string[] = ['__DATE__', '__TIME__', '__TIMESTAMP__'];
+const CLOCK = new RegExp(String.raw`\b(?:${CLOCK_MACROS.join('|')})\b`);
 const LITERAL_OR_COMMENT = /("(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*')|\/\*[^]*?\*\/|\/\/.*/g;
 /** A directive may be put together from several strings, as in `".inc" "bin"`. */
 const inPieces = (word: string): string => ['', ...word.split('')].join(String.raw`(?:"\s*")?`);
@@ -29,7 +30,8 @@ const ABSOLUTE_INCLUDE = /^[ \t]*#[ \t]*include[ \t]*["<](\/[^">\n]*)/gm;
 
 /** Also matches a project's own name for the question, such as `FMT_HAS_INCLUDE`. */
 const ASKER = String.raw`\w*has_(?:include|embed)\w*`;
-const DIRECTIVE = /^[ \t]*(?:#|%:)[ \t]*(?:if|elif|define)\b.*/gm;
+/** A file may begin with the three bytes of a byte order mark. */
+const DIRECTIVE = /^(?:\xEF\xBB\xBF)?[ \t\f]*(?:#|%:)[ \t]*(?:if|elif|define)\b.*/gm;
 const PLAIN_QUESTION = new RegExp(String.raw`\b${ASKER}\s*\(\s*(<[^>]+|"[^"]+)`, 'gi');
 /** These name the question, and ask for no header. */
 const NO_QUESTIONS = [
@@ -41,20 +43,34 @@ const NO_QUESTIONS = [
 const OTHER_QUESTION = new RegExp(String.raw`\b__has_(?:include|embed)|\b${ASKER}\s*\(`, 'i');
 
 export const findingsIn = (text: string): TextFindings => ({
-  readsClock: CLOCK.test(text) && CLOCK.test(withoutComments(text)),
+  namesClock: namesClock(text),
   readsFileInAssembly: FILE_IN_ASSEMBLY.test(text),
   absoluteIncludes: [...text.matchAll(ABSOLUTE_INCLUDE)].map(([, path = '']) => path),
   askedHeaders: /has_(?:include|embed)/i.test(text) ? headersAskedIn(text) : [],
 });
 
+export const namesClock = (text: string): boolean =>
+  CLOCK.test(text) && CLOCK.test(withoutComments(text));
+
 const withoutComments = (text: string): string =>
   text.replaceAll(LITERAL_OR_COMMENT, (_, literal?: string) => literal ?? ' ');
 
 function headersAskedIn(text: string): string[] | null {
-  const directives = (text.replaceAll(/\\\r?\n/g, '').match(DIRECTIVE) ?? [])
-    .map(withoutComments)
-    .map((line) => NO_QUESTIONS.reduce((rest, form) => rest.replaceAll(form, ''), line))
-    .join('\n');
-  if (OTHER_QUESTION.test(directives.replaceAll(PLAIN_QUESTION, ''))) return null;
-  return [...directives.matchAll(PLAIN_QUESTION)].map(([, header = '']) => header);
+  const questions = directivesIn(text).map(withOnlyQuestions).join('\n');
+  if (OTHER_QUESTION.test(questions.replaceAll(PLAIN_QUESTION, ''))) return null;
+
+  const headers = [...questions.matchAll(PLAIN_QUESTION)].map(([, header = '']) => header);
+  return [...new Set(headers)];
 }
+
+/**
+ * A comment may stand before a directive, or spread it over several lines. But what looks like a
+ * comment may be none, as in a raw string. So the text is read both with and without them.
+ */
+function directivesIn(text: string): string[] {
+  const joined = text.replaceAll(/\\\r?\n/g, '');
+  return [joined, withoutComments(joined)].flatMap((reading) => reading.match(DIRECTIVE) ?? []);
+}
+
+const withOnlyQuestions = (directive: string): string =>
+  NO_QUESTIONS.reduce((rest, form) => rest.replaceAll(form, ''), withoutComments(directive));
