@@ -12,7 +12,7 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, processesAt } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
-import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
+import { buildAt, FIFTH_RELEASE, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 
@@ -320,22 +320,22 @@ rule link\n  command = mkdir busy && sleep 0.1 && rmdir busy && touch $out\n`;
     ]);
   });
 
-  it.each([
-    ['here', 'distcc'],
-    ['there', 'distccd'],
-  ])(
-    'a spread build runs whole without distcc %s, and says how to install it',
-    async (node, program) => {
-      hide(program);
-      const project = mesh.project(filesWith());
-      const run = await (node === 'here'
-        ? project.split('make -j2')
-        : project.splitUntilAnswered('make -j2'));
-      expect(run).toMatchObject(onlyHere(/lacks distcc.*`sudo apt install distcc`/));
-      const remedy = expect.stringContaining('apt install distcc');
-      await expectOfDoctor().toMatchObject([{ node, ok: true, remedy }]);
-    },
-  );
+  it("a spread build does without distcc's client", async () => {
+    hide('distcc');
+    expect(await mesh.project(filesWith()).spread('make -j2')).toMatchObject(ON_BOTH);
+  });
+
+  it('a spread build says how to install distcc on a node that lacks it', async () => {
+    hide('distccd');
+    const run = await mesh.project(filesWith()).splitUntilAnswered('make -j2');
+    expect(run).toMatchObject(onlyHere(/lacks distcc.*`sudo apt install distcc`/));
+  });
+
+  it('doctor says how to install distcc on a node that lacks it', async () => {
+    hide('distccd');
+    const remedy = expect.stringContaining('apt install distcc');
+    await expectOfDoctor().toMatchObject([{ node: 'there', ok: true, remedy }]);
+  });
 
   it('a spread build does without a node whose compiler does not start', async () => {
     mesh.mark('broken-there');
@@ -437,10 +437,15 @@ rule link\n  command = mkdir busy && sleep 0.1 && rmdir busy && touch $out\n`;
   });
 });
 
-describe.runIf(hasTools && hasCommit(FOURTH_RELEASE))('a node of 1.0.0', () => {
-  const mesh = new BuildMesh(() => buildAt(FOURTH_RELEASE).cli);
+for (const { version, commit } of [
+  { version: '1.0.0', commit: FOURTH_RELEASE },
+  { version: '1.1.0', commit: FIFTH_RELEASE },
+]) {
+  describe.runIf(hasTools && hasCommit(commit))(`a node of ${version}`, () => {
+    const mesh = new BuildMesh(() => buildAt(commit).cli);
 
-  it('a node of 1.0.0 compiles for a spread build', { timeout: BUILD_MS_MAX }, async () => {
-    expect(await mesh.project(filesWith()).spread('make -j2')).toMatchObject(ON_BOTH);
+    it(`a node of ${version} compiles for a spread build`, { timeout: BUILD_MS_MAX }, async () => {
+      expect(await mesh.project(filesWith()).spread('make -j2')).toMatchObject(ON_BOTH);
+    });
   });
-});
+}

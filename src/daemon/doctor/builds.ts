@@ -23,14 +23,10 @@ const ANSWER_MS_MAX = 10 * MS_PER_SECOND;
 /** A machine without a compiler, or without another node in reach, gets no line. */
 export async function buildChecks(api: ApiClient): Promise<Check[]> {
   const { nodes, local_node: ownId } = await api.call('status', {});
-  const here = nodes.find(({ id }) => id === ownId);
-  const others = nodes.filter((node) => node.reachable && node !== here);
+  const others = nodes.filter((node) => node.reachable && node.id !== ownId);
   const programs = COMPILERS.flatMap((name) => findInPath(name, process.env) ?? []);
-  if (here === undefined || others.length === 0 || programs.length === 0) return [];
-  if (findInPath('distcc', process.env) === null) {
-    const found = 'no other node can compile for this machine, since it lacks distcc';
-    return [checkOf(here.name, advice(NAME, found, installCommandFor(here.os)))];
-  }
+  if (others.length === 0 || programs.length === 0) return [];
+
   const compilers = (await Promise.all(programs.map(identifyHere))).filter((one) => one !== null);
   if (compilers.length === 0) return [];
   return Promise.all(

@@ -12,7 +12,7 @@ import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { limitsOf, ownLimits } from '../../platform/system/limits.ts';
 import { connectNextDaemon } from '../../client/api-client.ts';
 import type { ApiClient, Home, JobSpec } from '../../client/types.ts';
-import { findInPath, withoutCatchers } from '../catching.ts';
+import { withoutCatchers } from '../catching.ts';
 import { lineOf, type SplitFacts } from '../own-run.ts';
 import {
   type BuildCatchers,
@@ -31,7 +31,6 @@ import {
 import { CompileQueue } from './compile-queue.ts';
 import { type Compilation, readCompilation } from './compilers/compiler-arguments.ts';
 import { CompilerSurveys } from './compilers/compiler-surveys.ts';
-import { installCommandFor } from './compilers/compilers.ts';
 import type { KeptCause } from './kept-causes.ts';
 import { LocalSteps } from './tools/local-steps.ts';
 import { NodeProofs } from './compilers/node-proof.ts';
@@ -157,11 +156,7 @@ export class SpreadBuild {
     const api = await connectNextDaemon(this.#home);
     this.#api = api;
     const nodes = await BuildNodes.find(api, this.#run);
-    const { here, others, refusals } = nodes;
-    // Only distccd runs, and on the other nodes. But a machine without the package has never sent
-    // its sources away, and must not begin to because of `[split] auto`.
-    if (findInPath('distcc', process.env) === null)
-      return `this machine lacks distcc, which \`${installCommandFor(here.os)}\` installs`;
+    const { others, refusals } = nodes;
     if (others.length === 0) return ['no other node can take part', ...refusals].join('; ');
 
     const shared = { api, run: this.#run, log: this.#log };

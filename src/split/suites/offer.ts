@@ -64,10 +64,12 @@ export async function offerFor(
 
 /** A node compiles without the project, so it need not be one that could run the command. */
 function countCompilingNodes(nodes: readonly KnownNode[]): number {
-  const withDistcc = nodes.filter(({ facts }) => facts?.tools['distcc'] !== undefined);
-  const own = withDistcc.find(({ isSelf }) => isSelf)?.facts ?? null;
+  const own = nodes.find(({ isSelf }) => isSelf)?.facts ?? null;
   if (own === null) return 0;
-  return withDistcc.filter(({ reachable, facts }) => reachable && sharePlatform(own, facts)).length;
+
+  const canCompile = ({ reachable, facts }: KnownNode): boolean =>
+    reachable && facts?.tools['distcc'] !== undefined && sharePlatform(own, facts);
+  return nodes.filter((node) => node.isSelf || canCompile(node)).length;
 }
 
 function hintOf({ command }: JobSpec, nodes: number, what: 'suite' | 'build'): string {
