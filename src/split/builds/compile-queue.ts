@@ -202,19 +202,30 @@ export class CompileQueue {
     );
   }
 
+  /** Asks for a slot for each file that could use one, and lists the headers of those next in line. */
   #listAhead(): void {
     for (const [file, stage] of this.#files) {
-      if (stage.name !== 'waiting' && stage.name !== 'ready') continue;
-      const { sending } = stage;
-      const isWaiting = stage.name === 'waiting';
-      const wanted = this.#count('listing', 'ready', 'sent') + (isWaiting ? 1 : 0);
-      if (wanted > this.#pool.usable(sending.nodes).length) this.#pool.grow(sending.nodes);
+      if (stage.name === 'ready') this.#askForSlot(stage.sending, this.#countUnderWay());
+      if (stage.name !== 'waiting' || stage.sending.nodes.size === 0) continue;
 
-      const hasRoom = wanted <= FILES_PER_SLOT * this.#pool.usable(sending.nodes).length;
-      if (!isWaiting || sending.nodes.size === 0) continue;
-      if (!hasRoom || this.#count('listing') >= LISTINGS_MAX) return;
+      const { sending } = stage;
+      this.#askForSlot(sending, this.#countUnderWay() + 1);
+      if (!this.#mayListAnother(sending)) return;
       this.#enter(file, { name: 'listing' }, () => this.#list(file, sending));
     }
+  }
+
+  #countUnderWay(): number {
+    return this.#count('listing', 'ready', 'sent');
+  }
+
+  #askForSlot({ nodes }: Sending, wantedCount: number): void {
+    if (wantedCount > this.#pool.usable(nodes).length) this.#pool.grow(nodes);
+  }
+
+  #mayListAnother({ nodes }: Sending): boolean {
+    const underWayMax = FILES_PER_SLOT * this.#pool.usable(nodes).length;
+    return this.#countUnderWay() < underWayMax && this.#count('listing') < LISTINGS_MAX;
   }
 
   async #compileHere(file: CaughtProgram, cause: KeptCause | null): Promise<void> {

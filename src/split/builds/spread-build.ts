@@ -19,6 +19,7 @@ import {
   COMPILER_NAME,
   installBuildCatchers,
 } from './catching/build-catchers.ts';
+import { BuildAdvice } from './build-advice.ts';
 import { BuildLog } from './build-log.ts';
 import { BuildNodes } from './build-nodes.ts';
 import { planCcache, planTool } from './tools/build-tools.ts';
@@ -42,8 +43,6 @@ const OTHER_SPREADERS: readonly string[] = ['distcc', 'icecc', 'sccache'];
 const COMPILER_LIMITS: readonly string[] = ['d', 'f', 's', 't', 'v'];
 const CMAKE_BY_PATH = /\/bin\/cmake['"]?\s/;
 const BUILDER_BY_PATH = /\/bin\/(?:g?make|ninja)\b/;
-const ONE_AT_A_TIME =
-  'the build compiled one file at a time, so this machine was free for each. To spread it, let it run several jobs';
 
 interface CommandEnd {
   readonly tookMs: number;
@@ -68,15 +67,10 @@ export class SpreadBuild {
   readonly #localSteps: LocalSteps;
   readonly #lookups: ProgramLookups;
   readonly #log = new BuildLog();
+  readonly #advice = new BuildAdvice();
   #api: ApiClient | null = null;
   /** A text says why the build runs whole. Null until the first call. */
   #spreading: Promise<Spreading | string> | null = null;
-  /** Each kind of build that a tool was called for. */
-  readonly #builds = new Set<'serial' | 'parallel'>();
-  #remedy: string | null = null;
-  #lastFile: CaughtProgram | null = null;
-  #fileCount = 0;
-  #hadFilesAtOnce = false;
 
   /**
    * @param run the user's job, with its batch
@@ -114,37 +108,30 @@ export class SpreadBuild {
     this.#programs.close();
     const spreading = await this.#spreading;
     if (spreading === null) return null;
-    if (typeof spreading !== 'string') {
-      await spreading.queue.close();
-      if (!isCancelled) await spreading.surveys.ended();
-      await spreading.proofs.save().catch((error: unknown) => {
-        this.#log.note(`the compared objects could not be noted: ${messageOf(error)}`);
-      });
-    }
-    for (const notice of this.#adviceFor(spreading)) this.#log.note(notice);
-    const wasInVain = this.#builds.size > 0 && this.#lastFile === null && this.#remedy === null;
-    if (wasInVain && !isCancelled && noticeIfInVain !== null) this.#log.note(noticeIfInVain);
-    const facts = this.#log.facts(tookMs);
+
+    if (typeof spreading === 'string') this.#noteAll(this.#advice.withoutNodes(spreading));
+    else await this.#endSpreading(spreading, isCancelled);
+    if (this.#advice.wasInVain && !isCancelled && noticeIfInVain !== null)
+      this.#log.note(noticeIfInVain);
+
     this.#api?.close();
-    return facts;
+    return this.#log.facts(tookMs);
   }
 
-  #adviceFor(spreading: Spreading | string): string[] {
-    if (typeof spreading === 'string') {
-      const isBuild = this.#lastFile !== null || this.#remedy !== null;
-      return isBuild ? [`the build runs whole: ${spreading}`] : [];
-    }
-    if (this.#lastFile === null) {
-      const cause = 'the build runs whole, since it calls its compilers by their paths';
-      return this.#remedy === null ? [] : [`${cause}. To spread it, ${this.#remedy}`];
-    }
-    const { refusals, freeSlots } = spreading.nodes;
-    const wasSerial = this.#builds.has('serial') && !this.#builds.has('parallel');
-    if (this.#hadFilesAtOnce) return refusals;
-    if (!wasSerial) return this.#fileCount > 1 ? [...refusals, ONE_AT_A_TIME] : refusals;
-    const count = Math.max(2, freeSlots);
-    const advice = `If its Makefile allows more, \`make -j${count}\` uses all free slots`;
-    return [...refusals, `make compiled one file at a time. ${advice}`];
+  async #endSpreading(
+    { nodes, surveys, proofs, queue }: Spreading,
+    isCancelled: boolean,
+  ): Promise<void> {
+    await queue.close();
+    if (!isCancelled) await surveys.ended();
+    await proofs.save().catch((error: unknown) => {
+      this.#log.note(`the compared objects could not be noted: ${messageOf(error)}`);
+    });
+    this.#noteAll(this.#advice.withNodes(nodes));
+  }
+
+  #noteAll(notices: readonly string[]): void {
+    for (const notice of notices) this.#log.note(notice);
   }
 
   #begin(): Promise<Spreading | string> {
@@ -193,14 +180,14 @@ export class SpreadBuild {
       canSpread: nodes !== null,
       commandFolder: this.#run.cwd,
     });
-    const { builds, builder = null, remedy = null } = plan;
-    if (builds !== undefined) this.#builds.add(builds);
-    this.#remedy ??= remedy;
+    this.#advice.noteTool(plan);
+
+    const { builder = null } = plan;
     if (nodes === null || builder === null) return tool.start(plan);
 
     await nodes.waitForFreshLoad();
     const options = await this.#localSteps.optionsFor(tool, plan, builder, nodes);
-    tool.start({ ...plan, ...(options.length > 0 && builder.place(options)) });
+    tool.start(options.length === 0 ? plan : { ...plan, ...builder.place(options) });
   }
 
   async #onCompiler(file: CaughtProgram): Promise<void> {
@@ -208,11 +195,10 @@ export class SpreadBuild {
     const linkedTo = basename(ifThere(() => realpathSync.native(call.program), UNREADABLE) ?? '');
     if (linkedTo === 'ccache') return file.start(planCcache(call, this.#catchers));
     if (OTHER_SPREADERS.includes(linkedTo) || !isFileOfBuild(call)) return file.runUncaught();
+
     const spreading = await this.#begin();
     // Only after that wait is the last file's end known, if both reports have come in one read.
-    this.#hadFilesAtOnce ||= this.#lastFile?.isOver === false;
-    this.#lastFile = file;
-    this.#fileCount += 1;
+    this.#advice.noteFile(file);
     if (typeof spreading === 'string') return file.runUncaught();
     await this.#enqueue(file, spreading);
   }

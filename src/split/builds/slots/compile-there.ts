@@ -109,14 +109,16 @@ function prefixMaps({ options }: Compilation, compiler: OwnCompiler, root: strin
     `-fdebug-prefix-map=${root}/=/`,
     `-fmacro-prefix-map=${root}/=/`,
   ];
-  const moved = given.flatMap((map) =>
-    /^[^=]*=\//.test(map) ? map.replace('=', () => `=${root}`) : [],
-  );
+  const ofAbsolutePaths = given.filter((map) => /^[^=]*=\//.test(map));
+  const moved = ofAbsolutePaths.map((map) => map.replace('=', () => `=${root}`));
 
-  const isTidyHere = given.some((map) => !map.startsWith('-fdebug-'));
-  const staysUntidy = compiler.tidiesMappedPaths && !isTidyHere;
+  // A map for macros has a newer clang tidy `__FILE__`, which only a map of the user's may cause.
+  const hasMapForMacros = given.some((map) => !map.startsWith('-fdebug-'));
+  const againstTidying =
+    compiler.tidiesMappedPaths && !hasMapForMacros ? ['-fno-file-reproducible'] : [];
+
   // The user's maps still count for the paths that a `#line` gives.
-  return [...given, ...own, ...moved, ...(staysUntidy ? ['-fno-file-reproducible'] : [])];
+  return [...given, ...own, ...moved, ...againstTidying];
 }
 
 function judge({ status, output, object }: CompileAnswer, parcel: Parcel, root: string): Outcome {

@@ -44,12 +44,16 @@ export class SlotPool {
       .filter((one) => !this.#dropped.has(one) && shareOf(one) < 1)
       .filter((one) => this.#slotsOf(one).every(({ state }) => state !== 'queued'))
       .toSorted((a, b) => shareOf(a) - shareOf(b));
-    if (node === undefined) return;
+    if (node !== undefined) this.#takeSlot(node);
+  }
+
+  #takeSlot(node: NodeReport): void {
     const slot = new CompileSlot(this.#api, node, this.#run, {
       onChange: this.#onChange,
       onFault: (why) => this.drop(node, why),
     });
     this.#slots.add(slot);
+
     const forget = (): void => {
       this.#slots.delete(slot);
       this.#onChange();
@@ -83,18 +87,26 @@ export class SlotPool {
    * @param queuedCount how many jobs wait in the mesh, with those of this build
    */
   giveBack(isBuilding: boolean, queuedCount: number): void {
-    for (const slot of this.#slots)
-      if (slot.idleMs > IDLE_MS_MAX && (slot.state === 'open' || !isBuilding)) slot.close();
-    const due = [...this.#slots].filter(({ state, ageMs }) => state === 'open' && ageMs > TURN_MS);
-    const waiting = queuedCount - [...this.#slots].filter(({ state }) => state === 'queued').length;
+    for (const slot of this.#slots) {
+      const keepsPlace = isBuilding && slot.state !== 'open';
+      if (slot.idleMs > IDLE_MS_MAX && !keepsPlace) slot.close();
+    }
+
+    const ownQueued = [...this.#slots].filter(({ state }) => state === 'queued');
+    const nodes = new Set([...this.#slots].map(({ node }) => node));
     // It is not known for which node a job waits, so each one frees a slot for it.
-    for (const node of new Set(due.map((slot) => slot.node))) {
-      const freed = this.#slotsOf(node).filter((slot) => this.#yielded.has(slot)).length;
-      const own = due.filter((slot) => slot.node === node);
-      for (const slot of own.slice(0, Math.max(0, waiting - freed))) {
-        this.#yielded.add(slot);
-        slot.close();
-      }
+    for (const node of nodes) this.#yieldSlots(node, queuedCount - ownQueued.length);
+  }
+
+  /** Gives up slots that have had their turn, until the node has one for each waiting job. */
+  #yieldSlots(node: NodeReport, waitingCount: number): void {
+    const slots = this.#slotsOf(node);
+    const yieldedCount = slots.filter((slot) => this.#yielded.has(slot)).length;
+    const due = slots.filter(({ state, ageMs }) => state === 'open' && ageMs > TURN_MS);
+
+    for (const slot of due.slice(0, Math.max(0, waitingCount - yieldedCount))) {
+      this.#yielded.add(slot);
+      slot.close();
     }
   }
 

@@ -4,26 +4,25 @@
 // the PATH. Meson and configure note a compiler's name, by which it is caught later. CMake notes
 // its path, so a new tree gets `env` as its launcher: that changes nothing without meshwork, and is
 // found in the PATH. A tree that exists is never changed, since ninja would build all of it anew.
-import { existsSync, readFileSync } from 'node:fs';
-import { basename, delimiter, isAbsolute, join, relative, resolve } from 'node:path';
-import { pathWord, quoteWord } from '../../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import { existsSync } from 'node:fs';
+import { basename, delimiter, resolve } from 'node:path';
 import { setsJobCount } from '../../../commands/rules/parallel-builds.ts';
 import { foldersOf, LAUNCHER, withoutCatchers } from '../../catching.ts';
 import { presetWithParents, treeOfPreset } from '../../cmake-presets.ts';
-import { line, shellWords } from '../../shell-lines.ts';
 import type { BuildCatchers } from '../catching/build-catchers.ts';
+import {
+  CMAKE_CACHE,
+  CMAKE_LAUNCHERS,
+  isCmakeTree,
+  textOf,
+  treeOf,
+  valuesOf,
+} from './build-trees.ts';
+import { cmakeRemedy, makeRemedy, mesonRemedy } from './path-remedies.ts';
 import { type Builder, builderOfCmake, builderOfNinja } from './builders.ts';
 import type { ProgramCall, StartChanges } from '../catching/caught-programs.ts';
 
-const CMAKE_CACHE = 'CMakeCache.txt';
-const CMAKE_LAUNCHERS = ['CMAKE_C_COMPILER_LAUNCHER', 'CMAKE_CXX_COMPILER_LAUNCHER'] as const;
-const CAUGHT_LAUNCHER = new RegExp(
-  String.raw`^CMAKE_C(?:XX)?_COMPILER_LAUNCHER:\w+=(?:${LAUNCHER}|(?:.*/)?ccache)$`,
-  'm',
-);
-/** The tree's compiler is a link to ccache, or the project has looked for ccache by itself. */
-const FOUND_CCACHE = /^\w+:(?:FILEPATH|STRING)=.*\/ccache(?:\/(?:bin\/|libexec\/)?[^/\n]+)?$/m;
+const NINJA_BUILDS_NOTHING = /^(?:-t|--version$|-n$)/;
 const MESON_BUILDS: readonly string[] = ['compile', 'install', 'test'];
 
 export interface ToolContext {
@@ -95,38 +94,26 @@ const withOnlyLauncher = (call: ProgramCall, catchers: BuildCatchers): StartChan
 const hasJobCount = ({ args, env }: ProgramCall): boolean =>
   [...args, ...env.MAKEFLAGS.split(' ')].some(setsJobCount);
 
-/** The values of an option that is given as `-C dir`, `-Cdir` or `--directory=dir`. */
-const valuesOf = (args: readonly string[], option: string): string[] =>
-  args.flatMap((word, at) => {
-    if (word === option) return args[at + 1] ?? [];
-    return word.startsWith(option) ? word.slice(option.length).replace(/^=/, '') : [];
-  });
-
-const treeOf = ({ cwd, args }: ProgramCall): string =>
-  resolve(cwd, ...valuesOf(args, '-C'), ...valuesOf(args, '--directory'));
-
-const textOf = (tree: string, name: string): string =>
-  ifThere(() => readFileSync(join(tree, name), 'utf8'), UNREADABLE) ?? '';
-
-const isCmakeTree = (tree: string): boolean => existsSync(join(tree, 'CMakeFiles'));
-
-const treeWord = (tree: string, { commandFolder }: ToolContext): string =>
-  pathWord(relative(commandFolder, tree) || '.');
-
 function planCmake(call: ProgramCall, context: ToolContext): ToolPlan {
   const [mode] = call.args;
   // `cmake -E env` and its like run other programs, which are caught in their turn.
   if (mode === '-E') return { env: {} };
-  const env = withOnlyLauncher(call, context.catchers);
-  if (mode === '--workflow' || call.args.includes('-P')) return { env };
-  if (mode !== '--build') return planConfiguring(call, context);
+  if (mode === '--workflow' || call.args.includes('-P'))
+    return { env: withOnlyLauncher(call, context.catchers) };
+  return mode === '--build' ? planCmakeBuild(call, context) : planConfiguring(call, context);
+}
+
+function planCmakeBuild(call: ProgramCall, { catchers, commandFolder }: ToolContext): ToolPlan {
+  const plan = { env: withOnlyLauncher(call, catchers), builds: 'parallel' } as const;
   const { tree, hasJobs } = cmakeBuildOf(call);
-  if (tree === null) return { env, builds: 'parallel' };
-  const remedy = cmakeRemedy(tree, context);
-  const isChosen = hasJobs || hasJobCount(call) || call.env.CMAKE_BUILD_PARALLEL_LEVEL !== '';
-  const builder =
-    isChosen || remedy !== null ? null : builderOfCmake(call, tree, textOf(tree, CMAKE_CACHE));
-  return { env, builds: 'parallel', remedy, builder };
+  if (tree === null) return plan;
+
+  const remedy = cmakeRemedy(tree, commandFolder);
+  if (remedy !== null) return { ...plan, remedy };
+
+  const hasChosenJobs = hasJobs || hasJobCount(call) || call.env.CMAKE_BUILD_PARALLEL_LEVEL !== '';
+  if (hasChosenJobs) return plan;
+  return { ...plan, builder: builderOfCmake(call, tree, textOf(tree, CMAKE_CACHE)) };
 }
 
 /** The tree of `cmake --build` if it can be told, and whether a preset may set the jobs. */
@@ -156,73 +143,29 @@ function configuresNewTree({ args, cwd }: ProgramCall): boolean {
   return isNew(treeOfPreset(preset, resolve(cwd, ...valuesOf(args, '-S'))));
 }
 
-function cmakeRemedy(tree: string, context: ToolContext): string | null {
-  const cache = textOf(tree, CMAKE_CACHE);
-  const hasCompiler = /^CMAKE_C(?:XX)?_FLAGS:/m.test(cache);
-  if (!hasCompiler || CAUGHT_LAUNCHER.test(cache) || FOUND_CCACHE.test(cache)) return null;
-  const options = CMAKE_LAUNCHERS.map((name) => `-D${name}=${LAUNCHER}`).join(' ');
-  return `run \`cmake ${options} ${treeWord(tree, context)}\` once`;
-}
+function planNinja(call: ProgramCall, { catchers, commandFolder }: ToolContext): ToolPlan {
+  if (call.args.some((word) => NINJA_BUILDS_NOTHING.test(word))) return { env: uncaught(call) };
 
-function planNinja(call: ProgramCall, context: ToolContext): ToolPlan {
-  if (call.args.some((word) => /^(?:-t|--version$|-n$)/.test(word))) return { env: uncaught(call) };
   const tree = treeOf(call);
   const isOfCmake = isCmakeTree(tree);
-  const remedy = isOfCmake ? cmakeRemedy(tree, context) : mesonRemedy(tree, context);
-  const { catchers } = context;
-  return {
-    env: withLauncher(call, catchers, isOfCmake ? [] : catchers.toolchains, [catchers.tools]),
-    builds: 'parallel',
-    remedy,
-    builder: hasJobCount(call) || remedy !== null ? null : builderOfNinja(call, !isOfCmake),
-  };
+  const env = withLauncher(call, catchers, isOfCmake ? [] : catchers.toolchains, [catchers.tools]);
+  const remedy = isOfCmake ? cmakeRemedy(tree, commandFolder) : mesonRemedy(tree, commandFolder);
+
+  const mayGetJobs = remedy === null && !hasJobCount(call);
+  const builder = mayGetJobs ? builderOfNinja(call, !isOfCmake) : null;
+  return { env, builds: 'parallel', remedy, builder };
 }
 
-const isUncaughtPath = (compiler: string): boolean =>
-  isAbsolute(compiler) && !compiler.includes('/ccache');
-
-/** Assignments of CC and CXX that put the launcher before each compiler which a path names. */
-function behindLauncher(compilerOf: (variable: 'CC' | 'CXX') => string): string {
-  const assignments = (['CC', 'CXX'] as const).flatMap((variable) => {
-    const compiler = compilerOf(variable).trim();
-    return isUncaughtPath(compiler) ? `${variable}=${quoteWord(`${LAUNCHER} ${compiler}`)}` : [];
-  });
-  return assignments.join(' ');
-}
-
-function mesonRemedy(tree: string, context: ToolContext): string | null {
-  const rules = textOf(tree, 'build.ninja');
-  const commands = {
-    CC: /^rule c_COMPILER\n command = (.*?) \$ARGS/m,
-    CXX: /^rule cpp_COMPILER\n command = (.*?) \$ARGS/m,
-  };
-  const assignments = behindLauncher((variable) => commands[variable].exec(rules)?.[1] ?? '');
-  if (assignments === '') return null;
-  return `run \`${assignments} meson setup --wipe ${treeWord(tree, context)}\` once`;
-}
-
-function planMake(call: ProgramCall, context: ToolContext): ToolPlan {
+function planMake(call: ProgramCall, { catchers, commandFolder }: ToolContext): ToolPlan {
   const tree = treeOf(call);
-  const isOfCmake = isCmakeTree(tree);
-  const { catchers } = context;
-  return {
-    env: isOfCmake
-      ? withOnlyLauncher(call, catchers)
-      : withLauncher(call, catchers, catchers.toolchains, []),
-    builds: hasJobCount(call) ? 'parallel' : 'serial',
-    remedy: isOfCmake ? cmakeRemedy(tree, context) : makeRemedy(call, tree),
-  };
-}
+  const builds = hasJobCount(call) ? 'parallel' : 'serial';
+  if (isCmakeTree(tree))
+    return {
+      env: withOnlyLauncher(call, catchers),
+      builds,
+      remedy: cmakeRemedy(tree, commandFolder),
+    };
 
-function makeRemedy({ args, env }: ProgramCall, tree: string): string | null {
-  const lines = [...args, textOf(tree, 'Makefile')].join('\n');
-  const assignments = behindLauncher(
-    (variable) =>
-      new RegExp(`^${variable}[ \t]*:?=([^#\n]*)`, 'm').exec(lines)?.[1] ?? env[variable],
-  );
-  if (assignments === '') return null;
-  const isReplaced = (word: string): boolean =>
-    isUncaughtPath(/^(?:CC|CXX)=(.*)/.exec(word)?.[1] ?? '');
-  const kept = args.filter((word) => !isReplaced(word));
-  return `use \`${line('make', shellWords(kept), assignments)}\``;
+  const env = withLauncher(call, catchers, catchers.toolchains, []);
+  return { env, builds, remedy: makeRemedy(call, tree) };
 }

@@ -1,0 +1,60 @@
+// Watches what a command calls, and says at its end why a build was not spread and what would help.
+import type { BuildNodes } from './build-nodes.ts';
+import type { CaughtProgram } from './catching/caught-programs.ts';
+import type { ToolPlan } from './tools/build-tools.ts';
+
+const CALLED_BY_PATHS = 'the build runs whole, since it calls its compilers by their paths';
+const ONE_AT_A_TIME =
+  'the build compiled one file at a time, so this machine was free for each. To spread it, let it run several jobs';
+
+export class BuildAdvice {
+  /** Each kind of build that a tool was called for. */
+  readonly #builds = new Set<'serial' | 'parallel'>();
+  /** What to do about compilers that are called by their paths, if a tool seems to do that. */
+  #remedy: string | null = null;
+  #lastFile: CaughtProgram | null = null;
+  #fileCount = 0;
+  #hadFilesAtOnce = false;
+
+  noteTool({ builds, remedy = null }: ToolPlan): void {
+    if (builds !== undefined) this.#builds.add(builds);
+    this.#remedy ??= remedy;
+  }
+
+  noteFile(file: CaughtProgram): void {
+    this.#hadFilesAtOnce ||= this.#lastFile?.isOver === false;
+    this.#lastFile = file;
+    this.#fileCount += 1;
+  }
+
+  /** A build tool has run, no compiler was caught, and nothing explains that. */
+  get wasInVain(): boolean {
+    return this.#builds.size > 0 && !this.#hasCompiled;
+  }
+
+  /** The notices for a command whose build had no other node, for this reason. */
+  withoutNodes(reason: string): string[] {
+    return this.#hasCompiled ? [`the build runs whole: ${reason}`] : [];
+  }
+
+  withNodes({ refusals, freeSlots }: BuildNodes): string[] {
+    if (this.#fileCount > 0) return [...refusals, ...this.#onJobCount(freeSlots)];
+    return this.#remedy === null ? [] : [`${CALLED_BY_PATHS}. To spread it, ${this.#remedy}`];
+  }
+
+  /** A compiler was caught, or seems to have been called by its path. */
+  get #hasCompiled(): boolean {
+    return this.#fileCount > 0 || this.#remedy !== null;
+  }
+
+  #onJobCount(freeSlots: number): string[] {
+    if (this.#hadFilesAtOnce) return [];
+
+    const wasPlainMake = this.#builds.has('serial') && !this.#builds.has('parallel');
+    if (!wasPlainMake) return this.#fileCount > 1 ? [ONE_AT_A_TIME] : [];
+
+    const jobs = Math.max(2, freeSlots);
+    const advice = `If its Makefile allows more, \`make -j${jobs}\` uses all free slots`;
+    return [`make compiled one file at a time. ${advice}`];
+  }
+}
