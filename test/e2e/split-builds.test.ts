@@ -58,10 +58,7 @@ describe('a split suite whose build does not travel', { timeout: SPLIT_MS_MAX },
       'test/b.test.js': passing,
     });
     const split = await project.split(BUILD_AND_TEST, ANY_PLATFORM);
-    expect([split.code, split.executed_on, nodesOf(split)]).toEqual([
-      0,
-      'here, there',
-      ['here', 'there'],
-    ]);
+    expect(split).toMatchObject({ code: 0, executed_on: 'here, there' });
+    expect(nodesOf(split)).toEqual(['here', 'there']);
   });
 });

@@ -62,6 +62,12 @@ const reportedHere = ({ compiled = [] }: SplitReport): number =>
 const commandIn = (notices: readonly string[]): string => /`(.*)`/.exec(notices.join())?.[1] ?? '';
 const hasTools = !lacks('Linux', 'distcc', 'gcc', 'make');
 
+/** The first test that asks makes the costly run, and the others get its result. */
+function once<T>(run: () => Promise<T>): () => Promise<T> {
+  let result: Promise<T> | undefined;
+  return () => (result ??= run());
+}
+
 describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   const mesh = new BuildMesh();
 
@@ -83,18 +89,32 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   // doctor does not wait long for a node that has stalled.
   const expectOfDoctor = () => expect.poll(doctorOnBuilds, { timeout: BUILD_MS_MAX });
 
-  it('a spread build makes the objects and dependency files of a plain build, and is one job in the list', async () => {
+  const buildInBothWays = once(async () => {
     const project = mesh.project(filesWith('char large[1000000] = {1};'));
     await project.plain('make CFLAGS="-g -Werror"');
     const plain = project.takeObjects();
     await project.prove();
-    const list = () => mesh.node('there').ask((api) => api.call('jobs', { all: true }));
-    const before = await list();
+
+    const countJobs = async (): Promise<number> =>
+      (await mesh.node('there').ask((api) => api.call('jobs', { all: true }))).jobs.length;
+    const jobsBefore = await countJobs();
     const run = await project.spread('make -j2 CFLAGS="-g -Werror"');
+    return { run, plain, spread: project.takeObjects(), newJobs: (await countJobs()) - jobsBefore };
+  });
+
+  it('a spread build makes the objects and dependency files of a plain build', async () => {
+    const { run, plain, spread } = await buildInBothWays();
     expect(run).toMatchObject(ON_BOTH);
+    expect(spread).toEqual(plain);
+  });
+
+  it('a spread build says how many files have compiled on which nodes', async () => {
+    const { run } = await buildInBothWays();
     expect(run.route).toMatch(/^3 files compiled on here and there, in /);
-    expect(project.takeObjects()).toEqual(plain);
-    expect((await list()).jobs).toHaveLength(before.jobs.length + 1);
+  });
+
+  it('a spread build is one job in the list', async () => {
+    expect((await buildInBothWays()).newJobs).toBe(1);
   });
 
   it.skipIf(lacks('clang'))(
@@ -124,21 +144,33 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     expect(mesh.takeCountHere()).toBe(reportedHere(run));
   });
 
-  it.skipIf(lacks('ccache'))(
-    'a spread build leaves out a node whose objects differ, and leaves none of them in the cache',
-    async () => {
+  describe.skipIf(lacks('ccache'))('behind ccache, with a node whose objects differ', () => {
+    const build = once(async () => {
       const project = mesh.project(filesWith());
       await project.plain('make CC=gcc');
       const plain = project.takeObjects();
+
       mesh.mark('differs-there');
-      expect(await project.spread('make -j3 CC="ccache gcc"')).toMatchObject(
+      const run = await project.spread('make -j3 CC="ccache gcc"');
+      const spread = project.takeObjects();
+
+      await project.plain('make CC="ccache gcc"');
+      return { run, plain, spread, cached: project.takeObjects() };
+    });
+
+    it('a spread build leaves out a node whose objects differ', async () => {
+      const { run, plain, spread } = await build();
+      expect(run).toMatchObject(
         onlyHere(/^there was left out, since its object of unit\d\.c differs/),
       );
-      expect(project.takeObjects()).toEqual(plain);
-      await project.plain('make CC="ccache gcc"');
-      expect(project.takeObjects()).toEqual(plain);
-    },
-  );
+      expect(spread).toEqual(plain);
+    });
+
+    it('a spread build leaves no differing object of a node in the cache', async () => {
+      const { plain, cached } = await build();
+      expect(cached).toEqual(plain);
+    });
+  });
 
   it('a spread build asks a compiler with the variables that make gives it', async () => {
     const run = await mesh.project(filesWith()).splitUntilAnswered('make -j2 WRAPS=yes');
@@ -184,23 +216,47 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     expect(await project.plain(`${line} && ccache --print-stats`)).toMatch(/^cache_miss\s3$/m);
   });
 
-  it.skipIf(lacks('cmake', 'ninja', 'meson')).each([
-    ['CMake for ninja', 'cmake -G Ninja -B build', 'cmake --build build'],
-    ['CMake for make', 'mkdir build && (cd build && cmake ..)', 'cmake --build build'],
-    ['Meson', 'CC=gcc meson setup build', 'meson compile -C build'],
-  ])(
-    'a spread build needs no -j with %s, and leaves a tree that does without meshwork',
-    async (_, setup, build) => {
-      const project = mesh.project(filesWith());
-      expect(await project.spread(`${setup} && ${build}`)).toMatchObject(ON_BOTH);
-      await project.plain("grep -rE 'catchers|meshwork-split' build", 1);
-      expect(await project.plain(build)).not.toMatch(/unit\d/);
-      const spread = project.takeObjects();
-      await project.plain(build);
-      expect((await project.split(build)).stdout).not.toMatch(/unit\d/);
-      expect(project.takeObjects()).toEqual(spread);
+  describe.skipIf(lacks('cmake', 'ninja', 'meson')).each([
+    { tool: 'CMake for ninja', setup: 'cmake -G Ninja -B build', build: 'cmake --build build' },
+    {
+      tool: 'CMake for make',
+      setup: 'mkdir build && (cd build && cmake ..)',
+      build: 'cmake --build build',
     },
-  );
+    { tool: 'Meson', setup: 'CC=gcc meson setup build', build: 'meson compile -C build' },
+  ])('a new tree of $tool', ({ tool, setup, build }) => {
+    const buildInTurns = once(async () => {
+      const project = mesh.project(filesWith());
+      const run = await project.spread(`${setup} && ${build}`);
+      const traces = await project.plain("grep -rE 'catchers|meshwork-split' build; [ $? -le 1 ]");
+      const plainAfterSpread = await project.plain(build);
+      const spread = project.takeObjects();
+
+      await project.plain(build);
+      const spreadAfterPlain = (await project.split(build)).stdout;
+      const plain = project.takeObjects();
+      return { run, traces, plainAfterSpread, spreadAfterPlain, spread, plain };
+    });
+
+    it(`a spread build needs no -j with ${tool}`, async () => {
+      expect((await buildInTurns()).run).toMatchObject(ON_BOTH);
+    });
+
+    it(`a spread build leaves no path of meshwork in a tree of ${tool}`, async () => {
+      expect((await buildInTurns()).traces).toBe('');
+    });
+
+    it(`${tool} builds nothing anew because --split is added or dropped`, async () => {
+      const { plainAfterSpread, spreadAfterPlain } = await buildInTurns();
+      expect(plainAfterSpread).not.toMatch(/unit\d/);
+      expect(spreadAfterPlain).not.toMatch(/unit\d/);
+    });
+
+    it(`a spread build makes the objects of a plain build with ${tool}`, async () => {
+      const { spread, plain } = await buildInTurns();
+      expect(spread).toEqual(plain);
+    });
+  });
 
   it.skipIf(lacks('cmake', 'ninja', 'meson')).each([
     ['CMake', 'cmake -G Ninja -B build', 'cmake -B build && ninja -C build'],
@@ -264,7 +320,7 @@ rule link\n  command = mkdir busy && sleep 0.1 && rmdir busy && touch $out\n`;
     },
   );
 
-  it('a spread build leaves a plain make serial, and gives the -j to type', async () => {
+  it('a spread build gives the -j to type for a plain make, which stays serial', async () => {
     expect(await mesh.project(filesWith()).split('make')).toMatchObject(onlyHere(/`make -j2`/));
   });
 
@@ -310,11 +366,18 @@ rule link\n  command = mkdir busy && sleep 0.1 && rmdir busy && touch $out\n`;
     expect(await project.plain('ls out')).not.toContain('.o');
   });
 
-  it('a spread build leaves out a node with another version of the compiler, as doctor says', async () => {
-    await expectOfDoctor().toMatchObject([{ found: expect.stringMatching(/^can compile/) }]);
+  it('a spread build leaves out a node with another version of the compiler', async () => {
     mesh.mark('other-version');
     const run = await mesh.project(filesWith()).splitUntilAnswered('make -j2');
     expect(run).toMatchObject(onlyHere(/^there was left out.*another version of cc: "cc 4.2.1"/));
+  });
+
+  it('doctor says that a node with the same compiler can compile', async () => {
+    await expectOfDoctor().toMatchObject([{ found: expect.stringMatching(/^can compile/) }]);
+  });
+
+  it("doctor names another version of a node's compiler", async () => {
+    mesh.mark('other-version');
     await expectOfDoctor().toMatchObject([
       { node: 'there', ok: true, found: expect.stringMatching(/^can't compile.*4\.2\.1/) },
     ]);
@@ -358,7 +421,7 @@ rule link\n  command = mkdir busy && sleep 0.1 && rmdir busy && touch $out\n`;
     );
   });
 
-  it('a spread build goes on while the other node is full, and uses it once it is free', async () => {
+  it('a spread build uses a node that was full when it began, once that is free', async () => {
     const project = mesh.project(filesWith());
     const holding = 'touch held; until [ -e out/unit3.o ]; do sleep 0.1; done';
     const holder = mesh
@@ -403,14 +466,23 @@ rule link\n  command = mkdir busy && sleep 0.1 && rmdir busy && touch $out\n`;
     });
   });
 
-  it('a spread build is offered after a long parallel build, and made under [split] auto', async () => {
+  const hintAfterLong = async (line: string): Promise<string | null> => {
+    const { root } = mesh.project(filesWith());
+    const spec = lineSpec(line, { cwd: root, target: { kind: 'bash' }, sync: SHIPPED });
+    const question = { spec, took_ms: 31_000 };
+    return (await mesh.node('here').ask((api) => api.call('split_offer', question))).hint;
+  };
+
+  it('a spread build is offered after a long parallel build', async () => {
+    expect(await hintAfterLong('make -j2')).toContain('2 nodes could share this build');
+  });
+
+  it('a spread build is not offered after a long serial build', async () => {
+    expect(await hintAfterLong('make')).toBeNull();
+  });
+
+  it('a long parallel build is spread unasked under [split] auto', async () => {
     const project = mesh.project(filesWith());
-    const offer = (line: string) => {
-      const spec = lineSpec(line, { cwd: project.root, target: { kind: 'bash' }, sync: SHIPPED });
-      return mesh.node('here').ask((api) => api.call('split_offer', { spec, took_ms: 31_000 }));
-    };
-    expect((await offer('make -j2')).hint).toContain('2 nodes could share this build');
-    expect((await offer('make')).hint).toBeNull();
     const history = commandHistory(homeAt(mesh.node('here').home), project.root, 'make -j2');
     await history.write({ alone_ms: 40_000, costs_ms: [], was_hinted: true });
     await project.plain(String.raw`printf '[split]\nauto = true\n' >.meshwork.toml`);

@@ -46,23 +46,23 @@ describe('a build tool', () => {
   };
 
   it.each([
-    ['ninja', {}, { firstArgs: ['-j7'] }],
-    ['ninja -f other', {}, { lastArgs: ['-j7'] }],
-    ['ninja -j 1', {}, undefined],
-    ['ninja -vn', {}, undefined],
-    ['ninja', { MAKEFLAGS: ' -j2 --jobserver-auth=3,4' }, undefined],
-    ['make', {}, undefined],
-    ['cmake --build open', {}, { lastArgs: ['--', '-j7'] }],
-    ['cmake --build open -- -k0', {}, { lastArgs: ['-j7'] }],
-    ['cmake --build open -- -j2', {}, undefined],
-    ['cmake --build open', { CMAKE_BUILD_PARALLEL_LEVEL: '1' }, undefined],
-    ['cmake --build --preset all', {}, { lastArgs: ['--', '-j7'] }],
-    ['cmake --build --preset=slowly', {}, undefined],
-    ['cmake --build earlier', {}, undefined],
+    { line: 'ninja', given: {}, added: { firstArgs: ['-j7'] } },
+    { line: 'ninja -f other', given: {}, added: { lastArgs: ['-j7'] } },
+    { line: 'ninja -j 1', given: {}, added: undefined },
+    { line: 'ninja -vn', given: {}, added: undefined },
+    { line: 'ninja', given: { MAKEFLAGS: ' -j2 --jobserver-auth=3,4' }, added: undefined },
+    { line: 'make', given: {}, added: undefined },
+    { line: 'cmake --build open', given: {}, added: { lastArgs: ['--', '-j7'] } },
+    { line: 'cmake --build open -- -k0', given: {}, added: { lastArgs: ['-j7'] } },
+    { line: 'cmake --build open -- -j2', given: {}, added: undefined },
+    { line: 'cmake --build open', given: { CMAKE_BUILD_PARALLEL_LEVEL: '1' }, added: undefined },
+    { line: 'cmake --build --preset all', given: {}, added: { lastArgs: ['--', '-j7'] } },
+    { line: 'cmake --build --preset=slowly', given: {}, added: undefined },
+    { line: 'cmake --build earlier', given: {}, added: undefined },
   ])(
-    'a build tool that is called as `%s` with %j gets its job count as %j',
-    (line, given, args) => {
-      expect(planOf(line, given).builder?.place(['-j7'])).toEqual(args);
+    'a build tool that is called as $line with $given gets its job count as $added',
+    ({ line, given, added }) => {
+      expect(planOf(line, given).builder?.place(['-j7'])).toEqual(added);
     },
   );
 
@@ -73,16 +73,16 @@ describe('a build tool', () => {
   });
 
   it.each([
-    ['cmake -B new', {}, 'env'],
-    ['cmake -B new', { CMAKE_C_COMPILER_LAUNCHER: 'ccache' }, 'ccache'],
-    ['cmake -Bearlier', {}, undefined],
-    ['cmake earlier', {}, undefined],
-    ['cmake --preset new', {}, 'env'],
-    ['cmake --preset earlier', {}, undefined],
-    ['cmake --preset any', {}, undefined],
+    { line: 'cmake -B new', given: {}, launcher: 'env' },
+    { line: 'cmake -B new', given: { CMAKE_C_COMPILER_LAUNCHER: 'ccache' }, launcher: 'ccache' },
+    { line: 'cmake -Bearlier', given: {}, launcher: undefined },
+    { line: 'cmake earlier', given: {}, launcher: undefined },
+    { line: 'cmake --preset new', given: {}, launcher: 'env' },
+    { line: 'cmake --preset earlier', given: {}, launcher: undefined },
+    { line: 'cmake --preset any', given: {}, launcher: undefined },
   ])(
-    'a build tool that is called as `%s` with %j gets the launcher %s',
-    (line, given, launcher) => {
+    'a build tool that is called as $line with $given gets the launcher $launcher',
+    ({ line, given, launcher }) => {
       expect(planOf(line, given).env.CMAKE_C_COMPILER_LAUNCHER).toBe(launcher);
     },
   );
