@@ -11,6 +11,7 @@ import { BUILD_MS_MAX, BuildMesh, UNITS } from '../fixtures/build-mesh.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, processesAt } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
 import { buildAt, FIFTH_RELEASE, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
@@ -62,12 +63,6 @@ const reportedHere = ({ compiled = [] }: SplitReport): number =>
 const commandIn = (notices: readonly string[]): string => /`(.*)`/.exec(notices.join())?.[1] ?? '';
 const hasTools = !lacks('Linux', 'distcc', 'gcc', 'make');
 
-/** The first test that asks makes the costly run, and the others get its result. */
-function once<T>(run: () => Promise<T>): () => Promise<T> {
-  let result: Promise<T> | undefined;
-  return () => (result ??= run());
-}
-
 describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   const mesh = new BuildMesh();
 
@@ -89,7 +84,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   // doctor does not wait long for a node that has stalled.
   const expectOfDoctor = () => expect.poll(doctorOnBuilds, { timeout: BUILD_MS_MAX });
 
-  const buildInBothWays = once(async () => {
+  const buildInBothWays = sharedRun(async () => {
     const project = mesh.project(filesWith('char large[1000000] = {1};'));
     await project.plain('make CFLAGS="-g -Werror"');
     const plain = project.takeObjects();
@@ -145,7 +140,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   });
 
   describe.skipIf(lacks('ccache'))('behind ccache, with a node whose objects differ', () => {
-    const build = once(async () => {
+    const build = sharedRun(async () => {
       const project = mesh.project(filesWith());
       await project.plain('make CC=gcc');
       const plain = project.takeObjects();
@@ -225,7 +220,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     },
     { tool: 'Meson', setup: 'CC=gcc meson setup build', build: 'meson compile -C build' },
   ])('a new tree of $tool', ({ tool, setup, build }) => {
-    const buildInTurns = once(async () => {
+    const buildInTurns = sharedRun(async () => {
       const project = mesh.project(filesWith());
       const run = await project.spread(`${setup} && ${build}`);
       const traces = await project.plain("grep -rE 'catchers|meshwork-split' build; [ $? -le 1 ]");
