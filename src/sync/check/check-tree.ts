@@ -15,9 +15,8 @@ import {
   withoutMereContainers,
 } from '../rules/check/differences.ts';
 import { judgeOf } from '../rules/check/reasons.ts';
-import type { RoundParts } from '../round/situation.ts';
+import type { RoundSetup } from '../round/situation.ts';
 import type { ProjectStore } from '../round/state/project-store.ts';
-import { Report } from '../round/notices/report.ts';
 import { RoundError, TreeClient } from '../round/tree-client.ts';
 import type { CheckRequest, CallTree, RoundRequest } from '../thread/origin-interface.ts';
 import { type DiskQuestion, readDiskStates } from './disk-states.ts';
@@ -43,15 +42,10 @@ export async function checkTree(
     ? { ...request.scan, isForOtherPlatform: true }
     : request.scan;
   const asRound: RoundRequest = { ...request, ...terms, ...NO_JOB_STARTS, scan };
-  const parts = {
-    request: asRound,
-    store,
-    syncState,
-    tree: new TreeClient(ask, asRound, syncState),
-    report: new Report(),
-  };
+  const tree = new TreeClient(ask, asRound, syncState);
+
   try {
-    return ok(await compareAndJudge(parts));
+    return ok(await compareAndJudge({ request: asRound, store, syncState, tree }));
   } catch (error) {
     if (error instanceof RoundError)
       return error.fault.code === 'gone' ? ok(null) : err(error.message);
@@ -72,25 +66,29 @@ const NO_JOB_STARTS = {
   bytesMax: 0,
 } as const;
 
-async function compareAndJudge(parts: RoundParts): Promise<TreeCheck> {
-  const disks = await readBothDisks(parts);
+async function compareAndJudge(round: RoundSetup): Promise<TreeCheck> {
+  const disks = await readBothDisks(round.store, round.tree);
   // The engine scans after the walks, so it has had the chance to see every change that they have
   // seen.
-  const { account, scans } = await accountOfRounds(parts);
-  const { differences: inGit, tracked } = await compareRepositories(parts, account);
+  const { account, scans } = await accountOfRounds(round);
+  const { differences: inGit, tracked } = await compareRepositories(round, account);
   const { scope, hasUnfinishedJobs } = account;
-  const evidence = await gatherEvidence(parts, { disks, scans, scope, tracked, hasUnfinishedJobs });
+  const evidence = await gatherEvidence(round, { disks, scans, scope, tracked, hasUnfinishedJobs });
 
   const judge = judgeOf(account, evidence);
   const secrets = { sent: scans.here.secrets, leftThere: evidence.secretsLeftThere };
   const judged = differencesOf(disks, secrets).map((one) => ({ ...one, ...judge(one) }));
-  return summaryOf(await confirmFaults(parts, judged), inGit, countFilesAlike(disks));
+  return summaryOf(
+    await confirmFaults(round.store, round.tree, judged),
+    inGit,
+    countFilesAlike(disks),
+  );
 }
 
-async function readBothDisks(parts: RoundParts): Promise<BothDisks> {
-  const listed = await askBothDisks(parts, { paths: null, corrects: false });
+async function readBothDisks(store: ProjectStore, tree: TreeClient): Promise<BothDisks> {
+  const listed = await askBothDisks(store, tree, { paths: null, corrects: false });
   const paths = filesOfEqualSize(listed.here, listed.there);
-  const hashed = await askBothDisks(parts, { paths, corrects: false });
+  const hashed = await askBothDisks(store, tree, { paths, corrects: false });
   return {
     here: withUpdates(listed.here, paths, hashed.here),
     there: withUpdates(listed.there, paths, hashed.there),
@@ -98,7 +96,8 @@ async function readBothDisks(parts: RoundParts): Promise<BothDisks> {
 }
 
 async function askBothDisks(
-  { store, tree }: RoundParts,
+  store: ProjectStore,
+  tree: TreeClient,
   question: DiskQuestion,
 ): Promise<BothDisks> {
   const project = { root: store.project.root, side: 'project', scanner: store.scanner } as const;
@@ -125,12 +124,13 @@ function withUpdates(states: DiskStates, asked: readonly string[], found: DiskSt
  * them. One that has changed since the walk is no fault: a program is at work on it.
  */
 async function confirmFaults(
-  parts: RoundParts,
+  store: ProjectStore,
+  tree: TreeClient,
   all: readonly JudgedDifference[],
 ): Promise<JudgedDifference[]> {
   const suspects = withoutMereContainers(all).filter(({ explanation }) => explanation === null);
   if (suspects.length === 0) return [...all];
-  const now = await askBothDisks(parts, {
+  const now = await askBothDisks(store, tree, {
     paths: suspects.map(({ path }) => path),
     corrects: true,
   });

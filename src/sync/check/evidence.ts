@@ -9,9 +9,10 @@ import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { readIgnoreFile } from '../files/byte-files.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
-import type { RoundParts, Scans } from '../round/situation.ts';
+import type { RoundSetup, Scans } from '../round/situation.ts';
 import { budgetForProducts, SECRET_MODE } from '../round/comparing/differences.ts';
 import { installedThere } from '../round/comparing/kept-dependencies.ts';
+import type { SyncState } from '../round/state/sync-state.ts';
 import type { BothDisks, DiskStates } from '../rules/check/differences.ts';
 import type { InstallEvidence } from '../rules/check/own-installs.ts';
 import type { Evidence } from '../rules/check/proofs.ts';
@@ -40,8 +41,8 @@ interface Findings {
 }
 
 /** @throws RoundError */
-export async function gatherEvidence(parts: RoundParts, findings: Findings): Promise<Evidence> {
-  const { request, store, tree } = parts;
+export async function gatherEvidence(round: RoundSetup, findings: Findings): Promise<Evidence> {
+  const { request, store, tree } = round;
   const { disks, scans, scope, tracked } = findings;
   const { treeRules } = scans.here;
   const root = bytesOfText(store.project.root);
@@ -59,8 +60,8 @@ export async function gatherEvidence(parts: RoundParts, findings: Findings): Pro
     boundBuilds: new Set([...builtHere, ...builtThere]),
     exceedsBudget: exceedsBudget(budgetForProducts(request, scans), scope, disks),
     ignoredFilesMax: IGNORED_FILES_MAX,
-    secretsLeftThere: secretsLeftThere(parts, findings),
-    installs: await installEvidenceOf(parts, findings),
+    secretsLeftThere: secretsLeftThere(round.syncState, findings),
+    installs: await installEvidenceOf(round, findings),
   };
 }
 
@@ -159,7 +160,7 @@ function exceedsBudget(budget: Budget | null, scope: RoundScope, disks: BothDisk
  * The content of such a file tells nothing, since commands and the user may have written to it. A
  * sent one is known by its mode, and any other by the fact that no round has seen a command make it.
  */
-function secretsLeftThere({ syncState }: RoundParts, findings: Findings): Set<string> {
+function secretsLeftThere(syncState: SyncState, findings: Findings): Set<string> {
   const { scans, disks, hasUnfinishedJobs } = findings;
   const { ever = [], madeThere = [] } = syncState.facts.secretsForAudit ?? {};
 
@@ -175,15 +176,17 @@ function secretsLeftThere({ syncState }: RoundParts, findings: Findings): Set<st
 }
 
 async function installEvidenceOf(
-  parts: RoundParts,
+  round: Pick<RoundSetup, 'request' | 'syncState' | 'tree'>,
   { scans: { here, there }, hasUnfinishedJobs }: Findings,
 ): Promise<InstallEvidence> {
-  const { prepared, installed: sentNames = [] } = parts.request;
+  const { prepared, installed: sentNames = [] } = round.request;
   const ofThisPlatform = patternsOf(here.treeRules.ofThisPlatform ?? []);
   const recorded =
     there.recordedDependencies === undefined
-      ? installedThere(parts, there).map((folder) => [folder, 'up to date'] as const)
-      : await parts.tree.installStates();
+      ? installedThere(round.request, round.syncState, there).map(
+          (folder) => [folder, 'up to date'] as const,
+        )
+      : await round.tree.installStates();
 
   return {
     prepared: new Set(prepared),

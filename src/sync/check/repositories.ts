@@ -8,7 +8,10 @@ import { listAfresh } from '../repository/fresh-listing.ts';
 import { GitLink, LinkLost } from '../repository/git-link.ts';
 import { afterOf } from '../repository/git-shelf.ts';
 import type { Repository } from '../repository/repository.ts';
-import type { RoundParts } from '../round/situation.ts';
+import type { RoundSetup } from '../round/situation.ts';
+import type { ProjectStore } from '../round/state/project-store.ts';
+import type { SyncState } from '../round/state/sync-state.ts';
+import type { TreeClient } from '../round/tree-client.ts';
 import {
   gitDifferencesOf,
   type ListedRepository,
@@ -24,6 +27,7 @@ import {
   stagesOf,
   withDelta,
 } from '../rules/git-state.ts';
+import type { RoundRequest } from '../thread/origin-interface.ts';
 
 const NO_PACK_BYTES = 0;
 
@@ -38,16 +42,16 @@ interface ComparedRepositories {
  * @throws RoundError if the link is lost
  */
 export async function compareRepositories(
-  parts: RoundParts,
+  round: RoundSetup,
   account: RoundsAccount,
 ): Promise<ComparedRepositories> {
   const differences: ReportedDifference[] = [];
   const tracked = new Set<string>();
   for (const folder of account.git.travelling) {
-    const repository = parts.store.git.repositories.find(folder);
+    const repository = round.store.git.repositories.find(folder);
     if (repository === null || !account.git.isUsable(folder, 'there')) continue;
 
-    const found = await readRepository(parts, account, folder, repository);
+    const found = await readRepository(round, account, folder, repository);
     for (const one of gitDifferencesOf(folder, found)) differences.push(one);
 
     const isClone = folder !== '' && account.scope.ignoredRootOf(folder) !== null;
@@ -60,15 +64,18 @@ export async function compareRepositories(
 
 /** @returns null if git fails on one side */
 async function readRepository(
-  parts: RoundParts,
+  round: RoundSetup,
   account: RoundsAccount,
   folder: string,
   repository: Repository,
 ): Promise<ListedRepository | null> {
   try {
-    const listings = await listBothSides(parts, folder, repository);
+    const listings = await listBothSides(round.request, round.tree, folder, repository);
     // This comes second, so that rounds have had the chance to see every change that git has listed.
-    return { listings, account: await accountOfRepository(parts, account, folder, repository) };
+    return {
+      listings,
+      account: await accountOfRepository(round.store, round.syncState, account, folder, repository),
+    };
   } catch (error) {
     if (error instanceof LinkLost) throw error.cause;
     // The failure is reported as a difference. This throws any error that is not git's.
@@ -79,7 +86,8 @@ async function readRepository(
 
 /** An older node can only tell what its rounds read, so that is held against what they read here. */
 async function listBothSides(
-  { request, tree }: RoundParts,
+  request: RoundRequest,
+  tree: TreeClient,
   folder: string,
   repository: Repository,
 ): Promise<Listings> {
@@ -95,7 +103,8 @@ async function listBothSides(
 }
 
 async function accountOfRepository(
-  { store, syncState }: RoundParts,
+  store: ProjectStore,
+  syncState: SyncState,
   account: RoundsAccount,
   folder: string,
   repository: Repository,

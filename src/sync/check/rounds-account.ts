@@ -3,7 +3,7 @@
 import { isTemporary } from '../files/byte-files.ts';
 import type { RoundsAccount } from '../rules/check/reasons.ts';
 import { CLONES_MAX, repositoriesOfRound } from '../round/comparing/clones.ts';
-import type { RoundParts, Scans } from '../round/situation.ts';
+import type { RoundSetup, Scans } from '../round/situation.ts';
 import { scopeOfScans } from '../round/comparing/differences.ts';
 import { scanBoth } from '../round/comparing/scan-both.ts';
 
@@ -16,9 +16,9 @@ interface Account {
  * Takes the first step of a round and no further one, which is as safe as any interrupted round.
  * @throws RoundError
  */
-export async function accountOfRounds(parts: RoundParts): Promise<Account> {
-  const { request, store, syncState } = parts;
-  const scans = await scanBoth(parts);
+export async function accountOfRounds(round: RoundSetup): Promise<Account> {
+  const { request, store, syncState } = round;
+  const scans = await scanBoth(round);
   const { here, there } = scans;
   const { identities, isRestored, mayHaveMissedChanges } = syncState.facts;
   const postponedPaths = new Set(syncState.pending.all.keys());
@@ -26,8 +26,8 @@ export async function accountOfRounds(parts: RoundParts): Promise<Account> {
   // path.
   const hasUnknownJobs =
     there.running.length > 0 || (there.isUnsettled && postponedPaths.size === 0);
-  const scope = scopeOfScans(parts, scans);
-  const { clones } = await repositoriesOfRound(parts, scans, scope);
+  const scope = scopeOfScans(request, syncState, scans);
+  const { clones } = await repositoriesOfRound(round, scans, scope);
   const account: RoundsAccount = {
     scope,
     excludedHere: here.excluded,

@@ -96,8 +96,8 @@ async function* runPasses(round: Round): AsyncGenerator<Conclusion> {
       yield conclusion;
       await finishEndpoints(round, pass, conclusion);
 
-      const overlooked = noLongerLeftOut(round, pass);
-      expectResultsAt(round, pass, overlooked);
+      const overlooked = noLongerLeftOut(round.request, pass);
+      expectResultsAt(round.syncState, pass, overlooked);
       if (overlooked.length === 0 && !needsAnotherPass(round, pass)) return;
     }
     if (passes === passesMax) yield giveUp(round, pass, conclusion);
@@ -108,21 +108,19 @@ async function runPass(round: Round): Promise<CompletedPass | OnlyCleared> {
   const compared = await compareEndpoints(round);
   if (compared === 'only cleared the tree') return compared;
 
-  const { situation, decided } = await decide(round, compared);
-  await shelveChanges(round, situation, decided);
+  const { situation, decided: wanted } = await decide(round, compared);
+  const safe = await shelveChanges(round, situation, wanted);
   await bringGitObjects(round, situation);
-  const placed = await placeFiles(round, situation, decided);
+  const { placed, decided } = await placeFiles(round, situation, safe);
   const { isGitSettled } = await moveGitRefs(round, situation, decided);
 
   return { situation, decided, placed, isGitSettled };
 }
 
 /** Whether files changed during the pass. If there is no room for them here, no pass would help. */
-function needsAnotherPass({ report }: Round, { situation, placed }: CompletedPass): boolean {
+function needsAnotherPass({ report }: Round, { decided, placed }: CompletedPass): boolean {
   if (report.whyNoRoom !== null) return false;
-  return (
-    situation.states.unsteady.size > 0 || [...placed.unplaced.values()].includes(CHANGED_MEANWHILE)
-  );
+  return decided.unsteady.size > 0 || [...placed.unplaced.values()].includes(CHANGED_MEANWHILE);
 }
 
 /**

@@ -7,7 +7,7 @@ import type {
 } from '../thread/origin-interface.ts';
 import { Report } from './notices/report.ts';
 import { ShelfWriter } from './shelving/shelf-writer.ts';
-import type { RoundParts } from './situation.ts';
+import type { RoundSetup } from './situation.ts';
 import type { ProjectStore } from './state/project-store.ts';
 import { TreeClient } from './tree-client.ts';
 
@@ -26,19 +26,22 @@ export const NOTHING_CONCLUDED: Conclusion = {
   boundHere: [],
 };
 
-export interface Round extends RoundParts {
+/** What stays the same through all passes of a round. */
+export interface Round extends RoundSetup {
   /** When the round began. It is later than the last round, even if the clock was set back. */
   readonly atMs: number;
+  readonly report: Report;
   readonly shelfWriter: ShelfWriter;
 }
 
 export function beginRound(store: ProjectStore, request: RoundRequest, callTree: CallTree): Round {
   const syncState = store.syncState(request.node, request.tree);
   const tree = new TreeClient(callTree, request, syncState);
-  const parts = { request, store, syncState, tree, report: new Report() };
   const atMs = Math.max(Date.now(), syncState.facts.atMs + 1);
 
-  return { ...parts, atMs, shelfWriter: new ShelfWriter(parts, atMs) };
+  const report = new Report();
+  const shelfWriter = new ShelfWriter({ request, store, syncState }, report, atMs);
+  return { request, store, syncState, tree, atMs, report, shelfWriter };
 }
 
 /** Writes to the disk all that the round has learned, also after a fault. */

@@ -7,19 +7,23 @@ import type { HoldRules } from '../rules/round/held-changes.ts';
 import { fileOf, type States } from '../rules/round/path-states.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import type { RoundJob, RoundRequest } from '../thread/origin-interface.ts';
-import type { Report } from './notices/report.ts';
 import type { Provenance } from './state/intention-log.ts';
 import type { ProjectStore } from './state/project-store.ts';
 import type { SyncState } from './state/sync-state.ts';
 import type { ScanThere, TreeClient } from './tree-client.ts';
 
-/** The parts that stay the same through all passes of a round. */
-export interface RoundParts {
+/**
+ * What a round is asked to do, and between which two endpoints. It is enough to scan and compare
+ * them, which `workspaces check` does without running a round.
+ */
+export interface RoundSetup {
   readonly request: RoundRequest;
+  /** The project here. */
   readonly store: ProjectStore;
+  /** What is stored of the earlier rounds with this tree. */
   readonly syncState: SyncState;
+  /** The tree there. */
   readonly tree: TreeClient;
-  readonly report: Report;
 }
 
 export interface Scans {
@@ -42,8 +46,8 @@ export interface Scans {
 export interface Compared extends RoundScope {
   /** There was no agreed state with this tree, so nothing merges. */
   readonly lacksAgreedState: boolean;
-  /** Files that could not be read as the scan saw them. Later steps add those that they find. */
-  readonly unsteady: Set<string>;
+  /** Files that could not be read as the scan saw them. */
+  readonly unsteady: ReadonlySet<string>;
   /** Files that were only appended to: they begin with their agreed content. */
   readonly grewHere: ReadonlySet<string>;
   readonly grewThere: ReadonlySet<string>;

@@ -6,8 +6,11 @@ import { describeFailure } from '../../repository/failure.ts';
 import { INDEX } from '../../rules/git-state.ts';
 import type { RoundScope } from '../../rules/round/carried-products.ts';
 import { entryAfter, foldersAbove, pathsWhere } from '../../rules/round/path-states.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { namesOfPaths } from '../notices/report.ts';
-import type { RoundParts, RoundRepositories, Scans, Situation } from '../situation.ts';
+import type { Round } from '../running-round.ts';
+import type { RoundRepositories, RoundSetup, Scans, Situation } from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
 import type { Decided } from '../steps/decide.ts';
 
 /**
@@ -20,17 +23,20 @@ const PROJECT_ROOT = '';
 
 /** Adds to the repositories of the scans those clones whose `.git` travels in this round. */
 export async function repositoriesOfRound(
-  parts: RoundParts,
+  round: Pick<RoundSetup, 'request' | 'store' | 'syncState'>,
   scans: Scans,
   states: RoundScope,
 ): Promise<RoundRepositories> {
-  const agreedRepositories = new Set(parts.syncState.repositories);
+  const agreedRepositories = new Set(round.syncState.repositories);
   const allClones = knownClones(agreedRepositories, scans, states);
 
   const clones = new Set<string>();
-  for (const folder of clonesThatRulesLetTravel(parts, scans, states, allClones)) {
+  for (const folder of clonesThatRulesLetTravel(round.request, scans, states, allClones)) {
     if (clones.size === CLONES_MAX) break;
-    if (agreedRepositories.has(folder) || (await mayTravelFirstTime(parts, scans, states, folder)))
+    if (
+      agreedRepositories.has(folder) ||
+      (await mayTravelFirstTime(round.store, scans, states, folder))
+    )
       clones.add(folder);
   }
   const skippedClones = new Set(allClones.filter((folder) => !clones.has(folder)));
@@ -38,7 +44,7 @@ export async function repositoriesOfRound(
   // `there.marks` has the fingerprints of the tree's repositories that the rules here accept.
   const takesPart = (folder: string): boolean =>
     clones.has(folder) || (folder in scans.there.marks && !skippedClones.has(folder));
-  const here = { ...scans.fingerprintsHere, ...parts.store.git.fingerprints([...clones]) };
+  const here = { ...scans.fingerprintsHere, ...round.store.git.fingerprints([...clones]) };
   const there = Object.fromEntries(
     Object.entries(scans.allFingerprintsThere).filter(([folder]) => takesPart(folder)),
   );
@@ -70,7 +76,7 @@ function knownClones(
 
 /** Keeps the clones whose files travel, and whose `.git` the rules here let go along. */
 function clonesThatRulesLetTravel(
-  { request }: RoundParts,
+  request: RoundRequest,
   { here, there }: Scans,
   states: RoundScope,
   clones: readonly string[],
@@ -97,7 +103,7 @@ function clonesThatRulesLetTravel(
  * no withheld secret.
  */
 async function mayTravelFirstTime(
-  { store }: RoundParts,
+  store: ProjectStore,
   { here }: Scans,
   states: RoundScope,
   folder: string,
@@ -131,7 +137,7 @@ const hasRepositoryAround = (folder: string, repositories: ReadonlySet<string>):
  * `.git`, for whatever reason. Call it after the round has moved git's refs.
  */
 export function noticesOfMissingGit(
-  { request, store, syncState }: RoundParts,
+  { request, store, syncState }: Pick<RoundSetup, 'request' | 'store' | 'syncState'>,
   { scans, states }: Situation,
   { plan }: Decided,
   { skippedClones }: RoundRepositories,
@@ -160,7 +166,7 @@ export function noticesOfMissingGit(
 
 /** Tells an ended job of the clones there whose folder is here without `.git`. */
 export function reportClonesLeft(
-  { request, store, report }: RoundParts,
+  { request, store, report }: Pick<Round, 'request' | 'store' | 'report'>,
   { scans, jobs }: Situation,
   { skippedClones }: RoundRepositories,
 ): void {

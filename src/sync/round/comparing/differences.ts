@@ -13,7 +13,7 @@ import {
 import { type EndpointName, fileOf, isSame, isSource } from '../../rules/round/path-states.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
-import { type Compared, firstStartMs, type RoundParts, type Scans } from '../situation.ts';
+import { type Compared, firstStartMs, type RoundSetup, type Scans } from '../situation.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import type { ScanThere } from '../tree-client.ts';
 import { hashChanges, type HashedEndpoint } from './hash-changes.ts';
@@ -39,20 +39,20 @@ const idleScopes = new WeakMap<SyncState, CachedScope>();
 
 /** Finds the paths that differ from the agreed state, and corrects that state on the way. */
 export async function compareAndMendAgreedState(
-  parts: RoundParts,
+  round: RoundSetup,
   scans: Scans,
 ): Promise<Compared> {
-  const { request, syncState } = parts;
+  const { request, syncState } = round;
   const lacksAgreedState =
     request.kind === 'overwrite' || syncState.facts.identities?.there !== scans.there.identity;
-  if (lacksAgreedState) resetAgreedState(parts, scans);
-  const isInDoubt = snapshotOfDoubts(parts);
+  if (lacksAgreedState) resetAgreedState(request, syncState, scans);
+  const isInDoubt = snapshotOfDoubts(request, syncState);
   agreeOnEmptyFilesInDoubt(syncState, scans.there);
 
-  const scope = scopeOfScans(parts, scans);
+  const scope = scopeOfScans(request, syncState, scans);
   if (lacksAgreedState) forgetUnportableBuilds(syncState, scope);
 
-  const hashed = await hashChanges(parts, scope, scans.here);
+  const hashed = await hashChanges(round, scope, scans.here);
   const { changed, unsteady } = recheckChangesAndMend(
     syncState,
     { ...scope, lacksAgreedState, isInDoubt },
@@ -70,7 +70,7 @@ export async function compareAndMendAgreedState(
     isInDoubt,
   };
 
-  for (const path of changedByInstall(parts, scans, compared)) {
+  for (const path of changedByInstall(request, syncState, scans, compared)) {
     if (request.followsInstall) {
       // The install has ended. Its version counts as agreed, so the one here is sent like any edit.
       syncState.agreed.set(path, compared.there.get(path) ?? null);
@@ -87,7 +87,11 @@ export async function compareAndMendAgreedState(
  * Starts an agreed state from the tree's files, so that the project's versions replace them. Files
  * that jobs changed are left out of it, so that they count as new in the tree.
  */
-function resetAgreedState({ request, syncState }: RoundParts, { here, there }: Scans): void {
+function resetAgreedState(
+  request: RoundRequest,
+  syncState: SyncState,
+  { here, there }: Scans,
+): void {
   const keepsChangesThere = request.kind !== 'overwrite';
   const identities = `${here.identity} ${there.identity}`;
 
@@ -113,7 +117,7 @@ function resetAgreedState({ request, syncState }: RoundParts, { here, there }: S
 /**
  * Returns a test of whether a path is in doubt now. What the pass stores later does not alter it.
  */
-function snapshotOfDoubts({ request, syncState }: RoundParts): Compared['isInDoubt'] {
+function snapshotOfDoubts(request: RoundRequest, syncState: SyncState): Compared['isInDoubt'] {
   if (request.kind === 'overwrite') return () => false;
   if (syncState.facts.isRestored === true) return () => true;
 
@@ -141,7 +145,11 @@ function forgetUnportableBuilds(syncState: SyncState, { there, unportable }: Rou
  * Finds the paths that may take part in a round. It reads no file, and changes nothing but the
  * cache `idleScopes`.
  */
-export function scopeOfScans({ request, syncState }: RoundParts, scans: Scans): RoundScope {
+export function scopeOfScans(
+  request: RoundRequest,
+  syncState: SyncState,
+  scans: Scans,
+): RoundScope {
   const project = scannedProjectOf(scans.here);
   const rules = { isSamePlace: request.isSamePlace, budget: budgetForProducts(request, scans) };
   const inputs = [
@@ -243,7 +251,8 @@ function recheckChangesAndMend(
  * makes are counted.
  */
 function changedByInstall(
-  { request, syncState }: RoundParts,
+  request: RoundRequest,
+  syncState: SyncState,
   scans: Scans,
   scope: RoundScope,
 ): string[] {

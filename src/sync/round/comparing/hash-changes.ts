@@ -17,7 +17,7 @@ import { hasDependencyName } from '../../rules/sent-dependencies.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { BATCH_BYTES } from '../contents/pipeline.ts';
-import type { RoundParts } from '../situation.ts';
+import type { RoundSetup } from '../situation.ts';
 import { withChanges } from '../../rules/related-maps.ts';
 
 /** The protocol from which a node's scans show hard links in dependencies. */
@@ -33,7 +33,7 @@ export interface HashedEndpoint {
 }
 
 export async function hashChanges(
-  { request, store, tree }: RoundParts,
+  { request, store, tree }: Pick<RoundSetup, 'request' | 'store' | 'tree'>,
   scope: RoundScope,
   scan: Pick<ScanHere, 'isDependencyFolder'>,
 ): Promise<Record<EndpointName, HashedEndpoint>> {

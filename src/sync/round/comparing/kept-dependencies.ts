@@ -12,9 +12,9 @@ import { hasDependencyName, PNPM_STATE } from '../../rules/sent-dependencies.ts'
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { namesOfPaths } from '../notices/report.ts';
-import type { RoundParts } from '../situation.ts';
-import type { LastTerms } from '../state/sync-state.ts';
-import type { ScanThere } from '../tree-client.ts';
+import type { RoundSetup } from '../situation.ts';
+import type { LastTerms, SyncState } from '../state/sync-state.ts';
+import type { ScanThere, TreeClient } from '../tree-client.ts';
 
 /** The protocol from which a node takes pnpm's state files. */
 const PNPM_STATE_PROTOCOL = 4;
@@ -66,7 +66,11 @@ const dependencyFoldersOf = (here: ScanHere): string[] =>
  * The folders that were installed in the tree, by the tree's record. A node before protocol 6 has
  * none, so the origin remembers which folders it has left to that node's installer.
  */
-export function installedThere({ request, syncState }: RoundParts, there: ScanThere): string[] {
+export function installedThere(
+  request: RoundRequest,
+  syncState: SyncState,
+  there: ScanThere,
+): string[] {
   if (there.recordedDependencies !== undefined) return [...there.recordedDependencies];
 
   const leftToInstaller = new Set([...(syncState.facts.prepared ?? []), ...request.prepared]);
@@ -80,7 +84,7 @@ export function installedThere({ request, syncState }: RoundParts, there: ScanTh
  * @returns the folders that are still there
  */
 export async function removeInstalls(
-  { tree }: RoundParts,
+  tree: TreeClient,
   there: ScanThere,
   folders: readonly string[],
 ): Promise<string[]> {
@@ -97,20 +101,21 @@ export async function removeInstalls(
  * this tree.
  */
 export function withoutUnsyncedDependencies(
-  parts: RoundParts,
+  request: RoundRequest,
+  syncState: SyncState,
   here: ScanHere,
   there: ScanThere,
 ): ScanHere {
   // Syncing one of these file by file would mix two installs. The next job's round removes it.
-  const ownInstallsThere = installedThere(parts, there).filter(
-    (folder) => !parts.syncState.agreed.all.has(folder),
+  const ownInstallsThere = installedThere(request, syncState, there).filter(
+    (folder) => !syncState.agreed.all.has(folder),
   );
   const isUnsyncedDependency = (folder: string | null): boolean =>
     folder !== null &&
     here.isDependencyFolder(folder) &&
-    (!travels(parts.request, folder) || ownInstallsThere.includes(folder));
+    (!travels(request, folder) || ownInstallsThere.includes(folder));
   // The scan takes a `.pnp.cjs` for a source if git tracks it.
-  const ownFilesThere = parts.request.prepared.filter(isInstalledFile);
+  const ownFilesThere = request.prepared.filter(isInstalledFile);
   const listedFiles = ownFilesThere.filter((path) => here.entries.has(path));
   const unsyncedFolders = dependencyFoldersOf(here).filter(isUnsyncedDependency);
   return {
@@ -157,11 +162,11 @@ function excludeFolders(scan: Lists, folders: ReadonlySet<string>): Lists {
  * @returns whether there was such a folder
  */
 export async function clearOtherInstalls(
-  parts: RoundParts,
+  round: Pick<RoundSetup, 'request' | 'syncState' | 'tree'>,
   here: ScanHere,
   there: ScanThere,
 ): Promise<boolean> {
-  const { request, syncState } = parts;
+  const { request, syncState } = round;
   if (request.starting.length === 0) return false;
 
   const wasInstalledButTravelsNow = (folder: string): boolean =>
@@ -171,7 +176,7 @@ export async function clearOtherInstalls(
     ignoredRootOfEntry(syncState.agreed.get(folder)) === folder &&
     hasDependencyName(folder);
   const folders = new Set([
-    ...installedThere(parts, there).filter(wasInstalledButTravelsNow),
+    ...installedThere(request, syncState, there).filter(wasInstalledButTravelsNow),
     ...pathsWhere(there.excluded, wasSentButIsExcludedNow),
   ]);
   if (folders.size === 0) return false;
@@ -181,7 +186,7 @@ export async function clearOtherInstalls(
   for (const path of agreedInFolders) syncState.agreed.delete(path);
   syncState.agreed.flush();
 
-  await removeInstalls(parts, there, [...folders]);
+  await removeInstalls(round.tree, there, [...folders]);
   syncState.update({
     prepared: syncState.facts.prepared?.filter((one) => !folders.has(one)) ?? [],
   });
@@ -192,7 +197,7 @@ export async function clearOtherInstalls(
  * Names to starting jobs the dependencies that have appeared here since it was decided what they are
  * sent, as when an install here has just begun.
  */
-export function lateDependencyNotices({ request }: RoundParts, here: ScanHere): string[] {
+export function lateDependencyNotices(request: RoundRequest, here: ScanHere): string[] {
   const { installed: sentNames = [], prepared, nodeName } = request;
   if (sentNames.length === 0) return [];
 
@@ -209,7 +214,11 @@ export function lateDependencyNotices({ request }: RoundParts, here: ScanHere): 
  * Sends the state files of uv and pnpm, so that they take the sent packages as up to date if they
  * do so here.
  */
-export function sendInstallRecords({ request, tree }: RoundParts, here: ScanHere): Promise<void> {
+export function sendInstallRecords(
+  request: RoundRequest,
+  tree: TreeClient,
+  here: ScanHere,
+): Promise<void> {
   const caches = pathsWhere(here.excluded, (why) => why === 'cache');
   const root = bytesOfText(request.scan.project.root);
   const foldersAtOtherPath =

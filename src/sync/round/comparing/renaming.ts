@@ -27,10 +27,14 @@ import {
   renamedFiles,
   renamedFolders,
 } from '../../rules/round/renames.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { Fetcher } from '../contents/fetcher.ts';
-import type { ShelfWriter } from '../shelving/shelf-writer.ts';
-import type { Compared, RoundParts, Scans, Situation } from '../situation.ts';
+import type { Report } from '../notices/report.ts';
+import type { Round } from '../running-round.ts';
+import type { Compared, RoundSetup, Scans, Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
+import type { SyncState } from '../state/sync-state.ts';
+import type { TreeClient } from '../tree-client.ts';
 import { safeRenames, renamesThatBypassNoHold } from './safe-renames.ts';
 import { shelve, withoutConflicts } from '../shelving/shelve-versions.ts';
 
@@ -40,15 +44,15 @@ import { shelve, withoutConflicts } from '../shelving/shelve-versions.ts';
  */
 const RENAMES_PROTOCOL = 4;
 
-const canRenameThere = ({ request, tree }: RoundParts): boolean =>
+const canRenameThere = (request: RoundRequest, tree: TreeClient): boolean =>
   request.isMirror !== true && tree.speaks(RENAMES_PROTOCOL);
 
 /**
  * Finds out which renames an interrupted round has made, and records them. Call it before the scans
  * are compared.
  */
-export function recoverRenames(parts: RoundParts, scans: Scans): void {
-  const { renaming } = parts.syncState.facts;
+export function recoverRenames(store: ProjectStore, syncState: SyncState, scans: Scans): void {
+  const { renaming } = syncState.facts;
   if (renaming === undefined) return;
 
   const { entries, excluded } = scans[renaming.on];
@@ -56,7 +60,7 @@ export function recoverRenames(parts: RoundParts, scans: Scans): void {
   // A rename that is unclear is not agreed. The files at both names then count as new, so none is
   // deleted.
   const made = renaming.renames.filter(({ from, to }) => exists(to) && !exists(from));
-  recordRenames(parts, made);
+  recordRenames(store, syncState, made);
 }
 
 /**
@@ -64,11 +68,11 @@ export function recoverRenames(parts: RoundParts, scans: Scans): void {
  * @returns the renames that succeeded
  */
 async function renameOn(
-  parts: RoundParts,
+  round: Pick<RoundSetup, 'store' | 'syncState' | 'tree'>,
   on: EndpointName,
   renames: readonly Rename[],
 ): Promise<Rename[]> {
-  const { store, tree, syncState } = parts;
+  const { store, tree, syncState } = round;
   if (renames.length === 0) return [];
 
   syncState.update({ renaming: { on, renames } });
@@ -76,7 +80,7 @@ async function renameOn(
 
   const results = on === 'here' ? renameInProject(store, renames) : await tree.rename(renames);
   const made = renames.filter((_, at) => results[at] === true);
-  recordRenames(parts, made);
+  recordRenames(store, syncState, made);
   return made;
 }
 
@@ -93,7 +97,11 @@ function renameInProject(
  * Renames the paths in the stored state. It can be repeated after a crash, since the old names are
  * removed last.
  */
-function recordRenames({ store, syncState }: RoundParts, renames: readonly Rename[]): void {
+function recordRenames(
+  store: ProjectStore,
+  syncState: SyncState,
+  renames: readonly Rename[],
+): void {
   const rekey = <V>(map: StoredMap<V>, valueOf = (moved: Moved<V>): V => moved.value): void => {
     const moves = movedBy(renames, map.all);
     for (const moved of moves) map.set(moved.to, valueOf(moved));
@@ -121,20 +129,22 @@ function recordRenames({ store, syncState }: RoundParts, renames: readonly Renam
  * @returns the states afterwards, and the paths changed there
  */
 export async function renameFiles(
-  parts: RoundParts,
+  round: Round,
   situation: Situation,
   plan: Plan,
 ): Promise<{ states: Compared; sent: string[] }> {
   const { states } = situation;
   const wantedHere = filesToRename(situation, plan, 'here');
-  const wantedThere = canRenameThere(parts) ? filesToRename(situation, plan, 'there') : [];
+  const wantedThere = canRenameThere(round.request, round.tree)
+    ? filesToRename(situation, plan, 'there')
+    : [];
 
-  const madeHere = await renameOn(parts, 'here', wantedHere);
+  const madeHere = await renameOn(round, 'here', wantedHere);
   for (const { from, to } of madeHere) {
-    parts.report.notePlaced(from, states.here.get(from), undefined);
-    parts.report.notePlaced(to, undefined, plan.get(to));
+    round.report.notePlaced(from, states.here.get(from), undefined);
+    round.report.notePlaced(to, undefined, plan.get(to));
   }
-  const madeThere = await renameOn(parts, 'there', wantedThere);
+  const madeThere = await renameOn(round, 'there', wantedThere);
 
   const here = afterRenames(states.here, madeHere);
   const there = afterRenames(states.there, madeThere);
@@ -154,62 +164,59 @@ function filesToRename({ states, scans }: Situation, plan: Plan, on: EndpointNam
   );
 }
 
-/**
- * Repeats the renames of folders, on one endpoint at a time.
- * @returns whether that has outdated the scans
- */
-export async function renameFolders(
-  parts: RoundParts,
-  situation: Situation,
-  shelfWriter: ShelfWriter,
-): Promise<boolean> {
-  if (situation.states.lacksAgreedState || situation.isOnOtherBranch) return false;
-
-  const madeThere = await renameFoldersThere(parts, situation);
-  if (madeThere.length > 0) return true;
-  if (parts.request.kind !== 'full') return false;
-
-  const madeHere = await renameFoldersHere(parts, situation, shelfWriter);
-  return madeHere.length > 0;
+interface RenamedFolders {
+  /** Any of these has outdated the scans. */
+  readonly made: readonly Rename[];
+  /** The files here that could not be stored for `undo`, since they have changed or can't be read. */
+  readonly unstored: readonly string[];
 }
 
-async function renameFoldersThere(parts: RoundParts, situation: Situation): Promise<Rename[]> {
-  if (!canRenameThere(parts)) return [];
+const NONE_RENAMED: RenamedFolders = { made: [], unstored: [] };
+
+/** Repeats the renames of folders, on one endpoint at a time. */
+export async function renameFolders(round: Round, situation: Situation): Promise<RenamedFolders> {
+  if (situation.states.lacksAgreedState || situation.isOnOtherBranch) return NONE_RENAMED;
+
+  const madeThere = await renameFoldersThere(round, situation);
+  if (madeThere.length > 0) return { made: madeThere, unstored: [] };
+
+  return round.request.kind === 'full' ? renameFoldersHere(round, situation) : NONE_RENAMED;
+}
+
+async function renameFoldersThere(round: Round, situation: Situation): Promise<Rename[]> {
+  if (!canRenameThere(round.request, round.tree)) return [];
 
   const renamedHere = renamedFolders(situation.states, 'here');
-  const made = await renameOn(parts, 'there', safeRenames(parts, situation, 'there', renamedHere));
-  forceRebuild(parts, situation.states, 'there', made);
+  const made = await renameOn(round, 'there', safeRenames(round, situation, 'there', renamedHere));
+  forceRebuild(round.syncState, situation.states, 'there', made);
   return made;
 }
 
-async function renameFoldersHere(
-  parts: RoundParts,
-  situation: Situation,
-  shelfWriter: ShelfWriter,
-): Promise<Rename[]> {
+async function renameFoldersHere(round: Round, situation: Situation): Promise<RenamedFolders> {
   const renamedThere = renamedFolders(situation.states, 'there');
-  const safe = safeRenames(parts, situation, 'here', renamedThere);
-  const allowed = await renamesThatBypassNoHold(parts, situation, safe);
-  if (allowed.length === 0) return [];
+  const safe = safeRenames(round, situation, 'here', renamedThere);
+  const allowed = await renamesThatBypassNoHold(round.store, round.syncState, situation, safe);
+  if (allowed.length === 0) return NONE_RENAMED;
 
-  const made = await renameHereWithUndo(parts, situation, allowed, shelfWriter);
-  forceRebuild(parts, situation.states, 'here', made);
-  return made;
+  const renamed = await renameHereWithUndo(round, situation, allowed);
+  forceRebuild(round.syncState, situation.states, 'here', renamed.made);
+  return renamed;
 }
 
 /** The shelf and the job's `changes` record each renamed folder as deleted files and new ones. */
 async function renameHereWithUndo(
-  parts: RoundParts,
+  round: Round,
   situation: Situation,
   renames: readonly Rename[],
-  shelfWriter: ShelfWriter,
-): Promise<Rename[]> {
+): Promise<RenamedFolders> {
+  const { store, syncState, report, shelfWriter } = round;
   const { here, agreed, changed } = situation.states;
   const moves = movedBy(renames, here).filter(({ from }) => agreed.has(from) && changed.has(from));
   const plan = planForUndo(situation.states, renames, moves);
-  await shelve(parts, situation, withoutConflicts(plan, new Fetcher(parts, here)), shelfWriter);
+  const toShelve = withoutConflicts(plan, new Fetcher(round, here));
+  const { unstored } = await shelve(round, situation, toShelve);
 
-  const made = await renameOn(parts, 'here', renames);
+  const made = await renameOn(round, 'here', renames);
   const succeeded = new Set(made);
   const doneMoves = moves.filter(({ rename }) => succeeded.has(rename));
   const failedMoves = moves.filter(({ rename }) => !succeeded.has(rename));
@@ -218,11 +225,11 @@ async function renameHereWithUndo(
 
   // Agree on the new parent folders as they are here, so that their modes there arrive as ordinary
   // changes.
-  const parents = await parts.store.endpoint.entriesAt(newParentFolders(here, made));
-  for (const [folder, entry] of parents) parts.syncState.agreed.set(folder, entry);
+  const parents = await store.endpoint.entriesAt(newParentFolders(here, made));
+  for (const [folder, entry] of parents) syncState.agreed.set(folder, entry);
 
-  reportMoves(parts, doneMoves);
-  return made;
+  reportMoves(report, doneMoves);
+  return { made, unstored };
 }
 
 const newParentFolders = (here: Entries, renames: readonly Rename[]): string[] =>
@@ -250,7 +257,7 @@ function planForUndo(
   return plan;
 }
 
-function reportMoves({ report }: RoundParts, moves: readonly Moved<Entry>[]): void {
+function reportMoves(report: Report, moves: readonly Moved<Entry>[]): void {
   const outerFirst = moves.toSorted((one, other) => (one.from < other.from ? -1 : 1));
   for (const { from, value } of outerFirst.toReversed()) report.notePlaced(from, value, undefined);
   for (const { to, value } of outerFirst) report.notePlaced(to, undefined, value);
@@ -261,7 +268,7 @@ function reportMoves({ report }: RoundParts, moves: readonly Moved<Entry>[]): vo
  * sources keep their times, so they must get later ones.
  */
 function forceRebuild(
-  { syncState }: RoundParts,
+  syncState: SyncState,
   states: Compared,
   on: EndpointName,
   made: readonly Rename[],

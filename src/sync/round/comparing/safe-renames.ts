@@ -29,8 +29,13 @@ import { isVirtualEnv } from '../../rules/sent-dependencies.ts';
 import { fromDotName } from '../../rules/tool-config-files.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { ScanRequest } from '../../thread/executor-interface.ts';
-import { type RoundParts, type Situation, withheldIn } from '../situation.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
+import type { Report } from '../notices/report.ts';
+import type { Round } from '../running-round.ts';
+import { type Situation, withheldIn } from '../situation.ts';
 import { gatherHoldRules } from '../deciding/hold-changes.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+import type { SyncState } from '../state/sync-state.ts';
 
 /**
  * Whether nothing but a rename can bring this change. A disk that takes both names for one would
@@ -48,7 +53,7 @@ const isRespellingOnFoldingDisk = (
  * stand in for them.
  */
 export function safeRenames(
-  parts: RoundParts,
+  round: Pick<Round, 'request' | 'store' | 'report'>,
   situation: Situation,
   on: EndpointName,
   renames: readonly Rename[],
@@ -57,8 +62,8 @@ export function safeRenames(
 
   const unsafeMoves =
     on === 'here'
-      ? unsafeMovesHere(parts, situation, renames)
-      : unsafeMovesThere(parts, situation, renames);
+      ? unsafeMovesHere(round.request, round.store, situation, renames)
+      : unsafeMovesThere(round.request, situation, renames);
   const unsafe = new Set(
     [...unsafeMoves, ...movedRepositories(situation, renames)].map(({ rename }) => rename),
   );
@@ -69,12 +74,13 @@ export function safeRenames(
   const impossible = renames.filter(
     (rename) => isRespellingOnFoldingDisk(situation, on, rename) && !safe.includes(rename),
   );
-  reportOldSpellings(parts, on, impossible);
+  reportOldSpellings(round.request, round.report, on, impossible);
   return safe;
 }
 
 function reportOldSpellings(
-  { request, report }: RoundParts,
+  request: RoundRequest,
+  report: Report,
   on: EndpointName,
   renames: readonly Rename[],
 ): void {
@@ -104,14 +110,15 @@ function mayFolderMove(situation: Situation, on: EndpointName, rename: Rename): 
  * Finds the paths here that would be sent under their new names, and folders that can't be read.
  */
 function unsafeMovesHere(
-  parts: RoundParts,
+  request: RoundRequest,
+  store: ProjectStore,
   { states, scans: { here } }: Situation,
   renames: readonly Rename[],
 ): Moved<unknown>[] {
   const staysWithheld = (move: Moved<ExclusionReason>): boolean =>
     isRemadeByTool(move.value)
-      ? staysIgnored(parts, here, move)
-      : staysExcluded(here, parts.request.scan, move);
+      ? staysIgnored(store, here, move)
+      : staysExcluded(here, request.scan, move);
   const isUnreadableFolder = (entry: Entry): boolean =>
     entry.kind === 'folder' &&
     entry.mode !== undefined &&
@@ -121,13 +128,13 @@ function unsafeMovesHere(
   return [
     ...movedBy(renames, here.excluded).filter((move) => !staysWithheld(move)),
     ...movedBy(renames, states.here).filter(({ value }) => isUnreadableFolder(value)),
-    ...movedBy(renames, unsentProducts).filter((move) => !staysIgnored(parts, here, move)),
+    ...movedBy(renames, unsentProducts).filter((move) => !staysIgnored(store, here, move)),
   ];
 }
 
 /** Finds the paths there that would come home under their new names, or cease to work. */
 function unsafeMovesThere(
-  { request }: RoundParts,
+  request: RoundRequest,
   situation: Situation,
   renames: readonly Rename[],
 ): Moved<unknown>[] {
@@ -178,7 +185,7 @@ const leavesOut = (here: ScanHere, path: string): boolean =>
 
 /** Whether an ignored path here would still be ignored or left out under its new name. */
 function staysIgnored(
-  { store }: RoundParts,
+  store: ProjectStore,
   here: ScanHere,
   { from, to, rename }: Moved<unknown>,
 ): boolean {
@@ -219,13 +226,14 @@ export function staysExcluded(
 
 /** Keeps the renames that can't bring a file into use here without the user's consent. */
 export async function renamesThatBypassNoHold(
-  parts: RoundParts,
+  store: ProjectStore,
+  syncState: SyncState,
   situation: Situation,
   renames: readonly Rename[],
 ): Promise<Rename[]> {
   if (renames.length === 0) return [];
 
-  const held = await heldPathsWith(parts, situation, renames);
+  const held = await heldPathsWith(store, syncState, situation, renames);
   const atOrAboveHeld = new Set(held.flatMap((path) => [path, ...foldersAbove(path)]));
   const isHeld = (path: string): boolean => held.includes(path);
   const isOrContainsHeld = (path: string): boolean => atOrAboveHeld.has(path);
@@ -249,7 +257,8 @@ export async function renamesThatBypassNoHold(
  * from the tree. So files that exist only here count, too.
  */
 async function heldPathsWith(
-  parts: RoundParts,
+  store: ProjectStore,
+  syncState: SyncState,
   situation: Situation,
   renames: readonly Rename[],
 ): Promise<string[]> {
@@ -262,7 +271,7 @@ async function heldPathsWith(
     changed: new Set(moves.map(({ to }) => to)),
   };
 
-  const rules = await gatherHoldRules(parts, situation);
+  const rules = await gatherHoldRules(store, syncState, situation);
   return [
     ...heldChanges(states, rules).holdReasons.keys(),
     ...heldChanges(asIfFromTree, { ...rules, reasonToHoldAll: null }).holdReasons.keys(),

@@ -6,10 +6,11 @@ import type { GitFingerprints } from '../../../protocol/sync/git-calls.ts';
 import { cliCommand } from '../../../util/index.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import { type RoundRequest, wantedAhead } from '../../thread/origin-interface.ts';
-import type { RoundParts, Scans } from '../situation.ts';
+import type { RoundSetup, Scans } from '../situation.ts';
 import { recoverHere } from '../state/intentions.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import { scanSentAhead, scanThere, seemsMadeSince } from '../state/round-counts.ts';
+import type { SyncState } from '../state/sync-state.ts';
 import { RoundError, type ScanCall, type ScanThere } from '../tree-client.ts';
 import { withoutUnsyncedDependencies } from './kept-dependencies.ts';
 
@@ -28,14 +29,14 @@ const ASKED_CLONES_MAX = 256;
  * Repeats the scans until git is busy on neither endpoint. A periodic round tries only once.
  * @throws RoundError if a scan fails, if rounds must pause, or if git stays busy
  */
-export async function scanBoth(parts: RoundParts): Promise<Scans> {
-  const { isPeriodic, nodeName } = parts.request;
+export async function scanBoth(round: RoundSetup): Promise<Scans> {
+  const { isPeriodic, nodeName } = round.request;
   const deadlineMs = Date.now() + (isPeriodic ? 0 : GIT_WAIT_MS_MAX);
 
-  let attempt = await scanOnce(parts);
+  let attempt = await scanOnce(round);
   while (attempt.gitIsBusy !== 'nowhere' && Date.now() < deadlineMs) {
     await pause(GIT_POLL_MS);
-    attempt = await scanOnce(parts, attempt.scans);
+    attempt = await scanOnce(round, attempt.scans);
   }
 
   const { scans, gitIsBusy } = attempt;
@@ -54,20 +55,23 @@ interface ScanAttempt {
   readonly gitIsBusy: 'nowhere' | 'only here' | 'there';
 }
 
-async function scanOnce(parts: RoundParts, previous?: Scans): Promise<ScanAttempt> {
-  const { request, store } = parts;
+async function scanOnce(round: RoundSetup, previous?: Scans): Promise<ScanAttempt> {
+  const { request, store } = round;
   await store.endpoint.finish();
 
   const scannedMs = Date.now();
   const fingerprintsBefore = store.git.fingerprints(store.repositories ?? []);
-  const here = await scanProject(parts);
+  const here = await scanProject(request, store);
   await recoverHere(store);
-  const isNewFolder = startAnewIfFolderWasReplaced(parts, here);
+  const isNewFolder = startAnewIfFolderWasReplaced(request, round.syncState, here);
 
-  const { there, allFingerprintsThere, skewMs } = await scanTree(parts, here, scannedMs);
+  const { there, allFingerprintsThere, skewMs } = await scanTree(round, here, scannedMs);
   const scans: Scans = {
     fingerprintsHere: store.git.fingerprints(here.repositories),
-    here: withoutFolderModesIfMirror(request, withoutUnsyncedDependencies(parts, here, there)),
+    here: withoutFolderModesIfMirror(
+      request,
+      withoutUnsyncedDependencies(request, round.syncState, here, there),
+    ),
     there: withoutFolderModesIfMirror(request, there),
     allFingerprintsThere,
     scannedMs,
@@ -75,7 +79,7 @@ async function scanOnce(parts: RoundParts, previous?: Scans): Promise<ScanAttemp
     skewMs,
   };
 
-  pauseDuringRebaseThere(parts, there);
+  pauseDuringRebaseThere(request, round.syncState, there);
   return { scans, gitIsBusy: whereGitIsBusy(request, scans, fingerprintsBefore) };
 }
 
@@ -86,7 +90,7 @@ const hasEndedJob = ({ jobs }: RoundRequest): boolean =>
 const usualDepthOf = (request: RoundRequest): 'hinted' | 'watched' =>
   request.isPeriodic && !hasEndedJob(request) ? 'hinted' : 'watched';
 
-async function scanProject({ request, store }: RoundParts): Promise<ScanHere> {
+async function scanProject(request: RoundRequest, store: ProjectStore): Promise<ScanHere> {
   const scanned = await store.scanner.scan(request.scan, usualDepthOf(request));
   if (!scanned.ok) throw new RoundError(scanned.error.code, scanned.error.message);
 
@@ -99,7 +103,11 @@ async function scanProject({ request, store }: RoundParts): Promise<ScanHere> {
  * @returns whether it did
  * @throws RoundError instead, unless a job is about to start from the new folder
  */
-function startAnewIfFolderWasReplaced({ request, syncState }: RoundParts, here: ScanHere): boolean {
+function startAnewIfFolderWasReplaced(
+  request: RoundRequest,
+  syncState: SyncState,
+  here: ScanHere,
+): boolean {
   const { identities } = syncState.facts;
   if (identities === null || identities.here === here.identity) return false;
 
@@ -115,18 +123,18 @@ function startAnewIfFolderWasReplaced({ request, syncState }: RoundParts, here: 
 }
 
 async function scanTree(
-  parts: RoundParts,
+  round: RoundSetup,
   here: ScanHere,
   scannedMs: number,
 ): Promise<Pick<Scans, 'there' | 'allFingerprintsThere' | 'skewMs'>> {
   const askedMs = Date.now();
-  const knownRepositories = new Set([...here.repositories, ...parts.syncState.repositories]);
-  const call = scanCallOf(parts, here, knownRepositories);
-  const sentAhead = await scanSentAhead(parts, call, scannedMs);
-  const scan = sentAhead ?? (await scanThere(parts, call));
+  const knownRepositories = new Set([...here.repositories, ...round.syncState.repositories]);
+  const call = scanCallOf(round.request, round.syncState, here, knownRepositories);
+  const sentAhead = await scanSentAhead(round.syncState, round.tree, call, scannedMs);
+  const scan = sentAhead ?? (await scanThere(round, call));
 
   const acceptedFingerprints = Object.entries(scan.marks).filter(
-    ([folder]) => knownRepositories.has(folder) || acceptsRepository(parts.store, here, folder),
+    ([folder]) => knownRepositories.has(folder) || acceptsRepository(round.store, here, folder),
   );
   const areClocksApart = sentAhead === null && !seemsMadeSince(scan, askedMs);
   return {
@@ -137,7 +145,8 @@ async function scanTree(
 }
 
 function scanCallOf(
-  { request, syncState }: RoundParts,
+  request: RoundRequest,
+  syncState: SyncState,
   here: ScanHere,
   knownRepositories: ReadonlySet<string>,
 ): ScanCall {
@@ -191,7 +200,11 @@ const isAnyBusy = (fingerprints: GitFingerprints, reason: 'rebase' | 'locked'): 
  * Stores whether a rebase there pauses rounds, which the scheduler reads.
  * @throws RoundError if it does
  */
-function pauseDuringRebaseThere({ request, syncState }: RoundParts, there: ScanThere): void {
+function pauseDuringRebaseThere(
+  request: RoundRequest,
+  syncState: SyncState,
+  there: ScanThere,
+): void {
   const mustPause = request.kind !== 'overwrite' && isAnyBusy(there.marks, 'rebase');
   const pauseReason = mustPause ? rebaseText(request.nodeName) : null;
 

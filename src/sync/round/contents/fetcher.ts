@@ -9,7 +9,11 @@ import { hashOf } from '../../files/file-content.ts';
 import { writeFileWithHoles } from '../../files/sparse-files.ts';
 import { isText, TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
 import { type FileAt, sizeOf } from '../../rules/round/path-states.ts';
-import type { RoundParts } from '../situation.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
+import type { Report } from '../notices/report.ts';
+import type { Round } from '../running-round.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+import type { TreeClient } from '../tree-client.ts';
 import { copyLarge, type ReusableFile } from './large-files.ts';
 import { BATCH_BYTES, batchesOf, Pipeline } from './pipeline.ts';
 
@@ -28,13 +32,22 @@ interface StagedFile extends Pick<Placing, 'appends'> {
  * hash.
  */
 export class Fetcher {
-  readonly #parts: RoundParts;
+  readonly #request: RoundRequest;
+  readonly #store: ProjectStore;
+  readonly #tree: TreeClient;
+  readonly #report: Report;
   readonly #entriesHere: Entries;
   readonly #staged = new Map<string, StagedFile>();
   #reservedBytes = 0;
 
-  constructor(parts: RoundParts, entriesHere: Entries) {
-    this.#parts = parts;
+  constructor(
+    { request, store, tree, report }: Pick<Round, 'request' | 'store' | 'tree' | 'report'>,
+    entriesHere: Entries,
+  ) {
+    this.#request = request;
+    this.#store = store;
+    this.#tree = tree;
+    this.#report = report;
     this.#entriesHere = entriesHere;
   }
 
@@ -60,7 +73,7 @@ export class Fetcher {
    * need it.
    */
   put({ path, entry, offset }: Wanted, bytes: Uint8Array): void {
-    const { endpoint, contents } = this.#parts.store;
+    const { endpoint, contents } = this.#store;
     const isAppend = offset !== undefined;
     const name = endpoint.newStagedName();
     writeFileWithHoles(endpoint.stagedPath(name), bytes);
@@ -80,12 +93,12 @@ export class Fetcher {
   bytesOf(path: string): Uint8Array | null {
     const staged = this.#staged.get(path);
     if (staged === undefined || staged.appends) return null;
-    return readFileSync(this.#parts.store.endpoint.stagedPath(staged.content));
+    return readFileSync(this.#store.endpoint.stagedPath(staged.content));
   }
 
   /** Copies a file that was fetched whole into the content store, for the shelf. */
   keep({ path, entry: { hash, size } }: FileAt): void {
-    const { endpoint, contents } = this.#parts.store;
+    const { endpoint, contents } = this.#store;
     const staged = this.#staged.get(path);
     if (hash === null || staged === undefined) return;
     if (size > TEXT_BYTES_MAX) contents.keepFile(hash, endpoint.stagedPath(staged.content));
@@ -106,7 +119,7 @@ export class Fetcher {
       timeUs: entry.timeUs,
       prefixBytes: 0,
     }));
-    const hashed = await this.#parts.tree.hash(asked);
+    const hashed = await this.#tree.hash(asked);
     for (const [at, { path, entry }] of appended.entries())
       if (hashed[at]?.hash !== entry.hash) this.#staged.delete(path);
   }
@@ -114,7 +127,7 @@ export class Fetcher {
   async #fetchSmall(files: readonly Wanted[]): Promise<void> {
     const calls = new Pipeline();
     for (const batch of batchesOf(files, bytesToFetch)) {
-      const call = this.#parts.tree.read(batch.map(pieceToFetch));
+      const call = this.#tree.read(batch.map(pieceToFetch));
       await calls.add(call, (answers) => this.#stageBatch(batch, answers));
     }
     await calls.end();
@@ -127,18 +140,18 @@ export class Fetcher {
       const isAppend = file.offset !== undefined;
       if (isAppend || hashOf(bytes) === file.entry.hash) this.put(file, bytes);
     }
-    this.#parts.store.contents.flush();
+    this.#store.contents.flush();
   }
 
   async #fetchLarge(file: Wanted): Promise<void> {
     const { path, entry, offset } = file;
-    const { endpoint } = this.#parts.store;
+    const { endpoint } = this.#store;
     const isAppend = offset !== undefined;
     const name = resumableName(path, offset ?? 0, entry.hash);
 
     const copied = await copyLarge({
       ...pieceToFetch(file),
-      from: this.#parts.tree,
+      from: this.#tree,
       to: endpoint,
       name,
       reusable: isAppend ? null : findReusableFile(path, entry, this.#entriesHere),
@@ -176,19 +189,18 @@ export class Fetcher {
 
     const whyNoRoom = this.#whyNoRoomFor(bytes);
     if (whyNoRoom === null) this.#reservedBytes += bytes;
-    else this.#parts.report.whyNoRoom ??= whyNoRoom;
+    else this.#report.whyNoRoom ??= whyNoRoom;
     return whyNoRoom === null;
   }
 
   #whyNoRoomFor(bytes: number): string | null {
-    const { request, store } = this.#parts;
     const totalBytes = this.#reservedBytes + bytes;
-    if (totalBytes > request.bytesMax) {
-      const quota = `workspaces.quota_bytes (${formatSize(request.bytesMax)})`;
+    if (totalBytes > this.#request.bytesMax) {
+      const quota = `workspaces.quota_bytes (${formatSize(this.#request.bytesMax)})`;
       return `it has ${formatSize(totalBytes)}, more than ${quota} here`;
     }
 
-    for (const folder of [store.folder, store.project.root]) {
+    for (const folder of [this.#store.folder, this.#store.project.root]) {
       const { bavail, bsize } = statfsSync(folder);
       const freeBytes = bavail * bsize;
       if (bytes <= freeBytes) continue;

@@ -19,8 +19,10 @@ import {
 } from '../../rules/round/path-states.ts';
 import { classifyToolConfig, readsLikeSettings } from '../../rules/tool-config-files.ts';
 import { IGNORE_FILE } from '../../scan/folder-contents.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { Fetcher } from '../contents/fetcher.ts';
-import { type RoundParts, type Situation, withheldIn } from '../situation.ts';
+import { type Situation, withheldIn } from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
 
 const SETTINGS_BYTES_MAX = 64 * KIB;
 
@@ -41,11 +43,12 @@ interface RuleChange {
  * tool's settings. A file that could not be fetched counts as dangerous.
  */
 export async function checkContents(
-  parts: RoundParts,
+  request: RoundRequest,
+  store: ProjectStore,
   situation: Situation,
   fetcher: Fetcher,
 ): Promise<Pick<HoldRules, 'exposures' | 'readLikeSettings'>> {
-  if (parts.request.kind !== 'full') return {};
+  if (request.kind !== 'full') return {};
 
   const { ruleFiles, possibleSettings, toFetch } = filesToCheck(situation);
   const unfetched = new Set(toFetch.length === 0 ? [] : await fetcher.fetch(toFetch));
@@ -55,10 +58,10 @@ export async function checkContents(
   const withheld = ruleFiles.length === 0 ? [] : withheldAfterRound(situation);
   const exposures = new Map<string, Exposure>();
   for (const path of ruleFiles) {
-    const change = readRuleChange(parts, path, textThere(path));
+    const change = readRuleChange(store, path, textThere(path));
     exposures.set(
       path,
-      unfetched.has(path) ? 'exposes' : exposureBy(parts, situation, change, withheld),
+      unfetched.has(path) ? 'exposes' : exposureBy(store, situation, change, withheld),
     );
   }
   for (const path of exposingLockfiles(situation)) exposures.set(path, 'exposes');
@@ -109,14 +112,14 @@ function withheldAfterRound({ states, scans, jobs }: Situation): string[] {
   );
 }
 
-function readRuleChange({ store }: RoundParts, path: string, textThere: string): RuleChange {
+function readRuleChange(store: ProjectStore, path: string, textThere: string): RuleChange {
   const textHere = readIgnoreFile(`${bytesOfText(store.project.root)}/${path}`);
   if (lowerCaseNameOf(path) === '.gitignore') return { path, before: textHere, after: textThere };
   return { path, before: normalisedText(textHere), after: normalisedText(textThere) };
 }
 
 function exposureBy(
-  { store }: RoundParts,
+  store: ProjectStore,
   { states }: Situation,
   change: RuleChange,
   withheld: readonly string[],

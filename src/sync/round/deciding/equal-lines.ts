@@ -3,13 +3,16 @@
 // certain. `countOfEqualLines` has the rules.
 import { countOfEqualLines, hasGrownAlike, type Writing } from '../../rules/round/merge-kinds.ts';
 import { fileOf, filesOf, hasSameContent, sizeOf } from '../../rules/round/path-states.ts';
-import type { Compared, RoundParts } from '../situation.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
+import type { Report } from '../notices/report.ts';
+import type { Compared } from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
 
 type WritingOf = (path: string) => Writing;
 
 /** Finds the files among `paths` to which both sides have, or may have, appended the same lines. */
 export async function appendedAlike(
-  { store }: RoundParts,
+  store: ProjectStore,
   states: Compared,
   paths: readonly string[],
   writingOf: WritingOf,
@@ -44,7 +47,8 @@ export async function appendedAlike(
  * words prove it.
  */
 export function reportEqualLines(
-  { request, report }: RoundParts,
+  request: RoundRequest,
+  report: Report,
   alike: readonly string[],
   merged: Pick<ReadonlySet<string>, 'has'>,
   writingOf: WritingOf,

@@ -20,14 +20,14 @@ import {
 } from '../../rules/round/path-states.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { Fetcher } from '../contents/fetcher.ts';
-import { type Compared, firstStartMs, type RoundParts, type Situation } from '../situation.ts';
+import { type Compared, firstStartMs, type RoundSetup, type Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import { checkContents } from './check-contents.ts';
 import { findMovedAway } from './moved-away.ts';
 
 export async function findHeldChanges(
-  parts: RoundParts,
+  round: RoundSetup,
   situation: Situation,
   units: AtomicUnits,
   fetcher: Fetcher,
@@ -36,11 +36,11 @@ export async function findHeldChanges(
   if (changedThere(states).length === 0) return { holdReasons: new Map(), deleted: [] };
 
   const rules = {
-    ...(await gatherHoldRules(parts, situation)),
-    ...(await checkContents(parts, situation, fetcher)),
+    ...(await gatherHoldRules(round.store, round.syncState, situation)),
+    ...(await checkContents(round.request, round.store, situation, fetcher)),
     units,
-    lostByLfs: await lostByLfs(parts, states, fetcher),
-    movedAway: await findMovedAway(parts, situation),
+    lostByLfs: await lostByLfs(round.store, states, fetcher),
+    movedAway: await findMovedAway(round, situation),
   };
   const held = heldChanges(states, rules);
 
@@ -50,7 +50,7 @@ export async function findHeldChanges(
   );
   if (dangerous.size === 0) return held;
 
-  const committed = await committedByUser(parts, situation, dangerous);
+  const committed = await committedByUser(round.store, situation, dangerous);
   return heldChanges(states, { ...rules, committed });
 }
 
@@ -59,7 +59,7 @@ export async function findHeldChanges(
  * brought home does not count as the user's, or it could approve a dangerous file.
  */
 function committedByUser(
-  { store }: RoundParts,
+  store: ProjectStore,
   { states, jobs, git }: Situation,
   held: ReadonlyMap<string, HoldReason>,
 ): Promise<ReadonlySet<string>> {
@@ -84,7 +84,7 @@ function committedByUser(
  * (not just moved).
  */
 async function lostByLfs(
-  { store }: RoundParts,
+  store: ProjectStore,
   states: Compared,
   fetcher: Fetcher,
 ): Promise<Set<string>> {
@@ -112,7 +112,8 @@ async function lostByLfs(
 
 /** Gathers the facts for which no file of the tree has to be read. */
 export async function gatherHoldRules(
-  { store, syncState }: RoundParts,
+  store: ProjectStore,
+  syncState: SyncState,
   { states, jobs, scans, reasonToHoldAll, isOnOtherBranch }: Situation,
 ): Promise<HoldRules> {
   const root = bytesOfText(store.project.root);

@@ -11,23 +11,32 @@ import {
   type Reconciled,
   type ReconcileRules,
 } from '../../rules/round/reconcile.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { Fetcher } from '../contents/fetcher.ts';
 import { mergeFile } from '../contents/merge-texts.ts';
-import { type Compared, provenanceOf, type RoundParts, type Situation } from '../situation.ts';
+import type { Round } from '../running-round.ts';
+import { type Compared, provenanceOf, type Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import { appendedAlike, reportEqualLines } from './equal-lines.ts';
 
-interface MergedPlan extends Reconciled {
+interface Merges {
   /** The merged texts. The fetcher has their contents. */
   readonly merged: ReadonlyMap<string, FileEntry>;
+  /** The files that were to be merged, but have changed since the scan. */
+  readonly changedSinceScan: ReadonlySet<string>;
 }
+
+type MergedPlan = Reconciled & Merges;
+
+const NO_MERGES: Merges = { merged: new Map(), changedSinceScan: new Set() };
 
 /**
  * A local edit always wins, and so does a batch's second copy of a slow job.
  * @returns null if the later change wins
  */
 export function winnerOfConflict(
-  { request, store }: RoundParts,
+  request: RoundRequest,
+  store: ProjectStore,
   states: Compared,
   path: string,
 ): EndpointName | null {
@@ -39,39 +48,40 @@ export function winnerOfConflict(
 
 /** Makes the plan, merges the texts that conflict in it, and makes the plan again with those. */
 export async function reconcileAndMerge(
-  parts: RoundParts,
+  round: Pick<Round, 'request' | 'store' | 'report'>,
   situation: Situation,
   units: AtomicUnits,
   { holdReasons }: HeldChanges,
   fetcher: Fetcher,
 ): Promise<MergedPlan> {
-  const { request } = parts;
+  const { request } = round;
   const { states } = situation;
   const rules: ReconcileRules = {
     units,
     holdReasons,
-    winnerAt: (path) => winnerOfConflict(parts, states, path),
+    winnerAt: (path) => winnerOfConflict(request, round.store, states, path),
     merged: new Map(),
   };
 
-  const unmerged = { ...reconcile(states, rules), merged: rules.merged };
+  const unmerged = reconcile(states, rules);
   if (request.kind === 'outward' || request.isSecondCopy || states.lacksAgreedState)
-    return unmerged;
+    return { ...unmerged, ...NO_MERGES };
 
-  const merged = await mergeConflicts(parts, situation, rules, unmerged.losers, fetcher);
-  if (merged.size === 0) return unmerged;
-  return { ...reconcile(states, { ...rules, merged }), merged };
+  const merges = await mergeConflicts(round, situation, rules, unmerged.losers, fetcher);
+  const { merged } = merges;
+  const reconciled = merged.size === 0 ? unmerged : reconcile(states, { ...rules, merged });
+  return { ...reconciled, ...merges };
 }
 
 /** Merges the conflicting texts, and those to which each side has appended the same lines. */
 async function mergeConflicts(
-  parts: RoundParts,
+  round: Pick<Round, 'request' | 'store' | 'report'>,
   situation: Situation,
   { units, holdReasons }: ReconcileRules,
   losers: readonly Loser[],
   fetcher: Fetcher,
-): Promise<Map<string, FileEntry>> {
-  const { store } = parts;
+): Promise<Merges> {
+  const { store } = round;
   const { states } = situation;
   const writingAt = (path: string): Writing => writingOf(store, situation, path);
   const isFromSecondCopy = (path: string): boolean =>
@@ -90,7 +100,7 @@ async function mergeConflicts(
     (path) => states.here.has(path) && states.there.has(path),
   );
   const withEqualLines = await appendedAlike(
-    parts,
+    store,
     states,
     onBothSides.filter(mayMerge),
     writingAt,
@@ -99,28 +109,29 @@ async function mergeConflicts(
     (path) => countOfEqualLines(states, path, writingAt(path)) === 'twice',
   );
 
-  const merged = await fetchAndMerge(
-    store,
-    situation,
-    [...conflicting, ...needingLinesTwice],
-    fetcher,
-  );
+  const toMerge = [...conflicting, ...needingLinesTwice];
+  const merges = await fetchAndMerge(store, situation, toMerge, fetcher);
+  const { changedSinceScan } = merges;
+  const mayStillMerge = (path: string): boolean => mayMerge(path) && !changedSinceScan.has(path);
+  const merged = shareWithOtherNames(states, merges.merged, fetcher, mayStillMerge);
 
-  shareWithOtherNames(states, merged, fetcher, mayMerge);
-
-  const toReport = withEqualLines.filter((path) => !states.unsteady.has(path));
-  reportEqualLines(parts, toReport, merged, writingAt);
-  return merged;
+  const toReport = withEqualLines.filter((path) => !changedSinceScan.has(path));
+  reportEqualLines(round.request, round.report, toReport, merged, writingAt);
+  return { merged, changedSinceScan };
 }
 
-/** Gives a merged text to the other names of its file, also to products, which never merge. */
+/**
+ * Gives a merged text to the other names of its file, also to products, which never merge.
+ * @returns the merged texts under all their names
+ */
 function shareWithOtherNames(
   states: Compared,
-  merged: Map<string, FileEntry>,
+  texts: Merges['merged'],
   fetcher: Fetcher,
   mayMerge: (path: string) => boolean,
-): void {
-  for (const [path, { size, hash, timeUs }] of new Map(merged)) {
+): Merges['merged'] {
+  const merged = new Map(texts);
+  for (const [path, { size, hash, timeUs }] of texts) {
     const names = otherNamesOnBothSides(states, path).filter(
       (name) => !merged.has(name) && mayMerge(name),
     );
@@ -133,20 +144,21 @@ function shareWithOtherNames(
       fetcher.put({ path: other.path, entry }, text);
     }
   }
+  return merged;
 }
 
-/** Returns the files that did merge. One that has changed since the scan is noted as unsteady. */
 async function fetchAndMerge(
   store: ProjectStore,
   situation: Situation,
   paths: readonly string[],
   fetcher: Fetcher,
-): Promise<Map<string, FileEntry>> {
+): Promise<Merges> {
   const { states } = situation;
   const files = filesOf(states.there, paths);
   await fetcher.fetch(files);
 
   const merged = new Map<string, FileEntry>();
+  const changedSinceScan = new Set<string>();
   for (const { path } of files) {
     const textThere = fetcher.bytesOf(path);
     const writing = writingOf(store, situation, path);
@@ -154,7 +166,7 @@ async function fetchAndMerge(
       textThere === null ? 'changed' : await mergeFile(store, states, path, textThere, writing);
 
     if (result === 'changed') {
-      states.unsteady.add(path);
+      changedSinceScan.add(path);
     } else if (result !== null) {
       merged.set(path, result.entry);
       fetcher.put({ path, entry: result.entry }, result.text);
@@ -162,7 +174,7 @@ async function fetchAndMerge(
   }
 
   store.contents.flush();
-  return merged;
+  return { merged, changedSinceScan };
 }
 
 /** How a file was written, as far as its provenance and the `>` and `>>` of the commands tell. */

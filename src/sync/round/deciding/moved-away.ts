@@ -14,7 +14,8 @@ import {
   sizeOf,
 } from '../../rules/round/path-states.ts';
 import { fillInHashes } from '../contents/hash-and-back-up.ts';
-import { type Compared, firstStartMs, type RoundParts, type Situation } from '../situation.ts';
+import { type Compared, firstStartMs, type RoundSetup, type Situation } from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
 
 /** The protocol from which a node lists the files that were written at left-out paths. */
 const WRITTEN_FILES_PROTOCOL = 6;
@@ -23,8 +24,11 @@ const WRITTEN_FILES_PROTOCOL = 6;
  * The files here that jobs have moved to a place that does not travel. A round without deletions
  * asks nothing. A move that is not found is a deletion, which `undo` takes back.
  */
-export async function findMovedAway(parts: RoundParts, situation: Situation): Promise<string[]> {
-  const { request, tree } = parts;
+export async function findMovedAway(
+  round: Pick<RoundSetup, 'request' | 'store' | 'tree'>,
+  situation: Situation,
+): Promise<string[]> {
+  const { request, tree } = round;
   const { states, scans, jobs } = situation;
   if (request.kind !== 'full' || jobs.length === 0 || !tree.speaks(WRITTEN_FILES_PROTOCOL))
     return [];
@@ -50,7 +54,7 @@ export async function findMovedAway(parts: RoundParts, situation: Situation): Pr
   const small = pathsWhere(arrived, (entry) => sizeOf(entry) <= TEXT_BYTES_MAX);
   await fillInHashes(tree, arrived, small);
 
-  const putBackEarlier = heldForLiveJobs(parts, situation);
+  const putBackEarlier = heldForLiveJobs(round.store, situation);
   return oldPathsOfMoves(gone, arrived).filter((path) => !putBackEarlier.has(path));
 }
 
@@ -75,7 +79,7 @@ function topmostUnagreed({ agreed }: Compared, files: readonly string[]): Set<st
  * The tree gets a held file again. A live job that empties an inbox would move it away in every
  * round, so its second move counts as a deletion.
  */
-function heldForLiveJobs({ store }: RoundParts, { jobs }: Situation): Set<string> {
+function heldForLiveJobs(store: ProjectStore, { jobs }: Situation): Set<string> {
   const sets = jobs.filter(({ isLive }) => isLive).flatMap(({ job }) => store.shelf.of(job));
   const held = sets.flatMap(([, { why, files }]) => (why === 'moved away' ? files : []));
   return new Set(held.map(({ path }) => path));

@@ -18,8 +18,10 @@ import {
   roleOf,
   timeOf,
 } from '../../rules/round/path-states.ts';
-import type { RoundJob } from '../../thread/origin-interface.ts';
-import { type Compared, firstStartMs, type RoundParts, type Situation } from '../situation.ts';
+import type { RoundJob, RoundRequest } from '../../thread/origin-interface.ts';
+import { type Compared, firstStartMs, type RoundSetup, type Situation } from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+import type { SyncState } from '../state/sync-state.ts';
 import { winnerOfConflict } from './merge-conflicts.ts';
 
 export type ProductTimes = Pick<TimeRules, 'newestUnsyncedUs' | 'limitUs'>;
@@ -53,20 +55,20 @@ export function withPostponedProducts(
  * @returns the sources that were to be raised above all products
  */
 export function raiseTimes(
-  parts: RoundParts,
+  round: Pick<RoundSetup, 'request' | 'store' | 'syncState'>,
   { states, jobs, scans }: Situation,
   plan: Map<string, MaybeEntry>,
   rules: ProductTimes & Pick<TimeRules, 'held'>,
 ): readonly string[] {
-  const { syncState } = parts;
+  const { syncState } = round;
   const raisedAboveAllProducts = raiseSources(states, plan, {
     ...rules,
     lagThereUs: Math.max(0, -scans.skewMs) * 1000,
     isWritten: (path, side) =>
       mayHaveChangedSince(timeOf(states[side].get(path)) / 1000, syncState.facts.sinceMs[side]),
-    isLocalEdit: (path) => winnerOfConflict(parts, states, path) === 'here',
+    isLocalEdit: (path) => winnerOfConflict(round.request, round.store, states, path) === 'here',
     stillToRaise: [...syncState.timesToRaise.all.keys()],
-    sentDuringJobs: sentDuringEndedJobs(parts, jobs),
+    sentDuringJobs: sentDuringEndedJobs(round.request, syncState, jobs),
   });
 
   const excluded = { here: scans.here.excluded, there: scans.there.excluded };
@@ -76,7 +78,8 @@ export function raiseTimes(
 }
 
 function sentDuringEndedJobs(
-  { request, syncState }: RoundParts,
+  request: RoundRequest,
+  syncState: SyncState,
   jobs: readonly RoundJob[],
 ): string[] {
   if (request.kind !== 'full') return [];
@@ -92,7 +95,7 @@ function sentDuringEndedJobs(
  * @returns the entries here, with these hashes
  */
 export async function hashRaisedFiles(
-  { store }: RoundParts,
+  store: ProjectStore,
   here: Entries,
   plan: Map<string, MaybeEntry>,
   postponed: Set<string>,

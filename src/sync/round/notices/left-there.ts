@@ -13,10 +13,15 @@ import {
 } from '../../rules/round/left-there.ts';
 import { foldersAbove, isEquivalent, isFileOrLink, sizeOf } from '../../rules/round/path-states.ts';
 import { patternsOf } from '../../scan/path-classifier.ts';
-import { firstStartMs, type RoundParts, type Scans, type Situation } from '../situation.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
+import type { Round } from '../running-round.ts';
+import { firstStartMs, type Scans, type Situation } from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
 import type { Decided } from '../steps/decide.ts';
 import type { Outputs } from '../steps/out-files.ts';
 import type { SyncState } from '../state/sync-state.ts';
+import type { TreeClient } from '../tree-client.ts';
+import type { Report } from './report.ts';
 
 /**
  * How many scans of one tree are kept for jobs that run in it. Further jobs are measured by an
@@ -46,7 +51,7 @@ const lastScanUpTo = (syncState: SyncState, sinceMs: number): StartScan =>
  * those of their files that they gave an old time, and costs no round trip.
  */
 export function keepStartScan(
-  { syncState }: RoundParts,
+  syncState: SyncState,
   { scans: { there }, jobs }: Situation,
   atMs: number,
 ): void {
@@ -81,7 +86,7 @@ export interface LeftInTree {
  * kept it there.
  */
 export async function findLeft(
-  parts: RoundParts,
+  round: Round,
   situation: Situation,
   decided: Decided,
   outputs: Outputs,
@@ -90,18 +95,25 @@ export async function findLeft(
   const ended = jobs.filter(({ stage }) => stage !== 'running');
   const start = {
     sinceMs: Math.floor(firstStartMs(ended) + scans.skewMs),
-    scan: lastScanUpTo(parts.syncState, firstStartMs(ended)),
+    scan: lastScanUpTo(round.syncState, firstStartMs(ended)),
   };
 
   const listed = writtenListed(situation, start, outputs);
   const [unlisted, inDependencies] = await Promise.all([
-    writtenUnlisted(parts, scans, start),
-    writtenInDependencies(parts, situation, start),
+    writtenUnlisted(round.tree, scans, start),
+    writtenInDependencies(round.request, round.tree, situation, start),
   ]);
   // While other jobs run, what is still being written counts as theirs, and is named when the last
   // of them ends.
-  const postponed = ended.length === jobs.length ? postponedWrites(parts, situation, decided) : [];
-  const excluded = await withPreciseReasons(parts, scans, summedUp([...listed, ...unlisted.left]));
+  const postponed =
+    ended.length === jobs.length
+      ? postponedWrites(round.syncState, round.report, situation, decided)
+      : [];
+  const excluded = await withPreciseReasons(
+    round.store,
+    scans,
+    summedUp([...listed, ...unlisted.left]),
+  );
 
   return {
     left: summedUp([
@@ -140,7 +152,7 @@ function outputsBelowLinks({ there }: Scans, { belowLinks }: Outputs): LeftFiles
  * nothing.
  */
 async function writtenUnlisted(
-  { tree }: RoundParts,
+  tree: TreeClient,
   { there }: Scans,
   start: JobsStart,
 ): Promise<LeftInTree> {
@@ -165,7 +177,8 @@ async function writtenUnlisted(
 
 /** Asks the tree what the jobs wrote into dependencies that do not travel, except by an install. */
 async function writtenInDependencies(
-  { tree, request }: RoundParts,
+  request: RoundRequest,
+  tree: TreeClient,
   { scans: { here, there }, jobs }: Situation,
   start: JobsStart,
 ): Promise<LeftFiles[]> {
@@ -190,7 +203,8 @@ async function writtenInDependencies(
  * not among them, since the report has them as held back.
  */
 function postponedWrites(
-  { syncState, report }: RoundParts,
+  syncState: SyncState,
+  report: Report,
   { states }: Situation,
   { postponed }: Decided,
 ): LeftFiles[] {
@@ -219,7 +233,7 @@ function postponedWrites(
  * that both sides have alike is dropped.
  */
 async function withPreciseReasons(
-  { store }: RoundParts,
+  store: ProjectStore,
   { here, there }: Scans,
   leftFiles: readonly LeftFiles[],
 ): Promise<readonly LeftFiles[]> {

@@ -9,8 +9,12 @@ import {
   pathsWhere,
   seemsTheSame,
 } from '../../rules/round/path-states.ts';
-import type { RoundParts, Scans, Situation } from '../situation.ts';
+import type { Round } from '../running-round.ts';
+import type { Scans, Situation } from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
 import { secretsToWithdraw } from '../state/secrets-record.ts';
+import type { SyncState } from '../state/sync-state.ts';
+import type { TreeClient } from '../tree-client.ts';
 import { handedOverMatcher } from './handed-over.ts';
 import { pluralize, quotedCommand, Report } from './report.ts';
 
@@ -24,18 +28,15 @@ const CHECKED_FILES_MAX = 4096;
  * The notices for starting jobs about left-out files that the tree has in another version than the
  * project.
  */
-export async function outdatedCopyNotices(
-  parts: RoundParts,
-  situation: Situation,
-): Promise<string[]> {
-  const leftOutRootByFile = sentAndLeftOut(parts, situation);
+export async function outdatedCopyNotices(round: Round, situation: Situation): Promise<string[]> {
+  const leftOutRootByFile = sentAndLeftOut(round, situation);
   if (leftOutRootByFile.size === 0) return [];
   const checked = [...leftOutRootByFile.keys()].slice(0, CHECKED_FILES_MAX);
   const uncheckedRoots = new Set([...leftOutRootByFile.values()].slice(CHECKED_FILES_MAX));
 
-  const changed = await changedHere(parts, checked);
-  const outdated = await stillInTree(parts, changed);
-  return noticesOf(parts.request.nodeName, outdated, [...uncheckedRoots]);
+  const changed = await changedHere(round.store, round.syncState, checked);
+  const outdated = await stillInTree(round.tree, changed);
+  return noticesOf(round.request.nodeName, outdated, [...uncheckedRoots]);
 }
 
 function noticesOf(
@@ -63,15 +64,18 @@ function noticesOf(
 /**
  * The files that the tree once got and may still have, each with the left-out path at or above it.
  */
-function sentAndLeftOut(parts: RoundParts, { states, scans }: Situation): Map<string, string> {
-  const { syncState, request } = parts;
+function sentAndLeftOut(
+  round: Pick<Round, 'request' | 'syncState' | 'report'>,
+  { states, scans }: Situation,
+): Map<string, string> {
+  const { syncState, request } = round;
   const leftOutRootByFile = new Map<string, string>();
   if (states.passedOver.length === 0) return leftOutRootByFile;
   const remadeByTools = new Set(
     [scans.here, scans.there].flatMap(({ excluded }) => pathsWhere(excluded, isRemadeByTool)),
   );
   const isHandedOver = handedOverMatcher(request);
-  const secrets = new Set(secretsToWithdraw(parts));
+  const secrets = new Set(secretsToWithdraw(round));
 
   for (const path of states.passedOver) {
     const wasSent = isFileOrLink(syncState.agreed.get(path));
@@ -92,7 +96,8 @@ function findLeftOutRoot({ here, there }: Scans, path: string): string | undefin
 }
 
 async function changedHere(
-  { store, syncState }: RoundParts,
+  store: ProjectStore,
+  syncState: SyncState,
   paths: readonly string[],
 ): Promise<string[]> {
   const onDisk = await store.endpoint.entriesAt(paths);
@@ -105,7 +110,7 @@ async function changedHere(
 }
 
 /** Asks the tree which of these left-out files it still has. No paths cost no round trip. */
-async function stillInTree({ tree }: RoundParts, paths: readonly string[]): Promise<string[]> {
+async function stillInTree(tree: TreeClient, paths: readonly string[]): Promise<string[]> {
   const sinceEverMs = 0;
   const counts = await tree.countWritten(paths, sinceEverMs);
   return paths.filter((_, at) => counts[at]?.files !== 0);

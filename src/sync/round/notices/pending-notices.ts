@@ -3,14 +3,16 @@
 import { type LeftFiles, rootAmong } from '../../rules/round/left-there.ts';
 import { pathsWhere, withWholeUnits } from '../../rules/round/path-states.ts';
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
-import type { RoundParts, Scans, Situation } from '../situation.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
+import type { Round } from '../running-round.ts';
+import type { Scans, Situation } from '../situation.ts';
 import type { Decided } from '../steps/decide.ts';
 import { handedOverMatcher } from './handed-over.ts';
 import { findLeft } from './left-there.ts';
 import type { Outputs } from '../steps/out-files.ts';
 import { secretsToWithdraw } from '../state/secrets-record.ts';
 import type { SyncState } from '../state/sync-state.ts';
-import { namesOfPaths, quotedCommand, pluralize } from './report.ts';
+import { namesOfPaths, pluralize, quotedCommand, type Report } from './report.ts';
 import { leftNotices } from './ways-home.ts';
 
 const INSTALLS_NAMED_MAX = 3;
@@ -20,30 +22,33 @@ const INSTALLS_NAMED_MAX = 3;
  * `--exclude` kept there.
  */
 export async function reportAndNoteLeft(
-  parts: RoundParts,
+  round: Round,
   situation: Situation,
   decided: Decided,
   outputs: Outputs,
 ): Promise<void> {
   if (situation.jobs.every(({ stage }) => stage === 'running')) return;
-  const doProductsTravel = parts.request.budget !== null;
+  const doProductsTravel = round.request.budget !== null;
 
-  reportOpenHere(parts, situation, decided);
-  const { left, unsearchedForWrites } = await findLeft(parts, situation, decided, outputs);
-  reportLeftFiles(parts, left);
-  keepExcludedPending(parts, left);
+  reportOpenHere(round, situation, decided);
+  const { left, unsearchedForWrites } = await findLeft(round, situation, decided, outputs);
+  reportLeftFiles(round, left);
+  keepExcludedPending(round.syncState, left);
 
-  reportOpenThere(parts, decided, left);
-  reportNewlyUnsearched(parts, unsearchedForWrites);
-  if (doProductsTravel) reportInstalls(parts, situation.scans);
-  reportInterruptedAmongOthers(parts, situation);
+  reportOpenThere(round, decided, left);
+  reportNewlyUnsearched(round, unsearchedForWrites);
+  if (doProductsTravel) reportInstalls(round, situation.scans);
+  reportInterruptedAmongOthers(round.request, round.report, situation);
 }
 
-function reportLeftFiles(parts: RoundParts, left: readonly LeftFiles[]): void {
-  const { request, report } = parts;
+function reportLeftFiles(
+  round: Pick<Round, 'request' | 'syncState' | 'report'>,
+  left: readonly LeftFiles[],
+): void {
+  const { request, report } = round;
   const isHandedOver = handedOverMatcher(request);
   // These do not stay there: the round's end puts them on the shelf.
-  const secrets = secretsToWithdraw(parts);
+  const secrets = secretsToWithdraw(round);
   const missed = left.filter(({ path }) => !isHandedOver(path) && !secrets.includes(path));
   report.leftThere = missed.map(({ path, files, bytes }) => ({ path, files, bytes }));
   for (const notice of leftNotices(request, missed)) report.notify(notice);
@@ -53,12 +58,16 @@ function reportLeftFiles(parts: RoundParts, left: readonly LeftFiles[]): void {
  * What `--exclude` kept there stays due. Otherwise a command without that option would hold these
  * files back, as changes that no job has made.
  */
-function keepExcludedPending({ syncState }: RoundParts, left: readonly LeftFiles[]): void {
+function keepExcludedPending(syncState: SyncState, left: readonly LeftFiles[]): void {
   for (const { path, why } of left) if (why === 'option') syncState.pending.set(path, true);
 }
 
 /** The changes of an interrupted job can't be held if they are mixed with those of other jobs. */
-function reportInterruptedAmongOthers({ request, report }: RoundParts, { jobs }: Situation): void {
+function reportInterruptedAmongOthers(
+  request: RoundRequest,
+  report: Report,
+  { jobs }: Situation,
+): void {
   const wasAnyInterrupted = jobs.some(({ stage, isLive }) => stage === 'interrupted' && !isLive);
   const didAnythingCome = report.returned.size + report.deleted.size > 0;
   if (jobs.length > 1 && wasAnyInterrupted && didAnythingCome) {
@@ -75,7 +84,7 @@ const isPending = (syncState: SyncState, { postponed }: Decided, path: string): 
 
 /** Changes that wait for a program here to close their files count as held back. */
 function reportOpenHere(
-  { request, report, syncState }: RoundParts,
+  { request, report, syncState }: Pick<Round, 'request' | 'syncState' | 'report'>,
   { jobs }: Situation,
   decided: Decided,
 ): void {
@@ -96,7 +105,7 @@ function reportOpenHere(
 
 /** If a program there is writing to a file that is due, this names all that was postponed. */
 function reportOpenThere(
-  { request, report, syncState }: RoundParts,
+  { request, report, syncState }: Pick<Round, 'request' | 'syncState' | 'report'>,
   decided: Decided,
   left: readonly LeftFiles[],
 ): void {
@@ -121,7 +130,7 @@ const unsearchedLastTime = new WeakMap<SyncState, readonly string[]>();
  * to every job, but only if it was not among these the last time.
  */
 function reportNewlyUnsearched(
-  { request, report, syncState }: RoundParts,
+  { request, report, syncState }: Pick<Round, 'request' | 'syncState' | 'report'>,
   unsearchedForWrites: readonly string[],
 ): void {
   const unsearchedBefore = unsearchedLastTime.get(syncState) ?? [];
@@ -141,7 +150,10 @@ function reportNewlyUnsearched(
  * Reports dependencies that exist only there, since a command installed them there or they were
  * removed here. Those that were only there the last time, too, are not named again.
  */
-function reportInstalls({ request, report, syncState }: RoundParts, scans: Scans): void {
+function reportInstalls(
+  { request, report, syncState }: Pick<Round, 'request' | 'syncState' | 'report'>,
+  scans: Scans,
+): void {
   // If `--out` names a file in such a folder, the tree's scan leaves out its neighbours one by one.
   const prepared = new Set(request.prepared);
   const isExpected = (path: string): boolean =>
@@ -170,7 +182,7 @@ function reportInstalls({ request, report, syncState }: RoundParts, scans: Scans
  * The paths that jobs made there and that `.meshworkignore` keeps from coming home. Later jobs go
  * to that node.
  */
-export function unlistedProducts({ request, report }: RoundParts, scans: Scans): LeftThere[] {
+export function unlistedProducts(request: RoundRequest, report: Report, scans: Scans): LeftThere[] {
   const leftNow = new Set(report.leftThere.map(({ path }) => path));
   // The size of the earlier products is no longer known. `files: 2` makes `pinsProject` treat each
   // as a folder.
@@ -184,7 +196,7 @@ export function unlistedProducts({ request, report }: RoundParts, scans: Scans):
 
 /** Reports to a job that has ended, or to `apply`, that its commits are still on the node. */
 export function reportPendingGit(
-  { request, report, syncState }: RoundParts,
+  { request, report, syncState }: Pick<Round, 'request' | 'syncState' | 'report'>,
   { jobs, git }: Situation,
 ): void {
   if (!syncState.facts.hasPendingGitChanges) return;

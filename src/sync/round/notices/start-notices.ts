@@ -10,8 +10,9 @@ import {
   withWholeUnits,
 } from '../../rules/round/path-states.ts';
 import { undeliveredPaths } from '../../rules/round/undelivered.ts';
-import type { RoundOutcome } from '../../thread/origin-interface.ts';
-import type { RoundParts, Situation } from '../situation.ts';
+import type { RoundOutcome, RoundRequest } from '../../thread/origin-interface.ts';
+import type { Situation } from '../situation.ts';
+import type { SyncState } from '../state/sync-state.ts';
 import type { Decided } from '../steps/decide.ts';
 import { namesOfPaths, pluralize } from './report.ts';
 
@@ -33,12 +34,13 @@ const UNKNOWN_CAUSE: Cause = {
 
 /** What starting jobs must know of files that they lack. Call it once the files are placed. */
 export function startNoticesOf(
-  parts: RoundParts,
+  request: RoundRequest,
+  syncState: SyncState,
   situation: Situation,
   decided: Decided,
 ): Pick<RoundOutcome, 'startNotices' | 'boundHere'> {
   return {
-    startNotices: undeliveredNotices(parts, situation, decided),
+    startNotices: undeliveredNotices(request, syncState, situation, decided),
     boundHere: unportableBuildsNewerHere(situation).map((folder) => shownPath(folder)),
   };
 }
@@ -53,11 +55,16 @@ function unportableBuildsNewerHere({ states }: Situation): string[] {
 }
 
 /** One notice for each cause. */
-function undeliveredNotices(parts: RoundParts, situation: Situation, decided: Decided): string[] {
-  const missed = missedPaths(parts, situation, decided);
+function undeliveredNotices(
+  request: RoundRequest,
+  syncState: SyncState,
+  situation: Situation,
+  decided: Decided,
+): string[] {
+  const missed = missedPaths(request, syncState, situation, decided);
   if (missed.length === 0) return [];
 
-  const causes = causesOf(parts, situation, decided);
+  const causes = causesOf(request, situation, decided);
   const pathsByCause = new Map<Cause, string[]>();
   for (const path of missed) {
     const cause = causes.find(({ explains }) => explains(path)) ?? UNKNOWN_CAUSE;
@@ -68,13 +75,14 @@ function undeliveredNotices(parts: RoundParts, situation: Situation, decided: De
     const names = namesToShow(situation.states, paths);
     return (
       `${namesOfPaths(names)} ${pluralize(names, 'is', 'are')} missing or older ` +
-      `on ${parts.request.nodeName}, since ${cause.text}`
+      `on ${request.nodeName}, since ${cause.text}`
     );
   });
 }
 
 function missedPaths(
-  { request, syncState }: RoundParts,
+  request: RoundRequest,
+  syncState: SyncState,
   { states, scans }: Situation,
   { plan, postponed }: Decided,
 ): string[] {
@@ -90,11 +98,7 @@ function missedPaths(
 }
 
 /** The first cause that explains a path counts. */
-function causesOf(
-  { request }: RoundParts,
-  { states, scans }: Situation,
-  decided: Decided,
-): Cause[] {
+function causesOf(request: RoundRequest, { states, scans }: Situation, decided: Decided): Cause[] {
   const overBudget = states.overBudget.flatMap(({ paths }) => paths);
   return [
     causeAt(states.collidingNames, 'the disk there takes each for another name of the project'),

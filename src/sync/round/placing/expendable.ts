@@ -5,8 +5,8 @@ import type { Entry } from '../../../protocol/sync/file-entry.ts';
 import type { WhyExpendable } from '../../endpoint/only-copy.ts';
 import { hasSameContent } from '../../rules/round/path-states.ts';
 import type { ShelfFile } from '../../shelf/shelf.ts';
-import type { RoundParts } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
+import type { SyncState } from '../state/sync-state.ts';
 import type { Decided } from '../steps/decide.ts';
 
 /** Identifies a link or a hashed file at a path. Anything else has no known content, and no key. */
@@ -61,11 +61,12 @@ export function whyExpendableByShelf(
 }
 
 /**
- * Like `expendableByShelf`, but the function also allows replacing what is agreed, what came from a
- * node, and what was merged. Use it for both endpoints, after `shelve`.
+ * Like `whyExpendableByShelf`, but the function also allows replacing what is agreed, what came from
+ * a node, and what was merged. Use it for both endpoints, after `shelve`.
  */
 export function whyExpendableInRound(
-  { store, syncState }: RoundParts,
+  store: ProjectStore,
+  syncState: SyncState,
   { merged, holdReasons }: Pick<Decided, 'merged' | 'holdReasons'>,
 ): WhyExpendable {
   const reasonFromShelf = whyExpendableByShelf(store);

@@ -46,7 +46,7 @@ export async function placeHere(
     here: withRealModes(states.here),
     contentOf: (path) => fetcher.contentOf(path),
     areClocksApart: scans.skewMs !== 0,
-    whyExpendable: whyExpendableInRound(round, decided),
+    whyExpendable: whyExpendableInRound(store, round.syncState, decided),
     purpose: {
       tree: [request.node, request.tree],
       recordsOncePlaced: (placing) =>

@@ -28,9 +28,13 @@ import {
   sizeOf,
 } from '../../rules/round/path-states.ts';
 import { inPlacingOrder } from '../../rules/round/reconcile.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { BATCH_BYTES, batchesOf, inLanes, Pipeline } from '../contents/pipeline.ts';
-import type { Compared, RoundParts } from '../situation.ts';
+import type { Compared, RoundSetup } from '../situation.ts';
 import { intendedCall } from '../state/intentions.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+import type { SyncState } from '../state/sync-state.ts';
+import type { TreeClient } from '../tree-client.ts';
 import { filesToOffer } from './sibling-offers.ts';
 import { currentEntry, type FileToSend, hashIfSteady, stageLargeFile } from './stage-there.ts';
 
@@ -111,7 +115,10 @@ export function comesAsHardLink(
  */
 export class Sender {
   readonly progress = { files: 0, bytes: 0, filesInAll: 0, bytesInAll: 0 };
-  readonly #parts: RoundParts;
+  readonly #request: RoundRequest;
+  readonly #store: ProjectStore;
+  readonly #syncState: SyncState;
+  readonly #tree: TreeClient;
   readonly #states: Compared;
   readonly #plan: Plan;
   readonly #options: SendOptions;
@@ -122,25 +129,32 @@ export class Sender {
   /** The files to which hard links lead, each as it was when it was read; null until then. */
   readonly #hardLinkTargets = new Map<string, FileEntry | null>();
 
-  constructor(parts: RoundParts, states: Compared, plan: Plan, options: SendOptions) {
-    this.#parts = parts;
+  constructor(
+    { request, store, syncState, tree }: RoundSetup,
+    states: Compared,
+    plan: Plan,
+    options: SendOptions,
+  ) {
+    this.#request = request;
+    this.#store = store;
+    this.#syncState = syncState;
+    this.#tree = tree;
     this.#states = states;
     this.#plan = plan;
     this.#options = options;
   }
 
   async send(): Promise<SendResult> {
-    const { store, tree } = this.#parts;
     const changes = this.#listChangesAndAgreeOnRest();
     const unhashed = changes.filter(
       (change) => change.kind !== 'no content' && change.entry.hash === null,
     );
-    store.scanner.expectReads(unhashed.map(({ path }) => path));
+    this.#store.scanner.expectReads(unhashed.map(({ path }) => path));
 
-    tree.progress = this.progress;
+    this.#tree.progress = this.progress;
     const copied = await this.#offerNewFiles(this.#inAnyOrder(changes));
     await this.#sendContents(changes.filter(({ path }) => !copied.has(path)));
-    tree.progress = null;
+    this.#tree.progress = null;
 
     const sent = changes.map(({ path }) => path).filter((path) => !this.#unplaced.has(path));
     return { sent, unplaced: this.#unplaced, unreadable: this.#unreadable };
@@ -148,7 +162,7 @@ export class Sender {
 
   /** Lists the changes in their order. A path that the tree has as planned is agreed at once. */
   #listChangesAndAgreeOnRest(): Change[] {
-    const { agreed } = this.#parts.syncState;
+    const { agreed } = this.#syncState;
     const order = this.#options.isTreeIdle ? 'by path' : 'by time';
 
     const changes: Change[] = [];
@@ -205,7 +219,7 @@ export class Sender {
   async #offerNewFiles(changes: readonly Change[]): Promise<ReadonlySet<string>> {
     const placed = new Set<string>();
     const files = changes.filter((change) => change.kind !== 'no content');
-    const offered = await filesToOffer(this.#parts, files);
+    const offered = await filesToOffer(this.#request, this.#tree, files);
     if (offered.length === 0) return placed;
 
     const folders = changes.filter(({ entry, seen }) => entry?.kind === 'folder' && !seen);
@@ -232,7 +246,7 @@ export class Sender {
       }
 
       const { path, entry, seen } = first;
-      const hash = entry.hash ?? (await hashIfSteady(this.#parts, path, entry));
+      const hash = entry.hash ?? (await hashIfSteady(this.#store, path, entry));
       if (hash !== null) yield [{ kind: 'no content', path, entry: { ...entry, hash }, seen }];
     }
   }
@@ -248,7 +262,7 @@ export class Sender {
    * deleted. They keep this node busy and small files the other one, so both go at once if they may.
    */
   async #sendContents(changes: readonly Change[]): Promise<void> {
-    const { endpoint } = this.#parts.store;
+    const { endpoint } = this.#store;
     const place = (some: Iterable<Change>): Promise<void> =>
       this.#placeInBatches(
         batchesOf(some, bytesInBody),
@@ -275,7 +289,8 @@ export class Sender {
     };
     try {
       const placing = await stageLargeFile(
-        this.#parts,
+        this.#store,
+        this.#tree,
         { ...change, file, onBytes },
         this.#states.there,
       );
@@ -291,19 +306,18 @@ export class Sender {
     pack: (batch: readonly Change[], open: FileOpener) => Packed,
     onResult: OnResult,
   ): Promise<void> {
-    const { store, tree, syncState } = this.#parts;
     const { areClocksApart, whyExpendable } = this.#options;
     const calls = new Pipeline();
 
-    await store.endpoint.withFiles(async (open) => {
+    await this.#store.endpoint.withFiles(async (open) => {
       for await (const batch of batches) {
         const { placings, bytes } = pack(batch, open);
         this.progress.bytes += bytes.length;
-        const intended = intendedCall(store, syncState, {
-          hasNoReceipt: !tree.speaks(RECEIPTS_PROTOCOL),
+        const intended = intendedCall(this.#store, this.#syncState, {
+          hasNoReceipt: !this.#tree.speaks(RECEIPTS_PROTOCOL),
         });
         const call = placeOn(
-          tree,
+          this.#tree,
           { ...intended, placings, body: bytes, areClocksApart },
           whyExpendable,
         );
@@ -311,8 +325,8 @@ export class Sender {
         void Promise.allSettled([call]);
 
         // Flushing while the node is busy saves time at the end of the round.
-        store.contents.flush();
-        store.scanner.flush();
+        this.#store.contents.flush();
+        this.#store.scanner.flush();
         await calls.add(call, (results) => {
           for (const [at, placing] of placings.entries())
             onResult(placing, results[at] ?? CHANGED_MEANWHILE);
@@ -400,14 +414,17 @@ export class Sender {
 
   /** Also caches the hash, and keeps the text of a source as the base of later merges. */
   #placingOfBytes(change: FileToSend, file: OpenFile, bytes: Buffer, isSteady: boolean): Placing {
-    const { store } = this.#parts;
     const { path, seen } = change;
-    const entry = { ...currentEntry(store, change, file), size: bytes.length, hash: hashOf(bytes) };
+    const entry = {
+      ...currentEntry(this.#store, change, file),
+      size: bytes.length,
+      hash: hashOf(bytes),
+    };
 
-    if (isSteady) store.scanner.noteHash(path, entry, file.stat);
+    if (isSteady) this.#store.scanner.noteHash(path, entry, file.stat);
     const isSource = !isProductEntry(entry);
-    if (isSource && store.contents.acceptsTexts && isText(bytes))
-      store.contents.keep(entry.hash, bytes);
+    if (isSource && this.#store.contents.acceptsTexts && isText(bytes))
+      this.#store.contents.keep(entry.hash, bytes);
 
     return { path, seen, entry, content: bytes.length };
   }
@@ -433,7 +450,7 @@ export class Sender {
     this.#unplaced.set(placing.path, result);
     // The file was built from the tree's own chunks. Their cached list may be damaged, or the file
     // there changed unnoticed, so the next try asks the node for a new list.
-    if (placing.isUnchecked) this.#parts.store.chunkLists.drop(fileOf(placing.seen)?.hash);
+    if (placing.isUnchecked) this.#store.chunkLists.drop(fileOf(placing.seen)?.hash);
   }
 }
 

@@ -15,8 +15,11 @@ import {
   type Plan,
 } from '../../rules/round/path-states.ts';
 import type { Scan } from '../../scan/scan-types.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { namesOfPaths, quotedCommand } from '../notices/report.ts';
-import { firstStartMs, type RoundParts, type Situation } from '../situation.ts';
+import type { Round } from '../running-round.ts';
+import { firstStartMs, type Situation } from '../situation.ts';
+import type { SyncState } from '../state/sync-state.ts';
 import { RoundError } from '../tree-client.ts';
 import { installedThere, removeInstalls } from '../comparing/kept-dependencies.ts';
 
@@ -69,7 +72,7 @@ function findLeftovers(
  * job's `rm -r` names the folder, and they are older than the jobs.
  */
 export async function clearRemovedHere(
-  { store, report, request }: RoundParts,
+  { store, report, request }: Pick<Round, 'request' | 'store' | 'report'>,
   { scans, jobs }: Situation,
   plan: Plan,
 ): Promise<void> {
@@ -100,30 +103,34 @@ export async function clearRemovedHere(
  * @throws RoundError if a job would start with such a folder in the place of a file
  */
 export async function clearRemovedThere(
-  parts: RoundParts,
+  round: Round,
   { scans: { there } }: Situation,
   plan: Plan,
 ): Promise<void> {
-  const { tree, report, request } = parts;
+  const { tree, report, request } = round;
   const isOverwrite = request.kind === 'overwrite';
   const mayDelete: MayDelete = (_, why) => isOverwrite && why !== 'special';
   const { toDelete, toKeep } = findLeftovers(there, plan, mayDelete);
   await clearOn(tree, toDelete, () => (isOverwrite ? 'unwanted' : 'remakeable'));
 
-  const installed = new Set(installedThere(parts, there));
+  const installed = new Set(installedThere(request, round.syncState, there));
   const installs = toKeep.filter((path) => installed.has(path));
   const staying = [
     ...toKeep.filter((path) => !installed.has(path)),
-    ...(await removeInstalls(parts, there, installs)),
+    ...(await removeInstalls(tree, there, installs)),
   ];
-  noteLeftToInstaller(parts, there.excluded);
+  noteLeftToInstaller(request, round.syncState, there.excluded);
 
   if (request.starting.length > 0) refuseIfInTheWayOfFile(staying, plan, request.nodeName);
   const kept = `what had not come from ${request.nodeName} is still there`;
   report.notifyIfAny(staying, (names) => `a folder is gone here, but ${kept}: ${names}`);
 }
 
-function noteLeftToInstaller({ syncState, request }: RoundParts, excluded: Scan['excluded']): void {
+function noteLeftToInstaller(
+  request: RoundRequest,
+  syncState: SyncState,
+  excluded: Scan['excluded'],
+): void {
   const stillPresent = (syncState.facts.prepared ?? []).filter((path) => excluded.has(path));
   syncState.update({ prepared: [...new Set([...stillPresent, ...request.prepared])] });
 }

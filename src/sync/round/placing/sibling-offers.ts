@@ -3,7 +3,8 @@
 // the node lacks is then read twice here, so a sample has to show that it has many.
 import { SIBLINGS_PROTOCOL } from '../../../protocol/sync/tree-calls.ts';
 import { GIB, MIB } from '../../../util/index.ts';
-import type { RoundParts } from '../situation.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
+import type { TreeClient } from '../tree-client.ts';
 import type { FileToSend } from './stage-there.ts';
 
 /** To send less takes no longer than the two round trips that question and offers add. */
@@ -15,7 +16,8 @@ const MATCHING_SHARE_MIN = 1 / 4;
 
 /** @returns those of the files that are worth offering, which may be none */
 export async function filesToOffer(
-  { request, tree }: RoundParts,
+  request: RoundRequest,
+  tree: TreeClient,
   files: readonly FileToSend[],
 ): Promise<readonly FileToSend[]> {
   if (request.isMirror === true || !tree.speaks(SIBLINGS_PROTOCOL)) return [];

@@ -13,8 +13,8 @@ import { hasDependencyName } from '../../rules/sent-dependencies.ts';
 import { timeUsOf } from '../../scan/disk-facts.ts';
 import { findReusableFile } from '../contents/fetcher.ts';
 import { copyLarge, type LargeCopy, sendLarge } from '../contents/large-files.ts';
-import type { RoundParts } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
+import type { TreeClient } from '../tree-client.ts';
 
 const NO_CHUNKS: readonly Chunk[] = [];
 
@@ -45,60 +45,67 @@ interface StagedFile {
 
 /** @returns the placing that puts the staged file in place; null if the file changed meanwhile */
 export function stageLargeFile(
-  parts: RoundParts,
+  store: ProjectStore,
+  tree: TreeClient,
   upload: Upload,
   there: Entries,
 ): Promise<Placing | null> {
   return upload.offset > 0
-    ? stageAppendedPart(parts, upload)
-    : stageWholeFile(parts, upload, there);
+    ? stageAppendedPart(store, tree, upload)
+    : stageWholeFile(store, tree, upload, there);
 }
 
-async function stageAppendedPart(parts: RoundParts, upload: Upload): Promise<Placing | null> {
+async function stageAppendedPart(
+  store: ProjectStore,
+  tree: TreeClient,
+  upload: Upload,
+): Promise<Placing | null> {
   const { path, seen, entry } = upload;
-  const copy = describeCopy(parts, upload);
+  const copy = describeCopy(store, tree, upload);
   const copied = await copyLarge(copy);
   if (copied === null) return null;
 
-  const hash = entry.hash ?? (await hashIfSteady(parts, path, entry));
+  const hash = entry.hash ?? (await hashIfSteady(store, path, entry));
   if (hash === null) return null;
   return { path, seen, entry: { ...entry, hash }, content: copy.name, appends: true };
 }
 
 async function stageWholeFile(
-  parts: RoundParts,
+  store: ProjectStore,
+  tree: TreeClient,
   upload: Upload,
   there: Entries,
 ): Promise<Placing | null> {
   const { path, seen, file } = upload;
-  const entry = currentEntry(parts.store, upload, file);
+  const entry = currentEntry(store, upload, file);
   const copy = describeCopy(
-    parts,
+    store,
+    tree,
     { ...upload, size: entry.size },
     findReusableFile(path, entry, there),
   );
 
-  let staged = await sendMissingParts(parts, upload, copy);
+  let staged = await sendMissingParts(store, tree, upload, copy);
   const hasReuseFailed = staged === null && copy.reusable !== null;
   // If the file changed here during the copy, the mixed pieces match no known hash.
   const mayBeMixed = staged?.hash === null && !isUnchanged(file);
   if (hasReuseFailed || mayBeMixed) {
-    const freshCopy = { ...copy, name: parts.store.endpoint.newStagedName() };
-    staged = await sendFromStart(parts, upload, freshCopy, NO_CHUNKS);
+    const freshCopy = { ...copy, name: store.endpoint.newStagedName() };
+    staged = await sendFromStart(store, upload, freshCopy, NO_CHUNKS);
   }
   if (staged === null) return null;
 
-  const hash = staged.hash ?? entry.hash ?? (await hashIfSteady(parts, path, entry));
+  const hash = staged.hash ?? entry.hash ?? (await hashIfSteady(store, path, entry));
   if (hash === null) return null;
-  if (isUnchanged(file))
-    parts.store.scanner.noteHash(path, { hash, timeUs: entry.timeUs }, file.stat);
+  if (isUnchanged(file)) store.scanner.noteHash(path, { hash, timeUs: entry.timeUs }, file.stat);
 
   const placing = { path, seen, entry: { ...entry, hash }, content: staged.name };
   return staged.isUnchecked ? { ...placing, isUnchecked: true } : placing;
 }
 
 function describeCopy(
-  { store, tree }: RoundParts,
+  store: ProjectStore,
+  tree: TreeClient,
   { path, offset, size, file, onBytes }: Upload,
   similarFileThere: LargeCopy['reusable'] = null,
 ): LargeCopy {
@@ -117,11 +124,11 @@ function describeCopy(
 }
 
 async function sendMissingParts(
-  parts: RoundParts,
+  store: ProjectStore,
+  tree: TreeClient,
   upload: Upload,
   copy: LargeCopy,
 ): Promise<StagedFile | null> {
-  const { store, tree } = parts;
   if (copy.reusable?.hasWantedContent === true) return completeFromNode(copy, NO_CHUNKS);
 
   const cachedOrAskedChunks = () =>
@@ -130,7 +137,7 @@ async function sendMissingParts(
     tree.stagedBytes(copy.name),
     copy.reusable === null ? NO_CHUNKS : cachedOrAskedChunks(),
   ]);
-  if (stagedBytes === 0) return sendFromStart(parts, upload, copy, chunksThere);
+  if (stagedBytes === 0) return sendFromStart(store, upload, copy, chunksThere);
   return completeFromNode(copy, chunksThere);
 }
 
@@ -150,7 +157,7 @@ async function completeFromNode(
 
 /** Reads the whole file once, and sends all but the chunks that the node has. */
 async function sendFromStart(
-  { store }: RoundParts,
+  store: ProjectStore,
   { entry, file }: Upload,
   copy: LargeCopy,
   chunksThere: readonly Chunk[],
@@ -163,7 +170,7 @@ async function sendFromStart(
 }
 
 export async function hashIfSteady(
-  { store }: RoundParts,
+  store: ProjectStore,
   path: string,
   entry: FileEntry,
 ): Promise<string | null> {

@@ -9,13 +9,19 @@ import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
 import { clearOn } from '../../endpoint/only-copy.ts';
 import { nativePath } from '../../files/byte-files.ts';
 import { outdatedRecords, type OutdatedRecords } from '../../rules/round/tool-records.ts';
-import { type EndpointName, fileOf, pathsWhere, timeOf } from '../../rules/round/path-states.ts';
+import {
+  type EndpointName,
+  fileOf,
+  pathsWhere,
+  type Plan,
+  timeOf,
+} from '../../rules/round/path-states.ts';
 import { recordOf } from '../../rules/tool-caches.ts';
+import type { Fetcher } from '../contents/fetcher.ts';
 import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import type { Round } from '../running-round.ts';
-import type { RoundParts, Situation } from '../situation.ts';
+import type { Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
-import type { Decided } from '../steps/decide.ts';
 import { whyExpendableByShelf } from '../placing/expendable.ts';
 import { writeHere } from '../placing/place-here.ts';
 import { shelve, withoutConflicts } from './shelve-versions.ts';
@@ -26,28 +32,30 @@ const RECORD_EARLIER_US_MAX = 60_000_000;
 /**
  * Deletes the tool records that the plan would outdate. It runs before placing, so a crash leaves
  * none stale.
+ * @returns the records here that stay, since they could not be put on the shelf
  */
 export async function dropToolRecords(
   round: Round,
   situation: Situation,
-  decided: Decided,
-): Promise<void> {
+  plan: Plan,
+  fetcher: Fetcher,
+): Promise<readonly string[]> {
   const { store, tree } = round;
-  const outdatedHere = outdatedRecordsOn('here', situation, decided);
-  const outdatedThere = outdatedRecordsOn('there', situation, decided);
+  const outdatedHere = outdatedRecordsOn('here', situation, plan);
+  const outdatedThere = outdatedRecordsOn('there', situation, plan);
 
   const filesThere = await notInUse(tree, outdatedThere.files);
   await clearOn(tree, [...filesThere, ...outdatedThere.folders], () => 'remakeable');
 
   const filesHere = await notInUse(store.endpoint, outdatedHere.files);
   await clearOn(store.endpoint, filesHere, () => 'remakeable');
-  await dropFromToolFoldersHere(round, situation, decided, outdatedHere);
+  return dropFromToolFoldersHere(round, situation, fetcher, outdatedHere);
 }
 
 function outdatedRecordsOn(
   side: EndpointName,
   { states, scans }: Situation,
-  { plan }: Decided,
+  plan: Plan,
 ): OutdatedRecords {
   const dependencies = pathsWhere(scans[side].excluded, (why) => why === 'dependency');
   return outdatedRecords(states, plan, side, dependencies);
@@ -60,14 +68,14 @@ function outdatedRecordsOn(
 async function dropFromToolFoldersHere(
   round: Round,
   situation: Situation,
-  { fetcher }: Decided,
+  fetcher: Fetcher,
   outdated: OutdatedRecords,
-): Promise<void> {
-  const { store, report, shelfWriter } = round;
+): Promise<readonly string[]> {
+  const { store, report } = round;
   const builtUs = oldestBuiltHereUs(store, situation.states.here, outdated.replaced);
-  if (builtUs === null || outdated.folders.length === 0) return;
+  if (builtUs === null || outdated.folders.length === 0) return [];
 
-  const inToolFolders = await entriesBelow(round, outdated.folders);
+  const inToolFolders = await entriesBelow(store, outdated.folders);
   const files = pathsWhere(
     inToolFolders,
     (entry) => timeOf(entry) > builtUs - RECORD_EARLIER_US_MAX,
@@ -75,14 +83,15 @@ async function dropFromToolFoldersHere(
   await fillInHashes(store.endpoint, inToolFolders, files);
 
   // No scan lists these files, so they are shelved as ignored ones that were never agreed.
-  const plan = new Map(files.map((path) => [path, undefined]));
+  const deletions = new Map(files.map((path) => [path, undefined]));
   const states = {
     ...situation.states,
     here: inToolFolders,
     agreed: new Map(),
     ignoredRootOf: (path: string) => path,
   };
-  await shelve(round, { ...situation, states }, withoutConflicts(plan, fetcher), shelfWriter);
+  const toShelve = withoutConflicts(deletions, fetcher);
+  const { plan, unstored } = await shelve(round, { ...situation, states }, toShelve);
 
   await writeHere(store, report, {
     plan,
@@ -91,6 +100,7 @@ async function dropFromToolFoldersHere(
     areClocksApart: false,
     whyExpendable: whyExpendableByShelf(store),
   });
+  return unstored;
 }
 
 /** The time of the oldest of these products that no node has sent; null if there is none. */
@@ -115,7 +125,7 @@ async function notInUse(endpoint: Endpoint, files: readonly string[]): Promise<s
 
 /** Lists recursively the contents of folders that scans skip. No link is followed. */
 async function entriesBelow(
-  { store }: RoundParts,
+  store: ProjectStore,
   folders: readonly string[],
 ): Promise<Map<string, Entry>> {
   const root = bytesOfText(store.project.root);

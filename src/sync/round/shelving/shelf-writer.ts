@@ -14,8 +14,11 @@ import {
 } from '../../rules/round/path-states.ts';
 import type { Rename } from '../../rules/round/renames.ts';
 import { type ShelfFile, type ShelfSet, unitOrPath } from '../../shelf/shelf.ts';
-import { applyCommand, namesOfPaths } from '../notices/report.ts';
-import type { RoundParts } from '../situation.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
+import { applyCommand, namesOfPaths, type Report } from '../notices/report.ts';
+import type { RoundSetup } from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+import type { SyncState } from '../state/sync-state.ts';
 import { writeConflictCopies } from './conflict-copies.ts';
 import { describeHeldChanges } from './held-notice.ts';
 
@@ -31,12 +34,22 @@ export class ShelfWriter {
    * its duplicate, and such a loss is not reported.
    */
   readonly losses = new Map<string, EndpointName | 'first copy'>();
-  readonly #parts: RoundParts;
+  readonly #request: RoundRequest;
+  readonly #store: ProjectStore;
+  readonly #syncState: SyncState;
+  readonly #report: Report;
   readonly #atMs: number;
   readonly #openSets = new Map<ShelfSet['why'], { readonly id: string; readonly set: ShelfSet }>();
 
-  constructor(parts: RoundParts, atMs: number) {
-    this.#parts = parts;
+  constructor(
+    { request, store, syncState }: Omit<RoundSetup, 'tree'>,
+    report: Report,
+    atMs: number,
+  ) {
+    this.#request = request;
+    this.#store = store;
+    this.#syncState = syncState;
+    this.#report = report;
     this.#atMs = atMs;
   }
 
@@ -64,7 +77,7 @@ export class ShelfWriter {
    */
   closeUndoSet(): void {
     const id = this.#openSets.get('came home')?.id;
-    if (id !== undefined) this.#parts.store.shelf.joinWithEarlier(id);
+    if (id !== undefined) this.#store.shelf.joinWithEarlier(id);
     this.#openSets.delete('came home');
   }
 
@@ -106,7 +119,7 @@ export class ShelfWriter {
   #heldEarlier(why: HoldReason): Map<string, MaybeEntry> {
     const ownJobs = this.#chooseJobs(why).join();
     const held = new Map<string, MaybeEntry>();
-    for (const [, set] of this.#parts.store.shelf.all) {
+    for (const [, set] of this.#store.shelf.all) {
       const isRelevant = why === 'no job' || set.jobs.join() === ownJobs;
       if (!isRelevant) continue;
       for (const { path, after, isApplied } of set.files) if (!isApplied) held.set(path, after);
@@ -119,8 +132,8 @@ export class ShelfWriter {
    * tree's last jobs.
    */
   #chooseJobs(why: ShelfSet['why']): readonly string[] {
-    const { jobs, starting } = this.#parts.request;
-    const { lastJobs } = this.#parts.syncState.facts;
+    const { jobs, starting } = this.#request;
+    const { lastJobs } = this.#syncState.facts;
     const ended = jobs.filter(({ stage }) => stage !== 'running');
     // Notices name the first job for `undo`. Of running jobs, the newest leads: it covers the
     // fewest changes of others.
@@ -136,12 +149,12 @@ export class ShelfWriter {
   #updateSet(why: ShelfSet['why'], update: (set: ShelfSet) => ShelfSet): void {
     const openSet = this.#openSets.get(why);
     const set = update(openSet?.set ?? this.#emptySet(why));
-    const id = this.#parts.store.shelf.put(set, openSet?.id);
+    const id = this.#store.shelf.put(set, openSet?.id);
     this.#openSets.set(why, { id, set });
   }
 
   #emptySet(why: ShelfSet['why']): ShelfSet {
-    const { batch, nodeName } = this.#parts.request;
+    const { batch, nodeName } = this.#request;
     return {
       jobs: this.#chooseJobs(why),
       batch,
@@ -154,7 +167,6 @@ export class ShelfWriter {
   }
 
   #reportHeld(set: ShelfSet, why: HoldReason): void {
-    const { report, request, syncState } = this.#parts;
     const paths = shownPaths(set.files);
     const names = [
       ...paths.filter((path) => isProtected(path)),
@@ -162,16 +174,16 @@ export class ShelfWriter {
       ...set.git.flatMap(({ change }) => namesOfGitChange(change)),
     ];
     if (names.length === 0) return;
-    for (const name of names) report.held.add(name);
+    for (const name of names) this.#report.held.add(name);
 
-    const notice = describeHeldChanges(why, names, set.jobs[0] ?? '', request);
-    report.notify(notice);
-    if (why === 'restored' && request.jobs.length > 0) syncState.update({ restoreNotice: notice });
-    if (!needsWarning(why)) report.advice.push(notice);
+    const notice = describeHeldChanges(why, names, set.jobs[0] ?? '', this.#request);
+    this.#report.notify(notice);
+    if (why === 'restored' && this.#request.jobs.length > 0)
+      this.#syncState.update({ restoreNotice: notice });
+    if (!needsWarning(why)) this.#report.advice.push(notice);
   }
 
   #copyAndReportLosers(set: ShelfSet): void {
-    const { store, report, request } = this.#parts;
     const [job = ''] = set.jobs;
     const lost = set.files.filter(
       ({ path, before, after }) =>
@@ -181,15 +193,15 @@ export class ShelfWriter {
     );
     if (lost.length === 0) return;
     const names = [...new Set(lost.map(unitOrPath))];
-    for (const name of names) report.conflicts.add(name);
+    for (const name of names) this.#report.conflicts.add(name);
 
     const copied = lost.filter(({ unit }) => unit?.kind !== 'build').slice(0, CONFLICT_COPIES_MAX);
-    const folder = join(request.conflicts, job);
-    if (copied.length > 0) writeConflictCopies(store, folder, copied);
+    const folder = join(this.#request.conflicts, job);
+    if (copied.length > 0) writeConflictCopies(this.#store, folder, copied);
 
     const where = copied.length === 0 ? 'on the shelf' : `in ${folder}`;
-    report.notify(
-      `${namesOfPaths(names)} changed both here and on ${request.nodeName}, ` +
+    this.#report.notify(
+      `${namesOfPaths(names)} changed both here and on ${this.#request.nodeName}, ` +
         `and could not be merged: ${this.#describeWinner(lost)} stayed, the other is ${where}, ` +
         `and ${applyCommand(job, names)} takes that instead`,
     );
@@ -198,7 +210,7 @@ export class ShelfWriter {
   #describeWinner(lost: readonly ShelfFile[]): string {
     const losingSides = new Set(lost.map(({ path }) => this.losses.get(path)));
     if (losingSides.size > 1) return 'one version';
-    if (losingSides.has('here')) return `the version of ${this.#parts.request.nodeName}`;
+    if (losingSides.has('here')) return `the version of ${this.#request.nodeName}`;
     return 'the version that was here';
   }
 }

@@ -19,15 +19,20 @@ import {
   isNewFolderMode,
   type MaybeEntry,
   pathsWhere,
+  type Plan,
+  planWithout,
   sizeOf,
   withWholeUnits,
 } from '../../rules/round/path-states.ts';
 import { recordOf } from '../../rules/tool-caches.ts';
 import type { ShelfFile } from '../../shelf/shelf.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { backUpHere } from '../contents/hash-and-back-up.ts';
 import type { Fetcher } from '../contents/fetcher.ts';
+import type { Round } from '../running-round.ts';
+import type { SyncState } from '../state/sync-state.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
-import { type Compared, provenanceOf, type RoundParts, type Situation } from '../situation.ts';
+import { type Compared, provenanceOf, type Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import type { Decided } from '../steps/decide.ts';
 import { withRealMode } from '../placing/place-here.ts';
@@ -35,7 +40,7 @@ import { withRealMode } from '../placing/place-here.ts';
 /** The mode by which git marks a symbolic link. */
 const LINK_MODE = 0o120_000;
 
-type ToShelve = Pick<
+export type ToShelve = Pick<
   Decided,
   'plan' | 'holdReasons' | 'losers' | 'fetcher' | 'units' | 'postponed'
 >;
@@ -46,27 +51,34 @@ type ToShelve = Pick<
  */
 type KeptForUndo = 'own work' | 'all';
 
+/** The plan and the postponed paths once the shelf is filled. */
+export interface Shelved extends Pick<Decided, 'plan' | 'postponed'> {
+  /** The files here that could not be stored, since they have changed or can't be read. */
+  readonly unstored: readonly string[];
+}
+
 /**
- * Shelves the held changes, the losers, and what `undo` will need. A path whose content here can't
- * be stored is taken out of the plan, and postponed.
+ * Shelves the held changes, the losers, and what `undo` will need.
+ * @returns the plan that is safe to place: a path whose content here can't be stored is postponed
  */
 export async function shelve(
-  parts: RoundParts,
+  { request, store, syncState, shelfWriter }: Round,
   situation: Situation,
   decided: ToShelve,
-  shelfWriter: ShelfWriter,
   kept: KeptForUndo = 'own work',
-): Promise<void> {
-  const undoPaths = pathsForUndo(parts, situation.states, decided, kept);
-  await storeContentsOrPostpone(parts, situation.states, decided, undoPaths);
+): Promise<Shelved> {
+  const undoPaths = pathsForUndo(store, syncState, situation.states, decided, kept);
+  const unstored = await storeContents(store, situation.states, decided, undoPaths);
+  const safe = postponeInPlan(decided, unstored);
 
-  await shelveHeldChanges(parts, situation, decided, shelfWriter);
-  shelveLosers(parts, situation, decided, shelfWriter);
-  shelfWriter.add('came home', undoRecords(situation, decided, undoPaths));
+  await shelveHeldChanges(store, situation, safe, shelfWriter);
+  shelveLosers(request, store, situation, safe, shelfWriter);
+  shelfWriter.add('came home', undoRecords(situation, safe, undoPaths));
+  return { plan: safe.plan, postponed: safe.postponed, unstored };
 }
 
 /** Describes a plan for `shelve` in which nothing is held, and nothing loses. */
-export function withoutConflicts(plan: Decided['plan'], fetcher: Fetcher): ToShelve {
+export function withoutConflicts(plan: Plan, fetcher: Fetcher): ToShelve {
   return {
     plan,
     fetcher,
@@ -78,7 +90,8 @@ export function withoutConflicts(plan: Decided['plan'], fetcher: Fetcher): ToShe
 }
 
 function pathsForUndo(
-  parts: RoundParts,
+  store: ProjectStore,
+  syncState: SyncState,
   states: Compared,
   { plan, units }: ToShelve,
   kept: KeptForUndo,
@@ -88,7 +101,7 @@ function pathsForUndo(
     const entryHere = states.here.get(path);
     if (isEquivalent(planned, entryHere)) return false;
     if (kept === 'all' && isFileOrLink(entryHere)) return true;
-    return lastCopies.has(path) || mayReplaceOwnWork(parts, states, planned, path);
+    return lastCopies.has(path) || mayReplaceOwnWork(store, syncState, states, planned, path);
   });
 
   const inDatabases = replaced.filter((path) => units.get(path)?.kind === 'database');
@@ -104,7 +117,7 @@ function pathsForUndo(
  * have moved them to where no round sees them. Records of tools don't count. Neither do large files
  * of a build folder that gets new ones at the same time, since each build would fill the shelf.
  */
-function deletedLastCopies(states: Compared, plan: ToShelve['plan']): Set<string> {
+function deletedLastCopies(states: Compared, plan: Plan): Set<string> {
   const { here, builds, ignoredRootOf } = states;
   const deleted = pathsWhere(
     plan,
@@ -134,7 +147,8 @@ function deletedLastCopies(states: Compared, plan: ToShelve['plan']): Set<string
  * was made here, unless the file is built, a tool's record or a log that grew.
  */
 function mayReplaceOwnWork(
-  { store, syncState }: RoundParts,
+  store: ProjectStore,
+  syncState: SyncState,
   states: Compared,
   planned: MaybeEntry,
   path: string,
@@ -179,13 +193,13 @@ function inTheWayOfUndo(
   return [...below, ...above];
 }
 
-async function storeContentsOrPostpone(
-  { store }: RoundParts,
+/** @returns the files here whose contents could not be stored */
+async function storeContents(
+  store: ProjectStore,
   states: Compared,
-  decided: ToShelve,
+  { holdReasons, losers, fetcher, postponed }: ToShelve,
   undoPaths: ReadonlySet<string>,
-): Promise<void> {
-  const { plan, holdReasons, losers, fetcher, units, postponed } = decided;
+): Promise<string[]> {
   const lostOn = (endpoint: EndpointName): string[] =>
     losers
       .filter(({ side, path }) => side === endpoint && !postponed.has(path))
@@ -195,23 +209,28 @@ async function storeContentsOrPostpone(
   for (const file of filesThere) fetcher.keep(file);
 
   const filesHere = filesOf(states.here, new Set([...undoPaths, ...lostOn('here')]));
-  const unstored = await backUpHere(store, filesHere);
-  for (const path of unstored) states.unsteady.add(path);
-  for (const path of withWholeUnits(unstored, units)) {
-    if (!plan.has(path)) continue;
-    plan.delete(path);
-    postponed.add(path);
-  }
+  return backUpHere(store, filesHere);
+}
+
+/** Leaves these paths to a later round, each with its whole unit, as far as they are planned. */
+function postponeInPlan(decided: ToShelve, paths: readonly string[]): ToShelve {
+  const planned = [...withWholeUnits(paths, decided.units)].filter((path) =>
+    decided.plan.has(path),
+  );
+  if (planned.length === 0) return decided;
+
+  const postponed = new Set([...decided.postponed, ...planned]);
+  return { ...decided, plan: planWithout(decided.plan, planned), postponed };
 }
 
 async function shelveHeldChanges(
-  parts: RoundParts,
+  store: ProjectStore,
   { states, git }: Situation,
   { holdReasons, units }: ToShelve,
   shelfWriter: ShelfWriter,
 ): Promise<void> {
   const onOtherBranch = pathsWhere(holdReasons, (why) => why === 'another branch');
-  const committed = await committedVersions(parts, git, onOtherBranch);
+  const committed = await committedVersions(store, git, onOtherBranch);
 
   for (const reason of new Set(holdReasons.values())) {
     const files = pathsWhere(holdReasons, (why) => why === reason)
@@ -232,7 +251,7 @@ type CommittedVersions = ReadonlyMap<string, MaybeEntry>;
 
 /** Reads these paths from the node's commits, and stores their contents. */
 async function committedVersions(
-  { store }: RoundParts,
+  store: ProjectStore,
   git: GitRound,
   paths: readonly string[],
 ): Promise<CommittedVersions> {
@@ -283,7 +302,8 @@ function comesWithCommits(
 }
 
 function shelveLosers(
-  { request, store }: RoundParts,
+  request: RoundRequest,
+  store: ProjectStore,
   { states, jobs }: Situation,
   { plan, losers, units, postponed }: ToShelve,
   shelfWriter: ShelfWriter,

@@ -21,8 +21,10 @@ import { overBudgetThere } from '../../rules/round/carried-products.ts';
 import { isRemadeByTool } from '../../rules/round/left-there.ts';
 import { foldersAboveAll, hasSameContent, pathsWhere } from '../../rules/round/path-states.ts';
 import { isSelfChecking } from '../../rules/tool-caches.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { fillInHashes } from '../contents/hash-and-back-up.ts';
-import type { RoundParts, Situation } from '../situation.ts';
+import type { RoundSetup, Situation } from '../situation.ts';
+import type { ProjectStore } from './project-store.ts';
 import type { SyncState } from './sync-state.ts';
 
 /** What a tree's record holds, if it has this version. */
@@ -51,16 +53,16 @@ const lastToldTo = new WeakMap<SyncState, TreeRecord>();
  * @param hasBroughtAll nothing that was to come home has failed to
  */
 export async function takeNewsOfCopies(
-  parts: RoundParts,
+  round: RoundSetup,
   situation: Situation,
   hasBroughtAll: boolean,
 ): Promise<Pick<TreeCallOf<'finish'>, 'agreed' | 'holdsOnlyCopies'>> {
-  const keepsRecord = parts.tree.speaks(ONLY_COPIES_PROTOCOL) && parts.request.isMirror !== true;
-  if (!keepsRecord) return { holdsOnlyCopies: mayHoldOnlyCopies(parts, situation) };
+  const keepsRecord = round.tree.speaks(ONLY_COPIES_PROTOCOL) && round.request.isMirror !== true;
+  if (!keepsRecord) return { holdsOnlyCopies: mayHoldOnlyCopies(round.request, situation) };
 
-  const unwanted = hasBroughtAll ? productsOfCleanRun(parts, situation) : [];
-  const remakeable = [...remakeableIn(parts, situation), ...unwanted].toSorted();
-  return { agreed: await takeNextUpdate(parts, situation, remakeable) };
+  const unwanted = hasBroughtAll ? productsOfCleanRun(round.request, situation) : [];
+  const remakeable = [...remakeableIn(round.request, situation), ...unwanted].toSorted();
+  return { agreed: await takeNextUpdate(round, situation, remakeable) };
 }
 
 /** What the tree was last told, if its scan confirms that version; otherwise an empty record. */
@@ -75,19 +77,19 @@ function recordInTree(syncState: SyncState, { scans }: Situation): TreeRecord {
  * @returns undefined if the record is up to date, or is left to a later round
  */
 async function takeNextUpdate(
-  parts: RoundParts,
+  round: Pick<RoundSetup, 'request' | 'store' | 'syncState'>,
   situation: Situation,
   remakeable: string[],
 ): Promise<AgreedUpdate | undefined> {
-  const { syncState } = parts;
+  const { syncState } = round;
   const told = recordInTree(syncState, situation);
-  const fetched = await fetchedOutputs(parts, situation, new Set(remakeable));
+  const fetched = await fetchedOutputs(round.store, syncState, situation, new Set(remakeable));
 
   const agreed = syncState.agreed.all;
   const replaced = findReplacedEntries(told.agreed, agreed);
   const isFirstRecord = situation.scans.there.agreedVersion === null;
   // Only this round knows what `--out` has fetched.
-  const mayWait = isFirstRecord && parts.request.starting.length > 0 && fetched.length === 0;
+  const mayWait = isFirstRecord && round.request.starting.length > 0 && fetched.length === 0;
   if (mayWait && replaced.length > PATHS_BEFORE_START_MAX) return undefined;
 
   const hasRemakeableChanged = !isDeepStrictEqual(remakeable, told.remakeable);
@@ -126,7 +128,7 @@ async function takeNextUpdate(
  * The tree's own dependencies, its caches, and builds of another place. Caches that its node knows
  * by name are not listed. Dependencies that were sent are recorded file by file.
  */
-function remakeableIn({ request }: RoundParts, { scans, states }: Situation): string[] {
+function remakeableIn(request: RoundRequest, { scans, states }: Situation): string[] {
   const judgedByTree = new Set(dependenciesForRecord(scans.there));
   const leftOut = remakeableLeftOut(scans.there, request.prepared).filter(
     (path) => !isSelfChecking(path) && !judgedByTree.has(path),
@@ -140,7 +142,7 @@ function remakeableIn({ request }: RoundParts, { scans, states }: Situation): st
  * build from the sources alone. If they kept its private tree, each such command would leave a
  * whole copy of the project behind.
  */
-function productsOfCleanRun({ request }: RoundParts, { scans: { there } }: Situation): string[] {
+function productsOfCleanRun(request: RoundRequest, { scans: { there } }: Situation): string[] {
   if (request.budget !== null || request.tree === SHARED_TREE) return [];
   const withLeftOut = foldersAboveAll(pathsWhere(there.excluded, (why) => !isRemadeByTool(why)));
   const listed = pathsWhere(
@@ -194,7 +196,8 @@ function agreedRepositoriesOf({ git }: SyncState): AgreedRepository[] {
  * place them.
  */
 async function fetchedOutputs(
-  { store, syncState }: RoundParts,
+  store: ProjectStore,
+  syncState: SyncState,
   { scans, jobs }: Situation,
   remakeable: ReadonlySet<string>,
 ): Promise<[string, string][]> {
@@ -220,7 +223,7 @@ async function fetchedOutputs(
  * A node before protocol 5 proves nothing, and removes a tree unless it is told that this may hold
  * only copies.
  */
-function mayHoldOnlyCopies({ request }: RoundParts, { scans, states }: Situation): boolean {
+function mayHoldOnlyCopies(request: RoundRequest, { scans, states }: Situation): boolean {
   if (request.tree !== SHARED_TREE) return false;
   const unlisted = pathsWhere(
     scans.there.excluded,

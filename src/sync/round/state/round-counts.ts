@@ -4,8 +4,8 @@
 import { randomBytes } from 'node:crypto';
 import { CLOCK_SKEW_MS_MAX } from '../../../platform/disk-clock.ts';
 import type { RoundCounts } from '../../../protocol/sync/tree-calls.ts';
-import type { RoundParts } from '../situation.ts';
-import type { ScanCall, ScanThere } from '../tree-client.ts';
+import type { RoundSetup } from '../situation.ts';
+import type { ScanCall, ScanThere, TreeClient } from '../tree-client.ts';
 import { recoverIntentions } from './intentions.ts';
 import type { SyncState } from './sync-state.ts';
 
@@ -38,11 +38,14 @@ export function confirmCount(syncState: SyncState, count: string | null): void {
  * Scans the tree, counts the round, and finds out what an interrupted round had placed. If the
  * count is not fresh, all this is done once more, so that the tree gets one that no backup holds.
  */
-export async function scanThere(parts: RoundParts, call: ScanCall): Promise<ScanThere> {
-  const first = await scanAndCount(parts, call);
+export async function scanThere(
+  round: Pick<RoundSetup, 'store' | 'syncState' | 'tree'>,
+  call: ScanCall,
+): Promise<ScanThere> {
+  const first = await scanAndCount(round, call);
   if (first.isCountFresh) return first.scan;
 
-  const second = await scanAndCount(parts, call);
+  const second = await scanAndCount(round, call);
   return second.scan;
 }
 
@@ -53,7 +56,7 @@ interface CountedScan {
 }
 
 async function scanAndCount(
-  { store, syncState, tree }: RoundParts,
+  { store, syncState, tree }: Pick<RoundSetup, 'store' | 'syncState' | 'tree'>,
   call: ScanCall,
 ): Promise<CountedScan> {
   const wasConfirmed = syncState.facts.nextCount === undefined;
@@ -91,7 +94,8 @@ function isCopyOfTree({ facts }: SyncState, scan: ScanThere): boolean {
  * `nowMs` (an old scan, or clocks that differ).
  */
 export async function scanSentAhead(
-  { syncState, tree }: RoundParts,
+  syncState: SyncState,
+  tree: TreeClient,
   call: ScanCall,
   nowMs: number,
 ): Promise<ScanThere | null> {

@@ -6,12 +6,19 @@ import { isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { fileOf, isFileOrLink, pathsWhere } from '../../rules/round/path-states.ts';
 import { SecretConsent } from '../../scan/secret-filter.ts';
-import type { RoundParts, Situation } from '../situation.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
+import type { Round } from '../running-round.ts';
+import type { Situation } from '../situation.ts';
 import { SECRET_MODE } from '../comparing/differences.ts';
+import type { ProjectStore } from './project-store.ts';
+import type { SyncState } from './sync-state.ts';
 
 /** Brings the record up to date with a pass's scans. Call it before anything is sent. */
-export function recordSecrets(parts: RoundParts, { scans, states }: Situation): void {
-  const { syncState } = parts;
+export function recordSecrets(
+  store: ProjectStore,
+  syncState: SyncState,
+  { scans, states }: Situation,
+): void {
   const { sentSecrets } = syncState;
   const { here, there } = scans;
   const isWithheld = (path: string): boolean => here.excluded.get(path) === 'secret';
@@ -29,14 +36,14 @@ export function recordSecrets(parts: RoundParts, { scans, states }: Situation): 
   for (const path of here.secrets) sentSecrets.set(path, 'sent');
   // A file may have travelled before it became a secret, as an `.npmrc` does that gains a token.
   for (const path of pathsWhere(here.excluded, (_, one) => isWithheld(one)))
-    if (cameFromHere(parts, path)) sentSecrets.set(path, 'withheld');
+    if (cameFromHere(store, syncState, path)) sentSecrets.set(path, 'withheld');
 
   sentSecrets.flush();
   if (syncState.facts.hasRecordOfSecrets !== true) syncState.update({ hasRecordOfSecrets: true });
 }
 
 /** Whether the agreed file at this path was sent to the tree, and not made by a job. */
-function cameFromHere({ store, syncState }: RoundParts, path: string): boolean {
+function cameFromHere(store: ProjectStore, syncState: SyncState, path: string): boolean {
   const agreed = syncState.agreed.get(path);
   if (!isFileOrLink(agreed)) return false;
 
@@ -53,8 +60,10 @@ function cameFromHere({ store, syncState }: RoundParts, path: string): boolean {
  * Other rounds take out only what the user has skipped: the next item of a batch starts without a
  * round of its own, and needs what the batch includes.
  */
-export function secretsToWithdraw(parts: RoundParts): string[] {
-  const { request, syncState, report } = parts;
+export function secretsToWithdraw(
+  round: Pick<Round, 'request' | 'syncState' | 'report'>,
+): string[] {
+  const { request, syncState, report } = round;
   const recorded = syncState.sentSecrets.all;
   if (recorded.size === 0 || request.isPeriodic) return [];
 
@@ -62,7 +71,7 @@ export function secretsToWithdraw(parts: RoundParts): string[] {
     ({ job, stage }) => stage === 'running' || report.runningJobs.includes(job),
   );
   const consent = consentOf(
-    parts,
+    request,
     running.flatMap(({ included = [] }) => included),
   );
   if (request.starting.length === 0)
@@ -71,15 +80,15 @@ export function secretsToWithdraw(parts: RoundParts): string[] {
 }
 
 /** The recorded secrets that the starting jobs were not to get. */
-export function secretsOfOtherJobs(parts: RoundParts): string[] {
-  const recorded = parts.syncState.sentSecrets.all;
+export function secretsOfOtherJobs(request: RoundRequest, syncState: SyncState): string[] {
+  const recorded = syncState.sentSecrets.all;
   if (recorded.size === 0) return [];
 
-  const consent = consentOf(parts, []);
+  const consent = consentOf(request, []);
   return pathsWhere(recorded, (_, path) => !consent.sends(path));
 }
 
-function consentOf({ request }: RoundParts, includedByOthers: readonly string[]): SecretConsent {
+function consentOf(request: RoundRequest, includedByOthers: readonly string[]): SecretConsent {
   const { scan, includedByStarting = scan.typedInclude ?? [] } = request;
   return new SecretConsent(new DecidedSecrets(scan.secrets), [
     ...includedByStarting,

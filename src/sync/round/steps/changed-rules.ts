@@ -3,14 +3,15 @@
 import { nameOf } from '../../../protocol/sync/tree-path.ts';
 import { pathsWhere } from '../../rules/round/path-states.ts';
 import { IGNORE_FILE } from '../../scan/folder-contents.ts';
-import type { RoundParts } from '../situation.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { CompletedPass } from '../state/record-pass.ts';
+import type { SyncState } from '../state/sync-state.ts';
 
 const isIgnoreFile = (path: string): boolean => ['.gitignore', IGNORE_FILE].includes(nameOf(path));
 
 /** The paths that starting jobs need, and that only the tree's former rules have left out. */
 export function noLongerLeftOut(
-  { request }: RoundParts,
+  request: RoundRequest,
   { situation, placed }: CompletedPass,
 ): string[] {
   if (request.starting.length === 0 || !placed.sent.some(isIgnoreFile)) return [];
@@ -24,7 +25,7 @@ export function noLongerLeftOut(
  * them back, as changes that no job has made.
  */
 export function expectResultsAt(
-  { syncState }: RoundParts,
+  syncState: SyncState,
   { situation }: CompletedPass,
   paths: readonly string[],
 ): void {

@@ -38,15 +38,22 @@ export async function compareEndpoints(round: Round): Promise<Situation | OnlyCl
     const situation = await compareOnce(round);
     if (situation === 'only cleared the tree' || renamings === RENAMINGS_MAX) return situation;
 
-    const hasRenamed = await renameFolders(round, situation, round.shelfWriter);
-    if (!hasRenamed) return situation;
+    const { made, unstored } = await renameFolders(round, situation);
+    if (made.length === 0) return withUnsteadyFiles(situation, unstored);
   }
+}
+
+function withUnsteadyFiles(situation: Situation, paths: readonly string[]): Situation {
+  if (paths.length === 0) return situation;
+
+  const unsteady = new Set([...situation.states.unsteady, ...paths]);
+  return { ...situation, states: { ...situation.states, unsteady } };
 }
 
 async function compareOnce(round: Round): Promise<Situation | OnlyCleared> {
   round.shelfWriter.closeUndoSet();
   const scans = await scanBoth(round);
-  recoverRenames(round, scans);
+  recoverRenames(round.store, round.syncState, scans);
 
   const jobs = round.request.jobs.map((job) => withKnownStage(job, scans.there));
   round.report.runningJobs = jobs.filter(isRunning).map(({ job }) => job);

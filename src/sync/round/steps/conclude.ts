@@ -39,7 +39,7 @@ async function concludeEndedJobs(
   round: Round,
   { situation, decided, placed }: CompletedPass,
 ): Promise<Pick<Conclusion, 'missing' | 'unmatched' | 'overBudget'>> {
-  const outputs = await bringOutputs(round, situation, round.shelfWriter);
+  const outputs = await bringOutputs(round, situation);
   const missing = whyChangesAreMissing(round, [...placed.unplaced, ...outputs.unplaced]);
 
   reportPendingGit(round, situation);
@@ -47,7 +47,7 @@ async function concludeEndedJobs(
 
   const leftThere = [
     ...overBudgetThere(situation.states, outputs.isTaken),
-    ...unlistedProducts(round, situation.scans),
+    ...unlistedProducts(round.request, round.report, situation.scans),
   ];
   const overBudget = leftThere.map((left) => ({ ...left, path: textOfBytes(left.path) }));
   reportClonesLeft(round, situation, situation.repositories);
@@ -75,13 +75,18 @@ async function informStartingJobs(
   round: Round,
   { situation, decided }: CompletedPass,
 ): Promise<Pick<Conclusion, 'startNotices' | 'boundHere'>> {
-  keepStartScan(round, situation, round.atMs);
+  keepStartScan(round.syncState, situation, round.atMs);
 
-  const { startNotices, boundHere } = startNoticesOf(round, situation, decided);
+  const { startNotices, boundHere } = startNoticesOf(
+    round.request,
+    round.syncState,
+    situation,
+    decided,
+  );
   const allNotices = [
     ...noticesOfMissingGit(round, situation, decided, situation.repositories),
     ...startNotices,
-    ...lateDependencyNotices(round, situation.scans.here),
+    ...lateDependencyNotices(round.request, situation.scans.here),
     ...(await outdatedCopyNotices(round, situation)),
   ];
   return { startNotices: allNotices, boundHere };

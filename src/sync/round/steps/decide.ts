@@ -21,8 +21,10 @@ import {
 } from '../../rules/round/path-states.ts';
 import { blockedWhileOpen, notOutward, postponedPaths } from '../../rules/round/postponed.ts';
 import type { Loser, Reconciled } from '../../rules/round/reconcile.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { Fetcher, type Wanted } from '../contents/fetcher.ts';
-import { type Compared, isTreeIdle, type RoundParts, type Situation } from '../situation.ts';
+import type { Round } from '../running-round.ts';
+import { type Compared, isTreeIdle, type RoundSetup, type Situation } from '../situation.ts';
 import { findHeldChanges } from '../deciding/hold-changes.ts';
 import { reconcileAndMerge } from '../deciding/merge-conflicts.ts';
 import { comesAsHardLink } from '../placing/place-there.ts';
@@ -33,12 +35,16 @@ import {
   raiseTimes,
   withPostponedProducts,
 } from '../deciding/raise-times.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+import type { SyncState } from '../state/sync-state.ts';
 
 export interface Decided extends HeldChanges {
   /** What each path is to hold on both endpoints after the round, except the postponed ones. */
-  readonly plan: Map<string, MaybeEntry>;
-  /** The paths that are left to a later round. The next steps add those at which they fail. */
-  readonly postponed: Set<string>;
+  readonly plan: Plan;
+  /** The paths that are left to a later round. */
+  readonly postponed: ReadonlySet<string>;
+  /** The files that could not be read as the scans saw them. Another pass may carry them. */
+  readonly unsteady: ReadonlySet<string>;
   /** The files that a program has open for writing. */
   readonly open: Readonly<Record<EndpointName, readonly string[]>>;
   /** The versions that lost a conflict, and go on the shelf. */
@@ -54,30 +60,30 @@ export interface Decided extends HeldChanges {
 
 /** The decision while its plan still has the paths that will be postponed. */
 interface Draft
-  extends Reconciled, Omit<Decided, 'losers' | 'postponed' | 'raisedAboveAllProducts'> {
+  extends Reconciled, Omit<Decided, 'plan' | 'losers' | 'postponed' | 'raisedAboveAllProducts'> {
   readonly losersToShelve: readonly Loser[];
 }
 
 /** @returns the decision, and the situation with the hashes that were found on the way */
 export async function decide(
-  parts: RoundParts,
+  round: Round,
   situation: Situation,
 ): Promise<{ situation: Situation; decided: Decided }> {
   const { states } = situation;
-  const draft = await draftPlan(parts, situation);
+  const draft = await draftPlan(round, situation);
   const productTimes = productTimesOf(situation);
 
-  const blocked = blockedPaths(parts, states, draft, productTimes);
-  const postponed = await fetchOrPostpone(parts, states, draft, blocked);
+  const blocked = blockedPaths(round.request, round.syncState, states, draft, productTimes);
+  const { postponed, unsteady } = await fetchOrPostpone(round.store, states, draft, blocked);
   const { plan } = draft;
   for (const path of postponed) plan.delete(path);
   const holdReasons = new Map([...draft.holdReasons].filter(([path]) => !postponed.has(path)));
 
-  const raisedAboveAllProducts = raiseTimes(parts, situation, plan, {
+  const raisedAboveAllProducts = raiseTimes(round, situation, plan, {
     ...withPostponedProducts(productTimes, states, postponed),
     held: new Set(holdReasons.keys()),
   });
-  const here = await hashRaisedFiles(parts, states.here, plan, postponed);
+  const here = await hashRaisedFiles(round.store, states.here, plan, postponed);
 
   return {
     situation: { ...situation, states: { ...states, here } },
@@ -85,25 +91,33 @@ export async function decide(
       ...draft,
       holdReasons,
       postponed,
+      unsteady,
       losers: draft.losersToShelve,
       raisedAboveAllProducts,
     },
   };
 }
 
-async function draftPlan(parts: RoundParts, situation: Situation): Promise<Draft> {
+async function draftPlan(round: Round, situation: Situation): Promise<Draft> {
   const { states } = situation;
   const units: AtomicUnits = states.there.size === 0 ? new Map() : atomicUnitsOf(states);
-  const fetcher = new Fetcher(parts, states.here);
+  const fetcher = new Fetcher(round, states.here);
 
-  const held = await findHeldChanges(parts, situation, units, fetcher);
-  const reconciled = await reconcileAndMerge(parts, situation, units, held, fetcher);
-  const open = await findOpenFiles(parts, situation, units, reconciled.plan);
+  const held = await findHeldChanges(round, situation, units, fetcher);
+  const { changedSinceScan, ...reconciled } = await reconcileAndMerge(
+    round,
+    situation,
+    units,
+    held,
+    fetcher,
+  );
+  const open = await findOpenFiles(round, situation, units, reconciled.plan);
 
   return {
     ...held,
     ...reconciled,
     losersToShelve: losersToShelve(reconciled, units),
+    unsteady: new Set([...states.unsteady, ...changedSinceScan]),
     open,
     units,
     fetcher,
@@ -120,7 +134,7 @@ function losersToShelve({ plan, losers }: Reconciled, units: AtomicUnits): Loser
 
 /** Asks each endpoint which of the files that the plan touches are open for writing. */
 async function findOpenFiles(
-  { request, store, tree, syncState }: RoundParts,
+  { request, store, tree, syncState }: RoundSetup,
   situation: Situation,
   units: AtomicUnits,
   plan: Plan,
@@ -152,7 +166,8 @@ async function findOpenFiles(
 
 /** The paths that can't be placed now, since they are in use or need a full round. */
 function blockedPaths(
-  { request, syncState }: RoundParts,
+  request: RoundRequest,
+  syncState: SyncState,
   states: Compared,
   draft: Draft,
   { newestUnsyncedUs }: ProductTimes,
@@ -182,30 +197,30 @@ function possibleBases(states: Compared, { losers }: Reconciled): string[] {
 }
 
 /**
- * Fetches the contents that this round needs. A file that can't be fetched is noted as unsteady.
- * @returns the paths to postpone: the blocked and the unsteady ones, and all that depend on those
+ * Fetches the contents that this round needs. A file that can't be fetched counts as unsteady. The
+ * blocked and the unsteady paths are postponed, with all that depend on them.
  */
 async function fetchOrPostpone(
-  parts: RoundParts,
+  store: ProjectStore,
   states: Compared,
   draft: Draft,
   blocked: readonly string[],
-): Promise<Set<string>> {
-  const findPostponed = (): Set<string> =>
-    postponedPaths(states, draft, draft.units, [...blocked, ...states.unsteady], draft.open.there);
+): Promise<{ postponed: Set<string>; unsteady: Set<string> }> {
+  const postponedBy = (unsteady: ReadonlySet<string>): Set<string> =>
+    postponedPaths(states, draft, draft.units, [...blocked, ...unsteady], draft.open.there);
 
-  const postponedAnyway = findPostponed();
-  const wanted = filesToFetch(parts, states, draft).filter(
+  const postponedAnyway = postponedBy(draft.unsteady);
+  const wanted = filesToFetch(store, states, draft).filter(
     ({ path }) => !postponedAnyway.has(path),
   );
   const unfetched = await draft.fetcher.fetch(wanted);
 
-  for (const path of unfetched) states.unsteady.add(path);
-  return findPostponed();
+  const unsteady = new Set([...draft.unsteady, ...unfetched]);
+  return { postponed: postponedBy(unsteady), unsteady };
 }
 
 /** The files there that go on the shelf, and those that come home with new content. */
-function filesToFetch(parts: RoundParts, states: Compared, draft: Draft): Wanted[] {
+function filesToFetch(store: ProjectStore, states: Compared, draft: Draft): Wanted[] {
   const { here, there } = states;
   const { plan } = draft;
   const lostThere = draft.losersToShelve.filter(({ side }) => side === 'there');
@@ -225,7 +240,7 @@ function filesToFetch(parts: RoundParts, states: Compared, draft: Draft): Wanted
     if (wanted.has(path)) continue;
     if (hasSameContent(entry, here.get(path)) || comesAsHardLink(entry, plan, here)) continue;
 
-    const appends = canAppendHere(parts, states, path, openThere);
+    const appends = canAppendHere(store, states, path, openThere);
     wanted.set(path, appends ? { ...file, offset: sizeOf(here.get(path)) } : file);
   }
   return [...wanted.values()];
@@ -233,7 +248,7 @@ function filesToFetch(parts: RoundParts, states: Compared, draft: Draft): Wanted
 
 /** Whether it is enough to fetch the new end of a file, and to append that in place. */
 function canAppendHere(
-  { store }: RoundParts,
+  store: ProjectStore,
   states: Compared,
   path: string,
   openThere: ReadonlySet<string>,

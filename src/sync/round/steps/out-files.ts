@@ -20,16 +20,19 @@ import {
   pathsWhere,
   timeOf,
 } from '../../rules/round/path-states.ts';
+import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { Fetcher } from '../contents/fetcher.ts';
-import { pluralize } from '../notices/report.ts';
-import type { ShelfWriter } from '../shelving/shelf-writer.ts';
-import { type Compared, firstStartMs, type RoundParts, type Situation } from '../situation.ts';
-import type { Decided } from './decide.ts';
+import { pluralize, type Report } from '../notices/report.ts';
+import type { Round } from '../running-round.ts';
+import { type Compared, firstStartMs, type Situation } from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+import type { SyncState } from '../state/sync-state.ts';
+import type { TreeClient } from '../tree-client.ts';
 import { whyExpendableByShelf } from '../placing/expendable.ts';
 import { gatherHoldRules } from '../deciding/hold-changes.ts';
 import { writeHere } from '../placing/place-here.ts';
-import { shelve } from '../shelving/shelve-versions.ts';
+import { shelve, type ToShelve } from '../shelving/shelve-versions.ts';
 
 export interface Outputs {
   /** The files that were to come and could not be written here, and why. */
@@ -42,11 +45,6 @@ export interface Outputs {
   readonly isTaken: (path: string) => boolean;
 }
 
-type DecidedOutputs = Pick<
-  Decided,
-  'plan' | 'holdReasons' | 'losers' | 'fetcher' | 'units' | 'postponed'
->;
-
 const NO_OUTPUTS: Outputs = {
   unplaced: new Map(),
   unmatched: [],
@@ -58,11 +56,7 @@ const NO_OUTPUTS: Outputs = {
  * Brings the files that `--out` names and that the round did not sync: builds that work only there,
  * files over the size budget, left-out files, or dependencies. They replace what is here.
  */
-export async function bringOutputs(
-  parts: RoundParts,
-  roundSituation: Situation,
-  shelfWriter: ShelfWriter,
-): Promise<Outputs> {
+export async function bringOutputs(round: Round, roundSituation: Situation): Promise<Outputs> {
   const { scans, jobs, states } = roundSituation;
   const globs = new OutputGlobs(
     jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)),
@@ -76,16 +70,16 @@ export async function bringOutputs(
     (path) =>
       !states.changed.has(path) && !isEquivalent(states.here.get(path), states.there.get(path)),
   );
-  const belowLinks = await linksAbove(parts, unsynced);
+  const belowLinks = await linksAbove(round.store, unsynced);
 
   const coming = unsynced.filter((path) => !belowLinks.has(path));
   const situation = {
     ...roundSituation,
-    states: await compareOutputs(parts, roundSituation, coming),
+    states: await compareOutputs(round, roundSituation, coming),
     reasonToHoldAll: null,
     isOnOtherBranch: false,
   };
-  const unplaced = await placeOutputs(parts, situation, shelfWriter);
+  const unplaced = await placeOutputs(round, situation);
 
   const taken = new Set(matching.filter((path) => !belowLinks.has(path) && !unplaced.has(path)));
   return {
@@ -115,7 +109,7 @@ function sparedPaths({ scans, states, jobs }: Situation): Set<string> {
  * links.
  */
 async function linksAbove(
-  { store }: RoundParts,
+  store: ProjectStore,
   paths: readonly string[],
 ): Promise<Map<string, string>> {
   const onDisk = await store.endpoint.entriesAt(new Set(paths.flatMap(foldersAbove)));
@@ -133,12 +127,12 @@ async function linksAbove(
  * and reported.
  */
 async function compareOutputs(
-  parts: RoundParts,
+  round: Round,
   situation: Situation,
   outputs: readonly string[],
 ): Promise<Compared> {
   const { states, scans } = situation;
-  const { store, tree } = parts;
+  const { store, tree } = round;
   const paths = [...new Set([...outputs, ...outputs.flatMap(foldersAbove)])];
   const here = await store.endpoint.entriesAt(paths);
   const there = new Map(
@@ -147,9 +141,9 @@ async function compareOutputs(
   await Promise.all([fillInHashes(store.endpoint, here, paths), fillInHashes(tree, there, paths)]);
 
   const changed = new Set(paths.filter((path) => !hasSameContent(there.get(path), here.get(path))));
-  const outdated = await olderAndUnwritten(parts, situation, changed, here);
+  const outdated = await olderAndUnwritten(tree, situation, changed, here);
   for (const path of outdated) changed.delete(path);
-  reportNotReplaced(parts, outdated);
+  reportNotReplaced(round.request, round.report, outdated);
 
   const ignoredRootOf = (path: string): string => states.ignoredRootOf(path) ?? path;
   return { ...states, agreed: here, here, there, changed, ignoredRootOf, unsteady: new Set() };
@@ -159,7 +153,7 @@ function withoutHardLink(entry: Entry): Entry {
   return entry.kind === 'file' ? { ...entry, twin: undefined } : entry;
 }
 
-function reportNotReplaced({ report, request }: RoundParts, paths: readonly string[]): void {
+function reportNotReplaced(request: RoundRequest, report: Report, paths: readonly string[]): void {
   report.notifyIfAny(
     paths,
     (names) =>
@@ -173,7 +167,7 @@ function reportNotReplaced({ report, request }: RoundParts, paths: readonly stri
  * sets old times.
  */
 async function olderAndUnwritten(
-  { tree }: RoundParts,
+  tree: TreeClient,
   { states, scans, jobs }: Situation,
   paths: ReadonlySet<string>,
   here: Entries,
@@ -195,39 +189,35 @@ async function olderAndUnwritten(
  * Fetches the changed files of these states, and places those that are not held back.
  * @returns what was not placed
  */
-async function placeOutputs(
-  parts: RoundParts,
-  situation: Situation,
-  shelfWriter: ShelfWriter,
-): Promise<Outputs['unplaced']> {
-  const { store, report } = parts;
-  const decided = await decideOutputs(parts, situation);
-  const { plan, fetcher, postponed } = decided;
-  await shelve(parts, situation, decided, shelfWriter, 'all');
+async function placeOutputs(round: Round, situation: Situation): Promise<Outputs['unplaced']> {
+  const { store, report, shelfWriter } = round;
+  const decided = await decideOutputs(round, situation);
+  const { plan, postponed } = await shelve(round, situation, decided, 'all');
 
   const unplaced = await writeHere(store, report, {
     plan,
     here: situation.states.here,
-    contentOf: (path) => fetcher.contentOf(path),
+    contentOf: (path) => decided.fetcher.contentOf(path),
     areClocksApart: situation.scans.skewMs !== 0,
     whyExpendable: whyExpendableByShelf(store),
   });
 
   shelfWriter.removeFromUndoSet(new Set(unplaced.keys()));
-  for (const path of plan.keys()) if (!unplaced.has(path)) updateIfAgreed(parts, situation, path);
+  for (const path of plan.keys())
+    if (!unplaced.has(path)) updateIfAgreed(store, round.syncState, situation, path);
   for (const path of postponed) unplaced.set(path, 'EBUSY');
   return unplaced;
 }
 
 /** Each changed path is postponed if it is open here or can't be fetched, else held or planned. */
-async function decideOutputs(parts: RoundParts, situation: Situation): Promise<DecidedOutputs> {
+async function decideOutputs(round: Round, situation: Situation): Promise<ToShelve> {
   const { states } = situation;
-  const holdRules = await gatherHoldRules(parts, situation);
+  const holdRules = await gatherHoldRules(round.store, round.syncState, situation);
   const holdReasons = new Map(heldChanges(states, holdRules).holdReasons);
 
-  const fetcher = new Fetcher(parts, states.here);
+  const fetcher = new Fetcher(round, states.here);
   const wanted = filesOf(states.there, states.changed);
-  const openHere = await parts.store.endpoint.beingWritten(wanted.map(({ path }) => path));
+  const openHere = await round.store.endpoint.beingWritten(wanted.map(({ path }) => path));
   const unfetched = await fetcher.fetch(wanted);
   const postponed = new Set([...openHere, ...unfetched]);
 
@@ -257,7 +247,8 @@ function entryToPlace({ states, scans }: Situation, path: string): MaybeEntry {
  * now alike again.
  */
 function updateIfAgreed(
-  { syncState, store }: RoundParts,
+  store: ProjectStore,
+  syncState: SyncState,
   { scans, states }: Situation,
   path: string,
 ): void {

@@ -6,7 +6,13 @@ import {
   ignoredRootOfEntry,
 } from '../../../protocol/sync/file-entry.ts';
 import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
-import { type EndpointName, isSame, pathsWhere, type Plan } from '../../rules/round/path-states.ts';
+import {
+  type EndpointName,
+  isSame,
+  pathsWhere,
+  type Plan,
+  planWithout,
+} from '../../rules/round/path-states.ts';
 import type { Round } from '../running-round.ts';
 import { type Compared, isTreeIdle, type Situation } from '../situation.ts';
 import { recordSecrets } from '../state/secrets-record.ts';
@@ -33,42 +39,45 @@ export interface PlacedFiles {
 }
 
 /**
- * Places the plan on both endpoints. What fails on either is added to the postponed paths, and what
- * fails here is also taken out of the plan, so that the tree keeps its version.
+ * Places the plan on both endpoints.
+ * @returns what was placed, and the decision as it was carried out: what failed on either endpoint
+ *   is postponed, and what failed here has also left the plan, so that the tree keeps its version
  * @throws RoundError if a job would start without one of its files
  */
 export async function placeFiles(
   round: Round,
   beforeRenames: Situation,
   decided: Decided,
-): Promise<PlacedFiles> {
-  const { plan, postponed } = decided;
-  const renamed = await renameFiles(round, beforeRenames, plan);
+): Promise<{ placed: PlacedFiles; decided: Decided }> {
+  const renamed = await renameFiles(round, beforeRenames, decided.plan);
   const afterRenames = { ...beforeRenames, states: renamed.states };
-  recordSecrets(round, afterRenames);
+  recordSecrets(round.store, round.syncState, afterRenames);
 
   const unplacedHere = await placeHere(round, afterRenames, decided);
   round.shelfWriter.removeFromUndoSet(new Set(unplacedHere.keys()));
-  for (const path of unplacedHere.keys()) plan.delete(path);
+  const plan = planWithout(decided.plan, [...unplacedHere.keys()]);
   await relinkHere(round.store, beforeRenames.scans.here, placedOn('here', afterRenames, plan));
 
   await clearRemovedThere(round, beforeRenames, plan);
   const toWithdraw = newlyExcluded(round, beforeRenames);
-  const resultThere = await placeThere(round, afterRenames, decided, toWithdraw);
-  for (const path of [...unplacedHere.keys(), ...resultThere.unplaced.keys()]) postponed.add(path);
+  const resultThere = await placeThere(round, afterRenames, { ...decided, plan }, toWithdraw);
 
   if (round.request.starting.length > 0) {
     refuseIfMissing(beforeRenames, resultThere, round.request.nodeName);
-    await sendInstallRecords(round, beforeRenames.scans.here);
+    await sendInstallRecords(round.request, round.tree, beforeRenames.scans.here);
   }
 
   const changedWhileSent = [...resultThere.unplaced].filter(
     ([path, why]) => why === CHANGED_MEANWHILE && !resultThere.unreadable.has(path),
   );
-  return {
+  const placed = {
     unplaced: new Map([...changedWhileSent, ...unplacedHere]),
     sent: [...renamed.sent, ...resultThere.sent],
   };
+
+  const failed = [...unplacedHere.keys(), ...resultThere.unplaced.keys()];
+  const postponed = new Set([...decided.postponed, ...failed]);
+  return { placed, decided: { ...decided, plan, postponed } };
 }
 
 /** Writes the plan into the tree, and deletes the entries of `toWithdraw` there. */
@@ -82,7 +91,7 @@ async function placeThere(
   const sender = new Sender(round, states, plan, {
     areClocksApart: situation.scans.skewMs !== 0,
     isTreeIdle: isTreeIdle(situation),
-    whyExpendable: whyExpendableInRound(round, decided),
+    whyExpendable: whyExpendableInRound(round.store, round.syncState, decided),
   });
   const result = await sender.send().finally(() => round.report.countAsSent(sender.progress));
 

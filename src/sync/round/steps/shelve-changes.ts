@@ -5,12 +5,18 @@ import type { Decided } from './decide.ts';
 import { dropToolRecords } from '../shelving/drop-tool-records.ts';
 import { shelve } from '../shelving/shelve-versions.ts';
 
-/** Fills the shelf, and drops the records of build tools that the plan would make wrong. */
+/**
+ * Fills the shelf, and drops the records of build tools that the plan would make wrong.
+ * @returns the decision without the paths whose old versions could not be saved
+ */
 export async function shelveChanges(
   round: Round,
   situation: Situation,
   decided: Decided,
-): Promise<void> {
-  await shelve(round, situation, decided, round.shelfWriter);
-  await dropToolRecords(round, situation, decided);
+): Promise<Decided> {
+  const { plan, postponed, unstored } = await shelve(round, situation, decided);
+  const unstoredRecords = await dropToolRecords(round, situation, plan, decided.fetcher);
+
+  const unsteady = new Set([...decided.unsteady, ...unstored, ...unstoredRecords]);
+  return { ...decided, plan, postponed, unsteady };
 }

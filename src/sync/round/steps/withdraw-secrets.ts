@@ -198,7 +198,7 @@ function describeObstacle(
 
 /** Jobs in one tree see the same files, so one's `--include` also holds for the others. */
 function noticesOfSharedSecrets(round: Round): string[] {
-  const shared = secretsOfOtherJobs(round);
+  const shared = secretsOfOtherJobs(round.request, round.syncState);
   if (shared.length === 0) return [];
 
   const areThere = `${namesOfPaths(shared)} ${pluralize(shared, 'is', 'are')} on ${round.request.nodeName}`;

@@ -37,6 +37,15 @@ export type Plan = ReadonlyMap<string, MaybeEntry>;
 export const isDeletedBy = (plan: Plan, path: string): boolean =>
   plan.has(path) && plan.get(path) === undefined;
 
+/** A plan that leaves these paths alone. Without any, it is the same plan. */
+export function planWithout(plan: Plan, paths: readonly string[]): Plan {
+  if (paths.length === 0) return plan;
+
+  const rest = new Map(plan);
+  for (const path of paths) rest.delete(path);
+  return rest;
+}
+
 /** What a path holds once the plan has been placed on an endpoint that has these entries. */
 export const entryAfter = (
   plan: Plan,
