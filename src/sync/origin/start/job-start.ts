@@ -1,60 +1,46 @@
 // Takes one job from its lease to its start:
 //
 // 1. Scan the project, if the last scan is too old.
-// 2. Ask the executor for a tree (`ws.tree`), which it grants (`ws.taken`).
-// 3. Fill the tree by a round, and say so (`ws.filled`).
-// 4. Wait until the executor has installed the dependencies that were not sent (`ws.ready`).
+// 2. Ask the executor for a tree, and wait for its grant or guess it (tree-grants.ts).
+// 3. Decide what is sent (start-plan.ts), fill the tree by a round, and say so (hand-over.ts).
+// 4. Wait until the executor has installed the dependencies that were not sent, and tell the
+//    scheduler (start-results.ts).
 import {
-  attemptName,
   formatDuration,
   type JobId,
   MeshError,
   messageOf,
   ok,
   type RecentMap,
-  type Result,
   unreachable,
 } from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
-import { waitUpTo } from '../../../platform/pause.ts';
 import { reportIfBlocked } from '../../../platform/user-files.ts';
-import { reasonOf } from '../../../protocol/refusal-reasons.ts';
 import {
   type PrepareStep,
   SHARED_TREE,
   type TreeMessageOf,
 } from '../../../protocol/sync/tree-session.ts';
 import { isBeforeProtocol4 } from '../../../protocol/version.ts';
-import type { PrepareRefusal } from '../../rules/prepare-steps.ts';
-import type { Receiver } from '../../rules/sent-dependencies.ts';
 import {
   preventsStart,
   type RoundFault,
   type RoundOutcome,
   type TreeTerms,
-  wantedAhead,
 } from '../../thread/origin-interface.ts';
 import { reportRemoved } from '../gone-projects.ts';
-import {
-  installFingerprint,
-  keptInstallNotices,
-  unpreparedNotice,
-} from '../installs/install-plan.ts';
 import type { Comparison } from '../installs/installs.ts';
 import { withSecretsHint } from '../installs/secrets-hint.ts';
-import {
-  dependenciesTo,
-  type JobProject,
-  linkedRepositoryOf,
-  stepsBeforeCommand,
-} from '../job-project.ts';
+import type { JobProject } from '../job-project.ts';
 import type { Demand } from '../round-request.ts';
 import { treeIdOf, type TreeJob } from '../tree-jobs.ts';
-import { unsyncedNotices } from '../unsynced-paths.ts';
+import { arrangeShortcuts, isReadyOnceFilled, noticesOfRound } from './hand-over.ts';
 import { whyOutputsAreRefused } from './linked-outputs.ts';
 import { syncOtherTrees } from './other-trees.ts';
 import type { RepeatedNotices } from './repeated-notices.ts';
+import { announceInstall, planStart, type StartPlan, termsForOldExecutor } from './start-plan.ts';
 import { type ProgressNews, SIGN_OF_LIFE, StartProgress } from './start-progress.ts';
+import { failureForScheduler, noteInRegistry, takeNoticesOfProject } from './start-results.ts';
 import type {
   JobStartsOptions,
   LeasedJob,
@@ -63,15 +49,13 @@ import type {
   StartMessage,
   TreeGrant,
 } from './start-types.ts';
+import { AwaitedGrant, type LastGrants } from './tree-grants.ts';
 import {
   asGranted,
-  buildsToCopy,
-  isSameGrant,
   needsPrivateTree,
   treeJobOf,
   treeMessageOf,
   treeRequestOf,
-  treeTermsOf,
   usualGrant,
   withheldOf,
 } from './tree-request.ts';
@@ -83,26 +67,6 @@ const PREPARE_STALL_MS_MAX = 35 * 60_000;
  * job retries it.
  */
 const COSTLY_FAILURE_MS = 20_000;
-/**
- * A round begun on a guess (`#guessGrant`) blocks the project's other rounds, so it waits only so
- * long for `ws.taken`.
- */
-const GUESS_MS_MAX = 2000;
-/**
- * With more sent files the job awaits `ws.ready`, since git's index refresh there may outlast a
- * start's timeout.
- */
-const EARLY_START_FILES_MAX = 4096;
-/** After these faults the scheduler may try the same node again. */
-const TRANSIENT_CODES = new Set<RoundFault['code']>([
-  'busy',
-  'io',
-  'expired',
-  'unknown',
-  'away',
-  'gone',
-  'unstable',
-]);
 
 /** What all starts of a daemon have in common. */
 export interface SharedByStarts {
@@ -110,8 +74,7 @@ export interface SharedByStarts {
   readonly starts: Map<JobId, JobStart>;
   /** By tree, the round under way that restores the sources which an install has changed. */
   readonly roundsAfterInstall: Map<string, Promise<RoundOutcome>>;
-  /** What each node last answered for a project's shared tree. */
-  readonly lastGrants: RecentMap<string, TreeGrant>;
+  readonly lastGrants: LastGrants;
   /**
    * The jobs that were started without waiting for `ws.ready`. If one is placed again, it waits,
    * so that it gets the executor's error.
@@ -130,9 +93,8 @@ export class JobStart {
   readonly #shared: SharedByStarts;
   readonly #progress: StartProgress;
   readonly #abort = new AbortController();
+  readonly #grant = new AwaitedGrant(this.#abort.signal);
   #stage: Stage = { name: 'scanning' };
-  #grant: TreeGrant | null = null;
-  #resolveGrant: (grant: TreeGrant | null) => void = () => undefined;
   /** What the executor runs before the command, to install the dependencies that are not sent. */
   #installSteps: readonly PrepareStep[] = [];
   /** The install steps with the packages that are installed here, for the executor to compare. */
@@ -186,10 +148,6 @@ export class JobStart {
     return this.#shared.starts.get(this.job.key.job) === this;
   }
 
-  get #isOldExecutor(): boolean {
-    return this.#options.old?.isOld(this.job.link) === true;
-  }
-
   async #scanAndSend(): Promise<void> {
     const { key, spec, link } = this.job;
     const { projects, old } = this.#options;
@@ -207,15 +165,18 @@ export class JobStart {
   }
 
   async #sendByRound(asScannedFirst: JobProject): Promise<void> {
-    const answer = this.#askForTree(asScannedFirst);
+    const { pathForSubmitter, receiverOf } = this.#options;
+    this.#stage = { name: 'awaiting tree', scanned: asScannedFirst };
+    this.job.link.send(treeMessageOf(this.job, asScannedFirst, pathForSubmitter));
+
     const scanned = await this.#fetchFromOtherTrees(asScannedFirst);
     if (scanned === null) return;
 
-    const guess = this.#guessGrant(scanned);
+    const guess = this.#shared.lastGrants.guess(this.job, scanned, receiverOf);
     if (guess !== null)
-      await this.#fillTree(scanned, guess, () => this.#confirmGuess(scanned, guess, answer));
+      await this.#fillTree(scanned, guess, () => this.#confirmGuess(scanned, guess));
 
-    const grant = await answer;
+    const grant = await this.#grant.answer;
     if (grant === null || this.#abort.signal.aborted) return;
     // After a right guess the stage has moved on, and no second round is needed.
     if (this.#stage.name !== 'awaiting tree') return;
@@ -241,64 +202,27 @@ export class JobStart {
     return now.ok && !this.#abort.signal.aborted ? now.value : null;
   }
 
-  /** Resolves with null if the start is aborted before the executor answers. */
-  #askForTree(scanned: JobProject): Promise<TreeGrant | null> {
-    this.#stage = { name: 'awaiting tree', scanned };
-    this.job.link.send(treeMessageOf(this.job, scanned, this.#options.pathForSubmitter));
-    return new Promise((resolve) => {
-      this.#resolveGrant = resolve;
-      this.#abort.signal.addEventListener('abort', () => resolve(null));
-    });
-  }
-
-  /**
-   * Guesses the answer `ws.taken`, so that the round's first call can be sent together with
-   * `ws.tree`. Null if a wrong guess would have visible effects: if an install would be announced,
-   * or if the items of a batch share the round. There is also no guess for a private tree, a
-   * project of several folders, or an older node.
-   */
-  #guessGrant(scanned: JobProject): TreeGrant | null {
-    const { spec, link, node } = this.job;
-    const { project, item } = scanned;
-    const isPlain =
-      !needsPrivateTree(spec, scanned) && item === undefined && project.parts === undefined;
-    if (!isPlain || isBeforeProtocol4(link)) return null;
-
-    const guess = this.#shared.lastGrants.get(`${node} ${project.key}`) ?? usualGrant(link);
-    const { prepare: steps } = dependenciesTo(this.#receiverOf(guess), scanned);
-    return steps.ok && steps.value.length === 0 ? guess : null;
-  }
-
   /** Waits a while for the grant. If it is as guessed, the round under way fills the job's tree. */
-  async #confirmGuess(
-    scanned: JobProject,
-    guess: TreeGrant,
-    answer: Promise<TreeGrant | null>,
-  ): Promise<boolean> {
-    if (this.#grant === null) await waitUpTo(answer, GUESS_MS_MAX);
-    const isRight = this.#grant !== null && isSameGrant(this.#grant, guess);
+  async #confirmGuess(scanned: JobProject, guess: TreeGrant): Promise<boolean> {
+    if (this.#grant.received === null) await this.#grant.waitAWhile();
+
+    const isRight = this.#grant.isAsGuessed(guess);
     if (isRight && this.#stage.name === 'awaiting tree') this.#stage = { name: 'filling', scanned };
     return isRight;
-  }
-
-  /** Describes the executor, if it can be sent installed dependencies as files. */
-  #receiverOf(grant: TreeGrant): Receiver | null {
-    return asGranted(this.#options.receiverOf(this.job.node), grant);
   }
 
   #onGranted(grant: TreeGrant): void {
     const { spec, node, nodeName } = this.job;
     const stage = this.#stage;
     const isPrivate = grant.tree !== SHARED_TREE;
-    const isAwaited = stage.name === 'awaiting tree' && this.#grant === null;
+    const isAwaited = stage.name === 'awaiting tree' && this.#grant.received === null;
     if (!isAwaited || isPrivate !== needsPrivateTree(spec, stage.scanned)) {
       const message = `${nodeName} offered a tree that was not asked for`;
       return this.#fail({ code: 'refused', message });
     }
 
-    if (!isPrivate) this.#shared.lastGrants.set(`${node} ${stage.scanned.project.key}`, grant);
-    this.#grant = grant;
-    this.#resolveGrant(grant);
+    if (!isPrivate) this.#shared.lastGrants.remember(node, stage.scanned.project, grant);
+    this.#grant.receive(grant);
   }
 
   async #sendToOldExecutor(scanned: JobProject, old: OldStarter): Promise<void> {
@@ -310,13 +234,13 @@ export class JobStart {
     }
 
     this.#stage = { name: 'filling', scanned };
-    const receiverOfDependencies = null;
-    const planned = this.#planSending(scanned, usualGrant(link), receiverOfDependencies);
-    if (!planned.ok) return this.#fail(planned.error);
-    // A node of protocol 1 accepts no ignored files. One of protocol 2 gives a job without them a
-    // tree of its own.
-    const sendsOnlySources = link.protocol === 1 || planned.value.isSecondCopy;
-    const terms = sendsOnlySources ? { ...planned.value, budget: null } : planned.value;
+    const plan = planStart(this.#options, this.job, scanned, {
+      grant: usualGrant(link),
+      receiver: null,
+    });
+    if (!plan.ok) return this.#fail(plan.error);
+    this.#adoptPlan(scanned, plan.value);
+    const terms = termsForOldExecutor(this.job, plan.value.terms);
 
     const own = { projectKey: scanned.project.key, node: terms.node, isShared: true };
     this.#noticesOfOtherTrees = (await syncOtherTrees(this.#options, own, scanned.item)) ?? [];
@@ -342,53 +266,11 @@ export class JobStart {
     });
   }
 
-  /**
-   * Decides what this tree is sent and what its node installs, announces the install, and drops the
-   * notices of an earlier plan. It fails if dependencies can be neither sent nor installed.
-   */
-  #planSending(
-    scanned: JobProject,
-    grant: TreeGrant,
-    receiver: Receiver | null,
-  ): Result<TreeTerms, PrepareRefusal> {
-    const { node, nodeName } = this.job;
-    const { prepare: stepsOrRefusal, ...sending } = dependenciesTo(receiver, scanned);
-    if (!stepsOrRefusal.ok) return stepsOrRefusal;
-
-    const neededSteps = stepsOrRefusal.value;
-    // An older node runs the steps in any case, since it learns only from them which folders it has
-    // to leave alone.
-    this.#installSteps = this.#isOldExecutor
-      ? neededSteps
-      : stepsBeforeCommand(scanned, neededSteps);
-    this.#announceInstall(scanned, neededSteps);
-
-    const isOtherPlatform = !this.#options.hasThisPlatform(node);
-    const terms = treeTermsOf(this.job, scanned, {
-      grant,
-      isOtherPlatform,
-      sending,
-      steps: [...neededSteps, ...scanned.stepsOnDemand],
-    });
-    const notice = `${nodeName} has another platform, so it does not get what \`[ship] ignored\` names`;
-    const withholdsIgnored = terms.scan.isForOtherPlatform === true;
-    this.#notices = withholdsIgnored ? [notice] : [];
-    return ok(terms);
-  }
-
-  /** Tells the user which new steps the node will run, or that a shell starts without them. */
-  #announceInstall(scanned: JobProject, needed: readonly PrepareStep[]): void {
-    const { key, spec, node, nodeName } = this.job;
-    const { projects, announce } = this.#options;
-    for (const notice of projects.installNotices(scanned, node, nodeName, this.#installSteps))
-      announce(key.job, notice);
-
-    const isShellWithoutInstall = spec.shell === true && this.#installSteps.length === 0;
-    if (
-      isShellWithoutInstall &&
-      projects.installNotices(scanned, node, nodeName, needed).length > 0
-    )
-      announce(key.job, unpreparedNotice(nodeName, needed));
+  /** Announces the plan's install, and drops the notices of an earlier plan. */
+  #adoptPlan(scanned: JobProject, plan: StartPlan): void {
+    this.#installSteps = plan.installSteps;
+    this.#notices = [...plan.notices];
+    announceInstall(this.#options, this.job, scanned, plan);
   }
 
   /**
@@ -400,11 +282,13 @@ export class JobStart {
     grant: TreeGrant,
     confirmGuess?: () => Promise<boolean>,
   ): Promise<void> {
-    const terms = this.#planSending(scanned, grant, this.#receiverOf(grant));
-    if (!terms.ok) return this.#fail(terms.error);
+    const receiver = asGranted(this.#options.receiverOf(this.job.node), grant);
+    const plan = planStart(this.#options, this.job, scanned, { grant, receiver });
+    if (!plan.ok) return this.#fail(plan.error);
+    this.#adoptPlan(scanned, plan.value);
 
     if (this.#installSteps.length > 0) await this.#prepareComparison(scanned);
-    const { fault } = await this.#runOwnRound(scanned, terms.value, confirmGuess);
+    const { fault } = await this.#runOwnRound(scanned, plan.value.terms, confirmGuess);
 
     // On a guess, the round's first call may arrive before `ws.tree`, which uses another socket.
     // `#sendByRound` then repeats the round.
@@ -444,15 +328,13 @@ export class JobStart {
   #onRoundEnded(terms: TreeTerms, outcome: RoundOutcome): void {
     if (this.#stage.name !== 'filling' || preventsStart(outcome.fault)) return;
     const { scanned } = this.#stage;
-    const { rounds, jobs } = this.#options;
+    const { rounds, jobs, old } = this.#options;
 
-    const isAloneInTree = rounds.jobsIn(terms).length === 0;
-    this.#notices.push(...olderFilesNotices(terms, outcome), ...outcome.startNotices);
-    this.#notices.push(...keptInstallNotices(terms, rounds.jobsIn(terms)));
-    if (isAloneInTree) this.#notices.push(...outcome.notices);
+    const otherJobs = rounds.jobsIn(terms);
+    this.#notices.push(...noticesOfRound(terms, outcome, otherJobs));
     this.#sent = outcome.sent;
 
-    const isPreparing = this.#installSteps.length > 0 && !this.#isOldExecutor;
+    const isPreparing = this.#installSteps.length > 0 && old?.isOld(this.job.link) !== true;
     const record = { ...treeJobOf(this.job, scanned, terms, outcome), isPreparing };
     const { durable: runsInBackground } = this.job.spec;
     try {
@@ -462,6 +344,7 @@ export class JobStart {
     }
 
     this.#stage = { name: 'awaiting ready', scanned };
+    const isAloneInTree = otherJobs.length === 0;
     this.#sendFilled(scanned, record, isAloneInTree);
   }
 
@@ -469,43 +352,23 @@ export class JobStart {
   #sendFilled(scanned: JobProject, record: TreeJob, isAloneInTree: boolean): void {
     const { link } = this.job;
     const { job, attempt } = record;
+    const { rounds, onStarted } = this.#options;
+    const { startedEarly } = this.#shared;
+
+    const mayStartEarly =
+      isReadyOnceFilled(scanned, this.#installSteps, this.#sent) && !startedEarly.has(job);
+    const startsIn = mayStartEarly ? this.#grant.received?.cwd : undefined;
     const shortcuts = isBeforeProtocol4(link)
       ? {}
-      : this.#arrangeShortcuts(scanned, record, isAloneInTree);
+      : arrangeShortcuts(rounds.openChannel(link), record, isAloneInTree, startsIn);
+
     const steps = this.#comparison?.steps ?? [];
     link.send({ t: 'ws.filled', job, attempt, prepare: [...steps], ...shortcuts });
-    this.#options.onStarted();
+    onStarted();
     if (shortcuts.starts_in === undefined) return;
 
-    this.#shared.startedEarly.set(job, true);
+    startedEarly.set(job, true);
     this.#finish({ cwd: shortcuts.starts_in, notices: [] });
-  }
-
-  /** Makes the fields of `ws.filled` that save waits, and has the channel expect `last_look`. */
-  #arrangeShortcuts(
-    scanned: JobProject,
-    record: TreeJob,
-    isAloneInTree: boolean,
-  ): Partial<TreeMessageOf<'ws.filled'>> {
-    const { job, terms, outputs, returns } = record;
-    const channel = this.#options.rounds.openChannel(this.job.link);
-    const mustAwaitReady =
-      this.#installSteps.length > 0 ||
-      buildsToCopy(scanned).length > 0 ||
-      this.#sent.files > EARLY_START_FILES_MAX ||
-      this.#shared.startedEarly.has(job);
-    // Jobs that run side by side share their rounds.
-    const hasOwnRound = returns && isAloneInTree && terms.batch === undefined;
-
-    return {
-      // The tree counts as filled once the executor has served this call.
-      after_call: channel.lastOpenCall,
-      starts_in: mustAwaitReady ? undefined : this.#grant?.cwd,
-      // The executor scans the tree unasked when the job ends.
-      last_look: hasOwnRound
-        ? { call: channel.expect(attemptName(record)), outputs, wanted: wantedAhead(terms) }
-        : undefined,
-    };
   }
 
   /** Passes progress on at a limited rate, and fails a start whose executor has stalled. */
@@ -550,12 +413,12 @@ export class JobStart {
     const { scanned } = this.#stage;
     const { cwd, notices, package_notices: onPackages } = ready;
     const { key, node, grantedAtMs } = this.job;
-    const { log, notify, post } = this.#options;
+    const { log, notify, post, registry } = this.#options;
 
     this.#shared.starts.delete(key.job);
     log.info('project sent', { job: key.job, node, ms: Math.round(nowMs() - grantedAtMs) });
     const own = [
-      ...this.#noticesOfProject(scanned),
+      ...takeNoticesOfProject(this.#shared.recurringNotices, this.job, scanned),
       ...this.#noticesOfOtherTrees,
       ...this.#notices,
     ];
@@ -565,29 +428,7 @@ export class JobStart {
 
     // The registry is written last: it only speeds up the next job, and this command should not
     // wait for the disk.
-    this.#updateRegistry(scanned);
-  }
-
-  #noticesOfProject(scanned: JobProject): string[] {
-    const { key, spec } = this.job;
-    const { project, survey } = scanned;
-    const recurring = this.#shared.recurringNotices.takeDue(
-      key.job,
-      spec.command,
-      project.key,
-      survey.recurring,
-      nowMs(),
-    );
-    return [...survey.notices, ...recurring, ...unsyncedNotices(scanned)];
-  }
-
-  #updateRegistry({ project, survey, containers }: JobProject): void {
-    const { node } = this.job;
-    const { registry } = this.#options;
-    registry.noteSent(project, node, linkedRepositoryOf(survey));
-    if (this.#installSteps.length > 0)
-      registry.notePrepared(project, installFingerprint(node, this.#installSteps));
-    if (containers !== null) registry.noteContainers(project, node, containers);
+    noteInRegistry(registry, node, scanned, this.#installSteps);
     void reportRemoved(registry, this.#options);
   }
 
@@ -610,18 +451,14 @@ export class JobStart {
   }
 
   /** Ends the start and tells the scheduler. */
-  #fail({ code, message }: RoundFault): void {
+  #fail(fault: RoundFault): void {
     if (!this.#isUnderWay) return;
     const { key, node } = this.job;
-    this.giveUp();
-    this.#options.log.info('files were not sent', { job: key.job, node, code, why: message });
+    const { log, post } = this.#options;
 
-    // A package manager's output is shown in full. The schema of `ws.failed` already limits its
-    // size.
-    const shortened = reasonOf(code === 'needs_prepare' ? 'needs_prepare' : 'sync', message);
-    const reason =
-      code === 'prepare_failed' ? ({ code: 'sync', text: message } as const) : shortened;
-    this.#options.post({ kind: 'sync_failed', ...key, reason, final: !TRANSIENT_CODES.has(code) });
+    this.giveUp();
+    log.info('files were not sent', { job: key.job, node, code: fault.code, why: fault.message });
+    post(failureForScheduler(key, fault));
   }
 
   async #failOnError(step: () => Promise<void>): Promise<void> {
@@ -634,8 +471,3 @@ export class JobStart {
     }
   }
 }
-
-const olderFilesNotices = ({ nodeName }: TreeTerms, { fault }: RoundOutcome): string[] =>
-  fault === null
-    ? []
-    : [`the files on ${nodeName} are older than those here, since ${fault.message}`];

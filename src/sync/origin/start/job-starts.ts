@@ -7,6 +7,7 @@ import type { LeaseKey } from '../../rules/sync-events.ts';
 import { JobStart, type SharedByStarts } from './job-start.ts';
 import { RepeatedNotices } from './repeated-notices.ts';
 import type { JobStartsOptions, LeasedJob, StartMessage } from './start-types.ts';
+import { LastGrants } from './tree-grants.ts';
 
 const REMEMBERED_MAX = 1024;
 
@@ -25,7 +26,7 @@ export class JobStarts {
   readonly #shared: SharedByStarts = {
     starts: new Map(),
     roundsAfterInstall: new Map(),
-    lastGrants: new RecentMap(REMEMBERED_MAX),
+    lastGrants: new LastGrants(),
     startedEarly: new RecentMap(REMEMBERED_MAX),
     recurringNotices: new RepeatedNotices(),
   };

@@ -109,13 +109,6 @@ export const usualGrant = (link: TreeLink): TreeGrant => ({
   is_own_path: link.ownPaths,
 });
 
-const grantKeyOf = ({ tree, is_own_path: isOwnPath, programs = {} }: TreeGrant): string =>
-  JSON.stringify([tree, isOwnPath, programs]);
-
-/** Whether both answers lead to the same round. */
-export const isSameGrant = (one: TreeGrant, other: TreeGrant): boolean =>
-  grantKeyOf(one) === grantKeyOf(other);
-
 /** Completes what is known of a node that can be sent installed dependencies, by its grant. */
 export const asGranted = (
   receiver: Receiver | null,

@@ -1,0 +1,78 @@
+// Decides which dependencies a job's tree is sent and which its node installs, and tells the user.
+import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
+import { ok, type Result } from '../../../util/index.ts';
+import type { PrepareRefusal } from '../../rules/prepare-steps.ts';
+import type { Receiver } from '../../rules/sent-dependencies.ts';
+import type { TreeTerms } from '../../thread/origin-interface.ts';
+import { unpreparedNotice } from '../installs/install-plan.ts';
+import { dependenciesTo, type JobProject, stepsBeforeCommand } from '../job-project.ts';
+import type { JobStartsOptions, LeasedJob, TreeGrant } from './start-types.ts';
+import { treeTermsOf } from './tree-request.ts';
+
+export interface StartPlan {
+  readonly terms: TreeTerms;
+  /** The steps that would install the dependencies that are not sent. */
+  readonly neededSteps: readonly PrepareStep[];
+  /** Those of them that the executor runs before the command. */
+  readonly installSteps: readonly PrepareStep[];
+  /** What the job's client is told of this plan when the tree is ready. */
+  readonly notices: readonly string[];
+}
+
+/**
+ * Fails if dependencies can be neither sent nor installed.
+ * @param receiver null if the executor can't be sent installed dependencies as files
+ */
+export function planStart(
+  { old, hasThisPlatform }: Pick<JobStartsOptions, 'old' | 'hasThisPlatform'>,
+  job: LeasedJob,
+  scanned: JobProject,
+  { grant, receiver }: { readonly grant: TreeGrant; readonly receiver: Receiver | null },
+): Result<StartPlan, PrepareRefusal> {
+  const { prepare: stepsOrRefusal, ...sending } = dependenciesTo(receiver, scanned);
+  if (!stepsOrRefusal.ok) return stepsOrRefusal;
+
+  const neededSteps = stepsOrRefusal.value;
+  // An older node runs the steps in any case, since it learns only from them which folders it has to
+  // leave alone.
+  const isOldExecutor = old?.isOld(job.link) === true;
+  const installSteps = isOldExecutor ? neededSteps : stepsBeforeCommand(scanned, neededSteps);
+
+  const terms = treeTermsOf(job, scanned, {
+    grant,
+    isOtherPlatform: !hasThisPlatform(job.node),
+    sending,
+    steps: [...neededSteps, ...scanned.stepsOnDemand],
+  });
+  return ok({ terms, neededSteps, installSteps, notices: withheldIgnoredNotices(terms) });
+}
+
+function withheldIgnoredNotices({ nodeName, scan }: TreeTerms): string[] {
+  if (scan.isForOtherPlatform !== true) return [];
+  return [`${nodeName} has another platform, so it does not get what \`[ship] ignored\` names`];
+}
+
+/** Tells the user which new steps the node will run, or that a shell starts without them. */
+export function announceInstall(
+  { projects, announce }: Pick<JobStartsOptions, 'projects' | 'announce'>,
+  { key, spec, node, nodeName }: LeasedJob,
+  scanned: JobProject,
+  { neededSteps, installSteps }: StartPlan,
+): void {
+  const noticesOf = (steps: readonly PrepareStep[]): readonly string[] =>
+    projects.installNotices(scanned, node, nodeName, steps);
+  for (const notice of noticesOf(installSteps)) announce(key.job, notice);
+
+  const isShellWithoutInstall = spec.shell === true && installSteps.length === 0;
+  if (isShellWithoutInstall && noticesOf(neededSteps).length > 0)
+    announce(key.job, unpreparedNotice(nodeName, neededSteps));
+}
+
+/**
+ * A node of protocol 1 accepts no ignored files. One of protocol 2 gives a job without them a tree
+ * of its own.
+ */
+export function termsForOldExecutor({ link }: LeasedJob, terms: TreeTerms): TreeTerms {
+  const sendsOnlySources = link.protocol === 1 || terms.isSecondCopy;
+  return sendsOnlySources ? { ...terms, budget: null } : terms;
+}
