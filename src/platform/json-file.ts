@@ -2,7 +2,7 @@ import { mkdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { z } from 'zod';
 import { err, messageOf, ok, type Result, systemCodeOf } from '../util/index.ts';
-import { replaceFile } from './replace-file.ts';
+import { replaceFile, replaceFileAsync } from './replace-file.ts';
 
 /** Why a JSON file cannot be used. */
 interface JsonFault {
@@ -47,5 +47,16 @@ interface WriteOptions {
  */
 export function writeJsonFile(path: string, value: unknown, options: WriteOptions = {}): void {
   if (options.makesFolder === true) mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-  replaceFile(path, `${JSON.stringify(value, null, options.indent)}\n`, options);
+  replaceFile(path, textOf(value, options.indent), options);
 }
+
+/**
+ * Like `writeJsonFile`, but other work goes on while the file is written and forced to the disk.
+ * @throws the file system's error
+ */
+export function writeJsonFileAsync(path: string, value: unknown): Promise<void> {
+  return replaceFileAsync(path, textOf(value));
+}
+
+const textOf = (value: unknown, indent?: number): string =>
+  `${JSON.stringify(value, null, indent)}\n`;

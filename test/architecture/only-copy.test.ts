@@ -19,8 +19,8 @@ const MAY_DESTROY: Record<string, string> = {
   'whole trees, by the limits of their node': 'sync/trees/tree-registry',
   'the folder of a project whose last tree the registry has removed': 'sync/trees/project-folders',
   'mirrors, which are copies of trees on older nodes': 'compat/executors/thread/*',
-  'records, contents and staged files in MESHWORK_HOME': `sync/thread/origin-operations sync/files/stored-map sync/files/chunk-lists
-    sync/scan/hash-cache sync/shelf/* sync/trees/tree sync/trees/replaced-dependencies sync/trees/scan-request-file sync/round/contents/fetcher sync/endpoint/receipts sync/round/contents/merge-texts sync/round/state/project-store sync/round/shelving/conflict-copies
+  'records, contents and staged files in MESHWORK_HOME': `sync/thread/origin-operations sync/files/appended-file sync/files/chunk-lists
+    sync/shelf/* sync/trees/tree sync/trees/replaced-dependencies sync/trees/scan-request-file sync/round/contents/fetcher sync/endpoint/receipts sync/round/contents/merge-texts sync/round/state/project-store sync/round/shelving/conflict-copies
     compat/origins/thread/object-spool compat/origins/thread/collect compat/origins/thread/tree-state compat/origins/thread/earlier-records compat/origins/thread/old-trees`,
   'a file of their own, to learn about the disk': 'sync/scan/disk-facts',
   'a file that their caller names, who is checked in turn':
@@ -28,7 +28,7 @@ const MAY_DESTROY: Record<string, string> = {
 };
 const DESTROYS = new RegExp(
   String.raw`import \{[^}]*\b((rm|unlink|rename|f?truncate|cp|copyFile|(write|append)File|writev?)(Sync)?|createWriteStream|` +
-    String.raw`replaceFile|writeJsonFile|Remover|writeWhole|write(File)?WithHoles|copyWithHoles)\b[^}]*\} from|O_TRUNC|` +
+    String.raw`replaceFile|writeJsonFile(Async)?|Remover|writeWhole|write(File)?WithHoles|copyWithHoles)\b[^}]*\} from|O_TRUNC|` +
     String.raw`import (\* as )?\w+ from 'node:fs`,
 );
 /** `Map.clear` has no argument, and `Placer.place` is reached only through a side. */

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { hash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { z } from 'zod';
+import { writeJsonFile } from '../../platform/json-file.ts';
 import { parseJson } from '../../util/index.ts';
 import { trackSnapshotSchema } from '../../jobs/rules/tries/track-record.ts';
 import type { Home } from '../../client/types.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
-import { replaceFile } from '../../platform/replace-file.ts';
 
 /** A monorepo has a record for each of its packages. */
 const RECORDS_MAX = 1000;
@@ -81,7 +81,7 @@ export class HistoryFile<T> {
    */
   async write(history: T): Promise<void> {
     await mkdir(this.#folder, { recursive: true, mode: 0o700 });
-    replaceFile(this.#path, JSON.stringify(history));
+    writeJsonFile(this.#path, history);
     const files = (await readdir(this.#folder)).map((name) => join(this.#folder, name));
     if (files.length <= RECORDS_MAX) return;
     const aged = await Promise.all(

@@ -1,12 +1,7 @@
-import { appendFileSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
-import { dirname } from 'node:path';
 import { NEWLINE, parseJson } from '../../util/index.ts';
-import { ifThere } from '../../platform/if-there.ts';
-import { replaceFile } from '../../platform/replace-file.ts';
 import { beginFamily, noteChange } from '../rules/related-maps.ts';
+import { AppendedFile, isMostlyOutdated } from './appended-file.ts';
 
-/** The file is compacted once it holds this many more outdated pairs than the map has entries. */
-const OUTDATED_MIN = 1024;
 const PAIRS_PER_LINE_MAX = 4096;
 
 type Pair<V> = readonly [key: string, value: V | null];
@@ -25,28 +20,29 @@ export interface StoredFormat<V> {
 export class StoredMap<V> {
   /** Grows with every change, so that callers can tell cheaply whether the map has changed. */
   revision = 0;
-  readonly #path: string;
+  readonly #file: AppendedFile;
   readonly #format: StoredFormat<V> | null;
   readonly #values = new Map<string, V>();
   #unwritten: Pair<V>[] = [];
   #pairsInFile = 0;
-  /** The file ends with half a line, so nothing can be appended to it. */
-  #isTorn = false;
 
   /** Reads the file if there is one. Values are not checked: only this node writes them. */
   constructor(path: string, format: StoredFormat<V> | null = null) {
-    this.#path = path;
+    this.#file = new AppendedFile(path);
     this.#format = format;
-    const bytes = ifThere(() => readFileSync(path)) ?? Buffer.alloc(0);
-    for (let start = 0; start < bytes.length && !this.#isTorn;) {
-      const end = bytes.indexOf(NEWLINE, start);
-      const pairs = end === -1 ? null : pairsOf(bytes.toString('utf8', start, end));
-      this.#isTorn = pairs === null;
-      for (const [key, value] of pairs ?? []) this.#change(key, this.#decoded(value));
-      this.#pairsInFile += pairs?.length ?? 0;
-      start = end + 1;
-    }
+    this.#file.load((bytes) => this.#loadLine(bytes));
     beginFamily(this.#values);
+  }
+
+  /** Loads the line at the start of these bytes. Returns its length, or null if it is torn. */
+  #loadLine(bytes: Buffer): number | null {
+    const end = bytes.indexOf(NEWLINE);
+    const pairs = end === -1 ? null : pairsOf(bytes.toString('utf8', 0, end));
+    if (pairs === null) return null;
+
+    for (const [key, value] of pairs) this.#change(key, this.#decoded(value));
+    this.#pairsInFile += pairs.length;
+    return end + 1;
   }
 
   /** The map itself, which later calls of `set` change. */
@@ -76,25 +72,24 @@ export class StoredMap<V> {
    */
   flush(): void {
     if (this.#unwritten.length === 0) return;
-    if (this.#pairsInFile === 0) mkdirSync(dirname(this.#path), { recursive: true, mode: 0o700 });
+    if (this.#pairsInFile === 0) this.#file.makeFolder();
+
     const pairs = this.#pairsInFile + this.#unwritten.length;
-    const mustRewrite = this.#isTorn || pairs > 2 * this.#values.size + OUTDATED_MIN;
-    this.#isTorn = true;
-    if (mustRewrite) replaceFile(this.#path, linesOf(this.#encoded([...this.#values])));
-    else appendFileSync(this.#path, linesOf(this.#encoded(this.#unwritten)), { mode: 0o600 });
-    this.#isTorn = false;
+    const mustRewrite = this.#file.isTorn || isMostlyOutdated(pairs, this.#values.size);
+    if (mustRewrite) this.#file.rewrite(linesOf(this.#encoded([...this.#values])));
+    else this.#file.append(linesOf(this.#encoded(this.#unwritten)));
+
     this.#pairsInFile = mustRewrite ? this.#values.size : pairs;
     this.#unwritten = [];
   }
 
   clear(): void {
-    rmSync(this.#path, { force: true });
+    this.#file.remove();
     this.#values.clear();
     beginFamily(this.#values);
     this.revision += 1;
     this.#unwritten = [];
     this.#pairsInFile = 0;
-    this.#isTorn = false;
   }
 
   #decoded(stored: unknown): V | null {

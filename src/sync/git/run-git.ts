@@ -113,8 +113,9 @@ export function foreignOwner(workTree: string): { uid: number; gid: number; home
 }
 
 /**
- * Avoids execa, which takes 2 ms more for each git process of a sync, and 60 ms to load in each new
- * thread.
+ * `runProgram` closes the pipes soon after a program's exit, which could cut a list of files short
+ * unnoticed, and has no input and no output to a file. Execa takes 2 ms more for each git process of
+ * a sync, and 60 ms to load in each new thread.
  */
 function runGit(
   args: readonly string[],

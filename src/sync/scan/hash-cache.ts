@@ -1,14 +1,6 @@
-import { appendFileSync, mkdirSync, readFileSync } from 'node:fs';
-import { dirname } from 'node:path';
-import { ifThere } from '../../platform/if-there.ts';
-import { replaceFile } from '../../platform/replace-file.ts';
+import { AppendedFile, isMostlyOutdated } from '../files/appended-file.ts';
 import type { Stamp } from './disk-facts.ts';
 
-/**
- * The log is compacted when its outdated rows, or those of deleted files, outnumber the others by
- * this many.
- */
-const OUTDATED_MIN = 1024;
 const ROWS_PER_BLOCK_MAX = 1024;
 const NUMBERS_PER_ROW = 6;
 const TEXTS_PER_ROW = 2;
@@ -32,32 +24,22 @@ export interface CachedFile extends Stamp {
  * times as much.
  */
 export class HashCache {
-  readonly #file: string;
+  readonly #file: AppendedFile;
   readonly #rowByPath = new Map<string, number>();
   #numbers: number[] = [];
   /** The path and the hash of each row. */
   #texts: string[] = [];
   #rowsInFile = 0;
-  /** The file ends with half a block, so nothing can be appended to it. */
-  #isTorn = false;
 
-  /**
-   * Reads the file if there is one. A block that a crash has cut off is dropped, with all that
-   * follows it.
-   */
-  constructor(file: string) {
-    this.#file = file;
-    let rest = ifThere(() => readFileSync(file)) ?? Buffer.alloc(0);
-    while (rest.length > HEADER_BYTES) {
-      const blockBytes = this.#loadBlock(rest);
-      if (blockBytes === null) break;
-      rest = rest.subarray(blockBytes);
-    }
-    this.#isTorn = rest.length > 0;
+  /** Reads the file if there is one. */
+  constructor(path: string) {
+    this.#file = new AppendedFile(path);
+    this.#file.load((bytes) => this.#loadBlock(bytes));
   }
 
   /** Loads the block at the start of these bytes. Returns its length, or null if it is torn. */
   #loadBlock(bytes: Buffer): number | null {
+    if (bytes.length <= HEADER_BYTES) return null;
     const rows = bytes.readUInt32LE(0);
     const textAt = HEADER_BYTES + rows * ROW_BYTES;
     const end = textAt + bytes.readUInt32LE(4);
@@ -115,7 +97,7 @@ export class HashCache {
    * are.
    */
   forgetAbsentIfMany(present: ReadonlyMap<string, unknown>): void {
-    if (this.#rowByPath.size <= 2 * present.size + OUTDATED_MIN) return;
+    if (!isMostlyOutdated(this.#rowByPath.size, present.size)) return;
     for (const path of this.#rowByPath.keys()) if (!present.has(path)) this.#rowByPath.delete(path);
   }
 
@@ -126,16 +108,14 @@ export class HashCache {
   flush(): void {
     const rows = this.#rowCount;
     if (rows === this.#rowsInFile) return;
-    if (this.#rowsInFile === 0) mkdirSync(dirname(this.#file), { recursive: true, mode: 0o700 });
+    if (this.#rowsInFile === 0) this.#file.makeFolder();
 
-    const mustRewrite = this.#isTorn || rows > 2 * this.#rowByPath.size + OUTDATED_MIN;
-    if (mustRewrite) this.#dropOutdated();
-
-    // If the write throws, the file may end with half a block.
-    this.#isTorn = true;
-    if (mustRewrite) replaceFile(this.#file, this.#unwrittenBlocks());
-    else appendFileSync(this.#file, this.#unwrittenBlocks(), { mode: 0o600 });
-    this.#isTorn = false;
+    if (this.#file.isTorn || isMostlyOutdated(rows, this.#rowByPath.size)) {
+      this.#dropOutdated();
+      this.#file.rewrite(this.#unwrittenBlocks());
+    } else {
+      this.#file.append(this.#unwrittenBlocks());
+    }
     this.#rowsInFile = this.#rowCount;
   }
 

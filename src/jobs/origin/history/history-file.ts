@@ -1,7 +1,6 @@
 // Reads and writes `jobs/history.json`, which has the durations and memory peaks of commands.
 import { z } from 'zod';
-import { readJsonFile } from '../../../platform/json-file.ts';
-import { replaceFileAsync } from '../../../platform/replace-file.ts';
+import { readJsonFile, writeJsonFileAsync } from '../../../platform/json-file.ts';
 import { nodeIdSchema } from '../../../protocol/trust.ts';
 import type { Logger, NodeId } from '../../../util/index.ts';
 import {
@@ -102,8 +101,5 @@ export async function writeHistory(
   ]);
   const peaks = memory.map(({ key, peaks: bytes }) => [key, bytes]);
 
-  await replaceFileAsync(
-    path,
-    JSON.stringify({ version: 1, ids, nodes: durations.nodes, runs, memory: peaks }),
-  );
+  await writeJsonFileAsync(path, { version: 1, ids, nodes: durations.nodes, runs, memory: peaks });
 }

@@ -7,11 +7,11 @@ import { z } from 'zod';
 import { isJobId, type JobId } from '../../../util/index.ts';
 import { isInheritedVariable } from '../../../protocol/inherited-variables.ts';
 import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
-import { replaceFileAsync, temporaryOf } from '../../../platform/replace-file.ts';
+import { temporaryOf } from '../../../platform/replace-file.ts';
 import { clientEnvironmentSchema } from '../../../protocol/job-spec.ts';
 import { jobIdSchema } from '../../../protocol/jobs.ts';
 import type { OpenEntry, OriginEntry } from '../../../protocol/journal-entries.ts';
-import { readJsonFile, writeJsonFile } from '../../../platform/json-file.ts';
+import { readJsonFile, writeJsonFile, writeJsonFileAsync } from '../../../platform/json-file.ts';
 
 const variablesSchema = z.strictObject({
   job: jobIdSchema,
@@ -117,7 +117,7 @@ export class VariableFiles {
 
   async saveDurably(variables: JobVariables): Promise<void> {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    await replaceFileAsync(this.#pathOf(variables.job), JSON.stringify(variables));
+    await writeJsonFileAsync(this.#pathOf(variables.job), variables);
 
     const folder = await openFile(this.#folder);
     try {
