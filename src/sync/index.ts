@@ -3,13 +3,14 @@
 // A command that runs elsewhere gets a tree there: a copy of the user's project. A round compares
 // project and tree with the state that they last agreed on, and carries the changes both ways,
 // git's commits and index included. Whatever a round replaces, deletes or holds back goes to the
-// shelf (`shelf/`), from which `undo` and `apply` take it. `origin/` decides when rounds run for
-// this node's projects. `executor/` gets a tree ready for another node's job, and installs its
-// dependencies. Both run in the daemon's main thread, and touch no project file themselves. All
-// other folders run in a thread of their own (`thread/`), since file calls may block: `scan/` lists
-// a folder, `round/` has the steps, `endpoint/` places files, `repository/` does git's part, and
-// `trees/` serves an origin's calls. `writes/` logs what the parts of a split suite change. Begin
-// with the table above `reconcile` in `rules/round/reconcile.ts`. docs/files.md has the user's view.
+// shelf, from which the user can take it back.
+//
+// The daemon's main thread touches no project file. It decides when rounds run for this node's
+// projects (origin/), and gets trees ready for the jobs of other nodes (executor/). All other
+// folders run in a thread of their own, since file calls may block.
+//
+// Begin with the table in rules/round/reconcile.ts, which says what happens to a path in any case,
+// and go on with round/round.ts. docs/files.md has the user's view.
 
 export { DependencyInstaller } from './executor/dependency-installer.ts';
 export type { ProjectPlace } from './executor/project-path.ts';

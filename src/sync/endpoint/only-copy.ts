@@ -1,6 +1,6 @@
 // Guards against destroying the only copy of a file: whatever removes or overwrites a project's
-// files passes `mayGo`. `test/architecture/only-copy.test.ts` keeps other code from calling
-// `Endpoint.place` and `Endpoint.clear`.
+// files must come through here, with a reason why nothing is lost.
+// `test/architecture/only-copy.test.ts` keeps other code from asking an endpoint directly.
 import { FOLDER, hasSameContent } from '../rules/round/path-states.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import type { PlacingResult, Placing } from '../../protocol/sync/tree-calls.ts';
@@ -30,22 +30,20 @@ export type WhyExpendable = (path: string, seen?: Entry) => Expendable | null;
 /** The result of a refused placing, in place of a system error code. */
 const ONLY_COPY = 'it would destroy an only copy';
 
-/**
- * Whether a placing loses nothing. It removes only empty folders. Without `seen`, the path is
- * deleted recursively.
- */
-function mayGo({ path, seen, entry, content }: Placing, whyExpendable: WhyExpendable): boolean {
-  if (seen?.kind === 'folder' || (seen !== undefined && hasSameContent(seen, entry))) return true;
+/** A placing removes only empty folders. Without `seen`, the path is deleted recursively. */
+function losesNothing(placing: Placing, whyExpendable: WhyExpendable): boolean {
+  const { path, seen } = placing;
+  if (seen?.kind === 'folder' || keepsContent(placing)) return true;
+  return whyExpendable(path, seen) !== null;
+}
+
+function keepsContent({ seen, entry, content }: Placing): boolean {
+  if (seen !== undefined && hasSameContent(seen, entry)) return true;
+
   // A file that gets neither content nor a hard link keeps its bytes, even if no scan has hashed
   // them.
-  if (
-    seen?.kind === 'file' &&
-    entry?.kind === 'file' &&
-    content === undefined &&
-    entry.twin === undefined
-  )
-    return true;
-  return whyExpendable(path, seen) !== null;
+  const staysFile = seen?.kind === 'file' && entry?.kind === 'file';
+  return staysFile && content === undefined && entry.twin === undefined;
 }
 
 interface PlaceCall {
@@ -66,7 +64,7 @@ export function placeOn(
   whyExpendable: WhyExpendable,
 ): Promise<readonly PlacingResult[]> {
   const refused = new Set(
-    placings.filter((one) => one.seen !== undefined && !mayGo(one, whyExpendable)),
+    placings.filter((one) => one.seen !== undefined && !losesNothing(one, whyExpendable)),
   );
   const allowed = placings.filter((one) => !refused.has(one));
   intend?.(allowed);
@@ -110,5 +108,5 @@ export function clearOn(
   paths: readonly string[],
   whyExpendable: WhyExpendable,
 ): Promise<void> {
-  return endpoint.clear(paths.filter((path) => mayGo({ path }, whyExpendable)));
+  return endpoint.clear(paths.filter((path) => losesNothing({ path }, whyExpendable)));
 }

@@ -9,6 +9,7 @@ import {
   escapeControls,
   formatDuration,
   isProvidedBy,
+  type JobId,
   KeyedQueue,
   makeJobId,
   namesOf,
@@ -45,7 +46,7 @@ import { jobEnvironment } from '../../commands/index.ts';
 import { afterRemoving, copyBuildLine, copyLine } from './copy-build-folder.ts';
 import { InstallReader } from './install-reader.ts';
 import type { ProjectPlace } from './project-path.ts';
-import { runPreparation } from './prepare-run.ts';
+import { runPreparation, type StepRun } from './prepare-run.ts';
 import {
   type PrepareNote,
   ENTRIES_MAX,
@@ -64,6 +65,11 @@ const REFUSAL_CHARS_MAX = 3500;
 const OUTCOME_CHARS_MAX = 200;
 /** Variables that keep install steps from prompting and from installing git hooks. */
 const UNATTENDED = { CI: 'true', HUSKY: '0', COREPACK_ENABLE_DOWNLOAD_PROMPT: '0' };
+
+const STILL_RUNNING: TreeRefusal = {
+  code: 'prepare_failed',
+  message: 'an earlier preparation of this folder is still running there and cannot be ended',
+};
 
 export interface DependencyInstallerOptions extends Pick<
   ThisNode,
@@ -139,28 +145,29 @@ export class DependencyInstaller {
   async prepare(request: PrepareRequest): Prepared<Ready> {
     const { prepare, builds = [] } = request.wish;
     if (prepare.length + builds.length === 0) return ok({ notices: [], ms: 0 });
+
     const runner = this.#options.runner();
     if (runner === null)
       return err({ code: 'needs_prepare', message: 'the runner of that node is starting again' });
+
     request.onProgress('');
-    return this.#queue.run(request.openedTree.tree, async () => {
-      const startedMs = performance.now();
-      const running = this.running;
-      const reader = this.#reader;
-      const preparation = new Preparation({
-        ...this.#options,
-        ...request,
-        runner,
-        running,
-        reader,
-      });
-      const notices = await preparation.runSteps();
-      const changesSince = (): Promise<string | null> => preparation.changesSince();
-      const ms = performance.now() - startedMs;
-      const { hasRun, noticesOnPackages } = preparation;
-      return notices.ok
-        ? ok({ notices: notices.value, noticesOnPackages, ms, hasRun, changesSince })
-        : notices;
+    return this.#queue.run(request.openedTree.tree, () => this.#prepareNow(request, runner));
+  }
+
+  async #prepareNow(request: PrepareRequest, runner: Runner): Prepared<Ready> {
+    const startedMs = performance.now();
+    const own = { runner, running: this.running, reader: this.#reader };
+    const preparation = new Preparation({ ...this.#options, ...request, ...own });
+
+    const notices = await preparation.runSteps();
+    if (!notices.ok) return notices;
+
+    return ok({
+      notices: notices.value,
+      noticesOnPackages: preparation.noticesOnPackages,
+      ms: performance.now() - startedMs,
+      hasRun: preparation.hasRun,
+      changesSince: () => preparation.changesSince(),
     });
   }
 }
@@ -220,56 +227,64 @@ class Preparation {
   }
 
   async runSteps(): Prepared<readonly string[]> {
-    const { files, openedTree, wish, log } = this.#context;
-    const note = parseNote(await files.readNote(openedTree.id, NOTE));
-    if (note === null)
-      log.warn('a note of what was prepared is damaged: it is prepared again', {
-        tree: this.#tree,
-      });
-    this.#note = note ?? NO_NOTE;
-    // Find a step that was cancelled, or ended with its daemon. A note copied from another tree
-    // names that tree.
-    const cutOff = note?.begun?.tree === this.#tree ? note.begun : null;
-    // The earlier daemon's runner may still be ending that step. Two installs at once would corrupt
-    // their output.
-    if (
-      cutOff !== null &&
-      (await killTrees([{ job: cutOff.job, attempt: 1 }], new Map(), log)) > 0
-    ) {
-      const message =
-        'an earlier preparation of this folder is still running there and cannot be ended';
-      return err({ code: 'prepare_failed', message });
-    }
+    const { prepare: steps, builds = [] } = this.#context.wish;
+    this.#note = await this.#readNote();
+
+    // A step that is noted as begun was cancelled, or ended with its daemon. A note that was copied
+    // from another tree names that tree.
+    const cutOff = this.#note.begun?.tree === this.#tree ? this.#note.begun : null;
+    if (cutOff !== null && (await this.#outlivesKill(cutOff.job))) return err(STILL_RUNNING);
+
     const notices: string[] = [];
-    for (const step of wish.prepare) {
+    for (const step of steps) {
       const made = await this.#installStep(step, cutOff?.key === keyOf(step));
-      if (!made.ok)
-        return err({
-          ...made.error,
-          message: `${labelOf(step)} ${made.error.message}`.slice(0, REFUSAL_CHARS_MAX),
-        });
-      notices.push(...made.value);
-      const differences = differencesOf(step.here?.packages ?? [], this.#seen.get(step) ?? []);
-      if (differences.length === 0) continue;
-      const message = `dependencies there, made by ${labelOf(step)}, differ from those here: ${differencesText(differences)}`;
-      if (step.here?.must_match === true)
-        return err({ code: 'needs_prepare', message, differs: true });
-      notices.push(message);
-      this.noticesOnPackages.push(message);
+      if (!made.ok) return err(refusalOfStep(step, made.error));
+
+      const compared = this.#compareWithOrigin(step);
+      if (!compared.ok) return compared;
+      notices.push(...made.value, ...compared.value);
+      this.noticesOnPackages.push(...compared.value);
     }
-    for (const path of wish.builds ?? [])
-      notices.push(...(await this.#copyBuild(path, cutOff?.key)));
+
+    for (const path of builds) notices.push(...(await this.#copyBuild(path, cutOff?.key)));
     return ok(notices);
+  }
+
+  async #readNote(): Promise<PrepareNote> {
+    const { files, openedTree, log } = this.#context;
+    const note = parseNote(await files.readNote(openedTree.id, NOTE));
+    if (note !== null) return note;
+
+    log.warn('a note of what was prepared is damaged: it is prepared again', { tree: this.#tree });
+    return NO_NOTE;
+  }
+
+  /**
+   * Ends the processes of a step that an earlier daemon's runner may still be ending. Two installs at
+   * once would corrupt their output.
+   */
+  async #outlivesKill(job: JobId): Promise<boolean> {
+    const survivors = await killTrees([{ job, attempt: 1 }], new Map(), this.#context.log);
+    return survivors > 0;
+  }
+
+  /** @returns a notice if the step's packages differ from the origin's, or a refusal if they must not */
+  #compareWithOrigin(step: PrepareStep): Result<readonly string[], TreeRefusal> {
+    const differences = differencesOf(step.here?.packages ?? [], this.#seen.get(step) ?? []);
+    if (differences.length === 0) return ok([]);
+
+    const message = `dependencies there, made by ${labelOf(step)}, differ from those here: ${differencesText(differences)}`;
+    if (step.here?.must_match === true)
+      return err({ code: 'needs_prepare', message, differs: true });
+    return ok([message]);
   }
 
   async changesSince(): Promise<string | null> {
     const names: string[] = [];
-    for (const [step, before] of this.#seen)
-      names.push(
-        ...differencesOf(before, await this.#readInstalled(step), isIdentical).map(
-          ({ name }) => name,
-        ),
-      );
+    for (const [step, before] of this.#seen) {
+      const changes = differencesOf(before, await this.#readInstalled(step), isIdentical);
+      names.push(...changes.map(({ name }) => name));
+    }
     return names.length === 0 ? null : shortList(names);
   }
 
@@ -301,13 +316,15 @@ class Preparation {
     const { here } = step;
     const there = await this.#readInstalled(step);
     if (here === undefined) return false;
-    if (known.print === here.print)
-      return (
-        here.must_match &&
-        known.left !== packagesHash(there) &&
-        differencesOf(here.packages, there).length > 0
-      );
+
+    const isOriginAsBefore = known.print === here.print;
+    if (isOriginAsBefore) {
+      const mayHaveGoneWrong = here.must_match && known.left !== packagesHash(there);
+      return mayHaveGoneWrong && differencesOf(here.packages, there).length > 0;
+    }
     if (differencesOf(here.packages, there, isIdentical).length > 0) return true;
+
+    // The origin's new install has the same packages as the tree, so the note is brought up to date.
     const now = { ...known, print: here.print, left: packagesHash(there) };
     await this.#write({
       ...this.#note,
@@ -333,36 +350,27 @@ class Preparation {
    * @returns notices
    */
   async #installStep(step: PrepareStep, wasCutOff: boolean): Prepared<readonly string[]> {
-    const { files, openedTree, place, probe, exec, signal } = this.#context;
+    const { files, openedTree, place, probe, wish, signal } = this.#context;
     if (signal.aborted)
       return err({ code: 'prepare_failed', message: 'was cancelled before it began' });
+
     // The stamp is taken before the step runs, so that inputs that change meanwhile make it run
     // again.
     const digests = await files.digest(openedTree.id, step.inputs);
-    const installed = probe.managers?.chosenFor(this.#context.wish.job) ?? [];
-    const stamp = await stampOf(step, {
-      root: place.root,
-      path: this.#env['PATH'] ?? '',
-      digests,
-      probe,
-      installed,
-    });
+    const installed = probe.managers?.chosenFor(wish.job) ?? [];
+    const path = this.#env['PATH'] ?? '';
+    const stamp = await stampOf(step, { root: place.root, path, digests, probe, installed });
+
     const known = entryOf(this.#note, step);
     const isMade = known?.stamp === stamp && known.made.every(this.#exists);
     if (isMade && !(await this.#isOutdated(step, known))) return ok([]);
-    const checked = checkExecPolicy({ kind: 'line', line: step.run }, exec);
-    if (!checked.ok)
-      return err({ code: 'needs_prepare', message: `is not run here: ${checked.error.text}` });
-    if (
-      step.tool !== '' &&
-      !isProvidedBy(installed, step.tool) &&
-      !(await probe.hasTool(step.tool))
-    )
-      return err({ code: 'needs_prepare', message: `needs ${step.tool}, which this node has not` });
+
+    const obstacle = await this.#whyNotRunHere(step, installed);
+    if (obstacle !== null) return err({ code: 'needs_prepare', message: obstacle });
 
     const copies = await files.beforeInstall(openedTree.id, step.makes);
     const made = await this.#make(step, { stamp, known, isMade, wasCutOff });
-    const inputs = step.inputs.map((path, at) => [path, digests[at] ?? null] as const);
+    const inputs = step.inputs.map((input, at) => [input, digests[at] ?? null] as const);
     const install = { folders: step.makes, inputs: made.ok ? inputs : null, copies };
     const kept = await files.afterInstall(openedTree.id, install);
 
@@ -370,6 +378,19 @@ class Preparation {
     const notice = keptText(kept, this.#tree);
     if (made.ok) return ok([...made.value, notice]);
     return err({ ...made.error, message: `${made.error.message}\n${notice}` });
+  }
+
+  /** @param installed the tools that version managers give to the job */
+  async #whyNotRunHere(
+    { run, tool }: PrepareStep,
+    installed: readonly string[],
+  ): Promise<string | null> {
+    const { exec, probe } = this.#context;
+    const checked = checkExecPolicy({ kind: 'line', line: run }, exec);
+    if (!checked.ok) return `is not run here: ${checked.error.text}`;
+
+    const hasTool = tool === '' || isProvidedBy(installed, tool) || (await probe.hasTool(tool));
+    return hasTool ? null : `needs ${tool}, which this node has not`;
   }
 
   /**
@@ -380,38 +401,49 @@ class Preparation {
     step: PrepareStep,
     { stamp, known, isMade, wasCutOff }: EarlierRun,
   ): Prepared<readonly string[]> {
-    const { place, signal } = this.#context;
-    let stale: readonly string[] = [];
-    // Remove the folders first: package managers skip a package of the right version, even if its
-    // files differ.
-    if (isMade) stale = known?.made.filter((path) => recipesFor(path).length > 0) ?? [];
-    else if (recipeOf(step)?.copy === 'works') {
-      const source = await this.#findCopySource(step, stamp);
-      const copied = source && (await this.#copy(step, stamp, source));
-      if (copied !== null) return ok([copied]);
-      // Some package managers would take half a copy for a whole one.
-      stale = wasCutOff ? step.makes : (source?.made ?? []);
-    } else if (known?.tree !== place.root) {
-      // These folders were made at another path, and the step would not replace them.
-      stale = step.makes.filter(
-        (path) => recipesFor(path).some(({ copy }) => copy === 'is removed') && this.#exists(path),
-      );
+    if (isMade) {
+      // Package managers skip a package of the right version, even if its files differ.
+      const outdated = known?.made.filter((path) => recipesFor(path).length > 0) ?? [];
+      return this.#removeAndRun(outdated, step, stamp);
     }
-    const ran = await this.#run(step, afterRemoving(this.#tree, stale, step.run));
+
+    if (recipeOf(step)?.copy !== 'works') {
+      const wasMadeAtThisPath = known?.tree === this.#context.place.root;
+      return this.#removeAndRun(wasMadeAtThisPath ? [] : this.#boundToTheirPath(step), step, stamp);
+    }
+
+    const source = await this.#findCopySource(step, stamp);
+    const copied = source && (await this.#copy(step, stamp, source));
+    if (copied !== null) return ok([copied]);
+
+    // Some package managers would take half a copy for a whole one.
+    const halfCopied = wasCutOff ? step.makes : (source?.made ?? []);
+    return this.#removeAndRun(halfCopied, step, stamp);
+  }
+
+  /** The step's folders that work only where they were made, and that it would not replace. */
+  #boundToTheirPath({ makes }: PrepareStep): string[] {
+    const isBound = (path: string): boolean =>
+      recipesFor(path).some(({ copy }) => copy === 'is removed');
+    return makes.filter((path) => isBound(path) && this.#exists(path));
+  }
+
+  /** @returns notices */
+  async #removeAndRun(
+    staleFolders: readonly string[],
+    step: PrepareStep,
+    stamp: string,
+  ): Prepared<readonly string[]> {
+    const ran = await this.#run(step, afterRemoving(this.#tree, staleFolders, step.run));
     const amended = ran.ok ? await this.#amend(step) : [];
+
     const made = step.makes.filter(this.#exists);
-    await this.#noteEnd(step, ran.ok && !signal.aborted ? { stamp, made } : null);
+    const hasSucceeded = ran.ok && !this.#context.signal.aborted;
+    await this.#noteEnd(step, hasSucceeded ? { stamp, made } : null);
     if (!ran.ok) return err({ code: 'prepare_failed', message: ran.error });
-    const missing = step.makes.filter((path) => !made.includes(path));
-    const lack =
-      missing.length === 0
-        ? []
-        : [`${labelOf(step)} did not make ${shortList(missing)}, which this side has`];
-    return ok([
-      `prepared there: ${labelOf(step)} (${formatDuration(ran.value)})`,
-      ...amended,
-      ...lack,
-    ]);
+
+    const prepared = `prepared there: ${labelOf(step)} (${formatDuration(ran.value)})`;
+    return ok([prepared, ...amended, ...unmadeNotices(step, made)]);
   }
 
   /**
@@ -483,35 +515,53 @@ class Preparation {
    * @returns how long it took in ms, or how it failed
    */
   async #run(step: PrepareStep, line: string): Promise<Result<number, string>> {
-    const { audit, login, runner, running, log, wish, user, signal, onProgress, by, place } =
-      this.#context;
-    const key = keyOf(step);
+    const { audit, login, runner, running, log, signal, onProgress, by, place } = this.#context;
     const job = makeJobId(Date.now(), randomBytes(16));
-    const folder = textOfBytes(step.folder);
-    const cwd = join(place.root, folder);
-    // The step's output may be incomplete from now on, so its entry is removed until the step has
-    // succeeded. Entries of earlier commands that made the same folders are removed, too.
-    const entries = this.#note.entries.filter(
-      (entry) => entry.key !== key && !entry.made.some((path) => step.makes.includes(path)),
-    );
-    await this.#write({ v: 1, begun: { job, tree: this.#tree, key }, entries });
+    const cwd = join(place.root, textOfBytes(step.folder));
+
+    await this.#noteBegin(step, job);
     audit.append({ event: 'start', job, attempt: 1, by, command: line, cwd, user: login.user });
     // This report also restarts the origin's timeout, so that each silent step gets the whole time.
     onProgress(`running ${escapeControls(labelOf(step))}`);
-    const command = place.enter({ kind: 'line', line }, cwd);
-    const rights = { user, umask: wish.umask, timeoutMaxS: this.#context.exec.timeout_max_s };
-    const env = { ...this.#env, PWD: cwd };
-    const run = { job, command, cwd: join(this.#tree, folder), env, links: place.links, ...rights };
+
+    const run = { job, ...this.#launchOf(step, line, cwd) };
     this.hasRun = true;
     running.add(job);
     const { result, failure } = await runPreparation(runner, run, signal, onProgress).finally(() =>
       running.delete(job),
     );
+
     const outcome = JSON.stringify(result.outcome).slice(0, OUTCOME_CHARS_MAX);
     const duration_ms = Math.round(result.duration_ms);
     audit.append({ event: 'end', job, attempt: 1, by, outcome, duration_ms });
     log.info('dependencies', { command: line, cwd, outcome, duration_ms });
     return failure === null ? ok(result.duration_ms) : err(failure);
+  }
+
+  /** @param shownCwd the step's folder, as the line sees it */
+  #launchOf({ folder }: PrepareStep, line: string, shownCwd: string): Omit<StepRun, 'job'> {
+    const { place, user, wish, exec } = this.#context;
+    return {
+      command: place.enter({ kind: 'line', line }, shownCwd),
+      cwd: join(this.#tree, textOfBytes(folder)),
+      env: { ...this.#env, PWD: shownCwd },
+      links: place.links,
+      user,
+      umask: wish.umask,
+      timeoutMaxS: exec.timeout_max_s,
+    };
+  }
+
+  /**
+   * The step's output may be incomplete from now on, so its entry is removed until the step has
+   * succeeded. Entries of earlier commands that made the same folders are removed, too.
+   */
+  #noteBegin(step: PrepareStep, job: JobId): Promise<void> {
+    const key = keyOf(step);
+    const entries = this.#note.entries.filter(
+      (entry) => entry.key !== key && !entry.made.some((path) => step.makes.includes(path)),
+    );
+    return this.#write({ v: 1, begun: { job, tree: this.#tree, key }, entries });
   }
 
   /** Notes that no process of the step runs any more, and what it has made if it succeeded. */
@@ -565,6 +615,16 @@ export function labelOf({ run, folder }: PrepareStep, charsMax = LABEL_CHARS_MAX
   const line = run.replace(/^set -e\n/, '').replaceAll('\n', '; ');
   const shown = shortened(line, charsMax);
   return folder === '' ? `\`${shown}\`` : `\`${shown}\` in ${textOfBytes(folder)}`;
+}
+
+function refusalOfStep(step: PrepareStep, refusal: TreeRefusal): TreeRefusal {
+  return { ...refusal, message: `${labelOf(step)} ${refusal.message}`.slice(0, REFUSAL_CHARS_MAX) };
+}
+
+function unmadeNotices(step: PrepareStep, made: readonly string[]): string[] {
+  const missing = step.makes.filter((path) => !made.includes(path));
+  if (missing.length === 0) return [];
+  return [`${labelOf(step)} did not make ${shortList(missing)}, which this side has`];
 }
 
 const shortList = (paths: readonly string[]): string =>

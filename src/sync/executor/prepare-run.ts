@@ -34,7 +34,10 @@ const STEP_RUN_OPTIONS = {
   durable: false,
 } as const;
 
-type Step = Pick<RunRequest, 'job' | 'command' | 'cwd' | 'env' | 'umask' | 'user' | 'links'> & {
+export type StepRun = Pick<
+  RunRequest,
+  'job' | 'command' | 'cwd' | 'env' | 'umask' | 'user' | 'links'
+> & {
   readonly timeoutMaxS: number;
 };
 
@@ -48,7 +51,7 @@ type Step = Pick<RunRequest, 'job' | 'command' | 'cwd' | 'env' | 'umask' | 'user
  */
 export async function runPreparation(
   runner: Runner,
-  { timeoutMaxS, ...run }: Step,
+  { timeoutMaxS, ...run }: StepRun,
   signal: AbortSignal,
   onProgress: (line: string) => void,
 ): Promise<{ readonly result: RunResult; readonly failure: string | null }> {
@@ -56,20 +59,21 @@ export async function runPreparation(
   const streamId = runner.mux.nextId();
   const timeoutMs = Math.min(STEP_MS_MAX, timeoutMaxS * MS_PER_SECOND || Infinity);
   const request = { ...STEP_RUN_OPTIONS, ...run, timeout_ms: timeoutMs, stdout_stream: streamId };
+
   const printed = readOutput(runner, streamId, onProgress);
   const ended = new Promise<RunResult>((onEnded) =>
     runner.run(request, { onStarted: () => undefined, onEnded }),
   );
+
   const cancel = (): void => runner.cancel(job, 1);
   signal.addEventListener('abort', cancel, { once: true });
   if (signal.aborted) cancel();
+
   try {
     const [result, output] = await Promise.all([ended, printed]);
     const isGood = result.outcome.kind === 'exited' && result.outcome.code === 0;
-    return {
-      result,
-      failure: isGood ? null : [failureText(result, timeoutMs), ...shownLines(output)].join('\n'),
-    };
+    if (isGood) return { result, failure: null };
+    return { result, failure: [failureText(result, timeoutMs), ...shownLines(output)].join('\n') };
   } finally {
     signal.removeEventListener('abort', cancel);
     runner.acknowledge({ job, attempt: 1 });

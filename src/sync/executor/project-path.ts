@@ -1,6 +1,11 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import { outermost, type PathViews, type ShownPlace } from '../../processes/index.ts';
+import {
+  outermost,
+  type PathView,
+  type PathViews,
+  type ShownPlace,
+} from '../../processes/index.ts';
 import { TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { err, isAtOrBelow, messageOf, ok, type Result, textOfBytes } from '../../util/index.ts';
 import {
@@ -106,57 +111,98 @@ async function shownInHome(
  * symlink there, else by replacing that path in the command line with the tree's real path.
  */
 export async function placeOf(
-  { root, folder, typed, parts, home, keepsBuilds = false, shunsView = false }: PlaceRequest,
+  request: PlaceRequest,
   tree: string,
   machine: Machine,
 ): Promise<ProjectPlace> {
+  const { keepsBuilds = false, shunsView = false } = request;
   const { views, visible } = machine;
+  const origin = pathsAtOrigin(request);
+  const mayBeShown = origin.shown.every(({ path }) => whyNotShown(path, visible) === null);
+  if (!mayBeShown) return placeAtRealPath(origin, tree);
+
+  const inHome =
+    origin.home === undefined ? [] : await shownInHome(origin.shown, origin.home, machine);
+  const inView = [...origin.shown, ...inHome];
+  const view = await views.open(tree, inView);
+  if (view !== null && !shunsView) return placeInView(origin, tree, { views, view, inView });
+  if (view !== null) views.release(view);
+
+  // If only this command avoids the view, other commands still see the tree at the project's path.
+  if (shunsView) return { ...placeAtRealPath(origin, tree), isOwnPath: view !== null };
+
+  // Scripts that name the project's path need the link in any case.
+  const isLinked = await views.link(tree, origin.shown);
+  return isLinked && !keepsBuilds ? placeByLinks(origin, tree) : placeAtRealPath(origin, tree);
+}
+
+/** The paths by which the submitter knows the project. */
+interface PathsAtOrigin extends Pick<PlaceRequest, 'root' | 'home'> {
+  readonly cwd: string;
+  /** The command's folder, relative to the root. */
+  readonly below: string;
+  readonly shown: readonly ShownFolder[];
+}
+
+function pathsAtOrigin({ root, folder, typed, parts, home }: PlaceRequest): PathsAtOrigin {
   const below = textOfBytes(folder);
   const cwd = typed ?? (below === '' ? root : `${root}/${below}`);
-  const shown = shownFolders(root, below, cwd, parts?.map(textOfBytes));
-  const isAllowed = shown.every(({ path }) => whyNotShown(path, visible) === null);
+  return { root, home, cwd, below, shown: shownFolders(root, below, cwd, parts?.map(textOfBytes)) };
+}
+
+/** Spells out the submitter's home where the command names the project by it. */
+function withFullPaths(command: Command, { home, shown }: PathsAtOrigin): Command {
+  if (command.kind !== 'line' || home === undefined) return command;
   const paths = shown.map(({ path }) => path);
-  const spelled = (command: Command): Command =>
-    command.kind === 'line' && home !== undefined
-      ? { ...command, line: withHomeExpanded(command.line, home, paths) }
-      : command;
-  const inView =
-    isAllowed && home !== undefined
-      ? [...shown, ...(await shownInHome(shown, home, machine))]
-      : shown;
-  const view = isAllowed ? await views.open(tree, inView) : null;
-  if (view !== null && shunsView) views.release(view);
-  else if (view !== null) {
-    return {
-      root,
-      cwd,
-      isOwnPath: true,
-      enter: (command, within, named) => view.enter(spelled(command), within, named),
-      toTree: (path) => {
-        const found = inView.find((one) => isAtOrBelow(one.path, path));
-        return found === undefined ? path : join(tree, found.folder, path.slice(found.path.length));
-      },
-      fromTree: (path) => (isAtOrBelow(tree, path) ? `${root}${path.slice(tree.length)}` : path),
-      release: () => views.release(view),
-    };
-  }
-  // Scripts that name the project's path need the link in any case.
-  const isLinked = isAllowed && !shunsView && (await views.link(tree, shown));
-  if (isLinked && !keepsBuilds) {
-    const links = outermost(shown.map((one) => ({ path: one.path, real: join(tree, one.folder) })));
-    return { ...WITHOUT_VIEW, root, cwd, enter: spelled, links };
-  }
-  const real = ifThere(() => realpathSync(tree)) ?? tree;
-  const here = (text: string): string =>
-    shown.reduce((known, one) => replaceRoot(known, one.path, join(real, one.folder)), text);
-  const enter = (given: Command): Command => {
-    const command = spelled(given);
-    if (command.kind === 'line') return { ...command, line: here(command.line) };
-    return { ...command, argv: command.argv.map(here) };
+  return { ...command, line: withHomeExpanded(command.line, home, paths) };
+}
+
+interface OpenedView {
+  readonly views: PathViews;
+  readonly view: PathView;
+  readonly inView: readonly ShownFolder[];
+}
+
+function placeInView(
+  origin: PathsAtOrigin,
+  tree: string,
+  { views, view, inView }: OpenedView,
+): ProjectPlace {
+  const { root, cwd } = origin;
+  return {
+    root,
+    cwd,
+    isOwnPath: true,
+    enter: (command, within, named) => view.enter(withFullPaths(command, origin), within, named),
+    toTree: (path) => {
+      const found = inView.find((one) => isAtOrBelow(one.path, path));
+      return found === undefined ? path : join(tree, found.folder, path.slice(found.path.length));
+    },
+    fromTree: (path) => (isAtOrBelow(tree, path) ? `${root}${path.slice(tree.length)}` : path),
+    release: () => views.release(view),
   };
-  // If only this command avoids the view, `isOwnPath` stays true: other commands see the tree
-  // through the view.
-  return { ...WITHOUT_VIEW, isOwnPath: view !== null, root: real, cwd: join(real, below), enter };
+}
+
+function placeByLinks(origin: PathsAtOrigin, tree: string): ProjectPlace {
+  const { root, cwd, shown } = origin;
+  const links = outermost(shown.map(({ path, folder }) => ({ path, real: join(tree, folder) })));
+  return { ...WITHOUT_VIEW, root, cwd, enter: (command) => withFullPaths(command, origin), links };
+}
+
+function placeAtRealPath(origin: PathsAtOrigin, tree: string): ProjectPlace {
+  const real = ifThere(() => realpathSync(tree)) ?? tree;
+  const withRealPaths = (text: string): string =>
+    origin.shown.reduce(
+      (done, { path, folder }) => replaceRoot(done, path, join(real, folder)),
+      text,
+    );
+
+  const enter = (given: Command): Command => {
+    const command = withFullPaths(given, origin);
+    if (command.kind === 'line') return { ...command, line: withRealPaths(command.line) };
+    return { ...command, argv: command.argv.map(withRealPaths) };
+  };
+  return { ...WITHOUT_VIEW, root: real, cwd: join(real, origin.below), enter };
 }
 
 /** The `cwd` that `placeOf` will give, judging by the place of the project's root. */

@@ -41,6 +41,13 @@ interface TreeSessionsOptions extends SessionOptions {
   readonly holdsLease: (from: NodeId, key: LeaseKey) => boolean;
 }
 
+interface SessionRefusal {
+  readonly code: 'refused' | 'busy' | 'expired';
+  readonly message: string;
+  /** The refusal does not end the request's lease, which is over already or serves another session. */
+  readonly leavesLease?: boolean;
+}
+
 /** What the executor's service needs of the trees that its attempts run in. */
 export type AttemptTrees = Pick<
   TreeSessions,
@@ -274,48 +281,55 @@ export class TreeSessions {
     }
   }
 
-  /**
-   * Serves a new session until its tree is ready, or refuses it. A `wasted` lease counts against
-   * the origin.
-   */
+  /** Serves a new session until its tree is ready, or refuses it. */
   async #open(from: NodeId, wish: SessionRequest, link: TreeLink): Promise<void> {
-    const { job, attempt, lease } = wish;
-    const key = { job, attempt, lease };
+    const refusal = this.#refusalOf(from, wish, link);
+    if (refusal !== null) return this.#refuse(wish, link, refusal);
+
     const name = attemptName(wish);
-    const { holdsLease, post } = this.#options;
-    const refuse = (
-      code: 'refused' | 'busy' | 'expired',
-      message: string,
-      endsLease = true,
-    ): void => {
-      if (endsLease) post({ kind: 'unlease', ...key, wasted: code === 'refused' });
-      link.send({ t: 'ws.failed', job, attempt, code, message });
-    };
-    // The origin's scan may have outlasted the lease, as on a disk that stalls. It then asks for
-    // another slot.
-    if (!holdsLease(from, key))
-      return refuse('expired', 'the slot was not used in time and went back', false);
-    const earlier = this.#sessions.get(name)?.key.lease;
-    // The same lease means that the request came twice: the earlier session goes on, and keeps its
-    // lease.
-    if (earlier)
-      return refuse(
-        'busy',
-        'an earlier session of that attempt is not over yet',
-        earlier !== lease,
-      );
-    if (this.#sessions.size >= SESSIONS_MAX)
-      return refuse('busy', `${SESSIONS_MAX} sessions are open`);
-    const outside = stepPathProblem(wish);
-    if (outside !== null)
-      return refuse('refused', `a preparation names what it must not: ${outside}`);
-    if (wish.t === 'ws.open' && !link.mux.canOpen([wish.up]))
-      return refuse('refused', 'the stream of the request is in use');
     const session = new TreeSession(from, wish, link, this.#options);
     this.#sessions.set(name, session);
     await session.serve();
+
     if (session.ready === null && this.#sessions.get(name) === session) this.#sessions.delete(name);
     session.deliverDeferred();
+  }
+
+  #refusalOf(from: NodeId, wish: SessionRequest, link: TreeLink): SessionRefusal | null {
+    const { job, attempt, lease } = wish;
+    // The origin's scan may have outlasted the lease, as on a disk that stalls. It then asks for
+    // another slot.
+    if (!this.#options.holdsLease(from, { job, attempt, lease })) {
+      const message = 'the slot was not used in time and went back';
+      return { code: 'expired', message, leavesLease: true };
+    }
+
+    const earlierLease = this.#sessions.get(attemptName(wish))?.key.lease;
+    if (earlierLease !== undefined) {
+      // The same lease means that the request came twice: the earlier session goes on with it.
+      const message = 'an earlier session of that attempt is not over yet';
+      return { code: 'busy', message, leavesLease: earlierLease === lease };
+    }
+    if (this.#sessions.size >= SESSIONS_MAX)
+      return { code: 'busy', message: `${SESSIONS_MAX} sessions are open` };
+
+    const outside = stepPathProblem(wish);
+    if (outside !== null)
+      return { code: 'refused', message: `a preparation names what it must not: ${outside}` };
+    if (wish.t === 'ws.open' && !link.mux.canOpen([wish.up]))
+      return { code: 'refused', message: 'the stream of the request is in use' };
+    return null;
+  }
+
+  #refuse(
+    { job, attempt, lease }: LeaseKey,
+    link: TreeLink,
+    { code, message, leavesLease }: SessionRefusal,
+  ): void {
+    // A wasted lease counts against the origin.
+    const wasted = code === 'refused';
+    if (leavesLease !== true) this.#options.post({ kind: 'unlease', job, attempt, lease, wasted });
+    link.send({ t: 'ws.failed', job, attempt, code, message });
   }
 
   /**

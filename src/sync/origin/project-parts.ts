@@ -32,26 +32,32 @@ export async function settingsOf(project: Project): Promise<ProjectSettings> {
 
   const { outputs, prepare, ship } = settings;
   const pattern = (glob: string): string => patternOf(project, glob);
-  const below = (path: string): string => join(folder, path);
   return {
     ...settings,
-    outputs: outputs.map((glob) =>
-      glob.replace(/^!?/, (negation) => `${negation}${literalGlob(folder)}/`),
-    ),
-    prepare: {
-      run:
-        prepare.run === null || prepare.run === false
-          ? prepare.run
-          : [`cd ${quoteWord(folder)}`, ...prepare.run],
-      inputs: prepare.inputs.map(below),
-      makes: prepare.makes.map(below),
-    },
+    outputs: outputs.map((glob) => outputBelow(folder, glob)),
+    prepare: prepareBelow(folder, prepare),
     ship: {
       ...ship,
       ignored: ship.ignored.map(pattern),
       include: ship.include.map(pattern),
       exclude: ship.exclude.map(pattern),
     },
+  };
+}
+
+const outputBelow = (folder: string, glob: string): string =>
+  glob.replace(/^!?/, (negation) => `${negation}${literalGlob(folder)}/`);
+
+function prepareBelow(
+  folder: string,
+  { run, inputs, makes }: ProjectSettings['prepare'],
+): ProjectSettings['prepare'] {
+  const below = (path: string): string => join(folder, path);
+  const hasOwnCommand = run !== null && run !== false;
+  return {
+    run: hasOwnCommand ? [`cd ${quoteWord(folder)}`, ...run] : run,
+    inputs: inputs.map(below),
+    makes: makes.map(below),
   };
 }
 

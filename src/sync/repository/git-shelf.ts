@@ -65,10 +65,6 @@ export function namesOfGitChange({ repository, keys }: GitChange): string[] {
   return names.map((name) => `${shownGit(repository)} (${name})`);
 }
 
-/**
- * `carryOut` returns the change as it really was applied or undone, or null if git was busy or
- * failed.
- */
 export interface PreparedGitChange {
   /** @returns the change as it really was applied or undone; null if git was busy or failed */
   carryOut(): Promise<GitChange | null>;
@@ -182,15 +178,11 @@ async function whyCommitStays(
   { keys }: GitChange,
   now: GitState,
 ): Promise<string | null> {
-  const reaches = async (tip: string, commit: string): Promise<boolean> =>
-    (await repository.run([
-      'rev-list',
-      '--max-count=1',
-      '--ignore-missing',
-      commit,
-      `^${tip}`,
-      '--',
-    ])) === '';
+  const reaches = async (tip: string, commit: string): Promise<boolean> => {
+    const unreached = ['rev-list', '--max-count=1', '--ignore-missing', commit, `^${tip}`, '--'];
+    return (await repository.run(unreached)) === '';
+  };
+
   for (const [key, before, after] of keys) {
     if (!key.startsWith(BRANCHES)) continue;
     const [old] = objectsOf(key, before);

@@ -1,14 +1,13 @@
-// What the sync thread does for this node's own projects: it runs their rounds, `undo`, `apply` and
-// `diff`, and looks after what is stored about them.
-import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+// What the sync thread does for this node's own projects: it runs their rounds, serves the commands
+// that work on the shelf, and looks after what is stored about them.
+import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { bytesOfText, DAY_MS, KeyedQueue, ok, type Result, textOfBytes } from '../../util/index.ts';
+import { bytesOfText, DAY_MS, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-reports.ts';
 import type { TreeCheck } from '../../protocol/sync/check.ts';
 import type { PartWrites, WritingPart } from '../../protocol/sync/part-writes.ts';
-import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
 import { checkTree } from '../check/check-tree.ts';
 import type {
   CheckRequest,
@@ -29,7 +28,7 @@ import { findProject, homeFolders } from '../scan/project-root.ts';
 import { diffOf } from '../round/shelving/diff.ts';
 import { recoverHere } from '../round/state/intentions.ts';
 import { confirmCount } from '../round/state/round-counts.ts';
-import { identitiesIn, ProjectStore, SHELF_FILE } from '../round/state/project-store.ts';
+import { identitiesIn, type ProjectStore } from '../round/state/project-store.ts';
 import { quotedCommand } from '../round/notices/report.ts';
 import { withDependenciesSentSince } from '../round/comparing/kept-dependencies.ts';
 import { runRound } from '../round/round.ts';
@@ -37,17 +36,15 @@ import { keepWithinLimit } from '../round/shelving/shelf-limit.ts';
 import { outdate, type OutdatedFile, restoreTimes } from '../round/shelving/outdated-files.ts';
 import { survey } from '../round/survey.ts';
 import { undoOrApply } from '../round/shelving/undo-and-apply.ts';
-import { isUndoOnly, Shelf, type ShelfSet } from '../shelf/shelf.ts';
-import { latestFirst, type LoadedProject } from './projects-in-use.ts';
+import { isUndoOnly, type ShelfSet } from '../shelf/shelf.ts';
+import { ProjectStores, type StoreWork } from './project-stores.ts';
+import type { LoadedProject } from './projects-in-use.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { folderBytes } from '../trees/tree-quota.ts';
 import { sentSecrets } from '../trees/sent-secrets.ts';
 import { WriteLogs } from '../writes/write-logs.ts';
 import { removeConflictCopies } from '../round/shelving/conflict-copies.ts';
-import { PROJECT_FILE, storesIn } from '../round/state/store-paths.ts';
-
-/** At most this many idle projects stay in memory and keep their file watchers. */
-const IDLE_STORES_MAX = 8;
+import { PROJECT_FILE } from '../round/state/store-paths.ts';
 
 /**
  * Mirrors are local trees that stand in for executors of protocols 1 and 2. They are part of a
@@ -61,21 +58,14 @@ export const mirrorsIn = (workspaces: string): string => join(workspaces, 'mirro
  */
 export type ProjectFiles = Omit<OriginOperations, 'enqueue' | 'loaded'>;
 
-/**
- * Implements `ProjectFiles` in the sync thread: it opens each project's store, and serialises the
- * work on it.
- */
 export class OriginOperations {
   readonly #settings: ThreadSettings;
-  readonly #folder: string;
-  /** By the project's key. */
-  readonly #stores = new Map<string, { readonly store: ProjectStore; users: number }>();
-  readonly #queue = new KeyedQueue();
+  readonly #stores: ProjectStores;
   readonly #writeLogs = new WriteLogs();
 
   constructor(settings: ThreadSettings) {
     this.#settings = settings;
-    this.#folder = storesIn(settings.folder);
+    this.#stores = new ProjectStores(settings);
   }
 
   /**
@@ -91,20 +81,19 @@ export class OriginOperations {
 
   /** Whether the project's file list is in memory, or an operation is at work on the project. */
   async isLoaded(key: string): Promise<boolean> {
-    const used = this.#stores.get(key);
-    return used !== undefined && (used.users > 0 || used.store.scanner.lastScan !== null);
+    return this.#stores.isLoaded(key);
   }
 
   /** Scans a project, for the choice of a node. No content is read or sent. */
   survey(request: SurveyRequest): Promise<Result<Survey, ScanRefusal>> {
-    return this.#readStore(request.scan.project, (store) =>
+    return this.#stores.read(request.scan.project, (store) =>
       survey(store, { ...request, scan: this.#withSentSecrets(request.scan) }),
     );
   }
 
   /**
-   * Runs one round between a project and a tree. Rounds, `take` and `sweepProjects` of a project
-   * never overlap.
+   * Runs one round between a project and a tree. It overlaps with nothing else that changes the
+   * project or its store.
    */
   round(asked: RoundRequest, ask: CallTree): Promise<RoundOutcome> {
     return this.enqueue(asked.scan.project, async (store) => {
@@ -140,11 +129,10 @@ export class OriginOperations {
    * round recounts.
    */
   #confirm({ scan: { project }, node, tree }: RoundRequest, count: string | null): void {
-    const confirm = async (): Promise<void> => {
-      if (this.#stores.get(project.key)?.store.project.root !== project.root) return;
-      await this.#withStore(project, (store) => confirmCount(store.syncState(node, tree), count));
-    };
-    void Promise.allSettled([this.#queue.run(project.key, confirm)]);
+    const confirming = this.#stores.enqueueIfOpen(project, (store) =>
+      confirmCount(store.syncState(node, tree), count),
+    );
+    void Promise.allSettled([confirming]);
   }
 
   /** Applies or undoes what the shelf holds of a job. */
@@ -202,7 +190,7 @@ export class OriginOperations {
    * @param offset the index of the first file to list
    */
   diff({ job, project }: ShelvedJob, offset: number): Promise<DiffReport> {
-    return this.#readStore(project, (store) => diffOf(store, job, offset));
+    return this.#stores.read(project, (store) => diffOf(store, job, offset));
   }
 
   /**
@@ -210,23 +198,16 @@ export class OriginOperations {
    * keep their key.
    */
   async followRenamed(cwd: string): Promise<readonly Project[]> {
-    const rootsOf = (path: string): string[] =>
-      path === dirname(path) ? [] : [path, ...rootsOf(dirname(path))];
-    const identityAt = (root: string): string | null => {
-      const stat = lstatOrNull(bytesOfText(root));
-      return stat === null ? null : identityOf(stat);
-    };
-    const around = rootsOf(textOfBytes(resolveLinks(bytesOfText(cwd)) ?? '/'));
-    const roots = new Map(around.map((root) => [identityAt(root), root]));
-    const renamed = this.#projects().flatMap((project) => {
-      const [identity = '', ...others] = new Set(identitiesIn(join(this.#folder, project.key)));
-      // Without its creation time, a folder can't be distinguished from a later one with the same
-      // inode.
-      const root = identity.includes(':') && others.length === 0 ? roots.get(identity) : undefined;
-      return root === undefined || identityAt(project.root) === identity
-        ? []
-        : [{ ...project, root }];
+    const around = foldersUpToRoot(textOfBytes(resolveLinks(bytesOfText(cwd)) ?? '/'));
+    const folderByIdentity = new Map(around.map((folder) => [identityAt(folder), folder]));
+
+    const renamed = this.#stores.projects().flatMap((project) => {
+      const identity = certainIdentityIn(this.#stores.folderOf(project));
+      const root = identity === null ? undefined : folderByIdentity.get(identity);
+      const isRenamed = root !== undefined && identityAt(project.root) !== identity;
+      return isRenamed ? [{ ...project, root }] : [];
     });
+
     // Opening the store with the new root saves that root.
     for (const project of renamed) await this.enqueue(project, () => undefined);
     return renamed;
@@ -234,8 +215,10 @@ export class OriginOperations {
 
   /** Finds jobs and batches with sets on the shelf, by the beginning of their id. */
   async findShelved(prefix: string): Promise<readonly ShelvedJob[]> {
-    return this.#projects().flatMap((project) => {
-      const names = this.#setsOf(project).flatMap(({ jobs, batch }) => jobs.concat(batch ?? []));
+    return this.#stores.projects().flatMap((project) => {
+      const names = this.#stores
+        .setsOf(project)
+        .flatMap(({ jobs, batch }) => jobs.concat(batch ?? []));
       return [...new Set(names)]
         .filter((job) => job.startsWith(prefix))
         .map((job) => ({ job, project }));
@@ -248,18 +231,18 @@ export class OriginOperations {
       [{ folder: '' }, ...(project.parts ?? [])].some(
         ({ folder }) => join(project.root, folder) === root,
       );
-    const sets = this.#projects().flatMap((project) =>
-      isAround(project) ? this.#setsOf(project) : [],
-    );
+    const sets = this.#stores
+      .projects()
+      .flatMap((project) => (isAround(project) ? this.#stores.setsOf(project) : []));
     const last = sets.toSorted((one, other) => one.atMs - other.atMs).findLast(changesFiles);
     return last?.batch ?? last?.jobs[0] ?? null;
   }
 
   async listStores(): Promise<readonly OwnProjectReport[]> {
     const stores = [];
-    for (const project of this.#projects()) {
+    for (const project of this.#stores.projects()) {
       const waiting = [
-        ...new Set(this.#setsOf(project).flatMap((set) => (isWaiting(set) ? set.jobs : []))),
+        ...new Set(this.#stores.setsOf(project).flatMap((set) => (isWaiting(set) ? set.jobs : []))),
       ];
       stores.push({
         name: nameOf(project),
@@ -279,34 +262,20 @@ export class OriginOperations {
     names: readonly string[] | null,
     conflicts: string,
   ): Promise<ApiResults['workspaces_rm']> {
+    const isNamed = (project: Project): boolean => names?.includes(nameOf(project)) !== false;
     const removed: string[] = [];
     const notices: string[] = [];
     let bytes = 0;
-    for (const project of this.#projects().filter(
-      (one) => names?.includes(nameOf(one)) !== false,
-    )) {
+
+    for (const project of this.#stores.projects().filter(isNamed)) {
       const bytesBefore = await this.#bytesOf(project);
-      await this.enqueue(project, async (store) => {
-        const { shelf, contents } = store;
-        if (existsSync(project.root)) await recoverHere(store);
-        const going = shelf.all.filter(
-          ([, set]) => set.isGone !== true && (names !== null || !isWaiting(set)),
-        );
-        for (const [id] of going) shelf.evict(id);
-        for (const [, set] of going) removeConflictCopies(shelf, set, conflicts);
-        const shelved = shelf.hashes();
-        const agreed = names === null ? store.agreedHashes() : null;
-        contents.keepOnly(
-          (hash) => shelved.has(hash) || (agreed?.has(hash) === true && contents.hasText(hash)),
-          0,
-        );
-        const isEmptied = !shelf.all.some(([, set]) => isWaiting(set));
-        if (isEmptied && (names !== null || going.length > 0)) removed.push(nameOf(project));
-        if (isEmptied) return;
-        const remedy = `${quotedCommand(`workspaces rm ${nameOf(project)}`)} removes them, too`;
-        notices.push(`changes that wait for \`apply\` in ${project.root} are kept: ${remedy}`);
-      });
+      const { hasEvicted, keepsHeldChanges } = await this.enqueue(project, (store) =>
+        freeStore(store, names === null ? 'trim' : 'empty', conflicts),
+      );
       bytes += Math.max(0, bytesBefore - (await this.#bytesOf(project)));
+
+      if (keepsHeldChanges) notices.push(keptChangesText(project));
+      else if (names !== null || hasEvicted) removed.push(nameOf(project));
     }
     return { removed, bytes, notices };
   }
@@ -318,18 +287,16 @@ export class OriginOperations {
   }
 
   /** The project's store, and its mirrors. */
-  #foldersOf({ key }: Project): string[] {
+  #foldersOf(project: Project): string[] {
     const mirrors = mirrorsIn(this.#settings.folder);
-    const own = (ifThere(() => readdirSync(mirrors)) ?? []).filter((name) =>
-      name.startsWith(`${key}.`),
-    );
-    return [join(this.#folder, key), ...own.map((name) => join(mirrors, name))];
+    const names = ifThere(() => readdirSync(mirrors)) ?? [];
+    const own = names.filter((name) => name.startsWith(`${project.key}.`));
+    return [this.#stores.folderOf(project), ...own.map((name) => join(mirrors, name))];
   }
 
   /** Removes all that is stored about a project, its shelf and its mirrors included. */
   forgetProject(project: Project): Promise<void> {
-    return this.#queue.run(project.key, async () => {
-      this.#drop(project.key);
+    return this.#stores.enqueueUnloaded(project, () => {
       for (const folder of this.#foldersOf(project))
         rmSync(folder, { recursive: true, force: true });
     });
@@ -345,78 +312,35 @@ export class OriginOperations {
     conflicts: string,
   ): Promise<readonly string[]> {
     const lines: string[] = [];
-    for (const project of this.#projects()) {
+    for (const project of this.#stores.projects()) {
       await this.enqueue(project, (store) => {
         const nowMs = Date.now();
-        const old = store.shelf.evictBefore(nowMs - shelfDays * DAY_MS, nowMs);
-        for (const set of old) removeConflictCopies(store.shelf, set, conflicts);
-        const jobs = new Set(old.flatMap((set) => (set.isGone ? [] : set.jobs)));
-        if (jobs.size > 0) lines.push(`${project.root}: ${[...jobs].join(' ')}`);
-        store.sweep(nowMs - stateDays * DAY_MS);
-        const isUnused =
-          statSync(join(store.folder, PROJECT_FILE)).mtimeMs < nowMs - stateDays * DAY_MS;
-        if (!isUnused || store.shelf.all.length > 0 || this.#stores.get(project.key)?.users !== 1)
-          return;
-        this.#drop(project.key);
-        rmSync(store.folder, { recursive: true });
+        const jobs = evictOldSets(store, nowMs - shelfDays * DAY_MS, nowMs, conflicts);
+        if (jobs.length > 0) lines.push(`${project.root}: ${jobs.join(' ')}`);
+
+        const unusedSinceMs = nowMs - stateDays * DAY_MS;
+        store.sweep(unusedSinceMs);
+        this.#removeIfUnused(store, unusedSinceMs);
       });
     }
     return lines;
   }
 
-  /**
-   * Runs work that changes a project's folder or what is stored about it, when all earlier such
-   * work has ended.
-   */
-  enqueue<T>(project: Project, work: (store: ProjectStore) => Promise<T> | T): Promise<T> {
-    return this.#queue.run(project.key, () => this.#withStore(project, work));
+  #removeIfUnused({ project, folder, shelf }: ProjectStore, sinceMs: number): void {
+    const isUnused = statSync(join(folder, PROJECT_FILE)).mtimeMs < sinceMs;
+    if (!isUnused || shelf.all.length > 0 || !this.#stores.hasOneUser(project)) return;
+
+    this.#stores.unload(project.key);
+    rmSync(folder, { recursive: true });
   }
 
-  /**
-   * Runs read-only work at once. It is queued only if the project's root has changed and the store
-   * must reopen.
-   */
-  #readStore<T>(project: Project, work: (store: ProjectStore) => Promise<T>): Promise<T> {
-    return this.#hasOtherRoot(project)
-      ? this.enqueue(project, work)
-      : this.#withStore(project, work);
+  /** Lets other operations of the thread work on a project, in turn with its rounds. */
+  enqueue<T>(project: Project, work: StoreWork<T>): Promise<T> {
+    return this.#stores.enqueue(project, work);
   }
 
-  #hasOtherRoot({ key, root }: Project): boolean {
-    return (this.#stores.get(key)?.store.project.root ?? root) !== root;
-  }
-
-  async #withStore<T>(project: Project, work: (store: ProjectStore) => Promise<T> | T): Promise<T> {
-    const { key } = project;
-    if (this.#hasOtherRoot(project)) this.#drop(key);
-    if (this.#stores.get(key)?.users === 0 && this.#stores.get(key)?.store.isGone === true)
-      this.#drop(key);
-    const used = this.#stores.get(key) ?? {
-      store: new ProjectStore(join(this.#folder, key), project, this.#settings.env),
-      users: 0,
-    };
-    this.#stores.set(key, used);
-    used.users += 1;
-    try {
-      return await work(used.store);
-    } finally {
-      used.users -= 1;
-      for (const { unload } of latestFirst(this.loaded()).slice(IDLE_STORES_MAX)) unload();
-    }
-  }
-
-  /** The projects in memory on which no operation works. */
   loaded(): LoadedProject[] {
-    const idle = [...this.#stores].filter(([, { users }]) => users === 0);
-    return idle.map(([key, { store }]) => ({
-      lastScan: store.scanner.lastScan,
-      unload: () => this.#drop(key),
-    }));
-  }
-
-  #drop(key: string): void {
-    this.#stores.get(key)?.store.scanner.stopWatching();
-    this.#stores.delete(key);
+    return this.#stores.idle();
   }
 
   /**
@@ -429,26 +353,63 @@ export class OriginOperations {
       secrets: { ...sentSecrets(this.#settings.folder, scan.project.root), ...scan.secrets },
     };
   }
+}
 
-  #setsOf({ key }: Project): ShelfSet[] {
-    const shelf =
-      this.#stores.get(key)?.store.shelf ?? new Shelf(join(this.#folder, key, SHELF_FILE));
-    return shelf.all.map(([, set]) => set);
-  }
+const foldersUpToRoot = (path: string): string[] =>
+  path === dirname(path) ? [] : [path, ...foldersUpToRoot(dirname(path))];
 
-  #projects(): Project[] {
-    // The user may keep folders of their own here, with a file of the same name.
-    const keys = (ifThere(() => readdirSync(this.#folder)) ?? []).filter(
-      (name) => projectKeySchema.safeParse(name).success,
-    );
-    return keys.flatMap((key) => {
-      const text = ifThere(
-        () => readFileSync(join(this.#folder, key, PROJECT_FILE), 'utf8'),
-        ['ENOENT', 'ENOTDIR'],
-      );
-      return text === null || !text.endsWith('}') ? [] : [JSON.parse(text) as Project];
-    });
-  }
+function identityAt(folder: string): string | null {
+  const stat = lstatOrNull(bytesOfText(folder));
+  return stat === null ? null : identityOf(stat);
+}
+
+/** The identity of the one folder that a store's agreed states belong to; null if in doubt. */
+function certainIdentityIn(storeFolder: string): string | null {
+  const [identity = '', ...others] = new Set(identitiesIn(storeFolder));
+  // Without its creation time, a folder can't be distinguished from a later one with the same inode.
+  const hasCreationTime = identity.includes(':');
+  return hasCreationTime && others.length === 0 ? identity : null;
+}
+
+/** To trim a store keeps the changes that wait for `apply`, and the texts for merges. */
+async function freeStore(
+  store: ProjectStore,
+  mode: 'trim' | 'empty',
+  conflicts: string,
+): Promise<{ hasEvicted: boolean; keepsHeldChanges: boolean }> {
+  const { project, shelf, contents } = store;
+  if (existsSync(project.root)) await recoverHere(store);
+
+  const going = shelf.all.filter(
+    ([, set]) => set.isGone !== true && (mode === 'empty' || !isWaiting(set)),
+  );
+  for (const [id] of going) shelf.evict(id);
+  for (const [, set] of going) removeConflictCopies(shelf, set, conflicts);
+
+  const shelved = shelf.hashes();
+  const agreed = mode === 'trim' ? store.agreedHashes() : new Set<string>();
+  const isMergeBase = (hash: string): boolean => agreed.has(hash) && contents.hasText(hash);
+  contents.keepOnly((hash) => shelved.has(hash) || isMergeBase(hash), 0);
+
+  const keepsHeldChanges = shelf.all.some(([, set]) => isWaiting(set));
+  return { hasEvicted: going.length > 0, keepsHeldChanges };
+}
+
+function keptChangesText(project: Project): string {
+  const remedy = `${quotedCommand(`workspaces rm ${nameOf(project)}`)} removes them, too`;
+  return `changes that wait for \`apply\` in ${project.root} are kept: ${remedy}`;
+}
+
+/** @returns the jobs whose sets have left the shelf */
+function evictOldSets(
+  { shelf }: ProjectStore,
+  beforeMs: number,
+  nowMs: number,
+  conflicts: string,
+): string[] {
+  const old = shelf.evictBefore(beforeMs, nowMs);
+  for (const set of old) removeConflictCopies(shelf, set, conflicts);
+  return [...new Set(old.flatMap((set) => (set.isGone ? [] : set.jobs)))];
 }
 
 const nameOf = ({ root, key }: Project): string =>

@@ -62,11 +62,17 @@ export class AgreedRecord {
     if (from !== null && from !== this.version) return;
     if (from === null || this.#agreed.all.size > 2 * MANIFEST_ENTRIES_MAX) this.#agreed.clear();
     if (this.#fetched.all.size > MANIFEST_ENTRIES_MAX) this.#fetched.clear();
+
     for (const [path, content] of files) this.#agreed.set(path, content);
     for (const [path, content] of fetched) this.#fetched.set(path, content);
     if (remakeable !== undefined) this.#agreed.set(REMAKEABLE, JSON.stringify(remakeable));
     if (repositories !== undefined) this.#agreed.set(REPOSITORIES, JSON.stringify(repositories));
     this.#agreed.set(VERSION, to);
+
+    this.#saveIfRoom();
+  }
+
+  #saveIfRoom(): void {
     try {
       this.#fetched.flush();
       this.#agreed.flush();

@@ -140,21 +140,27 @@ async function evidenceOfHashCache(tree: Tree): Promise<Evidence> {
   const { settledMs } = tree;
   return {
     isRemakeable: ({ path }) => isWithin(path, remakeable),
-    isCopy: async (found) => {
-      if (found.kind === 'link') return found.stat.ctimeMs <= settledMs;
-      const cached = cache.get(found.path);
-      if (cached === null || cached.ctimeMs > settledMs) return false;
-      // A scan also notes ignored files of which it has read only the head, to see whether they are
-      // machine code. Only a small file may lack its hash although it came home.
-      if (cached.hash === null && cached.size > AHEAD_FILE_BYTES_MAX) return false;
-      return (
-        isSameStamp(cached, found.stat) ||
-        hasOneOf(cached.hash === null ? [] : [cached.hash], found)
-      );
-    },
+    isCopy: (found) => wasCachedBefore(settledMs, cache, found),
     isCopiedRepository: (folder) => Promise.resolve(repositories.includes(folder)),
     isCopiedRef: ({ stat }) => Promise.resolve(stat.ctimeMs <= settledMs),
   };
+}
+
+async function wasCachedBefore(
+  settledMs: number,
+  cache: HashCache,
+  found: FoundContent,
+): Promise<boolean> {
+  if (found.kind === 'link') return found.stat.ctimeMs <= settledMs;
+
+  const cached = cache.get(found.path);
+  if (cached === null || cached.ctimeMs > settledMs) return false;
+  // A scan also notes ignored files of which it has read only the head, to see whether they are
+  // machine code. Only a small file may lack its hash although it came home.
+  if (cached.hash === null && cached.size > AHEAD_FILE_BYTES_MAX) return false;
+
+  if (isSameStamp(cached, found.stat)) return true;
+  return cached.hash !== null && hasOneOf([cached.hash], found);
 }
 
 /** Such an origin sends the files of `.git` like any others. */
@@ -180,9 +186,32 @@ async function evidenceOfOldOrigin(
  * Finds dependencies, caches, builds and repositories by the ignore files in the tree, without the
  * origin's rules.
  */
-async function scanByOwnRules({ root, meta }: Tree) {
+async function scanByOwnRules({
+  root,
+  meta,
+}: Tree): Promise<{ remakeable: ReadonlySet<string>; repositories: readonly string[] }> {
+  const request = {
+    rules: defaultRulesFor(root),
+    outputs: [],
+    prepared: [],
+    filesMax: MANIFEST_ENTRIES_MAX,
+  };
+  const scanner = scannerThere({ root, hashFile: join(meta, 'look') });
+  const scanned = await scanner.scan(request, 'thorough');
+  if (!scanned.ok) return { remakeable: new Set(), repositories: [] };
+
+  const { entries, repositories } = scanned.value;
+  const remakeable = new Set(remakeableLeftOut(scanned.value, []));
+  for (const entry of entries.values())
+    if (entry.kind === 'file' && entry.isBuilt === true && entry.top !== undefined)
+      remakeable.add(entry.top);
+  return { remakeable, repositories };
+}
+
+/** The rules of a project whose user has set nothing. */
+function defaultRulesFor(root: string): TreeRules {
   const isGit = lstatOrNull(bytesOfText(join(root, '.git'))) !== null;
-  const rules: TreeRules = {
+  return {
     parts: [{ folder: '', kind: isGit ? 'git' : 'plain' }],
     git: true,
     include: [],
@@ -194,16 +223,4 @@ async function scanByOwnRules({ root, meta }: Tree) {
     sent: [],
     sendsCaches: true,
   };
-  const scanner = scannerThere({ root, hashFile: join(meta, 'look') });
-  const scanned = await scanner.scan(
-    { rules, outputs: [], prepared: [], filesMax: MANIFEST_ENTRIES_MAX },
-    'thorough',
-  );
-  if (!scanned.ok) return { remakeable: new Set<string>(), repositories: [] };
-  const { entries, repositories } = scanned.value;
-  const remakeable = new Set(remakeableLeftOut(scanned.value, []));
-  for (const entry of entries.values())
-    if (entry.kind === 'file' && entry.isBuilt === true && entry.top !== undefined)
-      remakeable.add(entry.top);
-  return { remakeable, repositories };
 }

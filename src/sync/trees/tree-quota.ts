@@ -132,6 +132,7 @@ function hasFree({ meta }: Tree, bytes: number): boolean {
 export async function folderBytes(root: string): Promise<number> {
   // The tree is gone, or a job has replaced it by a link.
   if (lstatSync(root, { throwIfNoEntry: false })?.isDirectory() !== true) return 0;
+
   const folders = new TreeFolders(root, null);
   const slice = new TimeSlice();
   let bytes = 0;
@@ -139,15 +140,29 @@ export async function folderBytes(root: string): Promise<number> {
     const waiting = [''];
     for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
       if (slice.isOver()) await slice.pause();
-      const prefix = folders.enter(folder) ?? '';
-      const names =
-        prefix === '' ? null : ifThere(() => readdirSync(pathIn(prefix, ''), 'latin1'), NO_ACCESS);
-      for (const name of names ?? []) {
-        const stat = ifThere(() => lstatSync(pathIn(prefix, name)), NO_ACCESS);
-        if (stat?.isDirectory() !== true) bytes += stat?.size ?? 0;
-        else if (folder.length <= TREE_PATH_BYTES_MAX) waiting.push(childPath(folder, name));
-      }
+
+      const { fileBytes, subfolders } = measureOneLevel(folders, folder);
+      bytes += fileBytes;
+      if (folder.length <= TREE_PATH_BYTES_MAX) for (const path of subfolders) waiting.push(path);
     }
   });
   return bytes;
+}
+
+/** What can't be read counts as empty. */
+function measureOneLevel(
+  folders: TreeFolders,
+  folder: string,
+): { fileBytes: number; subfolders: string[] } {
+  const prefix = folders.enter(folder) ?? '';
+  if (prefix === '') return { fileBytes: 0, subfolders: [] };
+
+  let fileBytes = 0;
+  const subfolders: string[] = [];
+  for (const name of ifThere(() => readdirSync(pathIn(prefix, ''), 'latin1'), NO_ACCESS) ?? []) {
+    const stat = ifThere(() => lstatSync(pathIn(prefix, name)), NO_ACCESS);
+    if (stat?.isDirectory() === true) subfolders.push(childPath(folder, name));
+    else fileBytes += stat?.size ?? 0;
+  }
+  return { fileBytes, subfolders };
 }

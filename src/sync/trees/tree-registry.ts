@@ -70,12 +70,11 @@ export class TreeRegistry {
     const known = this.#known.get(key);
     if (known !== undefined && existsSync(known.meta)) return known;
     if (known !== undefined) this.#forget(known);
-    if (
-      !isNodeId(origin) ||
-      !projectKeySchema.safeParse(project).success ||
-      !treeNameSchema.safeParse(name).success
-    )
-      return null;
+
+    const areNamesValid =
+      projectKeySchema.safeParse(project).success && treeNameSchema.safeParse(name).success;
+    if (!isNodeId(origin) || !areNamesValid) return null;
+
     const names = { origin, project, name };
     const tree = Tree.read(this.#folders.folderOf(origin, project), names) ?? this.#salvage(names);
     if (tree !== null) this.#known.set(key, tree);
@@ -128,28 +127,30 @@ export class TreeRegistry {
    * @param spare a private tree that may be overwritten. Without one, a private tree is made anew
    */
   lease(request: OpenRequest, spare: Tree | null): Tree | null {
-    const { origin, project, label, root, repository } = request;
-    const known = this.recordOf(origin, project);
-    if (
-      known?.label !== label ||
-      known.root !== root ||
-      known.repository !== repository ||
-      this.owner !== null
-    ) {
-      this.#folders.make(origin, project);
-      if (this.owner !== null) this.#folders.makeTraversable(origin, project);
-      const recordFile = join(this.#folders.folderOf(origin, project), 'project.json');
-      replaceRecord(recordFile, JSON.stringify({ label, root, repository }));
-    }
-    const name = request.isPrivate
-      ? (spare?.name ?? this.#newPrivateName(origin, project))
-      : SHARED_TREE;
+    const { origin, project, isPrivate } = request;
+    this.#recordProject(request);
+
+    const name = isPrivate ? (spare?.name ?? this.#newPrivateName(origin, project)) : SHARED_TREE;
     if (name === null) return null;
+
     const tree = this.find(`${origin}/${project}/${name}`) ?? this.#make(request, name);
     this.makeRoot(tree);
     tree.lease(attemptName(request));
     tree.update({ usedMs: Date.now(), kept: undefined });
     return tree;
+  }
+
+  /** Makes the project's folder and record. If another account runs commands, it does so each time. */
+  #recordProject({ origin, project, label, root, repository }: OpenRequest): void {
+    const known = this.recordOf(origin, project);
+    const isUpToDate =
+      known?.label === label && known.root === root && known.repository === repository;
+    if (isUpToDate && this.owner === null) return;
+
+    this.#folders.make(origin, project);
+    if (this.owner !== null) this.#folders.makeTraversable(origin, project);
+    const recordFile = join(this.#folders.folderOf(origin, project), 'project.json');
+    replaceRecord(recordFile, JSON.stringify({ label, root, repository }));
   }
 
   #make({ origin, project, label }: OpenRequest, name: string): Tree {

@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import { contentOf } from '../../protocol/sync/agreed-update.ts';
-import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
+import type { Entries } from '../../protocol/sync/file-entry.ts';
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import type {
@@ -413,19 +413,11 @@ export class TreeServer {
   async #changedSinceSync(entries: Entries): Promise<string[]> {
     const known = await this.#context.earlier.newerIn(this.#tree, entries);
     if (known !== null) return known;
-    const { settledMs } = this.#tree;
-    const root = bytesOfText(this.#tree.root);
+
+    const { settledMs, root } = this.#tree;
     if (settledMs === Number.POSITIVE_INFINITY) return [];
-    const isNewer = ([path, entry]: readonly [string, Entry]): boolean => {
-      const changedMs = lstatOrNull(`${root}/${path}`)?.ctimeMs ?? 0;
-      // Within one tick of the disk's clock, only a file that a round has placed or read is known
-      // to be older.
-      return (
-        changedMs > settledMs ||
-        (changedMs === settledMs && entry.kind === 'file' && entry.hash === null)
-      );
-    };
-    const newer = [...entries].filter(isNewer).map(([path]) => path);
+
+    const newer = changedAfter(settledMs, bytesOfText(root), entries);
     const unagreed = await this.#neverAgreed(entries);
     return [...new Set([...newer, ...unagreed, ...foldersAboveAll(unagreed)])];
   }
@@ -437,23 +429,32 @@ export class TreeServer {
   async #neverAgreed(entries: Entries): Promise<string[]> {
     const record = this.#agreed;
     if (record.version === null) return [];
+
     const remakeable = new Set(record.remakeable);
     const paths = pathsWhere(
       entries,
       ({ kind }, path) => kind !== 'folder' && !isWithin(path, remakeable),
     );
-    const unread = filesOf(entries, paths).filter(
-      ({ path, entry }) => entry.hash === null && record.contentsAt(path).length > 0,
-    );
-    const hashed = await this.endpoint.hash(
-      unread.map(({ path, entry }) => ({ ...entry, path, prefixBytes: 0 })),
-    );
-    const hashes = new Map(unread.map(({ path }, at) => [path, hashed[at]?.hash]));
+    const recorded = paths.filter((path) => record.contentsAt(path).length > 0);
+    const hashes = await this.#missingHashes(entries, recorded);
+
     return paths.filter((path) => {
       const entry = entries.get(path);
       const content = (entry && contentOf(entry)) ?? hashes.get(path);
       return content === undefined || !record.contentsAt(path).includes(content);
     });
+  }
+
+  /** Reads those of these files that the scan has not hashed. An unreadable one gets no hash. */
+  async #missingHashes(
+    entries: Entries,
+    paths: readonly string[],
+  ): Promise<Map<string, string | undefined>> {
+    const unread = filesOf(entries, paths).filter(({ entry }) => entry.hash === null);
+    const hashed = await this.endpoint.hash(
+      unread.map(({ path, entry }) => ({ ...entry, path, prefixBytes: 0 })),
+    );
+    return new Map(unread.map(({ path }, at) => [path, hashed[at]?.hash]));
   }
 
   async #finish({
@@ -507,4 +508,14 @@ function bytesWrittenBy(call: TreeCall, body: Uint8Array): number {
   return call.placings
     .filter(({ seen }) => seen === undefined)
     .reduce((sum, placing) => sum + ENTRY_BYTES + sizeOf(offeredFileOf(placing)), body.length);
+}
+
+function changedAfter(settledMs: number, root: string, entries: Entries): string[] {
+  return pathsWhere(entries, (entry, path) => {
+    const changedMs = lstatOrNull(`${root}/${path}`)?.ctimeMs ?? 0;
+    if (changedMs !== settledMs) return changedMs > settledMs;
+    // Within one tick of the disk's clock, only a file that a round has placed or read is known to be
+    // older.
+    return entry.kind === 'file' && entry.hash === null;
+  });
 }

@@ -47,6 +47,8 @@ interface PastComparison {
 /** What is installed here for one step. */
 type InstallHere = ScannedInstall & { readonly step: PrepareStep };
 
+const NOTHING_TO_NOTE = { noteDifference: () => undefined, noteAccepted: () => undefined };
+
 export class Installs {
   readonly #reader: InstallReader;
   readonly #pastComparisons = new RecentMap<string, Map<NodeId, PastComparison>>(PROJECTS_MAX);
@@ -68,16 +70,9 @@ export class Installs {
     const { project, settings, item } = job;
     const byNode = this.#pastComparisons.get(project.key) ?? new Map<NodeId, PastComparison>();
     const last = byNode.get(node);
-    const wasAcceptedInBatch =
-      item !== undefined && last?.batch === item.batch && last.difference === null;
     // Reading the install for each item of a batch would take too long.
-    if (wasAcceptedInBatch && JSON.stringify(last.planned) === JSON.stringify(planned))
-      return {
-        steps: last.steps,
-        notices: [],
-        noteDifference: () => undefined,
-        noteAccepted: () => undefined,
-      };
+    if (last !== undefined && wasAcceptedInBatch(last, item, planned))
+      return { steps: last.steps, notices: [], ...NOTHING_TO_NOTE };
 
     const installs = await this.#read(project, planned, env);
     const hasOwnCommand = settings.prepare.run !== null;
@@ -85,6 +80,7 @@ export class Installs {
       ...step,
       run: hasOwnCommand ? step.run : run,
     }));
+
     const noteAnswer = (difference: string | null): void => {
       const changeStamp = changeStampOf(installs);
       const comparison = {
@@ -106,13 +102,7 @@ export class Installs {
       return { steps, notices: [notice], ...recorders };
     }
 
-    const lists = installs.map(({ packages, print: hashOfPackagesAndPatches }) => ({
-      packages,
-      print: hashOfPackagesAndPatches,
-      must_match: isRefusedOnDifference(job),
-    }));
-    const withLists = steps.map((step, at) => ({ ...step, here: lists[at] }));
-    return { steps: withLists, notices: [], ...recorders };
+    return { steps: withPackagesHere(steps, installs, job), notices: [], ...recorders };
   }
 
   /**
@@ -149,3 +139,27 @@ const isRefusedOnDifference = ({ settings, acceptsOtherPackages }: InstallJob): 
 
 const fitIntoMessage = (installs: readonly ScannedInstall[]): boolean =>
   Buffer.byteLength(JSON.stringify(installs.map(({ packages }) => packages))) <= LISTS_BYTES_MAX;
+
+function wasAcceptedInBatch(
+  last: PastComparison,
+  item: InstallJob['item'],
+  planned: readonly PrepareStep[],
+): boolean {
+  const isSameBatch = item !== undefined && last.batch === item.batch;
+  if (!isSameBatch || last.difference !== null) return false;
+  return JSON.stringify(last.planned) === JSON.stringify(planned);
+}
+
+/** @param installs one for each step */
+function withPackagesHere(
+  steps: readonly PrepareStep[],
+  installs: readonly InstallHere[],
+  job: InstallJob,
+): PrepareStep[] {
+  const lists = installs.map(({ packages, print: hashOfPackagesAndPatches }) => ({
+    packages,
+    print: hashOfPackagesAndPatches,
+    must_match: isRefusedOnDifference(job),
+  }));
+  return steps.map((step, at) => ({ ...step, here: lists[at] }));
+}

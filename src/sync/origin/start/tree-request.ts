@@ -53,34 +53,35 @@ export function treeRequestOf(
   pathForSubmitter: JobStartsOptions['pathForSubmitter'],
 ): TreeRequest {
   const { project, survey, folder, sync } = scanned;
-  const git = survey.sharedGit ?? null;
   const builds = buildsToCopy(scanned);
+  const repository = repositoryKeyOf(survey);
+  const parts = project.parts?.map((part) => bytesOfText(part.folder));
+  // This is a file that works only at the project's own path. One in a build folder does not count:
+  // it can stay here.
+  const buildTree = survey.isBuildTreeBound ? null : survey.buildTree;
 
   return {
     ...key,
     project: project.key,
     label: basename(rootsOf(project)[0] ?? project.root).slice(0, LABEL_CHARS_MAX),
     root: pathForSubmitter(key.job, project.root),
-    // The executor learns which projects share a repository, but not its path.
-    ...(git === null
-      ? {}
-      : { repository: hashOf(Buffer.from(git.folder)).slice(0, REPOSITORY_KEY_CHARS) }),
+    ...(repository !== null && { repository }),
     folder,
     typed: pathForSubmitter(key.job, spec.cwd),
-    ...(project.parts === undefined
-      ? {}
-      : { parts: project.parts.map((part) => bytesOfText(part.folder)) }),
-    // `build_tree` names a file that works only at the project's own path. A file in a build folder
-    // does not count: it can stay here.
-    ...(survey.buildTree === null || survey.isBuildTreeBound
-      ? {}
-      : { build_tree: survey.buildTree }),
+    ...(parts !== undefined && { parts }),
+    ...(buildTree !== null && { build_tree: buildTree }),
     prepare: [...installSteps],
-    ...(builds.length === 0 ? {} : { builds }),
+    ...(builds.length > 0 && { builds }),
     env: spec.env,
     umask: spec.umask,
     returns: sync.returns,
   };
+}
+
+/** The executor learns which projects share a repository, but not its path. */
+function repositoryKeyOf({ sharedGit }: JobProject['survey']): string | null {
+  if (sharedGit === undefined) return null;
+  return hashOf(Buffer.from(sharedGit.folder)).slice(0, REPOSITORY_KEY_CHARS);
 }
 
 /** Asks for a tree. The install steps follow later, since they depend on the answer. */

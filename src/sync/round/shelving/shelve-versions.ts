@@ -52,7 +52,7 @@ export type ToShelve = Pick<
 type KeptForUndo = 'own work' | 'all';
 
 /** The plan and the postponed paths once the shelf is filled. */
-export interface Shelved extends Pick<Decided, 'plan' | 'postponed'> {
+interface Shelved extends Pick<Decided, 'plan' | 'postponed'> {
   /** The files here that could not be stored, since they have changed or can't be read. */
   readonly unstored: readonly string[];
 }

@@ -1,6 +1,5 @@
-// Plans what `apply` or `undo` does to each file. `apply` is a three-way merge, with the versions
-// from before the job as the agreed state, and those after it as there. `undo` swaps the two. So
-// edits made since are merged or kept, as in a round.
+// Plans what the commands `apply` and `undo` do to each file. Both are three-way merges, so edits
+// made since the job are merged or kept, as in a round.
 import {
   type Entries,
   type Entry,
@@ -21,6 +20,7 @@ import {
   type AtomicUnits,
   atomicUnitsOf,
   DATABASE_SUFFIXES,
+  entryAfter,
   fileOf,
   foldersAbove,
   hasSameContent,
@@ -86,7 +86,10 @@ export async function planUnshelving(
   return { states, units, records, reconciled, conflicting };
 }
 
-/** Builds the three states: `here` from the disk, and the other two from the shelf's records. */
+/**
+ * Builds the three states of a round from the disk and the shelf. To apply a job's changes, the
+ * versions from before it count as agreed, and those after it as there. To undo them, the two swap.
+ */
 async function readStates(
   { store, isUndo }: Unshelving,
   files: readonly ShelfFile[],
@@ -218,8 +221,6 @@ export function withNewTimes({
 }: UnshelvePlan): Map<string, MaybeEntry> {
   const { here } = states;
   const isSource = (path: string): boolean => states.ignoredRootOf(path) === null;
-  const entryAfterPlacing = (path: string): MaybeEntry =>
-    plan.has(path) ? plan.get(path) : here.get(path);
   const sourceTimeUs = newSourceTimeUs(states, plan);
   const timed = new Map(plan);
 
@@ -228,7 +229,7 @@ export function withNewTimes({
   const sourceTimes = new SourceTimes({ ...states, agreed: here, there: here }, timed);
 
   for (const path of [...changed, ...sourceTimes.siblings(deleted)]) {
-    const entry = fileOf(entryAfterPlacing(path));
+    const entry = fileOf(entryAfter(plan, here, path));
     if (entry === undefined) continue;
     if (records.get(path)?.unit?.kind === 'build') timed.set(path, { ...entry, timeUs: OLDEST_US });
     else if (isSource(path)) timed.set(path, { ...entry, timeUs: sourceTimeUs });
