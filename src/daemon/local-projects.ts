@@ -41,7 +41,7 @@ import {
   OldStarts,
   ShippedJobs,
 } from '../compat/index.ts';
-import type { ExecutorService, OriginService, ProjectSync } from '../jobs/index.ts';
+import type { ExecutorService, OriginForSync, OriginRecords, ProjectSync } from '../jobs/index.ts';
 import type { Executor } from '../jobs/rules/executor/executor.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import type { JobSpec } from '../protocol/job-spec.ts';
@@ -60,10 +60,7 @@ export interface LocalProjectsOptions extends ThisNode {
   readonly files: CompatFiles & ProjectFiles & ExecutorFiles;
   readonly views: PathViews;
   readonly executor: Pick<Executor, 'holdsLease'>;
-  readonly originJobs: Pick<
-    OriginService,
-    'isOpen' | 'isAboutToStart' | 'parentOf' | 'post' | 'noteSync' | 'announce' | 'showNotice'
-  >;
+  readonly originJobs: OriginForSync & Pick<OriginRecords, 'parentOf'>;
   readonly executorJobs: Pick<ExecutorService, 'runningJobs' | 'post'>;
 }
 

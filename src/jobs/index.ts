@@ -20,6 +20,12 @@ export { shownCommand } from './executor/job-end.ts';
 export { steeringRefusal } from './executor/peer-access.ts';
 export { RunnerHost } from './executor/runner-host.ts';
 export { isForExecutor, JobLinks } from './job-links.ts';
+export type {
+  OriginForSync,
+  OriginJobs,
+  OriginRecords,
+  SubmittedJob,
+} from './origin/origin-interfaces.ts';
 export type { OriginServiceOptions, ProjectSync } from './origin/origin-parts.ts';
 export type { ParentJob } from './origin/journal/entry-conversion.ts';
 export type { PreparationContext } from './origin/preparation/examine-command.ts';
@@ -29,12 +35,7 @@ export { CommandMarks } from './origin/history/command-marks.ts';
 export { TrackStore } from './origin/history/track-store.ts';
 export { HistoryStore } from './origin/history/history-store.ts';
 export { JobStore } from './origin/journal/job-store.ts';
-export {
-  newJobId,
-  type OriginJobs,
-  OriginService,
-  type SubmittedJob,
-} from './origin/origin-service.ts';
+export { newJobId, OriginService } from './origin/origin-service.ts';
 export type { ClientStreams } from './origin/origin-streams.ts';
 export { EnvironmentFilter } from './origin/sent-environment.ts';
 export { ToolSearch } from './origin/preparation/tool-search.ts';

@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
-import type { ApiResults } from '../../protocol/control-reports.ts';
 import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import {
@@ -46,6 +45,16 @@ import { asReported } from './late-ends.ts';
 import { outlastsClient } from './long-waits.ts';
 import { carryOutEffect } from './origin-effects.ts';
 import { OriginEnds, type PartsWithEnds } from './origin-ends.ts';
+import type {
+  OriginForClients,
+  OriginForLinks,
+  OriginForOwnExecutor,
+  OriginForScheduler,
+  OriginForSync,
+  OriginLifetime,
+  OriginRecords,
+  SubmittedJob,
+} from './origin-interfaces.ts';
 import { isUnfinished, type OriginParts, type OriginServiceOptions } from './origin-parts.ts';
 import { type ClientStreams, OriginStreams, type OutputBytes } from './origin-streams.ts';
 import { sendToExecutor } from './outgoing-messages.ts';
@@ -54,23 +63,23 @@ import { StepTimes } from './records/job-trace.ts';
 import { withoutApplyAdvice } from './records/record-notices.ts';
 import { OriginRestore } from './restore-jobs.ts';
 
-export interface SubmittedJob {
-  readonly job: JobId;
-  readonly result: Promise<ApiResults['submit']>;
-}
-
-/** The jobs that were submitted at this node, including ended ones that are still kept. */
-export type OriginJobs = Pick<OriginService, 'records' | 'find' | 'droppedAt' | 'wait' | 'cancel'>;
-
 /**
  * Manages the jobs that were submitted at this node, from the client's request to the record that
- * is kept.
+ * is kept. Each public member is explained in the interface of its user.
  */
-export class OriginService {
+export class OriginService
+  implements
+    OriginLifetime,
+    OriginForClients,
+    OriginRecords,
+    OriginForScheduler,
+    OriginForSync,
+    OriginForOwnExecutor,
+    OriginForLinks
+{
   readonly #jobs = new Map<JobId, ActiveJob>();
   readonly #waits = new JobWaits((job) => this.record(job));
   readonly #idleCallbacks: (() => void)[] = [];
-  /** Gives an input to the scheduler. */
   readonly post: (input: OriginInput) => void;
   readonly #parts: PartsWithEnds;
   readonly #restore: OriginRestore;
@@ -100,14 +109,12 @@ export class OriginService {
     this.#restore = new OriginRestore(this.#parts);
   }
 
+  // The daemon's beginning and end.
+
   get notices(): readonly string[] {
     return this.#parts.store.notices;
   }
 
-  /**
-   * The unfinished jobs, including restored ones that wait for their clients, and "unknown" ones
-   * that still run.
-   */
   get openJobs(): readonly JobId[] {
     return [
       ...this.#jobs.keys(),
@@ -116,47 +123,6 @@ export class OriginService {
     ];
   }
 
-  isOpen(job: JobId): boolean {
-    return this.#jobs.has(job) || this.openJobs.includes(job);
-  }
-
-  /** Whether the job has its slot, and waits only for its files or for its start. */
-  isAboutToStart(job: JobId): boolean {
-    const state = this.#parts.origin.statusOf(job, nowMs())?.state;
-    return state === 'syncing' || state === 'starting';
-  }
-
-  endsWithClient(job: JobId): boolean {
-    const active = this.#jobs.get(job);
-    return active !== undefined && !runsInBackground(active.spec);
-  }
-
-  /** How long the job's executor waits if the link is lost; undefined if for its usual time. */
-  longWaitMs(job: JobId): number | undefined {
-    return this.#jobs.get(job)?.longWaitMs;
-  }
-
-  /** The jobs whose changes are being brought back, with the nodes that they come from. */
-  get returningJobs(): WatchedJob[] {
-    return [...this.#jobs.values()].flatMap(({ job, stage }) => {
-      if (stage.at !== 'returning') return [];
-      const { executed_on_id: node, executed_on: name } = stage.shownRecord;
-      return node === null || name === null ? [] : [{ job, node, name }];
-    });
-  }
-
-  /** Why a job can't be run again: its variables or part of its stdin are gone. Null if it can. */
-  rerunObstacle(job: JobId): string | null {
-    const streams = this.#jobs.get(job)?.streams ?? null;
-    if (this.#parts.store.hasLostVariables(job))
-      return 'the variables that it was submitted with are lost';
-    return streams === null || streams.canRestart ? null : 'part of its stdin is used up';
-  }
-
-  /**
-   * Takes over an earlier daemon's jobs. Call it once, after the local executor's restore; links
-   * may be up or not.
-   */
   restore(): void {
     this.#restore.begin();
   }
@@ -170,10 +136,27 @@ export class OriginService {
     return new Promise((resolve) => this.#idleCallbacks.push(resolve));
   }
 
-  /**
-   * Submits a job. A background job is answered once it is on the disk and the first nodes have
-   * answered.
-   */
+  /** Answers those who wait for this job and, if it was the last one, those who wait for all. */
+  #answerWaits(ended: JobId): void {
+    this.#waits.answerAllFor(ended);
+
+    if (this.openJobs.length > 0) return;
+    for (const callback of this.#idleCallbacks.splice(0)) callback();
+  }
+
+  cancelAll(): void {
+    for (const job of this.openJobs) endJob(this.#parts, this.#restore, job, { kind: 'shutdown' });
+  }
+
+  async release(): Promise<void> {
+    this.#isDaemonEnding = true;
+    clearInterval(this.#compaction);
+    this.#parts.track?.close();
+    await this.#parts.store.close();
+  }
+
+  // Requests of clients.
+
   submit(
     requestedSpec: JobSpec,
     client: ClientStreams,
@@ -206,10 +189,6 @@ export class OriginService {
     return { job, result };
   }
 
-  /**
-   * Connects a client again after this daemon restarted.
-   * @param received how much of both outputs the client has
-   */
   attach(
     job: JobId,
     client: ClientStreams,
@@ -236,11 +215,6 @@ export class OriginService {
     return { job, result };
   }
 
-  /**
-   * Leaves a foreground job in the background. Its `submit` is answered with the unfinished job.
-   * @returns false if the job is unknown or has finished
-   * @throws MeshError `io`; it then stays in the foreground
-   */
   async detach(job: JobId): Promise<boolean> {
     const active = this.#jobs.get(job);
     if (active === undefined) return false;
@@ -259,10 +233,6 @@ export class OriginService {
     return true;
   }
 
-  /**
-   * Ends a foreground job whose client is gone. A shell that has been sent goes to the background
-   * instead.
-   */
   clientGone(job: JobId): void {
     if (!this.#isRunningShell(job)) {
       this.cancel(job);
@@ -286,10 +256,6 @@ export class OriginService {
     );
   }
 
-  /**
-   * Keeps the new size of the submitter's terminal, and passes it on.
-   * @returns false if no attempt could be told
-   */
   resize(job: JobId, size: TerminalSize): boolean {
     const active = this.#jobs.get(job);
     if (active === undefined || active.spec.terminal === null) return false;
@@ -301,10 +267,6 @@ export class OriginService {
     return link?.send({ t: 'job.resize', job, attempt: connected.attempt, size }) ?? false;
   }
 
-  /**
-   * Cancels the job. The id of a group's running last item cancels that group.
-   * @returns false if it is unknown or has finished
-   */
   cancel(job: JobId): boolean {
     const group = this.#runningGroupWithLastItem(job);
     return endJob(this.#parts, this.#restore, group?.job ?? job, { kind: 'cancelled' });
@@ -315,36 +277,27 @@ export class OriginService {
     return group?.runningLastItem === itemIndexOf(item) ? group : undefined;
   }
 
-  /**
-   * Sets the signal that a later `cancel` sends first. The job keeps running.
-   * @returns false if it has ended
-   */
   setStopSignal(job: JobId, signal: StopSignal): boolean {
     const active = this.#jobs.get(job);
     if (active !== undefined) active.stopSignal = signal;
     return active !== undefined;
   }
 
-  /** Ends every job of this origin for `down`. Nobody cancelled them, so their result is `lost`. */
-  cancelAll(): void {
-    for (const job of this.openJobs) endJob(this.#parts, this.#restore, job, { kind: 'shutdown' });
+  // Records of jobs.
+
+  record(job: JobId): JobRecord | null {
+    const active = this.#jobs.get(job);
+    if (active !== undefined) return recordOfActive(this.#parts, active);
+
+    const finished = this.#parts.store.finished.get(job);
+    if (finished !== undefined) return this.#asOfNow(finished, this.#parts.origin.resumedJobs);
+
+    const group = this.#runningGroupWithLastItem(job);
+    if (group !== undefined) return { ...recordOfActive(this.#parts, group), job };
+
+    return this.#restore.record(job);
   }
 
-  /**
-   * Called when the daemon ends, with or without its jobs: from now on nothing is cancelled or
-   * written here.
-   */
-  async release(): Promise<void> {
-    this.#isDaemonEnding = true;
-    clearInterval(this.#compaction);
-    this.#parts.track?.close();
-    await this.#parts.store.close();
-  }
-
-  /**
-   * Newest first.
-   * @param isWanted by default, groups that have ended are left out
-   */
   records(isWanted: (record: JobRecord) => boolean = isListed): readonly JobRecord[] {
     const atMs = nowMs();
     const resumed = this.#parts.origin.resumedJobs;
@@ -363,7 +316,12 @@ export class OriginService {
       .sort((a, b) => (a.job < b.job ? 1 : -1));
   }
 
-  /** The jobs whose ids begin like this. A group that has ended is found only by its whole id. */
+  /** Shows a job with an unknown outcome as running, as long as its executor says that it runs. */
+  #asOfNow(record: JobRecord, resumed: readonly JobId[]): JobRecord {
+    const isResumed = record.reason === 'unknown' && resumed.includes(record.job);
+    return isResumed ? resumedRecordOf(record, Date.now()) : record;
+  }
+
   find(prefix: string): readonly JobRecord[] {
     if (isJobId(prefix)) {
       const record = this.record(prefix);
@@ -375,28 +333,20 @@ export class OriginService {
     return ids.flatMap((job) => this.record(job) ?? []).filter(isListed);
   }
 
-  /** When the record of a job with this id prefix was deleted (wall clock), if that is known. */
   droppedAt(prefix: string, onlyInMesh: MeshId | null = null): number | null {
     return droppedAt(this.#parts.store.dropped, prefix, onlyInMesh);
   }
 
-  /** The submitter's environment. It has PWD only if that names the job's directory. */
-  environmentOf(job: JobId): ClientEnvironment | null {
-    const active = this.#jobs.get(job);
-    if (active === undefined || active.environment === null) return null;
-
-    const isPwdRight = active.shownCwd !== null;
-    if (isPwdRight) return active.environment;
-    const { PWD: _elsewhere, ...withoutPwd } = active.environment;
-    return withoutPwd;
+  wait(job: JobId, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
+    return this.#waits.wait(job, waitMs, signal);
   }
 
-  /** Whether processes that the job's command leaves running on this machine may go on. */
-  keepsLeftovers(job: JobId): boolean {
-    return this.#jobs.get(job)?.spec.keeps_leftovers === true;
+  noteApplied(job: JobId): void {
+    const { store } = this.#parts;
+    const record = store.finished.get(job);
+    if (record !== undefined) store.replaceRecord(asReported(withoutApplyAdvice(record)));
   }
 
-  /** The nesting depth of an unfinished job; null if the job is unknown or has finished. */
   nestingOf(job: JobId): number | null {
     return this.#parts.store.open.get(job)?.nesting ?? null;
   }
@@ -405,7 +355,6 @@ export class OriginService {
     return this.#parts.store.parents.get(job) ?? null;
   }
 
-  /** Whether an id, or the beginning of one, means a job that `parent` itself has submitted. */
   isChildOf(idOrPrefix: string, parent: string): boolean {
     const prefix = idOrPrefix.toUpperCase();
     for (const [job, parentOfJob] of this.#parts.store.parents) {
@@ -414,34 +363,43 @@ export class OriginService {
     return false;
   }
 
-  record(job: JobId): JobRecord | null {
+  // Questions of the scheduler.
+
+  rerunObstacle(job: JobId): string | null {
+    const streams = this.#jobs.get(job)?.streams ?? null;
+    if (this.#parts.store.hasLostVariables(job))
+      return 'the variables that it was submitted with are lost';
+    return streams === null || streams.canRestart ? null : 'part of its stdin is used up';
+  }
+
+  endsWithClient(job: JobId): boolean {
     const active = this.#jobs.get(job);
-    if (active !== undefined) return recordOfActive(this.#parts, active);
-
-    const finished = this.#parts.store.finished.get(job);
-    if (finished !== undefined) return this.#asOfNow(finished, this.#parts.origin.resumedJobs);
-
-    const group = this.#runningGroupWithLastItem(job);
-    if (group !== undefined) return { ...recordOfActive(this.#parts, group), job };
-
-    return this.#restore.record(job);
+    return active !== undefined && !runsInBackground(active.spec);
   }
 
-  /** Shows a job with an unknown outcome as running, as long as its executor says that it runs. */
-  #asOfNow(record: JobRecord, resumed: readonly JobId[]): JobRecord {
-    const isResumed = record.reason === 'unknown' && resumed.includes(record.job);
-    return isResumed ? resumedRecordOf(record, Date.now()) : record;
+  longWaitMs(job: JobId): number | undefined {
+    return this.#jobs.get(job)?.longWaitMs;
   }
 
-  /** Resolves with the job's record once it has finished, and after `waitMs` at the latest. */
-  wait(job: JobId, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
-    return this.#waits.wait(job, waitMs, signal);
+  get returningJobs(): WatchedJob[] {
+    return [...this.#jobs.values()].flatMap(({ job, stage }) => {
+      if (stage.at !== 'returning') return [];
+      const { executed_on_id: node, executed_on: name } = stage.shownRecord;
+      return node === null || name === null ? [] : [{ job, node, name }];
+    });
   }
 
-  /**
-   * Sets the notices about the files that were sent for an attempt, and notes how many these were.
-   * @param onPackages those of the notices which say that the packages there differ
-   */
+  // News and questions of sync.
+
+  isOpen(job: JobId): boolean {
+    return this.#jobs.has(job) || this.openJobs.includes(job);
+  }
+
+  isAboutToStart(job: JobId): boolean {
+    const state = this.#parts.origin.statusOf(job, nowMs())?.state;
+    return state === 'syncing' || state === 'starting';
+  }
+
   noteSync(
     job: JobId,
     notices: readonly string[],
@@ -455,7 +413,6 @@ export class OriginService {
     active.stepTimes?.addSent(sent);
   }
 
-  /** Like `showNotice`, but only once for each text, and the job's result has the notice, too. */
   announce(job: JobId, notice: string): void {
     const active = this.#jobs.get(job);
     if (active === undefined || active.resultNotices.includes(notice)) return;
@@ -464,40 +421,36 @@ export class OriginService {
     this.showNotice(job, notice);
   }
 
-  /**
-   * Tells all who follow the job at once, see `notifyFollowers`. Does nothing if the job has
-   * finished.
-   */
   showNotice(job: JobId, notice: string): void {
     const active = this.#jobs.get(job);
     if (active !== undefined) notifyFollowers(this.#parts, active, notice);
   }
 
-  /**
-   * Removes the advice to run `meshwork apply` from the job's record, since all held changes were
-   * applied.
-   */
-  noteApplied(job: JobId): void {
-    const { store } = this.#parts;
-    const record = store.finished.get(job);
-    if (record !== undefined) store.replaceRecord(asReported(withoutApplyAdvice(record)));
+  // Questions of this node's executor.
+
+  environmentOf(job: JobId): ClientEnvironment | null {
+    const active = this.#jobs.get(job);
+    if (active === undefined || active.environment === null) return null;
+
+    const isPwdRight = active.shownCwd !== null;
+    if (isPwdRight) return active.environment;
+    const { PWD: _elsewhere, ...withoutPwd } = active.environment;
+    return withoutPwd;
   }
+
+  keepsLeftovers(job: JobId): boolean {
+    return this.#jobs.get(job)?.spec.keeps_leftovers === true;
+  }
+
+  // Links to other nodes.
 
   receive(from: NodeId, message: JobMessage): void {
     receiveFromExecutor(this.#parts, from, message);
   }
 
-  /**
-   * Sends a message as the scheduler does. `explain` uses it, so that a dry run asks what a real
-   * job would ask.
-   */
   readonly send = (to: NodeId, message: JobMessage): boolean =>
     sendToExecutor(this.#parts, to, message);
 
-  /**
-   * Tells the scheduler, and repeats acknowledgements that may have been lost with the earlier
-   * link.
-   */
   linkUp(node: NodeId): void {
     this.#parts.acks.repeatTo(node);
     this.post({ kind: 'link_up', node });
@@ -516,14 +469,6 @@ export class OriginService {
 
   nodesChanged(): void {
     this.post({ kind: 'nodes_changed' });
-  }
-
-  /** Answers those who wait for this job and, if it was the last one, those who wait for all. */
-  #answerWaits(ended: JobId): void {
-    this.#waits.answerAllFor(ended);
-
-    if (this.openJobs.length > 0) return;
-    for (const callback of this.#idleCallbacks.splice(0)) callback();
   }
 }
 

@@ -25,7 +25,7 @@ import {
 } from './merge-lists.ts';
 import type { OutputSink } from './output-sink.ts';
 import type { ExecutorJobs } from '../executor/executor-options.ts';
-import type { OriginJobs } from '../origin/origin-service.ts';
+import type { OriginJobs } from '../origin/origin-interfaces.ts';
 import { isListed } from '../../protocol/groups.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 

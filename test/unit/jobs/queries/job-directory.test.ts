@@ -7,7 +7,7 @@ import { unknownEndNotices } from '../../../../src/jobs/queries/merge-lists.ts';
 import { JobOutput } from '../../../../src/jobs/queries/job-output.ts';
 import { PeerQuestions } from '../../../../src/jobs/queries/peer-questions.ts';
 import type { ExecutorJobs } from '../../../../src/jobs/executor/executor-options.ts';
-import type { OriginJobs } from '../../../../src/jobs/origin/origin-service.ts';
+import type { OriginJobs } from '../../../../src/jobs/origin/origin-interfaces.ts';
 import { OutputSink } from '../../../../src/jobs/queries/output-sink.ts';
 import {
   LocalJobs,
