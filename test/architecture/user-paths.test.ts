@@ -31,7 +31,7 @@ const MAY_TOUCH: Record<string, string> = {
 const LENT: Record<string, string> = {
   directoryAsShown: 'platform/current-folder',
   readSettingsFile: 'settings/*',
-  '(?:read|write)JsonFile(?:Async)?': `platform/json-file client/split/suite-history mesh/identity/* mesh/stored-state jobs/origin/history/history-file jobs/origin/journal/variable-files
+  '(?:read|write)JsonFile(?:Async)?': `platform/json-file split/suites/suite-history mesh/identity/* mesh/stored-state jobs/origin/history/history-file jobs/origin/journal/variable-files
     sync/origin/project-registry sync/origin/secret-decisions sync/origin/tree-jobs compat/executors/* client/system-service
     jobs/origin/history/command-marks jobs/origin/history/track-store settings/network-wish`,
   'lstatOrNull|statOrNull|readBytes|readByteText|resolveLinks':

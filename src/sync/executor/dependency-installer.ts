@@ -260,15 +260,18 @@ class Preparation {
   }
 
   /**
-   * Ends the processes of a step that an earlier daemon's runner may still be ending. Two installs at
-   * once would corrupt their output.
+   * Ends the processes of a step that an earlier daemon's runner may still be ending. Two installs
+   * at once would corrupt their output.
    */
   async #outlivesKill(job: JobId): Promise<boolean> {
     const survivors = await killTrees([{ job, attempt: 1 }], new Map(), this.#context.log);
     return survivors > 0;
   }
 
-  /** @returns a notice if the step's packages differ from the origin's, or a refusal if they must not */
+  /**
+   * @returns a notice if the step's packages differ from the origin's, or a refusal if they must
+   *   not
+   */
   #compareWithOrigin(step: PrepareStep): Result<readonly string[], TreeRefusal> {
     const differences = differencesOf(step.here?.packages ?? [], this.#seen.get(step) ?? []);
     if (differences.length === 0) return ok([]);
@@ -324,7 +327,8 @@ class Preparation {
     }
     if (differencesOf(here.packages, there, isIdentical).length > 0) return true;
 
-    // The origin's new install has the same packages as the tree, so the note is brought up to date.
+    // The origin's new install has the same packages as the tree, so the note is brought up to
+    // date.
     const now = { ...known, print: here.print, left: packagesHash(there) };
     await this.#write({
       ...this.#note,

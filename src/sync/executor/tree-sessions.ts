@@ -44,7 +44,9 @@ interface TreeSessionsOptions extends SessionOptions {
 interface SessionRefusal {
   readonly code: 'refused' | 'busy' | 'expired';
   readonly message: string;
-  /** The refusal does not end the request's lease, which is over already or serves another session. */
+  /**
+   * The refusal does not end the request's lease, which is over already or serves another session.
+   */
   readonly leavesLease?: boolean;
 }
 

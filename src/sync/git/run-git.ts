@@ -114,8 +114,8 @@ export function foreignOwner(workTree: string): { uid: number; gid: number; home
 
 /**
  * `runProgram` closes the pipes soon after a program's exit, which could cut a list of files short
- * unnoticed, and has no input and no output to a file. Execa takes 2 ms more for each git process of
- * a sync, and 60 ms to load in each new thread.
+ * unnoticed, and has no input and no output to a file. Execa takes 2 ms more for each git process
+ * of a sync, and 60 ms to load in each new thread.
  */
 function runGit(
   args: readonly string[],

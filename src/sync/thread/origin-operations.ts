@@ -366,7 +366,8 @@ function identityAt(folder: string): string | null {
 /** The identity of the one folder that a store's agreed states belong to; null if in doubt. */
 function certainIdentityIn(storeFolder: string): string | null {
   const [identity = '', ...others] = new Set(identitiesIn(storeFolder));
-  // Without its creation time, a folder can't be distinguished from a later one with the same inode.
+  // Without its creation time, a folder can't be distinguished from a later one with the same
+  // inode.
   const hasCreationTime = identity.includes(':');
   return hasCreationTime && others.length === 0 ? identity : null;
 }

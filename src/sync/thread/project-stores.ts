@@ -1,4 +1,5 @@
-// The stores of this node's projects: which exist, which are in memory, and whose turn it is on each.
+// The stores of this node's projects: which exist, which are in memory, and whose turn it is on
+// each.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ifThere } from '../../platform/if-there.ts';

@@ -140,7 +140,9 @@ export class TreeRegistry {
     return tree;
   }
 
-  /** Makes the project's folder and record. If another account runs commands, it does so each time. */
+  /**
+   * Makes the project's folder and record. If another account runs commands, it does so each time.
+   */
   #recordProject({ origin, project, label, root, repository }: OpenRequest): void {
     const known = this.recordOf(origin, project);
     const isUpToDate =

@@ -514,8 +514,8 @@ function changedAfter(settledMs: number, root: string, entries: Entries): string
   return pathsWhere(entries, (entry, path) => {
     const changedMs = lstatOrNull(`${root}/${path}`)?.ctimeMs ?? 0;
     if (changedMs !== settledMs) return changedMs > settledMs;
-    // Within one tick of the disk's clock, only a file that a round has placed or read is known to be
-    // older.
+    // Within one tick of the disk's clock, only a file that a round has placed or read is known to
+    // be older.
     return entry.kind === 'file' && entry.hash === null;
   });
 }

@@ -33,8 +33,8 @@ export function planStart(
   if (!stepsOrRefusal.ok) return stepsOrRefusal;
 
   const neededSteps = stepsOrRefusal.value;
-  // An older node runs the steps in any case, since it learns only from them which folders it has to
-  // leave alone.
+  // An older node runs the steps in any case, since it learns only from them which folders it has
+  // to leave alone.
   const isOldExecutor = old?.isOld(job.link) === true;
   const installSteps = isOldExecutor ? neededSteps : stepsBeforeCommand(scanned, neededSteps);
 

@@ -167,7 +167,9 @@ function filesToRename({ states, scans }: Situation, plan: Plan, on: EndpointNam
 interface RenamedFolders {
   /** Any of these has outdated the scans. */
   readonly made: readonly Rename[];
-  /** The files here that could not be stored for `undo`, since they have changed or can't be read. */
+  /**
+   * The files here that could not be stored for `undo`, since they have changed or can't be read.
+   */
   readonly unstored: readonly string[];
 }
 

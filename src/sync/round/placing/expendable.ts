@@ -61,8 +61,8 @@ export function whyExpendableByShelf(
 }
 
 /**
- * Like `whyExpendableByShelf`, but the function also allows replacing what is agreed, what came from
- * a node, and what was merged. Use it for both endpoints, after `shelve`.
+ * Like `whyExpendableByShelf`, but the function also allows replacing what is agreed, what came
+ * from a node, and what was merged. Use it for both endpoints, after `shelve`.
  */
 export function whyExpendableInRound(
   store: ProjectStore,
