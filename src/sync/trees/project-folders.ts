@@ -19,6 +19,7 @@ import { isNodeId, type NodeId } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { restorePlainPath } from '../../platform/plain-path.ts';
 import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
+import { NO_LINKS } from '../endpoint/replaced-files.ts';
 import { PRIVATE_FOLDER_MODE } from './tree.ts';
 
 export const TRAVERSABLE_FOLDER_MODE = 0o711;
@@ -58,8 +59,11 @@ export class ProjectFolders {
 
     // The link comes first, so that a crash leaves no folder that belongs to no project.
     const longPath = join(this.top, origin, project);
-    if (lstatSync(longPath, { throwIfNoEntry: false }) === undefined)
-      symlinkSync(join('..', this.#freeName(origin, project)), longPath);
+    if (lstatSync(longPath, { throwIfNoEntry: false }) === undefined) {
+      const shortFolder = join('..', this.#freeName(origin, project));
+      // On a disk without links, such as exFAT, the project gets a folder at the long path.
+      ifThere(() => symlinkSync(shortFolder, longPath), NO_LINKS);
+    }
     mkdirSync(this.folderOf(origin, project), { recursive: true, mode: PRIVATE_FOLDER_MODE });
   }
 
