@@ -16,7 +16,7 @@ import { resolveExecUser } from '../platform/machine/exec-user.ts';
 import { captureLoginEnvironment } from '../platform/machine/login-environment.ts';
 import { MachineProbe } from '../platform/machine/system-probe.ts';
 import { leaveJobGroup } from '../processes/index.ts';
-import { loadOrCreateIdentity, openAuditLog } from '../mesh/index.ts';
+import { isNewCopy, loadOrCreateIdentity, openAuditLog } from '../mesh/index.ts';
 import {
   type LeaseId,
   type Logger,
@@ -178,6 +178,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
     ...openLauncher(config.exec, probe, { home, login, log }),
     directories: new LocalDirectories({ home: login.home, env: login.env, user: owner }),
     identity,
+    isNewCopy: isNewCopy(home),
     name: (config.name || givenName(home)) ?? nodeName(config, hostName),
     random: seededRandom(randomInt(2 ** 32)),
     history,

@@ -1,6 +1,7 @@
 import { offerFor } from '../split/suites/offer.ts';
 import { isJobId, MeshError, MS_PER_SECOND, type NodeId } from '../util/index.ts';
 import { waitUpTo } from '../platform/pause.ts';
+import { forgetCopiedRunner } from '../processes/index.ts';
 import { moveToPlainPath } from '../platform/plain-path.ts';
 import type { DetectedFacts } from '../platform/machine/machine-interface.ts';
 import { type ClientEnvironment, type JobSpec, NESTING_MAX } from '../protocol/job-spec.ts';
@@ -64,6 +65,7 @@ export class LocalNode {
       projects,
     } = this.#services;
 
+    if (this.#services.isNewCopy) await forgetCopiedRunner(home.runnerSocket);
     const [detected] = await Promise.all([
       probe.start((facts) => this.#publishFacts(facts)),
       runnerHost.start(),

@@ -84,6 +84,8 @@ export interface NodeSetup extends Pick<ThisNode, Opened> {
   readonly lists: ClassLists;
   readonly directories: LocalDirectories;
   readonly identity: LoadedIdentity;
+  /** Whether this is the first start in a copy of a home, whose jobs belong to the original. */
+  readonly isNewCopy: boolean;
   readonly random: Random;
   readonly history: HistoryStore;
   readonly newLeaseId: () => LeaseId;

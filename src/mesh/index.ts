@@ -21,6 +21,7 @@ export {
 } from './audit/audit-log.ts';
 export { Discovery } from './discovery/discovery.ts';
 export { type LoadedIdentity, loadOrCreateIdentity } from './identity/identity.ts';
+export { isNewCopy } from './identity/lineage.ts';
 export { JoinAndLeave, type MeshSeed } from './join-and-leave.ts';
 export { isOwnHost } from './own-addresses.ts';
 export { type Peer, targetOf } from './link-table.ts';

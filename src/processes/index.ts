@@ -12,6 +12,7 @@
 
 export { carriesCookie } from './attempt-cookie.ts';
 export { leftoverGroups, cgroupsProblem, leaveJobGroup } from './control-groups.ts';
+export { forgetCopiedRunner } from './copied-runner.ts';
 export { FrameSocket } from './frame-socket.ts';
 export {
   LOCAL_LAUNCHER,

@@ -7,7 +7,15 @@
 //   that file (`takeOver`). So nobody removes a file that a newcomer has just put there.
 // - L3: A holder releases only its own file (`release`).
 import { randomBytes } from 'node:crypto';
-import { linkSync, readFileSync, rmSync, statfsSync, unlinkSync, writeFileSync } from 'node:fs';
+import {
+  linkSync,
+  readFileSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { z } from 'zod';
@@ -31,8 +39,8 @@ export interface Lock {
 export interface LockOptions {
   /**
    * Whether the holder answers on its socket. This is asked only if its pid belongs to another pid
-   * namespace, as after a container was replaced, or to another boot under another host name.
-   * Without this option, a holder in another pid namespace counts as alive.
+   * namespace, as after a container was replaced, to another boot under another host name, or to
+   * another folder. Without this option, a holder in another pid namespace or folder counts as alive.
    */
   readonly holderAnswers?: () => Promise<boolean>;
 }
@@ -48,6 +56,8 @@ const holderSchema = z.object({
    * The holder saw the folder on a disk that other machines may share. Earlier releases do not say.
    */
   is_shared: z.boolean().optional(),
+  /** The inode of the lock's folder, which a copy does not have. Earlier releases do not say. */
+  folder: z.string().optional(),
   /** A random number, which tells this lock file from all others at its path. */
   nonce: z.string().regex(/^[0-9a-f]{16}$/),
 });
@@ -73,7 +83,8 @@ export function holderOf(path: string): number | null {
   const isHere =
     holder !== null &&
     holder.boot === system.bootId() &&
-    holder.pid_namespace === readPidNamespace();
+    holder.pid_namespace === readPidNamespace() &&
+    !isOfOtherFolder(holder, folderInodeOf(path));
   return isHere && system.isStillRunning(holder.pid, holder.start) ? holder.pid : null;
 }
 
@@ -129,6 +140,7 @@ function describeSelf(path: string): Holder {
     host: hostname(),
     pid_namespace: readPidNamespace(),
     is_shared: mayBeShared(path),
+    folder: folderInodeOf(path),
     nonce: randomBytes(8).toString('hex'),
   };
 }
@@ -158,6 +170,13 @@ function readHolder(path: string): Holder | null {
   throw new MeshError('io', `${path} is not a lock file of meshwork. ${remedy}`);
 }
 
+const folderInodeOf = (path: string): string | undefined =>
+  ifThere(() => statSync(dirname(path), { bigint: true }), UNREADABLE)?.ino.toString();
+
+/** Whether the lock file has come in a copy of its folder. A shared disk may renumber its folders. */
+const isOfOtherFolder = (holder: Holder, folder: string | undefined): boolean =>
+  holder.is_shared === false && holder.folder !== undefined && holder.folder !== folder;
+
 function mayBeShared(path: string): boolean {
   const type = ifThere(() => statfsSync(dirname(path)).type, [...UNREADABLE, 'ENOSYS']);
   return type === null || !system.isOwnDisk(type);
@@ -167,7 +186,8 @@ function mayBeShared(path: string): boolean {
 async function isHeld(holder: Holder, self: Holder, options: LockOptions): Promise<boolean> {
   const isOtherBoot = self.boot !== '' && holder.boot !== '' && holder.boot !== self.boot;
   if (isOtherBoot) return isHeldByOtherMachine(holder, self, options);
-  if (holder.pid_namespace !== self.pid_namespace) return (await options.holderAnswers?.()) ?? true;
+  if (holder.pid_namespace !== self.pid_namespace || isOfOtherFolder(holder, self.folder))
+    return (await options.holderAnswers?.()) ?? true;
 
   if (holder.start === '') return system.process(holder.pid) !== null;
   return system.isStillRunning(holder.pid, holder.start);

@@ -13,7 +13,7 @@ const MAY_TOUCH: Record<string, string> = {
   'what is in MESHWORK_HOME': `processes/runner/* settings/* mesh/audit/* daemon/daemon-log daemon/load-history platform/program-hash platform/disk-clock commands/environment/git-identity commands/environment/time-zone platform/storage/* mesh/identity/* compat/executors/* jobs/cluster/*
     compat/origins/change-packs client/api-client split/suites/suite-history split/own-run daemon/control/server daemon/daemon daemon/drain-control mesh/stored-state
     jobs/origin/history/command-marks jobs/origin/history/history-file jobs/origin/journal/variable-files sync/origin/project-registry sync/origin/secret-decisions
-    sync/origin/tree-jobs platform/storage/instance-lock processes/runner-start processes/views/made-paths
+    sync/origin/tree-jobs platform/storage/instance-lock processes/copied-runner processes/runner-start processes/views/made-paths
     sync/thread/sync-thread platform/disk-space platform/file-fault platform/plain-path platform/replace-file platform/ssh
     platform/json-file`,
   'the trees in MESHWORK_HOME': `sync/files/* processes/views/path-views processes/views/view-cache sync/executor/project-path

@@ -59,6 +59,8 @@ export interface OriginServiceOptions extends ThisNode {
   /** The scheduler: the pure state machine that decides where and when jobs run. */
   readonly origin: Origin;
   readonly store: JobStore;
+  /** Whether the journal has just come here in a copy of a MESHWORK_HOME. */
+  readonly isNewCopy?: boolean;
   readonly jobLinks: Pick<JobLinks, 'executor'>;
   readonly history?: Pick<HistoryStore, 'projectOf' | 'onFinished'>;
   /**

@@ -21,6 +21,7 @@ import type { PreparedJob } from './preparation/job-preparation.ts';
 import { liveRecordOf } from './records/job-records.ts';
 import {
   CANCELLED_BEFORE_PLACEMENT,
+  HOME_COPIED,
   JOURNAL_DAMAGED,
   refusedResult,
   VARIABLES_LOST,
@@ -70,7 +71,8 @@ export class OriginRestore {
   }
 
   #whyItMustNotStart(job: JobId): string | null {
-    const { store } = this.#parts;
+    const { store, isNewCopy } = this.#parts;
+    if (isNewCopy === true) return HOME_COPIED;
     if (store.mayHaveLostStart(job)) return JOURNAL_DAMAGED;
     return store.hasLostVariables(job) ? VARIABLES_LOST : null;
   }

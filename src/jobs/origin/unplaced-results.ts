@@ -22,5 +22,8 @@ export function refusedResult(code: ErrorCode, message: string): JobResult {
 export const JOURNAL_DAMAGED =
   "this node's journal of jobs was damaged, so that it cannot know whether the command was started: it is not started again";
 
+export const HOME_COPIED =
+  'it was submitted before this MESHWORK_HOME was copied or restored, so the original may run it or have run it: it is not started here. If it has not run, submit it again';
+
 export const VARIABLES_LOST =
   "the variables that it was submitted with are gone from this node's disk: it was not started. Submit it again";

@@ -40,6 +40,13 @@ export function loadLineage(home: Home, node: NodeId, nowWallMs: number, log: Lo
   return { ...stored, homes, copied: { from: stored.addresses, at_ms: nowWallMs } };
 }
 
+/** Whether the last daemon of this home ran in another folder, of which this one is a copy. */
+export function isNewCopy(home: Home): boolean {
+  const read = readJsonFile(home.lineage, lineageSchema);
+  const lastHome = read.ok ? read.value?.homes.at(-1) : undefined;
+  return lastHome !== undefined && lastHome !== markOfFolder(home.identity);
+}
+
 export function saveLineage(
   home: Home,
   lineage: Lineage,
