@@ -199,8 +199,8 @@ export function writtenPaths(home: string, isOfNode: boolean): string[] {
   return written.toSorted((one, other) => turnOf(one) - turnOf(other));
 }
 
-/** The user may have files of these two names, so they count only beside the shim itself. */
-const BESIDE_SHIM = ['shims/rules', 'shims/locks'];
+/** The user may have files of these names, so they count only beside the shim itself. */
+const BESIDE_SHIM = ['shims/rules', 'shims/locks', 'shims/writable'];
 
 function isWrittenByClient(path: string, entries: readonly string[]): boolean {
   if (BESIDE_SHIM.includes(path)) return entries.includes('shims/meshwork-shim');

@@ -82,6 +82,12 @@ describe('the folder for the PATH', () => {
     expect(readdirSync(env.HOME)).toEqual([]);
   });
 
+  it('a home whose shims have been used is removed whole', () => {
+    const home = ofMac();
+    writeTree(home.shims, { 'meshwork-shim': '', writable: '' });
+    expect(removeHome(home)).toBeNull();
+  });
+
   it("the folder for the PATH keeps a user's file when its node is removed", () => {
     const home = ofMac();
     const folder = folderForPath(home, account());
