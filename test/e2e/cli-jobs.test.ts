@@ -1,6 +1,6 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { connectDaemon } from '../../src/client/api-client.ts';
 import { isRunning, resolveHome } from '../../src/client/daemon-control.ts';
 import { NEW_SESSION } from '../fixtures/new-session.ts';
@@ -9,6 +9,7 @@ import { until } from '../fixtures/until.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 import { endOf, jobsAt, logOf } from '../fixtures/side-steps.ts';
 import { withoutWaitNote } from '../fixtures/wait-note.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 /** Jobs that outlive their client, from three nodes; `map` with its log. */
 let mesh: TestMesh;
@@ -44,53 +45,74 @@ const waitFile = (name: string): string =>
 const allow = (name: string): void => writeFileSync(join(folder, name), '');
 
 describe('a background job', () => {
-  it('a background job prints its id alone, goes on without its client, and is known to every node', async () => {
-    const id = await background(
-      `echo begun; echo odd >&2; ${waitFile('go-on')}; echo done; exit 7`,
-      '--on',
-      'peer',
-    );
+  async function lookFrom(node: string, id: string) {
+    // A node that is too busy to answer in time is left out of one list, and is in the next.
+    const listed = await until(`it is listed at ${node}`, async () => {
+      const report = JSON.parse(await must(node, ['jobs', '--json'])) as {
+        jobs: { job_id: string; state: string }[];
+      };
+      return report.jobs.find(({ job_id }) => job_id === id);
+    });
+    const isShown = async (): Promise<boolean> =>
+      /running +peer .* origin +echo begun/.test(await must(node, ['jobs']));
+    await until(`it is shown at ${node}`, isShown);
+    return { node, listed, stderr: await must(node, ['logs', '--stream', 'stderr', id]) };
+  }
+
+  const seenFromEveryNode = sharedRun(async () => {
+    const line = `echo begun; echo odd >&2; ${waitFile('go-on')}; echo done; exit 7`;
+    const id = await background(line, '--on', 'peer');
     await expect.poll(() => logOf(mesh.node('origin'), id)).toContain('begun\n');
     await expect.poll(() => logOf(mesh.node('origin'), id, 'stderr')).toBe('odd\n');
-    for (const node of NODES) {
-      // A node that is too busy to answer in time is left out of one list, and is in the next.
-      const listed = await until(`it is listed at ${node}`, async () => {
-        const report = JSON.parse(await must(node, ['jobs', '--json'])) as {
-          jobs: { job_id: string; state: string }[];
-        };
-        return report.jobs.find(({ job_id }) => job_id === id);
-      });
-      expect(listed).toMatchObject({
+    const looks = [];
+    for (const node of NODES) looks.push(await lookFrom(node, id));
+
+    const following = NODES.map((node) =>
+      cli(node, ['logs', '-f', '--stream', 'stdout', id.slice(0, 20)]),
+    );
+    const waiting = NODES.map((node) => cli(node, ['wait', id.toLowerCase()]));
+    allow('go-on');
+    return { looks, followed: await Promise.all(following), waited: await Promise.all(waiting) };
+  });
+
+  it('a background job is listed as running by every node, after its client has ended', async () => {
+    const { looks } = await seenFromEveryNode();
+    for (const { node, listed } of looks) {
+      expect(listed, node).toMatchObject({
         state: 'running',
         background: true,
         origin: 'origin',
         executed_on: 'peer',
       });
-      const isShown = async (): Promise<boolean> =>
-        /running +peer .* origin +echo begun/.test(await must(node, ['jobs']));
-      await until(`it is shown at ${node}`, isShown);
-      expect(await must(node, ['logs', '--stream', 'stderr', id])).toBe('odd\n');
     }
-    const followed = NODES.map((node) =>
-      cli(node, ['logs', '-f', '--stream', 'stdout', id.slice(0, 20)]),
-    );
-    const waited = NODES.map((node) => cli(node, ['wait', id.toLowerCase()]));
-    allow('go-on');
-    for (const ran of await Promise.all(followed)) {
-      expect({ code: ran.code, out: ran.stdout.toString() }).toEqual({
-        code: 0,
-        out: 'begun\ndone\n',
-      });
-    }
-    expect((await Promise.all(waited)).map(({ code }) => code)).toEqual([7, 7, 7]);
   });
 
+  it('every node shows one stream of a background job that runs', async () => {
+    const { looks } = await seenFromEveryNode();
+    for (const { node, stderr } of looks) expect(stderr, node).toBe('odd\n');
+  });
+
+  it('every node follows a background job to its end, by the beginning of its id', async () => {
+    const { followed } = await seenFromEveryNode();
+    for (const { code, stdout } of followed)
+      expect({ code, out: stdout.toString() }).toEqual({ code: 0, out: 'begun\ndone\n' });
+  });
+
+  it('`wait` gives the exit code of a background job on every node, by its id in small letters', async () => {
+    const { waited } = await seenFromEveryNode();
+    for (const { code } of waited) expect(code).toBe(7);
+  });
+
+  const UNMET_NEED = ['--background', '--on', 'peer', '--need', 'tool:no-such-tool'];
+
   it('a background job that the named node refuses is refused at once: no id, the reason, and 125', async () => {
-    const flags = ['--background', '--on', 'peer', '--need', 'tool:no-such-tool'];
-    const ran = await cli('origin', ['run', ...flags, '--', 'true']);
+    const ran = await cli('origin', ['run', ...UNMET_NEED, '--', 'true']);
     expect({ code: ran.code, out: ran.stdout.toString() }).toEqual({ code: 125, out: '' });
     expect(ran.stderr.toString()).toMatch(/peer: has no no-such-tool .*\[no_capable_node\]/);
-    const json = await cli('origin', ['run', '--json', ...flags, '--', 'true']);
+  });
+
+  it('a background job that is refused is a finished run object with --json', async () => {
+    const json = await cli('origin', ['run', '--json', ...UNMET_NEED, '--', 'true']);
     expect(JSON.parse(json.stdout.toString())).toMatchObject({
       state: 'finished',
       reason: 'refused',
@@ -99,14 +121,22 @@ describe('a background job', () => {
     expect(json.code).toBe(125);
   });
 
-  it('a background job with --json is the unfinished run object, and says what to call', async () => {
+  const begunAndAwaited = sharedRun(async () => {
     const line = `echo out; echo err >&2; ${waitFile('was-told')}; exit 4`;
     const text = await must('origin', ['run', '--background', '--json', '--', line]);
     const begun = JSON.parse(text) as { job_id: string };
+    allow('was-told');
+    return { begun, waited: await cli('third', ['wait', '--json', begun.job_id]) };
+  });
+
+  it('a background job with --json is the unfinished run object, and says what to call', async () => {
+    const { begun } = await begunAndAwaited();
     expect(begun).toMatchObject({ return_code: null, success: null, reason: null });
     expect(begun).toMatchObject({ next: expect.stringContaining(begun.job_id) });
-    allow('was-told');
-    const waited = await cli('third', ['wait', '--json', begun.job_id]);
+  });
+
+  it('`wait --json` gives the finished run object of a background job', async () => {
+    const { begun, waited } = await begunAndAwaited();
     expect(waited.code).toBe(4);
     expect(JSON.parse(waited.stdout.toString())).toMatchObject({
       job_id: begun.job_id,
@@ -184,12 +214,21 @@ describe('logs', () => {
     }
   });
 
-  it('an offset past the end, and the beginning of several ids, are told', async () => {
+  const twoJobs = sharedRun(async () => {
     const first = await background('echo x');
     const second = await background('echo y');
     await endOf(mesh.node('origin'), first);
+    return { first, second };
+  });
+
+  it('`logs` says that an offset is past the end', async () => {
+    const { first } = await twoJobs();
     const past = await cli('third', ['logs', '--since-offset', '99', first]);
     expect(past.stderr.toString()).toMatch(/99.*past the end.*\[offset_out_of_range\]/);
+  });
+
+  it('the beginning of several ids is refused with those ids', async () => {
+    const { first, second } = await twoJobs();
     const both = await cli('third', ['wait', first.slice(0, 4)]);
     expect(both.stderr.toString()).toMatch(/\[job_ambiguous\]/);
     expect(both.stderr.toString()).toContain(second.slice(0, 8));
@@ -208,7 +247,7 @@ describe('logs', () => {
 });
 
 describe('cancel', () => {
-  it('`cancel` from a third node returns once no process is left; then the job has ended', async () => {
+  const cancelledFromThird = sharedRun(async () => {
     const words = sleepWords();
     const id = await background(
       `trap '' TERM; (${NEW_SESSION} ${words} &); ${words} & ${words}`,
@@ -220,18 +259,30 @@ describe('cancel', () => {
       () => processesNamed(words).filter(({ args }) => args === words).length === 3,
     );
     const ran = await cli('third', ['cancel', id]);
-    const left = processesNamed(words);
+    return { id, ran, left: processesNamed(words) };
+  });
+
+  it('`cancel` from a third node returns once no process is left', async () => {
+    const { id, ran, left } = await cancelledFromThird();
     expect({ code: ran.code, out: ran.stdout.toString(), err: ran.stderr.toString() }).toEqual({
       code: 0,
       out: `cancelled on peer: ${id}; its process tree is gone\n`,
       err: '',
     });
     expect(left).toEqual([]);
+  });
+
+  it('`wait` says that a job was cancelled', async () => {
+    const { id } = await cancelledFromThird();
     const waited = await cli('origin', ['wait', id]);
     expect({ code: waited.code, err: waited.stderr.toString() }).toEqual({
       code: 130,
       err: 'meshwork: the job was cancelled on peer\n',
     });
+  });
+
+  it('`cancel` refuses a job that is cancelled already', async () => {
+    const { id } = await cancelledFromThird();
     const again = await cli('third', ['cancel', id]);
     expect(again.code).toBe(125);
     expect(again.stderr.toString()).toMatch(/cancelled.*\[job_finished\]/s);
@@ -251,30 +302,48 @@ describe('run', () => {
 });
 
 describe('restart', () => {
-  it('`restart` lets jobs run on, keeps the flags, and an attached client sees every byte once', async () => {
+  afterEach(() => mesh.linked());
+
+  const NUMBERS = Array.from({ length: 40 }, (_, index) => `${index + 1}\n`).join('');
+
+  const restartedDuringJobs = sharedRun(async () => {
     const line = `for i in $(seq 40); do echo $i; sleep 0.05; done; exit 5`;
     const attached = mesh.node('third').start(['run', '--on', 'peer', '--', line], { cwd: folder });
     const id = await background(line, '--on', 'third');
     await until('it runs', () => attached.stdoutSoFar().toString().includes('3\n'));
+
     const before = await mesh.node('third').status();
     const said = await must('third', ['restart']);
-    expect(said).toMatch(/^restarted: pid \d+/);
     const after = await mesh.node('third').status();
+
+    const ran = await attached.done;
+    const waited = await cli('origin', ['wait', id]);
+    return { before, said, after, ran, waited, log: await must('origin', ['logs', id]) };
+  });
+
+  it('`restart` starts another daemon with the same flags', async () => {
+    const { before, said, after } = await restartedDuringJobs();
+    expect(said).toMatch(/^restarted: pid \d+/);
     expect(after.daemon_pid).not.toBe(before.daemon_pid);
-    // The flags that it was started with.
     expect(after.nodes.find((node) => node.id === after.local_node)).toMatchObject({
       name: 'third',
       slots: 4,
     });
-    const numbers = Array.from({ length: 40 }, (_, index) => `${index + 1}\n`).join('');
-    const ran = await attached.done;
+  });
+
+  it('an attached client sees every byte once across a `restart` of its daemon', async () => {
+    const { ran } = await restartedDuringJobs();
     expect({ code: ran.code, out: ran.stdout.toString(), err: ran.stderr.toString() }).toEqual({
       code: 5,
-      out: numbers,
+      out: NUMBERS,
       err: '',
     });
-    expect((await cli('origin', ['wait', id])).code).toBe(5);
-    expect(await must('origin', ['logs', id])).toBe(numbers);
+  });
+
+  it('`restart` lets the jobs of its node run on', async () => {
+    const { waited, log } = await restartedDuringJobs();
+    expect(waited.code).toBe(5);
+    expect(log).toBe(NUMBERS);
   });
 
   it('`restart` has new commands wait for the next daemon', async () => {
@@ -374,12 +443,10 @@ describe('a job that waits for a slot', () => {
     const err = withoutWaitNote(ran.stderr.toString());
     expect({ code: ran.code, err }).toEqual({ code: 0, err: '' });
     const ended = await Promise.all(queued.map(({ done }) => done));
-    expect(ended.map(({ code, stdout }) => [code, stdout.byteLength])).toEqual([
-      [0, 0],
-      [0, 0],
-      [0, 6],
-      [0, 3_000_000],
-    ]);
+    expect(ended.map(({ code, stdout }) => ({ code, bytes: stdout.byteLength }))).toEqual(
+      inputs.map((input = '') => ({ code: 0, bytes: input.length })),
+    );
+    await mesh.linked();
   });
 });
 
@@ -393,7 +460,7 @@ describe("map's log", () => {
       .map((line) => Number(line.split('\t')[0]))
       .sort((a, b) => a - b);
 
-  it('--halt now,fail=1 stops the rest; --resume-failed runs exactly the failures and what never ran', async () => {
+  const haltedAndResumed = sharedRun(async () => {
     const args = Array.from({ length: 30 }, (_, index) => String(index + 1));
     // Those behind the failure wait: however late it is told, no more of them can have ended than
     // were beside it.
@@ -401,11 +468,9 @@ describe("map's log", () => {
       'echo ran {}; [ {} -lt 3 ] || until [ {} = 3 ] || [ -e fixed ]; do sleep 0.05; done; [ {} != 3 ] || [ -e fixed ]';
     const map = (...flags: string[]): Promise<Ran> =>
       cli('origin', ['map', '-j', '2', '--joblog', log(), ...flags, '--', line, ':::', ...args]);
-    const first = await map('--halt', 'now,fail=1');
-    expect(first.code).toBe(1);
-    expect(first.stderr.toString()).toMatch(/--halt: 1 of \d+ jobs failed/);
-    const ran = seqs();
-    expect(ran.length).toBeLessThanOrEqual(4);
+    const halted = await map('--halt', 'now,fail=1');
+    const loggedAtHalt = seqs();
+
     allow('fixed');
     const succeeded = new Set(
       readFileSync(log(), 'utf8')
@@ -413,15 +478,32 @@ describe("map's log", () => {
         .filter((row) => /\t0\t0\techo ran/.test(row))
         .map((row) => Number(row.split('\t')[0])),
     );
-    const second = await map('--resume-failed');
-    expect(second.code).toBe(0);
-    const expected = args.filter((arg) => !succeeded.has(Number(arg))).map((arg) => `ran ${arg}\n`);
-    expect(second.stdout.toString()).toBe(expected.join(''));
+    const unfinished = args.filter((arg) => !succeeded.has(Number(arg)));
+    const resumed = await map('--resume-failed');
+
     // As an editor of Windows saves it.
     writeFileSync(log(), `\uFEFF${readFileSync(log(), 'utf8').trimEnd().replaceAll('\n', '\r\n')}`);
-    const third = await map('--resume-failed');
-    expect({ code: third.code, out: third.stdout.toString() }).toEqual({ code: 0, out: '' });
+    const resumedAfterEdit = await map('--resume-failed');
     rmSync(log());
+    return { halted, loggedAtHalt, unfinished, resumed, resumedAfterEdit };
+  });
+
+  it('--halt now,fail=1 stops the rest of a batch', async () => {
+    const { halted, loggedAtHalt } = await haltedAndResumed();
+    expect(halted.code).toBe(1);
+    expect(halted.stderr.toString()).toMatch(/--halt: 1 of \d+ jobs failed/);
+    expect(loggedAtHalt.length).toBeLessThanOrEqual(4);
+  });
+
+  it('--resume-failed runs exactly the failures and what never ran', async () => {
+    const { unfinished, resumed } = await haltedAndResumed();
+    expect(resumed.code).toBe(0);
+    expect(resumed.stdout.toString()).toBe(unfinished.map((arg) => `ran ${arg}\n`).join(''));
+  });
+
+  it('--resume-failed reads a joblog that an editor of Windows has saved', async () => {
+    const { code, stdout } = (await haltedAndResumed()).resumedAfterEdit;
+    expect({ code, out: stdout.toString() }).toEqual({ code: 0, out: '' });
   });
 
   it('--bar goes to stderr, a line now and then where that is no terminal', async () => {
@@ -429,6 +511,9 @@ describe("map's log", () => {
     expect(ran.stdout.toString()).toBe('');
     expect(ran.stderr.toString()).toMatch(/(^|\n)\[#{24}\] 100% 2\/2, 1 failed, [^\n]*\n$/);
     expect(ran.stderr.toString()).not.toContain('\u001B');
+  });
+
+  it('--bar ends with the share that was done when Ctrl-C came', async () => {
     const words = [
       'map',
       '--bar',
@@ -443,9 +528,9 @@ describe("map's log", () => {
     await until('the first has ended', () => ended.stdoutSoFar().toString() === '0\n');
     ended.child.kill('SIGINT');
     const { code, stderr } = await ended.done;
-    expect([code, stderr.toString()]).toEqual([
-      130,
-      expect.stringMatching(/\] 33% 1\/3, [^\n]*\n$/),
-    ]);
+    expect({ code, err: stderr.toString() }).toEqual({
+      code: 130,
+      err: expect.stringMatching(/\] 33% 1\/3, [^\n]*\n$/),
+    });
   });
 });

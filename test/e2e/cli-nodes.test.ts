@@ -7,11 +7,12 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { CLI, sleepWords, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { secluded } from '../fixtures/same-line.ts';
 import { drawBytes } from '../fixtures/seed.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 let mesh: TestMesh;
 let cwd: string;
@@ -32,92 +33,170 @@ async function said(...args: readonly string[]) {
 const here = async (line: string): Promise<string> =>
   (await startProgram('sh', ['-c', line], { cwd }).done).stdout.toString();
 
-it('meshwork alone shows ten commands, and ssh and exec lead to ours', async () => {
+it('meshwork alone shows ten commands, and how to see all', async () => {
   const { err } = await said();
   expect(err.match(/^ {2}\w+/gm)).toHaveLength(10);
   expect(err).toContain('meshwork --help');
+});
+
+it('`meshwork help` succeeds', async () => {
   expect(await said('help')).toMatchObject({ code: 0, err: '' });
+});
+
+it('`meshwork ssh` leads to `shell`', async () => {
   expect((await said('ssh', 'tower')).err).toContain('`meshwork shell NODE`');
+});
+
+it('`meshwork exec` leads to `run --on`', async () => {
   expect((await said('exec', 'tower', 'ls')).err).toContain('`meshwork run --on NODE -- COMMAND`');
 });
 
 it('run --on all runs in the home of a node that lacks the folder, and says so', async () => {
   const { code, out, err } = await said('run', '--on', 'all', '--', 'pwd; echo "$HOME"');
   const [, atDesk, , , atTower, home = ''] = out.split('\n');
-  expect([code, atDesk, atTower]).toEqual([0, cwd, home]);
+  expect({ code, atDesk, atTower }).toEqual({ code: 0, atDesk: cwd, atTower: home });
   expect(err).toContain('is missing on tower: the command runs in the home folder there');
+});
+
+it('run --on all is refused by a node that lacks the folder of --cwd', async () => {
   expect((await said('run', '--on', 'all', '--cwd', cwd, '--', 'true')).err).toContain(
     '[cwd_missing]',
   );
 });
 
-it('status and jobs show one node, a job waits for none that takes no slot, and kill ends jobs', async () => {
-  const start = async (...words: string[]): Promise<string> =>
-    (await said('run', '--background', '--cwd', '/', '--on', ...words)).out.trim();
-  const jobs = [
-    await start('tower', 'tail', '-f', '/etc/passwd'),
-    await start('tower', sleepWords()),
-  ];
-  const listed = async (node: string) =>
-    (
-      JSON.parse((await said('jobs', '--json', '--on', node)).out) as {
-        jobs: { job_id: string; state: string; waits_for?: string[] }[];
-      }
-    ).jobs;
-  await until(
-    'both run',
-    async () => (await listed('tower')).filter(({ state }) => state === 'running').length === 2,
-  );
-  const waiting = await start('tower', sleepWords());
-  await expect
-    .poll(async () => (await listed('tower')).find((one) => one.job_id === waiting)?.waits_for)
-    .toEqual([jobs[1]]);
-  expect((await listed('desk')).filter(({ state }) => state !== 'finished')).toEqual([]);
+describe('a node whose only slot is taken', () => {
+  const startOnTower = async (...words: string[]): Promise<string> =>
+    (await said('run', '--background', '--cwd', '/', '--on', 'tower', ...words)).out.trim();
+
+  interface Listed {
+    readonly job_id: string;
+    readonly state: string;
+    readonly waits_for?: readonly string[];
+  }
+  const jobsOn = async (node: string): Promise<Listed[]> =>
+    (JSON.parse((await said('jobs', '--json', '--on', node)).out) as { jobs: Listed[] }).jobs;
+
+  const withSlotTaken = sharedRun(async () => {
+    const watcher = await startOnTower('tail', '-f', '/etc/passwd');
+    const holder = await startOnTower(sleepWords());
+    await until(
+      'both run',
+      async () => (await jobsOn('tower')).filter(({ state }) => state === 'running').length === 2,
+    );
+    const waiting = await startOnTower(sleepWords());
+    const waitsFor = await until('the third job says what it waits for', async () => {
+      const jobs = (await jobsOn('tower')).find(({ job_id }) => job_id === waiting)?.waits_for;
+      return jobs?.includes(holder) === true ? jobs : null;
+    });
+
+    const jobsOnDesk = await jobsOn('desk');
+    const copied = await said('cp', 'tower:/etc/passwd', 'without-a-slot');
+    const logsAfterCopy = await said('logs');
+
+    const killed = [];
+    for (const job of [waiting, watcher, holder]) killed.push(await said('kill', job));
+    return { holder, waitsFor, jobsOnDesk, copied, logsAfterCopy, killed };
+  });
+
+  it('a queued job waits for the job with the slot, and for none that takes no slot', async () => {
+    const { waitsFor, holder } = await withSlotTaken();
+    expect(waitsFor).toEqual([holder]);
+  });
+
+  it('`jobs --on` leaves out the jobs that run on other nodes', async () => {
+    const { jobsOnDesk } = await withSlotTaken();
+    expect(jobsOnDesk.filter(({ state }) => state !== 'finished')).toEqual([]);
+  });
+
+  it('cp needs no free slot', async () => {
+    const { copied } = await withSlotTaken();
+    expect(copied.code).toBe(0);
+  });
+
+  it('`logs` without an id does not show what cp has copied', async () => {
+    const { logsAfterCopy } = await withSlotTaken();
+    expect(logsAfterCopy.out).not.toContain('root:');
+  });
+
+  it('`kill` cancels a job, whether it waits or runs', async () => {
+    const { killed } = await withSlotTaken();
+    for (const { out } of killed) expect(out).toContain('cancelled');
+  });
+});
+
+it('`status NODE` shows that node alone, in any case of letters', async () => {
   expect(JSON.parse((await said('status', '--json', 'TOWER')).out)).toMatchObject({
     nodes: [{ name: 'tower' }],
   });
-  expect((await said('status', 'towr')).err).toContain('did you mean tower?');
-  expect((await said('cp', 'tower:/etc/passwd', 'without-a-slot')).code).toBe(0);
-  expect((await said('logs')).out).not.toContain('root:');
-  for (const job of [waiting, ...jobs])
-    expect((await said('kill', job)).out).toContain('cancelled');
 });
 
-it('cp keeps bytes, modes and links both ways, and keeps what it replaces', async () => {
-  const bytes = drawBytes(3_000_000);
-  await here(`mkdir -p d/empty d/locked back; echo x > d/locked/.x; echo y > 'd/-a \\n*'; ln -s nowhere d/link
-    chmod 751 d; chmod 555 d/locked; chmod 600 d/-a*`);
-  onTestFinished(async () => void (await here('chmod -R u+w .')));
-  writeFileSync(join(cwd, 'd/big'), bytes, { mode: 0o755 });
-  const there = `/tmp/cp-${randomBytes(6).toString('hex')}`;
-  onTestFinished(
-    async () =>
-      void (await said(
-        'run',
-        '--on',
-        'tower',
-        '--cwd',
-        '/',
-        `chmod -R u+w ${there}; rm -r ${there}`,
-      )),
-  );
-  expect(await said('cp', '-r', 'd', `tower:${there}`)).toEqual({ code: 0, out: '', err: '' });
-  expect((await said('cp', `tower:${there}`, 'back/d')).code).toBe(0);
-  const list = (folder: string): Promise<string> =>
-    here(`cd ${folder} && find . -printf '%p %y %m %l\\n' | sort`);
-  expect(await list('back/d')).toBe(await list('d'));
-  expect(readFileSync(join(cwd, 'back/d/big')).equals(bytes)).toBe(true);
+it('`status` suggests a node for a mistyped name', async () => {
+  expect((await said('status', 'towr')).err).toContain('did you mean tower?');
+});
 
-  await here('echo mine > back/d/big; echo only > back/d/only');
-  expect((await said('cp', `tower:${there}/.`, 'back/d')).err).toBe(
-    'meshwork: what was at ./back/d/big is kept as ./back/d/big.~1~\n',
-  );
-  expect(await here('cat back/d/big.~1~ back/d/only; ls -A back')).toBe('mine\nonly\nd\n');
-  expect((await said('cp', 'd/-a \\n*', `tower:${there}/big`)).err).toContain(
-    `on tower: what was at ${there}/big is kept as`,
-  );
-  expect((await said('cp', `tower:${there}/big`, `tower:${there}/big.~1~`, 'back')).code).toBe(0);
-  expect(await here('cat back/big; cmp back/big.~1~ d/big && echo same')).toBe('y\nsame\n');
+describe('cp of a folder to another node and back', () => {
+  const listingOf = (folder: string): Promise<string> =>
+    here(`cd ${folder} && find . -printf '%p %y %m %l\\n' | sort`);
+
+  async function copyThereAndBack(there: string, bytes: Uint8Array) {
+    const sent = await said('cp', '-r', 'd', `tower:${there}`);
+    const fetched = await said('cp', `tower:${there}`, 'back/d');
+    const listings = { copy: await listingOf('back/d'), original: await listingOf('d') };
+    const hasSameBytes = readFileSync(join(cwd, 'back/d/big')).equals(bytes);
+    return { sent, fetched, listings, hasSameBytes };
+  }
+
+  async function replaceHere(there: string) {
+    await here('echo mine > back/d/big; echo only > back/d/only');
+    const { err } = await said('cp', `tower:${there}/.`, 'back/d');
+    return { err, left: await here('cat back/d/big.~1~ back/d/only; ls -A back') };
+  }
+
+  async function replaceThere(there: string) {
+    const { err } = await said('cp', 'd/-a \\n*', `tower:${there}/big`);
+    const fetched = await said('cp', `tower:${there}/big`, `tower:${there}/big.~1~`, 'back');
+    return { err, fetched, left: await here('cat back/big; cmp back/big.~1~ d/big && echo same') };
+  }
+
+  const copies = sharedRun(async () => {
+    const bytes = drawBytes(3_000_000);
+    await here(`mkdir -p d/empty d/locked back; echo x > d/locked/.x; echo y > 'd/-a \\n*'; ln -s nowhere d/link
+    chmod 751 d; chmod 555 d/locked; chmod 600 d/-a*`);
+    onTestFinished(async () => void (await here('chmod -R u+w .')));
+    writeFileSync(join(cwd, 'd/big'), bytes, { mode: 0o755 });
+    const there = `/tmp/cp-${randomBytes(6).toString('hex')}`;
+    const remove = `chmod -R u+w ${there}; rm -r ${there}`;
+    onTestFinished(async () => void (await said('run', '--on', 'tower', '--cwd', '/', remove)));
+
+    const roundTrip = await copyThereAndBack(there, bytes);
+    const replacedHere = await replaceHere(there);
+    const replacedThere = await replaceThere(there);
+    return { there, roundTrip, replacedHere, replacedThere };
+  });
+
+  it('cp keeps bytes, modes and links both ways', async () => {
+    const { sent, fetched, listings, hasSameBytes } = (await copies()).roundTrip;
+    expect(sent).toEqual({ code: 0, out: '', err: '' });
+    expect(fetched.code).toBe(0);
+    expect(listings.copy).toBe(listings.original);
+    expect(hasSameBytes).toBe(true);
+  });
+
+  it('cp keeps a file that it replaces here', async () => {
+    expect((await copies()).replacedHere).toEqual({
+      err: 'meshwork: what was at ./back/d/big is kept as ./back/d/big.~1~\n',
+      left: 'mine\nonly\nd\n',
+    });
+  });
+
+  it('cp keeps a file that it replaces on the other node', async () => {
+    const { there, replacedThere } = await copies();
+    expect(replacedThere).toMatchObject({
+      err: expect.stringContaining(`on tower: what was at ${there}/big is kept as`),
+      fetched: { code: 0 },
+      left: 'y\nsame\n',
+    });
+  });
 });
 
 it.each([
@@ -151,30 +230,54 @@ it('the receiver of cp places nothing of a whole archive whose token has not com
   expect(await here(line)).toBe('1\nold\na\nb\n');
 });
 
-it('ports open leads a port to a server that is no job, refuses a taken one, and ends its job when closed', async () => {
-  const server = createServer((client) => client.end('hello')).listen(0, '127.0.0.1');
-  onTestFinished(() => void server.close());
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  expect(await said('ports', 'open', `tower:${port}`, `${port}`)).toMatchObject({
-    code: 125,
-    err: expect.stringContaining(`${port} is taken here`),
+describe('ports open', () => {
+  /** @returns the port of a server that says hello until the test ends */
+  async function startServer(): Promise<number> {
+    const server = createServer((client) => client.end('hello')).listen(0, '127.0.0.1');
+    onTestFinished(() => void server.close());
+    await once(server, 'listening');
+    return (server.address() as AddressInfo).port;
+  }
+
+  it('`ports open` refuses a port that is taken here', async () => {
+    const port = await startServer();
+    expect(await said('ports', 'open', `tower:${port}`, `${port}`)).toMatchObject({
+      code: 125,
+      err: expect.stringContaining(`${port} is taken here`),
+    });
   });
-  expect((await said('ports', 'open', 'tower')).err).toContain('give NODE:PORT');
-  const [, local = ''] =
-    /^localhost:(\d+) leads to tower/.exec((await said('ports', 'open', `tower:${port}`)).out) ??
-    [];
-  expect(await text(connect(Number(local), '127.0.0.1'))).toBe('hello');
-  expect((await said('ports')).out).toMatch(
-    /ports open tower:\d+\n`meshwork ports close \d+.*` frees a port/,
-  );
-  expect((await said('ports', 'close', local)).out).toBe(
-    `closed localhost:${local} → tower:${port}\n`,
-  );
-  await until('its jobs have ended', async () => !(await said('jobs')).out.includes('running'));
+
+  it('`ports open` asks for a port if it gets only a node', async () => {
+    expect((await said('ports', 'open', 'tower')).err).toContain('give NODE:PORT');
+  });
+
+  const openedAndClosed = sharedRun(async () => {
+    const port = await startServer();
+    const opened = await said('ports', 'open', `tower:${port}`);
+    const [, local = ''] = /^localhost:(\d+) leads to tower/.exec(opened.out) ?? [];
+    const answer = await text(connect(Number(local), '127.0.0.1'));
+    const listed = await said('ports');
+    const closed = await said('ports', 'close', local);
+    return { port, local, answer, listed, closed };
+  });
+
+  it('`ports open` leads a port to a server that is no job', async () => {
+    const { answer } = await openedAndClosed();
+    expect(answer).toBe('hello');
+  });
+
+  it('`ports` lists an open port, and says how to close it', async () => {
+    const { listed } = await openedAndClosed();
+    expect(listed.out).toMatch(/ports open tower:\d+\n`meshwork ports close \d+.*` frees a port/);
+  });
+
+  it('`ports close` ends the job of an open port', async () => {
+    const { port, local, closed } = await openedAndClosed();
+    expect(closed.out).toBe(`closed localhost:${local} → tower:${port}\n`);
+    await until('its jobs have ended', async () => !(await said('jobs')).out.includes('running'));
+  });
 });
 
-// This test ends the daemon, so it is the last one.
 it('down --drain names the open port that it waits for', async () => {
   await said('ports', 'open', 'tower:9');
   const env = { MESHWORK_HOME: mesh.node('desk').home };
@@ -186,4 +289,8 @@ it('down --drain names the open port that it waits for', async () => {
   await until('it names the job', () => advice.test(down.stdoutSoFar().toString()));
   await said('cancel', advice.exec(down.stdoutSoFar().toString())?.[1] ?? '');
   expect((await down.done).code).toBe(0);
+
+  await mesh.node('desk').gone();
+  await mesh.node('desk').begin();
+  await mesh.linked();
 });

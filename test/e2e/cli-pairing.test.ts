@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { userInfo } from 'node:os';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { decodeToken, encodeToken, type InviteToken } from '../../src/protocol/pairing.ts';
 import {
   processesAt,
@@ -15,23 +15,26 @@ import {
 } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { knownTools, tokenOf } from '../fixtures/side-steps.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
-/**
- * invite, join and leave, as people meet them: one story from five strangers to a mesh and back, in
- * this order.
- */
+/** invite, join and leave, as people meet them: among strangers, in a mesh that grows, and back. */
 let mesh: TestMesh;
 let folder: string;
 const node = (name: string): TestNode => mesh.node(name);
 /** For the daemons that commands of the tests start. */
 const env = knownTools();
 
-beforeAll(async () => {
-  mesh = await TestMesh.start(['admin', 'second', 'third', 'fourth'], { pair: false });
-  folder = mesh.folder('ground');
-});
+/** Gives the tests of a `describe` daemons of their own, which do not know each other. */
+function useStrangers(names: readonly string[]): void {
+  beforeAll(async () => {
+    mesh = await TestMesh.start(names, { pair: false });
+    folder = mesh.folder('ground');
+  });
+  afterAll(() => mesh.stop());
+}
 
-afterAll(() => mesh.stop());
+const runOn = (from: string, on: string, line: string): Promise<Ran> =>
+  node(from).run(['run', '--on', on, '--', line], { cwd: folder });
 
 const text = (ran: Ran): string => `${ran.stdout.toString()}${ran.stderr.toString()}`;
 
@@ -58,43 +61,42 @@ interface Roster {
 }
 const trustOf = (name: string): string => readFileSync(join(node(name).home, 'trust.json'), 'utf8');
 
-async function expectRefused(
-  name: string,
-  token: string,
+async function tryToJoin(name: string, token: string) {
+  const trustBefore = trustOf(name);
+  const ran = await node(name).run(['join', token]);
+  return { ran, trustBefore, trustAfter: trustOf(name) };
+}
+
+function expectRefused(
+  { ran, trustBefore, trustAfter }: Awaited<ReturnType<typeof tryToJoin>>,
   code: string,
   message: RegExp,
-): Promise<void> {
-  const before = trustOf(name);
-  const ran = await node(name).run(['join', token]);
+): void {
   expect(text(ran)).toContain(`[${code}]`);
   expect(text(ran)).toMatch(message);
   expect(ran.code).toBe(125);
-  expect(trustOf(name)).toBe(before);
-}
-
-/** Takes in the nodes that no earlier test has let join, as admins. */
-async function completeMesh(): Promise<void> {
-  const { mesh_id: id } = await node('admin').status();
-  for (const one of mesh.nodes) {
-    if ((await one.status()).mesh_id === id) continue;
-    await one.must(['join', await node('admin').token(['--admin'])]);
-  }
-  await mesh.linked();
+  expect(trustAfter).toBe(trustBefore);
 }
 
 describe('strangers', () => {
-  it('strangers see nobody and run nothing elsewhere', async () => {
+  useStrangers(['admin', 'second', 'third']);
+
+  it('strangers see nobody', async () => {
     const status = await node('second').status();
     expect(status.nodes).toHaveLength(1);
+  });
+
+  it('strangers run nothing elsewhere', async () => {
     expect((await node('second').run(['run', '--on', 'admin', '--', 'true'])).code).toBe(125);
   });
-});
 
-describe('an invitation', () => {
-  it('an invitation is alone on stdout, and --json gives it with its time', async () => {
+  it('an invitation is alone on stdout', async () => {
     const plain = await node('admin').run(['invite']);
     expect(plain.stdout.toString()).toMatch(/^mw1[A-Za-z0-9_-]+\n$/);
     expect(plain.stderr.toString()).toMatch(/meshwork join/);
+  });
+
+  it('`invite --json` gives the invitation with its time', async () => {
     const json = (await node('admin').json(['invite', '--ttl', '90s'])) as { token: string };
     expect(json).toMatchObject({ expires_in_s: 90 });
     expect(read(json.token).addresses).toEqual([
@@ -106,7 +108,11 @@ describe('an invitation', () => {
     const token = await node('admin').token(['--ttl', '1s']);
     const madeMs = performance.now();
     await until('the second has passed', () => performance.now() - madeMs > 1100);
-    await expectRefused('second', token, 'token_expired', /expired.*meshwork invite|invite/s);
+    expectRefused(
+      await tryToJoin('second', token),
+      'token_expired',
+      /expired.*meshwork invite|invite/s,
+    );
   });
 
   it('an invitation with a wrong secret is refused, and after five guesses also with the right one', async () => {
@@ -122,8 +128,16 @@ describe('an invitation', () => {
     expect(trustOf('second')).toBe(before);
     // A guesser never learns that the invitation exists; who has the right secret is told what
     // became of it.
-    await expectRefused('second', withSecret(token, 6), 'bad_token', /does not know this token/);
-    await expectRefused('second', token, 'token_guesses_exhausted', /guessed at wrongly/);
+    expectRefused(
+      await tryToJoin('second', withSecret(token, 6)),
+      'bad_token',
+      /does not know this token/,
+    );
+    expectRefused(
+      await tryToJoin('second', token),
+      'token_guesses_exhausted',
+      /guessed at wrongly/,
+    );
     expect((await node('admin').status()).nodes).toHaveLength(1);
   });
 
@@ -131,43 +145,98 @@ describe('an invitation', () => {
     const parts = read(await tokenOf(node('admin')));
     const { local_node: other } = await node('third').status();
     const forged = encodeToken({ ...parts, inviter: other as InviteToken['inviter'] });
-    await expectRefused('second', forged, 'node_unreachable', /key|identity|another/);
+    expectRefused(await tryToJoin('second', forged), 'node_unreachable', /key|identity|another/);
+  });
+
+  const inviterGoesDown = sharedRun(async () => {
+    const token = await tokenOf(node('third'));
+    await node('third').down();
+    const whileDown = await tryToJoin('second', token);
+    await node('third').up();
+    return { whileDown, afterRestart: await tryToJoin('second', token) };
   });
 
   it('an invitation of an inviter that is down says so', async () => {
-    const token = await tokenOf(node('fourth'));
-    await node('fourth').down();
-    await expectRefused('second', token, 'node_unreachable', /127\.0\.0\.1:\d+.*--peer/s);
-    await node('fourth').up();
-    // Secrets live in memory only.
-    await expectRefused(
-      'second',
-      token,
-      'bad_token',
-      /may have been restarted since.*meshwork invite/s,
-    );
+    const { whileDown } = await inviterGoesDown();
+    expectRefused(whileDown, 'node_unreachable', /127\.0\.0\.1:\d+.*--peer/s);
+  });
+
+  it('an invitation does not outlast a restart of its inviter, which keeps secrets in memory only', async () => {
+    const { afterRestart } = await inviterGoesDown();
+    expectRefused(afterRestart, 'bad_token', /may have been restarted since.*meshwork invite/s);
   });
 });
 
-describe('join', () => {
-  it('`join` links at once and says who may now run what here, as whom', async () => {
+describe('a mesh that grows', () => {
+  useStrangers(['admin', 'second', 'third', 'fourth']);
+
+  async function joinPlainly() {
     // As `meshwork invite | ssh second meshwork join`: the token is in no list of processes.
     const token = await tokenOf(node('admin'));
-    const ran = await node('second').run(['join'], { input: `${token}\n` });
-    expect(ran.code).toBe(0);
-    expect(ran.stdout.toString()).toMatch(/joined the mesh of admin/);
-    expect(ran.stdout.toString()).toContain(`as user ${userInfo().username}`);
-    const here = await node('second').sees('the admin', isLinkedTo('admin'));
-    expect(here.mesh_id).toBe((await node('admin').status()).mesh_id);
-    expect(
-      (await node('second').run(['run', '--on', 'admin', '--', 'exit 7'], { cwd: folder })).code,
-    ).toBe(7);
-    await expectRefused('third', token, 'token_used', /used|invite/);
+    const joined = await node('second').run(['join'], { input: `${token}\n` });
+    const status = await node('second').sees('the admin', isLinkedTo('admin'));
+    const ranAtOnce = await runOn('second', 'admin', 'exit 7');
+
+    const withUsedToken = await tryToJoin('third', token);
+    const intoOtherMesh = await tryToJoin('second', await tokenOf(node('third')));
+    return { joined, status, ranAtOnce, withUsedToken, intoOtherMesh };
+  }
+
+  async function joinToSubmitOnly() {
+    const token = await node('admin').token(['--for', '90d']);
+    const joined = await node('third').run(['join', '--submit-only', token]);
+    const roster = JSON.parse(trustOf('third')) as Roster;
+    await node('admin').sees('the third', isLinkedTo('third'));
+    return { joined, roster };
+  }
+
+  async function joinAsAdmin() {
+    const warningBefore = (await node('admin').run(['invite'])).stderr.toString();
+    const { notices: noticesBefore } = await node('admin').status();
+    await node('fourth').must(['join', await node('admin').token(['--admin'])]);
+    const warningAfter = (await node('admin').run(['invite'])).stderr.toString();
+    return { warningBefore, noticesBefore, warningAfter };
+  }
+
+  /** The second joins as a plain member, the third to submit only, and the fourth as an admin. */
+  const allJoin = sharedRun(async () => {
+    const plain = await joinPlainly();
+    const submitOnly = await joinToSubmitOnly();
+    const asAdmin = await joinAsAdmin();
+    await mesh.linked();
+    return { plain, submitOnly, asAdmin };
+  });
+  beforeEach(async () => void (await allJoin()));
+
+  it('`join` says who may now run what here, as whom', async () => {
+    const { joined } = (await allJoin()).plain;
+    expect(joined.code).toBe(0);
+    expect(joined.stdout.toString()).toMatch(/joined the mesh of admin/);
+    expect(joined.stdout.toString()).toContain(`as user ${userInfo().username}`);
+  });
+
+  it('`join` links at once', async () => {
+    const { status, ranAtOnce } = (await allJoin()).plain;
+    expect(status.mesh_id).toBe((await node('admin').status()).mesh_id);
+    expect(ranAtOnce.code).toBe(7);
+  });
+
+  it('an invitation lets only one node in', async () => {
+    const { withUsedToken } = (await allJoin()).plain;
+    expectRefused(withUsedToken, 'token_used', /used|invite/);
+  });
+
+  it('`join` changes nothing on a node that is in that mesh already', async () => {
     const again = await node('second').run(['join', await tokenOf(node('admin'))]);
     expect(again.code).toBe(0);
     expect(again.stdout.toString()).toMatch(
       /^this node was in the mesh of admin already: nothing was changed/,
     );
+  });
+
+  it('`join` refuses on a member of a larger mesh, and names `leave`', async () => {
+    const { intoOtherMesh } = (await allJoin()).plain;
+    expectRefused(intoOtherMesh, 'already_in_mesh', /meshwork leave/);
   });
 
   it('a plain newcomer may not invite, and is told who may', async () => {
@@ -178,143 +247,173 @@ describe('join', () => {
     });
   });
 
-  it('`join` refuses on a member of a larger mesh, and names `leave`', async () => {
-    await expectRefused(
-      'second',
-      await tokenOf(node('third')),
-      'already_in_mesh',
-      /meshwork leave/,
-    );
+  it('`join --submit-only` says that nobody may run commands here', async () => {
+    const { joined } = (await allJoin()).submitOnly;
+    expect(joined.code).toBe(0);
+    expect(joined.stdout.toString()).toMatch(/nobody may run commands here/);
   });
 
-  it('a node that joins with --submit-only runs for nobody, and may submit', async () => {
-    const ran = await node('third').run([
-      'join',
-      '--submit-only',
-      await node('admin').token(['--for', '90d']),
-    ]);
-    expect(ran.code).toBe(0);
-    // Both are on its disk: its own decision, and the end of its grant.
-    const { submit_only: submitOnly, statements } = JSON.parse(trustOf('third')) as Roster;
-    const days = statements.map(({ at, expires }) =>
+  it('a node that joins with --submit-only has that decision on its disk', async () => {
+    const { roster } = (await allJoin()).submitOnly;
+    expect(roster.submit_only).toBe(true);
+  });
+
+  it('a node that is invited with --for has the end of its grant on its disk', async () => {
+    const { roster } = (await allJoin()).submitOnly;
+    const days = roster.statements.map(({ at, expires }) =>
       expires === undefined ? null : (expires - at) / 86_400_000,
     );
-    expect([submitOnly, days]).toEqual([true, expect.arrayContaining([null, 90])]);
-    expect(ran.stdout.toString()).toMatch(/nobody may run commands here/);
-    await node('admin').sees('the third', isLinkedTo('third'));
-    const refused = await node('admin').run(['run', '--on', 'third', '--', 'touch ran'], {
-      cwd: folder,
-    });
+    expect(days).toEqual(expect.arrayContaining([null, 90]));
+  });
+
+  it('a node that has joined with --submit-only runs for nobody', async () => {
+    const refused = await runOn('admin', 'third', 'touch ran');
     expect(refused.code).toBe(125);
     expect(refused.stderr.toString()).toMatch(/third: takes no jobs/);
     expect(existsSync(join(folder, 'ran'))).toBe(false);
-    expect(
-      (await node('third').run(['run', '--on', 'admin', '--', 'exit 6'], { cwd: folder })).code,
-    ).toBe(6);
+  });
+
+  it('a node that has joined with --submit-only may submit', async () => {
+    expect((await runOn('third', 'admin', 'exit 6')).code).toBe(6);
     const { nodes } = await node('admin').status();
     expect(nodes.find(({ name }) => name === 'third')).toMatchObject({ roles: ['submit'] });
   });
 
-  it('a node that is invited with --admin may invite, and the warning of a single admin goes', async () => {
-    expect((await node('admin').run(['invite'])).stderr.toString()).toMatch(/the only admin/);
-    expect((await node('admin').status()).notices).toEqual([]);
-    await node('fourth').must(['join', await node('admin').token(['--admin'])]);
-    expect((await node('admin').run(['invite'])).stderr.toString()).not.toMatch(/the only admin/);
-    expect(await node('fourth').token()).toMatch(/^mw1/);
-    await mesh.linked();
+  it('`invite` alone warns of a single admin, until a second one has joined', async () => {
+    const { warningBefore, noticesBefore, warningAfter } = (await allJoin()).asAdmin;
+    expect(warningBefore).toMatch(/the only admin/);
+    expect(noticesBefore).toEqual([]);
+    expect(warningAfter).not.toMatch(/the only admin/);
   });
 
-  it('`join` starts the daemon where none runs', async () => {
-    await completeMesh();
-    const home = join(mesh.root, 'fifth');
+  it('a node that is invited with --admin may invite', async () => {
+    expect(await node('fourth').token()).toMatch(/^mw1/);
+  });
+
+  /** Makes a home without a daemon, whose settings give it the name that `fourth` has. */
+  function homeOfNamesake(name: string): string {
+    const home = join(mesh.root, name);
     mkdirSync(home, { mode: 0o700 });
     writeFileSync(
       join(home, 'config.toml'),
       'name = "fourth"\nlisten = "127.0.0.1:0"\nmdns = false\n',
     );
-    const ran = await run(home, ['join', await tokenOf(node('fourth'))], { env });
-    expect(text(ran)).toMatch(/joined the mesh of fourth/);
-    expect(ran.stderr.toString()).toMatch(
-      /^started .*name fourth, listen 127\.0\.0\.1:0, mDNS off/,
-    );
-    expect(ran.stdout.toString()).toMatch(/2 nodes are called fourth.*meshwork rename/);
-    expect(ran.code).toBe(0);
+    return home;
+  }
+
+  async function leaveAndPurge(home: string) {
+    const left = await run(home, ['leave', '--purge']);
+    const files = readdirSync(home);
+    await until('its daemon is gone', () => processesAt(home).length === 0);
+    return { left, files };
+  }
+
+  const namesakeVisits = sharedRun(async () => {
+    const home = homeOfNamesake('fifth');
+    const joined = await run(home, ['join', await tokenOf(node('fourth'))], { env });
+    const { local_node: fifth } = JSON.parse(
+      text(await run(home, ['status', '--json'])),
+    ) as StatusJson;
+
     // Everyone learns of everyone, not only of the inviter.
-    const { local_node: fifth } = JSON.parse(text(await run(home, ['status', '--json']))) as {
-      local_node: string;
-    };
     const isThere = ({ nodes }: StatusJson): boolean =>
       nodes.some(({ id, reachable }) => id === fifth && reachable);
     await node('third').sees('the fifth', isThere);
     await node('admin').sees('the fifth', isThere);
-    // It bears a name that another has: who is meant must be said.
-    expect((await node('second').status()).notices.join()).toMatch(
-      new RegExp(`2 nodes are called fourth.*${fifth.slice(0, 8)}`),
-    );
-    const unclear = await node('admin').run(['run', '--on', 'fourth', '--', 'touch ran'], {
-      cwd: folder,
-    });
-    expect(unclear.code).toBe(125);
-    expect(unclear.stderr.toString()).toContain(`fourth (${fifth.slice(0, 8)})`);
-    expect(unclear.stderr.toString()).toMatch(/more than one node.*\[ambiguous_node\]/);
-    expect(
-      (
-        await node('admin').run(['run', '--on', fifth.slice(0, 12), '--', 'exit 9'], {
-          cwd: folder,
-        })
-      ).code,
-    ).toBe(9);
+
+    const { notices } = await node('second').status();
+    const byName = await runOn('admin', 'fourth', 'touch ran');
+    const byId = await runOn('admin', fifth.slice(0, 12), 'exit 9');
     const nowhere = await node('admin').run(['run', '--need', 'tool:no-such-tool', '--', 'true'], {
       cwd: folder,
     });
-    expect(nowhere.stderr.toString()).toContain(`fourth (${fifth.slice(0, 8)}): `);
-    const left = await run(home, ['leave', '--purge']);
-    expect(text(left)).toMatch(/removed/);
-    expect(left.code).toBe(0);
-    expect(readdirSync(home)).toEqual(['config.toml']);
-    await until('its daemon is gone', () => processesAt(home).length === 0);
+
+    const purge = await leaveAndPurge(home);
     const isGone = ({ nodes }: StatusJson): boolean =>
       nodes.find(({ id }) => id === fifth)?.state !== 'alive';
     await node('admin').sees('the fifth leave', isGone);
+    return { shortId: fifth.slice(0, 8), joined, notices, byName, byId, nowhere, purge };
   });
-});
 
-describe('a name', () => {
-  it('a name given with join is the one that the node bears, also where its daemon ran with another', async () => {
-    const home = join(mesh.root, 'sixth');
-    mkdirSync(home, { mode: 0o700 });
-    writeFileSync(
-      join(home, 'config.toml'),
-      'name = "fourth"\nlisten = "127.0.0.1:0"\nmdns = false\n',
+  it('`join` starts the daemon where none runs', async () => {
+    const { joined } = await namesakeVisits();
+    expect(text(joined)).toMatch(/joined the mesh of fourth/);
+    expect(joined.stderr.toString()).toMatch(
+      /^started .*name fourth, listen 127\.0\.0\.1:0, mDNS off/,
     );
+    expect(joined.code).toBe(0);
+  });
+
+  it('`join` and `status` say that two nodes bear one name', async () => {
+    const { shortId, joined, notices } = await namesakeVisits();
+    expect(joined.stdout.toString()).toMatch(/2 nodes are called fourth.*meshwork rename/);
+    expect(notices.join()).toMatch(new RegExp(`2 nodes are called fourth.*${shortId}`));
+  });
+
+  it('`run --on` refuses a name that two nodes bear', async () => {
+    const { shortId, byName } = await namesakeVisits();
+    expect(byName.code).toBe(125);
+    expect(byName.stderr.toString()).toContain(`fourth (${shortId})`);
+    expect(byName.stderr.toString()).toMatch(/more than one node.*\[ambiguous_node\]/);
+  });
+
+  it('`run --on` finds a node by its id if another one bears its name', async () => {
+    const { byId } = await namesakeVisits();
+    expect(byId.code).toBe(9);
+  });
+
+  it('a refusal tells two nodes of one name apart by their ids', async () => {
+    const { shortId, nowhere } = await namesakeVisits();
+    expect(nowhere.stderr.toString()).toContain(`fourth (${shortId}): `);
+  });
+
+  it('`leave --purge` removes all of a home but its settings', async () => {
+    const { left, files } = (await namesakeVisits()).purge;
+    expect(text(left)).toMatch(/removed/);
+    expect(left.code).toBe(0);
+    expect(files).toEqual(['config.toml']);
+  });
+
+  const joinsUnderNewName = sharedRun(async () => {
+    const home = homeOfNamesake('sixth');
     const invited = await run(home, ['invite'], { env });
-    expect(invited.stdout.toString()).toMatch(/^mw1\S+\n$/);
-    expect(invited.stderr.toString()).toMatch(/^started .*name fourth, listen 127\.0\.0\.1:0/);
-    const up = await run(home, ['up', '--name', 'other']);
-    expect([up.code, up.stderr.toString()]).toEqual([
-      125,
-      expect.stringContaining('`meshwork restart --name other --home '),
-    ]);
+    const upWithOtherName = await run(home, ['up', '--name', 'other']);
+
     await node('fourth').must(['restart', '--name', 'renamed']);
-    const joined = await run(home, ['join', '--name', 'sixth', await tokenOf(node('fourth'))], {
-      env,
-    });
-    expect([joined.code, text(joined)]).toEqual([
-      0,
-      expect.not.stringContaining('nodes are called'),
-    ]);
-    expect(text(joined)).toMatch(/^joined the mesh of renamed /);
+    const token = await tokenOf(node('fourth'));
+    const joined = await run(home, ['join', '--name', 'sixth', token], { env });
     await node('fourth').must(['restart', '--name', 'fourth']);
     await node('admin').sees('the fourth by its old name', isLinkedTo('fourth'));
     await node('admin').sees('the sixth by its name', isLinkedTo('sixth'));
-    await run(home, ['down']);
-    expect((await run(home, ['up'], { env })).stdout.toString()).toMatch(/^started: sixth /);
-    expect((await run(home, ['leave', '--purge'])).code).toBe(0);
-    await until('its daemon is gone', () => processesAt(home).length === 0);
-  });
-});
 
-describe('a mesh', () => {
+    await run(home, ['down']);
+    const nextStart = await run(home, ['up'], { env });
+    const { left } = await leaveAndPurge(home);
+    expect(left.code).toBe(0);
+    await mesh.linked();
+    return { invited, upWithOtherName, joined, nextStart };
+  });
+
+  it('`invite` starts the daemon where none runs', async () => {
+    const { invited } = await joinsUnderNewName();
+    expect(invited.stdout.toString()).toMatch(/^mw1\S+\n$/);
+    expect(invited.stderr.toString()).toMatch(/^started .*name fourth, listen 127\.0\.0\.1:0/);
+  });
+
+  it('`up` refuses another name for a daemon that runs, and names `restart`', async () => {
+    const { upWithOtherName } = await joinsUnderNewName();
+    expect(upWithOtherName.code).toBe(125);
+    expect(upWithOtherName.stderr.toString()).toContain('`meshwork restart --name other --home ');
+  });
+
+  it('a name given with join is the one that the node bears, also where its daemon ran with another', async () => {
+    const { joined, nextStart } = await joinsUnderNewName();
+    expect(joined.code).toBe(0);
+    expect(text(joined)).not.toContain('nodes are called');
+    expect(text(joined)).toMatch(/^joined the mesh of renamed /);
+    expect(nextStart.stdout.toString()).toMatch(/^started: sixth /);
+  });
+
   it('a mesh is kept over a restart of every daemon', async () => {
     const alive = ({ nodes }: StatusJson) =>
       nodes.filter(({ state, reachable }) => state === 'alive' && reachable);
@@ -330,60 +429,57 @@ describe('a mesh', () => {
         .map(({ id, name, roles }) => `${id} ${name} ${String(roles)}`)
         .toSorted();
     expect(rows(after)).toEqual(rows(before));
-    expect(
-      (await node('second').run(['run', '--on', 'fourth', '--', 'exit 5'], { cwd: folder })).code,
-    ).toBe(5);
+    expect((await runOn('second', 'fourth', 'exit 5')).code).toBe(5);
   });
 });
 
-describe('leave', () => {
-  it('`leave` makes a mesh of one with a new key; the others see it gone and run nothing there', async () => {
+describe('a mesh that its members leave', () => {
+  useStrangers(['admin', 'second', 'third', 'fourth']);
+
+  // The second is a plain member, the third submits only, and the fourth is an admin.
+  beforeAll(async () => {
+    const admin = node('admin');
+    await node('second').enter(admin);
+    await node('third').call('join', { token: await tokenOf(admin), peers: [], submit_only: true });
+    const { token } = await admin.call('invite', { ttl_ms: 600_000, admin: true });
+    await node('fourth').call('join', { token, peers: [], submit_only: false });
+    await mesh.linked();
+  });
+
+  async function secondLeaves() {
     const before = await node('second').status();
-    const ran = await node('second').run(['leave']);
-    expect(ran.code).toBe(0);
-    expect(ran.stdout.toString()).toMatch(/mesh of one again/);
+    const left = await node('second').run(['leave']);
     const after = await node('second').status();
-    expect(after.nodes).toHaveLength(1);
-    expect(after.mesh_id).not.toBe(before.mesh_id);
-    expect(after.local_node).not.toBe(before.local_node);
     for (const name of ['admin', 'third', 'fourth']) {
       await node(name).sees('the second leave', ({ nodes }) => {
         const row = nodes.find(({ id }) => id === before.local_node);
         return row === undefined || (row.state === 'left' && !row.reachable);
       });
     }
-    expect(
-      (await node('admin').run(['run', '--on', 'second', '--', 'true'], { cwd: folder })).code,
-    ).toBe(125);
-    expect(
-      (await node('second').run(['run', '--on', 'admin', '--', 'true'], { cwd: folder })).code,
-    ).toBe(125);
-  });
+    const ranOnIt = await runOn('admin', 'second', 'true');
+    const ranForIt = await runOn('second', 'admin', 'true');
+    return { before, left, after, ranOnIt, ranForIt };
+  }
 
-  it('a node that has left may come back with a new token, under its new key', async () => {
+  async function secondComesBack() {
     await node('second').must(['join', await tokenOf(node('fourth'))]);
     await mesh.linked();
-    expect(
-      (await node('admin').run(['run', '--on', 'second', '--', 'exit 4'], { cwd: folder })).code,
-    ).toBe(4);
-  });
+    return { ranOnIt: await runOn('admin', 'second', 'exit 4') };
+  }
 
-  it('revoke takes a node out for good: what it runs elsewhere ends, and nobody takes more of it', async () => {
-    const by = await node('third').run(['revoke', 'second']);
-    expect([by.code, by.stderr.toString()]).toEqual([
-      125,
-      expect.stringMatching(/only an admin can revoke.*nothing was/),
-    ]);
+  async function secondIsRevoked() {
+    const byPlainMember = await node('third').run(['revoke', 'second']);
+
+    const executors = ['admin', 'fourth'];
     const words = sleepWords();
-    const runs = ['admin', 'fourth'].map((on) =>
+    const runs = executors.map((on) =>
       node('second').start(['run', '--on', on, '--', words], { cwd: folder }),
     );
     const running = (): number => processesNamed(words).filter(({ args }) => args === words).length;
     await until('both run', () => running() === 2);
-    expect(await node('admin').must(['revoke', 'second'])).toMatch(
-      /^revoked second \([a-z0-9]{8}\)/,
-    );
+    const saidToAdmin = await node('admin').must(['revoke', 'second']);
     await until('what it ran is gone', () => running() === 0);
+
     await node('fourth').down();
     await node('fourth').up();
     // Here nobody can know that they ended, before the link is given up.
@@ -391,17 +487,18 @@ describe('leave', () => {
       child.kill('SIGKILL');
       await done;
     }
-    for (const on of ['admin', 'fourth']) {
-      expect(
-        (await node('second').run(['run', '--on', on, '--', 'true'], { cwd: folder })).code,
-      ).toBe(125);
+
+    const laterExitCodes: Record<string, number | null> = {};
+    for (const on of executors) {
+      laterExitCodes[on] = (await runOn('second', on, 'true')).code;
       await node(on).sees('it is gone', ({ nodes }) =>
         nodes.every(({ name }) => name !== 'second'),
       );
     }
-  });
+    return { byPlainMember, saidToAdmin, laterExitCodes };
+  }
 
-  it('the last admin is told what it means to leave', async () => {
+  async function bothAdminsLeave() {
     // It was just restarted, and tells only the nodes that it is linked to.
     await node('fourth').sees('the admin', isLinkedTo('admin'));
     await node('fourth').must(['leave']);
@@ -412,12 +509,63 @@ describe('leave', () => {
           ({ id, roles }) => id === self || (Array.isArray(roles) && !roles.includes('admin')),
         ),
     );
+
     const refused = await node('admin').run(['leave', '--purge']);
+    const { nodes: nodesAfterRefusal } = await node('admin').status();
+    const forced = await node('admin').run(['leave', '--force']);
+    return { refused, nodesAfterRefusal, forced };
+  }
+
+  const meshDissolves = sharedRun(async () => {
+    const leaving = await secondLeaves();
+    const comingBack = await secondComesBack();
+    const revoking = await secondIsRevoked();
+    const lastAdmin = await bothAdminsLeave();
+    return { leaving, comingBack, revoking, lastAdmin };
+  });
+
+  it('`leave` makes a mesh of one with a new key', async () => {
+    const { before, left, after } = (await meshDissolves()).leaving;
+    expect(left.code).toBe(0);
+    expect(left.stdout.toString()).toMatch(/mesh of one again/);
+    expect(after.nodes).toHaveLength(1);
+    expect(after.mesh_id).not.toBe(before.mesh_id);
+    expect(after.local_node).not.toBe(before.local_node);
+  });
+
+  it('no command passes between a node that has left and its former mesh', async () => {
+    const { ranOnIt, ranForIt } = (await meshDissolves()).leaving;
+    expect(ranOnIt.code).toBe(125);
+    expect(ranForIt.code).toBe(125);
+  });
+
+  it('a node that has left may come back with a new token, under its new key', async () => {
+    const { ranOnIt } = (await meshDissolves()).comingBack;
+    expect(ranOnIt.code).toBe(4);
+  });
+
+  it('only an admin can revoke a node', async () => {
+    const { byPlainMember } = (await meshDissolves()).revoking;
+    expect(byPlainMember.code).toBe(125);
+    expect(byPlainMember.stderr.toString()).toMatch(/only an admin can revoke.*nothing was/);
+  });
+
+  it('`revoke` takes a node out for good, also at a member that is restarted', async () => {
+    const { saidToAdmin, laterExitCodes } = (await meshDissolves()).revoking;
+    expect(saidToAdmin).toMatch(/^revoked second \([a-z0-9]{8}\)/);
+    expect(laterExitCodes).toEqual({ admin: 125, fourth: 125 });
+  });
+
+  it('the last admin stays in its mesh without --force, and is told what it means to leave', async () => {
+    const { refused, nodesAfterRefusal } = (await meshDissolves()).lastAdmin;
     expect(refused.code).toBe(125);
     expect(refused.stderr.toString()).toMatch(/only admin of .*third.*--force/);
-    expect((await node('admin').status()).nodes.length).toBeGreaterThan(1);
-    const ran = await node('admin').run(['leave', '--force']);
-    expect(ran.code).toBe(0);
-    expect(ran.stdout.toString()).toMatch(/only admin/);
+    expect(nodesAfterRefusal.length).toBeGreaterThan(1);
+  });
+
+  it('the last admin leaves with --force', async () => {
+    const { forced } = (await meshDissolves()).lastAdmin;
+    expect(forced.code).toBe(0);
+    expect(forced.stdout.toString()).toMatch(/only admin/);
   });
 });
