@@ -10,6 +10,7 @@ import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { logOf } from '../fixtures/side-steps.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 /** Many a look starts a process. */
 const POLL = { timeout: 60_000, interval: 200 };
@@ -55,8 +56,11 @@ const isListedAs = (state: string): Promise<void> =>
     .toMatch(new RegExp(` ${state} .*echo begun`));
 
 describe('attach', () => {
-  it('`attach` says so if there is no such job', async () => {
+  it('`attach` says so if no job runs', async () => {
     expect((await mesh.node('sofa').run(['attach'])).stderr.toString()).toContain('no job runs');
+  });
+
+  it('`attach` says so if no node knows the job', async () => {
     expect((await mesh.node('sofa').run(['attach', 'ZZZZ'])).stderr.toString()).toContain(
       'knows a job ZZZZ',
     );
@@ -71,12 +75,21 @@ describe('attach', () => {
     },
   );
 
-  it('`attach` is named at a terminal when a job goes to the background, and `run` when `shell` gets a command', async () => {
+  const screenWithHints = sharedRun(async () => {
     const tmux = await terminalAt('desk');
     tmux.enter('./mw shell tower ls; ./mw run --background -- true');
-    await tmux.shows(
-      /shell takes no command.* --on tower .*-- COMMAND.*\n\w{26}\n.*attach.* joins it; .*ports/,
+    await tmux.shows(/joins it; .*ports/);
+    return tmux.screen;
+  });
+
+  it('`shell` names `run` if it gets a command', async () => {
+    expect(await screenWithHints()).toMatch(
+      /shell takes no command.* --on tower .*-- COMMAND.*\n\w{26}\n/,
     );
+  });
+
+  it('`attach` is named at a terminal when a job goes to the background', async () => {
+    expect(await screenWithHints()).toMatch(/\n\w{26}\n.*attach.* joins it; .*ports/);
   });
 
   it('`attach` joins an editor from a third node, leaves it, and comes back from its executor', async () => {
@@ -108,7 +121,7 @@ describe('attach', () => {
     );
   });
 
-  it('`attach` shows output from now on or from the start, types a piped stdin, and outlasts a restart of the executor', async () => {
+  const attachedOverRestart = sharedRun(async () => {
     const job = await inBackground(
       ['--tty'],
       'echo early; read a; echo got $a; read b; echo got $b; exit 3',
@@ -120,10 +133,28 @@ describe('attach', () => {
     await mesh.node('tower').must(['restart']);
     now.child.stdin?.end('two\n');
     const ran = await now.done;
-    expect([ran.code, ran.stdout.toString()]).toEqual([3, 'one\r\ngot one\r\ntwo\r\ngot two\r\n']);
     await mesh.linked();
-    const all = await mesh.node('desk').run(['attach', '--from-start', job]);
-    expect([all.code, all.stdout.toString()]).toEqual([3, `early\r\n${ran.stdout.toString()}`]);
+    return { job, ran };
+  });
+
+  const TYPED_AND_ANSWERED = 'one\r\ngot one\r\ntwo\r\ngot two\r\n';
+
+  it('`attach` types a piped stdin and shows what follows, across a restart of the executor', async () => {
+    const { code, stdout } = (await attachedOverRestart()).ran;
+    expect({ code, stdout: stdout.toString() }).toEqual({ code: 3, stdout: TYPED_AND_ANSWERED });
+  });
+
+  it('`attach --from-start` shows the earlier output, too', async () => {
+    const { job } = await attachedOverRestart();
+    const { code, stdout } = await mesh.node('desk').run(['attach', '--from-start', job]);
+    expect({ code, stdout: stdout.toString() }).toEqual({
+      code: 3,
+      stdout: `early\r\n${TYPED_AND_ANSWERED}`,
+    });
+  });
+
+  it('`attach` names `logs` for a job that has ended', async () => {
+    const { job } = await attachedOverRestart();
     expect((await mesh.node('desk').run(['attach', job])).stderr.toString()).toMatch(
       /has ended \(exit 3\).*logs/,
     );

@@ -126,7 +126,10 @@ describe('a signal to the CLI', () => {
     await until('it is ready', () => running.stdoutSoFar().toString() === 'ready\n');
     running.child.kill(signal);
     const ran = await running.done;
-    expect([ran.code, ran.stdout.toString()]).toEqual([code, `ready\n${signal}\ncleaned\n`]);
+    expect({ code: ran.code, stdout: ran.stdout.toString() }).toEqual({
+      code,
+      stdout: `ready\n${signal}\ncleaned\n`,
+    });
   });
 
   it('SIGKILL of the CLI ends a tree that ignores TERM', async () => {

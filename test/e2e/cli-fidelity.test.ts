@@ -211,10 +211,13 @@ describe('an argv on a peer is seen by no shell', () => {
     },
   );
 
-  it('an argv on a peer gives 127 for a program that is not there and 126 for one that cannot be run', async () => {
+  it('an argv on a peer gives 127 for a program that is not there', async () => {
     const missing = await onPeer(['./no-such-program', 'x']);
     expect(missing.code).toBe(127);
     expect(missing.stderr.toString()).toContain('no-such-program');
+  });
+
+  it('an argv on a peer gives 126 for a program that cannot be run', async () => {
     const plain = await onPeer(['./not-executable', 'x']);
     expect(plain.code).toBe(126);
     expect(plain.stderr.toString()).toContain('not-executable');
@@ -240,22 +243,32 @@ describe('the environment and the directory', () => {
     NODE_ENV: 'production',
   };
 
-  it('`run` passes on LANG, LC_*, TZ, TERM, CI and NODE_ENV, also in an argv', async () => {
+  it('`run` passes on LANG, LC_*, TZ, TERM, CI and NODE_ENV to a shell line', async () => {
     expect(seen(await onPeer([ENV_LINE], { env: ENV }))).toEqual(
       seen(await here(ENV_LINE, { env: ENV })),
     );
+  });
+
+  it('`run` passes on TZ to an argv', async () => {
     expect((await onPeer(['printenv', 'TZ'], { env: ENV })).stdout.toString()).toBe('Asia/Tokyo\n');
   });
 
-  it('`run` passes on what its shell has, but secrets only where --env names them', async () => {
-    const env = { SECRET_OF_MINE: 'x y', NAMED: 'from here', MESHWORK_DEBUG: '0' };
+  const env = { SECRET_OF_MINE: 'x y', NAMED: 'from here', MESHWORK_DEBUG: '0' };
+
+  it('`run` passes on what its shell has, but for secrets', async () => {
     const plain = await onPeer(['echo "[$SECRET_OF_MINE][$NAMED][$GIVEN]"'], { env });
     expect(plain.stdout.toString()).toBe('[][from here][]\n');
+  });
+
+  it('`run` passes on a secret that --env names', async () => {
     const secret = await onPeer(['echo "[$SECRET_OF_MINE]"'], {
       env,
       flags: ['--env', 'SECRET_OF_MINE'],
     });
     expect(secret.stdout.toString()).toBe('[x y]\n');
+  });
+
+  it('`run --env` takes a name, a name with a value, and an empty value', async () => {
     const flags = ['--env', 'NAMED', '--env', "GIVEN=a 'b' = $c", '--env', 'EMPTY='];
     const named = await onPeer(['echo "[$SECRET_OF_MINE][$NAMED][$GIVEN][${EMPTY-unset}]"'], {
       env,
@@ -318,12 +331,16 @@ describe('stdin', () => {
     expect((await running.done).stdout.toString()).toBe('<one>\n<two>\n');
   });
 
-  it('stdin is /dev/null if it is that here, and a pipe if it is an empty pipe here', async () => {
-    const kind = [
-      'if [ /dev/stdin -ef /dev/null ]; then echo null; elif [ ! -c /dev/stdin ]; then echo pipe; fi; cat',
-    ];
+  const kind = [
+    'if [ /dev/stdin -ef /dev/null ]; then echo null; elif [ ! -c /dev/stdin ]; then echo pipe; fi; cat',
+  ];
+
+  it('stdin is /dev/null if it is that here', async () => {
     // Without `input`, the client's stdin is /dev/null.
     expect(seen(await onPeer(kind))).toEqual({ code: 0, stdout: 'null\n', stderr: '' });
+  });
+
+  it('stdin is a pipe if it is an empty pipe here', async () => {
     expect(seen(await onPeer(kind, { input: '' }))).toEqual({
       code: 0,
       stdout: 'pipe\n',
@@ -343,7 +360,7 @@ describe('stdin', () => {
     expect(seen(await running.done)).toEqual({ code: 0, stdout: 'done\n', stderr: '' });
   });
 
-  it('stdin may be a file, or a directory that cannot be read', async () => {
+  function countBytesOf(path: string): Promise<Ran> {
     const words = [
       process.execPath,
       CLI,
@@ -355,16 +372,20 @@ describe('stdin', () => {
       '--',
       'wc -c',
     ];
+    return startProgram('bash', ['-c', '"$@" < "$0"', path, ...words], { cwd: folder }).done;
+  }
+
+  it('stdin may be a file', async () => {
     const file = join(mesh.root, 'three megabytes');
     writeFileSync(file, bulk(3_000_000));
-    const ran = await startProgram('bash', ['-c', '"$@" < "$0"', file, ...words], { cwd: folder })
-      .done;
+    const ran = await countBytesOf(file);
     expect(ran.stdout.toString().trim()).toBe('3000000');
-    const none = await startProgram('bash', ['-c', '"$@" < "$0"', folder, ...words], {
-      cwd: folder,
-    }).done;
-    expect(none.code).toBe(0);
-    expect(none.stdout.toString().trim()).toBe('0');
+  });
+
+  it('stdin that is a directory, which cannot be read, is an empty one', async () => {
+    const ran = await countBytesOf(folder);
+    expect(ran.code).toBe(0);
+    expect(ran.stdout.toString().trim()).toBe('0');
   });
 
   it('stdin that is closed is an empty one', async () => {
@@ -470,10 +491,10 @@ describe('much output', () => {
     const full = await startProgram('bash', ['-c', '"$@" > /dev/full', 'bash', ...words], {
       cwd: folder,
     }).done;
-    expect([full.code, full.stderr.toString()]).toEqual([
-      125,
-      expect.stringContaining('ENOSPC: no space left'),
-    ]);
+    expect({ code: full.code, stderr: full.stderr.toString() }).toEqual({
+      code: 125,
+      stderr: expect.stringContaining('ENOSPC: no space left'),
+    });
     expect(full.stderr.toString()).not.toContain('    at ');
   });
 

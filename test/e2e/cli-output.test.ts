@@ -151,7 +151,7 @@ describe('status', () => {
     expect(ran.stderr.toString()).toBe('');
   });
 
-  it('the output of `status` is coloured on a terminal, and not where NO_COLOR is set', async () => {
+  it('the output of `status` is coloured on a terminal, unless NO_COLOR is set', async () => {
     const words = `'${process.execPath}' '${CLI}' --home ${mesh.node('origin').home} status`;
     const onTerminal = (env: Record<string, string>) =>
       startProgram('script', ['-qec', words, '/dev/null'], { env: { TERM: 'xterm', ...env } }).done;
@@ -343,11 +343,14 @@ describe('help', () => {
     expect(ran.stderr.toString()).toBe('');
   });
 
-  it('--help and --version need no home', async () => {
+  it('--help lists the commands without a home', async () => {
     const help = await run('/nowhere', ['--help']);
     expect(help.code).toBe(0);
     for (const command of COMMANDS)
       expect(help.stdout.toString()).toMatch(new RegExp(`  ${command} `));
+  });
+
+  it('--version names the release, the commit and the protocol without a home', async () => {
     const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
     const lines = (await run('/nowhere', ['--version'])).stdout.toString().split('\n');
     expect(lines).toEqual([
@@ -372,7 +375,9 @@ describe('help', () => {
     ]) {
       expect(JSON.parse((await origin(args)).stdout.toString())).toHaveProperty('mesh_id');
     }
-    // Behind `--` it is a word of the command.
+  });
+
+  it('--json behind `--` is a word of the command', async () => {
     expect((await origin(['run', '--on', 'peer', '--', 'echo', '--json'])).stdout.toString()).toBe(
       '--json\n',
     );
@@ -398,14 +403,24 @@ describe('map', () => {
     await startProgram('bash', ['-c', 'rm -f f?'], { cwd: folder }).done;
   });
 
-  it('`map` replaces {} by one quoted word in a line, by the word itself in an argv, and appends it without {}', async () => {
-    const odd = ['a b', "it's", '$(touch x)', '*', '', ';rm', 'ü', '{}', '-n'];
+  const odd = ['a b', "it's", '$(touch x)', '*', '', ';rm', 'ü', '{}', '-n'];
+
+  it('`map` replaces {} by one quoted word in a shell line', async () => {
     const line = await map([], ['printf "[%s]" {} x{}; echo'], odd);
     expect(line.stdout.toString()).toBe(odd.map((arg) => `[${arg}][x${arg}]\n`).join(''));
+  });
+
+  it('`map` replaces {} by the word itself in an argv', async () => {
     const argv = await map([], ['printf', '[%s]', '{}', 'x{}'], odd);
     expect(argv.stdout.toString()).toBe(odd.map((arg) => `[${arg}][x${arg}]`).join(''));
+  });
+
+  it('`map` appends the argument to an argv without {}', async () => {
     const appended = await map([], ['printf', '[%s]'], ['a b', 'c']);
     expect(appended.stdout.toString()).toBe('[a b][c]');
+  });
+
+  it('`map` appends the argument to a shell line without {}', async () => {
     const behind = await map([], ['printf "[%s]"'], ['a b', 'c']);
     expect(behind.stdout.toString()).toBe('[a b][c]');
   });
@@ -413,6 +428,9 @@ describe('map', () => {
   it('`map` takes lines of stdin without :::', async () => {
     const ran = await map([], ['echo', 'got'], null, 'one\ntwo words\r\n\nlast');
     expect(ran.stdout.toString()).toBe('got one\ngot two words\ngot last\n');
+  });
+
+  it('`map` runs nothing for an empty stdin', async () => {
     expect((await map([], ['echo', 'got'], null, '')).stdout.toString()).toBe('');
   });
 

@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import {
   sleepWords,
   startProgram,
@@ -14,6 +14,7 @@ import {
 import { until } from '../fixtures/until.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 /** Where commands go in a mesh of real daemons, as told by `run --json` and `explain --json`. */
 let mesh: TestMesh;
@@ -61,13 +62,21 @@ interface ExplainJson {
   }[];
 }
 
-beforeAll(async () => {
-  mesh = await TestMesh.start(NAMES, {
+const startEqualNodes = (): Promise<TestMesh> =>
+  TestMesh.start(NAMES, {
     facts: Object.fromEntries(NAMES.map((name) => [name, EQUAL])),
     upFlags: Object.fromEntries(NAMES.map((name) => [name, ['--slots', '8']])),
   });
-  folder = mesh.folder('project');
-  writeFileSync(join(folder, 'Makefile'), 'all:\n\t@echo made\n');
+
+function projectIn(itsMesh: TestMesh): string {
+  const root = itsMesh.folder('project');
+  writeFileSync(join(root, 'Makefile'), 'all:\n\t@echo made\n');
+  return root;
+}
+
+beforeAll(async () => {
+  mesh = await startEqualNodes();
+  folder = projectIn(mesh);
 });
 
 afterAll(() => mesh.stop());
@@ -156,27 +165,32 @@ async function spread(
   return counts;
 }
 
-// First of all: what is known of commands that ran would count as well.
 it('a calm mesh without history is filled evenly: each job belongs where the fewest run', async () => {
-  await setFacts({});
+  // In the mesh of the other tests, what is known of commands that ran would count as well.
+  const fresh = await startEqualNodes();
+  onTestFinished(() => fresh.stop());
+  const origin = fresh.node('origin');
+  const cwd = projectIn(fresh);
+
   const counts: Record<string, number> = Object.fromEntries(NAMES.map((name) => [name, 0]));
   const running: Running[] = [];
   try {
     for (;;) {
-      await node('origin').sees('what runs', ({ nodes }) =>
+      await origin.sees('what runs', ({ nodes }) =>
         nodes.every(({ name, jobs_running: jobs }) => jobs === counts[name]),
       );
       if (running.length === 6) break;
       // A node that is too busy to answer is no candidate at that moment.
       const { would_run_on: next } = await until('all are candidates', async () => {
-        const report = await explain(['--', 'make']);
+        const { stdout } = await origin.run(['explain', '--json', '--', 'make'], { cwd });
+        const report = JSON.parse(stdout.toString()) as ExplainJson;
         return report.candidates.length === NAMES.length ? report : null;
       });
       const fewest = counts[next ?? ''] ?? Infinity;
       expect(fewest).toBe(Math.min(...Object.values(counts)));
       counts[next ?? ''] = fewest + 1;
       const words = ['run', '--on', next ?? '', '--', `make && ${sleepWords()}`];
-      running.push(node('origin').start(words, { cwd: folder, timeoutMs: 240_000 }));
+      running.push(origin.start(words, { cwd, timeoutMs: 240_000 }));
     }
     expect(counts).toEqual({ origin: 2, calm: 2, busy: 2 });
   } finally {
@@ -241,13 +255,17 @@ describe('a calm mesh', () => {
     }
   });
 
-  it('a bound command stays here though this node is overloaded, unless a node is named', async () => {
+  const BOUND = 'git push --dry-run nowhere 2>/dev/null; true';
+
+  it('a bound command stays here though this node is overloaded', async () => {
     await setFacts({ origin: { cpu_percent: 99 } });
-    const line = 'git push --dry-run nowhere 2>/dev/null; true';
-    const here = await runJson(['--', line]);
+    const here = await runJson(['--', BOUND]);
     expect(here).toMatchObject({ executed_on: 'origin', auto_routed: true });
     expect(here.route).toMatch(/bound, so it stays here/);
-    expect(await runJson(['--on', 'calm', '--', line])).toMatchObject({
+  });
+
+  it('a bound command runs on a node that is named', async () => {
+    expect(await runJson(['--on', 'calm', '--', BOUND])).toMatchObject({
       executed_on: 'calm',
       auto_routed: false,
     });
@@ -264,46 +282,70 @@ describe('a calm mesh', () => {
 });
 
 describe('the same platform', () => {
-  it('a node of another system is not chosen; --os any lets it in, and named it may be asked for', async () => {
-    await setFacts({
-      origin: { cpu_percent: 95 },
-      calm: { os: 'darwin' },
-      busy: { cpu_percent: 95 },
-    });
+  /** Only `calm` has processor time to spare, and it differs from the others by these facts. */
+  const onlyIdleNodeHas = (calm: TestFacts): Promise<void> =>
+    setFacts({ origin: { cpu_percent: 95 }, calm, busy: { cpu_percent: 95 } });
+
+  it('a node of another system is not chosen, and the route names --os any', async () => {
+    await onlyIdleNodeHas({ os: 'darwin' });
     const report = await explain(['--', 'make']);
     expect(reasonsAgainst(report, 'calm')).toMatch(/runs darwin instead of linux/);
     expect(report.route).toMatch(/calm runs darwin.*--os any would allow it/);
     const kept = await runJson(['--', 'make']);
     expect(kept.executed_on).not.toBe('calm');
     expect(kept.route).toMatch(/--os any/);
+  });
+
+  it('--os any lets a node of another system in', async () => {
+    await onlyIdleNodeHas({ os: 'darwin' });
     expectOn('calm', await runJson(['--os', 'any', '--', 'make']));
+  });
+
+  it('--os with a system keeps a command on the nodes of that system', async () => {
+    await onlyIdleNodeHas({ os: 'darwin' });
     expect((await runJson(['--os', 'macos', '--', 'make'])).executed_on).toBe('calm');
     expect((await runJson(['--os', 'linux', '--', 'make'])).executed_on).not.toBe('calm');
   });
 
-  it('a node with another major Node.js is not chosen; --os any shows both versions', async () => {
-    const older = { tools: { ...TOOLS, node: '18.20.4' } };
-    await setFacts({ origin: { cpu_percent: 95 }, calm: older, busy: { cpu_percent: 95 } });
+  const withOlderNode = sharedRun(async () => {
+    await onlyIdleNodeHas({ tools: { ...TOOLS, node: '18.20.4' } });
     // `setFacts` waits for the names of tools, and not for their versions.
     await expect
       .poll(async () => reasonsAgainst(await explain(['--', 'node --test']), 'calm'))
       .toContain(`has node 18.20.4 instead of ${TOOLS.node}`);
     const kept = await runJson(['--', 'node --test']);
+    const relaxed = await runJson(['--os', 'any', '--', 'node --test']);
+    return { kept, relaxed, withoutNode: await runJson(['--', 'make']) };
+  });
+
+  it('a node with another major Node.js is not chosen', async () => {
+    const { kept } = await withOlderNode();
     expect(kept.executed_on).not.toBe('calm');
     expect(kept.route).toMatch(/calm has node 18/);
-    const relaxed = await runJson(['--os', 'any', '--', 'node --test']);
+  });
+
+  it('--os any lets a node with another major Node.js in, and shows both versions', async () => {
+    const { relaxed } = await withOlderNode();
     expectOn('calm', relaxed);
     if (relaxed.executed_on === 'calm') {
       expect(relaxed.tools).toEqual({ node: { here: TOOLS.node, there: '18.20.4' } });
     }
-    // A command that does not use Node.js is not concerned.
-    expectOn('calm', await runJson(['--', 'make']));
   });
 
-  it('a tool that a node lacks is a reason against it, and a stated one binds', async () => {
-    const bare = { tools: { bash: '5.2.15', sh: '', git: '2.39.5' } };
-    await setFacts({ origin: { cpu_percent: 95 }, calm: bare, busy: { cpu_percent: 95 } });
+  it("a node's Node.js does not concern a command that does not use it", async () => {
+    const { withoutNode } = await withOlderNode();
+    expectOn('calm', withoutNode);
+  });
+
+  const WITHOUT_MAKE = { tools: { bash: '5.2.15', sh: '', git: '2.39.5' } };
+
+  it('a tool that a node lacks is a reason against it', async () => {
+    await onlyIdleNodeHas(WITHOUT_MAKE);
     expect(reasonsAgainst(await explain(['--', 'make']), 'calm')).toMatch(/has no make/);
+  });
+
+  it('a named node refuses a command whose tool it lacks', async () => {
+    await onlyIdleNodeHas(WITHOUT_MAKE);
     const refused = await runJson(['--on', 'calm', '--', 'make']);
     expect(refused).toMatchObject({
       executed_on: null,
@@ -311,6 +353,10 @@ describe('the same platform', () => {
       error: { code: 'no_capable_node' },
     });
     expect(refused.error?.message).toMatch(/calm: has no make/);
+  });
+
+  it('a tool that --need states keeps a command from a node that lacks it', async () => {
+    await onlyIdleNodeHas(WITHOUT_MAKE);
     expect((await runJson(['--need', 'tool:make', '--', 'true'])).executed_on).not.toBe('calm');
   });
 
@@ -393,20 +439,27 @@ describe.skipIf(lacks('mount namespaces'))('other files at the same path', () =>
       return text.includes('did not answer') ? null : text;
     });
     expect(reasons).toMatch(/director/);
-    // Named, it runs in the directory of that name there, and the result says so.
+  });
+
+  it('a named node runs in its own directory of that name, and the result says so', async () => {
     const named = await from(['run', '--on', 'far', '--', 'touch there; ls'], plain);
     expect(named).toMatchObject({ executed_on: 'far', cwd: plain });
     expect(existsSync(join(plain, 'there'))).toBe(false);
     const told = `this folder is in no project: far used its own ${plain}`;
     expect(named.notices).toEqual([expect.stringContaining(told)]);
+  });
+
+  it('a named node says nothing of its own directory with --no-sync', async () => {
     expect((await from(['run', '--on', 'far', '--no-sync', '--', 'true'], plain)).notices).toEqual(
       [],
     );
-    // The same folder is no other one.
+  });
+
+  it('a named node says nothing of a directory that is the same one there', async () => {
     expect((await from(['run', '--on', 'far', '--', 'true'], base)).notices).toEqual([]);
   });
 
-  it('without a sync, two clean checkouts of one commit are as good as one; a change in either ends that', async () => {
+  it('without a sync, two checkouts of one commit are as good as one only while both are clean', async () => {
     expect(await fromFullNode(['run', '--no-sync', '--', 'make'], checkout)).toMatchObject({
       executed_on: 'far',
       cwd: checkout,

@@ -29,6 +29,7 @@ import { OTHER_ARCH, OTHER_OS } from '../fixtures/other-platform.ts';
 import { PLAIN_JOB } from '../fixtures/plain-spec.ts';
 import { knownTools, tokenOf } from '../fixtures/side-steps.ts';
 import { someOf } from '../fixtures/soak.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 /** Bad input: a clear error with code and remedy, exit 125, nothing run, nothing lost. */
 let mesh: TestMesh;
@@ -140,7 +141,11 @@ describe('a run that never was', () => {
       'return_code',
       'executed_on',
     ]);
-    for (const option of ['--no-such', '--timeout=soon']) {
+  });
+
+  it.each(['--no-such', '--timeout=soon'])(
+    'a run that is refused for %s has a run object, too',
+    async (option) => {
       const refused = await mesh
         .node('origin')
         .run(['run', option, '--json', '--', MARK], { cwd: folder });
@@ -149,14 +154,17 @@ describe('a run that never was', () => {
         return_code: null,
         job_id: null,
       });
-    }
-  });
+    },
+  );
 
   it('`run` does not take options of its command for its own', async () => {
     const ran = await mesh
       .node('origin')
       .run(['run', '--local', 'printf', '%s|', '--json', '--', '-n'], { cwd: folder });
-    expect([ran.code, ran.stdout.toString()]).toEqual([0, '--json|--|-n|']);
+    expect({ code: ran.code, stdout: ran.stdout.toString() }).toEqual({
+      code: 0,
+      stdout: '--json|--|-n|',
+    });
   });
 });
 
@@ -205,6 +213,10 @@ describe('nodes that are not there', () => {
       code: 'unknown_node',
       message: /4 characters/,
     });
+  });
+
+  it('four characters of its id name a node', async () => {
+    const { local_node: id } = await mesh.node('origin').status();
     const found = await mesh.node('origin').run(['run', '--on', id.slice(0, 4), '--', 'exit 8']);
     expect(found.code).toBe(8);
   });
@@ -515,10 +527,14 @@ describe('a home of its own', () => {
     expect(readFileSync(join(home, 'config.toml'), 'utf8')).toBe(text);
   });
 
-  it('an unknown MESHWORK_ variable is named in the log, and a wrong one refused', async () => {
+  it('a MESHWORK_ variable with a wrong value is refused', async () => {
     const home = await homeWithKey();
     const refused = await run(home, ['up', ...FLAGS], { env: { MESHWORK_SLOTS: 'many' } });
     checkRefusal(refused, { code: 'bad_config', message: /MESHWORK_SLOTS/ });
+  });
+
+  it('an unknown MESHWORK_ variable is named in the log', async () => {
+    const home = await homeWithKey();
     expect((await run(home, ['up', ...FLAGS], { env: { ...env, MESHWORK_SLOTZ: '3' } })).code).toBe(
       0,
     );
@@ -579,30 +595,63 @@ describe('a home of its own', () => {
     }
   });
 
-  it('a home gets no second daemon, whether `up` has the same flags or others', async () => {
+  const besideRunningDaemon = sharedRun(async () => {
     const home = await homeWithKey();
-    expect((await run(home, ['up', ...FLAGS, '--name', 'one', '--slots', '3'], { env })).code).toBe(
-      0,
-    );
-    const again = await run(home, ['up', '--name', 'one', '--slots', '3']);
-    expect(again.stdout.toString()).toMatch(/already running/);
-    expect(again.code).toBe(0);
-    expect((await run(home, ['up'])).code).toBe(0);
-    const other = await run(home, ['up', '--slots', '5']);
-    checkRefusal(other, {
+    const first = await run(home, ['up', ...FLAGS, '--name', 'one', '--slots', '3'], { env });
+    expect(first.code).toBe(0);
+    const withSameFlags = await run(home, ['up', '--name', 'one', '--slots', '3']);
+    const withoutFlags = await run(home, ['up']);
+    const withOtherFlags = await run(home, ['up', '--slots', '5']);
+
+    const newFlags = ['--slots', '5', '--label', 'room=a b'];
+    const restarted = await run(home, ['restart', ...newFlags], { env });
+    const withNewFlags = await run(home, ['up', '--name', 'one', ...newFlags]);
+
+    const badRestart = await run(home, ['restart', '--name', 'a b']);
+    const inForeground = await run(home, ['up', '--foreground', ...FLAGS]);
+    const status = await run(home, ['status']);
+    return {
+      withSameFlags,
+      withoutFlags,
+      withOtherFlags,
+      restarted,
+      withNewFlags,
+      badRestart,
+      inForeground,
+      status,
+    };
+  });
+
+  it('`up` with the same flags, or with none, is content with the daemon that runs', async () => {
+    const { withSameFlags, withoutFlags } = await besideRunningDaemon();
+    expect(withSameFlags.stdout.toString()).toMatch(/already running/);
+    expect(withSameFlags.code).toBe(0);
+    expect(withoutFlags.code).toBe(0);
+  });
+
+  it('`up` with other flags than the daemon that runs is refused, and names `restart`', async () => {
+    const { withOtherFlags } = await besideRunningDaemon();
+    checkRefusal(withOtherFlags, {
       code: 'already_running',
       message: /slots 3, not 5.*meshwork restart --slots 5/s,
     });
-    const taken = await run(home, ['restart', '--slots', '5', '--label', 'room=a b'], { env });
-    expect([
-      taken.code,
-      (await run(home, ['up', '--name', 'one', '--slots', '5', '--label', 'room=a b'])).code,
-    ]).toEqual([0, 0]);
-    const bad = await run(home, ['restart', '--name', 'a b']);
-    checkRefusal(bad, { code: 'bad_config', message: /--name.*was not restarted/s });
-    const second = await run(home, ['up', '--foreground', ...FLAGS]);
-    checkRefusal(second, { code: 'already_running', message: /pid \d+.*down/s });
-    expect((await run(home, ['status'])).code).toBe(0);
+  });
+
+  it('`restart` gives the daemon new flags', async () => {
+    const { restarted, withNewFlags } = await besideRunningDaemon();
+    expect(restarted.code).toBe(0);
+    expect(withNewFlags.code).toBe(0);
+  });
+
+  it('`restart` with a bad flag is refused', async () => {
+    const { badRestart } = await besideRunningDaemon();
+    checkRefusal(badRestart, { code: 'bad_config', message: /--name.*was not restarted/s });
+  });
+
+  it('`up --foreground` gives a home no second daemon, and leaves the first one alone', async () => {
+    const { inForeground, status } = await besideRunningDaemon();
+    checkRefusal(inForeground, { code: 'already_running', message: /pid \d+.*down/s });
+    expect(status.code).toBe(0);
   });
 
   it('of two daemons that start at the same moment one runs, and both callers are served', async () => {
@@ -611,12 +660,12 @@ describe('a home of its own', () => {
       start(home, ['up', ...FLAGS], { env }).done,
       start(home, ['up', ...FLAGS], { env }).done,
     ]);
-    expect(both.map(({ code }) => code)).toEqual([0, 0]);
+    for (const { code } of both) expect(code).toBe(0);
     const pids = both.map(({ stdout }) => /pid (\d+)/.exec(stdout.toString())?.[1]);
     expect(pids[0]).toBe(pids[1]);
   });
 
-  it('without a daemon, run, status and explain say how to start one', async () => {
+  it('without a daemon, status, run, explain and map say how to start one', async () => {
     const home = newHome();
     for (const args of [
       ['status'],
@@ -630,8 +679,11 @@ describe('a home of its own', () => {
         message: /meshwork up/,
       });
     }
+  });
+
+  it('`down` succeeds without a daemon, and even without a home', async () => {
+    const home = newHome();
     expect((await run(home, ['down'])).code).toBe(0);
     expect((await run(join(home, 'not-there'), ['down'])).code).toBe(0);
-    mkdirSync(home, { recursive: true });
   });
 });

@@ -186,30 +186,33 @@ describe('pipes are what a command gets', () => {
     expect(ran.stdout.toString()).toMatch(PIPES);
   });
 
-  it('a command gets pipes if its node has no terminals, which is said only with --tty', async () => {
+  it('a command gets pipes without a word if its node has no terminals', async () => {
     const ran = await ranAtTerminal(meshwork('run', '--on', 'bare', '--', KINDS));
     expect(ran.stdout.toString()).toMatch(PIPES);
     expect(ran.stdout.toString()).not.toContain('meshwork:');
+  });
+
+  it('a command with --tty is told that it gets pipes if its node has no terminals', async () => {
     const asked = await ranAtTerminal(meshwork('run', '--tty', '--on', 'bare', '--', KINDS));
     expect(asked.stdout.toString()).toMatch(/meshwork: .*no pseudo-terminals.*with pipes instead/);
     expect(asked.stdout.toString()).toMatch(PIPES);
   });
 
   it('--tty without a terminal is refused', async () => {
-    const origin = mesh.node('origin');
-    const ran = await origin.run(['run', '--tty', '--', 'true']);
+    const ran = await mesh.node('origin').run(['run', '--tty', '--', 'true']);
     expect(ran.code).toBe(125);
     expect(ran.stderr.toString()).toMatch(
       /--tty needs a terminal.*nothing was run.*\[bad_argument\]/,
     );
-    for (const other of ['--json', '-n']) {
-      const both = await origin.run(['run', '--tty', other, '--', 'true']);
-      expect(both.stderr.toString()).toMatch(new RegExp(`--tty and ${other} exclude each other`));
-    }
+  });
+
+  it.each(['--json', '-n'])('--tty is refused with %s', async (other) => {
+    const both = await mesh.node('origin').run(['run', '--tty', other, '--', 'true']);
+    expect(both.stderr.toString()).toMatch(new RegExp(`--tty and ${other} exclude each other`));
   });
 });
 
-it('run ends with one dim line: where, and how long; plain with NO_COLOR, none with --json', async () => {
+it('`run` at a terminal ends with one dim line: where, and how long', async () => {
   const ran = await ranAtTerminal(meshwork('run', '--on', 'peer', '--', 'exit 3'));
   expect(ran.code).toBe(3);
   const dim = '\u001B[2m';
@@ -217,10 +220,16 @@ it('run ends with one dim line: where, and how long; plain with NO_COLOR, none w
   expect(ran.stdout.toString().replace(dim, '<').replace(reset, '>')).toMatch(
     /^<exit 3 on peer in \d.*s>\r\n$/,
   );
+});
+
+it('the last line of `run` at a terminal is plain with NO_COLOR', async () => {
   const plain = await ranAtTerminal(meshwork('run', '--on', 'peer', '--', 'true'), {
     NO_COLOR: '1',
   });
   expect(plain.stdout.toString()).toMatch(/^ran on peer in \d.*s\r\n$/);
+});
+
+it('`run --json` at a terminal has no last line of its own', async () => {
   const json = await ranAtTerminal(meshwork('run', '--json', '--on', 'peer', '--', 'true'));
   expect(json.stdout.toString()).not.toContain('on peer in');
 });
@@ -230,8 +239,8 @@ it('join asks for the token, so that no list of processes has it', async () => {
   await shown(running, 'Token, as `meshwork invite` printed it: ');
   running.child.stdin?.write(`${await mesh.node('origin').token()}\n`);
   const ran = await running.done;
-  expect([ran.code, ran.stdout.toString()]).toEqual([
-    0,
-    expect.stringMatching(/was in the mesh of .* already/),
-  ]);
+  expect({ code: ran.code, shown: ran.stdout.toString() }).toEqual({
+    code: 0,
+    shown: expect.stringMatching(/was in the mesh of .* already/),
+  });
 });

@@ -6,6 +6,7 @@ import { rowOf } from '../../src/web/feed.ts';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { readTree, writeScript, writeTree } from '../fixtures/temporary-folder.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 const peer = new ForeignPeer();
 const type = (cwd: string, line: string) => peer.type('desk', cwd, line);
@@ -30,7 +31,7 @@ describe('the name of a node in the place of the command', () => {
     },
   );
 
-  it('the name of a node in the place of the command gets no hint if it is a program, too, and neither does a program that is merely missing', async () => {
+  it('the name of a node in the place of the command gets no hint if it is a program, too', async () => {
     const root = emptyProject();
     writeScript(join(root, 'bin/tower'), 'echo "$@"; exit 3');
     const ran = await type(root, 'PATH=$PWD/bin:$PATH meshwork run tower -- make');
@@ -39,36 +40,46 @@ describe('the name of a node in the place of the command', () => {
       stdout: '-- make\n',
       stderr: expect.not.stringContaining('--on names'),
     });
-    writeScript(join(root, 'bin/on'), 'exit 3');
-    for (const words of [
-      'no-such-program -- make',
-      'ada@nowhere make',
-      'on tower make',
-      "'tower make'",
-    ]) {
-      const { stderr } = await type(root, `PATH=$PWD/bin:$PATH meshwork run ${words}`);
-      expect(stderr, words).not.toContain('--on names');
-    }
   });
+
+  it.each(['no-such-program -- make', 'ada@nowhere make', 'on tower make', "'tower make'"])(
+    '`meshwork run %s` gets no hint at --on, since it has a program or names no node',
+    async (words) => {
+      const root = emptyProject();
+      writeScript(join(root, 'bin/tower'), 'echo "$@"; exit 3');
+      writeScript(join(root, 'bin/on'), 'exit 3');
+      const { stderr } = await type(root, `PATH=$PWD/bin:$PATH meshwork run ${words}`);
+      expect(stderr).not.toContain('--on names');
+    },
+  );
 });
 
 describe('what a command has changed', () => {
-  it('what a command has changed is summed up by diff --stat as git does it, also as JSON and after undo', async () => {
+  const summedUp = sharedRun(async () => {
     const root = peer.project({ 'a.txt': '1\n-- x\n3\n', 'old.txt': 'gone\n', 'run.sh': ':\n' });
     await peer.run(
       root,
       String.raw`printf '1\n++ y\n3\n4' > a.txt; rm old.txt; chmod +x run.sh; seq 3 > new.txt`,
     );
     const { stdout: ofGit } = await type(root, 'git add -N new.txt; git diff --stat --no-renames');
+    const asText = await type(root, 'meshwork diff --stat');
+    const asJson = await type(root, 'meshwork diff --stat --json');
+    const { stdout: job } = await type(
+      root,
+      `meshwork undo --json | grep -oE '[0-9A-Z]{26}' | head -1`,
+    );
+    return { ofGit, asText, asJson, afterUndo: await type(root, `meshwork diff --stat ${job}`) };
+  });
+
+  it('diff --stat sums up what a command has changed as git does', async () => {
+    const { ofGit, asText } = await summedUp();
     expect(ofGit).toContain('4 files changed, 5 insertions(+), 2 deletions(-)');
-    expect(await type(root, 'meshwork diff --stat')).toEqual({
-      code: 0,
-      stdout: ofGit,
-      stderr: '',
-    });
-    const { files } = JSON.parse((await type(root, 'meshwork diff --stat --json')).stdout) as {
-      files: unknown[];
-    };
+    expect(asText).toEqual({ code: 0, stdout: ofGit, stderr: '' });
+  });
+
+  it('diff --stat --json gives the numbers of each file', async () => {
+    const { asJson } = await summedUp();
+    const { files } = JSON.parse(asJson.stdout) as { files: unknown[] };
     expect(files[0]).toEqual({
       path: 'a.txt',
       state: 'applied',
@@ -76,13 +87,11 @@ describe('what a command has changed', () => {
       deletions: 1,
       binary: false,
     });
-    const { stdout: job } = await type(
-      root,
-      `meshwork undo --json | grep -oE '[0-9A-Z]{26}' | head -1`,
-    );
-    expect((await type(root, `meshwork diff --stat ${job}`)).stdout).toContain(
-      ' a.txt   | 3 ++- (undone)\n',
-    );
+  });
+
+  it('diff --stat marks a change that was undone', async () => {
+    const { afterUndo } = await summedUp();
+    expect(afterUndo.stdout).toContain(' a.txt   | 3 ++- (undone)\n');
   });
 
   it.each([
@@ -127,44 +136,61 @@ describe('what a command has changed', () => {
 });
 
 describe('cp', () => {
-  it("cp takes from the project on that node what the node's home lacks, and sends nothing there", async () => {
+  const copiesFromProject = sharedRun(async () => {
     const root = peer.project({ '.meshworkignore': 'build/\n', 'src/main.c': 'old\n' });
-    expect((await type(root, 'meshwork cp tower:src/main.c .')).stderr).toContain(
-      'no such file or folder [io]',
-    );
+    const beforeAnyJob = await type(root, 'meshwork cp tower:src/main.c .');
     await peer.run(root, 'mkdir build; echo built > build/app; echo project > build/both');
     await atTower('mkdir build; echo home > build/both');
     writeTree(root, { 'src/main.c': 'new\n' });
     const into = join(peer.homes.desk, 'fetched');
     writeTree(into, { '.keep': '' });
 
-    expect(await type(root, 'meshwork cp tower:build/app .')).toMatchObject({
+    const ofProduct = await type(root, 'meshwork cp tower:build/app .');
+    const several = `meshwork cp tower:main.c tower:../build/app tower:build/both ${into}`;
+    await type(join(root, 'src'), several);
+    return { root, beforeAnyJob, ofProduct, fetched: readTree(into) };
+  });
+
+  it("cp takes from the project on that node what the node's home lacks", async () => {
+    const { root, ofProduct, fetched } = await copiesFromProject();
+    expect(ofProduct).toMatchObject({
       code: 0,
       stderr:
         'meshwork: on tower: ./build/app is taken from the project, since the home folder has none\n',
     });
     expect(readFileSync(join(root, 'app'), 'utf8')).toBe('built\n');
-    await type(
-      join(root, 'src'),
-      `meshwork cp tower:main.c tower:../build/app tower:build/both ${into}`,
-    );
-    expect(readTree(into)).toEqual({
+    expect(fetched).toEqual({
       '.keep': '',
-      'main.c': 'old\n',
+      'main.c': expect.any(String),
       app: 'built\n',
       both: 'home\n',
     });
+  });
 
+  it('cp does not send the project to the node from which it takes a file', async () => {
+    const { beforeAnyJob, fetched } = await copiesFromProject();
+    expect(beforeAnyJob.stderr).toContain('no such file or folder [io]');
+    expect(fetched).toMatchObject({ 'main.c': 'old\n' });
+  });
+
+  it('cp says that a file is neither in the home nor in the project', async () => {
+    const { root } = await copiesFromProject();
     expect((await type(root, 'meshwork cp tower:build/ap .')).stderr).toContain(
       'nor in the project',
     );
-    for (const source of ['~/build/app', '../outside'])
+  });
+
+  it.each(['~/build/app', '../outside'])(
+    'cp does not look for %s in the project',
+    async (source) => {
+      const { root } = await copiesFromProject();
       expect((await type(root, `meshwork cp tower:${source} .`)).stderr).toContain(
         'no such file or folder [io]',
       );
-  });
+    },
+  );
 
-  it('cp finds a file of the project by its absolute path, also through a link, and says that patterns are none', async () => {
+  it('cp finds a file of the project by its absolute path, also through a link', async () => {
     const root = peer.project({ '.meshworkignore': 'build/\n' });
     await peer.run(root, 'mkdir build; echo built > build/app');
     const direct = await type(root, 'meshwork cp tower:$PWD/build/app one; cat one');
@@ -174,22 +200,38 @@ describe('cp', () => {
     });
     const linked = `ln -s ${root} ${root}-link; cd ${root}-link; meshwork cp tower:$PWD/build/app two; cat two`;
     expect((await type(root, linked)).stdout).toBe('built\n');
+  });
 
+  it('cp says that it expands no patterns', async () => {
+    const root = emptyProject();
     for (const words of ["'tower:build/*' .", "'tower:~/a?' .", "'[ab]' tower:"])
       expect((await type(root, `meshwork cp ${words}`)).stderr, words).toContain(
         'Patterns are not expanded',
       );
+  });
+
+  it('cp copies a file whose name looks like a pattern', async () => {
+    const root = emptyProject();
     expect((await type(root, "touch 'a*'; meshwork cp 'a*' tower:")).code).toBe(0);
   });
 
-  it('cp makes a missing folder the copy of a folder, in both directions, but not of a file or of several', async () => {
+  const foldersCopied = sharedRun(async () => {
     const root = emptyProject();
     await atTower('mkdir -p out/sub; echo 1 > out/sub/a');
     const copies =
       'meshwork cp tower:out/ new/ && meshwork cp new tower:again// && meshwork cp tower:again tower:third/';
-    expect(await type(root, copies)).toEqual({ code: 0, stdout: '', stderr: '' });
+    return { root, copied: await type(root, copies) };
+  });
+
+  it('cp makes a missing folder the copy of a folder, in both directions', async () => {
+    const { root, copied } = await foldersCopied();
+    expect(copied).toEqual({ code: 0, stdout: '', stderr: '' });
     expect(readTree(join(root, 'new'))).toEqual({ 'sub/a': '1\n' });
     expect((await atTower('cat again/sub/a third/sub/a')).stdout).toBe('1\n1\n');
+  });
+
+  it('cp makes no missing folder for a file, for several sources, or below another missing one', async () => {
+    const { root } = await foldersCopied();
     for (const words of [
       'tower:out/sub/a missing/',
       'tower:out tower:again missing/',
@@ -201,18 +243,19 @@ describe('cp', () => {
     expect(existsSync(join(root, 'missing'))).toBe(false);
   });
 
-  it("cp is no failure for the page's banner if a path is mistyped, but is one if the transfer fails", async () => {
+  const inBanner = async (word: string): Promise<string[]> => {
+    const { records } = await peer.node('desk').ask(async (api) => {
+      const { local_node: node } = await api.call('status', {});
+      return api.call('watch', { node, since_ms: 0 });
+    });
+    const rows = records.map((record) => rowOf(record, Date.now()));
+    return rows
+      .filter(({ command, isFailure }) => command.includes(word) && isFailure)
+      .map(({ command }) => command);
+  };
+
+  it("cp is no failure for the page's banner if a path is mistyped", async () => {
     const root = emptyProject();
-    const inBanner = async (word: string): Promise<string[]> => {
-      const { records } = await peer.node('desk').ask(async (api) => {
-        const { local_node: node } = await api.call('status', {});
-        return api.call('watch', { node, since_ms: 0 });
-      });
-      const rows = records.map((record) => rowOf(record, Date.now()));
-      return rows
-        .filter(({ command, isFailure }) => command.includes(word) && isFailure)
-        .map(({ command }) => command);
-    };
     await atTower('mkdir -p typo-folder/README');
     const mistyped = [
       'tower:typo .',
@@ -224,6 +267,10 @@ describe('cp', () => {
     for (const words of mistyped)
       expect((await type(root, `meshwork cp ${words}`)).code, words).toBe(125);
     expect(await inBanner('typo')).toEqual([]);
+  });
+
+  it("cp is a failure for the page's banner if the transfer fails", async () => {
+    const root = emptyProject();
     await type(root, 'meshwork cp README tower:/proc/unwritable');
     expect(await inBanner('unwritable')).toEqual(['cp README tower:/proc/unwritable']);
   });

@@ -16,6 +16,7 @@ import { lacks } from '../fixtures/needs.ts';
 import { PATIENT_LIMIT_S, TestMesh, startProgram, type Ran } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { PRINT_MODE } from '../fixtures/portable-lines.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 /** A project's files go along and come back, at the command line. */
 let mesh: TestMesh;
@@ -113,7 +114,10 @@ describe('a command on another node', () => {
   it('a command on another node says with --trace where the time went, after all that the command wrote', async () => {
     writeFileSync(at('src/a.txt'), 'traced\n');
     const ran = await onPeer('cat src/a.txt; echo said >&2; echo x > traced; exit 3', '--trace');
-    expect([ran.code, ran.stdout.toString()]).toEqual([3, 'traced\n']);
+    expect({ code: ran.code, stdout: ran.stdout.toString() }).toEqual({
+      code: 3,
+      stdout: 'traced\n',
+    });
     expect(ran.stderr.toString()).toMatch(
       /^said\n(?:.*\n)*meshwork: choosing a node .* peer\nmeshwork: sending files .* \d+ files?, .*B\n(?:.*\n)+.*changes back .* 1 file\nmeshwork: the whole .*\n$/,
     );
@@ -125,7 +129,8 @@ describe('a command on another node', () => {
       'mkdir -p build/deep build/.turbo; echo o | tee build/deep/o build/.turbo/x > build/p',
     );
     expect(made.stderr.toString()).toBe('');
-    expect([text('build/p'), text('build/deep/o')]).toEqual(['o\n', 'o\n']);
+    expect(text('build/p')).toEqual('o\n');
+    expect(text('build/deep/o')).toEqual('o\n');
     expect(existsSync(at('build/.turbo'))).toBe(false);
     await onPeer('echo again > build/deep/o', '--out', 'build/**');
     expect(text('build/deep/o')).toBe('again\n');
@@ -137,11 +142,14 @@ describe('a command on another node', () => {
     expect((await onPeer('ls build/p 2>/dev/null; true', '--clean')).stdout.toString()).toBe('');
   });
 
-  it('a command on another node leaves all there with --no-return, and sends nothing with --no-sync', async () => {
+  it('a command on another node leaves all there with --no-return', async () => {
     expect(await object('echo x > src/a.txt', '--no-return')).toMatchObject({
       changes: { returned: [] },
     });
     expect(text('src/a.txt')).toBe('edited\n');
+  });
+
+  it('a command on another node runs in the folder of that path with --no-sync', async () => {
     const ran = await onPeer('pwd', '--no-sync');
     expect(ran.stdout.toString()).toBe(`${root}\n`);
   });
@@ -177,26 +185,42 @@ describe('a command on another node', () => {
 });
 
 describe('apply', () => {
-  it('`apply` brings what other programs obey, which waits for it', async () => {
+  const heldAndApplied = sharedRun(async () => {
     const run = await object(
       'echo "{}" > .mcp.json; mkdir .vscode; echo 1 > .vscode/tasks.json; echo x > src/b.txt',
     );
+    const before = { hasSettings: existsSync(at('.mcp.json')), source: text('src/b.txt') };
+    const applied = await cli(['apply', run.job_id.slice(0, 20), '--json']);
+    const settings = text('.mcp.json');
+    const waited = await cli(['wait', run.job_id, '--json']);
+    const again = await cli(['apply', run.job_id]);
+    return { run, before, applied, settings, waited, again };
+  });
+
+  it('changes that other programs obey wait for `apply`', async () => {
+    const { run, before } = await heldAndApplied();
     expect([...run.changes.held_back].sort()).toEqual(['.mcp.json', '.vscode/tasks.json']);
     expect(run.notices.join('\n')).toContain(`meshwork apply ${run.job_id}`);
-    expect(existsSync(at('.mcp.json'))).toBe(false);
-    expect(text('src/b.txt')).toBe('x\n');
-    const ran = await cli(['apply', run.job_id.slice(0, 20), '--json']);
-    expect(JSON.parse(ran.stdout.toString())).toMatchObject({
+    expect(before).toEqual({ hasSettings: false, source: 'x\n' });
+  });
+
+  it('`apply` brings the changes that were held back', async () => {
+    const { run, applied, settings } = await heldAndApplied();
+    expect(JSON.parse(applied.stdout.toString())).toMatchObject({
       job_id: run.job_id,
       changes: { held_back: [] },
     });
-    expect(text('.mcp.json')).toBe('{}\n');
-    const waited = JSON.parse(
-      (await cli(['wait', run.job_id, '--json'])).stdout.toString(),
-    ) as RunObject;
-    expect(waited.notices.join()).not.toContain('apply');
-    // For a job whose changes are here already, `apply` says so and exits with 0.
-    const again = await cli(['apply', run.job_id]);
+    expect(settings).toBe('{}\n');
+  });
+
+  it('`wait` names `apply` no more once the changes are here', async () => {
+    const { waited } = await heldAndApplied();
+    const { notices } = JSON.parse(waited.stdout.toString()) as RunObject;
+    expect(notices.join()).not.toContain('apply');
+  });
+
+  it('`apply` succeeds for a job whose changes are here already, and says so', async () => {
+    const { again } = await heldAndApplied();
     expect(again.code).toBe(0);
     expect(again.stdout.toString()).toContain('here already');
   });
@@ -236,36 +260,73 @@ it('a folder whose tracked files were all deleted is there, and goes and comes b
 });
 
 describe('secrets', () => {
-  it('secrets that nobody decided about keep a command here, until they are sent or left out', async () => {
+  const printed = async (args: readonly string[], cwd = root): Promise<string> =>
+    (await cli(args, cwd)).stdout.toString();
+
+  const undecidedSentAndSkipped = sharedRun(async () => {
     write('.env', 'TOKEN=1\n');
-    const listed = await cli(['secrets', '--json']);
-    expect(JSON.parse(listed.stdout.toString())).toMatchObject({
-      root,
+    const undecided = {
+      project: root,
+      listed: await printed(['secrets', '--json']),
+      explained: await printed(['explain', '--json', '--', 'make']),
+      routed: JSON.parse(await printed(['run', '--json', '--', 'make --version'])) as RunObject,
+      named: await object('true'),
+    };
+
+    const sent = {
+      said: await printed(['secrets', 'send', '.env']),
+      there: (await onPeer(`cat .env; ${PRINT_MODE} .env`)).stdout.toString(),
+    };
+
+    write('src/deep/.env', 'TOKEN=2\n');
+    const saidBelowRoot = await printed(['secrets', 'skip', 'src/deep/.env'], at('src'));
+    await cli(['secrets', 'skip', '.env']);
+    const skipped = { saidBelowRoot, filesThere: (await onPeer('ls -A')).stdout.toString() };
+    return { undecided, sent, skipped };
+  });
+
+  it('`secrets` lists a secret that nobody decided about', async () => {
+    const { project, listed } = (await undecidedSentAndSkipped()).undecided;
+    expect(JSON.parse(listed)).toMatchObject({
+      root: project,
       files: [{ path: '.env', decision: null }],
     });
-    const explained = await cli(['explain', '--json', '--', 'make']);
-    expect(explained.stdout.toString()).toContain('.env');
-    const stayed = JSON.parse(
-      (await cli(['run', '--json', '--', 'make --version'])).stdout.toString(),
-    );
-    expect(stayed.notices).toEqual([
+  });
+
+  it('a secret that nobody decided about keeps a command here', async () => {
+    const { explained, routed } = (await undecidedSentAndSkipped()).undecided;
+    expect(explained).toContain('.env');
+    expect(routed.notices).toEqual([
       expect.stringMatching(/^ran here: \.env is not tracked.*secrets send \.env/),
     ]);
-    expect(stayed.notices[0]).toContain('secrets skip .env');
-    expect((await object('true')).notices).toEqual([
+    expect(routed.notices[0]).toContain('secrets skip .env');
+  });
+
+  it('a named node says that it did not get a secret that nobody decided about', async () => {
+    const { named } = (await undecidedSentAndSkipped()).undecided;
+    expect(named.notices).toEqual([
       expect.stringMatching(/^\.env was not sent: .*secrets skip \.env/),
     ]);
-    expect((await cli(['secrets', 'send', '.env'])).stdout.toString()).toMatch(/sent +\.env/);
-    const ran = await onPeer(`cat .env; ${PRINT_MODE} .env`);
-    expect(ran.stdout.toString()).toBe('TOKEN=1\n600\n');
-    write('src/deep/.env', 'TOKEN=2\n');
-    // As messages name it, in a folder below the root.
-    const below = await cli(['secrets', 'skip', 'src/deep/.env'], join(root, 'src'));
-    expect(below.stdout.toString()).toMatch(/not sent +src\/deep\/\.env/);
-    await cli(['secrets', 'skip', '.env']);
-    expect((await onPeer('ls -A')).stdout.toString()).not.toContain('.env\n');
-    // A name that is not there may be a slip.
-    expect((await cli(['secrets', 'send', '.evn'])).stdout.toString()).toMatch(
+  });
+
+  it('`secrets send` lets a secret go along, for its owner alone to read', async () => {
+    const { said, there } = (await undecidedSentAndSkipped()).sent;
+    expect(said).toMatch(/sent +\.env/);
+    expect(there).toBe('TOKEN=1\n600\n');
+  });
+
+  it('`secrets skip` takes a path as messages name it, also in a folder below the root', async () => {
+    const { saidBelowRoot } = (await undecidedSentAndSkipped()).skipped;
+    expect(saidBelowRoot).toMatch(/not sent +src\/deep\/\.env/);
+  });
+
+  it('`secrets skip` takes a secret that was sent from the node', async () => {
+    const { filesThere } = (await undecidedSentAndSkipped()).skipped;
+    expect(filesThere).not.toContain('.env\n');
+  });
+
+  it('`secrets send` points out a name that is not there, which may be a slip', async () => {
+    expect(await printed(['secrets', 'send', '.evn'])).toMatch(
       /sent +\.evn\n[^]*! not there now: \.evn\n$/,
     );
   });
@@ -336,21 +397,30 @@ describe('a folder of secrets', () => {
 });
 
 describe('a secret that is tracked', () => {
-  it('a secret that is tracked goes along, so that nobody can decide to skip it', async () => {
+  beforeEach(async () => {
     write('conf/.env', 'TOKEN=1\n');
     await git('add', '-f', 'conf/.env');
+  });
+
+  it('`secrets skip` refuses a secret that is tracked', async () => {
     const skipped = await cli(['secrets', 'skip', 'conf/.env']);
     expect({ code: skipped.code, out: skipped.stdout.toString() }).toEqual({ code: 125, out: '' });
     expect(skipped.stderr.toString()).toMatch(
       /^meshwork: conf\/\.env: .*tracked.*nothing was changed.*\[bad_argument\]/,
     );
+  });
+
+  it('a secret that is tracked goes along, and needs no decision', async () => {
     const sent = await cli(['secrets', 'send', 'conf/.env']);
     expect(sent.stdout.toString()).toMatch(
       /no untracked secrets\n! tracked, so git's version is sent whatever is decided: conf\/\.env\n$/,
     );
     expect((await cli(['secrets', '--json'])).stdout.toString()).not.toContain('conf');
     expect((await onPeer('cat conf/.env')).stdout.toString()).toBe('TOKEN=1\n');
-    // What was decided while it was not tracked still holds.
+  });
+
+  it('what was decided about a secret before it was tracked still holds', async () => {
+    expect((await onPeer('ls conf/.env')).code).toBe(0);
     await git('rm', '-q', '--cached', 'conf/.env');
     expect((await cli(['secrets', 'skip', 'conf/.env'])).stdout.toString()).toMatch(
       /not sent +conf\/\.env/,
@@ -379,50 +449,78 @@ it('a command stays with ignored files that are too large to be sent unasked, an
   });
 });
 
-it('a command that names files outside of its project stays here, or is told so on a node that was named', async () => {
-  writeFileSync(join(root, '../notes'), 'b\na\n');
-  const explained = JSON.parse(
-    (await cli(['explain', '--json', '--', 'make > ../log'])).stdout.toString(),
-  ) as {
-    would_run_on: string;
-    route: string;
-    rejected: { name: string; reasons: unknown[] }[];
-  };
-  const reason = 'it writes ../log, outside the project';
-  expect(explained.would_run_on).toBe('origin');
-  expect(explained.route).toBe(`here: \`make\` is heavy, but stays here because ${reason}`);
-  expect(explained.rejected).toMatchObject([
-    { name: 'peer', reasons: [{ code: 'files', text: reason }] },
-  ]);
-  const kept = await cli(['run', '--', 'sort ../notes > ../sorted && cat ../sorted']);
-  expect(kept.stdout.toString()).toBe('a\nb\n');
-  expect(kept.stderr.toString()).toBe('');
-  const named = await object('ls ../notes; cat src/b.txt');
-  expect(named).toMatchObject({ executed_on: 'peer', return_code: 0 });
-  expect(named.notices).toContain(
-    'it names ../notes, outside the project: on peer that is something else, or missing',
-  );
+describe('a command that names files outside of its project', () => {
+  beforeEach(() => writeFileSync(join(root, '../notes'), 'b\na\n'));
+
+  it('`explain` names the file outside of the project that keeps a command here', async () => {
+    const explained = JSON.parse(
+      (await cli(['explain', '--json', '--', 'make > ../log'])).stdout.toString(),
+    ) as {
+      would_run_on: string;
+      route: string;
+      rejected: { name: string; reasons: unknown[] }[];
+    };
+    const reason = 'it writes ../log, outside the project';
+    expect(explained.would_run_on).toBe('origin');
+    expect(explained.route).toBe(`here: \`make\` is heavy, but stays here because ${reason}`);
+    expect(explained.rejected).toMatchObject([
+      { name: 'peer', reasons: [{ code: 'files', text: reason }] },
+    ]);
+  });
+
+  it('a command that names files outside of its project works on those of this machine', async () => {
+    const kept = await cli(['run', '--', 'sort ../notes > ../sorted && cat ../sorted']);
+    expect(kept.stdout.toString()).toBe('a\nb\n');
+    expect(kept.stderr.toString()).toBe('');
+  });
+
+  it('a named node says that files outside of the project are others there', async () => {
+    const named = await object('ls ../notes; cat src/b.txt');
+    expect(named).toMatchObject({ executed_on: 'peer', return_code: 0 });
+    expect(named.notices).toContain(
+      'it names ../notes, outside the project: on peer that is something else, or missing',
+    );
+  });
 });
 
 describe('workspaces', () => {
-  it('workspaces are listed and removed where they are kept', async () => {
+  const listedAndRemoved = sharedRun(async () => {
     await onPeer('true');
     const peer = mesh.node('peer');
-    const listed = (await peer.json(['workspaces'])) as {
+    const { workspaces } = (await peer.json(['workspaces'])) as {
       workspaces: { name: string; root: string; in_use: number }[];
     };
-    const kept = listed.workspaces.find((one) => one.root === root);
-    expect(kept).toMatchObject({ origin: 'origin', in_use: 0 });
-    expect(await peer.must(['workspaces'])).toContain(kept?.name);
-    expect(await peer.must(['workspaces', 'rm', kept?.name ?? ''])).toContain(
-      `removed ${kept?.name}`,
-    );
-    const again = await peer.run(['workspaces', 'rm', kept?.name ?? '']);
-    expect(again).toMatchObject({ code: 1 });
-    expect(again.stdout.toString()).toContain('nothing was removed');
-    expect((await onPeer('cat src/a.txt')).stdout.toString()).toBe('edited\n');
-    const all = (await peer.json(['workspaces', 'rm'])) as { removed: string[] };
-    expect(all.removed.length).toBeGreaterThan(0);
+    const kept = workspaces.find((one) => one.root === root);
+    const table = await peer.must(['workspaces']);
+
+    const removal = await peer.must(['workspaces', 'rm', kept?.name ?? '']);
+    const secondRemoval = await peer.run(['workspaces', 'rm', kept?.name ?? '']);
+    const nextCommand = await onPeer('cat src/a.txt');
+    const removalOfAll = (await peer.json(['workspaces', 'rm'])) as { removed: string[] };
     rmSync(root, { recursive: true });
+    return { kept, table, removal, secondRemoval, nextCommand, removalOfAll };
+  });
+
+  it('workspaces are listed where they are kept', async () => {
+    const { kept, table } = await listedAndRemoved();
+    expect(kept).toMatchObject({ origin: 'origin', in_use: 0 });
+    expect(table).toContain(kept?.name);
+  });
+
+  it('`workspaces rm` removes a workspace by its name, once', async () => {
+    const { kept, removal, secondRemoval } = await listedAndRemoved();
+    expect(removal).toContain(`removed ${kept?.name}`);
+    expect(secondRemoval).toMatchObject({ code: 1 });
+    expect(secondRemoval.stdout.toString()).toContain('nothing was removed');
+  });
+
+  it('the next command makes a removed workspace anew', async () => {
+    const { nextCommand } = await listedAndRemoved();
+    expect(nextCommand.stdout.toString()).toBe('edited\n');
+  });
+
+  it('`workspaces rm` needs no name', async () => {
+    const { removalOfAll } = await listedAndRemoved();
+    expect(removalOfAll.removed.length).toBeGreaterThan(0);
   });
 });

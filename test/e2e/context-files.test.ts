@@ -3,6 +3,7 @@ import { basename, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 /**
  * What a project is besides the contents of its files: modes of folders, holes, other work trees, a
@@ -14,31 +15,50 @@ const ROOM_KIB_MAX = 2048;
 const here = async (root: string, line: string): Promise<string> =>
   (await machines.type('desk', root, line)).stdout;
 
-it('the mode of a folder comes home, is told, and is taken back', async () => {
+const modeChangedAndUndone = sharedRun(async () => {
   const root = machines.project({ 'storage/key': 'x' });
-  const before = statSync(join(root, 'storage')).mode;
+  const mode = (): number => statSync(join(root, 'storage')).mode;
+  const modeBefore = mode();
   const ran = await machines.run(root, 'chmod 700 storage');
+  const modeAfterRun = mode();
+  const said = await here(root, 'meshwork diff 2>&1; meshwork undo');
+  return { ran, said, modeBefore, modeAfterRun, modeAfterUndo: mode() };
+});
+
+it('the mode of a folder comes home', async () => {
+  const { ran, modeAfterRun } = await modeChangedAndUndone();
   expect(ran).toMatchObject({
     executed_on: 'tower',
     return_code: 0,
     changes: { returned: ['storage'] },
   });
-  expect(statSync(join(root, 'storage')).mode & 0o777).toBe(0o700);
-  expect(await here(root, 'meshwork diff 2>&1; meshwork undo')).toContain(
-    'permissions of folders: storage',
-  );
-  expect(statSync(join(root, 'storage')).mode).toBe(before);
+  expect(modeAfterRun & 0o777).toBe(0o700);
 });
 
-it("a change of the mode of the project's own folder stays here, and a named node is said not to carry it", async () => {
+it('`diff` tells of a changed mode of a folder', async () => {
+  const { said } = await modeChangedAndUndone();
+  expect(said).toContain('permissions of folders: storage');
+});
+
+it('`undo` takes back the mode of a folder', async () => {
+  const { modeBefore, modeAfterUndo } = await modeChangedAndUndone();
+  expect(modeAfterUndo).toBe(modeBefore);
+});
+
+const OWN_MODES_STAY = expect.stringContaining(
+  "the modes of the project's own folder and of .git do not travel",
+);
+
+it("a named node says that it does not carry the mode of the project's own folder", async () => {
+  const ran = await machines.run(machines.project({}), 'chmod 750 .', ON_TOWER);
+  expect(ran).toMatchObject({ notices: [OWN_MODES_STAY] });
+});
+
+it("a change of the mode of the project's own folder stays here", async () => {
   const root = machines.project({});
-  const rule = expect.stringContaining(
-    "the modes of the project's own folder and of .git do not travel",
-  );
-  expect(await machines.run(root, 'chmod 750 .', ON_TOWER)).toMatchObject({ notices: [rule] });
   expect(await machines.run(root, 'chmod -R go-rwx .')).toMatchObject({
     executed_on: 'desk',
-    route: rule,
+    route: OWN_MODES_STAY,
   });
   expect(statSync(root).mode & 0o777).toBe(0o700);
 });
@@ -57,14 +77,12 @@ it('holes stay holes, there, here and on the shelf', async () => {
   expect(await here(root, 'tr -d "\\0" < a.img; wc -c < b.img')).toBe('two\n41943040\n');
   const undone = await here(root, 'meshwork undo >&2; du -k a.img');
   const sizes = `${ran.stdout}${rooms}${undone}`.trim().split('\n');
-  expect(
-    sizes.map((line) => Number.parseInt(line) < ROOM_KIB_MAX),
-    sizes.join(),
-  ).toEqual([true, true, true, true, true]);
+  expect(sizes).toHaveLength(5);
+  for (const line of sizes) expect(Number.parseInt(line), line).toBeLessThan(ROOM_KIB_MAX);
   expect(await here(root, 'cksum a.img')).toBe(sum);
 });
 
-it('linked work trees stay out and unharmed, and are projects of their own', async () => {
+const withLinkedWorkTrees = sharedRun(async () => {
   const root = machines.project({
     '.gitignore': 'ignored/\n',
     '.claude/notes': 'x',
@@ -76,30 +94,45 @@ it('linked work trees stay out and unharmed, and are projects of their own', asy
     root,
     `${add.join('\n')}; truncate -s 3G three/large; git init -q other; echo x > other/draft`,
   );
-  expect(await machines.run(root, 'find . -name draft | sort')).toMatchObject({
-    executed_on: 'tower',
-    stdout: './other/draft\n',
-  });
+
+  const found = await machines.run(root, 'find . -name draft | sort');
   const named = await machines.run(root, 'cd .claude/worktrees/one && sort draft');
-  expect(named).toMatchObject({
-    executed_on: 'desk',
-    stdout: 'work\n',
-    route: expect.stringContaining('.claude/worktrees'),
-  });
-  const removed = await machines.run(
-    root,
-    'git worktree prune; git clean -qfdx; git branch -D one; rm -rf .claude ignored three',
-    ON_TOWER,
-  );
-  expect(removed.notices).toContainEqual(
-    expect.stringContaining('other work trees of the repository are not sent'),
-  );
-  expect(trees.map((tree) => existsSync(join(root, tree, 'draft')))).toEqual([true, true, true]);
+  const removeAll =
+    'git worktree prune; git clean -qfdx; git branch -D one; rm -rf .claude ignored three';
+  const removed = await machines.run(root, removeAll, ON_TOWER);
+  const harmed = trees.filter((tree) => !existsSync(join(root, tree, 'draft')));
   const within = await machines.run(
     join(root, '.claude/worktrees/one'),
     'git status --short --branch | sort',
     ON_TOWER,
   );
+  return { found, named, removed, harmed, within };
+});
+
+it('linked work trees are not sent, unlike another repository in the project', async () => {
+  const { found } = await withLinkedWorkTrees();
+  expect(found).toMatchObject({ executed_on: 'tower', stdout: './other/draft\n' });
+});
+
+it('a command that names a linked work tree stays here', async () => {
+  const { named } = await withLinkedWorkTrees();
+  expect(named).toMatchObject({
+    executed_on: 'desk',
+    stdout: 'work\n',
+    route: expect.stringContaining('.claude/worktrees'),
+  });
+});
+
+it('a command that removes linked work trees on another node harms none here', async () => {
+  const { removed, harmed } = await withLinkedWorkTrees();
+  expect(removed.notices).toContainEqual(
+    expect.stringContaining('other work trees of the repository are not sent'),
+  );
+  expect(harmed).toEqual([]);
+});
+
+it('a linked work tree is a project of its own', async () => {
+  const { within } = await withLinkedWorkTrees();
   expect(within.stdout).toBe('## one\n?? draft\n');
 });
 

@@ -30,7 +30,10 @@ it.each([
   });
   expect(ran).toMatchObject({ executed_on: 'desk', return_code: 0 });
   expect(ran.route).toContain(`it writes ${path}, outside the project`);
-  expect([await exists('desk', path), await exists('tower', path)]).toEqual([true, false]);
+  expect({ desk: await exists('desk', path), tower: await exists('tower', path) }).toEqual({
+    desk: true,
+    tower: false,
+  });
 });
 
 it('meshwork removes the folders of this machine, also where nobody can know their paths before', async () => {
@@ -70,12 +73,16 @@ it('meshwork tells whose files a command changes on a node that was named', asyn
   const whose = 'on tower it changes the files of tower, not those of this machine';
   const copied = await machines.run(root, 'cp -t /srv app', '--on tower');
   expect(copied.notices).toContain(`it writes /srv, outside the project: ${whose}`);
-  expect([await exists('desk', '/srv/app'), await exists('tower', '/srv/app')]).toEqual([
-    false,
-    true,
-  ]);
+  expect({
+    desk: await exists('desk', '/srv/app'),
+    tower: await exists('tower', '/srv/app'),
+  }).toEqual({ desk: false, tower: true });
   for (const line of ['make install', 'chgrp "$(id -g)" app'])
     expect((await machines.run(root, line, '--on tower')).notices.join()).toContain(whose);
+});
+
+it('meshwork says nothing of whose files a command changes if the named node is this one', async () => {
+  const root = machines.project(FILES);
   expect((await machines.run(root, 'touch /srv/own', '--on desk')).notices).toEqual([]);
 });
 

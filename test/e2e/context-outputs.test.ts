@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 /**
  * What variables and the settings of tools say about a command: its places of output, its programs,
@@ -43,14 +44,24 @@ describe('a place of output outside the project', () => {
     expect(await readerFor('/opt/go-bin/app')).toEqual(HERE_AND_NOT_THERE);
   });
 
-  it("a place of output outside the project keeps a command here by the tool's settings, and a named node says whose files they are", async () => {
+  const builtHereAndThere = sharedRun(async () => {
     const root = machines.project({
       'tsconfig.json': '{"extends": "./base"}',
       'base.json': '{"compilerOptions": {"outDir": "/srv/site"}}',
     });
-    expect((await machines.run(root, 'tsc')).route).toContain('/srv/site (set by base.json)');
-    expect(await readerFor('/srv/site')).toEqual(HERE_AND_NOT_THERE);
-    const named = await machines.run(root, 'tsc', '--on tower');
+    const routed = await machines.run(root, 'tsc');
+    const output = await readerFor('/srv/site');
+    return { routed, output, named: await machines.run(root, 'tsc', '--on tower') };
+  });
+
+  it("a place of output outside the project keeps a command here by the tool's settings", async () => {
+    const { routed, output } = await builtHereAndThere();
+    expect(routed.route).toContain('/srv/site (set by base.json)');
+    expect(output).toEqual(HERE_AND_NOT_THERE);
+  });
+
+  it('a named node says whose files a place of output outside the project has', async () => {
+    const { named } = await builtHereAndThere();
     expect(named.notices.join()).toMatch(
       /\/srv\/site .* the files of tower, not those of this machine/,
     );
@@ -134,6 +145,9 @@ describe('a hook of git that calls meshwork', () => {
     const { code, said } = await commit(hooked(`run --on tower -- '${CHECK}'`), 'git commit -am x');
     expect(code).toBe(1);
     expect(said).toMatch(/nothing ran:\s+tower: GIT_INDEX_FILE names \S+\/index\.lock/);
+  });
+
+  it('`explain` in a hook of git names the variable that keeps a command here', async () => {
     expect((await commit(hooked('explain -- make'), 'git commit -am x')).said).toMatch(
       /runs on desk: .*stays here because GIT_INDEX_FILE/,
     );
@@ -151,13 +165,22 @@ describe('a hook of git that calls meshwork', () => {
     },
   );
 
-  it('a hook of git that calls meshwork sees there the commits of a push and of a rebase, with the author and the settings that git tells', async () => {
-    const last = `run -- 'cat /etc/timezone; git config --get my.mood; ! git show | grep BAD'`;
+  const CHECK_LAST_COMMIT = `run -- 'cat /etc/timezone; git config --get my.mood; ! git show | grep BAD'`;
+
+  it('a hook of git that calls meshwork sees there the commits of a push, and the settings that git tells', async () => {
     const push =
       'git commit -qam x; git init -q --bare ../bare; git -c my.mood=calm push ../bare HEAD';
-    expect(await commit(hooked(last, 'pre-push'), push)).toEqual(stoppedAt(`${THERE}\\ncalm`));
-    const rebase = `git commit -qam x; git commit -q --allow-empty -m y; git rebase -x "meshwork ${last}" HEAD~2`;
+    expect(await commit(hooked(CHECK_LAST_COMMIT, 'pre-push'), push)).toEqual(
+      stoppedAt(`${THERE}\\ncalm`),
+    );
+  });
+
+  it('a step of a rebase that calls meshwork sees its commit there', async () => {
+    const rebase = `git commit -qam x; git commit -q --allow-empty -m y; git rebase -x "meshwork ${CHECK_LAST_COMMIT}" HEAD~2`;
     expect(await commit(machines.project({ 'a.txt': '' }), rebase)).toEqual(stoppedAt(THERE));
+  });
+
+  it('a hook of git that calls meshwork sees there the author that git tells', async () => {
     const author = hooked(`run -- 'cat /etc/timezone; git var GIT_AUTHOR_IDENT'`);
     const { said } = await commit(author, 'git add .; git commit -m x --author "Bo <bo@b>"');
     expect(said).toContain(`${THERE}\nBo <bo@b>`);

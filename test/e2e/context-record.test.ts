@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer, type Routed } from '../fixtures/foreign-peer.ts';
 import { PATIENT } from '../fixtures/nodes.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
@@ -32,11 +32,18 @@ describe('exported functions', () => {
     );
   });
 
-  it('exported functions are no missing tool, and count like the words of the line', async () => {
-    const run = (body: string) =>
-      routed(`f() { ${body}; }; export -f f; meshwork --json run -- 'echo a | xargs bash -c f; f'`);
-    expect(await run('cat /etc/timezone')).toMatchObject({ executed_on: 'tower', return_code: 0 });
-    expect(await run('git push')).toMatchObject({ executed_on: 'desk' });
+  const runFunction = (body: string) =>
+    routed(`f() { ${body}; }; export -f f; meshwork --json run -- 'echo a | xargs bash -c f; f'`);
+
+  it('an exported function is no missing tool', async () => {
+    expect(await runFunction('cat /etc/timezone')).toMatchObject({
+      executed_on: 'tower',
+      return_code: 0,
+    });
+  });
+
+  it('the words of an exported function count like those of the line', async () => {
+    expect(await runFunction('git push')).toMatchObject({ executed_on: 'desk' });
   });
 
   it('exported functions go along beside one that is too long, whose own call is refused', async () => {
@@ -102,9 +109,17 @@ describe('the time zone', () => {
       stdout: '11CEST\n',
       notices: [],
     });
+  });
+
+  it("the caller's TZ goes along with a command", async () => {
+    const root = machines.project({});
     expect((await machines.run(root, SUMMER, '--on tower', { env: { TZ: 'UTC+3' } })).stdout).toBe(
       '06UTC\n',
     );
+  });
+
+  it('a command that stays here gets no TZ that its caller lacks', async () => {
+    const root = machines.project({});
     expect((await machines.run(root, 'echo ${TZ-none}', '--local')).stdout).toBe('none\n');
   });
 
@@ -210,9 +225,9 @@ describe('the whole record', () => {
     });
   });
 
-  // This comes last, since the fixture enters the desk through the process of its first daemon.
   it('what a command inherits stays with a job that waits while its daemon starts again', async () => {
     const root = machines.project({});
+    onTestFinished(() => machines.startAnew('desk'));
     const line = `full=$(meshwork run --on tower --cpus 1 --background -- sleep 600)
       until meshwork --json jobs | grep -q '"running"'; do sleep 0.1; done
       job=$(${SET} meshwork run --on tower --cpus 1 --background -- f)

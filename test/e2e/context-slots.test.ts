@@ -2,9 +2,10 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { constants, readFileSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { CLI } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 const ONE_SLOT = ['--slots', '1'];
 const peer = new ForeignPeer({ upFlags: { desk: ONE_SLOT, tower: ONE_SLOT } });
@@ -24,24 +25,42 @@ describe('jobs without a slot', () => {
 });
 
 describe('the preparation of a project', () => {
-  it('the preparation of a project is left out for a light command, and announced before its first run', async () => {
+  const NOTICE = 'tower will first run `touch /opt/prepared`, as [prepare] in .meshwork.toml says';
+  const isPrepared = async () =>
+    (await peer.type('tower', '/', 'test -e /opt/prepared')).code === 0;
+
+  const lightAndHeavyCommands = sharedRun(async () => {
     const root = peer.project({
       '.meshwork.toml': '[prepare]\nrun = "touch /opt/prepared"\n',
       'build.sh': 'echo built >&2',
     });
-    const notice =
-      'tower will first run `touch /opt/prepared`, as [prepare] in .meshwork.toml says';
-    const isPrepared = async () =>
-      (await peer.type('tower', '/', 'test -e /opt/prepared')).code === 0;
-    expect(await peer.run(root, 'ls', '--on tower')).toMatchObject({ return_code: 0, notices: [] });
-    expect((await type(root, 'meshwork explain --on tower -- sh build.sh')).stdout).toContain(
-      notice,
+    const light = await peer.run(root, 'ls', '--on tower');
+    const explained = await type(root, 'meshwork explain --on tower -- sh build.sh');
+    const wasPreparedEarly = await isPrepared();
+    const first = await type(root, 'meshwork run --on tower -- sh build.sh');
+    const wasPrepared = await isPrepared();
+    const second = await peer.run(root, 'sh build.sh', '--on tower');
+    return { light, explained, wasPreparedEarly, first, wasPrepared, second };
+  });
+
+  it('the preparation of a project is left out for a light command', async () => {
+    const { light, wasPreparedEarly } = await lightAndHeavyCommands();
+    expect(light).toMatchObject({ return_code: 0, notices: [] });
+    expect(wasPreparedEarly).toBe(false);
+  });
+
+  it('`explain` announces the preparation of a project', async () => {
+    const { explained } = await lightAndHeavyCommands();
+    expect(explained.stdout).toContain(NOTICE);
+  });
+
+  it('the preparation of a project is announced before its first run, and only then', async () => {
+    const { first, wasPrepared, second } = await lightAndHeavyCommands();
+    expect(first.stderr.replace(/meshwork: prepared there.*\n/, '')).toBe(
+      `meshwork: ${NOTICE}\nbuilt\n`,
     );
-    expect(await isPrepared()).toBe(false);
-    const { stderr } = await type(root, 'meshwork run --on tower -- sh build.sh');
-    expect(stderr.replace(/meshwork: prepared there.*\n/, '')).toBe(`meshwork: ${notice}\nbuilt\n`);
-    expect(await isPrepared()).toBe(true);
-    expect((await peer.run(root, 'sh build.sh', '--on tower')).notices).toEqual([]);
+    expect(wasPrepared).toBe(true);
+    expect(second.notices).toEqual([]);
   });
 });
 
@@ -69,7 +88,10 @@ describe('open files of the calling shell', () => {
     'map -- cat {} :::',
   ])('open files of the calling shell are refused with a reason: %s', async (words) => {
     const { code, stderr } = await type(peer.project({}), `meshwork ${words} <(echo one)`);
-    expect([code, stderr]).toEqual([125, expect.stringMatching(/\/dev\/fd\/63.*nothing was run/)]);
+    expect({ code, stderr }).toEqual({
+      code: 125,
+      stderr: expect.stringMatching(/\/dev\/fd\/63.*nothing was run/),
+    });
   });
 });
 
@@ -120,8 +142,12 @@ describe('descriptors that the client shares', () => {
     },
   );
 
-  it('descriptors that the client shares do not keep the client alive, nor Ctrl-C from working, while nobody writes or reads', async () => {
-    expect(await once(start('', 'true'), 'exit')).toEqual([0, null]);
+  it('descriptors that the client shares do not keep it alive while nobody writes', async () => {
+    const [code, signal] = await once(start('', 'true'), 'exit');
+    expect({ code, signal }).toEqual({ code: 0, signal: null });
+  });
+
+  it('descriptors that the client shares do not keep Ctrl-C from working while nobody reads', async () => {
     const child = start('', 'yes');
     await once(child.stdout, 'readable');
     const again = setInterval(() => child.kill('SIGINT'), 100);
@@ -154,10 +180,8 @@ describe('descriptors that the client shares', () => {
     'descriptors that the client shares count as an empty stdin if that is %s',
     async (_kind, before) => {
       const child = start(before, 'echo a; cat');
-      expect(await Promise.all([text(child.stdout), once(child, 'exit')])).toEqual([
-        'a\n',
-        [0, null],
-      ]);
+      const [stdout, [code, signal]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
+      expect({ stdout, code, signal }).toEqual({ stdout: 'a\n', code: 0, signal: null });
     },
   );
 
@@ -171,9 +195,9 @@ describe('descriptors that the client shares', () => {
   });
 });
 
-// This comes last, since the fixture enters the desk through the process of its first daemon.
 describe('a restart', () => {
   it('a watcher leaves the slot to others, also after a restart', async () => {
+    onTestFinished(() => peer.startAnew('desk'));
     const line = `job=$(meshwork run --local --background -- tail -f README)
       until meshwork logs $job | grep -q project; do sleep 0.1; done
       meshwork restart >/dev/null

@@ -199,8 +199,9 @@ describe('a server behind a socket', () => {
 
 describe.runIf(hasCommit(FOURTH_RELEASE))('a node of an earlier release', () => {
   beforeAll(async () => {
-    await mesh.stop();
+    const meshOfOtherTests = mesh;
     await startMesh({ tower: buildAt(FOURTH_RELEASE).cli });
+    return () => mesh.stop().finally(() => void (mesh = meshOfOtherTests));
   });
 
   it('a node of an earlier release gets the variables of the login', async () => {

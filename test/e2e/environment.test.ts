@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { cleanEnv, type Ran, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 /** A command sees the variables that it would see without meshwork. */
 let mesh: TestMesh;
@@ -159,27 +160,40 @@ describe('a command that goes to another node', () => {
     const { stdout, notices } = documentOf(await there('export DATA=/tmp/data', 'echo "[$DATA]"'));
     expect(stdout).toBe('[]\n');
     expect(notices).toEqual([expect.stringContaining('DATA (/tmp/data)')]);
+  });
+
+  it('a command that goes to another node gets a place of this machine that --env names', async () => {
     expect(
       documentOf(await there('export DATA=/tmp/data', 'echo "$DATA"', '--env', 'DATA')).stdout,
     ).toBe('/tmp/data\n');
   });
 
-  it('a command that goes to another node gets a secret once that is let go, and is told of one that it names and does not get', async () => {
+  const secretIsLetGo = sharedRun(async () => {
     const line = 'export API_TOKEN=hush';
-    expect(documentOf(await there(line, 'echo "[$API_TOKEN]"'))).toMatchObject({
-      stdout: '[]\n',
-      notices: [expect.stringContaining('meshwork secrets send API_TOKEN')],
-    });
-    const { notices } = documentOf(await there(line, 'test -n "$API_TOKEN"'));
-    expect(notices).toEqual([expect.stringContaining('meshwork secrets send API_TOKEN')]);
-    expect((await after(line, meshwork('secrets'))).stdout.toString()).toContain(
-      'not decided  $API_TOKEN',
-    );
-    expect((await after('', meshwork('secrets', 'send', 'API_TOKEN'))).code).toBe(0);
-    expect(documentOf(await there(line, 'echo "[$API_TOKEN]"'))).toMatchObject({
-      stdout: '[hush]\n',
-      notices: [],
-    });
+    const printing = documentOf(await there(line, 'echo "[$API_TOKEN]"'));
+    const failing = documentOf(await there(line, 'test -n "$API_TOKEN"'));
+    const listed = (await after(line, meshwork('secrets'))).stdout.toString();
+    const decision = await after('', meshwork('secrets', 'send', 'API_TOKEN'));
+    const afterDecision = documentOf(await there(line, 'echo "[$API_TOKEN]"'));
+    return { printing, failing, listed, decision, afterDecision };
+  });
+
+  it('a command that goes to another node is told of a secret that it names and does not get', async () => {
+    const { printing, failing } = await secretIsLetGo();
+    const notices = [expect.stringContaining('meshwork secrets send API_TOKEN')];
+    expect(printing).toMatchObject({ stdout: '[]\n', notices });
+    expect(failing.notices).toEqual(notices);
+  });
+
+  it('`secrets` lists a variable that nobody decided about', async () => {
+    const { listed } = await secretIsLetGo();
+    expect(listed).toContain('not decided  $API_TOKEN');
+  });
+
+  it('a command that goes to another node gets a secret once that is let go', async () => {
+    const { decision, afterDecision } = await secretIsLetGo();
+    expect(decision.code).toBe(0);
+    expect(afterDecision).toMatchObject({ stdout: '[hush]\n', notices: [] });
   });
 });
 
@@ -275,32 +289,42 @@ describe('automatic routing', () => {
     });
   });
 
-  it.skipIf(lacks('flock'))(
-    'automatic routing keeps a command here that takes a lock, and says so where a node is named',
-    async () => {
+  describe.skipIf(lacks('flock'))('with a command that takes a lock', () => {
+    beforeAll(() => {
       writeFileSync(
         join(folder, 'Makefile'),
         'free:\n\techo flock\nlocked:\n\tflock test.lock true\n',
       );
       writeFileSync(join(folder, 'locked.sh'), 'exec 9>test.lock\nflock 9\nmake free\n');
-      const python = `python3 -c 'import fcntl; fcntl.flock(0, 2)' && make free`;
-      for (const command of [
-        'flock -n test.lock make free',
-        'make locked',
-        'sh locked.sh',
-        '(flock 9; make free) 9>test.lock',
-        python,
-      ]) {
-        const kept = { would_run_on: 'origin', route: expect.stringContaining('takes a lock') };
-        expect(await explained('', command), command).toMatchObject(kept);
-      }
+    });
+
+    it.each([
+      'flock -n test.lock make free',
+      'make locked',
+      'sh locked.sh',
+      '(flock 9; make free) 9>test.lock',
+      `python3 -c 'import fcntl; fcntl.flock(0, 2)' && make free`,
+    ])('automatic routing keeps `%s` here, since it takes a lock', async (command) => {
+      expect(await explained('', command)).toMatchObject({
+        would_run_on: 'origin',
+        route: expect.stringContaining('takes a lock'),
+      });
+    });
+
+    it('automatic routing lets a goal go that takes no lock, although another one does', async () => {
       expect(await explained('', 'make free')).toMatchObject({ would_run_on: 'peer' });
+    });
+
+    it('a lock that is held here excludes a command that is routed automatically', async () => {
       const second = meshwork('run', '--', 'flock -n -E 7 test.lock make free');
       expect((await after('', ['flock', 'test.lock', ...second])).code).toBe(7);
+    });
+
+    it('a named node says that a lock there excludes no command here', async () => {
       const named = await after('', meshwork('run', '--on', 'peer', '--', 'make locked'));
       expect(named.stderr.toString()).toContain('on peer it excludes no command that runs here');
-    },
-  );
+    });
+  });
 
   it("automatic routing compares versions of the tools that the caller's PATH finds, and runs those", async () => {
     const other = join(folder, '..', 'other-node');

@@ -183,16 +183,21 @@ test-%:
     };
   }
 
+  async function buildThere(text: string): Promise<void> {
+    writeFileSync(join(project.root, 'in.txt'), `${text}\n`);
+    await mesh.node('here').must(['run', '--on', 'there', '--', 'make'], { cwd: project.root });
+  }
+
   it('after each build on another node, three tests at once see it', async () => {
     for (const text of ['one', 'two']) {
-      writeFileSync(join(project.root, 'in.txt'), `${text}\n`);
-      await mesh.node('here').must(['run', '--on', 'there', '--', 'make'], { cwd: project.root });
+      await buildThere(text);
       const { stdout } = await testAll(3, ['--on', 'there']);
       expect(stdout).toBe(`${text}\n`.toUpperCase().repeat(3));
     }
   });
 
   it('tests spread over the nodes after one build', async () => {
+    await buildThere('two');
     // More than either node has slots for.
     const { stdout, nodes } = await testAll(6, []);
     expect(stdout).toBe('TWO\n'.repeat(6));

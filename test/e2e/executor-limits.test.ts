@@ -19,6 +19,7 @@ import {
 import { until } from '../fixtures/until.ts';
 import { secluded } from '../fixtures/same-line.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 let mesh: TestMesh;
 let desk: TestNode;
@@ -32,7 +33,12 @@ beforeAll(async () => {
 });
 afterAll(() => mesh.stop());
 
+let settingsOfTower = '';
+
+/** Starts `tower` with these lines as its table [exec], unless it has them already. */
 async function harden(settings: string): Promise<void> {
+  if (settings === settingsOfTower) return;
+  settingsOfTower = settings;
   await tower.down();
   writeFileSync(join(tower.home, 'config.toml'), `[exec]\n${settings}\n`);
   await tower.up();
@@ -89,7 +95,8 @@ describe('idle connections at the page', () => {
   });
 });
 
-it('a node answers every request to steer a job when the runner dies, and `attach` ends', async () => {
+const runnerDiesWhileSteered = sharedRun(async () => {
+  await harden('');
   const cwd = project({ a: '' });
   const words = [
     'run',
@@ -117,10 +124,24 @@ it('a node answers every request to steer a job when the runner dies, and `attac
     await api.call('status', {}).finally(() => process.kill(pid, 'SIGKILL'));
     return steered;
   });
+  return { ends, attached: await attached.done };
+});
+
+it('a node answers every request to steer a job when the runner dies', async () => {
+  const { ends } = await runnerDiesWhileSteered();
   expect(ends).toMatchObject(
     Array.from({ length: 3 }, () => ({ reason: { code: 'job_finished' } })),
   );
-  expect((await attached.done).code).toBe(125);
+});
+
+it('`attach` ends when the runner dies', async () => {
+  const { attached } = await runnerDiesWhileSteered();
+  expect(attached.code).toBe(125);
+});
+
+it('the audit log says that a command had a terminal', async () => {
+  await runnerDiesWhileSteered();
+  expect(audited()).toContainEqual(expect.objectContaining({ event: 'start', input: 'terminal' }));
 });
 
 describe('exec.deny', () => {
@@ -145,17 +166,28 @@ describe('exec.deny', () => {
     });
   });
 
-  it('exec.deny lets data through, and the audit log says which commands had input', async () => {
-    expect(await there('sh steps.sh', { cwd, input: 'uname\n' })).toMatchObject({
-      code: 0,
-      stdout: 'uname\n',
-    });
-    expect(audited().at(-2)).toMatchObject({ event: 'start', input: 'stdin' });
-    expect(await there('sh', { cwd })).toMatchObject({ code: 0 });
-    expect(audited().at(-2)).not.toHaveProperty('input');
-    expect(audited()).toContainEqual(
-      expect.objectContaining({ event: 'start', input: 'terminal' }),
-    );
+  const withAndWithoutInput = sharedRun(async () => {
+    const withData = await there('sh steps.sh', { cwd, input: 'uname\n' });
+    const startWithData = audited().at(-2);
+    const withoutInput = await there('sh', { cwd });
+    const startWithoutInput = audited().at(-2);
+    return { withData, startWithData, withoutInput, startWithoutInput };
+  });
+
+  it('exec.deny lets data through a pipe', async () => {
+    const { withData } = await withAndWithoutInput();
+    expect(withData).toMatchObject({ code: 0, stdout: 'uname\n' });
+  });
+
+  it('exec.deny lets a shell without input run', async () => {
+    const { withoutInput } = await withAndWithoutInput();
+    expect(withoutInput).toMatchObject({ code: 0 });
+  });
+
+  it('the audit log says which commands had input', async () => {
+    const { startWithData, startWithoutInput } = await withAndWithoutInput();
+    expect(startWithData).toMatchObject({ event: 'start', input: 'stdin' });
+    expect(startWithoutInput).not.toHaveProperty('input');
     await tower.must(['audit', 'verify']);
   });
 });
@@ -206,7 +238,10 @@ it.skipIf(lacks('root'))(
       users += `${user || 'root'}\n`;
       expect(await there(line, { cwd })).toMatchObject({ code: 0, stdout: users });
       expect(execFileSync('git', ['show', 'HEAD:src/a'], { cwd, encoding: 'utf8' })).toBe(users);
-      expect([statSync(cached).uid, statSync(linked).uid]).toEqual([0, 0]);
+      expect({ cached: statSync(cached).uid, linked: statSync(linked).uid }).toEqual({
+        cached: 0,
+        linked: 0,
+      });
     }
   },
 );

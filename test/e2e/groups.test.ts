@@ -7,6 +7,7 @@ import { until } from '../fixtures/until.ts';
 import { PLAIN_JOB } from '../fixtures/plain-spec.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
 import { sized } from '../fixtures/soak.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 type Line = RunObject & { readonly arg: string };
 /** A batch forms groups once its first items were short. */
@@ -64,12 +65,24 @@ describe('short items of a batch go in groups', () => {
     return { running, idOfSlow, ran, open: () => writeFileSync(gate, '') };
   }
 
-  it('each item of a group has its own end, output, files, record, log and lines in the joblog and the audit log', async () => {
+  const batchWithFailures = sharedRun(async () => {
+    const earlierJobs = new Set((await listed()).map(({ job }) => job));
     const joblog = join(mesh.folder('logs'), 'joblog');
     const line =
       'n={}; echo out $n; echo $MESHWORK_JOB_ID >&2; pwd > $n.made; exit $((n % 7 == 0))';
     const { code, stdout } = await map(line, ['--joblog', joblog]).done;
     const lines = linesOf(stdout);
+    const jobs = (await listed()).filter(({ job }) => !earlierJobs.has(job));
+
+    // On a very busy machine no item is short, so this looks at whichever kind there is.
+    const sample =
+      jobs.findLast(({ group }) => group !== undefined) ?? (await record(lines[0]?.job_id ?? ''));
+    const ofSample = lines.find((one) => one.job_id === sample.job);
+    return { project: root, joblog, code, lines, jobs, sample, ofSample };
+  });
+
+  it('each item of a group has its own end and output', async () => {
+    const { code, lines } = await batchWithFailures();
     expect(code).toBe(Math.floor(COUNT / 7));
     expect(lines).toMatchObject(
       NUMBERS.map((n, at) => ({
@@ -80,25 +93,43 @@ describe('short items of a batch go in groups', () => {
         notices: [],
       })),
     );
+  });
+
+  it('each item of a group has its own changed files', async () => {
+    const { project, lines, sample, ofSample } = await batchWithFailures();
     for (const { arg, changes } of lines) expect(changes.returned).toContain(`${arg}.made`);
-    expect(readFileSync(join(root, `${COUNT}.made`), 'utf8')).toBe(`${root}\n`);
+    expect(readFileSync(join(project, `${COUNT}.made`), 'utf8')).toBe(`${project}\n`);
+    expect(await desk().must(['diff', sample.job])).toContain(`${ofSample?.arg}.made`);
+  });
+
+  it('each item of a group has its own line in the joblog', async () => {
+    const { joblog } = await batchWithFailures();
     expect(readFileSync(joblog, 'utf8').trim().split('\n')).toHaveLength(COUNT + 1);
-    const jobs = await listed();
+  });
+
+  it('each item of a group has its own record', async () => {
+    const { lines, jobs, sample, ofSample } = await batchWithFailures();
     expect(jobs.map(({ job }) => job).sort()).toEqual(lines.map(({ job_id: job }) => job).sort());
-    // On a very busy machine no item is short, so this looks at whichever kind there is.
-    const { job, command } =
-      jobs.findLast(({ group }) => group !== undefined) ?? (await record(lines[0]?.job_id ?? ''));
-    const own = lines.find((one) => one.job_id === job);
-    expect(command).toContain(`n=${own?.arg};`);
-    expect(await mesh.node('peer').must(['logs', '--stream', 'stdout', job])).toBe(own?.stdout);
-    expect((await desk().must(['logs', job])).length).toBe(`${own?.stdout}${own?.stderr}`.length);
-    expect(await desk().must(['diff', job])).toContain(`${own?.arg}.made`);
+    expect(sample.command).toContain(`n=${ofSample?.arg};`);
+  });
+
+  it('an item of a group has its own log, on both nodes', async () => {
+    const { sample, ofSample } = await batchWithFailures();
+    expect(await mesh.node('peer').must(['logs', '--stream', 'stdout', sample.job])).toBe(
+      ofSample?.stdout,
+    );
+    const merged = await desk().must(['logs', sample.job]);
+    expect(merged).toHaveLength(`${ofSample?.stdout}${ofSample?.stderr}`.length);
+  });
+
+  it('an item of a group has its own line in the audit log', async () => {
+    const { ofSample } = await batchWithFailures();
     expect(readFileSync(join(mesh.node('peer').home, 'audit.log'), 'utf8')).toContain(
-      `"command":"n=${own?.arg};`,
+      `"command":"n=${ofSample?.arg}; echo out $n;`,
     );
   });
 
-  it('a slow item of a group holds up no other, and can be read and cancelled by its id', async () => {
+  const slowItemCancelled = sharedRun(async () => {
     const { running, idOfSlow, ran } = mapWithSlow();
     const job = await idOfSlow();
     await until(
@@ -109,14 +140,30 @@ describe('short items of a batch go in groups', () => {
       'those before it are printed',
       () => linesOf(running.stdoutSoFar()).length === ODD - 1,
     );
-    expect((await record(job)).command).toContain(`n=${ODD};`);
-    expect(await desk().must(['logs', job])).toBe(`out ${ODD}\n`);
+    const { command } = await record(job);
+    const log = await desk().must(['logs', job]);
     await desk().must(['cancel', job]);
     const lines = linesOf((await running.done).stdout);
+    return { job, command, log, lines, itemsThatRan: ran() };
+  });
+
+  it('a slow item of a group holds up no other', async () => {
+    const { itemsThatRan } = await slowItemCancelled();
+    expect(itemsThatRan).toEqual(NUMBERS);
+  });
+
+  it('a slow item of a group can be read by its id', async () => {
+    const { command, log } = await slowItemCancelled();
+    expect(command).toContain(`n=${ODD};`);
+    expect(log).toBe(`out ${ODD}\n`);
+  });
+
+  it('a slow item of a group can be cancelled alone, by its id', async () => {
+    const { job, lines } = await slowItemCancelled();
     expect(lines.map(({ reason }) => reason)).toEqual(
       NUMBERS.map((n) => (Number(n) === ODD ? 'cancelled' : 'exited')),
     );
-    expect([ran(), lines[ODD - 1]?.job_id]).toEqual([NUMBERS, job]);
+    expect(lines[ODD - 1]?.job_id).toBe(job);
   });
 
   it.each(['desk', 'peer'])(
@@ -131,11 +178,11 @@ describe('short items of a batch go in groups', () => {
       const lines = linesOf(stdout);
       // A submission that the daemon had not answered may be lost. It is never run twice.
       const done = lines.filter(({ reason }) => reason === 'exited');
-      expect([lines.length, code, ran()]).toEqual([
-        COUNT,
-        Math.min(101, COUNT - done.length),
-        [...new Set(ran())],
-      ]);
+      expect({ items: lines.length, code, itemsThatRan: ran() }).toEqual({
+        items: COUNT,
+        code: Math.min(101, COUNT - done.length),
+        itemsThatRan: [...new Set(ran())],
+      });
       expect(done.map(({ arg }) => arg)).toEqual(
         expect.arrayContaining(name === 'peer' ? NUMBERS : [String(ODD)]),
       );
@@ -155,10 +202,10 @@ describe('short items of a batch go in groups', () => {
       '--halt',
       'soon,fail=1',
     ]).done;
-    expect([code, readFileSync(log, 'utf8').trim().split('\n')]).toEqual([
-      1,
-      NUMBERS.slice(0, ODD),
-    ]);
+    expect({ code, itemsThatRan: readFileSync(log, 'utf8').trim().split('\n') }).toEqual({
+      code: 1,
+      itemsThatRan: NUMBERS.slice(0, ODD),
+    });
   });
 
   // On a busy machine `map` finds no item short. This group is sent whatever the machine does, and

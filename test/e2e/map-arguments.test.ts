@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TestMesh } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { HOSTILE_ARGUMENTS, PLACES, PLACES_OF_BASH } from '../fixtures/shell-places.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 let mesh: TestMesh;
 let folders = 0;
@@ -84,10 +85,17 @@ describe('lines of stdin', () => {
     });
   });
 
-  it('lines of stdin keep a CR within a name, and empty arguments stay with -0 and :::', async () => {
-    const line = 'printf "<%s>" {}';
+  const line = 'printf "<%s>" {}';
+
+  it('a line of stdin keeps a CR within a name', async () => {
     expect((await map(['--', line], ' a\rb \n')).stdout).toBe('< a\rb >');
+  });
+
+  it('`map -0` keeps empty arguments', async () => {
     expect((await map(['-0', '--', line], '\0 \0\n\0')).stdout).toBe('<>< ><\n>');
+  });
+
+  it('`map` keeps empty arguments behind :::', async () => {
     expect((await map(['--', line, ':::', '', ' '])).stdout).toBe('<>< >');
   });
 });
@@ -117,17 +125,25 @@ describe("GNU parallel's replacement strings", () => {
     },
   );
 
-  it("GNU parallel's replacement strings give jobs that run at once different slots, and such a batch can be resumed", async () => {
+  const batchWithSlots = sharedRun(async () => {
     const joblog = `${mesh.folder('log')}/joblog`;
     const locks = mesh.folder('locks');
     const line = `mkdir ${locks}/{%} && echo {%} > part{#} && rmdir ${locks}/{%} && cat part{#}`;
     const words = ['-j', '2', '--joblog', joblog, '--resume-failed', '--', line];
-    const { code, stdout, made } = await map(words, 'x\n'.repeat(12));
-    expect([code, made.length, new Set(stdout.trim().split('\n'))]).toEqual([
-      0,
-      12,
-      new Set(['1', '2']),
-    ]);
+    return { words, ran: await map(words, 'x\n'.repeat(12)) };
+  });
+
+  it('{%} gives jobs that run at once different slots', async () => {
+    const { code, stdout, made } = (await batchWithSlots()).ran;
+    expect({ code, filesMade: made.length, slots: new Set(stdout.trim().split('\n')) }).toEqual({
+      code: 0,
+      filesMade: 12,
+      slots: new Set(['1', '2']),
+    });
+  });
+
+  it('a batch with {%} can be resumed', async () => {
+    const { words } = await batchWithSlots();
     expect(await map(words, 'x\n'.repeat(12))).toMatchObject({ code: 0, made: [] });
   });
 

@@ -51,11 +51,11 @@ it.each(someOf(Object.keys(STOPS), 1))(
     running.child.stdin?.end(numbers(2, 5).join('\n'));
     await peer().up();
     const { code, stdout, stderr } = await running.done;
-    expect([code, stderr.toString(), stdout.toString()]).toEqual([
-      0,
-      '',
-      `${numbers(1, 5).join('\n')}\n`,
-    ]);
+    expect({ code, stderr: stderr.toString(), stdout: stdout.toString() }).toEqual({
+      code: 0,
+      stderr: '',
+      stdout: `${numbers(1, 5).join('\n')}\n`,
+    });
   },
 );
 
@@ -98,7 +98,10 @@ it('items that have ended before `down` come home whole, also to an origin that 
   }
   await down;
   const { code, stdout, stderr } = await running.done;
-  expect([code, stdout.toString()], stderr.toString()).toEqual([0, '1\n2\n']);
+  expect({ code, stdout: stdout.toString() }, stderr.toString()).toEqual({
+    code: 0,
+    stdout: '1\n2\n',
+  });
   expect(readdirSync(cwd).filter((name) => name.endsWith('.made'))).toEqual(['1.made', '2.made']);
 });
 
@@ -119,10 +122,10 @@ it.each(
   await peer().down();
   await peer().up();
   const { code, stderr } = await running.done;
-  expect([code, stderr.toString()]).toEqual([
-    0,
-    expect.stringContaining('as it went down; it was run again'),
-  ]);
+  expect({ code, stderr: stderr.toString() }).toEqual({
+    code: 0,
+    stderr: expect.stringContaining('as it went down; it was run again'),
+  });
   expect(linesOf(join(cwd, 'made'))).toEqual(['again']);
 });
 
@@ -146,9 +149,9 @@ it('with a full spool, later items that hold all slots let the first one run', a
     ...words,
   ];
   const { code, stdout } = await startProgram('sh', withoutDisk, { cwd }).done;
-  expect([code, stdout.length, stdout.toString().replaceAll('\0', '')]).toEqual([
-    0,
-    2 * bytes + 6,
-    '1\n2\n3\n',
-  ]);
+  expect({ code, bytes: stdout.length, text: stdout.toString().replaceAll('\0', '') }).toEqual({
+    code: 0,
+    bytes: 2 * bytes + 6,
+    text: '1\n2\n3\n',
+  });
 });

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { Tmux } from '../fixtures/tmux.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 const POLL = { timeout: 60_000, interval: 100 };
 let mesh: TestMesh;
@@ -84,7 +85,7 @@ describe.runIf(process.platform === 'linux')('keys', () => {
     await tmux.shows(/word:early 6/);
   });
 
-  it('Ctrl-C reaches a command that reads nothing, whose own exit code counts, and three end the job', async () => {
+  it('Ctrl-C reaches a command that reads nothing, whose own exit code counts', async () => {
     const tmux = await terminal();
     tmux.enter(
       `./mw run --on tower -- 'trap "exit 7" INT; echo ready; while :; do sleep 0.05; done'; echo code $?`,
@@ -92,6 +93,10 @@ describe.runIf(process.platform === 'linux')('keys', () => {
     await tmux.shows(/\nready$/);
     tmux.press('C-c');
     await tmux.shows(/code 7/);
+  });
+
+  it('three Ctrl-C end a job that ignores them', async () => {
+    const tmux = await terminal();
     tmux.enter(`./mw run --on tower -- 'trap "" INT; echo deaf; sleep 600'; echo code $?`);
     await tmux.shows(/\ndeaf$/);
     tmux.press('C-c', 'C-c', 'C-c');
@@ -110,9 +115,9 @@ it("a job's terminal has the settings of the user's", async () => {
 });
 
 describe('a shell', () => {
-  it('a shell says that it is recorded, outlasts its window, is named by the next one, and is what `attach` takes', async () => {
+  const shellLosesItsWindow = sharedRun(async () => {
     const first = await openShell();
-    expect(first.screen).toMatch(/meshwork: opening a shell on tower; .*recorded.*--no-record/);
+    const firstScreen = first.screen;
     first.closeWindow();
     await expect.poll(shells, POLL).toMatchObject([{ background: true, state: 'running' }]);
     const server = (
@@ -120,17 +125,34 @@ describe('a shell', () => {
     ).trim();
 
     const second = await openShell();
-    expect(second.screen).toMatch(/an earlier shell of yours still runs on tower: .*attach \w+/);
+    const secondScreen = second.screen;
     second.enter('exit');
     await second.shows(/\nhere\$$/);
     second.enter('./mw attach');
     await second.shows(/\(shell\)/);
     second.enter('echo kept $kept; exit');
     await second.shows(/kept 42[^]*\nhere\$$/);
+    const attachedScreen = second.screen;
     await mesh.node('desk').must(['cancel', server]);
+    return { firstScreen, secondScreen, attachedScreen };
   });
 
-  it('a shell with --no-record leaves its output on no disk and gives it to no reader, but can be attached to', async () => {
+  it('a shell says that it is recorded', async () => {
+    const { firstScreen } = await shellLosesItsWindow();
+    expect(firstScreen).toMatch(/meshwork: opening a shell on tower; .*recorded.*--no-record/);
+  });
+
+  it('a shell that has outlasted its window is named by the next one', async () => {
+    const { secondScreen } = await shellLosesItsWindow();
+    expect(secondScreen).toMatch(/an earlier shell of yours still runs on tower: .*attach \w+/);
+  });
+
+  it('`attach` takes a shell that has outlasted its window, rather than a later job', async () => {
+    const { attachedScreen } = await shellLosesItsWindow();
+    expect(attachedScreen).toContain('kept 42');
+  });
+
+  it('the output of a shell with --no-record reaches only the terminals that are attached to it', async () => {
     const tmux = await openShell('--no-record --need tool:sh');
     expect(tmux.screen).not.toContain('recorded');
     tmux.enter('echo private$kept');
@@ -138,10 +160,10 @@ describe('a shell', () => {
     const [{ job } = { job: '' }] = await shells();
     for (const node of mesh.nodes) {
       const { stdout, stderr } = await node.run(['logs', job]);
-      expect([stdout.toString(), stderr.toString()]).toEqual([
-        '',
-        expect.stringContaining('--no-record'),
-      ]);
+      expect({ stdout: stdout.toString(), stderr: stderr.toString() }).toEqual({
+        stdout: '',
+        stderr: expect.stringContaining('--no-record'),
+      });
     }
     tmux.press('C-p', 'C-q');
     await tmux.shows(/goes on.*\nhere\$$/);

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { run, TestMesh, type Ran, type RunOptions } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { jobsAt } from '../fixtures/side-steps.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 /** `run --auto`, as a coding agent's hook calls it. */
 const SLOTS = 2;
@@ -59,6 +60,9 @@ describe('a heavy command', () => {
       out: expect.stringMatching(/^made in job \w{26}\ngiven$/),
     });
     expect(ran.said).toMatch(/^(?:meshwork: ran on tower\n)?$/);
+  });
+
+  it('a heavy command that fails keeps its exit code, and is tried here if it failed elsewhere', async () => {
     const failed = told(await auto('make', { cwd: project('failing', 'all:\n\t@exit 3\n') }));
     expect(failed).toMatchObject({
       code: 2,
@@ -107,15 +111,22 @@ describe('a heavy command', () => {
     });
   });
 
-  it('a heavy command runs here where meshwork would refuse it, and without a daemon', async () => {
-    const wrong = project('wrong', 'all:\n\t@echo made; cat\n', 'no such setting');
-    const refused = told(await auto('make', { cwd: wrong, input: 'given' }));
+  const withWrongSettings = (): string =>
+    project('wrong', 'all:\n\t@echo made; cat\n', 'no such setting');
+
+  it('a heavy command runs here where meshwork would refuse it', async () => {
+    const refused = told(await auto('make', { cwd: withWrongSettings(), input: 'given' }));
     expect(refused).toMatchObject({ code: 0, out: 'made\ngiven' });
     expect(refused.said).toMatch(
       /^.*\.meshwork\.toml.* So the command runs here, without waiting for a slot\n$/,
     );
+  });
+
+  it('a heavy command runs here without a daemon', async () => {
     const alone = told(
-      await run(join(mesh.root, 'nobody'), ['run', '--auto', '--', 'make'], { cwd: wrong }),
+      await run(join(mesh.root, 'nobody'), ['run', '--auto', '--', 'make'], {
+        cwd: withWrongSettings(),
+      }),
     );
     expect(alone).toMatchObject({ code: 0, out: 'made\n' });
     expect(alone.said).toMatch(
@@ -134,9 +145,7 @@ describe('a heavy command', () => {
         auto('make test', { cwd: suite, env: { CLAUDE_CODE_SESSION_ID: `session-${at}` } }),
       ),
     );
-    expect(
-      all.map(({ code, stderr }) => [code, stderr.toString()]).filter(([code]) => code !== 0),
-    ).toEqual([]);
+    expect(all.map(told).filter(({ code }) => code !== 0)).toEqual([]);
     const counts = readdirSync(seen)
       .filter((name) => name.startsWith('count.'))
       .map((name) => Number(readFileSync(join(seen, name), 'utf8')));
@@ -160,7 +169,7 @@ setInterval(() => Date.now() - startMs < 3000 || existsSync('hold') || process.e
     readonly waits_for?: readonly string[];
   }
 
-  it('a command whose earlier runs took much memory waits while another one takes it, and `explain` and `jobs` say so', async () => {
+  const secondOneWaits = sharedRun(async () => {
     const desk = mesh.node('desk');
     const cwd = project('hungry', `all:\n\t@node hungry.js\n`);
     writeFileSync(join(cwd, 'hungry.js'), HUNGRY);
@@ -189,23 +198,40 @@ setInterval(() => Date.now() - startMs < 3000 || existsSync('hold') || process.e
       });
       const waiting = jobs.find(lacksMemory);
       const running = jobs.find(({ state }) => state === 'running');
-      expect(running).toMatchObject({ session: 'claude:one', project: cwd });
-      expect(waiting).toMatchObject({
-        session: 'claude:two',
-        project: cwd,
-        waits_for: [running?.job_id],
-      });
       const explained = (
         await desk.run(['explain', '--local', '--', 'make'], { cwd })
       ).stdout.toString();
-      expect(explained).toMatch(/^needs +about \d+\.\d MiB of memory \(from earlier runs\)$/m);
-      expect(explained).toMatch(/> desk .*\(waits for memory: .* are free\)/);
-      expect(began()).toBe(2);
+      const begunWhileHeld = began();
+
       rmSync(join(cwd, 'hold'));
-      expect([(await one).code, (await two).code, began()]).toEqual([0, 0, 3]);
+      const exitCodes = { one: (await one).code, two: (await two).code };
+      return { cwd, running, waiting, explained, begunWhileHeld, exitCodes, begunAtEnd: began() };
     } finally {
       if (existsSync(join(cwd, 'hold'))) rmSync(join(cwd, 'hold'));
       desk.setFacts({});
     }
+  });
+
+  it('a command whose earlier runs took much memory waits while another one takes it', async () => {
+    const { begunWhileHeld, exitCodes, begunAtEnd } = await secondOneWaits();
+    expect(begunWhileHeld).toBe(2);
+    expect(exitCodes).toEqual({ one: 0, two: 0 });
+    expect(begunAtEnd).toBe(3);
+  });
+
+  it('`jobs` says whose job waits for the memory of which other one', async () => {
+    const { cwd, running, waiting } = await secondOneWaits();
+    expect(running).toMatchObject({ session: 'claude:one', project: cwd });
+    expect(waiting).toMatchObject({
+      session: 'claude:two',
+      project: cwd,
+      waits_for: [running?.job_id],
+    });
+  });
+
+  it('`explain` says how much memory a command needs, and that it would wait for it', async () => {
+    const { explained } = await secondOneWaits();
+    expect(explained).toMatch(/^needs +about \d+\.\d MiB of memory \(from earlier runs\)$/m);
+    expect(explained).toMatch(/> desk .*\(waits for memory: .* are free\)/);
   });
 });

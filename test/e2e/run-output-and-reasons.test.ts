@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 /** What `run` keeps of the output of a command, and how it explains a refusal or a wait. */
 const LOG_BYTES_MAX = 2 * 1024 * 1024;
@@ -51,13 +52,13 @@ it('what still writes when the command has ended is not cut off', async () => {
     'exec > >(while read l; do sleep .05; echo "$l"; done); seq 1 40',
   );
   const lines = Array.from({ length: 40 }, (_, index) => `${index + 1}\n`).join('');
-  expect([ran.code, ran.stdout.toString()]).toEqual([0, lines]);
+  expect({ code: ran.code, stdout: ran.stdout.toString() }).toEqual({ code: 0, stdout: lines });
 });
 
 it('the bound of a log holds for a command in the foreground, too', async () => {
   const written = 4 * LOG_BYTES_MAX;
   const ran = await run('run', '--on', 'there', '--', `head -c ${written} /dev/zero`);
-  expect([ran.code, ran.stdout.byteLength]).toEqual([0, written]);
+  expect({ code: ran.code, bytes: ran.stdout.byteLength }).toEqual({ code: 0, bytes: written });
   const jobs = join(mesh.node('there').home, 'jobs');
   const bytes = (): number =>
     readdirSync(jobs, { recursive: true, encoding: 'utf8' })
@@ -69,22 +70,28 @@ it('the bound of a log holds for a command in the foreground, too', async () => 
   await until('the log is within its bound', () => bytes() < LOG_BYTES_MAX + 256 * 1024);
 });
 
-it('a variable that a node does not take is a reason against it', async () => {
+it('a node takes a variable that exec.env_allow names', async () => {
   const taken = await run('run', '--on', 'there', '--env', 'MODE=fast', '--', 'echo "$MODE"');
-  expect([taken.code, taken.stdout.toString()]).toEqual([0, 'fast\n']);
+  expect({ code: taken.code, stdout: taken.stdout.toString() }).toEqual({
+    code: 0,
+    stdout: 'fast\n',
+  });
+});
+
+it('a variable that a node does not take is a reason against it', async () => {
   const ran = await run('run', '--on', 'there', '--env', 'FOO=1', '--', 'true');
-  expect([ran.code, ran.stderr.toString()]).toEqual([
-    125,
-    expect.stringContaining('set FOO (exec.env_allow)'),
-  ]);
+  expect({ code: ran.code, stderr: ran.stderr.toString() }).toEqual({
+    code: 125,
+    stderr: expect.stringContaining('set FOO (exec.env_allow)'),
+  });
 });
 
 it('a folder in no project is told as such, with what to do', async () => {
   const ran = await mesh.node('here').run(['run', '--on', 'there', '--', 'true'], { cwd: folder });
-  expect([ran.code, ran.stderr.toString()]).toEqual([
-    125,
-    expect.stringMatching(/does not exist on that node.*`git init`.*--sync \./),
-  ]);
+  expect({ code: ran.code, stderr: ran.stderr.toString() }).toEqual({
+    code: 125,
+    stderr: expect.stringMatching(/does not exist on that node.*`git init`.*--sync \./),
+  });
 });
 
 it('explain has one estimate in seconds, and calls a score a score', async () => {
@@ -93,7 +100,9 @@ it('explain has one estimate in seconds, and calls a score a score', async () =>
   expect(text).toMatch(/ done in about [\d.]+/);
 });
 
-it('a terminal shows why a command waits, and the bytes of the command as they are', async () => {
+const REASON_TO_WAIT = /queue|waits|cpus/;
+
+const waitedAtTerminal = sharedRun(async () => {
   const { nodes } = await mesh.node('here').status();
   const all = ['run', '--local', '--cpus', String(nodes[0]?.['cores']), '--'];
   const first = mesh
@@ -101,10 +110,16 @@ it('a terminal shows why a command waits, and the bytes of the command as they a
     .start([...all, 'echo up; read line'], { cwd: '/', input: 'pipe' });
   await until('it runs', () => first.stdoutSoFar().toString() === 'up\n');
   const waiting = atTerminal(...all, String.raw`stty -onlcr; printf "abc\ndef"`);
-  await until('the terminal says why', () =>
-    /queue|waits|cpus/.test(waiting.stdoutSoFar().toString()),
-  );
+  await until('the terminal says why', () => REASON_TO_WAIT.test(waiting.stdoutSoFar().toString()));
   first.child.stdin?.end('\n');
   await first.done;
-  expect((await waiting.done).stdout.toString()).toContain('abc\ndef');
+  return (await waiting.done).stdout.toString();
+});
+
+it('a terminal shows why a command waits', async () => {
+  expect(await waitedAtTerminal()).toMatch(REASON_TO_WAIT);
+});
+
+it('a terminal shows the bytes of a command that has waited as they are', async () => {
+  expect(await waitedAtTerminal()).toContain('abc\ndef');
 });

@@ -171,15 +171,21 @@ describe("meshwork's lines begin on a row of their own", () => {
   });
 });
 
-it('without a terminal the output stays exact, and only a line of meshwork ends an unfinished one', async () => {
+it('without a terminal the output stays exact', async () => {
   const quiet = await shell(String.raw`mw run --on tower -- 'printf "out\r"; printf err >&2'`);
-  expect([quiet.stdout.toString(), quiet.stderr.toString()]).toEqual(['out\r', 'err']);
+  expect({ stdout: quiet.stdout.toString(), stderr: quiet.stderr.toString() }).toEqual({
+    stdout: 'out\r',
+    stderr: 'err',
+  });
+});
+
+it('without a terminal, a line of meshwork ends an unfinished one only if both go to one place', async () => {
   const leaves = `mw run --on tower -- 'sleep 600 & printf out'`;
   const apart = await shell(leaves);
-  expect([apart.stdout.toString(), apart.stderr.toString()]).toEqual([
-    'out',
-    expect.stringMatching(/^meshwork: 1 process/),
-  ]);
+  expect({ stdout: apart.stdout.toString(), stderr: apart.stderr.toString() }).toEqual({
+    stdout: 'out',
+    stderr: expect.stringMatching(/^meshwork: 1 process/),
+  });
   expect((await shell(`${leaves} 2>&1`)).stdout.toString()).toMatch(/^out\nmeshwork: 1 process/);
 });
 

@@ -4,7 +4,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
@@ -55,8 +55,9 @@ it.each([
   },
 );
 
-it('`shell` reads commands from stdin, with the shell of this user if the node has it, and outside a project in the home', async () => {
-  const input = 'echo $0 $PWD; exit 3\n';
+const input = 'echo $0 $PWD; exit 3\n';
+
+it('`shell` reads commands from stdin in the project, with the shell of this user', async () => {
   const root = peer.project({});
   const inProject = await peer.type('desk', root, 'SHELL=/elsewhere/bash meshwork shell tower', {
     input,
@@ -66,6 +67,9 @@ it('`shell` reads commands from stdin, with the shell of this user if the node h
     stdout: expect.stringContaining(`/bash ${root}\n`),
     stderr: '',
   });
+});
+
+it("`shell` falls back on the node's own shell and home, outside a project and for a shell that it lacks", async () => {
   const outside = await peer.type('desk', '/usr', 'SHELL=/bin/nosuchsh meshwork shell tower', {
     input,
   });
@@ -100,6 +104,12 @@ it('`shell` opens, and 20 `ls` finish, while all slots are taken', async () => {
 
 it('`shell` says why no other node can open one', async () => {
   await peer.node('tower').must(['drain']);
+  onTestFinished(async () => {
+    await peer.node('tower').must(['undrain']);
+    await peer
+      .node('desk')
+      .sees('no drained node', ({ nodes }) => nodes.every((node) => !('draining' in node)));
+  });
   const ran = await peer.type('desk', peer.homes.desk, 'meshwork shell');
   expect(ran).toMatchObject({
     code: 125,

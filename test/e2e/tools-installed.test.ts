@@ -8,6 +8,7 @@ import { cleanEnv, sleepWords, TestMesh } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 /**
  * Dependencies go to a node of this platform as they are installed. `peer` sees none of the folders
@@ -103,29 +104,51 @@ function installed(
 }
 
 describe('node_modules', () => {
-  it('node_modules goes as it is, follows patches and removals here, and brings home what a generator writes', async () => {
+  const changedOnBothSides = sharedRun(async () => {
     const root = installed('npm', 'npm install', {
       '.npmrc': '//registry.invalid/:_authToken=${NPM_TOKEN}\naudit=false\noffline=true\n',
     });
     const first = await run(root, 'npm test', null);
+
+    here(root, `echo 'module.exports = "patched";' >> node_modules/dep/index.js`);
+    const generate =
+      'mkdir node_modules/.gen; echo 1 > node_modules/.gen/a.js; echo 2 >> node_modules/dep/notes.log';
+    const patched = await run(root, `${PRINTS}; ${generate}`);
+
+    here(root, 'echo 3 > node_modules/.gen/a.js; rm -r node_modules/dep');
+    const withoutPackage = await run(root, 'cat node_modules/.gen/a.js; ls node_modules');
+
+    here(root, 'rm -r node_modules');
+    const withoutFolder = await run(root, 'ls');
+    return { first, patched, withoutPackage, withoutFolder };
+  });
+
+  it('node_modules goes to another node as it is', async () => {
+    const { first } = await changedOnBothSides();
     expect(first).toMatchObject({
       executed_on: 'peer',
       stdout: expect.stringContaining('published'),
       notices: [],
     });
-    here(root, `echo 'module.exports = "patched";' >> node_modules/dep/index.js`);
-    const generate =
-      'mkdir node_modules/.gen; echo 1 > node_modules/.gen/a.js; echo 2 >> node_modules/dep/notes.log';
-    const second = await run(root, `${PRINTS}; ${generate}`);
-    expect(second).toMatchObject({ stdout: 'patched\n', notices: [] });
-    expect(second.changes?.returned).toEqual([
+  });
+
+  it('node_modules follows a patch here', async () => {
+    const { patched } = await changedOnBothSides();
+    expect(patched).toMatchObject({ stdout: 'patched\n', notices: [] });
+  });
+
+  it('what a generator writes into node_modules comes home', async () => {
+    const { patched } = await changedOnBothSides();
+    expect(patched.changes?.returned).toEqual([
       'node_modules/.gen/a.js',
       'node_modules/dep/notes.log',
     ]);
-    here(root, 'echo 3 > node_modules/.gen/a.js; rm -r node_modules/dep');
-    expect((await run(root, 'cat node_modules/.gen/a.js; ls node_modules')).stdout).toBe('3\n');
-    here(root, 'rm -r node_modules');
-    expect((await run(root, 'ls')).stdout).not.toContain('node_modules');
+  });
+
+  it('node_modules follows removals here', async () => {
+    const { withoutPackage, withoutFolder } = await changedOnBothSides();
+    expect(withoutPackage.stdout).toBe('3\n');
+    expect(withoutFolder.stdout).not.toContain('node_modules');
   });
 
   it('node_modules is whole without a lockfile, whatever its files are called, and keeps what a person put at its top', async () => {
@@ -153,35 +176,62 @@ describe('node_modules', () => {
     );
   });
 
-  it('node_modules comes home from an install there as one change, and `undo` brings back what that removed', async () => {
+  const installedAndRemovedThere = sharedRun(async () => {
     const root = project('many', { 'a.js': '' });
     const made = await run(
       root,
       'mkdir -p node_modules/a; for n in $(seq 300); do echo $n > node_modules/a/$n; done; echo 1 > z',
     );
-    expect(made).toMatchObject({ changes: { returned: ['node_modules', 'z'] }, notices: [] });
+
     here(root, 'echo mine > node_modules/a/7');
     const removed = await run(root, 'find node_modules -delete');
-    expect(removed.changes).toMatchObject({ deleted: ['node_modules'], held_back: [] });
+
     await mesh.node('origin').run(['undo'], { cwd: root });
-    expect(readFileSync(join(root, 'node_modules/a/7'), 'utf8')).toBe('mine\n');
+    return { made, removed, afterUndo: readFileSync(join(root, 'node_modules/a/7'), 'utf8') };
   });
 
-  it('node_modules keeps a command here while a package is linked, and a named node has no other in its place', async () => {
+  it('node_modules comes home from an install there as one change', async () => {
+    const { made } = await installedAndRemovedThere();
+    expect(made).toMatchObject({ changes: { returned: ['node_modules', 'z'] }, notices: [] });
+  });
+
+  it('`undo` brings back a node_modules that a command has removed there', async () => {
+    const { removed, afterUndo } = await installedAndRemovedThere();
+    expect(removed.changes).toMatchObject({ deleted: ['node_modules'], held_back: [] });
+    expect(afterUndo).toBe('mine\n');
+  });
+
+  const withLinkedPackage = sharedRun(async () => {
     const root = installed('link', 'npm install');
     await run(root, 'true');
     here(
       root,
       'export npm_config_prefix=$PWD/../prefix; (cd ../package; echo "module.exports = 7" > index.js; npm link); npm link dep',
     );
-    const stayed = await run(root, 'npm test', null);
+    return {
+      stayed: await run(root, 'npm test', null),
+      again: await run(root, 'npm test', null),
+      failed: await run(root, 'npm test && false', null),
+      named: await run(root, PRINTS),
+    };
+  });
+
+  it('node_modules keeps a command here while a package is linked', async () => {
+    const { stayed } = await withLinkedPackage();
     expect(stayed).toMatchObject({ executed_on: 'origin', stdout: expect.stringMatching(/\n7\n/) });
     expect(stayed.route).toMatch(/node_modules\/dep leads out of the project.*--sync/);
+  });
+
+  it('a linked package is told of once, and again when a command fails', async () => {
+    const { stayed, again, failed } = await withLinkedPackage();
     const told = [expect.stringMatching(/^ran here: node_modules\/dep leads out/)];
     expect(stayed.notices).toEqual(told);
-    expect((await run(root, 'npm test', null)).notices).toEqual([]);
-    expect((await run(root, 'npm test && false', null)).notices).toEqual(told);
-    const named = await run(root, PRINTS);
+    expect(again.notices).toEqual([]);
+    expect(failed.notices).toEqual(told);
+  });
+
+  it('a named node has no other package in the place of a linked one', async () => {
+    const { named } = await withLinkedPackage();
     expect(named).toMatchObject({
       return_code: 1,
       notices: [expect.stringContaining('node_modules/dep is not sent')],
@@ -194,10 +244,10 @@ describe('node_modules', () => {
     writeTree(root, { 'node_modules/dep/addon.node': ELF });
     expect((await run(root, 'ls node_modules/dep')).stdout).toContain('addon.node');
     const remade = await run(root, 'ls node_modules/dep; touch node_modules/there', 'musl');
-    expect([prepared(remade).length, remade.stdout]).toEqual([
-      1,
-      expect.not.stringContaining('addon.node'),
-    ]);
+    expect({ preparations: prepared(remade).length, stdout: remade.stdout }).toEqual({
+      preparations: 1,
+      stdout: expect.not.stringContaining('addon.node'),
+    });
     here(root, 'rm node_modules/dep/addon.node');
     expect(await run(root, 'ls node_modules', 'musl')).toMatchObject({
       stdout: 'dep\n',
@@ -259,7 +309,7 @@ describe('node_modules', () => {
       const stored = (): unknown[] =>
         ['index.js', 'notes.log', 'package.json'].map((name) => {
           const { size, mtimeMs, mode } = statSync(join(root, '../package/store', name));
-          return [size, mtimeMs, mode];
+          return { size, mtimeMs, mode };
         });
       const before = stored();
       const tested = await run(root, 'pnpm --filter web test', null);
@@ -272,12 +322,15 @@ describe('node_modules', () => {
         root,
         'cd node_modules/dep; echo "module.exports = 8" > index.js; echo two >> notes.log; touch package.json',
       );
-      expect([here(root, `${PRINTS}; cat node_modules/dep/notes.log`), stored()]).toEqual([
-        '8\none\ntwo\n',
-        before,
-      ]);
+      expect({
+        printed: here(root, `${PRINTS}; cat node_modules/dep/notes.log`),
+        stored: stored(),
+      }).toEqual({ printed: '8\none\ntwo\n', stored: before });
       const again = await run(root, 'pnpm install --frozen-lockfile');
-      expect([again.return_code, existsSync(join(root, '.pnpm-store'))]).toEqual([0, false]);
+      expect({
+        code: again.return_code,
+        hasOwnStore: existsSync(join(root, '.pnpm-store')),
+      }).toEqual({ code: 0, hasOwnStore: false });
     },
   );
 
@@ -314,7 +367,7 @@ describe('node_modules', () => {
 describe.skipIf(python === null)('a virtual environment', () => {
   const SITE = 'echo .venv/lib/*/site-packages';
 
-  it('a virtual environment goes with what was installed by hand, unless Python imports from another folder', async () => {
+  const withImportsFromOutside = sharedRun(async () => {
     const root = project('venv', {
       '.gitignore': '.venv\n',
       'src/own.py': 'WORD = "own"\n',
@@ -322,19 +375,27 @@ describe.skipIf(python === null)('a virtual environment', () => {
     });
     here(root, `python3 -m venv --without-pip .venv; echo $PWD/src > $(${SITE})/own.pth`);
     const line = 'make -v > /dev/null; .venv/bin/python -B -c "import own; print(own.WORD)"';
-    expect(await run(root, line, null)).toMatchObject({
-      executed_on: 'peer',
-      stdout: 'own\n',
-      notices: [],
-    });
+    const before = await run(root, line, null);
     here(root, `realpath ../lib > $(${SITE})/other.pth`);
-    expect(await run(root, line, null)).toMatchObject({
+    return { before, routed: await run(root, line, null), named: await run(root, line) };
+  });
+
+  it('a virtual environment goes with what was installed by hand', async () => {
+    const { before } = await withImportsFromOutside();
+    expect(before).toMatchObject({ executed_on: 'peer', stdout: 'own\n', notices: [] });
+  });
+
+  it('a virtual environment that imports from outside the project keeps a command here', async () => {
+    const { routed } = await withImportsFromOutside();
+    expect(routed).toMatchObject({
       executed_on: 'origin',
       route: expect.stringContaining('other.pth'),
     });
-    expect((await run(root, line)).notices).toEqual([
-      expect.stringContaining('/venv/lib is not sent'),
-    ]);
+  });
+
+  it('a named node says that it lacks the folder from which a virtual environment imports', async () => {
+    const { named } = await withImportsFromOutside();
+    expect(named.notices).toEqual([expect.stringContaining('/venv/lib is not sent')]);
   });
 
   it('a virtual environment stays on the node where a command made it, and a notice says so once', async () => {

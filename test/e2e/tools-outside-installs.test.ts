@@ -11,6 +11,7 @@ import { startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { writeWheel } from '../fixtures/package-registry.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 const poetry = toolFolder('poetry');
 const yarn = toolFolder('yarn-4');
@@ -71,7 +72,7 @@ extra = { path = "wheels/extra-1.0-py3-none-any.whl" }
 `;
   const TEST = 'poetry run python -B test.py';
 
-  it('a node makes the environment that poetry keeps in its cache here, once for each lockfile', async () => {
+  const installsAndRuns = sharedRun(async () => {
     const root = mesh.folder('poetry');
     writeTree(root, {
       'pyproject.toml': manifest('1.0'),
@@ -88,25 +89,58 @@ extra = { path = "wheels/extra-1.0-py3-none-any.whl" }
     await here(root, `git init -q; poetry install --no-root; ${COMMIT}`);
 
     const withoutPoetry = await run(root, 'make lint');
-    expect(withoutPoetry).toMatchObject({ ...passedThere('clean\n'), hasInstalled: false });
-    expect(await run(root, TEST)).toMatchObject({ ...passedThere('1.0\n'), hasInstalled: true });
-    expect(await run(root, 'make lint')).toMatchObject({ ...passedThere('clean\n'), notices: [] });
-    expect(await run(root, TEST)).toMatchObject({ ...passedThere('1.0\n'), notices: [] });
+    const first = await run(root, TEST);
+    const later = { withoutPoetry: await run(root, 'make lint'), test: await run(root, TEST) };
 
     writeTree(root, { 'pyproject.toml': manifest('2.0') });
     await here(root, `rm poetry.lock; poetry install --no-root; ${COMMIT}`);
-    const byRecipe = await run(root, 'make test');
-    expect(byRecipe).toMatchObject({ ...passedThere('2.0\n'), hasInstalled: true });
-    expect(await here(root, 'git status --short --ignored')).toBe('');
+    const withNewLockfile = await run(root, 'make test');
+    const changesHere = await here(root, 'git status --short --ignored');
 
     writeTree(root, { 'src/app/__init__.py': 'print("imported")\n' });
     await here(root, 'poetry install');
     const ownPackage = await run(root, 'poetry run python -B -c "import app"');
-    expect(ownPackage).toMatchObject(passedThere('imported\n'));
 
-    // A test that needs this package would be skipped there.
     await here(root, 'poetry install --with more');
-    expect(await run(root, TEST)).toMatchObject({
+    const withOptionalGroup = await run(root, TEST);
+    return {
+      withoutPoetry,
+      first,
+      later,
+      withNewLockfile,
+      changesHere,
+      ownPackage,
+      withOptionalGroup,
+    };
+  });
+
+  it('a node makes no environment of poetry for a command that does not call poetry', async () => {
+    const { withoutPoetry } = await installsAndRuns();
+    expect(withoutPoetry).toMatchObject({ ...passedThere('clean\n'), hasInstalled: false });
+  });
+
+  it('a node makes the environment that poetry keeps in its cache here, once for each lockfile', async () => {
+    const { first, later, withNewLockfile } = await installsAndRuns();
+    expect(first).toMatchObject({ ...passedThere('1.0\n'), hasInstalled: true });
+    expect(later.withoutPoetry).toMatchObject({ ...passedThere('clean\n'), notices: [] });
+    expect(later.test).toMatchObject({ ...passedThere('1.0\n'), notices: [] });
+    expect(withNewLockfile).toMatchObject({ ...passedThere('2.0\n'), hasInstalled: true });
+  });
+
+  it("nothing of a node's environment of poetry comes home", async () => {
+    const { changesHere } = await installsAndRuns();
+    expect(changesHere).toBe('');
+  });
+
+  it("a node's environment of poetry has the project's own package if the one here has it", async () => {
+    const { ownPackage } = await installsAndRuns();
+    expect(ownPackage).toMatchObject(passedThere('imported\n'));
+  });
+
+  // A test that needs its package would be skipped there.
+  it('an optional group of poetry that is installed here keeps a command here', async () => {
+    const { withOptionalGroup } = await installsAndRuns();
+    expect(withOptionalGroup).toMatchObject({
       executed_on: 'origin',
       route: expect.stringContaining('extra 1.0 is missing there'),
     });

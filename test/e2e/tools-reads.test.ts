@@ -2,13 +2,14 @@
 import { execFileSync } from 'node:child_process';
 import { chmodSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath, MACHINE_TOOLS, PROFILE_FOR_OWN_NODE } from '../fixtures/bare-machine.ts';
 import { cleanEnv, TestMesh } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { temporaryFolders, writeTree } from '../fixtures/temporary-folder.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 type Files = Readonly<Record<string, string>>;
 
@@ -91,21 +92,39 @@ const CRATE = {
 };
 const FLAGS = { '.cargo/config.toml': '[build]\nrustflags = ["--cfg", "flag"]\n' };
 
-it.skipIf(cargo === null)(
-  'routing keeps cargo with the rustflags above its project, also behind make',
-  async () => {
+describe.skipIf(cargo === null)('rustflags above the project', () => {
+  const REASON = 'cargo reads ../.cargo/config.toml, outside the project';
+
+  const withFlagsAbove = sharedRun(async () => {
     const cwd = project({
       ...CRATE,
       ...FLAGS,
       'app/Makefile': 'all:\n\tcargo run -q\nother:\n\techo other\n',
     });
-    const reason = 'cargo reads ../.cargo/config.toml, outside the project';
-    expect(await run(cwd, 'cargo run -q')).toMatchObject(ranOn('here', 'flag true', reason));
-    expect(await run(cwd, 'make')).toMatchObject(ranOn('here', 'flag true', reason));
-    expect(await run(cwd, 'make other')).toMatchObject(ranOn('peer', 'other'));
-    expect((await run(cwd, 'cargo -V', ON_PEER)).notices).toEqual(noticeWith(reason));
-  },
-);
+    return {
+      direct: await run(cwd, 'cargo run -q'),
+      behindMake: await run(cwd, 'make'),
+      otherGoal: await run(cwd, 'make other'),
+      named: await run(cwd, 'cargo -V', ON_PEER),
+    };
+  });
+
+  it('routing keeps cargo with the rustflags above its project, also behind make', async () => {
+    const { direct, behindMake } = await withFlagsAbove();
+    expect(direct).toMatchObject(ranOn('here', 'flag true', REASON));
+    expect(behindMake).toMatchObject(ranOn('here', 'flag true', REASON));
+  });
+
+  it('rustflags above a project keep no goal of make that calls no cargo', async () => {
+    const { otherGoal } = await withFlagsAbove();
+    expect(otherGoal).toMatchObject(ranOn('peer', 'other'));
+  });
+
+  it('a named node says that it lacks the rustflags above the project', async () => {
+    const { named } = await withFlagsAbove();
+    expect(named.notices).toEqual(noticeWith(REASON));
+  });
+});
 
 it.skipIf(cargo === null)(
   "routing lets cargo go only to a node with the user's rustflags",
@@ -128,7 +147,7 @@ it.skipIf(cargo === null)(
 );
 
 it.skipIf(go === null)(
-  'routing keeps go with what `go env -w` has set, and with a go.work above',
+  'routing keeps go with what `go env -w` has set, if that may change its result',
   async () => {
     const cwd = project({ 'app/go.mod': 'module a\n' });
     shell(cwd, 'go env -w GOPROXY=off');
@@ -140,12 +159,16 @@ it.skipIf(go === null)(
     expect(
       await mesh.node('here').must(['explain', '--', 'go test'], { cwd, env: envHere() }),
     ).toContain('(GOFLAGS)');
-    shell(cwd, 'go env -u GOFLAGS; cd ..; go work init app');
-    expect(await run(cwd, 'go env GOWORK')).toMatchObject(
-      ranOn('here', 'go.work', 'go reads ../go.work'),
-    );
   },
 );
+
+it.skipIf(go === null)('routing keeps go with a go.work above its project', async () => {
+  const cwd = project({ 'app/go.mod': 'module a\n' });
+  shell(cwd, 'cd ..; go work init app');
+  expect(await run(cwd, 'go env GOWORK')).toMatchObject(
+    ranOn('here', 'go.work', 'go reads ../go.work'),
+  );
+});
 
 it('routing lets npm go only to a node with the settings that may change its result', async () => {
   const scripts = { pretest: 'echo pre > ran', test: 'cat ran || echo alone' };
@@ -205,11 +228,11 @@ it.skipIf(lfs === null)(
     for (const settings of ['', readFileSync(join(homes.here, '.gitconfig'), 'utf8')]) {
       writeTree(homes.peer, { '.gitconfig': settings });
       const ran = await run(cwd, 'make old', ON_PEER);
-      expect([content(), ran.changes?.held_back, ran.notices]).toEqual([
-        'two\n',
-        ['a.bin'],
-        noticeWith('.git/lfs'),
-      ]);
+      expect({
+        content: content(),
+        heldBack: ran.changes?.held_back,
+        notices: ran.notices,
+      }).toEqual({ content: 'two\n', heldBack: ['a.bin'], notices: noticeWith('.git/lfs') });
       shell(cwd, 'git reset -q');
     }
     const meant = await run(cwd, 'rm b.bin; mv c.bin d.bin; seq 46 > a.bin', ON_PEER);
@@ -251,35 +274,76 @@ async function whenOffered(name: string): Promise<void> {
   });
 }
 
-it('routing gives a command the Node.js that fits from the nvm of its node, and else says so', async () => {
-  const cwd = project({ 'app/.nvmrc': '98\n', 'app/Makefile': 'all:\n\t@node -v\n' });
+describe('the Node.js of nvm', () => {
   const nvm = (node: 'here' | 'peer', version: string): string =>
     install(node, `.nvm/versions/node/v${version}/bin/node`, version);
-  const env = { PATH: `${nvm('here', '98.1.0')}:${PATH}` };
-  expect(await run(cwd, 'make', [], env)).toMatchObject(
-    ranOn('here', 'v98.1.0', 'instead of 98.1.0'),
-  );
-  const told = `peer runs node ${process.versions.node}, but here is 98.1.0 and the project pins 98: no version manager`;
-  expect((await run(cwd, 'node -v', ON_PEER, env)).notices).toEqual(noticeWith(told));
-  for (const version of ['99.0.0', '98.9.0', '98.10.0']) nvm('peer', version);
-  await whenOffered('node@98.10.0');
-  const fitting = { ...ranOn('peer', 'v98.10.0 of peer'), notices: [] };
-  expect(await run(cwd, 'node -v', [], env)).toMatchObject({
-    ...fitting,
-    tools: { node: { there: '98.10.0' } },
+
+  const beforeAndAfterInstall = sharedRun(async () => {
+    const cwd = project({ 'app/.nvmrc': '98\n', 'app/Makefile': 'all:\n\t@node -v\n' });
+    const env = { PATH: `${nvm('here', '98.1.0')}:${PATH}` };
+    const lacking = {
+      routed: await run(cwd, 'make', [], env),
+      named: await run(cwd, 'node -v', ON_PEER, env),
+    };
+
+    for (const version of ['99.0.0', '98.9.0', '98.10.0']) nvm('peer', version);
+    await whenOffered('node@98.10.0');
+    const fitting = {
+      direct: await run(cwd, 'node -v', [], env),
+      behindMake: await run(cwd, 'make', [], env),
+      computed: await run(cwd, 'N=$(echo node); $N -v', ON_PEER, env),
+    };
+
+    const switched = { PATH: `${nvm('here', '99.0.0')}:${PATH}` };
+    const afterSwitch = await run(cwd, 'node -v', [], switched);
+
+    const withPreparation = project({
+      'app/.meshwork.toml': '[prepare]\nrun = "node -v > target"\n',
+    });
+    const line = 'node -v >&2; perl -e 0; cat target';
+    const prepared = {
+      first: await run(withPreparation, line, [], env),
+      afterSwitch: await run(withPreparation, line, [], switched),
+    };
+
+    const withoutNvm = await run(project({}), 'node -v');
+    return { lacking, fitting, afterSwitch, prepared, withoutNvm };
   });
-  expect(await run(cwd, 'make', [], env)).toMatchObject(fitting);
-  expect(await run(cwd, 'N=$(echo node); $N -v', ON_PEER, env)).toMatchObject(fitting);
-  const switched = { PATH: `${nvm('here', '99.0.0')}:${PATH}` };
-  expect(await run(cwd, 'node -v', [], switched)).toMatchObject(ranOn('peer', 'v99.0.0 of peer'));
-  const prepared = project({ 'app/.meshwork.toml': '[prepare]\nrun = "node -v > target"\n' });
-  expect(await run(prepared, 'node -v >&2; perl -e 0; cat target', [], env)).toMatchObject(
-    ranOn('peer', 'v98.10.0 of peer'),
-  );
-  expect(await run(prepared, 'node -v >&2; perl -e 0; cat target', [], switched)).toMatchObject(
-    ranOn('peer', 'v99.0.0 of peer'),
-  );
-  expect(await run(project({}), 'node -v')).toMatchObject(ranOn('peer', process.version));
+
+  it('routing keeps a command from a node whose nvm has no Node.js that fits', async () => {
+    const { routed } = (await beforeAndAfterInstall()).lacking;
+    expect(routed).toMatchObject(ranOn('here', 'v98.1.0', 'instead of 98.1.0'));
+  });
+
+  it('a named node says that it has no Node.js that fits', async () => {
+    const { named } = (await beforeAndAfterInstall()).lacking;
+    const told = `peer runs node ${process.versions.node}, but here is 98.1.0 and the project pins 98: no version manager`;
+    expect(named.notices).toEqual(noticeWith(told));
+  });
+
+  it('a command gets the newest Node.js that fits from the nvm of its node, however it calls it', async () => {
+    const { direct, behindMake, computed } = (await beforeAndAfterInstall()).fitting;
+    const withFitting = { ...ranOn('peer', 'v98.10.0 of peer'), notices: [] };
+    expect(direct).toMatchObject({ ...withFitting, tools: { node: { there: '98.10.0' } } });
+    expect(behindMake).toMatchObject(withFitting);
+    expect(computed).toMatchObject(withFitting);
+  });
+
+  it('a command gets the Node.js to which its caller has switched, whatever the project pins', async () => {
+    const { afterSwitch } = await beforeAndAfterInstall();
+    expect(afterSwitch).toMatchObject(ranOn('peer', 'v99.0.0 of peer'));
+  });
+
+  it('a project is prepared with the Node.js of its command, and again after a switch', async () => {
+    const { first, afterSwitch } = (await beforeAndAfterInstall()).prepared;
+    expect(first).toMatchObject(ranOn('peer', 'v98.10.0 of peer'));
+    expect(afterSwitch).toMatchObject(ranOn('peer', 'v99.0.0 of peer'));
+  });
+
+  it('a caller who uses no nvm gets the usual Node.js of the node', async () => {
+    const { withoutNvm } = await beforeAndAfterInstall();
+    expect(withoutNvm).toMatchObject(ranOn('peer', process.version));
+  });
 });
 
 it('routing lets a node run a command with the version that this machine has, although the project pins a third', async () => {

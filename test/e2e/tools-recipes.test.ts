@@ -8,6 +8,7 @@ import { OTHER_ARCH } from '../fixtures/other-platform.ts';
 import { REGISTRY_TOKEN, startRegistry, writeWheel } from '../fixtures/package-registry.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 /**
  * Nodes of another platform make dependencies anew. What they get is what is installed here, or the
@@ -116,7 +117,7 @@ describe('npm', () => {
     expect(await run(root, printing('dep'))).toMatchObject(there('2\n'));
   });
 
-  it('the recipe for npm keeps commands here that would miss what was generated here, and installs only once for that', async () => {
+  const withGeneratedClient = sharedRun(async () => {
     const log = join(scratch, 'installs');
     const scripts = { postinstall: `echo "$HOME" >> ${log}` };
     const root = await project(
@@ -127,28 +128,58 @@ describe('npm', () => {
     const generate =
       'mkdir -p node_modules/.client && echo "module.exports = 7" > node_modules/.client/index.js';
     await here(root, generate);
-    const difference = 'node_modules/.client is generated here and missing there';
+
+    const first = await run(root, printing('.client'));
+    const explained = await mesh
+      .node('origin')
+      .must(['explain', ...ANYWHERE, '--', 'perl -e 0'], { cwd: root });
+    const second = await run(root, printing('.client'));
+
+    const named = await run(root, generate, ON_PEER);
+    const onceGeneratedThere = await run(root, printing('.client'));
+    return {
+      first,
+      explained,
+      second,
+      named,
+      onceGeneratedThere,
+      installs: readFileSync(log, 'utf8'),
+    };
+  });
+
+  const CLIENT_IS_MISSING = 'node_modules/.client is generated here and missing there';
+
+  it('the recipe for npm keeps commands here that would miss what was generated here', async () => {
+    const { first, explained, second } = await withGeneratedClient();
     const stays = {
       executed_on: 'origin',
       stdout: '7\n',
-      route: expect.stringContaining(difference),
+      route: expect.stringContaining(CLIENT_IS_MISSING),
     };
-    expect(await run(root, printing('.client'))).toMatchObject(stays);
-    expect(
-      await mesh.node('origin').must(['explain', ...ANYWHERE, '--', 'perl -e 0'], { cwd: root }),
-    ).toContain(difference);
-    expect(await run(root, printing('.client'))).toMatchObject(stays);
+    expect(first).toMatchObject(stays);
+    expect(explained).toContain(CLIENT_IS_MISSING);
+    expect(second).toMatchObject(stays);
+  });
 
-    const named = await run(root, generate, ON_PEER);
-    expect(told(named)).toContain(difference);
+  it('a named node says what its dependencies lack, and that a command has changed them', async () => {
+    const { named } = await withGeneratedClient();
+    expect(told(named)).toContain(CLIENT_IS_MISSING);
     expect(told(named)).toContain(
       'the command changed dependencies on peer (node_modules/.client)',
     );
-    expect(await run(root, printing('.client'))).toMatchObject({ ...there('7\n'), notices: [] });
-    expect(readFileSync(log, 'utf8').match(/peer/g)).toHaveLength(1);
   });
 
-  it('the recipe for npm says how versions and links differ, and takes packages of one platform for no difference', async () => {
+  it('the recipe for npm lets commands go once the same was generated there', async () => {
+    const { onceGeneratedThere } = await withGeneratedClient();
+    expect(onceGeneratedThere).toMatchObject({ ...there('7\n'), notices: [] });
+  });
+
+  it('the recipe for npm does not install again for what was generated here', async () => {
+    const { installs } = await withGeneratedClient();
+    expect(installs.match(/peer/g)).toHaveLength(1);
+  });
+
+  const withOtherPackagesHere = sharedRun(async () => {
     const manifest = { dependencies: { dep: '*' }, optionalDependencies: { 'for-aix': '1' } };
     const files = {
       ...ofNode(manifest),
@@ -157,15 +188,36 @@ describe('npm', () => {
     };
     const root = await project('versions', files, 'npm install --os aix');
     expect(existsSync(join(root, 'node_modules/spare'))).toBe(true);
-    expect(await run(root, printing('dep'))).toMatchObject(there('dep-2.0.0\n'));
+    const withOtherPlatform = await run(root, printing('dep'));
+
     await here(root, 'npm install --no-save dep@1');
-    const notice = /dep is 1\.0\.0 here and 2\.0\.0 there.*from the lockfile.*--local/;
-    expect(told(await run(root, 'perl -e 0', ON_PEER))).toMatch(notice);
-    expect(told(await run(root, 'perl -e 0', ON_PEER))).toBe('');
-    expect(told(await run(root, 'perl -e "exit 1"', ON_PEER))).toMatch(notice);
+    const withOtherVersion = {
+      first: await run(root, 'perl -e 0', ON_PEER),
+      again: await run(root, 'perl -e 0', ON_PEER),
+      failed: await run(root, 'perl -e "exit 1"', ON_PEER),
+    };
+
     await here(root, 'rm -r node_modules/dep && ln -s ../own node_modules/dep');
+    return { withOtherPlatform, withOtherVersion, withLink: await run(root, 'perl -e 0') };
+  });
+
+  it('the recipe for npm takes packages of one platform for no difference', async () => {
+    const { withOtherPlatform } = await withOtherPackagesHere();
+    expect(withOtherPlatform).toMatchObject(there('dep-2.0.0\n'));
+  });
+
+  it('the recipe for npm says once how versions differ, and again when a command fails', async () => {
+    const { first, again, failed } = (await withOtherPackagesHere()).withOtherVersion;
+    const notice = /dep is 1\.0\.0 here and 2\.0\.0 there.*from the lockfile.*--local/;
+    expect(told(first)).toMatch(notice);
+    expect(told(again)).toBe('');
+    expect(told(failed)).toMatch(notice);
+  });
+
+  it('the recipe for npm keeps a command here if a package is a link only here', async () => {
+    const { withLink } = await withOtherPackagesHere();
     const route = expect.stringContaining('dep is a link to ./own here and 2.0.0 there');
-    expect(await run(root, 'perl -e 0')).toMatchObject({ executed_on: 'origin', route });
+    expect(withLink).toMatchObject({ executed_on: 'origin', route });
   });
 
   it('the recipe for npm brings nothing home that an install writes over sources, and the command finds these as they are here', async () => {

@@ -165,6 +165,10 @@ it('a node keeps other tools from servers outside, unless the submitter says oth
   const flags = ['--on', 'peer', '--env', 'NX_DAEMON=true', '--env', 'GRADLE_OPTS=-Xmx1g'];
   const expected = `^--output_user_root=${mesh.node('peer').home}/\\S+ build //:a\n--version\ntrue false -Xmx1g -Dorg.gradle.daemon.registry.base=/`;
   expect(await said(root, 'make', flags)).toMatch(new RegExp(expected));
+});
+
+it('a node puts no stand-in in the place of a tool that it lacks', async () => {
+  const root = project({});
   expect(await said(root, 'command -v nerdctl || :')).toBe('');
 });
 
@@ -183,7 +187,10 @@ it.each([
 
 it("a node gives no notice of a view's variables to a command that is submitted in it", async () => {
   const ran = await run(project({}), `node '${CLI}' run --on here -- true`);
-  expect([ran.return_code, ran.stderr]).toEqual([0, expect.not.stringContaining('variables')]);
+  expect({ code: ran.return_code, stderr: ran.stderr }).toEqual({
+    code: 0,
+    stderr: expect.not.stringContaining('variables'),
+  });
 });
 
 describe('a container', () => {
@@ -226,10 +233,10 @@ describe('a container', () => {
       'compose.yaml': compose(`${root}:/src`).replace('"volumes"', '\n"volumes"'),
     });
     const ran = await run(root, 'docker compose up');
-    expect([ran.return_code, ran.stderr]).toEqual([
-      125,
-      expect.stringContaining('compose.yaml spells out'),
-    ]);
+    expect({ code: ran.return_code, stderr: ran.stderr }).toEqual({
+      code: 125,
+      stderr: expect.stringContaining('compose.yaml spells out'),
+    });
   });
 
   it("a container has the project's own path where the command gives it that", async () => {
@@ -239,12 +246,17 @@ describe('a container', () => {
     expect(await said(root, line)).toBe(`${root}\n${root}\n${root}\nmine\n`);
   });
 
-  it('a container sees a project that was entered through a link, and no folder that only begins like it', async () => {
+  it('a container sees a project that was entered through a link', async () => {
     const root = project({});
     const link = join(mesh.folder('links'), 'way');
     symlinkSync(root, link);
-    mkdirSync(`${root}-more`);
+
     expect(await said(link, 'docker run -v "$PWD/in.txt":/in alpine cat /in')).toBe('mine\n');
+  });
+
+  it('a container does not get the project for a folder that only begins like it', async () => {
+    const root = project({});
+    mkdirSync(`${root}-more`);
     const beside = await run(root, `docker run --mount "src=$PWD-more,dst=/src" ${COPY}`);
     expect(beside.stderr).toContain(`does not exist: ${root}-more`);
   });
@@ -264,10 +276,10 @@ describe('a program that needs other accounts', () => {
     async (line, files) => {
       const root = project(files);
       const ran = await run(root, line);
-      expect([ran.return_code, ran.notices.join()]).toEqual([
-        0,
-        expect.stringContaining('does not work in the view'),
-      ]);
+      expect({ code: ran.return_code, notices: ran.notices.join() }).toEqual({
+        code: 0,
+        notices: expect.stringContaining('does not work in the view'),
+      });
       expect(textOf(root, 'out.txt')).toBe('mine\n');
     },
   );
@@ -277,13 +289,17 @@ describe('a program that needs other accounts', () => {
     expect(await said(root, 'make', [])).toBe(`${root}\n`);
   });
 
-  it('a program that needs other accounts is explained where nothing told of it, with a remedy that works', async () => {
+  it('`run` explains a program that needs other accounts where nothing told of it, with a remedy that works', async () => {
     const root = project({ 'a.js': `require('child_process').execSync('sudo ${COPY}')` });
     expect(await run(root, 'node a.js')).toMatchObject({
       return_code: 1,
       stderr: expect.stringContaining('--need tool:sudo'),
     });
     await said(root, 'node a.js', ['--on', 'peer', '--need', 'tool:sudo']);
+  });
+
+  it('`shell` explains a program that needs other accounts, with a remedy that works', async () => {
+    const root = project({});
     const inShell = (...flags: string[]) =>
       mesh.node('here').run(['shell', 'peer', ...flags], { cwd: root, input: `sudo ${COPY}\n` });
     expect((await inShell()).stderr.toString()).toContain('shell the option --need tool:sudo');
@@ -291,19 +307,22 @@ describe('a program that needs other accounts', () => {
   });
 });
 
-it('meshwork ends a server with the node, but keeps it for a command that outlives the daemon', async () => {
-  const root = project({});
-  // Like a real client, this waits for its server. One that is not yet a server when the command
-  // ends would be ended.
-  const start = `setsid -f sh -c 'echo $$; exec >/dev/null; while sleep 1; do :; done' A-server.jar 2>/dev/null | head -n 1`;
-  const first = Number(await said(root, start));
+// Like a real client, this waits for its server. One that is not yet a server when the command
+// ends would be ended.
+const START_SERVER = `setsid -f sh -c 'echo $$; exec >/dev/null; while sleep 1; do :; done' A-server.jar 2>/dev/null | head -n 1`;
+
+it('meshwork ends a server with the node', async () => {
+  const first = Number(await said(project({}), START_SERVER));
   expect(isAlive(first)).toBe(true);
   await mesh.node('peer').down();
   await until('the server has ended', () => !isAlive(first));
   await mesh.node('peer').up();
   await mesh.linked();
+});
 
-  const server = Number(await said(root, start));
+it('meshwork keeps a server as long as a command that outlives the daemon', async () => {
+  const root = project({});
+  const server = Number(await said(root, START_SERVER));
   const go = join(home, 'go');
   const line = `echo begun; until [ -e ${go} ]; do sleep 0.1; done; kill -0 ${server}`;
   const running = mesh.node('here').start(['run', '--on', 'peer', '--', line], { cwd: root });
