@@ -35,7 +35,7 @@ function expectIdle(simulator: SchedulingSimulator, seed: number): void {
 
 describe.runIf(thorough)('three origins, 100 one-second jobs from each at once', () => {
   test.each(shareOfSeeds(0.1))(
-    'of three origins, none finishes more than a fifth later than another, and slots are kept (seed %i)',
+    'of three origins, none finishes more than a fifth later than another (seed %i)',
     (seed) => {
       const simulator = new SchedulingSimulator({
         seed,
@@ -99,7 +99,7 @@ describe.runIf(thorough)(
     };
 
     test.each(shareOfSeeds(0.1))(
-      'of three submitters, none finishes more than a fifth later than another, and slots are kept (seed %i)',
+      'of three submitters, none finishes more than a fifth later than another (seed %i)',
       (seed) => {
         const world = makeWorld(seed);
         const jobs = submitAll(world);

@@ -84,7 +84,7 @@ describe('second tries', () => {
 
 describe.runIf(thorough)('crashes, cuts and restarts with real journals', () => {
   test.each(shareOfSeeds(0.4))(
-    'through crashes, cuts and restarts each job has one outcome, each attempt runs once, and nothing is left (seed %i)',
+    'no rule of the ledger is broken through crashes, cuts and restarts (seed %i)',
     (seed) => {
       const world = new JobWorld({
         seed,
@@ -148,7 +148,7 @@ describe.runIf(thorough)('crashes, cuts and restarts with real journals', () => 
 
 describe.runIf(thorough)('faults while files are on their way', () => {
   test.each(shareOfSeeds(0.3))(
-    'after a fault while files are on their way, nothing of them runs or is kept, and the job goes on (seed %i)',
+    'no rule of the ledger is broken by faults while files are on their way (seed %i)',
     (seed) => {
       const world = new JobWorld({
         seed,
@@ -294,11 +294,11 @@ describe('an origin that does not come back', () => {
 
   test.each(
     shareOfSeeds(0.1).flatMap((seed) =>
-      ['its power goes', 'the link is cut'].map((how) => [seed, how] as const),
+      ['its power goes', 'the link is cut'].map((how) => ({ seed, how })),
     ),
   )(
-    'if an origin stays away (seed %i, %s), its foreground job ends after the grace time, and its background job goes on',
-    (seed, how) => {
+    'only its background job outlives the grace time of an origin that stays away because $how (seed $seed)',
+    ({ seed, how }) => {
       const world = new JobWorld({
         seed,
         nodes: [
@@ -354,10 +354,8 @@ describe('a background job whose outcome was called unknown', () => {
       clock.run(10_000);
       world.cut(0, 1);
       clock.run(100_000 + random.next() * 20_000);
-      expect([kept, cancelled].map((job) => ledger.outcomes.get(job)?.kind)).toEqual([
-        'unknown',
-        'unknown',
-      ]);
+      expect(ledger.outcomes.get(kept)?.kind).toBe('unknown');
+      expect(ledger.outcomes.get(cancelled)?.kind).toBe('unknown');
       expect(resumed(), `seed ${seed}`).toEqual(new Set());
       world.heal(0, 1);
       clock.run(clock.nowMs + 40_000);
@@ -376,7 +374,8 @@ describe('a background job whose outcome was called unknown', () => {
       expect(ledger.outcomes.get(cancelled), `seed ${seed}`).toMatchObject({
         outcome: { kind: 'cancelled' },
       });
-      expect([kept, cancelled].map((job) => ledger.executionsOf(job).length)).toEqual([1, 1]);
+      expect(ledger.executionsOf(kept)).toHaveLength(1);
+      expect(ledger.executionsOf(cancelled)).toHaveLength(1);
       expectSound(world, seed);
     },
   );

@@ -37,14 +37,16 @@ function worldOf(seed: number, ...slots: number[]) {
 }
 
 test.each(SEEDS)(
-  'jobs get a lock in their order, and those that wait hold up no other (seed %i)',
+  'jobs that wait in their order for a lock hold up no other job (seed %i)',
   (seed) => {
     const { world, pass, submit, hasRun, expectSound } = worldOf(seed, 2);
     const locked = Array.from({ length: 40 }, () => submit(LOCKED));
     pass(300);
-    const others = [submit({ ...PLAIN, durationMs: 10 }), submit({ ...PLAIN, locks: ['gpu'] })];
+    const withoutLock = submit({ ...PLAIN, durationMs: 10 });
+    const withOtherLock = submit({ ...PLAIN, locks: ['gpu'] });
     pass(300);
-    expect(others.map(hasRun)).toEqual([true, true]);
+    expect(hasRun(withoutLock)).toBe(true);
+    expect(hasRun(withOtherLock)).toBe(true);
     pass(44_000);
     expectSound();
     expect(
@@ -134,18 +136,22 @@ test.each(SEEDS)(
 const withLocks = (...locks: string[]): JobSetup => ({ ...PLAIN, locks });
 
 /** How jobs with one lock come: from which origin, and whether another job submits them. */
-const STREAMS: readonly (readonly [string, number, (setup: JobSetup) => JobSetup])[] = [
-  ['of its own origin', 0, (setup) => setup],
-  ['of another origin', 1, (setup) => setup],
-  ['that are nested', 0, (setup) => ({ ...PLAIN, child: setup })],
-  [
-    'that are nested, and run longer than they first yield',
-    0,
-    (setup) => ({ ...PLAIN, child: { ...setup, durationMs: 45_000 } }),
-  ],
+const STREAMS: readonly {
+  readonly which: string;
+  readonly origin: number;
+  readonly wrapped: (setup: JobSetup) => JobSetup;
+}[] = [
+  { which: 'of its own origin', origin: 0, wrapped: (setup) => setup },
+  { which: 'of another origin', origin: 1, wrapped: (setup) => setup },
+  { which: 'that are nested', origin: 0, wrapped: (setup) => ({ ...PLAIN, child: setup }) },
+  {
+    which: 'that are nested, and run longer than they first yield',
+    origin: 0,
+    wrapped: (setup) => ({ ...PLAIN, child: { ...setup, durationMs: 45_000 } }),
+  },
 ];
 
-for (const [which, origin, wrapped] of firstOf(STREAMS, 3)) {
+for (const { which, origin, wrapped } of firstOf(STREAMS, 3)) {
   test.each(SEEDS)(
     `a job with two locks is not passed for ever by jobs with one ${which} (seed %i)`,
     (seed) => {
@@ -199,11 +205,13 @@ test.each(SEEDS)(
     // the last one asks.
     submit({ ...PLAIN, target: on(1), durationMs: 2000 });
     const parent = submit({ ...here('a'), child: { ...PLAIN, target: on(1), child: here('c') } });
-    const waiting = [submit(here('a', 'b')), submit(here('b', 'c'))];
+    const waitsForParent = submit(here('a', 'b'));
+    const waitsBehindIt = submit(here('b', 'c'));
     pass(8000);
     expect(world.ledger.outcomes.get(parent)?.kind).toBe('ended');
     pass(10_000);
-    expect(waiting.map(hasRun)).toEqual([true, true]);
+    expect(hasRun(waitsForParent)).toBe(true);
+    expect(hasRun(waitsBehindIt)).toBe(true);
     expectSound();
   },
 );

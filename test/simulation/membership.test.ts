@@ -103,7 +103,7 @@ function chaosThenHeal(seed: number): void {
 const FOUND_SEEDS = [2_511_497_652, 3_569_272_628];
 
 test.runIf(thorough)(
-  'views agree after heal, nobody is resurrected, incarnations only grow',
+  'the views agree once the troubles of a mesh are over, with no rule of membership broken on the way',
   () => {
     for (const seed of [...someOf(FOUND_SEEDS, 1), ...shareOfSeeds(sized(1, 0.3))])
       runSeed(seed, chaosThenHeal);
