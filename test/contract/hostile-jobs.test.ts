@@ -18,6 +18,7 @@ import { ended, jobRecord } from '../fixtures/job-record.ts';
 import { jobSpec, runJob, submit } from '../fixtures/job-rig.ts';
 import { daemonPid } from '../fixtures/node-probes.ts';
 import { processesNamed, type TestNode } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { makeTestIdentity } from '../fixtures/test-certificate.ts';
 import { sized } from '../fixtures/soak.ts';
 import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
@@ -334,10 +335,8 @@ describe('answers', () => {
       // A lie that comes a tenth of a second after the truth is heard by nobody: it comes first.
       process.kill(daemonPid(friend), 'SIGSTOP');
       const cancelled = await target.run(['cancel', job.id]);
-      expect([cancelled.code, cancelled.stderr.toString()]).toEqual([
-        125,
-        expect.stringMatching(/each say that job/) as string,
-      ]);
+      expect(cancelled.code).toBe(125);
+      expect(cancelled.stderr.toString()).toMatch(/each say that job/);
       for (const words of [
         ['jobs', '--all'],
         ['jobs', '--json'],
@@ -379,12 +378,17 @@ const bytesOf = (path: string): Buffer => unlessGone(() => readFileSync(path), B
 const namesIn = (folder: string): string[] => unlessGone(() => readdirSync(folder), []);
 
 describe('the disk', () => {
-  it("what others must not see on the disk is the owner's alone, and no file has a name from outside", async () => {
-    const ran = await target.run(
+  const GROUP_AND_OTHERS = 0o077;
+  /** It still runs when this returns, so its variable is on the disk. */
+  const startJobWithSecret = () =>
+    target.run(
       ['run', '--local', '--background', '--env', 'SECRET=hush', '--', 'echo hello; sleep 3'],
       { cwd: '/' },
     );
-    expect(ran.code).toBe(0);
+
+  it('a file that holds a variable of a job is for its owner alone', async () => {
+    expect((await startJobWithSecret()).code).toBe(0);
+
     const visit = (folder: string): void => {
       for (const name of namesIn(folder)) {
         const path = join(folder, name);
@@ -392,12 +396,21 @@ describe('the disk', () => {
         const stats = statSync(path, { throwIfNoEntry: false });
         if (stats?.isDirectory() === true) visit(path);
         const holds = stats?.isFile() === true && bytesOf(path).includes('hush');
-        if (holds) expect([path, stats.mode & 0o077]).toEqual([path, 0]);
+        if (holds) expect(stats.mode & GROUP_AND_OTHERS, path).toBe(0);
       }
     };
     visit(target.home);
-    for (const name of ['jobs', 'runner-jobs', 'runner.key']) {
-      expect([name, statSync(join(target.home, name)).mode & 0o077]).toEqual([name, 0]);
-    }
   });
+
+  /** A node makes some of these only for its first job. */
+  const firstJob = sharedRun(startJobWithSecret);
+
+  it.each(['jobs', 'runner-jobs', 'runner.key'])(
+    '%s in the home of a node is for its owner alone',
+    async (name) => {
+      await firstJob();
+
+      expect(statSync(join(target.home, name)).mode & GROUP_AND_OTHERS).toBe(0);
+    },
+  );
 });

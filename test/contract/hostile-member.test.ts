@@ -167,15 +167,19 @@ describe('what is not a message ends the link, and nothing else', () => {
 });
 
 describe('jobs', () => {
-  it('a start without a lease, twice, with another command or cwd, or on streams in use gets no more than was granted', async () => {
+  it('a start without a lease runs nothing', async () => {
     const link = await open();
     const noLease = newJob();
-    const twice = newJob();
-    const other = newJob();
-    const clash = newJob();
     link.send(start(noLease, 'a'.repeat(26), line(`touch ${marker('nolease')}`)));
     expect(await link.next('job.not_started')).toMatchObject({ job: noLease });
 
+    await unharmed();
+    expect(existsSync(marker('nolease'))).toBe(false);
+  });
+
+  it('a job that is started again and again runs once', async () => {
+    const link = await open();
+    const twice = newJob();
     const counting = line(`echo x >> ${marker('twice')}`);
     const granted = await leaseFor(link, twice, counting);
     for (let i = 0; i < 3; i++) link.send(start(twice, granted['lease'], counting));
@@ -189,6 +193,13 @@ describe('jobs', () => {
     await link.settled();
     expect(readFileSync(marker('twice'), 'utf8')).toBe('x\n');
 
+    await unharmed();
+    expect(readFileSync(marker('twice'), 'utf8')).toBe('x\n');
+  });
+
+  it('a start with another command than was granted runs nothing', async () => {
+    const link = await open();
+    const other = newJob();
     const innocent = await leaseFor(link, other, line('true'));
     link.send(start(other, innocent['lease'], line(`touch ${marker('other')}`)));
     await until(
@@ -197,6 +208,13 @@ describe('jobs', () => {
       WAIT_MS_MAX,
     );
 
+    await unharmed();
+    expect(existsSync(marker('other'))).toBe(false);
+  });
+
+  it('a start with one stream for both outputs is refused', async () => {
+    const link = await open();
+    const clash = newJob();
     const where = line(`pwd > ${marker('cwd')}`);
     const lease = await leaseFor(link, clash, where);
     link.send(
@@ -207,6 +225,12 @@ describe('jobs', () => {
       () => link.messages.some(({ t, job }) => t === 'job.not_started' && job === clash),
       WAIT_MS_MAX,
     );
+    await unharmed();
+  });
+
+  it('a start that names another directory runs in the one that was granted', async () => {
+    const link = await open();
+    const where = line(`pwd > ${marker('cwd')}`);
     const moved = newJob();
     const second = await leaseFor(link, moved, where);
     link.send(start(moved, second['lease'], where, { cwd: '/etc' }));
@@ -216,7 +240,6 @@ describe('jobs', () => {
       WAIT_MS_MAX,
     );
     expect(readFileSync(marker('cwd'), 'utf8')).toBe('/tmp\n');
-    for (const name of ['nolease', 'other']) expect(existsSync(marker(name))).toBe(false);
     await unharmed();
   });
 
@@ -323,7 +346,7 @@ describe('jobs', () => {
     await unharmed();
   });
 
-  it('more data than credit, or credit beyond all bounds, ends the link and its jobs', async () => {
+  it('more data than credit ends the link', async () => {
     const greedy = await open();
     const job = newJob();
     const mark = `77${process.pid}01`;
@@ -343,6 +366,11 @@ describe('jobs', () => {
     await endedOverNewLink(job);
     await until('its tree is gone', () => processesNamed(mark).length === 0, WAIT_MS_MAX);
 
+    await unharmed();
+  });
+
+  it('credit beyond all bounds ends the link', async () => {
+    const mark = `77${process.pid}03`;
     await staysSmall(target, GROWTH_BYTES_MAX, async () => {
       const deaf = await open();
       const endless = newJob();
@@ -441,7 +469,8 @@ describe('a hostile executor', () => {
     const { code, stderr, stdout } = await target.run(['run', '--on', 'hostile', '--', 'true'], {
       cwd: '/',
     });
-    expect([code, stdout.toString()]).toEqual([125, '']);
+    expect(code).toBe(125);
+    expect(stdout.toString()).toBe('');
     // oxlint-disable-next-line no-control-regex -- these are what is looked for
     expect(stderr.toString()).not.toMatch(/[\u0000-\u0009\u000B-\u001F\u007F-\u009F\u202E]/);
     expect(stderr.toString()).toContain('fine');
@@ -478,6 +507,11 @@ describe('a hostile executor', () => {
 });
 
 describe('membership and trust', () => {
+  async function rolesByName(): Promise<Record<string, string>> {
+    const { nodes } = await target.call('status', {});
+    return Object.fromEntries(nodes.map(({ name, roles }) => [name, roles.join()]));
+  }
+
   it('forged records, absurd heartbeats and false accusations change no other member', async () => {
     const link = await open();
     const victim = (await rowOf(target, friend))?.addresses;
@@ -531,6 +565,8 @@ describe('membership and trust', () => {
 
   it('grants and revocations by a member that is no admin count for nothing, however often they come', async () => {
     const link = await open();
+    // Other tests admit further members.
+    const rolesBefore = await rolesByName();
     const { spki } = own;
     const base = { mesh, by: own.nodeId, at: Date.now() };
     const toSelf = {
@@ -566,10 +602,8 @@ describe('membership and trust', () => {
     await link.settledOrGone();
     const again = await open();
     await again.settled();
-    const roles = Object.fromEntries(
-      (await target.call('status', {})).nodes.map(({ name, roles: own_ }) => [name, own_.join()]),
-    );
-    expect(roles).toEqual({
+    expect(await rolesByName()).toEqual({
+      ...rolesBefore,
       target: 'submit,run,admin',
       friend: 'submit,run',
       hostile: 'submit,run',
@@ -768,7 +802,7 @@ describe('roles', () => {
 });
 
 describe('what runs in a job', () => {
-  it('what runs in a job is ended where its origin asks for another attempt of that job, which waits for that', async () => {
+  it('another attempt of a job begins only once what runs of the first has been ended', async () => {
     const link = await open();
     const job = newJob();
     const mark = `77${process.pid}09`;
@@ -778,7 +812,8 @@ describe('what runs in a job', () => {
     await link.next('job.started');
     link.send(reserve(job, line('true'), { attempt: 2 }));
     const end = await link.next('job.ended');
-    expect([end['attempt'], processesNamed(mark)]).toEqual([1, []]);
+    expect(end['attempt']).toBe(1);
+    expect(processesNamed(mark)).toEqual([]);
     const b = await leaseFor(link, job, line('true'), { attempt: 2 });
     link.send(
       start(job, b['lease'], line('true'), {
@@ -789,10 +824,12 @@ describe('what runs in a job', () => {
     await link.next('job.ended');
   });
 
-  it('what runs in a job may look at the mesh, and steers nothing', async () => {
+  const runInJob = (words: string) => {
     const cli = `'${process.execPath}' '${CLI}' --home ${target.home}`;
-    const run = async (words: string) =>
-      runJob(friend, jobSpec(`${cli} ${words}`, 'target', { cwd: process.cwd() }));
+    return runJob(friend, jobSpec(`${cli} ${words}`, 'target', { cwd: process.cwd() }));
+  };
+
+  it('what runs in a job cannot steer the mesh', async () => {
     for (const words of [
       'invite',
       'promote target',
@@ -802,12 +839,16 @@ describe('what runs in a job', () => {
       'join mw1xyz',
       'restart',
     ]) {
-      const end = await run(words);
-      expect([words, end.return_code, end.out]).toEqual([words, 125, '']);
-      expect(end.err).toMatch(/refused inside job|not_permitted|later_stage/);
+      const end = await runInJob(words);
+      expect(end, words).toMatchObject({ return_code: 125, out: '' });
+      expect(end.err, words).toMatch(/refused inside job|not_permitted|later_stage/);
     }
+    await unharmed();
+  });
+
+  it('what runs in a job may use the mesh', async () => {
     for (const words of ['status', 'run --local -- true'])
-      expect((await run(words)).return_code).toBe(0);
+      expect((await runInJob(words)).return_code, words).toBe(0);
     await unharmed();
   });
 });

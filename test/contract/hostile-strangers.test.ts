@@ -35,12 +35,15 @@ let mesh: TestMesh;
 let target: TestNode;
 let port = 0;
 let stranger: TestIdentity;
+/** The only key that a test admits to the mesh of the target. */
+let honest: TestIdentity;
 
 beforeAll(async () => {
   mesh = await TestMesh.start(['target']);
   target = mesh.node('target');
   ({ port } = target);
   stranger = await makeTestIdentity();
+  honest = await makeTestIdentity();
 });
 afterAll(() => mesh.stop());
 
@@ -52,11 +55,12 @@ const withHeader = (name: string, value: string): string =>
   upgradeText({ ...UPGRADE, [name]: value });
 const without = (name: string): string =>
   upgradeText(Object.fromEntries(Object.entries(UPGRADE).filter(([key]) => key !== name)));
-/** The daemon is the same one, has no member but itself, and answers. */
+/** The daemon is the same one, has admitted no stranger, and answers. */
 async function unharmed(): Promise<void> {
   const status = await target.status();
   expect(status.daemon_pid).toBe(target.pid);
-  expect(status.nodes.map(({ name }) => name)).toEqual(['target']);
+  const members = status.nodes.filter(({ id }) => id !== honest.nodeId);
+  expect(members.map(({ name }) => name)).toEqual(['target']);
   expect(isAlive(daemonPid(target))).toBe(true);
 }
 
@@ -86,8 +90,12 @@ describe('who has no place in the mesh is refused before any method', () => {
     await unharmed();
   });
 
-  it('a client without a certificate gets HTTP 401, TLS 1.2 gets no handshake, and plain HTTP no answer', async () => {
+  it('a client without a certificate gets HTTP 401', async () => {
     expect(await statusOf(null, upgradeText())).toBe(401);
+    await unharmed();
+  });
+
+  it('a client with TLS 1.2 gets no handshake', async () => {
     await expect(openTls(port, stranger, { maxVersion: 'TLSv1.2' })).rejects.toThrow();
     await unharmed();
   });
@@ -98,7 +106,7 @@ describe('who has no place in the mesh is refused before any method', () => {
 });
 
 describe('tokens', () => {
-  it('tokens work once, for one key, which may repeat itself; nobody else may use them', async () => {
+  it('a token works only for the first key that uses it', async () => {
     const apart = await TestMesh.start(['inviter']);
     onTestFinished(() => apart.stop());
     const node = apart.node('inviter');
@@ -197,7 +205,7 @@ describe('malformed and huge', () => {
     await unharmed();
   });
 
-  it('a flood of malformed connections costs little memory and few log lines, and honest ones still come through', async () => {
+  it('a flood of malformed connections does the daemon no harm', async () => {
     const bomb = Buffer.concat(Array.from({ length: 200 }, () => frame(0x01, Buffer.from('x'))));
     const attack = async (index: number): Promise<void> => {
       try {
@@ -227,8 +235,7 @@ describe('malformed and huge', () => {
       OTHER_LINES_MAX + KINDS_MAX * spans,
     );
     const token = await tokenOf(target);
-    const keys = await makeTestIdentity();
-    expect((await pairRaw(port, keys, keys, token)).reply?.['t']).toBe('pair.granted');
+    expect((await pairRaw(port, honest, honest, token)).reply?.['t']).toBe('pair.granted');
   });
 });
 

@@ -148,7 +148,8 @@ describe('projects of any name', () => {
     const [tree = '', ...others] = readdirSync(copy).filter(
       (name) => !/^\..*\.servers$/s.test(name),
     );
-    expect([others, readdirSync(join(copy, tree))]).toEqual([[], ['a.txt', 'sub']]);
+    expect(others).toEqual([]);
+    expect(readdirSync(join(copy, tree))).toEqual(['a.txt', 'sub']);
     await unharmed();
   });
 
@@ -339,7 +340,8 @@ describe('calls of a round', () => {
       (await call(place({ path: 'way/new', entry: file('x'), content: 1 }), 'x')).value,
     ).toEqual([false]);
     await call({ op: 'clear', paths: ['way/canary', 'way', 'last'] });
-    expect([existsSync(join(hostile.root, 'new')), statSync(canary).mode]).toEqual([false, mode]);
+    expect(existsSync(join(hostile.root, 'new'))).toBe(false);
+    expect(statSync(canary).mode).toBe(mode);
     await unharmed();
   });
 
@@ -388,7 +390,8 @@ describe('calls of a round', () => {
     expect((await call(read('a', huge))).fault).toBeDefined();
     expect((await call({ op: 'unknown' })).fault?.code).toBe('refused');
     expect((await channel.raw(Buffer.from('rubbish'))).fault).toBeDefined();
-    expect([readdirSync(root), link.closed]).toEqual([['a'], null]);
+    expect(readdirSync(root)).toEqual(['a']);
+    expect(link.closed).toBeNull();
     await unharmed();
   });
 });

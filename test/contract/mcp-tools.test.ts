@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { TestMesh } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 /** What MCP clients may rely on (docs/reference/mcp.md): names, arguments, shapes. */
 const PLACEMENT = [
@@ -61,8 +62,11 @@ afterAll(async () => {
 });
 
 describe('the MCP server', () => {
-  it('the MCP server says who it is and how to use it', () => {
+  it('the MCP server says who it is', () => {
     expect(session.client.getServerVersion()).toMatchObject({ name: 'meshwork' });
+  });
+
+  it('the MCP server says in short how to use it', () => {
     const instructions = session.client.getInstructions() ?? '';
     expect(instructions.length).toBeLessThan(2048);
     for (const word of [
@@ -106,19 +110,29 @@ describe('the MCP server', () => {
     }
   });
 
-  it('the MCP server names no node in a schema, and shows cluster_bash from the start', async () => {
+  it('the MCP server names no node in a schema', async () => {
     await session.call('cluster_status', {});
     const { tools } = await session.client.listTools();
     expect(JSON.stringify(tools)).not.toContain('not-in-a-schema');
+  });
+
+  it('the MCP server shows cluster_bash from the start', async () => {
+    const { tools } = await session.client.listTools();
     const bash = tools.find(({ name }) => name === 'cluster_bash');
     expect(bash).toMatchObject({ _meta: { 'anthropic/alwaysLoad': true } });
   });
 
-  it('the MCP server answers with the run object in the order of docs/reference/json.md, and in short as text', async () => {
-    const { document, text, isError } = await session.call('cluster_bash', {
-      command: 'echo out; echo err >&2; exit 3',
-    });
-    expect(isError).toBe(false);
+  const failedCommand = sharedRun(() =>
+    session.call('cluster_bash', { command: 'echo out; echo err >&2; exit 3' }),
+  );
+
+  it('the MCP server does not take a failed command for an error of the tool', async () => {
+    expect((await failedCommand()).isError).toBe(false);
+  });
+
+  it('the MCP server answers with the run object in short as text', async () => {
+    const { document, text } = await failedCommand();
+
     const { job_id, cwd, route, duration_ms, os, arch } = document;
     expect(JSON.parse(text)).toEqual({
       state: 'finished',
@@ -135,6 +149,11 @@ describe('the MCP server', () => {
       route,
       duration_ms,
     });
+  });
+
+  it('the MCP server answers with the run object in the order of docs/reference/json.md', async () => {
+    const { document } = await failedCommand();
+
     expect(Object.keys(document).slice(0, 17)).toEqual([
       'notices',
       'state',
@@ -154,6 +173,11 @@ describe('the MCP server', () => {
       'tools',
       'route',
     ]);
+  });
+
+  it('the MCP server tells in the run object how the command ended', async () => {
+    const { document } = await failedCommand();
+
     expect(document).toMatchObject({
       state: 'finished',
       return_code: 3,
@@ -175,6 +199,9 @@ describe('the MCP server', () => {
     expect(resourceTemplates.map(({ uriTemplate }) => uriTemplate)).toEqual([
       'meshwork://jobs/{job_id}',
     ]);
+  });
+
+  it('the MCP server refuses to read a resource that is no job', async () => {
     await expect(session.client.readResource({ uri: 'file:///etc/passwd' })).rejects.toThrow(
       'bad_argument',
     );

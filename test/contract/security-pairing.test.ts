@@ -6,7 +6,7 @@ import { makeTestIdentity } from '../fixtures/test-certificate.ts';
 import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
 describe('a token in hostile hands', () => {
-  it('a token in hostile hands never makes the inviter sign what no node would read again: it starts after it, and so do its peers', async () => {
+  it('a token in hostile hands never makes the inviter sign what would keep it from starting again', async () => {
     const mesh = await TestMesh.start(['inviter', 'friend']);
     onTestFinished(() => mesh.stop());
     const inviter = mesh.node('inviter');
