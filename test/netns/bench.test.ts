@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, it, onTestFinished } from 'vitest';
 import { remedyFor } from '../fixtures/machine-needs.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 const WAIT = { timeout: 600_000 };
 const canRun =
@@ -31,24 +32,33 @@ function bench(words: string, env: Record<string, string> = {}) {
 }
 
 it.runIf(canRun).each([
-  ['--only nothing', {}, 'there is no part nothing: give headline, streams'],
-  [
-    '--only builds',
-    { PATH: '/nowhere' },
-    /distcc, distccd not found\. On Debian: apt-get install .*ninja-build .*distcc$/,
-  ],
-])('the benchmark refuses %s before it starts anything', async (words, env, message) => {
+  { words: '--only nothing', env: {}, message: 'there is no part nothing: give headline, streams' },
+  {
+    words: '--only builds',
+    env: { PATH: '/nowhere' },
+    message: /distcc, distccd not found\. On Debian: apt-get install .*ninja-build .*distcc$/,
+  },
+])('the benchmark refuses $words before it starts anything', async ({ words, env, message }) => {
   const { exitCode, stdout, stderr } = await bench(words, env).run;
-  expect([exitCode, stdout]).toEqual([1, '']);
+  expect({ exitCode, stdout }).toEqual({ exitCode: 1, stdout: '' });
   expect(stderr).toMatch(message);
 });
 
-it.runIf(canRun)('the benchmark prints a row with its ratio, and leaves nothing', async () => {
+const shortBench = sharedRun(async () => {
   const { run, leftovers } = bench('--only small-project --link lan --scale 0.01');
   const { exitCode, stdout, stderr } = await run;
+  return { exitCode, stdout, stderr, leftovers: await leftovers() };
+});
+
+it.runIf(canRun)('the benchmark prints a row with its ratio', async () => {
+  const { exitCode, stdout, stderr } = await shortBench();
+
   expect(exitCode, stderr).toBe(0);
   expect(stdout).toMatch(/^\| LAN .* \| [\d.]+ × \|/m);
-  expect(await leftovers()).toEqual([]);
+});
+
+it.runIf(canRun)('the benchmark leaves nothing after its end', async () => {
+  expect((await shortBench()).leftovers).toEqual([]);
 });
 
 it.runIf(canRun)('the benchmark leaves nothing after Ctrl-C', async () => {

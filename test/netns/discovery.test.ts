@@ -107,7 +107,7 @@ describe('discovery between network namespaces', () => {
   });
   afterAll(() => rmSync(folder, { recursive: true }));
 
-  it('three nodes find each other; avahi sees and resolves them; a goodbye is heard', async (context) => {
+  it('nodes are seen by each other and by avahi until they say goodbye', async (context) => {
     lan = createLan(4);
     const nodes = lan.hosts.slice(0, 3);
     const probes = nodes.map((host) => new Probe(host));
@@ -186,7 +186,7 @@ describe('discovery between network namespaces', () => {
     expect(probe.hints).toEqual([hintOf(b)]);
   });
 
-  it('a node with a literal address announces that one; with loopback nothing, and still finds others', async () => {
+  it('a node announces only the address that it listens on, and none if that is loopback', async () => {
     lan = createLan(3);
     const a = lan.host(0);
     const b = lan.host(1);
@@ -204,7 +204,7 @@ describe('discovery between network namespaces', () => {
     await vi.waitFor(() => expect(loopback.state?.kind).toBe('running'), POLL);
   });
 
-  it('discovery says that another program holds port 5353, lives on and recovers', async () => {
+  it('discovery reports that another program holds port 5353 until that has ended', async () => {
     lan = createLan(2);
     const a = lan.host(0);
     const b = lan.host(1);
@@ -245,17 +245,24 @@ describe('discovery between network namespaces', () => {
     await vi.waitFor(() => expect(probes[1]?.hints).toEqual([hintOf(lan.host(0))]), POLL);
   });
 
-  it('discovery reports a firewall that drops multicast and a machine with no network, and recovers', async (context) => {
+  it('discovery reports a machine with no network until it is plugged in', async () => {
     lan = createLan(2);
-    const a = lan.host(0);
     const b = lan.host(1);
     lan.setCable(b, false);
     const unplugged = new Probe(b);
     await vi.waitFor(() => expect(unplugged.state?.message).toMatch(/no network interface/), POLL);
     lan.setCable(b, true);
     await vi.waitFor(() => expect(unplugged.state?.kind).toBe('running'), POLL);
+  });
 
+  it('discovery reports a firewall that drops multicast until it lets it through', async (context) => {
+    lan = createLan(2);
+    const a = lan.host(0);
+    const b = lan.host(1);
     context.skip(isLacking('a firewall', lan.blockMulticastAt(a)));
+    const other = new Probe(b);
+    await vi.waitFor(() => expect(other.state?.kind).toBe('running'), POLL);
+
     const probe = new Probe(a);
     await vi.waitFor(
       () => expect(probe.state?.message).toMatch(/eth0: (cannot send multicast|multicast seems)/),
@@ -280,7 +287,7 @@ describe('discovery between network namespaces', () => {
     await vi.waitFor(() => expect(probe.latestHost).toBe(moved.address), POLL);
   });
 
-  it(`under ${FORGED_NAMES} forged names the event loop stays responsive, hints stay few, and true nodes are found`, async () => {
+  it(`${FORGED_NAMES} forged names do not keep discovery from its work`, async () => {
     lan = createLan(3);
     const a = lan.host(0);
     const b = lan.host(1);

@@ -5,6 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { until } from '../fixtures/until.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 const AWAY = /tower is unreachable; if it stays so, its foreground commands end in (\d+) s/;
 
@@ -34,31 +35,57 @@ const lastLineOf = (text: string): string => text.trimEnd().split('\n').at(-1) ?
 describe('a link that is cut for ten seconds', () => {
   const { peer, begin, cut } = machines();
 
-  it('a link that is cut for ten seconds is told by run, jobs and status, and loses no output, input, change or exit code', async () => {
+  const runThroughCut = sharedRun(async () => {
     const root = peer.project({});
     const job = await begin(root, 'echo begun; sleep 1; seq 100000; cat > got; exit 7');
     cut();
     job.child.stdin?.end('typed meanwhile\n');
     await until('run tells of it', () => AWAY.test(job.errors()));
-    const shown = await Promise.all(
-      ['jobs', 'status'].map((word) => peer.type('desk', root, `meshwork ${word}`)),
-    );
-    for (const { stdout } of shown) expect(stdout).toMatch(AWAY);
-    expect(shown[1]?.stdout).toMatch(/tower +unreachable /);
+    const [shownByJobs, shownByStatus] = await Promise.all([
+      peer.type('desk', root, 'meshwork jobs'),
+      peer.type('desk', root, 'meshwork status'),
+    ]);
     await until('ten seconds are over', async () => {
       const { jobs } = await peer.node('desk').ask((api) => api.call('jobs', { all: false }));
       return (jobs[0]?.away?.in_ms ?? Infinity) <= 50_000;
     });
     peer.lan.heal();
     const { code, stdout } = await job.done;
-    expect(job.errors()).toContain('meshwork: tower is back\n');
-    expect(stdout.toString()).toBe(
-      `begun\n${Array.from({ length: 100_000 }, (_, at) => `${at + 1}\n`).join('')}`,
-    );
-    expect([code, readFileSync(join(root, 'got'), 'utf8')]).toEqual([7, 'typed meanwhile\n']);
+    return {
+      root,
+      code,
+      output: stdout.toString(),
+      errors: job.errors(),
+      shownByJobs,
+      shownByStatus,
+    };
   });
 
-  it('a link that is cut for ten seconds is not what `down` looks like: that node is stopped, and the command in the last line brings its changes', async () => {
+  it('`jobs` tells of a link that is cut', async () => {
+    expect((await runThroughCut()).shownByJobs.stdout).toMatch(AWAY);
+  });
+
+  it('`status` tells of a link that is cut', async () => {
+    const { shownByStatus } = await runThroughCut();
+
+    expect(shownByStatus.stdout).toMatch(AWAY);
+    expect(shownByStatus.stdout).toMatch(/tower +unreachable /);
+  });
+
+  it('`run` tells when a link that was cut is back', async () => {
+    expect((await runThroughCut()).errors).toContain('meshwork: tower is back\n');
+  });
+
+  it('a command loses nothing through a link that is cut for ten seconds', async () => {
+    const { root, code, output } = await runThroughCut();
+    const numbers = Array.from({ length: 100_000 }, (_, at) => `${at + 1}\n`).join('');
+
+    expect(output).toBe(`begun\n${numbers}`);
+    expect(code).toBe(7);
+    expect(readFileSync(join(root, 'got'), 'utf8')).toBe('typed meanwhile\n');
+  });
+
+  it('the last line of a run whose node was stopped by `down` names the command that brings its changes', async () => {
     const root = peer.project({});
     const job = await begin(root, 'echo half > made; echo begun; sleep 600');
     await peer.node('tower').down();
@@ -74,7 +101,7 @@ describe('a link that is cut for ten seconds', () => {
 describe('a link that is cut for good', () => {
   const { peer, begin, cut } = machines({ MESHWORK_JOBS_RECONNECT_S: '20' });
 
-  it('a link that is cut for good ends with the one command that helps, and the late result is told once', async () => {
+  it('the late result of a run whose link stayed cut is held until the command in its last line brings it', async () => {
     const root = peer.project({});
     const type = (line: string) => peer.type('desk', root, line);
     const gate = join(folderOfRun('gate-'), 'open');
@@ -89,7 +116,8 @@ describe('a link that is cut for good', () => {
       /tower has stayed unreachable: .*may have run.* stays there; once tower is back/,
     );
     const [command = '', ...more] = commandsIn(job.errors());
-    expect([commandsIn(last), more]).toEqual([[command], []]);
+    expect(commandsIn(last)).toEqual([command]);
+    expect(more).toEqual([]);
     expect(await type(command)).toMatchObject({
       code: 125,
       stderr: expect.stringContaining('nothing was changed'),

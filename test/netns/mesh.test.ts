@@ -87,7 +87,7 @@ function cameToBe(
 }
 
 describe('three machines on one LAN', () => {
-  it('three machines without addresses see each other nearby, link once paired, and find each other again', async (context) => {
+  it('three machines without addresses find each other by mDNS alone, before pairing and after it', async (context) => {
     const lan = startLan(4);
     const hosts = lan.hosts.slice(0, 3);
     const mesh = await startNodes(lan, ['a', 'b', 'c']);
@@ -150,7 +150,7 @@ describe('three machines on one LAN', () => {
     expect((await runJob(mesh.node('b'), jobSpec('true', 'c'))).reason).toBe('exited');
   });
 
-  it('a daemon lives on and says so if port 5353 is taken, and --peer works', async () => {
+  it('a daemon that says that port 5353 is taken still links by --peer', async () => {
     const lan = startLan(2);
     const hostA = lan.host(0);
     const hostB = lan.host(1);
@@ -206,7 +206,7 @@ describe('three machines on one LAN', () => {
 });
 
 describe('a LAN that breaks and heals', () => {
-  it('each side of a partition holds the other dead, and afterwards the views agree', async () => {
+  it('the views agree after a partition in which each side held the other dead', async () => {
     const lan = startLan(3);
     const mesh = await startNodes(lan, ['a', 'b', 'c']);
     const [a, b, c] = three(mesh);
@@ -295,7 +295,8 @@ describe('a LAN that breaks and heals', () => {
     // When and why that was so is what a itself says: who looks from time to time sees it late.
     const suspect = cameToBe(a, c, 'suspect');
     const dead = cameToBe(a, c, 'dead');
-    expect([suspect.cause, dead.cause]).toEqual(['silence', 'unrefuted']);
+    expect(suspect.cause).toBe('silence');
+    expect(dead.cause).toBe('unrefuted');
     expect(dead.ms - suspect.ms).toBeGreaterThan(DEAD_AFTER_SUSPECT_MS - EARLY_MS_MAX);
     lan.setCable(lan.host(2), true);
     await fullMesh(mesh);

@@ -100,21 +100,21 @@ describe('a server that comes up here only after a command has started elsewhere
   });
 
   it.each([
-    [
-      'a variable',
-      6001,
-      'PGHOST',
-      "PGHOST=localhost PGPORT=6001 meshwork run --on tower -- 'echo begun; read; false'",
-    ],
-    [
-      'its words',
-      6002,
-      'false',
-      "meshwork run --on tower --no-sync --cwd / -- 'echo begun; read; false localhost:6002'",
-    ],
+    {
+      place: 'a variable',
+      port: 6001,
+      by: 'PGHOST',
+      line: "PGHOST=localhost PGPORT=6001 meshwork run --on tower -- 'echo begun; read; false'",
+    },
+    {
+      place: 'its words',
+      port: 6002,
+      by: 'false',
+      line: "meshwork run --on tower --no-sync --cwd / -- 'echo begun; read; false localhost:6002'",
+    },
   ])(
-    'a server that comes up here only after a command has started elsewhere is named once if the command fails at once, and has the port in %s',
-    async (_, port, by, line) => {
+    'a server that comes up here only after a command has started elsewhere is named once if the command fails at once, and has the port in $place',
+    async ({ port, by, line }) => {
       const job = keep(`env ${line}`, { input: 'pipe' });
       await job.says('begun');
       await keep(`node p.mjs serve ${port}`).says('listens');

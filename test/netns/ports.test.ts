@@ -290,7 +290,7 @@ describe('ports', () => {
     ).toBe('0 bye\n'.repeat(6).trim());
   });
 
-  it('a port that leads back is announced before each command, and lets only the account of the job in', async () => {
+  it('a port that leads back is announced before each command', async () => {
     await keep('node p.mjs serve 6010').says('listens');
     const env = { API: 'tcp://localhost:6010' };
     const notice =
@@ -310,6 +310,11 @@ describe('ports', () => {
       (await peer.type('desk', root(), 'meshwork run --on tower --background -- true', { env }))
         .stderr,
     ).toContain('leads its localhost:6010 back to this machine');
+  });
+
+  it('a port that leads back lets only the account of the job in', async () => {
+    await keep('node p.mjs serve 6010').says('listens');
+    const env = { API: 'tcp://localhost:6010' };
     await keep(`meshwork run --on tower -- 'echo begun; sleep 600'`, { env }).says('begun');
     const asked = async (account: string, words: string): Promise<string> => {
       const line = `setpriv --reuid=${account} node --input-type=module - ask 6010 ${words}`;
@@ -325,21 +330,31 @@ describe('ports', () => {
     }
   });
 
-  it('a command stays if its port is taken there, its variable is not sent, or it may have no ports', async () => {
+  it('a command stays here if the variable that names its port is not sent', async () => {
     await keep('node p.mjs serve 6002').says('listens');
-    const line = 'node p.mjs ask 6002';
-    const secret = await peer.run(root(), line, '', {
+    const secret = await peer.run(root(), 'node p.mjs ask 6002', '', {
       env: { DB_SECRET: 'postgres://localhost:6002/a' },
     });
     expect(secret).toMatchObject({
       executed_on: 'desk',
       route: expect.stringContaining('`--env DB_SECRET` sends it'),
     });
+  });
+
+  it('a command that needs a port stays here if it may have no ports', async () => {
+    await keep('node p.mjs serve 6002').says('listens');
+    const line = 'node p.mjs ask 6002';
     const options = { env: { DB: 'postgres://localhost:6002/a' } };
     expect(await peer.run(root(), line, '--no-ports', options)).toMatchObject({
       executed_on: 'desk',
       route: expect.stringContaining('DB names port 6002'),
     });
+  });
+
+  it('a command whose port is taken there stays here, or is told what it misses if it must go', async () => {
+    await keep('node p.mjs serve 6002').says('listens');
+    const line = 'node p.mjs ask 6002';
+    const options = { env: { DB: 'postgres://localhost:6002/a' } };
     await keep(
       `node -e 'net.createServer((s) => s.end("own")).listen(6002, () => console.log("on"))'`,
       {
@@ -389,7 +404,7 @@ describe('ports', () => {
     expect(await peer.run(other, ask)).toMatchObject(reached);
   });
 
-  it("a command finds the user's own job on its node, and misses no server", async () => {
+  it("a command finds the server of the user's own job on its node", async () => {
     await served(6011);
     const env = { API: 'http://localhost:6011/' };
     const reached = { executed_on: 'tower', stdout: '0 bye\n', notices: [] };
@@ -402,6 +417,9 @@ describe('ports', () => {
     expect(
       await peer.run(root(), 'node p.mjs ask 6011 127.0.0.1 1 localhost:6011', '--on tower'),
     ).toMatchObject(reached);
+  });
+
+  it('a command is told that it misses a server here whose port a job of the user has there', async () => {
     // The server that this machine has at that port is another one than the job's.
     await keep('node p.mjs serve 6012').says('listens');
     await keep('meshwork run --on tower -- node p.mjs serve 6012').says(
