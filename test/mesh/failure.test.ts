@@ -46,7 +46,7 @@ beforeAll(async () => {
 afterAll(() => mesh.stop());
 
 describe('a node that dies', () => {
-  it('a node that dies is suspect, then dead, gets no job meanwhile, and is back soon after its start', async () => {
+  it('a node that dies gets no job until it is back', async () => {
     const a = node('a');
     const b = node('b');
     const c = node('c');
@@ -73,7 +73,7 @@ describe('a node that dies', () => {
 });
 
 describe('a member that was silent since this node started', () => {
-  it('a member that was silent since this node started is told as unreachable, not as unknown, and runs what it is given once it is back', async () => {
+  it('a member that was silent since this node started counts as unreachable until it is back', async () => {
     const a = node('a');
     const b = node('b');
     const c = node('c');
@@ -92,7 +92,7 @@ describe('a member that was silent since this node started', () => {
 });
 
 describe('a node that froze', () => {
-  it('a node that froze accuses nobody when it wakes, and is alive again for the others', async () => {
+  it('a node that froze comes back without accusing anybody', async () => {
     const a = node('a');
     const c = node('c');
     const frozen = performance.now();
@@ -179,7 +179,7 @@ describe('what runs when something dies', () => {
     await mesh.whole();
   });
 
-  it('if the runner dies, outcomes are unknown, the trees go, and another runner takes the next job', async () => {
+  it('a node gives up the jobs of a runner that has died, and goes on with a new runner', async () => {
     const a = node('a');
     const b = node('b');
     const { mark, command } = tree();
@@ -202,14 +202,16 @@ describe('what runs when something dies', () => {
     expect(runnerPid(b)).not.toBe(runner);
   });
 
-  it('the tree of a job goes if the CLI dies, on a peer and here', async () => {
-    const a = node('a');
-    for (const where of ['a', 'b']) {
-      const { mark, command } = tree();
-      const cli = a.start(['run', '--on', where, '--', command], { cwd: '/', input: 'pipe' });
-      await runs(mark, () => cli.stdoutSoFar().toString());
-      cli.child.kill('SIGKILL');
-      await treeGone(mark);
-    }
+  it.each([
+    { where: 'here', on: 'a' },
+    { where: 'on a peer', on: 'b' },
+  ])('the tree of a job that runs $where goes if the CLI dies', async ({ on }) => {
+    const { mark, command } = tree();
+    const cli = node('a').start(['run', '--on', on, '--', command], { cwd: '/', input: 'pipe' });
+    await runs(mark, () => cli.stdoutSoFar().toString());
+
+    cli.child.kill('SIGKILL');
+
+    await treeGone(mark);
   });
 });

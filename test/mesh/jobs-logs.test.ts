@@ -11,6 +11,7 @@ import {
   readLog,
 } from '../fixtures/job-rig.ts';
 import { processesNamed, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
 const END_MS_MAX = 60_000;
@@ -72,9 +73,9 @@ describe('output of a job that ran on b for a', () => {
   });
 
   it.each([
-    [-1, /negative/],
-    [1_000_000, /\b6\b/],
-  ])('an offset of %i is refused with the reason', async (offset, why) => {
+    { offset: -1, why: /negative/ },
+    { offset: 1_000_000, why: /\b6\b/ },
+  ])('an offset of $offset is refused with the reason', async ({ offset, why }) => {
     const a = node('a');
     const c = node('c');
     const job = await background(a, jobSpec('echo hello', 'b'));
@@ -89,16 +90,28 @@ describe('output of a job that ran on b for a', () => {
 });
 
 describe('cancel from a third node', () => {
-  it('a cancel from a third node ends the tree; a second one says how it ended', async () => {
+  const cancelledJob = sharedRun(async () => {
     const a = node('a');
     const c = node('c');
     const command = new GatedCommand(mesh.root);
     const job = await background(a, jobSpec(command.line(0), 'b'));
     await command.started();
     await c.call('cancel', { job });
+    return { job, command };
+  });
+
+  it('a cancel from a third node ends the tree', async () => {
+    const { job, command } = await cancelledJob();
+
     await command.gone(WAIT_MS_MAX);
-    expect(await finished(c, job, END_MS_MAX)).toMatchObject({ reason: 'cancelled' });
-    await expect(c.call('cancel', { job })).rejects.toMatchObject({
+    expect(await finished(node('c'), job, END_MS_MAX)).toMatchObject({ reason: 'cancelled' });
+  });
+
+  it('a second cancel from a third node is told that the job has finished', async () => {
+    const { job } = await cancelledJob();
+    await finished(node('c'), job, END_MS_MAX);
+
+    await expect(node('c').call('cancel', { job })).rejects.toMatchObject({
       code: 'job_finished',
     });
   });

@@ -4,12 +4,17 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { type JobEnd, runJob } from '../fixtures/job-rig.ts';
 import { TestMesh } from '../fixtures/nodes.ts';
 import { lineSpec } from '../fixtures/plain-spec.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { sized } from '../fixtures/soak.ts';
 
 /** Each is a daemon and a runner, and links grow by the square. The simulation has more. */
 const ORIGINS = sized(8, 4);
 const JOBS_PER_ORIGIN = sized(50, 12);
 const SLOTS = 2;
+const PRINT_TIME_NS =
+  process.platform === 'linux'
+    ? 'date +%s%N'
+    : `perl -MTime::HiRes=time -e 'printf "%.0f\\n", time * 1e9'`;
 
 /** Equal nodes of four cores, whatever this machine has. They are stopped after the test. */
 async function startMesh(names: readonly string[], slots: number): Promise<TestMesh> {
@@ -76,7 +81,10 @@ describe('placement over real daemons', () => {
     expect(countBy(ends.map(({ executed_on: on }) => on ?? '?'))).toEqual({ a: 4, b: 4, c: 4 });
   });
 
-  it(`with ${ORIGINS} origins × ${JOBS_PER_ORIGIN} jobs at once, no node exceeds its slots, and each job runs once`, async () => {
+  const rush = `${ORIGINS} origins × ${JOBS_PER_ORIGIN} jobs at once`;
+
+  /** Each job writes the times of its start and its end to a file of its own. */
+  const rushOfJobs = sharedRun(async () => {
     const names = Array.from({ length: ORIGINS }, (_, index) => `n${index}`);
     const mesh = await startMesh(names, SLOTS);
     const folder = mesh.folder('marks');
@@ -86,35 +94,57 @@ describe('placement over real daemons', () => {
           { length: JOBS_PER_ORIGIN },
           async (_, index): Promise<JobEnd & { file: string }> => {
             const file = `${origin.name}-${index}`;
-            const mark =
-              process.platform === 'linux'
-                ? 'date +%s%N'
-                : `perl -MTime::HiRes=time -e 'printf "%.0f\\n", time * 1e9'`;
             const end = await runJob(
               origin,
-              lineSpec(`${mark} >> ${file}; sleep 0.0${index % 10}; ${mark} >> ${file}`, {
-                cwd: folder,
-              }),
+              lineSpec(
+                `${PRINT_TIME_NS} >> ${file}; sleep 0.0${index % 10}; ${PRINT_TIME_NS} >> ${file}`,
+                {
+                  cwd: folder,
+                },
+              ),
             );
             return { ...end, file };
           },
         ),
       ),
     );
+    const timesIn = (file: string): bigint[] =>
+      readFileSync(join(folder, file), 'utf8').trim().split('\n').map(BigInt);
+    const timesByFile = new Map(readdirSync(folder).map((file) => [file, timesIn(file)]));
+    return { names, ends, timesByFile };
+  });
+
+  it(`with ${rush}, every job succeeds`, async () => {
+    const { ends } = await rushOfJobs();
+
     expect(countBy(ends.map(({ reason, return_code: code }) => `${reason} ${code}`))).toEqual({
       'exited 0': ORIGINS * JOBS_PER_ORIGIN,
     });
-    expect(readdirSync(folder).length).toBe(ends.length);
-    const spans = new Map<string, (readonly [bigint, bigint])[]>();
-    for (const { file, executed_on: on } of ends) {
-      const marks = readFileSync(join(folder, file), 'utf8').trim().split('\n');
-      expect(marks.length, `${file} ran once`).toBe(2);
-      const [start, end] = marks.map(BigInt);
-      const known = spans.get(on ?? '?') ?? [];
-      known.push([start ?? 0n, end ?? 0n]);
-      spans.set(on ?? '?', known);
+  });
+
+  it(`with ${rush}, each job runs once`, async () => {
+    const { ends, timesByFile } = await rushOfJobs();
+
+    expect(timesByFile.size).toBe(ends.length);
+    for (const { file } of ends) expect(timesByFile.get(file), file).toHaveLength(2);
+  });
+
+  it(`with ${rush}, every node gets jobs`, async () => {
+    const { names, ends } = await rushOfJobs();
+
+    expect(new Set(ends.map(({ executed_on: on }) => on))).toEqual(new Set(names));
+  });
+
+  it(`with ${rush}, no node exceeds its slots`, async () => {
+    const { names, ends, timesByFile } = await rushOfJobs();
+    const spanOf = ({ file }: { file: string }) => {
+      const [startNs = 0n, endNs = 0n] = timesByFile.get(file) ?? [];
+      return [startNs, endNs] as const;
+    };
+
+    for (const name of names) {
+      const spans = ends.filter(({ executed_on: on }) => on === name).map(spanOf);
+      expect(concurrencyMax(spans), name).toBeLessThanOrEqual(SLOTS);
     }
-    expect([...spans.keys()].sort()).toEqual(names.sort());
-    for (const [name, own] of spans) expect(concurrencyMax(own), name).toBeLessThanOrEqual(SLOTS);
   });
 });

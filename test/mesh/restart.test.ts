@@ -56,34 +56,31 @@ describe('a foreground job', () => {
   it.each(
     someOf(
       [
-        ["its origin's daemon", 'a', 'b'],
-        ["its executor's daemon", 'b', 'b'],
-        ['the daemon that is both', 'a', 'a'],
+        { daemon: "its origin's daemon", restarted: 'a', on: 'b' },
+        { daemon: "its executor's daemon", restarted: 'b', on: 'b' },
+        { daemon: 'the daemon that is both', restarted: 'a', on: 'a' },
       ],
       1,
     ),
-  )(
-    'a foreground job goes on while %s is restarted, and its output is whole',
-    async (_what, restarted, on) => {
-      const command = gated();
-      const { ended, out } = await submit(node('a'), jobSpec(command.line, on));
-      await until('half of it came', () => out().length >= ALL.length / 3);
-      await restart(node(restarted));
-      command.open();
-      expect(await ended).toMatchObject({
-        reason: 'exited',
-        return_code: 3,
-        executed_on: on,
-      });
-      expect(out() === ALL, `${out().length} bytes of ${ALL.length}`).toBe(true);
-      expect(command.runs()).toBe(1);
-      await mesh.whole();
-    },
-  );
+  )('a foreground job loses no output while $daemon is restarted', async ({ restarted, on }) => {
+    const command = gated();
+    const { ended, out } = await submit(node('a'), jobSpec(command.line, on));
+    await until('half of it came', () => out().length >= ALL.length / 3);
+    await restart(node(restarted));
+    command.open();
+    expect(await ended).toMatchObject({
+      reason: 'exited',
+      return_code: 3,
+      executed_on: on,
+    });
+    expect(out() === ALL, `${out().length} bytes of ${ALL.length}`).toBe(true);
+    expect(command.runs()).toBe(1);
+    await mesh.whole();
+  });
 });
 
 describe('a job in the background', () => {
-  it('a job in the background goes on while both daemons are restarted, and can be followed from everywhere', async () => {
+  it('a job in the background can be followed from everywhere through restarts of both daemons', async () => {
     const command = gated();
     const job = await background(node('a'), jobSpec(command.line, 'b'));
     await until('it runs', () => command.runs() === 1);

@@ -54,7 +54,7 @@ async function begun(...flags: string[]): Promise<Running & { readonly mark: str
 }
 
 describe('a node whose runner does not answer', () => {
-  it('a node whose runner does not answer ends what its time limit or its user ends, and takes nothing new until it answers', async () => {
+  it('a runner that does not answer holds up no command but one that needs its node', async () => {
     const cancelled = await begun();
     // Long enough that the runner stands still before it could end the command itself, also on a
     // busy machine.
@@ -79,7 +79,7 @@ describe('a node whose runner does not answer', () => {
     expect((await run('--on', 'there', '--', 'exit 4')).code).toBe(4);
   });
 
-  it('a node whose runner does not answer goes on with its jobs at a restart of its daemon, and ends them at its end', async () => {
+  it('the jobs of a runner that does not answer last until their node goes down, not until it restarts', async () => {
     const { mark, done, child } = await begun();
     stop(runnerOfThere());
     await mesh.node('there').must(['restart']);
@@ -100,9 +100,11 @@ describe('a node whose daemon stands still', () => {
     const { done } = await begun('--timeout', `${PATIENT_LIMIT_S}s`);
     stop((await mesh.node('there').status()).daemon_pid);
     const ran = await done;
-    expect([ran.code, ran.stderr.toString()]).toEqual([
-      125,
-      expect.stringMatching(/there is unreachable.*time is over/),
-    ]);
+    expect(ran.code).toBe(125);
+    expect(ran.stderr.toString()).toMatch(/there is unreachable.*time is over/);
+
+    // Another test may come next.
+    goOn();
+    await mesh.linked();
   });
 });

@@ -8,6 +8,7 @@ import { lacks } from '../fixtures/needs.ts';
 import {
   CLI,
   processesAt,
+  type Ran,
   startProgram,
   TestMesh,
   type StatusJson,
@@ -26,11 +27,29 @@ const isLinkedTo =
 
 const sha = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
+const SSH_FAULTS = [
+  {
+    fault: 'the key is refused',
+    settings: ['IdentityFile none', 'PubkeyAuthentication no'],
+    says: /Permission denied/,
+  },
+  {
+    fault: 'the host is unknown',
+    settings: ['UserKnownHostsFile /dev/null'],
+    says: /host key|Host key/,
+  },
+  {
+    fault: 'the machine does not answer',
+    settings: ['ProxyCommand false'],
+    says: /closed|broken pipe|ended with 255/i,
+  },
+];
+
 describe.skipIf(lacks('sshd', 'network namespaces'))('a node whose port only ssh reaches', () => {
   let mesh: TestMesh;
   let box: SshMachine;
   let desk: TestNode;
-  let token = '';
+  const failedJoins = new Map<string, Ran>();
 
   const onBox = async (words: string): Promise<string> => {
     const ran = await startProgram('ssh', ['box', `~/.local/bin/meshwork ${words}`], {
@@ -51,7 +70,15 @@ describe.skipIf(lacks('sshd', 'network namespaces'))('a node whose port only ssh
     mesh = await TestMesh.start(['desk'], { env: { desk: { PATH: box.path } } });
     desk = mesh.node('desk');
     await onBox('up --name box --listen 127.0.0.1:0 --no-mdns --slots 2');
-    token = await onBox('invite');
+
+    // Only a node that is no member yet can fail to join, so those tries come first.
+    const joinWords = ['join', await onBox('invite'), '--peer', 'ssh://box'];
+    for (const { fault, settings } of SSH_FAULTS) {
+      box.configure(settings);
+      failedJoins.set(fault, await desk.run(joinWords));
+      box.configure();
+    }
+    await desk.must(joinWords);
   });
 
   afterAll(async () => {
@@ -64,21 +91,15 @@ describe.skipIf(lacks('sshd', 'network namespaces'))('a node whose port only ssh
     }
   });
 
-  it.each([
-    ['the key is refused', ['IdentityFile none', 'PubkeyAuthentication no'], /Permission denied/],
-    ['the host is unknown', ['UserKnownHostsFile /dev/null'], /host key|Host key/],
-    ['the machine does not answer', ['ProxyCommand false'], /closed|broken pipe|ended with 255/i],
-  ])('a node whose port only ssh reaches says so where %s', async (_what, settings, says) => {
-    box.configure(settings);
-    const ran = await desk.run(['join', token, '--peer', 'ssh://box']);
-    box.configure();
+  it.each(SSH_FAULTS)('a join through ssh says why it fails where $fault', ({ fault, says }) => {
+    const ran = failedJoins.get(fault) ?? expect.unreachable();
+
     expect(ran.stderr.toString()).toMatch(says);
     expect(ran.stderr.toString()).toMatch(/nothing was changed/);
     expect(ran.code).toBe(125);
   });
 
-  it('a node whose port only ssh reaches joins and runs commands', async () => {
-    await desk.must(['join', token, '--peer', 'ssh://box']);
+  it('a node whose port only ssh reaches runs commands', async () => {
     expect((await desk.run(['run', '--on', 'box', '--', 'exit 7'])).code).toBe(7);
     expect(carriers()).toHaveLength(2);
   });
@@ -92,7 +113,7 @@ describe.skipIf(lacks('sshd', 'network namespaces'))('a node whose port only ssh
     expect(sha(ran.stdout)).toBe(sha(sent));
   });
 
-  it('a node whose port only ssh reaches links again when ssh was killed, and jobs go on', async () => {
+  it('a job on a node whose port only ssh reaches goes on when ssh is killed', async () => {
     const job = desk.start(['run', '--on', 'box', '--', 'echo begun; read line; echo "$line"'], {
       input: 'pipe',
     });
@@ -105,7 +126,8 @@ describe.skipIf(lacks('sshd', 'network namespaces'))('a node whose port only ssh
     );
     job.child.stdin?.end('whole\n');
     const { code, stdout } = await job.done;
-    expect([code, stdout.toString()]).toEqual([0, 'begun\nwhole\n']);
+    expect(code).toBe(0);
+    expect(stdout.toString()).toBe('begun\nwhole\n');
   });
 
   it('a node whose port only ssh reaches is found again after a restart, without the flag', async () => {
