@@ -16,6 +16,14 @@ const MOCHA = toolFolder('mocha');
 const PYTEST = toolFolder('pytest-9');
 const JEST = join(process.env['TEST_TOOLS'] ?? '', 'jest/node_modules/jest/bin/jest.js');
 const lacksJest = isLacking('jest', existsSync(JEST) ? null : 'run `scripts/test --all`');
+const PLAYWRIGHT = join(
+  process.env['TEST_TOOLS'] ?? '',
+  'playwright/node_modules/@playwright/test',
+);
+const lacksPlaywright = isLacking(
+  'Playwright Test',
+  existsSync(PLAYWRIGHT) ? null : 'run `scripts/test --all`, which installs it',
+);
 
 const mesh = new SplitMesh({
   path: [MOCHA, PYTEST].filter((folder) => folder !== null),
@@ -232,6 +240,40 @@ export default () => () => console.log(readdirSync('out'));`,
   const { split } = await project.compare('node_modules/.bin/vitest run');
   expect(splitOver(split)).toEqual(wholeSince('the teardown of globalSetup'));
 });
+
+/** WRITING_TESTS for a test runner whose tests get their function `test` from this expression. */
+const writingTestsWith = (test: string): Files =>
+  Object.fromEntries(
+    Object.entries(WRITING_TESTS).map(([path, text]) => [path, `const test = ${test};\n${text}`]),
+  );
+const LISTS_OUT = "() => console.log(require('node:fs').readdirSync('out'))";
+
+it.skipIf(MOCHA === null)(
+  '`mocha --parallel` runs whole if mochaGlobalTeardown may check the files of all tests',
+  LONG,
+  async () => {
+    const hook = `exports.mochaGlobalTeardown = ${LISTS_OUT};`;
+    const project = mesh.project({ ...writingTestsWith('it'), 'hook.js': hook });
+    const { split } = await project.compare('mocha --parallel --require hook.js *.test.js');
+    expect(splitOver(split)).toEqual(wholeSince('mochaGlobalTeardown may check the files'));
+  },
+);
+
+it.skipIf(lacksPlaywright)(
+  'Playwright runs whole if globalTeardown may check the files of all tests',
+  LONG,
+  async () => {
+    const project = mesh.project({
+      ...writingTestsWith(`require('${PLAYWRIGHT}').test`),
+      'package.json': '{}',
+      playwright: `#!/bin/sh\nexec node '${PLAYWRIGHT}/cli.js' "$@"\n`,
+      'playwright.config.js': "module.exports = { globalTeardown: './hook.js' };",
+      'hook.js': `module.exports = ${LISTS_OUT};`,
+    });
+    const { split } = await project.compare('./playwright test');
+    expect(splitOver(split)).toEqual(wholeSince('globalSetup or globalTeardown may check'));
+  },
+);
 
 describe("the files of a project's own runner", LONG, () => {
   /** @param each runs for each unit, which is `$unit` */

@@ -281,6 +281,15 @@ describe.runIf(newest !== null)('a suite of the newest `node --test`', LONG, () 
     expect(snapshots.filter((path) => existsSync(join(project.root, path)))).toEqual(snapshots);
   });
 
+  it('a suite of the newest `node --test` runs whole if its global teardown may check the files of all tests', async () => {
+    const writes = (name: string): string =>
+      `test('t', () => require('node:fs').writeFileSync('${name}.out', ''));`;
+    const teardown = 'exports.globalTeardown = () => {};';
+    const project = mesh.project({ ...filesOf(['a', 'b'], writes), 'setup.cjs': teardown });
+    const { split } = await project.compare('node --test --test-global-setup=./setup.cjs');
+    expect(splitOver(split)).toContain('the module of --test-global-setup may check the files');
+  });
+
   it('a suite of the newest `node --test` is left alone without isolation, so that its global setup runs once', async () => {
     const setup =
       "exports.globalSetup = () => require('node:fs').appendFileSync('setups', 'once');";

@@ -102,6 +102,13 @@ describe('what a caught test runner inherits', LONG, () => {
     expect(project.text('report')).toContain('# pass 1');
   });
 
+  it.skipIf(lacks('make'))("a suite is split although it inherits make's job server", async () => {
+    const project = projectThatChecks('true');
+    project.write({ Makefile: 'check:\n\t+node --test </dev/null\n' });
+    const run = await project.split('make -j4 check');
+    expect(run).toMatchObject({ code: 0, notices: [], executed_on: 'here, there' });
+  });
+
   it('a suite whose test runner is given input runs whole', async () => {
     const run = await projectThatChecks('true').split('node --test <hook');
     expect(run.notices).toEqual([expect.stringMatching(/runs whole.*given input/)]);
