@@ -306,6 +306,12 @@ describe("the files of a project's own runner", LONG, () => {
     expect((await project.compare('./test.sh')).split.code).toBe(0);
   });
 
+  it("parts that write the same file of Python's cache are split, even if git does not ignore it", async () => {
+    const each = 'mkdir -p __pycache__; echo "$unit" >__pycache__/shop.pyc';
+    const project = ownProject(each, { '.gitignore': '' });
+    expect(splitOver(await project.split('./test.sh'))).toEqual(BOTH);
+  });
+
   it('parts that append to one log, fill one cache and remove their own files are split', async () => {
     const each =
       'echo "$unit" | tee -a run.log cache/index "$unit.tmp" >cache/last; rm "$unit.tmp"';

@@ -17,7 +17,7 @@ import {
   seemsTheSame,
   sizeOf,
 } from '../rules/round/path-states.ts';
-import { recordOf } from '../rules/tool-caches.ts';
+import { isSelfChecking, recordOf } from '../rules/tool-caches.ts';
 import type { FileHistory, Write } from '../rules/write-clashes.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 
@@ -120,8 +120,11 @@ function hasChanged(before: MaybeEntry, after: MaybeEntry): boolean {
 function isCache(scan: ScanHere, path: string): boolean {
   const ignoredRoot = scan.ignoredRootOf(path, false);
   const isDependency = ignoredRoot !== null && scan.isDependencyFolder(ignoredRoot);
+  if (isDependency || recordOf(path) !== null) return true;
+
+  // A cache such as `__pycache__` travels if git does not ignore it.
   const isTagged = (folder: string): boolean => scan.entries.has(childPath(folder, CACHE_TAG));
-  return isDependency || recordOf(path) !== null || [path, ...foldersAbove(path)].some(isTagged);
+  return [path, ...foldersAbove(path)].some((one) => isSelfChecking(one) || isTagged(one));
 }
 
 /** Long lists of changes are cut. The store then tells which contents have come from a node. */
