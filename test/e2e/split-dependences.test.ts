@@ -312,6 +312,21 @@ describe("the files of a project's own runner", LONG, () => {
     expect(splitOver(await project.split('./test.sh'))).toEqual(BOTH);
   });
 
+  it('the results of an earlier run that parts delete and copy with their old times are all there afterwards', async () => {
+    const each = '[ -n "$begun" ] || { rm -rf out; mkdir out; begun=1; }; cp -p units "out/$unit"';
+    const project = ownProject(each);
+    await project.plain('./test.sh');
+    expect((await project.compare('./test.sh')).split.code).toBe(0);
+  });
+
+  it.each([
+    { what: 'its own folder', each: 'rm -r "out/$unit"; mkdir "out/$unit"; : >"out/$unit/new"' },
+    { what: 'the same outdated files', each: 'rm -f out/*/old; : >"out/$unit/new"' },
+  ])('a suite is split if each part cleans $what after an earlier run', async ({ each }) => {
+    const project = ownProject(each, { 'out/a/old': 'outdated', 'out/b/old': 'outdated' });
+    expect(splitOver((await project.compare('./test.sh')).split)).toEqual(BOTH);
+  });
+
   it('parts that append to one log, fill one cache and remove their own files are split', async () => {
     const each =
       'echo "$unit" | tee -a run.log cache/index "$unit.tmp" >cache/last; rm "$unit.tmp"';

@@ -15,8 +15,8 @@ export type WritingPart = z.infer<typeof writingPartSchema>;
 export interface WriteClash {
   /**
    * `deleted` and `replaced`: a part did that to what another had written. `deleted older`: a part
-   * deleted a file from before the run. Another part may have written it anew with the same content,
-   * which no round takes for a change.
+   * deleted a link or a copy from before the run. Another part may have made it anew with the same
+   * content and time, which no round takes for a change.
    */
   readonly kind: 'deleted' | 'replaced' | 'deleted older';
   /** Relative to the project's root. */

@@ -1,6 +1,7 @@
 // Runs a round: one pass through its six steps, and further passes if files change meanwhile.
 import { fullDiskFault } from '../../platform/file-fault.ts';
 import { MeshError, messageOf, systemCodeOf } from '../../util/index.ts';
+import { type Rewrites, withRewritesIn } from '../rules/round/rewrites.ts';
 import {
   type CallTree,
   preventsStart,
@@ -47,7 +48,7 @@ export async function runRound(
   request: RoundRequest,
   callTree: CallTree,
   onCounted?: (count: string | null) => void,
-): Promise<RoundOutcome> {
+): Promise<RoundOutcome & { readonly rewrites: Rewrites }> {
   const round = beginRound(store, request, callTree);
 
   let conclusion = NOTHING_CONCLUDED;
@@ -64,7 +65,7 @@ export async function runRound(
   }
 
   void round.tree.confirmedCount?.then(onCounted);
-  return outcomeOf(round, conclusion, fault);
+  return { ...outcomeOf(round, conclusion, fault), rewrites: round.report.rewrites };
 }
 
 /** Runs the passes, and then withdraws secrets. Jobs also start while rounds pause. */
@@ -107,6 +108,8 @@ async function* runPasses(round: Round): AsyncGenerator<Conclusion> {
 async function runPass(round: Round): Promise<CompletedPass | OnlyCleared> {
   const compared = await compareEndpoints(round);
   if (compared === 'only cleared the tree') return compared;
+  if (round.request.kind !== 'overwrite')
+    round.report.rewrites = withRewritesIn(compared.states, round.report.rewrites);
 
   const { situation, decided: wanted } = await decide(round, compared);
   const safe = await shelveChanges(round, situation, wanted);

@@ -1,8 +1,9 @@
 // Judges the changes that a project has seen while the parts of a split suite ran. In one run of the
 // whole suite, a setup that empties a folder comes before all tests. In parts it comes once for each,
 // and destroys what the others have written.
+import type { Entries, FileEntry } from '../../protocol/sync/file-entry.ts';
 import type { PartWrites, WriteClash, WritingPart } from '../../protocol/sync/part-writes.ts';
-import { hasSameContent, type MaybeEntry } from './round/path-states.ts';
+import { filesOf, hasSameContent, type MaybeEntry } from './round/path-states.ts';
 
 /** One change of a file or link. */
 export interface Write {
@@ -15,6 +16,8 @@ export interface Write {
   /** The earlier content is still there, as after an append. In a conflict, one version has lost. */
   readonly keepsContent: boolean;
   readonly isConflict: boolean;
+  /** One side had deleted the file, and the other had written it anew with the same content. */
+  readonly losesRewrite: boolean;
 }
 
 export interface FileHistory {
@@ -30,23 +33,27 @@ interface Turn extends Omit<Write, 'jobs'> {
   readonly part: WritingPart | null;
 }
 
+interface ChangedFile {
+  readonly path: string;
+  readonly history: FileHistory;
+  readonly turns: readonly Turn[];
+}
+
 type PartsByJob = ReadonlyMap<string, WritingPart>;
 
+/** @param entries what the project holds now */
 export function judgeWrites(
   histories: ReadonlyMap<string, FileHistory>,
   parts: readonly WritingPart[],
+  entries: Entries,
 ): PartWrites {
   const partsByJob = new Map(parts.map((part) => [part.job, part]));
   const changed = [...histories]
     .map(([path, history]) => ({ path, history, turns: turnsOf(history, partsByJob) }))
     .filter(({ history, turns }) => isWorkOfParts(history, turns));
 
-  const clashes = changed.flatMap(({ path, history, turns }) => {
-    const kind = clashOf(history, turns);
-    return kind === null ? [] : { kind, path };
-  });
-  const proved = clashes.find(({ kind }) => kind !== 'deleted older');
-  return { clash: proved ?? clashes[0] ?? null, changedPath: changed[0]?.path ?? null };
+  const clash = provedClashAmong(changed) ?? unseenLossAmong(changed, entries);
+  return { clash, changedPath: changed[0]?.path ?? null };
 }
 
 /** Whether it is certain that these parts have changed the file, since a round brought it from them. */
@@ -67,6 +74,7 @@ function turnsOf({ writes }: FileHistory, partsByJob: PartsByJob): Turn[] {
       part,
       keepsContent: write.keepsContent && (earlier?.keepsContent ?? true),
       isConflict: write.isConflict || (earlier?.isConflict ?? false),
+      losesRewrite: write.losesRewrite || (earlier?.losesRewrite ?? false),
     });
   }
   return turns;
@@ -76,19 +84,19 @@ function turnsOf({ writes }: FileHistory, partsByJob: PartsByJob): Turn[] {
 const isWorkOfParts = ({ isInFolderOfCall }: FileHistory, turns: readonly Turn[]): boolean =>
   turns.some(({ part, isFromNode }) => part !== null && (isFromNode || isInFolderOfCall));
 
-function clashOf({ original }: FileHistory, turns: readonly Turn[]): WriteClash['kind'] | null {
-  for (const [at, turn] of turns.entries()) {
-    const kind = clashBetween(turns[at - 1], turn);
-    if (kind !== null) return kind;
+function provedClashAmong(changed: readonly ChangedFile[]): WriteClash | null {
+  for (const { path, turns } of changed) {
+    for (const [at, turn] of turns.entries()) {
+      const kind = clashBetween(turns[at - 1], turn);
+      if (kind !== null) return { kind, path };
+    }
   }
-
-  const last = turns.at(-1);
-  const isDeletedByPart = last?.part != null && last.entry === undefined;
-  return isDeletedByPart && original !== undefined ? 'deleted older' : null;
+  return null;
 }
 
 function clashBetween(earlier: Turn | undefined, later: Turn): WriteClash['kind'] | null {
   if (later.part === null) return null;
+  if (later.losesRewrite) return 'deleted';
   if (later.isConflict && !later.part.isRepeated) return 'replaced';
   if (earlier?.part == null || earlier.entry === undefined) return null;
   if (later.entry === undefined) return 'deleted';
@@ -96,3 +104,27 @@ function clashBetween(earlier: Turn | undefined, later: Turn): WriteClash['kind'
   const isKept = later.keepsContent || hasSameContent(earlier.entry, later.entry);
   return isKept || earlier.part.isRepeated ? null : 'replaced';
 }
+
+/**
+ * A round tells by its time that a file was written anew. But a link has none, and a copy such as
+ * that of `cp -p` gets the time of its source again. If a part has deleted one of these, another
+ * part may have made it anew.
+ */
+function unseenLossAmong(changed: readonly ChangedFile[], entries: Entries): WriteClash | null {
+  const deleted = changed.filter(isDeletedByPart);
+  if (deleted.length === 0) return null;
+
+  const sources = new Set(filesOf(entries, entries.keys()).map(({ entry }) => keptByCopy(entry)));
+  const leavesNoTrace = (entry: MaybeEntry): boolean =>
+    entry?.kind === 'link' || (entry?.kind === 'file' && sources.has(keptByCopy(entry)));
+  const doubtful = deleted.find(({ history }) => leavesNoTrace(history.original));
+  return doubtful === undefined ? null : { kind: 'deleted older', path: doubtful.path };
+}
+
+function isDeletedByPart({ turns }: ChangedFile): boolean {
+  const last = turns.at(-1);
+  return last?.part != null && last.entry === undefined;
+}
+
+/** Node.js rounds the time of a copy to milliseconds. */
+const keptByCopy = ({ size, timeUs }: FileEntry): string => `${size} ${Math.round(timeUs / 1000)}`;

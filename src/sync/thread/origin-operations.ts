@@ -103,14 +103,14 @@ export class OriginOperations {
       syncState.noteTerms(request);
       if (request.isRetry === true) store.git.lastEventMs.clear();
       const onCounted = (count: string | null): void => this.#confirm(request, count);
-      const outcome = await runRound(
+      const { rewrites, ...outcome } = await runRound(
         store,
         { ...request, scan: this.#withSentSecrets(request.scan) },
         ask,
         onCounted,
       );
       const jobs = request.jobs.map(({ job }) => job);
-      await this.#writeLogs.afterRound(store, { jobs, changes: outcome.changes });
+      await this.#writeLogs.afterRound(store, { jobs, changes: outcome.changes, rewrites });
       return keepWithinLimit(store, request, outcome);
     });
   }

@@ -17,6 +17,7 @@ import {
   seemsTheSame,
   sizeOf,
 } from '../rules/round/path-states.ts';
+import type { Rewrites } from '../rules/round/rewrites.ts';
 import { isSelfChecking, recordOf } from '../rules/tool-caches.ts';
 import type { FileHistory, Write } from '../rules/write-clashes.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
@@ -28,6 +29,7 @@ const CACHE_TAG = 'CACHEDIR.TAG';
 export interface EndedRound {
   readonly jobs: readonly string[];
   readonly changes: Changes;
+  readonly rewrites: Rewrites;
 }
 
 type Version = Pick<Write, 'entry' | 'keepsContent'>;
@@ -46,21 +48,34 @@ export class WriteLog {
     this.#folderOfCall = folderOfCall;
   }
 
+  /** What the project held at the last scan. */
+  get entries(): Entries {
+    return this.#entries;
+  }
+
   /** Records the changes since the last scan. */
   async record(store: ProjectStore, scan: ScanHere, round: EndedRound | null): Promise<void> {
     const conflicts = new Set(round?.changes.conflicts.map(bytesOfText));
+    const lostRewrites = new Set(round?.rewrites.lost);
+    const workOfNode = new Set([...conflicts, ...lostRewrites, ...(round?.rewrites.there ?? [])]);
     const differing = differencesBetween(this.#entries, scan.entries).filter((path) =>
       hasChanged(this.#entries.get(path), scan.entries.get(path)),
     );
-    const paths = [...new Set([...differing, ...conflicts])].filter((path) => !isCache(scan, path));
+    const paths = [...new Set([...differing, ...workOfNode])].filter(
+      (path) => !isCache(scan, path),
+    );
 
     const versions = await this.#versionsOf(store, scan, paths);
     const isPlaced = round === null ? () => false : placedBy(store, round.changes);
     for (const [path, version] of versions) {
-      const isConflict = conflicts.has(path);
-      const isFromNode = isConflict || isPlaced(path, version.entry);
-      const jobs = isFromNode && round !== null ? round.jobs : this.#jobsHere;
-      this.#historyOf(path).writes.push({ ...version, jobs, isFromNode, isConflict });
+      const isFromNode = workOfNode.has(path) || isPlaced(path, version.entry);
+      this.#historyOf(path).writes.push({
+        ...version,
+        jobs: isFromNode && round !== null ? round.jobs : this.#jobsHere,
+        isFromNode,
+        isConflict: conflicts.has(path),
+        losesRewrite: lostRewrites.has(path),
+      });
     }
     this.writeCount += versions.size;
     this.#entries = scan.entries;

@@ -68,7 +68,8 @@ export class WriteLogs {
   }
 
   judge(id: string, parts: readonly WritingPart[]): PartWrites {
-    const { clash, changedPath } = judgeWrites(this.#opened(id).log.histories, parts);
+    const { histories, entries } = this.#opened(id).log;
+    const { clash, changedPath } = judgeWrites(histories, parts, entries);
     return {
       clash: clash && { ...clash, path: textOfBytes(clash.path) },
       changedPath: changedPath && textOfBytes(changedPath),

@@ -3,6 +3,7 @@ import { type Entry, ignoredRootOfEntry } from '../../../protocol/sync/file-entr
 import { folderOf } from '../../../protocol/sync/tree-path.ts';
 import { cliCommand, type JobId, namesOf, pathWord, textOfBytes } from '../../../util/index.ts';
 import { isFileOrLink, isNewFolderMode, type MaybeEntry } from '../../rules/round/path-states.ts';
+import { NO_REWRITES } from '../../rules/round/rewrites.ts';
 import { hasDependencyName } from '../../rules/sent-dependencies.ts';
 
 const NOTICES_MAX = 16;
@@ -24,6 +25,8 @@ export class Report {
   readonly deleted = new Set<string>();
   readonly conflicts = new Set<string>();
   readonly held = new Set<string>();
+  /** Only the write logs of split suites are told of these. */
+  rewrites = NO_REWRITES;
   leftThere: readonly LeftThere[] = [];
   /** Why files there were not fetched, as a message. */
   whyNoRoom: string | null = null;

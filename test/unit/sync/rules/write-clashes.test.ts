@@ -28,6 +28,7 @@ const deletes = (job: string): Write => ({
   entry: undefined,
   keepsContent: false,
   isConflict: false,
+  losesRewrite: false,
 });
 const writes = (job: string, text: string): Write => ({ ...deletes(job), entry: fileWith(text) });
 const appends = (job: string, text: string): Write => ({
@@ -43,6 +44,8 @@ const historyOf = (changes: Write[], more: Partial<FileHistory> = {}): FileHisto
   ...more,
 });
 const OLD = { original: fileWith('old') };
+const FIXTURE: Entry = { kind: 'file', size: 7, mode: 0o644, timeUs: 5000, hash: 'fixture' };
+const PROJECT = new Map([['fixtures/a', FIXTURE]]);
 
 it.each([
   {
@@ -73,6 +76,21 @@ it.each([
   {
     what: 'a part deletes a file of an earlier run',
     history: historyOf([deletes(HERE)], OLD),
+    clash: undefined,
+  },
+  {
+    what: 'a round deletes a file of an earlier run that a part has written anew',
+    history: historyOf([deletes(HERE), { ...deletes(THERE), losesRewrite: true }], OLD),
+    clash: 'deleted',
+  },
+  {
+    what: 'a part deletes a copy that an earlier run has made with the time of its source',
+    history: historyOf([deletes(HERE)], { original: FIXTURE }),
+    clash: 'deleted older',
+  },
+  {
+    what: 'a part deletes a link of an earlier run',
+    history: historyOf([deletes(HERE)], { original: { kind: 'link', target: 'b' } }),
     clash: 'deleted older',
   },
   {
@@ -112,16 +130,16 @@ it.each([
   },
   {
     what: "another command's job deletes a file",
-    history: historyOf([writes(HERE, 'a'), deletes(OTHER_JOB)], OLD),
+    history: historyOf([writes(HERE, 'a'), deletes(OTHER_JOB)], { original: FIXTURE }),
     clash: undefined,
   },
   {
     what: "a file here vanishes outside of the call's folder",
-    history: historyOf([deletes(HERE)], { ...OLD, isInFolderOfCall: false }),
+    history: historyOf([deletes(HERE)], { original: FIXTURE, isInFolderOfCall: false }),
     clash: undefined,
   },
 ])('the clash is $clash if $what', ({ history, clash }) => {
-  expect(judgeWrites(new Map([['out/a', history]]), PARTS).clash?.kind).toBe(clash);
+  expect(judgeWrites(new Map([['out/a', history]]), PARTS, PROJECT).clash?.kind).toBe(clash);
 });
 
 it.each([
