@@ -327,6 +327,13 @@ describe("the files of a project's own runner", LONG, () => {
     expect(splitOver((await project.compare('./test.sh')).split)).toEqual(BOTH);
   });
 
+  it('a suite that runs whole after its parts names a change of the part here that stays', async () => {
+    const project = ownProject('echo "$unit" >last; echo ran >>"$unit.log"');
+    expect((await project.split('./test.sh')).notices).toContainEqual(
+      expect.stringMatching(/^the changes of its parts here stay.* [ab]\.log$/),
+    );
+  });
+
   it('parts that append to one log, fill one cache and remove their own files are split', async () => {
     const each =
       'echo "$unit" | tee -a run.log cache/index "$unit.tmp" >cache/last; rm "$unit.tmp"';

@@ -27,4 +27,6 @@ export interface PartWrites {
   readonly clash: WriteClash | null;
   /** One of the files that the parts have changed; null if there is none. */
   readonly changedPath: string | null;
+  /** One of those that differ from what they were, and that no round has brought. */
+  readonly changedOnlyHere: string | null;
 }

@@ -289,10 +289,15 @@ export class CaughtCall {
 
     const jobs = this.#runs.flatMap(({ job_id: job }) => (job !== null && isJobId(job) ? job : []));
     try {
-      const shelved = await files.takeBack(jobs);
-      if (shelved === null) return;
-      const diff = cliCommand(`diff ${shelved}`);
-      this.#notices.add(`the changes of its parts on other nodes were taken back: \`${diff}\``);
+      const { shelfId, changedOnlyHere } = await files.takeBack(jobs);
+      if (shelfId !== null) {
+        const diff = cliCommand(`diff ${shelfId}`);
+        this.#notices.add(`the changes of its parts on other nodes were taken back: \`${diff}\``);
+      }
+      if (changedOnlyHere !== null)
+        this.#notices.add(
+          `the changes of its parts here stay, since they can't be told from your edits. The whole run finds them, as in ${changedOnlyHere}`,
+        );
     } catch (error) {
       this.#notices.add(`the changes of its parts can't be taken back: ${messageOf(error)}`);
     }

@@ -18,6 +18,13 @@ export interface CountedPart extends WritingPart {
   readonly teardown: string | undefined;
 }
 
+interface TakenBack {
+  /** The id under which the shelf has the changes of other nodes; null if there were none. */
+  readonly shelfId: string | null;
+  /** One of the files whose change stays, since a person may have made it. */
+  readonly changedOnlyHere: string | null;
+}
+
 /** All methods throw MeshError if the daemon can't keep the log. */
 export class PartFiles {
   readonly #api: Api;
@@ -54,13 +61,13 @@ export class PartFiles {
     return { kind: 'teardown', hook, path: changedPath };
   }
 
-  /**
-   * Takes back what these jobs have changed on other nodes, and closes the log.
-   * @returns the id under which the shelf has their changes; null if there were none
-   */
-  async takeBack(jobs: readonly JobId[]): Promise<string | null> {
-    const closed = await this.#api.call('writes_close', { log: this.#log, take_back: [...jobs] });
-    return closed.taken_back ? this.#log : null;
+  /** Takes back what these jobs have changed on other nodes, and closes the log. */
+  async takeBack(jobs: readonly JobId[]): Promise<TakenBack> {
+    const log = this.#log;
+    const parts = jobs.map((job) => ({ job, isRepeated: false }));
+    const { changedOnlyHere } = await this.#api.call('writes_judge', { log, parts });
+    const closed = await this.#api.call('writes_close', { log, take_back: [...jobs] });
+    return { shelfId: closed.taken_back ? log : null, changedOnlyHere };
   }
 
   /** A log that stays open is dropped in time. */

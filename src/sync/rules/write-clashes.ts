@@ -53,7 +53,8 @@ export function judgeWrites(
     .filter(({ history, turns }) => isWorkOfParts(history, turns));
 
   const clash = provedClashAmong(changed) ?? unseenLossAmong(changed, entries);
-  return { clash, changedPath: changed[0]?.path ?? null };
+  const onlyHere = changed.find(({ history }) => isChangedOnlyHere(history));
+  return { clash, changedPath: changed[0]?.path ?? null, changedOnlyHere: onlyHere?.path ?? null };
 }
 
 /** Whether it is certain that these parts have changed the file, since a round brought it from them. */
@@ -63,6 +64,9 @@ export function isChangedOnNode({ writes }: FileHistory, partJobs: ReadonlySet<s
       isFromNode && jobs.length > 0 && jobs.every((job) => partJobs.has(job)),
   );
 }
+
+const isChangedOnlyHere = ({ original, writes }: FileHistory): boolean =>
+  writes.every(({ isFromNode }) => !isFromNode) && !hasSameContent(original, writes.at(-1)?.entry);
 
 function turnsOf({ writes }: FileHistory, partsByJob: PartsByJob): Turn[] {
   const turns: Turn[] = [];

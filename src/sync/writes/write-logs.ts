@@ -69,10 +69,11 @@ export class WriteLogs {
 
   judge(id: string, parts: readonly WritingPart[]): PartWrites {
     const { histories, entries } = this.#opened(id).log;
-    const { clash, changedPath } = judgeWrites(histories, parts, entries);
+    const { clash, changedPath, changedOnlyHere } = judgeWrites(histories, parts, entries);
     return {
       clash: clash && { ...clash, path: textOfBytes(clash.path) },
       changedPath: changedPath && textOfBytes(changedPath),
+      changedOnlyHere: changedOnlyHere && textOfBytes(changedOnlyHere),
     };
   }
 
