@@ -1,4 +1,4 @@
-import { offerFor } from '../split/suites/offer.ts';
+import { offerFor } from '../split/offer.ts';
 import { isJobId, MeshError, MS_PER_SECOND, type NodeId } from '../util/index.ts';
 import { waitUpTo } from '../platform/pause.ts';
 import { forgetCopiedRunner } from '../processes/index.ts';

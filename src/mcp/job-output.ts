@@ -2,7 +2,7 @@
 // that is worth making next.
 import { hasCode, KIB, MeshError } from '../util/index.ts';
 import { readPartTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
-import type { OwnProgram } from '../split/own-run.ts';
+import type { OwnProgram } from '../split/split-job.ts';
 import { stdoutWaitsNotices } from '../jobs/rules/tries/try-texts.ts';
 import { waitForVerdict } from '../client/counting-output.ts';
 import type { SearchTerms } from '../client/log-search.ts';

@@ -3,13 +3,9 @@ import { assert, messageOf } from '../util/index.ts';
 import { enforceHalt, type Halt, parseHalt } from '../client/batch/halt.ts';
 import type { JobTemplate } from '../client/job-spec.ts';
 import { nullIfRefused, type RunReport } from '../client/run-reports.ts';
-import {
-  askSplitOffer,
-  splitJobOf,
-  type SplitReport,
-  withSplitFacts,
-  withSplitNotices,
-} from '../split/own-run.ts';
+import { askSplitOffer, withSplitNotices } from '../split/offer-requests.ts';
+import { splitJobOf } from '../split/split-job.ts';
+import { type SplitReport, withSplitFacts } from '../split/split-facts.ts';
 import type { JobSpec, Target } from '../client/types.ts';
 import { batchDocument } from './batch-report.ts';
 import { type CallPlan, type CommandsRun, runCommands } from './call-run.ts';

@@ -18,7 +18,7 @@ import { SeenEnds } from '../client/seen-ends.ts';
 import { sessionOf } from '../client/job-spec.ts';
 import { answerClaude } from '../agents/claude-hook.ts';
 import { noteUnknown } from '../agents/hook-command.ts';
-import type { OwnProgram } from '../split/own-run.ts';
+import type { OwnProgram } from '../split/split-job.ts';
 import { Callers } from './callers.ts';
 import { clientNamed } from './clients.ts';
 import { DaemonConnection, type DaemonApi } from './daemon-connection.ts';

@@ -1,5 +1,6 @@
 // Shortens the report of a split test suite for a tool's result.
-import { type OwnProgram, readSplitFacts, type SplitFacts } from '../split/own-run.ts';
+import type { OwnProgram } from '../split/split-job.ts';
+import { readSplitFacts, type SplitFacts } from '../split/split-facts.ts';
 import { brief } from './brief-fields.ts';
 
 const MESSAGE_CHARS_MAX = 700;

@@ -1,7 +1,7 @@
 // How an MCP tool is declared, and how its arguments are checked.
 import { z } from 'zod';
 import { err, isTable, MeshError, ok, type Result } from '../util/index.ts';
-import type { OwnProgram } from '../split/own-run.ts';
+import type { OwnProgram } from '../split/split-job.ts';
 import type { SeenEnds } from '../client/seen-ends.ts';
 import { refusalReport } from '../client/run-reports.ts';
 import type { Caller } from './callers.ts';

@@ -1,21 +1,16 @@
 // Puts the catchers of `catchers/` into a command's environment, and takes them out again for a
-// runner that was caught, so that a runner which a test starts is left alone.
-import { realpathSync, writeFileSync } from 'node:fs';
-import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
-import { fillScript, isAtOrBelow, quoted } from '../util/index.ts';
-import {
-  isProgram,
-  passThroughScript,
-  starterScript,
-  writeIfChanged,
-} from '../platform/pass-through.ts';
+// test runner that was caught, so that a test runner which a test starts is left alone.
+import { writeFileSync } from 'node:fs';
+import { basename, delimiter, dirname, join } from 'node:path';
 import type { Home } from '../client/types.ts';
+import { passThroughScript, starterScript, writeIfChanged } from '../platform/pass-through.ts';
+import { fillScript, quoted } from '../util/index.ts';
 import { CATCHERS_FOLDER, CAUGHT_IN_PATH, NODE_CATCHER } from './catcher-files.ts';
 import { installCatcherFolder } from './catcher-folders.ts';
 import CATCH_IN_PATH from './catchers/catch-in-path.sh' with { type: 'text' };
 import { LOADER_COPY } from './loader-variables.ts';
-import type { Variables } from './suites/test-runner.ts';
 import { pythonFolderOf, SESSION_PREFIX } from './session.ts';
+import { findInPath, foldersOf, type Variables } from './variables.ts';
 
 const NODE_CATCHER_OPTION = new RegExp(String.raw`--require="[^"]*/${NODE_CATCHER}" ?`, 'g');
 
@@ -28,8 +23,6 @@ export const CATCHERS = 'build-catchers';
 /** Where a build calls a compiler by its path, this program stands before it, and is caught. */
 export const LAUNCHER = 'env';
 
-export const foldersOf = (list: string | undefined): string[] =>
-  list ? list.split(delimiter) : [];
 const isInSession = (folder: string): boolean =>
   [folder, dirname(folder)].some((one) => basename(one).startsWith(SESSION_PREFIX));
 export const isCatcher = (path: string): boolean => path.includes(`/${CATCHERS}/`);
@@ -39,7 +32,7 @@ export const isCatcher = (path: string): boolean => path.includes(`/${CATCHERS}/
  * @param cliPath that of dist/cli.js
  * @returns the folders that come first in the PATH
  */
-export function installRunnerCatchers(
+export function installTestRunnerCatchers(
   home: Home,
   given: Variables,
   session: string,
@@ -78,11 +71,11 @@ export function catchingVariables(
   catchers: readonly string[],
 ): Record<string, string> {
   const env = withoutCatchers(given);
+  const loadCatcher = `--require="${nodeCatcherOf(cliPath)}"`;
+  const ownOptions = env['NODE_OPTIONS'];
   return {
     PATH: [...catchers, session, ...foldersOf(env['PATH'])].join(delimiter),
-    NODE_OPTIONS: [`--require="${nodeCatcherOf(cliPath)}"`, env['NODE_OPTIONS'] ?? []]
-      .flat()
-      .join(' '),
+    NODE_OPTIONS: ownOptions === undefined ? loadCatcher : `${loadCatcher} ${ownOptions}`,
     PYTHONPATH: [...foldersOf(env['PYTHONPATH']), pythonFolderOf(session)].join(delimiter),
   };
 }
@@ -103,36 +96,5 @@ export function withoutCatchers(env: Variables): Variables {
     PYTHONPATH: pythonPath.join(delimiter) || undefined,
     ...(LOADER_COPY in env && { [LOADER_COPY]: undefined }),
     ...(env['CCACHE_PREFIX'] === LAUNCHER && { CCACHE_PREFIX: undefined }),
-  };
-}
-
-export function findInPath(name: string, env: Variables): string | null {
-  return (
-    foldersOf(env['PATH'])
-      .map((folder) => join(folder, name))
-      .find(isProgram) ?? null
-  );
-}
-
-/**
- * A catcher knows the interpreter by its absolute path, which another node need not have. Unless it
- * lies in the project, it is called by its name, and the PATH is made to find this very one, whose
- * version the other nodes then have to match.
- */
-export function byNameInPath(
-  program: string,
-  env: Variables,
-  root: string,
-): { program: string; env: Variables } {
-  if (!isAbsolute(program) || isAtOrBelow(root, program)) return { program, env };
-  const name = basename(program);
-  const found = findInPath(name, env);
-  // The python of a virtual environment is a link to the system's, so the folders are compared and
-  // not the files.
-  if (found !== null && realpathSync(dirname(found)) === realpathSync(dirname(program)))
-    return { program: name, env };
-  return {
-    program: name,
-    env: { ...env, PATH: [dirname(program), ...foldersOf(env['PATH'])].join(delimiter) },
   };
 }

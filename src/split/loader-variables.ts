@@ -1,9 +1,11 @@
-// macOS removes the DYLD_* variables whenever it starts /bin/sh, so a catcher that is a shell script
-// never sees them. It gets a copy instead: from the run's first process, or from the catcher within
-// Node.js or pytest that has called it.
+// macOS removes the DYLD_* variables whenever it starts /bin/sh, so a catcher that is a shell
+// script never sees them. It gets a copy instead: from the run's first process, or from the catcher
+// within Node.js or pytest that has called it.
+import type { Command } from '../client/types.ts';
+import { system } from '../platform/system/this-system.ts';
 import { isDyldVariable } from '../util/index.ts';
-import type { Variables } from './suites/test-runner.ts';
-import { shellWords } from './shell-lines.ts';
+import { lineOf, shellWords } from './shell-lines.ts';
+import type { Variables } from './variables.ts';
 
 /** This holds the arguments for `export`. The catchers know it by this name, too. */
 export const LOADER_COPY = 'MW_LOADER_VARIABLES';
@@ -17,5 +19,6 @@ export function copyOfLoaderVariables(env: Variables): Record<string, string> {
   return names.length === 0 ? {} : { [LOADER_COPY]: shellWords(assignments) };
 }
 
-/** The copy would miss what such a line sets, so its PATH must have no catcher. */
-export const namesLoaderVariable = (line: string): boolean => /\bDYLD_\w/.test(line);
+/** The copy would miss what the command's own line sets, so its PATH must have no catcher. */
+export const wouldLoseLoaderVariables = (command: Command): boolean =>
+  system.protectsOwnPrograms && /\bDYLD_\w/.test(lineOf(command));

@@ -1,19 +1,13 @@
 // Finds the section `[split]` of the project in which a command runs.
 import { join } from 'node:path';
+import type { JobSpec } from '../client/types.ts';
 import { userFiles } from '../platform/user-files.ts';
 import { withParents } from '../platform/with-parents.ts';
 import { type ProjectSettings, readProjectSettings } from '../sync/origin/project-settings.ts';
-import type { JobSpec } from '../client/types.ts';
 
 const ROOT_MARKS = ['.meshwork.toml', '.git', '.meshworkignore'];
 
 export type SplitSettings = ProjectSettings['split'];
-
-/** What a runner has besides, if the lines of `[split]` describe it. */
-export interface ProjectLines {
-  /** Is said before `resolve` runs anything, and again in the result. */
-  readonly noticeBeforeListing: string;
-}
 
 /**
  * @returns `root` is the command's folder if it lies in no project

@@ -13,21 +13,29 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fillScript, isPlainPath } from '../util/index.ts';
+import type { JobSpec } from '../client/types.ts';
 import { ifThere, UNREADABLE } from '../platform/if-there.ts';
 import { writeJsonFile } from '../platform/json-file.ts';
 import { passThroughScript } from '../platform/pass-through.ts';
-import type { JobSpec } from '../client/types.ts';
-import type { CallResult } from './suites/call-result.ts';
+import { pause } from '../platform/pause.ts';
+import { system } from '../platform/system/this-system.ts';
+import { fillScript, isPlainPath, MS_PER_SECOND } from '../util/index.ts';
 import CALL_SCRIPT from './catchers/call.sh' with { type: 'text' };
 import PYTEST_CATCHER from './catchers/catch_in_pytest.py' with { type: 'text' };
 import type { SplitSettings } from './project-split.ts';
-import type { Variables } from './suites/test-runner.ts';
 import { shellWords } from './shell-lines.ts';
+import type { CallResult } from './suites/call-result.ts';
+import type { Variables } from './variables.ts';
 
 /** The catchers recognise the folder in the PATH by this beginning of its name. */
 export const SESSION_PREFIX = 'meshwork-split-';
 const PYTEST_MODULE = 'meshwork_catcher';
+/**
+ * After Ctrl-C, a package manager may end before the parts of its test runner have. A job has 5 s
+ * before it is killed.
+ */
+const CALLS_END_MS_MAX = 4 * MS_PER_SECOND;
+const POLL_MS = 50;
 
 /**
  * What every caught call has to know of the run. It holds no value of a variable, since those may
@@ -117,6 +125,21 @@ export class Session {
     return names
       .toSorted()
       .map((name) => JSON.parse(readFileSync(join(this.#callsFolder, name), 'utf8')) as NotedCall);
+  }
+
+  /** Waits a little for calls that still run. Those that don't end in time have no result. */
+  async endedCalls(): Promise<NotedCall[]> {
+    const isRunning = ({ pid, result }: NotedCall): boolean =>
+      result === null && system.process(pid) !== null;
+    const untilMs = performance.now() + CALLS_END_MS_MAX;
+
+    for (;;) {
+      const calls = this.readCalls();
+      if (calls.every(({ result }) => result !== null)) return calls;
+      // A call may have noted its result just before its process ended.
+      if (!calls.some(isRunning) || performance.now() > untilMs) return this.readCalls();
+      await pause(POLL_MS);
+    }
   }
 
   makeScratchFolder(): string {

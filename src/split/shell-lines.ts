@@ -1,22 +1,38 @@
-/**
- * Helpers for the shell lines of parts, and for their reports. "$mw" is a line's temporary folder.
- */
+// Writes shell lines, and reads the lines of text that programs print. In the line of a part, "$mw"
+// is its temporary folder.
+import type { Command } from '../client/types.ts';
 import { quoteWord } from '../util/index.ts';
 
 export const REPORT = '"$mw/out/report"';
 
-export const line = (...parts: readonly string[]): string =>
-  parts.filter((part) => part !== '').join(' ');
+/** Joins pieces of shell text, and leaves out the empty ones. */
+export const line = (...texts: readonly string[]): string =>
+  texts.filter((text) => text !== '').join(' ');
+
 export const shellWords = (words: readonly string[]): string => words.map(quoteWord).join(' ');
-export const literalPattern = (text: string): string =>
-  text.replaceAll(/[\\^$.*+?()[\]{}|]/g, String.raw`\$&`);
-export const linesOf = (text: string): string[] =>
-  text.split(/\r?\n/).filter((one) => one.trim() !== '');
-export const jsonLines = (text: string): unknown[] =>
-  linesOf(text).map((one): unknown => JSON.parse(one));
+
+export const lineOf = (command: Command): string =>
+  command.kind === 'line' ? command.line : shellWords(command.argv);
+
+/** What follows `run --` for this command. A shell line is one word there. */
+export const typedWordsOf = (command: Command): readonly string[] =>
+  command.kind === 'line' ? [command.line] : command.argv;
+
+/** Keeps a program from taking a file's name for an option. */
+export const asOperand = (path: string): string => (path.startsWith('-') ? `./${path}` : path);
 
 /**
  * Writes a small file to "$mw". The result ends with `&&`, so more of the shell line must follow.
  */
 export const writeFile = (name: string, text: string): string =>
   `printf %s ${quoteWord(text)} >"$mw/${name}" &&`;
+
+/** A regular expression that matches this very text. */
+export const literalPattern = (text: string): string =>
+  text.replaceAll(/[\\^$.*+?()[\]{}|]/g, String.raw`\$&`);
+
+export const linesOf = (text: string): string[] =>
+  text.split(/\r?\n/).filter((one) => one.trim() !== '');
+
+export const jsonLines = (text: string): unknown[] =>
+  linesOf(text).map((one): unknown => JSON.parse(one));

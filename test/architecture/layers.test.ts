@@ -213,6 +213,14 @@ describe('the subjects', () => {
     expect(importsWhere(isWrong)).toEqual([]);
   });
 
+  it('the subjects of the source keep split suites and spread builds from importing each other', () => {
+    const crosses = (one: string, other: string): boolean =>
+      under(one, 'split/suites') && under(other, 'split/builds');
+    expect(importsWhere((from, target) => crosses(from, target) || crosses(target, from))).toEqual(
+      [],
+    );
+  });
+
   it('the subjects of the source use only their own packages', () => {
     const wrong = sources.flatMap(({ path, imports }) =>
       imports

@@ -11,7 +11,7 @@ const ROOT = resolve(import.meta.dirname, '../..');
  */
 const MAY_TOUCH: Record<string, string> = {
   'what is in MESHWORK_HOME': `processes/runner/* settings/* mesh/audit/* daemon/daemon-log daemon/load-history platform/program-hash platform/disk-clock commands/environment/git-identity commands/environment/time-zone platform/storage/* mesh/identity/* compat/executors/* jobs/cluster/*
-    compat/origins/change-packs client/api-client split/suites/suite-history split/own-run daemon/control/server daemon/daemon daemon/drain-control mesh/stored-state
+    compat/origins/change-packs client/api-client split/history split/split-facts daemon/control/server daemon/daemon daemon/drain-control mesh/stored-state
     jobs/origin/history/command-marks jobs/origin/history/history-file jobs/origin/journal/variable-files sync/origin/project-registry sync/origin/secret-decisions
     sync/origin/tree-jobs platform/storage/instance-lock processes/copied-runner processes/runner-start processes/views/made-paths
     sync/thread/sync-thread platform/disk-space platform/file-fault platform/plain-path platform/replace-file platform/ssh
@@ -31,7 +31,7 @@ const MAY_TOUCH: Record<string, string> = {
 const LENT: Record<string, string> = {
   directoryAsShown: 'platform/current-folder',
   readSettingsFile: 'settings/*',
-  '(?:read|write)JsonFile(?:Async)?': `platform/json-file split/suites/suite-history mesh/identity/* mesh/stored-state jobs/origin/history/history-file jobs/origin/journal/variable-files
+  '(?:read|write)JsonFile(?:Async)?': `platform/json-file split/history mesh/identity/* mesh/stored-state jobs/origin/history/history-file jobs/origin/journal/variable-files
     sync/origin/project-registry sync/origin/secret-decisions sync/origin/tree-jobs compat/executors/* client/system-service
     jobs/origin/history/command-marks jobs/origin/history/track-store settings/network-wish`,
   'lstatOrNull|statOrNull|readBytes|readByteText|resolveLinks':

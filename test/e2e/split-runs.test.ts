@@ -4,7 +4,7 @@
  */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { readJunit } from '../../src/split/suites/junit.ts';
-import { commandHistory } from '../../src/split/suites/suite-history.ts';
+import { commandHistory } from '../../src/split/history.ts';
 import { homeAt } from '../../src/settings/home-paths.ts';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';

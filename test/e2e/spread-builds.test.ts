@@ -2,9 +2,9 @@
 import { existsSync, mkdirSync, renameSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { SplitReport } from '../../src/split/own-run.ts';
+import type { SplitReport } from '../../src/split/split-facts.ts';
 import { shellWords } from '../../src/split/shell-lines.ts';
-import { commandHistory } from '../../src/split/suites/suite-history.ts';
+import { commandHistory } from '../../src/split/history.ts';
 import type { Check } from '../../src/protocol/doctor.ts';
 import { homeAt } from '../../src/settings/home-paths.ts';
 import { BUILD_MS_MAX, BuildMesh, UNITS } from '../fixtures/build-mesh.ts';

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { SplitReport } from '../../src/split/own-run.ts';
+import type { SplitReport } from '../../src/split/split-facts.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';

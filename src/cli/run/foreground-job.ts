@@ -1,6 +1,6 @@
 // Runs the job of `run` or `shell` to its end, and reports that end: to people, or as JSON.
 import type { Readable } from 'node:stream';
-import { readSplitFacts, withSplitFacts } from '../../split/own-run.ts';
+import { readSplitFacts, withSplitFacts } from '../../split/split-facts.ts';
 import { CountingOutput } from '../../client/counting-output.ts';
 import type { ApiClient, JobEvent, JobSpec, RunObject } from '../../client/types.ts';
 import { isStdinNull } from '../../platform/shared-streams.ts';

@@ -1,6 +1,7 @@
 // Decides which job `run` submits: the command itself, or the job of a split run around it.
 import { resolve } from 'node:path';
-import { askSplitOffer, splitJobOf, withSplitNotices } from '../../split/own-run.ts';
+import { askSplitOffer, withSplitNotices } from '../../split/offer-requests.ts';
+import { splitJobOf } from '../../split/split-job.ts';
 import type { ApiClient, JobHandle, JobSpec, RunObject } from '../../client/types.ts';
 import type { JobOptions, JobCall } from '../job-options.ts';
 

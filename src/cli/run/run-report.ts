@@ -2,7 +2,7 @@
 import { escapeControls, formatDuration, cliCommand } from '../../util/index.ts';
 import { adviceOf } from '../../jobs/rules/node-away-text.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
-import type { SplitFacts } from '../../split/own-run.ts';
+import type { SplitFacts } from '../../split/split-facts.ts';
 import type { ApiClient, JobSpec, RunObject } from '../../client/types.ts';
 import {
   addChanges,

@@ -11,7 +11,7 @@ import {
   identifyHere,
   installCommandFor,
 } from '../../split/builds/compilers/compilers.ts';
-import { findInPath } from '../../split/catching.ts';
+import { findInPath } from '../../split/variables.ts';
 import type { NodeReport } from '../../client/types.ts';
 import type { Check } from '../../protocol/doctor.ts';
 import { advice, checkOf, type Finding, pass } from './check.ts';

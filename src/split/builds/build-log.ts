@@ -7,8 +7,7 @@ import {
   namesOf,
 } from '../../util/index.ts';
 import type { NodeReport } from '../../client/types.ts';
-import { listOfNames } from '../suites/lanes.ts';
-import type { SplitFacts } from '../own-run.ts';
+import { listOfNames, type SplitFacts } from '../split-facts.ts';
 import { describeKeptCause, type KeptCause } from './kept-causes.ts';
 
 const NOTICES_MAX = 20;

@@ -13,7 +13,8 @@ import { limitsOf, ownLimits } from '../../platform/system/limits.ts';
 import { connectNextDaemon } from '../../client/api-client.ts';
 import type { ApiClient, Home, JobSpec } from '../../client/types.ts';
 import { withoutCatchers } from '../catching.ts';
-import { lineOf, type SplitFacts } from '../own-run.ts';
+import { lineOf } from '../shell-lines.ts';
+import type { SplitFacts } from '../split-facts.ts';
 import {
   type BuildCatchers,
   COMPILER_NAME,

@@ -5,7 +5,7 @@
 const { existsSync, readFileSync, realpathSync, statSync } = require('node:fs');
 const { basename, delimiter, dirname, isAbsolute, join } = require('node:path');
 
-const RUNNER_SCRIPTS = {
+const TEST_RUNNER_SCRIPTS = {
   vitest: /\/vitest\/vitest\.mjs$/,
   jest: /\/jest(?:-cli)?\/bin\/jest\.js$/,
   mocha: /\/mocha\/bin\/(?:_?mocha|mocha\.js)$/,
@@ -14,7 +14,7 @@ const RUNNER_SCRIPTS = {
 const SIGNAL_BASE = 128;
 
 /** @returns {string | undefined} the name of the test runner that this process is */
-function runnerOf(script = '') {
+function testRunnerOf(script = '') {
   if (process.execArgv.includes('--test')) return 'node';
   // Node.js makes the path of a script absolute, though not an argument of `node -e`. The path may
   // lack its ending.
@@ -23,14 +23,14 @@ function runnerOf(script = '') {
     : undefined;
   if (file === undefined || !statSync(file).isFile()) return undefined;
   const real = realpathSync(file);
-  return Object.keys(RUNNER_SCRIPTS).find((name) => RUNNER_SCRIPTS[name].test(real));
+  return Object.keys(TEST_RUNNER_SCRIPTS).find((name) => TEST_RUNNER_SCRIPTS[name].test(real));
 }
 
 /**
  * Whether the lines of the project's [split] stand for this process. Package managers put
- * node_modules/.bin first in the PATH, so catch-own-runner.sh never sees a runner from there.
+ * node_modules/.bin first in the PATH, so catch-custom.sh never sees a test runner from there.
  */
-function isOwnRunner(session, [script = '', ...args]) {
+function isCustomTestRunner(session, [script = '', ...args]) {
   const file = join(session, 'own-calls.json');
   if (basename(dirname(script)) !== '.bin' || !existsSync(file)) return false;
   const { root, calls } = JSON.parse(readFileSync(file, 'utf8'));
@@ -53,12 +53,13 @@ function copyOfLoaderVariables() {
     .join(' ');
 }
 
-function handOver(call, runner, descriptors) {
+function handOver(call, testRunner, descriptors) {
   const { execPath, execArgv, argv } = process;
-  const program = runner === 'node' ? [execPath, ...execArgv] : [execPath, ...execArgv, argv[1]];
-  const args = argv.slice(runner === 'node' ? 1 : 2);
+  const program =
+    testRunner === 'node' ? [execPath, ...execArgv] : [execPath, ...execArgv, argv[1]];
+  const args = argv.slice(testRunner === 'node' ? 1 : 2);
   const { spawnSync } = require('node:child_process');
-  const words = [runner, String(program.length), ...program, ...args];
+  const words = [testRunner, String(program.length), ...program, ...args];
   const stdio = Array.from({ length: Math.max(2, ...descriptors) + 1 }, (_, fd) =>
     fd <= 2 || descriptors.includes(fd) ? fd : 'ignore',
   );
@@ -79,9 +80,9 @@ function restoreNodeCatcher(session, folders) {
   if (!folders.includes(catcher)) process.env.PATH = [catcher, ...folders].join(delimiter);
 }
 
-/** Whether a runner has to go on in this very process. */
+/** Whether a test runner has to go on in this very process. */
 function isBoundToProcess() {
-  // A parent that has opened a channel to this process wants to talk to the runner itself.
+  // A parent that has opened a channel to this process wants to talk to the test runner itself.
   if (process.send !== undefined) return true;
   // Without isolation, `node --test` loads this file only after its global setup has run and its
   // reports have begun.
@@ -96,14 +97,14 @@ function main() {
   if (session === undefined || !existsSync(join(session, 'call'))) return;
   if (!require('node:worker_threads').isMainThread) return;
   const descriptors = takeOpenDescriptors();
-  const runner =
-    runnerOf(process.argv[1]) ??
-    (isOwnRunner(session, process.argv.slice(1)) ? 'custom' : undefined);
-  if (runner === undefined) restoreNodeCatcher(session, folders);
-  // Without the run in the PATH, the runners that this one's tests start are left alone.
+  const testRunner =
+    testRunnerOf(process.argv[1]) ??
+    (isCustomTestRunner(session, process.argv.slice(1)) ? 'custom' : undefined);
+  if (testRunner === undefined) restoreNodeCatcher(session, folders);
+  // Without the run in the PATH, the test runners that this one's tests start are left alone.
   else if (isBoundToProcess())
     process.env.PATH = folders.filter((folder) => folder !== session).join(delimiter);
-  else handOver(join(session, 'call'), runner, descriptors);
+  else handOver(join(session, 'call'), testRunner, descriptors);
 }
 
 main();

@@ -1,5 +1,4 @@
 // Asks the daemon which nodes may run the parts of a call, and pins jobs to them.
-import { isNodeId } from '../../util/index.ts';
 import type { BatchApi } from '../../client/batch/batch-job.ts';
 import { REQUIRES_NOTHING } from '../../client/job-spec.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
@@ -10,8 +9,9 @@ import type {
   SecretsReport,
   StatusReport,
 } from '../../client/types.ts';
+import { isNodeId } from '../../util/index.ts';
+import { rulesOutThisNode } from '../split-job.ts';
 import type { Place } from './call-result.ts';
-import { rulesOutThisNode } from '../own-run.ts';
 
 export class CallNodes {
   readonly explained: ExplainReport;
@@ -30,6 +30,7 @@ export class CallNodes {
     // Automatic routing has chosen to split, so the class of this one call no longer matters.
     const target = spec.target.kind === 'bash' ? ({ kind: 'any' } as const) : spec.target;
     const routed: JobSpec = { ...spec, target, locks: undefined, command: { kind: 'line', line } };
+
     const [explained, status, secrets, circumstances] = await Promise.all([
       api.call('explain', { spec: routed }),
       api.call('status', {}),
@@ -82,15 +83,8 @@ export class CallNodes {
   specOn(id: string, ownFiles: readonly string[] = []): Partial<JobSpec> {
     const { sync, requires, locks } = this.#spec;
     const isHere = id === this.status.local_node;
-    // The split run's own job holds the locks of this node.
-    if (isHere && sync?.clean !== true) {
-      const amounts = {
-        ...REQUIRES_NOTHING,
-        cpus: requires.cpus,
-        memory_bytes: requires.memory_bytes,
-      };
-      return { target: { kind: 'local' }, sync: null, requires: amounts, locks: undefined };
-    }
+    if (isHere && sync?.clean !== true) return this.#specInPlace();
+
     // A part is a script, whose tools routing would not see, and other nodes must have their
     // versions.
     const tools = this.explained.tools.map((tool) => `tool:${tool}`);
@@ -98,7 +92,15 @@ export class CallNodes {
       target: { kind: 'node', node: id },
       sync: this.syncWithout(ownFiles),
       requires: { ...requires, capabilities: [...new Set([...requires.capabilities, ...tools])] },
+      // The split run's own job holds the locks of this node.
       locks: isHere ? undefined : locks,
     };
+  }
+
+  /** A job in the user's own folder needs only its share of this machine. */
+  #specInPlace(): Partial<JobSpec> {
+    const { cpus, memory_bytes } = this.#spec.requires;
+    const requires = { ...REQUIRES_NOTHING, cpus, memory_bytes };
+    return { target: { kind: 'local' }, sync: null, requires, locks: undefined };
   }
 }

@@ -1,6 +1,7 @@
 // What one caught call of a test runner reports to its split run.
 import type { RunReport } from '../../client/run-reports.ts';
 import type { Changes } from '../../client/types.ts';
+import type { PartReport } from '../split-facts.ts';
 import type { Suite, TestCase } from './test-runner.ts';
 
 export interface JudgedCase extends TestCase {
@@ -12,30 +13,15 @@ export interface ReportedCase extends JudgedCase {
   readonly rerun?: string;
 }
 
-/** An entry of `parts` in the run object. */
-export interface PartReport {
-  readonly node: string;
-  readonly job_id: string | null;
-  readonly units: number;
-  readonly return_code: number | null;
-  readonly duration_ms: number;
-}
-
 export type Place = Pick<RunReport, 'executed_on_id' | 'os' | 'arch'> & { readonly name: string };
 
-export interface CallResult {
+/** How a call has ended, whether in parts or whole. */
+export interface Verdict {
   readonly exitCode: number;
-  readonly noun: Suite['noun'];
-  readonly units: number;
-  /** Null if the call ran whole, and its runner gave no report. */
+  /** Null if the call ran whole, and its test runner gave no report. */
   readonly cases: readonly ReportedCase[] | null;
-  readonly notices: readonly string[];
-  readonly parts: readonly PartReport[];
   /** The nodes whose results count, this one first. */
   readonly places: readonly Place[];
-  readonly changes: Changes;
-  /** How long the call takes on its first node alone; null if that is not known. */
-  readonly aloneMs: number | null;
   /** It was stopped before its end, as by Ctrl-C, so its exit code says nothing about its tests. */
   readonly isCancelled?: true;
   /** As in `WholeRun`. */
@@ -43,3 +29,21 @@ export interface CallResult {
   /** Set if meshwork could not bring the call to a verdict. */
   readonly error?: RunReport['error'];
 }
+
+/** A verdict, and what holds for all that has run on the way to it. */
+export interface CallResult extends Verdict {
+  readonly noun: Suite['noun'];
+  readonly units: number;
+  readonly notices: readonly string[];
+  readonly parts: readonly PartReport[];
+  readonly changes: Changes;
+  /** How long the call takes on its first node alone; null if that is not known. */
+  readonly aloneMs: number | null;
+}
+
+export const placeOf = ({ executed_on: name, executed_on_id, os, arch }: RunReport): Place => ({
+  name: name ?? '',
+  executed_on_id,
+  os,
+  arch,
+});

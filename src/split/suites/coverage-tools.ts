@@ -1,11 +1,12 @@
-// c8 and nyc stand around a runner. By variables, they have each process leave its coverage in a
-// folder, and they merge what they find there after the runner's end. So a part counts only if it
-// gets those variables, and its files come home.
+// c8 and nyc stand around a test runner. By variables, they have each process leave its coverage in
+// a folder, and they merge what they find there after the test runner's end. So a part counts only
+// if it gets those variables, and its files come home.
 import { resolve } from 'node:path';
-import { isAtOrBelow, quoteWord } from '../../util/index.ts';
 import type { JobSpec } from '../../client/types.ts';
-import { CannotSplit, type RunnerCall, type Suite, type Variables } from './test-runner.ts';
+import { isAtOrBelow, quoteWord } from '../../util/index.ts';
 import { line } from '../shell-lines.ts';
+import type { Variables } from '../variables.ts';
+import { CannotSplit, type Suite, type TestRunnerCall } from './test-runner.ts';
 
 /**
  * Returns the suite as it has to run under such a tool, or unchanged if there is none.
@@ -13,22 +14,24 @@ import { line } from '../shell-lines.ts';
  */
 export function underCoverageTool(
   suite: Suite,
-  { env, cwd }: RunnerCall,
+  { env, cwd }: TestRunnerCall,
   root: string,
   { sync }: JobSpec,
 ): Suite {
   const names = measuringVariablesIn(env);
   if (names.length === 0) return suite;
-  const comesHome =
-    sync?.returns === true && isAtOrBelow(root, resolve(cwd, env['NODE_V8_COVERAGE'] ?? '.'));
+
+  const coverageFolder = resolve(cwd, env['NODE_V8_COVERAGE'] ?? '.');
+  const comesHome = sync?.returns === true && isAtOrBelow(root, coverageFolder);
   if (!comesHome)
     throw new CannotSplit('the coverage that parts write on other nodes would not come home');
+
   const checks = names.map((name) => unfitWithout(name, env[name] ?? ''));
   return {
     ...suite,
     needsOwnPath: true,
     partLine: (ids, isHere) =>
-      line(...(isHere === true ? [] : checks), suite.partLine(ids, isHere)),
+      isHere === true ? suite.partLine(ids, isHere) : line(...checks, suite.partLine(ids, isHere)),
   };
 }
 

@@ -2,12 +2,12 @@
 // `umask 077; pytest 3>log`. Its parts and the programs that run here get the same. If parts can't,
 // the suite runs whole.
 import { fstatSync } from 'node:fs';
-import { type CarriedLimits, fitLimits } from '../../util/index.ts';
-import { jobServerDescriptors } from '../../protocol/inherited-variables.ts';
-import { ownLimits } from '../../platform/system/limits.ts';
 import { callersContext } from '../../client/job-spec.ts';
 import type { JobSpec } from '../../client/types.ts';
-import type { Variables } from './test-runner.ts';
+import { ownLimits } from '../../platform/system/limits.ts';
+import { jobServerDescriptors } from '../../protocol/inherited-variables.ts';
+import { type CarriedLimits, fitLimits } from '../../util/index.ts';
+import type { Variables } from '../variables.ts';
 
 /** In this variable, catchers/call.sh tells what Node.js hides: SIGNALS:DESCRIPTORS:OPEN_FILES. */
 export const TOLD_INHERITANCE = 'MW_INHERITED';
@@ -15,7 +15,7 @@ export const TOLD_INHERITANCE = 'MW_INHERITED';
 export interface Inheritance {
   /** By their names without SIG. */
   readonly ignoredSignals: readonly string[];
-  /** Those beyond stderr, except for make's job server, which the runner does without. */
+  /** Those beyond stderr, except for make's job server, which the test runner does without. */
   readonly descriptors: readonly number[];
   /** The limit of open files, if Node.js has raised it for this process. */
   readonly limits: CarriedLimits;
@@ -28,10 +28,12 @@ export function readInheritance(env: Variables): Inheritance {
   const ofJobServer = jobServerDescriptors(env);
   const descriptors = (open.match(/\d+/g) ?? []).map(Number);
   const soft = Number.parseInt(openFiles, 10);
+  const hasNodeRaisedLimit = soft < (ownLimits()['n']?.soft ?? 0);
+
   return {
     ignoredSignals: signals.match(/\w+/g) ?? [],
     descriptors: descriptors.filter((fd) => !ofJobServer.includes(fd)),
-    limits: soft < (ownLimits()['n']?.soft ?? 0) ? { n: { soft } } : {},
+    limits: hasNodeRaisedLimit ? { n: { soft } } : {},
   };
 }
 
@@ -39,9 +41,14 @@ export function readInheritance(env: Variables): Inheritance {
 export function withInheritance(spec: JobSpec, inheritance: Inheritance): JobSpec {
   const own = callersContext().context;
   const limits = { ...spec.context?.limits, ...own?.limits, ...inheritance.limits };
-  const context = { ...spec.context, ...own, ...(Object.keys(limits).length > 0 && { limits }) };
-  return { ...spec, umask: process.umask(), ...(Object.keys(context).length > 0 && { context }) };
+  const merged = { ...spec.context, ...own };
+  const context = isEmpty(limits) ? merged : { ...merged, limits };
+
+  const withUmask = { ...spec, umask: process.umask() };
+  return isEmpty(context) ? withUmask : { ...withUmask, context };
 }
+
+const isEmpty = (fields: object): boolean => Object.keys(fields).length === 0;
 
 export const signalLines = ({ ignoredSignals }: Inheritance): string[] =>
   ignoredSignals.length === 0 ? [] : [`trap '' ${ignoredSignals.join(' ')}`];
@@ -52,7 +59,7 @@ export const linesForChild = (inheritance: Inheritance): string[] => [
   ...fitLimits(inheritance.limits, ownLimits()).lines,
 ];
 
-/** @returns null if parts can have all that the runner has */
+/** @returns null if parts can have all that the test runner has */
 export function whyNoPartsInherit({ descriptors: [fd] }: Inheritance): string | null {
   if (fd !== undefined)
     return `its runner has the descriptor ${fd} open, which parts can't share. If it needs none, add \`${fd}>&-\``;

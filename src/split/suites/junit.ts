@@ -1,4 +1,4 @@
-// Reads the JUnit reports of runners, and writes one for all parts.
+// Reads the JUnit reports of test runners, and writes one for all parts.
 import { isUtf8 } from 'node:buffer';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -17,7 +17,7 @@ export interface JunitCase extends Pick<TestCase, 'name' | 'status' | 'ms' | 'me
 }
 
 /**
- * Characters that XML 1.0 does not allow, even if they are escaped. Runners write them all the
+ * Characters that XML 1.0 does not allow, even if they are escaped. Test runners write them all the
  * same.
  */
 const NOT_XML = /[^\t\n\r\u0020-\uD7FF\uE000-\uFFFD\u{10000}-\u{10FFFF}]/gu;
@@ -67,32 +67,43 @@ function withoutForbiddenCharacters(text: string): string {
     .replaceAll(CHARACTER_REFERENCE, ifAllowed);
 }
 
+/** @param above the places of the elements around this one */
 function casesIn(element: XmlElement, above: readonly string[]): JunitCase[] {
-  const {
-    name = '',
-    file = '',
-    classname = '',
-    time = '',
-    status: state = '',
-  } = element.attributes;
-  const children = element.children.filter((child) => child instanceof XmlElement);
-  const child = (...names: string[]): XmlElement | undefined =>
-    children.find((one) => names.includes(one.name));
-  const fault = child('failure', 'error');
-  const own = [file, classname, ...above, name].filter((place) => place !== '');
-  const inner = children.flatMap((one) => casesIn(one, own));
+  const { name = '', file = '', classname = '', time = '' } = element.attributes;
+  const places = [file, classname, ...above, name].filter((place) => place !== '');
+  const inner = childrenOf(element).flatMap((child) => casesIn(child, places));
+
   // A suite has a failure of its own if it could not be loaded.
-  if (element.name !== 'testcase' && fault === undefined) return inner;
-  const skip = child('skipped');
-  const isSkipped = skip !== undefined || state === 'disabled' || state === 'notrun';
-  const unlessFailed = isSkipped ? 'skipped' : 'passed';
-  const status = fault !== undefined || state === 'fail' ? 'failed' : unlessFailed;
-  const details = fault === undefined ? '' : fault.text.trim() || child('system-out')?.text.trim();
-  const message = [(fault ?? skip)?.attributes['message'], details].filter(Boolean).join('\n');
-  return [
-    ...inner,
-    { name, status, ms: (Number(time) || 0) * MS_PER_SECOND, message, places: own },
-  ];
+  if (element.name !== 'testcase' && faultIn(element) === undefined) return inner;
+
+  const ms = (Number(time) || 0) * MS_PER_SECOND;
+  return [...inner, { name, status: statusOf(element), ms, message: messageIn(element), places }];
+}
+
+const childrenOf = ({ children }: XmlElement): XmlElement[] =>
+  children.filter((child) => child instanceof XmlElement);
+
+const childNamed = (element: XmlElement, ...names: readonly string[]): XmlElement | undefined =>
+  childrenOf(element).find(({ name }) => names.includes(name));
+
+const faultIn = (test: XmlElement): XmlElement | undefined => childNamed(test, 'failure', 'error');
+
+/** Most reports tell it by a child element, and some by the attribute `status`. */
+function statusOf(test: XmlElement): TestCase['status'] {
+  const { status } = test.attributes;
+  if (faultIn(test) !== undefined || status === 'fail') return 'failed';
+
+  const isSkipped =
+    childNamed(test, 'skipped') !== undefined || status === 'disabled' || status === 'notrun';
+  return isSkipped ? 'skipped' : 'passed';
+}
+
+function messageIn(test: XmlElement): string {
+  const fault = faultIn(test);
+  if (fault === undefined) return childNamed(test, 'skipped')?.attributes['message'] ?? '';
+
+  const details = fault.text.trim() || childNamed(test, 'system-out')?.text.trim();
+  return [fault.attributes['message'], details].filter(Boolean).join('\n');
 }
 
 const escaped = (text: string): string =>

@@ -1,11 +1,11 @@
 // Writes the shell line by which a user repeats a caught call, or one of its tests, from the
 // command's own folder.
 import { relative } from 'node:path';
-import { quoteWord } from '../../util/index.ts';
 import { looksSecret } from '../../commands/rules/environment/variable-tables.ts';
-import type { RunnerCall } from './test-runner.ts';
+import { quoteWord } from '../../util/index.ts';
 import { type SessionOrders, variableDigest } from '../session.ts';
 import { shellWords } from '../shell-lines.ts';
+import type { TestRunnerCall } from './test-runner.ts';
 
 /**
  * Shells, package managers, make and tools for coverage set these. A test seldom needs them, and
@@ -20,7 +20,7 @@ const VARIABLE_NAME = /^[A-Za-z_]\w*$/;
  *   before some words
  */
 export function lineMakerOf(
-  call: RunnerCall,
+  call: TestRunnerCall,
   orders: SessionOrders,
 ): (words: readonly string[]) => string {
   const atStart = new Set(orders.variableDigests);
@@ -30,6 +30,7 @@ export function lineMakerOf(
       VARIABLE_NAME.test(name) && !SET_BY_TOOLS.test(name) && !looksSecret(name, value);
     return isWanted ? [`${name}=${quoteWord(value)} `] : [];
   });
+
   const folder = relative(orders.spec.cwd, call.cwd);
   const change = folder === '' ? '' : `cd ${quoteWord(folder)} && `;
   return (words) => `${change}${assignments.join('')}${shellWords(words)}`;

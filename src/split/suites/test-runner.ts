@@ -1,20 +1,19 @@
-// The contract between a split run and a test runner, such as jest (not the daemon's runner
-// process). Each runner has an adapter in `runners/`, which asks the runner itself what a call
-// would run, and never reads its settings by patterns.
-import type { RunnerDependence } from './dependence.ts';
-
-export type Variables = Readonly<Record<string, string | undefined>>;
+// The contract between a split run and a test runner, such as jest. Each has an adapter in
+// `test-runners/`, which asks the program itself what a call would run, and never reads its
+// settings by patterns.
+import type { Variables } from '../variables.ts';
+import type { ReportedDependence } from './parts/dependence.ts';
 
 /** A start of a test runner, as it was caught. */
-export interface RunnerCall {
+export interface TestRunnerCall {
   /**
-   * The words that start the runner, such as `node`, its options and the runner's script. They suit
-   * other nodes, too.
+   * The words that start the test runner, such as `node`, its options and the test runner's script.
+   * They suit other nodes, too.
    */
   readonly program: readonly string[];
   readonly args: readonly string[];
   readonly cwd: string;
-  /** The environment that the runner was given, without what catches runners. */
+  /** The environment that the test runner was given, without what catches test runners. */
   readonly env: Variables;
 }
 
@@ -47,7 +46,7 @@ export interface ThisMachine {
   announce(notice: string): void;
 }
 
-/** The smallest thing that a runner can be told to run: a file, a package or a test. */
+/** The smallest thing that a test runner can be told to run: a file, a package or a test. */
 export interface Unit {
   /** For a file, its path relative to the call's folder. */
   readonly id: string;
@@ -93,7 +92,7 @@ export interface TestCase {
   readonly selector?: readonly string[];
 }
 
-/** What a runner has said of one part. */
+/** What a test runner has said of one part. */
 export interface Report {
   /** The units that ran, each with its milliseconds. */
   readonly ran: ReadonlyMap<string, number>;
@@ -101,14 +100,14 @@ export interface Report {
   /** `Unit.makeup` of each unit, as that node has found it. */
   readonly makeups?: ReadonlyMap<string, string>;
   /**
-   * The runner stopped at a failure, as with `--bail`, so the units that are missing have not
+   * The test runner stopped at a failure, as with `--bail`, so the units that are missing have not
    * failed.
    */
   readonly hasStoppedEarly?: boolean;
-  /** What the runner would have printed on stdout, if it has written its report instead. */
+  /** What the test runner would have printed on stdout, if it has written its report instead. */
   readonly text?: string;
   /** What has shown, while the part ran, that it may depend on the others. */
-  readonly dependences?: readonly RunnerDependence[];
+  readonly dependences?: readonly ReportedDependence[];
   /** Names a hook that has run after all tests of the part, in another process than theirs. */
   readonly teardown?: string | undefined;
 }
@@ -151,15 +150,15 @@ export interface Merge {
   run(parts: readonly EndedPart[], partsExitCode: number): Promise<number>;
 }
 
-/** A call that its runner has resolved: its units, and how to run some of them. */
+/** A call that its test runner has resolved: its units, and how to run some of them. */
 export interface Suite {
   readonly noun: 'file' | 'package' | 'test' | 'program' | 'unit';
   readonly units: readonly Unit[];
   /** Whether the test runner keeps all cores of a node busy. */
   readonly isParallel: boolean;
   /**
-   * Any text that changes when the runner's version or its resolved settings do, and not from run
-   * to run.
+   * Any text that changes when the test runner's version or its resolved settings do, and not from
+   * run to run.
    */
   readonly settings: string;
   /**
@@ -194,45 +193,47 @@ export interface Suite {
 
 export interface WholeRun {
   readonly exitCode: number;
-  /** Null if the runner has left no report. */
+  /** Null if the test runner has left no report. */
   readonly report: Report | null;
-  /** The runner has refused the call, as for an unknown option, or has found no test. */
+  /** The test runner has refused the call, as for an unknown option, or has found no test. */
   readonly ranNoTest?: boolean;
 }
 
-export interface Runner {
+export interface TestRunner {
   /**
    * False for a call that runs no test, such as `go build` or `jest --version`. It is passed on
    * without a word.
    */
-  runsTests(call: RunnerCall): boolean;
+  runsTests(call: TestRunnerCall): boolean;
   /**
    * The call as a user would type it in its folder, such as `npx vitest run`. Routing goes by these
    * words, too.
    */
-  typedAs(call: RunnerCall): readonly string[];
+  typedAs(call: TestRunnerCall): readonly string[];
   /**
    * Routing goes by this shell line instead, if the typed words would mislead it about what parts
    * need.
    */
   readonly lineForRouting?: string;
+  /** This is said before `resolve` runs anything, and again in the result. */
+  readonly noticeBeforeListing?: string;
   /** The words that run one test here, or its unit if it has no name. */
-  wordsToRunAlone(call: RunnerCall, test: TestCase): readonly string[];
+  wordsToRunAlone(call: TestRunnerCall, test: TestCase): readonly string[];
   /**
    * Globs of files that each part writes for itself, so that they must not travel.
    * @throws CannotSplit
    */
-  ownFiles?(call: RunnerCall, here: ThisMachine): Promise<readonly string[]>;
+  ownFiles?(call: TestRunnerCall, here: ThisMachine): Promise<readonly string[]>;
   /**
-   * Asks the runner for the call's settings and units. It runs no test, and changes no file.
+   * Asks the test runner for the call's settings and units. It runs no test, and changes no file.
    * @throws CannotSplit
    */
-  resolve(call: RunnerCall, here: ThisMachine): Promise<Suite>;
+  resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite>;
   /**
    * Runs the whole call here, with the output, files and exit code that it has without meshwork,
    * and only observes its results. Without this function, such a call has no counts.
    */
-  runWhole?(call: RunnerCall, here: ThisMachine): Promise<WholeRun>;
+  runWhole?(call: TestRunnerCall, here: ThisMachine): Promise<WholeRun>;
 }
 
 /**
@@ -242,7 +243,8 @@ export interface Runner {
 export class CannotSplit extends Error {}
 
 /**
- * Builds the report for a runner that lists only test cases: a unit counts as run if it has a case.
+ * Builds the report for a test runner that lists only test cases: a unit counts as run if it has a
+ * case.
  */
 export function reportOfCases(cases: readonly TestCase[]): Report {
   const ran = new Map<string, number>();

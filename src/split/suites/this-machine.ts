@@ -1,18 +1,20 @@
 // Runs the programs of a caught call that stay on this machine, as children of the process that
 // handles the call.
 import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process';
-import { droppedByShell, messageOf, MIB, systemCodeOf, wrapInShell } from '../../util/index.ts';
 import type { StopSignal } from '../../client/types.ts';
+import { signalExitCode, waitForSharedSignal } from '../../platform/shared-signals.ts';
+import { droppedByShell, messageOf, MIB, systemCodeOf, wrapInShell } from '../../util/index.ts';
+import type { Variables } from '../variables.ts';
 import { type Inheritance, INHERITS_NOTHING, linesForChild } from './inheritance.ts';
-import type { Write } from './part-jobs.ts';
+import type { Write } from './parts/part-output.ts';
 import {
   type Answer,
   CannotSplit,
   type ProgramOptions,
-  type RunnerCall,
+  type TestRunner,
+  type TestRunnerCall,
   type ThisMachine,
 } from './test-runner.ts';
-import { signalExitCode, waitForSharedSignal } from '../../platform/shared-signals.ts';
 
 const ANSWER_BYTES_MAX = 256 * MIB;
 /** As a shell ends when it does not find a program, and when it can't start one. */
@@ -27,16 +29,30 @@ export interface CallStreams {
   readonly showProgress: (line: string | null) => void;
 }
 
+/** A caught call, with what runs and shows it on this machine. */
+export interface LocalCall {
+  readonly testRunner: TestRunner;
+  readonly call: TestRunnerCall;
+  readonly here: ChildPrograms;
+  readonly streams: CallStreams;
+}
+
+interface ProgramEnd {
+  readonly exitCode: number;
+  /** Why it could not be started; null if it was. */
+  readonly fault: string | null;
+}
+
 export class ChildPrograms implements ThisMachine {
   readonly scratch: string;
   readonly inheritance: Inheritance;
-  readonly #call: RunnerCall;
+  readonly #call: TestRunnerCall;
   readonly #streams: CallStreams;
   readonly #running = new Set<ChildProcess>();
   #stoppedBy: StopSignal | null = null;
 
   constructor(
-    call: RunnerCall,
+    call: TestRunnerCall,
     scratch: string,
     streams: CallStreams,
     inheritance = INHERITS_NOTHING,
@@ -60,32 +76,29 @@ export class ChildPrograms implements ThisMachine {
   async ask(argv: readonly string[], options: ProgramOptions = {}): Promise<Answer> {
     const printed = { stdout: new Array<Buffer>(), stderr: new Array<Buffer>() };
     let bytes = 0;
-    const { exitCode, fault } = await this.#run(
-      argv,
-      options,
-      ['ignore', 'pipe', 'pipe'],
-      (child) => {
-        for (const stream of ['stdout', 'stderr'] as const) {
-          child[stream]?.on('data', (chunk: Buffer) => {
-            bytes += chunk.length;
-            if (bytes <= ANSWER_BYTES_MAX) printed[stream].push(chunk);
-          });
-        }
-      },
-    );
+    const collectOutput = (child: ChildProcess): void => {
+      for (const stream of ['stdout', 'stderr'] as const) {
+        child[stream]?.on('data', (chunk: Buffer) => {
+          bytes += chunk.length;
+          if (bytes <= ANSWER_BYTES_MAX) printed[stream].push(chunk);
+        });
+      }
+    };
+
+    const end = await this.#run(argv, options, ['ignore', 'pipe', 'pipe'], collectOutput);
     if (bytes > ANSWER_BYTES_MAX)
       throw new CannotSplit(`${argv[0]} prints more than ${ANSWER_BYTES_MAX / MIB} MiB`);
-    const stderr = fault ?? Buffer.concat(printed.stderr).toString();
-    return { exitCode, stdout: Buffer.concat(printed.stdout).toString(), stderr };
+
+    return {
+      exitCode: end.exitCode,
+      stdout: Buffer.concat(printed.stdout).toString(),
+      stderr: end.fault ?? Buffer.concat(printed.stderr).toString(),
+    };
   }
 
   async show(argv: readonly string[], options: ProgramOptions = {}): Promise<number> {
     this.#streams.showProgress(null);
-    const open = [0, 1, 2, ...this.inheritance.descriptors];
-    const stdio = Array.from({ length: Math.max(...open) + 1 }, (_, fd) =>
-      open.includes(fd) ? fd : 'ignore',
-    );
-    const { exitCode, fault } = await this.#run(argv, options, stdio);
+    const { exitCode, fault } = await this.#run(argv, options, stdioWith(this.inheritance));
     if (fault !== null) this.announce(fault);
     return exitCode;
   }
@@ -103,16 +116,12 @@ export class ChildPrograms implements ThisMachine {
     { env: own, cwd = this.#call.cwd }: ProgramOptions,
     stdio: StdioOptions,
     onStart?: (child: ChildProcess) => void,
-  ): Promise<{ readonly exitCode: number; readonly fault: string | null }> {
+  ): Promise<ProgramEnd> {
     if (this.#stoppedBy !== null)
       return Promise.resolve({ exitCode: signalExitCode(this.#stoppedBy), fault: null });
 
     const env = { ...this.#call.env, ...own };
-    const last = linesForChild(this.inheritance);
-    const [program = '', ...args] =
-      last.length === 0
-        ? argv
-        : wrapInShell({ kind: 'argv', argv: [...argv] }, { last, carried: droppedByShell(env) });
+    const [program = '', ...args] = wordsThatInherit(argv, env, this.inheritance);
 
     return new Promise((resolve) => {
       const child = spawn(program, args, { cwd, env, stdio });
@@ -130,4 +139,25 @@ export class ChildPrograms implements ThisMachine {
       });
     });
   }
+}
+
+/** A descriptor keeps its number only if all those below it are listed, too. */
+function stdioWith({ descriptors }: Inheritance): StdioOptions {
+  const open = [0, 1, 2, ...descriptors];
+  const length = Math.max(...open) + 1;
+  return Array.from({ length }, (_, fd) => (open.includes(fd) ? fd : 'ignore'));
+}
+
+/** Puts a shell before the program if only that can give it what the test runner has inherited. */
+function wordsThatInherit(
+  argv: readonly string[],
+  env: Variables,
+  inheritance: Inheritance,
+): readonly string[] {
+  const lines = linesForChild(inheritance);
+  if (lines.length === 0) return argv;
+  return wrapInShell(
+    { kind: 'argv', argv: [...argv] },
+    { last: lines, carried: droppedByShell(env) },
+  );
 }

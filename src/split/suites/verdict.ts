@@ -31,17 +31,22 @@ export function judgePart(
   report: Result<Report, string>,
 ): Result<Report, string> {
   if (!report.ok) return err(`ended with exit ${exitCode} and without a report (${report.error})`);
+
   const { ran, cases, hasStoppedEarly } = report.value;
   const hasFailed = hasFailure(cases);
   if (exitCode !== 0 && !hasFailed)
     return err(`ended with exit ${exitCode}, although none of its tests failed`);
   if (exitCode === 0 && hasFailed)
     return err('ended with exit 0, although one of its tests failed');
+
   const given = new Set(ids);
   const strays = [...ran.keys()].filter((id) => !given.has(id));
   if (strays.length > 0) return err(`ran ${named(strays)}, which it was not given`);
-  const missing = hasFailed && hasStoppedEarly === true ? [] : ids.filter((id) => !ran.has(id));
-  return missing.length > 0 ? err(`has no result for ${named(missing)}`) : ok(report.value);
+
+  const mayLackUnits = hasFailed && hasStoppedEarly === true;
+  const missing = ids.filter((id) => !ran.has(id));
+  if (missing.length > 0 && !mayLackUnits) return err(`has no result for ${named(missing)}`);
+  return ok(report.value);
 }
 
 const named = (ids: readonly string[]): string => namesOf(ids, ids.length, NAMED_MAX);

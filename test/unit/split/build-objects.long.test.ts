@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { compareCompiler } from '../../../src/split/builds/compilers/compilers.ts';
 import type { KeptCause } from '../../../src/split/builds/kept-causes.ts';
 import { identifyInCall } from '../../../src/split/builds/compilers/own-compiler.ts';
-import { findInPath } from '../../../src/split/catching.ts';
+import { findInPath } from '../../../src/split/variables.ts';
 import {
   apiOfChildren,
   CompileBench,

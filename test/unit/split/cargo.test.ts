@@ -9,19 +9,19 @@ const callOf = (line: string) => ({
   env: {},
 });
 
-const summary = (passed: number, failed: number, ignored: number): string =>
+const summary = ({ passed = 0, failed = 0, ignored = 0 }): string =>
   `test result: ok. ${passed} passed; ${failed} failed; ${ignored} ignored; 0 measured; 0 filtered out`;
 
 describe('the arguments of cargo', () => {
   it.each([
-    ['+nightly --color never test', true],
-    ['t -p test', true],
-    ['test --no-run', false],
-    ['test -- --list', false],
-    ['build --test test', false],
-    ['nextest run test', false],
-    ['run -- test', false],
-  ])('whether `cargo %s` runs tests is %s', (line, runsTests) => {
+    { line: '+nightly --color never test', runsTests: true },
+    { line: 't -p test', runsTests: true },
+    { line: 'test --no-run', runsTests: false },
+    { line: 'test -- --list', runsTests: false },
+    { line: 'build --test test', runsTests: false },
+    { line: 'nextest run test', runsTests: false },
+    { line: 'run -- test', runsTests: false },
+  ])('whether `cargo $line` runs tests is $runsTests', ({ line, runsTests }) => {
     expect(cargo.runsTests(callOf(line))).toBe(runsTests);
   });
 
@@ -45,7 +45,7 @@ describe('the arguments of cargo', () => {
 });
 
 describe("the output of Rust's test harness", () => {
-  it("the output of Rust's test harness names each test, and is not misled by what a failed test has printed", () => {
+  it("the output of Rust's test harness gives each test its own result, whatever a failed test has printed", () => {
     const output = `running 3 tests
 test later ... ignored, slow
 test dies - should panic ... ok
@@ -61,7 +61,7 @@ too much
 failures:
     bad
 
-${summary(1, 1, 1)}`;
+${summary({ passed: 1, failed: 1, ignored: 1 })}`;
     expect(outcomesIn(output)).toMatchObject([
       { name: 'dies', status: 'passed' },
       {
@@ -74,9 +74,9 @@ ${summary(1, 1, 1)}`;
   });
 
   it("the output of Rust's test harness gives the counts of each summary, also where it names no test", () => {
-    const statuses = outcomesIn(`..i\n${summary(2, 0, 1)}\n.\n${summary(1, 0, 0)}\n`)?.map(
-      ({ status }) => status,
-    );
+    const statuses = outcomesIn(
+      `..i\n${summary({ passed: 2, ignored: 1 })}\n.\n${summary({ passed: 1 })}\n`,
+    )?.map(({ status }) => status);
     expect(statuses).toEqual(['passed', 'passed', 'skipped', 'passed']);
   });
 

@@ -11,7 +11,7 @@ import {
 } from '../../../src/split/builds/catching/caught-programs.ts';
 import { LocalSteps } from '../../../src/split/builds/tools/local-steps.ts';
 import { ProgramLookups } from '../../../src/split/builds/catching/program-lookups.ts';
-import { installRunnerCatchers } from '../../../src/split/catching.ts';
+import { installTestRunnerCatchers } from '../../../src/split/catching.ts';
 import { copyOfLoaderVariables } from '../../../src/split/loader-variables.ts';
 import { SESSION_PREFIX } from '../../../src/split/session.ts';
 import { homeAt } from '../../../src/settings/home-paths.ts';
@@ -73,13 +73,13 @@ class CaughtProject {
     const programs = new CaughtPrograms(session, (program) => void answer(program));
     onTestFinished(() => programs.close());
 
-    const ofRunners = installRunnerCatchers(
+    const ofTestRunners = installTestRunnerCatchers(
       home,
       given,
       session,
       join(process.cwd(), 'src/split/cli.js'),
     );
-    const path = [catchers.which, ...catchers.compilers, catchers.tools, ...ofRunners, session];
+    const path = [catchers.which, ...catchers.compilers, catchers.tools, ...ofTestRunners, session];
     return this.#run(line, { ...env, PATH: [...path, this.#plainPath].join(':') });
   }
 

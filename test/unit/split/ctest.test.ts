@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, realpathSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { ResultFiles, RunnerCall, Suite } from '../../../src/split/suites/test-runner.ts';
+import type { ResultFiles, TestRunnerCall, Suite } from '../../../src/split/suites/test-runner.ts';
 import { ctest } from '../../../src/split/suites/test-runners/ctest/ctest.ts';
 import { ChildPrograms } from '../../../src/split/suites/this-machine.ts';
 import { toolFolder } from '../../fixtures/real-tools.ts';
@@ -30,7 +30,7 @@ function callOf(
   tests: readonly string[],
   options = '',
   files: Record<string, string> = {},
-): RunnerCall {
+): TestRunnerCall {
   const cwd = realpathSync(newFolder());
   writeTree(cwd, { 'build/CTestTestfile.cmake': tests.join(''), ...files });
   const where = options.includes('--preset') ? '' : '--test-dir build';
@@ -42,10 +42,11 @@ function callOf(
   };
 }
 
-const machineOf = (call: RunnerCall): ChildPrograms => new ChildPrograms(call, newFolder(), SILENT);
-const suiteOf = (call: RunnerCall): Promise<Suite> => ctest.resolve(call, machineOf(call));
+const machineOf = (call: TestRunnerCall): ChildPrograms =>
+  new ChildPrograms(call, newFolder(), SILENT);
+const suiteOf = (call: TestRunnerCall): Promise<Suite> => ctest.resolve(call, machineOf(call));
 
-function runPart({ cwd }: RunnerCall, suite: Suite, ids = suite.units.map(({ id }) => id)) {
+function runPart({ cwd }: TestRunnerCall, suite: Suite, ids = suite.units.map(({ id }) => id)) {
   const mw = newFolder();
   mkdirSync(join(mw, 'out'));
   const { status } = spawnSync('sh', ['-c', suite.partLine(ids)], {
@@ -131,7 +132,11 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     const call = callOf([test('free'), ...tied]);
     const suite = await suiteOf(call);
     const { status, read } = runPart(call, suite, names);
-    expect([groupsIn(suite).length, status, read().cases.length]).toEqual([2, 0, 1500]);
+    expect({ groups: groupsIn(suite).length, status, cases: read().cases.length }).toEqual({
+      groups: 2,
+      status: 0,
+      cases: 1500,
+    });
   });
 
   it('a call of ctest tells skipped, disabled, missing and failed tests apart', async () => {
@@ -145,18 +150,26 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     const { status, read } = runPart(call, await suiteOf(call));
     expect(status).toBe(8);
     expect(
-      read().cases.map((one) => [one.unit, one.name, one.status, one.isSkippedEverywhere]),
-    ).toEqual([
-      ['skip', 'skip', 'skipped', undefined],
-      ['off', 'off', 'skipped', true],
-      ['missing', '', 'failed', undefined],
-      ['setup', 'setup', 'failed', undefined],
-      ['needs', 'needs', 'failed', undefined],
+      read().cases.map((one) => ({
+        ...one,
+        isSkippedEverywhere: one.isSkippedEverywhere ?? false,
+      })),
+    ).toMatchObject([
+      { unit: 'skip', name: 'skip', status: 'skipped', isSkippedEverywhere: false },
+      { unit: 'off', name: 'off', status: 'skipped', isSkippedEverywhere: true },
+      { unit: 'missing', name: '', status: 'failed', isSkippedEverywhere: false },
+      {
+        unit: 'setup',
+        name: 'setup',
+        status: 'failed',
+        isSkippedEverywhere: false,
+        message: 'boom',
+      },
+      { unit: 'needs', name: 'needs', status: 'failed', isSkippedEverywhere: false },
     ]);
-    expect(read().cases[3]?.message).toBe('boom');
   });
 
-  it('a call of ctest keeps tests of one name together, and counts each', async () => {
+  it('a call of ctest counts each test of a unit whose name two folders have', async () => {
     const call = callOf([test('same'), test('other'), 'subdirs(sub)\n'], '', {
       'build/sub/CTestTestfile.cmake': test('same', 'exit 1'),
     });
@@ -173,37 +186,67 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     expect(runPart(call, await suiteOf(call), ['off']).status).toBe(0);
   });
 
-  it('a call of ctest stops at a failure, and counts a repeated test once', async () => {
-    const flaky = test('flaky', '[ -e tried ] || { : >tried; exit 1; }');
-    const call = callOf(
-      [flaky, test('bad', 'exit 1'), test('never')],
-      '--stop-on-failure --repeat until-pass:2',
-    );
-    const report = runPart(call, await suiteOf(call)).read();
-    expect(report).toMatchObject({
-      hasStoppedEarly: true,
-      cases: [{ status: 'passed' }, { status: 'failed' }],
+  describe('a flaky, a failing and a further test under --stop-on-failure', () => {
+    async function runOnce() {
+      const flaky = test('flaky', '[ -e tried ] || { : >tried; exit 1; }');
+      const options = '--stop-on-failure --repeat until-pass:2';
+      const call = callOf([flaky, test('bad', 'exit 1'), test('never')], options);
+      return runPart(call, await suiteOf(call)).read();
+    }
+    let running: ReturnType<typeof runOnce> | undefined;
+    const sharedReport = () => (running ??= runOnce());
+
+    it('a part of ctest tells that it has stopped at a failure', async () => {
+      expect((await sharedReport()).hasStoppedEarly).toBe(true);
+    });
+
+    it('a part of ctest counts a repeated test once', async () => {
+      expect((await sharedReport()).cases).toMatchObject([
+        { status: 'passed' },
+        { status: 'failed' },
+      ]);
     });
   });
 
-  it('a call of ctest leaves the build as it was until the logs of all parts are joined', async () => {
-    const kept = { 'build/Testing/Temporary/image.png': 'mine', 'build/report.xml': 'earlier' };
-    const call = callOf(
-      [test('a', 'exit 1'), test('b', 'exit 1')],
-      '--output-junit report.xml',
-      kept,
-    );
-    const suite = await suiteOf(call);
-    const before = readTree(call.cwd);
-    const parts = [['a'], ['b']].map((ids) => ({
-      ...runPart(call, suite, ids),
-      counted: ids,
-      superseded: [],
-    }));
-    expect(readTree(call.cwd)).toEqual({ ...before, ...kept });
-    await suite.merge?.run(parts, 8);
-    expect(readTree(call.cwd)['build/Testing/Temporary/LastTestsFailed.log']).toBe('1:a\n2:b\n');
-    expect(suite.junit).toBe(join(call.cwd, 'build/report.xml'));
+  describe('two failing parts in a build with files of its own', () => {
+    const KEPT = { 'build/Testing/Temporary/image.png': 'mine', 'build/report.xml': 'earlier' };
+
+    async function runAndMerge() {
+      const call = callOf(
+        [test('a', 'exit 1'), test('b', 'exit 1')],
+        '--output-junit report.xml',
+        KEPT,
+      );
+      const suite = await suiteOf(call);
+      const before = readTree(call.cwd);
+
+      const parts = [['a'], ['b']].map((ids) => ({
+        ...runPart(call, suite, ids),
+        counted: ids,
+        superseded: [],
+      }));
+      const afterParts = readTree(call.cwd);
+
+      await suite.merge?.run(parts, 8);
+      return { cwd: call.cwd, suite, before, afterParts, afterMerge: readTree(call.cwd) };
+    }
+    let running: ReturnType<typeof runAndMerge> | undefined;
+    const sharedRun = () => (running ??= runAndMerge());
+
+    it('the parts of ctest leave the build as it was', async () => {
+      const { before, afterParts } = await sharedRun();
+      expect(afterParts).toEqual({ ...before, ...KEPT });
+    });
+
+    it('the merge of ctest logs the failures of all parts', async () => {
+      const { afterMerge } = await sharedRun();
+      expect(afterMerge['build/Testing/Temporary/LastTestsFailed.log']).toBe('1:a\n2:b\n');
+    });
+
+    it("the file of ctest's --output-junit lies in the build", async () => {
+      const { suite, cwd } = await sharedRun();
+      expect(suite.junit).toBe(join(cwd, 'build/report.xml'));
+    });
   });
 
   it('a call of ctest has a node without the build drop out', async () => {
@@ -212,21 +255,28 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     expect(String(files.file('unfit'))).toBe('it has no build in ./build\n');
   });
 
-  it.each([
-    ['--rerun-failed', {}, "can't hold for parts"],
-    ['-T Test', {}, "can't hold for parts"],
-    [
-      '--preset t',
-      presetsOf(
+  it.each<{ options: string; files: Record<string, string>; why: string }>([
+    { options: '--rerun-failed', files: {}, why: "can't hold for parts" },
+    { options: '-T Test', files: {}, why: "can't hold for parts" },
+    {
+      options: '--preset t',
+      files: presetsOf(
         { name: 'base', output: { outputLogFile: 'log' } },
         { name: 't', inherits: 'base' },
       ),
-      'preset',
-    ],
-    ['-j2', { 'build/CTestCustom.cmake': 'set(CTEST_CUSTOM_POST_TEST true)' }, 'CTestCustom.cmake'],
-  ])('a call of ctest with `%s` and %j runs whole', async (options, files, why) => {
-    await expect(suiteOf(callOf([test('a')], options, files))).rejects.toThrow(why);
-  });
+      why: 'preset',
+    },
+    {
+      options: '-j2',
+      files: { 'build/CTestCustom.cmake': 'set(CTEST_CUSTOM_POST_TEST true)' },
+      why: 'CTestCustom.cmake',
+    },
+  ])(
+    'a call of ctest with $options runs whole for the reason $why',
+    async ({ options, files, why }) => {
+      await expect(suiteOf(callOf([test('a')], options, files))).rejects.toThrow(why);
+    },
+  );
 
   it.each(['-Q', '-Q --output-junit own.xml'])(
     'a call of ctest with `%s` is counted when it runs whole',

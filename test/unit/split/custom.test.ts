@@ -9,14 +9,14 @@ import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../../src/split/suites/junit.ts';
 import type { SplitSettings } from '../../../src/split/project-split.ts';
 import type { ResultFiles, Suite } from '../../../src/split/suites/test-runner.ts';
-import { customRunner } from '../../../src/split/suites/test-runners/custom/custom-runner.ts';
+import { customTestRunner } from '../../../src/split/suites/test-runners/custom/custom.ts';
 import { ReportPattern } from '../../../src/split/suites/test-runners/custom/report-pattern.ts';
 import {
   callsInScripts,
   standsFor,
 } from '../../../src/split/suites/test-runners/custom/stands-for.ts';
 import { ChildPrograms } from '../../../src/split/suites/this-machine.ts';
-import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
+import { readTree, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const newFolder = temporaryFolders();
 const RSPEC = 'bundle exec rspec --format RspecJunitFormatter --out rspec.xml {}';
@@ -77,19 +77,28 @@ describe('the lines of [split]', () => {
     expect(standsFor(settingsOf(run), { kind: 'line', line })).toBe(false);
   });
 
-  it('the lines of [split] stand for what `command` names, however it is quoted, and for nothing more', () => {
-    const settings = settingsOf(RSPEC, { command: "make  'check'" });
-    expect(standsFor(settings, { kind: 'argv', argv: ['make', 'check'] })).toBe(true);
-    expect(standsFor(settings, { kind: 'line', line: 'make check lint' })).toBe(false);
+  const WITH_COMMAND = settingsOf(RSPEC, { command: "make  'check'" });
+
+  it('the lines of [split] stand for what `command` names, however it is quoted', () => {
+    expect(standsFor(WITH_COMMAND, { kind: 'argv', argv: ['make', 'check'] })).toBe(true);
   });
 
-  it('the lines of [split] are looked for in scripts only if they are one program that does nothing but test', () => {
+  it('the lines of [split] do not stand for more than `command` names', () => {
+    expect(standsFor(WITH_COMMAND, { kind: 'line', line: 'make check lint' })).toBe(false);
+  });
+
+  it('the lines of [split] are looked for in scripts if they are one program that does nothing but test', () => {
     expect(callsInScripts(settingsOf(RSPEC))).toEqual(
       expect.arrayContaining([['bundle', 'exec', 'rspec'], ['rspec']]),
     );
-    for (const run of [IN_FOLDERS, 'cat {} | ./t', 'make test FILE={}'])
-      expect(callsInScripts(settingsOf(run))).toEqual([]);
   });
+
+  it.each([IN_FOLDERS, 'cat {} | ./t', 'make test FILE={}'])(
+    'the lines of [split] with run = `%s` are not looked for in scripts',
+    (run) => {
+      expect(callsInScripts(settingsOf(run))).toEqual([]);
+    },
+  );
 });
 
 class Project {
@@ -108,19 +117,19 @@ class Project {
       announce: () => undefined,
       showProgress: () => undefined,
     };
-    const runner =
-      customRunner(this.#settings) ?? expect.unreachable('the settings describe a runner');
-    return { runner, call, here: new ChildPrograms(call, newFolder(), silent) };
+    const testRunner =
+      customTestRunner(this.#settings) ?? expect.unreachable('the settings describe a test runner');
+    return { testRunner, call, here: new ChildPrograms(call, newFolder(), silent) };
   }
 
   async resolve(): Promise<Suite> {
-    const { runner, call, here } = this.#caughtCall();
-    return runner.resolve(call, here);
+    const { testRunner, call, here } = this.#caughtCall();
+    return testRunner.resolve(call, here);
   }
 
   async ownFiles(): Promise<readonly string[] | undefined> {
-    const { runner, call, here } = this.#caughtCall();
-    return runner.ownFiles?.(call, here);
+    const { testRunner, call, here } = this.#caughtCall();
+    return testRunner.ownFiles?.(call, here);
   }
 
   /** Runs all units as one part. */
@@ -156,7 +165,7 @@ describe('a unit of [split]', () => {
       expect((await project.runPart(shell)).stdout).toBe(`${ODD.join('\n')}\n`);
   });
 
-  it('a unit of [split] reaches a command within `bash -c`, and fails with its name and exit code', async () => {
+  it('a unit of [split] gets the exit code of its command within `bash -c`', async () => {
     const files = {
       units: 'a\nb\nc\n',
       'a/t': 'exit 0',
@@ -183,20 +192,27 @@ describe('a unit of [split]', () => {
     },
   );
 
-  it('a unit of [split] may have a blank, but no `$`, within the double quotes of a second shell', async () => {
-    const settings = settingsOf(`bash -c 'echo "{}"'`);
-    expect((await new Project(settings, { units: 'a  b\n' }).runPart()).stdout).toBe('a  b\n');
-    await expect(new Project(settings, { units: '$HOME\n' }).resolve()).rejects.toThrow('apart');
+  const IN_DOUBLE_QUOTES = settingsOf(`bash -c 'echo "{}"'`);
+
+  it('a unit of [split] may have a blank within the double quotes of a second shell', async () => {
+    const { stdout } = await new Project(IN_DOUBLE_QUOTES, { units: 'a  b\n' }).runPart();
+    expect(stdout).toBe('a  b\n');
   });
 
-  it('a unit of [split] is not put where the shell takes no text', async () => {
-    await expect(
-      new Project(settingsOf('t $(({} + 1))'), { units: '1\n' }).resolve(),
-    ).rejects.toThrow('arithmetic');
-    await expect(new Project(settingsOf("t '{}"), { units: '1\n' }).resolve()).rejects.toThrow(
-      'syntax error',
-    );
+  it('a unit of [split] may have no `$` within the double quotes of a second shell', async () => {
+    const project = new Project(IN_DOUBLE_QUOTES, { units: '$HOME\n' });
+    await expect(project.resolve()).rejects.toThrow('apart');
   });
+
+  it.each([
+    { run: 't $(({} + 1))', why: 'arithmetic' },
+    { run: "t '{}", why: 'syntax error' },
+  ])(
+    'a unit of [split] is not put into $run, where the shell takes no text',
+    async ({ run, why }) => {
+      await expect(new Project(settingsOf(run), { units: '1\n' }).resolve()).rejects.toThrow(why);
+    },
+  );
 
   it('a unit of [split] is not listed by a line that fails', async () => {
     await expect(new Project(settingsOf('t {}'), {}).resolve()).rejects.toThrow(
@@ -208,23 +224,36 @@ describe('a unit of [split]', () => {
 describe('the reports of [split]', () => {
   const WRITER = `for unit; do echo "<testcase name='t' file='$unit'/>"; done | { echo '<testsuite>'; cat; echo '</testsuite>'; } >r.xml; echo "$*"`;
 
-  it.each([
-    ['sh t {}', 'a b\n'],
-    ['sh t "{}"', 'a b\n'],
-    ["bash -c 'sh t {}'", 'a\nb\n'],
-    ['sh t ./{}', './a\n./b\n'],
-  ])(
-    'the reports of [split] have all units of `%s`, which run together only where there is room',
-    async (run, printed) => {
+  describe.each([
+    { run: 'sh t {}', printed: 'a b\n' },
+    { run: 'sh t "{}"', printed: 'a b\n' },
+    { run: "bash -c 'sh t {}'", printed: 'a\nb\n' },
+    { run: 'sh t ./{}', printed: './a\n./b\n' },
+  ])('a part of $run', ({ run, printed }) => {
+    async function runOnce() {
       const project = new Project(settingsOf(run, { junit: 'r.xml' }), {
         units: 'a\nb\n',
         t: WRITER,
       });
       const { stdout, read } = await project.runPart();
-      expect([stdout, [...read().ran.keys()]]).toEqual([printed, ['a', 'b']]);
-      expect(existsSync(join(project.root, 'r.xml'))).toBe(false);
-    },
-  );
+      const isReportLeft = existsSync(join(project.root, 'r.xml'));
+      return { stdout, reported: [...read().ran.keys()], isReportLeft };
+    }
+    let running: ReturnType<typeof runOnce> | undefined;
+    const sharedRun = () => (running ??= runOnce());
+
+    it(`the units of \`${run}\` run together only where there is room`, async () => {
+      expect((await sharedRun()).stdout).toBe(printed);
+    });
+
+    it(`the reports of \`${run}\` have all units`, async () => {
+      expect((await sharedRun()).reported).toEqual(['a', 'b']);
+    });
+
+    it(`a part of \`${run}\` takes its report out of the project`, async () => {
+      expect((await sharedRun()).isReportLeft).toBe(false);
+    });
+  });
 
   it.each([
     '<testcase name="t" file="spec/a.rb"/>',
@@ -257,19 +286,38 @@ describe('the reports of [split]', () => {
     expect((await project.runPart()).read).toThrow('none has a failed test for exit 2');
   });
 
-  it('the reports of [split] leave other files that fit their pattern alone, and let those travel', async () => {
-    const others = { 'pom.xml': '<project/>', 'old.xml': '<testcase name="t" file="c"/>' };
-    const project = new Project(settingsOf('sh t ./{}', { junit: '*.xml' }), {
-      units: 'a\nb\n',
-      t: WRITER,
-      ...others,
+  describe('a pattern that also fits other files', () => {
+    const OTHERS = { 'pom.xml': '<project/>', 'old.xml': '<testcase name="t" file="c"/>' };
+
+    async function runAndMerge() {
+      const settings = settingsOf('sh t ./{}', { junit: '*.xml' });
+      const project = new Project(settings, { units: 'a\nb\n', t: WRITER, ...OTHERS });
+      const { suite, files, ids, read } = await project.runPart();
+      const reported = [...read().ran.keys()];
+      const ownFiles = await project.ownFiles();
+
+      await suite.merge?.run([{ files, counted: ids, superseded: [] }], 0);
+      return { reported, ownFiles, afterMerge: readTree(project.root) };
+    }
+    let running: ReturnType<typeof runAndMerge> | undefined;
+    const sharedRun = () => (running ??= runAndMerge());
+
+    it('the reports of [split] do not include an older one that fits their pattern', async () => {
+      expect((await sharedRun()).reported).toEqual(['a', 'b']);
     });
-    const { suite, files, ids, read } = await project.runPart();
-    expect([[...read().ran.keys()], await project.ownFiles()]).toEqual([['a', 'b'], ['old.xml']]);
-    await suite.merge?.run([{ files, counted: ids, superseded: [] }], 0);
-    const text = (name: string): string => readFileSync(join(project.root, name), 'utf8');
-    expect(Object.keys(others).map(text)).toEqual(Object.values(others));
-    expect(readJunit(text('r.xml'))).toHaveLength(2);
+
+    it('of the files that fit the pattern of [split], only reports are kept from travelling', async () => {
+      expect((await sharedRun()).ownFiles).toEqual(['old.xml']);
+    });
+
+    it('the reports of [split] leave other files that fit their pattern alone', async () => {
+      expect((await sharedRun()).afterMerge).toMatchObject(OTHERS);
+    });
+
+    it('the reports of [split] that have the same path are merged', async () => {
+      const { afterMerge } = await sharedRun();
+      expect(readJunit(afterMerge['r.xml'] ?? '')).toHaveLength(2);
+    });
   });
 
   it.each(['other.txt', '../r.xml', 'out/r.xml', 'lib/pom.xml'])(

@@ -18,13 +18,13 @@ const casesIn = (events: readonly object[]) =>
 
 describe('the arguments of go test', () => {
   it.each([
-    ['test -race --run X ./a ./b -count 1', ['./a', './b']],
-    ['test ./... -update golden -v', ['./...']],
-    ['test -update ./...', []],
-    ['test ./a -args ./b', ['./a']],
-    ['test ./a -v ./b', ['./a']],
-    ['-C sub test -test.run X ./...', ['./...']],
-  ])('the words `go %s` name the packages %j', (line, packages) => {
+    { line: 'test -race --run X ./a ./b -count 1', packages: ['./a', './b'] },
+    { line: 'test ./... -update golden -v', packages: ['./...'] },
+    { line: 'test -update ./...', packages: [] },
+    { line: 'test ./a -args ./b', packages: ['./a'] },
+    { line: 'test ./a -v ./b', packages: ['./a'] },
+    { line: '-C sub test -test.run X ./...', packages: ['./...'] },
+  ])('the words `go $line` name the packages $packages', ({ line, packages }) => {
     expect(goArgumentsOf(line.split(' '))?.packages).toEqual(packages);
   });
 
@@ -35,13 +35,17 @@ describe('the arguments of go test', () => {
     },
   );
 
-  it('the arguments of go test include those of GOFLAGS, where a switch may be turned off', () => {
-    const flags = defaultFlagsOf(`-v -failfast=false '-ldflags=-s -w'`);
-    expect([isOn(flags, 'v'), isOn(flags, 'failfast'), flags[2]?.value]).toEqual([
-      true,
-      false,
-      '-s -w',
-    ]);
+  const GOFLAGS = `-v -failfast=false '-ldflags=-s -w'`;
+
+  it.each([
+    { name: 'v', isSet: true },
+    { name: 'failfast', isSet: false },
+  ])('whether GOFLAGS turns on the switch $name is $isSet', ({ name, isSet }) => {
+    expect(isOn(defaultFlagsOf(GOFLAGS), name)).toBe(isSet);
+  });
+
+  it('a quoted flag in GOFLAGS keeps the blank in its value', () => {
+    expect(defaultFlagsOf(GOFLAGS)[2]).toMatchObject({ name: 'ldflags', value: '-s -w' });
   });
 
   it('the arguments of go test stay in the line that runs one subtest, except for its filter and reports', () => {
@@ -64,21 +68,31 @@ describe('the arguments of go test', () => {
 });
 
 describe('the events of go test', () => {
-  it('the events of go test count a test that never ends, and a package that does not build, as failed', () => {
+  it('the events of go test blame a failed package on the test that never ends, not on one that waits', () => {
     const cases = casesIn([
       { Action: 'run', Package: 'p', Test: 'TestWaits' },
       { Action: 'pause', Package: 'p', Test: 'TestWaits' },
       { Action: 'run', Package: 'p', Test: 'TestDies' },
       { Action: 'fail', Package: 'p' },
-      { Action: 'build-output', ImportPath: 'q [q.test]', Output: 'undefined: x\n' },
-      { Action: 'fail', Package: 'q', FailedBuild: 'q [q.test]' },
-      { Action: 'skip', Package: 'r' },
     ]);
     expect(cases).toMatchObject([
       { name: 'TestWaits', status: 'skipped', isSkippedEverywhere: true },
       { name: 'TestDies', status: 'failed' },
+    ]);
+  });
+
+  it('the events of go test count a package that does not build as failed', () => {
+    const cases = casesIn([
+      { Action: 'build-output', ImportPath: 'q [q.test]', Output: 'undefined: x\n' },
+      { Action: 'fail', Package: 'q', FailedBuild: 'q [q.test]' },
+    ]);
+    expect(cases).toMatchObject([
       { unit: 'q', name: '', status: 'failed', message: 'undefined: x' },
     ]);
+  });
+
+  it('the events of go test count nothing for a package without tests', () => {
+    expect(casesIn([{ Action: 'skip', Package: 'r' }])).toEqual([]);
   });
 
   it('the events of go test count a test whose result is lost in its output as passed, if its package has passed', () => {

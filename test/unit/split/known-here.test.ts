@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { KnownHere, type UnitResult } from '../../../src/split/suites/known-here.ts';
+import { KnownHere, type UnitResult } from '../../../src/split/suites/parts/known-here.ts';
 import type { Suite, TestCase, Unit } from '../../../src/split/suites/test-runner.ts';
-import type { CallHistory } from '../../../src/split/suites/suite-history.ts';
+import type { CallHistory } from '../../../src/split/suites/call-history.ts';
 import { DAY_MS } from '../../../src/util/units.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
@@ -52,37 +52,50 @@ afterEach(() => void vi.useRealTimers());
 
 describe("another node's result", () => {
   it.each([
-    ['a skip', WITH_SKIP, 'skipped tests'],
-    ['a file that does not load', resultOf([caseOf('', 'failed')]), 'could not run them'],
-    ['no test at all', resultOf([]), 'found fewer tests'],
-    [
-      'fewer tests than are listed',
-      resultOf([caseOf('one', 'passed')], { unit: { ...UNIT, tests: 2 } }),
-      'found fewer tests',
-    ],
-    [
-      'other files',
-      resultOf([], { unit: { ...UNIT, makeup: 'a b' }, makeup: 'a' }),
-      'found other tests',
-    ],
-  ])("another node's result is in doubt if it has %s", (_, result, why) => {
+    { has: 'a skip', result: WITH_SKIP, why: 'skipped tests' },
+    {
+      has: 'a file that does not load',
+      result: resultOf([caseOf('', 'failed')]),
+      why: 'could not run them',
+    },
+    { has: 'no test at all', result: resultOf([]), why: 'found fewer tests' },
+    {
+      has: 'fewer tests than are listed',
+      result: resultOf([caseOf('one', 'passed')], { unit: { ...UNIT, tests: 2 } }),
+      why: 'found fewer tests',
+    },
+    {
+      has: 'other files',
+      result: resultOf([], { unit: { ...UNIT, makeup: 'a b' }, makeup: 'a' }),
+      why: 'found other tests',
+    },
+  ])("another node's result is in doubt if it has $has", ({ result, why }) => {
     expect(knownIn(temporaryFolder()).whyInDoubt(result)).toBe(why);
   });
 
   it.each([
-    ['a failed test', resultOf([caseOf('one', 'failed')])],
-    ['a skip by a filter', resultOf([caseOf('one', 'skipped', { isSkippedEverywhere: true })])],
-    ['a skip that the listing has, too', { ...WITH_SKIP, unit: { ...UNIT, skips: ['two'] } }],
-  ])("another node's result counts if it has %s", (_, result) => {
+    { has: 'a failed test', result: resultOf([caseOf('one', 'failed')]) },
+    {
+      has: 'a skip by a filter',
+      result: resultOf([caseOf('one', 'skipped', { isSkippedEverywhere: true })]),
+    },
+    {
+      has: 'a skip that the listing has, too',
+      result: { ...WITH_SKIP, unit: { ...UNIT, skips: ['two'] } },
+    },
+  ])("another node's result counts if it has $has", ({ result }) => {
     expect(knownIn(temporaryFolder()).whyInDoubt(result)).toBeNull();
   });
 
-  it("another node's result counts if the same test was skipped here, but not with fewer tests than ran here", () => {
+  it("another node's result counts if the same test was skipped here", () => {
     const { cwd, seen } = afterRunHere();
     expect(knownIn(cwd, seen).whyInDoubt(WITH_SKIP)).toBeNull();
-    expect(knownIn(cwd, seen).whyInDoubt(resultOf([caseOf('one', 'passed')]))).toBe(
-      'found fewer tests',
-    );
+  });
+
+  it("another node's result is in doubt if it has fewer tests than ran here", () => {
+    const { cwd, seen } = afterRunHere();
+    const withOneTest = resultOf([caseOf('one', 'passed')]);
+    expect(knownIn(cwd, seen).whyInDoubt(withOneTest)).toBe('found fewer tests');
   });
 });
 
@@ -111,5 +124,9 @@ describe('a skip that was seen here is no longer known', () => {
 it('a test file that names a withheld variable runs here from the start', () => {
   const { cwd } = afterRunHere();
   expect(knownIn(cwd, [], { SHOP_API_KEY: 'k' }).needsThisMachine(UNIT)).toBe(true);
+});
+
+it('a test file that names none of the withheld variables may run on any node', () => {
+  const { cwd } = afterRunHere();
   expect(knownIn(cwd, [], { OTHER_KEY: 'k' }).needsThisMachine(UNIT)).toBe(false);
 });

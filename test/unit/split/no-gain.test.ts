@@ -1,50 +1,16 @@
 import { expect, it } from 'vitest';
-import { KnownHere } from '../../../src/split/suites/known-here.ts';
-import type { Node } from '../../../src/split/suites/lanes.ts';
-import { planOf } from '../../../src/split/suites/plan.ts';
-import { reportOfCases, type Suite } from '../../../src/split/suites/test-runner.ts';
-
-const nodeOf = (name: string, expected: number): Node => ({
-  id: name,
-  name,
-  isHere: name === 'here',
-  width: 1,
-  expected,
-  isSpeedMeasured: true,
-  readyMs: 0,
-  lackedBuilds: [],
-  part: null,
-  done: [],
-});
+import { planPassingSuite, suiteNodeOf } from '../../fixtures/planned-suite.ts';
 
 function whyWhole(costsMs: Readonly<Record<string, number>>, speedThere: number) {
-  const suite: Suite = {
-    noun: 'file',
-    units: Object.keys(costsMs).map((id) => ({ id })),
-    isParallel: false,
-    settings: '',
-    partLine: () => '',
-    read: () => reportOfCases([]),
-  };
-  const history = {
+  const nodes = [
+    suiteNodeOf('here', { isSpeedMeasured: true }),
+    suiteNodeOf('there', { isSpeedMeasured: true, expectedSpeed: speedThere }),
+  ];
+  const earlierRuns = {
     costs_ms: Object.entries(costsMs),
     longest_ms: Math.max(...Object.values(costsMs)),
-    speeds: {},
-    failed: [],
-    seen_here: [],
   };
-  const call = { program: [], args: [], cwd: '/', env: {} };
-  return planOf({
-    suite,
-    history,
-    cwd: '/',
-    nodes: [nodeOf('here', 1), nodeOf('there', speedThere)],
-    known: new KnownHere(call, suite, history, null),
-    tries: { keepsHere: () => false },
-    listingMs: 0,
-    holdsLock: false,
-    route: '',
-  }).single?.why;
+  return planPassingSuite(Object.keys(costsMs), nodes, earlierRuns).plan.single?.why;
 }
 
 it.each([

@@ -1,14 +1,15 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { PartOutput } from '../../../src/split/suites/parts/part-output.ts';
+import { Lanes } from '../../../src/split/suites/planning/lanes.ts';
 import {
-  groupsOf,
   byPriority,
-  Lanes,
-  nextPart,
-  type Node,
+  groupsOf,
+  idsOf,
   type Piece,
-  unitsOf,
-} from '../../../src/split/suites/lanes.ts';
-import { PartOutput } from '../../../src/split/suites/part-jobs.ts';
+} from '../../../src/split/suites/planning/pieces.ts';
+import { nextPart } from '../../../src/split/suites/planning/shares.ts';
+import type { SuiteNode } from '../../../src/split/suites/planning/suite-nodes.ts';
+import { suiteNodeOf } from '../../fixtures/planned-suite.ts';
 
 const START_MS = 1000;
 /** 180 files that take a minute together; each tenth is slow. */
@@ -26,53 +27,64 @@ const pieceOf = (id: string, costMs: number, hasFailed = false): Piece => ({
   staysHere: false,
 });
 
+interface Situation {
+  /** The speed of the other node. This one has the speed 1. */
+  readonly speedThere: number;
+  /** The speed that the plan expects of it. */
+  readonly expectedThere: number;
+  readonly areCostsKnown: boolean;
+  readonly isSpeedMeasured: boolean;
+}
+
+const LATER_RUN: Situation = {
+  speedThere: 1,
+  expectedThere: 1,
+  areCostsKnown: true,
+  isSpeedMeasured: true,
+};
+const GUESSED_COST_MS = 333;
+const TICK_MS = 100;
+
+const realMsOf = (pieces: readonly Piece[]): number =>
+  idsOf(pieces).reduce((sum, id) => sum + (TIMES.get(id) ?? 0), START_MS);
+
 /**
  * Plays a run on a clock of its own.
- * @returns its time with the listing, as a share of the whole run's
+ * @returns its time with the listing, as a share of the whole run's, and the number of its parts
  */
-function play(
-  speeds: readonly number[],
-  expected: readonly number[],
-  areKnown: boolean,
-  isSpeedMeasured: boolean,
-): { share: number; parts: number } {
-  const nodes = expected.map((speed, at): Node => {
-    return {
-      id: `${at}`,
-      name: `${at}`,
-      isHere: at === 0,
-      width: 1,
-      expected: speed,
-      isSpeedMeasured,
-      readyMs: 0,
-      lackedBuilds: [],
-      part: null,
-      done: [],
-    };
-  });
-  const lanes = new Lanes(nodes, START_MS, areKnown);
-  let pending = byPriority([...TIMES].map(([id, ms]) => pieceOf(id, areKnown ? ms : 333)));
-  const ends = new Map<Node, number>();
+function play({ speedThere, expectedThere, areCostsKnown, isSpeedMeasured }: Situation) {
+  const nodes = [
+    suiteNodeOf('here', { isSpeedMeasured }),
+    suiteNodeOf('there', { isSpeedMeasured, expectedSpeed: expectedThere }),
+  ];
+  const lanes = new Lanes(nodes, START_MS, areCostsKnown);
+  let pending = byPriority(
+    [...TIMES].map(([id, ms]) => pieceOf(id, areCostsKnown ? ms : GUESSED_COST_MS)),
+  );
+  const endsMs = new Map<SuiteNode, number>();
   let parts = 0;
-  for (const beganMs = performance.now(); ; vi.advanceTimersByTime(100)) {
+
+  const endPartIfDue = (node: SuiteNode, nowMs: number): void => {
+    if (node.part === null || nowMs < (endsMs.get(node) ?? 0)) return;
+    lanes.notePart(node, node.part.pieces, nowMs - node.part.submittedMs, TIMES);
+    node.part = null;
+  };
+  const startPartIfFree = (node: SuiteNode, nowMs: number): void => {
+    const pieces = node.part === null ? lanes.nextPart(node, pending) : [];
+    if (pieces.length === 0) return;
+
+    pending = pending.filter((piece) => !pieces.includes(piece));
+    const output = Object.assign(new PartOutput(null), { beganMs: nowMs });
+    node.part = { pieces, submittedMs: nowMs, output, ended: new Promise(() => undefined) };
+    endsMs.set(node, nowMs + realMsOf(pieces) / (node.isHere ? 1 : speedThere));
+    parts += 1;
+  };
+
+  for (const beganMs = performance.now(); ; vi.advanceTimersByTime(TICK_MS)) {
     const nowMs = performance.now();
-    for (const [at, node] of nodes.entries()) {
-      if (node.part !== null && nowMs >= (ends.get(node) ?? 0)) {
-        lanes.note(node, node.part.pieces, nowMs - node.part.submittedMs, TIMES);
-        node.part = null;
-      }
-      const pieces = node.part === null ? lanes.nextPart(node, pending) : [];
-      if (pieces.length === 0) continue;
-      pending = pending.filter((piece) => !pieces.includes(piece));
-      const output = Object.assign(new PartOutput(null), { beganMs: nowMs });
-      node.part = { pieces, submittedMs: nowMs, output, ended: new Promise(() => undefined) };
-      ends.set(
-        node,
-        nowMs +
-          unitsOf(pieces).reduce((sum, { id }) => sum + (TIMES.get(id) ?? 0), START_MS) /
-            (speeds[at] ?? 1),
-      );
-      parts += 1;
+    for (const node of nodes) {
+      endPartIfDue(node, nowMs);
+      startPartIfFree(node, nowMs);
     }
     if (pending.length === 0 && nodes.every(({ part }) => part === null))
       return { share: (nowMs - beganMs + START_MS) / WHOLE_MS, parts };
@@ -84,35 +96,41 @@ describe('a run on two nodes', () => {
   afterEach(() => void vi.useRealTimers());
 
   it.each([
-    ['a first run takes little more than half the time', [1, 1], [1, 1], false, false, 0.6, 7],
-    ['a later run gives each node its share at once', [1, 1], [1, 1], true, true, 0.53, 2],
-    [
-      'a node that is known to be slow gets a smaller share',
-      [1, 0.5],
-      [1, 0.5],
-      true,
-      true,
-      0.73,
-      2,
-    ],
-    ['a busy node gives part of its share back', [1, 0.5], [1, 1], true, false, 0.75, 5],
-    [
-      'a node that has become slow unseen costs about as much as no split',
-      [1, 0.5],
-      [1, 1],
-      true,
-      true,
-      1.05,
-      2,
-    ],
-  ])(
-    'in a suite that is split over two nodes, %s',
-    (_, speeds, expected, areKnown, isSpeedMeasured, shareMax, partsMax) => {
-      const { share, parts } = play(speeds, expected, areKnown, isSpeedMeasured);
-      expect(share).toBeLessThanOrEqual(shareMax);
-      expect(parts).toBeLessThanOrEqual(partsMax);
+    {
+      claim: 'a first run takes little more than half the time',
+      situation: { ...LATER_RUN, areCostsKnown: false, isSpeedMeasured: false },
+      shareMax: 0.6,
+      partsMax: 7,
     },
-  );
+    {
+      claim: 'a later run gives each node its share at once',
+      situation: LATER_RUN,
+      shareMax: 0.53,
+      partsMax: 2,
+    },
+    {
+      claim: 'a node that is known to be slow gets a smaller share',
+      situation: { ...LATER_RUN, speedThere: 0.5, expectedThere: 0.5 },
+      shareMax: 0.73,
+      partsMax: 2,
+    },
+    {
+      claim: 'a busy node gives part of its share back',
+      situation: { ...LATER_RUN, speedThere: 0.5, isSpeedMeasured: false },
+      shareMax: 0.75,
+      partsMax: 5,
+    },
+    {
+      claim: 'a node that has become slow unseen costs about as much as no split',
+      situation: { ...LATER_RUN, speedThere: 0.5 },
+      shareMax: 1.05,
+      partsMax: 2,
+    },
+  ])('in a suite that is split over two nodes, $claim', ({ situation, shareMax, partsMax }) => {
+    const { share, parts } = play(situation);
+    expect(share).toBeLessThanOrEqual(shareMax);
+    expect(parts).toBeLessThanOrEqual(partsMax);
+  });
 });
 
 describe('a part', () => {

@@ -40,12 +40,12 @@ const reportOf = (
 });
 
 describe('the arguments of Playwright Test', () => {
-  it('the arguments of Playwright Test give an option its last value before `--`, in any spelling', () => {
-    expect(valueOf(['test', '--workers', '4', '-j1', '--', '--workers=3'], '--workers', '-j')).toBe(
-      '1',
-    );
-    expect(valueOf(['test', '--workers=2'], '--workers', '-j')).toBe('2');
-    expect(valueOf(['test'], '--workers', '-j')).toBeUndefined();
+  it.each([
+    { args: ['test', '--workers', '4', '-j1', '--', '--workers=3'], workers: '1' },
+    { args: ['test', '--workers=2'], workers: '2' },
+    { args: ['test'], workers: undefined },
+  ])('in the arguments $args of Playwright Test, --workers is $workers', ({ args, workers }) => {
+    expect(valueOf(args, '--workers', '-j')).toBe(workers);
   });
 });
 
@@ -54,16 +54,23 @@ describe('a report of Playwright Test', () => {
     const units = unitsOf(
       reportOf([testOf('a', { hasLocks: true }), testOf('b'), testOf('c', { hasLocks: true })]),
     );
-    expect(units.map(({ tie }) => tie)).toEqual(['locks', undefined, 'locks']);
-  });
-
-  it('a report of Playwright Test counts a flaky test as failed only if the settings say so', () => {
-    const tests = [testOf('a', { outcome: 'flaky' })];
-    expect(resultsOf(reportOf(tests)).cases).toMatchObject([{ status: 'passed' }]);
-    expect(resultsOf(reportOf(tests, { failsOnFlaky: true })).cases).toMatchObject([
-      { status: 'failed' },
+    expect(units.map(({ id, tie }) => ({ id, tie }))).toEqual([
+      { id: 'a.spec.js', tie: 'locks' },
+      { id: 'b.spec.js', tie: undefined },
+      { id: 'c.spec.js', tie: 'locks' },
     ]);
   });
+
+  it.each([
+    { failsOnFlaky: false, status: 'passed' },
+    { failsOnFlaky: true, status: 'failed' },
+  ])(
+    'a flaky test of Playwright Test counts as $status if failOnFlakyTests is $failsOnFlaky',
+    ({ failsOnFlaky, status }) => {
+      const report = reportOf([testOf('a', { outcome: 'flaky' })], { failsOnFlaky });
+      expect(resultsOf(report).cases).toMatchObject([{ status }]);
+    },
+  );
 
   it('a report of Playwright Test has no case for a test that --max-failures kept from running', () => {
     const tests = [
@@ -78,22 +85,35 @@ describe('a report of Playwright Test', () => {
 });
 
 describe('the blob report of a part', () => {
-  it('the blob report of a part loses the failure of a test that ran here again, and names attachments within the output folder', () => {
-    const kept = testOf('a', { attachments: ['/there/output/a-works/page.png'] });
-    const report = reportOf([kept, testOf('b', { outcome: 'unexpected' })]);
-    const events = [
-      { method: 'onConfigure', params: { config: { rootDir: '/there' } } },
-      { method: 'onAttach', params: { testId: 'a', attachments: [{ path: 'resources/1.png' }] } },
-      { method: 'onTestEnd', params: { test: { testId: 'b' } } },
-      { method: 'onEnd', params: { result: { status: 'failed' } } },
-    ];
+  const kept = testOf('a', { attachments: ['/there/output/a-works/page.png'] });
+  const report = reportOf([kept, testOf('b', { outcome: 'unexpected' })]);
+
+  /** The events as they go into the merge, if the failed test `b` has run here again. */
+  function forMerge(...events: readonly object[]): unknown[] {
     const text = events.map((event) => JSON.stringify(event)).join('\n');
     const blob = writeZip(new Map([['report.jsonl', Buffer.from(text)]]));
     const files = readZip(blobForMerge(blob, { report, counted: [kept], rootDir: '/here' }));
-    expect(jsonLines(String(files.get('report.jsonl')))).toEqual([
+    return jsonLines(String(files.get('report.jsonl')));
+  }
+
+  it("the blob report of a part names this machine's folder of tests", () => {
+    expect(forMerge({ method: 'onConfigure', params: { config: { rootDir: '/there' } } })).toEqual([
       { method: 'onConfigure', params: { config: { rootDir: '/here' } } },
-      { method: 'onAttach', params: { testId: 'a', attachments: [{ path: 'a-works/page.png' }] } },
-      { method: 'onEnd', params: { result: { status: 'passed' } } },
     ]);
+  });
+
+  it('the blob report of a part names attachments within the output folder', () => {
+    const inBlob = { testId: 'a', attachments: [{ path: 'resources/1.png' }] };
+    expect(forMerge({ method: 'onAttach', params: inBlob })).toEqual([
+      { method: 'onAttach', params: { testId: 'a', attachments: [{ path: 'a-works/page.png' }] } },
+    ]);
+  });
+
+  it('the blob report of a part loses the failure of a test that ran here again', () => {
+    const events = forMerge(
+      { method: 'onTestEnd', params: { test: { testId: 'b' } } },
+      { method: 'onEnd', params: { result: { status: 'failed' } } },
+    );
+    expect(events).toEqual([{ method: 'onEnd', params: { result: { status: 'passed' } } }]);
   });
 });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { RunnerCall } from '../../../src/split/suites/test-runner.ts';
-import { pytest } from '../../../src/split/suites/test-runners/pytest.ts';
+import type { TestRunnerCall } from '../../../src/split/suites/test-runner.ts';
+import { pytest } from '../../../src/split/suites/test-runners/pytest/pytest.ts';
 import {
   type Note,
   partReportOf,
@@ -23,7 +23,7 @@ function resultOf(phase: string, outcome: string, unit = 'test_a.py'): Note {
   };
 }
 
-const callOf = (program: string, ...args: string[]): RunnerCall => ({
+const callOf = (program: string, ...args: string[]): TestRunnerCall => ({
   program: [program],
   args,
   cwd: '/p',

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { lineMakerOf } from '../../../src/split/suites/rerun-line.ts';
 import type { SessionOrders } from '../../../src/split/session.ts';
 
-it("the line that runs a test again repeats a test with the script's variables, and without those of c8 and nyc", () => {
+it('the line that runs a test again has only those variables that the script has set, not those of c8 and nyc', () => {
   const env = {
     TZ: 'UTC',
     NYC_CONFIG: '{"reporter":["lcov"]}',

@@ -4,7 +4,7 @@ import {
   reportOfCases,
   type TestCase,
 } from '../../../src/split/suites/test-runner.ts';
-import { failureLinesOf } from '../../../src/split/summary.ts';
+import { failureLinesOf } from '../../../src/split/suites/failure-lines.ts';
 import { judgePart } from '../../../src/split/suites/verdict.ts';
 import { err, ok } from '../../../src/util/result.ts';
 
@@ -21,40 +21,63 @@ const reportOf = (statuses: Readonly<Record<string, TestCase['status']>>): Repor
 
 describe('the report of a part with the units a and b', () => {
   it.each([
-    ['counts if both pass and it ends with 0', 0, reportOf({ a: 'passed', b: 'skipped' })],
-    ['counts if one fails and it ends with 1', 1, reportOf({ a: 'passed', b: 'failed' })],
-    [
-      'counts without b if a failure stopped it',
-      1,
-      { ...reportOf({ a: 'failed' }), hasStoppedEarly: true },
-    ],
-  ])('the report of a part %s', (_, exitCode, report) => {
+    {
+      what: 'no test fails and it ends with 0',
+      exitCode: 0,
+      report: reportOf({ a: 'passed', b: 'skipped' }),
+    },
+    {
+      what: 'a test fails and it ends with 1',
+      exitCode: 1,
+      report: reportOf({ a: 'passed', b: 'failed' }),
+    },
+    {
+      what: 'a failure has kept a unit from running',
+      exitCode: 1,
+      report: { ...reportOf({ a: 'failed' }), hasStoppedEarly: true },
+    },
+  ])('the report of a part counts if $what', ({ exitCode, report }) => {
     expect(judgePart(['a', 'b'], exitCode, ok(report))).toEqual(ok(report));
   });
 
   it.each([
-    ['is missing', 0, err('none was written'), 'without a report (none was written)'],
-    [
-      'has no failure for its exit code',
-      1,
-      ok(reportOf({ a: 'passed', b: 'passed' })),
-      'none of its tests failed',
-    ],
-    [
-      'has a failure despite exit 0',
-      0,
-      ok(reportOf({ a: 'passed', b: 'failed' })),
-      'one of its tests failed',
-    ],
-    ['lacks a unit', 1, ok(reportOf({ a: 'failed' })), 'no result for b'],
-    [
-      'stops early without a failure',
-      0,
-      ok({ ...reportOf({ a: 'passed' }), hasStoppedEarly: true }),
-      'no result for b',
-    ],
-    ['has a further unit', 0, ok(reportOf({ a: 'passed', b: 'passed', c: 'passed' })), 'ran c'],
-  ])('the report of a part gives no verdict if it %s', (_, exitCode, report, why) => {
+    {
+      what: 'is missing',
+      exitCode: 0,
+      report: err('none was written'),
+      why: 'without a report (none was written)',
+    },
+    {
+      what: 'has no failure for its exit code',
+      exitCode: 1,
+      report: ok(reportOf({ a: 'passed', b: 'passed' })),
+      why: 'none of its tests failed',
+    },
+    {
+      what: 'has a failure despite exit 0',
+      exitCode: 0,
+      report: ok(reportOf({ a: 'passed', b: 'failed' })),
+      why: 'one of its tests failed',
+    },
+    {
+      what: 'lacks a unit',
+      exitCode: 1,
+      report: ok(reportOf({ a: 'failed' })),
+      why: 'no result for b',
+    },
+    {
+      what: 'stops early without a failure',
+      exitCode: 0,
+      report: ok({ ...reportOf({ a: 'passed' }), hasStoppedEarly: true }),
+      why: 'no result for b',
+    },
+    {
+      what: 'has a further unit',
+      exitCode: 0,
+      report: ok(reportOf({ a: 'passed', b: 'passed', c: 'passed' })),
+      why: 'ran c',
+    },
+  ])('the report of a part gives no verdict if it $what', ({ exitCode, report, why }) => {
     expect(judgePart(['a', 'b'], exitCode, report)).toEqual(err(expect.stringContaining(why)));
   });
 });

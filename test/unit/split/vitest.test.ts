@@ -8,11 +8,11 @@ import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type {
   ResultFiles,
-  RunnerCall,
+  TestRunnerCall,
   Suite,
   ThisMachine,
 } from '../../../src/split/suites/test-runner.ts';
-import { vitest } from '../../../src/split/suites/test-runners/vitest.ts';
+import { vitest } from '../../../src/split/suites/test-runners/vitest/vitest.ts';
 import {
   type ObservedRun,
   reportOfPart,
@@ -26,7 +26,7 @@ const PASSING = "test('t', () => {});";
 const RUN_MS_MAX = 120_000;
 const temporaryFolder = temporaryFolders();
 
-function callIn(files: Record<string, string>, ...args: string[]): RunnerCall {
+function callIn(files: Record<string, string>, ...args: string[]): TestRunnerCall {
   const cwd = realpathSync(temporaryFolder());
   writeTree(cwd, { 'package.json': '{ "type": "module" }', ...files });
   return {
@@ -38,7 +38,7 @@ function callIn(files: Record<string, string>, ...args: string[]): RunnerCall {
 }
 
 /** Runs programs for the adapter, and keeps what the user would see. */
-function machineFor({ cwd, env }: RunnerCall): ThisMachine & { readonly shown: string[] } {
+function machineFor({ cwd, env }: TestRunnerCall): ThisMachine & { readonly shown: string[] } {
   const shown: string[] = [];
   const run = ([program = '', ...args]: readonly string[]) => {
     const { status, stdout, stderr } = spawnSync(program, args, {
@@ -63,7 +63,7 @@ function machineFor({ cwd, env }: RunnerCall): ThisMachine & { readonly shown: s
   };
 }
 
-function runPart(suite: Suite, ids: readonly string[], { cwd, env }: RunnerCall): ResultFiles {
+function runPart(suite: Suite, ids: readonly string[], { cwd, env }: TestRunnerCall): ResultFiles {
   const mw = temporaryFolder();
   mkdirSync(join(mw, 'out'));
   spawnSync('sh', ['-c', suite.partLine(ids)], { cwd, env: { ...env, mw }, timeout: RUN_MS_MAX });
@@ -85,26 +85,40 @@ describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
     expect([...suite.read(runPart(suite, ids, call), ids).ran.keys()]).toEqual(ids);
   });
 
-  it('the adapter for vitest replays a part from another path under the paths of this machine, without its superseded files', async () => {
-    const failing = "test('t', () => { throw new Error('boom'); });";
-    const reporter =
-      'export default class { onTestModuleEnd({ moduleId }) { console.log(`saw ${moduleId}`); } }';
-    const files = { 'a.test.js': PASSING, 'b.test.js': failing, 'paths.js': reporter };
-    const call = callIn(files, 'run', '--globals', '--reporter', './paths.js');
-    const elsewhere = { ...call, cwd: join(realpathSync(temporaryFolder()), 'tree') };
-    cpSync(call.cwd, elsewhere.cwd, { recursive: true });
-    const here = machineFor(call);
-    const suite = await vitest.resolve(call, here);
-    const part = runPart(suite, ['a.test.js', 'b.test.js'], elsewhere);
-    const failure = suite.read(part, []).cases.find(({ status }) => status === 'failed');
-    expect(failure?.selector).toEqual(['--globals', '-t', '^t$']);
-    expect(
-      await suite.merge?.run(
-        [{ files: part, counted: ['a.test.js'], superseded: ['b.test.js'] }],
-        0,
-      ),
-    ).toBe(0);
-    expect(here.shown.join('')).toBe(`saw ${call.cwd}/a.test.js\n`);
+  describe('a part at another path, in which b.test.js fails', () => {
+    async function runPartElsewhere() {
+      const failing = "test('t', () => { throw new Error('boom'); });";
+      const reporter =
+        'export default class { onTestModuleEnd({ moduleId }) { console.log(`saw ${moduleId}`); } }';
+      const files = { 'a.test.js': PASSING, 'b.test.js': failing, 'paths.js': reporter };
+      const call = callIn(files, 'run', '--globals', '--reporter', './paths.js');
+      const elsewhere = { ...call, cwd: join(realpathSync(temporaryFolder()), 'tree') };
+      cpSync(call.cwd, elsewhere.cwd, { recursive: true });
+
+      const here = machineFor(call);
+      const suite = await vitest.resolve(call, here);
+      const part = runPart(suite, ['a.test.js', 'b.test.js'], elsewhere);
+      const failure = suite.read(part, []).cases.find(({ status }) => status === 'failed');
+
+      const ended = { files: part, counted: ['a.test.js'], superseded: ['b.test.js'] };
+      const exitCode = await suite.merge?.run([ended], 0);
+      return { cwd: call.cwd, failure, exitCode, shown: here.shown.join('') };
+    }
+    let running: ReturnType<typeof runPartElsewhere> | undefined;
+    const sharedRun = () => (running ??= runPartElsewhere());
+
+    it("the adapter for vitest selects a failed test with the call's options, except for its reporter", async () => {
+      expect((await sharedRun()).failure?.selector).toEqual(['--globals', '-t', '^t$']);
+    });
+
+    it('the adapter for vitest does not fail for a file that has run here again', async () => {
+      expect((await sharedRun()).exitCode).toBe(0);
+    });
+
+    it('the adapter for vitest replays only the files that count, under the paths of this machine', async () => {
+      const { shown, cwd } = await sharedRun();
+      expect(shown).toBe(`saw ${cwd}/a.test.js\n`);
+    });
   });
 
   it('the adapter for vitest replays the files that the compiler has checked', async () => {
@@ -129,18 +143,21 @@ describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
     expect(await vitest.resolve(call, machineFor(call))).toMatchObject({
       units: [{ id: 'a.test.js' }],
     });
-    expect(['coverage/old', 'junit.xml'].map((path) => existsSync(join(call.cwd, path)))).toEqual([
-      true,
-      false,
-    ]);
+    expect({
+      hasOldCoverage: existsSync(join(call.cwd, 'coverage/old')),
+      hasReport: existsSync(join(call.cwd, 'junit.xml')),
+    }).toEqual({ hasOldCoverage: true, hasReport: false });
   });
 
   it.each([
-    ['--globals watch', '`watch` is no single run of tests'],
-    ['-w', '`--watch` is no single run of tests'],
-    ['run --shard=1/2', 'it is a shard already'],
-    ['run --no-such-option', 'vitest ended with exit 1 before it had listed its files'],
-  ])('the adapter for vitest does not split `vitest %s`', async (words, why) => {
+    { words: '--globals watch', why: '`watch` is no single run of tests' },
+    { words: '-w', why: '`--watch` is no single run of tests' },
+    { words: 'run --shard=1/2', why: 'it is a shard already' },
+    {
+      words: 'run --no-such-option',
+      why: 'vitest ended with exit 1 before it had listed its files',
+    },
+  ])('the adapter for vitest does not split `vitest $words`', async ({ words, why }) => {
     const call = callIn({ 'a.test.js': PASSING }, ...words.split(' '));
     await expect(vitest.resolve(call, machineFor(call))).rejects.toThrow(why);
   });
@@ -181,11 +198,11 @@ function runOf(
 
 describe('a report of vitest', () => {
   it.each([
-    ['4.1.0', String.raw`^cart adds \(1\)$`],
-    ['5.0.0', String.raw`^cart > adds \(1\)$`],
+    { version: '4.1.0', pattern: String.raw`^cart adds \(1\)$` },
+    { version: '5.0.0', pattern: String.raw`^cart > adds \(1\)$` },
   ])(
-    'a report of vitest selects a failed test of version %s by the name that this version matches',
-    (version, pattern) => {
+    'a report of vitest selects a failed test of version $version by the name that this version matches',
+    ({ version, pattern }) => {
       const suite = taskOf('a.test.js', 'fail', [
         taskOf('cart', 'fail', [taskOf('adds (1)', 'fail')]),
       ]);
@@ -197,13 +214,20 @@ describe('a report of vitest', () => {
   it('a report of vitest trusts a skip only if the filter on names explains it', () => {
     const suite = taskOf('a.test.js', 'skip', [taskOf('pays', 'skip'), taskOf('other', 'skip')]);
     const { cases } = reportOfPart(runOf(suite, {}, 'pays'));
-    expect(cases.map(({ isSkippedEverywhere }) => isSkippedEverywhere)).toEqual([false, true]);
+    expect(cases).toMatchObject([
+      { name: 'pays', isSkippedEverywhere: false },
+      { name: 'other', isSkippedEverywhere: true },
+    ]);
   });
 
-  it('a report of vitest has no result for a file whose worker died in a part, and a failure if it died in the whole run', () => {
-    const run = runOf(taskOf('a.test.js', 'run', [taskOf('dies', 'run')]));
-    expect(reportOfPart(run).ran.size).toBe(0);
-    expect(reportOfWhole(run).cases).toMatchObject([
+  const WITH_DEAD_WORKER = runOf(taskOf('a.test.js', 'run', [taskOf('dies', 'run')]));
+
+  it('a report of vitest has no result for a file whose worker died in a part', () => {
+    expect(reportOfPart(WITH_DEAD_WORKER).ran.size).toBe(0);
+  });
+
+  it('a report of vitest has a failure for a test whose worker died in the whole run', () => {
+    expect(reportOfWhole(WITH_DEAD_WORKER).cases).toMatchObject([
       { name: 'dies', status: 'failed', message: 'it did not finish' },
     ]);
   });

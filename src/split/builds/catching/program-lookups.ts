@@ -7,8 +7,8 @@ import { isPlainPath, quoted } from '../../../util/index.ts';
 import { ifThere } from '../../../platform/if-there.ts';
 import { writeIfChanged } from '../../../platform/pass-through.ts';
 import { digestOf } from '../../catcher-folders.ts';
-import { findInPath, isCatcher, withoutCatchers } from '../../catching.ts';
-import type { Variables } from '../../suites/test-runner.ts';
+import { findInPath, type Variables } from '../../variables.ts';
+import { isCatcher, withoutCatchers } from '../../catching.ts';
 import { COMPILER_NAME, TOOLS } from './build-catchers.ts';
 import { addLinks, makeShadow, namesIn } from './shadow-folders.ts';
 

@@ -7,7 +7,7 @@ import { COMPILE_JOB_TITLE } from '../../../protocol/groups.ts';
 import { outputOf } from '../../../platform/run-program.ts';
 import { jobTemplateOf } from '../../../client/job-spec.ts';
 import type { ApiClient, JobSpec, NodeReport } from '../../../client/types.ts';
-import { findInPath } from '../../catching.ts';
+import { findInPath } from '../../variables.ts';
 import { shellWords } from '../../shell-lines.ts';
 import IDENTIFY_COMPILER from './identify-compiler.sh' with { type: 'text' };
 

@@ -4,7 +4,7 @@
 import { z } from 'zod';
 import { MS_PER_SECOND } from '../../../util/index.ts';
 import type { Home, NodeReport } from '../../../client/types.ts';
-import { HistoryFile } from '../../suites/suite-history.ts';
+import { HistoryFile } from '../../history.ts';
 import type { Compiler } from './compilers.ts';
 
 const FILES_AT_FIRST = 3;

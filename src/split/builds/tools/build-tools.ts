@@ -7,7 +7,8 @@
 import { existsSync } from 'node:fs';
 import { basename, delimiter, resolve } from 'node:path';
 import { setsJobCount } from '../../../commands/rules/parallel-builds.ts';
-import { foldersOf, LAUNCHER, withoutCatchers } from '../../catching.ts';
+import { foldersOf } from '../../variables.ts';
+import { LAUNCHER, withoutCatchers } from '../../catching.ts';
 import { presetWithParents, treeOfPreset } from '../../cmake-presets.ts';
 import type { BuildCatchers } from '../catching/build-catchers.ts';
 import {

@@ -1,8 +1,8 @@
-// Names the script of a runner that was caught within Node.js, whose program is `node`, its options
-// and that script.
+// Names the script of a test runner that was caught within Node.js, whose program is `node`, its
+// options and that script.
 import { relative } from 'node:path';
 import { isAtOrBelow } from '../../../util/index.ts';
-import type { RunnerCall } from '../test-runner.ts';
+import type { TestRunnerCall } from '../test-runner.ts';
 
 /**
  * Whether the script lies in the `node_modules` of the call's folder or of one above it, where npx
@@ -17,7 +17,7 @@ function isInstalledAround(script: string, cwd: string): boolean {
  * A script of the project is named by a relative path, since another node may have the project
  * elsewhere.
  */
-export function installedScriptOf({ program, cwd }: RunnerCall): {
+export function installedScriptOf({ program, cwd }: TestRunnerCall): {
   node: readonly string[];
   script: string;
 } {
@@ -28,8 +28,8 @@ export function installedScriptOf({ program, cwd }: RunnerCall): {
   };
 }
 
-/** The words by which a user starts this very runner: `npx NAME`, if that does the same. */
-export function typedScriptOf(call: RunnerCall, name: string): string[] {
+/** The words by which a user starts this very test runner: `npx NAME`, if that does the same. */
+export function typedScriptOf(call: TestRunnerCall, name: string): string[] {
   const { node, script } = installedScriptOf(call);
   const isUsual = node.length === 1 && isInstalledAround(call.program.at(-1) ?? '', call.cwd);
   return isUsual ? ['npx', name] : [...node, script];

@@ -1,12 +1,12 @@
-// What the adapters of `node --test` and mocha share. Neither runner can list its files or run only
-// some of them, so each gets a small program to preload. That program finds its orders in
+// What the adapters of `node --test` and mocha share. Neither test runner can list its files or run
+// only some of them, so each gets a small program to preload. That program finds its orders in
 // `orders.json` beside it, and answers in `out/report`.
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { ifThere } from '../../../platform/if-there.ts';
-import { CannotSplit, type ThisMachine } from '../test-runner.ts';
 import { line, writeFile } from '../../shell-lines.ts';
+import { CannotSplit, type ThisMachine } from '../test-runner.ts';
 
 const PROGRAM = 'preload.cjs';
 const ORDERS = 'orders.json';
@@ -51,7 +51,7 @@ export const preloadInPart = (program: string, orders: object): string =>
   line(writeFile(PROGRAM, program), writeFile(ORDERS, JSON.stringify(orders)));
 
 /**
- * Runs a runner whose preload only lists.
+ * Runs a test runner whose preload only lists.
  * @throws CannotSplit
  */
 export async function askPreload(

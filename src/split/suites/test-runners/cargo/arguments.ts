@@ -25,8 +25,11 @@ const OPTIONS_WITH_VALUE = new Set([
   '--test',
 ]);
 
+/** The name of a word that is no option, and so filters the names of tests. */
+export const FILTER = '';
+
 export interface Option {
-  /** Such as `--features`. It is empty for a filter on the names of tests. */
+  /** Such as `--features`, or FILTER. */
   readonly name: string;
   readonly words: readonly string[];
 }
@@ -50,7 +53,8 @@ export function cargoArgumentsOf(args: readonly string[]): CargoArguments | null
   const toolchain = args.slice(0, args[0]?.startsWith('+') === true ? 1 : 0);
   const end = args.includes('--') ? args.indexOf('--') : args.length;
   const all = optionsOf(args.slice(toolchain.length, end));
-  const first = all.find(({ name }) => name === '');
+
+  const first = all.find(({ name }) => name === FILTER);
   const command = first?.words[0];
   if (command !== 'test' && command !== 't') return null;
   return {
@@ -67,7 +71,7 @@ function optionsOf(words: readonly string[]): Option[] {
     const word = words[at] ?? '';
     const count = OPTIONS_WITH_VALUE.has(word) ? 2 : 1;
     options.push({
-      name: word.startsWith('-') ? word.replace(/=.*/s, '') : '',
+      name: word.startsWith('-') ? word.replace(/=.*/s, '') : FILTER,
       words: words.slice(at, at + count),
     });
     at += count;

@@ -4,20 +4,28 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fillScript, quoteWord } from '../../../../util/index.ts';
+import { line, shellWords, writeFile } from '../../../shell-lines.ts';
 import {
   CannotSplit,
   type Report,
-  type Runner,
-  type RunnerCall,
+  type Suite,
   type TestCase,
+  type TestRunner,
+  type TestRunnerCall,
   type ThisMachine,
 } from '../../test-runner.ts';
-import { line, shellWords, writeFile } from '../../../shell-lines.ts';
-import { type CargoArguments, cargoArgumentsOf, hasOption, wordsWithout } from './arguments.ts';
-import { identityOf, type CargoUnit, makeupOf, unitsOf } from './units.ts';
+import { hasFailure } from '../../verdict.ts';
+import {
+  type CargoArguments,
+  cargoArgumentsOf,
+  FILTER,
+  hasOption,
+  wordsWithout,
+} from './arguments.ts';
 import { outcomesIn, type Started, startedIn } from './report.ts';
 import { settingsOf } from './settings.ts';
 import STAND_IN from './stand-in.sh' with { type: 'text' };
+import { type CargoUnit, identityOf, makeupOf, unitsOf } from './units.ts';
 
 /**
  * Ends the arguments of the tests. If cargo ever bypassed the stand-in, the harness would refuse
@@ -44,57 +52,62 @@ const TARGET_OPTIONS = [
 /** Bash reports the death of a program by a signal as a higher exit code. */
 const OWN_EXIT_CODE_MAX = 125;
 
-export const cargo: Runner = {
+export const cargo: TestRunner = {
   runsTests({ args }) {
     const typed = cargoArgumentsOf(args);
     if (typed === null || hasOption(typed, '--no-run', '-h', '--help')) return false;
     return !typed.forTests.some((word) => ['--list', '-h', '--help'].includes(word));
   },
   typedAs: ({ program, args }) => [...program, ...args],
-  wordsToRunAlone(call, { selector }) {
-    if (selector === undefined) return [...call.program, ...call.args];
-    const typed = argumentsOf(call);
-    return [
-      ...call.program,
-      ...typed.toolchain,
-      'test',
-      ...wordsWithout(typed, ['', ...TARGET_OPTIONS]),
-      ...selector,
-    ];
-  },
-  async resolve(call, here) {
-    const typed = argumentsOf(call);
-    if (hasOption(typed, '--message-format'))
-      throw new CannotSplit("`--message-format` can't hold for parts");
-    if (typed.forTests.some((word) => word.startsWith('--logfile')))
-      throw new CannotSplit("`--logfile` can't hold for parts");
-    const { version, isQuiet } = await settingsOf(call, typed, here);
-    const units = await listUnits(call, typed, here);
-    return {
-      noun: 'program',
-      units,
-      // Cargo runs one program after the other.
-      isParallel: false,
-      buildsOnEachNode: true,
-      settings: version,
-      partLine(ids) {
-        const wanted = new Set(ids);
-        const part = units
-          .filter(({ id }) => wanted.has(id))
-          .map(({ number, heading }) => `${number} ${heading}\n`);
-        return line(
-          `command -v bash >/dev/null || { echo 'it has no bash' >"$mw/out/unfit"; exit 1; };`,
-          writeFile('part', part.join('')),
-          isQuiet ? writeFile('quiet', '') : '',
-          lineWithStandIn(call, typed, []),
-        );
-      },
-      read: (files) => reportOf(startedIn(files.report()), units, typed),
-    };
-  },
+  wordsToRunAlone,
+  resolve,
 };
 
-function argumentsOf({ args }: RunnerCall): CargoArguments {
+function wordsToRunAlone(call: TestRunnerCall, { selector }: TestCase): string[] {
+  if (selector === undefined) return [...call.program, ...call.args];
+
+  const typed = argumentsOf(call);
+  const options = wordsWithout(typed, [FILTER, ...TARGET_OPTIONS]);
+  return [...call.program, ...typed.toolchain, 'test', ...options, ...selector];
+}
+
+async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> {
+  const typed = argumentsOf(call);
+  if (hasOption(typed, '--message-format'))
+    throw new CannotSplit("`--message-format` can't hold for parts");
+  if (typed.forTests.some((word) => word.startsWith('--logfile')))
+    throw new CannotSplit("`--logfile` can't hold for parts");
+
+  const { version, isQuiet } = await settingsOf(call, typed, here);
+  const units = await listUnits(call, typed, here);
+
+  const partLine = (ids: readonly string[]): string =>
+    line(
+      `command -v bash >/dev/null || { echo 'it has no bash' >"$mw/out/unfit"; exit 1; };`,
+      writeFile('part', unitListOf(units, new Set(ids))),
+      isQuiet ? writeFile('quiet', '') : '',
+      lineWithStandIn(call, typed, []),
+    );
+
+  return {
+    noun: 'program',
+    units,
+    // Cargo runs one program after the other.
+    isParallel: false,
+    buildsOnEachNode: true,
+    settings: version,
+    partLine,
+    read: (files) => reportOf(startedIn(files.report()), units, typed),
+  };
+}
+
+/** By this list, stand-in.sh knows the units of its part. */
+function unitListOf(units: readonly CargoUnit[], ids: ReadonlySet<string>): string {
+  const wanted = units.filter(({ id }) => ids.has(id));
+  return wanted.map(({ number, heading }) => `${number} ${heading}\n`).join('');
+}
+
+function argumentsOf({ args }: TestRunnerCall): CargoArguments {
   const typed = cargoArgumentsOf(args);
   if (typed === null) throw new CannotSplit('it is no call of `cargo test`');
   return typed;
@@ -102,7 +115,7 @@ function argumentsOf({ args }: RunnerCall): CargoArguments {
 
 /** Unlike a variable, `--config` does not reach a cargo that a test starts. */
 function lineWithStandIn(
-  { program }: RunnerCall,
+  { program }: TestRunnerCall,
   typed: CargoArguments,
   more: readonly string[],
 ): string {
@@ -118,7 +131,7 @@ function lineWithStandIn(
 
 /** Cargo builds the test programs for this, as the call itself would. */
 async function listUnits(
-  call: RunnerCall,
+  call: TestRunnerCall,
   typed: CargoArguments,
   here: ThisMachine,
 ): Promise<CargoUnit[]> {
@@ -127,11 +140,9 @@ async function listUnits(
   const { exitCode, stdout } = await here.ask(['bash', '-c', listing]);
   if (exitCode !== 0)
     throw new CannotSplit(`cargo could not build and list its tests (exit ${exitCode})`);
-  return unitsOf(
-    startedIn(readFileSync(join(here.scratch, 'out/report'), 'utf8')),
-    stdout,
-    call.cwd,
-  );
+
+  const started = startedIn(readFileSync(join(here.scratch, 'out/report'), 'utf8'));
+  return unitsOf(started, stdout, call.cwd);
 }
 
 function reportOf(
@@ -150,8 +161,9 @@ function reportOf(
     makeups.set(unit.id, makeupOf(one) ?? '');
     return casesOf(one, one.run, unit, typed);
   });
-  const hasFailed = cases.some(({ status }) => status === 'failed');
-  return { ran, cases, makeups, hasStoppedEarly: hasFailed && !hasOption(typed, '--no-fail-fast') };
+
+  const hasStoppedEarly = hasFailure(cases) && !hasOption(typed, '--no-fail-fast');
+  return { ran, cases, makeups, hasStoppedEarly };
 }
 
 /** @throws if the unit's exit code and its tests disagree, as when it has crashed */
@@ -161,37 +173,42 @@ function casesOf(
   unit: CargoUnit,
   typed: CargoArguments,
 ): TestCase[] {
-  const common = { unit: unit.id, file: unit.id, ms: 0 };
   const outcomes = outcomesIn(output);
-  if (outcomes === null && kind === 'program' && exitCode <= OWN_EXIT_CODE_MAX) {
-    // A program without a harness is one test.
-    const filters = typed.options.filter(({ name }) => name === '').flatMap(({ words }) => words);
-    const selector = [...unit.targetWords, '--', ...filters, ...typed.forTests];
-    const status = exitCode === 0 ? 'passed' : 'failed';
-    return [
-      {
-        ...common,
-        name: unit.id,
-        status,
-        message: `it ended with exit ${exitCode}\n${output}`,
-        selector,
-      },
-    ];
-  }
-  if (outcomes === null || outcomes.some(({ status }) => status === 'failed') === (exitCode === 0))
+  if (outcomes === null && kind === 'program' && exitCode <= OWN_EXIT_CODE_MAX)
+    return [caseOfPlainProgram(unit, exitCode, output, typed)];
+
+  const hasFailedTest = outcomes?.some(({ status }) => status === 'failed');
+  if (outcomes === null || hasFailedTest !== (exitCode !== 0))
     throw new Error(`${unit.id} ended with exit ${exitCode}, which its output does not explain`);
+
   const withIgnored = typed.forTests.filter(
     (word) => word === '--ignored' || word === '--include-ignored',
   );
   return outcomes.map((outcome) => {
     const filter =
       kind === 'doctests' ? [doctestFilterOf(outcome.name)] : ['--exact', outcome.name];
-    return {
-      ...common,
-      ...outcome,
-      selector: [...unit.targetWords, '--', ...filter, ...withIgnored],
-    };
+    const selector = [...unit.targetWords, '--', ...filter, ...withIgnored];
+    return { unit: unit.id, file: unit.id, ms: 0, ...outcome, selector };
   });
+}
+
+/** A program without a harness is one test. */
+function caseOfPlainProgram(
+  { id, targetWords }: CargoUnit,
+  exitCode: number,
+  output: string,
+  typed: CargoArguments,
+): TestCase {
+  const filters = typed.options.filter(({ name }) => name === FILTER).flatMap(({ words }) => words);
+  return {
+    unit: id,
+    file: id,
+    ms: 0,
+    name: id,
+    status: exitCode === 0 ? 'passed' : 'failed',
+    message: `it ended with exit ${exitCode}\n${output}`,
+    selector: [...targetWords, '--', ...filters, ...typed.forTests],
+  };
 }
 
 /**

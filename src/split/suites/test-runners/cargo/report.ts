@@ -1,8 +1,8 @@
 // Reads what stand-in.sh has noted of each unit, and the output of Rust's test harness within that.
 import { stripVTControlCharacters } from 'node:util';
 import { MS_PER_SECOND } from '../../../../util/index.ts';
-import type { TestCase } from '../../test-runner.ts';
 import { linesOf } from '../../../shell-lines.ts';
+import type { TestCase } from '../../test-runner.ts';
 
 /** A unit that cargo has started through the stand-in. */
 export interface Started {
@@ -32,6 +32,7 @@ export function startedIn(report: string): Started[] {
     const [kind = '', packageName = '', ...name] = heading.replace(/\n$/, '').split(' ');
     const section = (title: string): string | undefined =>
       sections.find((one) => one.startsWith(title))?.slice(title.length);
+
     const tests = section('tests\n');
     const end = section('end ');
     return {
@@ -83,6 +84,7 @@ function outcomesOfOneRun(
   // names.
   const detailsAt = lines.indexOf('failures:');
   const namesAt = lines.lastIndexOf('failures:');
+
   const results = lines
     .slice(0, detailsAt < 0 ? undefined : detailsAt)
     .map((line) => RESULT.exec(line));
@@ -91,6 +93,7 @@ function outcomesOfOneRun(
   const failedNames =
     namesAt < 0 ? [] : linesOf(lines.slice(namesAt + 1).join('\n')).map((line) => line.trim());
   const messages = messagesIn(lines.slice(detailsAt + 1, namesAt).join('\n'));
+
   const outcomes = (
     status: Outcome['status'],
     count: number,

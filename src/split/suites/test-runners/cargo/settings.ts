@@ -1,7 +1,7 @@
 // Asks cargo for its version and its resolved settings, and refuses those that stand-in.sh would
 // override.
 import { z } from 'zod';
-import { CannotSplit, type RunnerCall, type ThisMachine } from '../../test-runner.ts';
+import { CannotSplit, type TestRunnerCall, type ThisMachine } from '../../test-runner.ts';
 import { type CargoArguments, hasOption } from './arguments.ts';
 
 const configSchema = z.object({
@@ -20,7 +20,7 @@ export interface CargoSettings {
 
 /** @throws CannotSplit */
 export async function settingsOf(
-  call: RunnerCall,
+  call: TestRunnerCall,
   typed: CargoArguments,
   here: ThisMachine,
 ): Promise<CargoSettings> {
@@ -38,28 +38,41 @@ export async function settingsOf(
   ]);
   if (version.exitCode !== 0 || answer.exitCode !== 0)
     throw new CannotSplit('cargo does not tell its settings');
+
   const config = configSchema.parse(JSON.parse(answer.stdout));
-  const { env } = call;
-  if (typed.command === 't' && (env['CARGO_ALIAS_T'] ?? config.alias.t) !== undefined)
-    throw new CannotSplit("`t` is an alias in cargo's settings");
-  if ((env['RUSTDOC'] ?? env['CARGO_BUILD_RUSTDOC'] ?? config.build.rustdoc) !== undefined)
-    throw new CannotSplit("cargo's settings name a rustdoc of their own");
-  if (hasOwnRunner(call, config, version.stdout))
-    throw new CannotSplit("cargo's settings name a runner for the test programs");
-  const isQuietByDefault = env['CARGO_TERM_QUIET'] === 'true' || config.term.quiet === true;
+  const why = whyNoStandIn(call, typed, config, version.stdout);
+  if (why !== null) throw new CannotSplit(why);
+
+  const isQuietByDefault = call.env['CARGO_TERM_QUIET'] === 'true' || config.term.quiet === true;
   return {
     version: version.stdout,
     isQuiet: isQuietByDefault || hasOption(typed, '-q', '--quiet'),
   };
 }
 
+function whyNoStandIn(
+  call: TestRunnerCall,
+  typed: CargoArguments,
+  config: Config,
+  version: string,
+): string | null {
+  const { env } = call;
+  if (typed.command === 't' && (env['CARGO_ALIAS_T'] ?? config.alias.t) !== undefined)
+    return "`t` is an alias in cargo's settings";
+  if ((env['RUSTDOC'] ?? env['CARGO_BUILD_RUSTDOC'] ?? config.build.rustdoc) !== undefined)
+    return "cargo's settings name a rustdoc of their own";
+  if (hasOwnRunner(call, config, version))
+    return "cargo's settings name a runner for the test programs";
+  return null;
+}
+
 const asInVariables = (text: string): string => text.toUpperCase().replaceAll(/[-.]/g, '_');
 
 /**
- * Whether a target that the call may build for has a runner, which cargo would prefer to the
+ * Whether a target that the call may build for has a `runner`, which cargo would prefer to the
  * stand-in. If one under a `cfg(…)` applies, cargo refuses the stand-in by itself.
  */
-function hasOwnRunner({ args, env }: RunnerCall, config: Config, version: string): boolean {
+function hasOwnRunner({ args, env }: TestRunnerCall, config: Config, version: string): boolean {
   const inConfig = Object.keys(config.target).filter(
     (name) => config.target[name]?.runner !== undefined,
   );

@@ -1,7 +1,7 @@
 // What meshwork has to know of ctest's options. Parts get all of them; of two equal options, ctest
 // heeds the last.
-import type { RunnerCall } from '../../test-runner.ts';
 import { line, shellWords } from '../../../shell-lines.ts';
+import type { TestRunnerCall } from '../../test-runner.ts';
 
 const RUNS_NO_TESTS =
   /^(?:-N|-h|-H|-help|-usage|-version|--(?:show-only|print-labels|list-presets|version|help[\w-]*|launch)(?:=.*)?)$/;
@@ -21,7 +21,7 @@ export class CtestArguments {
   /** From `--` on, the words are for the tests. */
   readonly #forTests: readonly string[];
 
-  constructor({ program, args }: Pick<RunnerCall, 'program' | 'args'>) {
+  constructor({ program, args }: Pick<TestRunnerCall, 'program' | 'args'>) {
     const end = args.includes('--') ? args.indexOf('--') : args.length;
     this.#program = program;
     this.#own = args.slice(0, end);

@@ -2,20 +2,20 @@
 // long pattern.
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
-import { fillScript, quoted } from '../../../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../../../platform/if-there.ts';
 import { withParents } from '../../../../platform/with-parents.ts';
+import { fillScript, quoted } from '../../../../util/index.ts';
+import { literalPattern, REPORT } from '../../../shell-lines.ts';
 import {
   CannotSplit,
   type Report,
   reportOfCases,
-  type Runner,
-  type RunnerCall,
   type Suite,
+  type TestRunner,
+  type TestRunnerCall,
   type ThisMachine,
   type WholeRun,
 } from '../../test-runner.ts';
-import { literalPattern, REPORT } from '../../../shell-lines.ts';
 import { hasFailure } from '../../verdict.ts';
 import { CtestArguments } from './arguments.ts';
 import KEEP_LOGS from './keep-logs.sh' with { type: 'text' };
@@ -24,23 +24,25 @@ import { presetMayWriteFiles } from './presets.ts';
 import { casesIn, LOG_GLOBS, writeLogs } from './results.ts';
 
 const JUNIT = '--output-junit';
+/** These options choose tests or reports, so the line that runs one test leaves them out. */
+const NOT_FOR_ONE_TEST = {
+  flags: ['-U', '--union', '--rerun-failed', '-Q', '--quiet', '--output-on-failure'],
+  valued: ['-R', '--tests-regex', '-I', '--tests-information', '-L', '--label-regex', JUNIT],
+};
 
-export const ctest: Runner = {
+export const ctest: TestRunner = {
   runsTests: (call) => new CtestArguments(call).runsTests,
   typedAs: ({ program, args }) => [...program, ...args],
   wordsToRunAlone: (call, { unit }) =>
     new CtestArguments(call)
-      .without({
-        flags: ['-U', '--union', '--rerun-failed', '-Q', '--quiet', '--output-on-failure'],
-        valued: ['-R', '--tests-regex', '-I', '--tests-information', '-L', '--label-regex', JUNIT],
-      })
+      .without(NOT_FOR_ONE_TEST)
       .with('-R', `^${literalPattern(unit)}$`, '--output-on-failure'),
   ownFiles: () => Promise.resolve(LOG_GLOBS),
   resolve: resolveSuite,
   runWhole,
 };
 
-async function resolveSuite(call: RunnerCall, here: ThisMachine): Promise<Suite> {
+async function resolveSuite(call: TestRunnerCall, here: ThisMachine): Promise<Suite> {
   const args = new CtestArguments(call);
   if (args.optionForWholeRun !== undefined)
     throw new CannotSplit(`${args.optionForWholeRun} can't hold for parts`);
@@ -48,12 +50,14 @@ async function resolveSuite(call: RunnerCall, here: ThisMachine): Promise<Suite>
     throw new CannotSplit(
       'its preset may name one file for the report or the log of the whole run',
     );
+
   const [version, listing] = await Promise.all([
     here.ask([...call.program, '--version']),
     listTests(args, here),
   ]);
   const { buildFolder, units } = listing;
   const junit = args.valueOf(JUNIT);
+
   return {
     noun: 'test',
     units,
@@ -101,18 +105,32 @@ function reportOfPart(text: string, ids: readonly string[], args: CtestArguments
   return { ...report, hasStoppedEarly: stops && hasFailure(report.cases) };
 }
 
-async function runWhole(call: RunnerCall, here: ThisMachine): Promise<WholeRun> {
+async function runWhole(call: TestRunnerCall, here: ThisMachine): Promise<WholeRun> {
   const args = new CtestArguments(call);
   const own = args.valueOf(JUNIT);
   if (args.otherMode !== undefined || (own === undefined && presetMayWriteFiles(args, call.cwd)))
     return { exitCode: await here.show(args.with()), report: null };
-  const file =
-    own === undefined
-      ? join(here.scratch, 'report')
-      : resolve(call.cwd, args.valueOf('--test-dir') ?? '', own);
+
+  if (own === undefined) {
+    const file = join(here.scratch, 'report');
+    return runAndReadReport(here, args.with(JUNIT, file), file);
+  }
+  return runAndReadReport(
+    here,
+    args.with(),
+    resolve(call.cwd, args.valueOf('--test-dir') ?? '', own),
+  );
+}
+
+/** A report that the call has not written anew is that of an earlier run. */
+async function runAndReadReport(
+  here: ThisMachine,
+  argv: readonly string[],
+  file: string,
+): Promise<WholeRun> {
   const timeOfFile = (): number | null => ifThere(() => statSync(file).mtimeMs, UNREADABLE);
   const before = timeOfFile();
-  const exitCode = await here.show(own === undefined ? args.with(JUNIT, file) : args.with());
+  const exitCode = await here.show(argv);
   return { exitCode, report: timeOfFile() === before ? null : wholeReportIn(file) };
 }
 

@@ -4,10 +4,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { append } from '../../../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../../../platform/if-there.ts';
-import { CannotSplit, type ThisMachine, type Unit } from '../../test-runner.ts';
+import { append } from '../../../../util/index.ts';
 import { linesOf } from '../../../shell-lines.ts';
+import { CannotSplit, type ThisMachine, type Unit } from '../../test-runner.ts';
 import type { CtestArguments } from './arguments.ts';
 
 const testSchema = z.object({
@@ -30,38 +30,51 @@ export interface Listing {
 
 /** @throws CannotSplit */
 export async function listTests(args: CtestArguments, here: ThisMachine): Promise<Listing> {
-  const ask = async (...options: readonly string[]): Promise<string> => {
-    // A listing writes a report, too, which must not replace the user's.
-    const words = args
-      .without({ flags: ['-Q', '--quiet'] })
-      .with(...options, '--output-junit', join(here.scratch, 'none'));
-    const { exitCode, stdout, stderr } = await here.ask(words);
-    if (exitCode === 0) return stdout;
-    throw new CannotSplit(
-      [`ctest can't list its tests`, ...linesOf(stderr).slice(0, 1)].join(': '),
-    );
-  };
-  const testsBy = async (...options: readonly string[]): Promise<ListedTest[]> => {
-    const printed = await ask('--show-only=json-v1', ...options);
-    // Scripts that discover tests may print their own lines first.
-    return listingSchema.parse(JSON.parse(printed.slice(printed.search(/^\{/m)))).tests;
-  };
-  const buildFolder = /^Test project (.+)$/m.exec(await ask('-N'))?.[1];
+  const buildFolder = /^Test project (.+)$/m.exec(await askCtest(args, here, ['-N']))?.[1];
   if (buildFolder === undefined)
     throw new CannotSplit('ctest does not say in which folder it runs');
   checkCustomSteps(buildFolder);
-  const tests = await testsBy();
+
+  const tests = await askForTests(args, here, []);
   checkTests(tests);
+
   // `-I` counts the tests that the filters on names and labels leave, before any is added for a
   // fixture.
-  const numbers = numbersOf(await testsBy('-I', '1,,1', '-FA', '.*'));
+  const numbers = numbersOf(await askForTests(args, here, ['-I', '1,,1', '-FA', '.*']));
   const units = unitsOf(tests);
   const partlyChosen = units.find(
     ({ id, tests: count = 0 }) => (numbers.get(id)?.length ?? 0) > count,
   );
   if (partlyChosen !== undefined)
     throw new CannotSplit(`it runs only some of the tests named ${partlyChosen.id}`);
+
   return { buildFolder, units, numbers };
+}
+
+/** @returns what the call prints with these further options */
+async function askCtest(
+  args: CtestArguments,
+  here: ThisMachine,
+  options: readonly string[],
+): Promise<string> {
+  // A listing writes a report, too, which must not replace the user's.
+  const words = args
+    .without({ flags: ['-Q', '--quiet'] })
+    .with(...options, '--output-junit', join(here.scratch, 'none'));
+
+  const { exitCode, stdout, stderr } = await here.ask(words);
+  if (exitCode === 0) return stdout;
+  throw new CannotSplit([`ctest can't list its tests`, ...linesOf(stderr).slice(0, 1)].join(': '));
+}
+
+async function askForTests(
+  args: CtestArguments,
+  here: ThisMachine,
+  options: readonly string[],
+): Promise<ListedTest[]> {
+  const printed = await askCtest(args, here, ['--show-only=json-v1', ...options]);
+  // Scripts that discover tests may print their own lines first.
+  return listingSchema.parse(JSON.parse(printed.slice(printed.search(/^\{/m)))).tests;
 }
 
 /** ctest runs these steps around every call, and has no way to ask for them. */
@@ -99,26 +112,28 @@ const valuesOf = ({ properties }: ListedTest, property: string): unknown[] =>
 function unitsOf(tests: readonly ListedTest[]): Unit[] {
   const byName = numbersOf(tests);
   const groups = new Groups();
-  for (const test of tests) {
-    const keysOf = (kind: string, ...properties: readonly string[]): string[] =>
-      properties
-        .flatMap((property) => valuesOf(test, property))
-        .map((value) => `${kind} ${String(value)}`);
-    const awaited = valuesOf(test, 'DEPENDS')
-      .map(String)
-      .filter((name) => byName.has(name));
-    const keys = [
-      ...awaited.map((name) => `test ${name}`),
-      ...keysOf('fixture', 'FIXTURES_SETUP', 'FIXTURES_REQUIRED', 'FIXTURES_CLEANUP'),
-      ...keysOf('lock', 'RESOURCE_LOCK'),
-    ];
-    for (const key of keys) groups.join(`test ${test.name}`, key);
-  }
+  for (const test of tests)
+    for (const key of connectionsOf(test, byName)) groups.join(`test ${test.name}`, key);
+
   return [...byName].map(([id, { length }]) => ({
     id,
     tests: length,
     tie: groups.nameOf(`test ${id}`),
   }));
+}
+
+/** A key for each listed test that this one waits for, and for each of its fixtures and locks. */
+function connectionsOf(test: ListedTest, listed: ReadonlyMap<string, unknown>): string[] {
+  const namesIn = (...properties: readonly string[]): string[] =>
+    properties.flatMap((property) => valuesOf(test, property)).map(String);
+
+  const awaited = namesIn('DEPENDS').filter((name) => listed.has(name));
+  const fixtures = namesIn('FIXTURES_SETUP', 'FIXTURES_REQUIRED', 'FIXTURES_CLEANUP');
+  return [
+    ...awaited.map((name) => `test ${name}`),
+    ...fixtures.map((name) => `fixture ${name}`),
+    ...namesIn('RESOURCE_LOCK').map((name) => `lock ${name}`),
+  ];
 }
 
 /**

@@ -51,6 +51,7 @@ export function junitFilesOf(files: ResultFiles): JunitFile[] {
       ...file,
       cases: readJunit(file.content).map(caseOf),
     }));
+
     if (reports.length === 0) throw new Error('`run` of [split] wrote none where `junit` says');
     const hasFailure = reports.some(({ cases }) => cases.some(({ status }) => status === 'failed'));
     if (exitCode !== 0 && !hasFailure)
@@ -59,6 +60,7 @@ export function junitFilesOf(files: ResultFiles): JunitFile[] {
   });
 }
 
+/** run-units.sh describes the form of its notes. */
 function runsIn(files: ResultFiles): LineRun[] {
   const runs: LineRun[] = [];
   let ids: string[] = [];
@@ -69,6 +71,7 @@ function runsIn(files: ResultFiles): LineRun[] {
     const [, kind, value = ''] =
       /^(unit|file|exit) (.+)$/s.exec(rest.toString('utf8', 0, end)) ?? [];
     rest = rest.subarray(end + 1);
+
     if (kind === 'unit') ids.push(value);
     else if (kind === 'file') {
       const bytes = Number.parseInt(value, 10);

@@ -1,12 +1,12 @@
 // Decides which commands the lines of `[split]` stand for. They replace a command as a whole, so it
-// has to be their runner alone: whatever else it does would be lost.
+// has to be their test runner alone: whatever else it does would be lost.
+import type { Command } from '../../../../client/types.ts';
 import type { Invocation } from '../../../../commands/rules/shell/command-walk.ts';
 import { isPlainCommand, parseShellLine } from '../../../../commands/rules/shell/shell-line.ts';
-import { isBuiltin } from '../../../../commands/rules/tools/needed-tools.ts';
 import { wrapperOf } from '../../../../commands/rules/shell/wrappers.ts';
-import type { Command } from '../../../../client/types.ts';
-import { lineOf } from '../../../own-run.ts';
+import { isBuiltin } from '../../../../commands/rules/tools/needed-tools.ts';
 import type { SplitSettings } from '../../../project-split.ts';
+import { lineOf } from '../../../shell-lines.ts';
 import { ANY_UNIT, commandsIn, withAnyUnit, wordsOf } from './run-line.ts';
 
 /** Whether the lines stand for this command, if it is typed in the project's root. */
@@ -14,28 +14,29 @@ export function standsFor({ run, command: named }: SplitSettings, command: Comma
   if (run === null) return false;
   const line = lineOf(command);
   if (named !== null && isSameCommand(named, line)) return true;
+
   const typed = plainCommandIn(line);
   const innermost = typed.at(-1);
   if (innermost === undefined) return false;
+
   const inRun = commandsIn(withAnyUnit(run));
   const isKept = (wrapper: Invocation): boolean =>
     isBareLauncher(wrapper) || inRun.some((own) => fits(wrapper, own));
-  return (
-    runnersAmong(inRun).some((runner) => fits(innermost, runner)) &&
-    typed.slice(0, -1).every(isKept)
-  );
+  const isTestRunner = testRunnersAmong(inRun).some((own) => fits(innermost, own));
+  return isTestRunner && typed.slice(0, -1).every(isKept);
 }
 
 /**
- * The calls by which a script starts the runner alone, such as `bats` and `bundle exec rspec`.
+ * The calls by which a script starts the test runner alone, such as `bats` and `bundle exec rspec`.
  * There are none if `run` does more than that, or if its program has other tasks, as in
  * `make test`: a build may note where it has found that.
  */
 export function callsInScripts({ run }: SplitSettings): string[][] {
   const inRun = commandsIn(withAnyUnit(run ?? ''));
-  const [runner, ...others] = inRun.filter(({ onlyRunsOthers }) => !onlyRunsOthers);
-  if (runner === undefined || others.length > 0 || neededWordsOf(runner).length > 1) return [];
-  const starts = inRun.filter((command) => command === runner || isBareLauncher(command));
+  const [program, ...others] = inRun.filter(({ onlyRunsOthers }) => !onlyRunsOthers);
+  if (program === undefined || others.length > 0 || neededWordsOf(program).length > 1) return [];
+
+  const starts = inRun.filter((command) => command === program || isBareLauncher(command));
   return starts.flatMap((command) => [
     neededWordsOf(command),
     wordsOf(command).filter((word) => word !== ANY_UNIT),
@@ -66,7 +67,7 @@ const isOption = (word: string): boolean => word.startsWith('-');
  * The programs that get the unit as an argument. If none does, as after `cd {}`, it may be any from
  * there on.
  */
-function runnersAmong(commands: readonly Invocation[]): Invocation[] {
+function testRunnersAmong(commands: readonly Invocation[]): Invocation[] {
   const isProgram = ({ onlyRunsOthers, name }: Invocation): boolean =>
     !onlyRunsOthers && !isBuiltin(name);
   const namesUnit = (command: Invocation): boolean => wordsOf(command).some(hasUnit);

@@ -102,6 +102,7 @@ export function goArgumentsOf(args: readonly string[]): GoArguments | null {
   const leading = flagAt(args, 0);
   const folderFirst = leading?.name === 'C' ? leading.words : [];
   if (args[folderFirst.length] !== 'test') return null;
+
   const { packages, flags } = packagesAndFlagsOf(args.toSpliced(folderFirst.length, 1));
   const [first, ...others] = flags;
   if (first?.name !== 'C') return { folderWords: [], folder: '.', packages, flags };
@@ -136,11 +137,13 @@ function flagAt(words: readonly string[], at: number): Flag | null {
   const [, name, value] = FLAG.exec(word) ?? [];
   if (name === undefined || name === 'args') return null;
   if (SWITCHES.has(name)) return { name, value: value ?? 'true', words: [word] };
+
   const isKnown = FLAGS_WITH_VALUE.has(name);
-  if (value !== undefined || next === undefined)
-    return isKnown && value !== undefined ? { name, value, words: [word] } : forTests([word]);
-  if (isKnown) return { name, value: next, words: [word, next] };
-  return forTests(next.startsWith('-') ? [word] : [word, next]);
+  if (isKnown && value !== undefined) return { name, value, words: [word] };
+  if (isKnown && next !== undefined) return { name, value: next, words: [word, next] };
+
+  const isNextItsValue = value === undefined && next !== undefined && !next.startsWith('-');
+  return forTests(isNextItsValue ? [word, next] : [word]);
 }
 
 /** The flags in the value of GOFLAGS, where each is one word, which may be quoted as a whole. */

@@ -2,8 +2,8 @@
 // test in them.
 import { z } from 'zod';
 import { append, MS_PER_SECOND } from '../../../../util/index.ts';
-import type { TestCase } from '../../test-runner.ts';
 import { linesOf } from '../../../shell-lines.ts';
+import type { TestCase } from '../../test-runner.ts';
 
 const eventSchema = z.object({
   Action: z.string(),
@@ -53,6 +53,7 @@ export function packageRunsOf(all: readonly GoEvent[]): PackageRun[] {
     if (event.Package === '') append(byBuild, event.ImportPath, event);
     else append(byPackage, event.Package, event);
   }
+
   return [...byPackage].flatMap(([id, events]) => {
     const end = events.findLast(({ Test, Action }) => Test === '' && Action in STATUS_BY_ACTION);
     if (end === undefined) return [];
@@ -82,6 +83,7 @@ export function casesOf(run: PackageRun): TestCase[] {
     if (test === undefined) continue;
     if (Action === 'output') test.output.push(Output);
     if (Action === 'pause' || Action === 'cont') test.isPaused = Action === 'pause';
+
     const status = STATUS_BY_ACTION[Action];
     if (status === undefined) continue;
     running.delete(Test);
@@ -90,7 +92,9 @@ export function casesOf(run: PackageRun): TestCase[] {
       status === 'failed' ? messageOf(test.output) || messageOfSubtest(cases, Test) : '';
     cases.push({ ...caseOf(run, Test, status, message), ms: Elapsed * MS_PER_SECOND });
   }
-  const all = [...cases, ...[...running].map(([name, test]) => unendedCaseOf(run, name, test))];
+
+  const unended = [...running].map(([name, test]) => unendedCaseOf(run, name, test));
+  const all = [...cases, ...unended];
   return [...all, ...casesOfWholePackage(run, all)];
 }
 
@@ -114,12 +118,9 @@ function messageOfSubtest(ended: readonly TestCase[], parent: string): string {
 function unendedCaseOf(run: PackageRun, name: string, { output, isPaused }: RunningTest): TestCase {
   if (!run.hasFailed) return caseOf(run, name, 'passed');
   if (isPaused) return { ...caseOf(run, name, 'skipped'), isSkippedEverywhere: true };
-  return caseOf(
-    run,
-    name,
-    'failed',
-    messageOf([...output, ...ownOutputOf(run)]) || 'its program ended within it',
-  );
+
+  const message = messageOf([...output, ...ownOutputOf(run)]) || 'its program ended within it';
+  return caseOf(run, name, 'failed', message);
 }
 
 function casesOfWholePackage(run: PackageRun, tests: readonly TestCase[]): TestCase[] {
@@ -131,6 +132,7 @@ function casesOfWholePackage(run: PackageRun, tests: readonly TestCase[]): TestC
       .filter((text) => !text.startsWith('# '));
     return [caseOf(run, '', 'failed', messageOf([...build, ...own]) || own.join(''))];
   }
+
   // A `TestMain` that ends without running the tests, as when a key is missing, has skipped them
   // all.
   const hasRunNothing =

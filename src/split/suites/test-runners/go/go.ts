@@ -3,18 +3,19 @@
 import { writeFileSync } from 'node:fs';
 import { join, posix, resolve } from 'node:path';
 import { z } from 'zod';
+import { line, linesOf, literalPattern, REPORT, shellWords } from '../../../shell-lines.ts';
 import {
   CannotSplit,
   type EndedPart,
   type Merge,
   type Report,
   type ResultFiles,
-  type Runner,
-  type RunnerCall,
   type Suite,
+  type TestCase,
+  type TestRunner,
+  type TestRunnerCall,
   type ThisMachine,
 } from '../../test-runner.ts';
-import { line, linesOf, literalPattern, REPORT, shellWords } from '../../../shell-lines.ts';
 import {
   defaultFlagsOf,
   type Flag,
@@ -73,53 +74,57 @@ type Package = z.infer<typeof packageSchema>;
 
 /** A call of `go test`, with what go has said about it. */
 interface ResolvedCall {
-  readonly call: RunnerCall;
+  readonly call: TestRunnerCall;
   readonly typed: GoArguments;
   /** The flags in effect: those of GOFLAGS, then the typed ones. */
   readonly flags: readonly Flag[];
   readonly packages: readonly Package[];
 }
 
-export const go: Runner = {
+export const go: TestRunner = {
   runsTests({ args }) {
     const typed = goArgumentsOf(args);
     return typed !== null && !FLAGS_THAT_RUN_NO_TEST.some((name) => isOn(typed.flags, name));
   },
   typedAs: ({ program, args }) => [...program, ...args],
-  wordsToRunAlone(call, { unit, name }) {
-    const typed = argumentsOf(call);
-    const packages = unit === PACKAGE_OF_FILES ? typed.packages : [unit];
-    const levels = name.split('/').map((level) => `^${literalPattern(level)}$`);
-    const filter = name === '' ? [] : ['-run', levels.join('/')];
-    const flags = wordsWithout(typed.flags, [
-      'coverprofile',
-      'json',
-      ...(name === '' ? [] : ['run']),
-    ]);
-    return [...call.program, 'test', ...typed.folderWords, ...packages, ...filter, ...flags];
-  },
-  async resolve(call, here) {
-    const typed = argumentsOf(call);
-    const [settings, listing] = await Promise.all([
-      answerOf(here, [...call.program, 'env', ...typed.folderWords, 'GOVERSION', 'GOFLAGS']),
-      answerOf(here, listingWords(call, typed, typed.packages)),
-    ]);
-    const [, goflags = ''] = settings.split('\n');
-    const flags = [...defaultFlagsOf(goflags), ...typed.flags];
-    const forOneRun = [...FLAGS_FOR_ONE_RUN, ...FLAGS_THAT_RUN_NO_TEST].find((name) =>
-      isOn(flags, name),
-    );
-    if (forOneRun !== undefined) throw new CannotSplit(`\`-${forOneRun}\` can't hold for parts`);
-    const packages = packagesIn(listing);
-    if (packages.some(({ ImportPath }) => ImportPath.startsWith('_/')))
-      throw new CannotSplit(
-        'its packages lie in no module, so they have no names that hold on other nodes',
-      );
-    return suiteOf({ call, typed, flags, packages }, settings, here);
-  },
+  wordsToRunAlone,
+  resolve: resolveSuite,
 };
 
-function argumentsOf({ args }: RunnerCall): GoArguments {
+function wordsToRunAlone(call: TestRunnerCall, { unit, name }: TestCase): string[] {
+  const typed = argumentsOf(call);
+  const packages = unit === PACKAGE_OF_FILES ? typed.packages : [unit];
+  const start = [...call.program, 'test', ...typed.folderWords, ...packages];
+  if (name === '') return [...start, ...wordsWithout(typed.flags, ['coverprofile', 'json'])];
+
+  const levels = name.split('/').map((level) => `^${literalPattern(level)}$`);
+  const flags = wordsWithout(typed.flags, ['coverprofile', 'json', 'run']);
+  return [...start, '-run', levels.join('/'), ...flags];
+}
+
+async function resolveSuite(call: TestRunnerCall, here: ThisMachine): Promise<Suite> {
+  const typed = argumentsOf(call);
+  const [settings, listing] = await Promise.all([
+    answerOf(here, [...call.program, 'env', ...typed.folderWords, 'GOVERSION', 'GOFLAGS']),
+    answerOf(here, listingWords(call, typed, typed.packages)),
+  ]);
+
+  const [, goflags = ''] = settings.split('\n');
+  const flags = [...defaultFlagsOf(goflags), ...typed.flags];
+  const forOneRun = [...FLAGS_FOR_ONE_RUN, ...FLAGS_THAT_RUN_NO_TEST].find((name) =>
+    isOn(flags, name),
+  );
+  if (forOneRun !== undefined) throw new CannotSplit(`\`-${forOneRun}\` can't hold for parts`);
+
+  const packages = packagesIn(listing);
+  if (packages.some(({ ImportPath }) => ImportPath.startsWith('_/')))
+    throw new CannotSplit(
+      'its packages lie in no module, so they have no names that hold on other nodes',
+    );
+  return suiteOf({ call, typed, flags, packages }, settings, here);
+}
+
+function argumentsOf({ args }: TestRunnerCall): GoArguments {
   const typed = goArgumentsOf(args);
   if (typed === null) throw new CannotSplit('it is no call of `go test`');
   return typed;
@@ -133,7 +138,7 @@ async function answerOf(here: ThisMachine, words: readonly string[]): Promise<st
 }
 
 function listingWords(
-  { program }: RunnerCall,
+  { program }: TestRunnerCall,
   typed: GoArguments,
   packages: readonly string[],
 ): string[] {
@@ -199,13 +204,11 @@ function partLineOf(
 function reportOf({ typed, flags }: ResolvedCall, files: ResultFiles): Report {
   const events = eventsOf(files.report());
   const runs = packageRunsOf(events);
-  const found = new Map(
-    packagesIn(files.file('packages')?.toString() ?? '').map((one) => [one.ImportPath, one]),
-  );
-  const makeups = runs.map(({ id }) => {
-    const one = found.get(id);
-    return [id, one === undefined ? 'not listed' : makeupOf(one)] as const;
-  });
+
+  const listedThere = packagesIn(files.file('packages')?.toString() ?? '');
+  const makeupsThere = new Map(listedThere.map((one) => [one.ImportPath, makeupOf(one)]));
+  const makeups = runs.map(({ id }) => [id, makeupsThere.get(id) ?? 'not listed'] as const);
+
   const textOptions = { isVerbose: isOn(flags, 'v'), namesPackages: typed.packages.length > 0 };
   return {
     ran: new Map(runs.map(({ id, ms }) => [id, ms])),

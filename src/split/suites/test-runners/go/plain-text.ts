@@ -27,27 +27,50 @@ function textOfPackage(
 ): string {
   const outputs = events.filter(({ Action }) => Action === 'output');
   if (!hasFailed && !isVerbose && namesPackages) return outputs.at(-1)?.Output ?? '';
-  const printed: string[] = [];
-  /** For each running test: the lines that go holds back until it prints the test's result. */
-  const held = new Map<string, string[]>();
-  for (const { Action, Test, Output } of events) {
-    if (Action === 'run') held.set(Test, []);
-    if (Action !== 'output' || (!isVerbose && PROGRESS_LINE.test(Output))) continue;
-    const own = held.get(Test);
-    const [, result] = RESULT_LINE.exec(Output) ?? [];
-    if (own === undefined || result === undefined) {
-      const isLogged = own !== undefined && !isVerbose && Output.startsWith(INDENT);
-      (isLogged ? own : printed).push(Output);
-      continue;
-    }
-    held.delete(Test);
-    if (result !== 'FAIL' && !isVerbose) continue;
-    const text = [Output.trimStart(), ...own].join('');
-    const parent = linesOfParent(held, Test);
-    if (parent === undefined) printed.push(text);
-    else parent.push(text.replaceAll(/^(?=.)/gm, INDENT));
+
+  const text = new PackageText(isVerbose);
+  for (const event of events) text.take(event);
+  return text.printed.join('');
+}
+
+/**
+ * Go holds back what a test logs until its result, which it prints only for a failure or under
+ * `-v`.
+ */
+class PackageText {
+  readonly printed: string[] = [];
+  readonly #isVerbose: boolean;
+  /** For each running test, the lines that are held back. */
+  readonly #held = new Map<string, string[]>();
+
+  constructor(isVerbose: boolean) {
+    this.#isVerbose = isVerbose;
   }
-  return printed.join('');
+
+  take({ Action, Test: test, Output: output }: GoEvent): void {
+    if (Action === 'run') this.#held.set(test, []);
+    if (Action !== 'output' || (!this.#isVerbose && PROGRESS_LINE.test(output))) return;
+
+    const held = this.#held.get(test);
+    const [, result] = RESULT_LINE.exec(output) ?? [];
+    if (held !== undefined && result !== undefined) {
+      this.#held.delete(test);
+      if (result === 'FAIL' || this.#isVerbose)
+        this.#addResult(test, [output.trimStart(), ...held]);
+      return;
+    }
+
+    const isLogged = !this.#isVerbose && output.startsWith(INDENT);
+    if (held !== undefined && isLogged) held.push(output);
+    else this.printed.push(output);
+  }
+
+  #addResult(test: string, lines: readonly string[]): void {
+    const text = lines.join('');
+    const ofParent = linesOfParent(this.#held, test);
+    if (ofParent === undefined) this.printed.push(text);
+    else ofParent.push(text.replaceAll(/^(?=.)/gm, INDENT));
+  }
 }
 
 /**

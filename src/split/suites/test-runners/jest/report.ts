@@ -2,8 +2,8 @@
 // jest's projects.
 import { stripVTControlCharacters } from 'node:util';
 import { z } from 'zod';
-import type { Report, TestCase } from '../../test-runner.ts';
 import { jsonLines } from '../../../shell-lines.ts';
+import type { Report, TestCase } from '../../test-runner.ts';
 
 const testSchema = z.object({
   name: z.string(),
@@ -31,6 +31,7 @@ export function readJestReport(text: string, bail: number): Report {
   const files = z.array(fileSchema).parse(jsonLines(text));
   const ran = new Map<string, number>();
   for (const { file, ms } of files) ran.set(file, (ran.get(file) ?? 0) + ms);
+
   const failedTests = files
     .flatMap(({ tests }) => tests)
     .filter(({ status }) => status === 'failed');
@@ -51,6 +52,7 @@ function casesOf({ file, tests, fault, options }: z.infer<typeof fileSchema>): T
     message: stripVTControlCharacters(message),
     selector: options,
   });
+
   const cases = tests.map(({ name, status, ms, message, isFilteredOut }): TestCase => {
     if (status === 'passed') return { ...place, name, ms, status, message: '' };
     if (!SKIPPED.has(status)) return failureOf(name, ms, message);

@@ -3,8 +3,8 @@
 import { relative } from 'node:path';
 import { z } from 'zod';
 import { isAtOrBelow } from '../../../../util/index.ts';
-import { CannotSplit } from '../../test-runner.ts';
 import { jsonLines } from '../../../shell-lines.ts';
+import { CannotSplit } from '../../test-runner.ts';
 import { hasFailed, type PlaywrightReport, type ReportedTest } from './report.ts';
 import { readZip, writeZip } from './zip.ts';
 
@@ -46,48 +46,72 @@ export interface BlobChanges {
  * that folder. If the blob is merged in the output folder here, reporters thus name the same files
  * as after a whole run.
  */
-export function blobForMerge(blob: Buffer, { report, counted, rootDir }: BlobChanges): Buffer {
+export function blobForMerge(blob: Buffer, changes: BlobChanges): Buffer {
   const files = readZip(blob);
   const lines = files.get(EVENTS_FILE);
   if (lines === undefined) throw new CannotSplit("Playwright's blob report has an unknown form");
-  const attachmentsLeft = new Map(counted.map(({ id, attachments }) => [id, [...attachments]]));
-  const isCounted = (id: string | undefined): boolean =>
-    id === undefined || attachmentsLeft.has(id);
-  const keptFiles = new Map<string, Buffer>();
 
-  function pathOfNextAttachment(testId: string, inBlob: string): string {
-    const original = attachmentsLeft.get(testId)?.shift() ?? '/';
-    if (isAtOrBelow(report.outputDir, original)) return relative(report.outputDir, original);
-    const content = files.get(inBlob);
-    if (content !== undefined) keptFiles.set(inBlob, content);
-    return inBlob;
+  const rewriter = new EventRewriter(files, changes);
+  const events = z.array(eventSchema).parse(jsonLines(lines.toString()));
+  const newLines = events
+    .filter(({ params }) => rewriter.isCounted(params.testId ?? params.test?.testId))
+    .map(
+      (event) => `${JSON.stringify({ method: event.method, params: rewriter.paramsOf(event) })}\n`,
+    );
+
+  return writeZip(rewriter.keptFiles.set(EVENTS_FILE, Buffer.from(newLines.join(''))));
+}
+
+/** Rewrites the events of one blob, which it has to be given in their order. */
+class EventRewriter {
+  /** The attachments that the rewritten events still name within the blob. */
+  readonly keptFiles = new Map<string, Buffer>();
+  readonly #files: ReadonlyMap<string, Buffer>;
+  readonly #changes: BlobChanges;
+  /**
+   * For each test that counts, the original paths of the attachments whose events are yet to come.
+   */
+  readonly #attachmentsLeft: Map<string, string[]>;
+
+  constructor(files: ReadonlyMap<string, Buffer>, changes: BlobChanges) {
+    this.#files = files;
+    this.#changes = changes;
+    this.#attachmentsLeft = new Map(
+      changes.counted.map(({ id, attachments }) => [id, [...attachments]]),
+    );
   }
 
-  function changedParams({ method, params }: BlobEvent): BlobEvent['params'] {
+  /** What belongs to no test counts in any case. */
+  readonly isCounted = (testId: string | undefined): boolean =>
+    testId === undefined || this.#attachmentsLeft.has(testId);
+
+  paramsOf({ method, params }: BlobEvent): BlobEvent['params'] {
+    const { report, counted, rootDir } = this.#changes;
     const { config, project, attachments, testId = '', result } = params;
     if (config !== undefined) return { config: { ...config, rootDir } };
     if (project !== undefined)
-      return { project: { ...project, suites: countedEntries(project.suites, isCounted) } };
-    if (method === 'onEnd')
-      return {
-        result: {
-          ...result,
-          status: counted.some((test) => hasFailed(test, report)) ? 'failed' : 'passed',
-        },
-      };
+      return { project: { ...project, suites: countedEntries(project.suites, this.isCounted) } };
+    if (method === 'onEnd') {
+      const status = counted.some((test) => hasFailed(test, report)) ? 'failed' : 'passed';
+      return { result: { ...result, status } };
+    }
+
     const moved = attachments?.map((one) => ({
       ...one,
-      path: one.path && pathOfNextAttachment(testId, one.path),
+      path: one.path && this.#pathOfNextAttachment(testId, one.path),
     }));
     return { ...params, attachments: moved };
   }
 
-  const events = z
-    .array(eventSchema)
-    .parse(jsonLines(lines.toString()))
-    .filter(({ params }) => isCounted(params.testId ?? params.test?.testId))
-    .map((event) => `${JSON.stringify({ method: event.method, params: changedParams(event) })}\n`);
-  return writeZip(keptFiles.set(EVENTS_FILE, Buffer.from(events.join(''))));
+  #pathOfNextAttachment(testId: string, inBlob: string): string {
+    const { outputDir } = this.#changes.report;
+    const original = this.#attachmentsLeft.get(testId)?.shift() ?? '/';
+    if (isAtOrBelow(outputDir, original)) return relative(outputDir, original);
+
+    const content = this.#files.get(inBlob);
+    if (content !== undefined) this.keptFiles.set(inBlob, content);
+    return inBlob;
+  }
 }
 
 function countedEntries(

@@ -14,7 +14,7 @@ import { isAtOrBelow } from '../../../../util/index.ts';
 import {
   CannotSplit,
   type EndedPart,
-  type RunnerCall,
+  type TestRunnerCall,
   type ThisMachine,
 } from '../../test-runner.ts';
 import { blobForMerge } from './blob.ts';
@@ -22,7 +22,7 @@ import { placeReporter, type Settings, valueOf } from './call.ts';
 import { parseReport, type PlaywrightReport, type ReportedTest } from './report.ts';
 
 export interface MergeInputs {
-  readonly call: RunnerCall;
+  readonly call: TestRunnerCall;
   readonly here: ThisMachine;
   readonly settings: Settings;
   readonly outputDir: string;
@@ -45,31 +45,41 @@ export async function mergeParts(
   inputs: MergeInputs,
   ended: readonly EndedPart[],
 ): Promise<number> {
-  const { settings, outputDir, beganMs } = inputs;
+  const { settings, outputDir } = inputs;
   const parts = ended.map(partOf).filter(({ counted }) => counted.length > 0);
-  // Playwright begins each run by emptying this folder. What tests have written there by its name
-  // since then stays.
-  removeOlderThan(beganMs, outputDir);
-  mkdirSync(outputDir, { recursive: true });
-  for (const part of parts) await unpackOutput(inputs, part);
-  const ownNames = new Set(readdirSync(outputDir));
-  if ([...ownNames].some((name) => name === RESOURCES || name.endsWith('.zip')))
-    throw new CannotSplit(
-      'its tests leave files in the output folder that Playwright would take for blob reports',
-    );
+  const ownNames = await gatherOutput(inputs, parts);
+
   try {
-    for (const [at, { files, ...results }] of parts.entries()) {
-      const blob = blobForMerge(fileOf(files, 'blob.zip'), {
-        ...results,
-        rootDir: settings.rootDir,
-      });
-      writeFileSync(join(outputDir, `part-${at}.zip`), blob);
-    }
+    writeBlobs(parts, outputDir, settings.rootDir);
     const status = await replay(inputs);
     noteLastRun(outputDir, status, parts);
     return status === 'passed' ? 0 : 1;
   } finally {
     removeTracesOfMerge(outputDir, ownNames);
+  }
+}
+
+/** @returns the names that the output folder has then */
+async function gatherOutput(inputs: MergeInputs, parts: readonly Part[]): Promise<Set<string>> {
+  const { outputDir, beganMs } = inputs;
+  // Playwright begins each run by emptying this folder. What tests have written there by its name
+  // since then stays.
+  removeOlderThan(beganMs, outputDir);
+  mkdirSync(outputDir, { recursive: true });
+  for (const part of parts) await unpackOutput(inputs, part);
+
+  const names = readdirSync(outputDir);
+  if (names.some((name) => name === RESOURCES || name.endsWith('.zip')))
+    throw new CannotSplit(
+      'its tests leave files in the output folder that Playwright would take for blob reports',
+    );
+  return new Set(names);
+}
+
+function writeBlobs(parts: readonly Part[], outputDir: string, rootDir: string): void {
+  for (const [at, { files, report, counted }] of parts.entries()) {
+    const blob = blobForMerge(fileOf(files, 'blob.zip'), { report, counted, rootDir });
+    writeFileSync(join(outputDir, `part-${at}.zip`), blob);
   }
 }
 
@@ -114,6 +124,7 @@ async function unpackOutput(
   const { exitCode, stderr } = await here.ask(['tar', '-xf', archive, '-C', outputDir]);
   if (exitCode !== 0)
     throw new CannotSplit(`the files of a part can't be unpacked (${stderr.trim()})`);
+
   for (const path of superseded.flatMap(({ attachments }) => attachments)) {
     const [folder = ''] = relative(report.outputDir, path).split(sep);
     if (folder !== '' && isAtOrBelow(report.outputDir, path))
@@ -133,12 +144,14 @@ async function replay({ call, here, settings, outputDir }: MergeInputs): Promise
     const argv = [...call.program, 'merge-reports', outputDir, ...config, ...chosen];
     return here.show(argv, { env: { PW_TEST_REPORTER: reporter.path } });
   };
+
   const named = valueOf(call.args, '--reporter');
   const reporters =
     named?.split(',').map((name) => ({ name, hasFile: false })) ?? settings.reporters;
   // A run adds this reporter by itself if no other prints, but a merge does not.
   if (reporters.length > 0 && reporters.every((one) => printsNothing(one, call)))
     await mergeWith(call.env['CI'] ? 'dot' : 'line');
+
   const exitCode = await mergeWith(named);
   const status = reporter.result('status');
   if (status === null)
@@ -148,15 +161,12 @@ async function replay({ call, here, settings, outputDir }: MergeInputs): Promise
 
 function printsNothing(
   { name, hasFile }: Settings['reporters'][number],
-  { env }: RunnerCall,
+  { env }: TestRunnerCall,
 ): boolean {
   if (name !== 'json' && name !== 'junit') return ['html', 'blob', 'null'].includes(name);
-  return (
-    hasFile ||
-    Object.keys(env).some((variable) =>
-      variable.startsWith(`PLAYWRIGHT_${name.toUpperCase()}_OUTPUT`),
-    )
-  );
+
+  const outputVariable = `PLAYWRIGHT_${name.toUpperCase()}_OUTPUT`;
+  return hasFile || Object.keys(env).some((variable) => variable.startsWith(outputVariable));
 }
 
 /** `--last-failed` reads this file. */

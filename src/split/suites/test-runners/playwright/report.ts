@@ -39,7 +39,7 @@ export type PlaywrightReport = z.infer<typeof reportSchema>;
 export const parseReport = (text: string): PlaywrightReport => reportSchema.parse(JSON.parse(text));
 
 const nameOf = ({ project, titles }: ReportedTest): string =>
-  [...(project === '' ? [] : [`[${project}]`]), ...titles].join(' › ');
+  (project === '' ? titles : [`[${project}]`, ...titles]).join(' › ');
 
 export const hasFailed = ({ outcome }: ReportedTest, { failsOnFlaky }: PlaywrightReport): boolean =>
   outcome === 'unexpected' || (outcome === 'flaky' && failsOnFlaky);
@@ -87,15 +87,11 @@ export function resultsOf(report: PlaywrightReport): Report {
 export function resultsOfWholeRun(report: PlaywrightReport): Report {
   const results = resultsOf(report);
   if (results.hasStoppedEarly === true) return results;
-  const errors = report.errors.map((error): TestCase => {
-    return {
-      unit: '',
-      file: '',
-      name: '',
-      status: 'failed',
-      ms: 0,
-      message: stripVTControlCharacters(error),
-    };
-  });
+
+  const ofNoTest = { unit: '', file: '', name: '', status: 'failed', ms: 0 } as const;
+  const errors = report.errors.map((error) => ({
+    ...ofNoTest,
+    message: stripVTControlCharacters(error),
+  }));
   return { ...results, cases: [...results.cases, ...errors] };
 }

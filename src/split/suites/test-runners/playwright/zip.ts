@@ -1,5 +1,6 @@
 // Reads and writes the zip archives of Playwright's blob reports. They are small enough to need
-// none of zip's extensions.
+// none of zip's extensions. The offsets within the headers are those of PKWARE's APPNOTE, section
+// 4.3.
 import { crc32, inflateRawSync } from 'node:zlib';
 
 const ENTRY_SIGNATURE = 0x04_03_4b_50;
@@ -17,6 +18,7 @@ const STORED = 0;
 export function readZip(zip: Buffer): Map<string, Buffer> {
   const end = zip.subarray(-END_BYTES);
   if (end.readUInt32LE(0) !== END_SIGNATURE) throw new Error('a blob report is no zip archive');
+
   const files = new Map<string, Buffer>();
   let listed = zip.subarray(end.readUInt32LE(16));
   while (listed.readUInt32LE(0) === LISTED_SIGNATURE) {
@@ -44,15 +46,18 @@ export function writeZip(files: ReadonlyMap<string, Buffer>): Buffer {
     entry.writeUInt32LE(data.length, 18);
     entry.writeUInt32LE(data.length, 22);
     entry.writeUInt16LE(name.length, 26);
+
     const listed = Buffer.alloc(LISTED_HEADER_BYTES);
     listed.writeUInt32LE(LISTED_SIGNATURE, 0);
     // The listing repeats all that follows the entry's signature.
     entry.copy(listed, 6, 4);
     listed.writeUInt32LE(offset, 42);
+
     entries.push(entry, name, data);
     listing.push(listed, name);
     offset += entry.length + name.length + data.length;
   }
+
   const directory = Buffer.concat(listing);
   const end = Buffer.alloc(END_BYTES);
   end.writeUInt32LE(END_SIGNATURE, 0);

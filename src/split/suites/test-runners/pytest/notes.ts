@@ -2,8 +2,8 @@
 import { hash } from 'node:crypto';
 import { z } from 'zod';
 import { MS_PER_SECOND } from '../../../../util/index.ts';
-import { CannotSplit, type Report, type TestCase } from '../../test-runner.ts';
 import { jsonLines } from '../../../shell-lines.ts';
+import { CannotSplit, type Report, type TestCase } from '../../test-runner.ts';
 
 const words = z.array(z.string());
 
@@ -30,7 +30,7 @@ const noteSchema = z.discriminatedUnion('kind', [
     /** The ids of the tests that `-k`, `-m` or a plugin has left out. */
     deselected: words,
   }),
-  /** These two are a `RunnerDependence`. */
+  /** These two are a `ReportedDependence`. */
   z.object({ kind: z.literal('shared memory'), hook: z.string() }),
   z.object({ kind: z.literal('skip by plugin'), plugin: z.string(), unit: z.string() }),
   /** `options` are the call's arguments without its paths. */
@@ -67,6 +67,12 @@ export function notesOf<Kind extends Note['kind']>(
   notes: readonly Note[],
 ): NoteOf<Kind>[] {
   return notes.filter((note): note is NoteOf<Kind> => note.kind === kind);
+}
+
+/** @throws CannotSplit if one of meshwork's plugins has found a reason to run whole */
+export function checkNotRefused(notes: readonly Note[]): void {
+  const [refused] = notesOf('refused', notes);
+  if (refused !== undefined) throw new CannotSplit(refused.why);
 }
 
 export const makeupOf = (functions: readonly string[]): string =>
@@ -109,9 +115,11 @@ export function reportOf(notes: readonly Note[], hasFailed: boolean): Report {
   const results = notesOf('result', notes);
   const options = notesOf('began', notes)[0]?.options ?? [];
   const [ended] = notesOf('ended', notes);
+
   const ran = new Map<string, number>();
   for (const { unit, phase, seconds } of results)
     ran.set(unit, (ran.get(unit) ?? 0) + (phase === 'subtest' ? 0 : seconds * MS_PER_SECOND));
+
   const cases = results.flatMap((result) => caseOf(result, options) ?? []);
   const crashed = ended === undefined && hasFailed ? crashedCaseOf(results, options) : [];
   return { ran, cases: [...cases, ...crashed], hasStoppedEarly: ended?.has_stopped_early ?? true };
@@ -122,10 +130,10 @@ export function reportOf(notes: readonly Note[], hasFailed: boolean): Report {
  * @throws if the part's results don't count
  */
 export function partReportOf(notes: readonly Note[], ids: readonly string[]): Report {
-  const [refused] = notesOf('refused', notes);
-  if (refused !== undefined) throw new CannotSplit(refused.why);
+  checkNotRefused(notes);
   if (notesOf('ended', notes).length === 0)
     throw new Error('pytest did not reach the end of its session');
+
   const given = new Set(ids);
   const own = notes.filter(
     (note) => note.kind !== 'result' || note.phase !== 'collect' || given.has(note.unit),

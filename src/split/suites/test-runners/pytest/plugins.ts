@@ -2,8 +2,9 @@
 // of their own, find their orders beside them, and leave their notes in `../out/report`.
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { delimiter, isAbsolute, join, relative } from 'node:path';
-import type { RunnerCall, ThisMachine, Variables } from '../../test-runner.ts';
 import { line, REPORT, shellWords, writeFile } from '../../../shell-lines.ts';
+import type { Variables } from '../../../variables.ts';
+import type { TestRunnerCall, ThisMachine } from '../../test-runner.ts';
 import GUARD from './meshwork_guard.py' with { type: 'text' };
 import LIST from './meshwork_list.py' with { type: 'text' };
 import LOADER from './meshwork_loader.py' with { type: 'text' };
@@ -48,13 +49,13 @@ export interface PreparedRun {
  * The words that start pytest. A program of the project is named by a relative path, which holds on
  * every node.
  */
-export function programOf({ program: [first = '', ...rest], cwd }: RunnerCall): string[] {
+export function programOf({ program: [first = '', ...rest], cwd }: TestRunnerCall): string[] {
   if (!isAbsolute(first)) return [first, ...rest];
   const path = relative(cwd, first);
   return [path.includes('/') ? path : `./${path}`, ...rest];
 }
 
-const commandOf = (call: RunnerCall): string[] => [
+const commandOf = (call: TestRunnerCall): string[] => [
   ...programOf(call),
   '-p',
   'meshwork_loader',
@@ -77,7 +78,7 @@ function filesFor(
 }
 
 export function prepareRun(
-  call: RunnerCall,
+  call: TestRunnerCall,
   here: ThisMachine,
   plugin: Plugin,
   orders: Orders = {},
@@ -88,11 +89,11 @@ export function prepareRun(
   for (const [name, text] of filesFor([plugin], orders))
     writeFileSync(join(folder, FOLDER, name), text);
   writeFileSync(report, '');
+
+  const pythonPath = [call.env['PYTHONPATH'] ?? [], join(folder, FOLDER)].flat();
   return {
     argv: commandOf(call),
-    env: {
-      PYTHONPATH: [call.env['PYTHONPATH'] ?? [], join(folder, FOLDER)].flat().join(delimiter),
-    },
+    env: { PYTHONPATH: pythonPath.join(delimiter) },
     folder,
     notes: () => notesIn(readFileSync(report, 'utf8')),
   };
@@ -102,7 +103,7 @@ export function prepareRun(
  * A node on which pytest does not get as far as its session lacks something, such as a package that
  * conftest.py needs.
  */
-export function partLineOf(call: RunnerCall, orders: Orders, hasCoverage: boolean): string {
+export function partLineOf(call: TestRunnerCall, orders: Orders, hasCoverage: boolean): string {
   const plugins: readonly Plugin[] = ['meshwork_observe', 'meshwork_part', 'meshwork_sharing'];
   const start = line(
     `mkdir "$mw/${FOLDER}" &&`,
@@ -113,6 +114,7 @@ export function partLineOf(call: RunnerCall, orders: Orders, hasCoverage: boolea
     hasCoverage ? `COVERAGE_FILE="$mw/out/${COVERAGE_DATA}"` : '',
     shellWords(commandOf(call)),
   );
+
   return [
     start,
     'mw_code=$?',

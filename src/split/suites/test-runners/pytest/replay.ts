@@ -3,22 +3,22 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { append, MS_PER_SECOND } from '../../../../util/index.ts';
+import { linesOf } from '../../../shell-lines.ts';
 import {
   CannotSplit,
   type EndedPart,
   type Merge,
-  type RunnerCall,
+  type TestRunnerCall,
   type ThisMachine,
 } from '../../test-runner.ts';
-import { linesOf } from '../../../shell-lines.ts';
-import { makeupOf, type NoteOf, notesIn, notesOf } from './notes.ts';
+import { checkNotRefused, makeupOf, type NoteOf, notesIn, notesOf } from './notes.ts';
 import { COVERAGE_DATA, FILE_NAMES, prepareRun } from './plugins.ts';
 
 const EXIT_TESTS_FAILED = 1;
 
 type Listing = NoteOf<'listed'>;
 
-export function replayOf(call: RunnerCall, here: ThisMachine, listing: Listing): Merge {
+export function replayOf(call: TestRunnerCall, here: ThisMachine, listing: Listing): Merge {
   const beganMs = performance.now();
   return {
     name: 'coverage',
@@ -31,9 +31,9 @@ export function replayOf(call: RunnerCall, here: ThisMachine, listing: Listing):
         seconds: (performance.now() - beganMs) / MS_PER_SECOND,
       });
       const exitCode = await here.show(run.argv, { env: run.env });
+
       const notes = run.notes();
-      const [refused] = notesOf('refused', notes);
-      if (refused !== undefined) throw new CannotSplit(refused.why);
+      checkNotRefused(notes);
       // A plugin that objects may only miss what it would have learned while tests ran.
       if (exitCode > EXIT_TESTS_FAILED || exitCode !== notesOf('replayed', notes)[0]?.exit_code)
         throw new CannotSplit(`pytest ended with exit ${exitCode} on the results of all parts`);
@@ -52,6 +52,7 @@ function reportsOf(
   partsExitCode: number,
 ): unknown[] {
   const listed = new Map(listing.units.map(({ id, functions }) => [id, makeupOf(functions)]));
+
   const reports = new Map<string, unknown[]>();
   for (const part of parts) {
     const notes = notesIn(part.files.report());
@@ -64,6 +65,7 @@ function reportsOf(
       throw new CannotSplit(
         `a part selects other tests of ${differing[0]} than the whole suite does`,
       );
+
     for (const { unit, data } of notesOf('result', notes))
       if (counted.has(unit)) append(reports, unit, data);
   }
@@ -71,18 +73,18 @@ function reportsOf(
 }
 
 function coverageFilesOf(parts: readonly EndedPart[], folder: string): string[] {
-  const contents = parts
-    .filter(({ counted }) => counted.length > 0)
-    .flatMap(({ files }) => {
-      const names = linesOf(files.file(FILE_NAMES)?.toString() ?? '').filter((name) =>
-        name.startsWith(COVERAGE_DATA),
-      );
-      if (names.length === 0) throw new CannotSplit('a part has left no coverage data');
-      return names.flatMap((name) => files.file(name) ?? []);
-    });
+  const contents = parts.filter(({ counted }) => counted.length > 0).flatMap(coverageDataOf);
   return contents.map((content, at) => {
     const file = join(folder, `${COVERAGE_DATA}-${at}`);
     writeFileSync(file, content);
     return file;
   });
+}
+
+/** @throws CannotSplit */
+function coverageDataOf({ files }: EndedPart): Buffer[] {
+  const allNames = linesOf(files.file(FILE_NAMES)?.toString() ?? '');
+  const names = allNames.filter((name) => name.startsWith(COVERAGE_DATA));
+  if (names.length === 0) throw new CannotSplit('a part has left no coverage data');
+  return names.flatMap((name) => files.file(name) ?? []);
 }

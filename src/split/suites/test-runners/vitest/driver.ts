@@ -2,10 +2,10 @@
 // call in it.
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative, resolve, sep } from 'node:path';
-import { isAtOrBelow } from '../../../../util/index.ts';
 import { ifThere } from '../../../../platform/if-there.ts';
-import type { RunnerCall, ThisMachine } from '../../test-runner.ts';
+import { isAtOrBelow } from '../../../../util/index.ts';
 import { line, shellWords, writeFile } from '../../../shell-lines.ts';
+import type { TestRunnerCall, ThisMachine } from '../../test-runner.ts';
 import DRIVER from './driver.program.mjs' with { type: 'text' };
 
 export type Order =
@@ -27,22 +27,22 @@ export interface LocalDriver {
   readonly result: (name: string) => string | null;
 }
 
-const nodeOf = ({ program }: RunnerCall): readonly string[] => program.slice(0, -1);
+const nodeOf = ({ program }: TestRunnerCall): readonly string[] => program.slice(0, -1);
 
 /**
  * The project's own vitest is named from the call's folder, since another node may have the project
  * at another path.
  */
-function scriptOf({ program, cwd }: RunnerCall): string {
+function scriptOf({ program, cwd }: TestRunnerCall): string {
   const script = resolve(cwd, program.at(-1) ?? '');
   const [owner = script] = script.split(`${sep}node_modules${sep}`);
   return isAtOrBelow(owner, cwd) ? relative(cwd, script) : script;
 }
 
-const orderText = (call: RunnerCall, order: Order): string =>
+const orderText = (call: TestRunnerCall, order: Order): string =>
   JSON.stringify({ ...order, script: scriptOf(call) });
 
-export function localDriver(call: RunnerCall, here: ThisMachine, order: Order): LocalDriver {
+export function localDriver(call: TestRunnerCall, here: ThisMachine, order: Order): LocalDriver {
   const folder = mkdtempSync(join(here.scratch, `${order.step}-`));
   mkdirSync(join(folder, 'out'));
   writeFileSync(join(folder, 'driver.mjs'), DRIVER);
@@ -53,7 +53,7 @@ export function localDriver(call: RunnerCall, here: ThisMachine, order: Order): 
   };
 }
 
-export function partLineOf(call: RunnerCall, units: readonly string[]): string {
+export function partLineOf(call: TestRunnerCall, units: readonly string[]): string {
   return line(
     writeFile('driver.mjs', DRIVER),
     writeFile('order.json', orderText(call, { step: 'part', units })),

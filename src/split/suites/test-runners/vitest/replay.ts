@@ -6,7 +6,7 @@ import { z } from 'zod';
 import {
   CannotSplit,
   type EndedPart,
-  type RunnerCall,
+  type TestRunnerCall,
   type ThisMachine,
 } from '../../test-runner.ts';
 import { localDriver } from './driver.ts';
@@ -52,35 +52,54 @@ function withFolderReplaced(json: string, there: string, here: string): string {
  * @throws CannotSplit
  */
 export async function replay(
-  call: RunnerCall,
+  call: TestRunnerCall,
   here: ThisMachine,
   top: string,
   parts: readonly EndedPart[],
 ): Promise<number> {
   const blobs = mkdtempSync(join(here.scratch, 'blobs-'));
   const snapshots: unknown[] = [];
-  for (const [at, { files, counted, superseded }] of parts.entries()) {
-    if (counted.length === 0) continue;
-    const there = resolve(parseRun(files.report()).cwd, top);
-    const asHere = (json: string): string =>
-      withFolderReplaced(json, there, resolve(call.cwd, top));
-    const run = parseRun(asHere(files.report()));
-    const blob = files.file('blob');
-    if (blob === null) throw new CannotSplit('a part has left no blob report');
-    if (superseded.length > 0 && run.hasUnhandledErrors)
-      throw new CannotSplit(
-        'a part had errors outside of its tests, which may stem from files that ran here again',
-      );
-    const left = new Set(superseded.map((id) => resolve(call.cwd, id)));
-    writeFileSync(join(blobs, `${at}.json`), withoutFiles(asHere(blob.toString()), left));
-    for (const result of run.snapshots) if (!left.has(result.filepath)) snapshots.push(result);
+  for (const [at, part] of parts.entries()) {
+    if (part.counted.length === 0) continue;
+    const results = countedResultsOf(part, call.cwd, top);
+    writeFileSync(join(blobs, `${at}.json`), results.blob);
+    for (const snapshot of results.snapshots) snapshots.push(snapshot);
   }
+
   const driver = localDriver(call, here, { step: 'replay', blobs, snapshots });
   const exitCode = await here.show(driver.argv);
-  const outcome: unknown = JSON.parse(
-    driver.result('replayed') ?? `"it ended with exit ${exitCode}"`,
-  );
+
+  const replayed = driver.result('replayed');
+  const outcome: unknown =
+    replayed === null ? `it ended with exit ${exitCode}` : JSON.parse(replayed);
   if (outcome !== true)
     throw new CannotSplit(`vitest could not replay the results of its parts (${String(outcome)})`);
   return exitCode;
+}
+
+/**
+ * The results of a part with the paths of this machine, and without the files that ran here again.
+ * @throws CannotSplit
+ */
+function countedResultsOf(
+  { files, superseded }: EndedPart,
+  cwd: string,
+  top: string,
+): { blob: string; snapshots: unknown[] } {
+  const topThere = resolve(parseRun(files.report()).cwd, top);
+  const asHere = (json: string): string => withFolderReplaced(json, topThere, resolve(cwd, top));
+  const run = parseRun(asHere(files.report()));
+
+  const blob = files.file('blob');
+  if (blob === null) throw new CannotSplit('a part has left no blob report');
+  if (superseded.length > 0 && run.hasUnhandledErrors)
+    throw new CannotSplit(
+      'a part had errors outside of its tests, which may stem from files that ran here again',
+    );
+
+  const leftOut = new Set(superseded.map((id) => resolve(cwd, id)));
+  return {
+    blob: withoutFiles(asHere(blob.toString()), leftOut),
+    snapshots: run.snapshots.filter(({ filepath }) => !leftOut.has(filepath)),
+  };
 }

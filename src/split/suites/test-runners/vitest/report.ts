@@ -1,7 +1,7 @@
 // Reads what the driver has seen of a run of vitest: a tree of suites and tests for each file.
 import { z } from 'zod';
-import type { Report, TestCase } from '../../test-runner.ts';
 import { literalPattern } from '../../../shell-lines.ts';
+import type { Report, TestCase } from '../../test-runner.ts';
 
 /**
  * From this major version on, `-t` is matched against names that are joined by ` > `, and not by a
@@ -61,10 +61,10 @@ export const parseRun = (text: string): ObservedRun => runSchema.parse(JSON.pars
  * not the test.
  */
 export function reportOfPart(run: ObservedRun): Report {
+  if (run.hasBailed) return reportOfWhole(run);
+
   const unfinished = new Set(run.files.filter(({ suite }) => !hasEnded(suite)).map(({ id }) => id));
-  return reportOfWhole(
-    run.hasBailed ? run : { ...run, files: run.files.filter(({ id }) => !unfinished.has(id)) },
-  );
+  return reportOfWhole({ ...run, files: run.files.filter(({ id }) => !unfinished.has(id)) });
 }
 
 export function reportOfWhole(run: ObservedRun): Report {
@@ -95,32 +95,38 @@ function casesOf(
 
 function caseOf(run: ObservedRun, file: TestFile, task: Task, names: readonly string[]): TestCase {
   const status = STATUSES[task.state] ?? (run.hasBailed ? 'skipped' : 'failed');
-  const test = {
-    unit: file.id,
-    file: file.id,
-    name: names.join(' '),
-    status,
-    ms: task.ms,
-    message: '',
-  };
-  const fullName = names.join(Number.parseInt(run.version, 10) >= ARROWS_SINCE_MAJOR ? ' > ' : ' ');
+  const name = names.join(' ');
+  const test = { unit: file.id, file: file.id, name, status, ms: task.ms, message: '' };
   if (status === 'passed') return test;
-  if (status === 'skipped')
-    return {
-      ...test,
-      isSkippedEverywhere: task.isTodo || run.hasBailed || isFilteredOut(file, fullName),
-    };
-  const pattern = `^${literalPattern(fullName)}${task.tasks === undefined ? '$' : ' '}`;
-  const selector = [
-    ...run.optionsForOneTest,
-    ...(file.project === '' ? [] : [`--project=${file.project}`]),
-    ...(names.length === 0 ? [] : ['-t', pattern]),
-  ];
-  return {
-    ...test,
-    selector,
-    message: hasEnded(task) ? task.errors.join('\n') : 'it did not finish',
-  };
+
+  if (status === 'skipped') {
+    const isFiltered = isFilteredOut(file, matchedNameOf(run, names));
+    return { ...test, isSkippedEverywhere: task.isTodo || run.hasBailed || isFiltered };
+  }
+
+  const message = hasEnded(task) ? task.errors.join('\n') : 'it did not finish';
+  return { ...test, selector: selectorOf(run, file, task, names), message };
+}
+
+/** The name that `-t` is matched against. */
+function matchedNameOf({ version }: ObservedRun, names: readonly string[]): string {
+  const hasArrows = Number.parseInt(version, 10) >= ARROWS_SINCE_MAJOR;
+  return names.join(hasArrows ? ' > ' : ' ');
+}
+
+function selectorOf(
+  run: ObservedRun,
+  file: TestFile,
+  task: Task,
+  names: readonly string[],
+): string[] {
+  const selector = [...run.optionsForOneTest];
+  if (file.project !== '') selector.push(`--project=${file.project}`);
+  if (names.length === 0) return selector;
+
+  // The name of a suite goes on in those of its tests.
+  const end = task.tasks === undefined ? '$' : ' ';
+  return [...selector, '-t', `^${literalPattern(matchedNameOf(run, names))}${end}`];
 }
 
 const isFilteredOut = ({ namePattern }: TestFile, fullName: string): boolean =>

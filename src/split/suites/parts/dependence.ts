@@ -1,17 +1,19 @@
 // The ways in which the parts of a suite may depend on each other, so that their results are not
 // those of one run, and the words for them.
-import type { WriteClash } from '../../protocol/sync/part-writes.ts';
+import type { WriteClash } from '../../../protocol/sync/part-writes.ts';
 
 /** A dependence that a test runner can tell. `[split] independent` overrules it. */
-export type RunnerDependence =
+export type ReportedDependence =
   /** A hook that runs after all tests, in their process. It may judge what they have left there. */
   | { readonly kind: 'shared memory'; readonly hook: string }
   /** The plugin may have missed a test that another part has run. */
   | { readonly kind: 'skip by plugin'; readonly plugin: string; readonly unit: string };
 
 export type Dependence =
-  | RunnerDependence
-  /** A hook that runs after all tests, in another process. It may judge the files that they wrote. */
+  | ReportedDependence
+  /**
+   * A hook that runs after all tests, in another process. It may judge the files that they wrote.
+   */
   | { readonly kind: 'teardown'; readonly hook: string; readonly path: string }
   | { readonly kind: 'files'; readonly clash: WriteClash };
 

@@ -1,10 +1,10 @@
 // A unit that fails on a node where it has never passed runs here again, as a whole job would
 // (`src/jobs/rules/tries`). The track record of a suite's units is part of its call's history.
-import type { ApiResults } from '../../client/types.ts';
-import { TrackRecord, type TrackSnapshot } from '../../jobs/rules/tries/track-record.ts';
+import type { ApiResults } from '../../../client/types.ts';
+import { TrackRecord, type TrackSnapshot } from '../../../jobs/rules/tries/track-record.ts';
+import type { Unit } from '../test-runner.ts';
+import { hasFailure } from '../verdict.ts';
 import type { UnitResult } from './known-here.ts';
-import type { Unit } from './test-runner.ts';
-import { hasFailure } from './verdict.ts';
 
 /** By the id of each other node. Null if every failure is to count. */
 type CircumstancesByNode = ApiResults['circumstances']['by_node'];
@@ -20,7 +20,9 @@ export class UnitTries {
     this.#circumstances = circumstances;
   }
 
-  /** Whether the unit has not passed since it failed here, or one of the nodes is left out for it. */
+  /**
+   * Whether the unit has not passed since it failed here, or one of the nodes is left out for it.
+   */
   keepsHere({ id }: Unit): boolean {
     const circumstances = this.#circumstances;
     if (circumstances === null) return false;

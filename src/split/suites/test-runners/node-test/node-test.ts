@@ -1,21 +1,20 @@
-// `node --test`. Parts record what the processes of their files send to the runner. The call itself
-// then runs here on those recordings, so its output, report files, coverage and exit code are the
-// runner's own. See node-test.program.cjs. The catcher passes the options of Node.js as the call's
-// program, and only the operands as its arguments.
+// `node --test`. Parts record what the processes of their files send to the test runner. The call
+// itself then runs here on those recordings, so its output, report files, coverage and exit code
+// are the test runner's own. See node-test.program.cjs. The catcher passes the options of Node.js
+// as the call's program, and only the operands as its arguments.
 import { z } from 'zod';
+import { asOperand, line, literalPattern, shellWords } from '../../../shell-lines.ts';
 import {
   CannotSplit,
   type EndedPart,
   type Report,
-  type Runner,
-  type RunnerCall,
   type Suite,
   type TestCase,
+  type TestRunner,
+  type TestRunnerCall,
   type ThisMachine,
   type WholeRun,
-} from '../test-runner.ts';
-import { line, literalPattern, shellWords } from '../../shell-lines.ts';
-import PROGRAM from './node-test.program.cjs' with { type: 'text' };
+} from '../../test-runner.ts';
 import {
   askPreload,
   namesAbsolutePath,
@@ -25,9 +24,10 @@ import {
   preloadInPart,
   reportedCase,
   withoutOptions,
-} from './preload.ts';
+} from '../preload.ts';
+import PROGRAM from './node-test.program.cjs' with { type: 'text' };
 
-/** With these, the runner waits for a person. */
+/** With these, the test runner waits for a person. */
 const INTERACTIVE = /^--(?:watch|inspect(?:-brk|-wait)?)(?:=|$)/;
 /**
  * These would select other tests than the one that is to run alone, or judge and report it as if it
@@ -52,7 +52,7 @@ const reportSchema = z.object({
 });
 const recordingsSchema = z.array(z.tuple([z.string(), z.unknown()]));
 
-export const nodeTest: Runner = {
+export const nodeTest: TestRunner = {
   runsTests: ({ program }) => !program.some((word) => INTERACTIVE.test(word)),
   typedAs: ({ program, args }) => [...program, ...args],
   wordsToRunAlone,
@@ -60,30 +60,32 @@ export const nodeTest: Runner = {
   runWhole: (call, here) => runHere(call, here, { mode: 'observe' }),
 };
 
-function wordsToRunAlone({ program }: RunnerCall, { unit, selector = [] }: TestCase): string[] {
+function wordsToRunAlone({ program }: TestRunnerCall, { unit, selector = [] }: TestCase): string[] {
   const options = withoutOptions(program, FOR_WHOLE_SUITE).filter(
     (word) => word !== '--experimental-test-coverage',
   );
   const filter = selector.map((name) => `--test-name-pattern=^${literalPattern(name)}$`);
+
   // Only some versions take the operands of --test for globs. Without that option, all of them run
   // the file as it is named.
   const words = GLOB_CHARACTER.test(unit) ? options.filter((word) => word !== '--test') : options;
-  return [...words, ...filter, unit.startsWith('-') ? `./${unit}` : unit];
+  return [...words, ...filter, asOperand(unit)];
 }
 
 function wordsWith(
   { path }: Preload,
-  { program: [node = '', ...options], args }: RunnerCall,
+  { program: [node = '', ...options], args }: TestRunnerCall,
 ): string[] {
   return [node, '--expose-internals', `--require=${path}`, ...options, ...args];
 }
 
-async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
+async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> {
   const beganMs = Date.now();
   const preload = preloadHere(here, PROGRAM, { mode: 'list' });
   const listing = listingSchema.parse(await askPreload(here, preload, wordsWith(preload, call)));
   if (listing.unsplittable !== null)
     throw new CannotSplit(`${listing.unsplittable} can't hold for parts`);
+
   const [node = '', ...options] = call.program;
   const command = line(
     shellWords([node]),
@@ -91,9 +93,9 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
     shellWords(options),
   );
   const teardown = listing.hasGlobalSetup ? 'the module of --test-global-setup' : undefined;
+
   return {
     noun: 'file',
-    // Whoever lets only one file run at a time has files that share something, such as a database.
     units: listing.files.map((id) => ({ id })),
     isParallel: !listing.isSerial,
     settings: listing.settings,
@@ -113,7 +115,7 @@ function readReport(text: string): Report {
 }
 
 async function replay(
-  call: RunnerCall,
+  call: TestRunnerCall,
   here: ThisMachine,
   parts: readonly EndedPart[],
   beganMs: number,
@@ -123,13 +125,14 @@ async function replay(
     const recorded = recordingsSchema.parse(JSON.parse(String(files.file('recordings'))));
     return recorded.filter(([unit]) => wanted.has(unit));
   });
+
   const { exitCode, report } = await runHere(call, here, { mode: 'replay', recordings, beganMs });
   if (report?.ran.size !== recordings.length)
     throw new CannotSplit("the results of its parts can't be replayed");
   return exitCode;
 }
 
-async function runHere(call: RunnerCall, here: ThisMachine, orders: object): Promise<WholeRun> {
+async function runHere(call: TestRunnerCall, here: ThisMachine, orders: object): Promise<WholeRun> {
   const preload = preloadHere(here, PROGRAM, orders);
   const exitCode = await here.show(wordsWith(preload, call));
   const report = preload.report();

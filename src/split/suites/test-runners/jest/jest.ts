@@ -5,18 +5,28 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { z } from 'zod';
 import {
+  asOperand,
+  line,
+  linesOf,
+  literalPattern,
+  shellWords,
+  writeFile,
+} from '../../../shell-lines.ts';
+import {
   CannotSplit,
   type EndedPart,
-  type Runner,
-  type RunnerCall,
+  type Merge,
   type Suite,
+  type TestCase,
+  type TestRunner,
+  type TestRunnerCall,
   type ThisMachine,
-} from '../test-runner.ts';
-import { line, linesOf, literalPattern, shellWords, writeFile } from '../../shell-lines.ts';
-import { installedScriptOf, typedScriptOf } from './installed-script.ts';
-import RECORDING from './jest/recording.program.cjs' with { type: 'text' };
-import { readJestReport } from './jest/report.ts';
-import START from './jest/start.program.cjs' with { type: 'text' };
+  type WholeRun,
+} from '../../test-runner.ts';
+import { installedScriptOf, typedScriptOf } from '../installed-script.ts';
+import RECORDING from './recording.program.cjs' with { type: 'text' };
+import { readJestReport } from './report.ts';
+import START from './start.program.cjs' with { type: 'text' };
 
 const OLDEST_MAJOR_VERSION = 29;
 const RUNS_NO_TEST =
@@ -53,34 +63,55 @@ interface Task {
   readonly result: (name: string) => string | null;
 }
 
-export const jest: Runner = {
+export const jest: TestRunner = {
   runsTests: ({ args }) => !args.some((word) => RUNS_NO_TEST.test(word)),
-  // npx would lose the options that Node.js was given.
-  typedAs: (call) => [
-    ...(call.program.length > 2 ? typedScriptOf(call, 'jest') : ['npx', 'jest']),
-    ...call.args,
-  ],
-  wordsToRunAlone: (call, { unit, name, selector = [] }) => [
-    ...typedScriptOf(call, 'jest'),
-    '--runTestsByPath',
-    unit.startsWith('-') ? `./${unit}` : unit,
-    ...selector,
-    ...(name === '' ? [] : ['-t', `^${literalPattern(name)}$`]),
-  ],
+  typedAs: (call) => [...starterOf(call), ...call.args],
+  wordsToRunAlone,
   resolve,
-  async runWhole(call, here) {
-    const task = prepareTask(call, here, { task: 'observe' });
-    const exitCode = await here.show([...task.program, ...call.args]);
-    const report = task.result('report');
-    return { exitCode, report: report === null ? null : readJestReport(report, 0) };
-  },
+  runWhole,
 };
 
-async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
+/** npx would lose the options that Node.js was given. */
+const starterOf = (call: TestRunnerCall): string[] =>
+  call.program.length > 2 ? typedScriptOf(call, 'jest') : ['npx', 'jest'];
+
+function wordsToRunAlone(call: TestRunnerCall, { unit, name, selector = [] }: TestCase): string[] {
+  const filter = name === '' ? [] : ['-t', `^${literalPattern(name)}$`];
+  return [
+    ...typedScriptOf(call, 'jest'),
+    '--runTestsByPath',
+    asOperand(unit),
+    ...selector,
+    ...filter,
+  ];
+}
+
+async function runWhole(call: TestRunnerCall, here: ThisMachine): Promise<WholeRun> {
+  const task = prepareTask(call, here, { task: 'observe' });
+  const exitCode = await here.show([...task.program, ...call.args]);
+  const report = task.result('report');
+  return { exitCode, report: report === null ? null : readJestReport(report, 0) };
+}
+
+async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> {
   const beganMs = Date.now();
   const { settings, units } = await list(call, here);
   const { seed, bail } = settings;
   const teardown = settings.hasTeardown ? 'globalTeardown' : undefined;
+
+  const merge: Merge['run'] = (parts, partsExitCode) => {
+    const hasFailed = partsExitCode !== 0;
+    // The hooks of one part may have reset or stopped something that the tests of another still
+    // used.
+    if (hasFailed && settings.hasGlobalHooks)
+      throw new CannotSplit(
+        'a test failed, which may be because each part ran globalSetup and globalTeardown',
+      );
+
+    const mayLackResults = hasFailed && bail > 0;
+    return replay(call, here, parts, { task: 'replay', units, seed, beganMs, mayLackResults });
+  };
+
   return {
     noun: 'file',
     units: units.map((id) => ({ id })),
@@ -90,31 +121,12 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
     needsOwnPath: settings.coversByV8,
     partLine: (ids) => partLine(call, { task: 'record', units: ids, seed }),
     read: (files) => ({ ...readJestReport(files.report(), bail), teardown }),
-    merge: {
-      name: "jest's coverage or reporters",
-      run(parts, partsExitCode) {
-        const hasFailed = partsExitCode !== 0;
-        // The hooks of one part may have reset or stopped something that the tests of another still
-        // used.
-        if (hasFailed && settings.hasGlobalHooks)
-          throw new CannotSplit(
-            'a test failed, which may be because each part ran globalSetup and globalTeardown',
-          );
-        const orders = {
-          task: 'replay',
-          units,
-          seed,
-          beganMs,
-          mayLackResults: hasFailed && bail > 0,
-        } as const;
-        return replay(call, here, parts, orders);
-      },
-    },
+    merge: { name: "jest's coverage or reporters", run: merge },
   };
 }
 
 async function list(
-  call: RunnerCall,
+  call: TestRunnerCall,
   here: ThisMachine,
 ): Promise<{ settings: Settings; units: string[] }> {
   const task = prepareTask(call, here, { task: 'list' });
@@ -122,9 +134,11 @@ async function list(
   const answer = task.result('settings');
   if (exitCode !== 0 || answer === null)
     throw new CannotSplit(`jest does not list its tests (exit ${exitCode})`);
+
   const settings = settingsSchema.parse(JSON.parse(answer));
   const why = whyWhole(settings);
   if (why !== null) throw new CannotSplit(why);
+
   // The project's settings may print lines of their own.
   const listing = linesOf(stdout).findLast((one) => /^\[["\]]/.test(one));
   const paths = z.array(z.string()).parse(JSON.parse(listing ?? ''));
@@ -144,12 +158,11 @@ function whyWhole({
   if (onlyCollects) return 'it only collects tests';
   if (hasOwnSequencer)
     return 'its testSequencer orders the files, so they may depend on each other';
-  return hasOwnRunner
-    ? "its `runner` is not jest's own, so its files may depend on each other"
-    : null;
+  if (hasOwnRunner) return "its `runner` is not jest's own, so its files may depend on each other";
+  return null;
 }
 
-function partLine(call: RunnerCall, orders: Orders): string {
+function partLine(call: TestRunnerCall, orders: Orders): string {
   const { node, script } = installedScriptOf(call);
   return line(
     ...Object.entries(filesOf(orders)).map(([name, text]) => writeFile(name, text)),
@@ -160,16 +173,17 @@ function partLine(call: RunnerCall, orders: Orders): string {
 }
 
 async function replay(
-  call: RunnerCall,
+  call: TestRunnerCall,
   here: ThisMachine,
   ended: readonly EndedPart[],
   orders: Orders,
-) {
+): Promise<number> {
   const parts = ended.map(({ files, counted }, at) => {
     const file = join(here.scratch, `recording-${at}`);
     writeFileSync(file, files.file('recording') ?? '');
     return { file, counted };
   });
+
   const task = prepareTask(call, here, { ...orders, parts });
   const exitCode = await here.show([...task.program, ...call.args]);
   if (task.result('replayed') === null)
@@ -183,11 +197,12 @@ const filesOf = (orders: Orders): Record<string, string> => ({
   'orders.json': JSON.stringify(orders),
 });
 
-function prepareTask(call: RunnerCall, here: ThisMachine, orders: Orders): Task {
+function prepareTask(call: TestRunnerCall, here: ThisMachine, orders: Orders): Task {
   const folder = join(here.scratch, orders.task);
   mkdirSync(join(folder, 'out'), { recursive: true });
   for (const [name, text] of Object.entries(filesOf(orders)))
     writeFileSync(join(folder, name), text);
+
   const { node, script } = installedScriptOf(call);
   return {
     program: [...node, join(folder, 'start.program.cjs'), join(folder, 'orders.json'), script],

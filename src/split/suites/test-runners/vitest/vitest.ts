@@ -2,18 +2,19 @@
 // if it had run them.
 import { dirname, relative, resolve } from 'node:path';
 import { z } from 'zod';
-import { isAtOrBelow } from '../../../util/index.ts';
+import { isAtOrBelow } from '../../../../util/index.ts';
+import { asOperand } from '../../../shell-lines.ts';
 import {
   CannotSplit,
-  type Runner,
-  type RunnerCall,
   type Suite,
+  type TestRunner,
+  type TestRunnerCall,
   type ThisMachine,
   type Unit,
-} from '../test-runner.ts';
-import { localDriver, partLineOf } from './vitest/driver.ts';
-import { replay } from './vitest/replay.ts';
-import { parseRun, reportOfPart, reportOfWhole } from './vitest/report.ts';
+} from '../../test-runner.ts';
+import { localDriver, partLineOf } from './driver.ts';
+import { replay } from './replay.ts';
+import { parseRun, reportOfPart, reportOfWhole } from './report.ts';
 
 const COMMANDS_WITHOUT_TESTS: ReadonlySet<string> = new Set([
   'bench',
@@ -37,20 +38,22 @@ const answerSchema = z.union([z.object({ obstacle: z.string() }), listingSchema]
 type Listing = z.infer<typeof listingSchema>;
 
 /** `npx` would lose the options that Node.js was given. */
-const starterOf = ({ program }: RunnerCall): readonly string[] =>
+const starterOf = ({ program }: TestRunnerCall): readonly string[] =>
   program.length > 2 ? program : ['npx', 'vitest'];
 
-export const vitest: Runner = {
+export const vitest: TestRunner = {
   runsTests: ({ args }) =>
     !COMMANDS_WITHOUT_TESTS.has(args[0] ?? '') &&
     !args.some((word) => OPTIONS_WITHOUT_TESTS.has(word)),
 
   typedAs: (call) => [...starterOf(call), ...call.args],
 
-  wordsToRunAlone(call, { unit, selector = [] }) {
-    const file = unit.startsWith('-') ? `./${unit}` : unit;
-    return [...starterOf(call), 'run', file, ...selector];
-  },
+  wordsToRunAlone: (call, { unit, selector = [] }) => [
+    ...starterOf(call),
+    'run',
+    asOperand(unit),
+    ...selector,
+  ],
 
   async resolve(call, here): Promise<Suite> {
     const listing = await listingOf(call, here);
@@ -79,7 +82,7 @@ export const vitest: Runner = {
   },
 };
 
-async function listingOf(call: RunnerCall, here: ThisMachine): Promise<Listing> {
+async function listingOf(call: TestRunnerCall, here: ThisMachine): Promise<Listing> {
   const driver = localDriver(call, here, { step: 'list' });
   const { exitCode } = await here.ask(driver.argv);
   const text = driver.result('listing');

@@ -5,14 +5,23 @@ import { join } from 'node:path';
 import {
   CannotSplit,
   reportOfCases,
-  type Runner,
-  type RunnerCall,
   type Suite,
+  type TestRunner,
+  type TestRunnerCall,
   type ThisMachine,
-} from '../test-runner.ts';
-import { makeupOf, type NoteOf, notesIn, notesOf, partReportOf, reportOf } from './pytest/notes.ts';
-import { COVERAGE_DATA, partLineOf, prepareRun, programOf } from './pytest/plugins.ts';
-import { replayOf } from './pytest/replay.ts';
+  type WholeRun,
+} from '../../test-runner.ts';
+import {
+  checkNotRefused,
+  makeupOf,
+  type NoteOf,
+  notesIn,
+  notesOf,
+  partReportOf,
+  reportOf,
+} from './notes.ts';
+import { COVERAGE_DATA, partLineOf, prepareRun, programOf } from './plugins.ts';
+import { replayOf } from './replay.ts';
 
 /**
  * With these, pytest only tells something. The listing finds any other such call, which then gets a
@@ -32,7 +41,7 @@ const TELLING_OPTIONS: ReadonlySet<string> = new Set([
 const EXIT_USAGE_ERROR = 4;
 const EXIT_NO_TESTS = 5;
 
-export const pytest: Runner = {
+export const pytest: TestRunner = {
   runsTests: ({ args }) => !args.some((word) => TELLING_OPTIONS.has(word)),
   typedAs: (call) => [...programOf(call), ...call.args],
   wordsToRunAlone: (call, { unit, name, selector = [] }) => [
@@ -41,33 +50,36 @@ export const pytest: Runner = {
     ...selector,
   ],
   resolve: async (call, here) => suiteOf(call, here, await listingOf(call, here)),
-  async runWhole(call, here) {
-    const run = prepareRun(call, here, 'meshwork_observe');
-    const exitCode = await here.show(run.argv, { env: run.env });
-    const notes = run.notes();
-    const ranNoTest =
-      [EXIT_USAGE_ERROR, EXIT_NO_TESTS].includes(exitCode) && notesOf('result', notes).length === 0;
-    if (ranNoTest) return { exitCode, report: reportOfCases([]), ranNoTest };
-    return { exitCode, report: notes.length === 0 ? null : reportOf(notes, exitCode !== 0) };
-  },
+  runWhole,
 };
 
+async function runWhole(call: TestRunnerCall, here: ThisMachine): Promise<WholeRun> {
+  const run = prepareRun(call, here, 'meshwork_observe');
+  const exitCode = await here.show(run.argv, { env: run.env });
+
+  const notes = run.notes();
+  const hasResults = notesOf('result', notes).length > 0;
+  const ranNoTest = [EXIT_USAGE_ERROR, EXIT_NO_TESTS].includes(exitCode) && !hasResults;
+  if (ranNoTest) return { exitCode, report: reportOfCases([]), ranNoTest };
+  return { exitCode, report: notes.length === 0 ? null : reportOf(notes, exitCode !== 0) };
+}
+
 /** @throws CannotSplit */
-async function listingOf(call: RunnerCall, here: ThisMachine): Promise<NoteOf<'listed'>> {
+async function listingOf(call: TestRunnerCall, here: ThisMachine): Promise<NoteOf<'listed'>> {
   const run = prepareRun(call, here, 'meshwork_list');
   const { exitCode } = await here.ask(run.argv, {
     env: { ...run.env, COVERAGE_FILE: join(run.folder, COVERAGE_DATA) },
   });
+
   const notes = run.notes();
-  const [refused] = notesOf('refused', notes);
-  if (refused !== undefined) throw new CannotSplit(refused.why);
+  checkNotRefused(notes);
   const [listing] = notesOf('listed', notes);
   if (listing === undefined || exitCode !== 0)
     throw new CannotSplit(`pytest lists no test (exit ${exitCode})`);
   return listing;
 }
 
-function suiteOf(call: RunnerCall, here: ThisMachine, listing: NoteOf<'listed'>): Suite {
+function suiteOf(call: TestRunnerCall, here: ThisMachine, listing: NoteOf<'listed'>): Suite {
   const { units, plugins, has_coverage: hasCoverage } = listing;
   // The whole run imports the files without selected tests, too, which counts for coverage. So one
   // part does.

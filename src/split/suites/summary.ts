@@ -1,20 +1,17 @@
 // Sums up the calls that a split command has made, for the run object and for people.
 import { join, relative } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
-import { append, formatDuration, namesOf, groupedCountOf } from '../util/index.ts';
-import { joinedChanges, NO_CHANGES } from '../protocol/sync/changes.ts';
-import type { CallResult, Place, ReportedCase } from './suites/call-result.ts';
-import { listOfNames } from './suites/lanes.ts';
-import type { Failure, SplitFacts, Tests } from './own-run.ts';
-import type { NotedCall } from './session.ts';
-import { countsOf, failureOf, hasFailure } from './suites/verdict.ts';
+import { joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
+import { formatDuration, groupedCountOf } from '../../util/index.ts';
+import type { NotedCall } from '../session.ts';
+import { listOfNames, type SplitFacts, type Tests } from '../split-facts.ts';
+import type { CallResult, Place, ReportedCase } from './call-result.ts';
+import type { TestCase } from './test-runner.ts';
+import { countsOf, failureOf, hasFailure } from './verdict.ts';
 
 const FAILURES_MAX = 1000;
 const MESSAGE_CHARS_MAX = 4000;
 const NO_MESSAGE = "the runner's report does not say why: see its output";
-const MESSAGES_SHOWN_MAX = 20;
-const MESSAGE_CHARS_SHOWN_MAX = 200;
-const ALIKE_NAMED_MAX = 3;
 
 export interface Summary {
   readonly facts: SplitFacts;
@@ -29,21 +26,19 @@ export interface Summary {
  * @param cwd the command's folder, with links resolved
  */
 export function summaryOf(calls: readonly NotedCall[], cwd: string, tookMs: number): Summary {
-  const results = calls.flatMap(({ result }) => result ?? []);
+  const results = resultsOf(calls);
+  // Among several calls, each notice and file is told with the folder of its call.
   const folderOf = (call: NotedCall): string => (calls.length > 1 ? relative(cwd, call.cwd) : '');
+  const notices = new Set(calls.flatMap((call) => noticesOf(call, folderOf(call))));
   const cases = calls.flatMap((call) => casesOf(call, folderOf(call)));
-  const places = [
-    ...new Map(results.flatMap((result) => result.places).map((one) => [one.name, one])).values(),
-  ];
-  const tests = results.some((result) => result.cases !== null) ? testsOf(cases) : undefined;
-  const [only] = places.length === 1 ? places : [];
+  const places = placesOf(results);
+  const hasCounts = results.some((result) => result.cases !== null);
+  const tests = hasCounts ? testsOf(cases) : undefined;
   const error = results.find((result) => result.error !== undefined)?.error;
+
   const facts: SplitFacts = {
-    notices: [...new Set(calls.flatMap((call) => noticesOf(call, folderOf(call))))],
-    executed_on: places.length === 0 ? null : places.map(({ name }) => name).join(', '),
-    executed_on_id: only?.executed_on_id ?? null,
-    os: only?.os ?? null,
-    arch: only?.arch ?? null,
+    notices: [...notices],
+    ...whereItRan(places),
     changes: results.reduce((all, { changes }) => joinedChanges(all, changes), NO_CHANGES),
     route: verdictLineOf(calls, places, tests, tookMs),
     auto_routed: true,
@@ -55,6 +50,27 @@ export function summaryOf(calls: readonly NotedCall[], cwd: string, tookMs: numb
   return { facts, cases: [...cases, ...calls.flatMap(onlyInJunit)], aloneMs };
 }
 
+/** A call that was cut short has no result. */
+const resultsOf = (calls: readonly NotedCall[]): CallResult[] =>
+  calls.flatMap(({ result }) => result ?? []);
+
+function placesOf(results: readonly CallResult[]): Place[] {
+  const all = results.flatMap(({ places }) => places);
+  const byName = new Map(all.map((place) => [place.name, place]));
+  return [...byName.values()];
+}
+
+/** The run object has room for the id and the system of only one node. */
+function whereItRan(places: readonly Place[]) {
+  const only = places.length === 1 ? places[0] : undefined;
+  return {
+    executed_on: places.length === 0 ? null : places.map(({ name }) => name).join(', '),
+    executed_on_id: only?.executed_on_id ?? null,
+    os: only?.os ?? null,
+    arch: only?.arch ?? null,
+  };
+}
+
 const noticesOf = ({ result }: NotedCall, folder: string): string[] =>
   (result?.notices ?? []).map((notice) => (folder === '' ? notice : `${folder}: ${notice}`));
 
@@ -64,6 +80,7 @@ const noticesOf = ({ result }: NotedCall, folder: string): string[] =>
  */
 function casesOf({ result, line }: NotedCall, folder: string): ReportedCase[] {
   if (result === null) return [{ ...failureOf(line, '', 'it was cut short'), rerun: line }];
+
   const below = (path: string): string =>
     path === '' || result.noun !== 'file' ? path : join(folder, path);
   const cases = (result.cases ?? []).map((one) => ({
@@ -71,8 +88,10 @@ function casesOf({ result, line }: NotedCall, folder: string): ReportedCase[] {
     unit: below(one.unit),
     file: below(one.file),
   }));
+
   const isExplained = result.isCancelled === true || result.ranNoTest === true || hasFailure(cases);
   if (result.exitCode === 0 || isExplained) return cases;
+
   const why = result.error?.message ?? `it ended with exit ${result.exitCode}: see its output`;
   return [...cases, { ...failureOf(line, result.places[0]?.name ?? '', why), rerun: line }];
 }
@@ -85,9 +104,9 @@ function onlyInJunit({ line, result }: NotedCall): ReportedCase[] {
   const node = result?.places[0]?.name ?? '';
   if (result?.isCancelled === true) return [failureOf(line, node, 'it was cancelled')];
   if (result?.ranNoTest === true) return [failureOf(line, node, 'it ran no test')];
-  return result?.cases === null && result.exitCode === 0
-    ? [{ ...failureOf(line, node, ''), status: 'passed' }]
-    : [];
+
+  const hasPassedUncounted = result?.cases === null && result.exitCode === 0;
+  return hasPassedUncounted ? [{ ...failureOf(line, node, ''), status: 'passed' }] : [];
 }
 
 function testsOf(cases: readonly ReportedCase[]): Tests {
@@ -112,32 +131,43 @@ function verdictLineOf(
   tests: Tests | undefined,
   tookMs: number,
 ): string {
-  const results = calls.flatMap(({ result }) => result ?? []);
+  const results = resultsOf(calls);
   const where = places.length === 0 ? '' : ` on ${listOfNames(places)}`;
   const took = `in ${formatDuration(tookMs)}`;
-  const [only] = calls.length === 1 ? results : [];
+  const suites = groupedCountOf(calls.length, 'suite');
+
+  const only = calls.length === 1 ? results[0] : undefined;
   if (only?.ranNoTest === true)
     return `no test ran${where}: the runner ended with exit ${only.exitCode}`;
+  if (tests === undefined) return `${suites}${where}: ${suiteCountsText(calls)}, ${took}`;
 
-  const completed = results.filter(({ isCancelled }) => isCancelled !== true);
-  const cancelled = results.length - completed.length;
-  if (tests === undefined) {
-    const passed = completed.filter(({ exitCode }) => exitCode === 0).length;
-    const ends = [`${passed} passed`, `${calls.length - passed - cancelled} failed`];
-    if (cancelled > 0) ends.push(`${cancelled} cancelled`);
-    return `${groupedCountOf(calls.length, 'suite')}${where}: ${ends.join(', ')}, ${took}`;
-  }
-  const suites = calls.length > 1 ? `${groupedCountOf(calls.length, 'suite')} with ` : '';
-  const counts = (['passed', 'failed', 'skipped'] as const)
-    .filter((status) => status !== 'skipped' || tests.skipped > 0)
-    .map((status) => `${tests[status].toLocaleString('en')} ${status}`);
-  const uncounted = completed.filter(({ cases }) => cases === null).length;
-  const notCounted = uncounted === 0 ? [] : [`${groupedCountOf(uncounted, 'suite')} not counted`];
-  const rest = cancelled === 0 ? [] : ['the rest cancelled'];
+  const what = calls.length > 1 ? `${suites} with ${unitsText(results)}` : unitsText(results);
+  return `${what}${where}: ${testCountsText(tests, results)}, ${took}${aloneText(results, places)}`;
+}
+
+/** If no call has counted its tests, the calls themselves are counted. */
+function suiteCountsText(calls: readonly NotedCall[]): string {
+  const results = resultsOf(calls);
+  const cancelled = results.filter(({ isCancelled }) => isCancelled === true).length;
+  const passed = results.filter((one) => one.exitCode === 0 && one.isCancelled !== true).length;
+
+  const counts = [`${passed} passed`, `${calls.length - passed - cancelled} failed`];
+  if (cancelled > 0) counts.push(`${cancelled} cancelled`);
+  return counts.join(', ');
+}
+
+function testCountsText(tests: Tests, results: readonly CallResult[]): string {
+  const textOf = (status: TestCase['status']): string =>
+    `${tests[status].toLocaleString('en')} ${status}`;
+  const counts = [textOf('passed'), textOf('failed')];
+  if (tests.skipped > 0) counts.push(textOf('skipped'));
+
+  const uncounted = results.filter((one) => one.cases === null && one.isCancelled !== true).length;
   const empty = results.filter(({ ranNoTest }) => ranNoTest === true).length;
-  const ranNone = empty === 0 ? [] : [`${groupedCountOf(empty, 'suite')} ran no test`];
-  const all = [...counts, ...notCounted, ...ranNone, ...rest, took].join(', ');
-  return `${suites}${unitsText(results)}${where}: ${all}${aloneText(results, places)}`;
+  if (uncounted > 0) counts.push(`${groupedCountOf(uncounted, 'suite')} not counted`);
+  if (empty > 0) counts.push(`${groupedCountOf(empty, 'suite')} ran no test`);
+  if (results.some(({ isCancelled }) => isCancelled === true)) counts.push('the rest cancelled');
+  return counts.join(', ');
 }
 
 function unitsText(results: readonly CallResult[]): string {
@@ -151,36 +181,4 @@ function unitsText(results: readonly CallResult[]): string {
 function aloneText([result, other]: readonly CallResult[], places: readonly Place[]): string {
   if (result?.aloneMs == null || other !== undefined || places.length < 2) return '';
   return ` (about ${formatDuration(result.aloneMs)} on ${places[0]?.name} alone)`;
-}
-
-/** Describes the failures for people. Those with one message are told once. */
-export function failureLinesOf({ failed, failures }: Tests): string[] {
-  const byMessage = new Map<string, Failure[]>();
-  for (const failure of failures) append(byMessage, gistOf(failure.message), failure);
-  const shown = [...byMessage].slice(0, MESSAGES_SHOWN_MAX);
-  const lines = shown.flatMap(([gist, [first, ...alike]]) => {
-    if (first === undefined) return [];
-    const names = namesOf(alike.map(titleOf), alike.length, ALIKE_NAMED_MAX);
-    const details = [gist, `to run it here: ${first.rerun}`];
-    if (alike.length > 0) details.push(`${alike.length} more failed with this message: ${names}`);
-    return [
-      [`failed${first.node === '' ? '' : ` on ${first.node}`}: ${titleOf(first)}`, ...details].join(
-        '\n    ',
-      ),
-    ];
-  });
-  const notShown = failed - shown.reduce((sum, [, group]) => sum + group.length, 0);
-  return notShown > 0 ? [...lines, `${notShown} more failed`] : lines;
-}
-
-const titleOf = ({ file, name }: Failure): string =>
-  file === '' || file === name ? name : `${file}: ${name}`;
-
-/** The first line of a message, or of the error that pytest marks within its traceback. */
-function gistOf(message: string): string {
-  const lines = message.split('\n');
-  return (lines.find((line) => line.startsWith('E  ')) ?? lines[0] ?? '').slice(
-    0,
-    MESSAGE_CHARS_SHOWN_MAX,
-  );
 }

@@ -1,30 +1,31 @@
-// The runner that a project describes under `[split]` in .meshwork.toml. Its call is the command
-// that the lines stand for, which runs as it is if the suite can't be split.
+// The test runner that a project describes under `[split]` in .meshwork.toml. Its call is the
+// command that the lines stand for, which runs as it is if the suite can't be split.
 import { fillScript, quoted } from '../../../../util/index.ts';
-import { findInPath } from '../../../catching.ts';
-import type { ProjectLines, SplitSettings } from '../../../project-split.ts';
+import type { SplitSettings } from '../../../project-split.ts';
+import { linesOf, shellWords } from '../../../shell-lines.ts';
+import { findInPath, type Variables } from '../../../variables.ts';
 import {
   CannotSplit,
   type EndedPart,
   type Merge,
   reportOfCases,
-  type Runner,
   type Suite,
+  type TestRunner,
+  type TestRunnerCall,
   type ThisMachine,
-  type Variables,
 } from '../../test-runner.ts';
-import { linesOf, shellWords } from '../../../shell-lines.ts';
 import { mergedJunitOf, ReportPattern } from './report-pattern.ts';
 import { casesByExitCode, type JunitFile, junitFilesOf } from './results.ts';
 import { plainWordsOf, RunLine, withAnyUnit } from './run-line.ts';
 import RUN_UNITS from './run-units.sh' with { type: 'text' };
 
-/** The name under which calls of this runner are reported. */
-export const CUSTOM_RUNNER = 'custom';
+/** The name under which calls of this test runner are reported. */
+export const CUSTOM_TEST_RUNNER = 'custom';
 /** run-units.sh puts the unit into this variable. */
 const UNIT_VARIABLE = 'mw_unit';
 
-type Parts = Pick<Suite, 'partLine' | 'read' | 'merge' | 'junit'>;
+/** How a part runs its units, and how their results are read. */
+type WayToRun = Pick<Suite, 'partLine' | 'read' | 'merge' | 'junit'>;
 
 /** The line comes from the repository, and the user has not typed it. */
 export const listingNoticeOf = ({ list }: SplitSettings): string =>
@@ -37,10 +38,11 @@ const shellIn = (env: Variables): string => (findInPath('bash', env) === null ? 
 export const wordsOfLine = (line: string, env: Variables): string[] =>
   plainWordsOf(line) ?? [shellIn(env), '-c', line];
 
-/** @returns undefined if the settings describe no runner */
-export function customRunner(settings: SplitSettings): (Runner & ProjectLines) | undefined {
+/** @returns undefined if the settings describe no test runner */
+export function customTestRunner(settings: SplitSettings): TestRunner | undefined {
   const { list, run, junit } = settings;
   if (list === null || run === null) return undefined;
+
   return {
     noticeBeforeListing: listingNoticeOf(settings),
     lineForRouting: withAnyUnit(run),
@@ -49,25 +51,30 @@ export function customRunner(settings: SplitSettings): (Runner & ProjectLines) |
     wordsToRunAlone: ({ env }, { unit }) => wordsOfLine(new RunLine(run).forUnit(unit), env),
     ownFiles: async ({ cwd }, here) =>
       junit === null ? [] : new ReportPattern(cwd, junit).ownFiles(here),
-    async resolve({ cwd, env }, here) {
-      const line = new RunLine(run);
-      const ids = await listUnits(list, here, env);
-      const changed = line.findUnitThatIsReadAgain(ids);
-      if (changed !== undefined)
-        throw new CannotSplit(
-          `a second shell in \`run\` of [split] would take the unit ${quoted(changed)} apart. Pass it as an argument, as in bash -c 'cd "$1" && make' _ {}`,
-        );
-      const parts =
-        junit === null ? byExitCodes(line) : byReports(line, new ReportPattern(cwd, junit));
-      const units = ids.map((id) => ({ id }));
-      return {
-        ...parts,
-        noun: 'unit',
-        units,
-        isParallel: false,
-        settings: JSON.stringify([list, run, junit]),
-      };
-    },
+    resolve: (call, here) => resolve({ list, run, junit }, call, here),
+  };
+}
+
+async function resolve(
+  { list, run, junit }: { list: string; run: string; junit: string | null },
+  { cwd, env }: TestRunnerCall,
+  here: ThisMachine,
+): Promise<Suite> {
+  const line = new RunLine(run);
+  const ids = await listUnits(list, here, env);
+  const changed = line.findUnitThatIsReadAgain(ids);
+  if (changed !== undefined)
+    throw new CannotSplit(
+      `a second shell in \`run\` of [split] would take the unit ${quoted(changed)} apart. Pass it as an argument, as in bash -c 'cd "$1" && make' _ {}`,
+    );
+
+  const way = junit === null ? byExitCodes(line) : byReports(line, new ReportPattern(cwd, junit));
+  return {
+    ...way,
+    noun: 'unit',
+    units: ids.map((id) => ({ id })),
+    isParallel: false,
+    settings: JSON.stringify([list, run, junit]),
   };
 }
 
@@ -79,7 +86,7 @@ async function listUnits(list: string, here: ThisMachine, env: Variables): Promi
 }
 
 /** Without reports, each unit runs alone, and its exit code counts. */
-function byExitCodes(line: RunLine): Parts {
+function byExitCodes(line: RunLine): WayToRun {
   const script = scriptOf(line.forVariable(UNIT_VARIABLE), null);
   return {
     partLine: (ids) => oneByOne(script, ids),
@@ -91,21 +98,20 @@ function byExitCodes(line: RunLine): Parts {
  * Units run together if the line has room for several. Each has to be in a report, so none is
  * passed over unnoticed.
  */
-function byReports(line: RunLine, pattern: ReportPattern): Parts {
+function byReports(line: RunLine, pattern: ReportPattern): WayToRun {
   const forSeveral = line.forArguments();
   const script = scriptOf(forSeveral ?? line.forVariable(UNIT_VARIABLE), pattern);
-  const gathering: Merge = {
-    name: 'reports',
-    run(parts, exitCode) {
-      pattern.writeAll(parts.flatMap((part) => countedIn(junitFilesOf(part.files), part)));
-      return Promise.resolve(exitCode);
-    },
-  };
-  return {
+  const way: WayToRun = {
     partLine: (ids) => (forSeveral === null ? oneByOne(script, ids) : allAtOnce(script, ids)),
     read: (files) => reportOfCases(junitFilesOf(files).flatMap(({ cases }) => cases)),
-    ...(pattern.onlyFile === null ? { merge: gathering } : { junit: pattern.onlyFile }),
   };
+  if (pattern.onlyFile !== null) return { ...way, junit: pattern.onlyFile };
+
+  const gatherReports: Merge['run'] = (parts, exitCode) => {
+    pattern.writeAll(parts.flatMap((part) => countedIn(junitFilesOf(part.files), part)));
+    return Promise.resolve(exitCode);
+  };
+  return { ...way, merge: { name: 'reports', run: gatherReports } };
 }
 
 /** Takes the tests out of a part's reports that ran here once more. */

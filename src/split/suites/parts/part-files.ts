@@ -3,13 +3,15 @@
 import { randomBytes } from 'node:crypto';
 import { lstatSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type JobId, makeJobId } from '../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import type { SyncSpec } from '../../protocol/job-spec.ts';
-import type { WriteClash, WritingPart } from '../../protocol/sync/part-writes.ts';
-import type { BatchApi } from '../../client/batch/batch-job.ts';
-import { ignoreFailure } from '../../client/connection.ts';
+import type { BatchApi } from '../../../client/batch/batch-job.ts';
+import { ignoreFailure } from '../../../client/connection.ts';
+import type { RunReport } from '../../../client/types.ts';
+import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import type { SyncSpec } from '../../../protocol/job-spec.ts';
+import type { WriteClash, WritingPart } from '../../../protocol/sync/part-writes.ts';
+import { cliCommand, type JobId, makeJobId, messageOf } from '../../../util/index.ts';
 import type { Dependence } from './dependence.ts';
+import { jobOf } from './part-results.ts';
 
 type Api = Pick<BatchApi, 'call'>;
 
@@ -18,14 +20,7 @@ export interface CountedPart extends WritingPart {
   readonly teardown: string | undefined;
 }
 
-interface TakenBack {
-  /** The id under which the shelf has the changes of other nodes; null if there were none. */
-  readonly shelfId: string | null;
-  /** One of the files whose change stays, since a person may have made it. */
-  readonly changedOnlyHere: string | null;
-}
-
-/** All methods throw MeshError if the daemon can't keep the log. */
+/** `watch`, `endPartHere` and `findDependence` throw MeshError if the daemon can't keep the log. */
 export class PartFiles {
   readonly #api: Api;
   readonly #log: JobId;
@@ -52,6 +47,7 @@ export class PartFiles {
 
   async findDependence(counted: readonly CountedPart[]): Promise<Dependence | null> {
     if (counted.length < 2) return null;
+
     const parts = counted.map(({ job, isRepeated }) => ({ job, isRepeated }));
     const { clash, changedPath } = await this.#api.call('writes_judge', { log: this.#log, parts });
     if (clash !== null) return { kind: 'files', clash };
@@ -61,13 +57,24 @@ export class PartFiles {
     return { kind: 'teardown', hook, path: changedPath };
   }
 
-  /** Takes back what these jobs have changed on other nodes, and closes the log. */
-  async takeBack(jobs: readonly JobId[]): Promise<TakenBack> {
+  /**
+   * Takes back what these jobs have changed on other nodes, and closes the log.
+   * @returns the notices about that, also if it has failed
+   */
+  async takeBack(runs: readonly RunReport[]): Promise<string[]> {
     const log = this.#log;
+    const jobs = runs.flatMap((run) => jobOf(run) ?? []);
     const parts = jobs.map((job) => ({ job, isRepeated: false }));
-    const { changedOnlyHere } = await this.#api.call('writes_judge', { log, parts });
-    const closed = await this.#api.call('writes_close', { log, take_back: [...jobs] });
-    return { shelfId: closed.taken_back ? log : null, changedOnlyHere };
+    try {
+      const { changedOnlyHere } = await this.#api.call('writes_judge', { log, parts });
+      const closed = await this.#api.call('writes_close', { log, take_back: jobs });
+
+      const notices = closed.taken_back ? [takenBackNotice(log)] : [];
+      if (changedOnlyHere !== null) notices.push(stayingChangesNotice(changedOnlyHere));
+      return notices;
+    } catch (error) {
+      return [`the changes of its parts can't be taken back: ${messageOf(error)}`];
+    }
   }
 
   /** A log that stays open is dropped in time. */
@@ -82,3 +89,10 @@ export class PartFiles {
     return paths.map((one) => ifThere(() => lstatSync(one).ctimeMs, UNREADABLE)).join();
   }
 }
+
+/** @param shelfId the id under which the shelf has those changes */
+const takenBackNotice = (shelfId: string): string =>
+  `the changes of its parts on other nodes were taken back: \`${cliCommand(`diff ${shelfId}`)}\``;
+
+const stayingChangesNotice = (path: string): string =>
+  `the changes of its parts here stay, since they can't be told from your edits. The whole run finds them, as in ${path}`;

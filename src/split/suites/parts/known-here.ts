@@ -4,11 +4,11 @@
 import { hash } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { DAY_MS, MIB } from '../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import type { SecretsReport } from '../../client/types.ts';
-import type { RunnerCall, Suite, TestCase, Unit } from './test-runner.ts';
-import type { CallHistory, SeenHere } from './suite-history.ts';
+import type { SecretsReport } from '../../../client/types.ts';
+import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import { DAY_MS, MIB } from '../../../util/index.ts';
+import type { CallHistory, SeenHere } from '../call-history.ts';
+import type { Suite, TestCase, TestRunnerCall, Unit } from '../test-runner.ts';
 
 /**
  * A skip may depend on what no hash covers, such as a server that runs here, so it is checked again
@@ -22,7 +22,7 @@ export interface UnitResult {
   readonly unit: Unit;
   readonly cases: readonly TestCase[];
   readonly makeup: string | undefined;
-  /** Its runner stopped at a failure, so tests may be missing. */
+  /** Its test runner stopped at a failure, so tests may be missing. */
   readonly isCutShort: boolean;
 }
 
@@ -33,7 +33,7 @@ const skipsIn = (cases: readonly TestCase[]): string[] =>
 
 export class KnownHere {
   readonly #cwd: string;
-  readonly #hasFiles: boolean;
+  readonly #areUnitsFiles: boolean;
   readonly #seen: Map<string, SeenHere>;
   readonly #withheldVariables: readonly string[];
   /**
@@ -43,13 +43,19 @@ export class KnownHere {
   readonly #surroundings: string;
 
   /** @param secrets null if the call runs in no project */
-  constructor(call: RunnerCall, suite: Suite, history: CallHistory, secrets: SecretsReport | null) {
+  constructor(
+    call: TestRunnerCall,
+    suite: Suite,
+    history: CallHistory,
+    secrets: SecretsReport | null,
+  ) {
     this.#cwd = call.cwd;
-    this.#hasFiles = suite.noun === 'file';
+    this.#areUnitsFiles = suite.noun === 'file';
     this.#seen = new Map(history.seen_here);
     this.#withheldVariables = (secrets?.variables ?? [])
       .filter(({ decision }) => decision !== 'send')
       .map(({ name }) => name);
+
     const variables = Object.keys(call.env).filter((name) => call.env[name]);
     const files = (secrets?.files ?? []).map(({ path }) => [
       path,
@@ -65,9 +71,7 @@ export class KnownHere {
   needsThisMachine(unit: Unit): boolean {
     if (this.#withheldVariables.length === 0) return false;
     return this.#filesOf(unit).some((file) => {
-      const read = (): string =>
-        statSync(file).size > SEARCHED_BYTES_MAX ? '' : readFileSync(file, 'latin1');
-      const text = ifThere(read, [...UNREADABLE, 'EISDIR']) ?? '';
+      const text = searchableTextOf(file);
       return this.#withheldVariables.some((name) => text.includes(name));
     });
   }
@@ -77,7 +81,7 @@ export class KnownHere {
    * count.
    */
   hasOutdatedSkips(unit: Unit): boolean {
-    return (this.#seen.get(unit.id)?.skips.length ?? 0) > 0 && this.#current(unit) === null;
+    return (this.#seen.get(unit.id)?.skips.length ?? 0) > 0 && this.#stillValid(unit) === null;
   }
 
   /**
@@ -87,14 +91,20 @@ export class KnownHere {
   whyInDoubt({ unit, cases, makeup, isCutShort }: UnitResult): string | null {
     if (cases.some(({ status, name }) => status === 'failed' && name === ''))
       return 'could not run them';
-    const known = new Set([...(unit.skips ?? []), ...(this.#current(unit)?.skips ?? [])]);
+
+    const known = new Set([...(unit.skips ?? []), ...(this.#stillValid(unit)?.skips ?? [])]);
     if (skipsIn(cases).some((name) => !known.has(name))) return 'skipped tests';
+
     if (unit.makeup !== undefined && makeup !== undefined && makeup !== unit.makeup)
       return 'found other tests';
-    // An outdated count costs at most one more run here, which corrects it.
-    const expected =
-      unit.tests ?? this.#seen.get(unit.id)?.tests ?? (unit.makeup === undefined ? 1 : 0);
-    return cases.length < expected && !isCutShort ? 'found fewer tests' : null;
+    return cases.length < this.#testsExpectedOf(unit) && !isCutShort ? 'found fewer tests' : null;
+  }
+
+  /** An outdated count costs at most one more run here, which corrects it. */
+  #testsExpectedOf({ id, tests, makeup }: Unit): number {
+    // A unit with a makeup, such as a package, may have no test at all.
+    const atLeast = makeup === undefined ? 1 : 0;
+    return tests ?? this.#seen.get(id)?.tests ?? atLeast;
   }
 
   /** Remembers what a unit did on this machine. */
@@ -117,7 +127,7 @@ export class KnownHere {
     });
   }
 
-  #current(unit: Unit): SeenHere | null {
+  #stillValid(unit: Unit): SeenHere | null {
     const seen = this.#seen.get(unit.id);
     if (seen === undefined || Math.abs(Date.now() - seen.at_ms) > SKIPS_KNOWN_MS_MAX) return null;
     return seen.circumstances === this.#circumstancesOf(unit) ? seen : null;
@@ -129,8 +139,16 @@ export class KnownHere {
   }
 
   #filesOf({ id, sources }: Unit): string[] {
-    return (sources ?? (this.#hasFiles ? [id] : [])).map((file) => resolve(this.#cwd, file));
+    const ownFile = this.#areUnitsFiles ? [id] : [];
+    return (sources ?? ownFile).map((file) => resolve(this.#cwd, file));
   }
+}
+
+/** It is empty for a file that is too large or can't be read. */
+function searchableTextOf(file: string): string {
+  const read = (): string =>
+    statSync(file).size > SEARCHED_BYTES_MAX ? '' : readFileSync(file, 'latin1');
+  return ifThere(read, [...UNREADABLE, 'EISDIR']) ?? '';
 }
 
 function stampOf(file: string): string {

@@ -3,17 +3,19 @@
 // server that runs only here, so only this machine decides that a test has failed, and only it
 // writes snapshots.
 import { relative, resolve as resolvePath } from 'node:path';
-import { quoteWord } from '../../../util/index.ts';
+import { quoteWord } from '../../../../util/index.ts';
+import { line, literalPattern, shellWords, writeFile } from '../../../shell-lines.ts';
 import {
   CannotSplit,
-  type Runner,
-  type RunnerCall,
+  type Merge,
   type Suite,
   type TestCase,
+  type TestRunner,
+  type TestRunnerCall,
   type ThisMachine,
-} from '../test-runner.ts';
-import { line, literalPattern, shellWords, writeFile } from '../../shell-lines.ts';
-import { installedScriptOf, typedScriptOf } from './installed-script.ts';
+  type WholeRun,
+} from '../../test-runner.ts';
+import { installedScriptOf, typedScriptOf } from '../installed-script.ts';
 import {
   divideArguments,
   placeReporter,
@@ -22,16 +24,16 @@ import {
   type Settings,
   settingsSchema,
   valueOf,
-} from './playwright/call.ts';
-import FREE_PORTS from './playwright/free-ports.program.cjs' with { type: 'text' };
-import { mergeParts } from './playwright/merge.ts';
+} from './call.ts';
+import FREE_PORTS from './free-ports.program.cjs' with { type: 'text' };
+import { mergeParts } from './merge.ts';
 import {
   parseReport,
   type PlaywrightReport,
   resultsOf,
   resultsOfWholeRun,
   unitsOf,
-} from './playwright/report.ts';
+} from './report.ts';
 
 /** From this version on, a line of `--test-list` may name a whole file. */
 const OLDEST_VERSION = '1.58';
@@ -48,7 +50,7 @@ const VARIABLES_OF_WHOLE_RUN = [
   'PLAYWRIGHT_LAST_RUN_OUTPUT_FILE',
 ];
 
-export const playwright: Runner = {
+export const playwright: TestRunner = {
   runsTests: ({ args }) => args[0] === 'test' && !args.some((word) => RUNS_NO_TEST.has(word)),
   typedAs: (call) => [...typedScriptOf(call, 'playwright'), ...call.args],
   // `playwright test` stays here since another node may lack the browser. A part finds that out for
@@ -56,16 +58,22 @@ export const playwright: Runner = {
   lineForRouting: 'npx playwright',
   wordsToRunAlone,
   resolve,
-  async runWhole({ program, args, env }, here) {
-    const reporter = placeReporter(here, 'observe');
-    const PW_TEST_REPORTER = env['PW_TEST_REPORTER'] ?? reporter.path;
-    const exitCode = await here.show([...program, ...args], { env: { PW_TEST_REPORTER } });
-    const report = reporter.result('report');
-    return { exitCode, report: report === null ? null : resultsOfWholeRun(parseReport(report)) };
-  },
+  runWhole,
 };
 
-function wordsToRunAlone(call: RunnerCall, { unit, selector = [] }: TestCase): string[] {
+async function runWhole(
+  { program, args, env }: TestRunnerCall,
+  here: ThisMachine,
+): Promise<WholeRun> {
+  const reporter = placeReporter(here, 'observe');
+  const PW_TEST_REPORTER = env['PW_TEST_REPORTER'] ?? reporter.path;
+  const exitCode = await here.show([...program, ...args], { env: { PW_TEST_REPORTER } });
+
+  const report = reporter.result('report');
+  return { exitCode, report: report === null ? null : resultsOfWholeRun(parseReport(report)) };
+}
+
+function wordsToRunAlone(call: TestRunnerCall, { unit, selector = [] }: TestCase): string[] {
   const [lineNumber, project = '', title = ''] = selector;
   const given = {
     config: valueOf(call.args, '--config', '-c'),
@@ -77,22 +85,31 @@ function wordsToRunAlone(call: RunnerCall, { unit, selector = [] }: TestCase): s
   const options = Object.entries(given).flatMap(([name, value]) =>
     value ? `--${name}=${value}` : [],
   );
+
   // A filter is a pattern that is searched for in the absolute path.
   const file = `${literalPattern(unit.replace(/^(?:\.\.\/)+/, ''))}$`;
   return [...typedScriptOf(call, 'playwright'), 'test', `${file}:${lineNumber}`, ...options];
 }
 
-async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
+async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> {
   const beganMs = Date.now();
   const hindrance =
     divideArguments(call.args).own.find((word) => NEEDS_WHOLE_RUN.test(word)) ??
     VARIABLES_OF_WHOLE_RUN.find((name) => call.env[name]);
   if (hindrance !== undefined) throw new CannotSplit(`its parts can't keep ${hindrance}`);
+
   const { settings, listing } = await list(call, here);
   const why = whyWhole(settings, listing);
   if (why !== null) throw new CannotSplit(why);
+
   const [outputDir = ''] = settings.outputDirs;
-  const hasOneWorker = settings.asksForOneWorker || valueOf(call.args, '--workers', '-j') === '1';
+  const merge: Merge['run'] = (parts, partsExitCode) => {
+    const whyInDoubt = partsExitCode === 0 ? null : whyFailureMayBeOfSplit(call, settings);
+    if (whyInDoubt !== null)
+      throw new CannotSplit(`a test failed, which may be because ${whyInDoubt}`);
+    return mergeParts({ call, here, settings, outputDir, beganMs }, parts);
+  };
+
   // A globalSetup may return a teardown, of which reporters are not told.
   const teardown = settings.hasGlobalHooks ? 'globalSetup or globalTeardown' : undefined;
   return {
@@ -101,27 +118,21 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
     isParallel: settings.workers > 1,
     settings: JSON.stringify(settings),
     partLine: (ids, isHere) =>
-      isHere ? runLine(call, settings, ids, true) : lineElsewhere(call, here, settings, ids),
+      isHere ? runLine(call, settings, ids, 'run here') : lineElsewhere(call, here, settings, ids),
     read: (files) => ({ ...resultsOf(parseReport(files.report())), teardown }),
-    merge: {
-      name: "Playwright's reporters",
-      run(parts, partsExitCode) {
-        if (partsExitCode !== 0 && settings.hasGlobalHooks)
-          throw new CannotSplit(
-            'a test failed, which may be because each part ran globalSetup and globalTeardown',
-          );
-        if (partsExitCode !== 0 && hasOneWorker)
-          throw new CannotSplit(
-            'a test failed, which may be because one worker was to run all files in their order',
-          );
-        return mergeParts({ call, here, settings, outputDir, beganMs }, parts);
-      },
-    },
+    merge: { name: "Playwright's reporters", run: merge },
   };
 }
 
+function whyFailureMayBeOfSplit({ args }: TestRunnerCall, settings: Settings): string | null {
+  if (settings.hasGlobalHooks) return 'each part ran globalSetup and globalTeardown';
+
+  const hasOneWorker = settings.asksForOneWorker || valueOf(args, '--workers', '-j') === '1';
+  return hasOneWorker ? 'one worker was to run all files in their order' : null;
+}
+
 async function list(
-  call: RunnerCall,
+  call: TestRunnerCall,
   here: ThisMachine,
 ): Promise<{ settings: Settings; listing: PlaywrightReport }> {
   const reporter = placeReporter(here, 'list');
@@ -129,19 +140,20 @@ async function list(
   // A listing ignores `test.only`, which in a run keeps the tests of all other files from running.
   const listing = ['--list', '--forbid-only', `--reporter=${reporter.path}`];
   const { exitCode } = await here.ask([...call.program, ...own, ...listing, ...rest]);
+
   const text = reporter.result('report');
   if (text === null) throw new CannotSplit(`Playwright does not list its tests (exit ${exitCode})`);
   const report = parseReport(text);
-  if (exitCode !== 0) {
-    const [error = `exit ${exitCode}`] = report.errors.flatMap((one) => one.split('\n'));
-    if (error.includes('--forbid-only'))
-      throw new CannotSplit('it has a test.only, which holds across files');
-    throw new CannotSplit(`Playwright has an objection when it lists the tests (${error})`);
-  }
-  return {
-    settings: settingsSchema.parse(JSON.parse(reporter.result('settings') ?? '')),
-    listing: report,
-  };
+  if (exitCode !== 0) throw new CannotSplit(objectionIn(report, exitCode));
+
+  const settings = settingsSchema.parse(JSON.parse(reporter.result('settings') ?? ''));
+  return { settings, listing: report };
+}
+
+function objectionIn({ errors }: PlaywrightReport, exitCode: number): string {
+  const [firstLine = `exit ${exitCode}`] = errors.flatMap((error) => error.split('\n'));
+  if (firstLine.includes('--forbid-only')) return 'it has a test.only, which holds across files';
+  return `Playwright has an objection when it lists the tests (${firstLine})`;
 }
 
 function whyWhole(settings: Settings, { tests }: PlaywrightReport): string | null {
@@ -152,6 +164,7 @@ function whyWhole(settings: Settings, { tests }: PlaywrightReport): string | nul
   if (settings.updatesSnapshots)
     return 'it updates snapshots, which have to show the pages as this machine does';
   if (settings.outputDirs.length > 1) return 'its projects have different output folders';
+
   const declared = tests.find(({ isDeclaredElsewhere }) => isDeclaredElsewhere);
   return declared === undefined
     ? null
@@ -163,13 +176,14 @@ function whyWhole(settings: Settings, { tests }: PlaywrightReport): string | nul
  * there.
  */
 function lineElsewhere(
-  call: RunnerCall,
+  call: TestRunnerCall,
   here: ThisMachine,
   settings: Settings,
   ids: readonly string[],
 ): string {
-  const run = runLine(call, settings, ids, false);
+  const run = runLine(call, settings, ids, 'run elsewhere');
   if (settings.servers.length === 0) return run;
+
   const urls = settings.servers.filter((url) => url !== null);
   return line(
     `if [ -d ${quoteWord(here.scratch)} ]; then`,
@@ -181,23 +195,22 @@ function lineElsewhere(
 }
 
 function runLine(
-  call: RunnerCall,
+  call: TestRunnerCall,
   { rootDir }: Settings,
   ids: readonly string[],
-  isHere: boolean,
+  task: 'run here' | 'run elsewhere',
 ): string {
   const { node, script } = installedScriptOf(call);
   const { own, rest } = divideArguments(call.args);
   const testList = ids.map((id) => relative(rootDir, resolvePath(call.cwd, id))).join('\n');
+
   return line(
-    ...reporterFiles(isHere ? 'run here' : 'run elsewhere').map(([name, text]) =>
-      writeFile(name, text),
-    ),
+    ...reporterFiles(task).map(([name, text]) => writeFile(name, text)),
     writeFile('tests', testList),
     'PLAYWRIGHT_BLOB_OUTPUT_FILE="$mw/out/blob.zip"',
     shellWords([...node, script, ...own]),
     `--test-list="$mw/tests" --output="$mw/output" --reporter="blob,$mw/${REPORTER_FILE}"`,
-    isHere ? '' : '--update-snapshots=none',
+    task === 'run here' ? '' : '--update-snapshots=none',
     `${shellWords(rest)}; mw_code=$?;`,
     // On a Mac, tar would add a file with the attributes of each.
     'mkdir -p "$mw/output" && COPYFILE_DISABLE=1 tar -cf "$mw/out/output.tar" -C "$mw/output" .; exit $mw_code',

@@ -3,22 +3,22 @@
 // and the counts of all parts follow.
 import { relative } from 'node:path';
 import { z } from 'zod';
-import { isAtOrBelow, MS_PER_SECOND } from '../../../util/index.ts';
-import { findInPath } from '../../catching.ts';
+import { isAtOrBelow, MS_PER_SECOND } from '../../../../util/index.ts';
+import { line, literalPattern, shellWords } from '../../../shell-lines.ts';
+import { findInPath } from '../../../variables.ts';
 import {
   CannotSplit,
   type EndedPart,
+  type Merge,
   type Report,
-  type Runner,
-  type RunnerCall,
   type Suite,
   type TestCase,
+  type TestRunner,
+  type TestRunnerCall,
   type ThisMachine,
   type WholeRun,
-} from '../test-runner.ts';
-import { line, literalPattern, shellWords } from '../../shell-lines.ts';
-import { countsOf } from '../verdict.ts';
-import PROGRAM from './mocha.program.cjs' with { type: 'text' };
+} from '../../test-runner.ts';
+import { countsOf } from '../../verdict.ts';
 import {
   askPreload,
   namesAbsolutePath,
@@ -28,7 +28,8 @@ import {
   preloadInPart,
   reportedCase,
   withoutOptions,
-} from './preload.ts';
+} from '../preload.ts';
+import PROGRAM from './mocha.program.cjs' with { type: 'text' };
 
 /** Mocha's exit code is its number of failures, up to this. */
 const EXIT_CODE_MAX = 255;
@@ -71,7 +72,7 @@ const reportSchema = z.object({
 });
 type Listing = z.infer<typeof listingSchema>;
 
-export const mocha: Runner = {
+export const mocha: TestRunner = {
   runsTests: ({ args }) => args[0] !== 'init' && !args.some((word) => NO_PLAIN_RUN.test(word)),
   typedAs: (call) => [...typedProgramOf(call), ...call.args],
   wordsToRunAlone,
@@ -80,7 +81,7 @@ export const mocha: Runner = {
 };
 
 /** Whether mocha's script lies in `node_modules` of the call's folder, or of one above. */
-function isInstalledInProject({ program, cwd }: RunnerCall): boolean {
+function isInstalledInProject({ program, cwd }: TestRunnerCall): boolean {
   const script = program.at(-1) ?? '';
   const at = script.indexOf('/node_modules/');
   return at >= 0 && isAtOrBelow(script.slice(0, at) || '/', cwd);
@@ -90,23 +91,26 @@ function isInstalledInProject({ program, cwd }: RunnerCall): boolean {
  * The call's program, as another node can start it, which may have the project and its tools at
  * other paths.
  */
-function portableProgramOf(call: RunnerCall): readonly string[] {
+function portableProgramOf(call: TestRunnerCall): readonly string[] {
   const { program, cwd, env } = call;
   const script = program.at(-1) ?? '';
   if (isInstalledInProject(call)) return [...program.slice(0, -1), relative(cwd, script)];
   return !hasNodeOptions(call) && findInPath('mocha', env) === script ? ['mocha'] : program;
 }
 
-const hasNodeOptions = ({ program }: RunnerCall): boolean => program.length > 2;
+const hasNodeOptions = ({ program }: TestRunnerCall): boolean => program.length > 2;
 
-const typedProgramOf = (call: RunnerCall): readonly string[] =>
+const typedProgramOf = (call: TestRunnerCall): readonly string[] =>
   isInstalledInProject(call) && !hasNodeOptions(call) ? ['npx', 'mocha'] : portableProgramOf(call);
 
 /**
  * The operands stay, since a test may need the hooks and globals of other files. A hook runs with
  * its suite.
  */
-function wordsToRunAlone(call: RunnerCall, { name, selector: [suite] = [] }: TestCase): string[] {
+function wordsToRunAlone(
+  call: TestRunnerCall,
+  { name, selector: [suite] = [] }: TestCase,
+): string[] {
   const args = withoutOptions(call.args, NAME_FILTERS).filter(
     (word) => word !== '-i' && word !== '--invert',
   );
@@ -115,30 +119,30 @@ function wordsToRunAlone(call: RunnerCall, { name, selector: [suite] = [] }: Tes
   return [...typedProgramOf(call), '--grep', pattern.replaceAll('\n', String.raw`\n`), ...args];
 }
 
-const wordsWith = ({ path }: Preload, { program, args }: RunnerCall): string[] => [
+const wordsWith = ({ path }: Preload, { program, args }: TestRunnerCall): string[] => [
   ...program,
   `--require=${path}`,
   ...args,
 ];
 
-async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
+async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> {
   const beganMs = performance.now();
   const preload = preloadHere(here, PROGRAM, { mode: 'list' });
   const listing = listingSchema.parse(await askPreload(here, preload, wordsWith(preload, call)));
-  const junit = listing.reporter === 'xunit' ? (listing.output ?? undefined) : undefined;
-  if (listing.isWatching) throw new CannotSplit('it is in watch mode');
-  if (junit === undefined && !FOR_PEOPLE.has(listing.reporter))
-    throw new CannotSplit(
-      `mocha can't merge the results of parts for the reporter ${listing.reporter}`,
-    );
-  if (listing.units.some(({ id }) => id === ''))
-    throw new CannotSplit('some of its tests belong to no file');
-  const command = line(
-    shellWords(portableProgramOf(call)),
-    `--require=${PRELOAD_IN_PART}`,
-    shellWords(call.args),
-  );
+  checkCanSplit(listing);
+
+  const junit = junitFileOf(listing);
   const isSilent = junit !== undefined;
+  const program = shellWords(portableProgramOf(call));
+  const command = line(program, `--require=${PRELOAD_IN_PART}`, shellWords(call.args));
+
+  const merge: Merge['run'] = async (parts, partsExitCode) => {
+    const counts = countsOf(countedCasesOf(parts, listing));
+    if (!isSilent) await here.write('stdout', totalOf(counts, performance.now() - beganMs));
+    if (listing.bails || listing.exitCodeIsOne) return partsExitCode;
+    return Math.min(counts.failed, EXIT_CODE_MAX);
+  };
+
   return {
     noun: 'file',
     units: listing.units,
@@ -149,16 +153,21 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
     junit,
     partLine: (files) => line(preloadInPart(PROGRAM, { mode: 'part', files, isSilent }), command),
     read: ({ report }) => readPart(report(), listing),
-    merge: {
-      name: 'mocha',
-      async run(parts, partsExitCode) {
-        const counts = countsOf(countedCasesOf(parts, listing));
-        if (!isSilent) await here.write('stdout', totalOf(counts, performance.now() - beganMs));
-        if (listing.bails || listing.exitCodeIsOne) return partsExitCode;
-        return Math.min(counts.failed, EXIT_CODE_MAX);
-      },
-    },
+    merge: { name: 'mocha', run: merge },
   };
+}
+
+const junitFileOf = ({ reporter, output }: Listing): string | undefined =>
+  reporter === 'xunit' ? (output ?? undefined) : undefined;
+
+/** @throws CannotSplit */
+function checkCanSplit(listing: Listing): void {
+  const { reporter, units, isWatching } = listing;
+  if (isWatching) throw new CannotSplit('it is in watch mode');
+  if (junitFileOf(listing) === undefined && !FOR_PEOPLE.has(reporter))
+    throw new CannotSplit(`mocha can't merge the results of parts for the reporter ${reporter}`);
+  if (units.some(({ id }) => id === ''))
+    throw new CannotSplit('some of its tests belong to no file');
 }
 
 /**
@@ -170,6 +179,7 @@ function readPart(text: string, { bails, hasGlobalTeardown }: Listing): Report {
   if (failureOfAll !== null)
     throw new CannotSplit(`${failureOfAll} failed, which belongs to all files`);
   if (isCutShort) throw new Error('mocha did not come to its end');
+
   return {
     ran: new Map(ran),
     cases,
@@ -189,17 +199,17 @@ function countedCasesOf(parts: readonly EndedPart[], listing: Listing): TestCase
 function totalOf({ passed, skipped, failed }: ReturnType<typeof countsOf>, tookMs: number): string {
   const took =
     tookMs < MS_PER_SECOND ? `${Math.round(tookMs)}ms` : `${Math.round(tookMs / MS_PER_SECOND)}s`;
-  const counts = [
-    `${passed} passing (${took})`,
-    ...(skipped > 0 ? [`${skipped} pending`] : []),
-    ...(failed > 0 ? [`${failed} failing`] : []),
-  ];
+
+  const counts = [`${passed} passing (${took})`];
+  if (skipped > 0) counts.push(`${skipped} pending`);
+  if (failed > 0) counts.push(`${failed} failing`);
   return `\n${counts.map((count) => `  ${count}\n`).join('')}\n`;
 }
 
-async function runWhole(call: RunnerCall, here: ThisMachine): Promise<WholeRun> {
+async function runWhole(call: TestRunnerCall, here: ThisMachine): Promise<WholeRun> {
   const preload = preloadHere(here, PROGRAM, { mode: 'observe' });
   const exitCode = await here.show(wordsWith(preload, call));
+
   const text = preload.report();
   if (text === null) return { exitCode, report: null };
   const { ran, cases } = reportSchema.parse(JSON.parse(text));

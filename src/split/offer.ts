@@ -1,0 +1,125 @@
+// Decides in the daemon whether a command is split without being asked, or gets a hint about
+// `--split`. Only running it shows whether it starts a test runner or a compiler, so this goes by
+// its words and its history, and decides no verdict.
+import { nullIfRefused } from '../client/run-reports.ts';
+import type { ApiResults, ExplainReport, Home, JobSpec, SplitOffer } from '../client/types.ts';
+import { type Facts, sharePlatform } from '../protocol/facts.ts';
+import { LONG_SUITE_MS } from '../protocol/timings.ts';
+import { cliCommand } from '../util/index.ts';
+import { commandHistory, type CommandHistory } from './history.ts';
+import { type SplitSettings, splitSettingsAt } from './project-split.ts';
+import { lineOf, shellWords, typedWordsOf } from './shell-lines.ts';
+import { standsFor } from './suites/test-runners/custom/stands-for.ts';
+
+interface KnownNode {
+  readonly isSelf: boolean;
+  readonly reachable: boolean;
+  readonly facts: Facts | null;
+}
+
+/** What the daemon knows of a command. */
+interface OfferContext {
+  readonly home: Home;
+  /** How long the command took when it last ran unsplit; 0 if that is not known. */
+  readonly lastMs: number;
+  readonly classify: () => Promise<ApiResults['classify']>;
+  readonly explain: () => Promise<ExplainReport>;
+  readonly nodes: readonly KnownNode[];
+}
+
+const NO_OFFER: SplitOffer = { auto: false, hint: null };
+
+/** How many nodes could share a command, and as what. */
+interface Sharing {
+  readonly what: 'suite' | 'build';
+  readonly nodes: number;
+}
+
+/**
+ * Decides whether to split a command automatically. If `tookMs` is given, the command has just run
+ * unsplit, and may get a one-time hint about `--split` instead. Most commands are known to be
+ * short, and cost only one file lookup.
+ */
+export function offerFor(
+  spec: JobSpec,
+  tookMs: number | null,
+  known: OfferContext,
+): Promise<SplitOffer> {
+  return tookMs === null ? offerBeforeRun(spec, known) : offerAfterRun(spec, tookMs, known);
+}
+
+async function offerBeforeRun(spec: JobSpec, known: OfferContext): Promise<SplitOffer> {
+  const history = await commandHistory(known.home, spec.cwd, lineOf(spec.command)).read();
+  if (Math.max(known.lastMs, aloneMsIn(history)) <= LONG_SUITE_MS) return NO_OFFER;
+
+  const settings = await validSettingsOf(spec);
+  if (settings === null || !settings.auto) return NO_OFFER;
+
+  const sharing = await sharingOf(spec, settings, history, known);
+  return sharing === null ? NO_OFFER : { auto: true, hint: null };
+}
+
+async function offerAfterRun(
+  spec: JobSpec,
+  tookMs: number,
+  known: OfferContext,
+): Promise<SplitOffer> {
+  const file = commandHistory(known.home, spec.cwd, lineOf(spec.command));
+  const history = await file.read();
+  if (tookMs <= LONG_SUITE_MS || history.was_hinted) return NO_OFFER;
+
+  const settings = await validSettingsOf(spec);
+  if (settings === null || settings.auto) return NO_OFFER;
+
+  const sharing = await sharingOf(spec, settings, history, known);
+  if (sharing === null) return NO_OFFER;
+
+  await file.write({ ...history, was_hinted: true });
+  return { auto: false, hint: hintOf(spec, sharing) };
+}
+
+/** How long the command takes on one node, as its split runs have shown; 0 if it has had none. */
+const aloneMsIn = (history: CommandHistory): number =>
+  history.alone_ms ?? history.costs_ms.reduce((sum, [, ms]) => sum + ms, 0);
+
+/** Invalid settings are ignored here, because the job itself reports them. */
+async function validSettingsOf(spec: JobSpec): Promise<SplitSettings | null> {
+  const found = await splitSettingsAt(spec).catch(nullIfRefused);
+  return found?.settings ?? null;
+}
+
+/** @returns null unless at least two nodes could share the command */
+async function sharingOf(
+  spec: JobSpec,
+  settings: SplitSettings,
+  history: CommandHistory,
+  known: OfferContext,
+): Promise<Sharing | null> {
+  const { names_runner: namesTestRunner, names_build: namesBuild, serves } = await known.classify();
+  if (serves === true) return null;
+
+  const isSuite =
+    namesTestRunner === true || aloneMsIn(history) > 0 || standsFor(settings, spec.command);
+  const forSuite = isSuite ? (await known.explain()).candidates.length : 0;
+  const forBuild = namesBuild === true ? countCompilingNodes(known.nodes) : 0;
+
+  const nodes = Math.max(forSuite, forBuild);
+  if (nodes < 2) return null;
+  return { what: forSuite < forBuild ? 'build' : 'suite', nodes };
+}
+
+/** A node compiles without the project, so it need not be one that could run the command. */
+function countCompilingNodes(nodes: readonly KnownNode[]): number {
+  const own = nodes.find(({ isSelf }) => isSelf)?.facts ?? null;
+  if (own === null) return 0;
+
+  const canCompile = ({ reachable, facts }: KnownNode): boolean =>
+    reachable && facts?.tools['distcc'] !== undefined && sharePlatform(own, facts);
+  return nodes.filter((node) => node.isSelf || canCompile(node)).length;
+}
+
+function hintOf({ command }: JobSpec, { nodes, what }: Sharing): string {
+  const words = shellWords(typedWordsOf(command));
+  const how = `\`${cliCommand(`run --split -- ${words}`)}\`, or \`split: true\` of cluster_bash`;
+  return `${nodes} nodes could share this ${what}: ${how}. [split] auto = true in .meshwork.toml makes that the rule`;
+}

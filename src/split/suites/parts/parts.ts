@@ -1,0 +1,326 @@
+// Runs the units of one suite in parts on its nodes, until each has a result that counts. A unit is
+// pending, in a part, or judged. It is pending again if its node drops out, and then for this node
+// alone if its result is in doubt.
+import type { BatchApi } from '../../../client/batch/batch-job.ts';
+import { ignoreFailure } from '../../../client/connection.ts';
+import type { JobSpec, RunReport, StopSignal } from '../../../client/types.ts';
+import { pause } from '../../../platform/pause.ts';
+import { COMMAND_CHARS_MAX } from '../../../protocol/job-spec.ts';
+import { countOf, MeshError, MS_PER_SECOND, quoteWord } from '../../../util/index.ts';
+import type { PartReport } from '../../split-facts.ts';
+import type { Lanes } from '../planning/lanes.ts';
+import { byPriority, idsOf, type Piece, unitsOf } from '../planning/pieces.ts';
+import type { PlannedSuite } from '../planning/planned-suite.ts';
+import type { Part, SuiteNode } from '../planning/suite-nodes.ts';
+import type { Suite } from '../test-runner.ts';
+import type { CallStreams } from '../this-machine.ts';
+import { hasFailure } from '../verdict.ts';
+import { CountedResults } from './counted-results.ts';
+import type { Dependence } from './dependence.ts';
+import { Doubts, type SiftedReport } from './doubts.ts';
+import type { CountedPart, PartFiles } from './part-files.ts';
+import type { PartJobs } from './part-jobs.ts';
+import { PartPrinter } from './part-printer.ts';
+import { jobOf, readReport, type ReportedPart, whyNodeDropsOut } from './part-results.ts';
+
+/** A part that has not begun after this time goes to a node that has nothing left to do. */
+const RECLAIM_MS = 20 * MS_PER_SECOND;
+const PLAN_AGAIN_MS = 500;
+/** `PartJobs` adds a title and a few lines to a part's own. */
+const PART_LINE_CHARS_MAX = COMMAND_CHARS_MAX - 1000;
+
+type WatchedFiles = Pick<PartFiles, 'endPartHere' | 'findDependence'>;
+
+interface PartsOptions extends Omit<PlannedSuite, 'history'> {
+  readonly api: Pick<BatchApi, 'call'>;
+  readonly jobs: Pick<PartJobs, 'start' | 'stop'>;
+  readonly streams: CallStreams;
+  /** Null if no project's files travel. */
+  readonly files: WatchedFiles | null;
+  /** The project says that no hook or plugin makes its test files depend on each other. */
+  readonly isIndependent: boolean;
+  /** What pins a job to a node. */
+  readonly specOn: (node: SuiteNode) => Partial<JobSpec>;
+}
+
+export type PartsEnd =
+  /** Each unit has a result, or was kept from running by a failure. */
+  | { readonly kind: 'judged' }
+  /** A part ended badly in another way than by a failed test. */
+  | { readonly kind: 'no verdict'; readonly why: string }
+  | { readonly kind: 'dependent'; readonly dependence: Dependence }
+  | { readonly kind: 'no node left'; readonly why: string }
+  /** The daemon can't tell what the parts have done to the project's files. */
+  | { readonly kind: 'unwatched'; readonly why: string }
+  | { readonly kind: 'cancelled' };
+
+interface PartsOutcome {
+  readonly end: PartsEnd;
+  readonly counted: CountedResults;
+  /** The jobs of all parts, whether their results count or not. */
+  readonly runs: readonly RunReport[];
+  /** The same jobs, as the run object lists them. */
+  readonly reports: readonly PartReport[];
+  readonly notices: readonly string[];
+}
+
+export class Parts {
+  readonly #options: PartsOptions;
+  readonly #lanes: Lanes;
+  readonly #doubts: Doubts;
+  readonly #printer: PartPrinter;
+  readonly #counted = new CountedResults();
+  /** The parts whose results count, as the judge of their files has to know them. */
+  readonly #writers: CountedPart[] = [];
+  readonly #runs: RunReport[] = [];
+  readonly #reports: PartReport[] = [];
+  readonly #notices = new Set<string>();
+  #pending: readonly Piece[];
+  #startedParts = 0;
+  /** Once this is set, no part starts, and no result counts. */
+  #earlyEnd: PartsEnd | null = null;
+
+  constructor(options: PartsOptions) {
+    const { suite, plan, known, tries, streams } = options;
+    this.#options = options;
+    this.#lanes = plan.lanes;
+    this.#doubts = new Doubts(known, tries, plan.lanes.all);
+    this.#printer = new PartPrinter(streams, suite);
+    this.#pending = plan.pieces;
+    if (plan.single !== null) this.#lanes.useOnly(plan.single.node);
+  }
+
+  cancel(signal: StopSignal): void {
+    this.#earlyEnd = { kind: 'cancelled' };
+    void this.#options.jobs.stop(signal);
+  }
+
+  async run(): Promise<PartsOutcome> {
+    while (this.#hasWork) {
+      this.#startParts();
+      this.#reclaimWaitingParts();
+      this.#printer.showProgress(this.#counted, this.#lanes, this.#pending);
+      await this.#takeNextEnd();
+    }
+
+    if (this.#earlyEnd === null) await this.#checkFiles();
+    const end = this.#earlyEnd ?? { kind: 'judged' };
+
+    // If the call runs whole now, it shows its failures itself.
+    const runsWhole = ['no verdict', 'dependent', 'unwatched'].includes(end.kind);
+    if (!runsWhole) await this.#printer.printKept();
+
+    const notices = [...this.#notices];
+    if (end.kind === 'judged') notices.push(...this.#doubts.notices(this.#options.suite.noun));
+    return { end, notices, counted: this.#counted, runs: this.#runs, reports: this.#reports };
+  }
+
+  get #hasWork(): boolean {
+    const isAnyRunning = this.#lanes.all.some(({ part }) => part !== null);
+    return isAnyRunning || (this.#pending.length > 0 && this.#earlyEnd === null);
+  }
+
+  #endEarly(end: PartsEnd): void {
+    this.#earlyEnd ??= end;
+    void this.#options.jobs.stop();
+  }
+
+  #startParts(): void {
+    for (const node of this.#lanes.active)
+      if (node.part === null && this.#earlyEnd === null) this.#startPart(node);
+  }
+
+  #startPart(node: SuiteNode): void {
+    const { suite, jobs, streams, specOn } = this.#options;
+    const pieces = this.#lanes.nextPart(node, this.#pending);
+    if (pieces.length === 0) return;
+
+    const units = this.#countOfUnits(pieces);
+    const text = shellLineOf(suite, node, pieces);
+    if (text.length > PART_LINE_CHARS_MAX) {
+      const why = `${units} can't run apart, and their names fit into no command`;
+      return this.#endEarly({ kind: 'no verdict', why });
+    }
+
+    const taken = new Set(pieces);
+    this.#pending = this.#pending.filter((piece) => !taken.has(piece));
+
+    // Output is shown at once only if no other part has any, and a failure in it would count.
+    const isLive = this.#isWholeSuite(pieces) && !this.#doubts.hasFirstTries(node, pieces);
+    const started = jobs.start({
+      what: `part ${++this.#startedParts}, ${units}`,
+      text,
+      live: isLive ? streams.write : null,
+      spec: specOn(node),
+    });
+    node.part = { ...started, pieces, submittedMs: performance.now() };
+  }
+
+  /**
+   * Cancels the parts that still wait for other nodes, once a node has nothing left to do. A part
+   * here only waits for the slot that another call of the same command has borrowed, and without
+   * this node the call would have to run whole.
+   */
+  #reclaimWaitingParts(): void {
+    const { active } = this.#lanes;
+    const isAnyNodeDone = active.some(({ part, done }) => part === null && done.length > 0);
+    if (!isAnyNodeDone) return;
+
+    for (const { part, isHere } of active) {
+      if (isHere || part?.output.job == null || !hasWaitedTooLong(part)) continue;
+      part.isReclaimed = true;
+      // If the job can't be cancelled, it has ended, and its result counts.
+      ignoreFailure(this.#options.api.call('cancel', { job: part.output.job }));
+    }
+  }
+
+  /** Waits for a part to end, but only until it is time to plan again. */
+  async #takeNextEnd(): Promise<void> {
+    const ends = this.#lanes.all.flatMap((node) => {
+      const { part } = node;
+      return part === null ? [] : part.ended.then((run) => ({ node, part, run }));
+    });
+    const over = new AbortController();
+    const timeToPlan = pause(PLAN_AGAIN_MS, over.signal).then(() => null);
+
+    const end = await Promise.race([...ends, timeToPlan]);
+    over.abort();
+    if (end !== null) await this.#endPart(end.node, end.part, end.run);
+  }
+
+  async #endPart(node: SuiteNode, part: Part, run: RunReport): Promise<void> {
+    node.part = null;
+    this.#runs.push(run);
+    this.#reports.push(partReportOf(node, part, run));
+
+    const isCancelledByUser = run.reason === 'cancelled' && part.isReclaimed !== true;
+    if (isCancelledByUser) this.#endEarly({ kind: 'cancelled' });
+    const job = jobOf(run);
+    if (node.isHere && job !== null) await this.#askAboutFiles((files) => files.endPartHere(job));
+    if (this.#earlyEnd !== null) return this.#printer.keepForEnd(node, part);
+
+    const whyDropped = whyNodeDropsOut(part, run);
+    if (whyDropped !== null) return this.#dropNode(node, part.pieces, whyDropped);
+    for (const notice of noticesOfPart(node, part, run)) this.#notices.add(notice);
+
+    const report = readReport(this.#options.suite, node, part, run);
+    if (!report.ok) return this.#endEarly({ kind: 'no verdict', why: report.error });
+    return this.#takeResults({ node, part, run, report: report.value });
+  }
+
+  async #takeResults(reported: ReportedPart): Promise<void> {
+    const { node, part, run, report } = reported;
+    const sifted = this.#doubts.sift(node, part.pieces, report);
+    const dependence = this.#dependenceIn(reported, sifted);
+    if (dependence !== undefined) return this.#endEarly({ kind: 'dependent', dependence });
+
+    this.#counted.add(reported, sifted);
+    this.#doubts.learn(node, sifted.counted);
+    this.#noteWriter(reported, sifted);
+
+    // A failure under an option such as `--bail` ends the whole suite.
+    const hasStoppedEarly = report.hasStoppedEarly === true;
+    if (hasStoppedEarly && hasFailure(sifted.cases)) this.#pending = [];
+    else this.#requeue(sifted.superseded.map((piece) => ({ ...piece, staysHere: true })));
+    if (!hasStoppedEarly) this.#lanes.notePart(node, part.pieces, run.duration_ms, report.ran);
+
+    await this.#printer.printOrKeep(reported, sifted.cases);
+  }
+
+  #dependenceIn(
+    { part, report }: ReportedPart,
+    { superseded }: SiftedReport,
+  ): Dependence | undefined {
+    if (this.#options.isIndependent || this.#isWholeSuite(part.pieces)) return undefined;
+
+    // A unit that runs here again may not be skipped then.
+    const repeated = idsOf(superseded);
+    return report.dependences?.find(
+      (one) => one.kind !== 'skip by plugin' || !repeated.includes(one.unit),
+    );
+  }
+
+  #noteWriter({ run, report }: ReportedPart, { superseded }: SiftedReport): void {
+    const job = jobOf(run);
+    const teardown = this.#options.isIndependent ? undefined : report.teardown;
+    if (job !== null) this.#writers.push({ job, teardown, isRepeated: superseded.length > 0 });
+  }
+
+  #requeue(pieces: readonly Piece[]): void {
+    if (pieces.length === 0) return;
+    this.#pending = byPriority([...this.#pending, ...pieces]);
+    if (pieces.some(({ staysHere }) => staysHere)) this.#lanes.useThisNodeToo();
+  }
+
+  /** Gives a node no more parts, and its units to the others. */
+  #dropNode(node: SuiteNode, pieces: readonly Piece[], why: string): void {
+    const triedNames = new Set(this.#reports.map((report) => report.node));
+    this.#lanes.drop(node, triedNames);
+    // Without this node, nothing could check the results that are in doubt.
+    if (this.#lanes.active.length === 0 || node.isHere)
+      return this.#endEarly({ kind: 'no node left', why: `${node.name} dropped out: ${why}` });
+
+    this.#requeue(pieces);
+    const units = this.#countOfUnits(pieces);
+    this.#notices.add(`${node.name} dropped out, so its ${units} ran elsewhere: ${why}`);
+  }
+
+  #checkFiles(): Promise<void> {
+    return this.#askAboutFiles(async (files) => {
+      const dependence = await files.findDependence(this.#writers);
+      if (dependence !== null) this.#endEarly({ kind: 'dependent', dependence });
+    });
+  }
+
+  /** If it is not known what the parts have done to the files, their results don't count. */
+  async #askAboutFiles(ask: (files: WatchedFiles) => Promise<void>): Promise<void> {
+    const { files } = this.#options;
+    try {
+      if (files !== null) await ask(files);
+    } catch (error) {
+      if (!(error instanceof MeshError)) throw error;
+      this.#endEarly({ kind: 'unwatched', why: error.message });
+    }
+  }
+
+  #isWholeSuite(pieces: readonly Piece[]): boolean {
+    return unitsOf(pieces).length === this.#options.suite.units.length;
+  }
+
+  /** Such as `14 files`. */
+  #countOfUnits(pieces: readonly Piece[]): string {
+    return countOf(unitsOf(pieces).length, this.#options.suite.noun);
+  }
+}
+
+function shellLineOf(suite: Suite, node: SuiteNode, pieces: readonly Piece[]): string {
+  const guards = node.lackedBuilds.map(lineAgainstOwnBuild);
+  return [...guards, suite.partLine(idsOf(pieces), node.isHere)].join('\n');
+}
+
+/**
+ * The command's build steps have run only here. With an older build, a node would pass tests that
+ * fail with the new one.
+ */
+function lineAgainstOwnBuild(build: string): string {
+  const why = `it has its own ${build}, which may be older than the one here. If the tests do without it, list it in .meshworkignore`;
+  return `[ ! -e ${quoteWord(build)} ] || { printf %s ${quoteWord(why)} >"$mw/out/unfit"; exit 1; }`;
+}
+
+function hasWaitedTooLong({ output, submittedMs, isReclaimed }: Part): boolean {
+  const isWaiting = output.beganMs === null && isReclaimed !== true;
+  return isWaiting && performance.now() - submittedMs >= RECLAIM_MS;
+}
+
+function partReportOf(node: SuiteNode, { pieces }: Part, run: RunReport): PartReport {
+  const { job_id, return_code, duration_ms } = run;
+  return { node: node.name, job_id, units: unitsOf(pieces).length, return_code, duration_ms };
+}
+
+function noticesOfPart(node: SuiteNode, { output }: Part, run: RunReport): string[] {
+  const ofJob = run.error === undefined ? run.notices : [...run.notices, run.error.message];
+  const notices = ofJob.map((notice) => `${node.name}: ${notice}`);
+  if (output.isTruncated)
+    notices.push(`the output of a part is cut: \`meshwork logs ${run.job_id}\` shows it`);
+  return notices;
+}

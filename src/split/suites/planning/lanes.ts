@@ -1,0 +1,154 @@
+// Follows the nodes of a split call while its parts run: which still get parts, how fast each has
+// turned out to be, and when it will be free.
+import type { CallHistory } from '../call-history.ts';
+import { costOf, idsOf, type Piece, sumOf } from './pieces.ts';
+import { divide, type Lane, nextPart } from './shares.ts';
+import type { SuiteNode } from './suite-nodes.ts';
+
+/** An overdue part is assumed to need this fraction of its delay so far to finish. */
+const OVERDUE_SHARE = 0.5;
+/**
+ * At least this fraction of a part's time counts as work, however long the test runner's start is
+ * estimated to take.
+ */
+const WORK_SHARE_MIN = 0.2;
+/**
+ * While costs are only guessed, a node must have run this many units before its measured speed is
+ * trusted.
+ */
+const SAMPLE_UNITS_MIN = 8;
+
+export class Lanes {
+  readonly all: readonly SuiteNode[];
+  /** How long the test runner takes to start. */
+  readonly startMs: number;
+  /** Whether the costs come from an earlier run. */
+  readonly areCostsKnown: boolean;
+  #active: readonly SuiteNode[];
+
+  constructor(nodes: readonly SuiteNode[], startMs: number, areCostsKnown: boolean) {
+    this.all = nodes;
+    this.startMs = startMs;
+    this.areCostsKnown = areCostsKnown;
+    this.#active = nodes;
+  }
+
+  /** The nodes that still get parts. */
+  get active(): readonly SuiteNode[] {
+    return this.#active;
+  }
+
+  useOnly(node: SuiteNode): void {
+    this.#active = [node];
+  }
+
+  useThisNodeToo(): void {
+    this.#active = this.all.filter((node) => node.isHere || this.#active.includes(node));
+  }
+
+  /** If that was the last active node, the first one that has not been tried takes its place. */
+  drop(node: SuiteNode, triedNames: ReadonlySet<string>): void {
+    const others = this.#active.filter((other) => other !== node);
+    const untried = this.all.filter(({ name }) => !triedNames.has(name));
+    this.#active = others.length > 0 ? others : untried.slice(0, 1);
+  }
+
+  laneOf(node: SuiteNode): Lane {
+    const { part, width, isHere } = node;
+    const nowMs = performance.now();
+    const speed = this.#speedOf(node);
+    const hasBegun = node.done.length > 0 || part?.output.beganMs != null;
+    const waitMs = hasBegun ? 0 : Math.max(0, node.readyMs - nowMs);
+    if (part === null) return { speed, width, isHere, freeInMs: waitMs };
+
+    const costMs = costOf(part.pieces);
+    const workedMs = nowMs - (part.output.beganMs ?? nowMs) - this.startMs;
+    const leftMs = costMs / speed - workedMs;
+    if (leftMs >= 0) return { speed, width, isHere, freeInMs: waitMs + leftMs };
+
+    // The part is overdue, so the node is at best as fast as if the part ended now.
+    return { speed: costMs / workedMs, width, isHere, freeInMs: -leftMs * OVERDUE_SHARE };
+  }
+
+  /** How long these nodes need to finish their running parts and the pending pieces. */
+  endMs(nodes: readonly SuiteNode[], pending: readonly Piece[]): number {
+    const lanes = nodes.map((node) => this.laneOf(node));
+    const shares = divide(pending, lanes, this.startMs);
+
+    const ofShares = shares.map(({ pieces, endMs }) => (pieces.length === 0 ? 0 : endMs));
+    const busy = lanes.filter((_, at) => nodes[at]?.part !== null);
+    return Math.max(...ofShares, ...busy.map(({ freeInMs }) => freeInMs));
+  }
+
+  nextPart(node: SuiteNode, pending: readonly Piece[]): Piece[] {
+    const others = this.#active
+      .filter((other) => other !== node)
+      .map((other) => this.laneOf(other));
+    const isMeasured = this.areCostsKnown && (node.done.length > 0 || node.isSpeedMeasured);
+    return nextPart(pending, this.laneOf(node), others, { startMs: this.startMs, isMeasured });
+  }
+
+  /**
+   * Notes a part that ran to its end.
+   * @param ran the time of each unit, as the test runner reports it
+   */
+  notePart(
+    node: SuiteNode,
+    pieces: readonly Piece[],
+    tookMs: number,
+    ran: ReadonlyMap<string, number>,
+  ): void {
+    const workMs = Math.max(1, tookMs - this.startMs, tookMs * WORK_SHARE_MIN);
+    const reportedMs = new Map(idsOf(pieces).map((id) => [id, Math.max(0, ran.get(id) ?? 0)]));
+    const msByUnit = divideWork(workMs, reportedMs, node.width);
+    node.done.push({ costMs: costOf(pieces), workMs, msByUnit });
+  }
+
+  /** The unit costs and node speeds that this run has measured, relative to the first node. */
+  get learned(): Pick<CallHistory, 'costs_ms' | 'speeds'> {
+    const [first] = this.all;
+    const learned: Pick<CallHistory, 'costs_ms' | 'speeds'> = { costs_ms: [], speeds: {} };
+
+    for (const node of this.all) {
+      const speed = this.#speedOf(node) / this.#speedOf(first ?? node);
+      learned.speeds[node.id] = speed;
+      for (const [id, ms] of node.done.flatMap(({ msByUnit }) => [...msByUnit]))
+        learned.costs_ms.push([id, Math.ceil(ms * speed)]);
+    }
+    return learned;
+  }
+
+  /** The cost that a node completes per millisecond. */
+  #speedOf(node: SuiteNode): number {
+    const { done, expectedSpeed } = node;
+    const doneUnits = sumOf(done, ({ msByUnit }) => msByUnit.size);
+    const isReliable = done.length > 0 && (this.areCostsKnown || doneUnits >= SAMPLE_UNITS_MIN);
+    if (isReliable) return doneCostMsOf(node) / doneWorkMsOf(node);
+
+    // Otherwise the expected speed is corrected by how far all nodes together have missed theirs.
+    const expectedCostMs = sumOf(this.all, (one) => one.expectedSpeed * doneWorkMsOf(one));
+    if (expectedCostMs === 0) return expectedSpeed;
+    return (expectedSpeed * sumOf(this.all, doneCostMsOf)) / expectedCostMs;
+  }
+}
+
+const doneCostMsOf = ({ done }: SuiteNode): number => sumOf(done, ({ costMs }) => costMs);
+const doneWorkMsOf = ({ done }: SuiteNode): number => sumOf(done, ({ workMs }) => workMs);
+
+/**
+ * Divides a part's work time among its units. Test runners don't count the time to load a unit, so
+ * unreported time is divided evenly. If units ran in parallel, all their times are scaled down by
+ * the same factor.
+ */
+function divideWork(
+  workMs: number,
+  reportedMs: ReadonlyMap<string, number>,
+  width: number,
+): Map<string, number> {
+  const units = reportedMs.size;
+  const allReportedMs = sumOf([...reportedMs.values()], (ms) => ms);
+  const loadMs = Math.max(0, workMs * Math.min(width, units) - allReportedMs) / units;
+
+  const allMs = allReportedMs + loadMs * units;
+  return new Map([...reportedMs].map(([id, ms]) => [id, ((ms + loadMs) * workMs) / allMs]));
+}

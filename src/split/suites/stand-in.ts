@@ -1,0 +1,199 @@
+// The process to which a catcher hands the call of a test runner. It stands in for that program: it
+// has its folder, environment and streams, and ends with its exit code.
+import { availableParallelism } from 'node:os';
+import { connectNextDaemon } from '../../client/api-client.ts';
+import { resolveHome } from '../../client/daemon-control.ts';
+import { environmentOf } from '../../client/job-spec.ts';
+import type { Home, JobSpec, StopSignal } from '../../client/types.ts';
+import { STOP_SIGNALS } from '../../platform/shared-signals.ts';
+import { withoutJobServer } from '../../protocol/inherited-variables.ts';
+import { NO_CHANGES } from '../../protocol/sync/changes.ts';
+import { MeshError } from '../../util/index.ts';
+import { withoutCatchers } from '../catching.ts';
+import { Session, type SessionOrders } from '../session.ts';
+import { byNameInPath, type Variables } from '../variables.ts';
+import { describeUnsplit } from './call-record.ts';
+import type { CallResult } from './call-result.ts';
+import { CaughtCall } from './caught-call.ts';
+import {
+  type Inheritance,
+  readInheritance,
+  TOLD_INHERITANCE,
+  withInheritance,
+} from './inheritance.ts';
+import { lineMakerOf } from './rerun-line.ts';
+import type { TestCase, TestRunner, TestRunnerCall } from './test-runner.ts';
+import { CUSTOM_TEST_RUNNER, customTestRunner } from './test-runners/custom/custom.ts';
+import { TEST_RUNNERS } from './test-runners/index.ts';
+import { type CallStreams, ChildPrograms, type LocalCall } from './this-machine.ts';
+import { runAsCaught } from './whole-run.ts';
+
+/**
+ * A catcher that a signal ends can't pass it on, so this process looks this often whether its
+ * parent is still there.
+ */
+const PARENT_CHECK_MS = 500;
+
+/** What a catcher has handed to this process. */
+interface Handover {
+  readonly session: Session;
+  readonly orders: SessionOrders;
+  readonly testRunner: TestRunner;
+  readonly call: TestRunnerCall;
+}
+
+/**
+ * @param words as catchers/call.sh passes them
+ * @returns null if they name no test runner
+ */
+export function readHandover(words: readonly string[]): Handover | null {
+  const [folder = '', nodeOptions = '', v8Coverage = '', name = '', count = '', ...argv] = words;
+  if (name !== CUSTOM_TEST_RUNNER && !TEST_RUNNERS.has(name)) return null;
+
+  const session = new Session(folder);
+  const orders = session.readOrders();
+  const testRunner = TEST_RUNNERS.get(name) ?? customTestRunner(orders.split);
+  if (testRunner === undefined) return null;
+
+  const given = {
+    ...process.env,
+    NODE_OPTIONS: nodeOptions,
+    NODE_V8_COVERAGE: v8Coverage || undefined,
+    [TOLD_INHERITANCE]: undefined,
+  };
+  const programWords = Number(count);
+  const call = callOf(argv.slice(0, programWords), argv.slice(programWords), given, orders);
+  return { session, orders, testRunner, call };
+}
+
+function callOf(
+  [first = '', ...rest]: readonly string[],
+  args: readonly string[],
+  given: Variables,
+  orders: SessionOrders,
+): TestRunnerCall {
+  // Tools such as turbo drop the job's id, by which the daemon knows that the parts are nested in
+  // that job.
+  const withJob = { ...given, MESHWORK_JOB_ID: orders.job ?? undefined };
+  const env = withoutJobServer(withoutCatchers(withJob), availableParallelism);
+
+  const portable = byNameInPath(first, env, orders.root);
+  return { program: [portable.program, ...rest], args, cwd: process.cwd(), env: portable.env };
+}
+
+/**
+ * Brings the call to its end, and notes its result in the session.
+ * @param onHome is told the home of the node before anything is said of that
+ * @returns the exit code
+ */
+export async function standIn(
+  { session, orders, testRunner, call }: Handover,
+  streams: CallStreams,
+  onHome: (home: Home) => void,
+): Promise<number> {
+  const inheritance = readInheritance(process.env);
+  const here = new ChildPrograms(call, session.makeScratchFolder(), streams, inheritance);
+  onStop(inheritance, (signal) => here.stop(signal));
+  if (!testRunner.runsTests(call)) return here.show([...call.program, ...call.args]);
+
+  const lineFor = lineMakerOf(call, orders);
+  const noted = { cwd: call.cwd, line: lineFor(testRunner.typedAs(call)) };
+  session.noteCall({ ...noted, result: null });
+
+  const caught = { testRunner, call, here, streams };
+  const result = await resultOf(caught, orders, onHome).finally(() => streams.showProgress(null));
+
+  const rerunLineOf = (test: TestCase): string =>
+    test.unit === '' ? noted.line : lineFor(testRunner.wordsToRunAlone(call, test));
+  session.noteCall({ ...noted, result: withRerunLines(result, rerunLineOf) });
+  return result.exitCode;
+}
+
+async function resultOf(
+  caught: LocalCall,
+  orders: SessionOrders,
+  onHome: (home: Home) => void,
+): Promise<CallResult> {
+  adoptVariables(caught.call.env);
+  const home = resolveHome(orders.home, process.env);
+  onHome(home);
+  const { root, split } = orders;
+  const ofRun = { home, root, spec: specOf(caught, orders), isIndependent: split.independent };
+
+  const connecting = connectNextDaemon(home);
+  try {
+    let prepared: CaughtCall;
+    try {
+      prepared = await CaughtCall.prepare({ ...caught, ...ofRun, api: await connecting });
+    } catch (error) {
+      if (error instanceof MeshError) return await resultWithoutDaemon(caught, error);
+      throw error;
+    }
+
+    onStop(caught.here.inheritance, (signal) => prepared.cancel(signal));
+    return await prepared.run();
+  } finally {
+    await Promise.allSettled([connecting.then((api) => api.close())]);
+  }
+}
+
+/** A client sends its process's environment along with its jobs, so that has to be the call's. */
+function adoptVariables(env: Variables): void {
+  for (const [name, value] of Object.entries(env)) {
+    if (value === undefined) delete process.env[name];
+    else process.env[name] = value;
+  }
+}
+
+/** The job as the user described it, with the call's folder, variables and inheritance. */
+function specOf({ call, here }: LocalCall, orders: SessionOrders): JobSpec {
+  const named = orders.namedVariables.filter((name) => call.env[name] !== undefined);
+  return {
+    ...withInheritance(orders.spec, here.inheritance),
+    cwd: call.cwd,
+    ...environmentOf(named, call.env, '--env'),
+  };
+}
+
+async function resultWithoutDaemon(caught: LocalCall, error: MeshError): Promise<CallResult> {
+  const { exitCode, report, ranNoTest } = await runAsCaught(caught);
+  return {
+    exitCode,
+    ranNoTest,
+    noun: 'file',
+    units: report?.ran.size ?? 0,
+    cases: report?.cases.map((one) => ({ ...one, node: '' })) ?? null,
+    notices: [describeUnsplit({ kind: 'not possible', why: error.message })],
+    parts: [],
+    places: [],
+    changes: NO_CHANGES,
+    aloneMs: null,
+  };
+}
+
+function withRerunLines(result: CallResult, rerunLineOf: (test: TestCase) => string): CallResult {
+  const cases = result.cases?.map((test) =>
+    test.status === 'failed' ? { ...test, rerun: rerunLineOf(test) } : test,
+  );
+  return { ...result, cases: cases ?? null };
+}
+
+/**
+ * Calls `stop` for each signal that the caller does not ignore. They often come twice: to the
+ * process group, and passed on by a package manager.
+ */
+function onStop({ ignoredSignals }: Inheritance, stop: (signal: StopSignal) => void): void {
+  for (const signal of STOP_SIGNALS) {
+    const isIgnored = ignoredSignals.some((name) => `SIG${name}` === signal);
+    process.on(signal, () => {
+      if (!isIgnored) stop(signal);
+    });
+  }
+
+  const parent = process.ppid;
+  const timer = setInterval(() => {
+    if (process.ppid === parent) return;
+    clearInterval(timer);
+    stop('SIGTERM');
+  }, PARENT_CHECK_MS).unref();
+}
