@@ -13,16 +13,16 @@ export { quote };
 export function wordsAsTyped(words: readonly string[]): readonly string[] {
   const unclear = words.find((word) => word.includes('\uFFFD'));
   if (unclear === undefined) return words;
+
   const typed = ifThere(() => readFileSync('/proc/self/cmdline', 'latin1'));
-  if (typed !== null)
-    return typed
-      .split('\0')
-      .slice(-words.length - 1, -1)
-      .map(losslessText);
-  throw new MeshError(
-    'bad_argument',
-    `${unclear} is not UTF-8, and this system does not show its original bytes; nothing was run`,
-  );
+  if (typed === null) {
+    const text = `${unclear} is not UTF-8, and this system does not show its original bytes; nothing was run`;
+    throw new MeshError('bad_argument', text);
+  }
+
+  // Each argument ends with a null byte, so nothing follows the last one.
+  const allArguments = typed.split('\0').slice(0, -1);
+  return allArguments.slice(-words.length).map(losslessText);
 }
 
 const SURROGATE = /\p{Surrogate}/u;
@@ -37,14 +37,11 @@ export const wellFormed = (text: string): string => text.replaceAll(SURROGATES, 
  * The bytes of an argument as typed. Lone surrogates in the text stand for those that are not
  * UTF-8.
  */
-export const bytesOfArgument = (text: string): Buffer =>
-  Buffer.concat(
-    text
-      .split(/(\p{Surrogate})/u)
-      .map((part) =>
-        SURROGATE.test(part) ? Buffer.of(part.charCodeAt(0) & 0xff) : Buffer.from(part),
-      ),
-  );
+export function bytesOfArgument(text: string): Buffer {
+  const bytesOf = (piece: string): Buffer =>
+    SURROGATE.test(piece) ? Buffer.of(piece.charCodeAt(0) & 0xff) : Buffer.from(piece);
+  return Buffer.concat(text.split(/(\p{Surrogate})/u).map(bytesOf));
+}
 
 /**
  * The words of a job as one line for a shell: several are quoted, a single one stays as it is if it

@@ -24,8 +24,8 @@ export type StartUi = (
 export type Examine = (home: Home, trial: AbortSignal | null) => Promise<readonly Check[]>;
 
 /**
- * What src/main.ts gives to the command line, so that this folder needs no code of the daemon or
- * the MCP server.
+ * The ways into other subjects. src/main.ts gives them to the command line, so that this folder needs
+ * no code of the daemon or the MCP server.
  */
 export interface EntryPoints {
   /** The path of dist/cli.js, which is run again to start the daemon. */
@@ -82,10 +82,8 @@ export class CliCommand extends Command {
   example(...lines: readonly string[]): this {
     this.examples = lines;
     const title = lines.length === 1 ? 'Example' : 'Examples';
-    return this.addHelpText(
-      'after',
-      `\n${title}:\n${lines.map((line) => `  $ ${line}`).join('\n')}`,
-    );
+    const shown = lines.map((line) => `  $ ${line}`).join('\n');
+    return this.addHelpText('after', `\n${title}:\n${shown}`);
   }
 
   ifItFails(afterFailure: AfterFailure): this {
@@ -95,12 +93,13 @@ export class CliCommand extends Command {
 
   runs(action: Action): this {
     return this.action(async (...args: unknown[]) => {
-      this.invocation.exitCode =
-        (await action(this.invocation.context(), ...(args as never[]))) ?? 0;
+      const exitCode = await action(this.invocation.context(), ...(args as never[]));
+      this.invocation.exitCode = exitCode ?? 0;
     });
   }
 }
 
+/** Lets commander gather the values of an option that may be repeated. */
 export const collect = (
   value: string,
   previous: readonly string[] | undefined,
@@ -149,39 +148,40 @@ interface StartOptions {
   /** Whether a daemon that this call starts runs on even if `use` fails. */
   readonly staysUp?: boolean;
   /** Whether a daemon that this call starts is needed only until the command ends. */
-  readonly isPassing?: boolean;
+  readonly isTemporary?: boolean;
 }
 
 /** Like `withApi`, but starts the daemon if none runs, and reports that on stderr. */
 export async function withDaemon<T>(
-  context: CliContext,
+  { home, cliPath }: CliContext,
   use: (api: ApiClient) => Promise<T>,
-  { flags = [], staysUp = false, isPassing = false }: StartOptions = {},
+  { flags = [], staysUp = false, isTemporary = false }: StartOptions = {},
 ): Promise<T> {
-  const { api, started } = await ensureDaemon(context.home, 'cli', {
-    cliPath: context.cliPath,
-    flags,
-  });
+  const { api, started } = await ensureDaemon(home, 'cli', { cliPath, flags });
   try {
-    if (started) {
-      const { name, listen, mdns } = await api.call('settings', {});
-      const has = `name ${name}, listen ${listen}, mDNS ${mdns ? 'on' : 'off'}`;
-      const change = `. To change that, give the flags of \`up\` to \`${cliCommand('restart')}\``;
-      process.stderr.write(
-        `started this node's daemon (${has})${isPassing ? ' for a moment' : change}\n`,
-      );
-    }
+    if (started) await reportStart(api, isTemporary);
     return await use(api);
   } catch (error) {
     // After a time-out, the daemon may still be at work, such as linking to the mesh that it
     // joined.
-    if (started && !staysUp && !api.closed && (isPassing || !hasCode(error, 'timeout'))) {
-      await bringDown(api, false);
-      await stopService(context.home);
-      process.stderr.write('the daemon that was started for this has ended again\n');
-    }
+    const isStillNeeded = staysUp || (!isTemporary && hasCode(error, 'timeout'));
+    if (started && !isStillNeeded && !api.closed) await endStartedDaemon(api, home);
     throw error;
   } finally {
     api.close();
   }
+}
+
+async function reportStart(api: ApiClient, isTemporary: boolean): Promise<void> {
+  const { name, listen, mdns } = await api.call('settings', {});
+  const settings = `name ${name}, listen ${listen}, mDNS ${mdns ? 'on' : 'off'}`;
+  const howToChange = `. To change that, give the flags of \`up\` to \`${cliCommand('restart')}\``;
+  const end = isTemporary ? ' for a moment' : howToChange;
+  process.stderr.write(`started this node's daemon (${settings})${end}\n`);
+}
+
+async function endStartedDaemon(api: ApiClient, home: Home): Promise<void> {
+  await bringDown(api, false);
+  await stopService(home);
+  process.stderr.write('the daemon that was started for this has ended again\n');
 }

@@ -2,9 +2,11 @@
 import type { Command, Option } from 'commander';
 
 const TAKES_COMMAND: ReadonlySet<string> = new Set(['run', 'map', 'explain']);
+
 /** Whether this command of meshwork is followed by a command of the user. */
 export const takesCommand = (command: Command | undefined): boolean =>
   command !== undefined && TAKES_COMMAND.has(command.name());
+
 /**
  * Further values of `--need` look like this. Any other word after its first value begins the user's
  * command.
@@ -25,40 +27,54 @@ export interface SeparatedWords {
 }
 
 /**
- * Splits off the user's command. It begins after the first `--`, or, as with ssh(1) and docker run,
+ * Finds the user's command. It begins after the first `--`, or, as with ssh(1) and docker run,
  * at the first word of `run`, `map` and `explain` that is neither an option nor its value. So
  * `run git checkout -- file` keeps its `--`, and `run npm test --json` its option.
  */
 export function separateWords(program: Command, argv: readonly string[]): SeparatedWords {
   const own: string[] = [];
   let command: Command | undefined;
-  let isNamed = false;
+  let hasSeenName = false;
+
   for (let at = 0; at < argv.length; at++) {
     const word = argv[at] ?? '';
-    const takesArguments = command !== undefined && !takesCommand(command);
-    // For such commands, the words after `--` are arguments, such as a file name that begins with a
-    // dash.
-    if (word === '--' && takesArguments)
-      return { command, own: [...own, ...argv.slice(at)], words: [] };
-    if (word === '--') return { command, own, words: argv.slice(at + 1), isMarked: true };
-    if (!isOption(word)) {
-      if (command !== undefined && !takesArguments) return { command, own, words: argv.slice(at) };
-      if (!isNamed)
-        command = program.commands.find(
-          (one) => one.name() === word || one.aliases().includes(word),
-        );
-      isNamed = true;
+    if (word === '--') return separateAtDashes(command, own, argv.slice(at + 1));
+
+    if (isOption(word)) {
+      const option = optionOf(program, command, word);
+      const values = option === undefined ? [] : valuesOf(option, argv.slice(at + 1));
+      for (const one of wordsForParser(word, values, option?.variadic === true)) own.push(one);
+      at += values.length;
+    } else if (takesCommand(command)) {
+      return { command, own, words: argv.slice(at) };
+    } else {
+      if (!hasSeenName) command = commandNamed(program, word);
+      hasSeenName = true;
+      own.push(word);
     }
-    own.push(word);
-    const option = isOption(word) ? optionOf(program, command, word) : undefined;
-    const values = option === undefined ? [] : valuesOf(option, argv.slice(at + 1));
-    for (const [index, value] of values.entries()) {
-      if (index > 0 && option?.variadic !== true) own.push(word);
-      own.push(value);
-    }
-    at += values.length;
   }
   return { command, own, words: [] };
+}
+
+function separateAtDashes(
+  command: Command | undefined,
+  before: readonly string[],
+  after: readonly string[],
+): SeparatedWords {
+  // For such commands, the words after `--` are arguments, such as a file name that begins with a
+  // dash.
+  const takesArguments = command !== undefined && !takesCommand(command);
+  if (takesArguments) return { command, own: [...before, '--', ...after], words: [] };
+  return { command, own: before, words: after, isMarked: true };
+}
+
+const commandNamed = (program: Command, name: string): Command | undefined =>
+  program.commands.find((one) => one.name() === name || one.aliases().includes(name));
+
+/** Repeats the flag before each value, unless the parser takes several values for that option. */
+function wordsForParser(flag: string, values: readonly string[], takesSeveral: boolean): string[] {
+  if (takesSeveral || values.length === 0) return [flag, ...values];
+  return values.flatMap((value) => [flag, value]);
 }
 
 const isOption = (word: string): boolean => word.startsWith('-') && word !== '-';
@@ -80,12 +96,17 @@ function valuesOf(option: Option, rest: readonly string[]): readonly string[] {
   const [first] = rest;
   // The value is missing, as in `run --on -- make`. The parser reports that.
   if (first === undefined || first === '--') return [];
-  const isMore = option.variadic
+
+  const isFurtherValue = option.variadic
     ? (word: string) => !isOption(word)
     : (word: string) => option.long === '--need' && CAPABILITY.test(word);
-  const end = rest.findIndex((word, index) => index > 0 && !isMore(word));
+  const end = rest.findIndex((word, index) => index > 0 && !isFurtherValue(word));
   return rest.slice(0, end < 0 ? rest.length : end);
 }
+
+/** Whether `--json` was given to meshwork. After `--` it is an argument instead. */
+export const wantsJson = ({ own }: SeparatedWords): boolean =>
+  own.find((word) => word === '--json' || word === '--') === '--json';
 
 /**
  * Options of meshwork that hardly any other program has. `--trace` is not listed: pytest and others
@@ -98,8 +119,12 @@ const DISTINCTIVE_OPTIONS: ReadonlySet<string> = new Set(['--on', '--need', '--n
  * there is none.
  */
 export function misplacedOption({ command, words, isMarked }: SeparatedWords): string | null {
-  const [program = ''] = words;
-  const option = words.slice(1).find((word) => DISTINCTIVE_OPTIONS.has(word.split('=')[0] ?? ''));
-  if (!takesCommand(command) || isMarked === true || option === undefined) return null;
-  return `${option} stands behind \`${program}\`, so it went to that program. An option of meshwork stands before the command: \`meshwork ${command?.name()} ${option} … -- ${program} …\``;
+  if (!takesCommand(command) || isMarked === true) return null;
+
+  const [program = '', ...ofProgram] = words;
+  const option = ofProgram.find((word) => DISTINCTIVE_OPTIONS.has(word.split('=')[0] ?? ''));
+  if (option === undefined) return null;
+
+  const meant = `meshwork ${command?.name()} ${option} … -- ${program} …`;
+  return `${option} stands behind \`${program}\`, so it went to that program. An option of meshwork stands before the command: \`${meant}\``;
 }

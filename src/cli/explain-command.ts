@@ -1,16 +1,18 @@
+// `meshwork explain`: shows where a command would run and why, and runs nothing.
 import { escapeControls, formatDuration, formatSize, MS_PER_SECOND } from '../util/index.ts';
 import { sentenceOf, staysBecause } from '../jobs/rules/scheduling/route-text.ts';
-import type { ExplainReport } from '../client/types.ts';
+import type { ExplainReport, JobSpec } from '../client/types.ts';
 import { EXIT_MESHWORK } from './run/exit-code.ts';
 import type { JobOptions } from './job-options.ts';
 import { getsTerminal, terminalSize } from './run/terminal.ts';
-import { type CliContext, askDaemon } from './command-context.ts';
+import { type CliContext, askDaemon, type Connect } from './command-context.ts';
 import { printReport } from './output/print.ts';
 import { checkRunsHere, referencedFds, openFilesText } from './run/open-files.ts';
 import { jobSpecOf } from './job-spec.ts';
 
-/** A node's score is a sum of estimated times. Parts below this many seconds are not shown. */
-const SCORE_PART_S_MIN = 0.05;
+/** A node's score is a sum of estimated times. Terms below this many seconds are not shown. */
+const SHOWN_TERM_S_MIN = 0.05;
+
 type ExplainCandidate = ExplainReport['candidates'][number];
 
 const TERM_TEXTS: Readonly<Record<string, string>> = {
@@ -28,17 +30,38 @@ export async function explainCommand(
     ...jobSpecOf(words, options, false),
     terminal: getsTerminal(options, json) ? terminalSize() : null,
   };
-  const open = referencedFds(words);
-  if (open.length > 0) await checkRunsHere(open, options, connect);
-  const isHere = open.length > 0;
-  const answer = await askDaemon(connect, 'explain', {
-    spec: isHere ? { ...spec, target: { kind: 'local' } } : spec,
-  });
-  const report: ExplainReport = isHere
-    ? { ...answer, route: `here: ${openFilesText(open)}`, slotless: true }
-    : answer;
+
+  const openFds = referencedFds(words);
+  if (openFds.length > 0) await checkRunsHere(openFds, options, connect);
+  const report =
+    openFds.length > 0
+      ? await explainWithOpenFiles(connect, spec, openFds)
+      : await askDaemon(connect, 'explain', { spec });
+
   printReport({ json }, report, explainView);
   return report.error === undefined ? 0 : EXIT_MESHWORK;
+}
+
+/** A command that names open files of its caller, such as those of `<(…)`, can run only here. */
+async function explainWithOpenFiles(
+  connect: Connect,
+  spec: JobSpec,
+  openFds: readonly number[],
+): Promise<ExplainReport> {
+  const ownSpec: JobSpec = { ...spec, target: { kind: 'local' } };
+  const report = await askDaemon(connect, 'explain', { spec: ownSpec });
+  return { ...report, route: `here: ${openFilesText(openFds)}`, slotless: true };
+}
+
+export function explainView(report: ExplainReport): string {
+  const lines = [escapeControls(placementLineOf(report)), '', ...commandFacts(report)];
+
+  if (report.candidates.length > 0)
+    lines.push('', 'candidates, best score first:', ...report.candidates.map(candidateLine));
+  if (report.rejected.length > 0) lines.push('', 'not considered:', ...rejectedLines(report));
+  for (const notice of report.notices) lines.push(`! ${escapeControls(notice)}`);
+
+  return lines.join('\n');
 }
 
 /** One sentence: where the command would run, and why. */
@@ -49,82 +72,83 @@ function placementLineOf({ error, route, would_run_on: node }: ExplainReport): s
   return `This command runs on ${error === undefined ? node : 'no node'}: ${why.replace(/\.$/, '')}.`;
 }
 
-function filesToSendText(bytes: number | null): string {
-  if (bytes === null) return '';
-  return bytes === 0 ? '  (has the files)' : `  (${formatSize(bytes)} of files to send)`;
-}
-
-export function explainView(report: ExplainReport): string {
+function commandFacts(report: ExplainReport): string[] {
+  const tools = report.tools.length === 0 ? 'none of its own' : report.tools.join(', ');
   const lines = [
-    escapeControls(placementLineOf(report)),
-    '',
     `class     ${report.class} (${escapeControls(report.class_reason)})`,
-    `tools     ${report.tools.length === 0 ? 'none of its own' : report.tools.map((tool) => escapeControls(tool)).join(', ')}`,
+    `tools     ${escapeControls(tools)}`,
   ];
   if (report.slotless)
     lines.push('slot      none: it runs beside the slots, unless that node is of an older release');
-  if (report.expected !== null) {
-    const source =
-      report.expected.source === 'history'
-        ? 'from earlier runs'
-        : 'a guess, since no earlier run is known';
-    lines.push(
-      `takes     about ${formatDuration(report.expected.seconds_here * MS_PER_SECOND)} here when idle (${source})`,
-    );
-    const { memory_peak_bytes: peakBytes } = report.expected;
-    if (peakBytes !== undefined)
-      lines.push(`needs     about ${formatSize(peakBytes)} of memory (from earlier runs)`);
-  }
-  if (report.candidates.length > 0) lines.push('', 'candidates, best score first:');
-  for (const candidate of report.candidates) {
-    const terms = Object.entries(candidate.terms)
-      .filter(([, seconds]) => seconds >= SCORE_PART_S_MIN)
-      .map(
-        ([name, seconds]) =>
-          `${formatDuration(seconds * MS_PER_SECOND)} ${TERM_TEXTS[name] ?? name}`,
-      );
-    const sum = terms.length > 1 ? `: ${terms.join(', ')}` : '';
-    const mark = candidate.chosen ? '>' : ' ';
-    const slow =
-      candidate.slowness_source === 'history' && round(candidate.slowness) !== '1'
-        ? `  (takes ${round(candidate.slowness)} × as long as here)`
-        : '';
-    // `memory_room_bytes` is present only if the command would have to wait for memory on that
-    // node.
-    const { sync_bytes: bytes, memory_room_bytes: usableBytes } = candidate;
-    const memory =
-      usableBytes === undefined ? '' : `  (waits for memory: ${formatSize(usableBytes)} are free)`;
-    const files = filesToSendText(bytes);
-    lines.push(
-      `  ${mark} ${escapeControls(candidate.name)}  done in about ${formatDuration(candidate.score_s * MS_PER_SECOND)}${sum}${slow}${files}${linkText(candidate)}${memory}`,
-    );
-  }
-  if (report.rejected.length > 0) lines.push('', 'not considered:');
-  for (const node of report.rejected) {
-    // A reason that the first line names already is not repeated for every node.
-    const texts = node.reasons.map(({ text }) =>
-      staysBecause(report.route, { text }) ? 'see above' : escapeControls(text),
-    );
-    lines.push(`    ${escapeControls(node.name)}  ${texts.join('; ')}`);
-  }
-  for (const notice of report.notices) lines.push(`! ${escapeControls(notice)}`);
-  return lines.join('\n');
+
+  return report.expected === null ? lines : [...lines, ...expectedLines(report.expected)];
+}
+
+function expectedLines(expected: NonNullable<ExplainReport['expected']>): string[] {
+  const source =
+    expected.source === 'history' ? 'from earlier runs' : 'a guess, since no earlier run is known';
+  const takes = `takes     about ${secondsText(expected.seconds_here)} here when idle (${source})`;
+
+  const peakBytes = expected.memory_peak_bytes;
+  if (peakBytes === undefined) return [takes];
+  return [takes, `needs     about ${formatSize(peakBytes)} of memory (from earlier runs)`];
+}
+
+function candidateLine(candidate: ExplainCandidate): string {
+  const mark = candidate.chosen ? '>' : ' ';
+  const remarks = [
+    slownessRemark(candidate),
+    filesRemark(candidate),
+    linkRemark(candidate),
+    memoryRemark(candidate),
+  ];
+  const inBrackets = remarks.filter((remark) => remark !== null).map((remark) => `  (${remark})`);
+  return `  ${mark} ${escapeControls(candidate.name)}  ${scoreText(candidate)}${inBrackets.join('')}`;
+}
+
+/** The estimated time, with the terms that it is the sum of if several of them matter. */
+function scoreText({ score_s: score, terms }: ExplainCandidate): string {
+  const total = `done in about ${secondsText(score)}`;
+  const shownTerms = Object.entries(terms)
+    .filter(([, seconds]) => seconds >= SHOWN_TERM_S_MIN)
+    .map(([name, seconds]) => `${secondsText(seconds)} ${TERM_TEXTS[name] ?? name}`);
+  return shownTerms.length > 1 ? `${total}: ${shownTerms.join(', ')}` : total;
+}
+
+function slownessRemark({ slowness, slowness_source: source }: ExplainCandidate): string | null {
+  const factor = Math.round(slowness * 10) / 10;
+  return source === 'history' && factor !== 1 ? `takes ${factor} × as long as here` : null;
+}
+
+function filesRemark({ sync_bytes: bytes }: ExplainCandidate): string | null {
+  if (bytes === null) return null;
+  return bytes === 0 ? 'has the files' : `${formatSize(bytes)} of files to send`;
 }
 
 /** The speed of a node's link, if that adds noticeably to its score. */
-function linkText({
-  terms,
-  rtt_ms: rttMs = 0,
-  link_bytes_per_s: rate,
-  sync_bytes: bytes,
-}: ExplainCandidate): string {
-  const parts = [
-    ...((terms['rtt'] ?? 0) < SCORE_PART_S_MIN ? [] : [`${Math.round(rttMs)} ms there and back`]),
-    ...(rate === undefined || (bytes ?? 0) / rate < SCORE_PART_S_MIN
-      ? []
-      : [`${formatSize(rate)}/s`]),
-  ];
-  return parts.length === 0 ? '' : `  (link: ${parts.join(', ')})`;
+function linkRemark(candidate: ExplainCandidate): string | null {
+  const { terms, rtt_ms: rttMs = 0, link_bytes_per_s: rate, sync_bytes: bytes } = candidate;
+  const isLatencySlight = (terms['rtt'] ?? 0) < SHOWN_TERM_S_MIN;
+  const isTransferSlight = rate === undefined || (bytes ?? 0) / rate < SHOWN_TERM_S_MIN;
+
+  const facts: string[] = [];
+  if (!isLatencySlight) facts.push(`${Math.round(rttMs)} ms there and back`);
+  if (!isTransferSlight) facts.push(`${formatSize(rate)}/s`);
+  return facts.length === 0 ? null : `link: ${facts.join(', ')}`;
 }
 
-const round = (value: number): string => String(Math.round(value * 10) / 10);
+/** `memory_room_bytes` is present only if the command would have to wait for memory on that node. */
+function memoryRemark({ memory_room_bytes: freeBytes }: ExplainCandidate): string | null {
+  return freeBytes === undefined ? null : `waits for memory: ${formatSize(freeBytes)} are free`;
+}
+
+function rejectedLines({ rejected, route }: ExplainReport): string[] {
+  // A reason that the first line names already is not repeated for every node.
+  const shown = ({ text }: { readonly text: string }): string =>
+    staysBecause(route, { text }) ? 'see above' : escapeControls(text);
+  return rejected.map(
+    ({ name, reasons }) => `    ${escapeControls(name)}  ${reasons.map(shown).join('; ')}`,
+  );
+}
+
+const secondsText = (seconds: number): string => formatDuration(seconds * MS_PER_SECOND);

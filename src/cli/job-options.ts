@@ -28,6 +28,7 @@ export interface JobOptions extends SyncOptions {
   readonly shim?: boolean;
   readonly nohup?: boolean;
   readonly tty?: boolean;
+  /** `-n`: the command gets an empty stdin. */
   readonly n?: boolean;
   readonly trace?: boolean;
   readonly split?: boolean;
@@ -50,6 +51,13 @@ export interface JobCall extends CliContext {
 
 /** Adds the options that `run`, `map` and `explain` share, and for `run` those that `map` lacks. */
 export function addJobOptions<P extends Program>(program: P, kind: 'run' | 'map'): P {
+  addSharedOptions(program);
+  addSyncOptions(program);
+  if (kind === 'run') addOptionsOfRun(program);
+  return program;
+}
+
+function addSharedOptions(program: Program): void {
   program
     .option(
       '--on <node>',
@@ -101,9 +109,10 @@ export function addJobOptions<P extends Program>(program: P, kind: 'run' | 'map'
     .option('--no-ports', 'open none of its TCP ports here, and lead none of this machine to it')
     .option('--notify', 'ring the terminal at the end if the command took more than a minute')
     .option('--no-notify', 'do not ring, whatever the settings say');
-  addSyncOptions(program);
-  if (kind === 'map') return program;
-  return program
+}
+
+function addOptionsOfRun(program: Program): void {
+  program
     .option(
       '--background',
       'print the job id and return; the job goes on with an empty stdin (see `jobs`, `logs`, `wait`)',

@@ -9,6 +9,7 @@ import {
   parseDuration,
   parseSize,
   splitAtEquals,
+  type MeshError,
 } from '../util/index.ts';
 import { currentFolder, directoryAsShown } from '../platform/current-folder.ts';
 import type { Command, JobSpec, Requirements, Target } from '../client/types.ts';
@@ -26,19 +27,19 @@ import type { JobOptions } from './job-options.ts';
  * its origin.
  */
 export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: boolean): JobSpec {
-  const env = options.env ?? [];
+  const variables = (options.env ?? []).map(wellFormed);
   const command = jobCommandOf(words, options);
   const cwd = directoryOf(options.cwd === undefined ? undefined : wellFormed(options.cwd));
+
   return {
     command,
     ...jobTemplateOf({
       cwd,
-      ...environmentOf(env.map(wellFormed), process.env, '--env'),
+      ...environmentOf(variables, process.env, '--env'),
       submitter: sessionOf(process.env, `cli:${process.ppid}`),
       requires: requirementsOf(options),
       target: targetOf(options),
-      timeout_ms:
-        options.timeout === undefined ? null : valueOf('--timeout', parseDuration(options.timeout)),
+      timeout_ms: timeoutMsOf(options.timeout),
       stdin,
       merge: options.merge === true,
       durable: options.background === true,
@@ -80,6 +81,7 @@ export function jobCommandOf(words: readonly string[], options: JobOptions): Com
   const exported = (options.env ?? []).filter((item) => !isUtf8(item));
   const command = commandOf(words, options);
   if (exported.length === 0 && words.every(isUtf8)) return command;
+
   const exports = exported
     .map(splitAtEquals)
     .map(([name, value = '']) => `export ${name}=${quote(value)}`);
@@ -113,22 +115,22 @@ const SHELL_BUILTINS: ReadonlySet<string> = new Set([
  * One word is a line for the shell. Several are a program, or an exported function, with its
  * arguments.
  */
-function commandOf(words: readonly string[], { out, include, exclude, shim }: JobOptions): Command {
+function commandOf(words: readonly string[], options: JobOptions): Command {
   const [first, ...rest] = words;
-  if (first === undefined) {
-    const takesAll = (out ?? include ?? exclude) !== undefined;
-    const why = takesAll ? ' (--out, --include and --exclude take all words before it)' : '';
-    throw badCommand(
-      `no command was given: it stands behind \`--\`, as in \`meshwork run -- make\`${why}`,
-    );
+  if (first === undefined) throw missingCommand(options);
+
+  if (rest.length === 0) {
+    if (first.trim() === '') throw badCommand('the command is empty');
+    return { kind: 'line', line: first };
   }
-  if (rest.length === 0 && first.trim() === '') throw badCommand('the command is empty');
-  if (rest.length === 0) return { kind: 'line', line: first };
+
   const remedy = 'put the whole command in quotes';
   if (/^[A-Za-z_]\w*=/.test(first))
     throw badCommand(`${first} sets a variable only in a shell line: use --env, or ${remedy}`);
-  if (shim !== true && Object.hasOwn(exportedFunctions(process.env), first))
-    return { kind: 'line', line: words.map(quote).join(' ') };
+
+  const isFunction = options.shim !== true && Object.hasOwn(exportedFunctions(process.env), first);
+  if (isFunction) return { kind: 'line', line: words.map(quote).join(' ') };
+
   if (SHELL_BUILTINS.has(first))
     throw badCommand(
       `${first} works only in a shell line: ${remedy}, as in \`meshwork run -- 'cd src && make'\``,
@@ -136,10 +138,19 @@ function commandOf(words: readonly string[], { out, include, exclude, shim }: Jo
   return { kind: 'argv', argv: [first, ...rest] };
 }
 
+function missingCommand({ out, include, exclude }: JobOptions): MeshError {
+  const mayHaveTakenIt = (out ?? include ?? exclude) !== undefined;
+  const why = mayHaveTakenIt ? ' (--out, --include and --exclude take all words before it)' : '';
+  return badCommand(
+    `no command was given: it stands behind \`--\`, as in \`meshwork run -- make\`${why}`,
+  );
+}
+
 function targetOf(options: JobOptions): Target {
   if (options.local === true && options.on !== undefined) throw clash('--local', '--on');
   if (options.auto === true && options.local === true) throw clash('--auto', '--local');
   if (options.auto === true && options.on !== undefined) throw clash('--auto', '--on');
+
   // The kind `bash` chooses no shell. It lets the daemon choose the node, but keeps commands that
   // are not heavy here.
   if (options.auto === true) return { kind: 'bash' };
@@ -150,47 +161,58 @@ function targetOf(options: JobOptions): Target {
 }
 
 function requirementsOf(options: JobOptions): Requirements {
-  const os = lookUp(OS_ALIASES, options.os, '--os', 'linux, darwin or any');
-  const arch = lookUp(ARCH_ALIASES, options.arch, '--arch', 'x64, arm64 or any');
-  const cpus = options.cpus === undefined ? null : Number(options.cpus);
-  if (cpus !== null && !(Number.isFinite(cpus) && cpus > 0))
-    throw badArgument(`--cpus ${options.cpus} is not a number above 0`);
-  const capabilities = options.need ?? [];
-  if (capabilities.includes(''))
-    throw badArgument('--need is empty: give tool:NAME, gpu or label:KEY=VALUE');
-  const odd = capabilities.find((need) => /^tool:(?:$|.*[,:])/.test(capabilityOf(need)));
-  if (odd !== undefined)
-    throw badArgument(
-      `--need ${odd}: give tool:NAME, gpu or label:KEY=VALUE, and one --need for each`,
-    );
-  const memoryBytes = options.mem === undefined ? null : valueOf('--mem', parseSize(options.mem));
-  if (memoryBytes !== null && memoryBytes < MIB)
-    throw badArgument(`--mem ${options.mem} has no unit: give one, such as 512M or 2G`);
-  return {
-    os,
-    arch,
-    capabilities: capabilities.map(capabilityOf),
-    cpus,
-    memory_bytes: memoryBytes,
-  };
+  const os = meaningOf(OS_ALIASES, options.os, '--os', 'linux, darwin or any');
+  const arch = meaningOf(ARCH_ALIASES, options.arch, '--arch', 'x64, arm64 or any');
+  const cpus = cpusOf(options.cpus);
+  const capabilities = capabilitiesOf(options.need);
+  return { os, arch, capabilities, cpus, memory_bytes: memoryBytesOf(options.mem) };
+}
+
+function cpusOf(text: string | undefined): number | null {
+  if (text === undefined) return null;
+  const cpus = Number(text);
+  if (Number.isFinite(cpus) && cpus > 0) return cpus;
+  throw badArgument(`--cpus ${text} is not a number above 0`);
+}
+
+/** A tool without a name, or several needs in one word. */
+const MALFORMED_TOOL = /^tool:(?:$|.*[,:])/;
+
+function capabilitiesOf(needs: readonly string[] = []): string[] {
+  const remedy = 'give tool:NAME, gpu or label:KEY=VALUE';
+  if (needs.includes('')) throw badArgument(`--need is empty: ${remedy}`);
+
+  const malformed = needs.find((need) => MALFORMED_TOOL.test(capabilityOf(need)));
+  if (malformed !== undefined)
+    throw badArgument(`--need ${malformed}: ${remedy}, and one --need for each`);
+  return needs.map(capabilityOf);
 }
 
 const capabilityOf = (need: string): string => (CAPABILITY.test(need) ? need : `tool:${need}`);
+
+function memoryBytesOf(text: string | undefined): number | null {
+  if (text === undefined) return null;
+  const bytes = valueOf('--mem', parseSize(text));
+  if (bytes < MIB) throw badArgument(`--mem ${text} has no unit: give one, such as 512M or 2G`);
+  return bytes;
+}
+
+const timeoutMsOf = (text: string | undefined): number | null =>
+  text === undefined ? null : valueOf('--timeout', parseDuration(text));
 
 /**
  * Reads an option whose values have aliases, such as `macos`.
  * @returns null if the option is missing
  */
-function lookUp<T>(
+function meaningOf<T>(
   aliases: Record<string, T>,
   text: string | undefined,
   flag: string,
   accepted: string,
 ): T | null {
   if (text === undefined) return null;
-  const value = Object.hasOwn(aliases, text.toLowerCase())
-    ? aliases[text.toLowerCase()]
-    : undefined;
+  const alias = text.toLowerCase();
+  const value = Object.hasOwn(aliases, alias) ? aliases[alias] : undefined;
   if (value === undefined) throw badArgument(`${flag} ${text}: give ${accepted}`);
   return value;
 }

@@ -1,8 +1,9 @@
+// Gathers the commands that need not start quickly, and declares those that only lead into other
+// subjects: `ui`, `mcp` and `hook`.
 import { Argument } from 'commander';
 import { PORT_MAX } from '../util/index.ts';
 import type { HookedAgent } from '../agents/hook-command.ts';
 import { addAddCommand, addLinkCommand } from './mesh/ssh-commands.ts';
-import { addAuditCommand, addDoctorCommand } from './mesh/check-commands.ts';
 import { addCopyCommand } from './transfer/copy-command.ts';
 import { addCompletionCommands } from './help/completion.ts';
 import { addDrainCommands, addMemberCommands } from './mesh/member-commands.ts';
@@ -21,6 +22,8 @@ import type { CliCommand, CliContext, EntryPoints, StartUi } from './command-con
 import { printError, printJson, printLine } from './output/print.ts';
 import { onSignal } from './run/exit-code.ts';
 import { wholeNumber } from './bad-arguments.ts';
+import { addAuditCommand } from './mesh/audit-command.ts';
+import { addDoctorCommand } from './mesh/doctor-command.ts';
 
 /**
  * Adds all commands that are not in QUICK of first-word.ts. The build for the quick commands lacks
@@ -66,10 +69,9 @@ function addAgentCommands(program: CliCommand, entryPoints: EntryPoints): void {
     )
     .addArgument(new Argument('<client>', 'whose hook it is').choices(['claude', 'codex']))
     .example('meshwork hook claude < call.json')
-    .action(
-      async (agent: HookedAgent) =>
-        void (program.invocation.exitCode = await entryPoints.answerHook(agent)),
-    );
+    .action(async (agent: HookedAgent) => {
+      program.invocation.exitCode = await entryPoints.answerHook(agent);
+    });
 }
 
 interface UiFlags {
@@ -96,6 +98,7 @@ async function uiCommand(
 ): Promise<void> {
   const ui = await start(context, wholeNumber('--port', port, 1, PORT_MAX));
   const ended = new Promise((resolve) => onSignal(resolve));
+
   if (context.json) printJson({ address: ui.address }, 0);
   else printLine(ui.address);
   if (print !== true && !context.json) {
@@ -106,6 +109,7 @@ async function uiCommand(
       printError(`no browser was opened, since ${why}: open the address above yourself`),
     );
   }
+
   await ended;
   ui.close();
 }

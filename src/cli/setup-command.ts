@@ -1,3 +1,4 @@
+// `meshwork setup`: has a coding agent hand its heavy commands to meshwork, or takes that back.
 import { dirname } from 'node:path';
 import { Argument } from 'commander';
 import { escapeControls, MeshError, cliCommand } from '../util/index.ts';
@@ -14,6 +15,7 @@ import type { CliCommand, CliContext } from './command-context.ts';
 import { colourWanted, printAnswer, printLine } from './output/print.ts';
 import { painter } from './output/text-table.ts';
 import { requireConsent } from './output/questions.ts';
+import type { AgentClient, Change } from '../agents/setup/agent-interface.ts';
 
 type Agent = 'claude' | 'codex' | AgentByHand;
 const AGENTS: readonly Agent[] = ['claude', 'codex', ...AGENTS_BY_HAND];
@@ -46,67 +48,110 @@ export function addSetupCommand(program: CliCommand): void {
     .runs(setupCommand);
 }
 
-/**
- * `setup`: makes the changes that the user agrees to, then tests the agent's hook. `--remove` tests
- * nothing.
- */
 async function setupCommand(
   context: CliContext,
   agent: Agent,
-  options: SetupCommandOptions,
+  { yes = false, remove = false, statusLine = false }: SetupCommandOptions,
 ): Promise<void> {
-  const { agentClients, describeSandbox, makeChanges, testHook } =
-    await import('../agents/setup/setup.ts');
-  const { remove: isRemoval = false, statusLine: wantsStatusLine = false } = options;
-  if (wantsStatusLine && agent !== 'claude') {
-    throw new MeshError(
-      'bad_argument',
-      '--status-line is for Claude Code alone; nothing was changed',
-    );
+  const { agentClients } = await loadSetup();
+  if (statusLine && agent !== 'claude') {
+    const text = '--status-line is for Claude Code alone; nothing was changed';
+    throw new MeshError('bad_argument', text);
   }
-  if (agent !== 'claude' && agent !== 'codex') {
-    const steps = stepsByHand(agent, {
-      ...setupOptions(context),
-      shell: process.env['SHELL'],
-      isRemoval,
-    });
-    return printAnswer(context, { agent, changed: [], notices: steps }, steps);
-  }
-  const { program, clients } = await agentClients({ ...setupOptions(context), wantsStatusLine });
+  if (agent !== 'claude' && agent !== 'codex') return printStepsByHand(context, agent, remove);
+
+  const options = { ...setupOptions(context), wantsStatusLine: statusLine };
+  const { program, clients } = await agentClients(options);
   const client = clients[agent];
-  if (!isRemoval) requireHomeOfHooks(context, client.name, agent);
-  if (program === null && !isRemoval) {
-    const text = `there is no \`meshwork\` on your PATH, which ${client.name} would start; nothing was changed`;
-    throw new MeshError(
-      'refused',
-      `${text}. Install it with \`npm install -g\`, or add its folder to your PATH`,
-    );
-  }
-  const { changes, notices } = client.plan(isRemoval);
-  if (changes.length > 0) {
-    if (!context.json) for (const { path, diff } of changes) printDiff(path, diff);
-    const effect = isRemoval
-      ? `${client.name} then runs all commands without meshwork.`
-      : `${client.name} then runs builds, tests and other heavy commands through meshwork, where they wait for a free slot.`;
-    if (options.yes !== true) await requireConsent(context.json, `${effect}\nMake these changes?`);
-    recordingFolders(context.home, changes, () => makeChanges(changes));
-  }
-  const fault = isRemoval ? null : await testHook(client);
+  if (remove) return removeSetup(context, agent, client, yes);
+
+  requireHomeOfHooks(context, client.name, agent);
+  if (program === null) throw notOnPath(client.name);
+  return setUp(context, agent, client, yes);
+}
+
+/** This code has parsers of settings files, which other commands should not have to load. */
+const loadSetup = () => import('../agents/setup/setup.ts');
+
+function printStepsByHand(context: CliContext, agent: AgentByHand, isRemoval: boolean): void {
+  const { serverArgs } = setupOptions(context);
+  const steps = stepsByHand(agent, { serverArgs, shell: process.env['SHELL'], isRemoval });
+  printAnswer(context, { agent, changed: [], notices: steps }, steps);
+}
+
+/** Makes the changes that the user agrees to, and then tests the agent's hook. */
+async function setUp(
+  context: CliContext,
+  agent: Agent,
+  client: AgentClient,
+  hasAgreed: boolean,
+): Promise<void> {
+  const { describeSandbox, testHook } = await loadSetup();
+  const { changes, notices } = client.plan(false);
+  const effect = `${client.name} then runs builds, tests and other heavy commands through meshwork, where they wait for a free slot.`;
+  await changeWithConsent(context, changes, { effect, hasAgreed });
+
+  const fault = await testHook(client);
   if (fault !== null) {
     if (!context.json) for (const notice of notices) printLine(`! ${escapeControls(notice)}`);
     const undo = `\`${cliCommand(`setup ${agent} --remove`)}\` takes it out again`;
     throw new MeshError('refused', `${client.name} is set up, but ${fault.why}. ${undo}`);
   }
-  const todo = isRemoval ? null : client.todo();
+
+  const todo = client.todo();
   const sandbox = client.sandbox();
-  const state = isRemoval
-    ? `${changes.length > 0 ? 'no longer has anything of meshwork' : 'had nothing of setup'} in its settings`
-    : `is set up${changes.length > 0 ? '' : ' already'}${whatWorks(todo, sandbox && describeSandbox(sandbox))}`;
-  const all = [...notices, ...(todo === null ? [] : [todo])];
-  printAnswer(context, { agent, changed: changes.map(({ path }) => path), notices: all }, [
-    `${client.name} ${state}`,
-    ...all.map((notice) => `! ${notice}`),
-  ]);
+  const state = changes.length > 0 ? 'is set up' : 'is set up already';
+  const summary = `${client.name} ${state}${whatWorks(todo, sandbox && describeSandbox(sandbox))}`;
+  const allNotices = todo === null ? notices : [...notices, todo];
+  printOutcome(context, { agent, changes, notices: allNotices, summary });
+}
+
+async function removeSetup(
+  context: CliContext,
+  agent: Agent,
+  client: AgentClient,
+  hasAgreed: boolean,
+): Promise<void> {
+  const { changes, notices } = client.plan(true);
+  const effect = `${client.name} then runs all commands without meshwork.`;
+  await changeWithConsent(context, changes, { effect, hasAgreed });
+
+  const state = changes.length > 0 ? 'no longer has anything of meshwork' : 'had nothing of setup';
+  const summary = `${client.name} ${state} in its settings`;
+  printOutcome(context, { agent, changes, notices, summary });
+}
+
+/** Shows the changes, asks unless the user has agreed by `--yes`, and makes them. */
+async function changeWithConsent(
+  { home, json }: CliContext,
+  changes: readonly Change[],
+  { effect, hasAgreed }: { readonly effect: string; readonly hasAgreed: boolean },
+): Promise<void> {
+  if (changes.length === 0) return;
+  const { makeChanges } = await loadSetup();
+
+  if (!json) for (const { path, diff } of changes) printDiff(path, diff);
+  if (!hasAgreed) await requireConsent(json, `${effect}\nMake these changes?`);
+  recordingFolders(home, changes, () => makeChanges(changes));
+}
+
+interface Outcome {
+  readonly agent: Agent;
+  readonly changes: readonly Change[];
+  readonly notices: readonly string[];
+  readonly summary: string;
+}
+
+function printOutcome(context: CliContext, { agent, changes, notices, summary }: Outcome): void {
+  const changed = changes.map(({ path }) => path);
+  const lines = [summary, ...notices.map((notice) => `! ${notice}`)];
+  printAnswer(context, { agent, changed, notices }, lines);
+}
+
+function notOnPath(agentName: string): MeshError {
+  const text = `there is no \`meshwork\` on your PATH, which ${agentName} would start; nothing was changed`;
+  const remedy = 'Install it with `npm install -g`, or add its folder to your PATH';
+  return new MeshError('refused', `${text}. ${remedy}`);
 }
 
 /** The end of the sentence that an agent is set up. */
@@ -130,6 +175,7 @@ function recordingFolders(
     missing.push(...missingFolders(home.path));
     ensureHome(home);
   }
+
   try {
     change();
   } finally {
@@ -145,6 +191,7 @@ function recordingFolders(
 function requireHomeOfHooks({ home }: CliContext, name: string, agent: Agent): void {
   const plain = resolveHome(undefined, process.env);
   if (plain.path === home.path) return;
+
   const text = `${name} calls \`meshwork\` without --home, so it would use the node at ${plain.path}; nothing was changed`;
   const remedy = `Set MESHWORK_HOME=${home.path} in your login environment, then call \`meshwork setup ${agent}\``;
   throw new MeshError('refused', `${text}. ${remedy}`);

@@ -39,8 +39,11 @@ export function addSyncOptions(program: Program): void {
     .option('--exclude <glob...>', 'do not send these files; may be repeated')
     .option('--no-return', 'do not bring back files that the command changes')
     .option('--clean', 'run without git-ignored files');
-  // `--sync` and `--no-sync` set the same value, so without this check the last one would silently
-  // win.
+  refuseSyncWithNoSync(program);
+}
+
+/** Both options set the same value, so without this check the last one would silently win. */
+function refuseSyncWithNoSync(program: Program): void {
   const given = new Set<string>();
   for (const name of ['sync', 'no-sync']) {
     program.on(`option:${name}`, () => {
@@ -55,18 +58,10 @@ export function addSyncOptions(program: Program): void {
  * `cwd`.
  */
 export function syncSpecOf(options: SyncOptions, cwd: string): SyncSpec | null {
-  const given = givenOptions(options);
-  if (options.live === true && options.sync === false)
-    throw clash('--live', '--no-sync', '--live moves files both ways, and --no-sync sends none');
-  if (options.live === true && options.return === false)
-    throw clash('--live', '--no-return', '--live brings changes back, and --no-return brings none');
-  if (options.sync === false && given[0] !== undefined) throw clash('--no-sync', given[0]);
+  refuseClashes(options);
   if (options.sync === false) return null;
-  const inVain = given.find((flag) => flag === '--no-return' || flag === '--clean');
-  if (options.local === true && inVain !== undefined)
-    throw clash('--local', inVain, 'here the command works on your files themselves');
-  if (options.return === false && options.out !== undefined) throw clash('--no-return', '--out');
   if (options.sync === '') throw badArgument('--sync is empty: give a folder');
+
   return {
     root: typeof options.sync === 'string' ? resolve(cwd, options.sync) : null,
     include: checkedRootGlobs('--include', options.include),
@@ -78,16 +73,32 @@ export function syncSpecOf(options: SyncOptions, cwd: string): SyncSpec | null {
   };
 }
 
+function refuseClashes(options: SyncOptions): void {
+  if (options.live === true && options.sync === false)
+    throw clash('--live', '--no-sync', '--live moves files both ways, and --no-sync sends none');
+  if (options.live === true && options.return === false)
+    throw clash('--live', '--no-return', '--live brings changes back, and --no-return brings none');
+
+  const flags = flagsThatNeedSync(options);
+  if (options.sync === false && flags[0] !== undefined) throw clash('--no-sync', flags[0]);
+
+  const needsTree = flags.find((flag) => flag === '--no-return' || flag === '--clean');
+  if (options.local === true && needsTree !== undefined)
+    throw clash('--local', needsTree, 'here the command works on your files themselves');
+
+  if (options.return === false && options.out !== undefined) throw clash('--no-return', '--out');
+}
+
 /** Names those of the given options that work only if files are synced. */
-function givenOptions(options: SyncOptions): string[] {
-  return [
-    ...(typeof options.sync === 'string' ? ['--sync'] : []),
-    ...(options.out === undefined ? [] : ['--out']),
-    ...(options.include === undefined ? [] : ['--include']),
-    ...(options.exclude === undefined ? [] : ['--exclude']),
-    ...(options.return === false ? ['--no-return'] : []),
-    ...(options.clean === true ? ['--clean'] : []),
-  ];
+function flagsThatNeedSync(options: SyncOptions): string[] {
+  const flags: string[] = [];
+  if (typeof options.sync === 'string') flags.push('--sync');
+  if (options.out !== undefined) flags.push('--out');
+  if (options.include !== undefined) flags.push('--include');
+  if (options.exclude !== undefined) flags.push('--exclude');
+  if (options.return === false) flags.push('--no-return');
+  if (options.clean === true) flags.push('--clean');
+  return flags;
 }
 
 function checkedGlobs(flag: string, globs: readonly string[] = []): string[] {

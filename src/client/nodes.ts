@@ -15,3 +15,7 @@ export function requireNode(typed: string, status: StatusReport): NodeReport {
   if (!found.ok) throw new MeshError(found.error.code, found.error.message);
   return found.value;
 }
+
+/** Whether the node that has made this report is an admin. */
+export const isAdminHere = ({ nodes, local_node: own }: StatusReport): boolean =>
+  nodes.some(({ id, roles }) => id === own && roles.includes('admin'));

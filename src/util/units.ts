@@ -1,6 +1,7 @@
 import { err, ok, type Result } from './result.ts';
 
 export const MS_PER_SECOND = 1000;
+export const MINUTE_MS = 60_000;
 export const HOUR_MS = 3600 * MS_PER_SECOND;
 export const DAY_MS = 24 * HOUR_MS;
 export const KIB = 1024;

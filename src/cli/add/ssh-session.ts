@@ -1,4 +1,5 @@
-import { spawnSync } from 'node:child_process';
+// The calls of ssh and ssh-keygen that `meshwork add` makes.
+import { spawnSync, type ChildProcess } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -79,7 +80,7 @@ export class SshSession {
   readonly #host: string;
   readonly #words: readonly string[];
   /** A file that exists on the other machine while a script runs there. */
-  readonly #mark: string;
+  readonly #runningFile: string;
   #stop: AbortSignal | undefined;
 
   private constructor(to: SshDestination, options: readonly string[], stop: AbortSignal) {
@@ -93,7 +94,7 @@ export class SshSession {
       'ControlMaster=no',
       ...destinationWords(to),
     ];
-    this.#mark = `/tmp/${basename(this.folder)}.step`;
+    this.#runningFile = `/tmp/${basename(this.folder)}.step`;
     this.#stop = stop;
     process.once('exit', this.close);
   }
@@ -130,10 +131,10 @@ export class SshSession {
     script: string,
     { input = '', msMax = 0 }: { readonly input?: string | Readable; readonly msMax?: number } = {},
   ): Promise<{ code: number; stdout: string; stderr: string; timedOut: boolean }> {
-    const marked = `touch ${this.#mark}; (${script}\n); code=$?; rm -f ${this.#mark}; exit $code`;
+    const watched = `touch ${this.#runningFile}; (${script}\n); code=$?; rm -f ${this.#runningFile}; exit $code`;
     const ran = await execa(
       'ssh',
-      [...BASE_SSH_OPTIONS, ...this.#words, `sh -c ${quote(marked)}`],
+      [...BASE_SSH_OPTIONS, ...this.#words, `sh -c ${quote(watched)}`],
       {
         input,
         reject: false,
@@ -163,7 +164,7 @@ export class SshSession {
   async waitForScript(): Promise<void> {
     // Ctrl-C also ends the ssh to a jump host. The shared connection then breaks within 1 s; later
     // scripts reconnect.
-    const wait = `n=0; while sleep 1; [ -e ${this.#mark} ] && [ $n -lt ${STEP_S_MAX} ]; do n=$((n + 1)); done`;
+    const wait = `n=0; while sleep 1; [ -e ${this.#runningFile} ] && [ $n -lt ${STEP_S_MAX} ]; do n=$((n + 1)); done`;
     await execa('ssh', [...BASE_SSH_OPTIONS, ...this.#words, `sh -c ${quote(wait)}`], {
       input: '',
       reject: false,
@@ -229,32 +230,41 @@ export class SshSession {
       reject: false,
       ...(this.#stop === undefined ? {} : { cancelSignal: this.#stop }),
     });
-    let errorOutput = '';
-    master.stderr.setEncoding('utf8').on('data', (text: string) => {
-      errorOutput += text;
-      // ssh asks the user to touch a security key, so this message must be shown.
-      if (/user presence/i.test(text)) process.stderr.write(text);
-    });
-    const fault = await new Promise<string | null>((settle) => {
-      master.once('error', (error) =>
-        settle(
-          systemCodeOf(error) === 'ENOENT'
-            ? 'this machine has no ssh: install openssh-client'
-            : error.message,
-        ),
-      );
-      // The ssh in the background may keep stderr open.
-      master.once('exit', (code) => code === 0 && settle(null));
-      master.once('close', (code) => {
-        const text = plain(errorOutput) || `ssh ended with ${code}`;
-        settle(`${text.replace(/\.$/, '')}${REMEDIES[sshFaultOf(errorOutput)](this.#host)}`);
-      });
-    });
+
+    const fault = await whyLoginFailed(master, this.#host);
     master.stderr.destroy();
     if (fault === null) return;
+
     await throwIfInterrupted({ signal: master.signalCode }, this.#stop);
     throw new MeshError('node_unreachable', `${this.#host}: ${fault}. Nothing was changed`);
   }
+}
+
+/** Waits until ssh has gone to the background, and then gives null, or until it has failed. */
+function whyLoginFailed(
+  ssh: Pick<ChildProcess, 'once'> & { readonly stderr: Readable },
+  host: string,
+): Promise<string | null> {
+  let errorOutput = '';
+  ssh.stderr.setEncoding('utf8').on('data', (text: string) => {
+    errorOutput += text;
+    // ssh asks the user to touch a security key, so this message must be shown.
+    if (/user presence/i.test(text)) process.stderr.write(text);
+  });
+
+  return new Promise((settle) => {
+    ssh.once('error', (error) => {
+      const isMissing = systemCodeOf(error) === 'ENOENT';
+      settle(isMissing ? 'this machine has no ssh: install openssh-client' : error.message);
+    });
+    // The ssh in the background may keep stderr open.
+    ssh.once('exit', (code) => code === 0 && settle(null));
+    ssh.once('close', (code) => {
+      const text = plain(errorOutput) || `ssh ended with ${code}`;
+      const remedy = REMEDIES[sshFaultOf(errorOutput)](host);
+      settle(`${text.replace(/\.$/, '')}${remedy}`);
+    });
+  });
 }
 
 const plain = (errorOutput: string): string => errorOutput.replaceAll('\r', '').trim();

@@ -3,7 +3,7 @@ import { homedir } from 'node:os';
 import { basename } from 'node:path';
 import type { Command } from 'commander';
 import { MeshError, cliCommand } from '../../util/index.ts';
-import type { ApiClient, NodeReport } from '../../client/types.ts';
+import type { ApiClient, NodeReport, StatusReport } from '../../client/types.ts';
 import { type CliCommand, type CliContext, collect, withApi } from '../command-context.ts';
 import { printError } from '../output/print.ts';
 import type { JobOptions } from '../job-options.ts';
@@ -60,12 +60,14 @@ async function shellCommand(
 ): Promise<number> {
   if (node === '')
     throw new MeshError('bad_argument', 'the name of the node is empty; no shell was opened');
+
   const words = ['sh', '-c', shellLine(process.env['SHELL'])];
   const options = { ...given, isShell: true, ...(given.sync === false ? { cwd: homedir() } : {}) };
   const { id: on, name } =
     node !== undefined
       ? { id: node, name: node }
       : await withApi(context.connect, (api) => bestOtherNode(api, words, options));
+
   const recorded =
     given.record === false
       ? ''
@@ -85,17 +87,9 @@ function shellLine(shellHere = ''): string {
   return `${same}exec "\${SHELL:-sh}"`;
 }
 
-/** Names the best other node for the shell: one of this platform before others, then the idlest. */
+/** Names the best other node that would run the shell. */
 async function bestOtherNode(api: ApiClient, words: readonly string[], options: JobOptions) {
-  const { nodes, local_node: self } = await api.call('status', {});
-  const here = nodes.find(({ id }) => id === self);
-  const unlike = ({ os, arch }: NodeReport): number =>
-    Number(os !== here?.os || arch !== here.arch);
-  const others = nodes
-    .filter(({ id, state }) => id !== self && state !== 'left')
-    .toSorted(
-      (a, b) => unlike(a) - unlike(b) || (a.cpu_percent ?? Infinity) - (b.cpu_percent ?? Infinity),
-    );
+  const others = otherNodesBestFirst(await api.call('status', {}));
   if (others.length === 0) {
     const remedy = `pair one with \`${cliCommand('invite')}\` or \`${cliCommand('add USER@HOST')}\``;
     throw new MeshError(
@@ -103,12 +97,14 @@ async function bestOtherNode(api: ApiClient, words: readonly string[], options: 
       `this mesh has no other node, so no shell was opened: ${remedy}`,
     );
   }
+
   const refusals: string[] = [];
   for (const { id, name } of others) {
     const report = await api.call('explain', {
       spec: jobSpecOf(words, { ...options, on: id }, true),
     });
     if (report.would_run_on_id === id) return { id, name };
+
     const reasons = report.rejected.find((one) => one.id === id)?.reasons.map(({ text }) => text);
     refusals.push(`  ${name}: ${reasons?.join('; ') ?? report.error?.message ?? report.route}`);
   }
@@ -116,4 +112,15 @@ async function bestOtherNode(api: ApiClient, words: readonly string[], options: 
     'no_capable_node',
     `no other node can open a shell now:\n${refusals.join('\n')}`,
   );
+}
+
+/** Nodes of this platform come before others, and then the idlest come first. */
+function otherNodesBestFirst({ nodes, local_node: self }: StatusReport): NodeReport[] {
+  const here = nodes.find(({ id }) => id === self);
+  const isUnlike = ({ os, arch }: NodeReport): boolean => os !== here?.os || arch !== here.arch;
+  const loadOf = (node: NodeReport): number => node.cpu_percent ?? Infinity;
+
+  return nodes
+    .filter(({ id, state }) => id !== self && state !== 'left')
+    .toSorted((a, b) => Number(isUnlike(a)) - Number(isUnlike(b)) || loadOf(a) - loadOf(b));
 }

@@ -1,6 +1,6 @@
 // Tab completion: works out what may follow in a command line, including the names of nodes and
 // jobs.
-import type { Command } from 'commander';
+import type { Command, Argument } from 'commander';
 import { MeshError, VERSION } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
@@ -8,8 +8,9 @@ import { optionOf, separateWords, takesCommand } from '../command-words.ts';
 import fish from './complete.fish' with { type: 'text' };
 import bash from './complete.sh' with { type: 'text' };
 import zsh from './complete.zsh' with { type: 'text' };
-import { CliCommand, type Connect, withApi } from '../command-context.ts';
+import { type CliCommand, type Connect, withApi } from '../command-context.ts';
 import { printLine, printText } from '../output/print.ts';
+import { manualPage } from './manual-page.ts';
 
 /**
  * The completion script of each shell. The scripts ask `meshwork complete` for the candidates at
@@ -36,10 +37,10 @@ const oneOf = (words: readonly Candidate[]): Completion => ({ kind: 'words', wor
 const wordsOf = (...words: readonly string[]): readonly Candidate[] =>
   words.map((word) => ({ word, about: '' }));
 
-const nodes = async (api: ApiClient): Promise<readonly Candidate[]> =>
+const nodeNames = async (api: ApiClient): Promise<readonly Candidate[]> =>
   (await api.call('status', {})).nodes.map(({ name, state }) => ({ word: name, about: state }));
 
-const jobs = async (api: ApiClient): Promise<readonly Candidate[]> =>
+const jobIds = async (api: ApiClient): Promise<readonly Candidate[]> =>
   (await api.call('jobs', { all: true })).jobs.map(({ job, state, command }) => ({
     word: job,
     about: `${state}: ${command}`,
@@ -55,8 +56,8 @@ type Source = Completion | ((api: ApiClient) => Promise<readonly Candidate[]>);
  * `--on <node>`.
  */
 const SOURCES: Readonly<Record<string, Source>> = {
-  node: nodes,
-  job: jobs,
+  node: nodeNames,
+  job: jobIds,
   capability: capabilities,
   dir: { kind: 'folders' },
   file: { kind: 'files' },
@@ -78,41 +79,49 @@ async function completionOf(
 ): Promise<Completion> {
   const before = words.slice(0, -1);
   const last = words.at(-1) ?? '';
-  const split = separateWords(program, before);
-  const option = optionOf(program, split.command, before.at(-1) ?? '');
+  const previous = before.at(-1) ?? '';
+  const typed = separateWords(program, before);
+
+  const option = optionOf(program, typed.command, previous);
   if (option !== undefined) return valuesOf(option.flags, connect);
-  if (
-    takesCommand(split.command) &&
-    (split.words.length > 0 || before.at(-1) === '--' || !last.startsWith('-'))
-  ) {
-    return { kind: 'command', at: before.length - split.words.length };
-  }
-  const command = innermost(split.command ?? program, split.own);
-  if (last.startsWith('-')) {
-    const options = [...command.options, ...program.options].filter((one) => !one.hidden);
-    return oneOf(
-      options.map(({ long, short, description }) => ({
-        word: long ?? short ?? '',
-        about: description,
-      })),
-    );
-  }
-  const named = command.createHelp().visibleCommands(command);
+
+  const isOwnOption = last.startsWith('-') && typed.words.length === 0 && previous !== '--';
+  if (takesCommand(typed.command) && !isOwnOption)
+    return { kind: 'command', at: before.length - typed.words.length };
+
+  const command = innermost(typed.command ?? program, typed.own);
+  if (last.startsWith('-')) return oneOf(optionsOf(command, program));
+
+  const subcommands = subcommandsOf(command);
+  if (subcommands.length > 0) return oneOf(subcommands);
+
+  const argument = nextArgumentOf(command, typed.own);
+  return argument === undefined ? oneOf([]) : valuesOf(`<${argument.name()}>`, connect);
+}
+
+function optionsOf(command: Command, program: Command): Candidate[] {
+  return [...command.options, ...program.options]
+    .filter(({ hidden }) => !hidden)
+    .map(({ long, short, description }) => ({ word: long ?? short ?? '', about: description }));
+}
+
+function subcommandsOf(command: Command): Candidate[] {
   const spellings = (one: Command): Candidate[] =>
     [one.name(), ...one.aliases()].map((word) => ({ word, about: one.description() }));
-  if (named.length > 0) return oneOf(named.flatMap(spellings));
+  return command.createHelp().visibleCommands(command).flatMap(spellings);
+}
+
+function nextArgumentOf(command: Command, own: readonly string[]): Argument | undefined {
   const [first, second] = command.registeredArguments;
-  const hasFirst = split.own
-    .slice(split.own.indexOf(command.name()) + 1)
-    .some((word) => !word.startsWith('-'));
-  const argument = hasFirst ? (second ?? first) : first;
-  return argument === undefined ? oneOf([]) : valuesOf(`<${argument.name()}>`, connect);
+  const afterName = own.slice(own.indexOf(command.name()) + 1);
+  const hasFirst = afterName.some((word) => !word.startsWith('-'));
+  return hasFirst ? (second ?? first) : first;
 }
 
 /** The subcommand that the words name, such as `rm` of `workspaces rm`; else the command itself. */
 function innermost(command: Command, own: readonly string[]): Command {
-  const part = command.commands.find((one) => own.includes(one.name()));
-  return part === undefined || command.parent === null ? command : innermost(part, own);
+  const inner = command.commands.find((one) => own.includes(one.name()));
+  return inner === undefined || command.parent === null ? command : innermost(inner, own);
 }
 
 /**
@@ -137,12 +146,12 @@ const ABOUT_CHARS_MAX = 80;
 function completionText(completion: Completion, last: string): string {
   if (completion.kind === 'command') return `:command ${completion.at}\n`;
   if (completion.kind !== 'words') return `:${completion.kind}\n`;
+
+  const inOneLine = (about: string): string =>
+    about.replaceAll(/[^ -~]+/g, ' ').slice(0, ABOUT_CHARS_MAX);
   return completion.words
     .filter(({ word }) => word.startsWith(last))
-    .map(
-      ({ word, about }) =>
-        `${word}\t${about.replaceAll(/[^ -~]+/g, ' ').slice(0, ABOUT_CHARS_MAX)}\n`,
-    )
+    .map(({ word, about }) => `${word}\t${inOneLine(about)}\n`)
     .join('');
 }
 
@@ -171,70 +180,3 @@ export function addCompletionCommands(program: CliCommand): void {
     .subcommand('manual', 'internal: prints the manual page for the package', { hidden: true })
     .action(() => void printLine(manualPage(program, VERSION)));
 }
-
-/** The manual page, see man(7), with the texts that `--help` shows. */
-export function manualPage(program: Command, version: string): string {
-  const help = program.createHelp();
-  const commands = help.visibleCommands(program).filter((command) => command.name() !== 'help');
-  return [
-    `.TH MESHWORK 1 "" "meshwork ${version}"`,
-    '.SH NAME',
-    `meshwork, mw \\- ${escapeRoff(program.description())}`,
-    '.SH SYNOPSIS',
-    escapeRoff(help.commandUsage(program)),
-    '.SH OPTIONS',
-    ...parametersOf(program),
-    '.SH EXAMPLE',
-    ...examplesFor(program),
-    '.SH COMMANDS',
-    ...commands.flatMap((command) => sectionOf(command)),
-    '.SH SEE ALSO',
-    escapeRoff(
-      'meshwork COMMAND --help; the folder docs of the package, with exit codes, settings and files.',
-    ),
-  ].join('\n');
-}
-
-function sectionOf(command: Command): readonly string[] {
-  const help = command.createHelp();
-  const parts = help.visibleCommands(command).filter((part) => part.name() !== 'help');
-  return [
-    `.SS "${escapeRoff(help.commandUsage(command).replace(/^meshwork /, ''))}"`,
-    escapeRoff(`${command.description()}.`),
-    ...parametersOf(command),
-    ...examplesFor(command),
-    ...parts.flatMap((part) => sectionOf(part)),
-  ];
-}
-
-function parametersOf(command: Command): readonly string[] {
-  const help = command.createHelp();
-  // `--help` is listed only once, among the options of meshwork itself.
-  const options = help
-    .visibleOptions(command)
-    .filter(({ long }) => long !== '--help' || command.parent === null);
-  return [...help.visibleArguments(command), ...options].flatMap((one) => [
-    '.TP',
-    `.B ${escapeRoff('flags' in one ? one.flags : one.name())}`,
-    escapeRoff('flags' in one ? help.optionDescription(one) : help.argumentDescription(one)),
-  ]);
-}
-
-const examplesFor = (command: Command): readonly string[] =>
-  (command instanceof CliCommand ? command.examples : []).flatMap((line) => [
-    '.PP',
-    '.nf',
-    escapeRoff(`    $ ${line}`),
-    '.fi',
-  ]);
-
-/**
- * Escapes characters that roff would interpret, such as a dot at the start, or a hyphen that may
- * become a dash.
- */
-const escapeRoff = (plain: string): string =>
-  plain
-    .replaceAll('\\', '\\e')
-    .replaceAll('-', '\\-')
-    .replaceAll('"', '\\(dq')
-    .replace(/^[.']/, '\\&$&');

@@ -1,3 +1,4 @@
+// How the help is laid out, and what a user is told after a wrong command line.
 import { type Command, type CommanderError, Help, type HelpConfiguration } from 'commander';
 
 /**
@@ -59,17 +60,18 @@ export const HELP: HelpConfiguration = {
 /** Sorts the commands by GROUPS. Call this after all commands have been added. */
 export function groupCommands(program: Command): void {
   program.commandsGroup(REST).helpCommand(true);
+
   const order = Object.values(GROUPS).flat();
   const placeOf = (command: Command): number =>
-    (order.indexOf(command.name()) + order.length + 1) % (order.length + 1);
+    order.includes(command.name()) ? order.indexOf(command.name()) : order.length;
   // Commander shows groups in the order of this list, and has no call that changes it.
   (program.commands as Command[]).sort((a, b) => placeOf(a) - placeOf(b));
-  for (const command of program.commands) {
-    const [heading = REST] =
-      Object.entries(GROUPS).find(([, names]) => names.includes(command.name())) ?? [];
-    command.helpGroup(heading);
-  }
+
+  for (const command of program.commands) command.helpGroup(headingOf(command.name()));
 }
+
+const headingOf = (name: string): string =>
+  Object.keys(GROUPS).find((heading) => GROUPS[heading]?.includes(name)) ?? REST;
 
 /**
  * Never suggested for a typo, since users follow suggestions blindly: these are hard to undo or
@@ -126,20 +128,33 @@ export function usageErrorText(
   { code, message }: CommanderError,
   command: Command | undefined,
 ): string {
-  const parts = command?.commands.map((part) => part.name()) ?? [];
-  if (code === 'commander.excessArguments' && parts.length > 0) {
-    return parts.every(isHarmless)
-      ? `\`${command?.name()}\` is followed by ${parts.join(', ')} or nothing`
-      : `\`${command?.name()}\` does not know the words that follow it`;
-  }
-  if (code === 'commander.excessArguments' && command?.name() === 'rename')
+  const hasExcess = code === 'commander.excessArguments' && command !== undefined;
+  return (hasExcess ? excessWordsText(command) : null) ?? withOwnSuggestions(message);
+}
+
+/** Null if commander's own text serves. */
+function excessWordsText(command: Command): string | null {
+  const name = command.name();
+  if (name === 'rename')
     return '`rename` takes only the new name: run it on the machine that is to get it';
+
+  const subcommands = command.commands.map((one) => one.name());
+  if (subcommands.length === 0) return null;
+  return subcommands.every(isHarmless)
+    ? `\`${name}\` is followed by ${subcommands.join(', ')} or nothing`
+    : `\`${name}\` does not know the words that follow it`;
+}
+
+/** Replaces the suggestions in a message of commander by harmless or better ones. */
+function withOwnSuggestions(message: string): string {
   const [, fault = message, similar] =
     /^([^]*)\n\(Did you mean (?:one of )?(.*)\?\)$/.exec(message) ?? [];
-  const known = EQUIVALENTS.get(/unknown command '(.*)'/.exec(fault)?.[1] ?? '');
-  const meant =
-    known === undefined
-      ? (similar?.split(', ').filter(isHarmless) ?? [])
-      : [`\`meshwork ${known}\``];
-  return `${fault.replaceAll(/^error: |\.$/g, '')}${meant.length === 0 ? '' : ` (Did you mean ${meant.join(' or ')}?)`}`;
+  const unknownCommand = /unknown command '(.*)'/.exec(fault)?.[1] ?? '';
+
+  const equivalent = EQUIVALENTS.get(unknownCommand);
+  const harmless = similar?.split(', ').filter(isHarmless) ?? [];
+  const meant = equivalent === undefined ? harmless : [`\`meshwork ${equivalent}\``];
+
+  const text = fault.replaceAll(/^error: |\.$/g, '');
+  return meant.length === 0 ? text : `${text} (Did you mean ${meant.join(' or ')}?)`;
 }

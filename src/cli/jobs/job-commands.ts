@@ -2,7 +2,7 @@
 import { escapeControls, MeshError } from '../../util/index.ts';
 import { requireNode } from '../../client/nodes.ts';
 import { runObjectOf, shownError } from '../../jobs/rules/run-object.ts';
-import type { ApiClient, JobRecord, JobsReport, RunObject } from '../../client/types.ts';
+import type { ApiClient, JobRecord, JobsReport, RunObject, ListedJob } from '../../client/types.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
 import { shownFolder } from '../../platform/current-folder.ts';
 import { withApi, type CliContext } from '../command-context.ts';
@@ -37,15 +37,14 @@ export async function jobsCommand(
   const report = await withApi(connect, (api) =>
     on === undefined ? api.call('jobs', { all }) : jobsOn(api, on, all),
   );
-  const facts = report.jobs.map(({ job, ...rest }) => ({
-    job_id: job,
-    ...rest,
-    error: rest.error && shownError(rest.error),
-    mesh: undefined,
-    port_notice: undefined,
-  }));
-  if (json) printJson({ ...report, jobs: facts });
+  if (json) printJson({ ...report, jobs: report.jobs.map(jobAsJson) });
   else printLine(jobsView(report, Date.now(), terminalColumns(), colourWanted()));
+}
+
+/** Leaves out the fields that serve only meshwork itself. */
+function jobAsJson({ job, ...fields }: ListedJob): object {
+  const error = fields.error && shownError(fields.error);
+  return { job_id: job, ...fields, error, mesh: undefined, port_notice: undefined };
 }
 
 /**
@@ -55,17 +54,14 @@ export async function jobsCommand(
 async function jobsOn(api: ApiClient, typed: string, all: boolean): Promise<JobsReport> {
   const { id } = requireNode(typed, await api.call('status', {}));
   const report = await api.call('jobs', { all: true });
-  const its = report.jobs.filter(
+  const jobs = report.jobs.filter(
     (job) => job.executed_on_id === id || job.waits_at?.some((node) => node === id),
   );
-  const older = new Set(
-    all ? [] : its.filter(({ state }) => state === 'finished').slice(ENDED_SHOWN_MAX),
-  );
-  return {
-    ...report,
-    jobs: its.filter((job) => !older.has(job)),
-    more: all ? report.more : older.size,
-  };
+  if (all) return { ...report, jobs };
+
+  const ended = jobs.filter(({ state }) => state === 'finished');
+  const older = new Set(ended.slice(ENDED_SHOWN_MAX));
+  return { ...report, jobs: jobs.filter((job) => !older.has(job)), more: older.size };
 }
 
 /**
@@ -75,35 +71,38 @@ async function jobsOn(api: ApiClient, typed: string, all: boolean): Promise<Jobs
 export async function waitCommand({ connect, json }: CliContext, job: string): Promise<number> {
   return withApi(connect, async (api) => {
     const ended = api.call('wait', { job, wait_ms: null });
-    const result = runObjectOf(await (json ? ended : withLiveNotices(api, job, ended, 'reach')));
+    const record = await (json ? ended : withLiveNotices(api, job, ended, 'reach'));
+    const result = runObjectOf(record);
+
     if (json) printJson(await withLogs(api, result));
-    else {
-      reportEnd(result, false);
-      printChanges(
-        addChanges(EMPTY_TOTALS, result.changes, result.executed_on),
-        shownFolder(),
-        null,
-      );
-    }
+    else reportWaitedJob(result);
     return exitCodeOf(result);
   });
 }
 
+function reportWaitedJob(result: RunObject): void {
+  reportEnd(result, false);
+  const totals = addChanges(EMPTY_TOTALS, result.changes, result.executed_on);
+  printChanges(totals, shownFolder(), null);
+}
+
 async function withLogs(api: ApiClient, result: RunObject): Promise<RunObject> {
   if (result.attempts === 0) return result;
+
   const stdout = new JsonOutput();
   const stderr = new JsonOutput();
-  let dropped = false;
-  const onGap = (): void => void (dropped = true);
+  let hasGap = false;
+  const onGap = (): void => void (hasGap = true);
   const read = (stream: 'stdout' | 'stderr', output: JsonOutput) =>
     api.logs(
       { job: result.job_id, stream, offset: 0, follow: false },
       { onBytes: (bytes) => output.push(bytes), onGap },
     );
+
   try {
     await Promise.all([read('stdout', stdout), read('stderr', stderr)]);
     const whole = withOutput(result, stdout, stderr);
-    return { ...whole, truncated: whole.truncated || dropped };
+    return { ...whole, truncated: whole.truncated || hasGap };
   } catch (error) {
     // The job's result is known even if its output can't be read.
     if (!(error instanceof MeshError)) throw error;
@@ -118,12 +117,15 @@ async function withLogs(api: ApiClient, result: RunObject): Promise<RunObject> {
  */
 export async function cancelCommand({ connect, json }: CliContext, job: string): Promise<number> {
   return withApi(connect, async (api) => {
-    const { job: whole } = await api.call('cancel', { job });
-    const record = await api.call('wait', { job: whole, wait_ms: null });
+    const { job: wholeId } = await api.call('cancel', { job });
+    const record = await api.call('wait', { job: wholeId, wait_ms: null });
     const result = runObjectOf(record);
+
     if (json) printJson(result);
     else reportCancelled(record);
-    return record.reason === 'unknown' || record.reason === 'lost' ? exitCodeOf(result) : 0;
+
+    const isEndUnknown = record.reason === 'unknown' || record.reason === 'lost';
+    return isEndUnknown ? exitCodeOf(result) : 0;
   });
 }
 

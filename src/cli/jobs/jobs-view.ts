@@ -27,6 +27,7 @@ import {
   painter,
   textTable,
   withoutColumn,
+  type Paint,
 } from '../output/text-table.ts';
 
 /**
@@ -57,25 +58,33 @@ export function jobsView(
   colour: boolean,
 ): string {
   const paint = painter(colour);
-  const lines: string[] = [];
-  if (report.jobs.length === 0) lines.push('no jobs');
-  else {
-    const idChars = idCharsOf(report.jobs.map(({ job }) => job));
-    const header = headerOf(HEADERS, ['AGE', 'TOOK']);
-    const rows = [header, ...report.jobs.map((job) => cellsOf(job, idChars, nowMs))];
-    const isContended = report.jobs.some(({ waits_for: waitsFor = [] }) => waitsFor.length > 0);
-    const shown = isContended
-      ? fittedTo(rows, columns, [...OPTIONAL_COLUMNS, ...OWNER_COLUMNS])
-      : fittedTo(OWNER_COLUMNS.reduce(withoutColumn, rows), columns, OPTIONAL_COLUMNS);
-    lines.push(textTable(shown, paint), ...report.jobs.flatMap((job) => portLines(job, idChars)));
-  }
-  if (report.more > 0)
-    lines.push(paint('dim', `and ${report.more} more (\`${cliCommand('jobs --all')}\`)`));
-  const late = report.jobs.filter((job) => needsLateNotice(job, nowMs)).slice(0, LATE_SHOWN_MAX);
-  const notices = [...report.notices, ...awayNotices(report.jobs), ...late.map(lateText)];
-  for (const notice of notices)
+  const { jobs, more } = report;
+  const lines = jobs.length === 0 ? ['no jobs'] : tableLines(jobs, nowMs, columns, paint);
+  if (more > 0) lines.push(paint('dim', `and ${more} more (\`${cliCommand('jobs --all')}\`)`));
+
+  const late = jobs.filter((job) => needsLateNotice(job, nowMs)).slice(0, LATE_SHOWN_MAX);
+  for (const notice of [...report.notices, ...awayNotices(jobs), ...late.map(lateText)])
     lines.push(paint('yellow', `! ${escapeControls(withShortIds(notice))}`));
   return lines.join('\n');
+}
+
+/** The table, and below it the ports of the jobs. */
+function tableLines(
+  jobs: readonly ListedJob[],
+  nowMs: number,
+  columns: number | null,
+  paint: Paint,
+): string[] {
+  const idChars = idCharsOf(jobs.map(({ job }) => job));
+  const header = headerOf(HEADERS, ['AGE', 'TOOK']);
+  const rows = [header, ...jobs.map((job) => cellsOf(job, idChars, nowMs))];
+
+  const showsOwners = jobs.some(({ waits_for: waitsFor = [] }) => waitsFor.length > 0);
+  const shown = showsOwners
+    ? fittedTo(rows, columns, [...OPTIONAL_COLUMNS, ...OWNER_COLUMNS])
+    : fittedTo(OWNER_COLUMNS.reduce(withoutColumn, rows), columns, OPTIONAL_COLUMNS);
+
+  return [textTable(shown, paint), ...jobs.flatMap((job) => portLines(job, idChars))];
 }
 
 /**
@@ -103,8 +112,9 @@ export const awayNotices = (jobs: readonly JobRecord[]): string[] => [
  * or `wait`.
  */
 function needsLateNotice(job: JobRecord, nowMs: number): boolean {
-  const mayWait = hasPendingChanges(job) || (job.late && adviceOf(job) !== undefined);
-  return job.untold === true || (mayWait && nowMs - (job.finished_ms ?? 0) < LATE_SHOWN_MS);
+  if (job.untold === true) return true;
+  const hasAdvice = hasPendingChanges(job) || (job.late && adviceOf(job) !== undefined);
+  return hasAdvice && nowMs - (job.finished_ms ?? 0) < LATE_SHOWN_MS;
 }
 
 /**
@@ -115,9 +125,9 @@ export function ageText(job: JobRecord, nowMs: number): string {
   if (job.state === 'queued') return formatDuration(job.queue_ms);
   if (job.state !== 'finished' && job.attempts === 0) return '-';
   if (job.state === 'running' && job.duration_ms > 0) return formatDuration(job.duration_ms);
-  return formatDuration(
-    Math.max(0, nowMs - job.submitted_ms - job.queue_ms - job.sync_ms - job.dispatch_ms),
-  );
+
+  const beganMs = job.submitted_ms + job.queue_ms + job.sync_ms + job.dispatch_ms;
+  return formatDuration(Math.max(0, nowMs - beganMs));
 }
 
 const fittedTo = (
@@ -139,10 +149,14 @@ export function idCharsOf(ids: readonly string[]): number {
   for (const [index, id] of sorted.entries()) {
     const next = sorted[index + 1];
     if (next === undefined || next === id) continue;
-    let same = 0;
-    while (same < id.length && id[same] === next[same]) same += 1;
-    chars = Math.max(chars, same + 1);
+    chars = Math.max(chars, sharedStartChars(id, next) + 1);
   }
+  return chars;
+}
+
+function sharedStartChars(one: string, other: string): number {
+  let chars = 0;
+  while (chars < one.length && one[chars] === other[chars]) chars += 1;
   return chars;
 }
 
@@ -155,6 +169,8 @@ function placeOf(
   if (first === undefined) return node ?? '-';
   return `after ${first.slice(0, idChars)}${more.length === 0 ? '' : ` +${more.length}`}`;
 }
+
+const shortProject = (root: string): string => root.split('/').at(-1) || root;
 
 function shortSession(session = '-'): string {
   const [agent, id] = session.split(':');
@@ -169,7 +185,7 @@ function cellsOf(job: ListedJob, idChars: number, nowMs: number): Cell[] {
     { text: ageText(job, nowMs), right: true },
     { text: job.duration_ms > 0 ? formatDuration(job.duration_ms) : '-', right: true },
     { text: escapeControls(job.origin) },
-    { text: escapeControls(job.project?.split('/').at(-1) || (job.project ?? '-')) },
+    { text: escapeControls(shortProject(job.project ?? '-')) },
     { text: escapeControls(shortSession(job.session)) },
     { text: escapeControls(listedCommand(job.command).replaceAll('\n', ' ')) },
   ];
@@ -191,9 +207,14 @@ export function stateText(record: JobRecord): string {
   if (record.cluster_wait !== undefined) return escapeControls(record.cluster_wait);
   if (record.state !== 'finished')
     return record.queue_position === null ? record.state : `queued #${record.queue_position}`;
-  const late = record.late ? ' (late)' : '';
-  if (record.reason === 'exited') return `exit ${record.return_code ?? '?'}${late}`;
-  if (record.reason === 'signaled') return `${record.signal ?? 'signal'}${late}`;
-  if (record.reason === 'lost' && endedByShutdown(record)) return `node went down${late}`;
-  return record.reason === null ? 'finished' : `${record.reason}${late}`;
+
+  const isLate = record.late && record.reason !== null;
+  return isLate ? `${endText(record)} (late)` : endText(record);
+}
+
+function endText(record: JobRecord): string {
+  if (record.reason === 'exited') return `exit ${record.return_code ?? '?'}`;
+  if (record.reason === 'signaled') return record.signal ?? 'signal';
+  if (record.reason === 'lost' && endedByShutdown(record)) return 'node went down';
+  return record.reason ?? 'finished';
 }

@@ -37,6 +37,7 @@ export function jsonLines(stream: LogStream, from: number): LogPrinter {
   let offset = from;
   /** The first bytes of a UTF-8 character whose other bytes have not arrived yet. */
   let rest: Uint8Array = new Uint8Array(0);
+
   const print = (bytes: Uint8Array): void => {
     if (bytes.byteLength === 0) return;
     const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
@@ -47,6 +48,7 @@ export function jsonLines(stream: LogStream, from: number): LogPrinter {
     print(rest);
     rest = new Uint8Array(0);
   };
+
   return {
     onBytes: (bytes: Uint8Array): void => {
       const all = Buffer.concat([rest, bytes]);
@@ -139,9 +141,9 @@ export function wholeCharsBytes(bytes: Uint8Array): number {
   const { byteLength } = bytes;
   for (let back = 1; back < CHAR_BYTES_MAX && back <= byteLength; back++) {
     const byte = bytes[byteLength - back] ?? 0;
-    if ((byte & 0xc0) === 0x80) continue;
-    const needs = charBytesOf(byte);
-    return needs > back ? byteLength - back : byteLength;
+    const continuesChar = (byte & 0xc0) === 0x80;
+    if (continuesChar) continue;
+    return charBytesOf(byte) > back ? byteLength - back : byteLength;
   }
   return byteLength;
 }

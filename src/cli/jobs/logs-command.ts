@@ -39,32 +39,41 @@ export async function logsCommand(
   const since = offsetOf(options.sinceOffset);
   const tail = tailOf(options);
   const search = searchOf(options);
+  const follow = options.follow === true;
+
   return withApi(connect, async (api) => {
     const job = typed ?? (await lastJob(api));
     if (!json && process.stderr.isTTY) await printWaitReason(api, job);
 
-    const follow = options.follow === true;
     const showsEveryTry = (process.stdout.isTTY && !json) || stream === 'stderr' || since > 0;
     const waiting = showsEveryTry ? null : await recordIfStdoutWaits(api, job, { follow, json });
 
     const needsTail = tail !== null && waiting === null;
     const offset = needsTail ? await offsetOfTail(api, { job, stream }, tail) : since;
-    const request = { job, stream, offset, follow };
-    const printAll = json ? jsonLines : plainOutput;
-    const printer =
-      search === null ? printAll(stream, offset) : foundLines(search, { stream, offset, json });
+    const printer = printerFor(search, { stream, offset, json });
+
     try {
       if (waiting !== null) return printNothingYet(waiting, printer);
-      const reading = api.logs(request, printer);
-      const read = await (request.follow
-        ? withLiveNotices(api, job, reading, json ? 'notices' : undefined)
-        : reading);
+      const reading = api.logs({ job, stream, offset, follow }, printer);
+      const read = await (follow ? withNotices(api, job, reading, json) : reading);
       return printer.end(read);
     } catch (error) {
       return outputExitCode(error);
     }
   });
 }
+
+function printerFor(
+  search: SearchTerms | null,
+  form: { readonly stream: LogStream; readonly offset: number; readonly json: boolean },
+): LogPrinter {
+  if (search !== null) return foundLines(search, form);
+  return form.json ? jsonLines(form.stream, form.offset) : plainOutput(form.stream);
+}
+
+/** Prints what happens to the job while `waited` lasts. */
+const withNotices = <T>(api: ApiClient, job: string, waited: Promise<T>, json: boolean) =>
+  withLiveNotices(api, job, waited, json ? 'notices' : undefined);
 
 /** With `follow`, waits until the stdout of a first try may be shown, and so returns null. */
 async function recordIfStdoutWaits(
@@ -76,7 +85,7 @@ async function recordIfStdoutWaits(
   if (waiting === null || !follow) return waiting;
 
   const verdict = waitForVerdict(api, job, { waitMs: Infinity });
-  return withLiveNotices(api, job, verdict, json ? 'notices' : undefined);
+  return withNotices(api, job, verdict, json);
 }
 
 function printNothingYet(record: JobRecord, printer: LogPrinter): number {
@@ -89,9 +98,8 @@ function printNothingYet(record: JobRecord, printer: LogPrinter): number {
 async function printWaitReason(api: ApiClient, job: string): Promise<void> {
   const record = await api.call('job', { job });
   if (record.state === 'finished' || record.state === 'running') return;
-  printError(
-    `not running yet: ${stateText(record)}${record.detail === '' ? '' : ` (${record.detail})`}`,
-  );
+  const detail = record.detail === '' ? '' : ` (${record.detail})`;
+  printError(`not running yet: ${stateText(record)}${detail}`);
 }
 
 /**
@@ -102,6 +110,7 @@ async function lastJob(api: ApiClient): Promise<string> {
     api.call('status', {}),
     api.call('jobs', { all: true }),
   ]);
+
   // Ids begin with the time of submission.
   const [last] = jobs
     .filter(({ origin_id: origin }) => origin === self)
@@ -110,6 +119,7 @@ async function lastJob(api: ApiClient): Promise<string> {
     const text = `no job that was submitted on this node is kept: give an id, as \`${cliCommand('jobs')}\` shows it`;
     throw new MeshError('job_unknown', text);
   }
+
   if (process.stderr.isTTY) printError(`job ${last.job}: ${last.command.split('\n')[0]}`);
   return last.job;
 }

@@ -44,6 +44,16 @@ function withPlaceholder(command: readonly string[], line: string | undefined): 
   return line === undefined ? [...command, '{}'] : [`${line.replace(/\n\s*$/, '')} {}`];
 }
 
+/** In a command of several words, only a whole word counts as such a placeholder. */
+function unsupportedIn(command: readonly string[], line: string | undefined): string[] {
+  const found = command.flatMap((word) =>
+    [...word.matchAll(UNSUPPORTED)].map((match) => match[2] ?? ''),
+  );
+  return [...new Set(found)].filter(
+    (word) => !(word in VALUES) && (line !== undefined || command.includes(word)),
+  );
+}
+
 /**
  * The command of `map`. Each placeholder in it is replaced so that the program gets its value, byte
  * for byte.
@@ -52,7 +62,7 @@ export class CommandTemplate {
   /** Words that look like placeholders but are not supported, and so are left unchanged. */
   readonly unsupported: readonly string[];
   readonly hasSlot: boolean;
-  /** Each word, split: text at the even indexes, placeholders at the odd ones. */
+  /** Each word in pieces: text at the even indexes, placeholders at the odd ones. */
   readonly #words: readonly (readonly string[])[];
   /** Null unless the command is a shell line. */
   readonly #line: LineTemplate | null;
@@ -64,13 +74,9 @@ export class CommandTemplate {
     const words = isAdded ? withPlaceholder(command, line) : command;
     this.#words = words.map((word) => word.split(PLACEHOLDER));
     this.#line = line === undefined ? null : new LineTemplate(this.#words[0] ?? [], isAdded);
-    this.hasSlot = this.#words.some((parts) => parts.includes('{%}'));
-    const found = command.flatMap((word) =>
-      [...word.matchAll(UNSUPPORTED)].map((match) => match[2] ?? ''),
-    );
-    this.unsupported = [...new Set(found)].filter(
-      (word) => !(word in VALUES) && (line ?? command).includes(word),
-    );
+
+    this.hasSlot = this.#words.some((pieces) => pieces.includes('{%}'));
+    this.unsupported = unsupportedIn(command, line);
   }
 
   /**
@@ -87,8 +93,8 @@ export class CommandTemplate {
    */
   wordsFor(item: Item): string[] {
     if (this.#line !== null) return [this.#line.filledWith(this.#valuesInLine(item))];
-    return this.#words.map((parts) =>
-      parts.map((part, at) => (at % 2 === 0 ? part : valueOf(part, item))).join(''),
+    return this.#words.map((pieces) =>
+      pieces.map((piece, at) => (at % 2 === 0 ? piece : valueOf(piece, item))).join(''),
     );
   }
 

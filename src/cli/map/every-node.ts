@@ -38,9 +38,10 @@ export async function meshIfAll(
 ): Promise<StatusReport | null> {
   if (on?.toLowerCase() !== ALL || isShell === true) return null;
   const status = await askDaemon(connect, 'status', {});
-  return status.nodes.some(({ name, state }) => name.toLowerCase() === ALL && state !== 'left')
-    ? null
-    : status;
+  const isNameOfNode = status.nodes.some(
+    ({ name, state }) => name.toLowerCase() === ALL && state !== 'left',
+  );
+  return isNameOfNode ? null : status;
 }
 
 /**
@@ -49,32 +50,51 @@ export async function meshIfAll(
  */
 export async function runOnEveryNode(call: JobCall, status: StatusReport): Promise<number> {
   const { connect, words, options, json } = call;
-  const other = (['tty', 'trace', 'background'] as const).find((name) => options[name] === true);
-  if (other !== undefined) throw clash('--on all', `--${other}`, 'name one node');
-  const open = referencedFds(words);
-  if (open.length > 0) throw openFilesRefusal(open, 'the jobs of `--on all`');
+  refuseWhatNeedsOneNode(call);
   const spec = jobSpecOf(words, options, false);
-  const { nodes, notices } = eligibleNodes(status);
+
+  const { nodes, leftOut } = eligibleNodes(status);
   if (nodes.length === 0)
-    throw new MeshError('no_capable_node', `${notices.join('; ')}; nothing was run`);
-  const round = await withApi(connect, async (api) => {
-    const missingCwd = options.cwd === undefined ? await nodesMissingCwd(api, spec, nodes) : [];
-    const names = missingCwd.map(({ name }) => name).join(', ');
-    if (names !== '')
-      notices.push(
-        `${spec.cwd} is in no project that is sent, and is missing on ${names}: the command runs in the home folder there`,
-      );
-    if (!json) for (const notice of notices) printError(notice);
-    const specOf = (node: NodeReport): JobSpec => ({
-      ...specOn(node, spec),
-      ...(missingCwd.includes(node) ? { cwd: homedir(), in_home: true, sync: null } : {}),
-    });
-    return runOnEach(api, { items: nodes, cwd: spec.cwd, specOf }, json);
+    throw new MeshError('no_capable_node', `${leftOut.join('; ')}; nothing was run`);
+
+  const { notices, exitCode, runs } = await withApi(connect, async (api) => {
+    const withoutCwd = options.cwd === undefined ? await nodesMissingCwd(api, spec, nodes) : [];
+    const allNotices = [...leftOut, ...missingCwdNotices(withoutCwd, spec.cwd)];
+    if (!json) for (const notice of allNotices) printError(notice);
+
+    const specOf = (node: NodeReport): JobSpec =>
+      withoutCwd.includes(node) ? inHomeFolder(specOn(node, spec)) : specOn(node, spec);
+    const outcome = await runOnEach(api, { items: nodes, cwd: spec.cwd, specOf }, json);
+    return { notices: allNotices, ...outcome };
   });
-  if (json) printJson({ notices, return_code: round.exitCode, runs: round.runs });
-  else reportRuns(round.runs, spec);
-  return round.exitCode;
+
+  if (json) printJson({ notices, return_code: exitCode, runs });
+  else reportRuns(runs, spec);
+  return exitCode;
 }
+
+function refuseWhatNeedsOneNode({ words, options }: JobCall): void {
+  const option = (['tty', 'trace', 'background'] as const).find((name) => options[name] === true);
+  if (option !== undefined) throw clash('--on all', `--${option}`, 'name one node');
+
+  const openFds = referencedFds(words);
+  if (openFds.length > 0) throw openFilesRefusal(openFds, 'the jobs of `--on all`');
+}
+
+function missingCwdNotices(nodes: readonly NodeReport[], cwd: string): string[] {
+  if (nodes.length === 0) return [];
+  const names = nodes.map(({ name }) => name).join(', ');
+  return [
+    `${cwd} is in no project that is sent, and is missing on ${names}: the command runs in the home folder there`,
+  ];
+}
+
+const inHomeFolder = (spec: JobSpec): JobSpec => ({
+  ...spec,
+  cwd: homedir(),
+  in_home: true,
+  sync: null,
+});
 
 /**
  * Pins the job to a node. Only ports that lead `back` here are tunnelled: the job on this node may
@@ -109,20 +129,23 @@ async function nodesMissingCwd(
  */
 function eligibleNodes({ nodes, local_node: self }: StatusReport): {
   nodes: NodeReport[];
-  notices: string[];
+  /** A notice for each other member. */
+  leftOut: string[];
 } {
   const whyNot = ({ id, roles, slots, draining }: NodeReport): string | null => {
     if (slots === 0 || (id !== self && !roles.includes('run'))) return 'takes no jobs';
     return id !== self && draining === true ? 'is drained' : null;
   };
+
   const members = nodes
     .filter(({ id, state, roles }) => id === self || (state !== 'left' && roles.length > 0))
     .toSorted(
       (a, b) => Number(b.id === self) - Number(a.id === self) || a.name.localeCompare(b.name),
     );
+
   return {
     nodes: members.filter((node) => whyNot(node) === null),
-    notices: members.flatMap((node) =>
+    leftOut: members.flatMap((node) =>
       whyNot(node) === null ? [] : `${node.name} is left out: it ${whyNot(node)}`,
     ),
   };
@@ -134,11 +157,12 @@ type NodesPlan = Pick<JobSource<NodeReport, SpooledJob>, 'cwd' | 'specOf'> & {
 type NodeRun = { readonly node: string; readonly node_id: string } & RunReport;
 
 function reportRuns(runs: readonly NodeRun[], { cwd, sync }: JobSpec): void {
-  const seen = runs.reduce(
+  const totals = runs.reduce(
     (sum, run) => addChanges(sum, run.changes, run.executed_on),
     EMPTY_TOTALS,
   );
-  printChanges(seen, cwd, sync?.root ?? null);
+  printChanges(totals, cwd, sync?.root ?? null);
+
   const failed = runs
     .filter((run) => exitCodeOf(run) !== 0)
     .map((run) => `${run.node} (${endOf(run)})`);
@@ -160,17 +184,19 @@ function endOf(run: RunReport): string {
  */
 async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
   const spool = new Spool();
-  const reach = new LinkReporter(printDimError);
+  const linkReporter = new LinkReporter(printDimError);
   const runs: NodeRun[] = [];
   let endedBy: string | null = null;
+
   // SIGPIPE means that the reader of the output has gone, as in `run --on all … | head`.
   const end = (signal: StopSignal | 'SIGPIPE'): void => {
     endedBy ??= signal;
     batch.stop(signal === 'SIGPIPE' ? 'SIGTERM' : signal);
   };
+
   const batch: Batch<NodeReport, SpooledJob> = new Batch(api, {
     ...plan,
-    outputOf: () => new SpooledJob(spool, () => undefined, reach),
+    outputOf: () => new SpooledJob(spool, () => undefined, linkReporter),
     width: plan.items.length,
     // The jobs get no batch id, so each is treated like a job of `run`: a light command needs no
     // slot.
@@ -179,18 +205,22 @@ async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
       const run = await (json ? withJsonOutput(job) : printOutput(job, () => end('SIGPIPE')));
       if (endedBy === 'SIGPIPE') return;
       const { name, id } = job.item;
-      if (!json) for (const notice of run.notices) printError(`${name}: ${notice}`);
-      if (!json && run.error !== undefined)
-        printError(`${name}: ${run.error.message} [${run.error.code}]`);
+      if (!json) printProblems(name, run);
       runs.push({ node: name, node_id: id, ...run });
     },
   });
+
   onSignal(end);
   await batch.run().finally(() => spool.close());
   return {
     exitCode: endedBy === null ? Math.max(...runs.map(exitCodeOf)) : signalExitCode(endedBy),
     runs,
   };
+}
+
+function printProblems(node: string, { notices, error }: RunReport): void {
+  for (const notice of notices) printError(`${node}: ${notice}`);
+  if (error !== undefined) printError(`${node}: ${error.message} [${error.code}]`);
 }
 
 async function withJsonOutput({
@@ -217,6 +247,7 @@ async function printOutput(
     else inMidLine.add(stream);
     await writeTo(stream, bytes.slice()).catch(onGone);
   };
+
   if (!printLine(`== ${escapeControls(item.name)} ==`)) onGone();
   await output.stdout.drain(writerTo(process.stdout));
   await output.stderr.drain(writerTo(process.stderr));

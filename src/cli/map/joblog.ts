@@ -1,6 +1,14 @@
+// Writes and reads the file of `map --joblog`.
 import { closeSync, fstatSync, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { constants } from 'node:os';
-import { formatSize, MeshError, messageOf, MIB, MS_PER_SECOND } from '../../util/index.ts';
+import {
+  formatSize,
+  MeshError,
+  messageOf,
+  MIB,
+  MS_PER_SECOND,
+  withoutBom,
+} from '../../util/index.ts';
 import type { RunReport } from '../../client/run-reports.ts';
 import { exitCodeOf } from '../run/exit-code.ts';
 import { writeWhole } from '../../platform/descriptors.ts';
@@ -10,7 +18,9 @@ import { writeWhole } from '../../platform/descriptors.ts';
  * read it.
  */
 const HEADER = 'Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand';
-const COLUMNS = HEADER.split('\t').length;
+const COLUMNS = HEADER.split('\t');
+/** Stands for the host of a job that did not run. */
+const NO_HOST = ':';
 const RUNTIME_WIDTH = 10;
 /** 100,000 jobs with commands of 1,000 characters are 105 MB. */
 const JOBLOG_BYTES_MAX = 256 * MIB;
@@ -38,19 +48,12 @@ export function joblogLine({ seq, command, startMs, runtimeMs, run }: JoblogEntr
   const start = (startMs / MS_PER_SECOND).toFixed(3);
   const runtime = (runtimeMs / MS_PER_SECOND).toFixed(3).padStart(RUNTIME_WIDTH);
   const { exitCode, signal } = joblogEnd(run);
-  const words = command.replaceAll('\n', '\0');
-  // The host of a job that did not run is `:`.
-  return [
-    seq,
-    run.executed_on ?? ':',
-    start,
-    runtime,
-    0,
-    run.stdout_bytes,
-    exitCode,
-    signal,
-    words,
-  ].join('\t');
+  const host = run.executed_on ?? NO_HOST;
+  const sentBytes = 0;
+  const line = command.replaceAll('\n', '\0');
+  return [seq, host, start, runtime, sentBytes, run.stdout_bytes, exitCode, signal, line].join(
+    '\t',
+  );
 }
 
 /**
@@ -62,6 +65,7 @@ export function joblogEnd(result: RunReport): {
   readonly signal: number;
 } {
   if (result.reason === 'cancelled') return { exitCode: 0, signal: constants.signals.SIGTERM };
+
   const numbers: Readonly<Record<string, number>> = constants.signals;
   const signal =
     result.reason === 'signaled' && result.signal !== null ? (numbers[result.signal] ?? 0) : 0;
@@ -76,38 +80,42 @@ interface ParsedJoblog {
 
 /** Reads the results in a joblog of meshwork or GNU parallel, by job number. */
 export function parseJoblog(text: string, path: string): ParsedJoblog {
-  const jobs = new Map<number, JoblogOutcome>();
-  const [first = '', ...lines] = text.replace(/^\uFEFF/, '').split('\n');
-  const lineEnd = first.endsWith('\r') ? '\r' : '';
-  if (first !== HEADER + lineEnd && text !== '') {
+  const [header = '', ...lines] = withoutBom(text).split('\n');
+  const endsWithCrLf = header === `${HEADER}\r`;
+  if (text !== '' && header !== HEADER && !endsWithCrLf) {
     const remedy =
       'nothing was run and the file is as it was: give another file, or remove this one';
     throw new MeshError('bad_argument', `--joblog ${path} exists and is no joblog; ${remedy}`);
   }
+
   const last = lines.at(-1) ?? '';
-  const incompleteLine = last.split('\t').length < COLUMNS ? last : '';
+  const incompleteLine = last.split('\t').length < COLUMNS.length ? last : '';
   if (incompleteLine !== '') lines.pop();
-  for (const [index, whole] of lines.entries()) {
-    const line = lineEnd !== '' && whole.endsWith(lineEnd) ? whole.slice(0, -1) : whole;
+
+  const jobs = new Map<number, JoblogOutcome>();
+  for (const [index, stored] of lines.entries()) {
+    const line = endsWithCrLf ? stored.replace(/\r$/, '') : stored;
     if (line === '') continue;
-    const fields = line.split('\t');
-    const seq = Number(fields[0]);
-    const exitCode = Number(fields[6]);
-    const signal = Number(fields[7]);
-    if (seq === undefined || !Number.isInteger(seq) || seq < 1 || fields.length < COLUMNS) {
-      const remedy = 'nothing was run: correct or remove that line';
-      throw new MeshError(
-        'bad_argument',
-        `--joblog ${path}, line ${index + 2}: not the line of a joblog; ${remedy}`,
-      );
-    }
-    const words = fields.slice(COLUMNS - 1).join('\t');
-    jobs.set(seq, {
-      succeeded: exitCode === 0 && signal === 0,
-      command: words.replaceAll('\0', '\n'),
-    });
+    const { seq, ...outcome } = parseLine(line, `--joblog ${path}, line ${index + 2}`);
+    jobs.set(seq, outcome);
   }
   return { jobs, incompleteLine };
+}
+
+/** @param place how an error names the line */
+function parseLine(line: string, place: string): JoblogOutcome & { readonly seq: number } {
+  const fields = line.split('\t');
+  const numberIn = (column: string): number => Number(fields[COLUMNS.indexOf(column)]);
+
+  const seq = numberIn('Seq');
+  if (!Number.isInteger(seq) || seq < 1 || fields.length < COLUMNS.length) {
+    const remedy = 'nothing was run: correct or remove that line';
+    throw new MeshError('bad_argument', `${place}: not the line of a joblog; ${remedy}`);
+  }
+
+  // The command is the last column, and may have tabs of its own.
+  const command = fields.slice(COLUMNS.indexOf('Command')).join('\t').replaceAll('\0', '\n');
+  return { seq, succeeded: numberIn('Exitval') === 0 && numberIn('Signal') === 0, command };
 }
 
 /**
@@ -129,22 +137,16 @@ export class Joblog {
     let fd: number | null = null;
     try {
       fd = openSync(path, 'a+', 0o666);
-      const { size } = fstatSync(fd);
-      if (size > JOBLOG_BYTES_MAX) {
-        const most = formatSize(JOBLOG_BYTES_MAX);
-        throw new MeshError(
-          'limit',
-          `--joblog ${path} is larger than ${most}; nothing was run: give another file`,
-        );
-      }
-      const text = size === 0 ? '' : readFileSync(path, 'utf8');
+      const text = readJoblog(fd, path);
       const { jobs, incompleteLine } = parseJoblog(text, path);
+
+      // An incomplete last line, left by a killed writer, goes, or the next line would be joined to
+      // it.
       const kept = resume ? text.slice(0, text.length - incompleteLine.length) : '';
-      // Truncate an incomplete last line, left by a killed writer, or the next line would be joined
-      // to it.
       if (kept !== text) ftruncateSync(fd, Buffer.byteLength(kept));
       if (kept === '') writeSync(fd, `${HEADER}\n`);
       else if (!kept.endsWith('\n')) writeSync(fd, '\n');
+
       this.#fd = fd;
       this.earlier = resume ? jobs : new Map();
     } catch (error) {
@@ -171,4 +173,14 @@ export class Joblog {
   close(): void {
     closeSync(this.#fd);
   }
+}
+
+/** A device or a pipe has the size 0, and is not read. */
+function readJoblog(fd: number, path: string): string {
+  const { size } = fstatSync(fd);
+  if (size > JOBLOG_BYTES_MAX) {
+    const text = `--joblog ${path} is larger than ${formatSize(JOBLOG_BYTES_MAX)}; nothing was run: give another file`;
+    throw new MeshError('limit', text);
+  }
+  return size === 0 ? '' : readFileSync(path, 'utf8');
 }

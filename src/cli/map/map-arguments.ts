@@ -1,44 +1,74 @@
 // Reads the arguments of `map` from stdin, one per line or separated by NUL bytes.
 import type { Readable } from 'node:stream';
 import { TextDecoder } from 'node:util';
-import { losslessText, KIB } from '../../util/index.ts';
+import { losslessText, KIB, withoutBom } from '../../util/index.ts';
 
 /** Linux's limit for one argument. The rest of a longer line is dropped, and its job is refused. */
 export const ARGUMENT_BYTES_MAX = 128 * KIB;
+
+type Arguments = AsyncGenerator<string, void, undefined>;
+/** A text with one character for each byte. */
+type Bytes = string;
+type LineEnd = string | RegExp;
 
 /**
  * Reads arguments from a stream, no faster than they are needed. One that is too long is cut to a
  * byte more than ARGUMENT_BYTES_MAX, and the caller has to refuse it. Lines are read as text, and
  * blank ones are skipped.
  */
-export async function* argumentsIn(
-  stream: Readable,
-  end: '\n' | '\0',
-): AsyncGenerator<string, void, undefined> {
-  // If there are LFs, a CR may belong to a name. So CRs end lines only in an input whose beginning
-  // has no LF.
-  let ends: string | RegExp | null = end === '\0' ? end : null;
-  let rest = '';
-  function* argumentsOf(parts: readonly string[]): Generator<string, void, undefined> {
-    for (const part of parts) {
-      // A line that is too long is not decoded, because that could make it short enough.
-      const bytes = end === '\0' ? part : part.replace(/\r$/, '');
-      if (bytes.length > ARGUMENT_BYTES_MAX) yield bytes.slice(0, ARGUMENT_BYTES_MAX + 1);
-      else if (end === '\0') yield losslessText(bytes);
-      else if (!/^(\xef\xbb\xbf)?[ \t\r]*$/.test(bytes))
-        yield losslessText(bytes).replace(/^\uFEFF/, '');
-    }
-  }
-  for await (const chunk of end === '\0' ? stream : asUtf8(stream)) {
-    rest += Buffer.from(chunk as Uint8Array).toString('latin1');
-    if (rest.slice(0, ARGUMENT_BYTES_MAX).includes('\n')) ends ??= '\n';
-    if (rest.length > ARGUMENT_BYTES_MAX) ends ??= /[\r\n]/;
-    const parts = ends === null ? [rest] : rest.split(ends);
-    rest = (parts.pop() ?? '').slice(0, ARGUMENT_BYTES_MAX + 1);
-    yield* argumentsOf(parts);
-  }
-  if (rest !== '') yield* argumentsOf(rest.split(ends ?? '\r'));
+export function argumentsIn(stream: Readable, end: '\n' | '\0'): Arguments {
+  return end === '\0' ? nullEndedArguments(stream) : argumentsInLines(asUtf8(stream));
 }
+
+async function* nullEndedArguments(chunks: AsyncIterable<Buffer>): Arguments {
+  let rest: Bytes = '';
+  for await (const chunk of chunks) {
+    const ended: Bytes[] = (rest + bytesOf(chunk)).split('\0');
+    rest = bounded(ended.pop() ?? '');
+    yield* ended.map(argumentOf);
+  }
+  if (rest !== '') yield argumentOf(rest);
+}
+
+async function* argumentsInLines(chunks: AsyncIterable<Buffer>): Arguments {
+  let lineEnd: LineEnd | null = null;
+  let rest: Bytes = '';
+  for await (const chunk of chunks) {
+    rest += bytesOf(chunk);
+    lineEnd ??= lineEndOf(rest);
+    const lines: Bytes[] = lineEnd === null ? [rest] : rest.split(lineEnd);
+    rest = bounded(lines.pop() ?? '');
+    yield* lines.flatMap(argumentsOfLine);
+  }
+  if (rest !== '') yield* rest.split(lineEnd ?? '\r').flatMap(argumentsOfLine);
+}
+
+/**
+ * If there are LFs, a CR may belong to a name. So CRs end lines only in an input whose beginning has
+ * no LF.
+ * @returns null while the beginning is too short to tell
+ */
+function lineEndOf(beginning: Bytes): LineEnd | null {
+  if (beginning.slice(0, ARGUMENT_BYTES_MAX).includes('\n')) return '\n';
+  return isTooLong(beginning) ? /[\r\n]/ : null;
+}
+
+const BLANK_LINE = /^(\xef\xbb\xbf)?[ \t\r]*$/;
+
+/** One argument, or none for a blank line. */
+function argumentsOfLine(line: Bytes): string[] {
+  const bytes = line.replace(/\r$/, '');
+  if (!isTooLong(bytes) && BLANK_LINE.test(bytes)) return [];
+  return [withoutBom(argumentOf(bytes))];
+}
+
+/** An argument that is too long is not decoded, because that could make it short enough. */
+const argumentOf = (bytes: Bytes): string =>
+  isTooLong(bytes) ? bounded(bytes) : losslessText(bytes);
+
+const bytesOf = (chunk: Uint8Array): Bytes => Buffer.from(chunk).toString('latin1');
+const isTooLong = (bytes: Bytes): boolean => bytes.length > ARGUMENT_BYTES_MAX;
+const bounded = (bytes: Bytes): Bytes => bytes.slice(0, ARGUMENT_BYTES_MAX + 1);
 
 /**
  * UTF-16 begins with a byte-order mark, or has a null byte beside each character of its first line.
@@ -52,11 +82,12 @@ const UTF16 = {
 async function* asUtf8(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
   let decoder: TextDecoder | null | undefined;
   for await (const chunk of stream) {
-    if (decoder === undefined) {
-      const [name] =
-        Object.entries(UTF16).find(([, start]) => start.test(chunk.toString('latin1'))) ?? [];
-      decoder = name === undefined ? null : new TextDecoder(name);
-    }
+    if (decoder === undefined) decoder = utf16DecoderFor(bytesOf(chunk));
     yield decoder === null ? chunk : Buffer.from(decoder.decode(chunk, { stream: true }));
   }
+}
+
+function utf16DecoderFor(beginning: Bytes): TextDecoder | null {
+  const [name] = Object.entries(UTF16).find(([, start]) => start.test(beginning)) ?? [];
+  return name === undefined ? null : new TextDecoder(name);
 }

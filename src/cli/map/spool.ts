@@ -1,3 +1,4 @@
+// Keeps the output of the jobs of a batch until it is their turn to be printed.
 import { closeSync, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -69,6 +70,7 @@ export class Spool {
     const piece =
       this.#inMemory(bytes, memoryBytesMax) ?? this.#inFile(bytes, fileBytesMax / BLOCK_BYTES);
     if (piece !== null) return piece;
+
     this.full = true;
     this.#onFull();
     if (!this.mustOverflow()) return null;
@@ -92,19 +94,20 @@ export class Spool {
   }
 
   #inFile(bytes: Uint8Array, blocksMax: number): Piece | null {
-    const block =
-      this.#freeBlocks.pop() ??
-      (this.#blocks < Math.min(blocksMax, this.#blocksMax) ? this.#blocks : null);
+    const mayGrow = this.#blocks < Math.min(blocksMax, this.#blocksMax);
+    const block = this.#freeBlocks.pop() ?? (mayGrow ? this.#blocks : null);
     if (block === null) return null;
+
     try {
-      const { fd } = (this.#file ??= openFile());
-      writeWhole(fd, bytes, block * BLOCK_BYTES);
+      this.#file ??= openFile();
+      writeWhole(this.#file.fd, bytes, block * BLOCK_BYTES);
     } catch (error) {
       if (block < this.#blocks) this.#freeBlocks.push(block);
       if (!['ENOSPC', 'EDQUOT', 'EFBIG'].includes(systemCodeOf(error))) throw error;
       this.#blocksMax = this.#blocks;
       return null;
     }
+
     if (block === this.#blocks) this.#blocks += 1;
     return { kind: 'block', block, size: bytes.byteLength };
   }
@@ -179,15 +182,8 @@ export class SpooledOutput {
   }
 
   #keepOrWriteLater(bytes: Uint8Array): Promise<void> {
-    const before = this.#blocked;
-    const waited = (async () => {
-      await before;
-      for (let at = 0; at < bytes.byteLength && !this.#discarded;) {
-        if (this.#write !== null) return this.#write(bytes.subarray(at));
-        at += this.#keep(bytes.subarray(at));
-        if (at < bytes.byteLength) await this.#spool.whenSpaceIsFree();
-      }
-    })();
+    const waited = this.#keepOrWriteAfter(this.#blocked, bytes);
+
     const settled = (): void => {
       if (this.#blocked === blocked) this.#blocked = null;
     };
@@ -197,6 +193,15 @@ export class SpooledOutput {
     return waited;
   }
 
+  async #keepOrWriteAfter(earlier: Promise<void> | null, bytes: Uint8Array): Promise<void> {
+    await earlier;
+    for (let at = 0; at < bytes.byteLength && !this.#discarded;) {
+      if (this.#write !== null) return this.#write(bytes.subarray(at));
+      at += this.#keep(bytes.subarray(at));
+      if (at < bytes.byteLength) await this.#spool.whenSpaceIsFree();
+    }
+  }
+
   /**
    * Stores as many bytes as fit.
    * @returns how many
@@ -204,9 +209,9 @@ export class SpooledOutput {
   #keep(bytes: Uint8Array): number {
     for (let at = 0; at < bytes.byteLength;) {
       if (this.#buffer.totalBytes === BLOCK_BYTES && !this.#moveToSpool()) return at;
-      const part = bytes.subarray(at, at + BLOCK_BYTES - this.#buffer.totalBytes);
-      this.#buffer.push(part);
-      at += part.byteLength;
+      const fitting = bytes.subarray(at, at + BLOCK_BYTES - this.#buffer.totalBytes);
+      this.#buffer.push(fitting);
+      at += fitting.byteLength;
     }
     return bytes.byteLength;
   }
@@ -257,16 +262,16 @@ export class SpooledOutput {
   }
 }
 
-/** Buffers the output of one execution until it is that job's turn to be printed. */
+/** Buffers the output of one job until it is that job's turn to be printed. */
 export class SpooledJob implements JobOutput {
   readonly stdout: SpooledOutput;
   readonly stderr: SpooledOutput;
   readonly onEvent: (event: JobEvent) => void;
 
   /** @param announce gets the notices that must not wait for the job's end */
-  constructor(spool: Spool, announce: (notice: string) => void, reach: LinkReporter) {
+  constructor(spool: Spool, announce: (notice: string) => void, linkReporter: LinkReporter) {
     this.onEvent = (event) => {
-      reach.onEvent(event);
+      linkReporter.onEvent(event);
       if (event.kind === 'state' && event.notice !== undefined) announce(event.notice);
     };
     this.stdout = new SpooledOutput(spool);

@@ -52,18 +52,18 @@ class ScratchMesh {
   /**
    * Runs a command of the build at one node.
    * @returns its stdout
-   * @throws MeshError if it fails, or once `late` aborts
+   * @throws MeshError if it fails, or once `deadline` aborts
    */
-  async must(
+  async run(
     name: NodeName,
     words: readonly string[],
-    late: AbortSignal,
+    deadline: AbortSignal,
     input = '',
   ): Promise<string> {
-    const { failed, isCanceled, stdout, stderr, shortMessage } = await this.#run(
+    const { failed, isCanceled, stdout, stderr, shortMessage } = await this.#spawn(
       name,
       words,
-      late,
+      deadline,
       input,
     );
     if (!failed) return stdout;
@@ -80,14 +80,14 @@ class ScratchMesh {
 
   /** The build may be broken, so a daemon that `down` does not end is killed. */
   async #stop(name: NodeName): Promise<void> {
-    await this.#run(name, ['down'], AbortSignal.timeout(DOWN_MS_MAX), '');
+    await this.#spawn(name, ['down'], AbortSignal.timeout(DOWN_MS_MAX), '');
     for (const pid of daemonsOf(resolveHome(this.#homeOf(name), {}))) {
       ifThere(() => process.kill(pid, 'SIGKILL'), ['ESRCH']);
       await waitForExit(pid);
     }
   }
 
-  #run(name: NodeName, words: readonly string[], cancelSignal: AbortSignal, input: string) {
+  #spawn(name: NodeName, words: readonly string[], cancelSignal: AbortSignal, input: string) {
     const inherited = Object.entries(withoutShims(process.env)).filter(
       ([key]) => !key.startsWith('MESHWORK'),
     );
@@ -123,13 +123,16 @@ class ScratchMesh {
  */
 export async function proveBuild(cliPath: string): Promise<void> {
   const mesh = new ScratchMesh(cliPath);
-  const late = AbortSignal.timeout(PROOF_MS_MAX);
+  const deadline = AbortSignal.timeout(PROOF_MS_MAX);
   try {
     mesh.writeFiles();
-    for (const name of NODES) await mesh.must(name, ['up'], late);
+    for (const name of NODES) await mesh.run(name, ['up'], deadline);
+
     // On the command line, another account could read the token and use it first.
-    await mesh.must('executor', ['join'], late, await mesh.must('origin', ['invite'], late));
-    await mesh.must('origin', ['run', '--on', 'executor', '--', 'cat sent > returned'], late);
+    const token = await mesh.run('origin', ['invite'], deadline);
+    await mesh.run('executor', ['join'], deadline, token);
+
+    await mesh.run('origin', ['run', '--on', 'executor', '--', 'cat sent > returned'], deadline);
     if (ifThere(() => readFileSync(join(mesh.project, 'returned'), 'utf8')) !== CONTENT)
       throw new MeshError('refused', 'the file that the job wrote did not come back');
   } finally {

@@ -15,7 +15,7 @@ import {
   unpackProgram,
   upgradePaths,
 } from '../../client/program-folder.ts';
-import { type CliContext, withApi } from '../command-context.ts';
+import { type CliContext, withApi, askDaemon } from '../command-context.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import {
   checkSettings,
@@ -23,8 +23,9 @@ import {
   ensureDaemon,
   installedService,
   waitForExit,
+  type Home,
 } from '../../client/daemon-control.ts';
-import { handOver } from './restart-command.ts';
+import { handOver, type HandOver } from './restart-command.ts';
 
 export const RECHECK_MS = 250;
 
@@ -41,38 +42,11 @@ type Report = (result: UpgradeResult) => Promise<unknown>;
  * @param ticket `ID:ADMIN`, from the daemon
  */
 export async function installUpgrade(context: CliContext, ticket: string): Promise<number> {
-  const [id = '', by = ''] = ticket.split(':');
-  const report: Report = ({ outcome, message }) =>
-    withApi(context.connect, (api) =>
-      api.call('upgrade_ended', {
-        id,
-        by,
-        outcome,
-        message: message.slice(0, UPGRADE_MESSAGE_CHARS_MAX),
-      }),
-    );
-  const root = dirname(dirname(context.cliPath));
-  const { folder, fresh, old } = upgradePaths(root);
-  const clear = (): void =>
-    [fresh, old].forEach((path) => rmSync(path, { recursive: true, force: true }));
+  const report = reportFor(context, ticket);
   try {
     const packed = await buffer(process.stdin);
     await requireRestartable(context);
-    const lock = await lockForUpgrade(root);
-    try {
-      clear();
-      // Copy the old package's permissions, so that accounts such as `exec.user` can read the new
-      // one, too.
-      const umask = process.umask(~statSync(root).mode & 0o777);
-      unpackProgram(packed, fresh);
-      process.umask(umask);
-      await switchOver(context, root, report);
-    } finally {
-      // If a rename failed halfway, `old` may be the only program.
-      if (existsSync(root)) clear();
-      lock.release();
-      ifThere(() => rmdirSync(folder), ['ENOENT', 'ENOTEMPTY']);
-    }
+    await installPackage(context, packed, report);
     return 0;
   } catch (error) {
     const outcome = hasCode(error, 'refused') ? 'refused' : 'failed';
@@ -81,26 +55,59 @@ export async function installUpgrade(context: CliContext, ticket: string): Promi
   }
 }
 
+/** Each report connects anew, since it goes to whichever daemon runs by then. */
+function reportFor({ connect }: CliContext, ticket: string): Report {
+  const [id = '', by = ''] = ticket.split(':');
+  return ({ outcome, message }) => {
+    const params = { id, by, outcome, message: message.slice(0, UPGRADE_MESSAGE_CHARS_MAX) };
+    return askDaemon(connect, 'upgrade_ended', params);
+  };
+}
+
+async function installPackage(context: CliContext, packed: Buffer, report: Report): Promise<void> {
+  const root = dirname(dirname(context.cliPath));
+  const { folder, fresh, old } = upgradePaths(root);
+  const removeLeftovers = (): void => {
+    for (const path of [fresh, old]) rmSync(path, { recursive: true, force: true });
+  };
+
+  const lock = await lockForUpgrade(root);
+  try {
+    removeLeftovers();
+    unpackWithModesOf(root, packed, fresh);
+    await switchOver(context, root, report);
+  } finally {
+    // If a rename failed halfway, `old` may be the only program.
+    if (existsSync(root)) removeLeftovers();
+    lock.release();
+    ifThere(() => rmdirSync(folder), ['ENOENT', 'ENOTEMPTY']);
+  }
+}
+
+/** Copies the old package's permissions, so that accounts such as `exec.user` can read the new one. */
+function unpackWithModesOf(root: string, packed: Buffer, folder: string): void {
+  const umask = process.umask(~statSync(root).mode & 0o777);
+  unpackProgram(packed, folder);
+  process.umask(umask);
+}
+
 /**
  * @throws MeshError unless this process can start the next daemon, and the old one again if need be
  */
 async function requireRestartable({ home, connect }: CliContext): Promise<void> {
   await checkSettings(home, {});
+
   const service = await installedService(home);
   const byHand = 'Install the new version there, then run `meshwork restart`';
   // A unit that was changed by hand may end this process together with the daemon.
   service?.requireOwnFile(byHand);
   service?.requireDiskSpace();
+
   await withApi(connect, async (api) => {
-    if (
-      (await api.call('settings', {})).detached === true ||
-      (await service?.host.state())?.pid === api.daemon.pid
-    )
-      return;
-    throw new MeshError(
-      'refused',
-      `its daemon runs in the foreground, so meshwork cannot start another. ${byHand}`,
-    );
+    if ((await api.call('settings', {})).detached === true) return;
+    if ((await service?.host.state())?.pid === api.daemon.pid) return;
+    const text = `its daemon runs in the foreground, so meshwork cannot start another. ${byHand}`;
+    throw new MeshError('refused', text);
   });
 }
 
@@ -119,7 +126,7 @@ function exchange(root: string, next: string, aside: string): void {
  * The socket of a killed daemon takes connections until the last of its threads has gone, and then
  * cuts them off.
  */
-async function whenSocketIsClosed(home: CliContext['home']): Promise<void> {
+async function whenSocketIsClosed(home: Home): Promise<void> {
   const isSettled = (): Promise<true | null> =>
     connectDaemon(home.controlSocket, 'cli').then(
       (api) => {
@@ -148,34 +155,55 @@ async function switchOver(
     exchange(root, old, fresh);
     throw error;
   });
+
   const start = { cliPath, flags: released.flags, env: released.env };
   try {
-    const { api } = await ensureDaemon(home, 'cli', { ...start, waitMsMax: START_MS_MAX });
-    await waitUpTo(api.whenClosed, PROBATION_MS);
-    const hasEnded = api.closed;
-    api.close();
-    if (hasEnded) throw new MeshError('daemon_start_failed', 'it ended right after its start');
+    const version = await startOnProbation(home, start);
     const jobs =
       released.jobs_running === 0 ? '' : `; ${countOf(released.jobs_running, 'job')} ran on`;
     // The new daemon answers this only after its build has proved itself, and with an error if that
     // fails.
     await report({
       outcome: 'upgraded',
-      message: `went from version ${VERSION} to ${api.daemon.version}${jobs}`,
+      message: `went from version ${VERSION} to ${version}${jobs}`,
     });
   } catch (error) {
     exchange(root, old, fresh);
-    // A daemon that hangs is killed, not asked to stop: that would end the jobs.
-    for (const pid of daemonsOf(home)) {
-      ifThere(() => process.kill(pid, 'SIGKILL'), ['ESRCH']);
-      await waitForExit(pid);
-    }
-    await whenSocketIsClosed(home);
-    (await ensureDaemon(home, 'cli', start)).api.close();
+    await replaceFailedDaemon(home, start);
     const message = `went back to version ${VERSION}, since the new daemon did not come up: ${messageOf(error)}`;
     await report({ outcome: 'went_back', message });
     return;
   }
+
+  // Only the last earlier version is kept.
   rmSync(join(old, PREVIOUS), { recursive: true, force: true });
   renameSync(old, join(root, PREVIOUS));
+}
+
+type DaemonStart = Pick<HandOver, 'flags' | 'env'> & { readonly cliPath: string };
+
+/**
+ * @returns the version of the new daemon
+ * @throws MeshError if it does not start, or ends within PROBATION_MS
+ */
+async function startOnProbation(home: Home, start: DaemonStart): Promise<string> {
+  const { api } = await ensureDaemon(home, 'cli', { ...start, waitMsMax: START_MS_MAX });
+  await waitUpTo(api.whenClosed, PROBATION_MS);
+
+  const hasEnded = api.closed;
+  api.close();
+  if (hasEnded) throw new MeshError('daemon_start_failed', 'it ended right after its start');
+  return api.daemon.version;
+}
+
+async function replaceFailedDaemon(home: Home, start: DaemonStart): Promise<void> {
+  // A daemon that hangs is killed, not asked to stop: that would end the jobs.
+  for (const pid of daemonsOf(home)) {
+    ifThere(() => process.kill(pid, 'SIGKILL'), ['ESRCH']);
+    await waitForExit(pid);
+  }
+  await whenSocketIsClosed(home);
+
+  const { api } = await ensureDaemon(home, 'cli', start);
+  api.close();
 }

@@ -25,31 +25,41 @@ export const NO_LISTEN_FLAGS = ['--listen', '127.0.0.1:0', '--no-mdns'];
  */
 export async function leaveCommand(context: CliContext, options: LeaveOptions): Promise<void> {
   const { purge = false, force = false } = options;
-  if (purge && !existsSync(context.home.identity)) {
-    if (!force) refuseUncheckedWork(context);
-    const nothing = { left_mesh_id: null, mesh_id: null, notices: [], purged: true };
-    const rest = existsSync(context.home.path) ? [await removeNode(context)] : [];
-    return printAnswer(context, nothing, [`there is no node in ${context.home.path}`, ...rest]);
-  }
-  const isPassing = purge && !(await isDaemonRunning(context));
-  // A daemon started only for this gets NO_LISTEN_FLAGS, unless a service would keep them for later
-  // starts.
-  const flags = isPassing && (await installedService(context.home)) === null ? NO_LISTEN_FLAGS : [];
-  const method = options.copy === true ? 'leave_as_copy' : 'leave';
-  const leave = (api: ApiClient) => api.call(method, { force, purge });
-  const left = await withDaemon(context, leave, { flags, isPassing, staysUp: !isPassing }).catch(
-    (error: unknown) => leaveWithoutDaemon(context, options, error),
-  );
+  if (purge && !existsSync(context.home.identity)) return purgeWithoutNode(context, force);
+
+  const left = await leaveMesh(context, options);
   const wasAlone = 'already' in left;
   const renewed = wasAlone
     ? 'it has a new key now'
     : 'this node is a mesh of one again, with a new key';
   const after = purge ? await removeNode(context) : renewed;
-  printAnswer(context, { ...left, purged: purge }, [
-    ...(wasAlone ? [] : ['left the mesh']),
-    ...left.notices,
-    after,
-  ]);
+
+  const lines = [...(wasAlone ? [] : ['left the mesh']), ...left.notices, after];
+  printAnswer(context, { ...left, purged: purge }, lines);
+}
+
+/** Removes what is left in a MESHWORK_HOME that has no key. */
+async function purgeWithoutNode(context: CliContext, force: boolean): Promise<void> {
+  if (!force) refuseUncheckedWork(context);
+
+  const lines = [`there is no node in ${context.home.path}`];
+  if (existsSync(context.home.path)) lines.push(await removeNode(context));
+  printAnswer(context, { left_mesh_id: null, mesh_id: null, notices: [], purged: true }, lines);
+}
+
+/** Has the daemon leave, and starts it for that if it is down. */
+async function leaveMesh(context: CliContext, options: LeaveOptions) {
+  const { purge = false, force = false, copy = false } = options;
+  const isTemporary = purge && !(await isDaemonRunning(context));
+  // A daemon started only for this gets NO_LISTEN_FLAGS, unless a service would keep them for later
+  // starts.
+  const flags =
+    isTemporary && (await installedService(context.home)) === null ? NO_LISTEN_FLAGS : [];
+
+  const leave = (api: ApiClient) => api.call(copy ? 'leave_as_copy' : 'leave', { force, purge });
+  return withDaemon(context, leave, { flags, isTemporary, staysUp: !isTemporary }).catch(
+    (error: unknown) => leaveWithoutDaemon(context, options, error),
+  );
 }
 
 function refuseUncheckedWork({ home }: CliContext): void {
@@ -70,15 +80,17 @@ async function leaveWithoutDaemon(
 ) {
   if (purge !== true || !(error instanceof MeshError) || (await isDaemonRunning(context)))
     throw error;
-  if (force !== true && error.code === 'refused') {
-    const stopped = `This node is stopped: \`${cliCommand('up')}\` starts it`;
-    throw new MeshError(error.code, `${error.message}. ${stopped}`, error);
-  }
+
   if (force === true) {
     const notices = [
       'no other node could be told: they see this one as unreachable until an admin revokes it',
     ];
     return { left_mesh_id: null, mesh_id: null, notices };
+  }
+
+  if (error.code === 'refused') {
+    const stopped = `This node is stopped: \`${cliCommand('up')}\` starts it`;
+    throw new MeshError(error.code, `${error.message}. ${stopped}`, error);
   }
   const remedy = `\`${cliCommand('leave --purge --force')}\` removes this node without telling the others`;
   throw new MeshError(error.code, `${error.message.replace(/\.$/, '')}. ${remedy}`, error);
@@ -96,15 +108,17 @@ const isDaemonRunning = (context: CliContext): Promise<boolean> =>
 export async function removeNode(context: CliContext): Promise<string> {
   const { home } = context;
   if (await isDaemonRunning(context)) await bringDown(await context.connect(), false);
+
   const service = await installedService(home);
   await service?.host.stop();
   const copy = service?.hasForeignFile === true ? copyAside(service.file) : null;
   await service?.remove();
-  const stays = removeHome(home);
+
+  const whyItStays = removeHome(home);
   const removed =
-    stays === null
+    whyItStays === null
       ? `removed ${home.path}`
-      : `removed all of this node in ${home.path}; the folder stays: ${stays}`;
+      : `removed all of this node in ${home.path}; the folder stays: ${whyItStays}`;
   return copy === null
     ? removed
     : `${removed}. The service was changed by hand, so its text is kept in ${copy}`;

@@ -1,5 +1,12 @@
+// The commands that change one member of the mesh: `rename`, `promote`, `revoke` and `drain`.
 import { existsSync } from 'node:fs';
-import { escapeControls, isNodeName, MeshError, cliCommand } from '../../util/index.ts';
+import {
+  escapeControls,
+  isNodeName,
+  MeshError,
+  cliCommand,
+  ID_CHARS_SHOWN,
+} from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import {
   checkSettings,
@@ -7,7 +14,7 @@ import {
   saveName,
   mergedFlags,
 } from '../../client/daemon-control.ts';
-import { resolveNode } from '../../client/nodes.ts';
+import { resolveNode, isAdminHere } from '../../client/nodes.ts';
 import {
   askDaemon,
   type CliCommand,
@@ -52,12 +59,13 @@ export function addMemberCommands(program: CliCommand): void {
  * override them.
  */
 async function renameCommand(context: CliContext, name: string): Promise<void> {
-  const { home, cliPath } = context;
+  const { home } = context;
   if (!isNodeName(name))
     throw new MeshError(
       'bad_argument',
       `"${name}" is no name: give ${NAME_RULE}; nothing was changed`,
     );
+
   const before = await withApi(context.connect, (api) => nameBeforeRename(api, name)).catch(
     nullIfDown,
   );
@@ -66,21 +74,29 @@ async function renameCommand(context: CliContext, name: string): Promise<void> {
     throw new MeshError('daemon_not_running', text);
   }
   await checkSettings(home, { name });
-  const service = await installedService(home);
-  service?.requireOwnFile();
-  if (before !== null && before !== name) (await restartDaemon(context, { name })).api.close();
-  else
-    await service?.renew({
-      cliPath,
-      flags: mergedFlags(service.flags, flagWords({ name })),
-      env: service.env,
-    });
+
+  await putNameIntoFlags(context, name, before);
   await saveName(home.config, name);
-  const done =
-    before === name ? `this node is called ${name} already` : `renamed ${before} to ${name}`;
-  printAnswer(context, { name, name_before: before }, [
-    before === null ? `this node is called ${name} from its next start on` : done,
-  ]);
+  printAnswer(context, { name, name_before: before }, [renamedText(before, name)]);
+}
+
+/** @param before the name of the daemon; null if it is down */
+async function putNameIntoFlags(context: CliContext, name: string, before: string | null) {
+  const service = await installedService(context.home);
+  service?.requireOwnFile();
+
+  if (before !== null && before !== name) {
+    const { api } = await restartDaemon(context, { name });
+    api.close();
+  } else if (service !== null) {
+    const flags = mergedFlags(service.flags, flagWords({ name }));
+    await service.renew({ cliPath: context.cliPath, flags, env: service.env });
+  }
+}
+
+function renamedText(before: string | null, name: string): string {
+  if (before === null) return `this node is called ${name} from its next start on`;
+  return before === name ? `this node is called ${name} already` : `renamed ${before} to ${name}`;
 }
 
 /**
@@ -93,7 +109,7 @@ async function nameBeforeRename(api: ApiClient, wanted: string): Promise<string>
   const isSame = (name: string): boolean => name.toLowerCase() === wanted.toLowerCase();
   const other = nodes.find(({ id, name, reachable }) => id !== self && isSame(name) && reachable);
   if (other !== undefined) {
-    const text = `another node (${other.id.slice(0, 8)}) is called ${other.name}; nothing was changed. Choose another name`;
+    const text = `another node (${other.id.slice(0, ID_CHARS_SHOWN)}) is called ${other.name}; nothing was changed. Choose another name`;
     throw new MeshError('refused', text);
   }
   return (await api.call('settings', {})).name;
@@ -134,13 +150,11 @@ async function confirmRevoke(context: CliContext, typed: string): Promise<string
   if (!found.ok)
     throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
   const { id, name } = found.value;
-  const isAdmin = status.nodes.some(
-    (node) => node.id === status.local_node && node.roles.includes('admin'),
-  );
-  if (isAdmin && id !== status.local_node) {
+
+  if (isAdminHere(status) && id !== status.local_node) {
     const effect =
       'Its jobs end, and it can come back only by `meshwork leave` there and a new token.';
-    await requireYes(`${effect}\nRevoke ${escapeControls(name)} (${id.slice(0, 8)}) for good?`);
+    await requireYes(`${effect}\nRevoke ${nameAndId(escapeControls(name), id)} for good?`);
   }
   return id;
 }
@@ -173,6 +187,7 @@ async function drainCommand(
 ): Promise<void> {
   const params = { drain, ...(typed === undefined ? {} : { node: typed }) };
   const report = await askDaemon(context.connect, 'drain', params);
+
   const { node, name, changed, notices } = report;
   const who = nameAndId(name, node);
   // Names the node as it was typed, because other nodes may have the same name.

@@ -19,7 +19,7 @@ import {
   noteWishOfUp,
   wishNotices,
 } from '../../client/network-wish.ts';
-import type { ApiClient } from '../../client/types.ts';
+import type { ApiClient, StatusReport } from '../../client/types.ts';
 import { restartCommand } from './restart-command.ts';
 import { leaveCommand } from './leave-command.ts';
 import { PEER_ADDRESS, inviteCommand, joinCommand } from './pairing-commands.ts';
@@ -43,6 +43,14 @@ const addDaemonFlags = (command: CliCommand): CliCommand =>
     .ifItFails(noteWishOfFailure);
 
 export function addMeshCommands(program: CliCommand, entryPoints: EntryPoints): void {
+  addUpCommand(program, entryPoints);
+  addDownCommand(program);
+  addPairingCommands(program);
+  addLeaveCommand(program);
+  addRestartCommand(program);
+}
+
+function addUpCommand(program: CliCommand, entryPoints: EntryPoints): void {
   addDaemonFlags(
     program
       .subcommand(
@@ -59,11 +67,17 @@ export function addMeshCommands(program: CliCommand, entryPoints: EntryPoints): 
         ? entryPoints.runDaemon(context.home, options)
         : upCommand(context, options);
     });
+}
+
+function addDownCommand(program: CliCommand): void {
   program
     .subcommand('down', 'end all jobs, then the daemon')
     .option('--drain', 'let jobs finish first')
     .example('meshwork down --drain')
     .runs(downCommand);
+}
+
+function addPairingCommands(program: CliCommand): void {
   program
     .subcommand('invite', 'print a one-use token that lets one machine join this mesh')
     .option('--ttl <duration>', 'how long the token is valid, such as 5m; at most 24h', '10m')
@@ -92,6 +106,9 @@ export function addMeshCommands(program: CliCommand, entryPoints: EntryPoints): 
     )
     .example('meshwork join')
     .runs(joinCommand);
+}
+
+function addLeaveCommand(program: CliCommand): void {
   program
     .subcommand('leave', 'take this node out of its mesh')
     .option('--copy', "give a copy of a node's files its own identity; the original stays a member")
@@ -102,6 +119,9 @@ export function addMeshCommands(program: CliCommand, entryPoints: EntryPoints): 
     )
     .example('meshwork leave')
     .runs(leaveCommand);
+}
+
+function addRestartCommand(program: CliCommand): void {
   addDaemonFlags(
     program.subcommand(
       'restart',
@@ -120,26 +140,21 @@ const modeWords = ({ foreground, detachedChild }: UpOptions): string[] => [
 /** `up`: starts the daemon. If one runs already, it must have the flags that are given. */
 async function upCommand(context: CliContext, options: UpOptions): Promise<void> {
   checkUpFlags(options);
-  const flags = flagWords(options);
-  const { api, started } = await ensureDaemon(context.home, 'cli', {
-    cliPath: context.cliPath,
-    flags,
-  });
-  const asked = started
-    ? api.call('status', {})
-    : requireFlags(context, api, options).then(() => api.call('status', {}));
-  const {
-    daemon_pid,
-    local_node,
-    mesh_id,
-    nodes,
-    notices: ofDaemon,
-  } = await asked.finally(() => api.close());
-  const notices = [
-    ...ofDaemon,
-    ...(await keepName(context.home, options.name)),
-    ...(await wishNotices(context.home)),
-  ];
+  const { home, cliPath } = context;
+  const { api, started } = await ensureDaemon(home, 'cli', { cliPath, flags: flagWords(options) });
+
+  let status: StatusReport;
+  try {
+    if (!started) await requireFlags(context, api, options);
+    status = await api.call('status', {});
+  } finally {
+    api.close();
+  }
+
+  const nameNotices = await keepName(home, options.name);
+  const notices = [...status.notices, ...nameNotices, ...(await wishNotices(home))];
+
+  const { daemon_pid, local_node, mesh_id, nodes } = status;
   const { name = '?', addresses = [] } = nodes.find(({ id }) => id === local_node) ?? {};
   const what = started ? 'started' : 'already running';
   printAnswer(context, { started, daemon_pid, local_node, mesh_id, addresses, notices }, [
@@ -153,9 +168,10 @@ async function requireFlags(
   api: ApiClient,
   options: UpOptions,
 ): Promise<void> {
-  const has = await api.call('settings', {});
-  const differing = conflictingFlags(options, has);
-  if (differing.length === 0) return noteLateVariables(home, has);
+  const settings = await api.call('settings', {});
+  const differing = conflictingFlags(options, settings);
+  if (differing.length === 0) return noteLateVariables(home, settings);
+
   const text = `the daemon runs already (pid ${api.daemon.pid}) with ${differing.join(', ')}; nothing was changed`;
   const remedy = `\`${cliCommand(`restart ${commandText(flagWords(options))}`)}\` gives it these flags, and jobs run on`;
   throw new MeshError('already_running', `${text}: ${remedy}`);
@@ -173,6 +189,7 @@ async function downCommand(
   if (api !== null && drain) await warnOfEndlessJobs(api);
   const jobsEnded = api === null ? 0 : await bringDown(api, drain);
   const startsAgain = await stopService(context.home);
+
   const ended = jobsEnded > 0 ? `, ${countOf(jobsEnded, 'job')} ended` : '';
   const again = `its service starts it again at the next ${startsAgain}: \`${cliCommand('service uninstall')}\` ends that`;
   printAnswer(

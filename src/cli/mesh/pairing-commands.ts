@@ -1,5 +1,4 @@
-// `meshwork invite` and `meshwork join`, and how a token gets from one to the other.
-import type { Readable } from 'node:stream';
+// `meshwork invite` and `meshwork join`, by which a machine becomes a member.
 import {
   DAY_MS,
   durationMs,
@@ -7,13 +6,15 @@ import {
   MeshError,
   cliCommand,
   parseDuration,
+  MS_PER_SECOND,
 } from '../../util/index.ts';
 import { checkSettings, saveName } from '../../client/daemon-control.ts';
 import { type CliContext, askDaemon, withDaemon } from '../command-context.ts';
-import { printAnswer, printReport } from '../output/print.ts';
+import { printAnswer, printReport, nameAndId } from '../output/print.ts';
 import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
 import { flagWords } from './up-flags.ts';
 import { restartDaemon } from './restart-command.ts';
+import { tokenOf } from './token-input.ts';
 
 const TTL_MS_MIN = 1000;
 /** Longer than any valid address. */
@@ -32,14 +33,10 @@ type InviteOptions = { readonly ttl?: string; readonly admin?: boolean; readonly
  */
 export async function inviteCommand(context: CliContext, options: InviteOptions): Promise<void> {
   const termMs = options.for === undefined ? undefined : termOf(options.for);
-  const ttl = parseDuration(options.ttl ?? '10m');
-  if (!ttl.ok) throw new MeshError('bad_argument', `--ttl: ${ttl.error}; no token was made`);
-  if (ttl.value < TTL_MS_MIN || ttl.value > INVITE_TTL_MS_MAX) {
-    const range = `a token lasts from ${formatDuration(TTL_MS_MIN)} to ${formatDuration(INVITE_TTL_MS_MAX)}`;
-    throw new MeshError('bad_argument', `--ttl ${options.ttl}: ${range}; no token was made`);
-  }
+  const ttlMs = ttlOf(options.ttl);
+
   const invite = await withDaemon(context, (api) =>
-    api.call('invite', { ttl_ms: ttl.value, admin: options.admin === true, term_ms: termMs }),
+    api.call('invite', { ttl_ms: ttlMs, admin: options.admin === true, term_ms: termMs }),
   );
   if (invite.term_ms !== termMs) {
     const text = `this node's daemon is of an earlier release, which knows no --for: run \`${cliCommand('restart')}\``;
@@ -48,10 +45,24 @@ export async function inviteCommand(context: CliContext, options: InviteOptions)
       `${text}. The token that it made is not shown, and ends by itself`,
     );
   }
+
   const { token, expires_in_s, notices } = invite;
   printReport(context, { token, expires_in_s, notices }, () => token);
-  const hint = `on the other machine, within ${formatDuration(expires_in_s * 1000)}: run \`meshwork join\` and paste it`;
+  const hint = `on the other machine, within ${formatDuration(expires_in_s * MS_PER_SECOND)}: run \`meshwork join\` and paste it`;
   if (!context.json) for (const line of [hint, ...notices]) process.stderr.write(`${line}\n`);
+}
+
+/**
+ * Reads the value of `--ttl`.
+ * @returns milliseconds
+ */
+function ttlOf(text = '10m'): number {
+  const ttl = parseDuration(text);
+  if (!ttl.ok) throw new MeshError('bad_argument', `--ttl: ${ttl.error}; no token was made`);
+  if (ttl.value >= TTL_MS_MIN && ttl.value <= INVITE_TTL_MS_MAX) return ttl.value;
+
+  const range = `a token lasts from ${formatDuration(TTL_MS_MIN)} to ${formatDuration(INVITE_TTL_MS_MAX)}`;
+  throw new MeshError('bad_argument', `--ttl ${text}: ${range}; no token was made`);
 }
 
 /**
@@ -82,99 +93,42 @@ export async function joinCommand(
   word: string | undefined,
   options: JoinOptions,
 ): Promise<void> {
-  const badPeer = options.peer?.find((peer) => peer === '' || peer.length > PEER_CHARS_MAX);
-  if (badPeer !== undefined) {
-    const what = badPeer === '' ? 'is empty' : `has ${badPeer.length} characters`;
-    throw new MeshError(
-      'bad_argument',
-      `--peer ${what}: give HOST:PORT or ssh://[USER@]HOST; nothing was changed`,
-    );
-  }
+  const { name, peer: peers = [], passingPeer } = options;
+  checkPeers(peers);
   const token = await tokenOf(word, () => process.stdin);
-  const { name, passingPeer } = options;
+  if (name !== undefined) await checkSettings(context.home, { name });
+
   const params = {
     token,
-    peers: [...(options.peer ?? [])],
+    peers: [...peers],
     submit_only: options.submitOnly === true,
     ...(passingPeer === undefined ? {} : { passing_peers: [passingPeer] }),
     ...(name === undefined ? {} : { name }),
   };
-  if (name !== undefined) await checkSettings(context.home, { name });
-  const joined = await withDaemon(context, (api) => api.call('join', params), {
-    flags: name === undefined ? [] : flagWords({ name }),
-  });
-  if (name !== undefined && joined.already !== true) {
-    await saveName(context.home.config, name);
-    if ((await askDaemon(context.connect, 'settings', {})).name !== name) {
-      (await restartDaemon(context, { name })).api.close();
-    }
-  }
-  printAnswer(context, joined, [
-    ...(joined.already === true
-      ? []
-      : [`joined the mesh of ${joined.inviter} (${joined.inviter_id.slice(0, 8)})`]),
-    ...joined.notices,
-  ]);
+  const flags = name === undefined ? [] : flagWords({ name });
+  const joined = await withDaemon(context, (api) => api.call('join', params), { flags });
+  if (joined.already === true) return printAnswer(context, joined, joined.notices);
+
+  if (name !== undefined) await takeName(context, name);
+  const done = `joined the mesh of ${nameAndId(joined.inviter, joined.inviter_id)}`;
+  printAnswer(context, joined, [done, ...joined.notices]);
 }
 
-/** Longer than any token with all its addresses. */
-const TOKEN_CHARS_MAX = 4096;
+function checkPeers(peers: readonly string[]): void {
+  const bad = peers.find((peer) => peer === '' || peer.length > PEER_CHARS_MAX);
+  if (bad === undefined) return;
 
-/**
- * The token for `join`. If `word` is missing or `-`, the token is read from stdin, which other
- * accounts can't see.
- */
-export async function tokenOf(
-  word: string | undefined,
-  stdin: () => Readable & { isTTY?: boolean },
-): Promise<string> {
-  const token = word === undefined || word === '-' ? await readToken(stdin()) : word;
-  if (token === '') {
-    const text = `no token was given; nothing was changed. Type \`${cliCommand('join')}\` at a terminal and paste the line that \`meshwork invite\` printed, or pipe it in`;
-    throw new MeshError('bad_token', text);
-  }
-  if (token.length <= TOKEN_CHARS_MAX) return token;
-  const remedy = 'Copy again the line that `meshwork invite` printed';
-  throw new MeshError('bad_token', `the token is too long; nothing was changed. ${remedy}`);
+  const what = bad === '' ? 'is empty' : `has ${bad.length} characters`;
+  const text = `--peer ${what}: give HOST:PORT or ssh://[USER@]HOST; nothing was changed`;
+  throw new MeshError('bad_argument', text);
 }
 
-/**
- * Reads the token from stdin, asking for it at a terminal. Does not wait for the end of stdin,
- * which may stay open.
- */
-async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string> {
-  if (stdin.isTTY === true) process.stderr.write('Token, as `meshwork invite` printed it: ');
-  const { decodeToken } = await import('../../protocol/pairing.ts');
-  const isIncomplete = (token: string): boolean => {
-    const read = decodeToken(token);
-    return !read.ok && read.error.code === 'bad_token' && token.startsWith('mw');
-  };
-  let text = '';
-  let readChars = 0;
-  for await (const chunk of stdin) {
-    readChars += String(chunk).length;
-    text = `${text}${String(chunk)}`.trimStart();
-    // At a terminal nothing more comes after an empty line.
-    if (stdin.isTTY === true && text === '') break;
-    if (readChars > TOKEN_CHARS_MAX || tokenIn(text, isIncomplete).isOver) break;
-  }
-  return tokenIn(text, isIncomplete).token;
-}
+/** Stores the name, and restarts a daemon that has another. */
+async function takeName(context: CliContext, name: string): Promise<void> {
+  await saveName(context.home.config, name);
+  const settings = await askDaemon(context.connect, 'settings', {});
+  if (settings.name === name) return;
 
-/**
- * Reads the token at a text's start. A terminal may have wrapped it, so lines are joined while it
- * is incomplete.
- */
-function tokenIn(
-  text: string,
-  isIncomplete: (token: string) => boolean,
-): { token: string; isOver: boolean } {
-  const lines = text.split('\n').map((line) => line.replaceAll(/\s/g, ''));
-  const unfinished = lines.pop() ?? '';
-  let token = '';
-  for (const line of lines) {
-    token += line;
-    if (line === '' || !isIncomplete(token)) return { token, isOver: true };
-  }
-  return { token: token + unfinished, isOver: false };
+  const { api } = await restartDaemon(context, { name });
+  api.close();
 }

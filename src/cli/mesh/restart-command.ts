@@ -1,5 +1,5 @@
 // `meshwork restart`: ends the daemon and starts the next one, which takes over its jobs.
-import { MeshError, cliCommand } from '../../util/index.ts';
+import { MeshError, cliCommand, countOf, MS_PER_SECOND } from '../../util/index.ts';
 import {
   checkSettings,
   ensureDaemon,
@@ -28,10 +28,8 @@ export async function restartCommand(context: CliContext, options: UpOptions): P
   const { daemon } = api;
   api.close();
   for (const notice of await keepName(context.home, options.name)) printError(notice);
-  const ran =
-    jobs === 0
-      ? 'no job was running'
-      : `${jobs} ${jobs === 1 ? 'job ran' : 'jobs ran'} on meanwhile`;
+
+  const ran = jobs === 0 ? 'no job was running' : `${countOf(jobs, 'job')} ran on meanwhile`;
   printAnswer(
     context,
     { restarted: true, daemon_pid: daemon.pid, version: daemon.version, jobs_running: jobs },
@@ -53,30 +51,37 @@ export async function handOver(api: ApiClient): Promise<HandOver> {
   return released;
 }
 
+/** @returns a connection to the new daemon, which the caller closes, and how many jobs ran on */
 export async function restartDaemon(context: CliContext, options: UpOptions) {
   checkUpFlags(options);
   const service = await installedService(context.home);
-  const answer = await withApi(context.connect, async (before) => {
+
+  const { released, isSupervised } = await withApi(context.connect, async (before) => {
     await checkSettings(context.home, daemonFlagsOf(options));
     const isOfService = service !== null && (await service.host.state()).pid === before.daemon.pid;
-    if (flagWords(options).length > 0) {
-      if (isOfService) service.requireOwnFile();
-      else if ((await before.call('settings', {})).detached === false) {
-        const text =
-          'the daemon runs in the foreground, so only the command that starts it can set its flags; nothing was changed';
-        throw new MeshError('refused', text);
-      }
-    }
-    if (isOfService) service.requireDiskSpace();
-    const released = await handOver(before);
-    // `detached`: `up` started it in the background. One that is not ours is restarted by whatever
-    // started it.
-    return { ...released, isOurs: released.detached || isOfService };
+    const hasNewFlags = flagWords(options).length > 0;
+    if (isOfService) {
+      if (hasNewFlags) service.requireOwnFile();
+      service.requireDiskSpace();
+    } else if (hasNewFlags) await refuseIfInForeground(before);
+
+    // A daemon that neither `up` nor our service has started is restarted by whatever started it.
+    const handedOver = await handOver(before);
+    return { released: handedOver, isSupervised: !handedOver.detached && !isOfService };
   });
-  const api = answer.isOurs
-    ? await startAgain(context, answer, options)
-    : await waitForSupervisor(context);
-  return { api, jobs: answer.jobs_running };
+
+  const api = isSupervised
+    ? await waitForSupervisor(context)
+    : await startAgain(context, released, options);
+  return { api, jobs: released.jobs_running };
+}
+
+async function refuseIfInForeground(api: ApiClient): Promise<void> {
+  const { detached } = await api.call('settings', {});
+  if (detached !== false) return;
+  const text =
+    'the daemon runs in the foreground, so only the command that starts it can set its flags; nothing was changed';
+  throw new MeshError('refused', text);
 }
 
 /** If the daemon does not start with the new flags, starts it with the earlier ones and throws. */
@@ -87,6 +92,7 @@ async function startAgain(
 ): Promise<ApiClient> {
   const start = async (words: readonly string[]): Promise<ApiClient> =>
     (await ensureDaemon(context.home, 'cli', { cliPath: context.cliPath, flags: words, env })).api;
+
   try {
     return await start(withFlags(flags, options));
   } catch (error) {
@@ -111,6 +117,6 @@ async function waitForSupervisor(context: CliContext): Promise<ApiClient> {
     SUPERVISOR_MS_MAX,
   );
   if (api !== null) return api;
-  const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / 1000} s. Its jobs run on for a while. Start it as before, or run \`${cliCommand('up')}\``;
+  const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / MS_PER_SECOND} s. Its jobs run on for a while. Start it as before, or run \`${cliCommand('up')}\``;
   throw new MeshError('daemon_not_running', text);
 }

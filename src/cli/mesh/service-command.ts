@@ -21,7 +21,8 @@ import {
 import { printAnswer } from '../output/print.ts';
 import { handOver, type HandOver } from './restart-command.ts';
 
-type StartedBy = 'its own' | 'detached' | 'elsewhere';
+/** A command such as `up` starts the daemon in the background. */
+type StartedBy = 'the service' | 'a command' | 'a terminal or supervisor';
 type StartedWith = Pick<HandOver, 'flags' | 'env'>;
 
 type Installed = { readonly changed: boolean; readonly jobs: number };
@@ -74,38 +75,57 @@ async function installCommand(
   if (!force) service.requireOwnFile();
   await checkSettings(context.home, {});
   service.requireDiskSpace();
-  const running = await runningDaemon(context, service);
-  if (running === 'elsewhere') {
+
+  const startedBy = await whoStartedDaemon(context, service);
+  if (startedBy === 'a terminal or supervisor') {
     const text =
       'the daemon runs in the foreground, in a terminal or under a supervisor of yours; nothing was changed';
     throw new MeshError('refused', `${text}. End it there, then install the service`);
   }
-  const path = process.env['PATH'] ?? '';
+
   const wasInstalled = service.isInstalled;
-  const isCurrent = wasInstalled && service.isCurrent({ cliPath: context.cliPath, path });
-  const already = 'the service is installed already, and nothing had to change';
-  if (isCurrent && running === 'its own' && (await service.host.state()).enabled)
-    return finishInstall(context, service, already, { changed: false, jobs: 0 });
-  const released = running === null ? null : await withApi(context.connect, handOver);
+  const isCurrent =
+    wasInstalled && service.isCurrent({ cliPath: context.cliPath, path: searchPath() });
+  if (isCurrent && startedBy === 'the service' && (await service.host.state()).enabled) {
+    const summary = 'the service is installed already, and nothing had to change';
+    return finishInstall(context, service, summary, { changed: false, jobs: 0 });
+  }
+
+  const released = startedBy === null ? null : await withApi(context.connect, handOver);
+  await writeAndStart(context, service, released, wasInstalled);
+
+  const summary = `${wasInstalled ? 'renewed' : 'installed'} the service ${service.file}`;
+  const jobs = released?.jobs_running ?? 0;
+  await finishInstall(context, service, summary, { changed: true, jobs });
+}
+
+const searchPath = (): string => process.env['PATH'] ?? '';
+
+/**
+ * Writes the service and has it start the daemon. If that fails, the service is removed or restored,
+ * and the earlier daemon is started again.
+ * @param released what the earlier daemon has handed over; null if none ran
+ */
+async function writeAndStart(
+  context: CliContext,
+  service: SystemService,
+  released: HandOver | null,
+  wasInstalled: boolean,
+): Promise<void> {
   const restore = wasInstalled ? service.snapshot() : null;
   try {
-    await service.write({ ...startOf(context, service, released), path });
+    await service.write({ ...startOf(context, service, released), path: searchPath() });
     await startDaemon(context, service);
   } catch (error) {
-    // The service is removed or restored, and the earlier daemon is started again.
     await service.host.stop();
     await (restore === null ? service.remove() : restore());
     if (released !== null) await startDaemon(context, released);
+
     const code = error instanceof MeshError ? error.code : 'io';
-    const state = restore === null ? 'No service was installed' : 'The service is as it was';
+    const state = wasInstalled ? 'The service is as it was' : 'No service was installed';
     const after = released === null ? '' : ', and the daemon runs again';
     throw new MeshError(code, `${messageOf(error).replace(/\.$/, '')}. ${state}${after}`, error);
   }
-  const summary = `${wasInstalled ? 'renewed' : 'installed'} the service ${service.file}`;
-  await finishInstall(context, service, summary, {
-    changed: true,
-    jobs: released?.jobs_running ?? 0,
-  });
 }
 
 /** How the service starts the daemon: as the earlier daemon was started, if one ran. */
@@ -123,36 +143,44 @@ async function requireInstallable(
   service: SystemService,
   isSystem: boolean,
 ): Promise<void> {
-  const itself = [process.execPath, context.cliPath].map(quote).join(' ');
   if (isSystem && service.scope === 'user') {
     const text = `this node has a service of your account already, ${service.file}; nothing was changed`;
     throw new MeshError('refused', `${text}. Run \`${cliCommand('service uninstall')}\` first`);
   }
   if (service.scope === 'system' && process.getuid?.() !== 0) {
     const text = 'only root may install a service of the whole machine; nothing was changed';
-    const remedy = `That node has a MESHWORK_HOME of its own: \`sudo ${itself} service install --system\``;
+    const remedy = `That node has a MESHWORK_HOME of its own: \`sudo ${ownProgram(context)} service install --system\``;
     throw new MeshError('refused', `${text}. ${remedy}`);
   }
+
   const problem = await service.host.whyUnusable();
   if (problem === null) return;
   const text = `${service.host.manager} can't start this node here (${problem.replace(/\.$/, '')}); nothing was changed`;
-  const settings = await askDaemon(context.connect, 'settings', {}).catch(nullIfDown);
-  const path = `PATH=${quote(stableSearchPath(process.env['PATH'] ?? ''))}`;
-  const up = ['--home', quote(context.home.path), 'up', ...(settings?.flags ?? []).map(quote)];
-  const line = ['@reboot', path, itself, ...up].join(' ');
-  const remedy = `With cron, \`crontab -e\` and this line do the same: ${line.replaceAll('%', '\\%')}`;
+  const remedy = `With cron, \`crontab -e\` and this line do the same: ${await crontabLine(context)}`;
   throw new MeshError('refused', `${text}. ${remedy}`);
 }
 
-/**
- * Who started the daemon: this service, a command such as `up`, or a terminal or supervisor. Null
- * if none runs.
- */
-function runningDaemon(context: CliContext, service: SystemService): Promise<StartedBy | null> {
+/** The words that start this program without the help of a PATH. */
+const ownProgram = ({ cliPath }: CliContext): string =>
+  [process.execPath, cliPath].map(quote).join(' ');
+
+async function crontabLine(context: CliContext): Promise<string> {
+  const settings = await askDaemon(context.connect, 'settings', {}).catch(nullIfDown);
+  const path = `PATH=${quote(stableSearchPath(searchPath()))}`;
+  const up = ['--home', quote(context.home.path), 'up', ...(settings?.flags ?? []).map(quote)];
+
+  // In a crontab, `%` begins a new line.
+  return ['@reboot', path, ownProgram(context), ...up].join(' ').replaceAll('%', '\\%');
+}
+
+/** Null if no daemon runs. */
+function whoStartedDaemon(context: CliContext, service: SystemService): Promise<StartedBy | null> {
   return withApi(context.connect, async (api) => {
     if (service.isInstalled && (await service.host.state()).pid === api.daemon.pid)
-      return 'its own';
-    return (await api.call('settings', {})).detached === false ? 'elsewhere' : 'detached';
+      return 'the service';
+    return (await api.call('settings', {})).detached === false
+      ? 'a terminal or supervisor'
+      : 'a command';
   }).catch(nullIfDown);
 }
 
@@ -169,11 +197,11 @@ async function finishInstall(
   context: CliContext,
   service: SystemService,
   summary: string,
-  done: Installed,
-) {
+  { changed, jobs }: Installed,
+): Promise<void> {
   const refusal = await service.host.requestStartAtBoot();
   const startsAt = await service.startsAt();
-  const { changed, jobs } = done;
+
   const unlinked = await withApi(context.connect, linkNotices).catch((error: unknown) => [
     `the links could not be checked: ${messageOf(error)}`,
   ]);
@@ -182,6 +210,7 @@ async function finishInstall(
     refusal === null ? [] : noLingering,
     service.upgradeWarning ?? [],
   );
+
   const { pid } = await service.host.state();
   const runs = pid === null ? '' : `, and runs it now (pid ${pid})`;
   const jobsRunOn = jobs === 0 ? '' : `; ${countOf(jobs, 'job runs', 'jobs run')} on`;
@@ -223,23 +252,26 @@ async function uninstallCommand(
     service.requireOwnFile(`\`${cliCommand('service uninstall --force')}\` removes it`);
   if (!service.isInstalled && !service.hasForeignFile)
     return printAnswer(context, { removed: false, daemon_pid: null }, ['no service is installed']);
+
   const { file } = service;
-  const running = await runningDaemon(context, service);
-  const released = running === 'its own' ? await withApi(context.connect, handOver) : null;
+  const startedBy = await whoStartedDaemon(context, service);
+  const released = startedBy === 'the service' ? await withApi(context.connect, handOver) : null;
   const lingers =
     service.scope === 'user' &&
     service.host.manager === 'systemd' &&
     (await service.host.startsAtBoot());
+
   await service.host.stop();
   await service.remove();
   const pid = released === null ? null : await startDaemon(context, released);
-  const after = daemonAfterRemoval(pid, running !== null);
-  printAnswer(context, { removed: true, file, daemon_pid: pid }, [
-    `removed the service ${file}: ${after}`,
-    ...(lingers
-      ? ['lingering stays on for other services of yours; `loginctl disable-linger` turns it off']
-      : []),
-  ]);
+
+  const after = daemonAfterRemoval(pid, startedBy !== null);
+  const lines = [`removed the service ${file}: ${after}`];
+  if (lingers)
+    lines.push(
+      'lingering stays on for other services of yours; `loginctl disable-linger` turns it off',
+    );
+  printAnswer(context, { removed: true, file, daemon_pid: pid }, lines);
 }
 
 async function statusCommand(context: CliContext): Promise<void> {
@@ -250,6 +282,7 @@ async function statusCommand(context: CliContext): Promise<void> {
   const startsAt = enabled ? await service.startsAt() : null;
   const isKnown = service.isInstalled && !service.hasForeignFile;
   const runsThis = isKnown ? service.isCurrent({ cliPath: context.cliPath }) : null;
+
   const document = {
     ...serviceFacts(service),
     enabled,
@@ -259,22 +292,23 @@ async function statusCommand(context: CliContext): Promise<void> {
     changed_by_hand: service.hasForeignFile,
     runs_this_program: runsThis,
   };
+
   const install = `\`${cliCommand('service install')}\``;
   if (!service.isInstalled) {
     const where = isDefaultHome(context.home) ? '' : ` for ${context.home.path}`;
-    return printAnswer(context, document, [
-      `not installed${where}: ${install} has the daemon start with the machine`,
-    ]);
+    const line = `not installed${where}: ${install} has the daemon start with the machine`;
+    return printAnswer(context, document, [line]);
   }
+
   const renew = `\`${cliCommand(pid === null ? 'up' : 'restart')}\``;
-  printAnswer(context, document, [
+  const lines = [
     `installed: ${service.file}${service.hasForeignFile ? ', changed by hand' : ''}`,
     enabled
       ? `enabled: starts the daemon at ${startsAt}`
       : `not enabled: ${install} has it start again`,
     pid === null ? `not running: ${renew} starts it` : `running: pid ${pid}`,
-    ...(runsThis === false
-      ? [`! it starts another program than this one: ${renew} changes that`]
-      : []),
-  ]);
+  ];
+  if (runsThis === false)
+    lines.push(`! it starts another program than this one: ${renew} changes that`);
+  printAnswer(context, document, lines);
 }

@@ -10,11 +10,11 @@ import {
   collect,
   withDaemon,
 } from '../command-context.ts';
-import type { AddOptions } from '../add/add-machine.ts';
 import { onSignal } from '../run/exit-code.ts';
 import { reportFailure } from '../run/own-failures.ts';
 import { nameAndId, printAnswer } from '../output/print.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
+import type { AddOptions, AddResult } from '../add/shared-steps.ts';
 
 export function addAddCommand(program: CliCommand): void {
   program
@@ -45,21 +45,17 @@ async function addCommand(context: CliContext, host: string, options: AddOptions
   const { addMachine } = await import('../add/add-machine.ts');
   const say = (text: string): void => void process.stderr.write(`${escapeControls(text)}\n`);
   const stop = new AbortController();
+  const { cliPath, home } = context;
+
   let stoppedBy = (): string | null => null;
-  let added;
+  let added: AddResult;
   try {
     added = await withDaemon(context, (api) => {
       stoppedBy = onSignal((signal) =>
         stop.abort(new MeshError('cancelled', `ended by ${signal}`)),
       );
-      const { cliPath, home } = context;
-      return addMachine(host, options, {
-        api,
-        cliPath,
-        sshKey: home.sshKey,
-        say,
-        stop: stop.signal,
-      });
+      const caller = { api, cliPath, sshKey: home.sshKey, say, stop: stop.signal };
+      return addMachine(host, options, caller);
     });
   } catch (error) {
     const signal = stoppedBy();
@@ -67,14 +63,16 @@ async function addCommand(context: CliContext, host: string, options: AddOptions
     reportFailure(error, context.json);
     return signalExitCode(signal);
   }
-  const who = nameAndId(added.name, added.node);
-  const done = {
-    added: `added ${who}`,
-    updated: `updated ${who}: it runs the meshwork of this machine`,
-    none: `${who} is in this mesh already, and runs the meshwork of this machine: nothing was changed`,
-  };
-  printAnswer(context, added, [done[added.change], ...added.notices]);
+
+  printAnswer(context, added, [addedText(added), ...added.notices]);
   return 0;
+}
+
+function addedText({ change, name, node }: AddResult): string {
+  const who = nameAndId(name, node);
+  if (change === 'added') return `added ${who}`;
+  if (change === 'updated') return `updated ${who}: it runs the meshwork of this machine`;
+  return `${who} is in this mesh already, and runs the meshwork of this machine: nothing was changed`;
 }
 
 export function addLinkCommand(program: CliCommand): void {
@@ -97,19 +95,16 @@ async function linkCommand(context: CliContext): Promise<void> {
     const instead = `To pair machines, run \`${cliCommand('invite')}\` here and \`meshwork join\` there, or \`${cliCommand('add USER@HOST')}\``;
     throw new MeshError('bad_argument', `${use}; nothing was changed. ${instead}`);
   }
+
   const status = await askDaemon(context.connect, 'status', {});
   const [address = ''] = status.nodes.find(({ id }) => id === status.local_node)?.addresses ?? [];
   const { hostname, port } = new URL(`tcp://${address}`);
+
   // The daemon drops a silent connection soon, so connect only once the other node has begun to
   // talk.
-  const first = await new Promise<Buffer | null>((resolve) => {
-    process.stdin.once('data', (bytes: Buffer) => {
-      process.stdin.pause();
-      resolve(bytes);
-    });
-    process.stdin.once('end', () => resolve(null));
-  });
+  const first = await firstBytesOfStdin();
   if (first === null) return;
+
   const socket = connect({ host: hostname.replaceAll(/[[\]]/g, ''), port: Number(port) });
   socket.write(first);
   process.stdin.pipe(socket).pipe(process.stdout);
@@ -120,4 +115,15 @@ async function linkCommand(context: CliContext): Promise<void> {
     );
   });
   process.stdin.destroy();
+}
+
+/** Null if stdin ends without any. Stdin is paused afterwards, so that nothing of it is lost. */
+function firstBytesOfStdin(): Promise<Buffer | null> {
+  return new Promise((resolve) => {
+    process.stdin.once('data', (bytes: Buffer) => {
+      process.stdin.pause();
+      resolve(bytes);
+    });
+    process.stdin.once('end', () => resolve(null));
+  });
 }

@@ -56,15 +56,15 @@ export function checkUpFlags(options: UpOptions): void {
     );
 }
 
-export function flagWords(options: UpOptions): string[] {
-  return [
-    ...(options.name === undefined ? [] : ['--name', options.name]),
-    ...(options.listen === undefined ? [] : ['--listen', options.listen]),
-    ...(options.peer ?? []).flatMap((peer) => ['--peer', peer]),
-    ...(options.mdns === undefined ? [] : [options.mdns ? '--mdns' : '--no-mdns']),
-    ...(options.slots === undefined ? [] : ['--slots', options.slots]),
-    ...(options.label ?? []).flatMap((label) => ['--label', label]),
-  ];
+export function flagWords({ name, listen, peer, mdns, slots, label }: UpOptions): string[] {
+  const words: string[] = [];
+  if (name !== undefined) words.push('--name', name);
+  if (listen !== undefined) words.push('--listen', listen);
+  for (const address of peer ?? []) words.push('--peer', address);
+  if (mdns !== undefined) words.push(mdns ? '--mdns' : '--no-mdns');
+  if (slots !== undefined) words.push('--slots', slots);
+  for (const pair of label ?? []) words.push('--label', pair);
+  return words;
 }
 
 /**
@@ -75,25 +75,27 @@ export const withFlags = (earlier: readonly string[], options: UpOptions): strin
   mergedFlags(earlier, flagWords(options));
 
 /** Adds the default port to an address if the daemon lists the address with it. */
-const withPort = <T extends string | undefined>(asked: T, has: readonly string[]): T | string =>
-  has.find((address) => address === `${asked}${DEFAULT_PORT}`) ?? asked;
+const withPort = <T extends string | undefined>(asked: T, listed: readonly string[]): T | string =>
+  listed.find((address) => address === `${asked}${DEFAULT_PORT}`) ?? asked;
 
 const onOrOff = (isOn: boolean): string => (isOn ? 'on' : 'off');
 
 /** Names the settings of a running daemon that differ from the flags, such as `slots 4, not 8`. */
-export function conflictingFlags(options: UpOptions, has: SettingsReport): string[] {
+export function conflictingFlags(options: UpOptions, running: SettingsReport): string[] {
   const differing: string[] = [];
   const compare = (what: string, asked: string | undefined, actual: string): void => {
     if (asked !== undefined && asked !== actual)
       differing.push(`${what} ${actual === '' ? 'unset' : actual}, not ${asked}`);
   };
-  compare('name', options.name, has.name);
-  compare('listen', withPort(options.listen, [has.listen]), has.listen);
-  compare('slots', options.slots, String(has.slots));
-  if (options.mdns !== undefined) compare('mdns', onOrOff(options.mdns), onOrOff(has.mdns));
+
+  compare('name', options.name, running.name);
+  compare('listen', withPort(options.listen, [running.listen]), running.listen);
+  compare('slots', options.slots, String(running.slots));
+  if (options.mdns !== undefined) compare('mdns', onOrOff(options.mdns), onOrOff(running.mdns));
   for (const peer of options.peer ?? [])
-    if (!has.peers.includes(withPort(peer, has.peers))) compare('peer', peer, has.peers.join(' '));
+    if (!running.peers.includes(withPort(peer, running.peers)))
+      compare('peer', peer, running.peers.join(' '));
   for (const [key, value] of (options.label ?? []).map(splitAtEquals))
-    compare(`label ${key}`, value ?? '', has.labels[key] ?? '');
+    compare(`label ${key}`, value ?? '', running.labels[key] ?? '');
   return differing;
 }

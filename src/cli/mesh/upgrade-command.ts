@@ -12,15 +12,16 @@ import {
   type NodeId,
   cliCommand,
   VERSION,
+  MS_PER_SECOND,
 } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
-import type { NodeReport } from '../../protocol/control-reports.ts';
+import type { NodeReport, StatusReport } from '../../protocol/control-reports.ts';
 import {
   type UpgradeResult,
   type UpgradeStep,
   UPGRADE_PART_BYTES_MAX,
 } from '../../protocol/upgrade.ts';
-import { requireNode } from '../../client/nodes.ts';
+import { requireNode, isAdminHere } from '../../client/nodes.ts';
 import { buildHashOf, packProgram, sha256Of } from '../../client/program-folder.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
 import { printAnswer } from '../output/print.ts';
@@ -31,9 +32,20 @@ import { RECHECK_MS, installUpgrade } from './install-upgrade.ts';
  * the old one.
  */
 const RESULT_MS_MAX = 240_000;
-const GOOD: readonly string[] = ['upgraded', 'same', 'newer'] satisfies UpgradeResult['outcome'][];
+const UP_TO_DATE: readonly string[] = [
+  'upgraded',
+  'same',
+  'newer',
+] satisfies UpgradeResult['outcome'][];
 
 type Send = (step: UpgradeStep) => Promise<UpgradeResult>;
+
+/** The package that runs here. */
+interface OwnPackage {
+  readonly build: string;
+  /** Packs it when a node first asks for it. */
+  readonly pack: () => Buffer;
+}
 
 interface InternalOptions {
   readonly install?: string;
@@ -70,42 +82,51 @@ export function addUpgradeCommand(program: CliCommand): void {
 function upgradeCommand(context: CliContext, typed: readonly string[]): Promise<number> {
   return withApi(context.connect, async (api) => {
     const status = await api.call('status', {});
-    const named = typed.map((name) => {
-      const node = requireNode(name, status);
-      if (node.id !== status.local_node) return node;
-      const text = `${name} is this node; nothing was changed. \`${cliCommand('restart')}\` gives its daemon this program`;
-      throw new MeshError('bad_argument', text);
-    });
-    const others = status.nodes.filter(
-      ({ id, state }) => id !== status.local_node && state !== 'left',
-    );
-    const isAdmin = status.nodes.some(
-      ({ id, roles }) => id === status.local_node && roles.includes('admin'),
-    );
-    const root = dirname(dirname(context.cliPath));
-    let packed: Buffer | undefined;
-    const program = { build: buildHashOf(root), pack: () => (packed ??= packProgram(root)) };
+    const targets = nodesToUpgrade(typed, status);
+    const ownPackage = ownPackageOf(context.cliPath);
+
     const nodes = [];
-    for (const node of new Set(typed.length === 0 ? others : named)) {
+    for (const node of targets) {
       const send: Send = (step) => api.call('upgrade', { node: node.id as NodeId, step });
-      const result = await upgradeNode(node, program, send).catch(
-        (error: unknown): UpgradeResult => {
-          // A node that is no admin still sends the request, so that the other node's audit log
-          // records the attempt.
-          if (hasCode(error, 'not_permitted') && !isAdmin) throw error;
-          return { outcome: 'failed', message: `was not changed: ${messageOf(error)}` };
-        },
+      const result = await upgradeNode(node, ownPackage, send).catch((error: unknown) =>
+        unchangedBy(error, status),
       );
-      nodes.push({ node: node.id, name: node.name, ok: GOOD.includes(result.outcome), ...result });
+      const ok = UP_TO_DATE.includes(result.outcome);
+      nodes.push({ node: node.id, name: node.name, ok, ...result });
       if (!context.json) printAnswer(context, result, [`${node.name} ${result.message}`]);
     }
-    printAnswer(
-      context,
-      { version: VERSION, nodes },
-      nodes.length === 0 ? ['this mesh has no other node'] : [],
-    );
+
+    const lines = nodes.length === 0 ? ['this mesh has no other node'] : [];
+    printAnswer(context, { version: VERSION, nodes }, lines);
     return nodes.every(({ ok }) => ok) ? 0 : 1;
   });
+}
+
+function nodesToUpgrade(typed: readonly string[], status: StatusReport): NodeReport[] {
+  if (typed.length === 0)
+    return status.nodes.filter(({ id, state }) => id !== status.local_node && state !== 'left');
+
+  const named = typed.map((name) => {
+    const node = requireNode(name, status);
+    if (node.id !== status.local_node) return node;
+    const text = `${name} is this node; nothing was changed. \`${cliCommand('restart')}\` gives its daemon this program`;
+    throw new MeshError('bad_argument', text);
+  });
+  return [...new Set(named)];
+}
+
+function ownPackageOf(cliPath: string): OwnPackage {
+  const root = dirname(dirname(cliPath));
+  let packed: Buffer | undefined;
+  return { build: buildHashOf(root), pack: () => (packed ??= packProgram(root)) };
+}
+
+/** The result for a node whose upgrade has thrown. Throws again if all nodes would refuse alike. */
+function unchangedBy(error: unknown, status: StatusReport): UpgradeResult {
+  // A node that is no admin still sends the request, so that the other node's audit log records the
+  // attempt.
+  if (hasCode(error, 'not_permitted') && !isAdminHere(status)) throw error;
+  return { outcome: 'failed', message: `was not changed: ${messageOf(error)}` };
 }
 
 /**
@@ -114,7 +135,7 @@ function upgradeCommand(context: CliContext, typed: readonly string[]): Promise<
  */
 async function upgradeNode(
   { name, reachable, protocol }: NodeReport,
-  { build, pack }: { readonly build: string; readonly pack: () => Buffer },
+  { build, pack }: OwnPackage,
   send: Send,
 ): Promise<UpgradeResult> {
   if (!reachable)
@@ -122,38 +143,43 @@ async function upgradeNode(
       'node_unreachable',
       `it is not linked, and \`${cliCommand('doctor')}\` says why`,
     );
+
   const earlier = earlierRelease(protocol);
   if (earlier !== null) {
     const ifAdded = `If \`add\` installed it, run \`${cliCommand(`add ${name}`)}\` here instead`;
     const message = `runs ${earlier}, which takes no upgrades. Copy the package there and run \`${INSTALL_LINE}\`. ${ifAdded}`;
     return { outcome: 'refused', message };
   }
+
   const id = randomUUID();
-  let result = await send({ step: 'offer', id, version: VERSION, build });
-  if (result.outcome !== 'pending') return result;
+  const offered = await send({ step: 'offer', id, version: VERSION, build });
+  if (offered.outcome !== 'pending') return offered;
+
   const packed = pack();
-  for (let at = 0; result.outcome === 'pending' && at < packed.length; at += UPGRADE_PART_BYTES_MAX)
-    result = await send({
-      step: 'part',
-      id,
-      bytes: packed.toString('base64', at, at + UPGRADE_PART_BYTES_MAX),
-    });
-  if (result.outcome !== 'pending') return result;
-  // From here on the node restarts, so a failed request counts as pending, and the result is polled
-  // for.
-  const orPending = (error: unknown): UpgradeResult => ({
+  for (let at = 0; at < packed.length; at += UPGRADE_PART_BYTES_MAX) {
+    const bytes = packed.toString('base64', at, at + UPGRADE_PART_BYTES_MAX);
+    const answer = await send({ step: 'part', id, bytes });
+    if (answer.outcome !== 'pending') return answer;
+  }
+
+  return installAndWait(id, sha256Of(packed), send);
+}
+
+/** The node restarts meanwhile, so a failed request counts as pending, and the result is polled for. */
+async function installAndWait(id: string, sha256: string, send: Send): Promise<UpgradeResult> {
+  const asPending = (error: unknown): UpgradeResult => ({
     outcome: 'pending',
     message: messageOf(error),
   });
-  result = await send({ step: 'install', id, sha256: sha256Of(packed) }).catch(orPending);
-  for (
-    const endMs = performance.now() + RESULT_MS_MAX;
-    result.outcome === 'pending' && performance.now() < endMs;
-  ) {
+  let result = await send({ step: 'install', id, sha256 }).catch(asPending);
+
+  const endMs = performance.now() + RESULT_MS_MAX;
+  while (result.outcome === 'pending' && performance.now() < endMs) {
     await pause(RECHECK_MS);
-    result = await send({ step: 'result', id }).catch(orPending);
+    result = await send({ step: 'result', id }).catch(asPending);
   }
   if (result.outcome !== 'pending') return result;
-  const message = `got the package, but did not say within ${RESULT_MS_MAX / 1000} s what became of it (${result.message || 'it is still at work'}): run \`meshwork doctor\` there`;
+
+  const message = `got the package, but did not say within ${RESULT_MS_MAX / MS_PER_SECOND} s what became of it (${result.message || 'it is still at work'}): run \`meshwork doctor\` there`;
   return { outcome: 'failed', message };
 }

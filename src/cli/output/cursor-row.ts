@@ -1,14 +1,17 @@
 // Follows what is written to a terminal far enough to tell whether the row of its cursor is free
 // for another line.
 const ESC = '\u001B';
-/**
- * A control sequence with its parameters and final letter, a title or link, another escape
- * sequence, or plain text.
- */
+/** Its groups are the parameters and the final letter. */
+const CONTROL_SEQUENCE = `${ESC}\\[([0-?]*)[ -/]*([@-~])`;
+const TITLE_OR_LINK = `${ESC}\\][^\u0007${ESC}]*(?:\u0007|${ESC}\\\\)`;
+const OTHER_ESCAPE = `${ESC}[ -/]*[0-~]`;
+const LINE_END = '[\r\n]';
+const TEXT = '[ -\u00FF]+';
 const TOKEN = new RegExp(
-  `${ESC}\\[([0-?]*)[ -/]*([@-~])|${ESC}\\][^\u0007${ESC}]*(?:\u0007|${ESC}\\\\)|${ESC}[ -/]*[0-~]|[\r\n]|[ -\u00FF]+`,
+  [CONTROL_SEQUENCE, TITLE_OR_LINK, OTHER_ESCAPE, LINE_END, TEXT].join('|'),
   'g',
 );
+/** The beginning of an escape sequence at the end of a text. */
 const UNFINISHED = new RegExp(`${ESC}(?:\\[[0-?]*[ -/]*|\\][^\u0007${ESC}]*|[ -/]*)$`);
 /** A sequence that is still unfinished after this length is taken for text. */
 const UNFINISHED_CHARS_MAX = 1024;
@@ -72,8 +75,10 @@ export class CursorRow {
     const newRow = this.isRaw ? '\r\n' : '\n';
     const { hasText } = this;
     this.#at = FREE;
+
     if (hasText) return newRow.repeat(rowsBelow + 1);
     if (row === 'nothing') return isInFirstColumn ? '' : '\r';
+
     // Blanks of a whole row wrap into the next one only if the cursor was not in the first column.
     // Zsh and fish begin their prompts so. Asking the terminal instead would take keys from stdin
     // that are meant for others.
@@ -103,31 +108,41 @@ export class CursorRow {
     const at = this.#at;
     const count = Number.parseInt(parameters, 10) || 1;
     const clearsRow = parameters === '2' || (at.isInFirstColumn && Number(parameters) === 0);
+
     switch (letter) {
+      // Up.
       case 'A':
       case 'F':
         return movedUp(at, count);
+      // Down.
       case 'B':
       case 'E':
         return { ...at, row: 'text', rowsBelow: Math.max(0, at.rowsBelow - count) };
+      // To the right.
       case 'C':
         return { ...at, isInFirstColumn: false };
+      // To a column.
       case 'G':
         return { ...at, isInFirstColumn: count === 1 };
+      // To any place.
       case 'H':
       case 'f':
       case 'd':
       case 'u':
         return { ...at, row: 'text', isInFirstColumn: false };
+      // Erases in the row.
       case 'K':
         return clearsRow ? { ...at, row: 'nothing' } : at;
+      // Erases in the screen.
       case 'J':
         return parameters === '1'
           ? at
           : { ...at, row: clearsRow ? 'nothing' : at.row, rowsBelow: 0 };
+      // Sets a mode.
       case 'h':
         if (OTHER_SCREEN.test(parameters)) this.#onMainScreen = at;
         return at;
+      // Resets a mode.
       case 'l':
         return OTHER_SCREEN.test(parameters) ? this.#onMainScreen : at;
       default:

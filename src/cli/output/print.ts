@@ -12,17 +12,19 @@ import {
 import { asOwnLines, beforeOutput, type OutStream } from './screen.ts';
 import { painter } from './text-table.ts';
 
+const FULL_PIPE_WAIT_MS = 2;
+
 /**
  * Why stdout or stderr could not be written, such as a full disk. A reader that has gone does not
  * count.
  */
-let fault: string | null = null;
+let writeFault: string | null = null;
 
-export const outputError = (): string | null => fault;
+export const outputError = (): string | null => writeFault;
 
 /** Records why writing failed, for `outputError`, and rethrows the error. */
 function writeFailed(error: unknown): never {
-  if (systemCodeOf(error) !== 'EPIPE') fault ??= messageOf(error);
+  if (systemCodeOf(error) !== 'EPIPE') writeFault ??= messageOf(error);
   throw error;
 }
 
@@ -32,10 +34,12 @@ function writeFailed(error: unknown): never {
  */
 export async function writeTo(stream: OutStream, bytes: Uint8Array): Promise<void> {
   beforeOutput(stream, bytes);
+
   // Node.js ignores partial writes to a file, so files are written by `writeAll` instead of through
   // the stream.
   const isFile = !((stream as object) instanceof Socket) && !isPipeOrSocket(stream.fd);
   if (isFile) return writeAll(stream.fd, bytes);
+
   await new Promise<void>((resolve, reject) => {
     stream.write(bytes, (error) =>
       error === null || error === undefined ? resolve() : reject(error),
@@ -81,6 +85,7 @@ export function printReport<R>(
   else printLine(view(report));
 }
 
+/** Prints the document for `--json`, or else the lines for people. */
 export function printAnswer(
   { json }: { readonly json: boolean },
   document: object,
@@ -96,7 +101,7 @@ export const nameAndId = (name: string, id: string): string =>
   `${name} (${id.slice(0, ID_CHARS_SHOWN)})`;
 
 /**
- * Formats JSON with all terminal control characters escaped, because parts of it come from other
+ * Formats JSON with all terminal control characters escaped, because some of it comes from other
  * nodes.
  */
 export function jsonText(document: unknown, indent: number): string {
@@ -146,9 +151,13 @@ function writeAll(fd: number, bytes: Uint8Array): void {
       rest = rest.subarray(writeSync(fd, rest));
     } catch (error) {
       if (systemCodeOf(error) !== 'EAGAIN') writeFailed(error);
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2);
+      sleepSync(FULL_PIPE_WAIT_MS);
     }
   }
+}
+
+function sleepSync(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 
 /**

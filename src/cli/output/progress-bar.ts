@@ -27,26 +27,38 @@ export class ProgressBar {
   }
 
   /**
-   * Draws at most every REDRAW_MS. Without a terminal, prints a line every NO_TTY_EVERY_MS and 10%
-   * of the work.
+   * @param share how much of the work is done, from 0 to 1; null if that is not known
+   * @param isLast the last line stays, and is shown however recent the one before is
    */
-  show(line: () => string, share: number | null, last: boolean): void {
+  show(line: () => string, share: number | null, isLast: boolean): void {
+    if (this.#stream.isTTY) this.#showOnTerminal(line, isLast);
+    else this.#showInLog(line, share, isLast);
+  }
+
+  #showOnTerminal(line: () => string, isLast: boolean): void {
     const nowMs = performance.now();
-    if (this.#stream.isTTY) {
-      if (!last && nowMs - this.#lastMs < REDRAW_MS) return;
-      if (last) this.#print(fittedToRow(this.#stream, line()));
-      else if (this.#isInForeground(nowMs)) showProgress(this.#stream, line());
-    } else {
-      // The end is shown only once, by the last call.
-      if (!last && share === 1) return;
-      const due =
-        nowMs - this.#lastMs >= NO_TTY_EVERY_MS ||
-        (share !== null && share - this.#lastShare >= NO_TTY_STEP);
-      if (!last && this.#lastMs !== -Infinity && !due) return;
-      this.#print(line());
-      this.#lastShare = share ?? 0;
-    }
+    if (!isLast && nowMs - this.#lastMs < REDRAW_MS) return;
+
+    if (isLast) this.#print(fittedToRow(this.#stream, line()));
+    else if (this.#isInForeground(nowMs)) showProgress(this.#stream, line());
     this.#lastMs = nowMs;
+  }
+
+  #showInLog(line: () => string, share: number | null, isLast: boolean): void {
+    const nowMs = performance.now();
+    if (!isLast && !this.#isLogLineDue(share, nowMs)) return;
+
+    this.#print(line());
+    this.#lastShare = share ?? 0;
+    this.#lastMs = nowMs;
+  }
+
+  /** A line is due at first, and then after NO_TTY_EVERY_MS or NO_TTY_STEP of the work. */
+  #isLogLineDue(share: number | null, nowMs: number): boolean {
+    // The end is shown only once, by the last call.
+    if (share === 1) return false;
+    const hasAdvanced = share !== null && share - this.#lastShare >= NO_TTY_STEP;
+    return hasAdvanced || nowMs - this.#lastMs >= NO_TTY_EVERY_MS;
   }
 
   #print(line: string): void {
@@ -67,24 +79,29 @@ const BAR_CELLS = 24;
  * Such as `[####        ] 25% 25/100, 2 failed, 12.0 s, about 36.0 s left`; no bar until all arguments are read.
  */
 export function progressLine(progress: Progress, hidesTimeLeft = false): string {
-  const { finished, failed, running, complete } = progress;
-  const total = progress.arguments;
-  const share = total === 0 ? 0 : finished / total;
-  const bar = '#'.repeat(Math.floor(share * BAR_CELLS)).padEnd(BAR_CELLS);
-  const done = complete
-    ? `${Math.floor(share * 100)}% ${finished}/${total}`
-    : `${finished} of at least ${total}`;
-  const parts = [
-    complete ? `[${bar}] ${done}` : done,
-    ...(failed > 0 ? [`${failed} failed`] : []),
-    ...(running > 0 ? [`${running} running`] : []),
-    formatDuration(progress.elapsedMs),
-    ...(hidesTimeLeft ? [] : leftOf(progress)),
-  ];
-  return parts.join(', ');
+  const { failed, running, elapsedMs } = progress;
+
+  const facts = [doneText(progress)];
+  if (failed > 0) facts.push(`${failed} failed`);
+  if (running > 0) facts.push(`${running} running`);
+  facts.push(formatDuration(elapsedMs));
+  if (!hidesTimeLeft) facts.push(...timeLeftTexts(progress));
+  return facts.join(', ');
 }
 
-function leftOf({ remainingMs: left, complete, finished, arguments: total }: Progress): string[] {
+function doneText({ finished, complete, arguments: total }: Progress): string {
+  if (!complete) return `${finished} of at least ${total}`;
+  const share = total === 0 ? 0 : finished / total;
+  const bar = '#'.repeat(Math.floor(share * BAR_CELLS)).padEnd(BAR_CELLS);
+  return `[${bar}] ${Math.floor(share * 100)}% ${finished}/${total}`;
+}
+
+function timeLeftTexts({
+  remainingMs: left,
+  complete,
+  finished,
+  arguments: total,
+}: Progress): string[] {
   if (complete && finished >= total) return [];
   if (left === null) return ['time left not known yet'];
   return [`${complete ? 'about' : 'at least'} ${formatDuration(left)} left`];

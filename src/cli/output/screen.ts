@@ -22,6 +22,7 @@ const READER_MS = 50;
 const OWN_LINE_START = 'meshwork: ';
 
 export type OutStream = NodeJS.WriteStream & { readonly fd: number };
+type StdoutKind = 'stderr' | 'pipe' | 'file';
 
 // A process has only one terminal, so this state is global to the module.
 const cursor = new CursorRow();
@@ -32,7 +33,7 @@ let progressOn: NodeJS.WriteStream | null = null;
 let pipedAtMs = -Infinity;
 /** Whether stderr is no terminal, and output has left its last line unfinished. */
 let isErrorFileMidLine = false;
-let stdoutKind: 'stderr' | 'pipe' | 'file' | null = null;
+let stdoutKind: StdoutKind | null = null;
 
 /**
  * While the terminal is in raw mode, a newline does not return to the first column, so lines end
@@ -82,11 +83,15 @@ function beforePipedOutput(bytes: Uint8Array): void {
  * What stdout is, if it is no terminal: the same as stderr, as after `2>&1`, or else a pipe or a
  * file.
  */
-function kindOfStdout(): NonNullable<typeof stdoutKind> {
-  if (stdoutKind !== null) return stdoutKind;
-  if (hasOneOutput()) return (stdoutKind = 'stderr');
+function kindOfStdout(): StdoutKind {
+  stdoutKind ??= inspectStdout();
+  return stdoutKind;
+}
+
+function inspectStdout(): StdoutKind {
+  if (hasOneOutput()) return 'stderr';
   const stats = fstatSync(1);
-  return (stdoutKind = stats.isFIFO() || stats.isSocket() ? 'pipe' : 'file');
+  return stats.isFIFO() || stats.isSocket() ? 'pipe' : 'file';
 }
 
 /** Whether stdout and stderr are one file, as after `2>&1`. */
@@ -123,8 +128,10 @@ export function asOwnLines(fd: 1 | 2, lines: string): string {
     isErrorFileMidLine = false;
     return `\n${lines}`;
   }
+
   // Most commands show no output of others, and Node.js takes some milliseconds to make a stream.
   if (!isTerminalShared && !cursor.isRaw) return lines;
+
   const stream = fd === 1 ? process.stdout : process.stderr;
   if (stream.isTTY)
     return toFreeRow(stream) + (cursor.isRaw ? lines.replaceAll('\n', '\r\n') : lines);

@@ -48,13 +48,14 @@ export function fitted(
   { charsMin, kept }: { readonly charsMin: number; readonly kept: 'start' | 'end' },
 ): readonly Row[] {
   if (columns === null) return rows;
-  const before = widthsOf(rows).slice(0, -1);
-  const widthLeft = Math.max(
-    charsMin,
-    columns - before.reduce((sum, width) => sum + width + GAP, 0),
-  );
+
+  const otherWidths = widthsOf(rows).slice(0, -1);
+  const cellsTaken = otherWidths.reduce((sum, width) => sum + width + GAP, 0);
+  const widthLeft = Math.max(charsMin, columns - cellsTaken);
+
+  const last = otherWidths.length;
   return rows.map((row) =>
-    row.map((cell, at) => (at === before.length ? cutCell(cell, widthLeft, kept) : cell)),
+    row.map((cell, column) => (column === last ? cutCell(cell, widthLeft, kept) : cell)),
   );
 }
 
@@ -76,12 +77,12 @@ export function narrowed(
   leaveOut: readonly string[],
   cut: (rows: readonly Row[], isLastTry: boolean) => readonly Row[] = (whole) => whole,
 ): readonly Row[] {
-  const [least, ...others] = leaveOut;
   const tried = cut(rows, false);
   if (columns === null || widthOf(tried) <= columns) return tried;
-  return least === undefined
-    ? cut(rows, true)
-    : narrowed(withoutColumn(rows, least), columns, others, cut);
+
+  const [leastNeeded, ...others] = leaveOut;
+  if (leastNeeded === undefined) return cut(rows, true);
+  return narrowed(withoutColumn(rows, leastNeeded), columns, others, cut);
 }
 
 export function withoutColumn(rows: readonly Row[], header: string): readonly Row[] {
@@ -95,6 +96,7 @@ export function withoutColumn(rows: readonly Row[], header: string): readonly Ro
  */
 export function wrapped(text: string, columns: number | null, indent = ''): string {
   if (columns === null || displayWidth(text) <= columns) return text;
+
   const lines: string[] = [];
   let line = '';
   for (const word of text.split(' ')) {
@@ -106,10 +108,11 @@ export function wrapped(text: string, columns: number | null, indent = ''): stri
   return [...lines, line].join('\n');
 }
 
+/** The cells that a table takes. Empty columns at its end take none. */
 export function widthOf(rows: readonly Row[]): number {
   const widths = widthsOf(rows);
-  const used = widths.findLastIndex((width) => width > 0);
-  return widths.slice(0, used + 1).reduce((sum, width) => sum + width + GAP, -GAP);
+  const lastUsed = widths.findLastIndex((width) => width > 0);
+  return widths.slice(0, lastUsed + 1).reduce((sum, width) => sum + width + GAP, -GAP);
 }
 
 function widthsOf(rows: readonly Row[]): number[] {
@@ -137,11 +140,17 @@ export function displayWidth(text: string): number {
  */
 export function cutToWidth(text: string, cells: number, kept: 'start' | 'end'): string {
   const characters = charactersOf(text);
-  let left = cells;
-  const isTooMuch = (character: string): boolean => (left -= cellsOf(character)) < 0;
-  if (kept === 'end') return characters.slice(characters.findLastIndex(isTooMuch) + 1).join('');
-  const end = characters.findIndex(isTooMuch);
-  return characters.slice(0, end < 0 ? characters.length : end).join('');
+  if (kept === 'start') return firstThatFit(characters, cells).join('');
+  return firstThatFit(characters.toReversed(), cells).toReversed().join('');
+}
+
+function firstThatFit(characters: readonly string[], cells: number): readonly string[] {
+  let cellsLeft = cells;
+  for (const [at, character] of characters.entries()) {
+    cellsLeft -= cellsOf(character);
+    if (cellsLeft < 0) return characters.slice(0, at);
+  }
+  return characters;
 }
 
 /** Splits a text into characters as people see them, such as a letter with its accents. */

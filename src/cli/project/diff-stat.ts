@@ -46,9 +46,11 @@ const largest = (numbers: readonly number[]): number =>
 /** @param columns the terminal's width. Without a terminal it is null, and no name is cut */
 export function statView(stats: readonly FileStat[], columns: number | null, paint: Paint): string {
   const countCells = largest(stats.map((stat) => countText(stat).length));
-  const fixedCells = ' '.length + ' | '.length + countCells + ' '.length;
   const remarkCells = largest(stats.map(({ state }) => REMARKS[state].length));
-  const freeCells = (columns ?? USUAL_COLUMNS) - fixedCells - remarkCells;
+  const fixedCells = ' '.length + ' | '.length + countCells + ' '.length + remarkCells;
+  const freeCells = (columns ?? USUAL_COLUMNS) - fixedCells;
+
+  // Names and bars share the free cells, and the names choose first.
   const nameCellsMax =
     columns === null ? Infinity : Math.max(NAME_CELLS_MIN, freeCells - BAR_CELLS_MIN);
   const names = stats.map(
@@ -57,6 +59,7 @@ export function statView(stats: readonly FileStat[], columns: number | null, pai
   const nameCells = largest(names.map((name) => displayWidth(name)));
   const barCells = Math.max(BAR_CELLS_MIN, freeCells - nameCells);
   const cellsPerLine = Math.min(1, barCells / largest(stats.map(changedLines)));
+
   const lines = stats.map((stat, at) => {
     const name = names[at] ?? '';
     const padding = ' '.repeat(nameCells - displayWidth(name));
@@ -77,8 +80,9 @@ function barOf(stat: FileStat, cellsPerLine: number, paint: Paint): string {
 function totalsLine(stats: readonly FileStat[]): string {
   const insertions = stats.reduce((sum, stat) => sum + stat.insertions, 0);
   const deletions = stats.reduce((sum, stat) => sum + stat.deletions, 0);
-  const parts = [` ${countOf(stats.length, 'file')} changed`];
-  if (insertions > 0 || deletions === 0) parts.push(`${countOf(insertions, 'insertion')}(+)`);
-  if (deletions > 0 || insertions === 0) parts.push(`${countOf(deletions, 'deletion')}(-)`);
-  return parts.join(', ');
+
+  const totals = [` ${countOf(stats.length, 'file')} changed`];
+  if (insertions > 0 || deletions === 0) totals.push(`${countOf(insertions, 'insertion')}(+)`);
+  if (deletions > 0 || insertions === 0) totals.push(`${countOf(deletions, 'deletion')}(-)`);
+  return totals.join(', ');
 }

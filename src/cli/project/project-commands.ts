@@ -20,6 +20,12 @@ const EXIT_KEPT = 1;
 const NAMES_MAX = 64;
 
 export function addProjectCommands(program: CliCommand): void {
+  addWorkspacesCommand(program);
+  addUnmarkCommand(program);
+  addSecretsCommand(program);
+}
+
+function addWorkspacesCommand(program: CliCommand): void {
   const workspaces = program
     .subcommand('workspaces', 'list, check or remove the copies of projects that nodes keep')
     .example('meshwork workspaces rm');
@@ -43,6 +49,9 @@ export function addProjectCommands(program: CliCommand): void {
     .argument('[node]', 'check only the copy on this node')
     .example('meshwork workspaces check', 'meshwork workspaces check tower --json')
     .runs(checkWorkspacesCommand);
+}
+
+function addUnmarkCommand(program: CliCommand): void {
   program
     .subcommand(
       'unmark',
@@ -51,6 +60,19 @@ export function addProjectCommands(program: CliCommand): void {
     .argument('<id>', 'the mark, as `explain` names it')
     .example('meshwork unmark 3f9c0a17d2b4e865')
     .runs(unmarkCommand);
+}
+
+const DECIDING_COMMANDS = [
+  {
+    name: 'send',
+    decision: 'send',
+    help: 'send these to the node that runs a command; only its account can read the files there',
+  },
+  { name: 'skip', decision: 'skip', help: 'keep these on this machine' },
+  { name: 'forget', decision: 'ask', help: 'take back what was decided about these' },
+] as const;
+
+function addSecretsCommand(program: CliCommand): void {
   const secrets = program
     .subcommand(
       'secrets',
@@ -61,24 +83,16 @@ export function addProjectCommands(program: CliCommand): void {
     .subcommand('ls', 'list the secrets, and whether they are sent', { isDefault: true })
     .example('meshwork secrets ls')
     .runs((context) => secretsCommand(context, 'ask', []));
-  for (const [decision, what] of [
-    [
-      'send',
-      'send these to the node that runs a command; only its account can read the files there',
-    ],
-    ['skip', 'keep these on this machine'],
-    ['forget', 'take back what was decided about these'],
-  ] as const) {
+
+  for (const { name, decision, help } of DECIDING_COMMANDS) {
     secrets
-      .subcommand(decision, what)
+      .subcommand(name, help)
       .argument(
         '<name...>',
         'names of files or folders, relative to the current one, or of variables',
       )
-      .example(`meshwork secrets ${decision} .env`)
-      .runs((context, names: string[]) =>
-        secretsCommand(context, decision === 'forget' ? 'ask' : decision, names),
-      );
+      .example(`meshwork secrets ${name} .env`)
+      .runs((context, names: string[]) => secretsCommand(context, decision, names));
   }
 }
 
@@ -99,12 +113,12 @@ export async function removeWorkspacesCommand(
 ): Promise<number> {
   refuseEmptyNameOrTooMany(names, 'workspace');
   const report = await askDaemon(context.connect, 'workspaces_rm', { names });
+
   const { removed, bytes, notices } = report;
+  const isUnchanged = removed.length === 0 && bytes === 0;
   printAnswer(context, report, [
     ...removed.map((name) => `removed ${name}`),
-    removed.length === 0 && bytes === 0
-      ? 'nothing was removed'
-      : `${formatSize(bytes)} are free again`,
+    isUnchanged ? 'nothing was removed' : `${formatSize(bytes)} are free again`,
     ...notices.map((notice) => `! ${notice}`),
   ]);
   return names.every((name) => removed.includes(name)) ? 0 : EXIT_KEPT;
@@ -138,7 +152,7 @@ function refuseEmptyNameOrTooMany(names: readonly string[], noun: string): void 
   }
 }
 
-const PATH_CHARS_MIN = 20;
+const PATH_COLUMN = { charsMin: 20, kept: 'end' } as const;
 
 /**
  * The table of workspaces. `nowMs` counts from 1970. Long paths are cut to `columns`; null keeps
@@ -151,86 +165,74 @@ export function workspacesView(
   colour: boolean,
 ): string {
   const paint = painter(colour);
-  const lines: string[] = [];
-  const { projects = [] } = report;
-  if (report.workspaces.length + projects.length === 0)
-    lines.push('no workspaces: nothing is kept here of the projects of others');
-  if (report.workspaces.length > 0) {
-    const rows = report.workspaces.map((one): Cell[] => [
-      { text: escapeControls(one.name), colour: 'bold' },
-      { text: escapeControls(one.origin) },
-      { text: String(one.slots), right: true },
-      { text: String(one.in_use), right: true },
-      { text: formatSize(one.bytes), right: true },
-      { text: `${formatDuration(Math.max(0, nowMs - one.used_ms))} ago`, right: true },
-      { text: escapeControls(one.root) },
-    ]);
-    const header = headerOf(
-      ['PROJECT', 'FROM', 'COPIES', 'IN USE', 'SIZE', 'USED', 'PATH THERE'],
-      ['COPIES', 'IN USE', 'SIZE', 'USED'],
-    );
-    lines.push(
-      textTable(
-        fitted([header, ...rows], columns, { charsMin: PATH_CHARS_MIN, kept: 'end' }),
-        paint,
-      ),
-    );
+  const { workspaces, projects = [], store_bytes: storeBytes } = report;
+
+  const tables: (readonly Cell[])[][] = [];
+  if (workspaces.length > 0) tables.push(treeRows(workspaces, nowMs));
+  if (projects.length > 0) tables.push(ownProjectRows(projects));
+  const shownTables = tables.map((rows) => textTable(fitted(rows, columns, PATH_COLUMN), paint));
+
+  const nothing = 'no workspaces: nothing is kept here of the projects of others';
+  const lines = [tables.length === 0 ? nothing : shownTables.join('\n\n')];
+  if (projects.length === 0 && storeBytes > 0) {
+    const stored = `also ${formatSize(storeBytes)} of stored files, from which new copies are made`;
+    lines.push(paint('dim', stored));
   }
-  if (projects.length > 0) {
-    const rows = projects.map((one): Cell[] => [
-      { text: escapeControls(one.name), colour: 'bold' },
-      { text: formatSize(one.bytes), right: true },
-      { text: String(one.waiting.length), right: true },
-      { text: escapeControls(one.root) },
-    ]);
-    const header = headerOf(
-      ['OWN PROJECT', 'STORED', 'JOBS HELD', 'PATH'],
-      ['STORED', 'JOBS HELD'],
-    );
-    if (lines.length > 0) lines.push('');
-    lines.push(
-      textTable(
-        fitted([header, ...rows], columns, { charsMin: PATH_CHARS_MIN, kept: 'end' }),
-        paint,
-      ),
-    );
-  } else if (report.store_bytes > 0)
-    lines.push(
-      paint(
-        'dim',
-        `also ${formatSize(report.store_bytes)} of stored files, from which new copies are made`,
-      ),
-    );
   for (const notice of report.notices) lines.push(paint('yellow', `! ${escapeControls(notice)}`));
   return lines.join('\n');
+}
+
+function treeRows(workspaces: WorkspacesReport['workspaces'], nowMs: number): (readonly Cell[])[] {
+  const header = headerOf(
+    ['PROJECT', 'FROM', 'COPIES', 'IN USE', 'SIZE', 'USED', 'PATH THERE'],
+    ['COPIES', 'IN USE', 'SIZE', 'USED'],
+  );
+  const rows = workspaces.map((one): Cell[] => [
+    { text: escapeControls(one.name), colour: 'bold' },
+    { text: escapeControls(one.origin) },
+    { text: String(one.slots), right: true },
+    { text: String(one.in_use), right: true },
+    { text: formatSize(one.bytes), right: true },
+    { text: `${formatDuration(Math.max(0, nowMs - one.used_ms))} ago`, right: true },
+    { text: escapeControls(one.root) },
+  ]);
+  return [header, ...rows];
+}
+
+function ownProjectRows(projects: NonNullable<WorkspacesReport['projects']>): (readonly Cell[])[] {
+  const header = headerOf(['OWN PROJECT', 'STORED', 'JOBS HELD', 'PATH'], ['STORED', 'JOBS HELD']);
+  const rows = projects.map((one): Cell[] => [
+    { text: escapeControls(one.name), colour: 'bold' },
+    { text: formatSize(one.bytes), right: true },
+    { text: String(one.waiting.length), right: true },
+    { text: escapeControls(one.root) },
+  ]);
+  return [header, ...rows];
 }
 
 const DECISIONS = { send: 'sent', skip: 'not sent', ask: 'not decided' } as const;
 type Decision = keyof typeof DECISIONS;
 
-export function secretsView(report: SecretsReport): string {
-  const root = escapeControls(report.root);
-  const variables = (report.variables ?? []).map(({ name, decision }) => ({
-    path: `$${name}`,
-    decision,
-  }));
-  const lines = [...report.files, ...variables].map(
-    ({ path, decision }) =>
-      `${DECISIONS[decision ?? 'ask'].padEnd(DECISIONS.ask.length)}  ${escapeControls(path)}`,
-  );
-  const open = report.files.some(({ decision }) => decision === null);
-  const isHeld = variables.some(({ decision }) => decision === null);
-  return [
-    lines.length === 0 ? `${root}: no untracked secrets` : `${root}:`,
-    ...lines.map((line) => `  ${line}`),
-    ...(open
-      ? [
-          `decide with \`${cliCommand('secrets send FILE…')}\` or \`${cliCommand('secrets skip FILE…')}\``,
-        ]
-      : []),
-    ...(isHeld
-      ? [`variables like these are not sent before \`${cliCommand('secrets send NAME…')}\``]
-      : []),
-    ...report.notices.map((notice) => `! ${escapeControls(notice)}`),
-  ].join('\n');
+export function secretsView({ root, files, variables = [], notices }: SecretsReport): string {
+  const listed = [
+    ...files.map(({ path, decision }) => secretLine(path, decision)),
+    ...variables.map(({ name, decision }) => secretLine(`$${name}`, decision)),
+  ];
+  const title = `${escapeControls(root)}:${listed.length === 0 ? ' no untracked secrets' : ''}`;
+
+  const advice: string[] = [];
+  if (files.some(({ decision }) => decision === null))
+    advice.push(
+      `decide with \`${cliCommand('secrets send FILE…')}\` or \`${cliCommand('secrets skip FILE…')}\``,
+    );
+  if (variables.some(({ decision }) => decision === null))
+    advice.push(`variables like these are not sent before \`${cliCommand('secrets send NAME…')}\``);
+
+  const noticeLines = notices.map((notice) => `! ${escapeControls(notice)}`);
+  return [title, ...listed, ...advice, ...noticeLines].join('\n');
+}
+
+function secretLine(name: string, decision: Decision | null): string {
+  const state = DECISIONS[decision ?? 'ask'].padEnd(DECISIONS.ask.length);
+  return `  ${state}  ${escapeControls(name)}`;
 }

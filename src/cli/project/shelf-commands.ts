@@ -1,8 +1,8 @@
 // The commands for the changes that jobs have made: `diff`, `undo` and `apply`.
 import { resolve } from 'node:path';
-import { escapeControls, MeshError, cliCommand, pathWord, withShortIds } from '../../util/index.ts';
+import { MeshError, cliCommand, pathWord } from '../../util/index.ts';
 import { currentFolder, shownFolder } from '../../platform/current-folder.ts';
-import type { ApplyReport, Changes, DiffFile, DiffReport } from '../../client/types.ts';
+import type { ApplyReport, DiffFile, DiffReport } from '../../client/types.ts';
 import {
   askDaemon,
   type CliCommand,
@@ -18,10 +18,10 @@ import {
   printReport,
   terminalColumns,
 } from '../output/print.ts';
-import { type Colour, type Paint, painter } from '../output/text-table.ts';
+import { painter } from '../output/text-table.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { type FileStat, statOf, statView } from './diff-stat.ts';
-import { leftText } from '../run/changes-view.ts';
+import { applyView, diffView, undoView } from './shelf-views.ts';
 
 /**
  * The exit code if not all changes could be applied or undone. patch(1) and git merge use 1, too.
@@ -128,28 +128,38 @@ export async function diffCommand(
   name: string | undefined,
   { stat = false }: { readonly stat?: boolean } = {},
 ): Promise<void> {
-  const whole = cliCommand(stat ? 'diff --stat' : 'diff');
-  if (name !== undefined)
-    requireJobName(name, `diff takes no paths: \`${whole}\` shows all that the last job changed`);
+  if (name !== undefined) {
+    const withoutName = cliCommand(stat ? 'diff --stat' : 'diff');
+    const remedy = `diff takes no paths: \`${withoutName}\` shows all that the last job changed`;
+    requireJobName(name, remedy);
+  }
+
   return withApi(connect, async (api) => {
-    const first = await api.call('diff', {
-      ...(name === undefined ? {} : { job: name }),
-      cwd: currentFolder(),
-    });
-    const { job, notices, git } = first;
-    if (json) {
-      const files: (DiffFile | FileStat)[] = [];
-      for await (const file of filesOf(api, first)) files.push(stat ? statOf(file) : file);
-      return void printJson({ job_id: job, notices, git, files });
-    }
-    const isRead = stat
-      ? await printStat(filesOf(api, first))
-      : await printPatches(job, filesOf(api, first));
-    if (!isRead) return;
-    const isEmpty = first.files.length + git.length + notices.length === 0;
-    for (const line of isEmpty ? [`job ${job} changed no sources`] : [...git, ...notices])
-      printError(line);
+    const named = name === undefined ? {} : { job: name };
+    const firstPage = await api.call('diff', { ...named, cwd: currentFolder() });
+    const files = filesOf(api, firstPage);
+    if (json) return printDiffAsJson(firstPage, files, stat);
+
+    const hasReader = stat ? await printStat(files) : await printPatches(firstPage.job, files);
+    if (hasReader) printRemarks(firstPage);
   });
+}
+
+async function printDiffAsJson(
+  { job, notices, git }: DiffReport,
+  allFiles: AsyncIterable<DiffFile>,
+  countsOnly: boolean,
+): Promise<void> {
+  const files: (DiffFile | FileStat)[] = [];
+  for await (const file of allFiles) files.push(countsOnly ? statOf(file) : file);
+  printJson({ job_id: job, notices, git, files });
+}
+
+/** Prints on stderr what no patch shows. */
+function printRemarks({ job, files, git, notices }: DiffReport): void {
+  const remarks = [...git, ...notices];
+  if (files.length + remarks.length === 0) printError(`job ${job} changed no sources`);
+  for (const remark of remarks) printError(remark);
 }
 
 /** @returns false if the reader of stdout has gone */
@@ -173,111 +183,18 @@ async function printStat(files: AsyncIterable<DiffFile>): Promise<boolean> {
  * may change.
  */
 async function* filesOf(api: ApiClient, first: DiffReport): AsyncGenerator<DiffFile> {
-  let part = first;
+  let page = first;
   let offset = 0;
   for (;;) {
-    yield* part.files;
-    if (part.more === 0) return;
-    if (part.files.length === 0) {
+    yield* page.files;
+    if (page.more === 0) return;
+    if (page.files.length === 0) {
       throw new MeshError(
         'limit',
-        `the daemon gave none of the last ${part.more} files, so the diff is not whole`,
+        `the daemon gave none of the last ${page.more} files, so the diff is not whole`,
       );
     }
-    offset += part.files.length;
-    part = await api.call('diff', { job: first.job, cwd: currentFolder(), offset });
+    offset += page.files.length;
+    page = await api.call('diff', { job: first.job, cwd: currentFolder(), offset });
   }
 }
-
-const WORD_CHARS = 10;
-
-export function applyView({ job, changes, notices }: ApplyReport): string {
-  const lines = fileLines(changes, 'applied', 'deleted');
-  return withNotices(lines, notices, `nothing was left to apply of ${job}`);
-}
-
-function undoView({ job, changes, notices }: ApplyReport): string {
-  const lines = fileLines(changes, 'put back', 'removed');
-  if (changes.returned.length + changes.deleted.length > 0) {
-    lines.push(`\`${cliCommand(`apply ${job}`)}\` makes these changes again`);
-  }
-  return withNotices(lines, notices, `nothing was left to undo of ${job}`);
-}
-
-/** One line for each file, as git and rsync print them. */
-function fileLines(changes: Changes, placed: string, removed: string): string[] {
-  const { returned, deleted, conflicts, held_back: held, left_there: left, more } = changes;
-  const list = (word: string, names: readonly string[], beyond = 0): string[] =>
-    [
-      ...names.map((name) => escapeControls(name)),
-      ...(beyond > 0 ? [`and ${beyond} more`] : []),
-    ].map((text) => `${word.padEnd(WORD_CHARS)}  ${text}`);
-  return [
-    ...list(placed, returned, more?.returned),
-    ...list(removed, deleted, more?.deleted),
-    ...list('conflict', conflicts, more?.conflicts),
-    ...list('held back', held, more?.held_back),
-    ...list('left there', left.map(leftText), more?.left_there),
-  ];
-}
-
-/**
- * Joins the file lines and the notices, which explain why no file changed. If there are neither,
- * returns `nothing`.
- */
-function withNotices(
-  lines: readonly string[],
-  notices: readonly string[],
-  nothing: string,
-): string {
-  const all = [...lines, ...notices.map((notice) => `! ${escapeControls(notice)}`)];
-  return all.length === 0 ? nothing : withShortIds(all.join('\n'));
-}
-
-/**
- * Comment lines printed above changes that are not applied to the project. `git apply` and patch(1)
- * skip them.
- */
-const COMMENTS: Readonly<
-  Record<DiffFile['state'], (job: string, path: string) => readonly string[]>
-> = {
-  applied: () => [],
-  held: (job) => [`# held back: \`${cliCommand(`apply ${job}`)}\` brings this change`],
-  conflict: (job, path) => [
-    `# lost a conflict: \`${cliCommand(`apply ${job} ${escapeControls(pathWord(path))}`)}\` brings this version`,
-  ],
-  undone: (job) => [`# undone: \`${cliCommand(`apply ${job}`)}\` makes this change again`],
-};
-
-/**
- * A file's patch without its last newline.
- * @param paint null without a terminal: programs need the exact bytes
- */
-export function diffView(
-  job: string,
-  { path, state, patch }: DiffFile,
-  paint: Paint | null,
-): string {
-  const lines = [
-    ...COMMENTS[state](job, path).map(withShortIds),
-    ...patch.replace(/\n$/, '').split('\n'),
-  ];
-  if (paint === null) return lines.join('\n');
-  let isHeader = true;
-  const shown = lines.map((line) => {
-    // Within a hunk, `--- x` is a removed line.
-    isHeader = line.startsWith('diff ') || (isHeader && !line.startsWith('@@'));
-    const colour = LINE_COLOURS[line.charAt(0)] ?? null;
-    const text = escapeControls(line, '\t');
-    if (isHeader && !line.startsWith('#')) return paint('bold', text);
-    return colour === null ? text : paint(colour, text);
-  });
-  return shown.join('\n');
-}
-
-const LINE_COLOURS: Readonly<Record<string, Colour>> = {
-  '#': 'yellow',
-  '@': 'dim',
-  '-': 'red',
-  '+': 'green',
-};

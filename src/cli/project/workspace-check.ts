@@ -14,6 +14,8 @@ import { type Cell, type Paint, painter, textTable } from '../output/text-table.
 const EXIT_UNEXPLAINED = 1;
 const EXIT_UNCHECKED = 125;
 
+type CheckedTree = CheckReport['trees'][number];
+
 const SIDES: Readonly<Record<ReportedDifference['side'], string>> = {
   here: 'only here',
   there: 'only there',
@@ -63,6 +65,7 @@ export async function checkWorkspacesCommand(
   const params = { cwd: currentFolder(), ...(node === undefined ? {} : { node }) };
   const report = await askDaemon(context.connect, 'workspaces_check', params);
   printReport(context, report, () => checkView(report, node, painter(colourWanted())));
+
   if (report.ok) return 0;
   return report.trees.length === 0 ? EXIT_UNCHECKED : EXIT_UNEXPLAINED;
 }
@@ -76,18 +79,20 @@ function checkView(
     const who = named === undefined ? 'no node has a' : `${named} has no`;
     return escapeControls(`${who} tree of ${root}, so there is nothing to check`);
   }
+
   const skipped = unchecked.map(({ node, why }) =>
     paint('yellow', escapeControls(`! ${node} was not checked: ${why}`)),
   );
   return [...trees.map((tree) => treeView(tree, paint)), ...skipped].join('\n');
 }
 
-function treeView(tree: CheckReport['trees'][number], paint: Paint): string {
+function treeView(tree: CheckedTree, paint: Paint): string {
   const { differences, more } = tree;
   const node = escapeControls(tree.node);
   const lines = [
     `${paint('bold', node)}: ${countOf(tree.files_alike, 'file')} alike, ${differencesTextOf(tree)}`,
   ];
+
   if (differences.length > 0)
     lines.push(textTable(differences.map(rowOf), paint).replaceAll(/^/gm, '  '));
   if (more > 0) lines.push(`  and ${more} more`);
@@ -109,11 +114,7 @@ function remediesOf(differences: readonly ReportedDifference[], node: string): s
   return remedies;
 }
 
-function differencesTextOf({
-  differences,
-  more,
-  unexplained,
-}: CheckReport['trees'][number]): string {
+function differencesTextOf({ differences, more, unexplained }: CheckedTree): string {
   const count = differences.length + more;
   if (count === 0) return 'no difference';
   if (unexplained > 0) return `${countOf(count, 'difference')}, ${unexplained} without a reason`;

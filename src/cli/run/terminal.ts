@@ -12,15 +12,12 @@ import { agentSessionOf } from '../../client/job-spec.ts';
 import type { JobOptions } from '../job-options.ts';
 import { printControls, printError } from '../output/print.ts';
 import { noteRawTerminal } from '../output/screen.ts';
-import {
-  ReadDetector,
-  type Steer,
-  steerOrWarn,
-  Suspension,
-  watchLeaveKeys,
-} from '../attach/job-keys.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 import { ownSttyWords } from './terminal-settings.ts';
+import { type Steer, steerOrWarn } from '../attach/steering.ts';
+import { Suspension } from '../attach/suspension.ts';
+import { ReadDetector } from '../attach/read-detector.ts';
+import { watchLeaveKeys } from '../attach/leave-keys.ts';
 
 const CELLS_MAX = 10_000;
 const CTRL_C = 3;

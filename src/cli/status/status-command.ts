@@ -24,6 +24,9 @@ const CURSOR_HOME = '\u001B[H';
 const END_OF_LINE = '\u001B[K';
 const REST_OF_SCREEN = '\u001B[J';
 
+const CTRL_C = '\u0003';
+const CTRL_Z = '\u001A';
+
 interface StatusOptions {
   readonly watch?: boolean;
   readonly short?: boolean;
@@ -35,11 +38,15 @@ export async function statusCommand(
   node: string | undefined,
   options: StatusOptions,
 ): Promise<void> {
-  if (options.short === true) {
-    const status = await askDaemon(context.connect, 'status', {});
-    printLine(shortStatus(status, node === undefined ? undefined : requireNode(node, status)));
-  } else if (options.watch === true) await watchStatus(context, node);
-  else await withApi(context.connect, (api) => showOnce(api, context, node));
+  if (options.short === true) return showShort(context, node);
+  if (options.watch === true) return watchStatus(context, node);
+  return withApi(context.connect, (api) => showOnce(api, context, node));
+}
+
+async function showShort({ connect }: CliContext, node?: string): Promise<void> {
+  const status = await askDaemon(connect, 'status', {});
+  const only = node === undefined ? undefined : requireNode(node, status);
+  printLine(shortStatus(status, only));
 }
 
 async function showOnce(api: ApiClient, { json, home }: CliContext, node?: string): Promise<void> {
@@ -50,19 +57,20 @@ async function showOnce(api: ApiClient, { json, home }: CliContext, node?: strin
   await printStatus(api, shown, json ? 'json' : 'text', node);
 }
 
-/** `lines` is JSON Lines, and `screen` draws each status over the one before. */
-type Form = 'json' | 'lines' | 'text' | 'screen';
+type Form = 'json' | 'json lines' | 'text' | 'redrawn screen';
 
 /**
  * Shows the status every second until `q` is pressed or stdout has no reader. Waits for a daemon
  * that restarts.
  */
 async function watchStatus({ connect, json }: CliContext, node?: string): Promise<void> {
-  const formForPeople = process.stdout.isTTY ? 'screen' : 'text';
-  const form = json ? 'lines' : formForPeople;
+  const formForPeople = process.stdout.isTTY ? 'redrawn screen' : 'text';
+  const form = json ? 'json lines' : formForPeople;
+
   const quit = new AbortController();
   const releaseKeys =
-    form === 'screen' && process.stdin.isTTY ? listenForKeys(() => quit.abort()) : null;
+    form === 'redrawn screen' && process.stdin.isTTY ? listenForKeys(() => quit.abort()) : null;
+
   let api: ApiClient | null = null;
   try {
     api = await connect();
@@ -70,7 +78,8 @@ async function watchStatus({ connect, json }: CliContext, node?: string): Promis
       try {
         api ??= await connect();
         const mesh = await api.call('status', {});
-        if (!(await printStatus(api, mesh, form, node))) return;
+        const hasReader = await printStatus(api, mesh, form, node);
+        if (!hasReader) return;
       } catch (error) {
         if (!hasCode(error, 'lost', 'daemon_not_running')) throw error;
         if (api !== null)
@@ -96,16 +105,21 @@ async function printStatus(
 ): Promise<boolean> {
   const only = node === undefined ? null : requireNode(node, mesh);
   const status = only === null ? mesh : { ...mesh, nodes: [only], nearby: [] };
-  if (form === 'json' || form === 'lines') return printJson(status, form === 'json' ? 2 : 0);
-  const jobs = (await jobsToShow(api, status)).filter(
-    (job) => only === null || job.executed_on_id === only.id,
-  );
+  if (form === 'json') return printJson(status);
+  if (form === 'json lines') return printJson(status, 0);
+
+  const allJobs = await jobsToShow(api, status);
+  const jobs = allJobs.filter((job) => only === null || job.executed_on_id === only.id);
   const view = statusView(status, jobs, terminalColumns(), colourWanted());
   if (form === 'text') return printLine(view);
-  printText(
-    `${CURSOR_HOME}${view.replaceAll('\n', `${END_OF_LINE}\n`)}${END_OF_LINE}\n${REST_OF_SCREEN}`,
-  );
+
+  drawOverScreen(view);
   return true;
+}
+
+function drawOverScreen(view: string): void {
+  const lines = view.split('\n').map((line) => `${line}${END_OF_LINE}\n`);
+  printText(`${CURSOR_HOME}${lines.join('')}${REST_OF_SCREEN}`);
 }
 
 /**
@@ -113,10 +127,12 @@ async function printStatus(
  * runs a job.
  */
 async function jobsToShow(api: ApiClient, { nodes }: StatusReport): Promise<readonly JobRecord[]> {
-  if (nodes.every(({ jobs_running: running, away }) => (running ?? 0) === 0 && away === undefined))
-    return [];
+  const isIdle = nodes.every((node) => (node.jobs_running ?? 0) === 0 && node.away === undefined);
+  if (isIdle) return [];
+
   // A command inside a job may look at the mesh, but not at other jobs.
-  return (await api.call('jobs', { all: false }).catch(nullOn('not_permitted')))?.jobs ?? [];
+  const report = await api.call('jobs', { all: false }).catch(nullOn('not_permitted'));
+  return report?.jobs ?? [];
 }
 
 /**
@@ -132,15 +148,16 @@ function listenForKeys(quit: () => void): () => void {
   const onKeys = (bytes: Buffer): void => {
     const typed = bytes.toString('latin1');
     if (/[qQ]/.test(typed)) quit();
-    if (typed.includes('\u0003')) {
+    if (typed.includes(CTRL_C)) {
       release();
       process.kill(process.pid, 'SIGINT');
     }
-    if (typed.includes('\u001A')) {
+    if (typed.includes(CTRL_Z)) {
       process.stdin.setRawMode(false);
       process.kill(process.pid, 'SIGTSTP');
     }
   };
+
   process.stdin.setRawMode(true).on('data', onKeys);
   process.on('SIGCONT', makeRaw);
   return release;

@@ -1,5 +1,5 @@
 // Formats the table of nodes that `meshwork status` prints.
-import { escapeControls, cliCommand } from '../../util/index.ts';
+import { escapeControls, cliCommand, ID_CHARS_SHOWN } from '../../util/index.ts';
 import type { JobRecord, NodeReport, StatusReport } from '../../client/types.ts';
 import { listedCommand } from '../../jobs/rules/part-title.ts';
 import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../../protocol/load-fields.ts';
@@ -14,6 +14,7 @@ import {
   widthOf,
   wrapped,
   cutCell,
+  type Paint,
 } from '../output/text-table.ts';
 import { ageText, awayNotices, idCharsOf } from '../jobs/jobs-view.ts';
 
@@ -42,6 +43,8 @@ const EIGHTHS = ['', '▏', '▎', '▍', '▌', '▋', '▊', '▉'];
 const JOBS_SHOWN_MAX = 10;
 const DEFAULT_PORT = ':47470';
 
+type Rows = readonly (readonly Cell[])[];
+
 /**
  * The table of nodes, this one first, and running jobs. Wide terminals get bars, and narrow ones
  * fewer details.
@@ -53,41 +56,67 @@ export function statusView(
   colour: boolean,
 ): string {
   const paint = painter(colour);
-  const nodes = [...status.nodes].sort(
-    (a, b) =>
-      Number(b.id === status.local_node) - Number(a.id === status.local_node) ||
-      a.name.localeCompare(b.name),
+  const notices = [...status.notices, ...awayNotices(jobs)].map((notice) =>
+    paint('yellow', wrapped(`! ${escapeControls(notice)}`, columns, '  ')),
   );
-  const rowsWith = (hasBars: boolean) => [
-    headerOf(HEADERS, HEADERS_RIGHT),
-    ...nodes.map((node) => cellsOf(node, node.id === status.local_node, hasBars)),
-  ];
-  const wide = rowsWith(columns !== null);
-  const rows = columns !== null && widthOf(wide) <= columns ? wide : rowsWith(false);
-  const isNameEnough = new Set(nodes.map(({ name }) => name)).size === nodes.length;
-  const leftOutFirst = LEFT_OUT_FIRST.filter((header) => header !== 'ID' || isNameEnough);
-  const narrow = narrowed(rows, columns, leftOutFirst);
-  const fitToColumns = (some: Rows): Rows =>
-    withShortNames(fitted(some, columns, LAST_COLUMN), columns);
-  const lines = [textTable(narrowed(narrow, columns, LEFT_OUT_LAST, fitToColumns), paint)];
-  for (const notice of [...status.notices, ...awayNotices(jobs)]) {
-    lines.push(paint('yellow', wrapped(`! ${escapeControls(notice)}`, columns, '  ')));
-  }
   const running = jobs.filter(({ state }) => state === 'running');
-  if (running.length > 0) {
-    const table = fitted(runningRows(running.slice(0, JOBS_SHOWN_MAX)), columns, LAST_COLUMN);
-    lines.push('', textTable(table, paint));
-    const more = running.length - JOBS_SHOWN_MAX;
-    if (more > 0) lines.push(paint('dim', `and ${more} more (\`${cliCommand('jobs')}\`)`));
-  }
-  if (status.nearby.length > 0) {
-    lines.push('', paint('dim', wrapped(`Nearby, not joined (${howToInvite(status)}):`, columns)));
-    for (const { name, address } of status.nearby.slice(0, NEARBY_SHOWN_MAX))
-      lines.push(`  ${escapeControls(name)}  ${escapeControls(address)}`);
-    const more = status.nearby.length - NEARBY_SHOWN_MAX;
-    if (more > 0) lines.push(`  and ${more} more`);
-  }
-  return lines.join('\n');
+
+  return [
+    textTable(fittedNodeRows(status, columns), paint),
+    ...notices,
+    ...runningSection(running, columns, paint),
+    ...nearbySection(status, columns, paint),
+  ].join('\n');
+}
+
+/** Gives up bars first, then some columns, then the ends of long texts, and then more columns. */
+function fittedNodeRows(status: StatusReport, columns: number | null): Rows {
+  const barsFit = columns !== null && widthOf(nodeRows(status, true)) <= columns;
+  const rows = nodeRows(status, barsFit);
+
+  const areNamesUnique = new Set(status.nodes.map(({ name }) => name)).size === status.nodes.length;
+  const leftOutFirst = LEFT_OUT_FIRST.filter((header) => header !== 'ID' || areNamesUnique);
+  const narrow = narrowed(rows, columns, leftOutFirst);
+
+  const cutTexts = (some: Rows): Rows =>
+    withShortNames(fitted(some, columns, LAST_COLUMN), columns);
+  return narrowed(narrow, columns, LEFT_OUT_LAST, cutTexts);
+}
+
+function nodeRows({ nodes, local_node: own }: StatusReport, hasBars: boolean): Rows {
+  const sorted = nodes.toSorted(
+    (a, b) => Number(b.id === own) - Number(a.id === own) || a.name.localeCompare(b.name),
+  );
+  const rows = sorted.map((node) => cellsOf(node, node.id === own, hasBars));
+  return [headerOf(HEADERS, HEADERS_RIGHT), ...rows];
+}
+
+function runningSection(
+  running: readonly JobRecord[],
+  columns: number | null,
+  paint: Paint,
+): string[] {
+  if (running.length === 0) return [];
+
+  const rows = fitted(runningRows(running.slice(0, JOBS_SHOWN_MAX)), columns, LAST_COLUMN);
+  const lines = ['', textTable(rows, paint)];
+  const more = running.length - JOBS_SHOWN_MAX;
+  if (more > 0) lines.push(paint('dim', `and ${more} more (\`${cliCommand('jobs')}\`)`));
+  return lines;
+}
+
+function nearbySection(status: StatusReport, columns: number | null, paint: Paint): string[] {
+  const { nearby } = status;
+  if (nearby.length === 0) return [];
+
+  const title = wrapped(`Nearby, not joined (${howToInvite(status)}):`, columns);
+  const lines = ['', paint('dim', title)];
+  for (const { name, address } of nearby.slice(0, NEARBY_SHOWN_MAX))
+    lines.push(`  ${escapeControls(name)}  ${escapeControls(address)}`);
+
+  const more = nearby.length - NEARBY_SHOWN_MAX;
+  if (more > 0) lines.push(`  and ${more} more`);
+  return lines;
 }
 
 /**
@@ -102,8 +131,6 @@ function howToInvite({ nodes, local_node: own }: StatusReport): string {
   const names = admins.map(({ name }) => escapeControls(name)).join(' or ');
   return `invite one with \`meshwork invite\` on ${names}, then \`meshwork join\` there`;
 }
-
-type Rows = readonly (readonly Cell[])[];
 
 function withShortNames(rows: Rows, columns: number | null): Rows {
   const excess = columns === null ? 0 : widthOf(rows) - columns;
@@ -126,51 +153,58 @@ function runningRows(running: readonly JobRecord[]): Rows {
   ];
 }
 
-/** `2/4`, or `2/4 +1 without a slot` if a job runs that takes no slot. */
-function slotsText({ slots, jobs_slotless: slotless }: NodeReport, running: number): string {
-  return `${running - (slotless ?? 0)}/${slots ?? '?'}${slotless ? ` +${slotless} without a slot` : ''}`;
-}
-
 function cellsOf(node: NodeReport, isLocal: boolean, hasBars: boolean): Cell[] {
+  // What a node that is down has reported last says nothing about now.
   const isDown = node.state === 'dead' || node.state === 'left' || node.stopped === true;
-  const known = (value: number | null, text: (value: number) => string): string =>
-    value === null || isDown ? '-' : text(value);
+  const figures = [...loadTexts(node, hasBars), jobsText(node)];
+
   return [
     { text: `${isLocal ? '*' : ' '} ${escapeControls(node.name)}`, colour: 'bold' },
     stateCell(node),
-    ...LOAD_COLUMNS.map(({ name, isPercent }) => ({
-      text: known(node[name] ?? null, (value) =>
-        isPercent ? percentText(value, hasBars) : value.toFixed(2),
-      ),
-      right: true,
-    })),
-    {
-      text: known(node.jobs_running, (value) => `${slotsText(node, value)}${queued(node)}`),
-      right: true,
-    },
+    ...figures.map((text) => ({ text: isDown ? '-' : text, right: true })),
     { text: node.os === null ? '-' : `${node.os}/${node.arch} ${node.cores}c` },
-    { text: node.id.slice(0, 8), colour: 'dim' },
+    { text: node.id.slice(0, ID_CHARS_SHOWN), colour: 'dim' },
     { text: escapeControls(addressOf(node)) },
     { text: notesOf(node, isLocal), colour: 'dim' },
   ];
 }
 
+function loadTexts(node: NodeReport, hasBars: boolean): string[] {
+  return LOAD_COLUMNS.map(({ name, isPercent }) => {
+    const value = node[name] ?? null;
+    if (value === null) return '-';
+    return isPercent ? percentText(value, hasBars) : value.toFixed(2);
+  });
+}
+
+/** Such as `2/4`, or `2/4 +1 without a slot +3 queued`. */
+function jobsText(node: NodeReport): string {
+  if (node.jobs_running === null) return '-';
+
+  const counts = [`${slotsInUse(node)}/${node.slots ?? '?'}`];
+  if (node.jobs_slotless) counts.push(`+${node.jobs_slotless} without a slot`);
+  if (node.jobs_queued) counts.push(`+${node.jobs_queued} queued`);
+  return counts.join(' ');
+}
+
+const slotsInUse = (node: NodeReport): number =>
+  (node.jobs_running ?? 0) - (node.jobs_slotless ?? 0);
+
 function percentText(percent: number, hasBar: boolean): string {
   const text = `${Math.round(percent)}%`;
   if (!hasBar) return text;
-  const eighths = Math.round((Math.min(100, Math.max(0, percent)) / 100) * BAR_CELLS * 8);
+
+  const share = Math.min(100, Math.max(0, percent)) / 100;
+  const eighths = Math.round(share * BAR_CELLS * 8);
   const bar = '█'.repeat(Math.floor(eighths / 8)) + (EIGHTHS[eighths % 8] ?? '');
   return `${bar.padEnd(BAR_CELLS)} ${text.padStart(4)}`;
 }
 
-/**
- * Shows an overloaded node as `overloaded`, not `alive`. A state is one word, since scripts split
- * the table at spaces. `stopped`: its daemon said that it was told to stop. `away`: it is out of
- * reach with a job of this node.
- */
+/** A state is one word, since scripts cut the table's lines at spaces. */
 function stateCell({ state, status, stopped, restarting, away }: NodeReport): Cell {
   if (stopped === true && state !== 'left') return { text: 'stopped', colour: 'dim' };
   if (restarting === true) return { text: 'restarting', colour: 'yellow' };
+  // `away` is set while the node is out of reach with a job of this one.
   if (away !== undefined || state === 'suspect' || state === 'dead')
     return { text: 'unreachable', colour: 'yellow' };
   if (state !== 'alive') return { text: state, colour: 'red' };
@@ -179,33 +213,26 @@ function stateCell({ state, status, stopped, restarting, away }: NodeReport): Ce
     : { text: state, colour: 'green' };
 }
 
-const queued = ({ jobs_queued: jobs }: NodeReport): string =>
-  jobs === null || jobs === 0 ? '' : ` +${jobs} queued`;
-
 function addressOf({ addresses: [first = '-'] }: NodeReport): string {
   return first.endsWith(DEFAULT_PORT) ? first.slice(0, -DEFAULT_PORT.length) : first;
 }
 
-/**
- * `other_paths`: its jobs don't see their projects' own paths. `overridden`: MESHWORK_FACTS_FILE
- * sets its facts.
- */
 function notesOf(node: NodeReport, isLocal: boolean): string {
-  const labels = Object.entries(node.labels)
-    .slice(0, LABELS_SHOWN_MAX)
-    .map(([key, value]) => `${key}=${value}`);
-  const notes = [
-    ...(isLocal || node.reachable || node.state === 'left' || node.stopped === true
-      ? []
-      : ['no link']),
-    ...(node.draining === true ? ['drained'] : []),
-    ...(node.other_paths === true ? ['other paths'] : []),
-    ...(node.roles.includes('admin') ? ['admin'] : []),
-    ...(node.roles.includes('run') ? [] : ['submits only']),
-    ...(node.facts === 'overridden' ? ['facts overridden'] : []),
-    ...(node.capabilities.includes('gpu') ? ['gpu'] : []),
-    ...labels,
-  ];
+  const needsLink = !isLocal && node.state !== 'left' && node.stopped !== true;
+
+  const notes: string[] = [];
+  if (needsLink && !node.reachable) notes.push('no link');
+  if (node.draining === true) notes.push('drained');
+  // Its jobs don't see their projects' own paths.
+  if (node.other_paths === true) notes.push('other paths');
+  if (node.roles.includes('admin')) notes.push('admin');
+  if (!node.roles.includes('run')) notes.push('submits only');
+  // MESHWORK_FACTS_FILE sets its facts.
+  if (node.facts === 'overridden') notes.push('facts overridden');
+  if (node.capabilities.includes('gpu')) notes.push('gpu');
+
+  const labels = Object.entries(node.labels).slice(0, LABELS_SHOWN_MAX);
+  for (const [key, value] of labels) notes.push(`${key}=${value}`);
   return escapeControls(notes.join(', '));
 }
 
@@ -213,24 +240,30 @@ function notesOf(node: NodeReport, isLocal: boolean): string {
  * A one-line status for prompts and status lines: `meshwork: 2/2 slots here, 3 wait, 1/8 elsewhere`
  */
 export function shortStatus(
-  status: Pick<StatusReport, 'nodes' | 'local_node'>,
+  { nodes, local_node: own }: Pick<StatusReport, 'nodes' | 'local_node'>,
   only?: NodeReport,
 ): string {
-  const { nodes, local_node: own } = status;
-  if (only?.reachable === false)
-    return `meshwork: ${only.name} is ${only.restarting === true ? 'restarting' : 'unreachable'}`;
-  const here = nodes.filter(({ id }) => id === (only?.id ?? own));
-  const others =
-    only === undefined ? nodes.filter(({ id, reachable }) => id !== own && reachable) : [];
-  const sum = (counts: readonly (number | null)[]): number =>
-    counts.reduce<number>((all, one) => all + (one ?? 0), 0);
-  const used = (some: StatusReport['nodes']): string =>
-    `${sum(some.map((node) => (node.jobs_running ?? 0) - (node.jobs_slotless ?? 0)))}/${sum(some.map((node) => node.slots))}`;
-  const waiting = sum(here.map((node) => node.jobs_queued));
-  const parts = [
-    `${used(here)} slots ${only === undefined ? 'here' : `on ${only.name}`}`,
-    ...(waiting > 0 ? [`${waiting} wait`] : []),
-    ...(others.length > 0 ? [`${used(others)} elsewhere`] : []),
-  ];
-  return `meshwork: ${parts.join(', ')}`;
+  if (only !== undefined) return `meshwork: ${shortStatusOfNode(only)}`;
+
+  const here = nodes.filter(({ id }) => id === own);
+  const others = nodes.filter(({ id, reachable }) => id !== own && reachable);
+  const elsewhere = others.length > 0 ? `, ${usedSlotsText(others)} elsewhere` : '';
+  return `meshwork: ${usedSlotsText(here)} slots here${waitingText(here)}${elsewhere}`;
 }
+
+function shortStatusOfNode(node: NodeReport): string {
+  if (node.reachable) return `${usedSlotsText([node])} slots on ${node.name}${waitingText([node])}`;
+  return `${node.name} is ${node.restarting === true ? 'restarting' : 'unreachable'}`;
+}
+
+function usedSlotsText(nodes: readonly NodeReport[]): string {
+  return `${sumOf(nodes.map(slotsInUse))}/${sumOf(nodes.map(({ slots }) => slots))}`;
+}
+
+function waitingText(nodes: readonly NodeReport[]): string {
+  const waiting = sumOf(nodes.map((node) => node.jobs_queued));
+  return waiting > 0 ? `, ${waiting} wait` : '';
+}
+
+const sumOf = (counts: readonly (number | null)[]): number =>
+  counts.reduce<number>((sum, count) => sum + (count ?? 0), 0);

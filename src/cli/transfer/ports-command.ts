@@ -50,18 +50,21 @@ export function addPortsCommand(program: CliCommand): void {
 
 async function listPorts({ connect, json }: CliContext): Promise<void> {
   const report = await askDaemon(connect, 'ports', {});
-  if (json) printJson(report);
-  else if (report.ports.length > 0)
-    printLine(
-      `${portsView(report.ports)}\n\`${cliCommand(`ports close ${report.ports[0]?.port}`)}\` frees a port`,
-    );
-  else printLine('no ports: one opens here when a job of yours listens on another node');
+  if (json) return void printJson(report);
+
+  const [first] = report.ports;
+  if (first === undefined)
+    return void printLine('no ports: one opens here when a job of yours listens on another node');
+  const hint = `\`${cliCommand(`ports close ${first.port}`)}\` frees a port`;
+  printLine(`${portsView(report.ports)}\n${hint}`);
 }
 
-function portOf(typed: string, verb: string): number {
-  const port = Number(
-    /^(?:(?:https?:\/\/)?(?:localhost|127\.0\.0\.1)?:)?(\d{1,5})\/?$/.exec(typed)?.[1] ?? 0,
-  );
+/** A port's number, alone or in an address as users copy it, such as `http://localhost:5173/`. */
+const PORT = /^(?:(?:https?:\/\/)?(?:localhost|127\.0\.0\.1)?:)?(\d{1,5})\/?$/;
+
+/** @param verb what was not done if the port is wrong */
+function portOf(typed: string, verb: 'opened' | 'closed'): number {
+  const port = Number(PORT.exec(typed)?.[1] ?? 0);
   if (port >= 1 && port <= PORT_MAX) return port;
   throw new MeshError(
     'bad_argument',
@@ -84,11 +87,13 @@ async function openPort(
     port_there: portOf(there, 'opened'),
     port: local === undefined ? undefined : portOf(local, 'opened'),
   };
+
   return withApi(context.connect, async (api) => {
     const status = await api.call('status', {});
     const { id, name } = requireNode(typed, status);
     if (id === status.local_node)
       throw new MeshError('bad_argument', `${name} is this node; nothing was opened`);
+
     const spec = {
       ...helperJobSpec(`ports open ${name}:${there}`, id, SLEEP_ARGV, false),
       durable: true,
@@ -96,6 +101,7 @@ async function openPort(
     };
     const job = await api.submit(spec).job;
     const line = await whenOpen(api, job);
+
     const { ports } = await api.call('ports', {});
     printAnswer(context, { ports, opened: ports.filter((one) => one.job === job) }, [line]);
   });
@@ -109,6 +115,7 @@ async function whenOpen(api: ApiClient, job: string): Promise<string> {
   for (let waitedMs = 0; ; waitedMs += POLL_MS) {
     const { state, ports = [], port_notice: line, error } = await api.call('job', { job });
     if (ports.length > 0 && line !== undefined) return line;
+
     if (state === 'finished')
       throw new MeshError('refused', error?.message ?? 'its job has ended; nothing was opened');
     if (line !== undefined || waitedMs >= OPEN_MS_MAX) {
@@ -129,6 +136,7 @@ async function closePort(context: CliContext, typed: string): Promise<void> {
       if (byHand === true) await api.call('cancel', { job });
     return answer;
   });
+
   const lines = (report.closed ?? []).map(
     (one) =>
       `closed ${endsOf(one).join(' → ')}${one.by_hand === true ? '' : `; job ${one.job} goes on`}`,
@@ -146,16 +154,18 @@ function endsOf({ port, port_there: there, node, leads }: ListedPort): readonly 
 
 function portsView(ports: readonly ListedPort[]): string {
   const header = headerOf(['PORT', 'LEADS TO', 'JOB', 'COMMAND'], []);
-  const starts = ports.map((one) =>
+  const firstCells = ports.map((one) =>
     [...endsOf(one), one.job.slice(0, JOB_ID_CHARS)].map((text) => ({ text })),
   );
+
   const widthLeft = Math.max(
     COMMAND_CELLS_MIN,
-    (terminalColumns() ?? Infinity) - widthOf(starts) - 2,
+    (terminalColumns() ?? Infinity) - widthOf(firstCells) - 2,
   );
+
   const commands = ports.map(({ command }) => ({
     text: cutToWidth(escapeControls(command), widthLeft, 'start'),
   }));
-  const rows = starts.map((cells, at) => [...cells, ...commands.slice(at, at + 1)]);
+  const rows = firstCells.map((cells, at) => [...cells, ...commands.slice(at, at + 1)]);
   return textTable([header, ...rows], painter(colourWanted()));
 }

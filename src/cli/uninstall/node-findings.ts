@@ -1,9 +1,16 @@
 // What `meshwork uninstall` finds in a node: work that would be lost, and what other nodes keep of
 // it.
-import { formatSize, cliCommand } from '../../util/index.ts';
+import { formatSize, cliCommand, ID_CHARS_SHOWN } from '../../util/index.ts';
 import { heldChangesTexts } from '../../protocol/sync/only-copies.ts';
 import { uncheckedWork } from '../../client/home-paths.ts';
-import type { ApiClient, Home } from '../../client/types.ts';
+import type {
+  ApiClient,
+  Home,
+  JobRecord,
+  NodeReport,
+  StatusReport,
+  WorkspacesReport,
+} from '../../client/types.ts';
 
 const NO_MEMBER =
   'this node is no member of its mesh any more. On another node, `meshwork workspaces` shows whether copies are left';
@@ -30,6 +37,7 @@ export async function storedFindings(
 ): Promise<NodeFindings> {
   const { projectRecords } = await import('../../client/project-records.ts');
   const { projects, pending } = projectRecords(home);
+
   const changes = pending
     .filter(({ job }) => !running.includes(job))
     .map(
@@ -42,6 +50,7 @@ export async function storedFindings(
       ? []
       : `${root} lacks ${at.what}: ${advice('cp', 'NODE:PATH PATH')} fetches such files`,
   );
+
   const roots = projects.flatMap(({ root, repository }) => [root, repository ?? root]);
   return { jobs: [], roots, removes: [], losses: [...changes, ...products], notices: [] };
 }
@@ -56,67 +65,90 @@ const advice = (command: string, words: string): string =>
   `\`${cliCommand(`${command} ${words}`)}\``;
 
 export async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
-  const { nodes, local_node: self } = await api.call('status', {});
+  const status = await api.call('status', {});
   const known = await api.call('jobs', { all: false });
-  const {
-    workspaces,
-    projects = [],
-    unfetched = [],
-    losses = [],
-  } = await api.call('workspaces', { proves: true });
+  const kept = await api.call('workspaces', { proves: true });
+
+  const self = status.local_node;
   const running = known.jobs.filter(
     (job) => job.state !== 'finished' && (job.origin_id === self || job.executed_on_id === self),
   );
   const jobs = running.map(({ job }) => job);
   const stored = await storedFindings(home, jobs);
-  // A node has no roles once it was revoked or has left, as by an uninstall that was interrupted.
-  const isMember = nodes.some(({ id, roles }) => id === self && roles.length > 0);
-  const others = nodes.filter(({ id, state }) => isMember && id !== self && state !== 'left');
-  const reached = others.filter(({ reachable }) => reachable).map(({ name }) => name);
-  const admins = nodes.filter(({ roles, state }) => roles.includes('admin') && state !== 'left');
-  const isOnlyAdmin = others.length > 0 && admins.length === 1 && admins[0]?.id === self;
+
+  const { projects = [], unfetched = [], losses = [] } = kept;
   return {
     jobs,
     roots: [...stored.roots, ...projects.map(({ root }) => root)],
-    removes: [
-      ...(others.length === 0 ? [] : ["this node's membership of its mesh"]),
-      ...reached.map(
-        (name) => `on ${name}: the copies of this node's projects, and the output of its jobs`,
-      ),
-      ...workspaces.map(
-        ({ root, origin, only_copies: paths = [] }) =>
-          `the copy of ${origin}:${root}${paths.length > 0 ? ', with files that jobs left only here' : ''}`,
-      ),
-      ...projects.map(
-        ({ root, bytes }) =>
-          `the shelf of ${root} (${formatSize(bytes)}): the versions that \`undo\` would bring back`,
-      ),
-    ],
+    removes: [...removedInMesh(status), ...removedCopiesAndShelves(kept)],
     losses: [
-      ...running.map(
-        ({ job, command }) =>
-          `job ${job} (${command}) has not finished: ${advice('wait', job)} waits for it, and \`cancel\` ends it`,
-      ),
+      ...running.map(unfinishedJobText),
       ...projects.flatMap(heldChangesTexts),
-      ...unfetched.map(
-        (job) => `the node that submitted job ${job} has not fetched its result: start that node`,
-      ),
+      ...unfetched.map(unfetchedResultText),
       ...stored.losses,
       ...losses,
     ],
-    notices: [
-      ...(isMember ? [] : [NO_MEMBER]),
-      ...others
-        .filter(({ reachable }) => !reachable)
-        .map(
-          ({ name }) =>
-            `${name} cannot be reached, and keeps its copies of this node's projects: run \`meshwork workspaces rm\` there. An admin ends this node's membership by \`meshwork revoke ${self.slice(0, 8)}\``,
-        ),
-      ...(isOnlyAdmin
-        ? [
-            `this is the only admin: the others can invite no node afterwards. ${advice('promote', 'NODE')} avoids that`,
-          ]
-        : []),
-    ],
+    notices: meshNotices(status),
   };
+}
+
+/** A node has no roles once it was revoked or has left, as by an uninstall that was interrupted. */
+const isMember = ({ nodes, local_node: self }: StatusReport): boolean =>
+  nodes.some(({ id, roles }) => id === self && roles.length > 0);
+
+function otherMembers(status: StatusReport): NodeReport[] {
+  if (!isMember(status)) return [];
+  return status.nodes.filter(({ id, state }) => id !== status.local_node && state !== 'left');
+}
+
+function removedInMesh(status: StatusReport): string[] {
+  const others = otherMembers(status);
+  if (others.length === 0) return [];
+
+  const onOthers = others
+    .filter(({ reachable }) => reachable)
+    .map(
+      ({ name }) => `on ${name}: the copies of this node's projects, and the output of its jobs`,
+    );
+  return ["this node's membership of its mesh", ...onOthers];
+}
+
+function removedCopiesAndShelves({ workspaces, projects = [] }: WorkspacesReport): string[] {
+  const copies = workspaces.map(({ root, origin, only_copies: paths = [] }) => {
+    const onlyCopies = paths.length > 0 ? ', with files that jobs left only here' : '';
+    return `the copy of ${origin}:${root}${onlyCopies}`;
+  });
+  const shelves = projects.map(
+    ({ root, bytes }) =>
+      `the shelf of ${root} (${formatSize(bytes)}): the versions that \`undo\` would bring back`,
+  );
+  return [...copies, ...shelves];
+}
+
+const unfinishedJobText = ({ job, command }: JobRecord): string =>
+  `job ${job} (${command}) has not finished: ${advice('wait', job)} waits for it, and \`cancel\` ends it`;
+
+const unfetchedResultText = (job: string): string =>
+  `the node that submitted job ${job} has not fetched its result: start that node`;
+
+function meshNotices(status: StatusReport): string[] {
+  if (!isMember(status)) return [NO_MEMBER];
+  const { nodes, local_node: self } = status;
+  const others = otherMembers(status);
+
+  const revoke = `meshwork revoke ${self.slice(0, ID_CHARS_SHOWN)}`;
+  const notices = others
+    .filter(({ reachable }) => !reachable)
+    .map(
+      ({ name }) =>
+        `${name} cannot be reached, and keeps its copies of this node's projects: run \`meshwork workspaces rm\` there. An admin ends this node's membership by \`${revoke}\``,
+    );
+
+  const admins = nodes.filter(({ roles, state }) => roles.includes('admin') && state !== 'left');
+  const isOnlyAdmin = admins.length === 1 && admins[0]?.id === self;
+  if (isOnlyAdmin && others.length > 0)
+    notices.push(
+      `this is the only admin: the others can invite no node afterwards. ${advice('promote', 'NODE')} avoids that`,
+    );
+  return notices;
 }

@@ -7,13 +7,14 @@ import { managerOf, ok, PNPM, quoteWord } from '../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { namesBesidePackage } from '../../client/program-folder.ts';
 import { FILES_BY_HAND } from '../../agents/setup/by-hand.ts';
-import { backupOf, fileChange } from '../../agents/setup/settings-file.ts';
+import { backupOf, fileChange, type Entry } from '../../agents/setup/settings-file.ts';
 import { agentClients } from '../../agents/setup/setup.ts';
 import { waitForSharedSignal } from '../../platform/shared-signals.ts';
 
 export interface Trace {
   /** A description of the item for the user. */
   readonly what: string;
+  /** May give a text, or a promise of one, that tells the user what was done. */
   readonly remove: () => unknown;
 }
 
@@ -31,9 +32,11 @@ const LINK_KEY = /^restrict,command="~\/\.local\/bin\/meshwork link" .*\n?/gm;
 export async function settingsTraces(packageFolder: string): Promise<Trace[]> {
   const { clients } = await agentClients({ env: process.env, packageFolder });
   const keys = join(homedir(), '.ssh/authorized_keys');
-  const key = fileChange(keys, { add: ok, remove: (text) => ok(text.replace(LINK_KEY, '')) }, true);
+  const keyEntry: Entry = { add: ok, remove: (text) => ok(text.replace(LINK_KEY, '')) };
+  const keyChange = fileChange(keys, keyEntry, true);
   const changes = Object.values(clients).flatMap((client) => client.plan(true).changes);
-  return changes.concat(key ?? []).map(({ path, make }) => ({
+
+  return changes.concat(keyChange ?? []).map(({ path, make }) => ({
     what: `the entries of meshwork in ${path}`,
     remove: () => {
       make();
@@ -44,22 +47,25 @@ export async function settingsTraces(packageFolder: string): Promise<Trace[]> {
   }));
 }
 
+const callsMeshwork = (line: string): boolean =>
+  /\b(meshwork|mw) (shims|completion)|"meshwork": *\{/.test(line);
+
 /**
  * Names the lines about meshwork that the user has written. They stay, since other lines may depend
  * on them.
  */
-export const ownLineNotices = (): string[] =>
-  FILES_BY_HAND.flatMap((file) =>
-    textOf(join(homedir(), file))
-      .split('\n')
-      .flatMap((line, at) =>
-        /\b(meshwork|mw) (shims|completion)|"meshwork": *\{/.test(line) ? [at + 1] : [],
-      )
-      .map(
-        (number) =>
-          `line ${number} of ~/${file} calls meshwork: you added it, so take it out yourself`,
-      ),
-  );
+export function ownLineNotices(): string[] {
+  const notices: string[] = [];
+  for (const file of FILES_BY_HAND) {
+    const lines = textOf(join(homedir(), file)).split('\n');
+    for (const [at, line] of lines.entries())
+      if (callsMeshwork(line))
+        notices.push(
+          `line ${at + 1} of ~/${file} calls meshwork: you added it, so take it out yourself`,
+        );
+  }
+  return notices;
+}
 
 /**
  * Runs a program, and returns its result even if it fails.
@@ -83,57 +89,61 @@ export async function repositoryTraces(
   roots: readonly string[],
   interrupt: AbortSignal,
 ): Promise<Trace[]> {
-  const git = async (folder: string, ...words: string[]) => {
-    const ran = await runUnlessInterrupted(
-      'git',
-      ['--git-dir', folder, '-c', 'core.hooksPath=/dev/null', ...words],
-      interrupt,
-    );
-    if (ran.failed) throw ran;
-    return ran;
-  };
-  const shared = new Set<string>();
-  for (const root of new Set(roots)) {
-    // A project may be gone, or have folders that can't be read. Then `find` fails, and prints what
-    // it has found.
-    const search = [
-      root,
-      '-name',
-      'node_modules',
-      '-prune',
-      '-o',
-      '-name',
-      '.git',
-      '-prune',
-      '-print0',
-    ];
-    const { stdout = '' } = await runUnlessInterrupted('find', search, interrupt);
-    for (const found of stdout.split('\0').filter((path) => path !== '')) {
-      // Git refuses a `.git` that is no repository, which then has nothing of ours.
-      const question = ['--git-dir', found, 'rev-parse', '--git-common-dir'];
-      const answer = await runUnlessInterrupted('git', question, interrupt);
-      if (!answer.failed) shared.add(realpathSync(answer.stdout));
-    }
-  }
+  // Work trees of one repository share its folder.
+  const gitFolders = new Set<string>();
+  for (const root of new Set(roots))
+    for (const folder of await gitFoldersBelow(root, interrupt)) gitFolders.add(folder);
+
   const traces: Trace[] = [];
-  for (const folder of shared) {
-    const names = ['refs/meshwork', 'logs/refs/meshwork', 'meshwork-node-entries', 'meshwork-copy'];
-    const paths = names.map((name) => join(folder, name));
-    const { stdout: refs } = await git(
-      folder,
-      'for-each-ref',
-      '--format=%(refname)',
-      'refs/meshwork/',
-    );
-    const remove = async (): Promise<void> => {
-      for (const ref of refs.match(/.+/g) ?? [])
-        await git(folder, 'update-ref', '--no-deref', '-d', ref);
-      paths.filter(existsSync).forEach(removeAll);
-    };
-    if (refs !== '' || paths.some(existsSync))
-      traces.push({ what: `refs/meshwork and notes in ${folder}`, remove });
+  for (const folder of gitFolders) {
+    const trace = await traceInRepository(folder, interrupt);
+    if (trace !== null) traces.push(trace);
   }
   return traces;
+}
+
+async function gitFoldersBelow(root: string, interrupt: AbortSignal): Promise<string[]> {
+  // A project may be gone, or have folders that can't be read. Then `find` fails, and prints what
+  // it has found.
+  const skipDependencies = ['-name', 'node_modules', '-prune'];
+  const printGit = ['-name', '.git', '-prune', '-print0'];
+  const search = [root, ...skipDependencies, '-o', ...printGit];
+  const { stdout = '' } = await runUnlessInterrupted('find', search, interrupt);
+
+  const folders: string[] = [];
+  for (const found of stdout.split('\0').filter((path) => path !== '')) {
+    // Git refuses a `.git` that is no repository, which then has nothing of ours.
+    const question = ['--git-dir', found, 'rev-parse', '--git-common-dir'];
+    const answer = await runUnlessInterrupted('git', question, interrupt);
+    if (!answer.failed) folders.push(realpathSync(answer.stdout));
+  }
+  return folders;
+}
+
+const OWN_PATHS_IN_GIT = [
+  'refs/meshwork',
+  'logs/refs/meshwork',
+  'meshwork-node-entries',
+  'meshwork-copy',
+];
+
+async function traceInRepository(folder: string, interrupt: AbortSignal): Promise<Trace | null> {
+  const git = async (...words: string[]): Promise<string> => {
+    const options = ['--git-dir', folder, '-c', 'core.hooksPath=/dev/null'];
+    const ran = await runUnlessInterrupted('git', [...options, ...words], interrupt);
+    if (ran.failed) throw ran;
+    return ran.stdout;
+  };
+
+  const paths = OWN_PATHS_IN_GIT.map((name) => join(folder, name));
+  const refs = await git('for-each-ref', '--format=%(refname)', 'refs/meshwork/');
+  if (refs === '' && !paths.some(existsSync)) return null;
+
+  const remove = async (): Promise<void> => {
+    for (const ref of refs.match(/.+/g) ?? []) await git('update-ref', '--no-deref', '-d', ref);
+    paths.filter(existsSync).forEach(removeAll);
+  };
+  return { what: `refs/meshwork and notes in ${folder}`, remove };
 }
 
 const addedPackage = (): string => join(homedir(), '.local/lib/meshwork');
@@ -151,6 +161,7 @@ export function programTraces(packageFolder: string): Trace[] {
   const upgrades = [lib, packageFolder].map((folder) =>
     join(dirname(folder), `.${basename(folder)}.upgrade`),
   );
+
   const paths = [
     ...[bin, `${bin}.old`].filter((path) => textOf(path).includes('# Made by `meshwork add`.')),
     ...[lib, `${lib}.old`, `${lib}.new`].filter(isPackage),
@@ -181,8 +192,10 @@ function npmLine(packageFolder: string): string | null {
   ];
   const isAt = (path: string): boolean =>
     ifThere(() => realpathSync(path), UNREADABLE) === packageFolder;
+
   const global = prefixes.find((prefix) => isAt(join(prefix, 'lib/node_modules/meshwork')));
   if (global !== undefined) return `npm uninstall -g --prefix ${quoteWord(global)} meshwork`;
+
   const project = dirname(dirname(packageFolder));
   const isLocal =
     isAt(join(project, 'node_modules/meshwork')) && existsSync(join(project, 'package.json'));

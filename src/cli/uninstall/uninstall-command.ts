@@ -23,7 +23,7 @@ import {
   removeEmptyFolders,
   resolveHome,
 } from '../../client/home-paths.ts';
-import type { ApiClient } from '../../client/types.ts';
+import type { ApiClient, Home } from '../../client/types.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 import {
   type NodeFindings,
@@ -38,6 +38,23 @@ interface UninstallOptions {
   readonly dryRun?: boolean;
   readonly force?: boolean;
 }
+
+interface LeavingNode {
+  /** Null if the node has no daemon that could tell the other nodes. */
+  readonly api: ApiClient | null;
+  readonly find: () => Promise<NodeFindings>;
+}
+
+/** What the user is shown first. `--json` prints these fields. */
+interface Plan {
+  readonly removes: readonly string[];
+  readonly losses: readonly string[];
+  readonly notices: readonly string[];
+  /** The command that removes the program itself, if a package manager has installed it. */
+  readonly npm: string | null;
+}
+
+type MachineTraces = Pick<Plan, 'notices' | 'npm'> & { readonly traces: readonly Trace[] };
 
 /** A cancelled job's processes are gone within 5 s. Its node may be out of reach, though. */
 const CANCEL_MS_MAX = 15_000;
@@ -63,110 +80,162 @@ export function addUninstallCommand(program: CliCommand): void {
  * `uninstall`. Starts a stopped daemon, which alone can tell the other nodes, and stops it if the
  * node is kept.
  */
-async function uninstallCommand(context: CliContext, typed: UninstallOptions): Promise<number> {
+async function uninstallCommand(context: CliContext, options: UninstallOptions): Promise<number> {
   const { home, cliPath } = context;
-  const interrupt = new AbortController();
-  // Catch Ctrl-C, or it would leave a daemon running that was started only for this. A second one
-  // exits at once.
-  process.on('SIGINT', () =>
-    interrupt.signal.aborted ? process.exit(signalExitCode('SIGINT')) : interrupt.abort(),
-  );
-  const options = { ...typed, interrupt: interrupt.signal };
-  if (!hasNode(home)) return uninstall(context, options, null, () => findingsWithoutKey(home));
+  const interrupt = catchInterrupt();
+  const uninstallWith = (node: LeavingNode) => uninstall(context, options, node, interrupt);
+  if (!hasNode(home)) return uninstallWith({ api: null, find: () => findingsWithoutKey(home) });
+
   // A daemon that is started only for this should accept no links. But an installed service would
   // keep the flags that say so for all later starts, so then none are given.
   const flags = (await installedService(home)) === null ? NO_LISTEN_FLAGS : [];
   const daemon = await ensureDaemon(home, 'cli', { cliPath, flags }).catch(messageOf);
-  if (typeof daemon === 'string') {
-    const loss = `the daemon does not start, so its jobs and changes are unknown, and no other node is told: ${daemon}`;
-    const stored = await storedFindings(home);
-    return uninstall(context, options, null, async () => ({
-      ...stored,
-      losses: [...stored.losses, loss],
-    }));
-  }
+  if (typeof daemon === 'string') return uninstallWith(await nodeThatFails(home, daemon));
+
   const { api, started } = daemon;
   try {
+    // The notices don't matter here, but this waits until the links stand.
     if (started) await linkNotices(api);
-    return await uninstall(context, options, api, () => nodeFindings(api, home));
+    return await uninstallWith({ api, find: () => nodeFindings(api, home) });
   } finally {
-    if (started && !api.closed) {
-      // Jobs outlive a daemon that crashed, and `down` would end them.
-      if ((await nodeFindings(api, home)).jobs.length === 0)
-        await bringDown(api, false).then(() => stopService(home));
-      else if (flags.length > 0) await handOver(api);
-    }
+    if (started && !api.closed) await endStartedDaemon(api, home, flags);
     api.close();
   }
 }
 
+/**
+ * Catches Ctrl-C, which would otherwise leave a daemon running that was started only for this. A
+ * second one exits at once.
+ */
+function catchInterrupt(): AbortSignal {
+  const interrupt = new AbortController();
+  process.on('SIGINT', () =>
+    interrupt.signal.aborted ? process.exit(signalExitCode('SIGINT')) : interrupt.abort(),
+  );
+  return interrupt.signal;
+}
+
+async function nodeThatFails(home: Home, why: string): Promise<LeavingNode> {
+  const loss = `the daemon does not start, so its jobs and changes are unknown, and no other node is told: ${why}`;
+  const stored = await storedFindings(home);
+  return { api: null, find: async () => ({ ...stored, losses: [...stored.losses, loss] }) };
+}
+
+async function endStartedDaemon(api: ApiClient, home: Home, flags: readonly string[]) {
+  // Jobs outlive a daemon that crashed, and `down` would end them.
+  const { jobs } = await nodeFindings(api, home);
+  if (jobs.length === 0) {
+    await bringDown(api, false);
+    await stopService(home);
+  } else if (flags.length > 0) await handOver(api);
+}
+
 async function uninstall(
   context: CliContext,
-  {
-    yes = false,
-    dryRun = false,
-    force = false,
-    interrupt,
-  }: UninstallOptions & { readonly interrupt: AbortSignal },
-  api: ApiClient | null,
-  find: () => Promise<NodeFindings>,
+  { yes = false, dryRun = false, force = false }: UninstallOptions,
+  { api, find }: LeavingNode,
+  interrupt: AbortSignal,
 ): Promise<number> {
-  const found = await find();
   // Ctrl-C also ends the programs that this one runs, such as git, which is no fault of theirs.
   const ifInterrupted = (error: unknown): null => {
     if (interrupt.aborted) return null;
     throw error;
   };
-  const outside = await tracesOf(context, found.roots, interrupt).catch(ifInterrupted);
-  if (outside === null || interrupt.aborted) return interrupted('nothing was changed');
-  const { traces, npm } = outside;
-  const removes = [...found.removes, ...traces.map(({ what }) => what)];
-  const notices = [...found.notices, ...outside.notices];
-  const plan = { removes, losses: found.losses, notices, npm };
-  const lines = [
-    ...listed('This removes:', removes),
-    ...listed('This work would be lost:', found.losses),
-    ...notices.map((notice) => `! ${notice}`),
-  ];
-  if (!context.json) for (const line of lines) printLine(escapeControls(line));
-  const last = npm === null ? [] : ['To remove the program itself, run:', npm];
-  if (dryRun) {
-    printAnswer(context, { removed: false, ...plan }, ['Nothing was changed.', ...last]);
-    return 0;
-  }
+
+  const found = await find();
+  const onMachine = await tracesOf(context, found.roots, interrupt).catch(ifInterrupted);
+  if (onMachine === null || interrupt.aborted) return interrupted('nothing was changed');
+
+  const plan = planOf(found, onMachine);
+  if (!context.json) printPlan(plan);
+  if (dryRun) return reportDryRun(context, plan);
+
   if (!force) refuseLosses(found, context.json);
-  if (!yes && removes.length > 0) {
+  if (!yes && plan.removes.length > 0) {
     await requireConsent(context.json, 'Remove all this?');
     // Check again, since a job may have started while the user was being asked.
     if (!force) refuseLosses(await find(), true);
   }
   if (interrupt.aborted) return interrupted('nothing was changed');
-  const reported = api === null ? [] : await leaveMesh(api, found.jobs, force);
+
+  const meshNotices = api === null ? [] : await leaveMesh(api, found.jobs, force);
   // Stop the service, or it would restart a daemon that failed during shutdown, which would
   // recreate its files.
   await stopService(context.home).catch(ifInterrupted);
+  const removal = await removeTraces(onMachine.traces, context.home, interrupt);
+
+  const done = [...meshNotices, ...removal.messages];
+  if (removal.wasInterrupted)
+    return interrupted(`\`${cliCommand('uninstall')}\` removes the rest`, done);
+
+  // This process writes to the code cache when it exits, so the cache is deleted after that.
+  process.on('exit', () => rmSync(codeCacheFolder() ?? '', { recursive: true, force: true }));
+  return reportRemoval(context, plan, done, removal.faults);
+}
+
+function planOf(found: NodeFindings, { traces, notices, npm }: MachineTraces): Plan {
+  return {
+    removes: [...found.removes, ...traces.map(({ what }) => what)],
+    losses: found.losses,
+    notices: [...found.notices, ...notices],
+    npm,
+  };
+}
+
+function printPlan({ removes, losses, notices }: Plan): void {
+  const lines = [
+    ...listed('This removes:', removes),
+    ...listed('This work would be lost:', losses),
+    ...notices.map((notice) => `! ${notice}`),
+  ];
+  for (const line of lines) printLine(escapeControls(line));
+}
+
+/** Goes on after a trace that can't be removed, but not after Ctrl-C. */
+async function removeTraces(traces: readonly Trace[], home: Home, interrupt: AbortSignal) {
   // The record of these goes with the node.
-  const madeFolders = readMadeFolders(context.home);
+  const madeFolders = readMadeFolders(home);
+
+  const messages: string[] = [];
   const faults: string[] = [];
   for (const { what, remove } of traces) {
-    if (interrupt.aborted)
-      return interrupted(`\`${cliCommand('uninstall')}\` removes the rest`, reported);
+    if (interrupt.aborted) return { messages, faults, wasInterrupted: true };
     try {
       const message = await remove();
-      if (typeof message === 'string') reported.push(message);
+      if (typeof message === 'string') messages.push(message);
       removeEmptyFolders(madeFolders);
     } catch (error) {
       faults.push(`! not removed: ${what}: ${messageOf(error)}`);
     }
   }
-  // This process writes to the code cache when it exits, so the cache is deleted after that.
-  process.on('exit', () => rmSync(codeCacheFolder() ?? '', { recursive: true, force: true }));
-  const summary = removes.length === 0 ? 'There was nothing to remove.' : 'Removed.';
-  const after = [...reported, ...faults].map((line) => escapeControls(line));
-  const document = { removed: faults.length === 0, ...plan, notices: [...notices, ...after] };
-  printAnswer(context, document, [...after, ...(faults.length === 0 ? [summary] : []), ...last]);
-  return faults.length === 0 ? 0 : EXIT_INCOMPLETE;
+  return { messages, faults, wasInterrupted: false };
 }
+
+function reportDryRun(context: CliContext, plan: Plan): number {
+  const lines = ['Nothing was changed.', ...programAdvice(plan)];
+  printAnswer(context, { removed: false, ...plan }, lines);
+  return 0;
+}
+
+/** @returns the exit code */
+function reportRemoval(
+  context: CliContext,
+  plan: Plan,
+  done: readonly string[],
+  faults: readonly string[],
+): number {
+  const isComplete = faults.length === 0;
+  const news = [...done, ...faults].map((line) => escapeControls(line));
+  const document = { removed: isComplete, ...plan, notices: [...plan.notices, ...news] };
+
+  const summary = plan.removes.length === 0 ? 'There was nothing to remove.' : 'Removed.';
+  const lines = isComplete ? [...news, summary] : news;
+  printAnswer(context, document, [...lines, ...programAdvice(plan)]);
+  return isComplete ? 0 : EXIT_INCOMPLETE;
+}
+
+const programAdvice = ({ npm }: Plan): string[] =>
+  npm === null ? [] : ['To remove the program itself, run:', npm];
 
 /** @param reported what has been done so far, which the next run can't find out */
 function interrupted(state: string, reported: readonly string[] = []): number {
@@ -192,27 +261,36 @@ function refuseLosses({ losses }: NodeFindings, namesThem: boolean): void {
  * What to remove on this machine, in order. The program and agents' settings stay if another node
  * is the default.
  */
-async function tracesOf(context: CliContext, roots: readonly string[], interrupt: AbortSignal) {
-  const { home, cliPath } = context;
+async function tracesOf(
+  context: CliContext,
+  roots: readonly string[],
+  interrupt: AbortSignal,
+): Promise<MachineTraces> {
   const { ownLineNotices, programTraces, removalLine, repositoryTraces, settingsTraces } =
     await import('./traces.ts');
-  const service = await installedService(home);
-  const what = `${service === null ? '' : `the service ${service.file}, and `}the node in ${home.path}: its daemon, key, logs and shims`;
-  const node: Trace[] =
-    service !== null || nodeOwnedPaths(home).length > 0
-      ? [{ what, remove: () => removeNode(context) }]
-      : [];
-  const own = [...(await repositoryTraces(roots, interrupt)), ...node];
+  const ofNode = await nodeTraces(context);
+  const own = [...(await repositoryTraces(roots, interrupt)), ...ofNode];
+
   const usual = resolveHome(undefined, process.env);
-  if (usual.path !== home.path && existsSync(usual.identity))
-    return {
-      traces: own,
-      npm: null,
-      notices: [`the program and agents' settings stay for the node in ${usual.path}`],
-    };
-  const folder = dirname(dirname(cliPath));
+  if (usual.path !== context.home.path && existsSync(usual.identity)) {
+    const notices = [`the program and agents' settings stay for the node in ${usual.path}`];
+    return { traces: own, npm: null, notices };
+  }
+
+  const folder = dirname(dirname(context.cliPath));
   const traces = [...(await settingsTraces(folder)), ...own, ...programTraces(folder)];
   return { traces, npm: removalLine(folder), notices: ownLineNotices() };
+}
+
+/** The node and its service as one trace; none if neither is there. */
+async function nodeTraces(context: CliContext): Promise<Trace[]> {
+  const { home } = context;
+  const service = await installedService(home);
+  if (service === null && nodeOwnedPaths(home).length === 0) return [];
+
+  const node = `the node in ${home.path}: its daemon, key, logs and shims`;
+  const what = service === null ? node : `the service ${service.file}, and ${node}`;
+  return [{ what, remove: () => removeNode(context) }];
 }
 
 /**
@@ -229,11 +307,13 @@ async function leaveMesh(
       .call('cancel', { job })
       .catch(nullOn('job_finished'))
       .catch(nullOn('job_unreachable'));
+
   const deadlineMs = performance.now() + CANCEL_MS_MAX;
   for (const job of jobs)
     await api
       .call('wait', { job, wait_ms: Math.max(0, Math.ceil(deadlineMs - performance.now())) })
       .catch(nullOn('job_unreachable'));
+
   const left = await api.call('leave', { force: true, purge: true, gives_up: givesUp });
   await bringDown(api, false);
   // `already` means that the node was alone in its mesh.

@@ -8,7 +8,7 @@ addJobOptions(program.command('run'), 'run');
 addJobOptions(program.command('map').option('-j, --jobs <n>'), 'map');
 program.command('logs').argument('<job>').option('--stream <name>');
 
-const split = (line: string): string => {
+const separated = (line: string): string => {
   const { own, words } = separateWords(program, line.split(' ').filter(Boolean));
   return `${own.join(' ')} | ${words.join(' ')}`;
 };
@@ -36,8 +36,8 @@ test.each([
   ['frobnicate run', 'frobnicate run | '],
   ['logs -- -weird', 'logs -- -weird | '],
   ['-- ls', ' | ls'],
-])('the words of a command are understood: %s', (line, parts) => {
-  expect(split(line)).toBe(parts);
+])('the words of a command are understood: %s', (line, ownAndCommand) => {
+  expect(separated(line)).toBe(ownAndCommand);
 });
 
 test.each([

@@ -74,7 +74,13 @@ describe("a job's options", () => {
       sync: SHIPPED,
       submitter: `cli:${process.ppid}`,
     });
+  });
+
+  test('--local pins a job to this machine', () => {
     expect(spec({ local: true }).target).toEqual({ kind: 'local' });
+  });
+
+  test('the options for retries, priority, output and background reach the job', () => {
     expect(
       spec({ retry: '3', priority: '-7', idempotent: true, merge: true, background: true }),
     ).toMatchObject({
@@ -105,7 +111,7 @@ describe("a job's options", () => {
     [{ env: ['=b'] }, /not a variable name/],
     [{ env: ['MESHWORK_JOB_ID=x'] }, /not passed on/],
     [{ env: ['SURELY_NOT_SET_HERE'] }, /not set here/],
-  ])('%j is a bad argument, and nothing is run', (options, message) => {
+  ])('the options %j are refused before anything runs', (options, message) => {
     const error = refusalOf(() => spec(options));
     expect(error).toMatchObject({ code: 'bad_argument', message: expect.stringMatching(message) });
     expect(error).toMatchObject({ message: expect.stringContaining('nothing was run') });
@@ -113,6 +119,9 @@ describe("a job's options", () => {
 
   test("a job's options need a command", () => {
     expect(refusalOf(() => jobSpecOf([], {}, false))).toMatchObject({ code: 'bad_command' });
+  });
+
+  test('the refusal of a missing command says that --exclude may have taken it', () => {
     const eaten = refusalOf(() => jobSpecOf([], { exclude: ['docs', 'make'] }, false));
     expect(eaten).toMatchObject({
       code: 'bad_command',
@@ -120,54 +129,50 @@ describe("a job's options", () => {
     });
   });
 
-  test.each(['cd', 'export', 'source', '.'])(
-    "a job's options take `%s` in a shell line alone",
-    (word) => {
-      const message = expect.stringContaining(
-        `${word} works only in a shell line: put the whole`,
-      ) as string;
-      expect(refusalOf(() => jobSpecOf([word, 'src'], {}, false))).toMatchObject({
-        code: 'bad_command',
-        message,
-      });
-      expect(jobSpecOf([`${word} src`], {}, false).command).toEqual({
-        kind: 'line',
-        line: `${word} src`,
-      });
+  const BUILTINS = ['cd', 'export', 'source', '.'];
+
+  test.each(BUILTINS)('the builtin `%s` is refused as a program', (word) => {
+    expect(refusalOf(() => jobSpecOf([word, 'src'], {}, false))).toMatchObject({
+      code: 'bad_command',
+      message: expect.stringContaining(`${word} works only in a shell line: put the whole`),
+    });
+  });
+
+  test.each(BUILTINS)('the builtin `%s` is taken in a shell line', (word) => {
+    const line = `${word} src`;
+    expect(jobSpecOf([line], {}, false).command).toEqual({ kind: 'line', line });
+  });
+
+  /** The variables of a job, if each of these is set here to its name and ` here`. */
+  function variablesOfJob(): Readonly<Record<string, string>> {
+    const usual = ['LANG', 'LC_ALL', 'TZ', 'TERM', 'CI', 'NODE_ENV'];
+    for (const name of [...usual, 'SECRET', 'MINE', 'MESHWORK_HOME', 'LC_'])
+      vi.stubEnv(name, `${name} here`);
+    return spec({ env: ['MINE', 'GIVEN=a=b', 'TZ=UTC', 'EMPTY='] }).env;
+  }
+
+  test.each(['LANG', 'LC_ALL', 'TERM', 'CI', 'NODE_ENV'])(
+    'every job gets the variable %s',
+    (name) => {
+      expect(variablesOfJob()[name]).toBe(`${name} here`);
     },
   );
 
-  test("a job's options pass on the variables that every job gets, and those that --env names", () => {
-    for (const name of [
-      'LANG',
-      'LC_ALL',
-      'TZ',
-      'TERM',
-      'CI',
-      'NODE_ENV',
-      'SECRET',
-      'MINE',
-      'MESHWORK_HOME',
-      'LC_',
-    ])
-      vi.stubEnv(name, `${name} here`);
-    const { env } = spec({ env: ['MINE', 'GIVEN=a=b', 'TZ=UTC', 'EMPTY='] });
-    expect(env).toMatchObject({
-      LANG: 'LANG here',
-      LC_ALL: 'LC_ALL here',
-      TERM: 'TERM here',
-      CI: 'CI here',
-    });
-    expect(env).toMatchObject({
-      NODE_ENV: 'NODE_ENV here',
+  test('a job gets the variables that --env names', () => {
+    expect(variablesOfJob()).toMatchObject({
       MINE: 'MINE here',
       GIVEN: 'a=b',
       TZ: 'UTC',
       EMPTY: '',
     });
-    for (const name of ['SECRET', 'MESHWORK_HOME', 'LC_', 'PATH', 'HOME'])
-      expect(env).not.toHaveProperty(name);
   });
+
+  test.each(['SECRET', 'MESHWORK_HOME', 'LC_', 'PATH', 'HOME'])(
+    'the variables of a job lack %s',
+    (name) => {
+      expect(variablesOfJob()).not.toHaveProperty(name);
+    },
+  );
 });
 
 describe('options on the command line', () => {
@@ -183,33 +188,31 @@ describe('options on the command line', () => {
     );
   };
 
-  test('options on the command line are taken by `run`, and by `map` where they mean something there', async () => {
-    const now = [
-      '--on',
-      'n',
-      '--os',
-      'any',
-      '--arch',
-      'any',
-      '--need',
-      'gpu',
-      '--cpus',
-      '1',
-      '--mem',
-      '1G',
-      '--timeout',
-      '1s',
-      '--retry',
-      '2',
-      '--idempotent',
-      '--priority',
-      '-5',
-    ];
-    expect(await parse('run', [...now, '--background', '--merge', '--tty', '--trace'])).toBeNull();
-    expect(
-      await parse('run', [...now, '--env', 'A=b', '--cwd', '/', '--local', '--no-sync']),
-    ).toBeNull();
-    expect(await parse('map', now)).toBeNull();
+  const SHARED = [
+    ['--on', 'n'],
+    ['--os', 'any'],
+    ['--arch', 'any'],
+    ['--need', 'gpu'],
+    ['--cpus', '1'],
+    ['--mem', '1G'],
+    ['--timeout', '1s'],
+    ['--retry', '2'],
+    ['--idempotent'],
+    ['--priority', '-5'],
+  ].flat();
+
+  test.each([
+    { more: ['--background', '--merge', '--tty', '--trace'] },
+    { more: ['--env', 'A=b', '--cwd', '/', '--local', '--no-sync'] },
+  ])('`run` takes the options of all jobs together with $more', async ({ more }) => {
+    expect(await parse('run', [...SHARED, ...more])).toBeNull();
+  });
+
+  test('`map` takes the options of all jobs', async () => {
+    expect(await parse('map', SHARED)).toBeNull();
+  });
+
+  test('`map` does not know an option that only `run` has', async () => {
     expect(await parse('map', ['--trace'])).toMatchObject({ code: 'commander.unknownOption' });
   });
 });

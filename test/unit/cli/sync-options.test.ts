@@ -63,7 +63,7 @@ describe("how a project's files travel", () => {
       Array.from({ length: 65 }, () => ['--out', 'x']).flat(),
       '--out is given 65 times: at most 64',
     ],
-  ])('%j is a bad argument, and nothing is run', async (words, message) => {
+  ])('the options %j are refused before anything runs', async (words, message) => {
     expect(await given(...words)).toMatchObject({
       code: 'bad_argument',
       message: expect.stringMatching(/; nothing was run$/),

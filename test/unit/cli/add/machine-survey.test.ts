@@ -2,11 +2,11 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { readSurvey } from '../../../../src/cli/add/remote-node.ts';
 import { surveyCommand } from '../../../../src/cli/add/survey/survey-command.ts';
 import { buildOf } from '../../../../src/client/program-folder.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { readSurvey } from '../../../../src/cli/add/survey/machine-survey.ts';
 
 const folder = temporaryFolders();
 
@@ -21,7 +21,7 @@ const look = (home: string, shell = '/bin/sh'): string =>
   }).stdout.toString();
 
 describe('the look at a machine', () => {
-  it('the survey of a machine finds its system, Node.js, room, and that no node is there', () => {
+  it('the survey of a machine without a node describes its system', () => {
     const home = realpathSync(folder());
     expect(readSurvey(look(home), 'box')).toMatchObject({
       platform: process.platform,
@@ -71,7 +71,7 @@ describe('the look at a machine', () => {
     },
   );
 
-  it('the survey of a machine hears a profile that prints, and finds the mesh of a node and where it lives', () => {
+  it('the survey of a machine finds the node that a profile names, although that profile prints', () => {
     const home = folder();
     mkdirSync(join(home, "a node's"));
     const old = 1;

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { watchLeaveKeys } from '../../../../src/cli/attach/job-keys.ts';
+import { watchLeaveKeys } from '../../../../src/cli/attach/leave-keys.ts';
 
 afterEach(() => vi.useRealTimers());
 

@@ -43,25 +43,28 @@ const lost = (message: string, kind?: 'node_down'): JobRecord =>
 afterEach(() => setCommandHome(null));
 
 describe('a job in a word or two', () => {
-  test.each<[Partial<JobRecord>, string]>([
-    [{ state: 'queued', queue_position: 3 }, 'queued #3'],
-    [{ state: 'preparing' }, 'preparing'],
-    [{}, 'running'],
-    [ended({}), 'exit 0'],
-    [ended({ return_code: 2, late: true }), 'exit 2 (late)'],
-    [ended({ reason: 'signaled', signal: 'SIGKILL', return_code: null }), 'SIGKILL'],
-    [ended({ reason: 'timeout', return_code: null }), 'timeout'],
-    [ended({ reason: 'unknown', return_code: null }), 'unknown'],
-    [lost(DAEMON_DOWN, 'node_down'), 'node went down'],
-    [lost(executorDownText('laptop'), 'node_down'), 'node went down'],
-    [lost('its client did not come back'), 'lost'],
-  ])('the state of a job is said in a word or two: %#', (facts, words) => {
+  test.each<{ facts: Partial<JobRecord>; words: string }>([
+    { facts: { state: 'queued', queue_position: 3 }, words: 'queued #3' },
+    { facts: { state: 'preparing' }, words: 'preparing' },
+    { facts: {}, words: 'running' },
+    { facts: ended({}), words: 'exit 0' },
+    { facts: ended({ return_code: 2, late: true }), words: 'exit 2 (late)' },
+    {
+      facts: ended({ reason: 'signaled', signal: 'SIGKILL', return_code: null }),
+      words: 'SIGKILL',
+    },
+    { facts: ended({ reason: 'timeout', return_code: null }), words: 'timeout' },
+    { facts: ended({ reason: 'unknown', return_code: null }), words: 'unknown' },
+    { facts: lost(DAEMON_DOWN, 'node_down'), words: 'node went down' },
+    { facts: lost(executorDownText('laptop'), 'node_down'), words: 'node went down' },
+    { facts: lost('its client did not come back'), words: 'lost' },
+  ])('the state of a job is said as $words', ({ facts, words }) => {
     expect(stateText(record(facts))).toBe(words);
   });
 });
 
 describe('the table of jobs', () => {
-  test('the table of jobs is read at a glance, and keeps its columns when jobs have waited', () => {
+  test('the table of jobs keeps its usual columns when jobs have waited', () => {
     const jobs = [
       record({
         state: 'queued',
@@ -89,7 +92,8 @@ describe('the table of jobs', () => {
     );
   });
 
-  test('the table of jobs says of a job that waits behind which, and whose they are', () => {
+  /** The table of two jobs of different owners, of which one waits for the other. */
+  function contendedView(columns: number | null): string[] {
     const jobs = [
       {
         ...record({ state: 'queued', queue_position: 1, executed_on: null }),
@@ -101,23 +105,34 @@ describe('the table of jobs', () => {
       project: ['/w/web', '/'][at],
       session: ['claude:3f2a19c0-1', 'pts/3'][at],
     }));
-    const view = (columns: number | null): string[] =>
-      jobsView({ jobs, more: 0, notices: [] }, NOW_MS, columns, false).split('\n');
-    expect(view(null)).toEqual([
+    return jobsView({ jobs, more: 0, notices: [] }, NOW_MS, columns, false).split('\n');
+  }
+
+  test('the table of jobs shows whose jobs wait for whose', () => {
+    expect(contendedView(null)).toEqual([
       'JOB        STATE      NODE                      AGE  TOOK  FROM  PROJECT  SESSION        COMMAND',
       '01JD8Z3KA  queued #1  after 01JD8Z3KB +1       1 ms     -  desk  web      claude 3f2a19  npm test',
       '01JD8Z3KB  running    laptop              1 min 5 s     -  desk  /        pts/3          npm test',
     ]);
-    expect(view(80)[0]).toBe(
+  });
+
+  test('a narrow table of jobs keeps the owners of waiting jobs rather than their times', () => {
+    expect(contendedView(80)[0]).toBe(
       'JOB        STATE      NODE                FROM  PROJECT  SESSION        COMMAND',
     );
   });
 
-  test('the table of jobs cuts the command to the terminal, and shows what a terminal would obey', () => {
+  function rowOfLongHostileCommand(): string {
     const jobs = [record({ command: `echo \u001B[2J${'x'.repeat(500)}` })];
-    const [, line = ''] = jobsView({ jobs, more: 0, notices: [] }, NOW_MS, 100, false).split('\n');
-    expect(line).toHaveLength(100);
-    expect(line).toMatch(/echo \\u001b\[2Jx+…$/);
+    return jobsView({ jobs, more: 0, notices: [] }, NOW_MS, 100, false).split('\n')[1] ?? '';
+  }
+
+  test('the table of jobs cuts the command to the terminal', () => {
+    expect(rowOfLongHostileCommand()).toHaveLength(100);
+  });
+
+  test('the table of jobs escapes what a terminal would obey in a command', () => {
+    expect(rowOfLongHostileCommand()).toMatch(/echo \\u001b\[2Jx+…$/);
   });
 
   test('the table of jobs is no wider than a narrow terminal, however long its states', () => {
@@ -184,7 +199,7 @@ describe('the table of jobs', () => {
 });
 
 describe('the run object of a record', () => {
-  test('the run object of a record has its keys in the order of docs/reference/json.md, and says what to call while it is unfinished', () => {
+  test('the run object of an unfinished job has no outcome', () => {
     const object = runObjectOf(record({}));
     expect(object).toMatchObject({
       state: 'running',
@@ -192,8 +207,15 @@ describe('the run object of a record', () => {
       success: null,
       reason: null,
     });
-    expect(object.next).toMatch(/meshwork wait 01JD8Z3K/);
-    expect(Object.keys(object).slice(0, 8)).toEqual([
+    expect(object).not.toHaveProperty('error');
+  });
+
+  test('the run object of an unfinished job says what to call next', () => {
+    expect(runObjectOf(record({})).next).toMatch(/meshwork wait 01JD8Z3K/);
+  });
+
+  test('the run object of a record has its keys in the order of docs/reference/json.md', () => {
+    expect(Object.keys(runObjectOf(record({}))).slice(0, 8)).toEqual([
       'notices',
       'state',
       'return_code',
@@ -203,7 +225,6 @@ describe('the run object of a record', () => {
       'stderr',
       'changes',
     ]);
-    expect(object).not.toHaveProperty('error');
   });
 
   test('the run object of a job that has ended tells how', () => {
@@ -225,30 +246,34 @@ describe('the last line of a run on a terminal', () => {
   const ran = (facts: object) =>
     runObject({ executed_on: 'laptop', duration_ms: 12_300, ...facts });
 
+  test.each<{ facts: object; at?: string; line: string }>([
+    { facts: {}, line: 'ran on laptop in 12.3 s' },
+    { facts: {}, at: 'laptop', line: 'ran here in 12.3 s' },
+    {
+      facts: { here_ms: 60_000 },
+      at: 'desk',
+      line: 'ran on laptop in 12.3 s; here it takes about 1 min: saved 47.7 s',
+    },
+    { facts: { here_ms: 13_000 }, at: 'desk', line: 'ran on laptop in 12.3 s' },
+    { facts: {}, at: 'desk', line: 'ran on laptop in 12.3 s' },
+    { facts: { reason: 'timeout' }, at: 'desk', line: 'timed out on laptop after 12.3 s' },
+    { facts: { return_code: 2 }, line: 'exit 2 on laptop in 12.3 s' },
+    { facts: { reason: 'signaled', signal: 'SIGSEGV' }, line: 'SIGSEGV on laptop after 12.3 s' },
+    { facts: { reason: 'cancelled', return_code: 130 }, line: 'cancelled on laptop after 12.3 s' },
+    {
+      facts: { queue_ms: 4000, attempts: 2 },
+      line: 'ran on laptop in 12.3 s, after 4.0 s in the queue, at the second attempt',
+    },
+  ])('the last line of a run with $facts on a terminal is $line', ({ facts, at, line }) => {
+    expect(summaryOf(ran(facts), at ?? null)).toBe(line);
+  });
+
   test.each([
-    [ran({}), null, 'ran on laptop in 12.3 s'],
-    [ran({}), 'laptop', 'ran here in 12.3 s'],
-    [
-      ran({ here_ms: 60_000 }),
-      'desk',
-      'ran on laptop in 12.3 s; here it takes about 1 min: saved 47.7 s',
-    ],
-    [ran({ here_ms: 13_000 }), 'desk', 'ran on laptop in 12.3 s'],
-    [ran({}), 'desk', 'ran on laptop in 12.3 s'],
-    [ran({ reason: 'timeout' }), 'desk', 'timed out on laptop after 12.3 s'],
-    [ran({ return_code: 2 }), null, 'exit 2 on laptop in 12.3 s'],
-    [ran({ reason: 'signaled', signal: 'SIGSEGV' }), null, 'SIGSEGV on laptop after 12.3 s'],
-    [ran({ reason: 'cancelled', return_code: 130 }), null, 'cancelled on laptop after 12.3 s'],
-    [
-      ran({ queue_ms: 4000, attempts: 2 }),
-      null,
-      'ran on laptop in 12.3 s, after 4.0 s in the queue, at the second attempt',
-    ],
-    [ran({ executed_on: null }), null, null],
-    [ran({ reason: 'exited', error: { code: 'incomplete', message: '' } }), null, null],
-    [ran({ reason: 'unknown', duration_ms: 0 }), null, null],
-    [ran({ reason: 'refused', duration_ms: 0 }), null, null],
-  ])('the last line of a run on a terminal sums it up: %#', (result, ownName, line) => {
-    expect(summaryOf(result, ownName)).toBe(line);
+    { executed_on: null },
+    { reason: 'exited', error: { code: 'incomplete', message: '' } },
+    { reason: 'unknown', duration_ms: 0 },
+    { reason: 'refused', duration_ms: 0 },
+  ])('a run with %j gets no last line on a terminal', (facts) => {
+    expect(summaryOf(ran(facts), null)).toBeNull();
   });
 });

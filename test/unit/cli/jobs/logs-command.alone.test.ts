@@ -69,10 +69,20 @@ const logs = (options: LogsOptions, json: boolean): Promise<number> =>
   );
 
 describe('logs', () => {
-  test('logs are the bytes on stdout; what is missing is said on stderr, with its offsets', async () => {
-    expect(await logs({ follow: true, stream: 'stdout', sinceOffset: '3' }, false)).toBe(0);
+  const OPTIONS = { follow: true, stream: 'stdout', sinceOffset: '3' };
+
+  test('`logs` asks the daemon for what its options name', async () => {
+    await logs(OPTIONS, false);
     expect(asked).toEqual([{ job: 'WHOLE', stream: 'stdout', offset: 3, follow: true }]);
+  });
+
+  test('`logs` prints the bytes of the output on stdout', async () => {
+    expect(await logs(OPTIONS, false)).toBe(0);
     expect(Buffer.from(printed[1] ?? '', 'latin1').toString()).toBe('aü€tailagain');
+  });
+
+  test('`logs` says on stderr where the output is not continuous', async () => {
+    await logs(OPTIONS, false);
     expect(printed[2]).toMatch(
       /^meshwork: bytes 6 to 1000 of stdout were dropped.*\nmeshwork: .*attempt 2.*\n$/,
     );

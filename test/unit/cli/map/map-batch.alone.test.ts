@@ -7,13 +7,13 @@ import { MeshError } from '../../../../src/util/errors.ts';
 import { parseHalt } from '../../../../src/client/batch/halt.ts';
 import { CommandTemplate } from '../../../../src/cli/map/command-template.ts';
 import { Joblog } from '../../../../src/cli/map/joblog.ts';
-import { MapBatch, type MapPlan } from '../../../../src/cli/map/map-command.ts';
 import { Spool } from '../../../../src/cli/map/spool.ts';
 import { ProgressBar } from '../../../../src/cli/output/progress-bar.ts';
 import { FakeBatchApi, type FakeJob } from '../../../fixtures/fake-batch-api.ts';
 import { until } from '../../../fixtures/until.ts';
 import { sized, thorough } from '../../../fixtures/soak.ts';
 import { jobSpecOf } from '../../../../src/cli/job-spec.ts';
+import { MapBatch, type MapPlan } from '../../../../src/cli/map/map-batch.ts';
 
 // Messages of meshwork go straight to descriptor 2, and so into the output of the test run.
 // map-notices.alone.test.ts reads them.
@@ -122,48 +122,63 @@ describe('the last line of progress', () => {
 });
 
 describe('the order of a batch', () => {
-  test('`map` prints in the order of the arguments, whatever ends first, with at most -j under way', async () => {
-    const batch = batchOf(numbers(9), { width: 3 });
-    const done = batch.run();
-    // The last of those under way always ends first.
-    for (let ended = 0; ended < 9; ended++) {
+  /** Runs nine jobs, three at once. The last of those under way always ends first. */
+  async function runEndingBackwards(): Promise<number> {
+    const done = batchOf(numbers(9), { width: 3 }).run();
+    const ended = new Set<FakeJob>();
+    while (ended.size < 9) {
       const open = await until('enough are under way', () => {
-        const those = api.jobs.filter((job) => !ends.has(job));
-        return those.length === Math.min(3, 9 - ended) ? those : null;
+        const those = api.jobs.filter((job) => !ended.has(job));
+        return those.length === Math.min(3, 9 - ended.size) ? those : null;
       });
       const job = open.at(-1) as FakeJob;
-      ends.add(job);
+      ended.add(job);
       job.stdout(`out ${argOf(job)}\n`);
       job.end();
     }
-    expect(await done).toBe(0);
+    return done;
+  }
+
+  test('`map` prints in the order of the arguments, whatever ends first', async () => {
+    expect(await runEndingBackwards()).toBe(0);
     expect(printed.stdout).toBe(
       numbers(9)
         .map((arg) => `out ${arg}\n`)
         .join(''),
     );
+  });
+
+  test('`map` has at most -j jobs under way', async () => {
+    await runEndingBackwards();
     expect(api.mostUnderWay).toBe(3);
   });
-  const ends = new Set<FakeJob>();
 
-  test('the longest that history knows starts first; one job under way is always the first given', async () => {
-    for (const [arg, seconds] of [
-      ['1', 1],
-      ['2', 2],
-      ['3', 3],
-      ['4', 40],
-      ['5', 50],
-      ['6', 6],
-    ] as const)
+  /** Runs six jobs, two at once, of which history says that the fourth and the fifth are long. */
+  function runWithHistory(): Promise<number> {
+    const secondsByArg = { 1: 1, 2: 2, 3: 3, 4: 40, 5: 50, 6: 6 };
+    for (const [arg, seconds] of Object.entries(secondsByArg))
       api.estimates.set(`work ${arg}`, seconds);
     api.onSubmit = (job) => {
       job.run();
       job.stdout(argOf(job));
       job.end({ duration_ms: 1 });
     };
-    expect(await batchOf(numbers(6), { width: 2 }).run()).toBe(0);
+    return batchOf(numbers(6), { width: 2 }).run();
+  }
+
+  test('`map` begins with the longest job that history knows, beside the first one given', async () => {
+    await runWithHistory();
     expect(api.jobs.slice(0, 2).map(argOf)).toEqual(['5', '1']);
-    expect(api.jobs.map(argOf).indexOf('4')).toBeLessThan(api.jobs.map(argOf).indexOf('6'));
+  });
+
+  test('`map` starts a job that history knows as long before a shorter one', async () => {
+    await runWithHistory();
+    const started = api.jobs.map(argOf);
+    expect(started.indexOf('4')).toBeLessThan(started.indexOf('6'));
+  });
+
+  test('`map` prints in the order of the arguments although history has changed their start', async () => {
+    expect(await runWithHistory()).toBe(0);
     expect(printed.stdout).toBe('123456');
   });
 
@@ -186,10 +201,10 @@ describe('memory', () => {
   const MANY = sized(10_000, 2000);
 
   test.runIf(thorough)(
-    `of ${MANY} arguments with 20 KB each, little is held in memory, and nothing is lost or left`,
+    `of ${MANY} arguments with 20 KB each, all output passes in order through little memory`,
     async () => {
       let produced = 0;
-      let ahead = 0;
+      let mostGrownBytes = 0;
       const spool = new Spool({ memoryBytesMax: 1024 * KIB, fileBytesMax: 8 * 1024 * KIB });
       function* args(): Generator<string> {
         for (; produced < MANY; produced++) yield String(produced);
@@ -220,7 +235,7 @@ describe('memory', () => {
       globalThis.gc?.();
       const before = process.memoryUsage().rss;
       const watch = setInterval(() => {
-        ahead = Math.max(ahead, process.memoryUsage().rss - before);
+        mostGrownBytes = Math.max(mostGrownBytes, process.memoryUsage().rss - before);
       }, 20);
       expect(await batchOf(args(), { width: 16 }, spool).run()).toBe(0);
       clearInterval(watch);
@@ -232,12 +247,12 @@ describe('memory', () => {
             .map((n) => `<${Number(n) - 1}>`)
             .join('').length,
       });
-      expect(ahead).toBeLessThan(150 * 1024 * KIB);
+      expect(mostGrownBytes).toBeLessThan(150 * 1024 * KIB);
       expect(readdirSync(folder)).toEqual([]);
     },
   );
 
-  test('a full spool holds back those whose turn has not come, and lets the one whose turn it is through', async () => {
+  test('a full spool lets only the output of the job through whose turn it is', async () => {
     const spool = new Spool({ memoryBytesMax: 64 * KIB, fileBytesMax: 128 * KIB });
     const batch = batchOf(numbers(3), { width: 3 }, spool);
     const done = batch.run();
@@ -280,20 +295,29 @@ describe('memory', () => {
       second.end();
       first.stdout('1');
       first.end();
-      expect([await done, printed.stdout]).toEqual([0, `1${'2'.repeat(600 * KIB)}`]);
+      expect(await done).toBe(0);
+      expect(printed.stdout).toBe(`1${'2'.repeat(600 * KIB)}`);
     },
   );
 });
 
 describe('--halt', () => {
-  test('--halt now ends what runs, starts no more, and says so', async () => {
+  function haltNowAtSecondJob(): Promise<number> {
     api.onSubmit = (job) => {
       job.run();
       if (argOf(job) === '2') job.end({ return_code: 1 });
     };
-    expect(await batchOf(numbers(50), { halt: haltAt('now,fail=1') }).run()).toBe(1);
-    expect(api.jobs).toHaveLength(4);
+    return batchOf(numbers(50), { halt: haltAt('now,fail=1') }).run();
+  }
+
+  test('--halt now ends the jobs that run, which do not count as failed', async () => {
+    expect(await haltNowAtSecondJob()).toBe(1);
     expect(api.jobs.filter(({ cancelled }) => cancelled).map(argOf)).toEqual(['1', '3', '4']);
+  });
+
+  test('--halt now starts no more jobs', async () => {
+    await haltNowAtSecondJob();
+    expect(api.jobs).toHaveLength(4);
   });
 
   test('--halt soon lets what runs finish', async () => {
@@ -309,7 +333,7 @@ describe('--halt', () => {
     expect(api.jobs.length).toBeLessThan(10);
   });
 
-  test('--halt soon begins nothing that still waits for a slot, and counts that as not started', async () => {
+  test('--halt soon treats the jobs that still wait for a slot as never started', async () => {
     const log = new Joblog(join(folder, 'log'), false);
     api.onSubmit = (job) => {
       if (argOf(job) === '3' || argOf(job) === '4') return;
@@ -335,31 +359,46 @@ describe('--halt', () => {
 describe('--joblog and --resume-failed', () => {
   const path = () => join(folder, 'log');
 
-  test('--joblog writes a line a job as GNU parallel does; resuming runs exactly the failures and what never ran', async () => {
-    const first = new Joblog(path(), false);
+  /** Runs three jobs, of which the second fails, and returns the lines of their log. */
+  async function logThreeJobs(): Promise<string[]> {
+    const log = new Joblog(path(), false);
     api.onSubmit = (job) =>
       job.end({ return_code: argOf(job) === '2' ? 3 : 0, duration_ms: 1234, stdout_bytes: 7 });
-    await batchOf(numbers(3), { joblog: first, width: 1 }).run();
-    first.close();
-    const [header, ...lines] = readFileSync(path(), 'utf8').trimEnd().split('\n');
+    await batchOf(numbers(3), { joblog: log, width: 1 }).run();
+    log.close();
+    return readFileSync(path(), 'utf8').trimEnd().split('\n');
+  }
+
+  /** Resumes that log with five arguments, after its writer was killed within a fourth line. */
+  async function resumeAfterKill(): Promise<number> {
+    const lines = await logThreeJobs();
+    writeFileSync(path(), `${lines.join('\n')}\n4\tdesk\t12`);
+
+    api = new FakeBatchApi();
+    api.onSubmit = (job) => job.end();
+    const log = new Joblog(path(), true);
+    return batchOf(numbers(5), { joblog: log, width: 1 })
+      .run()
+      .finally(() => log.close());
+  }
+
+  test('--joblog writes a line for each job as GNU parallel does', async () => {
+    const [header, , ofSecondJob] = await logThreeJobs();
     expect(header).toBe(
       'Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand',
     );
-    expect(lines[1]).toMatch(/^2\tdesk\t\d{10}\.\d{3}\t {5}1\.234\t0\t7\t3\t0\twork 2$/);
-    // A line that was cut short when its writer was killed counts for nothing.
-    writeFileSync(path(), `${[header, ...lines].join('\n')}\n4\tdesk\t12`);
-    api = new FakeBatchApi();
-    api.onSubmit = (job) => job.end();
-    const second = new Joblog(path(), true);
-    expect(await batchOf(numbers(5), { joblog: second, width: 1 }).run()).toBe(0);
-    second.close();
+    expect(ofSecondJob).toMatch(/^2\tdesk\t\d{10}\.\d{3}\t {5}1\.234\t0\t7\t3\t0\twork 2$/);
+  });
+
+  test('--resume-failed runs exactly the jobs that have failed or never ran', async () => {
+    expect(await resumeAfterKill()).toBe(0);
     expect(api.jobs.map(argOf)).toEqual(['2', '4', '5']);
-    const seqs = readFileSync(path(), 'utf8')
-      .trimEnd()
-      .split('\n')
-      .slice(1)
-      .map((line) => line.split('\t')[0]);
-    expect(seqs).toEqual(['1', '2', '3', '2', '4', '5']);
+  });
+
+  test('--resume-failed appends to the whole lines of the log', async () => {
+    await resumeAfterKill();
+    const lines = readFileSync(path(), 'utf8').trimEnd().split('\n').slice(1);
+    expect(lines.map((line) => line.split('\t')[0])).toEqual(['1', '2', '3', '2', '4', '5']);
   });
 
   test.each([
@@ -367,7 +406,7 @@ describe('--joblog and --resume-failed', () => {
     ['with CRLF', (text: string) => text.replaceAll('\n', '\r\n')],
     ['with a byte-order mark', (text: string) => `\uFEFF${text}`],
     ['with all of that', (text: string) => `\uFEFF${text.replaceAll('\n', '\r\n').trimEnd()}`],
-  ])('a log that an editor saved %s is read and goes on', async (_, saved) => {
+  ])('a log that an editor saved %s can be resumed', async (_, saved) => {
     const first = new Joblog(path(), false);
     api.onSubmit = (job) => job.end({ return_code: argOf(job) === '2' ? 3 : 0 });
     await batchOf(numbers(3), { joblog: first, width: 1 }).run();
@@ -423,7 +462,7 @@ describe('a second copy of a straggler', () => {
     return done;
   }
 
-  test('a second copy of a straggler is asked for elsewhere; the first result counts once, the other copy is ended', async () => {
+  test('a second copy of a straggler, on another node, takes its place if it ends first', async () => {
     const done = stragglerBatch();
     await vi.waitFor(() => expect(api.jobs).toHaveLength(5), { timeout: 60_000 });
     const [slow, copy] = api.jobs.slice(3) as [FakeJob, FakeJob];
@@ -453,7 +492,7 @@ describe('a second copy of a straggler', () => {
 
 describe('a daemon that goes', () => {
   test.each(['lost', 'refused'] as const)(
-    '`map` starts nothing more once its daemon is gone, and counts what was under way as failed (%s)',
+    '`map` ends with the jobs under way as its failures once its daemon is gone (%s)',
     async (code) => {
       const batch = batchOf(numbers(20));
       const done = batch.run();

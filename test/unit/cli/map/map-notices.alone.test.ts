@@ -2,10 +2,10 @@ import * as fs from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { parseHalt } from '../../../../src/client/batch/halt.ts';
 import { CommandTemplate } from '../../../../src/cli/map/command-template.ts';
-import { MapBatch } from '../../../../src/cli/map/map-command.ts';
 import { Spool } from '../../../../src/cli/map/spool.ts';
 import { FakeBatchApi, type FakeJob } from '../../../fixtures/fake-batch-api.ts';
 import { jobSpecOf } from '../../../../src/cli/job-spec.ts';
+import { MapBatch } from '../../../../src/cli/map/map-batch.ts';
 
 vi.mock('node:fs', async (original) => ({
   ...(await original<typeof fs>()),
@@ -60,8 +60,12 @@ test('what a halt ended before it ran counts as not started', async () => {
 });
 
 test('an argument that is too long is not repeated in its refusal', async () => {
-  const text = await said('never', (job) => job.end(), ['x'.repeat(200_000), 'a\0b']);
+  const text = await said('never', (job) => job.end(), ['x'.repeat(200_000)]);
   expect(text).toMatch(/^meshwork: x{200}…: the argument is longer than \d+ bytes; it was not run/);
+});
+
+test('an argument with a null byte is refused with the advice to give -0', async () => {
+  const text = await said('never', (job) => job.end(), ['a\0b']);
   expect(text).toContain('give `-0`');
 });
 

@@ -40,7 +40,8 @@ describe("map's arguments", () => {
     [['sh', '-c', 'echo ${#}'], 'a', ['sh', '-c', 'echo ${#}', 'a']],
   ])('the template %j with %j is %j', (command, arg, words) => {
     const template = new CommandTemplate(command);
-    expect([template.faultOf(itemOf(arg)), template.wordsFor(itemOf(arg))]).toEqual([null, words]);
+    expect(template.faultOf(itemOf(arg))).toBeNull();
+    expect(template.wordsFor(itemOf(arg))).toEqual(words);
   });
 
   test.each([

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { doctorView } from '../../../../src/cli/mesh/check-commands.ts';
 import type { Check } from '../../../../src/client/types.ts';
+import { doctorView } from '../../../../src/cli/mesh/doctor-command.ts';
 
 const CHECKS: readonly Check[] = [
   { name: 'git', node: 'desk', ok: true, found: 'git version 2.39.5', remedy: null },
@@ -14,7 +14,7 @@ const CHECKS: readonly Check[] = [
   { name: 'link', node: 'lap\u001btop', ok: true, found: 'is linked', remedy: null },
 ];
 
-test('`doctor` shows a line for each check below its node, and what mends a fault', () => {
+test('`doctor` shows each check with its remedy below its node', () => {
   expect(doctorView(CHECKS, null, (_colour, text) => text)).toBe(
     [
       'desk',

@@ -65,12 +65,16 @@ test('flags reach the detached daemon as they were given', () => {
     '--label',
     'k=v',
   ]);
+});
+
+test('a daemon gets no flags if none were given', () => {
   expect(flagWords({})).toEqual([]);
 });
 
-test('flags for a restart win over those of the start, or add to them', () => {
-  const earlier = ['--name', 'a', '--peer', 'x:1', '--no-mdns', '--slots', '2'];
-  expect(withFlags(earlier, { name: 'b', peer: ['y:2'], slots: '3' })).toEqual([
+const EARLIER = ['--name', 'a', '--peer', 'x:1', '--no-mdns', '--slots', '2'];
+
+test('flags for a restart are merged into those of the start', () => {
+  expect(withFlags(EARLIER, { name: 'b', peer: ['y:2'], slots: '3' })).toEqual([
     '--peer',
     'x:1',
     '--no-mdns',
@@ -81,7 +85,13 @@ test('flags for a restart win over those of the start, or add to them', () => {
     '--slots',
     '3',
   ]);
-  expect(withFlags(earlier, {})).toEqual(earlier);
+});
+
+test('a restart without flags keeps those of the start', () => {
+  expect(withFlags(EARLIER, {})).toEqual(EARLIER);
+});
+
+test('a label for a restart replaces the earlier one with its key', () => {
   const labels = ['--label', 'room=a', '--label', 'disk=ssd'];
   expect(withFlags(labels, { label: ['disk=ssd', 'room=b'] })).toEqual([
     '--label',
@@ -98,13 +108,16 @@ test.each([
   expect(withFlags([earlier, '--slots', '2'], { mdns })).toEqual(['--slots', '2', now]);
 });
 
-test('flags become settings; what was not given stays unset', () => {
+test('flags that were not given leave their settings unset', () => {
   expect(daemonFlagsOf({})).toMatchObject({
     mdns: undefined,
     slots: undefined,
     labels: undefined,
     detached: false,
   });
+});
+
+test('flags become settings', () => {
   expect(
     daemonFlagsOf({ slots: '3', label: ['k=v=w', 'k2='], mdns: false, detachedChild: true }),
   ).toMatchObject({
@@ -113,6 +126,8 @@ test('flags become settings; what was not given stays unset', () => {
     mdns: false,
     detached: true,
   });
-  for (const label of ['novalue', '=v'])
-    expect(() => daemonFlagsOf({ label: [label] })).toThrow(/KEY=VALUE/);
+});
+
+test.each(['novalue', '=v'])('the label %j is refused', (label) => {
+  expect(() => daemonFlagsOf({ label: [label] })).toThrow(/KEY=VALUE/);
 });

@@ -24,12 +24,17 @@ test.each([
   }
 });
 
-test('a raw terminal gets carriage returns, and one of unknown width a new row if its cursor may be anywhere', () => {
+test('a terminal of unknown width gets a new row if its cursor may be anywhere', () => {
+  expect(new CursorRow().moveToFreeRow(null)).toBe('\n');
+});
+
+test.each([
+  { after: 'a whole line', output: 'a\n', way: '\r' },
+  { after: 'an unfinished line', output: 'a', way: '\r\n' },
+])('a raw terminal gets a carriage return after $after', ({ output, way }) => {
   const cursor = new CursorRow();
-  expect(cursor.moveToFreeRow(null)).toBe('\n');
+  cursor.moveToFreeRow(null);
   cursor.isRaw = true;
-  cursor.read('a\n');
-  expect(cursor.moveToFreeRow(null)).toBe('\r');
-  cursor.read('a');
-  expect(cursor.moveToFreeRow(null)).toBe('\r\n');
+  cursor.read(output);
+  expect(cursor.moveToFreeRow(null)).toBe(way);
 });

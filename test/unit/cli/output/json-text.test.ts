@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, describe } from 'vitest';
 import { jsonText } from '../../../../src/cli/output/print.ts';
 
 const hostile = {
@@ -9,12 +9,18 @@ const hostile = {
   plain: '\\u009b',
 };
 
-test.each([0, 2])(
-  'JSON from other nodes means the same and holds nothing that a terminal obeys (indent %i)',
-  (indent) => {
-    const text = jsonText(hostile, indent);
+describe.each([0, 2])('with an indent of %i', (indent) => {
+  const text = jsonText(hostile, indent);
+
+  test('JSON from other nodes keeps its meaning', () => {
     expect(JSON.parse(text)).toEqual(hostile);
+  });
+
+  test('JSON from other nodes holds nothing that a terminal obeys', () => {
     expect(text.replaceAll('\n', '')).not.toMatch(/[\p{Cc}\p{Cf}\u2028\u2029]/u);
+  });
+
+  test('JSON from other nodes keeps letters with accents readable', () => {
     expect(text).toContain('é');
-  },
-);
+  });
+});

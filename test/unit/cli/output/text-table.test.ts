@@ -35,19 +35,24 @@ describe('the cells of a terminal', () => {
   });
 });
 
-test('columns stand below each other whatever their characters, and the last one fits', () => {
+describe('a table with wide characters in 30 columns', () => {
   const rows = [
     [{ text: '日本' }, { text: 'make '.repeat(10) }],
     [{ text: 'plain' }, { text: '語'.repeat(30) }],
     [{ text: 'é' }, { text: 'ls' }],
   ];
-  const table = textTable(fitted(rows, 30, { charsMin: 5, kept: 'start' }), painter(false)).split(
-    '\n',
-  );
-  expect(table).toEqual([
-    `日本   ${'make '.repeat(4)}ma…`,
-    `plain  ${'語'.repeat(11)}…`,
-    'é      ls',
-  ]);
-  expect(table.map(displayWidth).every((cells) => cells <= 30)).toBe(true);
+  const shown = fitted(rows, 30, { charsMin: 5, kept: 'start' });
+  const lines = textTable(shown, painter(false)).split('\n');
+
+  test('columns stand below each other whatever their characters', () => {
+    expect(lines).toEqual([
+      `日本   ${'make '.repeat(4)}ma…`,
+      `plain  ${'語'.repeat(11)}…`,
+      'é      ls',
+    ]);
+  });
+
+  test('the last column of a table is cut so that no line is wider than the terminal', () => {
+    expect(Math.max(...lines.map(displayWidth))).toBeLessThanOrEqual(30);
+  });
 });

@@ -11,11 +11,11 @@ import {
 import {
   applyCommand,
   diffCommand,
-  diffView,
   undoCommand,
 } from '../../../../src/cli/project/shelf-commands.ts';
 import type { ApiClient } from '../../../../src/client/api-client.ts';
 import type { CliContext, Connect } from '../../../../src/cli/command-context.ts';
+import { diffView } from '../../../../src/cli/project/shelf-views.ts';
 
 vi.mock('node:fs', async (original) => ({
   ...(await original<typeof fs>()),
@@ -62,14 +62,18 @@ const contextOf = (connect: Connect, json: boolean): CliContext =>
   ({ connect, json }) as CliContext;
 
 describe('apply', () => {
-  test('`apply` tells what was applied, and ends with 1 where a file changed here too', async () => {
+  test('`apply` tells what was applied', async () => {
     const report = { job: '01JWHOLE', changes: { ...NONE, returned: ['.mcp.json'] }, notices: [] };
     expect(await applyCommand(contextOf(daemon(report), false), '01J', [])).toBe(0);
     expect(printed).toBe('applied     .mcp.json\n');
     expect(asked).toEqual([['apply', { job: '01J', cwd: process.cwd() }]]);
-    const conflict = { ...report, changes: { ...NONE, conflicts: ['a'] } };
+    expect(closed).toBe(1);
+  });
+
+  test('`apply` ends with 1 where a file has changed here, too', async () => {
+    const conflict = { job: '01JWHOLE', changes: { ...NONE, conflicts: ['a'] }, notices: [] };
     expect(await applyCommand(contextOf(daemon(conflict), false), '01J', [])).toBe(1);
-    expect(closed).toBe(2);
+    expect(closed).toBe(1);
   });
 
   test('`apply` as JSON is the report, control characters escaped', async () => {
@@ -80,10 +84,15 @@ describe('apply', () => {
     expect(printed).toContain(String.raw`\u009b2J`);
   });
 
-  test('`apply` ends with 0 if the changes are here already, and names paths absolutely', async () => {
+  test('`apply` ends with 0 if the changes are here already', async () => {
     const report = { job: '01J', changes: NONE, notices: ['its changes are here already'] };
     expect(await applyCommand(contextOf(daemon(report), false), '01J', ['a', '/p/b'])).toBe(0);
     expect(printed).toBe('! its changes are here already\n');
+  });
+
+  test('`apply` names paths absolutely to the daemon', async () => {
+    const report = { job: '01J', changes: NONE, notices: [] };
+    await applyCommand(contextOf(daemon(report), false), '01J', ['a', '/p/b']);
     expect(asked).toEqual([
       ['apply', { job: '01J', cwd: process.cwd(), paths: [`${process.cwd()}/a`, '/p/b'] }],
     ]);
@@ -106,7 +115,7 @@ describe('undo', () => {
     notices: [],
   };
 
-  test('`undo` names each file, and says what makes the changes again', async () => {
+  test('`undo` lists its files above the command that makes the changes again', async () => {
     expect(await undoCommand(contextOf(daemon(report), false), [])).toBe(0);
     expect(printed).toBe(
       'put back    a\\u000a\nremoved     b\n`meshwork apply 01JWHOLE` makes these changes again\n',
@@ -155,29 +164,45 @@ describe('diff', () => {
   });
   const files = ['applied', 'held', 'conflict', 'undone'].map(fileOf);
   const facts = { job: '01JWHOLE', notices: ['look'], git: ['main moved'] };
-  const parts = [0, 1, 3].map((from, i, all) => {
+  const pages = [0, 1, 3].map((from, i, all) => {
     const to = all[i + 1] ?? files.length;
     return { ...facts, files: files.slice(from, to), more: files.length - to };
   });
 
-  test('`diff` prints all parts as one patch that git reads, and the rest on stderr', async () => {
-    await diffCommand(contextOf(daemon(...parts), false), undefined);
+  test('`diff` asks for the later pages by the whole id of the job', async () => {
+    await diffCommand(contextOf(daemon(...pages), false), undefined);
     const cwd = process.cwd();
     const later = [1, 3].map((offset) => ({ job: '01JWHOLE', cwd, offset }));
     expect(asked.map(([, params]) => params)).toEqual([{ cwd }, ...later]);
+  });
+
+  test('`diff` prints the patches of all pages unchanged', async () => {
+    await diffCommand(contextOf(daemon(...pages), false), undefined);
     expect(printed.replaceAll(/^#.*\n/gm, '')).toBe(files.map(({ patch }) => patch).join(''));
+  });
+
+  test('`diff` puts a comment above each change that is not in the project', async () => {
+    await diffCommand(contextOf(daemon(...pages), false), undefined);
     expect(printed.match(/^# [^:]*/gm)).toEqual(['# held back', '# lost a conflict', '# undone']);
+  });
+
+  test('`diff` prints what git reads as one patch', async () => {
+    await diffCommand(contextOf(daemon(...pages), false), undefined);
     const read = execFileSync('git', ['apply', '--numstat'], {
       input: printed,
       cwd: tmpdir(),
       encoding: 'utf8',
     });
     expect(read).toBe(files.map(({ path }) => `1\t1\t${path}\n`).join(''));
+  });
+
+  test('`diff` says on stderr what no patch shows', async () => {
+    await diffCommand(contextOf(daemon(...pages), false), undefined);
     expect(errors).toBe('meshwork: main moved\nmeshwork: look\n');
   });
 
   test('`diff` as JSON is one document', async () => {
-    await diffCommand(contextOf(daemon(...parts), true), '01J');
+    await diffCommand(contextOf(daemon(...pages), true), '01J');
     expect(JSON.parse(printed)).toEqual({
       job_id: '01JWHOLE',
       notices: ['look'],
@@ -191,66 +216,75 @@ describe('diff', () => {
       contextOf(daemon({ job: '01J', notices: [], git: [], files: [], more: 0 }), false),
       '01J',
     );
-    expect([printed, errors]).toEqual(['', 'meshwork: job 01J changed no sources\n']);
+    expect({ printed, errors }).toEqual({
+      printed: '',
+      errors: 'meshwork: job 01J changed no sources\n',
+    });
   });
 
-  test('`diff` at a terminal has colours, and no control characters', () => {
-    const lines = diffView('01J', fileOf('held'), (colour, text) => `${colour} ${text}`).split(
-      '\n',
-    );
-    expect(lines.map((line) => line.split(' ')[0]).join(' ')).toBe(
-      'yellow bold bold bold dim red green',
-    );
-    expect(lines.at(-1)).toBe('green +\\u001b[2J\\u000d');
+  const linesAtTerminal = (): string[] =>
+    diffView('01J', fileOf('held'), (colour, text) => `${colour} ${text}`).split('\n');
+
+  test('`diff` at a terminal colours each line by its kind', () => {
+    const colours = linesAtTerminal().map((line) => line.split(' ')[0]);
+    expect(colours.join(' ')).toBe('yellow bold bold bold dim red green');
+  });
+
+  test('`diff` at a terminal escapes control characters', () => {
+    expect(linesAtTerminal().at(-1)).toBe('green +\\u001b[2J\\u000d');
   });
 });
 
 describe('workspaces', () => {
-  test('workspaces are listed', async () => {
-    const report = { notices: ['a disk is full'], workspaces: [], store_bytes: 0 };
-    await workspacesCommand(contextOf(daemon(report), false));
+  const listing = { notices: ['a disk is full'], workspaces: [], store_bytes: 0 };
+  const removal = { removed: ['app'], bytes: 2048, notices: [] };
+
+  test('`workspaces` says when there are none, above its notices', async () => {
+    await workspacesCommand(contextOf(daemon(listing), false));
     expect(printed).toBe(
       'no workspaces: nothing is kept here of the projects of others\n! a disk is full\n',
     );
-    printed = '';
-    await workspacesCommand(contextOf(daemon(report), true));
-    expect(JSON.parse(printed)).toEqual(report);
   });
 
-  test('workspaces are removed: those named, or all that no job uses', async () => {
-    const report = { removed: ['app'], bytes: 2048, notices: [] };
-    expect(await removeWorkspacesCommand(contextOf(daemon(report), false), ['app'])).toBe(0);
-    expect(printed).toBe('removed app\n2.0 KiB are free again\n');
-    printed = '';
-    expect(
-      await removeWorkspacesCommand(
-        contextOf(daemon({ ...report, removed: [], bytes: 0 }), false),
-        [],
-      ),
-    ).toBe(0);
-    expect(printed).toBe('nothing was removed\n');
-    expect(asked.map(([, params]) => params)).toEqual([{ names: ['app'] }, { names: [] }]);
-    await expect(removeWorkspacesCommand(contextOf(daemon(report), false), [''])).rejects.toThrow(
-      /name is empty/,
-    );
-    await expect(
-      removeWorkspacesCommand(contextOf(daemon(report), false), Array(65).fill('x')),
-    ).rejects.toThrow(/at most 64/);
+  test('`workspaces` as JSON is the report', async () => {
+    await workspacesCommand(contextOf(daemon(listing), true));
+    expect(JSON.parse(printed)).toEqual(listing);
+  });
+
+  test.each([
+    { names: ['app'], report: removal, says: 'removed app\n2.0 KiB are free again\n' },
+    { names: [], report: { ...removal, removed: [], bytes: 0 }, says: 'nothing was removed\n' },
+  ])(
+    '`workspaces rm` with the names $names tells what has gone',
+    async ({ names, report, says }) => {
+      expect(await removeWorkspacesCommand(contextOf(daemon(report), false), names)).toBe(0);
+      expect(asked).toEqual([['workspaces_rm', { names }]]);
+      expect(printed).toBe(says);
+    },
+  );
+
+  test.each([
+    { what: 'an empty name', names: [''], says: /name is empty/ },
+    { what: '65 names', names: Array<string>(65).fill('x'), says: /at most 64/ },
+  ])('`workspaces rm` refuses $what', async ({ names, says }) => {
+    const removing = removeWorkspacesCommand(contextOf(daemon(removal), false), names);
+    await expect(removing).rejects.toThrow(says);
   });
 });
 
 describe('secrets', () => {
-  test('secrets are listed and decided for the directory that one is in', async () => {
-    const report = { root: '/p', notices: [], files: [{ path: '.env', decision: 'send' }] };
+  const cwd = process.cwd();
+  const report = { root: '/p', notices: [], files: [{ path: '.env', decision: 'send' }] };
+
+  test('`secrets send` decides for the directory that one is in', async () => {
     await secretsCommand(contextOf(daemon(report), false), 'send', ['.env']);
+    expect(asked).toEqual([['secrets', { cwd, decision: 'send', files: ['.env'] }]]);
     expect(printed).toBe('/p:\n  sent         .env\n');
-    printed = '';
+  });
+
+  test('`secrets ls` as JSON is the report for the directory that one is in', async () => {
     await secretsCommand(contextOf(daemon(report), true), 'ask', []);
+    expect(asked).toEqual([['secrets', { cwd, decision: 'ask', files: [] }]]);
     expect(JSON.parse(printed)).toEqual(report);
-    const cwd = process.cwd();
-    expect(asked).toEqual([
-      ['secrets', { cwd, decision: 'send', files: ['.env'] }],
-      ['secrets', { cwd, decision: 'ask', files: [] }],
-    ]);
   });
 });

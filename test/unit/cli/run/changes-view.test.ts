@@ -9,9 +9,9 @@ import {
   returnedLine,
 } from '../../../../src/cli/run/changes-view.ts';
 import { secretsView, workspacesView } from '../../../../src/cli/project/project-commands.ts';
-import { applyView } from '../../../../src/cli/project/shelf-commands.ts';
 import type { Changes } from '../../../../src/client/types.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { applyView } from '../../../../src/cli/project/shelf-views.ts';
 
 const HOSTILE = 'x\u001B[2J\u202E\ny';
 // oxlint-disable-next-line no-control-regex -- they are what must not be there

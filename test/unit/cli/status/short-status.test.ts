@@ -4,15 +4,16 @@ import type { StatusReport } from '../../../../src/client/types.ts';
 
 type Node = StatusReport['nodes'][number];
 
-const node = (id: string, running: number | null, queued: number, reachable = true): Node =>
-  ({ id, slots: 4, jobs_running: running, jobs_queued: queued, reachable }) as Node;
+const node = (id: string, running: number | null, queued: number): Node =>
+  ({ id, slots: 4, jobs_running: running, jobs_queued: queued, reachable: true }) as Node;
+const unreachable = (one: Node): Node => ({ ...one, reachable: false });
 
 it.each([
-  [[node('a', 1, 0)], 'meshwork: 1/4 slots here'],
-  [
-    [node('a', 4, 3), node('b', 2, 5), node('c', null, 0), node('d', 4, 0, false)],
-    'meshwork: 4/4 slots here, 3 wait, 2/8 elsewhere',
-  ],
-])('the short status shows the slots in one line: %#', (nodes, text) =>
+  { nodes: [node('a', 1, 0)], text: 'meshwork: 1/4 slots here' },
+  {
+    nodes: [node('a', 4, 3), node('b', 2, 5), node('c', null, 0), unreachable(node('d', 4, 0))],
+    text: 'meshwork: 4/4 slots here, 3 wait, 2/8 elsewhere',
+  },
+])('the short status shows the slots in one line: $text', ({ nodes, text }) =>
   expect(shortStatus({ local_node: 'a', nodes })).toBe(text),
 );

@@ -1,0 +1,129 @@
+// What `meshwork add` does with a machine that is no member of this mesh yet.
+import { MeshError, ID_CHARS_SHOWN } from '../../util/index.ts';
+import { formatSshUrl } from '../../platform/ssh.ts';
+import type { JoinReport, StatusReport } from '../../client/types.ts';
+import { nullIfDown } from '../command-context.ts';
+import type { RemoteNode } from './remote-node.ts';
+import { linksWithoutAgent } from './ssh-session.ts';
+import { denialNotices } from '../../client/link-reports.ts';
+import type { MachineSurvey } from './survey/machine-survey.ts';
+import {
+  type Addition,
+  allowLinkKey,
+  install,
+  link,
+  ownNameIn,
+  type StepsResult,
+  unlessAborted,
+} from './shared-steps.ts';
+
+/** Installs meshwork, starts its node, has that join by the token, and links this node to it. */
+export async function addNewMember(
+  survey: MachineSurvey,
+  token: string,
+  addition: Addition,
+): Promise<StepsResult> {
+  const { api, to, host, options, before, sshKey, stop } = addition;
+  requireFreeName(options.name, before, host);
+
+  const remote = await install(survey, addition);
+  const { id, name } = await startNode(remote, survey, addition);
+  const joined = await joinMesh(remote, { id, name }, token, addition);
+  if (options.linkKey === true) await allowLinkKey(addition);
+  await remote.noteMadeFolders();
+
+  const sshUrl = formatSshUrl(to);
+  const address = await unlessAborted(stop, link(id, sshUrl, addition));
+  const needsAgent =
+    address === sshUrl && !(await unlessAborted(stop, linksWithoutAgent(to, sshKey, stop)));
+
+  // The other machine wrote these notices, and "here" in them means that machine, so each is
+  // prefixed with its name.
+  const itsNotices = joined.notices.map((notice) => `${host} says: ${notice}`);
+  const denials = await unlessAborted(stop, denialNotices(api, id));
+  const notices = [...itsNotices, ...denials, ...hintsAfterAdding(survey, host, needsAgent)];
+  return { remote, change: 'added', node: id, name, host, address, notices };
+}
+
+function requireFreeName(name: string | undefined, { nodes }: StatusReport, host: string): void {
+  const other = nodes.find((node) => node.name === name && node.state !== 'left');
+  if (other === undefined) return;
+  const text = `this mesh has a node of the name ${name} already (${other.id.slice(0, ID_CHARS_SHOWN)}); nothing was changed at ${host}. Give another one with --name`;
+  throw new MeshError('refused', text);
+}
+
+type NewNode = Readonly<Record<'id' | 'name', string>>;
+
+/** Starts the node, or restarts it with the meshwork that was just installed. */
+async function startNode(
+  remote: RemoteNode,
+  { hasHome }: MachineSurvey,
+  addition: Addition,
+): Promise<NewNode> {
+  const { host, options, before, say, undo } = addition;
+  const { name } = options;
+
+  const running = hasHome ? await remote.status().catch(nullIfDown) : null;
+  if (running === null) {
+    const words = hasHome ? ['down'] : ['leave', '--purge', '--force'];
+    undo.add('its node', () => remote.command(words));
+    await remote.command(['up', ...(name === undefined ? [] : ['--name', name])]);
+  } else {
+    // The earlier version has to be restored before this. The node gets its new name when it joins.
+    undo.addAsLast('its node', () => remote.restartOld(ownNameIn(running)));
+    await remote.command(['restart']);
+  }
+
+  const status = await remote.status();
+  const own = name ?? ownNameIn(status) ?? host;
+  requireFreeName(own, before, host);
+  say(`started its node, ${own}`);
+  return { id: status.local_node, name: own };
+}
+
+/**
+ * Has the new node join this mesh. The new node reaches this one through a port that ssh forwards.
+ */
+async function joinMesh(
+  remote: RemoteNode,
+  { id, name }: NewNode,
+  token: string,
+  addition: Addition,
+): Promise<JoinReport> {
+  const { ssh, before, say, undo } = addition;
+  const ownAddress = before.nodes.find((node) => node.id === before.local_node)?.addresses[0] ?? '';
+  const port = await ssh.forward(ownAddress);
+  undo.add('its membership', () => undoJoin(remote, id, addition));
+
+  const peers = port === null ? [] : ['--passing-peer', `127.0.0.1:${port}`];
+  const words = ['join', '-', '--name', name, ...peers];
+  const joined = (await remote.command(words, `${token}\n`)) as JoinReport;
+  await ssh.endForward(ownAddress);
+
+  say('joined this mesh');
+  return joined;
+}
+
+/** The join may have succeeded although its answer was lost, so both nodes are asked. */
+async function undoJoin(remote: RemoteNode, id: string, { api, before }: Addition): Promise<void> {
+  const { nodes } = await api.call('status', {});
+  const isMember = nodes.some((node) => node.id === id);
+  if (!isMember && (await remote.status()).mesh_id !== before.mesh_id) return;
+
+  if (isMember) await api.call('revoke', { node: id });
+  await remote.command(['leave', '--force']);
+}
+
+function hintsAfterAdding(survey: MachineSurvey, host: string, needsAgent: boolean): string[] {
+  const hints: string[] = [];
+  if (needsAgent)
+    hints.push(
+      'this link needs your ssh agent, which a daemon that starts with this machine does not have: give it a key of its own with `--link-key`, see "Links through ssh" in docs/reference/commands.md',
+    );
+  hints.push(
+    `after a reboot its daemon has to be started; \`ssh ${host} '~/.local/bin/meshwork service install'\` has it start with the machine`,
+  );
+  if (!survey.findsLocalBin)
+    hints.push('there the command is ~/.local/bin/meshwork: that folder is not in its PATH');
+  return hints;
+}

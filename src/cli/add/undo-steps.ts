@@ -1,0 +1,38 @@
+// Keeps how to take back each thing that `meshwork add` has done on the other machine.
+import { messageOf } from '../../util/index.ts';
+
+interface UndoStep {
+  /** What stays there if the step fails, such as `its node`. */
+  readonly what: string;
+  readonly act: () => Promise<unknown>;
+}
+
+export class UndoSteps {
+  /** In the order in which they run. */
+  readonly #steps: UndoStep[] = [];
+
+  get isEmpty(): boolean {
+    return this.#steps.length === 0;
+  }
+
+  /** Adds a step that runs before all that were added earlier. */
+  add(what: string, act: UndoStep['act']): void {
+    this.#steps.unshift({ what, act });
+  }
+
+  /** Adds a step that runs after all others. */
+  addAsLast(what: string, act: UndoStep['act']): void {
+    this.#steps.push({ what, act });
+  }
+
+  /**
+   * Runs all steps, even if some fail.
+   * @returns what could not be undone, each with the reason
+   */
+  async run(): Promise<string[]> {
+    const left: string[] = [];
+    for (const { what, act } of this.#steps)
+      await act().catch((why: unknown) => left.push(`${what} (${messageOf(why)})`));
+    return left;
+  }
+}
