@@ -216,10 +216,10 @@ await writeFile('dist/package.json', JSON.stringify({ type: 'commonjs' }));
 const { codexFilter } = await exportsOf('src/agents/codex-filter.ts');
 const filter = codexFilter(await readFile('src/agents/codex-hook.sh', 'utf8'));
 await writeFile('dist/codex-hook', filter, { mode: 0o755 });
-const { shimParts } = await exportsOf('src/agents/shims/rules.ts');
+const { builtShims } = await exportsOf('src/agents/shims/rules.ts');
 await writeFile(
   'dist/shims.json',
-  JSON.stringify(shimParts(await readFile('src/agents/shims/shim.sh', 'utf8'))),
+  JSON.stringify(builtShims(await readFile('src/agents/shims/shim.sh', 'utf8'))),
 );
 builds.push(
   await build({

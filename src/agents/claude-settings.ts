@@ -1,13 +1,11 @@
-// Reads the permission rules from Claude Code's settings files, and the shell state that it has
-// saved.
-import { readdirSync, readFileSync, realpathSync, statSync, existsSync } from 'node:fs';
+// Reads the permission rules and the sandbox from Claude Code's settings files.
+import { readdirSync, readFileSync, statSync, existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { withoutBom } from '../util/index.ts';
-import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
+import { ifThere } from '../platform/if-there.ts';
 import { withParents } from '../platform/with-parents.ts';
-import type { SessionShell } from './shell-call.ts';
 
-type ClaudePaths = ReturnType<typeof claudePaths>;
+export type ClaudePaths = ReturnType<typeof claudePaths>;
 
 /** Settings that an organization's macOS profile installs. They are not JSON. */
 const PROFILE = '/Library/Managed Preferences/com.anthropic.claudecode.plist';
@@ -44,29 +42,27 @@ interface Settings {
   readonly allowManagedPermissionRulesOnly?: boolean;
 }
 
+interface AllSettings {
+  readonly ofUser: readonly Settings[];
+  readonly ofProject: readonly Settings[];
+  readonly ofOrganization: readonly Settings[];
+  /** The main work tree of the project's repository. */
+  readonly checkout: string;
+}
+
 /**
  * A project's permission rules; null if they can't be known, as when Claude Code's sandbox applies
  * other rules.
  */
 export function readClaudeRules(paths: ClaudePaths): ClaudeRules | null {
-  const { state, project } = paths;
   try {
     const files = readAllSettings(paths);
     if (files === null) return null;
-    const { ofUser, ofProject, ofOrganization, checkout } = files;
-    const all = [...ofUser, ...ofProject, ...ofOrganization];
+
+    const all = [...files.ofUser, ...files.ofProject, ...files.ofOrganization];
     if (all.some(({ sandbox }) => sandbox?.enabled === true)) return null;
-    const isManagedOnly = ofOrganization.some(
-      (settings) => settings.allowManagedPermissionRulesOnly === true,
-    );
-    // A project's `allow` rules apply only after the user has marked the project as trusted.
-    const allowing = isManagedOnly
-      ? ofOrganization
-      : [
-          ...ofUser,
-          ...ofOrganization,
-          ...(trustsAnyOf(state, [project, checkout]) ? ofProject : []),
-        ];
+
+    const allowing = settingsThatMayAllow(files, paths);
     return {
       allow: allowing.flatMap(({ permissions }) => permissions?.allow ?? []),
       stop: all.flatMap(({ permissions }) => [
@@ -77,6 +73,20 @@ export function readClaudeRules(paths: ClaudePaths): ClaudeRules | null {
   } catch {
     return null;
   }
+}
+
+function settingsThatMayAllow(
+  { ofUser, ofProject, ofOrganization, checkout }: AllSettings,
+  { state, project }: ClaudePaths,
+): readonly Settings[] {
+  const isManagedOnly = ofOrganization.some(
+    (settings) => settings.allowManagedPermissionRulesOnly === true,
+  );
+  if (isManagedOnly) return ofOrganization;
+
+  // A project's `allow` rules apply only after the user has marked the project as trusted.
+  const isTrusted = trustsAnyOf(state, [project, checkout]);
+  return [...ofUser, ...ofOrganization, ...(isTrusted ? ofProject : [])];
 }
 
 /** Whether the settings files switch Claude Code's sandbox on; null if they can't be read. */
@@ -98,8 +108,9 @@ export function hasClaudeSandbox(paths: ClaudePaths): boolean | null {
  * settings, too.
  * @throws if a file can't be read, or is no JSON
  */
-function readAllSettings({ config, project, managed }: ClaudePaths) {
+function readAllSettings({ config, project, managed }: ClaudePaths): AllSettings | null {
   if (ifThere(() => statSync(PROFILE)) !== null) return null;
+
   const checkout = mainCheckout(project);
   const ofUser = [readSettings(join(config, 'settings.json'))];
   const ofProject = ['settings.json', 'settings.local.json'].map((name) =>
@@ -108,6 +119,7 @@ function readAllSettings({ config, project, managed }: ClaudePaths) {
   // Claude Code stores the user's permanent approvals in the main work tree of the repository.
   if (checkout !== project)
     ofProject.push(readSettings(join(checkout, '.claude/settings.local.json')));
+
   const ofOrganization = [
     join(config, 'remote-settings.json'),
     ...managed.flatMap(settingsFiles),
@@ -145,33 +157,3 @@ function mainCheckout(folder: string): string {
   const linked = /^gitdir: (.*)\/\.git\/worktrees\/[^/]+\s*$/.exec(readFileSync(git, 'utf8'))?.[1];
   return linked === undefined ? workTreeRoot : resolve(workTreeRoot, linked);
 }
-
-/**
- * Reads the newest shell state that an agent saved in `folder`. Without one, the user's `shell`
- * tells if it is zsh.
- */
-export function readSessionShell(folder: string, shell: string): SessionShell {
-  const copies = (ifThere(() => readdirSync(folder)) ?? []).filter((name) => name.endsWith('.sh'));
-  const newest = copies
-    .map((name) => ({ name, atMs: ifThere(() => statSync(join(folder, name)).mtimeMs) ?? 0 }))
-    .toSorted((a, b) => b.atMs - a.atMs)[0];
-  const text =
-    newest === undefined
-      ? ''
-      : (ifThere(() => readFileSync(join(folder, newest.name), 'utf8')) ?? '');
-  return {
-    isZsh: (newest?.name ?? shell).includes('zsh'),
-    defines: (name) =>
-      [`\n${name} ()`, `\nalias -- ${name}=`, `\nalias ${name}=`].some((start) =>
-        text.includes(start),
-      ),
-  };
-}
-
-/** The text of an agent's file; '' if the file is missing or out of this process's reach. */
-export const textOrEmpty = (file: string): string =>
-  ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '';
-
-/** A folder with all links followed; null if there is none. */
-export const realFolder = (folder: string): string | null =>
-  ifThere(() => (statSync(folder).isDirectory() ? realpathSync(folder) : null), NO_ACCESS);

@@ -1,11 +1,12 @@
+// The hook that Codex asks before each command of its shell.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { withParents } from '../platform/with-parents.ts';
 import { resolveHome } from '../client/home-paths.ts';
-import { readSessionShell, textOrEmpty } from './claude-settings.ts';
 import { allowChanged, hookCommand } from './hook-command.ts';
 import { rewriteLine } from './shell-call.ts';
+import { readSessionShell, textOrEmpty } from './agent-files.ts';
 
 /**
  * A line that begins so bypasses meshwork, unless it has just failed on another node: see
@@ -36,19 +37,24 @@ export function answerCodex(
     onUnknown(typeof cwd === 'string' ? 'tool_input' : 'cwd');
     return '';
   }
+
   const home = codexHome(env);
-  const off = command.startsWith(OFF) && hasFailedThere(command.slice(OFF.length), env) ? OFF : '';
-  const line = rewriteLine(command.slice(off.length), cwd, () =>
+  const offPrefix =
+    command.startsWith(OFF) && hasFailedThere(command.slice(OFF.length), env) ? OFF : '';
+  const line = rewriteLine(command.slice(offPrefix.length), cwd, () =>
     readSessionShell(join(home, 'shell_snapshots'), env['SHELL'] ?? ''),
   );
-  const folders = [home, ...withParents(cwd).map((folder) => join(folder, '.codex'))];
-  if (line === null || hasUserRule(line.call.names, folders)) return '';
+  if (line === null) return '';
+
+  const settingsFolders = [home, ...withParents(cwd).map((folder) => join(folder, '.codex'))];
+  if (hasUserRule(line.call.names, settingsFolders)) return '';
+
   // Some sessions have no transcript file. Then it is unknown whether there is a sandbox, so
   // nothing is rewritten.
   if (typeof transcript !== 'string') return '';
   const isUnsandboxed = hasFullAccess(transcript);
   if (isUnsandboxed === null) onUnknown('transcript_path');
-  return isUnsandboxed === true ? allowChanged({ command: off + line.command }) : '';
+  return isUnsandboxed === true ? allowChanged({ command: offPrefix + line.command }) : '';
 }
 
 /**
@@ -82,22 +88,26 @@ const NO_SANDBOX = { sandbox_policy: 'danger-full-access', permission_profile: '
  * Whether the session's transcript shows that its latest turn has no sandbox; null if it does not
  * say.
  */
-function hasFullAccess(recordFile: string): boolean | null {
-  const bytes = ifThere(() => readFileSync(recordFile), NO_ACCESS) ?? Buffer.alloc(0);
-  // Text of the conversation can't match this string, since its quotes are escaped in the JSON.
-  const at = bytes.lastIndexOf('"type":"turn_context"');
-  if (at === -1) return null;
-  const end = bytes.indexOf('\n', at);
-  const line = bytes.toString(
-    'utf8',
-    bytes.lastIndexOf('\n', at) + 1,
-    end === -1 ? bytes.length : end,
-  );
+function hasFullAccess(transcript: string): boolean | null {
+  const line = lastTurnContext(transcript);
+  if (line === null) return null;
+
   const { payload } = JSON.parse(line) as { payload?: Record<string, { type?: string } | null> };
   const reported = Object.entries(NO_SANDBOX).filter(
     ([field]) => (payload?.[field] ?? null) !== null,
   );
-  return reported.length === 0
-    ? null
-    : reported.every(([field, type]) => payload?.[field]?.type === type);
+  if (reported.length === 0) return null;
+  return reported.every(([field, type]) => payload?.[field]?.type === type);
+}
+
+/** The last line of a transcript that describes a turn; null if it has none. */
+function lastTurnContext(transcript: string): string | null {
+  const bytes = ifThere(() => readFileSync(transcript), NO_ACCESS) ?? Buffer.alloc(0);
+  // Text of the conversation can't match this string, since its quotes are escaped in the JSON.
+  const at = bytes.lastIndexOf('"type":"turn_context"');
+  if (at === -1) return null;
+
+  const start = bytes.lastIndexOf('\n', at) + 1;
+  const end = bytes.indexOf('\n', at);
+  return bytes.toString('utf8', start, end === -1 ? bytes.length : end);
 }

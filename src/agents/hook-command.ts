@@ -1,3 +1,4 @@
+// What the hooks of all agents share: how an event is read, and how it is answered.
 import { readFileSync, writeSync, appendFileSync } from 'node:fs';
 import { messageOf, KIB } from '../util/index.ts';
 import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
@@ -37,6 +38,7 @@ export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise
     );
     return EXIT_UNREADABLE;
   }
+
   const note = (field: string): void =>
     noteUnknown(NAMES[agent], resolveHome(undefined, process.env).agentsLog)(field);
   // Write to the descriptor directly, since Node.js takes some milliseconds to create

@@ -37,12 +37,14 @@ export interface ShellCall {
    * files.
    */
   readonly commands: readonly PlainCommand[] | null;
+  /** The programs, functions and aliases that the line calls. */
   readonly names: readonly string[];
 }
 
 type Script = NonNullable<ReturnType<typeof parseShellLine>>;
-type Part = Script['commands'][number]['command'];
-type Simple = Extract<Part, { type: 'Command' }>;
+/** A simple or compound command, a pipeline, or a list joined by `&&` and `||`. */
+type Element = Script['commands'][number]['command'];
+type SimpleCommand = Extract<Element, { type: 'Command' }>;
 
 /**
  * Claude Code was seen to ignore these assignments when it searches for a rule that allows a
@@ -66,24 +68,25 @@ export function readShellCall(text: string, isZsh: boolean): ShellCall | null {
   const script = parsed(text);
   const first = script?.commands[0]?.command;
   if (script === null || first === undefined) return null;
+
   const lead = leadingFolder(first);
+  const leadEnd = lead?.end ?? 0;
+  const line = text.slice(leadEnd).trim();
   const nodes = nodesOf(script).filter(
-    ({ node }) => lead === null || !('pos' in node) || node.pos >= lead.end,
+    ({ node }) => lead === null || !('pos' in node) || node.pos >= leadEnd,
   );
-  const line = text.slice(lead?.end ?? 0).trim();
-  if (
-    OWN_CALL.test(line) ||
-    nodes.some((found) => needsAgentShell(found) || (isZsh && differsInZsh(found)))
-  )
-    return null;
+
+  if (OWN_CALL.test(line) || nodes.some(needsAgentShell)) return null;
+  if (isZsh && nodes.some(differsInZsh)) return null;
+
   const names = nodes.flatMap(({ node }) =>
     node.type === 'Command' && node.name !== undefined ? node.name.value : [],
   );
   return {
     directory: lead?.directory ?? null,
-    lead: text.slice(0, lead?.end ?? 0).trimStart(),
+    lead: text.slice(0, leadEnd).trimStart(),
     line,
-    commands: plainCommands(script, lead?.end ?? 0),
+    commands: plainCommands(script, leadEnd),
     names,
   };
 }
@@ -100,22 +103,20 @@ function parsed(text: string): Script | null {
 }
 
 /** Finds `cd DIR &&` with a plain word. `end` is where the next command begins. */
-function leadingFolder(first: Part): { readonly directory: string; readonly end: number } | null {
+function leadingFolder(
+  first: Element,
+): { readonly directory: string; readonly end: number } | null {
   if (first.type !== 'AndOr' || first.operators[0] !== '&&') return null;
   const [move, next] = first.commands;
   if (move?.type !== 'Command' || next === undefined || move.name?.text !== 'cd') return null;
+
   const [folder] = move.args;
-  if (
-    folder === undefined ||
-    move.args.length > 1 ||
-    move.prefix.length > 0 ||
-    move.redirects.length > 0
-  )
-    return null;
+  const isBare = move.args.length === 1 && move.prefix.length === 0 && move.redirects.length === 0;
+  if (folder === undefined || !isBare) return null;
+
   const word = readWord(folder);
-  return word.dynamic || /^[-~+]|^$/.test(folder.text)
-    ? null
-    : { directory: word.text, end: next.pos };
+  const dependsOnShell = word.dynamic || /^[-~+]|^$/.test(folder.text);
+  return dependsOnShell ? null : { directory: word.text, end: next.pos };
 }
 
 /**
@@ -136,44 +137,47 @@ const differsInZsh = ({ node }: LineNode): boolean =>
  */
 function plainCommands(script: Script, from: number): PlainCommand[] | null {
   const plain: PlainCommand[] = [];
-  for (const part of script.commands.flatMap(({ command }) => partsOf(command))) {
-    if (part.pos < from) continue;
-    const command = part.type === 'Command' ? plainCommand(part) : null;
+  for (const element of script.commands.flatMap(({ command }) => elementsOf(command))) {
+    if (element.pos < from) continue;
+    const command = element.type === 'Command' ? plainCommand(element) : null;
     if (command === null) return null;
     plain.push(command);
   }
   return plain;
 }
 
-function partsOf(part: Part): Part[] {
-  const isList = part.type === 'AndOr' || (part.type === 'Pipeline' && part.prefixes.length === 0);
-  return isList ? part.commands.flatMap(partsOf) : [part];
+function elementsOf(element: Element): Element[] {
+  const isList =
+    element.type === 'AndOr' || (element.type === 'Pipeline' && element.prefixes.length === 0);
+  return isList ? element.commands.flatMap(elementsOf) : [element];
 }
 
 /**
  * Null if the command sets variables (except CI, NODE_ENV), redirects a file (except /dev/null) or
  * needs expansion.
  */
-function plainCommand({ name, args, prefix, redirects }: Simple): PlainCommand | null {
-  if (
-    name === undefined ||
-    prefix.some((part) => part.type === 'Assignment' && !HARMLESS_VARIABLE.test(part.text))
-  )
-    return null;
-  const isPlain = (word: Simple['args'][number]): boolean =>
-    !readWord(word).dynamic && !word.text.startsWith('~');
-  const changesNoFile = redirects.every(
-    (redirect) =>
-      redirect.type === 'Redirect' &&
-      (redirect.operator === '>&' ? /^[12]$/ : /^\/dev\/null$/).test(redirect.target?.text ?? ''),
+function plainCommand({ name, args, prefix, redirects }: SimpleCommand): PlainCommand | null {
+  const setsVariable = prefix.some(
+    (word) => word.type === 'Assignment' && !HARMLESS_VARIABLE.test(word.text),
   );
-  if (!changesNoFile || ![name, ...args].every(isPlain)) return null;
+  if (name === undefined || setsVariable || !redirects.every(changesNoFile)) return null;
+  if (![name, ...args].every(needsNoExpansion)) return null;
+
   return {
     name: name.value,
     args: args.map((word) => readWord(word).text),
     text: [name, ...args].map(({ text }) => text).join(' '),
   };
 }
+
+function changesNoFile(redirect: SimpleCommand['redirects'][number]): boolean {
+  if (redirect.type !== 'Redirect') return false;
+  const target = redirect.target?.text ?? '';
+  return redirect.operator === '>&' ? target === '1' || target === '2' : target === '/dev/null';
+}
+
+const needsNoExpansion = (word: SimpleCommand['args'][number]): boolean =>
+  !readWord(word).dynamic && !word.text.startsWith('~');
 
 export interface SessionShell {
   readonly isZsh: boolean;
@@ -184,13 +188,24 @@ export interface SessionShell {
   readonly defines: (name: string) => boolean;
 }
 
+export interface RewrittenLine {
+  /** The line that hands the call to meshwork. */
+  readonly command: string;
+  readonly call: ShellCall;
+}
+
 /**
  * Rewrites an agent's shell line to use `meshwork run --auto`; null if it is not heavy and takes no
  * lock, or would not do the same. A leading `cd DIR &&` stays outside, since the agent's shell
  * keeps that directory.
  */
-export function rewriteLine(text: string, cwd: string, sessionShell: () => SessionShell) {
+export function rewriteLine(
+  text: string,
+  cwd: string,
+  sessionShell: () => SessionShell,
+): RewrittenLine | null {
   if (!isHeavy(text) && !takesLock(text, folderOf(text, cwd))) return null;
+
   const { isZsh, defines } = sessionShell();
   const call = readShellCall(text, isZsh);
   if (call === null || call.names.some(defines)) return null;

@@ -16,7 +16,7 @@ export interface Change {
   readonly undo: () => void;
 }
 
-interface Plan {
+export interface Plan {
   readonly changes: readonly Change[];
   /** Other settings that may keep the hook from working. */
   readonly notices: readonly string[];

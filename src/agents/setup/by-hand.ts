@@ -1,3 +1,4 @@
+// What users add themselves: the settings of agents that `meshwork setup` does not change.
 import { basename } from 'node:path';
 
 /**
@@ -47,41 +48,56 @@ export function startLine(shell: string | undefined): {
   return { line: `eval "$(meshwork shims ${known})"`, file: `~/.${known}rc` };
 }
 
+interface StepsOptions {
+  /** The user's shell. */
+  readonly shell: string | undefined;
+  /** The arguments of `meshwork` that start the MCP server. */
+  readonly serverArgs: readonly string[];
+  readonly isRemoval: boolean;
+}
+
 /**
  * Instructions for adding meshwork to an agent by hand, or removing it. Each is followed by the
  * text to copy.
  */
 export function stepsByHand(
   agent: AgentByHand,
-  {
-    shell,
-    serverArgs,
-    isRemoval,
-  }: { shell: string | undefined; serverArgs: readonly string[]; isRemoval: boolean },
+  { shell, serverArgs, isRemoval }: StepsOptions,
 ): string[] {
   const { name, file } = BY_HAND[agent];
   const start = startLine(shell);
-  const local = { meshwork: { type: 'local', command: ['meshwork', ...serverArgs] } };
-  const isOpencode = agent === 'opencode';
-  const server = isOpencode
-    ? { mcp: { servers: local } }
-    : { mcpServers: { meshwork: { command: 'meshwork', args: serverArgs } } };
+  const introduction = `setup changes no settings of ${name}: please do this yourself.`;
+
+  if (isRemoval)
+    return [
+      introduction,
+      `Take this line out of ${start.file}, unless you want it for your own terminal:`,
+      `  ${start.line}`,
+      `Take this out of ${file}:`,
+      ...serverLines(agent, serverArgs),
+    ];
+
   return [
-    `setup changes no settings of ${name}: please do this yourself.`,
-    isRemoval
-      ? `Take this line out of ${start.file}, unless you want it for your own terminal:`
-      : `To have heavy commands wait for a slot, end ${start.file} with this line, and start ${name} from a new terminal:`,
+    introduction,
+    `To have heavy commands wait for a slot, end ${start.file} with this line, and start ${name} from a new terminal:`,
     `  ${start.line}`,
-    isRemoval ? `Take this out of ${file}:` : `For the MCP tools, add this to ${file}:`,
-    `  ${JSON.stringify(server)}`,
-    ...(isOpencode
-      ? ['If your opencode does not know `servers`, it is:', `  ${JSON.stringify({ mcp: local })}`]
-      : []),
-    ...(agent === 'gemini' && !isRemoval ? [GEMINI_NOTE] : []),
-    ...(isRemoval
-      ? []
-      : [
-          `Then have ${name} run \`meshwork doctor\`: it says whether the shims come first in its PATH.`,
-        ]),
+    `For the MCP tools, add this to ${file}:`,
+    ...serverLines(agent, serverArgs),
+    ...(agent === 'gemini' ? [GEMINI_NOTE] : []),
+    `Then have ${name} run \`meshwork doctor\`: it says whether the shims come first in its PATH.`,
+  ];
+}
+
+/** The entry of the MCP server in the agent's settings. */
+function serverLines(agent: AgentByHand, serverArgs: readonly string[]): string[] {
+  const toCopy = (settings: object): string => `  ${JSON.stringify(settings)}`;
+  if (agent !== 'opencode')
+    return [toCopy({ mcpServers: { meshwork: { command: 'meshwork', args: serverArgs } } })];
+
+  const servers = { meshwork: { type: 'local', command: ['meshwork', ...serverArgs] } };
+  return [
+    toCopy({ mcp: { servers } }),
+    'If your opencode does not know `servers`, it is:',
+    toCopy({ mcp: servers }),
   ];
 }

@@ -1,3 +1,4 @@
+// The setup of Claude Code: a link to meshwork's plugin, and on request its status line.
 import {
   lstatSync,
   mkdirSync,
@@ -6,18 +7,17 @@ import {
   renameSync,
   rmSync,
   symlinkSync,
-  mkdtempSync,
-  writeFileSync,
 } from 'node:fs';
-import { dirname, join, basename } from 'node:path';
+import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { execa } from 'execa';
-import { isShimFolder, isTable, MeshError, ok, quoteWord, withoutBom } from '../../util/index.ts';
+import { isTable, MeshError, ok, withoutBom } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
-import { claudePaths, realFolder, textOrEmpty } from '../claude-settings.ts';
-import { type AgentClient, type Change, type Sandbox, TRIAL } from './agent-interface.ts';
+import { claudePaths } from '../claude-settings.ts';
+import type { AgentClient, Change, Sandbox, Plan } from './agent-interface.ts';
 import { type Entry, fileChange, unreadable } from './settings-file.ts';
 import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
+import { realFolder, textOrEmpty } from '../agent-files.ts';
+import { hitsShim } from './claude-trial.ts';
 
 const STATUS_LINE = { type: 'command', command: 'meshwork status --short' };
 
@@ -25,14 +25,16 @@ const STATUS_LINE = { type: 'command', command: 'meshwork status --short' };
 const statusLineEntry: Entry = {
   add: (text) => {
     const read = readObject(text);
-    if (!read.ok || read.value['statusLine'] !== undefined) return read.ok ? ok(text) : read;
-    return ok(withValue(text, ['statusLine'], STATUS_LINE));
+    if (!read.ok) return read;
+    const hasOne = read.value['statusLine'] !== undefined;
+    return ok(hasOne ? text : withValue(text, ['statusLine'], STATUS_LINE));
   },
   remove: (text) => {
     if (!text.includes(STATUS_LINE.command)) return ok(text);
     const read = readObject(text);
-    const isOurs = read.ok && isDeepStrictEqual(read.value['statusLine'], STATUS_LINE);
-    return read.ok ? ok(isOurs ? withoutValue(text, ['statusLine']) : text) : read;
+    if (!read.ok) return read;
+    const isOurs = isDeepStrictEqual(read.value['statusLine'], STATUS_LINE);
+    return ok(isOurs ? withoutValue(text, ['statusLine']) : text);
   },
 };
 
@@ -50,47 +52,60 @@ export function claudeClient(
   const { config, state } = claudePaths(env, '/');
   const link = join(config, 'skills', 'meshwork');
   const settings = join(config, 'settings.json');
-  const target = (): string | null => ifThere(() => readlinkSync(link), [...NO_ACCESS, 'EINVAL']);
+  const files = { link, settings, state };
   return {
     name: 'Claude Code',
-    isSetUp: () => isPlugin(target()),
-    plan: (isRemoval) => {
-      const before = target();
-      const isFree =
-        before === null
-          ? lstatSync(link, { throwIfNoEntry: false }) === undefined
-          : isPlugin(before);
-      if (!isFree && !isRemoval) {
-        const text = `${link} is there already, and setup did not make it; nothing was changed`;
-        throw new MeshError(
-          'refused',
-          `${text}. Move it away if it is another copy of this plugin, and try again`,
-        );
-      }
-      const read = readObject(textOf(settings));
-      if (!isRemoval && !read.ok)
-        throw new MeshError('bad_config', unreadable(settings, read.error));
-      const after = isRemoval ? null : plugin;
-      const isDone =
-        !isFree ||
-        (before === null || after === null
-          ? before === after
-          : realFolder(before) === realFolder(after));
-      const statusLine =
-        isRemoval || wantsStatusLine ? fileChange(settings, statusLineEntry, isRemoval) : null;
-      return {
-        changes: [
-          ...(isDone ? [] : [planLink(link, before, after)]),
-          ...(statusLine === null ? [] : [statusLine]),
-        ],
-        notices: isRemoval ? [] : conflictNotices(settings, state, wantsStatusLine),
-      };
-    },
+    isSetUp: () => isPlugin(targetOf(link)),
+    plan: (isRemoval) =>
+      isRemoval ? planRemoval(files) : planSetup(files, plugin, wantsStatusLine),
     sandbox: () => sandboxIn(settings),
     todo: () => whyIgnored(settings, textOf(settings), 'Claude Code') ?? whyWithoutHooks(settings),
     intercepts: (command) => hitsShim(command, link, config, env),
   };
 }
+
+interface ClaudeFiles {
+  /** Where the link to the plugin belongs. */
+  readonly link: string;
+  readonly settings: string;
+  /** The file that lists the MCP servers which the user has added. */
+  readonly state: string;
+}
+
+function planSetup(files: ClaudeFiles, plugin: string, wantsStatusLine: boolean): Plan {
+  const { link, settings } = files;
+  const before = targetOf(link);
+  const isFree =
+    before === null ? lstatSync(link, { throwIfNoEntry: false }) === undefined : isPlugin(before);
+  if (!isFree) {
+    const text = `${link} is there already, and setup did not make it; nothing was changed`;
+    const remedy = 'Move it away if it is another copy of this plugin, and try again';
+    throw new MeshError('refused', `${text}. ${remedy}`);
+  }
+
+  const read = readObject(textOf(settings));
+  if (!read.ok) throw new MeshError('bad_config', unreadable(settings, read.error));
+
+  const isLinked = before !== null && realFolder(before) === realFolder(plugin);
+  const changes = [
+    isLinked ? null : planLink(link, before, plugin),
+    wantsStatusLine ? fileChange(settings, statusLineEntry, false) : null,
+  ].filter((change) => change !== null);
+  return { changes, notices: conflictNotices(files, wantsStatusLine) };
+}
+
+function planRemoval({ link, settings }: ClaudeFiles): Plan {
+  const before = targetOf(link);
+  const changes = [
+    isPlugin(before) ? planLink(link, before, null) : null,
+    fileChange(settings, statusLineEntry, true),
+  ].filter((change) => change !== null);
+  return { changes, notices: [] };
+}
+
+/** Null if there is no link. */
+const targetOf = (link: string): string | null =>
+  ifThere(() => readlinkSync(link), [...NO_ACCESS, 'EINVAL']);
 
 /** The settings in a file; empty if the file can't be read. */
 function settingsIn(file: string): Readonly<Record<string, unknown>> {
@@ -141,98 +156,18 @@ function planLink(link: string, before: string | null, after: string | null): Ch
   };
 }
 
-function conflictNotices(
-  settingsFile: string,
-  stateFile: string,
-  wantsStatusLine: boolean,
-): string[] {
-  const { statusLine } = settingsIn(settingsFile);
-  const state = ifThere(() => readJson(stateFile), NO_ACCESS) as {
+function conflictNotices({ settings, state }: ClaudeFiles, wantsStatusLine: boolean): string[] {
+  const { statusLine } = settingsIn(settings);
+  const added = ifThere(() => readJson(state), NO_ACCESS) as {
     mcpServers?: { meshwork?: object };
   } | null;
-  return [
-    ...(state?.mcpServers?.meshwork === undefined
-      ? []
-      : [
-          'the plugin brings the MCP server meshwork: `claude mcp remove meshwork` takes out the one that is there',
-        ]),
-    ...(wantsStatusLine && statusLine !== undefined && !isDeepStrictEqual(statusLine, STATUS_LINE)
-      ? [`${settingsFile} has a status line already: it stays`]
-      : []),
-  ];
-}
 
-/**
- * Prints $MESHWORK and $PATH on a line with a prefix that tells it apart from the output of startup
- * files.
- */
-const PRINT_ENV = String.raw`printf '\nplanted %s %s\n' "$MESHWORK" "$PATH"`;
-const PRINTED_LINE = /^planted (\S*) (.*)$/gm;
-
-/**
- * Tests the shims as Claude Code would use them: runs the plugin's hook, then a login shell that
- * reads the user's start file and what the hook wrote. The program is a stand-in and the home is
- * empty, so no job is started.
- * @param config Claude Code's settings folder. The test's files go there, since /tmp may forbid
- *   running programs.
- * @returns whether the command reached its program through a shim
- */
-async function hitsShim(
-  command: string,
-  plugin: string,
-  config: string,
-  given: NodeJS.ProcessEnv,
-): Promise<boolean> {
-  const { hooks } = JSON.parse(readFileSync(join(plugin, 'hooks/hooks.json'), 'utf8')) as {
-    hooks: { SessionStart?: [{ hooks: [{ command: string }] }] };
-  };
-  const hook = hooks.SessionStart?.[0].hooks[0].command;
-  if (hook === undefined) throw new Error(`${plugin} is the plugin of an older meshwork`);
-  const folder = mkdtempSync(join(config, 'meshwork-trial-'));
-  try {
-    const written = join(folder, 'session.sh');
-    writeFileSync(written, '');
-    writeFileSync(join(folder, command.split(' ')[0] ?? ''), `#!/bin/sh\n${PRINT_ENV}\n`, {
-      mode: 0o700,
-    });
-    const env = {
-      ...given,
-      PATH: `${folder}:${given['PATH']}`,
-      MESHWORK_HOME: folder,
-      MESHWORK_JOB_ID: undefined,
-      CLAUDE_PLUGIN_ROOT: plugin,
-      CLAUDE_ENV_FILE: written,
-    };
-    const options = { ...TRIAL, env, cwd: folder };
-    const input = JSON.stringify({ hook_event_name: 'SessionStart', cwd: folder });
-    const { exitCode, stderr } = await execa('/bin/sh', ['-c', hook], { ...options, input });
-    if (exitCode !== 0)
-      throw new MeshError(
-        'refused',
-        `it ended with ${exitCode ?? 'no exit code'}: ${stderr.trim()}`,
-      );
-    const shell =
-      [given['CLAUDE_CODE_SHELL'], given['SHELL']].find((path) => /(?:ba|z)sh$/.test(path ?? '')) ??
-      'bash';
-    const start = basename(shell).endsWith('zsh') ? '"${ZDOTDIR:-$HOME}/.zshrc"' : '~/.bashrc';
-    const lines = [
-      `[ ! -f ${start} ] || . ${start}`,
-      `PATH=${quoteWord(folder)}:$PATH`,
-      `. ${quoteWord(written)}`,
-    ];
-    const { stdout = '' } = await execa(shell, ['-lc', [...lines, PRINT_ENV, command].join('\n')], {
-      ...options,
-      stdin: 'ignore',
-    });
-    const [before, within] = stdout.matchAll(PRINTED_LINE);
-    if (within?.[1] === 'off')
-      throw new MeshError('refused', `MESHWORK=off is set in ${shell}, or in its start files`);
-    // A shim removes its folder from the PATH, and nothing else does. So this shows that the call
-    // went through a shim.
-    return (
-      isShimFolder(before?.[2] ?? '') && within !== undefined && !isShimFolder(within[2] ?? '')
+  const notices: string[] = [];
+  if (added?.mcpServers?.meshwork !== undefined)
+    notices.push(
+      'the plugin brings the MCP server meshwork: `claude mcp remove meshwork` takes out the one that is there',
     );
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
+  if (wantsStatusLine && statusLine !== undefined && !isDeepStrictEqual(statusLine, STATUS_LINE))
+    notices.push(`${settings} has a status line already: it stays`);
+  return notices;
 }

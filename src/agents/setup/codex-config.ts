@@ -64,7 +64,9 @@ export function serverEntry(args: readonly string[], variables: readonly string[
     },
     remove: (text) => {
       const read = readToml(text);
-      if (!read.ok || !text.includes(NOTE)) return read.ok ? ok(text) : read;
+      if (!read.ok) return read;
+      if (!text.includes(NOTE)) return ok(text);
+
       const rest = withoutTable(text);
       const left = readToml(rest);
       const isExact =
@@ -73,7 +75,7 @@ export function serverEntry(args: readonly string[], variables: readonly string[
         ? ok(rest)
         : err(`has [${TABLE}] in a form that can't be taken out without harm to the rest`);
     },
-    lastingPart: withoutExported,
+    withoutRenewed: withoutExported,
   };
 }
 
@@ -152,7 +154,8 @@ function withoutOurServer({ mcp_servers: servers = {}, ...rest }: CodexSettings)
 function withoutTable(text: string): string {
   const kept: string[] = [];
   let isInside = false;
-  let behind: string[] = [];
+  let trailingComments: string[] = [];
+
   for (const line of text.split('\n')) {
     const header = /^\s*\[+\s*([^\]]+?)\s*\]/.exec(line)?.[1];
     if (line.trim() === NOTE) {
@@ -160,15 +163,17 @@ function withoutTable(text: string): string {
       if (kept.at(-1)?.trim() === '') kept.pop();
       continue;
     }
+
     if (header !== undefined) {
       const isOurs = header === TABLE || header.startsWith(`${TABLE}.`);
-      if (isInside && !isOurs) kept.push(...behind);
+      if (isInside && !isOurs) kept.push(...trailingComments);
       isInside = isOurs;
-      behind = [];
+      trailingComments = [];
     }
+
     if (!isInside) kept.push(line);
-    else if (/^\s*(?:#|$)/.test(line)) behind.push(line);
-    else behind = [];
+    else if (/^\s*(?:#|$)/.test(line)) trailingComments.push(line);
+    else trailingComments = [];
   }
-  return [...kept, ...behind].join('\n');
+  return [...kept, ...trailingComments].join('\n');
 }

@@ -1,22 +1,11 @@
 // The setup of Codex: meshwork's hook in its `hooks.json`, and the MCP server in its `config.toml`.
-import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
-import type { JSONPath } from 'jsonc-parser';
-import {
-  err,
-  isTable,
-  MeshError,
-  ok,
-  quoteWord,
-  type Result,
-  withoutBom,
-} from '../../util/index.ts';
+import { MeshError, quoteWord, withoutBom } from '../../util/index.ts';
 import { codexHome } from '../codex-hook.ts';
-import { textOrEmpty } from '../claude-settings.ts';
-import { type AgentClient, TRIAL } from './agent-interface.ts';
+import { type AgentClient, TRIAL, type Plan } from './agent-interface.ts';
 import {
   type CodexSettings,
   codexSettings,
@@ -25,11 +14,11 @@ import {
   unlistedNames,
 } from './codex-config.ts';
 import { namesForShell } from './codex-variables.ts';
-import { type Entry, fileChange } from './settings-file.ts';
-import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
+import { fileChange } from './settings-file.ts';
+import { whyIgnored } from './json-text.ts';
+import { textOrEmpty } from '../agent-files.ts';
+import { hashOf, hookEntry, otherHookNotices, type OwnHook, ownHook } from './codex-hooks-file.ts';
 
-/** Codex's default timeout for a hook. */
-const CODEX_TIMEOUT_S = 600;
 const PROGRAM = 'dist/codex-hook';
 const HOOK_IN_SANDBOX =
   'the hook serves only sessions with `--sandbox danger-full-access`, and only once you trust it: type `/hooks` there';
@@ -47,67 +36,72 @@ export function codexClient(
   const home = codexHome(env);
   const hooksFile = join(home, 'hooks.json');
   const configFile = join(home, 'config.toml');
-  const hook = { matcher: '^Bash$', command: quoteWord(join(packageFolder, PROGRAM)) };
-  const present = (): OwnHook | null => ownHook(textOrEmpty(hooksFile), isOwnProgram);
+  const hookCommand = quoteWord(join(packageFolder, PROGRAM));
+  const installedHook = (): OwnHook | null => ownHook(textOrEmpty(hooksFile), isOwnProgram);
   const settings = (): CodexSettings => codexSettings(textOrEmpty(configFile));
+
+  function plan(isRemoval: boolean): Plan {
+    const variables = namesForShell(env, settings().shell_environment_policy);
+    const server = serverEntry(serverArgs, variables);
+    const hook = hookEntry({ matcher: '^Bash$', command: hookCommand }, isOwnProgram);
+    const changes = [
+      fileChange(hooksFile, hook, isRemoval),
+      fileChange(configFile, server, isRemoval),
+    ].filter((change) => change !== null);
+    if (isRemoval) return { changes, notices: [] };
+
+    const planned = server.add(withoutBom(textOrEmpty(configFile)));
+    const notices = [
+      ...(hasSandbox(settings()) ? [HOOK_IN_SANDBOX] : []),
+      ...otherHookNotices(hooksFile, textOrEmpty(hooksFile), isOwnProgram),
+      ...(planned.ok ? serverNotices(codexSettings(planned.value), variables, configFile) : []),
+    ];
+    return { changes, notices };
+  }
+
+  function todo(): string | null {
+    // In a sandbox, heavy commands reach meshwork only through the MCP tools.
+    if (hasSandbox(settings())) return whyToolsFail(settings(), configFile);
+    const ignored = whyIgnored(hooksFile, textOrEmpty(hooksFile), 'Codex');
+    return ignored ?? whyNotRun(installedHook(), hooksFile, settings());
+  }
+
   return {
     name: 'Codex',
-    isSetUp: () => present() !== null,
-    plan: (isRemoval) => {
-      const variables = namesForShell(env, settings().shell_environment_policy);
-      const server = serverEntry(serverArgs, variables);
-      const changes = [
-        fileChange(hooksFile, hookEntry(hook, isOwnProgram), isRemoval),
-        fileChange(configFile, server, isRemoval),
-      ].filter((change) => change !== null);
-      if (isRemoval) return { changes, notices: [] };
-
-      const planned = server.add(withoutBom(textOrEmpty(configFile)));
-      const notices = [
-        ...(hasSandbox(settings()) ? [HOOK_IN_SANDBOX] : []),
-        ...otherHookNotices(hooksFile, textOrEmpty(hooksFile), isOwnProgram),
-        ...(planned.ok ? serverNotices(codexSettings(planned.value), variables, configFile) : []),
-      ];
-      return { changes, notices };
-    },
+    isSetUp: () => installedHook() !== null,
+    plan,
     sandbox: () => (hasSandbox(settings()) ? { exempt: [] } : null),
-    todo: () =>
-      hasSandbox(settings())
-        ? whyToolsFail(settings(), configFile)
-        : (whyIgnored(hooksFile, textOrEmpty(hooksFile), 'Codex') ??
-          whyNotRun(present(), hooksFile, settings())),
-    intercepts: async (command) => {
-      const folder = mkdtempSync(join(tmpdir(), 'meshwork-hook-'));
-      try {
-        const record = join(folder, 'record.jsonl');
-        writeFileSync(record, TURN_LINE);
-        const event = {
-          cwd: folder,
-          tool_name: 'Bash',
-          tool_input: { command },
-          transcript_path: record,
-        };
-        const inShell = (line: string) =>
-          execa(env['SHELL'] ?? '/bin/sh', ['-lc', line], {
-            ...TRIAL,
-            env,
-            cwd: folder,
-            input: JSON.stringify(event),
-          });
-        if ((await inShell('command -v meshwork')).exitCode !== 0) {
-          const text = 'a login shell, in which Codex runs commands, does not find `meshwork`';
-          const remedy = 'add its folder to PATH in the profile of that shell, such as ~/.profile';
-          throw new MeshError('refused', `${text}: ${remedy}`);
-        }
-        const { stdout, stderr, exitCode } = await inShell(present()?.command ?? hook.command);
-        if (exitCode !== 0)
-          throw new Error(`it ended with ${exitCode ?? 'no exit code'}: ${stderr.trim()}`);
-        return stdout.includes('meshwork run --auto');
-      } finally {
-        rmSync(folder, { recursive: true, force: true });
-      }
-    },
+    todo,
+    intercepts: async (command) => rewrites(installedHook()?.command ?? hookCommand, command, env),
   };
+}
+
+/** The line that Codex writes into a session's transcript when a turn without a sandbox begins. */
+const TURN_LINE = `${JSON.stringify({ type: 'turn_context', payload: { sandbox_policy: { type: 'danger-full-access' } } })}\n`;
+
+/** Calls the hook as Codex would in a session without a sandbox, and looks at its answer. */
+async function rewrites(hook: string, command: string, env: NodeJS.ProcessEnv): Promise<boolean> {
+  const cwd = mkdtempSync(join(tmpdir(), 'meshwork-hook-'));
+  try {
+    const transcript = join(cwd, 'record.jsonl');
+    writeFileSync(transcript, TURN_LINE);
+    const event = { cwd, tool_name: 'Bash', tool_input: { command }, transcript_path: transcript };
+    const options = { ...TRIAL, env, cwd, input: JSON.stringify(event) };
+    const inShell = (line: string) => execa(env['SHELL'] ?? '/bin/sh', ['-lc', line], options);
+
+    if ((await inShell('command -v meshwork')).exitCode !== 0) {
+      const text = 'a login shell, in which Codex runs commands, does not find `meshwork`';
+      const remedy = 'add its folder to PATH in the profile of that shell, such as ~/.profile';
+      throw new MeshError('refused', `${text}: ${remedy}`);
+    }
+
+    const { stdout, stderr, exitCode } = await inShell(hook);
+    if (exitCode !== 0)
+      throw new Error(`it ended with ${exitCode ?? 'no exit code'}: ${stderr.trim()}`);
+    return stdout.includes('meshwork run --auto');
+  } finally {
+    rmSync(cwd, { recursive: true, force: true });
+  }
 }
 
 /** Whether a session has a sandbox unless its options say otherwise. By default it has. */
@@ -172,140 +166,4 @@ function whyNotRun(
   return enabled === false
     ? 'the hook is switched off in Codex: type `/hooks` there to switch it on'
     : null;
-}
-
-/**
- * Codex recognises a hook by the hash of its JSON, with the keys sorted and the defaults filled in.
- */
-function hashOf({ async, command, matcher, statusMessage, timeout }: OwnHook): string {
-  const seconds = timeout ?? CODEX_TIMEOUT_S;
-  const handler = {
-    async: async ?? false,
-    command,
-    statusMessage,
-    timeout: seconds,
-    type: 'command',
-  };
-  const text = JSON.stringify({ event_name: 'pre_tool_use', hooks: [handler], matcher });
-  return `sha256:${createHash('sha256').update(text).digest('hex')}`;
-}
-
-/** The line that Codex writes into a session's transcript when a turn without a sandbox begins. */
-const TURN_LINE = `${JSON.stringify({ type: 'turn_context', payload: { sandbox_policy: { type: 'danger-full-access' } } })}\n`;
-
-interface Handler {
-  readonly type?: string;
-  readonly command?: string;
-  readonly timeout?: number;
-  readonly async?: boolean;
-  readonly statusMessage?: string;
-}
-interface Group {
-  readonly matcher?: string;
-  readonly hooks?: readonly Handler[];
-}
-interface HooksFile {
-  readonly hooks?: { readonly PreToolUse?: readonly Group[] };
-}
-
-const HOOKS_PATH = ['hooks', 'PreToolUse'] as const;
-
-type IsOurs = (command: string) => boolean;
-
-/**
- * Adds or removes our `PreToolUse` hook in hooks.json. Hooks of other installations (see `isOurs`)
- * are replaced.
- */
-export function hookEntry(
-  { matcher, command }: { matcher: string; command: string },
-  isOurs: IsOurs,
-): Entry {
-  const remove: Entry['remove'] = (text) => {
-    let rest = text;
-    for (;;) {
-      const read = readHooks(rest);
-      if (!read.ok) return read;
-      const place = placeToRemove(read.value, isOurs);
-      if (place === null) return ok(rest);
-      rest = withoutValue(rest, place);
-    }
-  };
-  return {
-    add: (text) => {
-      const present = ownHook(text, isOurs);
-      const rest = present?.command === command ? null : remove(text);
-      if (rest === null || !rest.ok) return rest ?? ok(text);
-      return ok(
-        withValue(rest.value, [...HOOKS_PATH, -1], {
-          matcher,
-          hooks: [{ type: 'command', command }],
-        }),
-      );
-    },
-    remove,
-  };
-}
-
-interface OwnHook extends Handler {
-  readonly command: string;
-  readonly matcher: string | undefined;
-  /** The index of its group, and its index within that group. */
-  readonly place: readonly number[];
-}
-
-function ownHook(text: string, isOurs: IsOurs): OwnHook | null {
-  const handlers = groupsIn(text).flatMap(({ hooks = [], matcher }, group) =>
-    hooks.map((handler, at) => ({ command: '', ...handler, matcher, place: [group, at] })),
-  );
-  return handlers.find(({ command }) => isOurs(command)) ?? null;
-}
-
-/**
- * Notices about other hooks for Bash calls, since two hooks that change a call interfere with each
- * other.
- */
-export function otherHookNotices(file: string, text: string, isOurs: IsOurs): string[] {
-  return groupsIn(text)
-    .filter(({ matcher = '' }) => matcher === '' || matcher === '*' || matcher.includes('Bash'))
-    .flatMap(({ hooks = [] }) => hooks.flatMap(({ type, command }) => command ?? type ?? []))
-    .filter((hook) => !isOurs(hook))
-    .map((hook) => {
-      const what = `${file} has another hook for Bash, \`${hook}\``;
-      return `${what}: if it changes commands, too, Codex takes the change of the one that ends last`;
-    });
-}
-
-function groupsIn(text: string): readonly Group[] {
-  const read = readHooks(text);
-  return (read.ok ? read.value.hooks?.PreToolUse : undefined) ?? [];
-}
-
-/**
- * What to cut out next to remove our hooks: a handler, or the group or object that holds nothing
- * else.
- */
-function placeToRemove(file: HooksFile, isOurs: IsOurs): JSONPath | null {
-  const groups = file.hooks?.PreToolUse ?? [];
-  for (const [at, { hooks = [] }] of groups.entries()) {
-    const handler = hooks.findIndex(({ command = '' }) => isOurs(command));
-    if (handler === -1) continue;
-    if (hooks.length > 1) return [...HOOKS_PATH, at, 'hooks', handler];
-    if (groups.length > 1) return [...HOOKS_PATH, at];
-    return Object.keys(file.hooks ?? {}).length > 1 ? [...HOOKS_PATH] : ['hooks'];
-  }
-  return null;
-}
-
-function readHooks(text: string): Result<HooksFile, string> {
-  const read = readObject(text);
-  if (!read.ok) return read;
-  const { hooks = {} } = read.value as HooksFile;
-  if (
-    !isTable(hooks) ||
-    !Array.isArray(hooks.PreToolUse ?? []) ||
-    !(hooks.PreToolUse ?? []).every(isTable)
-  ) {
-    return err('has `hooks` of another shape than this version of meshwork knows');
-  }
-  return ok(read.value as HooksFile);
 }

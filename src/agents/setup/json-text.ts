@@ -71,18 +71,19 @@ export function withoutValue(text: string, path: JSONPath): string {
   const value = root && findNodeAtLocation(root, path);
   const node = value?.parent?.type === 'property' ? value.parent : value;
   if (node === undefined) return text;
+
   const siblings = node.parent?.children ?? [];
   const earlier = siblings[siblings.indexOf(node) - 1];
   const comma =
     commaAfter(text, node) ?? (earlier === undefined ? null : commaAfter(text, earlier));
   const lineStart = /\r?\n?[ \t]*$/.exec(text.slice(0, node.offset))?.index ?? node.offset;
-  const cuts = [
-    [lineStart, node.offset + node.length] as const,
-    ...(comma === null ? [] : [[comma, comma + 1] as const]),
-  ];
+
+  const cuts = [{ from: lineStart, to: node.offset + node.length }];
+  if (comma !== null) cuts.push({ from: comma, to: comma + 1 });
+  // The later cut comes first, so that the other's offsets stay right.
   return cuts
-    .toSorted(([a], [b]) => b - a)
-    .reduce((rest, [from, to]) => rest.slice(0, from) + rest.slice(to), text);
+    .toSorted((a, b) => b.from - a.from)
+    .reduce((rest, { from, to }) => rest.slice(0, from) + rest.slice(to), text);
 }
 
 function commaAfter(text: string, { offset, length }: Node): number | null {

@@ -29,8 +29,8 @@ export interface Entry {
    */
   readonly add: (text: string) => Result<string, string>;
   readonly remove: (text: string) => Result<string, string>;
-  /** The text without what `add` writes anew each time, if there is such a part. */
-  readonly lastingPart?: (text: string) => string;
+  /** The text without what `add` writes anew each time, if there is any. */
+  readonly withoutRenewed?: (text: string) => string;
 }
 
 const NEW_FILE_MODE = 0o600;
@@ -58,19 +58,20 @@ export const unreadable = (file: string, error: string): string =>
  */
 export function fileChange(
   file: string,
-  { add, remove, lastingPart = (text) => text }: Entry,
+  { add, remove, withoutRenewed = (text) => text }: Entry,
   isRemoval: boolean,
 ): Change | null {
-  const entry = { add: keepingBom(add), remove: keepingBom(remove), lastingPart };
+  const entry = { add: keepingBom(add), remove: keepingBom(remove), withoutRenewed };
   const before = textOf(file);
   const original = originalOf(file, before, entry);
   const isRestored = isRemoval && original !== null;
-  const changed = isRestored ? ok(original) : entry[isRemoval ? 'remove' : 'add'](before);
-  if (!changed.ok) {
-    throw new MeshError('bad_config', unreadable(file, changed.error));
-  }
+
+  const edit = isRemoval ? entry.remove : entry.add;
+  const changed = isRestored ? ok(original) : edit(before);
+  if (!changed.ok) throw new MeshError('bad_config', unreadable(file, changed.error));
   const after = changed.value;
   if (after === before) return null;
+
   return {
     path: file,
     diff: unifiedDiff(before, after),
@@ -78,6 +79,7 @@ export function fileChange(
       // Agents write these files, too, and may have done so while the user was being asked.
       if (textOf(file) !== before)
         throw new Error('it has just been changed by somebody else, so try again');
+
       mkdirSync(dirname(file), { recursive: true });
       if (original === null && before !== '') copyFileSync(file, backupOf(file));
       writeOrDelete(file, after);
@@ -91,12 +93,13 @@ export function fileChange(
  * The exact text of the file before setup changed it. Null if somebody has changed the file since.
  */
 function originalOf(file: string, text: string, entry: Required<Entry>): string | null {
-  const { add, remove, lastingPart } = entry;
+  const { add, remove, withoutRenewed } = entry;
   const original = [textOf(backupOf(file)), ''].find((earlier) => {
     const added = add(earlier);
-    const bare = remove(earlier);
-    const leadsToText = added.ok && lastingPart(added.value) === lastingPart(text);
-    return earlier !== text && leadsToText && bare.ok && bare.value === earlier;
+    const removed = remove(earlier);
+    const leadsToText = added.ok && withoutRenewed(added.value) === withoutRenewed(text);
+    const lacksEntry = removed.ok && removed.value === earlier;
+    return earlier !== text && leadsToText && lacksEntry;
   });
   return original ?? null;
 }

@@ -1,17 +1,16 @@
 // The logic of `meshwork setup`: which coding agents it knows, how it applies its changes, and how
 // it tests them.
-import { readlinkSync, existsSync, readdirSync } from 'node:fs';
+import { readlinkSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { MeshError, messageOf, MS_PER_SECOND, isShimFolder } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { MeshError, messageOf, MS_PER_SECOND } from '../../util/index.ts';
+import { ifThere } from '../../platform/if-there.ts';
 import { outputOf } from '../../platform/run-program.ts';
 import type { Check } from '../../client/types.ts';
-import { realFolder } from '../claude-settings.ts';
-import { neededByShims } from '../shims/folder.ts';
 import { claudeClient } from './claude.ts';
 import type { AgentClient, Change, Sandbox } from './agent-interface.ts';
 import { codexClient } from './codex.ts';
-import { startLine } from './by-hand.ts';
+import { realFolder } from '../agent-files.ts';
+import { shimsFinding } from './shims-finding.ts';
 
 const LOOKUP_MS_MAX = 10 * MS_PER_SECOND;
 /**
@@ -108,26 +107,25 @@ function tryUndo({ path, undo }: Change): string[] {
   }
 }
 
-/**
- * Tests an agent's hook with a heavy command; null if it works. `isMended`: running setup again
- * should fix it.
- */
-export async function testHook({
-  name,
-  intercepts,
-  todo,
-}: AgentClient): Promise<{ why: string; isMended: boolean } | null> {
+interface HookFault {
+  readonly why: string;
+  /** Whether running `meshwork setup` again should mend it. */
+  readonly needsSetupAgain: boolean;
+}
+
+/** Tests an agent's hook with a heavy command; null if it works. */
+export async function testHook({ name, intercepts, todo }: AgentClient): Promise<HookFault | null> {
   try {
     if (await intercepts(TRIAL_COMMAND)) return null;
     const reason = todo() ?? `settings of ${name} or of its shell keep them`;
     return {
       why: `a test shows that heavy commands still run without meshwork: ${reason}`,
-      isMended: false,
+      needsSetupAgain: false,
     };
   } catch (error) {
     return {
       why: `its hook does not answer: ${messageOf(error)}`,
-      isMended: !(error instanceof MeshError),
+      needsSetupAgain: !(error instanceof MeshError),
     };
   }
 }
@@ -148,67 +146,18 @@ export function describeSandbox({ exempt }: Sandbox): string {
 export async function agentFindings(options: SetupOptions): Promise<Omit<Check, 'node'>[]> {
   const { clients } = await agentClients(options);
   const setUp = Object.entries(clients).filter(([, client]) => client.isSetUp());
-  const findings = await Promise.all(
-    setUp.map(async ([word, client]) => {
-      const fault = await testHook(client);
-      const why = fault?.why ?? client.todo();
-      const sandbox = client.sandbox();
-      const found =
-        why ??
-        (sandbox === null ? 'has its heavy commands wait for a slot' : describeSandbox(sandbox));
-      const remedy = fault?.isMended === true ? `meshwork setup ${word}` : null;
-      return { name: client.name, ok: why === null, found, remedy };
-    }),
-  );
+  const findings = await Promise.all(setUp.map(([word, client]) => agentFinding(word, client)));
   return [...findings, shimsFinding(options.env)];
 }
 
-const NAMES_SHOWN_MAX = 5;
+/** @param word how `meshwork setup` names the agent */
+async function agentFinding(word: string, client: AgentClient): Promise<Omit<Check, 'node'>> {
+  const fault = await testHook(client);
+  const why = fault?.why ?? client.todo();
+  const remedy = fault?.needsSetupAgain === true ? `meshwork setup ${word}` : null;
 
-/**
- * Tells `doctor` whether the shims can work, and come first in the PATH of the shell that called
- * it.
- */
-function shimsFinding(env: NodeJS.ProcessEnv): Omit<Check, 'node'> {
-  const { line, file } = startLine(env['SHELL']);
-  const finding = (ok: boolean, found: string, remedy: string | null) => ({
-    name: 'shims',
-    ok,
-    found,
-    remedy,
-  });
-  const entries = (env['PATH'] ?? '').split(':');
-  const folder = entries.find(isShimFolder);
-  if (folder === undefined)
-    return finding(
-      true,
-      `are not in this shell's PATH; \`${line}\` in ${file} puts them first`,
-      null,
-    );
-  const names = ifThere(() => readdirSync(folder), NO_ACCESS);
-  if (names === null) return finding(false, `${folder} is in this shell's PATH, but is gone`, line);
-  const missing = neededByShims(folder).find((path) => !existsSync(path));
-  if (missing !== undefined)
-    return finding(
-      false,
-      `run every command here, because they need ${missing}, which is gone`,
-      line,
-    );
-  const hiddenBy = (entry: string): string[] =>
-    names.filter((name) => existsSync(join(entry, name)));
-  const earlier = entries
-    .slice(0, entries.indexOf(folder))
-    .filter((entry) => hiddenBy(entry).length > 0);
-  if (earlier.length === 0)
-    return finding(true, `come first in this shell's PATH: ${folder}`, null);
-  const hidden = [...new Set(earlier.flatMap(hiddenBy))];
-  const shown = `${hidden.slice(0, NAMES_SHOWN_MAX).join(', ')}${hidden.length > NAMES_SHOWN_MAX ? ' and others' : ''}`;
-  const found = `do not come first in this shell's PATH: ${shown} of ${earlier.join(', ')} run without meshwork. Their line belongs at the end of ${file}`;
-  // It is normal that an activated environment (venv, conda, nvm) precedes the shims, so that is
-  // not a fault.
-  const activated = [`${env['VIRTUAL_ENV']}/bin`, `${env['CONDA_PREFIX']}/bin`, env['NVM_BIN']];
-  const isExpected = earlier.every(
-    (entry) => activated.includes(entry) || entry.endsWith('node_modules/.bin'),
-  );
-  return finding(isExpected, found, line);
+  const sandbox = client.sandbox();
+  const works =
+    sandbox === null ? 'has its heavy commands wait for a slot' : describeSandbox(sandbox);
+  return { name: client.name, ok: why === null, found: why ?? works, remedy };
 }

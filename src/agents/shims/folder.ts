@@ -1,9 +1,8 @@
-// Creates the folder of shims (scripts that send heavy calls to meshwork), and the code that puts
-// it first in PATH.
+// Creates the folder of shims: scripts that send heavy calls to meshwork.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join } from 'node:path';
-import { fillScript, isShimFolder, quoted, SHIM_FOLDER_PREFIX } from '../../util/index.ts';
+import { isShimFolder, quoted, SHIM_FOLDER_PREFIX } from '../../util/index.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { shownFolder } from '../../platform/current-folder.ts';
@@ -15,10 +14,7 @@ import {
 } from '../../platform/pass-through.ts';
 import { ensureHome, folderForPath, type Home, homeAt } from '../../client/home-paths.ts';
 import { lockedPrograms } from './lock-notes.ts';
-import type { ShimParts } from './rules.ts';
-import { system } from '../../platform/system/this-system.ts';
-import START_FISH from './start.fish' with { type: 'text' };
-import START from './start.sh' with { type: 'text' };
+import type { BuiltShims } from './rules.ts';
 
 const HASH_CHARS = 12;
 const PRIVATE_MODE = 0o700;
@@ -35,61 +31,105 @@ const PROJECT_FOLDERS = ['.venv/bin', 'venv/bin', 'node_modules/.bin'];
  */
 const USUAL_PATHS = ['./gradlew', './mvnw', './configure', '.venv/bin/pytest', '.venv/bin/python'];
 
+export interface Shims {
+  readonly folder: string;
+  /**
+   * The path of the generic shim, whose arguments are the name or path of a program and that
+   * program's arguments.
+   */
+  readonly program: string;
+  /**
+   * Programs that are called by path, such as `./gradlew`, so that a shim in the PATH can't
+   * intercept them.
+   */
+  readonly paths: readonly string[];
+  /** The command line that runs `meshwork shims` for this node, without relying on the PATH. */
+  readonly command: readonly string[];
+}
+
 /**
  * Creates the shims for a shell with this environment and the current directory. Only installed
  * programs get one, or `command -v` would find missing ones. Each set of programs has its own
  * folder, so shells don't affect each other.
  */
 export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): Shims {
-  const parts = JSON.parse(readFileSync(join(dirname(cliPath), 'shims.json'), 'utf8')) as ShimParts;
-  // A program's rule is shell code that succeeds if a call may be heavy. Only programs with a rule
-  // get a shim.
-  const rules = new Map(Object.entries(parts.rules));
+  const built = JSON.parse(
+    readFileSync(join(dirname(cliPath), 'shims.json'), 'utf8'),
+  ) as BuiltShims;
   if (!existsSync(home.shims)) ensureHome(home);
+
   const locked = lockedPrograms(home, cliPath, shownFolder());
+  const rules = rulesFor(built, locked, env);
+  const names = programsInPath(env, rules);
+  const paths = programsCalledByPath(locked, rules);
+
+  const ruledNames = new Set([...names, ...paths.map((path) => basename(path)), 'bash']);
+  for (const name of ruledNames) {
+    const rule = rules.get(canonicalName(name)) ?? built.shellRule;
+    writeIfChanged(join(home.shims, 'rules', name), `${rule}\n`);
+  }
+
+  // Shells of release 1.1 have links to this file in their PATH, wherever the newer shims lie.
+  const program = join(home.shims, PROGRAM);
+  const script = scriptOfNode(built.script, home, cliPath);
+  writeIfChanged(program, script);
+
+  const folder = makeFolderOfShims(homeAt(folderForPath(home, env)).shims, script, names);
+  const command = [process.execPath, cliPath, '--home', home.path, 'shims'];
+  return { folder, program, paths, command };
+}
+
+/**
+ * By the name of each program that gets a shim: shell code that succeeds if a call of it may be
+ * heavy.
+ */
+type Rules = ReadonlyMap<string, string>;
+
+/** @param locked the programs to which the project gives locks, which need a shim even if light */
+function rulesFor(built: BuiltShims, locked: readonly string[], env: NodeJS.ProcessEnv): Rules {
+  const rules = new Map(Object.entries(built.rules));
   for (const name of locked.map((path) => canonicalName(basename(path))))
-    rules.set(name, rules.get(name) ?? 'false');
-  const programsIn = (folder: string): string[] =>
-    (ifThere(() => readdirSync(folder), UNREADABLE) ?? []).filter(
-      (name) => rules.has(canonicalName(name)) && isProgram(join(folder, name)),
-    );
+    if (!rules.has(name)) rules.set(name, 'false');
+
   // nvm finds the current version with `which node`, and would mistake a shim for the system's
   // Node.js.
   if (env['NVM_DIR']) rules.delete('node');
-  const entries = [...new Set(env['PATH']?.split(':'))].filter(
+  return rules;
+}
+
+function programsInPath(env: NodeJS.ProcessEnv, rules: Rules): string[] {
+  const folders = [...new Set(env['PATH']?.split(':'))].filter(
     (entry) => isAbsolute(entry) && !isShimFolder(entry),
   );
-  const names = [...new Set(entries.flatMap(programsIn))].toSorted();
-  const inProject = PROJECT_FOLDERS.flatMap((own) =>
-    programsIn(own).map((name) => `${own}/${name}`),
-  );
-  const paths = [
-    ...USUAL_PATHS,
-    ...inProject,
-    ...locked.filter((path) => path.includes('/')),
-  ].flatMap((path) => (path.startsWith('./') ? path : [path, `./${path}`]));
+  return [...new Set(folders.flatMap((folder) => programsIn(folder, rules)))].toSorted();
+}
 
-  for (const name of new Set([...names, ...paths.map((path) => basename(path)), 'bash']))
-    writeIfChanged(
-      join(home.shims, 'rules', name),
-      `${rules.get(canonicalName(name)) ?? parts.shellRule}\n`,
-    );
-  const own: Readonly<Record<string, string>> = {
+/** Each path is given with `./`, and also without if it was found so. */
+function programsCalledByPath(locked: readonly string[], rules: Rules): string[] {
+  const inProject = PROJECT_FOLDERS.flatMap((folder) =>
+    programsIn(folder, rules).map((name) => `${folder}/${name}`),
+  );
+  const paths = [...USUAL_PATHS, ...inProject, ...locked.filter((path) => path.includes('/'))];
+  const spellings = paths.flatMap((path) => (path.startsWith('./') ? path : [path, `./${path}`]));
+  return [...new Set(spellings)];
+}
+
+function programsIn(folder: string, rules: Rules): string[] {
+  const names = ifThere(() => readdirSync(folder), UNREADABLE) ?? [];
+  return names.filter((name) => rules.has(canonicalName(name)) && isProgram(join(folder, name)));
+}
+
+/** Fills the paths of this node into shim.sh. */
+function scriptOfNode(template: string, home: Home, cliPath: string): string {
+  const paths: Readonly<Record<string, string>> = {
     home: home.path,
     socket: home.controlSocket,
     node: process.execPath,
     cli: cliPath,
   };
-  const program = join(home.shims, PROGRAM);
-  const script = passThroughScript(parts.script).replaceAll(
-    /@(home|socket|node|cli)@/g,
-    (_, name: string) => quoted(own[name] ?? ''),
+  return passThroughScript(template).replaceAll(/@(home|socket|node|cli)@/g, (_, name: string) =>
+    quoted(paths[name] ?? ''),
   );
-  // Shells of release 1.1 have links to this file in their PATH, wherever the newer shims lie.
-  writeIfChanged(program, script);
-  const folder = makeFolderOfShims(homeAt(folderForPath(home, env)).shims, script, names);
-  const command = [process.execPath, cliPath, '--home', home.path, 'shims'];
-  return { folder, program, paths: [...new Set(paths)], command };
 }
 
 /**
@@ -123,67 +163,3 @@ export function neededByShims(folder: string): string[] {
   const paths = / mw_node='(.*)' mw_cli='(.*)'$/m.exec(script)?.slice(1) ?? [];
   return paths.map((path) => path.replaceAll(String.raw`'\''`, "'"));
 }
-
-interface Shims {
-  readonly folder: string;
-  /**
-   * The path of the generic shim, whose arguments are the name or path of a program and that
-   * program's arguments.
-   */
-  readonly program: string;
-  /**
-   * Programs that are called by path, such as `./gradlew`, so that a shim in the PATH can't
-   * intercept them.
-   */
-  readonly paths: readonly string[];
-  /** The command line that runs `meshwork shims` for this node, without relying on the PATH. */
-  readonly command: readonly string[];
-}
-
-/**
- * The user's shell has to print this warning, since macOS removes DYLD_* before a shim or this
- * program starts.
- */
-const LOADER_NOTE =
-  'meshwork: macOS takes your DYLD_* variables from programs that start through a shim. Call a program that needs them by its whole path';
-const COMMON = {
-  prefix: SHIM_FOLDER_PREFIX,
-  isMac: String(system.protectsOwnPrograms),
-  loaderNote: quoted(LOADER_NOTE),
-};
-
-const quotedForFish = (text: string): string => `'${text.replaceAll(/['\\]/g, String.raw`\$&`)}'`;
-
-/**
- * The startup code for bash and zsh. It wraps `bash` in a function, since a login shell drops the
- * shims from PATH.
- */
-function forBashAndZsh({ folder, program, paths, command }: Shims): string {
-  const shim = quoted(program);
-  const call = (name: string, when: string): string =>
-    `function ${name} { if [[ ${when} && -x ${shim} ]]; then ${shim} ${name} "$@"; else command ${name} "$@"; fi; }`;
-  const isLogin =
-    '( ${1-} == -lc || ${1-} == -cl || ${2-} == -c && ( $1 == -l || $1 == --login ) )';
-  const functions = [
-    ...paths.map((path) => call(path, `-x ${path}`)),
-    `typeset -f bash >/dev/null || ${call('bash', isLogin)}`,
-    // The scripts that activate an environment of Python put it first in the PATH, and then call
-    // `hash -r`.
-    `typeset -f hash >/dev/null || function hash { builtin hash "$@" || return; case $PATH in "\${VIRTUAL_ENV:-:}"/bin:*/${SHIM_FOLDER_PREFIX}* | "\${CONDA_PREFIX:-:}"/bin:*/${SHIM_FOLDER_PREFIX}*) if [[ -x ${shim} ]]; then eval "$(${command.map(quoted).join(' ')} bash)"; fi ;; esac; }`,
-  ];
-  return `${fillScript(START, { ...COMMON, folder: quoted(folder), functions: quoted(functions.join('\n')) })}\n`;
-}
-
-function forFish({ folder, program, paths, command }: Shims): string {
-  const again = command.map(quotedForFish).join(' ');
-  const abbreviations = paths
-    .map((path) => `abbr --add -g -- ${path} 'meshwork-shim ${path}'`)
-    .join('\n');
-  return `${fillScript(START_FISH, { ...COMMON, folder: quotedForFish(folder), shim: quotedForFish(program), abbreviations, again })}\n`;
-}
-
-/**
- * For each shell, this writes the code that puts the shims first in its PATH, in place of earlier
- * ones.
- */
-export const SHELL_CODE = { bash: forBashAndZsh, zsh: forBashAndZsh, fish: forFish } as const;

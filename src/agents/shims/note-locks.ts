@@ -30,6 +30,7 @@ export async function noteLocksCommand([
   // The copy is taken first. If the file changes before it is parsed, the note is then out of date
   // rather than wrong.
   const copy = ifThere(() => statSync(file).isFile(), UNREADABLE) === true ? contentOf(file) : null;
+
   const settings = await checkProjectSettings(root);
   if (!settings.ok) {
     const fault = escapeControls(settings.error);
@@ -38,6 +39,7 @@ export async function noteLocksCommand([
     );
     return 1;
   }
+
   const line = [...new Set(Object.values(settings.value.locks).flat().flatMap(wordsFor))].join(' ');
   const note = noteFileOf(resolveHome(homePath, process.env), root);
   if (copy !== null) ifThere(() => writeNote(note, `${line}\n${copy}`), UNWRITABLE);

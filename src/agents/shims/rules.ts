@@ -15,7 +15,7 @@ import { heavyWords } from '../../commands/rules/classes/heavy-words.ts';
 import { projectLaunchers } from '../../commands/rules/shell/wrappers.ts';
 
 /** The build derives these from the class lists, so that `meshwork shims` starts quickly. */
-export interface ShimParts {
+export interface BuiltShims {
   /**
    * A rule is shell code that succeeds if a call may be heavy. Its key is the program's name in the
    * lists.
@@ -52,7 +52,9 @@ const LAUNCHER_RULE = 'mw_names_one "$@"';
  */
 function prefixPattern({ source, ends }: CommandPattern): string {
   const words = source.split(' ').slice(1, ends ? -1 : undefined);
-  return `'${['', ...words, ''].join(' ').replaceAll('*', "'*'")}'${ends ? '' : '*'}`;
+  const spaced = ['', ...words, ''].join(' ');
+  const start = `'${spaced.replaceAll('*', "'*'")}'`;
+  return ends ? start : `${start}*`;
 }
 
 /**
@@ -65,19 +67,33 @@ const anywhere = ({ operands, options }: CommandPattern): string =>
 const branch = (patterns: readonly string[], command: string): string =>
   patterns.length === 0 ? '' : `${[...new Set(patterns)].join('|')}) ${command};; `;
 
-function ruleOf(name: string, isHeavyAlone: boolean, isLauncher: boolean): string {
-  const own = (patterns: readonly CommandPattern[]): CommandPattern[] =>
-    // These patterns have more words than the name (`weight` counts them), or end in `$`: no
-    // operand may follow.
-    patterns.filter((pattern) => pattern.name === name && (pattern.weight > 1 || pattern.ends));
+/** The rule for a program that is heavy unless its words say otherwise, such as `make`. */
+function ruleOfHeavyProgram(name: string): string {
   const branches = [
-    branch(own(HEAVY).map(isHeavyAlone ? prefixPattern : anywhere), 'true'),
-    isHeavyAlone ? branch(own(LIGHT_OR_BOUND).map(prefixPattern), 'false') : '',
-    name === 'python' ? branch(["*' -m '*"], LAUNCHER_RULE) : '',
-  ].join('');
-  const unlessHeavyAlone = isLauncher ? LAUNCHER_RULE : 'false';
-  const otherwise = isHeavyAlone ? 'true' : unlessHeavyAlone;
-  return branches === '' ? otherwise : `case " \${*:+$* }" in ${branches}*) ${otherwise};; esac`;
+    branch(longerPatternsOf(name, HEAVY).map(prefixPattern), 'true'),
+    branch(longerPatternsOf(name, LIGHT_OR_BOUND).map(prefixPattern), 'false'),
+  ];
+  return caseRule(name, branches, 'true');
+}
+
+/** The rule for a program that is heavy only with certain words, such as `npm`. */
+function ruleOfTool(name: string, isLauncher: boolean): string {
+  const heavyCalls = branch(longerPatternsOf(name, HEAVY).map(anywhere), 'true');
+  return caseRule(name, [heavyCalls], isLauncher ? LAUNCHER_RULE : 'false');
+}
+
+/**
+ * The program's patterns that have more words than its name (`weight` counts them), or that end in
+ * `$`, so that no operand may follow.
+ */
+const longerPatternsOf = (name: string, patterns: readonly CommandPattern[]): CommandPattern[] =>
+  patterns.filter((pattern) => pattern.name === name && (pattern.weight > 1 || pattern.ends));
+
+function caseRule(name: string, branches: readonly string[], otherwise: string): string {
+  // `python -m MODULE` runs another program.
+  const moduleCall = name === 'python' ? branch(["*' -m '*"], LAUNCHER_RULE) : '';
+  const all = branches.join('') + moduleCall;
+  return all === '' ? otherwise : `case " \${*:+$* }" in ${all}*) ${otherwise};; esac`;
 }
 
 const spellings = (name: string): string[] => [
@@ -85,24 +101,27 @@ const spellings = (name: string): string[] => [
   ...[...ALIASES].flatMap(([other, to]) => (to === name ? other : [])),
 ];
 
-export function shimParts(template: string): ShimParts {
+export function builtShims(template: string): BuiltShims {
   // `programs` may be heavy by their name alone, and `tools` only with a certain subcommand or
   // option.
   const { programs, tools } = heavyWords();
   const launchers = new Set([...projectLaunchers(), TIMEOUT]);
+
   // Version managers (launchers of the class `bound`) get no shim, since they must see the PATH
   // unchanged.
-  const without = new Set([
+  const withoutShim = new Set([
     ...smallSteps,
     ...ALIASES.keys(),
     ...defaultClassPatterns.bound.filter((name) => launchers.has(name)),
   ]);
   const names = [...new Set([...programs, ...tools, ...launchers])].filter(
-    (name) => !without.has(name),
+    (name) => !withoutShim.has(name),
   );
-  const rules = Object.fromEntries(
-    names.map((name) => [name, ruleOf(name, programs.has(name), launchers.has(name))]),
-  );
+
+  const ruleOf = (name: string): string =>
+    programs.has(name) ? ruleOfHeavyProgram(name) : ruleOfTool(name, launchers.has(name));
+  const rules = Object.fromEntries(names.map((name) => [name, ruleOf(name)]));
+
   const lists: Readonly<Record<string, string>> = {
     prefix: SHIM_FOLDER_PREFIX,
     keepers: ['node', TIMEOUT].flatMap(spellings).join(' | '),

@@ -36,7 +36,7 @@ function machine(
 }
 
 describe('an allowed build', () => {
-  it('an allowed build keeps all fields of its call, is allowed this once, and gets time to wait', () => {
+  it('an allowed build is answered with its whole call, rewritten and allowed this once', () => {
     expect(machine().ask({ timeout: 1000, later_field: [1] })).toEqual({
       hookEventName: 'PreToolUse',
       permissionDecision: 'allow',
@@ -53,9 +53,12 @@ describe('an allowed build', () => {
     [undefined, 420_000],
     [500_000, 600_000],
     [900_000, 900_000],
-  ])('an allowed build may take %s ms, and with the wait %i', (timeout, withWait) => {
-    expect(machine().ask({ timeout })).toMatchObject({ updatedInput: { timeout: withWait } });
-  });
+  ])(
+    'an allowed build with a time limit of %s ms gets %i ms, so that it can wait',
+    (timeout, withWait) => {
+      expect(machine().ask({ timeout })).toMatchObject({ updatedInput: { timeout: withWait } });
+    },
+  );
 
   it('an allowed build may be allowed by settings with a byte order mark, which Claude Code reads', () => {
     expect(machine({ '.claude/settings.json': `\uFEFF${ALLOWS_MAKE}` }).ask()).not.toBeNull();
@@ -138,7 +141,7 @@ it('functions of the session are found in the copy that Claude Code made of its 
   expect(machine(files).ask()).toBeNull();
 });
 
-it('a field of another shape is noted once, and nothing where there is no node', () => {
+it('a field of another shape is noted once', () => {
   const home = folder();
   const file = join(home, 'agents.log');
   const tell = () =>
@@ -148,19 +151,32 @@ it('a field of another shape is noted once, and nothing where there is no node',
       process.pid,
       noteUnknown('Claude Code', file),
     );
-  expect([tell(), tell()]).toEqual(['', '']);
+  expect({ first: tell(), second: tell() }).toEqual({ first: '', second: '' });
   expect(readFileSync(file, 'utf8')).toMatch(
     /^\S+Z Claude Code gives its hook `cwd` in a shape .*\n$/,
   );
+});
+
+it('a field of another shape is no error where there is no node', () => {
+  const home = folder();
   expect(() => noteUnknown('Codex', join(home, 'none/agents.log'))('cwd')).not.toThrow();
 });
 
-it('a command to which the project gives a lock goes through meshwork, although it is not heavy', () => {
-  const { ask } = machine({ 'app/.meshwork.toml': '[locks]\ndb = ["migrate up"]\n' });
-  const more = { permission_mode: 'bypassPermissions' };
-  expect(ask({ command: 'migrate up' }, more)).toMatchObject({
-    updatedInput: { command: "meshwork run --auto -- 'migrate up'" },
+describe('a project that gives a lock to a light command', () => {
+  const LOCKS = { 'app/.meshwork.toml': '[locks]\ndb = ["migrate up"]\n' };
+  const UNASKED = { permission_mode: 'bypassPermissions' };
+
+  it('a command with a lock goes through meshwork, although it is not heavy', () => {
+    expect(machine(LOCKS).ask({ command: 'migrate up' }, UNASKED)).toMatchObject({
+      updatedInput: { command: "meshwork run --auto -- 'migrate up'" },
+    });
   });
-  expect(ask({ command: 'migrate status' }, more)).toBeNull();
-  expect(ask({ command: 'migrate up' })).toBeNull();
+
+  it('another command of a program with a lock stays as it is', () => {
+    expect(machine(LOCKS).ask({ command: 'migrate status' }, UNASKED)).toBeNull();
+  });
+
+  it('a command with a lock stays as it is if Claude Code would ask about it', () => {
+    expect(machine(LOCKS).ask({ command: 'migrate up' })).toBeNull();
+  });
 });

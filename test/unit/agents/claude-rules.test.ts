@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { runsUnasked } from '../../../src/agents/claude-hook.ts';
 import { readShellCall } from '../../../src/agents/shell-call.ts';
+import { runsUnasked } from '../../../src/agents/claude-permissions.ts';
 
 /** What is expected here was seen of Claude Code 2.1.356, or is stricter. No line is run. */
 function runs(
@@ -63,7 +63,8 @@ describe('a rule that denies or asks', () => {
     ['Read(./.env)', 'make && cat .e*'],
   ])('the denying or asking rule %j keeps %j as typed in every mode', (rule, line) => {
     const rules = { allow: ['Bash'], stop: [rule] };
-    expect([runs(line, rules), runs(line, rules, 'bypassPermissions')]).toEqual([false, false]);
+    expect(runs(line, rules, 'default')).toBe(false);
+    expect(runs(line, rules, 'bypassPermissions')).toBe(false);
   });
 
   it.each(['Bash(git push *)', 'Bash(rm *)', 'WebFetch', 'mcp__x__*', 'Read(./.env)'])(
@@ -73,34 +74,29 @@ describe('a rule that denies or asks', () => {
 });
 
 describe('modes', () => {
-  it('the mode bypassPermissions runs all but what removes much', () => {
-    const lines = [
-      'make | tee log',
-      'make && rm -rf dist',
-      'make && rm -rf ~',
-      'make && rm -rf "/"',
-      'make; rm -r $X',
-    ];
-    expect(lines.map((line) => runs(line, { allow: [] }, 'bypassPermissions'))).toEqual([
-      true,
-      true,
-      false,
-      false,
-      false,
-    ]);
+  it.each([
+    { line: 'make | tee log', isUnasked: true },
+    { line: 'make && rm -rf dist', isUnasked: true },
+    { line: 'make && rm -rf ~', isUnasked: false },
+    { line: 'make && rm -rf "/"', isUnasked: false },
+    { line: 'make; rm -r $X', isUnasked: false },
+  ])('in the mode bypassPermissions, $line runs unasked: $isUnasked', ({ line, isUnasked }) => {
+    expect(runs(line, { allow: [] }, 'bypassPermissions')).toBe(isUnasked);
   });
 
-  it('the mode auto has no use for rules that allow any code', () => {
-    const allow = ['Bash', 'Bash(npm *)', 'Bash(npm run *)', 'Bash(make *)', 'Bash(npm test)'];
-    const lines = ['make all', 'npm test', 'npm test -- x', 'npm run build', 'tsc'];
-    expect(lines.map((line) => runs(line, { allow }, 'auto'))).toEqual([
-      true,
-      true,
-      false,
-      false,
-      false,
-    ]);
-  });
+  it.each([
+    { line: 'make all', isUnasked: true },
+    { line: 'npm test', isUnasked: true },
+    { line: 'npm test -- x', isUnasked: false },
+    { line: 'npm run build', isUnasked: false },
+    { line: 'tsc', isUnasked: false },
+  ])(
+    'in the mode auto, which ignores rules that allow any code, $line runs unasked: $isUnasked',
+    ({ line, isUnasked }) => {
+      const allow = ['Bash', 'Bash(npm *)', 'Bash(npm run *)', 'Bash(make *)', 'Bash(npm test)'];
+      expect(runs(line, { allow }, 'auto')).toBe(isUnasked);
+    },
+  );
 
   it.each(['plan', 'of-a-newer-version'])('the mode %s is left to Claude Code', (mode) =>
     expect(runs('make', {}, mode)).toBe(false),

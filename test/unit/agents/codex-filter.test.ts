@@ -104,18 +104,18 @@ it.runIf(thorough)(
       '/',
       'é',
     ];
-    const part = constantFrom(
+    const piece = constantFrom(
       ...words.split(/\s+/).flatMap((word) => [word, `${word} `]),
       ...signs,
     );
-    const lines = sample(array(part, { minLength: 1, maxLength: 9 }), 2_000).map((parts) =>
-      parts.join(''),
+    const lines = sample(array(piece, { minLength: 1, maxLength: 9 }), 2_000).map((pieces) =>
+      pieces.join(''),
     );
     expect(missed([...new Set(lines), 'build |-m\\\\\nmake test'])).toEqual([]);
   },
 );
 
-it('light commands start no other program', () => {
+it('the filter for Codex starts no other program for light commands', () => {
   const light = [
     'git status',
     'git log --oneline -- make',
@@ -129,7 +129,7 @@ it('light commands start no other program', () => {
   expect(asked(light)).toEqual([]);
 });
 
-it('`meshwork` answers where `node` can not', () => {
+it('the filter for Codex has `meshwork` answer where `node` can not', () => {
   const place = folder();
   const filter = writeScript(join(place, 'codex-hook'));
   writeFileSync(filter, codexFilter(readFileSync('src/agents/codex-hook.sh', 'utf8')));

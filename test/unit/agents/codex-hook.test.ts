@@ -107,12 +107,9 @@ it.each<[string, unknown, Call]>([
   ['tool_input', ['make'], {}],
   ['cwd', 'make', { event: { cwd: undefined } }],
   ['transcript_path', 'make', { record: '{"type":"another"}\n' }],
-])(
-  'the hook for Codex notes a %s of another shape, and changes nothing',
-  (field, command, call) => {
-    expect(ask(command, call)).toEqual({ output: null, unknown: [field] });
-  },
-);
+])('the hook for Codex only notes a %s of another shape', (field, command, call) => {
+  expect(ask(command, call)).toEqual({ output: null, unknown: [field] });
+});
 
 it.each([
   ['./migrate up', true],

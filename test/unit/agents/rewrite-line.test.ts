@@ -46,12 +46,13 @@ it('functions and aliases of the session stay in its shell', () => {
   expect(rewritten('make && npm test', false, 'npm')).toBeUndefined();
 });
 
-it('what zsh reads in another way than bash stays in zsh', () => {
-  const lines = ['eslint src/**/*.ts', 'gcc $FLAGS x.c', 'gcc "$FLAGS" x.c', 'make -j$(nproc)'];
-  expect(lines.map((line) => rewritten(line, true) !== undefined)).toEqual([
-    false,
-    false,
-    true,
-    true,
-  ]);
+it.each(['eslint src/**/*.ts', 'gcc $FLAGS x.c'])(
+  '%j stays in zsh, which reads it in another way than bash',
+  (line) => {
+    expect(rewritten(line, true)).toBeUndefined();
+  },
+);
+
+it.each(['gcc "$FLAGS" x.c', 'make -j$(nproc)'])('%j waits for a slot in zsh, too', (line) => {
+  expect(rewritten(line, true)).toBeDefined();
 });

@@ -6,9 +6,9 @@ import {
   defaultClassPatterns,
   smallSteps,
 } from '../../../src/commands/rules/classes/default-class-patterns.ts';
-import { shimParts } from '../../../src/agents/shims/rules.ts';
+import { builtShims } from '../../../src/agents/shims/rules.ts';
 
-const { rules, script } = shimParts(readFileSync('src/agents/shims/shim.sh', 'utf8'));
+const { rules, script } = builtShims(readFileSync('src/agents/shims/shim.sh', 'utf8'));
 
 /** Those of the calls that their shim would hand to meshwork. */
 function handedOn(calls: readonly string[]): string[] {

@@ -12,10 +12,10 @@ import { join } from 'node:path';
 import { parse } from 'jsonc-parser';
 import { describe, expect, it } from 'vitest';
 import { codexSettings, serverEntry } from '../../../../src/agents/setup/codex-config.ts';
-import { hookEntry, otherHookNotices } from '../../../../src/agents/setup/codex.ts';
 import { backupOf, type Entry, fileChange } from '../../../../src/agents/setup/settings-file.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { whyIgnored } from '../../../../src/agents/setup/json-text.ts';
+import { hookEntry, otherHookNotices } from '../../../../src/agents/setup/codex-hooks-file.ts';
 
 const folder = temporaryFolders();
 const HOOK = hookEntry({ matcher: '^Bash$', command: 'ours' }, (command) =>
@@ -69,8 +69,8 @@ describe.each<[string, Entry, [string, string][]]>([
       change(file, entry);
       const after = read(file);
       expect(after).not.toBe(before);
-      for (const part of ['\r\n', '\uFEFF'])
-        expect(after.includes(part)).toBe(before.includes(part));
+      for (const mark of ['\r\n', '\uFEFF'])
+        expect(after.includes(mark)).toBe(before.includes(mark));
       expect(fileChange(file, entry, false)).toBeNull();
       change(file, entry, true);
       expect(read(file)).toBe(before);
@@ -98,9 +98,10 @@ describe('what the user changed since stays', () => {
     expect(read(file)).toBe('a = 1\nmodel = "x"\n\n# Theirs.\n[tui]\nx = 1\n');
   });
 
-  it('a server that the user wrote stays when ours is removed', () => {
+  it('a server that the user wrote is left alone by `setup` and by its removal', () => {
     const own = '[mcp_servers.meshwork]\ncommand = "meshwork"\nargs = ["mcp"]\n';
-    expect([textOf(SERVER.add(own)), textOf(SERVER.remove(own))]).toEqual([own, own]);
+    expect(textOf(SERVER.add(own))).toBe(own);
+    expect(textOf(SERVER.remove(own))).toBe(own);
   });
 });
 
@@ -126,7 +127,7 @@ describe('the variables of the server', () => {
     expect(textOf(LATER.add(text))).toBe(text);
   });
 
-  it('a removal from a shell with other variables restores the file, and leaves no backup', () => {
+  it('a removal from a shell with other variables restores the file from its backup, which goes', () => {
     const file = fileWith('model = "x"');
     change(file, SERVER);
     change(file, LATER);
@@ -143,38 +144,52 @@ it('a hook beside ours in one group stays', () => {
   });
 });
 
-it('a hook of another installation is replaced, and both are gone after a removal', () => {
+/** A file with the hook of another installation, after `setup` has run. */
+function fileAfterSecondInstallation(): string {
   const other = hookEntry({ matcher: '^Bash$', command: 'our earlier one' }, (command) =>
     command.startsWith('our'),
   );
   const file = fileWith('{"a": 1}');
   change(file, other);
   change(file, HOOK);
-  expect(parse(read(file))).toEqual({
+  return file;
+}
+
+it('a hook of another installation is replaced', () => {
+  expect(parse(read(fileAfterSecondInstallation()))).toEqual({
     a: 1,
     hooks: { PreToolUse: [{ matcher: '^Bash$', hooks: [{ type: 'command', command: 'ours' }] }] },
   });
+});
+
+it('a removal does not bring back the hook of another installation', () => {
+  const file = fileAfterSecondInstallation();
   change(file, HOOK, true);
   expect(parse(read(file))).toEqual({ a: 1 });
 });
 
 it.each([
-  [HOOK, '{ "hooks": ', /^refused: is no JSON: \w+ in line 1$/],
-  [HOOK, '[]', /^refused: holds no JSON object$/],
-  [HOOK, '{"hooks": {"PreToolUse": {}}}', /^refused: has `hooks` of another shape/],
-  [SERVER, 'model = \n', /^refused: is no TOML: line 1, column \d+: /],
-  [
-    SERVER,
-    'mcp_servers = { other = { command = "x" } }\n',
-    /^refused: has `mcp_servers` in one line/,
-  ],
-] as const)('a file that cannot take the entry is refused: %#', (entry, text, message) => {
+  { entry: HOOK, text: '{ "hooks": ', message: /^refused: is no JSON: \w+ in line 1$/ },
+  { entry: HOOK, text: '[]', message: /^refused: holds no JSON object$/ },
+  {
+    entry: HOOK,
+    text: '{"hooks": {"PreToolUse": {}}}',
+    message: /^refused: has `hooks` of another shape/,
+  },
+  { entry: SERVER, text: 'model = \n', message: /^refused: is no TOML: line 1, column \d+: / },
+  {
+    entry: SERVER,
+    text: 'mcp_servers = { other = { command = "x" } }\n',
+    message: /^refused: has `mcp_servers` in one line/,
+  },
+])('a file with $text is refused, since it cannot take the entry', ({ entry, text, message }) => {
   expect(textOf(entry.add(text))).toMatch(message);
   const file = fileWith(text);
   expect(() => fileChange(file, entry, false)).toThrow(/Nothing was changed: correct the file/);
 });
 
-it('a link stays, and its target gets the text and keeps its mode', () => {
+/** A link to a file of settings, after `setup` has changed it. */
+function changedThroughLink() {
   const home = folder();
   mkdirSync(join(home, 'dotfiles'));
   const target = join(home, 'dotfiles/hooks.json');
@@ -183,9 +198,22 @@ it('a link stays, and its target gets the text and keeps its mode', () => {
   const link = join(home, 'hooks.json');
   symlinkSync('dotfiles/hooks.json', link);
   change(link, HOOK);
+  return { link, target };
+}
+
+it('`setup` writes through a link, which stays', () => {
+  const { link, target } = changedThroughLink();
   expect(lstatSync(link).isSymbolicLink()).toBe(true);
   expect(readFileSync(target, 'utf8')).toContain('ours');
+});
+
+it('`setup` keeps the mode of the file behind a link', () => {
+  const { target } = changedThroughLink();
   expect(statSync(target).mode & 0o777).toBe(0o644);
+});
+
+it('`setup` puts its backup beside the link', () => {
+  const { link } = changedThroughLink();
   expect(readFileSync(`${link}.before-meshwork`, 'utf8')).toBe('{}');
 });
 
@@ -235,6 +263,9 @@ it('`setup` names a file that Codex ignores for its byte order mark', () => {
   expect(whyIgnored('hooks.json', '\uFEFF{}', 'Codex')).toMatch(
     /ignores all of hooks\.json, since it begins with a byte/,
   );
+});
+
+it('`setup` has nothing against a file of plain JSON', () => {
   expect(whyIgnored('hooks.json', '{}', 'Codex')).toBeNull();
 });
 
@@ -250,5 +281,8 @@ it('`setup` finds the hooks that see a Bash call', () => {
     (command) => command === 'b',
   );
   expect(named.map((text) => /`(.*)`/.exec(text)?.[1])).toEqual(['c', 'mcp_tool']);
+});
+
+it('`setup` finds no other hooks in a file that is no JSON', () => {
   expect(otherHookNotices('f', 'no JSON', () => false)).toEqual([]);
 });

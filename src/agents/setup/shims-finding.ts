@@ -1,0 +1,59 @@
+// Tells `doctor` whether the shims can work, and come first in the PATH of the shell that called it.
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { isShimFolder } from '../../util/index.ts';
+import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import type { Check } from '../../client/types.ts';
+import { neededByShims } from '../shims/folder.ts';
+import { startLine } from './by-hand.ts';
+
+const NAMES_SHOWN_MAX = 5;
+
+type Finding = Omit<Check, 'node' | 'name'>;
+
+export const shimsFinding = (env: NodeJS.ProcessEnv): Omit<Check, 'node'> => ({
+  name: 'shims',
+  ...examineShims(env),
+});
+
+function examineShims(env: NodeJS.ProcessEnv): Finding {
+  const { line, file } = startLine(env['SHELL']);
+  const entries = (env['PATH'] ?? '').split(':');
+  const folder = entries.find(isShimFolder);
+  if (folder === undefined) {
+    const found = `are not in this shell's PATH; \`${line}\` in ${file} puts them first`;
+    return { ok: true, found, remedy: null };
+  }
+
+  const names = ifThere(() => readdirSync(folder), NO_ACCESS);
+  if (names === null)
+    return { ok: false, found: `${folder} is in this shell's PATH, but is gone`, remedy: line };
+
+  const missing = neededByShims(folder).find((path) => !existsSync(path));
+  if (missing !== undefined) {
+    const found = `run every command here, because they need ${missing}, which is gone`;
+    return { ok: false, found, remedy: line };
+  }
+
+  const hiddenBy = (entry: string): string[] =>
+    names.filter((name) => existsSync(join(entry, name)));
+  const before = entries.slice(0, entries.indexOf(folder));
+  const hiding = before.filter((entry) => hiddenBy(entry).length > 0);
+  if (hiding.length === 0)
+    return { ok: true, found: `come first in this shell's PATH: ${folder}`, remedy: null };
+
+  const hidden = someOf([...new Set(hiding.flatMap(hiddenBy))]);
+  const found = `do not come first in this shell's PATH: ${hidden} of ${hiding.join(', ')} run without meshwork. Their line belongs at the end of ${file}`;
+  return { ok: hiding.every((entry) => isOfActiveEnvironment(entry, env)), found, remedy: line };
+}
+
+function someOf(names: readonly string[]): string {
+  const shown = names.slice(0, NAMES_SHOWN_MAX).join(', ');
+  return names.length > NAMES_SHOWN_MAX ? `${shown} and others` : shown;
+}
+
+/** It is normal that an activated environment (venv, conda, nvm) precedes the shims. */
+function isOfActiveEnvironment(entry: string, env: NodeJS.ProcessEnv): boolean {
+  const activated = [`${env['VIRTUAL_ENV']}/bin`, `${env['CONDA_PREFIX']}/bin`, env['NVM_BIN']];
+  return activated.includes(entry) || entry.endsWith('node_modules/.bin');
+}

@@ -1,0 +1,69 @@
+// The code by which bash, zsh and fish put the shims first in their PATH.
+import { fillScript, quoted, SHIM_FOLDER_PREFIX } from '../../util/index.ts';
+import { system } from '../../platform/system/this-system.ts';
+import START_FISH from './start.fish' with { type: 'text' };
+import START from './start.sh' with { type: 'text' };
+import type { Shims } from './folder.ts';
+
+/**
+ * The user's shell has to print this warning, since macOS removes DYLD_* before a shim or this
+ * program starts.
+ */
+const LOADER_NOTE =
+  'meshwork: macOS takes your DYLD_* variables from programs that start through a shim. Call a program that needs them by its whole path';
+
+const COMMON = {
+  prefix: SHIM_FOLDER_PREFIX,
+  isMac: String(system.protectsOwnPrograms),
+  loaderNote: quoted(LOADER_NOTE),
+};
+
+const quotedForFish = (text: string): string => `'${text.replaceAll(/['\\]/g, String.raw`\$&`)}'`;
+
+/**
+ * The startup code for bash and zsh. It wraps `bash` in a function, since a login shell drops the
+ * shims from PATH.
+ */
+function forBashAndZsh({ folder, program, paths, command }: Shims): string {
+  const shim = quoted(program);
+  const call = (name: string, when: string): string =>
+    `function ${name} { if [[ ${when} && -x ${shim} ]]; then ${shim} ${name} "$@"; else command ${name} "$@"; fi; }`;
+
+  const isLogin =
+    '( ${1-} == -lc || ${1-} == -cl || ${2-} == -c && ( $1 == -l || $1 == --login ) )';
+  const functions = [
+    ...paths.map((path) => call(path, `-x ${path}`)),
+    `typeset -f bash >/dev/null || ${call('bash', isLogin)}`,
+    `typeset -f hash >/dev/null || ${hashFunction(shim, command)}`,
+  ];
+
+  const values = { ...COMMON, folder: quoted(folder), functions: quoted(functions.join('\n')) };
+  return `${fillScript(START, values)}\n`;
+}
+
+/**
+ * The scripts that activate an environment of Python put it first in the PATH, and then call
+ * `hash -r`. This function then puts the shims first again.
+ */
+function hashFunction(shim: string, command: readonly string[]): string {
+  const beforeShims = (variable: string): string =>
+    `"\${${variable}:-:}"/bin:*/${SHIM_FOLDER_PREFIX}*`;
+  const isActivated = `${beforeShims('VIRTUAL_ENV')} | ${beforeShims('CONDA_PREFIX')}`;
+  const putFirst = `if [[ -x ${shim} ]]; then eval "$(${command.map(quoted).join(' ')} bash)"; fi`;
+  return `function hash { builtin hash "$@" || return; case $PATH in ${isActivated}) ${putFirst} ;; esac; }`;
+}
+
+function forFish({ folder, program, paths, command }: Shims): string {
+  const again = command.map(quotedForFish).join(' ');
+  const abbreviations = paths
+    .map((path) => `abbr --add -g -- ${path} 'meshwork-shim ${path}'`)
+    .join('\n');
+  const places = { folder: quotedForFish(folder), shim: quotedForFish(program) };
+  return `${fillScript(START_FISH, { ...COMMON, ...places, abbreviations, again })}\n`;
+}
+
+/**
+ * For each shell, this writes the code that puts the shims first in its PATH, in place of earlier
+ * ones.
+ */
+export const SHELL_CODE = { bash: forBashAndZsh, zsh: forBashAndZsh, fish: forFish } as const;
