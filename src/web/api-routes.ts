@@ -2,11 +2,12 @@
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
 import { KIB, MeshError, namesOf, sharedRuns, withoutShims } from '../util/index.ts';
-import type { ApiClient, ApplyReport, Check, JobRecord } from '../client/types.ts';
+import type { ApiClient, ApplyReport, Check, JobRecord, Target } from '../client/types.ts';
 import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
 import { NO_IO } from '../client/job-session.ts';
-import { Feed, rowOf, escapeDeep } from './feed.ts';
-import type { Output, Requests, Act } from './api-types.ts';
+import { Feed } from './feed.ts';
+import type { Output, Requests, Act, ActResult } from './api-types.ts';
+import { rowOf, escapeDeep } from './job-row.ts';
 
 /** The most output in one answer. If the page has missed more, it gets only the end. */
 const OUTPUT_BYTES_MAX = 256 * KIB;
@@ -96,34 +97,33 @@ async function readOutput(api: ApiClient, id: string, asked: number | undefined)
   // end.
   const size = known?.attempts === 1 ? known.stdout_bytes + known.stderr_bytes : 0;
   const offset = asked ?? Math.max(0, size - OUTPUT_BYTES_MAX);
+
   let kept = Buffer.alloc(0);
   const onBytes = (bytes: Uint8Array): void =>
     void (kept = Buffer.concat([kept, bytes]).subarray(-OUTPUT_BYTES_MAX));
   const read = await api.logs({ job: id, stream: 'merged', offset, follow: false }, { onBytes });
+
   const { attempt, next_offset: nextOffset, ended: hasEnded } = read;
   const isCut = nextOffset - kept.length > (asked ?? 0);
   return { base64: kept.toString('base64'), attempt, nextOffset, hasEnded, isCut };
 }
 
-async function act(
-  api: ApiClient,
-  { job: id, action, seen, path }: Act,
-): Promise<Requests['act'][1]> {
+async function act(api: ApiClient, { job: id, action, seen, path }: Act): Promise<ActResult> {
   if (action === 'again') return { job: await runAgain(api, id, seen), lines: [] };
-  if (action === 'cancel')
-    return api
-      .call('cancel', { job: id })
-      .then(() => ({ job: id, lines: ['The job is being ended.'] }));
-  if (action === 'undo')
-    return {
-      job: id,
-      lines: linesOf(await api.call('undo', { job: id, cwd: '/' }), 'Taken back', 'Not taken back'),
-    };
+
+  if (action === 'cancel') {
+    await api.call('cancel', { job: id });
+    return { job: id, lines: ['The job is being ended.'] };
+  }
+
+  if (action === 'undo') {
+    const undone = await api.call('undo', { job: id, cwd: '/' });
+    return { job: id, lines: linesOf(undone, 'Taken back', 'Not taken back') };
+  }
+
   const paths = path === undefined ? {} : { paths: [path] };
-  return {
-    job: id,
-    lines: linesOf(await api.call('apply', { job: id, ...paths }), 'Applied', 'In conflict'),
-  };
+  const applied = await api.call('apply', { job: id, ...paths });
+  return { job: id, lines: linesOf(applied, 'Applied', 'In conflict') };
 }
 
 function linesOf({ changes, notices }: ApplyReport, done: string, failed: string): string[] {
@@ -155,6 +155,7 @@ async function runAgain(api: ApiClient, id: string, seen: string): Promise<strin
   const { local_node: self } = await api.call('status', {});
   const { records } = await api.call('watch', { node: self, since_ms: 0, only: id });
   const own = records.find(({ origin_id: origin }) => origin === self);
+
   if (own?.again === undefined) {
     const why = 'it was submitted at another node, or with input or options that are not kept';
     throw new MeshError(
@@ -167,27 +168,30 @@ async function runAgain(api: ApiClient, id: string, seen: string): Promise<strin
       'refused',
       `job ${id} is not what this page shows: reload the page; nothing was run`,
     );
-  const { command, again, executed_on_id: ranOn } = own;
-  // The record does not say which rules placed the job. Unless it ran elsewhere, the kind `bash` is
-  // taken, which keeps commands that are not heavy here, while `any` sends them. A `durable` job
-  // goes on without this process.
-  const kind = ranOn === null || ranOn === self ? 'bash' : 'any';
-  const target =
-    again.node === null ? ({ kind } as const) : ({ kind: 'node', node: again.node } as const);
-  const asked = {
+
+  const { command, again } = own;
+  const template = jobTemplateOf({
     cwd: again.cwd,
     submitter: 'page',
-    target,
+    target: targetOfRerun(own, self),
     timeout_ms: again.timeout_ms,
+    // The job goes on without this process.
     durable: true,
-  };
-  const template = jobTemplateOf({
-    ...asked,
     ...environmentOf([], process.env, ''),
     requires: {},
     sync: {},
   });
   const io = { ...NO_IO, variables: variablesOf(again.activated) };
-  return (await api.submit({ ...template, command: { kind: 'line', line: command } }, io).result)
-    .job_id;
+  const result = await api.submit({ ...template, command: { kind: 'line', line: command } }, io)
+    .result;
+  return result.job_id;
+}
+
+function targetOfRerun({ again, executed_on_id: ranOn }: JobRecord, self: string): Target {
+  const named = again?.node ?? null;
+  if (named !== null) return { kind: 'node', node: named };
+
+  // The record does not say which rules placed the job. Unless it ran elsewhere, the kind `bash` is
+  // taken, which keeps commands that are not heavy here, while `any` sends them.
+  return ranOn === null || ranOn === self ? { kind: 'bash' } : { kind: 'any' };
 }

@@ -90,20 +90,40 @@ export interface Act {
   readonly path?: string | undefined;
 }
 
-/** The requests of the page by name, each as a pair of its parameters and its response. */
+interface Exchange<Question, Answer> {
+  readonly question: Question;
+  readonly answer: Answer;
+}
+
+export interface JobDetails {
+  readonly record: JobRecord;
+  readonly row: Row;
+  /** A hash of all that "Run again" would run. */
+  readonly digest: string;
+}
+
+export interface ActResult {
+  /** What was done, for people. */
+  readonly lines: readonly string[];
+  /** The job to show next. */
+  readonly job: string;
+}
+
+export interface Invite {
+  readonly token: string;
+  /** How long the token is valid. */
+  readonly seconds: number;
+  readonly notices: readonly string[];
+}
+
+/** The requests of the page by name. */
 export interface Requests {
-  readonly changes: [{ readonly version: number }, MeshUpdate];
-  readonly job: [
-    { readonly job: string },
-    { readonly record: JobRecord; readonly row: Row; readonly digest: string },
-  ];
-  /** Without `offset`, the response has only the end of the output so far. */
-  readonly output: [{ readonly job: string; readonly offset?: number }, Output];
-  readonly diff: [{ readonly job: string }, DiffReport];
-  readonly act: [Act, { readonly lines: readonly string[]; readonly job: string }];
-  readonly invite: [
-    object,
-    { readonly token: string; readonly seconds: number; readonly notices: readonly string[] },
-  ];
-  readonly health: [object, { readonly checks: readonly Check[] }];
+  readonly changes: Exchange<{ readonly version: number }, MeshUpdate>;
+  readonly job: Exchange<{ readonly job: string }, JobDetails>;
+  /** Without `offset`, the answer has only the end of the output so far. */
+  readonly output: Exchange<{ readonly job: string; readonly offset?: number }, Output>;
+  readonly diff: Exchange<{ readonly job: string }, DiffReport>;
+  readonly act: Exchange<Act, ActResult>;
+  readonly invite: Exchange<object, Invite>;
+  readonly health: Exchange<object, { readonly checks: readonly Check[] }>;
 }

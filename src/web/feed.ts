@@ -1,18 +1,16 @@
-import {
-  append,
-  escapeControls,
-  MeshError,
-  messageOf,
-  MS_PER_SECOND,
-  namesOf,
-  shortened,
-} from '../util/index.ts';
+// Asks all nodes for their jobs and their load, for the page of `meshwork ui`.
+import { append, MeshError, messageOf, MS_PER_SECOND, namesOf } from '../util/index.ts';
 import { isListed } from '../protocol/groups.ts';
 import { waitUpTo } from '../platform/pause.ts';
-import type { ApiClient, JobRecord, LoadSample, StatusReport } from '../client/types.ts';
-import type { MeshUpdate, Result, Row } from './api-types.ts';
-import { listedCommand, readPartTitle } from '../jobs/rules/part-title.ts';
-import { hasSucceeded } from '../jobs/rules/run-object.ts';
+import type {
+  ApiClient,
+  JobRecord,
+  LoadSample,
+  StatusReport,
+  ApiResults,
+} from '../client/types.ts';
+import type { MeshUpdate, Row } from './api-types.ts';
+import { escapeDeep, rowOf } from './job-row.ts';
 
 /** The most jobs that are kept. Beyond that, the oldest are dropped. */
 const ROWS_MAX = 20_000;
@@ -54,14 +52,27 @@ interface StoredRow {
 interface NodeState {
   /** The node has reported all jobs that ended before this time on its own clock. */
   sinceMs: number;
+  /** When it was last asked at all, and when for its load samples. */
   askedMs: number;
   sampledMs: number;
   asking: Promise<void> | null;
   samples: readonly LoadSample[];
   samplesVersion: number;
   isOnBattery: boolean;
+  /** Why it did not answer the last time; null if it did. */
   fault: string | null;
 }
+
+const unseenNode = (): NodeState => ({
+  sinceMs: 0,
+  askedMs: -Infinity,
+  sampledMs: -Infinity,
+  asking: null,
+  samples: [],
+  samplesVersion: 0,
+  isOnBattery: false,
+  fault: null,
+});
 
 /**
  * Collects the jobs and the load of all nodes while a page polls, and gives each page the changes
@@ -86,34 +97,37 @@ export class Feed {
 
   async changes(since: number): Promise<MeshUpdate> {
     const fault = await this.#refresh();
+
     const changed = [...this.#rows].filter(([, { version }]) => version > since);
     const reported = changed.slice(0, ROWS_PER_ANSWER_MAX);
     const hasMore = reported.length < changed.length;
-    const watched = [...this.#nodes];
-    const { local_node: self = '', nodes = [], nearby = [], notices = [] } = this.#status ?? {};
-    const machines = nodes.map((node) => ({
-      ...node,
-      // Capabilities are the largest part of a status, and the page does not show them.
-      capabilities: [],
-      isOnBattery: this.#nodes.get(node.id)?.isOnBattery === true,
-    }));
+    const lastReported = reported.at(-1)?.[1].version ?? this.#version;
+
     return {
-      version: (hasMore ? reported.at(-1)?.[1].version : undefined) ?? this.#version,
+      version: hasMore ? lastReported : this.#version,
       hasMore,
       isNew: since < this.#firstVersion,
       rows: reported.flatMap(([, { row }]) => row ?? []),
       gone: reported.flatMap(([id, { row }]) => (row === null ? id : [])),
-      samples: Object.fromEntries(
-        watched.flatMap(([id, one]) => (one.samplesVersion > since ? [[id, one.samples]] : [])),
-      ),
-      ...escapeDeep({
-        self,
-        machines,
-        nearby,
-        notices: [...notices, ...this.#faultNotices()],
-        fault,
-      }),
+      samples: this.#samplesSince(since),
+      ...escapeDeep({ ...this.#stateOfMesh(), fault }),
     };
+  }
+
+  #samplesSince(version: number): MeshUpdate['samples'] {
+    const sampled = [...this.#nodes].filter(([, node]) => node.samplesVersion > version);
+    return Object.fromEntries(sampled.map(([id, node]) => [id, node.samples]));
+  }
+
+  #stateOfMesh(): Pick<MeshUpdate, 'self' | 'machines' | 'nearby' | 'notices'> {
+    const { local_node: self = '', nodes = [], nearby = [], notices = [] } = this.#status ?? {};
+    const machines = nodes.map((node) => ({
+      ...node,
+      // Capabilities are most of a status, and the page does not show them.
+      capabilities: [],
+      isOnBattery: this.#nodes.get(node.id)?.isOnBattery === true,
+    }));
+    return { self, machines, nearby, notices: [...notices, ...this.#faultNotices()] };
   }
 
   /**
@@ -149,6 +163,7 @@ export class Feed {
       const api = await this.#api();
       const status = await api.call('status', {});
       this.#applyStatus(status);
+
       const asked = status.nodes
         .filter(({ reachable }) => reachable)
         .map(({ id }) => this.#poll(api, id));
@@ -167,103 +182,106 @@ export class Feed {
       this.#firstVersion = ++this.#version;
     }
     this.#status = status;
+
     const members = new Set(status.nodes.map(({ id }) => id));
-    for (const id of this.#nodes.keys()) {
-      if (members.has(id)) continue;
-      this.#nodes.delete(id);
-      // Nobody will ever report the end of a job whose origin has left.
-      const open = [...this.#rows].filter(
-        ([, { row }]) => row?.origin === id && row.endMs === null,
-      );
-      for (const [job] of open) this.#set(job, null, false);
-    }
+    for (const id of this.#nodes.keys()) if (!members.has(id)) this.#forgetNode(id);
   }
 
+  #forgetNode(id: string): void {
+    this.#nodes.delete(id);
+    // Nobody will ever report the end of a job whose origin has left.
+    const open = [...this.#rows].filter(([, { row }]) => row?.origin === id && row.endMs === null);
+    for (const [job] of open) this.#set(job, null, false);
+  }
+
+  /** Asks a node for news, unless it is being asked, or was a moment ago. Never rejects. */
   #poll(api: FeedApi, node: string): Promise<void> {
-    const never = Number.NEGATIVE_INFINITY;
-    const unseen = { sinceMs: 0, askedMs: never, sampledMs: never, samples: [], samplesVersion: 0 };
-    const watched = this.#nodes.get(node) ?? {
-      ...unseen,
-      asking: null,
-      isOnBattery: false,
-      fault: null,
-    };
+    const watched = this.#nodes.get(node) ?? unseenNode();
     this.#nodes.set(node, watched);
     if (watched.asking !== null || performance.now() - watched.askedMs < POLL_MS_MIN)
       return Promise.resolve();
+
     watched.askedMs = performance.now();
-    watched.asking = this.#readPages(api, node, watched)
+    watched.asking = this.#readAnswers(api, node, watched)
       .then(() => null, messageOf)
       .then((fault) => void Object.assign(watched, { asking: null, fault }));
     return watched.asking;
   }
 
-  async #readPages(api: FeedApi, node: string, watched: NodeState): Promise<void> {
+  async #readAnswers(api: FeedApi, node: string, watched: NodeState): Promise<void> {
     let before: string | undefined;
     let firstMs: number | undefined;
-    for (let page = 0; page < ANSWERS_MAX; page++) {
-      const samples =
-        performance.now() - watched.sampledMs >= SAMPLES_MS ? { samples_s: SAMPLED_S } : {};
-      const reported = await api.call('watch', {
+    for (let answers = 0; answers < ANSWERS_MAX; answers++) {
+      const areSamplesDue = performance.now() - watched.sampledMs >= SAMPLES_MS;
+      const samples = areSamplesDue ? { samples_s: SAMPLED_S } : {};
+      const answer = await api.call('watch', {
         node,
         since_ms: watched.sinceMs,
         before,
         ...samples,
       });
+      // The node may have left meanwhile.
       if (this.#nodes.get(node) !== watched) return;
-      firstMs ??= reported.now_ms;
-      for (const record of reported.records) this.#store(record, node, reported.now_ms);
-      if (reported.load !== undefined) {
-        const aheadS = Math.round((reported.now_ms - Date.now()) / MS_PER_SECOND);
-        watched.samples = reported.load.samples.map(([atS, ...values]) => [
-          atS - aheadS,
-          ...values,
-        ]);
-        watched.samplesVersion = ++this.#version;
-        watched.sampledMs = performance.now();
-        watched.isOnBattery = reported.load.on_battery;
-      }
-      before = reported.records.at(-1)?.job;
-      if (reported.more === 0 || before === undefined) break;
+
+      firstMs ??= answer.now_ms;
+      for (const record of answer.records) this.#store(record, node, answer.now_ms);
+      this.#storeLoad(answer, watched);
+
+      before = answer.records.at(-1)?.job;
+      if (answer.more === 0 || before === undefined) break;
     }
+
     watched.sinceMs = Math.max(1, (firstMs ?? 0) - OVERLAP_MS);
     this.#forgetOldest();
   }
 
-  /**
-   * Stores a record from node `by`. The executor's counts only until the origin reports one, or
-   * while that is away.
-   */
+  /** Moves the times of the samples from the node's clock to this one. */
+  #storeLoad({ load, now_ms: nowMs }: ApiResults['watch'], watched: NodeState): void {
+    if (load === undefined) return;
+
+    const aheadS = Math.round((nowMs - Date.now()) / MS_PER_SECOND);
+    watched.samples = load.samples.map(([atS, ...values]) => [atS - aheadS, ...values]);
+    watched.samplesVersion = ++this.#version;
+    watched.sampledMs = performance.now();
+    watched.isOnBattery = load.on_battery;
+  }
+
+  /** @param by the node that has reported the record */
   #store(record: JobRecord, by: string, nowMs: number): void {
     const known = this.#rows.get(record.job);
-    // No member can take over another's job by naming its id. Only this node's own record may
-    // change a job's origin.
-    const isOwn = by === this.#status?.local_node && by === record.origin_id;
-    if (!isOwn && (known?.row?.origin ?? record.origin_id) !== record.origin_id) return;
+    if (!this.#mayReport(by, record, known)) return;
     const isOfOrigin = by === record.origin_id;
-    const isOriginAway =
-      this.#status?.nodes.find(({ id }) => id === record.origin_id)?.reachable !== true;
-    if (known?.isOfOrigin === true && !isOfOrigin && !(isOriginAway && known.row?.endMs === null))
-      return;
+    const knownRow = known?.row ?? null;
+
     // Lists leave out ended jobs of `doctor --try`, and an ended group if the outcomes of its items
     // are known.
-    if (!isListed(record))
-      return known?.row == null ? undefined : this.#set(record.job, null, isOfOrigin);
+    if (!isListed(record)) {
+      if (knownRow !== null) this.#set(record.job, null, isOfOrigin);
+      return;
+    }
+
     // A queued job has no position while it asks for a slot. Its row is kept then, so that the page
     // does not flicker.
-    if (
-      record.state === 'queued' &&
-      record.queue_position === null &&
-      known?.row?.queue !== undefined
-    )
-      return;
-    const fresh = rowOf(record, nowMs);
-    const startMs = known?.row?.startMs ?? null;
-    const isSameStart =
-      fresh.endMs === null && Math.abs((fresh.startMs ?? 0) - (startMs ?? 0)) < START_JITTER_MS;
-    const row = isSameStart ? { ...fresh, startMs } : fresh;
-    if (known?.isOfOrigin !== isOfOrigin || JSON.stringify(row) !== JSON.stringify(known.row))
-      this.#set(row.id, row, isOfOrigin);
+    const asksForSlot = record.state === 'queued' && record.queue_position === null;
+    if (asksForSlot && knownRow?.queue !== undefined) return;
+
+    const row = withSteadyStart(rowOf(record, nowMs), knownRow);
+    const isUnchanged =
+      known?.isOfOrigin === isOfOrigin && JSON.stringify(row) === JSON.stringify(knownRow);
+    if (!isUnchanged) this.#set(row.id, row, isOfOrigin);
+  }
+
+  /** Whether this node's record of a job counts, in view of what is known of the job. */
+  #mayReport(by: string, { origin_id: origin }: JobRecord, known: StoredRow | undefined): boolean {
+    // No member can take over another's job by naming its id. Only this node's own record may
+    // change a job's origin.
+    const isOwn = by === origin && by === this.#status?.local_node;
+    if (!isOwn && (known?.row?.origin ?? origin) !== origin) return false;
+
+    // The executor's record counts only until the origin reports one, or while that is away.
+    if (by === origin || known?.isOfOrigin !== true) return true;
+    const isOriginAway = this.#status?.nodes.find(({ id }) => id === origin)?.reachable !== true;
+    return isOriginAway && known.row?.endMs === null;
   }
 
   #set(job: string, row: Row | null, isOfOrigin: boolean): void {
@@ -282,96 +300,9 @@ export class Feed {
   }
 }
 
-const TEXT_CHARS_MAX = 300;
-
-const brief = (text: string): string => escapeControls(shortened(text, TEXT_CHARS_MAX), '\n\t');
-
-/** Exit codes after Ctrl-C, and after the reader of the output has gone, as with `| head`. */
-const ENDED_BY_USER: ReadonlySet<number | null> = new Set([130, 141]);
-/**
- * The exit code of a shell for a mistyped command, and of the jobs of `meshwork cp` for a mistyped
- * path.
- */
-const MISTYPED = 127;
-const NO_SUCH_NAME: ReadonlySet<string> = new Set([
-  'unknown_node',
-  'ambiguous_node',
-  'no_capable_node',
-  'cwd_missing',
-]);
-
-/**
- * Whether a failure needs no banner: a mistyped name, or a shell, whose last exit code its user has
- * already seen.
- */
-const isHarmless = ({ return_code: code, error, command }: JobRecord): boolean =>
-  error === null ? code === MISTYPED || command === 'shell' : NO_SUCH_NAME.has(error.code);
-
-function resultOf(record: JobRecord): Result {
-  if (record.state !== 'finished')
-    return record.state === 'running' || record.duration_ms > 0 ? 'running' : 'waiting';
-  const isCancelled =
-    record.reason === 'cancelled' ||
-    (record.error === null && ENDED_BY_USER.has(record.return_code));
-  if (hasSucceeded(record)) return 'ok';
-  return isCancelled ? 'cancelled' : 'failed';
+/** Keeps the known start of a running job, unless the new one differs by more than START_JITTER_MS. */
+function withSteadyStart(fresh: Row, known: Row | null): Row {
+  const startMs = known?.startMs ?? null;
+  const isSameStart = Math.abs((fresh.startMs ?? 0) - (startMs ?? 0)) < START_JITTER_MS;
+  return fresh.endMs === null && isSameStart ? { ...fresh, startMs } : fresh;
 }
-
-function textOf({ reason, return_code: code, signal, error, detail, state }: JobRecord): string {
-  if (reason === 'exited') return error === null ? `exit ${code}` : `exit ${code}, but incomplete`;
-  if (reason === 'signaled') return `ended by ${signal ?? 'a signal'}`;
-  if (reason === 'timeout') return 'timed out';
-  if (reason === 'unknown') return 'outcome unknown';
-  return reason ?? (detail === '' ? state : detail);
-}
-
-/**
- * Makes the page's row for a job.
- * @param nowMs the time on the clock of the node that reported the record
- */
-export function rowOf(record: JobRecord, nowMs: number): Row {
-  const {
-    finished_ms: finishedMs,
-    duration_ms: durationMs,
-    queue_position: position,
-    changes,
-    batch: run,
-  } = record;
-  const result = resultOf(record);
-  const submittedMs = record.submitted_ms;
-  // A clock may be set back while a job runs. Still no job ends before it began.
-  const endMs =
-    finishedMs === null
-      ? null
-      : Math.max(submittedMs, finishedMs - (record.trace?.returning_ms ?? 0));
-  const hasRun = result === 'running' || (endMs !== null && record.executed_on_id !== null);
-  const title = readPartTitle(record.command);
-  return {
-    id: record.job,
-    command: brief(listedCommand(record.command)),
-    ...(title === null || run === undefined
-      ? {}
-      : { split: { run, command: brief(title.command) } }),
-    origin: record.origin_id,
-    node: record.executed_on_id,
-    nodeName: brief(record.executed_on ?? ''),
-    project: brief(record.project ?? record.cwd ?? ''),
-    result,
-    text: brief(textOf(record)),
-    submittedMs,
-    startMs: hasRun ? Math.max(submittedMs, (endMs ?? nowMs) - durationMs) : null,
-    endMs,
-    ...(result === 'failed' && !isHarmless(record) ? { isFailure: true } : {}),
-    ...(record.slotless === true ? { slotless: true } : {}),
-    ...(position === null ? {} : { queue: { position, nodes: record.waits_at ?? [] } }),
-    ...(changes !== null && changes.conflicts.length + changes.held_back.length > 0
-      ? { needsLook: true }
-      : {}),
-  };
-}
-
-/** Escapes the control characters in all texts of a document, except for ends of lines and tabs. */
-export const escapeDeep = <T>(document: T): T =>
-  JSON.parse(JSON.stringify(document), (_, value: unknown) =>
-    typeof value === 'string' ? escapeControls(value, '\n\t') : value,
-  ) as T;

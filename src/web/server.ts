@@ -1,7 +1,14 @@
+// The HTTP server of `meshwork ui`, and who may use it.
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import {
+  createServer,
+  type IncomingMessage,
+  type Server,
+  type ServerResponse,
+  type IncomingHttpHeaders,
+} from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
@@ -27,6 +34,7 @@ const HEADERS = {
   'x-content-type-options': 'nosniff',
   'cache-control': 'no-store',
 };
+const HTML = 'text/html; charset=utf-8';
 const FILES: Readonly<Record<string, string>> = {
   'page.js': 'text/javascript; charset=utf-8',
   'page.css': 'text/css; charset=utf-8',
@@ -76,13 +84,10 @@ export class PageServer {
         { type, bytes: readFileSync(join(folder, name)) },
       ]),
     );
+
     this.#server = createServer((request, response) => void this.#serve(request, response));
     this.#server.maxConnections = CONNECTIONS_MAX;
-    this.#server.on('connection', (socket: Socket) => {
-      this.#anonymous.add(socket.once('close', () => this.#anonymous.delete(socket)));
-      const [oldest = socket] = this.#anonymous;
-      if (this.#anonymous.size > ANONYMOUS_MAX) this.#anonymous.delete(oldest.destroy());
-    });
+    this.#server.on('connection', (socket: Socket) => this.#noteAnonymous(socket));
     this.whenTokenUsed = new Promise((resolve) => this.#server.once('entered', resolve));
   }
 
@@ -113,53 +118,102 @@ export class PageServer {
     return (this.#server.address() as AddressInfo | null)?.port ?? 0;
   }
 
+  /** Browsers share the cookies of all ports of localhost, so each port has a name of its own. */
+  get #cookieName(): string {
+    return `meshwork-${this.#port}`;
+  }
+
+  #noteAnonymous(socket: Socket): void {
+    this.#anonymous.add(socket);
+    socket.once('close', () => this.#anonymous.delete(socket));
+    if (this.#anonymous.size <= ANONYMOUS_MAX) return;
+
+    const [oldest = socket] = this.#anonymous;
+    oldest.destroy();
+    this.#anonymous.delete(oldest);
+  }
+
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const send = (status: number, type: string, body: string | Buffer, more: object = {}): void =>
-      void response.writeHead(status, { ...HEADERS, 'content-type': type, ...more }).end(body);
-    const refuse = (status: number, text: string): void =>
-      send(status, 'text/plain; charset=utf-8', text);
     const { method, url = '', headers } = request;
-    const { host = '', origin } = headers;
-    // The host check stops DNS rebinding by other sites. The port is not checked, since `ssh -L`
-    // may change it.
-    if (!/^(?:127\.0\.0\.1|localhost)(?::\d{1,5})?$/.test(host))
-      return refuse(403, 'This page is only for localhost.\n');
-    if (origin !== undefined && origin !== `http://${host}`)
-      return refuse(403, 'This page answers no other page.\n');
+    const whyForeign = whyOfAnotherSite(headers);
+    if (whyForeign !== null) return refuse(response, 403, whyForeign);
+
     const [path = '', query = ''] = url.split('?', 2);
-    const name = `meshwork-${this.#port}`;
-    if (
-      method === 'GET' &&
-      path === '/' &&
-      isSecret(new URLSearchParams(query).get('token'), this.#token)
-    ) {
-      this.#token = null;
-      this.#server.emit('entered');
-      // With SameSite=Strict, Firefox would omit the cookie on a reload, as the visit began at a
-      // file. Lax gives the links of other sites only the page without its key.
-      const cookie = { 'set-cookie': `${name}=${this.#cookie}; HttpOnly; SameSite=Lax; Path=/` };
-      return send(200, 'text/html; charset=utf-8', pageWith(this.#key), cookie);
-    }
-    const cookies = headers.cookie?.split(/; */).filter((one) => one.startsWith(`${name}=`)) ?? [];
-    if (!cookies.some((one) => isSecret(one.slice(name.length + 1), this.#cookie)))
-      return refuse(403, ACCESS_DENIED);
+    const wantsPage = method === 'GET' && path === '/';
+    if (wantsPage && isSecret(new URLSearchParams(query).get('token'), this.#token))
+      return this.#admit(response);
+
+    if (!this.#hasCookie(headers)) return refuse(response, 403, ACCESS_DENIED);
     this.#anonymous.delete(request.socket);
+
     const file = this.#files.get(path);
     const answer = this.#answers.get(path);
-    if (method === 'GET' && path === '/')
-      return send(200, 'text/html; charset=utf-8', pageWith(''));
-    if (method === 'GET' && file !== undefined) return send(200, file.type, file.bytes);
-    if (method !== 'POST' || answer === undefined) return refuse(404, 'There is no such page.\n');
-    if (!isSecret(headers['x-key'], this.#key)) return refuse(403, ACCESS_DENIED);
-    if (!(Number(headers['content-length']) <= REQUEST_BYTES_MAX))
-      return refuse(413, 'The request is too long.\n');
+    if (wantsPage) return send(response, 200, HTML, pageWith(''));
+    if (method === 'GET' && file !== undefined) return send(response, 200, file.type, file.bytes);
+    if (method === 'POST' && answer !== undefined) return this.#serveApi(request, response, answer);
+    refuse(response, 404, 'There is no such page.\n');
+  }
+
+  /** Spends the token, and gives the browser the cookie and the key. */
+  #admit(response: ServerResponse): void {
+    this.#token = null;
+    this.#server.emit('entered');
+
+    // With SameSite=Strict, Firefox would omit the cookie on a reload, as the visit began at a
+    // file. Lax gives the links of other sites only the page without its key.
+    const cookie = `${this.#cookieName}=${this.#cookie}; HttpOnly; SameSite=Lax; Path=/`;
+    send(response, 200, HTML, pageWith(this.#key), { 'set-cookie': cookie });
+  }
+
+  #hasCookie({ cookie = '' }: IncomingHttpHeaders): boolean {
+    const prefix = `${this.#cookieName}=`;
+    return cookie
+      .split(/; */)
+      .some((one) => one.startsWith(prefix) && isSecret(one.slice(prefix.length), this.#cookie));
+  }
+
+  async #serveApi(
+    request: IncomingMessage,
+    response: ServerResponse,
+    answer: Handler,
+  ): Promise<void> {
+    const { headers } = request;
+    if (!isSecret(headers['x-key'], this.#key)) return refuse(response, 403, ACCESS_DENIED);
+    // A request that does not give its length counts as too long.
+    const isShort = Number(headers['content-length']) <= REQUEST_BYTES_MAX;
+    if (!isShort) return refuse(response, 413, 'The request is too long.\n');
+
     try {
-      send(200, 'application/json', JSON.stringify(await answer(await json(request))));
+      const question = await json(request);
+      send(response, 200, 'application/json', JSON.stringify(await answer(question)));
     } catch (error) {
-      refuse(
-        error instanceof MeshError || error instanceof SyntaxError ? 400 : 500,
-        messageOf(error),
-      );
+      const isExpected = error instanceof MeshError || error instanceof SyntaxError;
+      refuse(response, isExpected ? 400 : 500, messageOf(error));
     }
   }
+}
+
+/** Null for a request of the page itself. */
+function whyOfAnotherSite({ host = '', origin }: IncomingHttpHeaders): string | null {
+  // The host check stops DNS rebinding by other sites. The port is not checked, since `ssh -L` may
+  // change it.
+  if (!/^(?:127\.0\.0\.1|localhost)(?::\d{1,5})?$/.test(host))
+    return 'This page is only for localhost.\n';
+  if (origin !== undefined && origin !== `http://${host}`)
+    return 'This page answers no other page.\n';
+  return null;
+}
+
+function send(
+  response: ServerResponse,
+  status: number,
+  type: string,
+  body: string | Buffer,
+  moreHeaders: object = {},
+): void {
+  response.writeHead(status, { ...HEADERS, 'content-type': type, ...moreHeaders }).end(body);
+}
+
+function refuse(response: ServerResponse, status: number, text: string): void {
+  send(response, status, 'text/plain; charset=utf-8', text);
 }

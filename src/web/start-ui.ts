@@ -33,20 +33,16 @@ interface UiOptions {
  * @throws MeshError `port_in_use`
  */
 export async function startUi(options: UiOptions) {
-  let client: ApiClient | undefined;
-  let connecting: Promise<ApiClient> | null = null;
-  // All requests share one connection, which is made anew when it is lost.
-  const api: Connect = async () => {
-    if (client?.closed === false) return client;
-    connecting ??= options.connect().finally(() => (connecting = null));
-    return (client = await connecting);
-  };
-  const server = new PageServer(options.folder, createHandlers(api, options.examine));
+  const daemon = sharedConnection(options.connect);
+  const server = new PageServer(options.folder, createHandlers(daemon.connect, options.examine));
   const address = await server.listen(options.port);
+
   let folder: string | null = null;
-  const removeFolder = (): void =>
-    void (folder !== null && rmSync(folder, { recursive: true, force: true }));
+  const removeFolder = (): void => {
+    if (folder !== null) rmSync(folder, { recursive: true, force: true });
+  };
   void server.whenTokenUsed.then(removeFolder);
+
   return {
     address,
     /**
@@ -55,26 +51,45 @@ export async function startUi(options: UiOptions) {
      */
     open(onFailure: (why: string) => void): void {
       // Other accounts can read a browser's arguments, so the address goes into a file that only
-      // the user can read. It lies in the home directory, since snap browsers, as on Ubuntu, can
-      // read neither /tmp nor hidden folders.
-      const made = (parent: string): string => mkdtempSync(join(parent, 'meshwork-ui-'));
-      folder = ifThere(() => made(homedir()), NOT_WRITABLE) ?? made(tmpdir());
+      // the user can read.
+      folder = makeFolderForBrowser();
       const file = join(folder, 'open.html');
-      writeFileSync(
-        file,
-        `<!doctype html><meta http-equiv="refresh" content="0;url=${address}">\n`,
-        { mode: 0o600 },
-      );
-      const program = process.env['BROWSER']?.split(':')[0] || system.opensFiles;
-      spawn(program, [file], { stdio: 'ignore', detached: true })
-        .on('error', () => onFailure(`${program} can't be started`))
-        .on('exit', (code) => code !== 0 && onFailure(`${program} has failed`))
-        .unref();
+      const redirect = `<!doctype html><meta http-equiv="refresh" content="0;url=${address}">\n`;
+      writeFileSync(file, redirect, { mode: 0o600 });
+      openInBrowser(file, onFailure);
     },
     close(): void {
       server.close();
       removeFolder();
-      client?.close();
+      daemon.close();
     },
   };
+}
+
+/** All requests share one connection, which is made anew when it is lost. */
+function sharedConnection(connectAnew: Connect) {
+  let client: ApiClient | undefined;
+  let connecting: Promise<ApiClient> | null = null;
+
+  const connect: Connect = async () => {
+    if (client?.closed === false) return client;
+    connecting ??= connectAnew().finally(() => (connecting = null));
+    client = await connecting;
+    return client;
+  };
+  return { connect, close: (): void => client?.close() };
+}
+
+/** The home is tried first, since snap browsers, as on Ubuntu, read neither /tmp nor hidden folders. */
+function makeFolderForBrowser(): string {
+  const makeIn = (parent: string): string => mkdtempSync(join(parent, 'meshwork-ui-'));
+  return ifThere(() => makeIn(homedir()), NOT_WRITABLE) ?? makeIn(tmpdir());
+}
+
+function openInBrowser(file: string, onFailure: (why: string) => void): void {
+  const program = process.env['BROWSER']?.split(':')[0] || system.opensFiles;
+  spawn(program, [file], { stdio: 'ignore', detached: true })
+    .on('error', () => onFailure(`${program} can't be started`))
+    .on('exit', (code) => code !== 0 && onFailure(`${program} has failed`))
+    .unref();
 }

@@ -1,5 +1,6 @@
 // Lays out the jobs of one machine on the time line. Positions are in pixels from the left.
 import type { Row } from '../api-types.ts';
+import { MINUTE_MS, MS_PER_SECOND } from '../../util/index.ts';
 
 /**
  * A track is one line of bars in a machine's lane. If more jobs than this run at once, the rest
@@ -22,7 +23,7 @@ export interface Bar {
   readonly rows: Row[];
   readonly track: number;
   /**
-   * Where the bar's waiting part begins. From there to `left`, the job waited or its files were
+   * Where the bar's time of waiting begins. From there to `left`, the job waited or its files were
    * being sent.
    */
   readonly waitsFrom: number;
@@ -40,17 +41,21 @@ export const beginOf = ({ startMs, submittedMs }: Row): number => startMs ?? sub
 export function barsOf(rows: readonly Row[], view: View): Bar[] {
   const endOf = ({ endMs }: Row): number => endMs ?? view.nowMs;
   const shown = rows.filter((row) => row.submittedMs <= view.toMs && endOf(row) >= view.fromMs);
+
   const bars: Bar[] = [];
   const tracks: { bar: Bar; endMs: number }[] = [];
   for (const row of shown.sort((a, b) => beginOf(a) - beginOf(b))) {
     const left = Math.min(pxOf(view, beginOf(row)), view.widthPx - BAR_PX_MIN);
     const right = Math.max(pxOf(view, endOf(row)), left + BAR_PX_MIN);
     const isShort = right - left < OWN_BAR_PX_MIN && row.endMs !== null;
+
     const joins = (bar: Bar): boolean => isShort && bar.isShort && left <= bar.right + GAP_PX_MAX;
+    // A job takes the first track whose last bar it may join, or that has room for it.
     const free = tracks.findIndex(
       ({ bar, endMs }) => joins(bar) || (endMs <= beginOf(row) && left >= bar.right - 1),
     );
     const track = free >= 0 ? free : Math.min(tracks.length, TRACKS_MAX - 1);
+
     const last = tracks[track];
     if (last !== undefined && (free < 0 || joins(last.bar))) {
       last.bar.rows.push(row);
@@ -58,6 +63,7 @@ export function barsOf(rows: readonly Row[], view: View): Bar[] {
       last.endMs = Math.max(last.endMs, endOf(row));
       continue;
     }
+
     const waitsFrom = Math.min(left, Math.max(pxOf(view, row.submittedMs), last?.bar.right ?? 0));
     const bar = { rows: [row], track, waitsFrom, left, right, isShort };
     bars.push(bar);
@@ -70,6 +76,7 @@ const STEPS_S = [
   1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200, 86_400,
   172_800,
 ];
+const WEEK_S = 604_800;
 const TICK_PX_MIN = 80;
 
 /**
@@ -80,15 +87,12 @@ export function ticksOf({ fromMs, toMs, widthPx }: View): {
   readonly stepMs: number;
   readonly atMs: number[];
 } {
-  const stepMs =
-    1000 * (STEPS_S.find((s) => (s * 1000 * widthPx) / (toMs - fromMs) >= TICK_PX_MIN) ?? 604_800);
-  const zoneMs = new Date(fromMs).getTimezoneOffset() * 60_000;
-  const first = Math.ceil((fromMs - zoneMs) / stepMs) * stepMs + zoneMs;
-  return {
-    stepMs,
-    atMs: Array.from(
-      { length: Math.max(0, Math.ceil((toMs - first) / stepMs)) },
-      (_, at) => first + at * stepMs,
-    ),
-  };
+  const isFarEnough = (stepS: number): boolean =>
+    (stepS * MS_PER_SECOND * widthPx) / (toMs - fromMs) >= TICK_PX_MIN;
+  const stepMs = (STEPS_S.find(isFarEnough) ?? WEEK_S) * MS_PER_SECOND;
+
+  const zoneMs = new Date(fromMs).getTimezoneOffset() * MINUTE_MS;
+  const firstMs = Math.ceil((fromMs - zoneMs) / stepMs) * stepMs + zoneMs;
+  const count = Math.max(0, Math.ceil((toMs - firstMs) / stepMs));
+  return { stepMs, atMs: Array.from({ length: count }, (_, at) => firstMs + at * stepMs) };
 }

@@ -61,12 +61,10 @@ export function blockersOf({ queue, origin }: Row, unfinished: readonly Row[]): 
   const before = unfinished.filter(
     (other) => other.origin === origin && other.queue?.position === queue.position - 1,
   );
-  return before.length > 0
-    ? before
-    : unfinished.filter(
-        ({ node, queue: its, slotless }) =>
-          its === undefined && slotless !== true && queue.nodes.includes(node ?? ''),
-      );
+  if (before.length > 0) return before;
+
+  const takesSlot = (row: Row): boolean => row.queue === undefined && row.slotless !== true;
+  return unfinished.filter((row) => takesSlot(row) && queue.nodes.includes(row.node ?? ''));
 }
 
 /**
@@ -86,6 +84,7 @@ export function failuresOf(rows: readonly Row[], sinceMs: number): Row[] {
         (isFailure === true || result === 'ok') && (endMs ?? 0) > sinceMs,
     )
     .sort((a, b) => (a.endMs ?? 0) - (b.endMs ?? 0));
+
   const last = new Map(
     ended.map((row) => [JSON.stringify([row.origin, row.project, row.command]), row]),
   );
@@ -113,19 +112,13 @@ export function offloadedTimesOf(rows: readonly Row[]): OffloadedTime[] {
     if (node === origin || startMs === null || endMs === null) continue;
     const date = new Date(endMs);
     const dayMs = date.setHours(0, 0, 0, 0);
-    const known = gains.get(`${dayMs} ${project}`);
-    const { jobs, ms, day } = known ?? {
-      jobs: 0,
-      ms: 0,
-      day: date.toLocaleDateString('en', DAY_FORMAT),
-    };
-    gains.set(`${dayMs} ${project}`, {
-      dayMs,
-      day,
-      project,
-      jobs: jobs + 1,
-      ms: ms + endMs - startMs,
-    });
+    const key = `${dayMs} ${project}`;
+
+    const known = gains.get(key);
+    const day = known?.day ?? date.toLocaleDateString('en', DAY_FORMAT);
+    const jobs = (known?.jobs ?? 0) + 1;
+    const ms = (known?.ms ?? 0) + endMs - startMs;
+    gains.set(key, { dayMs, day, project, jobs, ms });
   }
   return [...gains.values()].sort((a, b) => b.dayMs - a.dayMs || b.ms - a.ms);
 }
@@ -135,7 +128,12 @@ export function offloadedTimesOf(rows: readonly Row[]): OffloadedTime[] {
  */
 const RESULTS: readonly Result[] = ['running', 'waiting', 'failed', 'cancelled'];
 
-export type ListedRow = Row & { readonly mark?: string; readonly isOpen?: boolean };
+export interface ListedRow extends Row {
+  /** The sign in front of the command of a split suite, or of one of its parts. */
+  readonly mark?: string;
+  /** Only the row of a split suite has this: whether the rows of its parts follow. */
+  readonly isOpen?: boolean;
+}
 
 /**
  * Folds the jobs of each split test suite into one row. For suites in `open`, the jobs' rows follow
@@ -144,34 +142,34 @@ export type ListedRow = Row & { readonly mark?: string; readonly isOpen?: boolea
 export function withSplitRuns(rows: readonly Row[], open: ReadonlySet<string>): ListedRow[] {
   const runs = new Map<string, Row[]>();
   for (const row of rows) if (row.split !== undefined) append(runs, row.split.run, row);
+
   return rows.flatMap((row): ListedRow[] => {
     if (row.split === undefined) return [row];
     const { run, command } = row.split;
     const parts = runs.get(run) ?? [];
+    // The suite stands where its first part would.
     if (parts[0] !== row) return [];
-    const result = RESULTS.find((one) => parts.some((part) => part.result === one)) ?? 'ok';
-    const startMs = Math.min(...parts.map((part) => part.submittedMs));
-    const whole: ListedRow = {
-      ...row,
-      id: run,
-      command,
-      nodeName: [...new Set(parts.map(({ nodeName }) => nodeName))]
-        .filter(Boolean)
-        .toSorted()
-        .join(', '),
-      result,
-      text: parts.find((part) => part.result === result)?.text ?? '',
-      submittedMs: startMs,
-      startMs,
-      endMs: parts.some(({ endMs }) => endMs === null)
-        ? null
-        : Math.max(...parts.map(({ endMs }) => endMs ?? 0)),
-      mark: open.has(run) ? '▾ ' : '▸ ',
-      isOpen: open.has(run),
-    };
-    return [
-      whole,
-      ...(open.has(run) ? parts.toReversed().map((part) => ({ ...part, mark: '└ ' })) : []),
-    ];
+
+    const suite = { ...row, id: run, command, ...sumOfParts(parts) };
+    if (!open.has(run)) return [{ ...suite, mark: '▸ ', isOpen: false }];
+
+    const partRows = parts.toReversed().map((part) => ({ ...part, mark: '└ ' }));
+    return [{ ...suite, mark: '▾ ', isOpen: true }, ...partRows];
   });
+}
+
+function sumOfParts(parts: readonly Row[]) {
+  const nodeNames = [...new Set(parts.map(({ nodeName }) => nodeName))].filter(Boolean);
+  const result = RESULTS.find((one) => parts.some((part) => part.result === one)) ?? 'ok';
+  const startMs = Math.min(...parts.map(({ submittedMs }) => submittedMs));
+  const haveAllEnded = parts.every(({ endMs }) => endMs !== null);
+
+  return {
+    nodeName: nodeNames.toSorted().join(', '),
+    result,
+    text: parts.find((part) => part.result === result)?.text ?? '',
+    submittedMs: startMs,
+    startMs,
+    endMs: haveAllEnded ? Math.max(...parts.map(({ endMs }) => endMs ?? 0)) : null,
+  };
 }

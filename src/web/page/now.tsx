@@ -1,10 +1,10 @@
-// The part of the page that shows each node's present state, with curves of its load.
+// The section of the page that shows each node's present state, with curves of its load.
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { messageOf } from '../../util/index.ts';
-import type { Machine, Requests, Row } from '../api-types.ts';
+import type { Machine, Row, Invite } from '../api-types.ts';
 import { isWork, type Mesh } from './mesh.ts';
-import { clockText, Copyable, JobLink, Section, tookText, Paragraph } from './parts.tsx';
+import { clockText, Copyable, JobLink, Section, tookText, Paragraph } from './elements.tsx';
 import { callApi } from './server.tsx';
 import type { LoadSample } from '../../protocol/job-query.ts';
 
@@ -18,33 +18,53 @@ const slotsTaken = ({ jobs_running: all, jobs_slotless: beside }: Machine): numb
   (all ?? 0) - (beside ?? 0);
 
 /**
- * Builds the SVG path of a load curve, POINTS wide and 100 high. Each point is the highest of its
- * samples. A sample has the seconds since 1970, then the fields: percent of the processor and of
- * the memory, and slots in use.
+ * Where a sample has each figure: percent of the processor and of the memory, and slots in use. It
+ * begins with the seconds since 1970.
  */
-function outlineOf(samples: readonly LoadSample[], field: 1 | 2 | 3, most: number): string {
-  const points = new Map<number, number>();
+const FIELDS = { processor: 1, memory: 2, slots: 3 } as const;
+type Field = keyof typeof FIELDS;
+
+/** Even an idle machine gets a line of this height, so that it differs from a gap. */
+const HEIGHT_MIN = 2;
+
+/** The height of each point of a curve, from 0 to 100. A point is the highest of its samples. */
+function heightsOf(
+  samples: readonly LoadSample[],
+  field: Field,
+  most: number,
+): Map<number, number> {
+  const heights = new Map<number, number>();
   const nowS = Date.now() / 1000;
   for (const sample of samples) {
-    const x = POINTS - 1 - Math.max(0, Math.floor(((nowS - sample[0]) / HOUR_S) * POINTS));
-    if (x >= 0)
-      points.set(x, Math.max(points.get(x) ?? 2, Math.min(100, (sample[field] / most) * 100)));
+    const pointsAgo = Math.max(0, Math.floor(((nowS - sample[0]) / HOUR_S) * POINTS));
+    const x = POINTS - 1 - pointsAgo;
+    const height = Math.min(100, (sample[FIELDS[field]] / most) * 100);
+    if (x >= 0) heights.set(x, Math.max(heights.get(x) ?? HEIGHT_MIN, height));
   }
-  const step = ([x, y]: [number, number]): string =>
-    `${points.has(x - 1) ? '' : `M${x} 100`}V${Math.round(100 - y)}H${x + 1}${points.has(x + 1) ? '' : 'V100Z'}`;
-  return [...points].map(step).join('');
+  return heights;
+}
+
+/** Builds the SVG path of a load curve, POINTS wide and 100 high. */
+function outlineOf(heights: ReadonlyMap<number, number>): string {
+  const steps = [...heights].map(([x, height]) => {
+    const begin = heights.has(x - 1) ? '' : `M${x} 100`;
+    const end = heights.has(x + 1) ? '' : 'V100Z';
+    return `${begin}V${Math.round(100 - height)}H${x + 1}${end}`;
+  });
+  return steps.join('');
 }
 
 interface CurveProps {
   readonly label: string;
   readonly value: string;
   readonly samples: readonly LoadSample[];
-  readonly field: 1 | 2 | 3;
+  readonly field: Field;
+  /** The value that fills the curve's whole height. */
   readonly most: number;
 }
 
 function Curve({ label, value, samples, field, most }: CurveProps): JSX.Element {
-  const outline = useMemo(() => outlineOf(samples, field, most), [samples, field, most]);
+  const outline = useMemo(() => outlineOf(heightsOf(samples, field, most)), [samples, field, most]);
   return (
     <div class="curve">
       <span class="dim">{label}</span>
@@ -81,6 +101,7 @@ export function stateOf(
   const absence = absenceOf(machine);
   if (!reachable || state !== 'alive' || machine.away !== undefined)
     return { kind: 'away', text: `${absence}${since}` };
+
   const taken = slotsTaken(machine);
   if (slots !== null && taken >= slots) return { kind: 'busy', text: 'busy: all slots taken' };
   if (status === 'overloaded') return { kind: 'busy', text: 'busy: overloaded' };
@@ -100,6 +121,7 @@ function Card({ machine, mesh, unfinished }: CardProps): JSX.Element {
   const jobs = unfinished.filter(({ node }) => node === id);
   const { kind, text } = stateOf(machine, mesh.nowMs, jobs.filter((row) => !isWork(row)).length);
   const samples = mesh.samples[id] ?? NO_SAMPLES;
+
   const percent = (value: number | null): string =>
     value === null || kind === 'away' ? '–' : `${Math.round(value)} %`;
   const taken = kind === 'away' ? '–' : `${slotsTaken(machine)} of ${slots}`;
@@ -108,6 +130,7 @@ function Card({ machine, mesh, unfinished }: CardProps): JSX.Element {
     os !== null && `${os}/${arch}`,
     cores !== null && `${cores} cores`,
   ];
+
   return (
     <article class={`card ${kind}`} aria-label={name}>
       <header>
@@ -117,9 +140,15 @@ function Card({ machine, mesh, unfinished }: CardProps): JSX.Element {
         {machine.isOnBattery && <span class="badge">on battery</span>}
       </header>
       <p class="dim">{facts.filter(Boolean).join(' · ')}</p>
-      <Curve label="Processor" value={percent(cpu)} samples={samples} field={1} most={100} />
-      <Curve label="Memory" value={percent(memory)} samples={samples} field={2} most={100} />
-      <Curve label="Slots" value={taken} samples={samples} field={3} most={slots || 1} />
+      <Curve
+        label="Processor"
+        value={percent(cpu)}
+        samples={samples}
+        field="processor"
+        most={100}
+      />
+      <Curve label="Memory" value={percent(memory)} samples={samples} field="memory" most={100} />
+      <Curve label="Slots" value={taken} samples={samples} field="slots" most={slots || 1} />
       {jobs.slice(0, JOBS_SHOWN_MAX).map((row) => (
         <JobLink key={row.id} row={row} note={tookText(row, mesh.nowMs)} />
       ))}
@@ -129,7 +158,7 @@ function Card({ machine, mesh, unfinished }: CardProps): JSX.Element {
 }
 
 function Invitation({ name }: { readonly name: string }): JSX.Element {
-  const [made, setMade] = useState<Requests['invite'][1] | string | null>(null);
+  const [made, setMade] = useState<Invite | string | null>(null);
   const invite = async (): Promise<void> => setMade(await callApi('invite', {}).catch(messageOf));
   return (
     <div class="invitation" aria-live="polite">

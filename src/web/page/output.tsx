@@ -1,8 +1,9 @@
+// The output of one job in its dialog, with its colours.
 import Anser from 'anser';
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { escapeControls } from '../../util/index.ts';
-import { Paragraph } from './parts.tsx';
+import { Paragraph } from './elements.tsx';
 import { callApi, POLL_MS, usePolling } from './server.tsx';
 
 const OUTPUT_CHARS_MAX = 100_000;
@@ -24,7 +25,7 @@ const NOT_COLOUR =
  */
 function withColoursAlone(output: string): string {
   const lines = output.replaceAll(NOT_COLOUR, '').split('\n');
-  const lastDrawn = lines.map((line) => line.split('\r').findLast((part) => part !== '') ?? '');
+  const lastDrawn = lines.map((line) => line.split('\r').findLast((drawn) => drawn !== '') ?? '');
   return escapeControls(lastDrawn.join('\n'), '\n\t\x1b');
 }
 
@@ -41,8 +42,8 @@ const styleOf = ({ fg, bg, decorations }: Anser.AnserJsonEntry): Record<string, 
   opacity: decorations.includes('dim') ? '0.75' : '',
 });
 
-/** Shows the end of the output of one attempt of a job, and polls for more until it has ended. */
-export function Output({ job }: { readonly job: string }): JSX.Element {
+/** Polls for the end of the output of one attempt of a job, until that has ended. */
+function useOutput(job: string) {
   const [{ text, isCut, hasEnded }, setShown] = useState({
     text: '',
     isCut: false,
@@ -51,12 +52,12 @@ export function Output({ job }: { readonly job: string }): JSX.Element {
   const reading = useRef<{ readonly decoder: TextDecoder; offset?: number }>({
     decoder: new TextDecoder(),
   });
-  const box = useRef<HTMLPreElement>(null);
-  const follows = useRef(true);
+
   const fault = usePolling(async () => {
     const { decoder, offset } = reading.current;
     const read = await callApi('output', { job, ...(offset === undefined ? {} : { offset }) });
     reading.current.offset = read.nextOffset;
+
     const bytes = Uint8Array.from(atob(read.base64), (char) => char.charCodeAt(0));
     const more = decoder.decode(bytes, { stream: true });
     setShown((before) => {
@@ -70,6 +71,11 @@ export function Output({ job }: { readonly job: string }): JSX.Element {
     });
     return read.hasEnded ? null : POLL_MS;
   }, [job]);
+  return { text, isCut, hasEnded, fault };
+}
+
+export function Output({ job }: { readonly job: string }): JSX.Element {
+  const { text, isCut, hasEnded, fault } = useOutput(job);
   const pieces = useMemo(
     () =>
       Anser.ansiToJson(withColoursAlone(text), { remove_empty: true }).map((piece) => (
@@ -77,11 +83,15 @@ export function Output({ job }: { readonly job: string }): JSX.Element {
       )),
     [text],
   );
+
+  const box = useRef<HTMLPreElement>(null);
+  const follows = useRef(true);
   useLayoutEffect(() => {
     if (follows.current) box.current?.scrollTo(0, box.current.scrollHeight);
   }, [text]);
   const onScroll = ({ currentTarget: pre }: { readonly currentTarget: HTMLElement }): void =>
     void (follows.current = pre.scrollHeight - pre.scrollTop - pre.clientHeight < FOLLOWS_PX);
+
   return (
     <>
       {isCut && (

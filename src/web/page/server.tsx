@@ -26,15 +26,15 @@ if (given !== '') {
  */
 export async function callApi<Name extends keyof Requests>(
   name: Name,
-  question: Requests[Name][0],
-): Promise<Requests[Name][1]> {
+  question: Requests[Name]['question'],
+): Promise<Requests[Name]['answer']> {
   const headers = { 'x-key': localStorage.getItem(KEY) ?? '' };
   const request = { method: 'POST', headers, body: JSON.stringify(question) };
   const response = await fetch(`/api/${name}`, request).catch((cause: unknown) => {
     throw new Error(SERVER_GONE, { cause });
   });
   if (!response.ok) throw new Error(await response.text());
-  return (await response.json()) as Requests[Name][1];
+  return (await response.json()) as Requests[Name]['answer'];
 }
 
 /**
@@ -51,7 +51,7 @@ export function usePolling(
   useEffect(() => {
     let isOver = false;
     let timer = 0;
-    const take = async (): Promise<void> => {
+    const poll = async (): Promise<void> => {
       let pauseMs: number | null = POLL_MS;
       try {
         if (!document.hidden) pauseMs = await step();
@@ -59,9 +59,10 @@ export function usePolling(
       } catch (error) {
         setFault(messageOf(error));
       }
-      if (!isOver && pauseMs !== null) timer = window.setTimeout(take, pauseMs);
+      if (!isOver && pauseMs !== null) timer = window.setTimeout(poll, pauseMs);
     };
-    void take();
+
+    void poll();
     return () => {
       isOver = true;
       clearTimeout(timer);

@@ -1,12 +1,14 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { JobId, NodeId } from '../../../src/util/ids.ts';
-import { Feed, type FeedApi, rowOf } from '../../../src/web/feed.ts';
+import { Feed, type FeedApi } from '../../../src/web/feed.ts';
 import { barsOf } from '../../../src/web/page/lanes.ts';
 import { offloadedTimesOf, NO_MESH, withChanges } from '../../../src/web/page/mesh.ts';
 import { watchedPage } from '../../../src/jobs/queries/merge-lists.ts';
 import type { WatchQuestion } from '../../../src/protocol/job-query.ts';
 import type { JobRecord } from '../../../src/protocol/job-record.ts';
 import { jobRecord } from '../../fixtures/job-record.ts';
+import { sharedRun } from '../../fixtures/shared-run.ts';
+import { rowOf } from '../../../src/web/job-row.ts';
 
 const NOW_MS = 1_800_000_000_000;
 const jobOf = (at: number, origin: string, more: Partial<JobRecord> = {}): JobRecord =>
@@ -55,7 +57,8 @@ function watching(jobs: Record<string, JobRecord[]>) {
   return { poll, away, hanging, failing, restart: () => void (feed = newFeed()) };
 }
 
-it('the page gathers 5,000 jobs of 50 nodes, then tells only what changes, and waits for no node', async () => {
+/** Gathers 5,000 jobs of 50 nodes. Then one node hangs, and another one gets a new job. */
+async function watchLargeMesh() {
   const names = Array.from({ length: 50 }, (_, at) => `n${at}`);
   const jobs = Object.fromEntries(names.map((name) => [name, [] as JobRecord[]]));
   for (let at = 0; at < 5000; at++) {
@@ -64,22 +67,54 @@ it('the page gathers 5,000 jobs of 50 nodes, then tells only what changes, and w
   }
   const { poll, hanging } = watching(jobs);
   await poll();
-  expect((await poll()).rows).toHaveLength(5000);
+  const gathered = await poll();
+
   hanging.add('n3');
   jobs['n7']?.push(jobOf(5000, 'n7', ended(Date.now())));
-  expect([(await poll()).changed, (await poll()).changed]).toEqual([1, 0]);
+  return { gathered, withNewJob: await poll(), withoutNews: await poll() };
+}
+
+const pollsOfLargeMesh = sharedRun(watchLargeMesh);
+
+it('the page gathers 5,000 jobs of 50 nodes', async () => {
+  expect((await pollsOfLargeMesh()).gathered.rows).toHaveLength(5000);
 });
 
-it('the page believes the origin of a job, its executor while that is away, and forgets the job of one that has left', async () => {
+it('the page is told of a new job alone, although another node hangs', async () => {
+  expect((await pollsOfLargeMesh()).withNewJob.changed).toBe(1);
+});
+
+it('the page is told of no job if none has changed', async () => {
+  expect((await pollsOfLargeMesh()).withoutNews.changed).toBe(0);
+});
+
+/** A page that has seen two jobs of `a` run, of which the executor `b` says that one has ended. */
+async function watchingDisagreement() {
   const jobs: Record<string, JobRecord[]> = {
     a: [jobOf(1, 'a'), jobOf(2, 'a')],
     b: [jobOf(1, 'a', ended(NOW_MS))],
   };
   const { poll, away } = watching(jobs);
   const results = async () => (await poll()).rows.map(({ result }) => result);
-  expect(await results()).toEqual(['running', 'running']);
+  return { jobs, away, results, firstResults: await results() };
+}
+
+it('the page believes the origin of a job rather than its executor', async () => {
+  const { firstResults } = await watchingDisagreement();
+  expect(firstResults).toEqual(['running', 'running']);
+});
+
+it('the page believes the executor of a job while its origin is away', async () => {
+  const { away, results } = await watchingDisagreement();
   away.add('a');
   expect(await results()).toEqual(['running', 'ok']);
+});
+
+it('the page forgets the unfinished job of an origin that has left', async () => {
+  const { jobs, away, results } = await watchingDisagreement();
+  away.add('a');
+  await results();
+
   delete jobs['a'];
   expect(await results()).toEqual(['ok']);
 });
@@ -94,7 +129,8 @@ it("the page lets no member take over another's job by telling its id", async ()
   await poll();
   jobs['c']?.push(jobOf(2, 'c'));
   const { changed, rows } = await poll();
-  expect([changed, rows.map(({ origin }) => origin)]).toEqual([0, ['b', 'a']]);
+  expect(changed).toBe(0);
+  expect(rows.map(({ origin }) => origin)).toEqual(['b', 'a']);
 });
 
 it('the page tells all anew to a page that is left from an earlier server', async () => {
@@ -125,26 +161,35 @@ it('the page gives no job a negative time', () => {
 const rowAt = (at: number, endMs: number, durationMs: number, more = {}) =>
   rowOf(jobOf(at, 'a', { submitted_ms: 0, ...ended(endMs, durationMs), ...more }), NOW_MS);
 
-it('the page joins short jobs to one bar, gives long ones tracks of their own, and parts them when zoomed', () => {
-  const short = Array.from({ length: 300 }, (_, at) => rowAt(at, 100_000 + at * 100, 100));
-  const rows = [...short, rowAt(300, 500_000, 300_000), rowAt(301, 600_000, 300_000)];
+const SHORT_JOBS = Array.from({ length: 300 }, (_, at) => rowAt(at, 100_000 + at * 100, 100));
+
+/** The bars of the short jobs and of two long ones that overlap, with a pixel for each second. */
+function barsOfMixedJobs() {
+  const rows = [...SHORT_JOBS, rowAt(300, 500_000, 300_000), rowAt(301, 600_000, 300_000)];
   const bars = barsOf(rows, { fromMs: 0, toMs: 1_000_000, widthPx: 1000, nowMs: NOW_MS });
-  expect(
-    bars.map(({ rows: its, track, waitsFrom, left }) => [
-      its.length,
-      track,
-      Math.round(waitsFrom),
-      Math.round(left),
-    ]),
-  ).toEqual([
-    [300, 0, 0, 100],
-    [1, 0, 138, 200],
-    [1, 1, 0, 300],
+  return bars.map((bar) => ({
+    jobs: bar.rows.length,
+    track: bar.track,
+    waitsFrom: Math.round(bar.waitsFrom),
+    left: Math.round(bar.left),
+  }));
+}
+
+it('the page joins short jobs to one bar', () => {
+  expect(barsOfMixedJobs()[0]).toEqual({ jobs: 300, track: 0, waitsFrom: 0, left: 100 });
+});
+
+it('the page gives long jobs that overlap tracks of their own', () => {
+  expect(barsOfMixedJobs().slice(1)).toEqual([
+    { jobs: 1, track: 0, waitsFrom: 138, left: 200 },
+    { jobs: 1, track: 1, waitsFrom: 0, left: 300 },
   ]);
-  const near = barsOf(short, { fromMs: 100_000, toMs: 102_000, widthPx: 1000, nowMs: NOW_MS });
-  expect(
-    near.filter(({ left, rows: its }) => left > 0 && left < 990 && its.length === 1),
-  ).toHaveLength(19);
+});
+
+it('the page separates short jobs when the user zooms in', () => {
+  const bars = barsOf(SHORT_JOBS, { fromMs: 100_000, toMs: 102_000, widthPx: 1000, nowMs: NOW_MS });
+  const ofOneJob = bars.filter(({ left, rows }) => left > 0 && left < 990 && rows.length === 1);
+  expect(ofOneJob).toHaveLength(19);
 });
 
 it('the page adds up only what has run on other machines than its own', () => {
@@ -159,7 +204,7 @@ it('the page adds up only what has run on other machines than its own', () => {
   expect(offloadedTimesOf(rows)).toMatchObject([{ project: '/p', jobs: 2, ms: 3000 }]);
 });
 
-it('the page shows a group while it runs, and then only its items', async () => {
+it('the page replaces the row of a group by its items once it has ended', async () => {
   const group = jobOf(9, 'a', { state: 'running' });
   const jobs = { a: [{ ...group, group: group.job }], b: [group] };
   const { poll } = watching(jobs);

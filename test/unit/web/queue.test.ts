@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import type { JobId, NodeId } from '../../../src/util/ids.ts';
 import { blockersOf } from '../../../src/web/page/mesh.ts';
-import { rowOf } from '../../../src/web/feed.ts';
 import { jobRecord } from '../../fixtures/job-record.ts';
+import { rowOf } from '../../../src/web/job-row.ts';
 
 test('the page puts a waiting job behind none that takes no slot', () => {
   const node = 'a'.repeat(52) as NodeId;

@@ -22,7 +22,7 @@ const ROWS: Row[] = [
   { ...PLAIN, id: 'first', split, result: 'failed', text: 'exit 1' },
 ];
 
-it('the page shows a split run as one row, which opens into its parts', () => {
+it('the page shows a split run as one row', () => {
   const whole = {
     command: 'npm test',
     nodeName: 'desk, tower',
@@ -32,6 +32,9 @@ it('the page shows a split run as one row, which opens into its parts', () => {
     endMs: 9,
   };
   expect(withSplitRuns(ROWS, new Set())).toMatchObject([whole, PLAIN]);
+});
+
+it('the row of a split run opens into its parts', () => {
   expect(withSplitRuns(ROWS, new Set(['run'])).map(({ id }) => id)).toEqual([
     'run',
     'first',

@@ -1,4 +1,4 @@
-// Small pieces that several parts of the page show.
+// Small elements that several sections of the page show.
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { formatDuration, withShortIds } from '../../util/index.ts';
@@ -78,7 +78,7 @@ export const Message = ({ text }: { readonly text: string }): JSX.Element => (
   <>
     {withShortIds(text)
       .split('`')
-      .map((part, at) => (at % 2 === 0 ? part : <code>{part}</code>))}
+      .map((piece, at) => (at % 2 === 0 ? piece : <code>{piece}</code>))}
   </>
 );
 

@@ -1,0 +1,106 @@
+// Turns the record of a job into what the page's lists and time line show.
+import { escapeControls, shortened } from '../util/index.ts';
+import type { JobRecord } from '../client/types.ts';
+import type { Result, Row } from './api-types.ts';
+import { listedCommand, readPartTitle } from '../jobs/rules/part-title.ts';
+import { hasSucceeded } from '../jobs/rules/run-object.ts';
+
+const TEXT_CHARS_MAX = 300;
+
+const brief = (text: string): string => escapeControls(shortened(text, TEXT_CHARS_MAX), '\n\t');
+
+/** Exit codes after Ctrl-C, and after the reader of the output has gone, as with `| head`. */
+const ENDED_BY_USER: ReadonlySet<number | null> = new Set([130, 141]);
+
+/**
+ * The exit code of a shell for a mistyped command, and of the jobs of `meshwork cp` for a mistyped
+ * path.
+ */
+const MISTYPED = 127;
+
+const NO_SUCH_NAME: ReadonlySet<string> = new Set([
+  'unknown_node',
+  'ambiguous_node',
+  'no_capable_node',
+  'cwd_missing',
+]);
+
+/**
+ * Whether a failure needs no banner: a mistyped name, or a shell, whose last exit code its user has
+ * already seen.
+ */
+const isHarmless = ({ return_code: code, error, command }: JobRecord): boolean =>
+  error === null ? code === MISTYPED || command === 'shell' : NO_SUCH_NAME.has(error.code);
+
+function resultOf(record: JobRecord): Result {
+  if (record.state !== 'finished')
+    return record.state === 'running' || record.duration_ms > 0 ? 'running' : 'waiting';
+  if (hasSucceeded(record)) return 'ok';
+
+  const isCancelled =
+    record.reason === 'cancelled' ||
+    (record.error === null && ENDED_BY_USER.has(record.return_code));
+  return isCancelled ? 'cancelled' : 'failed';
+}
+
+function textOf({ reason, return_code: code, signal, error, detail, state }: JobRecord): string {
+  if (reason === 'exited') return error === null ? `exit ${code}` : `exit ${code}, but incomplete`;
+  if (reason === 'signaled') return `ended by ${signal ?? 'a signal'}`;
+  if (reason === 'timeout') return 'timed out';
+  if (reason === 'unknown') return 'outcome unknown';
+  return reason ?? (detail === '' ? state : detail);
+}
+
+/**
+ * Makes the page's row for a job.
+ * @param nowMs the time on the clock of the node that reported the record
+ */
+export function rowOf(record: JobRecord, nowMs: number): Row {
+  const { queue_position: position, changes, batch } = record;
+  const result = resultOf(record);
+  const title = readPartTitle(record.command);
+
+  const isPart = title !== null && batch !== undefined;
+  const isFailure = result === 'failed' && !isHarmless(record);
+  const needsLook = changes !== null && changes.conflicts.length + changes.held_back.length > 0;
+
+  return {
+    id: record.job,
+    command: brief(listedCommand(record.command)),
+    ...(isPart && { split: { run: batch, command: brief(title.command) } }),
+    origin: record.origin_id,
+    node: record.executed_on_id,
+    nodeName: brief(record.executed_on ?? ''),
+    project: brief(record.project ?? record.cwd ?? ''),
+    result,
+    text: brief(textOf(record)),
+    ...timesOf(record, result, nowMs),
+    ...(isFailure && { isFailure }),
+    ...(record.slotless === true && { slotless: true }),
+    ...(position !== null && { queue: { position, nodes: record.waits_at ?? [] } }),
+    ...(needsLook && { needsLook }),
+  };
+}
+
+function timesOf(
+  record: JobRecord,
+  result: Result,
+  nowMs: number,
+): Pick<Row, 'submittedMs' | 'startMs' | 'endMs'> {
+  const { submitted_ms: submittedMs, finished_ms: finishedMs, duration_ms: durationMs } = record;
+  // A clock may be set back while a job runs. Still no job ends before it began.
+  const notBeforeSubmission = (atMs: number): number => Math.max(submittedMs, atMs);
+
+  const returningMs = record.trace?.returning_ms ?? 0;
+  const endMs = finishedMs === null ? null : notBeforeSubmission(finishedMs - returningMs);
+
+  const hasRun = result === 'running' || (endMs !== null && record.executed_on_id !== null);
+  const startMs = hasRun ? notBeforeSubmission((endMs ?? nowMs) - durationMs) : null;
+  return { submittedMs, startMs, endMs };
+}
+
+/** Escapes the control characters in all texts of a document, except for ends of lines and tabs. */
+export const escapeDeep = <T>(document: T): T =>
+  JSON.parse(JSON.stringify(document), (_, value: unknown) =>
+    typeof value === 'string' ? escapeControls(value, '\n\t') : value,
+  ) as T;

@@ -1,0 +1,172 @@
+// The buttons in the dialog of one job: to cancel it, run it again, or apply or undo its changes.
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { messageOf } from '../../util/index.ts';
+import type { Act, JobDetails } from '../api-types.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import { linkTo, Paragraph } from './elements.tsx';
+import { callApi } from './server.tsx';
+import type { DiffFile, DiffReport } from '../../protocol/control-reports.ts';
+
+/**
+ * The most conflicts that get a "Take the version that lost" button. Once one is applied, the next
+ * gets its own.
+ */
+const LOSERS_SHOWN_MAX = 10;
+
+/**
+ * Ignores the second click of a double click, since another button may have replaced this one in
+ * between.
+ */
+const onFirstClick =
+  (act: () => unknown) =>
+  ({ detail: clicks }: MouseEvent): void =>
+    void (clicks <= 1 && act());
+
+/**
+ * Asks to confirm "Run again". That button must not act at once, since it replaces "Cancel" when a
+ * job ends.
+ */
+function ConfirmRerun({
+  record,
+  run,
+}: {
+  readonly record: JobRecord;
+  readonly run: () => unknown;
+}): JSX.Element {
+  const { command, again, executed_on: node } = record;
+  return (
+    <div class="box question">
+      <pre>{command}</pre>
+      <p>
+        This runs in the background, in <code>{again?.cwd}</code> with the files as they are now,{' '}
+        {again?.node === null ? 'on a machine that meshwork chooses' : `on ${node ?? again?.node}`}.
+        It gets no input, and the variables of the shell that runs <code>meshwork ui</code>, which
+        may differ from those of the first run.
+        {again?.activated && (
+          <>
+            {' '}
+            The virtual environment <code>{again.activated.folder}</code> is active, as it was then.
+          </>
+        )}
+      </p>
+      <button onClick={onFirstClick(run)}>Run it</button>
+    </div>
+  );
+}
+
+interface Offer {
+  readonly action: Act['action'];
+  readonly label: string;
+  readonly help: string;
+  readonly isOffered: boolean;
+}
+
+function offersFor(record: JobRecord, diff: DiffReport | null, isOwn: boolean): Offer[] {
+  const hasFiles = (...states: DiffFile['state'][]): boolean =>
+    diff?.files.some(({ state }) => states.includes(state)) === true;
+  const isFinished = record.state === 'finished';
+
+  return [
+    { action: 'cancel', label: 'Cancel', help: 'Ends its processes.', isOffered: !isFinished },
+    {
+      action: 'again',
+      label: 'Run again…',
+      help: 'Shows what would run, and where.',
+      isOffered: isFinished && isOwn && record.again !== undefined,
+    },
+    {
+      action: 'apply',
+      label: 'Apply',
+      help: 'Brings the changes that were held back or taken back.',
+      isOffered: hasFiles('held', 'undone'),
+    },
+    {
+      action: 'undo',
+      label: 'Undo',
+      help: 'Takes its changes back. Apply brings them again.',
+      isOffered: hasFiles('applied') || (diff?.git.length ?? 0) > 0,
+    },
+  ];
+}
+
+interface ButtonsProps {
+  readonly info: JobDetails;
+  readonly diff: DiffReport | null;
+  /** The job was submitted at this node. */
+  readonly isOwn: boolean;
+  readonly onDone: () => void;
+}
+
+export function Buttons({
+  info: { record, digest },
+  diff,
+  isOwn,
+  onDone,
+}: ButtonsProps): JSX.Element {
+  // The messages from the last action; null while the server carries one out.
+  const [messages, setMessages] = useState<readonly string[] | null>([]);
+  const [isAsking, setAsking] = useState(false);
+
+  const act = async (
+    action: Act['action'],
+    more: { readonly path?: string } = {},
+  ): Promise<void> => {
+    setMessages(null);
+    setAsking(false);
+
+    const failed = (error: unknown) => ({ job: record.job, lines: [messageOf(error)] });
+    const { job, lines } = await callApi('act', {
+      job: record.job,
+      action,
+      seen: digest,
+      ...more,
+    }).catch(failed);
+
+    setMessages(lines);
+    if (job === record.job) onDone();
+    else location.hash = linkTo({ id: job });
+  };
+
+  const losers = new Set(
+    diff?.files.flatMap(({ state, path }) => (state === 'conflict' ? [path] : [])),
+  );
+  return (
+    <>
+      <div class="tools">
+        {offersFor(record, diff, isOwn).map(
+          ({ action, label, isOffered, help }) =>
+            isOffered && (
+              <button
+                key={action}
+                title={help}
+                disabled={messages === null}
+                onClick={onFirstClick(() =>
+                  action === 'again' ? setAsking(!isAsking) : act(action),
+                )}
+              >
+                {label}
+              </button>
+            ),
+        )}
+      </div>
+      {[...losers].slice(0, LOSERS_SHOWN_MAX).map((path) => (
+        <p key={path}>
+          <button
+            disabled={messages === null}
+            onClick={onFirstClick(() => act('apply', { path: `${diff?.root}/${path}` }))}
+          >
+            Take the version that lost
+          </button>{' '}
+          <code>{path}</code>
+        </p>
+      ))}
+      {isAsking && <ConfirmRerun record={record} run={() => act('again')} />}
+      <div role="status">
+        {messages?.map((line) => (
+          <Paragraph text={line} />
+        ))}
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,179 @@
+// The section of the page that lists all jobs, with its search.
+import type { JSX } from 'preact';
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { groupedCountOf } from '../../util/index.ts';
+import type { Row } from '../api-types.ts';
+import { type ListedRow, matches, type Mesh, withSplitRuns } from './mesh.ts';
+import {
+  clockText,
+  inPixels,
+  linkTo,
+  nameOfFolder,
+  Section,
+  Sign,
+  tookText,
+  Paragraph,
+} from './elements.tsx';
+
+/**
+ * The height of a row must match elements.css. Only the rows in sight, and a few around them, are in
+ * the document.
+ */
+const ROW_PX = 44;
+
+const VISIBLE_ROWS = 10;
+const OVERSCAN_ROWS = 8;
+
+/**
+ * Narrows the list of jobs to those that match a search, or to those of one bar of the time line.
+ */
+export interface Filter {
+  readonly text: string;
+  readonly only?: ReadonlySet<string>;
+}
+
+const KEY_STEPS: Readonly<Record<string, number>> = {
+  ArrowDown: 1,
+  ArrowUp: -1,
+  PageDown: VISIBLE_ROWS,
+  PageUp: -VISIBLE_ROWS,
+  End: Number.POSITIVE_INFINITY,
+  Home: Number.NEGATIVE_INFINITY,
+};
+
+/**
+ * Follows which row of the list is the first in sight, and lets keys move the focus to rows that
+ * are not drawn yet.
+ */
+function useScrolling(rows: readonly Row[]) {
+  const ref = useRef<HTMLDivElement>(null);
+  const [first, setFirst] = useState(0);
+  const [wanted, setWanted] = useState<{ readonly link: string } | null>(null);
+  useLayoutEffect(
+    () => ref.current?.querySelector<HTMLElement>(`[href="${wanted?.link}"]`)?.focus(),
+    [wanted],
+  );
+
+  const onScroll = (): void => setFirst(Math.floor((ref.current?.scrollTop ?? 0) / ROW_PX));
+  const onKeyDown = (event: KeyboardEvent): void => {
+    const step = KEY_STEPS[event.key];
+    const link = (event.target as HTMLElement).getAttribute('href');
+    const at = link === null ? first - 1 : rows.findIndex((row) => linkTo(row) === link);
+    const to = Math.max(0, Math.min(rows.length - 1, at + (step ?? 0)));
+    if (step === undefined || rows[to] === undefined) return;
+
+    event.preventDefault();
+    const shown = Math.max(to - VISIBLE_ROWS + 1, Math.min(first, to));
+    ref.current?.scrollTo(0, shown * ROW_PX);
+    setFirst(shown);
+    setWanted({ link: linkTo(rows[to]) });
+  };
+  return { first, handlers: { ref, onScroll, onKeyDown } };
+}
+
+interface JobRowProps {
+  readonly row: ListedRow;
+  readonly nowMs: number;
+  readonly onOpen: () => void;
+}
+
+function JobRow({ row, nowMs, onOpen }: JobRowProps): JSX.Element {
+  const open = (event: Event): void => {
+    event.preventDefault();
+    onOpen();
+  };
+  return (
+    <a
+      class={`job-row ${row.result}`}
+      href={linkTo(row)}
+      tabIndex={-1}
+      aria-expanded={row.isOpen}
+      onClick={row.isOpen === undefined ? undefined : open}
+    >
+      <Sign result={row.result} />
+      <code>
+        {row.mark}
+        {row.command}
+      </code>
+      <span class="end">
+        {row.endMs === null ? row.result : row.text}
+        {row.needsLook === true && ', changes wait'}
+      </span>
+      <span class="where">{row.nodeName}</span>
+      <span class="project dim">{nameOfFolder(row.project)}</span>
+      <span class="took dim">{tookText(row, nowMs)}</span>
+      <span class="when dim">{clockText(row.submittedMs, nowMs)}</span>
+    </a>
+  );
+}
+
+interface JobsProps {
+  readonly mesh: Mesh;
+  readonly filter: Filter;
+  readonly setFilter: (filter: Filter) => void;
+}
+
+export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
+  const [open, setOpen] = useState<ReadonlySet<string>>(new Set());
+  const found = useMemo(() => {
+    const words = filter.text.toLowerCase().split(/\s+/).filter(Boolean);
+    const rows = mesh.rows.filter(
+      (row) => filter.only?.has(row.id) !== false && (words.length === 0 || matches(row, words)),
+    );
+    // A split test suite is folded into one row only in the unfiltered list. A search shows each
+    // matching job.
+    return rows.length === mesh.rows.length ? withSplitRuns(rows, open) : rows;
+  }, [mesh.rows, filter, open]);
+  const toggle = (id: string): void =>
+    setOpen(new Set(open.has(id) ? [...open].filter((one) => one !== id) : [...open, id]));
+
+  const { first, handlers } = useScrolling(found);
+  const from = Math.max(0, Math.min(first, found.length - VISIBLE_ROWS) - OVERSCAN_ROWS);
+
+  const tools = (
+    <div class="tools">
+      <span class="dim" role="status">
+        {groupedCountOf(found.length, 'job')}
+      </span>
+      {filter.only !== undefined && (
+        <button onClick={() => setFilter({ text: '' })}>Show all</button>
+      )}
+      <input
+        type="search"
+        aria-label="Search jobs"
+        placeholder="Search: make, failed, …"
+        value={filter.text}
+        onInput={(event) => setFilter({ ...filter, text: event.currentTarget.value })}
+      />
+    </div>
+  );
+
+  return (
+    <Section id="jobs" title="Jobs" tools={tools}>
+      <div
+        class="box job-list"
+        style={inPixels({ maxHeight: VISIBLE_ROWS * ROW_PX })}
+        tabIndex={0}
+        role="group"
+        aria-label="List of jobs: up and down choose one"
+        {...handlers}
+      >
+        {found.length === 0 && (
+          <Paragraph
+            kind="dim"
+            text={
+              mesh.rows.length === 0
+                ? 'No jobs yet. Try `meshwork run -- make` in a project.'
+                : 'No job fits.'
+            }
+          />
+        )}
+        <div style={inPixels({ height: found.length * ROW_PX, paddingTop: from * ROW_PX })}>
+          {found.slice(from, from + VISIBLE_ROWS + 2 * OVERSCAN_ROWS).map((row) => (
+            <JobRow key={row.id} row={row} nowMs={mesh.nowMs} onOpen={() => toggle(row.id)} />
+          ))}
+        </div>
+      </div>
+    </Section>
+  );
+}
