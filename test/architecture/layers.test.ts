@@ -284,15 +284,21 @@ describe('the house rules', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('the source has no any, no enum, no swallowed error, nothing left for later', () => {
-    const banned =
-      /:\s*any\b|\bas any\b|<any>|\benum\s+[A-Z]|catch\s*(\([^)]*\))?\s*\{\s*\}|\.catch\(\(\)\s*=>\s*(\{\s*\}|undefined|null)\)|@ts-(ignore|expect-error|nocheck)/;
+  it.each([
+    { what: 'no `any`', sign: /:\s*any\b|\bas any\b|<any>/ },
+    { what: 'no enum', sign: /\benum\s+[A-Z]/ },
+    {
+      what: 'no swallowed error',
+      sign: /catch\s*(\([^)]*\))?\s*\{\s*\}|\.catch\(\(\)\s*=>\s*(\{\s*\}|undefined|null)\)/,
+    },
+    { what: 'no order that silences the compiler', sign: /@ts-(ignore|expect-error|nocheck)/ },
+  ])('the source has $what', ({ sign }) => {
+    expect(sources.filter(({ code }) => sign.test(code)).map(({ path }) => path)).toEqual([]);
+  });
+
+  it('the source has nothing left for later', () => {
     const later = /\b(TODO|FIXME|XXX|HACK)\b/;
-    const wrong = sources.flatMap((source) => {
-      const hit = banned.exec(source.code) ?? later.exec(source.text);
-      return hit === null ? [] : [`${source.path}: ${hit[0]}`];
-    });
-    expect(wrong).toEqual([]);
+    expect(sources.filter(({ text }) => later.test(text)).map(({ path }) => path)).toEqual([]);
   });
 
   it('the source has shell scripts in files that shellcheck reads, not in strings', () => {

@@ -60,7 +60,7 @@ it('only known files have the path of .meshwork.toml or config.toml', () => {
   expect(filesWith(SETTINGS_PATH)).toEqual(Object.keys(USES).toSorted());
 });
 
-it("one file parses the TOML of meshwork's settings, and the others parse that of other programs", () => {
+it('only one file parses TOML, besides those that read the settings of other programs', () => {
   const ofOthers = [
     'agents/setup/codex-config.ts',
     'commands/tools/user-settings.ts',

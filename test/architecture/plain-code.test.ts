@@ -25,7 +25,10 @@ it.each([
   expect(filesWith(pattern)).toEqual([]);
 });
 
-it('no source file runs Perl, or is written in it', () => {
+it('no source file runs Perl', () => {
   expect(filesWith(/\bperl\b/).filter((name) => !NAMES_PERL.test(name))).toEqual([]);
+});
+
+it('no source file is Perl or WebAssembly by its name', () => {
   expect(FILES.filter((name) => /\.(?:pl|pm|wasm)$/.test(name))).toEqual([]);
 });

@@ -10,8 +10,11 @@ const FILES = readdirSync('test', { recursive: true, encoding: 'utf8' }).filter(
 const filesWith = (pattern: RegExp): string[] =>
   FILES.filter((file) => pattern.test(readFileSync(`test/${file}`, 'utf8')));
 
-it('no test can ask whether it runs under --soak, so none runs only there', () => {
+it('only one fixture can ask whether the tests run under --soak', () => {
   expect(filesWith(/MESHWORK_SOAK/)).toEqual(['fixtures/soak.ts']);
+});
+
+it('no test is chosen by a size, so none runs only under --soak', () => {
   expect(filesWith(/(?:runIf|skipIf|slice)\([^)]*\bsized\(/)).toEqual([]);
 });
 

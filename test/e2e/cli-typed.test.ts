@@ -2,11 +2,11 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { rowOf } from '../../src/web/feed.ts';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { readTree, writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
+import { rowOf } from '../../src/web/job-row.ts';
 
 const peer = new ForeignPeer();
 const type = (cwd: string, line: string) => peer.type('desk', cwd, line);

@@ -188,18 +188,26 @@ describe('several agents in the work trees of one repository', () => {
     expect(document).toMatchObject({ error: { code: 'worktree_ambiguous' } });
   });
 
-  it('a subagent sees its own job first, and each job has its directory and session', async () => {
-    const claude = agent('Claude Code');
-    const first = { cwd: linked, agent_id: 'first' };
-    const second = { cwd: project, agent_id: 'second' };
-    for (const caller of [first, second])
-      await claude.callFrom(caller, 'cluster_bash', { command: 'true' });
+  describe('the list of jobs after two subagents have run one each', () => {
+    let jobs: unknown;
+    beforeAll(async () => {
+      const claude = agent('Claude Code');
+      const first = { cwd: linked, agent_id: 'first' };
+      const second = { cwd: project, agent_id: 'second' };
+      for (const caller of [first, second])
+        await claude.callFrom(caller, 'cluster_bash', { command: 'true' });
+      jobs = (await claude.callFrom(first, 'job_list', { limit: 2 })).document['jobs'];
+    });
 
-    expect((await claude.callFrom(first, 'job_list', { limit: 2 })).document).toMatchObject({
-      jobs: [
-        { cwd: linked, session: 'claude:one#first', own: true },
-        { cwd: project, session: 'claude:one#second' },
-      ],
+    it('a subagent sees its own job first', () => {
+      expect(jobs).toMatchObject([
+        { session: 'claude:one#first', own: true },
+        { session: 'claude:one#second' },
+      ]);
+    });
+
+    it('each listed job has the directory of its caller', () => {
+      expect(jobs).toMatchObject([{ cwd: linked }, { cwd: project }]);
     });
   });
 });
