@@ -51,7 +51,7 @@ export class OutputCapture {
 
   /** The output as text. `tail` is null if `head` is all of it. */
   text(): { readonly head: string; readonly tail: string | null } {
-    const { head, tail } = this.#kept.parts();
+    const { head, tail } = this.#kept.kept();
     if (this.#kept.droppedBytes === 0) return { head: decode(head, true), tail: null };
     // The cut may split a character; its parts are left out.
     return { head: decode(head, false), tail: decode(withoutPartialStart(tail), true) };
@@ -59,7 +59,7 @@ export class OutputCapture {
 
   /** The offset in bytes after the first `chars` UTF-16 units of `text().head`. */
   offsetAt(chars: number): number {
-    return bytesOfText(this.#kept.parts().head, chars);
+    return bytesOfText(this.#kept.kept().head, chars);
   }
 
   /**
@@ -113,7 +113,7 @@ export class OutputCapture {
     } catch (error) {
       this.fileError = messageOf(error);
     }
-    this.#write(this.#kept.parts().head);
+    this.#write(this.#kept.kept().head);
   }
 
   /**

@@ -57,10 +57,10 @@ export class FrameReader<Head> {
     for (let at = 0; ;) {
       const open = this.#open;
       const into = open?.body ?? this.#head;
-      const part = chunk.subarray(at, at + into.length - this.#filled);
-      into.set(part, this.#filled);
-      at += part.length;
-      this.#filled += part.length;
+      const piece = chunk.subarray(at, at + into.length - this.#filled);
+      into.set(piece, this.#filled);
+      at += piece.length;
+      this.#filled += piece.length;
       if (this.#filled < into.length) return null;
       this.#open = null;
       this.#filled = 0;

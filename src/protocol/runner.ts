@@ -1,8 +1,6 @@
-// Messages between a daemon and its runner on `runner.sock`. The daemon's requests are called
-// "orders". In StreamMux the daemon is the side `first`, and only it opens streams, by naming them
-// in orders. The methods of `Runner` (src/processes/runner-client.ts) explain the orders of the
-// same names. The runner imports only types from here and checks orders by hand
-// (src/processes/runner/orders.ts), because zod would cost memory and time at its start.
+// Messages between a daemon and its runner on `runner.sock`. In StreamMux the daemon is the side
+// `first`, and only it opens streams. The runner imports only types from here and checks what it gets
+// by hand (src/processes/runner/orders.ts), because zod would cost memory and time at its start.
 import { z } from 'zod';
 import { LOG_STREAMS, logReadSchema } from './job-query.ts';
 import {
@@ -25,6 +23,10 @@ import { steeredSchema, steeringSchema } from './steering.ts';
 const ORDER_CHARS_MAX = 40;
 const userId = z.int().min(0).max(0xffff_fffe);
 
+/**
+ * The daemon's orders to its runner. The methods of `Runner` (src/processes/runner-client.ts) explain
+ * those of the same names. An order opens a stream by naming it.
+ */
 export const toRunnerSchema = z.discriminatedUnion('t', [
   /**
    * The first order, with the content of `runner.key` from MESHWORK_HOME. Without it the runner

@@ -4,8 +4,8 @@
 import { z } from 'zod';
 import { KIB } from '../util/index.ts';
 
-/** Small enough that heartbeats are not held up behind a part on a slow link. */
-export const UPGRADE_PART_BYTES_MAX = 96 * KIB;
+/** Small enough that heartbeats are not held up behind a piece of the package on a slow link. */
+export const UPGRADE_PIECE_BYTES_MAX = 96 * KIB;
 export const UPGRADE_MESSAGE_CHARS_MAX = 2000;
 
 const sha256 = z.string().regex(/^[0-9a-f]{64}$/);
@@ -35,9 +35,9 @@ export const upgradeStepSchema = z.discriminatedUnion('step', [
   z.object({
     step: z.literal('part'),
     id,
-    bytes: z.base64().max((UPGRADE_PART_BYTES_MAX / 3) * 4),
+    bytes: z.base64().max((UPGRADE_PIECE_BYTES_MAX / 3) * 4),
   }),
-  /** `sha256` covers all parts. The node restarts after its answer. */
+  /** `sha256` covers all pieces. The node restarts after its answer. */
   z.object({ step: z.literal('install'), id, sha256 }),
   z.object({ step: z.literal('result'), id }),
 ]);

@@ -57,7 +57,7 @@ export class HeadAndTail {
   }
 
   /** @returns the kept bytes; if nothing was dropped, `head` has all of them */
-  parts(): { readonly head: Uint8Array; readonly tail: Uint8Array } {
+  kept(): { readonly head: Uint8Array; readonly tail: Uint8Array } {
     const head = this.#head.slice(0, this.#headBytes);
     const tail = this.#tail.slice(
       Math.max(0, this.#tailBytes - this.#tailBytesMax),

@@ -217,7 +217,7 @@ export class SpooledOutput {
   }
 
   #moveToSpool(): boolean {
-    const piece = this.#spool.keep(this.#buffer.parts().head);
+    const piece = this.#spool.keep(this.#buffer.kept().head);
     if (piece === null) return false;
     this.#pieces.push(piece);
     this.#buffer = new HeadAndTail(BLOCK_BYTES, 0);
@@ -238,7 +238,7 @@ export class SpooledOutput {
   }
 
   async #flush(write: OutputHandler): Promise<void> {
-    const last = this.#buffer.parts().head;
+    const last = this.#buffer.kept().head;
     const pieces = this.#pieces.splice(0);
     this.#buffer = new HeadAndTail(BLOCK_BYTES, 0);
     for (const [index, piece] of pieces.entries()) {

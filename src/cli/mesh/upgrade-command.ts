@@ -19,7 +19,7 @@ import type { NodeReport, StatusReport } from '../../protocol/control-reports.ts
 import {
   type UpgradeResult,
   type UpgradeStep,
-  UPGRADE_PART_BYTES_MAX,
+  UPGRADE_PIECE_BYTES_MAX,
 } from '../../protocol/upgrade.ts';
 import { requireNode, isAdminHere } from '../../client/nodes.ts';
 import { buildHashOf, packProgram, sha256Of } from '../../client/program-folder.ts';
@@ -156,8 +156,8 @@ async function upgradeNode(
   if (offered.outcome !== 'pending') return offered;
 
   const packed = pack();
-  for (let at = 0; at < packed.length; at += UPGRADE_PART_BYTES_MAX) {
-    const bytes = packed.toString('base64', at, at + UPGRADE_PART_BYTES_MAX);
+  for (let at = 0; at < packed.length; at += UPGRADE_PIECE_BYTES_MAX) {
+    const bytes = packed.toString('base64', at, at + UPGRADE_PIECE_BYTES_MAX);
     const answer = await send({ step: 'part', id, bytes });
     if (answer.outcome !== 'pending') return answer;
   }

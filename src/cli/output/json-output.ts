@@ -21,7 +21,7 @@ export class JsonOutput extends HeadAndTail {
    * left out.
    */
   text(): string {
-    const { head, tail } = this.parts();
+    const { head, tail } = this.kept();
     const decoder = new TextDecoder();
     if (this.droppedBytes === 0) return decoder.decode(head);
     return `${decoder.decode(head)}\n[... ${this.droppedBytes} bytes left out ...]\n${decoder.decode(tail)}`;

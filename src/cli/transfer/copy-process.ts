@@ -90,7 +90,7 @@ function startChild({ words, stdin, write }: ProcessSpec): CopyProcess {
 }
 
 function linesOf(stderr: HeadAndTail, ok: boolean, fault = ''): string[] {
-  const { head, tail } = stderr.parts();
+  const { head, tail } = stderr.kept();
   const text = `${Buffer.concat([head, tail]).toString()}\n${fault}`;
   const lines = text.split('\n').filter((line) => line !== '');
   return lines.length === 0 && !ok ? ['the transfer broke off'] : lines;

@@ -173,7 +173,7 @@ const SETTING = String.raw`([A-Za-z][A-Za-z0-9-]*)[ \t]*(?:=(${VALUE}))?(?=[\n#;
 /**
  * Each match begins where the last one ended, so the matches end where git would refuse the file.
  */
-const PART = new RegExp(`${BLANK_OR_COMMENT}|${HEADER}|${SETTING}`, 'gy');
+const TOKEN = new RegExp(`${BLANK_OR_COMMENT}|${HEADER}|${SETTING}`, 'gy');
 const BLANKS_AROUND = /^(?:[ \t]|""|\\\n)+|(?<![ \t])[ \t]+$/g;
 const ESCAPED: Readonly<Record<string, string>> = { n: '\n', t: '\t', b: '\b', '\n': '' };
 
@@ -187,7 +187,7 @@ export function parseGitConfig(bytes: string): GitSetting[] {
   let section = '';
   for (const [, header, subsection, name, written = 'true'] of text
     .replaceAll('\r\n', '\n')
-    .matchAll(PART)) {
+    .matchAll(TOKEN)) {
     if (header !== undefined) section = header.toLowerCase();
     if (subsection !== undefined) section += `.${subsection.replaceAll(/\\(.)/g, '$1')}`;
     if (name === undefined) continue;

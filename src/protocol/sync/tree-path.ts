@@ -17,10 +17,10 @@ const GIT_ALIAS = /^(?:\.git|git~1)[. ]*(?::.*)?$/;
  */
 const MAY_BE_GIT = /^\.?[gG]|[\xe2\xef]/;
 /**
- * Only a path that matches this can have a faulty part: one that is empty, `.`, `..`, MAY_BE_GIT or
+ * Only a path that matches this can have a faulty name: one that is empty, `.`, `..`, MAY_BE_GIT or
  * NUL_OR_NO_BYTE.
  */
-const MAY_HAVE_FAULTY_PART = /(?:^|\/)(?:\.{0,2}(?:\/|$)|\.?[gG])|[\0\xe2\xef\u0100-\uffff]/;
+const MAY_HAVE_FAULTY_NAME = /(?:^|\/)(?:\.{0,2}(?:\/|$)|\.?[gG])|[\0\xe2\xef\u0100-\uffff]/;
 
 /**
  * Files directly in `.git` that are sent: HEAD, MERGE_HEAD, ORIG_HEAD, FETCH_HEAD, AUTO_MERGE,
@@ -30,7 +30,7 @@ const GIT_FILE = /^(?:[A-Z]+(?:_[A-Z]+)*|packed-refs|shallow|index|config)$/;
 const GIT_INFO = /^info\/(?:exclude|attributes|sparse-checkout|grafts)$/;
 const GIT_OBJECT =
   /^objects\/(?:[0-9a-f]{2}\/(?:[0-9a-f]{38}|[0-9a-f]{62})|pack\/(?:pack-[0-9a-f]+\.[a-z]+|multi-pack-index(?:-[0-9a-f]+\.[a-z]+)?)|info\/(?:packs|commit-graph|commit-graphs\/[a-z0-9.-]+))$/;
-/** No part begins with a dot (git-check-ref-format), and none is a lock. */
+/** No name begins with a dot (git-check-ref-format), and none is a lock. */
 const GIT_REF = /^(?:refs|reftable)(?:\/(?!\.)(?![^/]*\.lock(?:\/|$))[^/]+)+$/;
 /**
  * Git lists all stashes but the newest only in this reflog. Nodes of the first release refuse this
@@ -116,10 +116,10 @@ const NONE_NAMED: ReadonlySet<string> = new Set();
 export function isProtected(path: string, namedByCommand = NONE_NAMED): boolean {
   // A quick test first. Protected names have a dot, or look like `.git` to HFS+ or NTFS.
   if (!path.includes('.') && !/git~1/i.test(path)) return false;
-  const parts = path.split('/').map(foldedName);
-  if (parts.some((part) => PROTECTED.has(part) || GIT_ALIAS.test(part))) return true;
-  if (PROTECTED_PATH.test(parts.join('/'))) return true;
-  return parts.some((part) => PROTECTED_UNLESS_NAMED.test(part)) && !isWithin(path, namedByCommand);
+  const names = path.split('/').map(foldedName);
+  if (names.some((name) => PROTECTED.has(name) || GIT_ALIAS.test(name))) return true;
+  if (PROTECTED_PATH.test(names.join('/'))) return true;
+  return names.some((name) => PROTECTED_UNLESS_NAMED.test(name)) && !isWithin(path, namedByCommand);
 }
 
 /**
@@ -147,9 +147,9 @@ export const isAbsoluteLink = (target: string): boolean =>
 export function isPortableLink(path: TreePath, target: string): boolean {
   if (target === '' || target.startsWith('/') || !isValidTarget(target)) return false;
   let depth = path.split('/').length - 1;
-  for (const part of target.split('/')) {
-    if (part === '' || part === '.') continue;
-    depth += part === '..' ? -1 : 1;
+  for (const name of target.split('/')) {
+    if (name === '' || name === '.') continue;
+    depth += name === '..' ? -1 : 1;
     if (depth < 0) return false;
   }
   return true;
@@ -168,21 +168,21 @@ function partsProblem(bytes: string): string | null {
   if (bytes === '') return 'is empty';
   if (bytes.length > TREE_PATH_BYTES_MAX) return `has more than ${TREE_PATH_BYTES_MAX} bytes`;
   if (bytes.startsWith('/')) return 'is absolute';
-  if (!MAY_HAVE_FAULTY_PART.test(bytes)) return null;
-  for (const part of bytes.split('/')) {
-    if (part === '') return 'has an empty part';
-    if (part === '.' || part === '..') return `has '${part}' as a part`;
-    const odd = NUL_OR_NO_BYTE.exec(part)?.[0];
+  if (!MAY_HAVE_FAULTY_NAME.test(bytes)) return null;
+  for (const name of bytes.split('/')) {
+    if (name === '') return 'has an empty part';
+    if (name === '.' || name === '..') return `has '${name}' as a part`;
+    const odd = NUL_OR_NO_BYTE.exec(name)?.[0];
     if (odd !== undefined) return odd === '\0' ? 'has a NUL byte' : 'is not made of bytes';
-    if (part !== '.git' && MAY_BE_GIT.test(part) && GIT_ALIAS.test(foldedName(part))) {
-      return `has '${shownPath(part)}' as a part, which some file systems take for .git`;
+    if (name !== '.git' && MAY_BE_GIT.test(name) && GIT_ALIAS.test(foldedName(name))) {
+      return `has '${shownPath(name)}' as a part, which some file systems take for .git`;
     }
   }
   return null;
 }
 
-function foldedName(part: string): string {
-  return foldedPath(part).replaceAll(INVISIBLE, '');
+function foldedName(name: string): string {
+  return foldedPath(name).replaceAll(INVISIBLE, '');
 }
 
 /** What follows the first `.git` in the path: '' for `.git` itself, null if there is none. */

@@ -128,7 +128,7 @@ function readOutput(
 const SEQUENCES = /\u001b(?:\[[0-?]*[ -/]*[@-~]|\][^\u0007\u001b]*(?:\u0007|\u001b\\))/g;
 
 function plainLinesOf(output: HeadAndTail): string[] {
-  const { head, tail } = output.parts();
+  const { head, tail } = output.kept();
   return [head, tail]
     .map((bytes) => new TextDecoder().decode(bytes).replace(SEQUENCES, ''))
     .flatMap((text) => text.split(/[\r\n]+/))

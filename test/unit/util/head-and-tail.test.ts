@@ -22,7 +22,7 @@ describe('HeadAndTail', () => {
           const dropped = Math.max(0, whole.byteLength - headMax - tailMax);
           expect(kept.totalBytes).toBe(whole.byteLength);
           expect(kept.droppedBytes).toBe(dropped);
-          const { head, tail } = kept.parts();
+          const { head, tail } = kept.kept();
           if (dropped === 0)
             expect({ head, tail }).toEqual({ head: whole, tail: new Uint8Array(0) });
           else {
@@ -40,10 +40,10 @@ describe('HeadAndTail', () => {
     const buffer = new Uint8Array([1, 2, 3]);
     kept.push(buffer);
     buffer.fill(9);
-    const before = kept.parts();
+    const before = kept.kept();
     kept.push(new Uint8Array([4, 5]));
     expect(before.head).toEqual(new Uint8Array([1, 2, 3]));
-    expect(kept.parts()).toEqual({ head: new Uint8Array([1, 2]), tail: new Uint8Array([4, 5]) });
+    expect(kept.kept()).toEqual({ head: new Uint8Array([1, 2]), tail: new Uint8Array([4, 5]) });
   });
 
   test.runIf(thorough)(
