@@ -6,7 +6,7 @@ import { callersHome, PlainSurroundings, replaceEnvironment } from '../plain-sur
 
 const SEED_MAX = 1_000_000_000;
 
-/** The variables by which a person steers the tests. CONTRIBUTING.md describes them. */
+/** The variables by which a person steers the tests. CONTRIBUTING.md describes the main ones. */
 const OF_TESTS =
   /^(TEST_\w+|RUNS|MESHWORK_(TEST_\w+|SEEDS?|FIRST_SEED|SOAK|CUT|CLAUDE|CODEX|GEMINI|OPENCODE)|VITEST\w*)$/;
 /** In a home, these tell package managers where their registries, caches and toolchains are. */

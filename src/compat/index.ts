@@ -6,11 +6,11 @@
 // trees. `executors/` sends jobs to an old executor: ordinary rounds fill a mirror (a stand-in tree
 // on this machine), which is sent as a manifest and later receives the job's changes. So the rules
 // of `src/sync` decide in both cases. The folders named `thread` run in the sync thread. Only
-// `src/daemon` imports this folder, so it can be deleted as a whole when those releases are no
-// longer supported. It is written to be right and short, not fast.
+// `src/daemon` imports these three folders, so they can be deleted when those releases are no
+// longer supported. They are written to be right and short, not fast.
 //
 // `earlier-sentences.ts` is for all releases before protocol 6: it reads from their wording what
-// today's messages and records say in fields. The connection of a client imports that one file, too.
+// later messages and records say in fields. `src/client/connection.ts` imports that one file, too.
 
 import type { MirrorFiles } from './executors/thread/mirror-operations.ts';
 import type { OldOriginFiles } from './origins/thread/old-trees.ts';

@@ -4,11 +4,13 @@
 // and gets its roles by signed statements, which all members pass on (`rules/trust`). `discovery/`
 // finds addresses by mDNS; these are only hints, since anyone can announce one. `transport/` links
 // every two members by WebSockets with mutual TLS, also through ssh, and `link-table.ts` keeps one
-// link for each peer. Before it gets one, `doubles/` keeps out a daemon that runs on a copy of
-// another one's MESHWORK_HOME.
+// link for each peer. `doubles/` sees each new link first, and keeps out a daemon that runs on a
+// copy of another one's MESHWORK_HOME.
+//
 // Over these links the members gossip their load, and find out who is alive (`rules/membership`).
-// `missing-links/` gathers the evidence of why a member has no link.
-// `audit/` keeps a chained log of what other nodes have asked of this one.
+// `missing-links/` gathers the evidence of why a member has no link. `audit/` keeps a chained log
+// of what other nodes have asked of this one.
+//
 // Begin with `mesh.ts`, which joins all of this. docs/reference/protocol.md and docs/security.md
 // have the formats and the reasons.
 

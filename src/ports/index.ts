@@ -8,6 +8,7 @@
 // a `Tunnel`: two streams over the link between the nodes. It keeps its last bytes, so that it
 // outlives a lost link. `users-servers.ts` tells a server of the user's from a port that a test has
 // opened for itself, which does not lead back.
+//
 // `taken-ports.ts` and `late-servers.ts` tell a user why a command could not open a port, or found
 // no server at one. Begin with `port-service.ts`. docs/ports.md has the user's view.
 

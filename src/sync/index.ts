@@ -6,11 +6,13 @@
 // shelf, from which the user can take it back.
 //
 // The daemon's main thread touches no project file. It decides when rounds run for this node's
-// projects (origin/), and gets trees ready for the jobs of other nodes (executor/). All other
-// folders run in a thread of their own, since file calls may block.
+// projects (`origin/`), and gets trees ready for the jobs of other nodes (`executor/`). The files
+// are touched in a thread of its own (`thread/`), since file calls may block. There `round/` runs
+// the origin's rounds, and `trees/` answers them at an executor. Both list files by `scan/`, change
+// them by `endpoint/`, and move git's state by `repository/`. `check/` serves `workspaces check`.
 //
-// Begin with the table in rules/round/reconcile.ts, which says what happens to a path in any case,
-// and go on with round/round.ts. docs/files.md has the user's view.
+// Begin with the table in `rules/round/reconcile.ts`, which says what happens to a path in any
+// case, and go on with `round/round.ts`. docs/files.md has the user's view.
 
 export { DependencyInstaller } from './executor/dependency-installer.ts';
 export type { ProjectPlace } from './executor/project-path.ts';

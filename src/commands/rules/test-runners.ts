@@ -1,5 +1,6 @@
 // Tells from a command's words whether it starts a test runner that `run --split` catches. A script
-// may hide one, so this decides only what is offered to the user.
+// may hide one, so this only serves offers to the user, and guesses such as whose ports are
+// private.
 import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
 import type { Invocation } from './shell/command-walk.ts';
 
