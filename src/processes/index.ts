@@ -24,6 +24,7 @@ export { isServerOfView, type JobTree, killTrees, membersOf } from './process-tr
 export { lookUpCommand } from './program-search.ts';
 export type { RunHandlers, Runner, RunnerClient, RunRequest } from './runner-client.ts';
 export { startRunner } from './runner-start.ts';
-export { type PathView, PathViews } from './views/path-views.ts';
+export type { PathView } from './views/held-view.ts';
+export { PathViews } from './views/path-views.ts';
 export { viewTrialWords } from './views/view-making.ts';
 export { outermost, type ShownPlace } from './views/shown-places.ts';

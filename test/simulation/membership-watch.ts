@@ -1,7 +1,6 @@
 import type { NodeId } from '../../src/util/ids.ts';
 import type { MembershipEffect } from '../../src/mesh/rules/membership/membership-types.ts';
-import type { Membership } from '../../src/mesh/rules/membership/membership.ts';
-import { CATCH_UP_MS } from '../../src/mesh/rules/membership/member-table.ts';
+import { CATCH_UP_MS, type Membership } from '../../src/mesh/rules/membership/membership.ts';
 import type { MemberMessage } from '../../src/protocol/membership.ts';
 
 const RANK = { alive: 0, suspect: 1, dead: 2, left: 3 } as const;

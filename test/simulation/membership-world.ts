@@ -6,8 +6,7 @@ import type {
   MembershipInput,
 } from '../../src/mesh/rules/membership/membership-types.ts';
 import { DialSchedule, chooseLink } from '../../src/mesh/rules/membership/dialling.ts';
-import { Membership } from '../../src/mesh/rules/membership/membership.ts';
-import { FREEZE_LATE_MS } from '../../src/mesh/rules/membership/member-table.ts';
+import { FREEZE_LATE_MS, Membership } from '../../src/mesh/rules/membership/membership.ts';
 import { HEARTBEAT_MS } from '../../src/protocol/timings.ts';
 import type { Facts } from '../../src/protocol/facts.ts';
 import {

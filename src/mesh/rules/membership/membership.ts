@@ -36,9 +36,9 @@ const HEARTBEAT_MIN_MS = MS_PER_SECOND;
  * If a timer fires later than this, the process was frozen, and silence of others during that time
  * proves nothing.
  */
-const FREEZE_LATE_MS = 2 * MS_PER_SECOND;
+export const FREEZE_LATE_MS = 2 * MS_PER_SECOND;
 /** Time after a freeze to read what arrived meanwhile. Nobody is accused before it is over. */
-const CATCH_UP_MS = 2 * MS_PER_SECOND;
+export const CATCH_UP_MS = 2 * MS_PER_SECOND;
 /**
  * After sleep, nobody is accused until another node's digest has come, or until this time is over.
  */

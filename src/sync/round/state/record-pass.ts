@@ -65,7 +65,7 @@ function recordSentDuringJobs({ syncState, atMs }: Round, pass: CompletedPass): 
     (path) => plan.get(path) === undefined && isFileOrLink(states.there.get(path)),
   );
 
-  const standIns = new SourceTimes(states, plan).siblings(deleted);
+  const standIns = new SourceTimes(states, new Map(plan)).siblings(deleted);
   for (const path of [...written, ...standIns]) syncState.sentDuringJobs.set(path, atMs);
 }
 
