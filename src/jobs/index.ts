@@ -26,7 +26,7 @@ export type {
   OriginRecords,
   SubmittedJob,
 } from './origin/origin-interfaces.ts';
-export type { OriginServiceOptions, ProjectSync } from './origin/origin-parts.ts';
+export type { OriginServiceOptions, ProjectSync } from './origin/shared-state.ts';
 export type { ParentJob } from './origin/journal/entry-conversion.ts';
 export type { PreparationContext } from './origin/preparation/examine-command.ts';
 export { classOf } from './origin/preparation/job-class.ts';

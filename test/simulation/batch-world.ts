@@ -40,7 +40,7 @@ import { SimulatedRunner } from './simulated-runner.ts';
 import { isSync } from './simulated-sync.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 import { fakeNode } from '../fixtures/this-node.ts';
-import type { ProjectSync } from '../../src/jobs/origin/origin-parts.ts';
+import type { ProjectSync } from '../../src/jobs/origin/shared-state.ts';
 
 export interface BatchNode extends MachineSetup {
   readonly takesGroups: boolean;

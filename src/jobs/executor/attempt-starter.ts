@@ -33,7 +33,7 @@ import { environmentOf, type RunEffect, runRequestOf } from './run-request.ts';
 import type { RunnerHeartbeat } from './runner-heartbeat.ts';
 import type { RunningAttempts } from './running-attempts.ts';
 
-interface AttemptStarterParts {
+interface Collaborators {
   readonly post: (input: ExecutorInput) => void;
   readonly carryOut: (effect: ExecutorEffect) => void;
   readonly heartbeat: RunnerHeartbeat;
@@ -58,17 +58,17 @@ interface PendingStart {
 
 export class AttemptStarter {
   readonly #options: ExecutorServiceOptions;
-  readonly #parts: AttemptStarterParts;
+  readonly #collaborators: Collaborators;
   readonly #pending = new Map<string, PendingStart>();
 
-  constructor(options: ExecutorServiceOptions, parts: AttemptStarterParts) {
+  constructor(options: ExecutorServiceOptions, collaborators: Collaborators) {
     this.#options = options;
-    this.#parts = parts;
+    this.#collaborators = collaborators;
   }
 
   start(effect: RunEffect): void {
     const { from, start } = effect;
-    const { contexts, refusals } = this.#parts;
+    const { contexts, refusals } = this.#collaborators;
     const link = this.#options.jobLinks.origin(from);
     const pending: PendingStart = { effect, link, postponed: [] };
     this.#pending.set(attemptName(start), pending);
@@ -109,7 +109,7 @@ export class AttemptStarter {
 
   /** Starts an attempt only once the runner answers: a silent one might start it much later. */
   #runOrRefuse(pending: PendingStart, applied: AppliedContext): void {
-    const { heartbeat, carryOut } = this.#parts;
+    const { heartbeat, carryOut } = this.#collaborators;
     heartbeat.whenAnswered((runnerAnswers) => {
       this.#pending.delete(attemptName(pending.effect.start));
 
@@ -133,7 +133,7 @@ export class AttemptStarter {
   }
 
   #reportNotRun({ start, runsInTree }: RunEffect, reason: Reason): void {
-    const { contexts, post } = this.#parts;
+    const { contexts, post } = this.#collaborators;
     contexts.ended(start.job);
     if (runsInTree) this.#options.workspaces?.release(attemptKey(start), true);
     post({ kind: 'not_run', ...attemptKey(start), reason });
@@ -195,7 +195,7 @@ export class AttemptStarter {
     const { from, start, cwd } = effect;
     const { spec } = start;
     const { login, launcher, audit } = this.#options;
-    const { running, items, streams } = this.#parts;
+    const { running, items, streams } = this.#collaborators;
     const attempt: AuditedAttempt = { ...attemptKey(start), by: from };
     const handlers = running.follow(attempt);
 

@@ -17,7 +17,7 @@ import type { MemoryWatch } from './memory-watch.ts';
 
 type HandlersAfterStart = Omit<RunHandlers, 'onStarted'>;
 
-interface RunningAttemptsParts {
+interface Collaborators {
   readonly post: (input: ExecutorInput) => void;
   readonly memory: MemoryWatch;
   readonly items: GroupItems;
@@ -34,7 +34,7 @@ interface FollowedAttempt {
 
 export class RunningAttempts {
   readonly #options: ExecutorServiceOptions;
-  readonly #parts: RunningAttemptsParts;
+  readonly #collaborators: Collaborators;
   /**
    * Keyed by attempt, since a dishonest origin could make two attempts of one job run here at once.
    */
@@ -43,9 +43,9 @@ export class RunningAttempts {
   readonly #endedWithoutRunner = new Set<string>();
   readonly #waitingForIdle: (() => void)[] = [];
 
-  constructor(options: ExecutorServiceOptions, parts: RunningAttemptsParts) {
+  constructor(options: ExecutorServiceOptions, collaborators: Collaborators) {
     this.#options = options;
-    this.#parts = parts;
+    this.#collaborators = collaborators;
   }
 
   get jobs(): readonly JobId[] {
@@ -73,12 +73,12 @@ export class RunningAttempts {
   /** Follows an attempt that an earlier daemon has started. */
   adopt(attempt: AuditedAttempt): HandlersAfterStart {
     const handlers = this.follow(attempt);
-    if (this.#hasLocalProcesses) this.#parts.memory.started(attemptKey(attempt), null);
+    if (this.#hasLocalProcesses) this.#collaborators.memory.started(attemptKey(attempt), null);
     return handlers;
   }
 
   onStarted(key: AttemptKey, pid: number | null, timeoutMs: number | null): void {
-    const { memory, deadlines, post } = this.#parts;
+    const { memory, deadlines, post } = this.#collaborators;
     if (this.#hasLocalProcesses) {
       if (pid !== null) memory.started(key, pid);
       if (timeoutMs !== null) deadlines.noteTimeLimit(key, timeoutMs);
@@ -88,7 +88,7 @@ export class RunningAttempts {
 
   /** @param awayMs how long the origin has stayed away, if that is the reason */
   onCancelled(key: AttemptKey, awayMs: number | undefined): void {
-    if (this.#isCommandRunning(key)) this.#parts.deadlines.noteCancelled(key, awayMs);
+    if (this.#isCommandRunning(key)) this.#collaborators.deadlines.noteCancelled(key, awayMs);
   }
 
   /** Ends an attempt whose processes this daemon has killed, since the runner is silent. */
@@ -97,7 +97,7 @@ export class RunningAttempts {
     if (origin === undefined || !this.#isCommandRunning(key)) return;
 
     this.#endedWithoutRunner.add(attemptName(key));
-    this.#parts.streams.close(key);
+    this.#collaborators.streams.close(key);
     const result = emptyResult({ kind, code: null, signal: null });
     this.#end({ ...key, by: origin }, { ...result, lost: true });
   }
@@ -119,7 +119,7 @@ export class RunningAttempts {
     ended: readonly ItemEnd[],
     pid: number | undefined,
   ): void {
-    const { memory, items } = this.#parts;
+    const { memory, items } = this.#collaborators;
     if (pid !== undefined) memory.leaderChanged(attempt, pid);
     items.lastItemRuns(attempt, ended);
 
@@ -135,7 +135,7 @@ export class RunningAttempts {
 
   #end(attempt: AuditedAttempt, result: RunResult): void {
     const { workspaces, launcher } = this.#options;
-    const { memory, contexts, deadlines } = this.#parts;
+    const { memory, contexts, deadlines } = this.#collaborators;
     this.#attempts.set(attemptName(attempt), { job: attempt.job, stage: 'command has ended' });
     const peakBytes = memory.ended(attempt);
     contexts.ended(attempt.job);
@@ -170,7 +170,7 @@ export class RunningAttempts {
    */
   #recordEnd(attempt: AuditedAttempt, result: AttemptResult): void {
     const { attempts, audit, workspaces } = this.#options;
-    const { items, retention, post } = this.#parts;
+    const { items, retention, post } = this.#collaborators;
     const key = attemptKey(attempt);
     this.#attempts.delete(attemptName(key));
 

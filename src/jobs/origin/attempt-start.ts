@@ -18,7 +18,7 @@ import { notifyClient } from './client-answers.ts';
 import { beginFirstTry } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { longWaitMsAt, noticesForNewShell } from './long-waits.ts';
-import { isStillConnected, type OriginParts } from './origin-parts.ts';
+import { isStillConnected, type SharedState } from './shared-state.ts';
 import { type AttemptStreams, NO_OUTPUT } from './origin-streams.ts';
 import { contextForNode } from './outgoing-messages.ts';
 import { beginPortAdvice } from './port-advice.ts';
@@ -49,50 +49,50 @@ interface Inheritance {
 }
 
 /** Journals the attempt and sends `job.start`, or tells the scheduler why that was not sent. */
-export function startAttempt(parts: OriginParts, placed: PlacedAttempt): void {
-  const active = parts.jobs.get(placed.job);
-  if (active?.stage.at !== 'scheduled') return reportNotSent(parts, placed, 'the job is gone');
+export function startAttempt(shared: SharedState, placed: PlacedAttempt): void {
+  const active = shared.jobs.get(placed.job);
+  if (active?.stage.at !== 'scheduled') return reportNotSent(shared, placed, 'the job is gone');
 
-  const link = parts.jobLinks.executor(placed.place.node);
-  if (link === null) return reportNotSent(parts, placed, 'the link is down');
+  const link = shared.jobLinks.executor(placed.place.node);
+  if (link === null) return reportNotSent(shared, placed, 'the link is down');
 
   const obstacle = whyReleaseIsTooOld(active.spec, link);
-  if (obstacle !== null) return reportNotSent(parts, placed, obstacle);
+  if (obstacle !== null) return reportNotSent(shared, placed, obstacle);
 
-  startOverLink(parts, { ...placed, active, stage: active.stage, link });
+  startOverLink(shared, { ...placed, active, stage: active.stage, link });
 }
 
-function startOverLink(parts: OriginParts, linked: LinkedAttempt): void {
+function startOverLink(shared: SharedState, linked: LinkedAttempt): void {
   const { active, stage, place } = linked;
 
-  stage.sentEnvironment = parts.environments?.forNode(place.node, active) ?? null;
+  stage.sentEnvironment = shared.environments?.forNode(place.node, active) ?? null;
   const inheritance = {
     variables: stage.sentEnvironment?.at(place.cwd),
-    context: contextForNode(parts, place.node, stage.context),
+    context: contextForNode(shared, place.node, stage.context),
   };
-  stage.attemptNotices = [...fileNotices(parts, linked), ...nodeNotices(linked, inheritance)];
+  stage.attemptNotices = [...fileNotices(shared, linked), ...nodeNotices(linked, inheritance)];
   watchOutput(active, stage.sentEnvironment);
 
-  journalStart(parts, linked);
-  beginFirstTry(parts, active, { node: place.node, isTakenOver: false });
-  const connected = connectAttempt(parts, linked, 'start');
-  announceStart(parts, linked);
+  journalStart(shared, linked);
+  beginFirstTry(shared, active, { node: place.node, isTakenOver: false });
+  const connected = connectAttempt(shared, linked, 'start');
+  announceStart(shared, linked);
   // No tunnel leads to a server here unless the user has been told of it.
-  watchPorts(parts, linked, { mayTunnelBack: tunnelNoticeOf(place) !== null });
+  watchPorts(shared, linked, { mayTunnelBack: tunnelNoticeOf(place) !== null });
 
-  if (!runsInBackground(active.spec)) return sendStart(parts, linked, inheritance);
+  if (!runsInBackground(active.spec)) return sendStart(shared, linked, inheritance);
 
   // A background job may outlive this daemon, so its start must be on the disk before it happens.
   const sendIfConnected = (): void => {
-    if (isStillConnected(parts, active, connected)) sendStart(parts, linked, inheritance);
-    else reportNotSent(parts, linked, 'the link went down');
+    if (isStillConnected(shared, active, connected)) sendStart(shared, linked, inheritance);
+    else reportNotSent(shared, linked, 'the link went down');
   };
-  parts.store.sync().then(sendIfConnected, (error: unknown) => {
-    reportNotSent(parts, linked, `the journal of jobs cannot be written: ${messageOf(error)}`);
+  shared.store.sync().then(sendIfConnected, (error: unknown) => {
+    reportNotSent(shared, linked, `the journal of jobs cannot be written: ${messageOf(error)}`);
   });
 }
 
-function reportNotSent({ post }: OriginParts, { job, attempt }: AttemptKey, reason: string): void {
+function reportNotSent({ post }: SharedState, { job, attempt }: AttemptKey, reason: string): void {
   post({ kind: 'start_not_written', job, attempt, reason });
 }
 
@@ -107,7 +107,7 @@ function whyReleaseIsTooOld({ group, unrecorded }: JobSpec, link: JobLink): stri
  * other, a warning if it runs in a folder of the node's own.
  */
 function fileNotices(
-  { projects }: OriginParts,
+  { projects }: SharedState,
   { job, attempt, place, active, stage }: LinkedAttempt,
 ): readonly string[] {
   const runsInTree = projects?.returns.nodeOf({ job, attempt }) === place.node;
@@ -141,7 +141,7 @@ function watchOutput(active: ActiveJob, sentEnvironment: SentEnvironment | null)
 }
 
 function journalStart(
-  { origin, store }: OriginParts,
+  { origin, store }: SharedState,
   { job, attempt, place }: PlacedAttempt,
 ): void {
   const status = origin.statusOf(job, nowMs());
@@ -153,7 +153,7 @@ function journalStart(
 
 /** Makes this attempt the one that the job's streams and messages belong to. */
 function connectAttempt(
-  { config }: OriginParts,
+  { config }: SharedState,
   { active, stage, attempt, place, link }: LinkedAttempt,
   request: ConnectedAttempt['request'],
 ): ConnectedAttempt {
@@ -163,8 +163,8 @@ function connectAttempt(
 }
 
 /** Sends the client the notices that must come before the command starts. */
-function announceStart(parts: OriginParts, { active, place }: LinkedAttempt): void {
-  for (const notice of noticesForNewShell(parts, active, place))
+function announceStart(shared: SharedState, { active, place }: LinkedAttempt): void {
+  for (const notice of noticesForNewShell(shared, active, place))
     notifyClient(active, 'syncing', place.name, notice);
 
   const tunnelNotice = tunnelNoticeOf(place);
@@ -177,16 +177,16 @@ function tunnelNoticeOf({ name, tunnelPhrase }: AttemptPlace): string | null {
 }
 
 function watchPorts(
-  parts: OriginParts,
+  shared: SharedState,
   { active, stage, job, attempt, place }: LinkedAttempt,
   { mayTunnelBack }: { readonly mayTunnelBack: boolean },
 ): void {
   const { node, name } = place;
-  beginPortAdvice(parts, active, place);
-  if (node === parts.self()) return;
+  beginPortAdvice(shared, active, place);
+  if (node === shared.self()) return;
 
-  const portsToTunnelBack = contextForNode(parts, node, stage.context)?.ports?.back ?? [];
-  parts.ports?.origin.watch({
+  const portsToTunnelBack = contextForNode(shared, node, stage.context)?.ports?.back ?? [];
+  shared.ports?.origin.watch({
     job,
     attempt,
     node,
@@ -198,7 +198,7 @@ function watchPorts(
   });
 }
 
-function sendStart(parts: OriginParts, linked: LinkedAttempt, inheritance: Inheritance): void {
+function sendStart(shared: SharedState, linked: LinkedAttempt, inheritance: Inheritance): void {
   const { active, job, attempt, place, link } = linked;
   const streams = active.streams?.open(link.mux) ?? null;
 
@@ -212,7 +212,7 @@ function sendStart(parts: OriginParts, linked: LinkedAttempt, inheritance: Inher
     streams,
     window_bytes: STREAM_WINDOW_BYTES,
   });
-  if (!isSent) reportNotSent(parts, linked, 'the link is down');
+  if (!isSent) reportNotSent(shared, linked, 'the link is down');
 }
 
 function attemptSpecOf(
@@ -243,12 +243,12 @@ function attemptSpecOf(
  * @param active undefined if no job waits for the attempt any more, which then gets no streams
  */
 export function attachAttempt(
-  parts: OriginParts,
+  shared: SharedState,
   placed: PlacedAttempt,
   active: ActiveJob | undefined,
 ): void {
   const { job, attempt, place } = placed;
-  const link = parts.jobLinks.executor(place.node);
+  const link = shared.jobLinks.executor(place.node);
   // The link is down again, which the scheduler learns by `link_down`.
   if (link === null) return;
 
@@ -257,14 +257,14 @@ export function attachAttempt(
     link.send({ t: 'job.detach', job, attempt });
 
   const isTakenOver = active?.entry.place?.lease === place.lease;
-  if (isTakenOver) beginFirstTry(parts, active, { node: place.node, isTakenOver });
+  if (isTakenOver) beginFirstTry(shared, active, { node: place.node, isTakenOver });
 
   const received = active?.streams?.received ?? NO_OUTPUT;
   const streams = active?.streams?.open(link.mux) ?? null;
   if (active?.stage.at === 'scheduled') {
     const linked = { ...placed, active, stage: active.stage, link };
-    connectAttempt(parts, linked, 'attach');
-    watchPorts(parts, linked, { mayTunnelBack: true });
+    connectAttempt(shared, linked, 'attach');
+    watchPorts(shared, linked, { mayTunnelBack: true });
   }
 
   link.send({

@@ -23,7 +23,7 @@ import {
 import { statusFromJournal, withEarlierRunTime } from './earlier-jobs.ts';
 import { itemOf } from './groups.ts';
 import { firstTryForReaders } from './job-tries.ts';
-import { factsOfJob, type OriginServiceOptions } from './origin-parts.ts';
+import { factsOfJob, type OriginServiceOptions } from './shared-state.ts';
 import type { OutputBytes } from './origin-streams.ts';
 import { liveRecordOf } from './records/job-records.ts';
 
@@ -34,27 +34,31 @@ const RESERVING_WAIT_MS_MAX = RESERVE_TIMEOUT_MS + AFTER_RESERVE_TIMEOUT_MS;
 const LIVE_NOTICES_MAX = 12;
 
 export function recordOfActive(
-  parts: OriginServiceOptions,
+  shared: OriginServiceOptions,
   active: ActiveJob,
   atMs = nowMs(),
 ): JobRecord {
-  const ofStage = withEarlierRunTime(recordOfStage(parts, active, atMs), active.entry);
-  const firstTry = firstTryForReaders(parts, active, ofStage);
+  const ofStage = withEarlierRunTime(recordOfStage(shared, active, atMs), active.entry);
+  const firstTry = firstTryForReaders(shared, active, ofStage);
   const record = firstTry === undefined ? ofStage : { ...ofStage, first_try: firstTry };
-  const away = parts.origin.awayOf(active.job, atMs);
+  const away = shared.origin.awayOf(active.job, atMs);
   return away === null ? record : { ...record, detail: awayText(away), away };
 }
 
-function recordOfStage(parts: OriginServiceOptions, active: ActiveJob, atMs: number): JobRecord {
+function recordOfStage(shared: OriginServiceOptions, active: ActiveJob, atMs: number): JobRecord {
   const { job, entry, stage, streams, runningLastItem } = active;
   if (stage.at === 'returning') return stage.shownRecord;
 
   // A group whose last item is still running is shown with only that item's command.
   const { spec } = runningLastItem === undefined ? active : itemOf(active, runningLastItem);
-  const { ports = [], notices: portNotices = [] } = parts.ports?.origin.of(job) ?? {};
+  const { ports = [], notices: portNotices = [] } = shared.ports?.origin.of(job) ?? {};
   const notices = [...new Set([...portNotices, ...noticesOf(active), ...active.liveNotices])];
-  const facts = { ...factsOfJob(parts, entry, spec), notices, received: streams?.received ?? null };
-  const live = liveRecordOf(schedulerStatusOf(parts, active, atMs), facts, atMs);
+  const facts = {
+    ...factsOfJob(shared, entry, spec),
+    notices,
+    received: streams?.received ?? null,
+  };
+  const live = liveRecordOf(schedulerStatusOf(shared, active, atMs), facts, atMs);
   const record = spec.forward === undefined ? live : { ...live, port_notice: portNotices[0] };
 
   if (ports.length > 0) return { ...record, ports };
@@ -68,11 +72,11 @@ function recordOfStage(parts: OriginServiceOptions, active: ActiveJob, atMs: num
  * job of an earlier daemon.
  */
 function schedulerStatusOf(
-  parts: OriginServiceOptions,
+  shared: OriginServiceOptions,
   active: ActiveJob,
   atMs: number,
 ): JobStatus | null {
-  if (active.stage.at === 'scheduled') return parts.origin.statusOf(active.job, atMs);
+  if (active.stage.at === 'scheduled') return shared.origin.statusOf(active.job, atMs);
   if (!isFromEarlierDaemon(active)) return null;
   return statusFromJournal(
     active.entry,
@@ -101,7 +105,7 @@ export function notifyClient(
  * `attach`, `job_output` and the page through its record. It is not added to the job's result.
  */
 export function notifyFollowers(
-  parts: OriginServiceOptions,
+  shared: OriginServiceOptions,
   active: ActiveJob,
   text: string,
 ): void {
@@ -112,15 +116,15 @@ export function notifyFollowers(
   if (active.liveNotices.includes(notice)) return;
   active.liveNotices = [...active.liveNotices, notice].slice(-LIVE_NOTICES_MAX);
 
-  const { state, executed_on: nodeName } = recordOfActive(parts, active);
+  const { state, executed_on: nodeName } = recordOfActive(shared, active);
   if (state !== 'finished') notifyClient(active, state, nodeName, notice);
 }
 
 const timeOfDay = (): string => new Date().toTimeString().slice(0, 'hh:mm:ss'.length);
 
 /** Answers the client's `submit` with the job's present state. The client gets no more events. */
-export function answerUnfinished(parts: OriginServiceOptions, active: ActiveJob): void {
-  const record = recordOfActive(parts, active);
+export function answerUnfinished(shared: OriginServiceOptions, active: ActiveJob): void {
+  const record = recordOfActive(shared, active);
   const run = runObjectOf(record);
   // Tunnels are announced when the job is sent. A client that leaves before would miss that.
   const unannouncedPorts = connectedAttemptOf(active) === null ? portsTunnelledBack(active) : [];

@@ -10,51 +10,52 @@ import { type EndedResult, itemOf } from './groups.ts';
 import { endFirstTry, learnFromTries } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { takeLateResultNotices } from './late-ends.ts';
-import type { OriginParts } from './origin-parts.ts';
+import type { SharedState } from './shared-state.ts';
 import { withNotices } from './records/record-notices.ts';
 import { withoutRepeatInfo } from './records/repeat-info.ts';
 import { timeHereOf } from './records/time-here.ts';
 
 export function closeJob(
-  parts: OriginParts,
+  shared: SharedState,
   active: ActiveJob,
   draft: JobRecord,
   result: JobResult,
 ): void {
   const { job, streams, client } = active;
-  const record = completeRecord(parts, active, draft, result);
+  const record = completeRecord(shared, active, draft, result);
 
-  parts.jobs.delete(job);
+  shared.jobs.delete(job);
   endFirstTry(active);
-  if (result.kind === 'unknown') keepAttemptUnresolved(parts, active, record.attempt, result.place);
-  parts.store.note({ e: 'finished', record });
+  if (result.kind === 'unknown')
+    keepAttemptUnresolved(shared, active, record.attempt, result.place);
+  shared.store.note({ e: 'finished', record });
 
   const ranAt = result.kind === 'ended' ? result.place : null;
-  parts.projects?.finished(job, ranAt?.node ?? null);
-  if (result.kind === 'ended') acknowledge(parts, active, result);
+  shared.projects?.finished(job, ranAt?.node ?? null);
+  if (result.kind === 'ended') acknowledge(shared, active, result);
 
   streams?.finish();
-  client?.resolve(answerOf(parts, active, record, result));
-  onRecorded(parts, active, record, ranAt?.loadFactor);
+  client?.resolve(answerOf(shared, active, record, result));
+  onRecorded(shared, active, record, ranAt?.loadFactor);
 }
 
 /** Writes the records of a group's items, and tells the client. An item keeps its first record. */
 export function closeItems(
-  parts: OriginParts,
+  shared: SharedState,
   group: ActiveJob,
   items: readonly JobRecord[],
   place: AttemptPlace,
 ): void {
   for (const [index, item] of items.entries()) {
-    const earlierRecord = parts.store.finished.get(item.job);
+    const earlierRecord = shared.store.finished.get(item.job);
     if (earlierRecord !== undefined) {
       group.client?.onEvent({ kind: 'item', index, run: runObjectOf(earlierRecord) });
       continue;
     }
 
-    parts.store.note({ e: 'finished', record: item });
+    shared.store.note({ e: 'finished', record: item });
     group.client?.onEvent({ kind: 'item', index, run: runObjectOf(item) });
-    onRecorded(parts, itemOf(group, index), item, place.loadFactor);
+    onRecorded(shared, itemOf(group, index), item, place.loadFactor);
   }
 }
 
@@ -63,16 +64,16 @@ export function closeItems(
  * the project, and adds to what is known of the command.
  */
 function completeRecord(
-  parts: OriginParts,
+  shared: SharedState,
   active: ActiveJob,
   draft: JobRecord,
   result: JobResult,
 ): JobRecord {
   const hasRun = result.kind === 'ended';
   const lateNotices =
-    hasRun && active.client !== null ? takeLateResultNotices(draft.project, parts.store) : [];
-  const tryNotices = learnFromTries(parts, active, result);
-  const markNotices = hasRun ? learnWhetherToStay(parts, active.spec, draft, result) : [];
+    hasRun && active.client !== null ? takeLateResultNotices(draft.project, shared.store) : [];
+  const tryNotices = learnFromTries(shared, active, result);
+  const markNotices = hasRun ? learnWhetherToStay(shared, active.spec, draft, result) : [];
 
   const record = {
     ...withNotices(draft, [...tryNotices, ...markNotices, ...lateNotices]),
@@ -86,7 +87,7 @@ function completeRecord(
  * @returns a notice if the command stays here from now on
  */
 function learnWhetherToStay(
-  { marks, self }: OriginParts,
+  { marks, self }: SharedState,
   spec: JobSpec,
   record: JobRecord,
   { place, ended }: EndedResult,
@@ -110,7 +111,7 @@ function learnWhetherToStay(
  * node is in reach, unless its job is in the background and nobody has asked for the end.
  */
 function keepAttemptUnresolved(
-  { store }: OriginParts,
+  { store }: SharedState,
   { job, spec, endRequest }: ActiveJob,
   attempt: number,
   place: AttemptPlace,
@@ -120,7 +121,7 @@ function keepAttemptUnresolved(
 }
 
 function acknowledge(
-  { acks }: OriginParts,
+  { acks }: SharedState,
   { job, spec }: ActiveJob,
   { place, ended }: EndedResult,
 ): void {
@@ -130,7 +131,7 @@ function acknowledge(
 }
 
 function answerOf(
-  { store }: OriginParts,
+  { store }: SharedState,
   { spec }: ActiveJob,
   record: JobRecord,
   result: JobResult,
@@ -146,7 +147,7 @@ function answerOf(
 
 /** Adds the run to the history of durations, and answers those who wait for the job. */
 function onRecorded(
-  { history, answerWaits }: OriginParts,
+  { history, answerWaits }: SharedState,
   { spec, streams }: ActiveJob,
   record: JobRecord,
   loadFactor: number | undefined,

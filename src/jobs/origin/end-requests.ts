@@ -2,7 +2,7 @@
 import type { JobId } from '../../util/index.ts';
 import { type ActiveJob, type EndRequest, requestEnd } from './active-job.ts';
 import type { PartsWithEnds } from './origin-ends.ts';
-import type { OriginParts } from './origin-parts.ts';
+import type { SharedState } from './shared-state.ts';
 import type { OriginRestore } from './restore-jobs.ts';
 import { CANCELLED_BEFORE_PLACEMENT } from './unplaced-results.ts';
 
@@ -11,37 +11,37 @@ import { CANCELLED_BEFORE_PLACEMENT } from './unplaced-results.ts';
  * @returns false if the job is unknown or has finished, or if this daemon is ending
  */
 export function endJob(
-  parts: PartsWithEnds,
+  shared: PartsWithEnds,
   restore: Pick<OriginRestore, 'endIfWaiting'>,
   job: JobId,
   request: EndRequest,
 ): boolean {
-  if (parts.isDaemonEnding()) return false;
+  if (shared.isDaemonEnding()) return false;
 
-  const active = parts.jobs.get(job);
+  const active = shared.jobs.get(job);
   if (active === undefined) {
     const wasWaitingForClient = restore.endIfWaiting(job, request);
     if (wasWaitingForClient) return true;
-    return endResumedJob(parts, job);
+    return endResumedJob(shared, job);
   }
 
-  if (active.endRequest === null) parts.store.note({ e: 'cancel', job });
+  if (active.endRequest === null) shared.store.note({ e: 'cancel', job });
   requestEnd(active, request);
-  interruptStage(parts, active);
+  interruptStage(shared, active);
   return true;
 }
 
-function interruptStage(parts: PartsWithEnds, { job, stage }: ActiveJob): void {
+function interruptStage(shared: PartsWithEnds, { job, stage }: ActiveJob): void {
   switch (stage.at) {
     case 'accepted':
       // The request is seen before the job would go to the scheduler.
       return;
     case 'examining':
-      return parts.ends.finish(job, CANCELLED_BEFORE_PLACEMENT);
+      return shared.ends.finish(job, CANCELLED_BEFORE_PLACEMENT);
     case 'scheduled':
-      return parts.post({ kind: 'cancel', job });
+      return shared.post({ kind: 'cancel', job });
     case 'returning':
-      return parts.projects?.returns.giveUp(job);
+      return shared.projects?.returns.giveUp(job);
   }
 }
 
@@ -49,7 +49,7 @@ function interruptStage(parts: PartsWithEnds, { job, stage }: ActiveJob): void {
  * Ends a job that was reported with an unknown outcome, but whose node has since said that it runs.
  * @returns false for any other job
  */
-function endResumedJob({ origin, store, post }: OriginParts, job: JobId): boolean {
+function endResumedJob({ origin, store, post }: SharedState, job: JobId): boolean {
   if (!origin.resumedJobs.includes(job)) return false;
 
   const unresolved = store.unresolved.find(

@@ -6,49 +6,57 @@ import type { AttemptKey, NodeId } from '../../util/index.ts';
 import { type ActiveJob, addResultNotice, connectedAttemptOf } from './active-job.ts';
 import { olderLimitNotice } from './long-waits.ts';
 import type { PartsWithEnds } from './origin-ends.ts';
-import { endAsLost, isStillConnected, type OriginParts } from './origin-parts.ts';
+import { endAsLost, isStillConnected, type SharedState } from './shared-state.ts';
 
-export function receiveFromExecutor(parts: PartsWithEnds, from: NodeId, message: JobMessage): void {
-  if (parts.copyLeases.receive(from, message)) return;
+export function receiveFromExecutor(
+  shared: PartsWithEnds,
+  from: NodeId,
+  message: JobMessage,
+): void {
+  if (shared.copyLeases.receive(from, message)) return;
 
   switch (message.t) {
     case 'job.reserved':
-      parts.environments?.noteLogin(from, message.login_names);
-      return tellScheduler(parts, from, message);
+      shared.environments?.noteLogin(from, message.login_names);
+      return tellScheduler(shared, from, message);
     case 'job.started':
-      return onStarted(parts, from, message);
+      return onStarted(shared, from, message);
     case 'job.attached':
-      return onAttached(parts, from, message);
+      return onAttached(shared, from, message);
     case 'job.items':
-      return onItemsEnded(parts, from, message);
+      return onItemsEnded(shared, from, message);
     case 'job.ended':
-      return onEnded(parts, from, message);
+      return onEnded(shared, from, message);
     default:
-      return tellScheduler(parts, from, message);
+      return tellScheduler(shared, from, message);
   }
 }
 
-function onStarted(parts: OriginParts, from: NodeId, message: JobMessageOf<'job.started'>): void {
-  const active = connectedJobOf(parts, from, message);
+function onStarted(shared: SharedState, from: NodeId, message: JobMessageOf<'job.started'>): void {
+  const active = connectedJobOf(shared, from, message);
   if (active !== null && connectedAttemptOf(active)?.request === 'start')
     active.streams?.startStdin();
-  tellScheduler(parts, from, message);
+  tellScheduler(shared, from, message);
 }
 
 /** Handles the answer to `job.attach`, by which an attempt goes on over a new link. */
-function onAttached(parts: OriginParts, from: NodeId, message: JobMessageOf<'job.attached'>): void {
-  const active = connectedJobOf(parts, from, message);
-  tellScheduler(parts, from, message);
+function onAttached(
+  shared: SharedState,
+  from: NodeId,
+  message: JobMessageOf<'job.attached'>,
+): void {
+  const active = connectedJobOf(shared, from, message);
+  tellScheduler(shared, from, message);
 
   // A command that has ended meanwhile needs no more stdin.
-  if (active !== null && message.running) resumeStdinOrEndJob(parts, active, message.stdin_offset);
+  if (active !== null && message.running) resumeStdinOrEndJob(shared, active, message.stdin_offset);
 }
 
 /**
  * Sends the stdin that follows the bytes which have arrived at the executor. If part of it is no
  * longer buffered, the job is ended, since its command must not read an input with a gap.
  */
-function resumeStdinOrEndJob(parts: OriginParts, active: ActiveJob, arrivedBytes: number): void {
+function resumeStdinOrEndJob(shared: SharedState, active: ActiveJob, arrivedBytes: number): void {
   if (active.streams === null) return;
 
   const isResumed = active.streams.startStdin(arrivedBytes);
@@ -56,49 +64,49 @@ function resumeStdinOrEndJob(parts: OriginParts, active: ActiveJob, arrivedBytes
 
   const reason =
     'part of its stdin was lost with the link to its executor: it ran in part and was ended';
-  endAsLost(parts, active, reason);
+  endAsLost(shared, active, reason);
 }
 
 function onItemsEnded(
-  parts: PartsWithEnds,
+  shared: PartsWithEnds,
   from: NodeId,
   message: JobMessageOf<'job.items'>,
 ): void {
-  const group = connectedJobOf(parts, from, message);
-  if (group !== null) void parts.ends.finishEarlierItems(group, message.ended);
+  const group = connectedJobOf(shared, from, message);
+  if (group !== null) void shared.ends.finishEarlierItems(group, message.ended);
 }
 
 /** If the output is read here, the scheduler learns of the end only once all of it has arrived. */
-function onEnded(parts: PartsWithEnds, from: NodeId, ended: JobEnded): void {
+function onEnded(shared: PartsWithEnds, from: NodeId, ended: JobEnded): void {
   // An executor repeats an end if it has missed the acknowledgement.
-  if (isAlreadyRecorded(parts, ended)) return parts.acks.send(from, ended);
+  if (isAlreadyRecorded(shared, ended)) return shared.acks.send(from, ended);
 
-  const active = connectedJobOf(parts, from, ended);
-  if (active === null) return tellScheduler(parts, from, ended);
+  const active = connectedJobOf(shared, from, ended);
+  if (active === null) return tellScheduler(shared, from, ended);
 
   // The command may have failed for want of a server that has come up here just now. So that its
   // result can say so, the ports are looked at once more, and the end is handled after that.
   const lateServers = active.portAdvice?.lateServers;
   if (lateServers?.isAwaiting === true && hasFailed(ended)) {
-    void lateServers.lookLastTime().then(() => onEnded(parts, from, ended));
+    void lateServers.lookLastTime().then(() => onEnded(shared, from, ended));
     return;
   }
 
-  if (active.streams === null) return tellScheduler(parts, from, ended);
+  if (active.streams === null) return tellScheduler(shared, from, ended);
 
   // A node before protocol 4 does not say why it ended a command, so a notice names its limit on
   // lost links.
-  if (wasEndedWhileLinkWasLost(active, ended) && isBeforeProtocol4(parts.jobLinks.executor(from)))
-    addResultNotice(active, olderLimitNotice(parts.nameIfKnown(from), parts.name));
+  if (wasEndedWhileLinkWasLost(active, ended) && isBeforeProtocol4(shared.jobLinks.executor(from)))
+    addResultNotice(active, olderLimitNotice(shared.nameIfKnown(from), shared.name));
 
   const attempt = connectedAttemptOf(active);
   active.streams.whenOutputsClosed(() => {
     // If the link was lost, the output is read over the next one, and the executor repeats the end.
-    if (isStillConnected(parts, active, attempt)) tellScheduler(parts, from, ended);
+    if (isStillConnected(shared, active, attempt)) tellScheduler(shared, from, ended);
   });
 }
 
-function isAlreadyRecorded({ jobs, store }: OriginParts, { job, attempt }: AttemptKey): boolean {
+function isAlreadyRecorded({ jobs, store }: SharedState, { job, attempt }: AttemptKey): boolean {
   if (store.open.get(job)?.failed_try?.attempt === attempt) return true;
   return !jobs.has(job) && !store.isUnresolved(job, attempt) && store.finished.has(job);
 }
@@ -112,7 +120,7 @@ function wasEndedWhileLinkWasLost(active: ActiveJob, { outcome }: JobEnded): boo
   return wasReattached && outcome.kind === 'cancelled' && active.endRequest === null;
 }
 
-function tellScheduler({ post }: OriginParts, from: NodeId, message: JobMessage): void {
+function tellScheduler({ post }: SharedState, from: NodeId, message: JobMessage): void {
   post({ kind: 'message', from, message });
 }
 
@@ -121,7 +129,7 @@ function tellScheduler({ post }: OriginParts, from: NodeId, message: JobMessage)
  * the attempt that is connected now, or not from that attempt's node.
  */
 function connectedJobOf(
-  { jobs }: OriginParts,
+  { jobs }: SharedState,
   from: NodeId,
   { job, attempt }: AttemptKey,
 ): ActiveJob | null {

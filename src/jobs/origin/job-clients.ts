@@ -2,7 +2,7 @@
 import type { RunObject } from '../../protocol/control-reports.ts';
 import type { ActiveJob, OnEvent } from './active-job.ts';
 import { outlastsClient } from './long-waits.ts';
-import { isUnfinished, type OriginParts } from './origin-parts.ts';
+import { isUnfinished, type SharedState } from './shared-state.ts';
 import { type ClientStreams, type EarlierProgress, OriginStreams } from './origin-streams.ts';
 
 /**
@@ -10,7 +10,7 @@ import { type ClientStreams, type EarlierProgress, OriginStreams } from './origi
  * @returns the answer for the job's client
  */
 export function addJobWithClient(
-  { jobs }: OriginParts,
+  { jobs }: SharedState,
   active: ActiveJob,
   onEvent: OnEvent,
 ): Promise<RunObject> {
@@ -25,14 +25,14 @@ export function addJobWithClient(
  * job over.
  */
 export function openClientStreams(
-  parts: OriginParts,
+  shared: SharedState,
   active: ActiveJob,
   client: ClientStreams,
   earlier?: EarlierProgress,
 ): void {
   const { job, spec } = active;
   const onStdinEnded = (bytes: number): void => {
-    if (isUnfinished(parts, active)) parts.store.note({ e: 'stdin_ended', job, bytes });
+    if (isUnfinished(shared, active)) shared.store.note({ e: 'stdin_ended', job, bytes });
   };
   active.streams = new OriginStreams(
     { ...client, jobOutlastsClient: outlastsClient(spec) },

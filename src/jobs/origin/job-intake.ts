@@ -9,7 +9,7 @@ import { type ActiveJob, addResultNotice, newScheduledStage } from './active-job
 import { answerUnfinished, waitWhileReserving } from './client-answers.ts';
 import { termsOf } from './journal/entry-conversion.ts';
 import type { PartsWithEnds } from './origin-ends.ts';
-import { isUnfinished, type OriginParts } from './origin-parts.ts';
+import { isUnfinished, type SharedState } from './shared-state.ts';
 import type { PreparedJob } from './preparation/job-preparation.ts';
 import { CANCELLED_BEFORE_PLACEMENT, refusedResult } from './unplaced-results.ts';
 
@@ -18,57 +18,57 @@ import { CANCELLED_BEFORE_PLACEMENT, refusedResult } from './unplaced-results.ts
  * job's end.
  */
 export async function acceptBackgroundJob(
-  parts: PartsWithEnds,
+  shared: PartsWithEnds,
   active: ActiveJob,
   result: Promise<RunObject>,
 ): Promise<void> {
   const { job, entry } = active;
   try {
-    await parts.store.noteDurably(entry);
+    await shared.store.noteDurably(entry);
   } catch (error) {
     const message = `the job could not be written to the disk (${messageOf(error)}); nothing was run`;
-    parts.ends.finish(job, refusedResult('io', message));
-    parts.store.forget(job);
+    shared.ends.finish(job, refusedResult('io', message));
+    shared.store.forget(job);
     return;
   }
 
   active.client?.onEvent({ kind: 'accepted', job });
-  await examineAndSchedule(parts, active);
-  await waitWhileReserving(parts.origin, active, result);
-  if (isUnfinished(parts, active)) answerUnfinished(parts, active);
+  await examineAndSchedule(shared, active);
+  await waitWhileReserving(shared.origin, active, result);
+  if (isUnfinished(shared, active)) answerUnfinished(shared, active);
 }
 
 /** Does not wait for the disk, since the job would not outlive a crash of its client's machine. */
-export function acceptForegroundJob(parts: PartsWithEnds, active: ActiveJob): void {
+export function acceptForegroundJob(shared: PartsWithEnds, active: ActiveJob): void {
   active.client?.onEvent({ kind: 'accepted', job: active.job });
-  parts.store.note(active.entry);
-  void examineAndSchedule(parts, active);
+  shared.store.note(active.entry);
+  void examineAndSchedule(shared, active);
 }
 
-async function examineAndSchedule(parts: PartsWithEnds, active: ActiveJob): Promise<void> {
+async function examineAndSchedule(shared: PartsWithEnds, active: ActiveJob): Promise<void> {
   const { job, spec } = active;
   // The job may have been cancelled while its entry was written.
-  if (active.endRequest !== null) return parts.ends.finish(job, CANCELLED_BEFORE_PLACEMENT);
+  if (active.endRequest !== null) return shared.ends.finish(job, CANCELLED_BEFORE_PLACEMENT);
 
   active.stage = { at: 'examining' };
   try {
     const prepared = await reportIfBlocked(
-      () => examineJob(parts, active),
+      () => examineJob(shared, active),
       spec.cwd,
-      (detail) => reportSlowDisk(parts, active, detail),
+      (detail) => reportSlowDisk(shared, active, detail),
     );
-    if (isUnfinished(parts, active)) submitToScheduler(parts, active, prepared);
+    if (isUnfinished(shared, active)) submitToScheduler(shared, active, prepared);
   } catch (error) {
     if (!(error instanceof MeshError))
-      parts.log.error('a job could not be prepared', { job, error: messageOf(error) });
-    parts.ends.finish(job, refusedResult(errorCodeOf(error), messageOf(error)));
+      shared.log.error('a job could not be prepared', { job, error: messageOf(error) });
+    shared.ends.finish(job, refusedResult(errorCodeOf(error), messageOf(error)));
   } finally {
     // If the job was cancelled meanwhile, what was noted about its project must be removed.
-    if (!isUnfinished(parts, active)) parts.projects?.finished(job, null);
+    if (!isUnfinished(shared, active)) shared.projects?.finished(job, null);
   }
 }
 
-async function examineJob(parts: OriginParts, active: ActiveJob): Promise<PreparedJob> {
+async function examineJob(shared: SharedState, active: ActiveJob): Promise<PreparedJob> {
   const { job, spec, environment } = active;
 
   const pwd = environment?.['PWD'];
@@ -78,20 +78,20 @@ async function examineJob(parts: OriginParts, active: ActiveJob): Promise<Prepar
     if (realPwd === spec.cwd) active.shownCwd = pwd;
   }
 
-  if (spec.target.kind === 'local') await parts.marks?.onBeginsHere(spec);
-  return parts.prepare(job, spec, environment);
+  if (spec.target.kind === 'local') await shared.marks?.onBeginsHere(spec);
+  return shared.prepare(job, spec, environment);
 }
 
-function reportSlowDisk(parts: OriginParts, active: ActiveJob, detail: string): void {
-  if (!isUnfinished(parts, active)) return;
+function reportSlowDisk(shared: SharedState, active: ActiveJob, detail: string): void {
+  if (!isUnfinished(shared, active)) return;
 
   active.stage = { at: 'examining', waitsFor: detail };
   active.client?.onEvent({ kind: 'state', state: 'queued', node: null, detail, is_waiting: true });
   // A client that only waits until the job is under way gets its answer now.
-  if (runsInBackground(active.spec)) answerUnfinished(parts, active);
+  if (runsInBackground(active.spec)) answerUnfinished(shared, active);
 }
 
-function submitToScheduler(parts: OriginParts, active: ActiveJob, prepared: PreparedJob): void {
+function submitToScheduler(shared: SharedState, active: ActiveJob, prepared: PreparedJob): void {
   const { notices = [], silentPorts, ...submission } = prepared;
   active.prepared = prepared;
   for (const notice of notices) addResultNotice(active, notice);
@@ -101,5 +101,5 @@ function submitToScheduler(parts: OriginParts, active: ActiveJob, prepared: Prep
     staysHere: whatKeepsHere(submission.placement),
   });
 
-  parts.post({ kind: 'submit', submission: { ...submission, terms: termsOf(active.entry) } });
+  shared.post({ kind: 'submit', submission: { ...submission, terms: termsOf(active.entry) } });
 }

@@ -23,7 +23,7 @@ import {
 import { type ActiveJob, hadPipedInput, newScheduledStage } from './active-job.ts';
 import type { EndedResult } from './groups.ts';
 import { restoredOf } from './journal/entry-conversion.ts';
-import type { OriginParts, OriginServiceOptions } from './origin-parts.ts';
+import type { SharedState, OriginServiceOptions } from './shared-state.ts';
 import { NO_OUTPUT } from './origin-streams.ts';
 
 const KEPT_NAMES_MAX = 3;
@@ -33,11 +33,11 @@ const failedTryOf = ({ store }: OriginServiceOptions, { job }: ActiveJob): Faile
   store.open.get(job)?.failed_try;
 
 /** Whether an attempt of the job would be a first try on a node that has never passed it. */
-function mayHaveFirstTry(parts: OriginServiceOptions, active: ActiveJob): boolean {
+function mayHaveFirstTry(shared: OriginServiceOptions, active: ActiveJob): boolean {
   const { spec, prepared } = active;
-  if (parts.track?.isRuleOn !== true || prepared === null) return false;
+  if (shared.track?.isRuleOn !== true || prepared === null) return false;
   return (
-    failedTryOf(parts, active) === undefined && mayGetSecondTry(spec, prepared.placement, prepared)
+    failedTryOf(shared, active) === undefined && mayGetSecondTry(spec, prepared.placement, prepared)
   );
 }
 
@@ -46,14 +46,14 @@ function mayHaveFirstTry(parts: OriginServiceOptions, active: ActiveJob): boolea
  * streams are opened.
  */
 export function beginFirstTry(
-  parts: OriginParts,
+  shared: SharedState,
   active: ActiveJob,
   { node, isTakenOver }: { readonly node: NodeId; readonly isTakenOver: boolean },
 ): void {
   const { spec, prepared, streams } = active;
-  if (active.firstTry !== null || prepared === null || node === parts.self()) return;
-  if (!mayHaveFirstTry(parts, active) || parts.track?.hasPassedOn(spec, node) === true) return;
-  if (!parts.origin.canRunHere(prepared.placement)) return;
+  if (active.firstTry !== null || prepared === null || node === shared.self()) return;
+  if (!mayHaveFirstTry(shared, active) || shared.track?.hasPassedOn(spec, node) === true) return;
+  if (!shared.origin.canRunHere(prepared.placement)) return;
 
   const endWait = (): void => {
     firstTry.holdsStdout = false;
@@ -75,7 +75,7 @@ export function endFirstTry(active: ActiveJob): void {
 
 /** What the record of an unfinished job tells the readers of its log. */
 export function firstTryForReaders(
-  parts: OriginServiceOptions,
+  shared: OriginServiceOptions,
   active: ActiveJob,
   { state }: JobRecord,
 ): JobRecord['first_try'] {
@@ -84,12 +84,12 @@ export function firstTryForReaders(
   if (stage.at === 'returning' || state === 'running') return undefined;
 
   const mayBecomeOne =
-    stage.at === 'scheduled' ? mayHaveFirstTry(parts, active) : isAutomatic(spec);
+    stage.at === 'scheduled' ? mayHaveFirstTry(shared, active) : isAutomatic(spec);
   return mayBecomeOne ? { holds_stdout: true } : undefined;
 }
 
 export function isDueForSecondTry(
-  { store }: OriginParts,
+  { store }: SharedState,
   active: ActiveJob,
   { ended }: EndedResult,
 ): boolean {
@@ -119,7 +119,7 @@ function mayHaveTakenInput(active: ActiveJob): boolean {
  * @returns null if a second try might pass only because of what the first one has left
  */
 export async function takeBackFirstTry(
-  { projects, track }: OriginParts,
+  { projects, track }: SharedState,
   { job, spec }: ActiveJob,
   { place, ended }: EndedResult,
   { returned, endedMs }: { readonly returned: ReturnResult | null; readonly endedMs: number },
@@ -141,15 +141,15 @@ export async function takeBackFirstTry(
 }
 
 /** Journals the failed try, and gives the job to the scheduler again, as after a restart. */
-export function queueSecondTry(parts: OriginParts, active: ActiveJob, failed: FailedTry): void {
+export function queueSecondTry(shared: SharedState, active: ActiveJob, failed: FailedTry): void {
   const { job, streams, prepared } = active;
   endFirstTry(active);
   streams?.dropAttempt();
 
   const shown = streams?.passedOnOfAllAttempts ?? NO_OUTPUT;
   const before = { stdout_before: shown.stdout, stderr_before: shown.stderr };
-  parts.store.note({ e: 'tried', job, failed_try: failed, ...before });
-  parts.acks.sendOnceJournalIsOnDisk(failed.node, { job, attempt: failed.attempt });
+  shared.store.note({ e: 'tried', job, failed_try: failed, ...before });
+  shared.acks.sendOnceJournalIsOnDisk(failed.node, { job, attempt: failed.attempt });
 
   const line = betweenTriesText(failed);
   active.client?.onEvent({
@@ -161,14 +161,14 @@ export function queueSecondTry(parts: OriginParts, active: ActiveJob, failed: Fa
     ...((shown.stdout > 0 || active.spec.terminal !== null) && { notice: line }),
   });
 
-  const entry = parts.store.open.get(job);
+  const entry = shared.store.open.get(job);
   assert(entry !== undefined && prepared !== null, 'a job that was tried is not open');
   active.stage = newScheduledStage({ context: prepared.context, staysHere: null });
-  parts.post({ kind: 'restore', job: restoredOf(entry, prepared) });
+  shared.post({ kind: 'restore', job: restoredOf(entry, prepared) });
 }
 
 function noteIfPassed(
-  { track, self }: OriginParts,
+  { track, self }: SharedState,
   { spec, prepared }: ActiveJob,
   { place, ended }: EndedResult,
 ): void {
@@ -181,14 +181,18 @@ function noteIfPassed(
  * Adds a job's end to the track record.
  * @returns the notice about its two tries, if it had them
  */
-export function learnFromTries(parts: OriginParts, active: ActiveJob, result: JobResult): string[] {
-  const { track } = parts;
+export function learnFromTries(
+  shared: SharedState,
+  active: ActiveJob,
+  result: JobResult,
+): string[] {
+  const { track } = shared;
   const { spec } = active;
   const outcome = result.kind === 'ended' ? result.ended.outcome : null;
 
-  const failed = failedTryOf(parts, active);
+  const failed = failedTryOf(shared, active);
   if (failed === undefined) {
-    if (result.kind === 'ended') noteIfPassed(parts, active, result);
+    if (result.kind === 'ended') noteIfPassed(shared, active, result);
     return [];
   }
 

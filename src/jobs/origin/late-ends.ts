@@ -6,7 +6,7 @@ import { lateText } from '../rules/node-away-text.ts';
 import type { UnresolvedAttempt } from '../rules/scheduling/origin-job.ts';
 import { addResultNotice } from './active-job.ts';
 import type { JobStore } from './journal/job-store.ts';
-import type { OriginParts } from './origin-parts.ts';
+import type { SharedState } from './shared-state.ts';
 import { lateRecordOf } from './records/job-records.ts';
 import { withNotice } from './records/record-notices.ts';
 
@@ -17,21 +17,21 @@ const asUnreported = (record: JobRecord): JobRecord => ({ ...record, untold: tru
 export const asReported = (record: JobRecord): JobRecord => ({ ...record, untold: undefined });
 
 export function recordLateEnd(
-  parts: OriginParts,
+  shared: SharedState,
   unresolved: UnresolvedAttempt,
   ended: JobEnded,
 ): void {
-  const heldChangesNotice = parts.projects?.returns.holdLateChanges(ended) ?? null;
+  const heldChangesNotice = shared.projects?.returns.holdLateChanges(ended) ?? null;
   const tellsSomethingNew = ended.outcome.kind !== 'unknown' || heldChangesNotice !== null;
-  if (tellsSomethingNew) updateJob(parts, unresolved, ended, heldChangesNotice);
+  if (tellsSomethingNew) updateJob(shared, unresolved, ended, heldChangesNotice);
 
-  parts.store.noteResolved(unresolved);
-  parts.acks.sendOnceJournalIsOnDisk(unresolved.place.node, unresolved);
+  shared.store.noteResolved(unresolved);
+  shared.acks.sendOnceJournalIsOnDisk(unresolved.place.node, unresolved);
 }
 
 /** Notes the late end in the job's record or, if a later attempt is under way, in its notices. */
 function updateJob(
-  { jobs, store }: OriginParts,
+  { jobs, store }: SharedState,
   unresolved: UnresolvedAttempt,
   ended: JobEnded,
   heldChangesNotice: string | null,

@@ -7,7 +7,7 @@ import { cliCommand, MS_PER_SECOND } from '../../util/index.ts';
 import { limitAdvice, waitsLong } from '../rules/node-away-text.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
 import type { ActiveJob } from './active-job.ts';
-import type { OriginParts } from './origin-parts.ts';
+import type { SharedState } from './shared-state.ts';
 
 /** Whether the job goes to the background when its client is gone, instead of being ended. */
 export const outlastsClient = ({ shell, terminal }: JobSpec): boolean =>
@@ -35,18 +35,18 @@ export const olderLimitNotice = (node: string, origin: string): string =>
  * jobs get no notices.
  */
 export function noticesForNewShell(
-  parts: OriginParts,
+  shared: SharedState,
   active: ActiveJob,
   place: AttemptPlace,
 ): string[] {
   if (!outlastsClient(active.spec)) return [];
 
-  const notices = [...parts.jobs.values()].filter(isShellInBackground).map(({ job }) => {
-    const node = parts.origin.nodeNameOf(job) ?? 'its node';
+  const notices = [...shared.jobs.values()].filter(isShellInBackground).map(({ job }) => {
+    const node = shared.origin.nodeNameOf(job) ?? 'its node';
     return `an earlier shell of yours still runs on ${node}: \`${cliCommand(`attach ${job}`)}\` comes back to it`;
   });
   const isNodeTooOld = active.longWaitMs === undefined;
-  if (isNodeTooOld) notices.push(olderLimitNotice(place.name, parts.name));
+  if (isNodeTooOld) notices.push(olderLimitNotice(place.name, shared.name));
   return notices;
 }
 

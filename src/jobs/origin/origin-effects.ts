@@ -10,7 +10,7 @@ import type { ClientState } from './client-answers.ts';
 import { endFirstTry } from './job-tries.ts';
 import { recordLateEnd } from './late-ends.ts';
 import type { PartsWithEnds } from './origin-ends.ts';
-import { endAsLost, type OriginParts } from './origin-parts.ts';
+import { endAsLost, type SharedState } from './shared-state.ts';
 import { NO_OUTPUT } from './origin-streams.ts';
 import { sendToExecutor } from './outgoing-messages.ts';
 import { endPortAdvice } from './port-advice.ts';
@@ -32,64 +32,64 @@ const CLIENT_STATES: Readonly<Record<ReportedState, ClientState>> = {
   cancelling: 'running',
 };
 
-export function carryOutEffect(parts: PartsWithEnds, effect: OriginEffect): void {
+export function carryOutEffect(shared: PartsWithEnds, effect: OriginEffect): void {
   switch (effect.kind) {
     case 'send':
-      return sendMessage(parts, effect);
+      return sendMessage(shared, effect);
     case 'sync':
-      return beginSendingFiles(parts, effect);
+      return beginSendingFiles(shared, effect);
     case 'sync_abort':
-      return parts.projects?.sync.abort(effect);
+      return shared.projects?.sync.abort(effect);
     case 'send_ahead':
-      return sendProjectAhead(parts, effect);
+      return sendProjectAhead(shared, effect);
     case 'start':
-      return startAttempt(parts, effect);
+      return startAttempt(shared, effect);
     case 'attach': {
-      const waitingJob = effect.unresolved ? undefined : parts.jobs.get(effect.job);
-      return attachAttempt(parts, effect, waitingJob);
+      const waitingJob = effect.unresolved ? undefined : shared.jobs.get(effect.job);
+      return attachAttempt(shared, effect, waitingJob);
     }
     case 'detached':
-      return onLinkLost(parts, effect.job);
+      return onLinkLost(shared, effect.job);
     case 'requeued':
-      return onAttemptNotStarted(parts, effect);
+      return onAttemptNotStarted(shared, effect);
     case 'rerun':
-      return onAttemptLost(parts, effect);
+      return onAttemptLost(shared, effect);
     case 'late':
-      recordLateEnd(parts, effect.unresolved, effect.ended);
-      return answerWaitsIfFinished(parts, effect.unresolved.job);
+      recordLateEnd(shared, effect.unresolved, effect.ended);
+      return answerWaitsIfFinished(shared, effect.unresolved.job);
     case 'given_up':
-      parts.store.noteResolved(effect.unresolved);
-      return answerWaitsIfFinished(parts, effect.unresolved.job);
+      shared.store.noteResolved(effect.unresolved);
+      return answerWaitsIfFinished(shared, effect.unresolved.job);
     case 'lost_again':
-      return answerWaitsIfFinished(parts, effect.unresolved.job);
+      return answerWaitsIfFinished(shared, effect.unresolved.job);
     case 'state':
-      return reportState(parts, effect);
+      return reportState(shared, effect);
     case 'probe':
-      return parts.mesh().links.probe(effect.node);
+      return shared.mesh().links.probe(effect.node);
     case 'reach':
-      return reportNodeAwayOrBack(parts, effect);
+      return reportNodeAwayOrBack(shared, effect);
     case 'finish':
-      return parts.ends.finish(effect.job, effect.result);
+      return shared.ends.finish(effect.job, effect.result);
     default:
       unreachable(effect);
   }
 }
 
-function sendMessage(parts: OriginParts, { to, message }: EffectOf<'send'>): void {
+function sendMessage(shared: SharedState, { to, message }: EffectOf<'send'>): void {
   const filesWillFollow = message.t === 'job.reserve' && message.workspace;
-  if (filesWillFollow) parts.projects?.sync.openChannelTo(to);
-  sendToExecutor(parts, to, message);
+  if (filesWillFollow) shared.projects?.sync.openChannelTo(to);
+  sendToExecutor(shared, to, message);
 }
 
-function beginSendingFiles(parts: OriginParts, { job, attempt, place }: EffectOf<'sync'>): void {
-  const active = parts.jobs.get(job);
+function beginSendingFiles(shared: SharedState, { job, attempt, place }: EffectOf<'sync'>): void {
+  const active = shared.jobs.get(job);
   if (active === undefined) return;
 
   // The tree's path on the executor is not known yet, so variables with paths in the project are
   // left out.
   const env =
-    parts.environments?.forNode(place.node, active)?.withoutProjectPaths ?? active.spec.env;
-  parts.projects?.sync.begin(
+    shared.environments?.forNode(place.node, active)?.withoutProjectPaths ?? active.spec.env;
+  shared.projects?.sync.begin(
     job,
     attempt,
     place,
@@ -98,19 +98,19 @@ function beginSendingFiles(parts: OriginParts, { job, attempt, place }: EffectOf
   );
 }
 
-function sendProjectAhead(parts: OriginParts, { job, copies }: EffectOf<'send_ahead'>): void {
-  const active = parts.jobs.get(job);
+function sendProjectAhead(shared: SharedState, { job, copies }: EffectOf<'send_ahead'>): void {
+  const active = shared.jobs.get(job);
   if (active === undefined) return;
 
   const targets = copies.map(({ node, name, reserve }) => ({
     node,
     name,
-    requestLease: (signal: AbortSignal) => parts.copyLeases.request(node, reserve, signal),
+    requestLease: (signal: AbortSignal) => shared.copyLeases.request(node, reserve, signal),
   }));
-  void parts.projects?.firstCopies.send(job, active.spec, targets);
+  void shared.projects?.firstCopies.send(job, active.spec, targets);
 }
 
-function onLinkLost({ jobs }: OriginParts, job: JobId): void {
+function onLinkLost({ jobs }: SharedState, job: JobId): void {
   const active = jobs.get(job);
   if (active?.stage.at !== 'scheduled') return;
 
@@ -118,25 +118,25 @@ function onLinkLost({ jobs }: OriginParts, job: JobId): void {
   active.streams?.releaseExecutorStreams();
 }
 
-function onAttemptNotStarted(parts: OriginParts, { job, attempt }: AttemptKey): void {
-  parts.store.note({ e: 'requeued', job, attempt });
-  parts.projects?.returns.notStarted({ job, attempt });
-  forgetAttempt(parts, job);
+function onAttemptNotStarted(shared: SharedState, { job, attempt }: AttemptKey): void {
+  shared.store.note({ e: 'requeued', job, attempt });
+  shared.projects?.returns.notStarted({ job, attempt });
+  forgetAttempt(shared, job);
 
   // This attempt did not start, but a damaged journal may lack a later one that did.
-  const active = parts.jobs.get(job);
-  if (active !== undefined && parts.store.mayHaveLostStart(job))
-    endAsLost(parts, active, JOURNAL_DAMAGED);
+  const active = shared.jobs.get(job);
+  if (active !== undefined && shared.store.mayHaveLostStart(job))
+    endAsLost(shared, active, JOURNAL_DAMAGED);
 }
 
 /** Journals why the job is run again, and how much output its client has by now. */
-function onAttemptLost(parts: OriginParts, effect: EffectOf<'rerun'>): void {
+function onAttemptLost(shared: SharedState, effect: EffectOf<'rerun'>): void {
   const { over: hasExecutorReportedEnd, text: reason } = effect;
   const { job, attempt, place } = effect.unresolved;
-  const active = parts.jobs.get(job);
+  const active = shared.jobs.get(job);
   const { stdout, stderr } = active?.streams?.passedOnOfAllAttempts ?? NO_OUTPUT;
 
-  parts.store.note({
+  shared.store.note({
     e: 'rerun',
     job,
     attempt,
@@ -145,17 +145,17 @@ function onAttemptLost(parts: OriginParts, effect: EffectOf<'rerun'>): void {
     stdout_before: stdout,
     stderr_before: stderr,
   });
-  if (hasExecutorReportedEnd) parts.acks.sendOnceJournalIsOnDisk(place.node, { job, attempt });
+  if (hasExecutorReportedEnd) shared.acks.sendOnceJournalIsOnDisk(place.node, { job, attempt });
 
   if (active !== undefined && stdout + stderr > 0) {
     const notice = `the output begins with that of attempt ${attempt} (${stdout} bytes of stdout, ${stderr} of stderr)`;
     addResultNotice(active, notice);
   }
-  forgetAttempt(parts, job);
+  forgetAttempt(shared, job);
 }
 
 /** Forgets what belongs to the present attempt, since another one follows. */
-function forgetAttempt({ ports, jobs }: OriginParts, job: JobId): void {
+function forgetAttempt({ ports, jobs }: SharedState, job: JobId): void {
   ports?.origin.forget(job);
   const active = jobs.get(job);
   if (active?.stage.at !== 'scheduled') return;
@@ -167,12 +167,12 @@ function forgetAttempt({ ports, jobs }: OriginParts, job: JobId): void {
 }
 
 /** If another attempt of the job is under way, callers of `wait` keep waiting for that one. */
-function answerWaitsIfFinished({ jobs, answerWaits }: OriginParts, job: JobId): void {
+function answerWaitsIfFinished({ jobs, answerWaits }: SharedState, job: JobId): void {
   if (!jobs.has(job)) answerWaits(job);
 }
 
 function reportState(
-  { jobs, origin }: OriginParts,
+  { jobs, origin }: SharedState,
   { job, state, detail, isWaiting }: EffectOf<'state'>,
 ): void {
   const active = jobs.get(job);
@@ -186,7 +186,7 @@ function reportState(
 }
 
 function reportNodeAwayOrBack(
-  { jobs, origin }: OriginParts,
+  { jobs, origin }: SharedState,
   { job, name, away }: EffectOf<'reach'>,
 ): void {
   const state = stateOfPlacedJob(origin.statusOf(job, nowMs()));

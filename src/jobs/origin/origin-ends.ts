@@ -23,13 +23,13 @@ import {
   resultOfEarlierItem,
 } from './groups.ts';
 import { endFirstTry, isDueForSecondTry, queueSecondTry, takeBackFirstTry } from './job-tries.ts';
-import { factsOfJob, type OriginParts, type ProjectSync } from './origin-parts.ts';
+import { factsOfJob, type SharedState, type ProjectSync } from './shared-state.ts';
 import { endPortAdvice } from './port-advice.ts';
 import { recordOf, returningRecordOf, withChanges } from './records/job-records.ts';
 import { withNotices, withoutNotices } from './records/record-notices.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 
-export interface PartsWithEnds extends OriginParts {
+export interface PartsWithEnds extends SharedState {
   readonly ends: OriginEnds;
 }
 
@@ -43,16 +43,16 @@ interface DraftRecords {
 type Returns = ProjectSync['returns'];
 
 export class OriginEnds {
-  readonly #parts: OriginParts;
+  readonly #shared: SharedState;
   readonly #recurringNotices = new RepeatedNotices();
 
-  constructor(parts: OriginParts) {
-    this.#parts = parts;
+  constructor(shared: SharedState) {
+    this.#shared = shared;
   }
 
   /** Finishes a job. If it ran in a tree, its changes are first brought back from there. */
   finish(job: JobId, result: JobResult): void {
-    const { jobs, ports, isDaemonEnding } = this.#parts;
+    const { jobs, ports, isDaemonEnding } = this.#shared;
     const active = jobs.get(job);
     if (active === undefined || active.stage.at === 'returning') return;
     // Work that fails because this daemon stops is not the job's end: the next daemon finds the job
@@ -68,7 +68,7 @@ export class OriginEnds {
     if (result.kind !== 'ended') return this.#closeWithoutChanges(active, result, drafts);
 
     const returns = this.#returnsIfRanInTree(result.ended, result.place);
-    if (isDueForSecondTry(this.#parts, active, result))
+    if (isDueForSecondTry(this.#shared, active, result))
       void this.#takeBackAndRunHere(active, result, drafts, returns);
     else if (returns === null) this.#closeWithoutChanges(active, result, drafts);
     else this.#bringChangesBack(active, result, drafts, returns);
@@ -76,7 +76,7 @@ export class OriginEnds {
 
   /** Finishes the items of a group that have ended, while its last item keeps running. */
   async finishEarlierItems(group: ActiveJob, endedItems: readonly ItemEnd[]): Promise<void> {
-    const { origin, isDaemonEnding } = this.#parts;
+    const { origin, isDaemonEnding } = this.#shared;
     const { job } = group;
     const status = origin.statusOf(job, nowMs());
     // The scheduler may be done with the group, or may have put it back in the queue.
@@ -93,10 +93,10 @@ export class OriginEnds {
     const results = endedItems.map((item) => resultOfEarlierItem({ ...status, job, place }, item));
     const drafts = this.#itemRecords(group, results);
     const outcome = outcomeForChanges(endedItems);
-    if (outcome === undefined) return closeItems(this.#parts, group, drafts, place);
+    if (outcome === undefined) return closeItems(this.#shared, group, drafts, place);
 
     const returns = this.#returnsIfRanInTree({ job, attempt }, place);
-    if (returns === null) return closeItems(this.#parts, group, drafts, place);
+    if (returns === null) return closeItems(this.#shared, group, drafts, place);
 
     const firstItem = itemIdOf(job, 0);
     const returned = await returns.bringBackPart({ job, attempt }, firstItem, outcome);
@@ -104,12 +104,12 @@ export class OriginEnds {
     if (isDaemonEnding() || returned.missing !== null) return;
 
     const items = drafts.map((item) => withChanges(item, returned));
-    closeItems(this.#parts, group, items, place);
+    closeItems(this.#shared, group, items, place);
   }
 
   /** The service that brings the attempt's changes back; null if the attempt ran in no tree. */
   #returnsIfRanInTree(attempt: AttemptKey, place: AttemptPlace): Returns | null {
-    const returns = this.#parts.projects?.returns;
+    const returns = this.#shared.projects?.returns;
     if (returns === undefined) return null;
     return returns.nodeOf(attempt) === place.node ? returns : null;
   }
@@ -130,8 +130,8 @@ export class OriginEnds {
   #closeWithoutChanges(active: ActiveJob, result: JobResult, drafts: DraftRecords): void {
     const advice =
       result.kind === 'unknown' ? this.#adviceOnUnknownOutcome(active, result.place) : [];
-    if (result.kind === 'ended') closeItems(this.#parts, active, drafts.items, result.place);
-    closeJob(this.#parts, active, withNotices(drafts.job, advice), result);
+    if (result.kind === 'ended') closeItems(this.#shared, active, drafts.items, result.place);
+    closeJob(this.#shared, active, withNotices(drafts.job, advice), result);
   }
 
   /** Names the command that helps with the job, if any does. */
@@ -139,7 +139,7 @@ export class OriginEnds {
     { job, spec }: ActiveJob,
     { node, name }: AttemptPlace,
   ): readonly string[] {
-    const { projects, jobLinks } = this.#parts;
+    const { projects, jobLinks } = this.#shared;
     const mayGoOn = runsInBackground(spec);
     const adviceOnChanges = projects?.returns.noticesOnUnknownOutcome(job, node, mayGoOn) ?? [];
     if (adviceOnChanges.length > 0) return adviceOnChanges;
@@ -190,18 +190,25 @@ export class OriginEnds {
     endPortAdvice(active);
 
     const returned = (await returns?.bringBack({ ...result.ended, isFailedTry: true })) ?? null;
-    const failed = await takeBackFirstTry(this.#parts, active, result, { returned, endedMs });
-    if (this.#parts.isDaemonEnding()) return;
+    const failed = await takeBackFirstTry(this.#shared, active, result, { returned, endedMs });
+    if (this.#shared.isDaemonEnding()) return;
 
     if (failed !== null && active.endRequest === null)
-      return queueSecondTry(this.#parts, active, failed);
-    closeJob(this.#parts, active, returned === null ? draft : withChanges(draft, returned), result);
+      return queueSecondTry(this.#shared, active, failed);
+    closeJob(
+      this.#shared,
+      active,
+      returned === null ? draft : withChanges(draft, returned),
+      result,
+    );
   }
 
   /** The items of a group that have started, except those that `finishEarlierItems` has closed. */
   #unrecordedItems(active: ActiveJob, result: EndedResult): ItemEnd[] {
     const begun = begunItems(active, result) ?? [];
-    return begun.filter((_, index) => !this.#parts.store.finished.has(itemIdOf(active.job, index)));
+    return begun.filter(
+      (_, index) => !this.#shared.store.finished.has(itemIdOf(active.job, index)),
+    );
   }
 
   /**
@@ -214,7 +221,7 @@ export class OriginEnds {
     drafts: DraftRecords,
     returned: ReturnResult,
   ): Promise<void> {
-    const { marks, projects, isDaemonEnding } = this.#parts;
+    const { marks, projects, isDaemonEnding } = this.#shared;
     const draft = drafts.job;
 
     const hasExitedWithError = draft.reason === 'exited' && draft.return_code !== 0;
@@ -223,14 +230,14 @@ export class OriginEnds {
     if (isDaemonEnding()) return;
 
     const items = drafts.items.map((item) => withChanges(item, returned));
-    closeItems(this.#parts, active, items, result.place);
+    closeItems(this.#shared, active, items, result.place);
 
     // If the node went down, the record's error says only that, and not where the changes are.
     const needsAdvice = returned.missing !== null && endedByShutdown(draft);
     const advice = needsAdvice
       ? (projects?.returns.noticesOnUnknownOutcome(active.job, result.place.node) ?? [])
       : [];
-    closeJob(this.#parts, active, withNotices(withChanges(draft, returned), advice), result);
+    closeJob(this.#shared, active, withNotices(withChanges(draft, returned), advice), result);
   }
 
   /** Results beyond the number of the group's commands are ignored. */
@@ -243,11 +250,11 @@ export class OriginEnds {
 
   #recordOf(active: ActiveJob, result: JobResult): JobRecord {
     const { job, entry, spec, endRequest, streams } = active;
-    const project = this.#parts.history?.projectOf(spec.cwd) ?? spec.cwd;
+    const project = this.#shared.history?.projectOf(spec.cwd) ?? spec.cwd;
     const projectAndNode = `${project} ${result.kind === 'ended' ? result.place.node : ''}`;
 
     return recordOf(result, {
-      ...factsOfJob(this.#parts, entry, spec),
+      ...factsOfJob(this.#shared, entry, spec),
       job,
       environment: active.environment,
       noticesIfFailed: possibleCausesOfFailure(active),

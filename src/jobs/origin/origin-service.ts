@@ -55,7 +55,7 @@ import type {
   OriginRecords,
   SubmittedJob,
 } from './origin-interfaces.ts';
-import { isUnfinished, type OriginParts, type OriginServiceOptions } from './origin-parts.ts';
+import { isUnfinished, type SharedState, type OriginServiceOptions } from './shared-state.ts';
 import { type ClientStreams, OriginStreams, type OutputBytes } from './origin-streams.ts';
 import { sendToExecutor } from './outgoing-messages.ts';
 import { resumedRecordOf } from './records/job-records.ts';
@@ -81,7 +81,7 @@ export class OriginService
   readonly #waits = new JobWaits((job) => this.record(job));
   readonly #idleCallbacks: (() => void)[] = [];
   readonly post: (input: OriginInput) => void;
-  readonly #parts: PartsWithEnds;
+  readonly #shared: PartsWithEnds;
   readonly #restore: OriginRestore;
   readonly #compaction = setInterval(() => this.compact(), COMPACTION_MS).unref();
   #isDaemonEnding = false;
@@ -90,13 +90,13 @@ export class OriginService
     const { post } = options.loop.add<OriginInput, OriginEffect>(
       options.origin,
       { kind: 'timer' },
-      (effect) => carryOutEffect(this.#parts, effect),
+      (effect) => carryOutEffect(this.#shared, effect),
     );
     this.post = (input) => {
       if (!this.#isDaemonEnding) post(input);
     };
 
-    const parts: OriginParts = {
+    const shared: SharedState = {
       ...options,
       jobs: this.#jobs,
       acks: new Acknowledgements(options),
@@ -105,21 +105,21 @@ export class OriginService
       isDaemonEnding: () => this.#isDaemonEnding,
       answerWaits: (job) => this.#answerWaits(job),
     };
-    this.#parts = { ...parts, ends: new OriginEnds(parts) };
-    this.#restore = new OriginRestore(this.#parts);
+    this.#shared = { ...shared, ends: new OriginEnds(shared) };
+    this.#restore = new OriginRestore(this.#shared);
   }
 
   // The daemon's beginning and end.
 
   get notices(): readonly string[] {
-    return this.#parts.store.notices;
+    return this.#shared.store.notices;
   }
 
   get openJobs(): readonly JobId[] {
     return [
       ...this.#jobs.keys(),
       ...this.#restore.waitingForClient,
-      ...this.#parts.origin.resumedJobs,
+      ...this.#shared.origin.resumedJobs,
     ];
   }
 
@@ -128,7 +128,7 @@ export class OriginService
   }
 
   compact(): void {
-    this.#parts.store.compact(this.#parts.mesh().id);
+    this.#shared.store.compact(this.#shared.mesh().id);
   }
 
   whenIdle(): Promise<void> {
@@ -145,14 +145,14 @@ export class OriginService
   }
 
   cancelAll(): void {
-    for (const job of this.openJobs) endJob(this.#parts, this.#restore, job, { kind: 'shutdown' });
+    for (const job of this.openJobs) endJob(this.#shared, this.#restore, job, { kind: 'shutdown' });
   }
 
   async release(): Promise<void> {
     this.#isDaemonEnding = true;
     clearInterval(this.#compaction);
-    this.#parts.track?.close();
-    await this.#parts.store.close();
+    this.#shared.track?.close();
+    await this.#shared.store.close();
   }
 
   // Requests of clients.
@@ -171,20 +171,20 @@ export class OriginService
 
     const entry = {
       ...openEntryOf(job, spec, parent, Date.now()),
-      mesh: this.#parts.mesh().id,
+      mesh: this.#shared.mesh().id,
       // A foreground job's client resends the environment after a restart, so its secrets need not
       // go to the disk.
       ...(isBackground && environment !== null && { environment }),
     };
     const active = activeJobOf(entry, environment, new StepTimes(nowMs()));
-    const result = addJobWithClient(this.#parts, active, onEvent);
-    openClientStreams(this.#parts, active, client);
+    const result = addJobWithClient(this.#shared, active, onEvent);
+    openClientStreams(this.#shared, active, client);
 
     if (isBackground) {
       stopReadingOutput(active);
-      void acceptBackgroundJob(this.#parts, active, result);
+      void acceptBackgroundJob(this.#shared, active, result);
     } else {
-      acceptForegroundJob(this.#parts, active);
+      acceptForegroundJob(this.#shared, active);
     }
     return { job, result };
   }
@@ -200,13 +200,13 @@ export class OriginService
     if (entry === null) {
       // The job has ended or gone to the background, so the client's streams end at once.
       new OriginStreams(client).finish();
-      for (const event of eventsOfEnded(job, this.#parts.store.finished)) onEvent(event);
+      for (const event of eventsOfEnded(job, this.#shared.store.finished)) onEvent(event);
       return { job, result: Promise.resolve(lateAnswer(job, this.record(job), received)) };
     }
 
     const active = activeJobOf(entry, environment);
-    const result = addJobWithClient(this.#parts, active, onEvent);
-    openClientStreams(this.#parts, active, client, {
+    const result = addJobWithClient(this.#shared, active, onEvent);
+    openClientStreams(this.#shared, active, client, {
       received,
       fromEarlierAttempts: { stdout: entry.stdout_before, stderr: entry.stderr_before },
       stdinBytes: entry.place === null ? null : entry.stdin_bytes,
@@ -220,8 +220,8 @@ export class OriginService
     if (active === undefined) return false;
     if (runsInBackground(active.spec)) return true;
 
-    await this.#parts.store.noteDurably(backgroundEntryOf(job, active.environment));
-    if (!isUnfinished(this.#parts, active)) return false;
+    await this.#shared.store.noteDurably(backgroundEntryOf(job, active.environment));
+    if (!isUnfinished(this.#shared, active)) return false;
 
     active.spec = asBackgroundJob(active.spec);
     const connected = connectedAttemptOf(active);
@@ -229,7 +229,7 @@ export class OriginService
       this.send(connected.node, { t: 'job.detach', job, attempt: connected.attempt });
 
     stopReadingOutput(active);
-    answerUnfinished(this.#parts, active);
+    answerUnfinished(this.#shared, active);
     return true;
   }
 
@@ -240,7 +240,7 @@ export class OriginService
     }
 
     this.detach(job).catch((error: unknown) => {
-      this.#parts.log.warn('a shell cannot be kept, and is ended', {
+      this.#shared.log.warn('a shell cannot be kept, and is ended', {
         job,
         error: messageOf(error),
       });
@@ -252,7 +252,7 @@ export class OriginService
     const active = this.#jobs.get(job);
     if (active === undefined || active.endRequest !== null) return false;
     return (
-      outlastsClient(active.spec) && this.#parts.origin.statusOf(job, nowMs())?.isSent === true
+      outlastsClient(active.spec) && this.#shared.origin.statusOf(job, nowMs())?.isSent === true
     );
   }
 
@@ -263,13 +263,13 @@ export class OriginService
 
     const connected = connectedAttemptOf(active);
     if (connected === null) return false;
-    const link = this.#parts.jobLinks.executor(connected.node);
+    const link = this.#shared.jobLinks.executor(connected.node);
     return link?.send({ t: 'job.resize', job, attempt: connected.attempt, size }) ?? false;
   }
 
   cancel(job: JobId): boolean {
     const group = this.#runningGroupWithLastItem(job);
-    return endJob(this.#parts, this.#restore, group?.job ?? job, { kind: 'cancelled' });
+    return endJob(this.#shared, this.#restore, group?.job ?? job, { kind: 'cancelled' });
   }
 
   #runningGroupWithLastItem(item: JobId): ActiveJob | undefined {
@@ -287,27 +287,27 @@ export class OriginService
 
   record(job: JobId): JobRecord | null {
     const active = this.#jobs.get(job);
-    if (active !== undefined) return recordOfActive(this.#parts, active);
+    if (active !== undefined) return recordOfActive(this.#shared, active);
 
-    const finished = this.#parts.store.finished.get(job);
-    if (finished !== undefined) return this.#asOfNow(finished, this.#parts.origin.resumedJobs);
+    const finished = this.#shared.store.finished.get(job);
+    if (finished !== undefined) return this.#asOfNow(finished, this.#shared.origin.resumedJobs);
 
     const group = this.#runningGroupWithLastItem(job);
-    if (group !== undefined) return { ...recordOfActive(this.#parts, group), job };
+    if (group !== undefined) return { ...recordOfActive(this.#shared, group), job };
 
     return this.#restore.record(job);
   }
 
   records(isWanted: (record: JobRecord) => boolean = isListed): readonly JobRecord[] {
     const atMs = nowMs();
-    const resumed = this.#parts.origin.resumedJobs;
+    const resumed = this.#shared.origin.resumedJobs;
     const active = [...this.#jobs.values()].map((activeJob) =>
-      recordOfActive(this.#parts, activeJob, atMs),
+      recordOfActive(this.#shared, activeJob, atMs),
     );
     const waiting = this.#restore.waitingForClient.flatMap(
       (job) => this.#restore.record(job) ?? [],
     );
-    const finished = [...this.#parts.store.finished.values()].map((record) =>
+    const finished = [...this.#shared.store.finished.values()].map((record) =>
       this.#asOfNow(record, resumed),
     );
 
@@ -328,13 +328,13 @@ export class OriginService
       return record === null ? [] : [record];
     }
 
-    const { finished, open } = this.#parts.store;
+    const { finished, open } = this.#shared.store;
     const ids = [...open.keys(), ...finished.keys()].filter((job) => job.startsWith(prefix));
     return ids.flatMap((job) => this.record(job) ?? []).filter(isListed);
   }
 
   droppedAt(prefix: string, onlyInMesh: MeshId | null = null): number | null {
-    return droppedAt(this.#parts.store.dropped, prefix, onlyInMesh);
+    return droppedAt(this.#shared.store.dropped, prefix, onlyInMesh);
   }
 
   wait(job: JobId, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
@@ -342,22 +342,22 @@ export class OriginService
   }
 
   noteApplied(job: JobId): void {
-    const { store } = this.#parts;
+    const { store } = this.#shared;
     const record = store.finished.get(job);
     if (record !== undefined) store.replaceRecord(asReported(withoutApplyAdvice(record)));
   }
 
   nestingOf(job: JobId): number | null {
-    return this.#parts.store.open.get(job)?.nesting ?? null;
+    return this.#shared.store.open.get(job)?.nesting ?? null;
   }
 
   parentOf(job: JobId): JobId | null {
-    return this.#parts.store.parents.get(job) ?? null;
+    return this.#shared.store.parents.get(job) ?? null;
   }
 
   isChildOf(idOrPrefix: string, parent: string): boolean {
     const prefix = idOrPrefix.toUpperCase();
-    for (const [job, parentOfJob] of this.#parts.store.parents) {
+    for (const [job, parentOfJob] of this.#shared.store.parents) {
       if (parentOfJob === parent && job.startsWith(prefix)) return true;
     }
     return false;
@@ -367,7 +367,7 @@ export class OriginService
 
   rerunObstacle(job: JobId): string | null {
     const streams = this.#jobs.get(job)?.streams ?? null;
-    if (this.#parts.store.hasLostVariables(job))
+    if (this.#shared.store.hasLostVariables(job))
       return 'the variables that it was submitted with are lost';
     return streams === null || streams.canRestart ? null : 'part of its stdin is used up';
   }
@@ -396,7 +396,7 @@ export class OriginService
   }
 
   isAboutToStart(job: JobId): boolean {
-    const state = this.#parts.origin.statusOf(job, nowMs())?.state;
+    const state = this.#shared.origin.statusOf(job, nowMs())?.state;
     return state === 'syncing' || state === 'starting';
   }
 
@@ -423,7 +423,7 @@ export class OriginService
 
   showNotice(job: JobId, notice: string): void {
     const active = this.#jobs.get(job);
-    if (active !== undefined) notifyFollowers(this.#parts, active, notice);
+    if (active !== undefined) notifyFollowers(this.#shared, active, notice);
   }
 
   // Questions of this node's executor.
@@ -445,14 +445,14 @@ export class OriginService
   // Links to other nodes.
 
   receive(from: NodeId, message: JobMessage): void {
-    receiveFromExecutor(this.#parts, from, message);
+    receiveFromExecutor(this.#shared, from, message);
   }
 
   readonly send = (to: NodeId, message: JobMessage): boolean =>
-    sendToExecutor(this.#parts, to, message);
+    sendToExecutor(this.#shared, to, message);
 
   linkUp(node: NodeId): void {
-    this.#parts.acks.repeatTo(node);
+    this.#shared.acks.repeatTo(node);
     this.post({ kind: 'link_up', node });
   }
 
@@ -463,7 +463,7 @@ export class OriginService
     // back soon, and the changes of an interrupted job are held anyway.
     for (const { job, stage } of this.#jobs.values()) {
       if (stage.at !== 'returning' || stage.shownRecord.executed_on_id !== node) continue;
-      if (stage.isNodeDown) this.#parts.projects?.returns.giveUp(job);
+      if (stage.isNodeDown) this.#shared.projects?.returns.giveUp(job);
     }
   }
 

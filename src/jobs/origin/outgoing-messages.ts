@@ -11,31 +11,31 @@ import {
 import { ENVIRONMENTS_PROTOCOL, isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { NodeId } from '../../util/index.ts';
 import type { JobLink } from '../job-links.ts';
-import type { OriginParts } from './origin-parts.ts';
+import type { SharedState } from './shared-state.ts';
 
 /**
  * Sends a message once. No resend is needed: the scheduler learns of a lost link, and reservations
  * time out.
  * @returns false if there is no link
  */
-export function sendToExecutor(parts: OriginParts, to: NodeId, message: JobMessage): boolean {
-  const link = parts.jobLinks.executor(to);
-  const isSent = link !== null && link.send(withDaemonDetails(parts, message, to, link));
-  if (!isSent) parts.log.debug('not sent: no link', { to, message: message.t });
+export function sendToExecutor(shared: SharedState, to: NodeId, message: JobMessage): boolean {
+  const link = shared.jobLinks.executor(to);
+  const isSent = link !== null && link.send(withDaemonDetails(shared, message, to, link));
+  if (!isSent) shared.log.debug('not sent: no link', { to, message: message.t });
   return isSent;
 }
 
 function withDaemonDetails(
-  parts: OriginParts,
+  shared: SharedState,
   message: JobMessage,
   to: NodeId,
   link: JobLink,
 ): JobMessage {
   switch (message.t) {
     case 'job.reserve':
-      return adaptedToRelease(message, link, contextForNode(parts, to, message.context));
+      return adaptedToRelease(message, link, contextForNode(shared, to, message.context));
     case 'job.cancel': {
-      const signal = parts.jobs.get(message.job)?.stopSignal ?? null;
+      const signal = shared.jobs.get(message.job)?.stopSignal ?? null;
       return signal === null ? message : { ...message, signal };
     }
     default:
@@ -78,14 +78,14 @@ function adaptedToRelease(
  * to the same port on `node`, where the job finds their servers without a tunnel.
  */
 export function contextForNode(
-  parts: OriginParts,
+  shared: SharedState,
   node: NodeId,
   context: JobContext | undefined,
 ): JobContext | undefined {
   if (context?.ports === undefined) return context;
 
   const leadsToNode = (port: number): boolean =>
-    parts.ports?.origin.isForwardedTo(node, port) ?? false;
+    shared.ports?.origin.isForwardedTo(node, port) ?? false;
   const tunnelledToOrigin = context.ports.back.filter((port) => !leadsToNode(port));
   return { ...context, ports: { ...context.ports, back: tunnelledToOrigin } };
 }

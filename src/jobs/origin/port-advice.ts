@@ -9,21 +9,21 @@ import {
   portsTunnelledBack,
 } from './active-job.ts';
 import { notifyFollowers, recordOfActive } from './client-answers.ts';
-import type { OriginParts } from './origin-parts.ts';
+import type { SharedState } from './shared-state.ts';
 
-type PartsWithPorts = OriginParts & Required<Pick<OriginParts, 'ports'>>;
+type PartsWithPorts = SharedState & Required<Pick<SharedState, 'ports'>>;
 
-const hasPorts = (parts: OriginParts): parts is PartsWithPorts => parts.ports !== undefined;
+const hasPorts = (shared: SharedState): shared is PartsWithPorts => shared.ports !== undefined;
 
 /** Call this when an attempt is sent or reattached. */
-export function beginPortAdvice(parts: OriginParts, active: ActiveJob, place: AttemptPlace): void {
-  if (!hasPorts(parts) || active.portAdvice !== undefined) return;
+export function beginPortAdvice(shared: SharedState, active: ActiveJob, place: AttemptPlace): void {
+  if (!hasPorts(shared) || active.portAdvice !== undefined) return;
   // The jobs of `cp` and `ports open` neither open a port nor look for a server.
   const isMeshworksOwnJob = active.spec.serves !== undefined;
   if (isMeshworksOwnJob) return;
 
-  const takenPorts = takenPortsOf(parts, active, place);
-  const lateServers = lateServersOf(parts, active, place);
+  const takenPorts = takenPortsOf(shared, active, place);
+  const lateServers = lateServersOf(shared, active, place);
   // What comes up here during a batch is mostly the server of another item, so an item is told only
   // if it fails.
   if (active.spec.batch === undefined) lateServers.watch();
@@ -32,19 +32,19 @@ export function beginPortAdvice(parts: OriginParts, active: ActiveJob, place: At
 
 /** Explains that the command could not open a port because another job's tunnel holds it. */
 function takenPortsOf(
-  parts: PartsWithPorts,
+  shared: PartsWithPorts,
   active: ActiveJob,
   { node, name }: AttemptPlace,
 ): TakenPorts {
-  const isHere = node === parts.self();
+  const isHere = node === shared.self();
   const portsOfOwnTunnels = isHere ? [] : portsTunnelledBack(active);
 
   return new TakenPorts({
-    held: () => parts.ports.heldOn(node).filter(({ port }) => !portsOfOwnTunnels.includes(port)),
+    held: () => shared.ports.heldOn(node).filter(({ port }) => !portsOfOwnTunnels.includes(port)),
     where: isHere ? 'here' : `on ${name}`,
     commandOf: (job) => {
-      const holder = parts.jobs.get(job);
-      return holder === undefined ? null : recordOfActive(parts, holder).command;
+      const holder = shared.jobs.get(job);
+      return holder === undefined ? null : recordOfActive(shared, holder).command;
     },
     // Of an attempt that an earlier daemon has started, output has passed unread.
     isOutputRead: active.streams !== null && !isFromEarlierDaemon(active),
@@ -53,21 +53,21 @@ function takenPortsOf(
 
 /** Explains that a server came up here too late to get a tunnel from the command's node. */
 function lateServersOf(
-  parts: PartsWithPorts,
+  shared: PartsWithPorts,
   active: ActiveJob,
   { node, name }: AttemptPlace,
 ): LateServers {
   const { job, silentPorts = [] } = active;
   return new LateServers({
-    silent: node === parts.self() ? [] : silentPorts,
+    silent: node === shared.self() ? [] : silentPorts,
     node: name,
-    isServedThere: (port) => parts.ports.origin.isServedAt(node, job, port),
-    serversAmong: (ports) => parts.ports.servers.among(ports, active),
+    isServedThere: (port) => shared.ports.origin.isServedAt(node, job, port),
+    serversAmong: (ports) => shared.ports.servers.among(ports, active),
     notify: (notice) => {
       addResultNotice(active, notice);
-      notifyFollowers(parts, active, notice);
+      notifyFollowers(shared, active, notice);
     },
-    log: parts.log,
+    log: shared.log,
   });
 }
 

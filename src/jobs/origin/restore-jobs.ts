@@ -16,7 +16,7 @@ import { queueMsOf, statusFromJournal, withEarlierRunTime } from './earlier-jobs
 import { backgroundEntryOf, restoredOf, unresolvedOf } from './journal/entry-conversion.ts';
 import { outlastsClient } from './long-waits.ts';
 import type { PartsWithEnds } from './origin-ends.ts';
-import { factsOfJob, isUnfinished } from './origin-parts.ts';
+import { factsOfJob, isUnfinished } from './shared-state.ts';
 import type { PreparedJob } from './preparation/job-preparation.ts';
 import { liveRecordOf } from './records/job-records.ts';
 import {
@@ -31,12 +31,12 @@ import {
 const wasSent = (entry: OpenEntry): boolean => entry.place !== null;
 
 export class OriginRestore {
-  readonly #parts: PartsWithEnds;
+  readonly #shared: PartsWithEnds;
   readonly #waitingForClient = new Map<JobId, OpenEntry>();
   #resumeQueue: Promise<void> = Promise.resolve();
 
-  constructor(parts: PartsWithEnds) {
-    this.#parts = parts;
+  constructor(shared: PartsWithEnds) {
+    this.#shared = shared;
   }
 
   get waitingForClient(): readonly JobId[] {
@@ -44,7 +44,7 @@ export class OriginRestore {
   }
 
   begin(): void {
-    const { store, log, post: tellScheduler, timings } = this.#parts;
+    const { store, log, post: tellScheduler, timings } = this.#shared;
     for (const unresolved of store.unresolved)
       tellScheduler({ kind: 'restore_unresolved', unresolved: unresolvedOf(unresolved) });
 
@@ -71,7 +71,7 @@ export class OriginRestore {
   }
 
   #whyItMustNotStart(job: JobId): string | null {
-    const { store, isNewCopy } = this.#parts;
+    const { store, isNewCopy } = this.#shared;
     if (isNewCopy === true) return HOME_COPIED;
     if (store.mayHaveLostStart(job)) return JOURNAL_DAMAGED;
     return store.hasLostVariables(job) ? VARIABLES_LOST : null;
@@ -103,7 +103,7 @@ export class OriginRestore {
     if (entry === undefined) return null;
 
     const { spec, notices } = entry;
-    const facts = { ...factsOfJob(this.#parts, entry, spec), notices, received: null };
+    const facts = { ...factsOfJob(this.#shared, entry, spec), notices, received: null };
     const detail = 'waits for its client: the daemon of this node started again';
     const atMs = nowMs();
     const record = liveRecordOf(statusFromJournal(entry, detail, atMs), facts, atMs);
@@ -115,13 +115,13 @@ export class OriginRestore {
    * keeps their order.
    */
   resume(active: ActiveJob): void {
-    this.#parts.jobs.set(active.job, active);
+    this.#shared.jobs.set(active.job, active);
     this.#resumeQueue = this.#resumeQueue.then(() => this.#examineAndSchedule(active));
   }
 
   async #examineAndSchedule(active: ActiveJob): Promise<void> {
     const { job, entry, spec } = active;
-    const { ends, prepare } = this.#parts;
+    const { ends, prepare } = this.#shared;
 
     if (entry.cancel_asked) requestEnd(active, { kind: 'cancelled' });
     if (hasLostStdin(active)) {
@@ -135,14 +135,14 @@ export class OriginRestore {
     try {
       prepared = await prepare(job, spec, active.environment);
     } catch (error) {
-      if (!isUnfinished(this.#parts, active)) return;
+      if (!isUnfinished(this.#shared, active)) return;
       if (!wasSent(entry))
         return ends.finish(job, refusedResult(errorCodeOf(error), messageOf(error)));
       // A job that runs already is taken over even if its project cannot be read any more.
       prepared = bareSubmission(job, spec);
     }
 
-    if (isUnfinished(this.#parts, active)) this.#schedule(active, prepared);
+    if (isUnfinished(this.#shared, active)) this.#schedule(active, prepared);
   }
 
   #schedule(active: ActiveJob, prepared: PreparedJob): void {
@@ -155,7 +155,7 @@ export class OriginRestore {
       cancelAsked: active.endRequest !== null,
       queueMs: queueMsOf(active.entry),
     };
-    this.#parts.post({ kind: 'restore', job: restored });
+    this.#shared.post({ kind: 'restore', job: restored });
   }
 
   #giveUpOnClients(): void {
@@ -168,7 +168,7 @@ export class OriginRestore {
   }
 
   #resumeInBackground(entry: OpenEntry): void {
-    this.#parts.store.note(backgroundEntryOf(entry.job, null));
+    this.#shared.store.note(backgroundEntryOf(entry.job, null));
     this.resume(activeJobOf({ ...entry, spec: asBackgroundJob(entry.spec) }));
   }
 

@@ -31,7 +31,7 @@ export const CHECKS_PER_ORIGIN_MAX = 64;
  */
 const OWNER_CHECK_MS = 1000;
 
-interface SlotRequestsParts {
+interface Collaborators {
   readonly attempts: AttemptTable;
   readonly admission: Admission;
   readonly answers: ExecutorAnswers;
@@ -40,21 +40,21 @@ interface SlotRequestsParts {
 }
 
 export class SlotRequests {
-  readonly #parts: SlotRequestsParts;
+  readonly #collaborators: Collaborators;
   readonly #waiters = new WaitingOrigins();
   readonly #locks: Locks;
   /** The running attempts that a damaged journal has lost. They may hold any lock. */
   readonly #unjournaled = new Set<string>();
   #ownerCheckAtMs = Number.POSITIVE_INFINITY;
 
-  constructor(parts: SlotRequestsParts) {
-    this.#parts = parts;
-    this.#locks = new Locks(parts.attempts);
+  constructor(collaborators: Collaborators) {
+    this.#collaborators = collaborators;
+    this.#locks = new Locks(collaborators.attempts);
   }
 
   /** Orders the check of a request, unless it can be answered without one. */
   onReserve(from: NodeId, reserve: JobMessageOf<'job.reserve'>, nowMs: number): void {
-    const { attempts, answers } = this.#parts;
+    const { attempts, answers } = this.#collaborators;
     const request: SlotRequest = { kind: 'checking', ...attemptKey(reserve), from, reserve };
     if (attempts.get(request) !== undefined || attempts.wasGiven(request))
       return this.#answerRepeated(request, nowMs);
@@ -78,7 +78,7 @@ export class SlotRequests {
    * permanent one first, then a lock that is taken, then the lack of room.
    */
   onChecked(check: FinishedCheck, nowMs: number): void {
-    const { attempts, admission, answers } = this.#parts;
+    const { attempts, admission, answers } = this.#collaborators;
     const { from, checkResult } = check;
     const request = attempts.get(check);
     if (request?.kind !== 'checking' || request.from !== from) return;
@@ -108,7 +108,7 @@ export class SlotRequests {
    * that it borrowed.
    */
   onSlotFreed(attempt: GrantHolder, nowMs: number): void {
-    const { admission, answers } = this.#parts;
+    const { admission, answers } = this.#collaborators;
     const { grant } = attempt;
     if (attempt.kind === 'running') admission.ended(grant, attempt, nowMs);
     this.#waiters.onReleased();
@@ -141,7 +141,7 @@ export class SlotRequests {
    * again soon.
    */
   notifyWaiters(nowMs: number): void {
-    const { admission, answers } = this.#parts;
+    const { admission, answers } = this.#collaborators;
     this.#ownerCheckAtMs = Number.POSITIVE_INFINITY;
     if (this.#waiters.isEmpty) return;
 
@@ -161,7 +161,7 @@ export class SlotRequests {
 
   /** An origin may repeat its own request until the start, and then gets the same lease. */
   #answerRepeated(request: SlotRequest, nowMs: number): void {
-    const { attempts, answers } = this.#parts;
+    const { attempts, answers } = this.#collaborators;
     const known = attempts.get(request);
     if (known?.from === request.from) {
       // The check that is under way will answer both requests.
@@ -174,7 +174,7 @@ export class SlotRequests {
   /** The attempts of the same job and origin that still run. They don't hinder a dry run. */
   #otherAttemptsOfJob({ job, from, reserve }: SlotRequest): AttemptOf<'running'>[] {
     if (reserve.dry_run) return [];
-    const running = this.#parts.attempts.all('running');
+    const running = this.#collaborators.attempts.all('running');
     return running.filter((other) => other.job === job && other.from === from);
   }
 
@@ -184,7 +184,7 @@ export class SlotRequests {
     others: readonly AttemptOf<'running'>[],
     nowMs: number,
   ): void {
-    const { answers, kill } = this.#parts;
+    const { answers, kill } = this.#collaborators;
     for (const other of others) {
       if (other.attempt < request.attempt) kill(other);
     }
@@ -194,7 +194,7 @@ export class SlotRequests {
   }
 
   #hasTooManyChecks(origin: NodeId): boolean {
-    const checks = this.#parts.attempts.all('checking');
+    const checks = this.#collaborators.attempts.all('checking');
     const ofOrigin = checks.filter(({ from }) => from === origin);
     return checks.length >= CHECKS_MAX || ofOrigin.length >= CHECKS_PER_ORIGIN_MAX;
   }
@@ -212,7 +212,7 @@ export class SlotRequests {
 
   /** A dry run learns where it would run, and gets no lease. */
   #offerSlot(request: SlotRequest, place: Place, grant: Grant, nowMs: number): void {
-    const { attempts, answers, newLeaseId } = this.#parts;
+    const { attempts, answers, newLeaseId } = this.#collaborators;
     if (request.reserve.dry_run)
       return answers.reserved({ ...request, lease: null, place: { cwd: place.cwd } }, nowMs);
 

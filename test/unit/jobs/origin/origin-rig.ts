@@ -16,7 +16,7 @@ import { candidate, FACTS, idOf, LOAD, RULES, self } from '../rules/scheduling/n
 import { submissionOf } from '../rules/scheduling/origin-world.ts';
 import { JoinedMuxes } from '../../protocol/joined-muxes.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
-import type { ProjectSync } from '../../../../src/jobs/origin/origin-parts.ts';
+import type { ProjectSync } from '../../../../src/jobs/origin/shared-state.ts';
 
 export const BETA = idOf('beta');
 export const HERE = idOf('here');

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { LeaseId } from '../../../../src/util/ids.ts';
-import type { ProjectSync } from '../../../../src/jobs/origin/origin-parts.ts';
+import type { ProjectSync } from '../../../../src/jobs/origin/shared-state.ts';
 import { progressText } from '../../../../src/sync/origin/start/progress-text.ts';
 import { RepeatedNotices } from '../../../../src/sync/origin/start/repeated-notices.ts';
 import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';

@@ -1,4 +1,4 @@
-// What the origin needs from the rest of the daemon, and what its own parts share.
+// What the origin needs from the rest of the daemon, and what the files of this folder share.
 import type { ThisNode } from '../../mesh/index.ts';
 import type { OriginPorts, PortService } from '../../ports/index.ts';
 import type { ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
@@ -97,7 +97,7 @@ export interface OriginServiceOptions extends ThisNode {
 }
 
 /** What `OriginService` shares with the other files of this folder. */
-export interface OriginParts extends OriginServiceOptions {
+export interface SharedState extends OriginServiceOptions {
   /** The unfinished jobs. */
   readonly jobs: Map<JobId, ActiveJob>;
   readonly acks: Acknowledgements;
@@ -115,7 +115,7 @@ export interface OriginParts extends OriginServiceOptions {
 
 /** The facts that all records of a job have in common. */
 export function factsOfJob(
-  parts: OriginServiceOptions,
+  shared: OriginServiceOptions,
   entry: OpenEntry,
   spec: JobSpec,
 ): Omit<JobFacts, 'notices' | 'received'> {
@@ -124,30 +124,30 @@ export function factsOfJob(
     spec,
     mesh: entry.mesh,
     submittedMs: entry.submitted_ms,
-    origin: { id: parts.self(), name: parts.name },
-    factsOf: parts.factsOf,
-    projectOf: parts.history?.projectOf,
+    origin: { id: shared.self(), name: shared.name },
+    factsOf: shared.factsOf,
+    projectOf: shared.history?.projectOf,
   };
 }
 
 /** Ask this after every wait: the job may have been cancelled or have ended meanwhile. */
-export const isUnfinished = ({ jobs }: OriginParts, active: ActiveJob): boolean =>
+export const isUnfinished = ({ jobs }: SharedState, active: ActiveJob): boolean =>
   jobs.get(active.job) === active;
 
 /** Whether the attempt is still the job's present one, and the link that it was sent over is up. */
 export function isStillConnected(
-  parts: OriginParts,
+  shared: SharedState,
   active: ActiveJob,
   attempt: ConnectedAttempt | null,
 ): boolean {
   if (attempt === null || attempt.mux.isDead) return false;
-  return isUnfinished(parts, active) && connectedAttemptOf(active) === attempt;
+  return isUnfinished(shared, active) && connectedAttemptOf(active) === attempt;
 }
 
 /**
  * Has the scheduler end a job that nobody has cancelled. Its result is `lost`, with this reason.
  */
-export function endAsLost({ post }: OriginParts, active: ActiveJob, reason: string): void {
+export function endAsLost({ post }: SharedState, active: ActiveJob, reason: string): void {
   requestEnd(active, { kind: 'lost', reason });
   post({ kind: 'cancel', job: active.job });
 }
