@@ -1,6 +1,6 @@
 // `meshwork explain`: shows where a command would run and why, and runs nothing.
 import { escapeControls, formatDuration, formatSize, MS_PER_SECOND } from '../util/index.ts';
-import { sentenceOf, staysBecause } from '../jobs/rules/scheduling/route-text.ts';
+import { headlineOf, sentenceOf, staysBecause } from '../jobs/rules/scheduling/route-text.ts';
 import type { ExplainReport, JobSpec } from '../client/types.ts';
 import { EXIT_MESHWORK } from './run/exit-code.ts';
 import type { JobOptions } from './job-options.ts';
@@ -68,7 +68,7 @@ export function explainView(report: ExplainReport): string {
 function placementLineOf({ error, route, would_run_on: node }: ExplainReport): string {
   // Keep only an error's first line, since its reasons are listed below. From a route, drop the
   // leading place name.
-  const [why = ''] = error?.message.split(/, so nothing ran:\n|\n/) ?? [sentenceOf(route)];
+  const why = error === undefined ? sentenceOf(route) : headlineOf(error.message);
   return `This command runs on ${error === undefined ? node : 'no node'}: ${why.replace(/\.$/, '')}.`;
 }
 

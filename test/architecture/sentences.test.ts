@@ -35,7 +35,8 @@ const READERS: Readonly<Record<string, string>> = {
 
   'client/run-reports.ts': 'decides only that a file which a notice names is not named again',
   'jobs/origin/records/record-notices.ts': 'reads the count in a line that it has written itself',
-  'jobs/rules/scheduling/route-text.ts': "decides only how a reason is joined to its node's name",
+  'jobs/rules/scheduling/route-text.ts':
+    "decides only how a reason is joined to its node's name, and shortens its own texts",
   'jobs/rules/node-away-text.ts': 'looks for a quoted command, whatever stands around it',
 };
 

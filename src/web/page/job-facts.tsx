@@ -44,14 +44,22 @@ function factText(type: ResultType, value: unknown): string {
   return String(value);
 }
 
+interface Fact {
+  readonly label: string;
+  readonly text: string;
+  /** The text is a sentence of meshwork, and no plain value. */
+  readonly isMessage?: boolean;
+}
+
 /** The facts that have both a label and a value. */
-function factsOf(record: JobRecord): { readonly label: string; readonly text: string }[] {
+function factsOf(record: JobRecord): Fact[] {
   const ofResult = mapFields(RESULT_FIELDS, ({ label, type }, name) => ({
     label: label ?? '',
     text: factText(type, record[name]),
+    isMessage: type === 'message',
   }));
   const submittedAt = clockText(record.submitted_ms, Date.now());
-  const facts = [
+  const facts: Fact[] = [
     { label: 'Project', text: record.project ?? record.cwd ?? '' },
     { label: 'Asked by', text: `${submitterOf(record)}, ${submittedAt}` },
     ...Object.values(ofResult),
@@ -67,10 +75,10 @@ export function Facts({ record }: { readonly record: JobRecord }): JSX.Element {
   return (
     <>
       <dl>
-        {factsOf(record).map(({ label, text }) => (
+        {factsOf(record).map(({ label, text, isMessage }) => (
           <>
             <dt>{label}</dt>
-            <dd>{label === 'Why there' ? <Message text={text} /> : text}</dd>
+            <dd>{isMessage === true ? <Message text={text} /> : text}</dd>
           </>
         ))}
       </dl>

@@ -3,6 +3,16 @@
 import { MeshError, quoteArgument } from '../../../util/index.ts';
 import { indexOfMark, markOf, MARKS, type Quoting, quotingsOf } from './quoting-contexts.ts';
 
+export class UnfitLineError extends MeshError {
+  /** What is wrong with the line, for callers that run it in another way. */
+  readonly why: string;
+
+  constructor(why: string) {
+    super('bad_command', `${why}; nothing was run`);
+    this.why = why;
+  }
+}
+
 export class LineTemplate {
   readonly #pieces: readonly string[];
   readonly #places: readonly Quoting[];
@@ -10,7 +20,7 @@ export class LineTemplate {
   /**
    * @param pieces the line, split: text at the even indexes, placeholders at the odd ones
    * @param isAdded its only placeholder was appended to what the user wrote
-   * @throws MeshError if a placeholder stands where no value can be put
+   * @throws UnfitLineError if a placeholder stands where no value can be put
    */
   constructor(pieces: readonly string[], isAdded = false) {
     this.#pieces = pieces;
@@ -79,9 +89,6 @@ const expansionOf = (name: string): string => `"\${${name}}"`;
 /** The last character of a text, unless it is escaped or the end of `$$`. */
 const lastActive = (text: string): string | undefined => text.replaceAll(/\\[^]|\$\$/g, '_').at(-1);
 
-const unfitLine = (why: string): MeshError =>
-  new MeshError('bad_command', `${why}; nothing was run`);
-
 function placesIn(pieces: readonly string[], isAdded: boolean): Quoting[] {
   // A mark that the user's own text holds must not be taken for a placeholder.
   const marked = pieces.map((piece, at) =>
@@ -89,18 +96,18 @@ function placesIn(pieces: readonly string[], isAdded: boolean): Quoting[] {
   );
   const places = quotingsOf(marked.join(''), (pieces.length - 1) / 2);
   if (places === null) {
-    throw unfitLine(
+    throw new UnfitLineError(
       'the shell line has a syntax error or is too long to read, so no argument can be quoted for it',
     );
   }
 
   return places.map((place, at) => {
     if (isAdded && place?.within !== '' && place?.within !== 'comment')
-      throw unfitLine(
+      throw new UnfitLineError(
         'the argument cannot be added at the end of this line: put {} where it belongs',
       );
     if (place === undefined || !takesQuotedText(place, textBefore(pieces, at))) {
-      throw unfitLine(
+      throw new UnfitLineError(
         `${placeholderAt(pieces, at)} stands where the shell takes no quoted text: put it into a word of a command`,
       );
     }

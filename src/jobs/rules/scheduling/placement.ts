@@ -28,6 +28,7 @@ import {
 import { findPassedOver, type PassedOver, rank, type Scored } from './ranking.ts';
 import { reasonOf, reasonsText } from '../../../protocol/refusal-reasons.ts';
 import { toolDifferences } from './requirements.ts';
+import { noNodeText } from './route-text.ts';
 import { routeSentences } from './routes.ts';
 import { type Expectation, expectationOf, type ScoreTerms } from './score.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
@@ -350,5 +351,5 @@ function impossibleMessage(rejected: readonly Rejection[], self: NodeId): string
   const lines = rejected.map(
     (node) => `  ${node.name}${whichOf(node)}: ${reasonsText(node.reasons)}`,
   );
-  return `no node can take this command, so nothing ran:\n${lines.join('\n')}`;
+  return noNodeText(lines);
 }

@@ -6,6 +6,7 @@ import type { Rejection } from './candidate.ts';
 const NODES_NAMED_MAX = 3;
 const STAYS_HERE = ', but stays here because ';
 const TOOL_IS_RUN = ', which the command runs';
+const REASONS_FOLLOW = ', so nothing ran:\n';
 
 /**
  * How the text of a reason joins its node's name. A `predicate` follows the name, and a `clause` has
@@ -75,6 +76,16 @@ export const staysBecause = (route: string, staysHere: { readonly text: string }
 
 /** The sentence of a route, without the place before it. */
 export const sentenceOf = (route: string): string => route.replace(/^[\w.-]+: /, '');
+
+/** The error text that takes the place of a route if no node can take the job. */
+export const noNodeText = (linesOfNodes: readonly string[]): string =>
+  `no node can take this command${REASONS_FOLLOW}${linesOfNodes.join('\n')}`;
+
+/** The first line of an error text, without the words by which `noNodeText` leads to its list. */
+export function headlineOf(errorText: string): string {
+  const [headline = ''] = errorText.replace(REASONS_FOLLOW, '\n').split('\n');
+  return headline;
+}
 
 export const calledInRoute = ({
   isSelf,

@@ -1,7 +1,6 @@
 // Reads the `run` line of `[split]`, and puts units into it.
-import { MeshError } from '../../../../util/index.ts';
 import { type Invocation, walkCommand } from '../../../../commands/rules/shell/command-walk.ts';
-import { LineTemplate } from '../../../../commands/rules/shell/line-template.ts';
+import { LineTemplate, UnfitLineError } from '../../../../commands/rules/shell/line-template.ts';
 import { nodesOf, parseShellLine } from '../../../../commands/rules/shell/shell-line.ts';
 import { isBuiltin } from '../../../../commands/rules/tools/needed-tools.ts';
 import { CannotSplit } from '../../test-runner.ts';
@@ -43,10 +42,8 @@ export class RunLine {
     try {
       this.#template = new LineTemplate(text.split(/(\{\})/));
     } catch (error) {
-      if (!(error instanceof MeshError)) throw error;
-      throw new CannotSplit(
-        `in \`run\` of [split], ${error.message.replace(/; nothing was run$/, '')}`,
-      );
+      if (!(error instanceof UnfitLineError)) throw error;
+      throw new CannotSplit(`in \`run\` of [split], ${error.why}`);
     }
   }
 
