@@ -173,7 +173,7 @@ export class JobSession {
           answer = this.#submit(connection);
         } else {
           const job = this.#idToFindAgain(connection, error);
-          connection = await this.#waitForDaemon(job, error);
+          connection = await this.#waitToAttach(job, error);
           answer = this.#attach(connection, job);
         }
       }
@@ -297,7 +297,7 @@ export class JobSession {
    * job is cancelled.
    */
   async #waitToSubmit(last: ApiConnection): Promise<ApiConnection> {
-    const next = await this.#unlessCancelled(last.whenClosed.then(() => this.#link.reconnect()));
+    const next = await this.#nextDaemonOrNull(last.whenClosed.then(() => this.#link.reconnect()));
     if (next !== null) return next;
 
     if (this.#cancelled.signal.aborted) {
@@ -310,10 +310,10 @@ export class JobSession {
   }
 
   /**
-   * Waits for the next daemon. Throws if none comes, or at once if the job has got only a part of a
-   * piped stdin.
+   * Waits for a new daemon after the last one was lost with the accepted job. Throws if none comes
+   * or the job is cancelled, and at once if the job has got only some of a piped stdin.
    */
-  async #waitForDaemon(job: JobId, lost: unknown): Promise<ApiConnection> {
+  async #waitToAttach(job: JobId, lost: unknown): Promise<ApiConnection> {
     const remedy = `what became of it: \`${cliCommand('jobs')}\` and \`${cliCommand(`logs ${job}`)}\`, once the daemon runs (\`${cliCommand('up')}\`)`;
     const isStdinCut = this.#stdin !== null && !this.#stdin.isDone && !this.#stdin.isUntouched;
     if (isStdinCut && this.#spec.terminal === null) {
@@ -323,7 +323,7 @@ export class JobSession {
 
     const detail = "this machine's daemon went away; waiting for it to come back";
     this.#io.onEvent?.({ kind: 'state', state: 'running', node: null, detail });
-    const next = await this.#unlessCancelled(this.#link.reconnect());
+    const next = await this.#nextDaemonOrNull(this.#link.reconnect());
     if (next !== null) return next;
 
     const how = this.#cancelled.signal.aborted
@@ -335,7 +335,7 @@ export class JobSession {
   }
 
   /** @returns null if the job is cancelled first, or if the daemon does not come back */
-  #unlessCancelled(coming: Promise<ApiConnection>): Promise<ApiConnection | null> {
+  #nextDaemonOrNull(coming: Promise<ApiConnection>): Promise<ApiConnection | null> {
     const { signal } = this.#cancelled;
     const cancelled = signal.aborted ? null : once(signal, 'abort').then(() => null);
     return Promise.race([coming, cancelled]).catch(nullOn('lost'));

@@ -22,25 +22,32 @@ export async function restoreAttempts(options: RestoreOptions): Promise<void> {
   const runner = options.runner();
   const inRunner = runner?.kept ?? [];
 
-  const kept =
-    workspaces === undefined
-      ? inRunner
-      : await takeOverTrees(attempts.records.running, inRunner, workspaces);
-  restoreStateMachine(options, kept, runner?.instance ?? null);
+  let found: readonly KeptAttempt[] = inRunner;
+  if (workspaces !== undefined) {
+    // The journal has no end of these, but they may have ended while no daemon ran.
+    const withoutJournaledEnd = attempts.records.running;
+    const inTrees = withoutJournaledEnd.filter(({ cwd }) => workspaces.isInTrees(cwd));
+    await workspaces.restore(inTrees);
+    found = await collectChangesOfEnded(inTrees, inRunner, workspaces);
+  }
+  restoreStateMachine(options, found, runner?.instance ?? null);
 
   if (runner === null) return;
   for (const attempt of runner.kept) takeOverFromRunner(options, runner, attempt);
 }
 
-/** Brings the journal up to date with what has happened without a daemon, and posts the result. */
+/**
+ * Brings the journal up to date with what has happened without a daemon, and posts the result.
+ * @param found the attempts that the runner or a tree still has, as they are now
+ */
 function restoreStateMachine(
   { attempts: journal, workspaces, post }: RestoreOptions,
-  kept: readonly KeptAttempt[],
+  found: readonly KeptAttempt[],
   runnerId: string | null,
 ): void {
-  const restored = journal.records.restore(kept, Date.now());
+  const restored = journal.records.restore(found, Date.now());
   for (const entry of restored.entries) journal.record(entry);
-  for (const attempt of kept) {
+  for (const attempt of found) {
     if (attempt.kind === 'ended') workspaces?.release(attemptKey(attempt));
   }
 
@@ -78,26 +85,21 @@ function endUnjournaled({ post, log }: RestoreOptions, runner: Runner, key: Atte
 }
 
 /**
- * Takes over the trees of running attempts, and collects the changes of ended ones.
- * @param running the attempts that the journal lists as running
- * @param kept the attempts that the runner still has
- * @returns `kept` with the changes added, and the attempts in trees that the runner lost, with an
- *   unknown outcome
+ * Collects the changes of those attempts in trees that no longer run.
+ * @returns `inRunner` with the changes added, and the attempts in trees that the runner lost, with
+ *   an unknown outcome
  */
-async function takeOverTrees(
-  running: readonly AttemptFacts[],
-  kept: readonly KeptAttempt[],
+async function collectChangesOfEnded(
+  inTrees: readonly AttemptFacts[],
+  inRunner: readonly KeptAttempt[],
   trees: AttemptTrees,
 ): Promise<readonly KeptAttempt[]> {
-  const inTrees = running.filter(({ cwd }) => trees.isInTrees(cwd));
-  await trees.restore(inTrees);
-
-  const byName = new Map(kept.map((attempt) => [attemptName(attempt), attempt]));
+  const byName = new Map(inRunner.map((attempt) => [attemptName(attempt), attempt]));
   for (const key of inTrees.map(attemptKey)) {
-    const inRunner = byName.get(attemptName(key));
-    if (inRunner?.kind === 'running') continue;
+    const known = byName.get(attemptName(key));
+    if (known?.kind === 'running') continue;
 
-    const result = inRunner?.result ?? unknownResult('the runner that ran it is gone');
+    const result = known?.result ?? unknownResult('the runner that ran it is gone');
     const changes = await trees.collect(key, result.outcome);
     byName.set(attemptName(key), { kind: 'ended', ...key, result: { ...result, changes } });
   }

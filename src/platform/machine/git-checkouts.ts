@@ -72,11 +72,11 @@ const GIT_REDIRECTIONS = [
  */
 export class GitCheckouts {
   readonly #home: string;
-  readonly #inspectTree: (workTreeRoot: string) => Promise<TreeState>;
+  readonly #inspectWorkTree: (workTreeRoot: string) => Promise<WorkTreeState>;
 
   constructor(options: GitOptions) {
     this.#home = options.home;
-    this.#inspectTree = sharedRuns((workTreeRoot) => inspectTree(workTreeRoot, options));
+    this.#inspectWorkTree = sharedRuns((workTreeRoot) => inspectWorkTree(workTreeRoot, options));
   }
 
   /**
@@ -92,14 +92,14 @@ export class GitCheckouts {
     const prefix = relative(workTreeRoot, real);
     if (prefix === '.git' || prefix.startsWith('.git/')) return null;
 
-    const state = await this.#inspectTree(workTreeRoot);
+    const state = await this.#inspectWorkTree(workTreeRoot);
     if (state.commit === null) return { workTreeRoot, prefix, commit: null, why: state.why };
     if (state.holdsTracked(prefix)) return { workTreeRoot, prefix, commit: state.commit, why: '' };
     return { workTreeRoot, prefix, commit: null, why: 'git tracks no file in this directory' };
   }
 }
 
-type TreeState =
+type WorkTreeState =
   | { readonly commit: null; readonly why: string }
   | { readonly commit: string; readonly holdsTracked: (prefix: string) => boolean };
 
@@ -107,7 +107,7 @@ type TreeState =
  * The commit of a work tree if no file is changed, new or hidden from `git status`; else why it
  * does not count.
  */
-async function inspectTree(workTreeRoot: string, options: GitOptions): Promise<TreeState> {
+async function inspectWorkTree(workTreeRoot: string, options: GitOptions): Promise<WorkTreeState> {
   const git = await findExecutable('git', options.env['PATH'] ?? '');
   if (git === null) return { commit: null, why: 'git is not on PATH here' };
 
@@ -129,10 +129,10 @@ async function inspectTree(workTreeRoot: string, options: GitOptions): Promise<T
     return { commit: null, why: `git status ${whyGitFailed(status)}` };
   if (files.kind !== 'exited' || files.code !== 0)
     return { commit: null, why: `git ls-files ${whyGitFailed(files)}` };
-  return treeStateOf(status.stdout.toString('utf8'), files.stdout.toString('utf8'));
+  return workTreeStateOf(status.stdout.toString('utf8'), files.stdout.toString('utf8'));
 }
 
-function treeStateOf(gitStatus: string, gitLsFiles: string): TreeState {
+function workTreeStateOf(gitStatus: string, gitLsFiles: string): WorkTreeState {
   const commit = /(?:^|\0)# branch\.oid ([0-9a-f]{40,64})\0/.exec(gitStatus)?.[1];
   if (commit === undefined) return { commit: null, why: 'it has no commit yet' };
 
@@ -182,7 +182,8 @@ function whyGitFailed(end: ProgramEnd): string {
  */
 async function findWorkTreeRoot(real: string, home: string): Promise<string | null> {
   for (const directory of withParents(real)) {
-    if (isAtOrBelow(directory, home)) return null;
+    const holdsHome = isAtOrBelow(directory, home);
+    if (holdsHome) return null;
     if (await userFiles.exists(join(directory, '.git'))) return directory;
   }
   return null;

@@ -272,7 +272,7 @@ export class JobEnds {
    * without progress.
    */
   async #retryRound(demand: Demand, timeoutMs: number, signal: AbortSignal): Promise<RoundOutcome> {
-    let awaySinceMs: number | null = null;
+    let stalledSinceMs: number | null = null;
     while (true) {
       const beganMs = nowMs();
       const outcome = await this.#rounds.run({ ...demand, signal });
@@ -280,8 +280,12 @@ export class JobEnds {
       if (!isTransient) return outcome;
       if (signal.aborted) return { ...outcome, fault: GIVEN_UP };
 
-      if (awaySinceMs === null || nowMs() - beganMs > ACTIVE_ROUND_MS_MIN) awaySinceMs = nowMs();
-      if (nowMs() - awaySinceMs > timeoutMs) return outcome;
+      // The timeout begins at the first failure, and again after each round that made progress.
+      stalledSinceMs ??= nowMs();
+      const hasMadeProgress = nowMs() - beganMs > ACTIVE_ROUND_MS_MIN;
+      if (hasMadeProgress) stalledSinceMs = nowMs();
+
+      if (nowMs() - stalledSinceMs > timeoutMs) return outcome;
       await pause(RETRY_MS, signal);
     }
   }

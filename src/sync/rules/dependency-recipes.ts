@@ -47,19 +47,19 @@ export interface DependencyRecipe {
   /** One install serves all packages below the lockfile. */
   readonly isForAllBelow?: true;
   /**
-   * Tells apart recipes with the same lockfile by other files beside it, if neither `mark` nor
-   * `header` does.
+   * Tells apart recipes with the same lockfile by other files beside it, if neither
+   * `markerFile` nor `header` does.
    */
   readonly isMeant?: (has: (file: string) => boolean) => boolean;
   /** A file that the tool leaves in what it made, relative to the lockfile's folder. */
-  readonly mark?: string;
+  readonly markerFile?: string;
   /** Text in the first lines of the lockfile, to tell apart recipes that share its name. */
   readonly header?: string;
   /**
-   * A file that lists what was installed, if more than `inputs` decides that. A new list means a
-   * new install.
+   * The name of a file in the folder that lists what was installed, if more than `inputs` decides
+   * that. A new list means a new install.
    */
-  readonly list?: string;
+  readonly installedListFile?: string;
   /**
    * The folder may be build output, so a job is not refused if no lockfile says how to make the
    * folder.
@@ -102,7 +102,7 @@ const GO = {
   makes: ['vendor'],
   hasEverydayName: true,
   copy: 'works',
-  list: 'modules.txt',
+  installedListFile: 'modules.txt',
 } as const;
 /** A virtual environment of Python holds its own absolute path. */
 const PYTHON = {
@@ -134,7 +134,7 @@ export const RECIPES: readonly DependencyRecipe[] = [
   {
     ...YARN_2,
     isMeant: (has) => has('.yarnrc.yml'),
-    mark: 'node_modules/.yarn-state.yml',
+    markerFile: 'node_modules/.yarn-state.yml',
     header: '__metadata:',
   },
   {
@@ -142,7 +142,7 @@ export const RECIPES: readonly DependencyRecipe[] = [
     inputs: ['package.json', 'yarn.lock', '.yarnrc', '.npmrc'],
     run: 'yarn install --frozen-lockfile',
     isMeant: (has) => !has('.yarnrc.yml'),
-    mark: 'node_modules/.yarn-integrity',
+    markerFile: 'node_modules/.yarn-integrity',
     header: 'yarn lockfile v1',
   },
   {
@@ -159,7 +159,7 @@ export const RECIPES: readonly DependencyRecipe[] = [
     inputs: ['package.json', 'pnpm-lock.yaml', 'pnpm-workspace.yaml', '.npmrc', '.pnpmfile.cjs'],
     run: 'pnpm install --frozen-lockfile',
     installs: ['install', 'i', 'ci', 'clean-install', 'install-clean', 'ic'],
-    mark: 'node_modules/.modules.yaml',
+    markerFile: 'node_modules/.modules.yaml',
   },
   {
     ...JAVASCRIPT,
@@ -168,7 +168,7 @@ export const RECIPES: readonly DependencyRecipe[] = [
     inputs: ['package.json', 'npm-shrinkwrap.json', 'package-lock.json', '.npmrc'],
     run: 'npm ci',
     installs: ['ci', 'install', 'i', 'clean-install', 'install-clean', 'ic'],
-    mark: 'node_modules/.package-lock.json',
+    markerFile: 'node_modules/.package-lock.json',
   },
   {
     ...JAVASCRIPT,

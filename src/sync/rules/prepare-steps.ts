@@ -24,12 +24,12 @@ export interface DependencyFacts {
   /** Files that are sent, at least all that `isDependencyFile` accepts. */
   readonly files: readonly string[];
   /**
-   * The recipe that was used here, by the lockfile's folder, as far as `mark` or `header` of a
-   * recipe show it.
+   * The recipe that was used here, by the lockfile's folder, as far as `markerFile` or `header` of
+   * a recipe show it.
    */
   readonly used: ReadonlyMap<string, DependencyRecipe>;
-  /** A hash of `DependencyRecipe.list` for each folder that has one. */
-  readonly lists: ReadonlyMap<string, string>;
+  /** By folder, the hash of its `DependencyRecipe.installedListFile`, if it has one. */
+  readonly listHashes: ReadonlyMap<string, string>;
 }
 
 /** `[prepare]` of .meshwork.toml, with paths as bytes. */
@@ -178,7 +178,7 @@ const isProduct = (folder: string): boolean =>
 function stepFor(
   folder: string,
   files: Names,
-  { used, lists }: DependencyFacts,
+  { used, listHashes }: DependencyFacts,
 ): PrepareStep | null {
   const makers = recipesFor(folder);
   const part = makers[0] && matchedSuffix(makers[0], folder);
@@ -193,7 +193,9 @@ function stepFor(
     );
     if (names !== undefined && withLockfile.length > 0) {
       const recipe = recipeAmong(withLockfile, names, used.get(lockFolder));
-      return recipe && stepOf(recipe, lockFolder, folder, [...names].sort(), lists.get(folder));
+      return (
+        recipe && stepOf(recipe, lockFolder, folder, [...names].sort(), listHashes.get(folder))
+      );
     }
     if (lockFolder === '') return null;
   }
@@ -221,7 +223,7 @@ function recipeAmong(
  * The step that makes `folder`; null if the recipe has no command. The names must be sorted.
  */
 function stepOf(
-  { tool, run, inputs, list = '' }: DependencyRecipe,
+  { tool, run, inputs, installedListFile = '' }: DependencyRecipe,
   lockFolder: string,
   folder: string,
   names: readonly string[],
@@ -236,7 +238,8 @@ function stepOf(
 
   // The list is not sent. Its hash becomes part of an input's name, so executors of any release
   // notice a change.
-  const listed = listHash === undefined ? [] : [`${childPath(folder, list)}#${listHash}`];
+  const listed =
+    listHash === undefined ? [] : [`${childPath(folder, installedListFile)}#${listHash}`];
   return {
     folder: lockFolder,
     run: typeof run === 'string' ? run : run(nameOf(folder), names),

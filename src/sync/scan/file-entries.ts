@@ -177,14 +177,14 @@ export class FileEntries {
   }
 
   /**
-   * Ends a scan: marks hard links and one built file in each topmost ignored folder, and renews
-   * unproved hashes.
+   * Ends a scan: marks hard links and one built file in each topmost ignored folder, and reads
+   * unproved hashes again or clears them.
    */
   async finish(slice: TimeSlice): Promise<void> {
     this.hardLinks.finish((scanned, twin) => this.#setFlag(scanned, 'twin', twin));
-    // Hashes are renewed before the search for built files, which caches the new stamps of changed
-    // files. Those would then get hashes, and a node sends only files without one ahead of a round.
-    this.#renewUnproved();
+    // This comes before the search for built files, which caches the new stamps of changed files.
+    // Those would then get hashes, and a node sends only files without one ahead of a round.
+    this.#rereadOrClearUnprovedHashes();
     for (const ignoredRoot of this.#changedRoots) await this.#markBuiltFile(ignoredRoot, slice);
     this.#changedRoots.clear();
 
@@ -219,7 +219,7 @@ export class FileEntries {
     // the hash.
     const locksOwnerOut = (stat.mode & OWNER_READS_FILE) === 0;
     const countsAsProved = isProved || locksOwnerOut;
-    if (countsAsProved) this.#proofs.forget(path);
+    if (countsAsProved) this.#proofs.unmarkUnproved(path);
     else this.#proofs.markUnproved(path);
 
     const isDoubted = mayHideLaterWrite(stat, readMs) || !countsAsProved;
@@ -266,13 +266,13 @@ export class FileEntries {
    * Reads a few of the files with unproved hashes again, and gives the others no hash. A file is no
    * longer unproved once it has changed or gone, or was read while no program wrote to it.
    */
-  #renewUnproved(): void {
+  #rereadOrClearUnprovedHashes(): void {
     const toRead = new Set(this.#proofs.toReadAgain().map(({ path }) => path));
     for (const path of this.#proofs.unproved) {
       const scanned = this.#scannedPaths.get(path);
       const cached = scanned === undefined ? null : this.#cachedIfUnchanged(path, scanned);
       if (scanned?.entry?.kind !== 'file' || cached === null) {
-        this.#proofs.forget(path);
+        this.#proofs.unmarkUnproved(path);
         continue;
       }
 
@@ -285,7 +285,7 @@ export class FileEntries {
       const isProved = hash !== null && this.#proofs.wasClosed(path, scanned);
       if (!isProved) continue;
       this.#hashCache.set(path, scanned, cached.timeUs, hash, cached.isCode);
-      this.#proofs.forget(path);
+      this.#proofs.unmarkUnproved(path);
     }
   }
 

@@ -69,7 +69,8 @@ export class HashProofs {
     this.#unproved.add(path);
   }
 
-  forget(path: string): void {
+  /** Call this once the file's hash is proved, or the file has changed or gone. */
+  unmarkUnproved(path: string): void {
     this.#unproved.delete(path);
     this.#ctimesWhenClosed.delete(path);
   }

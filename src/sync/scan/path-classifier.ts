@@ -232,7 +232,7 @@ export class PathClassifier {
     const mayInclude =
       isListedOutsideDependencies ||
       (scope.mayInclude && this.#mayIncludeBelow(path, holdsSources));
-    const isEntered =
+    const shouldEnter =
       reasonOfExclude === null &&
       (excluded === null || mayInclude || this.#hasExceptionsBelow(scope, path, matches, excluded));
 
@@ -241,7 +241,7 @@ export class PathClassifier {
       ignoredRoot: isSource ? null : gitIgnoredRoot,
       gitIgnoredRoot,
       isDependency,
-      isEntered,
+      shouldEnter,
       mayInclude,
       isSentByDecision,
       listsDependencies,

@@ -108,8 +108,8 @@ function pathQueries(
       const scope = scopeIn(folderOf(path));
       if (!isFolder) return classifier.file(scope, path).excluded !== null;
 
-      const { excluded, isEntered } = classifier.folder(scope, path);
-      return excluded !== null && !isEntered;
+      const { excluded, shouldEnter } = classifier.folder(scope, path);
+      return excluded !== null && !shouldEnter;
     },
     isDependencyFolder: (ignoredRoot) =>
       !scan.excluded.has(ignoredRoot) && scopeIn(ignoredRoot).listsDependencies,

@@ -38,7 +38,7 @@ export interface Treatment extends Listing {
 
 export interface FolderTreatment extends Treatment {
   /** Something in the folder may be listed, even if the folder is `excluded`. */
-  readonly isEntered: boolean;
+  readonly shouldEnter: boolean;
   /** Patterns that include files may match in the folder. */
   readonly mayInclude: boolean;
   /** The user decided to send this ignored folder, or one above it. */
@@ -58,7 +58,7 @@ export const SOURCE: Treatment = {
 
 export const SOURCE_FOLDER: FolderTreatment = {
   ...SOURCE,
-  isEntered: true,
+  shouldEnter: true,
   mayInclude: true,
   isSentByDecision: false,
   listsDependencies: false,
@@ -69,7 +69,7 @@ export const SOURCE_FOLDER: FolderTreatment = {
 export const OUTSIDE_OF_PARTS: FolderTreatment = {
   ...SOURCE_FOLDER,
   excluded: 'ignore_file',
-  isEntered: false,
+  shouldEnter: false,
 };
 
 export const excludedAs = (excluded: ExclusionReason, remark?: Remark): Listing =>

@@ -163,10 +163,17 @@ export class Walk {
   async #visitFolder(item: Item, stat: Stats, parent: Parent): Promise<void> {
     const lockAgain = this.#unlockIfAllowed(item, stat);
     try {
-      const open = this.#openFolder(item, stat, parent);
+      const treatmentByPath = this.#reclassifyFolder(item, parent.scope);
+      if (!treatmentByPath.shouldEnter) {
+        this.#memory.record(item, treatmentByPath, treatmentByPath.isDependency);
+        return;
+      }
+
+      const open = this.#openFolder(item, stat, parent, treatmentByPath);
       if (open === null) return;
+
       const contents = await this.#readContents(open);
-      await this.#listFolder(open, contents);
+      await this.#descendWithFallback(open, contents);
     } finally {
       lockAgain?.();
     }
@@ -186,12 +193,29 @@ export class Walk {
     return mustUnlock ? unlock(nativePath(this.#absolute(item)), stat, OWNER_READS_FOLDER) : null;
   }
 
-  /** Watches a folder and reads its names. If it is not entered, records why and returns null. */
-  #openFolder(item: Item, stat: Stats, parent: Parent): OpenFolder | null {
-    const { watch, reported } = this.#options;
-    const treatmentByPath = this.#beginFolder(item, parent.scope);
-    if (!treatmentByPath.isEntered) return null;
+  /** Classifies a folder by its path, and forgets what no longer holds of the item. */
+  #reclassifyFolder(item: Item, scope: Scope): FolderTreatment {
+    const { classifier, watch } = this.#options;
+    const treatment = classifier.folder(scope, item.path);
+    const wasEnteredBefore = item.folder !== null;
+    if (!wasEnteredBefore || !treatment.shouldEnter) this.#memory.forget(item, watch);
 
+    item.scope = scope;
+    if (KNOWN_BY_LOCK_FILE.has(nameOf(item.path))) this.#memory.recheckInNextWalk(item.path);
+    return treatment;
+  }
+
+  /**
+   * Watches a folder and reads its names. If it has a bad name, can't be read or is another work
+   * tree, records that and returns null.
+   */
+  #openFolder(
+    item: Item,
+    stat: Stats,
+    parent: Parent,
+    treatmentByPath: FolderTreatment,
+  ): OpenFolder | null {
+    const { watch, reported } = this.#options;
     const badName = exclusionForBadName(item.path);
     if (badName !== null) {
       this.#memory.record(item, badName);
@@ -228,22 +252,6 @@ export class Walk {
     }
     this.#memory.withDotGit.set(item.path, hasDotGit ? true : null);
     return open;
-  }
-
-  /**
-   * Classifies a folder by its path, and forgets what no longer holds of the item. A folder that is
-   * not entered is recorded at once.
-   */
-  #beginFolder(item: Item, scope: Scope): FolderTreatment {
-    const { classifier, watch } = this.#options;
-    const treatment = classifier.folder(scope, item.path);
-    const wasEnteredBefore = item.folder !== null;
-    if (!wasEnteredBefore || !treatment.isEntered) this.#memory.forget(item, watch);
-
-    item.scope = scope;
-    if (KNOWN_BY_LOCK_FILE.has(nameOf(item.path))) this.#memory.recheckInNextWalk(item.path);
-    if (!treatment.isEntered) this.#memory.record(item, treatment, treatment.isDependency);
-    return treatment;
   }
 
   #tryReadNames({ item, folder, stat, parent, treatmentByPath }: OpenFolder): boolean {
@@ -292,10 +300,10 @@ export class Walk {
   }
 
   /**
-   * Lists what a folder holds. An ignored folder in which that meets an obstacle is walked again as
+   * Walks what a folder holds. An ignored folder in which that meets an obstacle is walked again as
    * an excluded one, to find the files that still travel. Later walks exclude it at once.
    */
-  async #listFolder(open: OpenFolder, contents: FolderContents): Promise<void> {
+  async #descendWithFallback(open: OpenFolder, contents: FolderContents): Promise<void> {
     const { scanMs } = this.#options;
     const { folder, parent, stat } = open;
     const circumstances = {
@@ -307,13 +315,13 @@ export class Walk {
     forgetOutdatedObstacle(folder, circumstances, scanMs);
 
     if (folder.obstacle === null) {
-      const obstacle = await this.#enterFolder(open, contents);
+      const obstacle = await this.#descendAndRecord(open, contents);
       if (obstacle === null) return;
       const waitMs = Math.max(RETRY_MS_MIN, RETRY_DURATIONS * (Date.now() - scanMs));
       folder.obstacle = { ...obstacle, circumstances, retryAtMs: scanMs + waitMs };
     }
 
-    await this.#enterFolder(open, { ...contents, whyUnlistable: folder.obstacle.reason });
+    await this.#descendAndRecord(open, { ...contents, whyUnlistable: folder.obstacle.reason });
     this.#memory.recheckInNextWalk(open.item.path);
   }
 
@@ -321,7 +329,7 @@ export class Walk {
    * Visits the children, and records the folder.
    * @returns the obstacle instead, if this is a topmost ignored folder and one was met in it
    */
-  async #enterFolder(open: OpenFolder, contents: FolderContents): Promise<Obstacle | null> {
+  async #descendAndRecord(open: OpenFolder, contents: FolderContents): Promise<Obstacle | null> {
     const { classifier, watch } = this.#options;
     const { item, folder, parent, treatmentByPath, isReported } = open;
     const { path } = item;
@@ -334,7 +342,7 @@ export class Walk {
     );
     folder.innerScope = inner;
     this.#memory.scopes.set(path, inner === parent.scope ? null : inner);
-    this.#memory.setChildren(path, folder, treatment.isEntered ? folder.names : NO_NAMES, watch);
+    this.#memory.setChildren(path, folder, treatment.shouldEnter ? folder.names : NO_NAMES, watch);
 
     const beginsTally = treatment.gitIgnoredRoot === path && contents.whyUnlistable === null;
     const ownTally: IgnoredTally | null = beginsTally ? { files: 0, obstacle: null } : null;

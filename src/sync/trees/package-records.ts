@@ -16,7 +16,7 @@ import { PNPM_STATE } from '../rules/sent-dependencies.ts';
 const RECORD_BYTES_MAX = 16 * MIB;
 
 /** npm, pnpm and Yarn write one of these when all packages are in place. */
-const JAVASCRIPT_RECORDS = [...RECIPES.flatMap(({ mark }) => mark ?? []), PNPM_STATE];
+const JAVASCRIPT_RECORDS = [...RECIPES.flatMap(({ markerFile }) => markerFile ?? []), PNPM_STATE];
 const MANIFEST_OF_PACKAGE = /(?:^|\/)node_modules\/(?:@[^/]+\/)?[^/]+\/package\.json$/;
 const BESIDE_PACKAGES = /(?:^|\/)node_modules\/(?:\.bin\/[^/]+|\.pnpm\/lock\.yaml)$/;
 

@@ -26,6 +26,7 @@ const TOOLCHAIN_NAME =
 /** configure notes these by their names, so their links can stand in the PATH of any program. */
 const NOTED_BY_NAME = /(?:^|-)(?:ar|objcopy|objdump|ranlib|readelf|size|strip)(?:-[\d.]+)?$/;
 const SCRIPT = 'catch-build.sh';
+const STEP_SHELL = 'sh';
 /**
  * A compiler's catcher is a link to a file of this name, since ccache passes over such links when it
  * looks for the compiler. Otherwise it would key its cache by the catcher, and miss a new compiler.
@@ -62,29 +63,31 @@ interface CompilerFolder {
 export function installBuildCatchers(home: Home, env: Variables): BuildCatchers {
   const isInstalled = (name: string): boolean => findInPath(name, env) !== null;
   const compilerFolders = compilerFoldersIn(env);
-  const others: (readonly [CallKind, string])[] = [
+  const nonCompilers: (readonly [CallKind, string])[] = [
     ...TOOLS.filter(isInstalled).map((name) => ['tool', name] as const),
     ...['which'].filter(isInstalled).map((name) => ['which', name] as const),
     ['launcher', LAUNCHER],
-    ['step', 'sh'],
+    ['step', STEP_SHELL],
   ];
   const scripts = scriptsByName();
 
-  const folder = installCatcherFolder(home, [compilerFolders, others, scripts], (draft, final) => {
+  // The folder is named by a hash of this, so it is made anew whenever any of it changes.
+  const contentKey = [compilerFolders, nonCompilers, scripts];
+  const folder = installCatcherFolder(home, contentKey, (draft, final) => {
     for (const [name, text] of Object.entries(scripts))
       writeIfChanged(join(draft, name), `${text}\n`);
-    for (const [kind, name] of others)
-      writeIfChanged(join(draft, kind, name), starterOf(final, kind, name));
+    for (const [kind, name] of nonCompilers)
+      writeIfChanged(join(catchersOfKind(draft, kind), name), starterOf(final, kind, name));
     for (const [at, one] of compilerFolders.entries()) addCompilers(draft, final, one, at);
   });
 
   return {
-    compilers: compilerFolders.map(({ path }, at) => shadowIn(folder, `compilers-${at}`, path)),
-    toolchains: compilerFolders.map(({ path }, at) => shadowIn(folder, `toolchain-${at}`, path)),
-    tools: join(folder, 'tool'),
-    launcher: join(folder, 'launcher'),
-    which: join(folder, 'which'),
-    stepShell: join(folder, 'step', 'sh'),
+    compilers: compilerFolders.map((one, at) => compilersShadow(folder, one, at)),
+    toolchains: compilerFolders.map((one, at) => toolchainShadow(folder, one, at)),
+    tools: catchersOfKind(folder, 'tool'),
+    launcher: catchersOfKind(folder, 'launcher'),
+    which: catchersOfKind(folder, 'which'),
+    stepShell: join(catchersOfKind(folder, 'step'), STEP_SHELL),
     lookups: join(folder, 'lookups'),
   };
 }
@@ -108,28 +111,37 @@ function compilerFoldersIn(env: Variables): CompilerFolder[] {
 const isOfToolchain = (name: string): boolean =>
   TOOLCHAIN_NAME.test(name) && !COMPILER_NAME.test(name);
 
-const shadowIn = (folder: string, top: string, real: string): string =>
-  join(folder, top, isPlainPath(real) ? basename(real) || 'bin' : 'bin');
+// What lies where in the folder of catchers. `root` is that folder, or its draft.
+const catchersOfKind = (root: string, kind: CallKind): string => join(root, kind);
+const compilersShadow = (root: string, { path }: CompilerFolder, at: number): string =>
+  shadowIn(root, `compilers-${at}`, path);
+const toolchainShadow = (root: string, { path }: CompilerFolder, at: number): string =>
+  shadowIn(root, `toolchain-${at}`, path);
+const resolvedShadow = (root: string, compiler: string, target: string): string =>
+  shadowIn(root, `resolved-${compiler}`, target);
+
+const shadowIn = (root: string, top: string, real: string): string =>
+  join(root, top, isPlainPath(real) ? basename(real) || 'bin' : 'bin');
+
+function makeShadowWithLinks(shadow: string, real: string, links: readonly string[]): void {
+  makeShadow(shadow, real, 1);
+  addLinks(shadow, real, links);
+}
 
 function addCompilers(draft: string, final: string, folder: CompilerFolder, at: number): void {
-  const shadowOf = (real: string, top: string, links: readonly string[]): string => {
-    const shadow = shadowIn(draft, top, real);
-    makeShadow(shadow, real, 1);
-    addLinks(shadow, real, links);
-    return shadow;
-  };
+  const compilers = compilersShadow(draft, folder, at);
+  const toolchain = toolchainShadow(draft, folder, at);
   const notedByName = folder.toolchain.filter((name) => NOTED_BY_NAME.test(name));
-  const inPath = [
-    shadowOf(folder.path, `compilers-${at}`, notedByName),
-    shadowOf(folder.path, `toolchain-${at}`, folder.toolchain),
-  ];
+  makeShadowWithLinks(compilers, folder.path, notedByName);
+  makeShadowWithLinks(toolchain, folder.path, folder.toolchain);
 
   for (const [name, target] of Object.entries(folder.compilers)) {
-    const top = `resolved-${name}`;
-    const resolved = shadowOf(target, top, namesIn(target).filter(isOfToolchain));
+    const resolved = resolvedShadow(draft, name, target);
+    makeShadowWithLinks(resolved, target, namesIn(target).filter(isOfToolchain));
     writeIfChanged(join(resolved, LINKED_FILE), starterOf(final, 'compiler', name));
-    const linked = join(shadowIn(final, top, target), LINKED_FILE);
-    for (const shadow of inPath) symlinkSync(linked, join(shadow, name));
+
+    const linked = join(resolvedShadow(final, name, target), LINKED_FILE);
+    for (const shadow of [compilers, toolchain]) symlinkSync(linked, join(shadow, name));
   }
 }
 

@@ -22,7 +22,7 @@ import type { ProjectSettings } from '../project-settings.ts';
 
 const HEADER_BYTES_MAX = 512;
 const LIST_BYTES_MAX = 4 * MIB;
-const LIST_HASH_CHARS = 16;
+const SHORT_HASH_CHARS = 16;
 /** How many folders with lockfiles are examined. For others, the lockfile's name alone decides. */
 const MARKED_FOLDERS_MAX = 256;
 const STEPS_NAMED_MAX = 3;
@@ -56,9 +56,9 @@ export async function planDependencyInstall(
   const lockfiles = scan.lockfiles.map(bytesOfText);
   const folders = scan.dependencies.map((dependency) => bytesOfText(dependency.folder));
   const managers = await findPackageManagers(root, lockfiles);
-  const lists = await hashInstalledLists(root, folders);
+  const listHashes = await hashInstalledLists(root, folders);
 
-  const facts = { folders, files: lockfiles, used: managers, lists };
+  const facts = { folders, files: lockfiles, used: managers, listHashes };
   const steps = prepareSteps(facts, {
     run,
     inputs: inputs.map(bytesOfText),
@@ -92,7 +92,7 @@ export function needsDependencyInstall(
 export const installFingerprint = (node: NodeId, steps: readonly PrepareStep[]): string =>
   hashOf(Buffer.from(JSON.stringify([node, steps.map(({ folder, run }) => [folder, run])]))).slice(
     0,
-    LIST_HASH_CHARS,
+    SHORT_HASH_CHARS,
   );
 
 /**
@@ -140,23 +140,21 @@ export function keptInstallNotices(
   ];
 }
 
-/**
- * By dependency folder, a hash of the file in it that lists what is installed, if its recipe names
- * such a `list`.
- */
+/** By dependency folder, the hash of its `installedListFile`, if its recipe names one. */
 async function hashInstalledLists(
   root: string,
   folders: readonly string[],
 ): Promise<ReadonlyMap<string, string>> {
-  const lists = new Map<string, string>();
+  const hashes = new Map<string, string>();
   for (const folder of folders) {
-    const name = recipesFor(folder).find(({ list }) => list !== undefined)?.list;
-    const content =
-      name === undefined ? null : await readHead(root, `${folder}/${name}`, LIST_BYTES_MAX);
+    const [listFile] = recipesFor(folder).flatMap((recipe) => recipe.installedListFile ?? []);
+    if (listFile === undefined) continue;
+
+    const content = await readHead(root, `${folder}/${listFile}`, LIST_BYTES_MAX);
     if (content?.isWhole === true)
-      lists.set(folder, hashOf(content.bytes).slice(0, LIST_HASH_CHARS));
+      hashes.set(folder, hashOf(content.bytes).slice(0, SHORT_HASH_CHARS));
   }
-  return lists;
+  return hashes;
 }
 
 /**
@@ -185,8 +183,8 @@ async function managerByMarkerFile(
   root: string,
   folder: string,
 ): Promise<DependencyRecipe | undefined> {
-  const hasMarker = async ({ mark }: DependencyRecipe): Promise<boolean> =>
-    mark !== undefined && userFiles.exists(pathIn(root, childPath(folder, mark)));
+  const hasMarker = async ({ markerFile }: DependencyRecipe): Promise<boolean> =>
+    markerFile !== undefined && userFiles.exists(pathIn(root, childPath(folder, markerFile)));
   const found = await Promise.all(SIMILAR_MANAGERS.map(hasMarker));
   return SIMILAR_MANAGERS.find((_, at) => found[at]);
 }

@@ -51,7 +51,9 @@ function withUnsteadyFiles(situation: Situation, paths: readonly string[]): Situ
 }
 
 async function compareOnce(round: Round): Promise<Situation | OnlyCleared> {
+  // This pass may replace files that an earlier one has placed, so it needs its own set for `undo`.
   round.shelfWriter.closeUndoSet();
+
   const scans = await scanBoth(round);
   recoverRenames(round.store, round.syncState, scans);
 
@@ -59,8 +61,10 @@ async function compareOnce(round: Round): Promise<Situation | OnlyCleared> {
   round.report.runningJobs = jobs.filter(isRunning).map(({ job }) => job);
 
   pauseIfTreeWasReplaced(round, scans);
-  const hasClearedIgnored = await clearIgnoredForCleanRun(round, scans);
-  if (hasClearedIgnored) return 'only cleared the tree';
+  if (isCleanRun(round.request)) {
+    const { isScanOutdated } = await clearIgnoredAndExcluded(round, scans);
+    if (isScanOutdated) return 'only cleared the tree';
+  }
   const hasClearedInstalls = await clearOtherInstalls(round, scans.here, scans.there);
   if (hasClearedInstalls) return 'only cleared the tree';
 
@@ -83,17 +87,14 @@ function pauseIfTreeWasReplaced({ request, syncState }: Round, { there }: Scans)
     throw new RoundError('paused', `the tree on ${request.nodeName} is another one`);
 }
 
-/**
- * Removes the tree's ignored and excluded files, if the round is for `--clean`.
- * @returns whether ignored files were removed
- */
-async function clearIgnoredForCleanRun(
-  { request, tree }: Round,
-  { there }: Scans,
-): Promise<boolean> {
-  const isCleanRun = request.kind === 'overwrite' && request.budget === null;
-  if (!isCleanRun) return false;
+/** `--clean` gives a job a private tree, and no budget for ignored files, so that none travel. */
+const isCleanRun = ({ kind, budget }: RoundRequest): boolean =>
+  kind === 'overwrite' && budget === null;
 
+async function clearIgnoredAndExcluded(
+  { tree }: Round,
+  { there }: Scans,
+): Promise<{ readonly isScanOutdated: boolean }> {
   const ignoredRoots = pathsWhere(
     there.entries,
     (entry, path) => isProductEntry(entry) && !isProductEntry(there.entries.get(folderOf(path))),
@@ -101,7 +102,8 @@ async function clearIgnoredForCleanRun(
   const excluded = pathsWhere(there.excluded, (why) => why !== 'special');
 
   await clearOn(tree, [...ignoredRoots, ...excluded], () => 'unwanted');
-  return ignoredRoots.length > 0;
+  // Excluded files have no entries in the scan, so its entries still hold if only they have gone.
+  return { isScanOutdated: ignoredRoots.length > 0 };
 }
 
 /**

@@ -36,7 +36,7 @@ function plan(
     ),
   ).toEqual([]);
   expect(files.filter((file) => !isDependencyFile(file))).toEqual([]);
-  const facts = { folders, files, used: new Map(Object.entries(used)), lists: new Map() };
+  const facts = { folders, files, used: new Map(Object.entries(used)), listHashes: new Map() };
   return prepareSteps(facts, { ...NO_SETTINGS, ...settings });
 }
 

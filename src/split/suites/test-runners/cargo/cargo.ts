@@ -23,7 +23,7 @@ import {
   wordsWithout,
 } from './arguments.ts';
 import { outcomesIn, type Started, startedIn } from './report.ts';
-import { settingsOf } from './settings.ts';
+import { askAndCheckSettings } from './settings.ts';
 import STAND_IN from './stand-in.sh' with { type: 'text' };
 import { type CargoUnit, identityOf, makeupOf, unitsOf } from './units.ts';
 
@@ -78,7 +78,7 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
   if (typed.forTests.some((word) => word.startsWith('--logfile')))
     throw new CannotSplit("`--logfile` can't hold for parts");
 
-  const { version, isQuiet } = await settingsOf(call, typed, here);
+  const { version, isQuiet } = await askAndCheckSettings(call, typed, here);
   const units = await listUnits(call, typed, here);
 
   const partLine = (ids: readonly string[]): string =>

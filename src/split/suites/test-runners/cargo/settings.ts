@@ -18,8 +18,8 @@ export interface CargoSettings {
   readonly isQuiet: boolean;
 }
 
-/** @throws CannotSplit */
-export async function settingsOf(
+/** @throws CannotSplit if cargo does not answer, or if the stand-in can't be used */
+export async function askAndCheckSettings(
   call: TestRunnerCall,
   typed: CargoArguments,
   here: ThisMachine,
@@ -28,7 +28,7 @@ export async function settingsOf(
   const overrides = typed.options
     .filter(({ name }) => name === '--config')
     .flatMap(({ words }) => words);
-  const [version, answer] = await Promise.all([
+  const [versionAnswer, configAnswer] = await Promise.all([
     here.ask([...cargo, '-vV']),
     // `cargo config` is not stable yet. The variable unlocks it for this one question, which builds
     // nothing.
@@ -36,16 +36,16 @@ export async function settingsOf(
       env: { RUSTC_BOOTSTRAP: '1' },
     }),
   ]);
-  if (version.exitCode !== 0 || answer.exitCode !== 0)
+  if (versionAnswer.exitCode !== 0 || configAnswer.exitCode !== 0)
     throw new CannotSplit('cargo does not tell its settings');
 
-  const config = configSchema.parse(JSON.parse(answer.stdout));
-  const why = whyNoStandIn(call, typed, config, version.stdout);
+  const config = configSchema.parse(JSON.parse(configAnswer.stdout));
+  const why = whyNoStandIn(call, typed, config, versionAnswer.stdout);
   if (why !== null) throw new CannotSplit(why);
 
   const isQuietByDefault = call.env['CARGO_TERM_QUIET'] === 'true' || config.term.quiet === true;
   return {
-    version: version.stdout,
+    version: versionAnswer.stdout,
     isQuiet: isQuietByDefault || hasOption(typed, '-q', '--quiet'),
   };
 }
@@ -61,7 +61,7 @@ function whyNoStandIn(
     return "`t` is an alias in cargo's settings";
   if ((env['RUSTDOC'] ?? env['CARGO_BUILD_RUSTDOC'] ?? config.build.rustdoc) !== undefined)
     return "cargo's settings name a rustdoc of their own";
-  if (hasOwnRunner(call, config, version))
+  if (hasRunnerSetting(call, config, version))
     return "cargo's settings name a runner for the test programs";
   return null;
 }
@@ -72,15 +72,18 @@ const asInVariables = (text: string): string => text.toUpperCase().replaceAll(/[
  * Whether a target that the call may build for has a `runner`, which cargo would prefer to the
  * stand-in. If one under a `cfg(…)` applies, cargo refuses the stand-in by itself.
  */
-function hasOwnRunner({ args, env }: TestRunnerCall, config: Config, version: string): boolean {
-  const inConfig = Object.keys(config.target).filter(
+function hasRunnerSetting({ args, env }: TestRunnerCall, config: Config, version: string): boolean {
+  const targetsInConfig = Object.keys(config.target).filter(
     (name) => config.target[name]?.runner !== undefined,
   );
-  const inVariables = Object.keys(env).flatMap(
+  const targetsInVariables = Object.keys(env).flatMap(
     (name) => /^CARGO_TARGET_(.+)_RUNNER$/.exec(name)?.[1] ?? [],
   );
-  const named = asInVariables(
-    JSON.stringify([version, args, config.build.target, env['CARGO_BUILD_TARGET']]),
-  );
-  return [...inConfig, ...inVariables].some((target) => named.includes(asInVariables(target)));
+  const targetsWithRunner = [...targetsInConfig, ...targetsInVariables];
+
+  // The call builds for a target that its arguments or settings name, or else for the host's, which
+  // is in what `cargo -vV` prints.
+  const textsWithTargets = [version, args, config.build.target, env['CARGO_BUILD_TARGET']];
+  const searched = asInVariables(JSON.stringify(textsWithTargets));
+  return targetsWithRunner.some((target) => searched.includes(asInVariables(target)));
 }
