@@ -36,7 +36,7 @@ describe('dependencies that travel', () => {
       await second.line(writes(`${folder}/lib2/x`, 'two'));
       await first.end();
       await second.end();
-      await p.expectOneFolder();
+      await p.expectAsIfAllRanHere();
     },
   );
 
@@ -93,7 +93,7 @@ describe('dependencies that travel', () => {
     await install.line(writes('node_modules/dep/index.js', 'there'));
     await p.here.line(writes('node_modules/.cache/tool/a', 'here'));
     await install.end();
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('a .venv that is deleted here goes there, too, with its caches', async () => {
@@ -183,7 +183,7 @@ describe('dependencies that stay on their node', () => {
     const next = await p.play('n1', 'find .venv -type f');
     expect(next.stdout).toBe('.venv/lib/new.py\n');
 
-    for (const job of p.jobsToApply) await p.moveSet('apply', job);
+    for (const job of p.jobsToApply) await p.apply(job);
     expect(p.text('.venv/result')).toBe('only\n');
     expect(p.text('.venv/lib/old.py')).toBeNull();
   });

@@ -37,7 +37,7 @@ function expectOneFile(folder: string, ...names: string[]): void {
 }
 
 async function expectOneFileOnBothSides(p: PlayedProject, ...names: string[]): Promise<void> {
-  await p.expectOneFolder();
+  await p.expectAsIfAllRanHere();
   for (const folder of [p.root, p.treeOn('n1')]) expectOneFile(folder, ...names);
 }
 
@@ -84,7 +84,7 @@ describe('names that travel', () => {
     await p.run('n1', 'true');
     await p.here.line(`echo new > saved; mv saved ${SOURCE}`);
     expect((await p.run('n1', `cat ${SOURCE} ${INSTALLED}`)).stdout).toBe(`new\n${OLD}`);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('an edit reaches both names in a job that has written products', async () => {
@@ -115,7 +115,7 @@ describe('names that travel', () => {
     await p.run('n1', line);
     const before = p.text(SOURCE);
     const { job_id: job } = await p.run('n1', `echo new > ${SOURCE}`);
-    await p.moveSet('undo', job);
+    await p.undo(job);
     expect(p.text(INSTALLED)).toBe(before);
     expectOneFile(p.root, SOURCE, INSTALLED);
   });

@@ -41,7 +41,7 @@ describe('a list that is new at its path on both sides', () => {
     await job.only('seq 6 | sed s/2/two/ > done.txt');
     await p.here.only('seq 6 > done.txt');
     expect([(await job.end()).changes.conflicts, p.text('done.txt')]).toEqual([['done.txt'], LIST]);
-    await p.moveSet('apply', job.id, 'done.txt');
+    await p.apply(job.id, 'done.txt');
     expect(p.text('done.txt')).toBe(EDITED);
   });
 });
@@ -52,7 +52,7 @@ describe('the same line from two nodes', () => {
     const jobs = [await p.start('n1'), await p.start('n2')];
     for (const job of jobs) await job.line('echo ok >> results.txt');
     for (const job of jobs) await job.end();
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
     expect(p.text('results.txt')).toBe('start\nok\nok\n');
   });
 
@@ -132,7 +132,7 @@ describe.skipIf(lacks('python3'))(
       const { job_id: job } = await p.play('n1', 'perl -pi -e s/old/new/ m.py');
       const seconds = [];
       for (const verb of ['undo', 'apply', 'undo'] as const) {
-        await p.moveSet(verb, job);
+        await p[verb](job);
         seconds.push(await p.here.only(`${PRINT_SECONDS} m.py`));
         const printed = verb === 'undo' ? 'old\n' : 'new\n';
         expect(await p.here.only(RUN)).toBe(printed);

@@ -40,7 +40,7 @@ describe('a move to a place that does not travel', () => {
     const p = await withResult();
     const { job_id: job } = await p.play('mac', 'mv docs archive');
     expect(p.text('docs/text')).toBe('text\n');
-    await p.moveSet('apply', job);
+    await p.apply(job);
     expect(await p.here.only('ls')).toBe('a\nb\nc\nout\n');
   });
 
@@ -101,7 +101,7 @@ describe('a product that a round deletes here', () => {
       `mkdir build; ${BINARY} > build/app; head -c 2000000 /dev/zero > build/model`,
     );
     const { job_id: job } = await p.play('n1', 'mv build/model "$KEEP"');
-    await p.moveSet('undo', job);
+    await p.undo(job);
     expect(p.text('build/model')?.length).toBe(2_000_000);
   });
 });

@@ -26,6 +26,10 @@ const inProcess = new RoundsInProcess();
 const projectOnOtherDisk = (files: ProjectFiles): Promise<PlayedProject> =>
   mesh.project(files, join(folderOnOtherDisk(), 'project'));
 
+/** By path, the text of each of these files here; null for one that is missing. */
+const textsOf = (project: PlayedProject, paths: readonly string[]) =>
+  Object.fromEntries(paths.map((path) => [path, project.text(path)]));
+
 describe('a project on another file system than MESHWORK_HOME', () => {
   it('a project on another file system than MESHWORK_HOME gets every kind of change back, and `undo` takes them back', async () => {
     const p = await projectOnOtherDisk({
@@ -41,22 +45,23 @@ describe('a project on another file system than MESHWORK_HOME', () => {
       'n1',
       'perl -pi -e s/b/c/ b; rm gone; echo new > new; ln -sf b a; perl -pi -e s/o/p/ out/o',
     );
-    await p.expectOneFolder();
-    await p.moveSet('undo', job);
-    expect(['a', 'b', 'gone', 'new'].map((path) => p.text(path))).toEqual([
-      'edited\n',
-      'b\n',
-      'x\n',
-      null,
-    ]);
+    await p.expectAsIfAllRanHere();
+    await p.undo(job);
+    expect(textsOf(p, ['a', 'b', 'gone', 'new'])).toEqual({
+      a: 'edited\n',
+      b: 'b\n',
+      gone: 'x\n',
+      new: null,
+    });
     expect(await p.here.only('find . -name ".meshwork-*"')).toBe('');
   });
 
   it('a project on another file system than MESHWORK_HOME loses the folders that a command removes or replaces', async () => {
     const p = await projectOnOtherDisk({ 'gone/below/a': 'a\n', 'replaced/b': 'b\n' });
     await p.run('n1', 'rm -r gone replaced; echo file > replaced');
-    expect([existsSync(join(p.root, 'gone')), p.text('replaced')]).toEqual([false, 'file\n']);
-    await p.expectOneFolder();
+    expect(existsSync(join(p.root, 'gone'))).toBe(false);
+    expect(p.text('replaced')).toBe('file\n');
+    await p.expectAsIfAllRanHere();
   });
 });
 
@@ -70,7 +75,7 @@ describe('the only copy of a file', () => {
       sync: { outputs: ['out/result'] },
     });
     expect(p.text('out/result')).toBe('theirs\n');
-    await p.moveSet('undo', job);
+    await p.undo(job);
     expect(p.text('out/result')).toBe('mine\n');
   });
 });
@@ -128,9 +133,9 @@ describe('a change arrives as the kind of change that it was', () => {
     const old = await p.stateOf(p.root, (path) => !path.startsWith('out'));
     const watched = [watchInodes(p.root), watchInodes(p.treeOn('n2'))];
     const { job_id: job } = await p.run('n1', LINE);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
     await p.expectAlike();
-    await p.moveSet('undo', job);
+    await p.undo(job);
     expect(await p.stateOf(p.root, (path) => !path.startsWith('out'))).toEqual(old);
     for (const kept of watched) expect(kept()).toEqual(Object.keys(IN_PLACE));
   });
@@ -142,11 +147,11 @@ describe('a change arrives as the kind of change that it was', () => {
     const pid = await p.here.only('./sleep 600 > /dev/null 2>&1 & echo $!');
     onTestFinished(() => void process.kill(Number(pid)));
     await p.run('n1', 'echo new > linked; echo text > sleep');
-    expect(['linked', '../outside', 'sleep'].map((path) => p.text(path))).toEqual([
-      'new\n',
-      'old\n',
-      'text\n',
-    ]);
+    expect(textsOf(p, ['linked', '../outside', 'sleep'])).toEqual({
+      linked: 'new\n',
+      '../outside': 'old\n',
+      sleep: 'text\n',
+    });
   });
 
   /**
@@ -230,11 +235,11 @@ describe('a write in place that is cut off is taken back', () => {
       });
       onTestFinished(() => own.stop());
       const cwd = own.folder('project');
-      const there = async (line: string): Promise<[number | null, string]> => {
+      const there = async (line: string) => {
         const { code, stdout } = await own
           .node('here')
           .run(['run', '--on', 'there', '--', line], { cwd });
-        return [code, stdout.toString()];
+        return { code, stdout: stdout.toString() };
       };
       const onItsDisk = (line: string): string =>
         execFileSync(
@@ -251,16 +256,19 @@ describe('a write in place that is cut off is taken back', () => {
 
       // There is room for the new content once, but not twice. So a file is replaced instead.
       appendFileSync(join(cwd, 'data'), added);
-      expect(await there("wc -c < data | tr -d ' '; rm data")).toEqual([
-        0,
-        `${6 + added.length}\n`,
-      ]);
+      expect(await there("wc -c < data | tr -d ' '; rm data")).toEqual({
+        code: 0,
+        stdout: `${6 + added.length}\n`,
+      });
 
       appendFileSync(join(cwd, 'run.log'), added);
-      expect(await there('true')).toEqual([125, '']);
+      expect(await there('true')).toEqual({ code: 125, stdout: '' });
       expect(onItsDisk(`cat ${trees(own.root)}/*/*/*/*/run.log | wc -c | tr -d ' '`)).toBe('6\n');
       onItsDisk(`mount -o remount,size=50m ${trees(own.root)}`);
-      expect(await there("wc -c < run.log | tr -d ' '")).toEqual([0, `${6 + added.length}\n`]);
+      expect(await there("wc -c < run.log | tr -d ' '")).toEqual({
+        code: 0,
+        stdout: `${6 + added.length}\n`,
+      });
       expect(readFileSync(join(cwd, 'run.log'), 'utf8') === `first\n${added}`).toBe(true);
     },
   );

@@ -44,7 +44,7 @@ describe.skipIf(lacks('views'))('a folder that holds a program', () => {
     const jobs = [await p.start('n1'), await p.start('n2')];
     for (const job of jobs) await job.line(`echo ${job.name} > out/${job.name}.txt`);
     for (const job of jobs) await job.end();
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('a folder that holds a program gets a large result while notes are saved in it here', async () => {

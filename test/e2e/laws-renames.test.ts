@@ -201,7 +201,7 @@ it('a renamed file is the same file on the other side, in both directions', asyn
     deleted: ['a'],
   });
   expect(inodes('sub/c', 'd')).toEqual(before);
-  await p.expectOneFolder();
+  await p.expectAsIfAllRanHere();
 });
 
 it('`apply` and `undo` work from a project that was renamed during the job', async () => {

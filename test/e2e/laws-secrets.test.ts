@@ -70,7 +70,7 @@ describe('a secret that is skipped after it was sent', () => {
     await job.only('echo B=2 >> .env');
     expect(await search(p)).toMatchObject({ stdout: '', code: 0 });
     expect([(await job.end()).changes.held_back, p.text('.env')]).toEqual([['.env'], TOKEN]);
-    await p.moveSet('apply', job.id);
+    await p.apply(job.id);
     expect(p.text('.env')).toBe(`${TOKEN}B=2\n`);
   });
 

@@ -102,7 +102,7 @@ describe('a looser rule from a node waits until the user applies it', () => {
         `later commands would get files that stay here now: ${file}`,
       );
       expect(await privateThere(p)).toBe('');
-      await p.moveSet('apply', job);
+      await p.apply(job);
       expect(await privateThere(p)).not.toBe('');
     },
   );
@@ -139,7 +139,7 @@ describe('settings of git from a node', () => {
       const { notices, job_id: job } = await there(p, `${line}; echo more >> c`);
       expect(notices.join(), line).toContain(key);
       expect(await p.here.only(SETTINGS), line).toBe(before);
-      await p.moveSet('undo', job);
+      await p.undo(job);
       expect(await p.here.only(SETTINGS), line).toBe(before);
     }
     const { stdout } = await there(
@@ -190,7 +190,7 @@ describe('files that steer tools', () => {
     );
     expect(changes.returned).toEqual(expect.arrayContaining(COMING));
     expect(WAITING.filter((path) => p.text(path) !== null)).toEqual([]);
-    await p.moveSet('apply', job);
+    await p.apply(job);
     expect(WAITING.filter((path) => p.text(path) === null)).toEqual([]);
     const named = await there(p, 'echo 2 >> .nvim.lua');
     expect(named.changes).toMatchObject({ returned: ['.nvim.lua'], held_back: [] });

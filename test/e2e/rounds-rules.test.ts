@@ -144,7 +144,7 @@ describe('commands at the same time', () => {
         ['echo 2 >> b; git add b', 'echo 1 >> a; git add a'],
       ] as const;
       for (const [long, short] of pairs) await meanwhile(p, [long], short);
-      await p.expectOneFolder();
+      await p.expectAsIfAllRanHere();
     },
   );
 
@@ -155,7 +155,7 @@ describe('commands at the same time', () => {
     await second.line("perl -pi -e 's/^9$/second/' lines.txt");
     await first.end();
     expect((await second.end()).changes.returned).toEqual(['lines.txt']);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('commands at the same time keep every line that they append to a new file on two nodes', async () => {
@@ -196,7 +196,7 @@ describe('commands at the same time', () => {
     const { stdout, alone } = await p.run('n2', 'cat a; git diff --cached --stat');
     expect(stdout).toBe(alone.stdout);
     await job.end();
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('commands at the same time lose against an edit made here, and of two nodes the later one wins; the losers are shown', async () => {
@@ -250,7 +250,7 @@ describe('times, links and folders', () => {
     ).toBe('1\n');
     const { stdout, alone } = await p.run('n1', `find d x | sort; ${PRINT_MODE} d/e/f`);
     expect(stdout).toBe(alone.stdout);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('a round keeps a file made here in a folder that a command replaces by a file, and shelves that file', async () => {
@@ -280,7 +280,7 @@ describe('times, links and folders', () => {
     await p.here.line('echo b > .meshworkignore');
     expect((await p.run('n1', 'cat b')).stdout).toBe('1\n');
     expect(p.text('a')).toBe('1\n');
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 });
 
@@ -293,7 +293,7 @@ describe('while a command runs', () => {
     await job.line('cp a b');
     await until('the copy is here', () => p.text('b') === 'edit\n');
     expect((await job.end()).changes.returned).toEqual(['b']);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('while a command runs, edits go there and its log comes home, but a source that it breaks for a moment does not', async () => {
@@ -305,7 +305,7 @@ describe('while a command runs', () => {
     expect([p.text('a'), p.text('run.log'), job.text('b')]).toEqual(['1\n', 'one\n', 'edit\n']);
     await job.line('echo 1 > a; echo 2 > c');
     await job.end();
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it("while a command runs, the user's edits stay here although it stashes them for a while", async () => {
@@ -317,7 +317,7 @@ describe('while a command runs', () => {
     expect([p.text('a'), p.text('u')]).toEqual(['1\nmine\n', 'new\n']);
     await job.line('git stash pop -q');
     await job.end();
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 });
 
@@ -332,7 +332,7 @@ describe('files that are open for writing', () => {
     await job.hold('run.log', 'two\n');
     await job.end();
     expect([p.text('build/x'), p.text('run.log')]).toEqual(['half', 'one\ntwo\n']);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('a file that is closed only after the last job has ended still comes home', async () => {
@@ -346,7 +346,7 @@ describe('files that are open for writing', () => {
     writeSync(descriptor, ' and more');
     closeSync(descriptor);
     await p.inFolder(p.one, "printf 'half and more' > build/x");
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('a source that a live job has emptied by opening it comes home once it is closed', async () => {
@@ -360,7 +360,7 @@ describe('files that are open for writing', () => {
     await job.hold('a', 'new\n');
     await job.close('a');
     await job.end();
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('an ignored file that a program here keeps open is there for a command', async () => {
@@ -379,7 +379,7 @@ describe('files that are open for writing', () => {
     await job.hold('a', 'there\n');
     await job.close('a');
     await job.end();
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it.skipIf(lacks('sqlite3'))(
@@ -444,7 +444,7 @@ describe('the shelf', () => {
     expect([p.text('.vscode/tasks.json'), p.text('a')]).toEqual([null, '2\n']);
     expect(changes.held_back).toContain('.vscode/tasks.json');
     await p.must('apply', id);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('the shelf holds the edit, the commit and the stash of a cancelled job, whose log comes home', async () => {
@@ -464,7 +464,7 @@ describe('the shelf', () => {
     expect([await p.log(), await p.here.only('git stash list')]).toEqual([['start'], '']);
     await p.expectAlike();
     await p.must('apply', job.id);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('the shelf holds nothing of a cancelled job that shared its tree with another one, or was live', async () => {
@@ -476,7 +476,7 @@ describe('the shelf', () => {
     expect((await cancelled.cancel()).notices).not.toEqual([]);
     await other.end();
     await p.runCancelled('n1', 'echo 2 > c', LIVE);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('the shelf overwrites and deletes nothing newer when a cancelled job is applied after the next one', async () => {
@@ -518,11 +518,11 @@ describe('the shelf', () => {
     ]);
     expect([p.text('a'), job.text('a'), p.text('results.txt')]).toEqual(['1\n', '1\n', '2\n']);
     await p.must('apply', job.id);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
     await p.here.line('mkdir d; for i in 1 2 3 4 5 6 7; do echo d$i > d/$i; done');
     await p.run('n1', 'mv d e');
     await p.run('n1', 'rm -rf e');
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('the shelf holds the deletions of a live job once they add up to most sources, and `undo` brings back the first ones', async () => {
@@ -561,7 +561,7 @@ describe('the shelf', () => {
     await p.expectAlike();
     await p.here.line('git gc -q --prune=now');
     await p.must('apply', id);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('the shelf gives the loser of a conflict only if `apply` names its path, and `undo` turns that back', async () => {
@@ -605,7 +605,7 @@ describe('a tree that changes without a job', () => {
     await p.settle();
     await p.must('apply', jobToApply(p));
     await p.inFolder(p.one, line);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('a tree that changes without a job brings nothing home after a short job, although a command on another node ran on', async () => {
@@ -623,7 +623,7 @@ describe('a tree that changes without a job', () => {
     await p.run('n1', 'echo 2 > a');
     rmSync(p.treeOn('n1'), { recursive: true });
     await p.run('n1', 'echo 3 > b; cat a');
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('a tree that changes without a job deletes nothing here if an empty folder takes its place during a command', async () => {
@@ -633,7 +633,7 @@ describe('a tree that changes without a job', () => {
     renameSync(tree, join(p.one, '../moved-tree'));
     mkdirSync(tree);
     await job.end();
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
     await p.expectAlike();
   });
 });
@@ -652,7 +652,7 @@ describe('faults', () => {
     renameSync(away, p.root);
     await job.line('echo 2 >> a');
     expect((await job.end()).notices).not.toEqual([]);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('a busy node that is silent delays no command elsewhere, and is named', async () => {
@@ -663,7 +663,7 @@ describe('faults', () => {
     expect([p.text('b'), notices.join('\n')]).toEqual(['2\n', expect.stringContaining('n1')]);
     await mesh.mend();
     await job.end();
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it.skipIf(lacks('make'))(
@@ -748,14 +748,14 @@ describe('commits and stashes', () => {
     for (const file of ['a', 'b'])
       await p.run('n1', `echo 2 >> ${file} && git commit -qm "change ${file}" ${file}`);
     expect(await p.log()).toEqual(['change b', 'change a', 'start']);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('a commit there leaves an index here that knows its files as unchanged', async () => {
     const p = await inProcess.project(LETTERS);
     await p.run('n1', 'echo 2 >> a; git commit -qam two');
     await p.here.only('git diff-index --quiet HEAD');
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('a commit there is not reverted by `git add` here meanwhile and a commit afterwards', async () => {
@@ -766,7 +766,7 @@ describe('commits and stashes', () => {
     await job.end();
     await p.here.line("git commit -qm 'add d'");
     expect(await p.log()).toEqual(['add d', 'fix', 'start']);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('a commit there comes home after `git gc` here', async () => {
@@ -776,14 +776,14 @@ describe('commits and stashes', () => {
     await p.here.line('git gc -q');
     await job.end();
     expect(await p.log()).toEqual(['fix', 'start']);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('a file that a commit there removed can be made anew here', async () => {
     const p = await inProcess.project(LETTERS);
     await p.run('n1', "git rm -q b; git commit -qm 'without b'");
     await p.here.line('echo new > b');
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
     expect([await p.log(), p.notices]).toEqual([['without b', 'start'], []]);
   });
 
@@ -798,7 +798,7 @@ describe('commits and stashes', () => {
     expect(await p.log()).toEqual(['two', 'one', 'start']);
     for (const hash of [old, await p.here.only('git rev-parse HEAD')])
       expect(told).toContain(hash.slice(0, 7));
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('stashes made at once on two nodes are both in the list', async () => {
@@ -810,14 +810,14 @@ describe('commits and stashes', () => {
     await second.end();
     const shown = await p.here.only('for i in 0 1; do git stash show -p stash@{$i}; done');
     expect(shown.match(/^\+[a-z]+$/gm)).toEqual(['+second', '+first']);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('tags, packed refs, and a branch whose name becomes a folder follow from node to node', async () => {
     const p = await inProcess.project(LETTERS);
     await p.run('n1', 'git tag -a -m t v1; git branch x; git pack-refs --all');
     await p.run('n2', 'git branch -d x; git branch x/y; git checkout -q x/y');
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('entries of the index there that name files of .git or above the project do not come home', async () => {
@@ -855,7 +855,7 @@ describe('branches and work trees', () => {
       'git checkout -q -; git branch --show-current; git checkout -q --detach; git status',
     );
     expect(stdout).toBe(alone.stdout);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('a commit on main goes to main, and the rest waits, if the user has gone to another branch', async () => {
@@ -906,7 +906,7 @@ describe('git at work', () => {
     expect((await p.run('n1', 'git rebase side')).notices.join('\n')).toContain('rebase');
     await p.run('n1', 'echo both > a; git add a; git rebase --continue');
     expect(await p.log()).toEqual(['main', 'side', 'start']);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('a rebase that stopped there brings no conflict marks here, and can be aborted there', async () => {
@@ -915,7 +915,7 @@ describe('git at work', () => {
     await p.run('n1', 'git rebase main');
     expect(await p.here.only('git status -sb; cat a')).toBe('## side\nside\n');
     await p.run('n1', 'git rebase --abort');
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('during a rebase here, commands get the files and their results come home', async () => {
@@ -927,7 +927,7 @@ describe('git at work', () => {
     await p.run('n1', 'cat a b > x');
     expect(p.text('x')).toBe('both\nmain\n');
     await p.here.line('git add a; git rebase --continue');
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
     await p.expectAlike();
   });
 
@@ -943,7 +943,7 @@ describe('git at work', () => {
     await job.only('echo 1 > a; rm .git/index.lock');
     await job.line('git checkout -q other');
     await job.end();
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('an index.lock that a cancelled job left keeps no files from the next one', async () => {
@@ -953,7 +953,7 @@ describe('git at work', () => {
     await job.cancel();
     await p.here.line('echo 2 > a');
     await p.run('n1', 'git commit -qam two');
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 });
 

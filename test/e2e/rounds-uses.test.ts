@@ -179,7 +179,7 @@ describe('commands that overlap', () => {
       await long.line('echo long > results.txt');
       await long.end();
       expect(p.text('results.txt')).toBe('long\n');
-      await p.expectOneFolder();
+      await p.expectAsIfAllRanHere();
     },
   );
 
@@ -191,7 +191,7 @@ describe('commands that overlap', () => {
     await p.must('apply', id);
     await p.here.line('echo 2 > c; git commit -qam next');
     expect(await p.log()).toEqual(['next', 'here', 'there', 'start']);
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it.skipIf(lacks('sqlite3'))(
@@ -241,7 +241,7 @@ describe('hard links', () => {
     const p = await inProcess.project(LETTERS);
     await p.run('n1', 'ln a twin');
     expect((await p.run('n1', 'echo new > a; cat twin')).stdout).toBe('new\n');
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 });
 
@@ -406,7 +406,7 @@ describe('private trees', () => {
       'warm\n',
     ]);
     await other.end();
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it('--no-return brings nothing home, not even with a live job or a later one on that node', async () => {
@@ -418,7 +418,7 @@ describe('private trees', () => {
     expect(await other.only('cat a b')).toBe('1\n1\n');
     expect((await job.end()).changes).toMatchObject({ returned: [], deleted: [], held_back: [] });
     await other.end();
-    await p.expectOneFolder();
+    await p.expectAsIfAllRanHere();
   });
 
   it("the second copy of a slow --idempotent job wins, and its files replace the first one's", async () => {

@@ -65,7 +65,7 @@ describe.skipIf(lacks('make', 'cc'))('a make of whole seconds', () => {
     const { job_id: id } = await p.run('n1', 'echo 2 > version.c');
     await nextSecondBegins();
     await build(p.here);
-    await p.moveSet('undo', id);
+    await p.undo(id);
     expect(await build(p.here)).toBe('1\nmain\n');
   });
 

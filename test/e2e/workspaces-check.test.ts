@@ -107,7 +107,7 @@ it('what a running command has written is no fault', async () => {
   await job.line('echo half > result.txt');
   expect(await check(project)).toEqual({ code: 0, lines: ['n1: result.txt, there, not_home_yet'] });
   await job.end();
-  await project.expectOneFolder();
+  await project.expectAsIfAllRanHere();
 });
 
 it('a tree that changed without a command makes the check exit with 1, and the next command mends it', async () => {

@@ -330,12 +330,12 @@ describe('ports', () => {
     }
   });
 
-  it('a command stays here if the variable that names its port is not sent', async () => {
+  it('a command stays here if the variable with its port is named like a secret, and so is not sent', async () => {
     await keep('node p.mjs serve 6002').says('listens');
-    const secret = await peer.run(root(), 'node p.mjs ask 6002', '', {
+    const result = await peer.run(root(), 'node p.mjs ask 6002', '', {
       env: { DB_SECRET: 'postgres://localhost:6002/a' },
     });
-    expect(secret).toMatchObject({
+    expect(result).toMatchObject({
       executed_on: 'desk',
       route: expect.stringContaining('`--env DB_SECRET` sends it'),
     });

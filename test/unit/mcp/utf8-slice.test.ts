@@ -4,6 +4,9 @@ import { bytesOfText, textSlice } from '../../../src/mcp/shown-text.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
 import { fewer } from '../../fixtures/short-run.ts';
 
+const AT_END = true;
+const MORE_MAY_FOLLOW = false;
+
 const utf8 = (text: string): Uint8Array => Buffer.from(text);
 const decoded = (bytes: Uint8Array): string =>
   new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
@@ -26,24 +29,31 @@ const anyBytes = fc
 describe('text cut from bytes', () => {
   it('text cut from bytes ends between characters', () => {
     const bytes = utf8('aé€😀');
-    expect(textSlice(bytes, 2, false)).toEqual({ text: 'a', bytes: 1 });
-    expect(textSlice(bytes, 9, false)).toEqual({ text: 'aé€', bytes: 6 });
-    expect(textSlice(bytes, 10, false)).toEqual({ text: 'aé€😀', bytes: 10 });
+    expect(textSlice(bytes, 2, MORE_MAY_FOLLOW)).toEqual({ text: 'a', bytes: 1 });
+    expect(textSlice(bytes, 9, MORE_MAY_FOLLOW)).toEqual({ text: 'aé€', bytes: 6 });
+    expect(textSlice(bytes, 10, MORE_MAY_FOLLOW)).toEqual({ text: 'aé€😀', bytes: 10 });
   });
 
-  it('text cut from bytes always goes on where there is a whole character', () => {
-    expect(textSlice(utf8('😀x'), 1, false)).toEqual({ text: '😀', bytes: 4 });
-    expect(textSlice(utf8('😀').subarray(0, 3), 1, false)).toEqual({ text: '', bytes: 0 });
-    expect(textSlice(utf8('😀').subarray(0, 3), 1, true)).toEqual({ text: '\uFFFD', bytes: 3 });
+  it('text cut from bytes has its whole first character, even if that is longer than the limit', () => {
+    expect(textSlice(utf8('😀x'), 1, MORE_MAY_FOLLOW)).toEqual({ text: '😀', bytes: 4 });
+  });
+
+  it('text cut from bytes holds back an incomplete first character, except at the end', () => {
+    const incomplete = utf8('😀').subarray(0, 3);
+    expect(textSlice(incomplete, 1, MORE_MAY_FOLLOW)).toEqual({ text: '', bytes: 0 });
+    expect(textSlice(incomplete, 1, AT_END)).toEqual({ text: '\uFFFD', bytes: 3 });
   });
 
   it('text cut from bytes keeps a byte order mark', () => {
-    expect(textSlice(utf8('\uFEFFa'), 99, true)).toEqual({ text: '\uFEFFa', bytes: 4 });
+    expect(textSlice(utf8('\uFEFFa'), 99, AT_END)).toEqual({ text: '\uFEFFa', bytes: 4 });
   });
 
   it('text cut from bytes holds back what may become a character, except at the end', () => {
-    expect(textSlice(Uint8Array.of(0x61, 0xe2, 0x82), 99, false)).toEqual({ text: 'a', bytes: 1 });
-    expect(textSlice(Uint8Array.of(0x61, 0xe2, 0x82), 99, true)).toEqual({
+    expect(textSlice(Uint8Array.of(0x61, 0xe2, 0x82), 99, MORE_MAY_FOLLOW)).toEqual({
+      text: 'a',
+      bytes: 1,
+    });
+    expect(textSlice(Uint8Array.of(0x61, 0xe2, 0x82), 99, AT_END)).toEqual({
       text: 'a\uFFFD',
       bytes: 3,
     });
@@ -58,7 +68,7 @@ describe('text cut from bytes', () => {
       fc.property(anyBytes, fc.integer({ min: 1, max: 9 }), (bytes, step) => {
         let text = '';
         for (let at = 0, tries = 0; at < bytes.byteLength; tries++) {
-          const slice = textSlice(bytes.subarray(at), step, true);
+          const slice = textSlice(bytes.subarray(at), step, AT_END);
           expect(slice.bytes).toBeGreaterThan(0);
           expect(tries).toBeLessThan(200);
           text += slice.text;

@@ -114,8 +114,13 @@ describe.each([
     expect(environmentOf(2 ** 30)).toBe('');
   });
 
-  it('the adapter of the system names the boot', () =>
+  it('the adapter of the system gives the id of the boot in the form of a UUID', () =>
     expect(system.bootId()).toMatch(/^[\da-f-]{36}$/i));
+
+  it('the adapter of the system gives the same id of the boot each time', () => {
+    const first = system.bootId();
+    expect(system.bootId()).toBe(first);
+  });
 
   it('the adapter of the system finds the files that another process writes', () => {
     const root = folder();

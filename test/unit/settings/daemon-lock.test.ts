@@ -36,7 +36,7 @@ async function pidOfTheDead(): Promise<number> {
 }
 
 describe('the daemon lock', () => {
-  it('the daemon lock names its file where it cannot be written, as on a full disk', async () => {
+  it('the daemon lock names its file in the error if its folder is missing', async () => {
     const path = join(folder(), 'missing', 'daemon.lock');
     await expect(acquireLock(path)).rejects.toMatchObject({
       code: 'io',
@@ -156,8 +156,8 @@ describe('the daemon lock', () => {
   it('the daemon lock is taken although a newcomer died while it removed a dead lock', async () => {
     const dead = await pidOfTheDead();
     const path = lockFile({ pid: dead });
-    const right = lockFile({ pid: dead, nonce: 'fedcba9876543210' });
-    writeFileSync(`${path}.0123456789abcdef`, readFileSync(right));
+    const lockOfNewcomer = lockFile({ pid: dead, nonce: 'fedcba9876543210' });
+    writeFileSync(`${path}.0123456789abcdef`, readFileSync(lockOfNewcomer));
     (await acquireLock(path)).release();
     expect(readdirSync(join(path, '..'))).toEqual([]);
   });
