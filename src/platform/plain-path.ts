@@ -3,21 +3,26 @@ import {
   lstatSync,
   mkdirSync,
   readdirSync,
+  readFileSync,
   readlinkSync,
   renameSync,
   rmdirSync,
   rmSync,
+  statSync,
   symlinkSync,
   unlinkSync,
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { ifThere } from './if-there.ts';
+import { ifThere, NO_ACCESS } from './if-there.ts';
+import { replaceFile } from './replace-file.ts';
 
 /** Makefiles break at spaces, and web servers refuse files below hidden folders. */
 const AWKWARD = /\s|\/\./;
 const PLAIN_FOLDER = 'meshwork-projects';
 const NAME_CHARS = 8;
 const NAME = new RegExp(`^[0-9a-f]{${NAME_CHARS}}$`);
+/** A node starts even if it can't note that the trees are its own. */
+const NOT_WRITABLE = [...NO_ACCESS, 'ENOSPC', 'EDQUOT', 'EROFS'];
 
 /**
  * If the path of `folder` has a space or a hidden folder, at which many tools fail, moves it to
@@ -25,6 +30,12 @@ const NAME = new RegExp(`^[0-9a-f]{${NAME_CHARS}}$`);
  * tree at its project's path.
  */
 export function moveToPlainPath(folder: string, home: string): void {
+  dropCopiedLink(folder);
+  moveIfAwkward(folder, home);
+  noteOwner(folder);
+}
+
+function moveIfAwkward(folder: string, home: string): void {
   const found = lstatSync(folder, { throwIfNoEntry: false });
   const plainRoot = join(home, PLAIN_FOLDER);
   if (!AWKWARD.test(folder) || AWKWARD.test(plainRoot) || found?.isSymbolicLink() === true) return;
@@ -39,13 +50,46 @@ export function moveToPlainPath(folder: string, home: string): void {
   else symlinkSync(plain, folder);
 }
 
+const usualNameOf = (folder: string): string =>
+  createHash('sha256').update(folder).digest('hex').slice(0, NAME_CHARS);
+
 function unusedPlainPath(folder: string, plainRoot: string): string {
-  const hash = createHash('sha256').update(folder).digest('hex');
-  const usual = join(plainRoot, hash.slice(0, NAME_CHARS));
+  const usual = join(plainRoot, usualNameOf(folder));
   // Trees that lie there are those of a MESHWORK_HOME that was moved or removed by hand, and may
   // hold the only results.
   const isTaken = (ifThere(() => readdirSync(usual)) ?? []).length > 0;
   return isTaken ? join(plainRoot, randomBytes(NAME_CHARS / 2).toString('hex')) : usual;
+}
+
+/** This file names the link whose node uses the trees. */
+const ownerFileOf = (plain: string): string => join(dirname(plain), `.${basename(plain)}.owner`);
+
+const ownerOf = (plain: string): string | null =>
+  ifThere(() => readFileSync(ownerFileOf(plain), 'utf8'), NO_ACCESS);
+
+function noteOwner(folder: string): void {
+  const plain = plainPathOf(folder);
+  if (plain !== null && ownerOf(plain) !== folder)
+    ifThere(() => replaceFile(ownerFileOf(plain), folder), NOT_WRITABLE);
+}
+
+/**
+ * A copy of MESHWORK_HOME has the link of its original, and would use or remove the same trees. So
+ * it loses the link, unless the original is gone.
+ */
+export function dropCopiedLink(folder: string): void {
+  const plain = plainPathOf(folder);
+  if (plain === null || basename(plain) === usualNameOf(folder)) return;
+
+  const owner = ownerOf(plain);
+  if (owner === null || ifThere(() => targetOf(owner), NO_ACCESS) !== plain) return;
+  if (!isSameFolder(dirname(owner), dirname(folder))) unlinkSync(folder);
+}
+
+function isSameFolder(one: string, other: string): boolean {
+  const first = statSync(one, { bigint: true });
+  const second = statSync(other, { bigint: true });
+  return first.dev === second.dev && first.ino === second.ino;
 }
 
 /**
@@ -62,11 +106,17 @@ export function restorePlainPath(folder: string): void {
  * it leads to.
  */
 export function removePlainPath(folder: string): void {
-  const plain = targetOf(folder);
-  if (plain === null || basename(dirname(plain)) !== PLAIN_FOLDER || !NAME.test(basename(plain)))
-    return;
+  const plain = plainPathOf(folder);
+  if (plain === null) return;
   removeWithFolder(plain);
   unlinkSync(folder);
+}
+
+/** Where `folder` was moved to; null if it is no link, or one that the user has made. */
+function plainPathOf(folder: string): string | null {
+  const plain = targetOf(folder);
+  if (plain === null) return null;
+  return basename(dirname(plain)) === PLAIN_FOLDER && NAME.test(basename(plain)) ? plain : null;
 }
 
 const targetOf = (folder: string): string | null =>
@@ -74,6 +124,7 @@ const targetOf = (folder: string): string | null =>
 
 function removeWithFolder(plain: string): void {
   rmSync(plain, { recursive: true, force: true });
+  rmSync(ownerFileOf(plain), { force: true });
   // Another node of this account may have its trees there.
   if (ifThere(() => readdirSync(dirname(plain)))?.length === 0) rmdirSync(dirname(plain));
 }

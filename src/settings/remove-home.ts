@@ -5,7 +5,7 @@ import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileFault } from '../platform/file-fault.ts';
 import { ifThere } from '../platform/if-there.ts';
-import { removePlainPath, restorePlainPath } from '../platform/plain-path.ts';
+import { dropCopiedLink, removePlainPath, restorePlainPath } from '../platform/plain-path.ts';
 import { cliCommand, MeshError, messageOf, namesOf, systemCodeOf } from '../util/index.ts';
 import { isTreeOrShelf, JOURNALS, SHARED_FOLDERS, writtenPaths } from './home-contents.ts';
 import { type Home, isOfNode } from './home-paths.ts';
@@ -52,18 +52,21 @@ function removeContents(home: Home): MeshError[] {
   };
 
   const wasOfNode = isOfNode(home);
+  if (wasOfNode) attempt(() => dropCopiedLink(home.trees));
+  // A link that is left may lead to the trees of another home.
+  const mayRemoveTrees = faults.length === 0;
   // A link whose folder is gone would count as a file of the user's.
   if (wasOfNode) attempt(() => restorePlainPath(home.trees));
   // Its record lies in the home, so it goes first.
   attempt(() => removeFolderForPath(home));
 
-  const paths = nodeOwnedPaths(home);
+  const paths = nodeOwnedPaths(home).filter((path) => mayRemoveTrees || !isTreeOrShelf(path));
   for (const path of paths) {
     // After a fault the journals stay, by which the next try knows that a node has run here.
     if (faults.length > 0 && JOURNALS.includes(path)) continue;
     attempt(() => removeTree(join(home.path, path)));
   }
-  if (wasOfNode) attempt(() => removePlainPath(home.trees));
+  if (wasOfNode && mayRemoveTrees) attempt(() => removePlainPath(home.trees));
 
   const wasUsed = (folder: string): boolean =>
     wasOfNode || paths.some((path) => dirname(path) === folder);

@@ -1,8 +1,19 @@
-import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { moveToPlainPath, removePlainPath } from '../../../src/platform/plain-path.ts';
-import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
+import { homeAt } from '../../../src/settings/home-paths.ts';
+import { removeHome } from '../../../src/settings/remove-home.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
 
@@ -52,4 +63,46 @@ it('a node keeps the trees that an earlier home at the same path has left', () =
   moveToPlainPath(trees, home);
   removePlainPath(trees);
   expect(readFileSync(result, 'utf8')).toBe('only copy');
+});
+
+const RESULT = 'p3f2a/1/app/result';
+
+/** Makes the home of a node whose trees are moved, and a copy of it beside it. */
+function originalAndCopy() {
+  const usersHome = realpathSync(temporaryFolder());
+  const original = homeAt(join(usersHome, '.original'));
+  const copy = homeAt(join(usersHome, '.copy'));
+  writeTree(original.path, { 'jobs/origin.journal': '' });
+  writeTree(original.trees, { [RESULT]: 'only copy' });
+  moveToPlainPath(original.trees, usersHome);
+  cpSync(original.path, copy.path, { recursive: true });
+  return { usersHome, original, copy };
+}
+
+it('the removal of a copied home keeps the trees of its original', () => {
+  const { original, copy } = originalAndCopy();
+  removeHome(copy);
+  expect(readFileSync(join(original.trees, RESULT), 'utf8')).toBe('only copy');
+});
+
+it('a copied home starts with trees of its own', () => {
+  const { usersHome, original, copy } = originalAndCopy();
+  moveToPlainPath(copy.trees, usersHome);
+  expect(realpathSync(copy.trees)).not.toBe(realpathSync(original.trees));
+});
+
+it('a copied home keeps the trees if its original is gone', () => {
+  const { usersHome, original, copy } = originalAndCopy();
+  rmSync(original.path, { recursive: true });
+  moveToPlainPath(copy.trees, usersHome);
+  expect(readFileSync(join(copy.trees, RESULT), 'utf8')).toBe('only copy');
+});
+
+it('a moved home keeps its trees when a copy of it is removed', () => {
+  const { usersHome, original, copy } = originalAndCopy();
+  const moved = homeAt(join(usersHome, '.moved'));
+  renameSync(original.path, moved.path);
+  moveToPlainPath(moved.trees, usersHome);
+  removeHome(copy);
+  expect(readFileSync(join(moved.trees, RESULT), 'utf8')).toBe('only copy');
 });
