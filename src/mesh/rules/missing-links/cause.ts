@@ -74,8 +74,7 @@ function causeHere(own: OwnNetwork, member: LinkEvidence): LinkCause | null {
   const { dials, isDialled, isOnThisMachine } = member;
   const needsNetwork = !isOnThisMachine && (isDialled || dials.length > 0);
   if (needsNetwork && isOffline(own, dials)) return { kind: 'offline' };
-  if (needsNetwork && hasOnlyIpv6(own) && !dials.some(({ host }) => isIpv6(host)))
-    return { kind: 'only IPv6' };
+  if (needsNetwork && hasOnlyIpv6(own) && allNeedIpv4(dials)) return { kind: 'only IPv6' };
 
   // A diverted dial may fail with EHOSTUNREACH, too, so the route is looked at first.
   const diverted = dials.map(diversionOf).find((cause) => cause !== null);
@@ -156,6 +155,12 @@ function hasOnlyIpv6({ addresses }: OwnNetwork): boolean {
   const given = addresses.filter(({ host, isVirtual }) => !isVirtual && !SELF_ASSIGNED.test(host));
   return given.length > 0 && given.every(({ host }) => isIpv6(host));
 }
+
+const IPV4 = /^\d+(\.\d+){3}$/;
+
+/** A host name or ssh may lead over IPv6. Before the first dial has ended, nothing is known. */
+const allNeedIpv4 = (dials: readonly FailedDial[]): boolean =>
+  dials.length > 0 && dials.every(({ host, isSsh }) => !isSsh && IPV4.test(host));
 
 function diversionOf({ host, route }: FailedDial): LinkCause | null {
   const { lans = [], via = null } = route ?? {};

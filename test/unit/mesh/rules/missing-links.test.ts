@@ -124,6 +124,24 @@ test.each<Row>([
     cause: ASLEEP,
   },
   {
+    when: 'its host name is silent on a network with only IPv6',
+    own: { addresses: [IPV6] },
+    member: { dials: [NO_NETWORK, { ...TIMEOUT, host: 'desk.example', route: null }] },
+    cause: ASLEEP,
+  },
+  {
+    when: 'ssh gets no answer on a network with only IPv6',
+    own: { addresses: [IPV6] },
+    member: { dials: [{ ...TIMEOUT, isSsh: true, route: null }] },
+    cause: ASLEEP,
+  },
+  {
+    when: 'no dial has ended on a network with only IPv6',
+    own: { addresses: [IPV6] },
+    member: { dials: [] },
+    cause: { kind: 'dialling' },
+  },
+  {
     when: 'a cable joins two self-assigned addresses',
     own: { addresses: [SELF_ASSIGNED] },
     cause: ASLEEP,
