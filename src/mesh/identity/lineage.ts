@@ -60,6 +60,10 @@ export function saveLineage(
 /**
  * Stays the same over reboots and renames, and differs in a copy, even in one that keeps all times.
  * The number of the device is left out, since it changes with the order of mounts.
+ *
+ * The mark also changes on a disk that numbers its folders anew, and after a `chmod` where Node.js
+ * gives the ctime for the birth time. That is the safe error: a supposed copy drops its queued jobs
+ * with a notice, while a copy that is taken for its original would run them a second time.
  */
 function markOfFolder(folder: string): string {
   const { ino, birthtimeNs } = statSync(folder, { bigint: true });
