@@ -12,4 +12,4 @@ export {
   removeEmptyFolders,
   tidyMadeFolders,
 } from '../settings/made-folders.ts';
-export { folderForPath } from '../settings/path-folder.ts';
+export { folderForPath, removeFolderForPath } from '../settings/path-folder.ts';

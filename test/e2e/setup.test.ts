@@ -2,6 +2,7 @@ import {
   copyFileSync,
   existsSync,
   mkdirSync,
+  readdirSync,
   readFileSync,
   readlinkSync,
   realpathSync,
@@ -135,6 +136,12 @@ it.each([
     expect(text).toMatch(works);
   },
 );
+
+it('the test of `setup claude` leaves no shims behind if its settings lie at a path with a space', async () => {
+  env['CLAUDE_CONFIG_DIR'] = join(home, 'Claude Code');
+  expect(said(await setup('claude', '--yes'))).toMatch(/^0: [^]*a test shows that it works/);
+  expect(readdirSync(home).filter((name) => name.startsWith('.meshwork-path-'))).toEqual([]);
+});
 
 it('doctor says whether the shims come first', async () => {
   const shims = async (before: string): Promise<unknown> => {

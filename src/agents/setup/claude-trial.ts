@@ -3,6 +3,7 @@ import { readFileSync, rmSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join, basename } from 'node:path';
 import { execa } from 'execa';
 import { isShimFolder, MeshError, quoteWord } from '../../util/index.ts';
+import { homeAt, removeFolderForPath } from '../../client/home-paths.ts';
 import { TRIAL } from './agent-interface.ts';
 
 /**
@@ -51,6 +52,8 @@ export async function hitsShim(
     const { stdout = '' } = await execa(shell, ['-lc', script], options);
     return wentThroughShim(stdout, shell);
   } finally {
+    // If the path of this folder needs quotes, its shims lie outside of it.
+    removeFolderForPath(homeAt(folder));
     rmSync(folder, { recursive: true, force: true });
   }
 }
