@@ -295,7 +295,7 @@ export class JoinAndLeave {
 
   /**
    * Gives a copy of another node's MESHWORK_HOME its own identity, whether or not that node runs.
-   * @throws MeshError `refused` on the original, unless `force` is set
+   * @throws MeshError `refused` on the original or for a purge of the only admin, without `force`
    */
   leaveAsCopy({ force, purge }: LeaveRequest): Promise<LeaveReport> {
     return this.#oneAtATime(async () => {
@@ -304,6 +304,10 @@ export class JoinAndLeave {
         const remedy = `Run this on the copy, which \`${cliCommand('status')}\` names. With --force, the copy takes the place of this node`;
         throw refused(`this node is the original; nothing was changed. ${remedy}`);
       }
+
+      // A purge keeps no key, and without a known double this one may be the last.
+      const mayLoseKey = purge && this.mesh.doubles.ownRole === null;
+      if (mayLoseKey && !force) this.#requireAnotherAdmin('leave --copy --purge --force');
       return this.#leaveKeyToDouble(purge);
     });
   }

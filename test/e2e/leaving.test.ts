@@ -28,6 +28,11 @@ const jobsOf = async (name: string): Promise<string> =>
 const workspacesOf = async (name: string): Promise<readonly unknown[]> =>
   ((await node(name).json(['workspaces'])) as { workspaces: unknown[] }).workspaces;
 
+it('`leave --copy --purge` keeps the key of an only admin of which no copy is known', async () => {
+  const { stderr } = await node('desk').run(['leave', '--copy', '--purge']);
+  expect(stderr.toString()).toContain('this node is the only admin');
+});
+
 it('leave says what of others stays here, and what of this node stays with others', async () => {
   await runOn('desk', 'tower', 'cat a.txt; echo from desk');
   await runOn('tower', 'desk', 'cat a.txt; echo from tower');
