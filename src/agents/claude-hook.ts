@@ -1,6 +1,6 @@
 // The hook that Claude Code asks before each command of its Bash tool.
 import { join, resolve } from 'node:path';
-import { isAtOrBelow, MS_PER_SECOND } from '../util/index.ts';
+import { holdsPath, MS_PER_SECOND } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import { claudePaths, readClaudeRules, type ClaudePaths } from './claude-settings.ts';
 import { allowChanged } from './hook-command.ts';
@@ -55,7 +55,7 @@ function needsNoPrompt(
   const project = realFolder(paths.project);
   if (folder === null || project === null) return false;
   // Claude Code prompts the user before it leaves the project.
-  if (mode !== 'bypassPermissions' && !isAtOrBelow(project, folder)) return false;
+  if (mode !== 'bypassPermissions' && !holdsPath(project, folder)) return false;
 
   const rules = readClaudeRules(paths);
   const texts = [input.command, rewritten.command];

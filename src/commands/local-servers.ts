@@ -10,7 +10,7 @@ import {
   type JobSpec,
   PORTS_MAX,
 } from '../protocol/job-spec.ts';
-import { escapeControls, isAtOrBelow, type JobId, KIB, type NodeId } from '../util/index.ts';
+import { escapeControls, holdsPath, type JobId, KIB, type NodeId } from '../util/index.ts';
 import {
   localPortsInFile,
   localPortsInWords,
@@ -119,7 +119,7 @@ function filesNamedBy(calls: readonly ToolCall[], root: string): string[] {
   );
   // A secret file that is sent is already listed among the settings files.
   return [...new Set(paths)]
-    .filter((path) => isAtOrBelow(root, path) && classifySecret(path, true) === 'plain')
+    .filter((path) => holdsPath(root, path) && classifySecret(path, true) === 'plain')
     .slice(0, NAMED_FILES_MAX);
 }
 

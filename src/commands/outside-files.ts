@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { UNREADABLE, whenThere } from '../platform/if-there.ts';
 import { userFiles } from '../platform/user-files.ts';
-import { escapeControls, isAtOrBelow, namesOf } from '../util/index.ts';
+import { escapeControls, holdsPath, namesOf } from '../util/index.ts';
 import { isChange, type LineNeeds, type NamedFile } from './rules/line-needs.ts';
 import type { StaysHere } from './rules/placement-request.ts';
 import { isPackagedPath, isSystemPath } from './rules/system-paths.ts';
@@ -31,7 +31,7 @@ export interface JobFolders {
 }
 
 export const isInProject = ({ roots }: Pick<JobFolders, 'roots'>, path: string): boolean =>
-  roots.some((root) => isAtOrBelow(root, path));
+  roots.some((root) => holdsPath(root, path));
 
 /** Why a command is tied to this machine. */
 export interface ReasonToStay {

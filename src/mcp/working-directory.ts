@@ -2,7 +2,7 @@ import { realpath, stat } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { isAbsolute, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { isAtOrBelow, MeshError, type ErrorCode } from '../util/index.ts';
+import { holdsPath, MeshError, type ErrorCode } from '../util/index.ts';
 import { UNREADABLE, whenThere } from '../platform/if-there.ts';
 import type { Caller, CallersPlace } from './callers.ts';
 import type { Client } from './clients.ts';
@@ -67,7 +67,7 @@ export class WorkingDirectory {
     const own = await realFolders([this.#serverDir, ...(callersDir === null ? [] : [callersDir])]);
     if (own.includes(real)) return path;
     const allowed = await this.#allowedFolders(own, clientRoots, roots);
-    if (allowed.some((folder) => isAtOrBelow(folder, real))) return path;
+    if (allowed.some((folder) => holdsPath(folder, real))) return path;
     throw outsideProject(path, project, allowed);
   }
 
@@ -98,7 +98,7 @@ export class WorkingDirectory {
   async #project(base: string): Promise<string[]> {
     const repository = await repositoryAround(base);
     const home = (await folderAt(this.#userHome)) ?? this.#userHome;
-    const isProject = (folder: string): boolean => !isAtOrBelow(folder, home);
+    const isProject = (folder: string): boolean => !holdsPath(folder, home);
     const worktrees = repository === null ? [] : [...repository.worktrees, repository.workTreeRoot];
     return [...new Set([base, ...worktrees])].filter(isProject);
   }

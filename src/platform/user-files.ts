@@ -4,7 +4,7 @@
 // being waited for, so that a job can tell its user.
 import type fs from 'node:fs';
 import { join } from 'node:path';
-import { escapeControls, isAtOrBelow, KeyedQueue, shortened } from '../util/index.ts';
+import { escapeControls, holdsPath, KeyedQueue, shortened } from '../util/index.ts';
 import { CallDispatcher, type Operation, type Path, type PlainOperation } from './file-calls.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
 import { syncThreadPosition } from './thread-position.ts';
@@ -125,7 +125,7 @@ const watched = new Set<{ readonly near: string }>();
 function blockerOf(near: string, startMs: number, afterMs: number): string | undefined {
   const paths = blockedPaths(afterMs);
   const isAlong = (path: string, folder: string): boolean =>
-    isAtOrBelow(folder, path) || isAtOrBelow(path, folder);
+    holdsPath(folder, path) || holdsPath(path, folder);
   // The work may also touch programs and paths that a command names, which may lie anywhere.
   const mayHaveAsked = (path: string): boolean =>
     (lastAsked.get(path) ?? -1) >= startMs &&

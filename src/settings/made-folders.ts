@@ -3,7 +3,7 @@
 // any other one is the user's.
 import { appendFileSync, existsSync, readdirSync, readFileSync, rmdirSync, rmSync } from 'node:fs';
 import { dirname, isAbsolute } from 'node:path';
-import { isAtOrBelow } from '../util/index.ts';
+import { holdsPath } from '../util/index.ts';
 import { ifThere, NO_ACCESS, UNREADABLE } from '../platform/if-there.ts';
 import { replaceFile } from '../platform/replace-file.ts';
 import { withParents } from '../platform/with-parents.ts';
@@ -53,7 +53,7 @@ export function tidyMadeFolders(home: WithRecord): void {
   const left = removeEmptyFolders(made);
   const folder = dirname(home.madeFolders);
   const isOnlyForRecord =
-    readdirSync(folder).length === 1 && left.every((one) => isAtOrBelow(one, folder));
+    readdirSync(folder).length === 1 && left.every((one) => holdsPath(one, folder));
   if (left.length > 0 && !isOnlyForRecord) return replaceFile(home.madeFolders, textOf(left));
   rmSync(home.madeFolders);
   removeEmptyFolders(left);

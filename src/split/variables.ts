@@ -2,7 +2,7 @@
 import { realpathSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
 import { isProgram } from '../platform/pass-through.ts';
-import { isAtOrBelow } from '../util/index.ts';
+import { holdsPath } from '../util/index.ts';
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -28,7 +28,7 @@ export function byNameInPath(
   env: Variables,
   root: string,
 ): { program: string; env: Variables } {
-  if (!isAbsolute(program) || isAtOrBelow(root, program)) return { program, env };
+  if (!isAbsolute(program) || holdsPath(root, program)) return { program, env };
 
   const name = basename(program);
   const folder = dirname(program);

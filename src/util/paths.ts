@@ -2,7 +2,7 @@
  * Whether a path is the folder itself or lies below it. Both are absolute and normalised. Links are
  * not followed.
  */
-export const isAtOrBelow = (folder: string, path: string): boolean =>
+export const holdsPath = (folder: string, path: string): boolean =>
   folder === '/' || path === folder || path.startsWith(`${folder}/`);
 
 /** Whether a shell, make and a PATH all take this path as it is, without quotes. */

@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { isAbsolute, join, relative, resolve as resolvePath } from 'node:path';
 import { PassThrough } from 'node:stream';
-import { isAtOrBelow, MeshError, type NodeId } from '../../util/index.ts';
+import { holdsPath, MeshError, type NodeId } from '../../util/index.ts';
 import { requireNode } from '../../client/nodes.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import { directoryAsShown, shownFolder } from '../../platform/current-folder.ts';
@@ -116,10 +116,10 @@ async function pathInTree(
 
   // The project is known by its real path, but `$PWD/build` may lead there through a link.
   const shown = directoryAsShown(process.env['PWD'], cwd);
-  const isBelowShown = isAbsolute(path) && isAtOrBelow(shown, path);
+  const isBelowShown = isAbsolute(path) && holdsPath(shown, path);
   const here = resolvePath(cwd, isBelowShown ? relative(shown, path) : path);
 
-  if (roots === null || !isAtOrBelow(roots.here, here)) return null;
+  if (roots === null || !holdsPath(roots.here, here)) return null;
   return join(roots.there, relative(roots.here, here));
 }
 

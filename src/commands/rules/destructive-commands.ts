@@ -4,7 +4,7 @@
 // This is no sandbox. What the line itself does not show passes: a script's content, a variable of
 // the caller, a link, or a line that is too long to parse.
 import { baseName, canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
-import { escapeControls, isAtOrBelow } from '../../util/index.ts';
+import { escapeControls, holdsPath } from '../../util/index.ts';
 import { isDiskDevice, wordsWrittenBy } from './disk-writes.ts';
 import { type Invocation, type OtherWord, walkCommand } from './shell/command-walk.ts';
 import { startsOfFind, withPathsFromInput } from './shell/printed-paths.ts';
@@ -94,7 +94,7 @@ function removalsBy(invocation: Invocation, locate: Locate, { home }: Place): De
     .map((path) => path.replace(/(?:\/\*+)+$/, '') || '/')
     .flatMap((folder): Destruction[] => {
       if (folder === '/') return [{ kind: 'removes root', program }];
-      const holdsHome = HOME_FOLDER.test(folder) || isAtOrBelow(folder, normalised(home));
+      const holdsHome = HOME_FOLDER.test(folder) || holdsPath(folder, normalised(home));
       return holdsHome ? [{ kind: 'removes home', program, folder }] : [];
     });
 }

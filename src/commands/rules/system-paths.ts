@@ -1,5 +1,5 @@
 // Tells the paths of the operating system from those of a user.
-import { isAtOrBelow } from '../../util/index.ts';
+import { holdsPath } from '../../util/index.ts';
 import { wordsIn } from './word-lists.ts';
 
 /**
@@ -14,7 +14,7 @@ export const SYSTEM_PATHS: readonly string[] =
 
 /** @param path absolute, without `.` and `..` */
 export const isSystemPath = (path: string): boolean =>
-  SYSTEM_PATHS.some((system) => isAtOrBelow(system, path));
+  SYSTEM_PATHS.some((system) => holdsPath(system, path));
 
 /**
  * Whether a path lies where only the system's packages or its kernel put files, so that programs

@@ -1,6 +1,6 @@
 // Finds the compilers and compiler wrappers that a command runs because a variable or a setting of its
 // project names them, such as `CC=clang`. A node must have them, although no word names them.
-import { isAtOrBelow, type Variables } from '../../util/index.ts';
+import { holdsPath, type Variables } from '../../util/index.ts';
 import { fitsOnePlatform, loginFitsOnePlatform } from '../rules/environment/variable-tables.ts';
 import { walkCommand } from '../rules/shell/command-walk.ts';
 import { toolsOf } from '../rules/tools/needed-tools.ts';
@@ -78,7 +78,7 @@ async function programsOfCall(
   for (const choice of choices) {
     for (const { value, setBy } of await chosenFor(choice, call, context)) {
       // A file outside the project is not sent, so what it names is not run there.
-      if (setBy.kind === 'file' && !isAtOrBelow(root, setBy.path)) continue;
+      if (setBy.kind === 'file' && !holdsPath(root, setBy.path)) continue;
 
       const isOfPlatform = setBy.kind === 'variable' && staysOnPlatform(setBy.name, value);
       chosen.push(...programsIn(value).map((tool) => ({ tool, isOfPlatform })));

@@ -8,7 +8,7 @@ import { realPathOf, type SmallFileReader } from '../../platform/small-file-read
 import { userFiles } from '../../platform/user-files.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { ENVIRONMENT_HASH_CHARS } from '../../protocol/job-spec.ts';
-import { isAtOrBelow, type Variables } from '../../util/index.ts';
+import { holdsPath, type Variables } from '../../util/index.ts';
 import { isSystemPath } from '../rules/system-paths.ts';
 
 /** How many links and `#!` lines are followed from a program. */
@@ -149,7 +149,7 @@ export async function contentsOf(
   const linked = await Promise.all(named.filter((path) => !isSystemPath(path)).map(realPathOf));
   return {
     hash: createHash('sha256').update(evidence).digest('hex').slice(0, ENVIRONMENT_HASH_CHARS),
-    linkedFolders: linked.filter((path) => !isAtOrBelow(realFolder, path)),
+    linkedFolders: linked.filter((path) => !holdsPath(realFolder, path)),
   };
 }
 

@@ -10,7 +10,7 @@ import {
   ENVIRONMENTS_MAX,
   type OutsideEnvironment,
 } from '../../protocol/job-spec.ts';
-import { escapeControls, isAtOrBelow } from '../../util/index.ts';
+import { escapeControls, holdsPath } from '../../util/index.ts';
 import { isInProject, type JobFolders } from '../outside-files.ts';
 import type { StaysHere } from '../rules/placement-request.ts';
 import { isCalledByPath } from '../rules/shell/command-walk.ts';
@@ -212,7 +212,7 @@ async function describeEnvironment(
 ): Promise<EnvironmentNeeds> {
   const home = env['HOME'] ?? '/';
   const shown =
-    home !== '/' && isAtOrBelow(home, folder) ? join('~', relative(home, folder)) : folder;
+    home !== '/' && holdsPath(home, folder) ? join('~', relative(home, folder)) : folder;
 
   // The project's scripts and links go along, so the node is asked for what they lead to.
   const entries = ways.map(({ steps }) => steps.find(({ file }) => !isInProject(job, file)));

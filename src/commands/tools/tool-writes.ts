@@ -2,7 +2,7 @@
 // scripts.
 import { join, relative, resolve } from 'node:path';
 import { realPathOf } from '../../platform/small-file-reader.ts';
-import { isAtOrBelow, namesOf, type Variables } from '../../util/index.ts';
+import { holdsPath, namesOf, type Variables } from '../../util/index.ts';
 import {
   isInProject,
   type JobFolders,
@@ -42,7 +42,7 @@ function changesThatLeadOut({ folder, changes = [] }: ToolCall, cwd: string): Na
   const removed = changes.filter(({ access }) => access === 'remove').map(({ path }) => path);
   // A temporary file is the script's own if its name is computed, or if the script removes it.
   const isScratch = (path: string): boolean =>
-    TEMPORARY.test(path) && (/[*…]/.test(path) || removed.some((one) => isAtOrBelow(one, path)));
+    TEMPORARY.test(path) && (/[*…]/.test(path) || removed.some((one) => holdsPath(one, path)));
   const known = changes.filter(
     ({ path, access }) => access === 'owner' || (LEADS_OUT.test(path) && !isScratch(path)),
   );
@@ -63,7 +63,7 @@ async function outputsOutside(job: JobFolders, caller: Omit<Caller, 'machine'>):
   const byPath = new Map<string, Output>();
   for (const call of caller.calls) {
     for (const output of await outputsOf(call, job, caller)) {
-      if (byPath.has(output.path) || isAtOrBelow('/dev', output.path)) continue;
+      if (byPath.has(output.path) || holdsPath('/dev', output.path)) continue;
       if (!isInProject(job, await realPathOf(output.path))) byPath.set(output.path, output);
     }
   }

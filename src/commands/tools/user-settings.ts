@@ -5,7 +5,7 @@ import { parse as parseToml, TomlError } from 'smol-toml';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import type { Facts } from '../../protocol/facts.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs.ts';
-import { isAtOrBelow, isTable, namesOf, type Variables } from '../../util/index.ts';
+import { holdsPath, isTable, namesOf, type Variables } from '../../util/index.ts';
 import { looksSecret } from '../rules/environment/variable-tables.ts';
 import { readsOf, TOOL_READS } from '../rules/tools/tool-reads.ts';
 import type { UserSettings } from '../rules/tools/tool-settings.ts';
@@ -138,7 +138,7 @@ export function toolSettings(
     readsOf(call.program).flatMap(({ settings = [] }) => settings);
   const all = [...new Set(calls.flatMap(settingsOf))].filter(
     (settings) =>
-      root === null || !settingsPaths(settings, env).some((place) => isAtOrBelow(root, place)),
+      root === null || !settingsPaths(settings, env).some((place) => holdsPath(root, place)),
   );
   return Promise.all(
     all.map((settings) => {

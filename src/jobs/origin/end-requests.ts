@@ -1,7 +1,7 @@
 // Passes a request to end a job on to whatever holds the job at the moment.
 import type { JobId } from '../../util/index.ts';
 import { type ActiveJob, type EndRequest, requestEnd } from './active-job.ts';
-import type { PartsWithEnds } from './origin-ends.ts';
+import type { SharedStateWithEnds } from './origin-ends.ts';
 import type { SharedState } from './shared-state.ts';
 import type { OriginRestore } from './restore-jobs.ts';
 import { CANCELLED_BEFORE_PLACEMENT } from './unplaced-results.ts';
@@ -11,7 +11,7 @@ import { CANCELLED_BEFORE_PLACEMENT } from './unplaced-results.ts';
  * @returns false if the job is unknown or has finished, or if this daemon is ending
  */
 export function endJob(
-  shared: PartsWithEnds,
+  shared: SharedStateWithEnds,
   restore: Pick<OriginRestore, 'endIfWaiting'>,
   job: JobId,
   request: EndRequest,
@@ -31,7 +31,7 @@ export function endJob(
   return true;
 }
 
-function interruptStage(shared: PartsWithEnds, { job, stage }: ActiveJob): void {
+function interruptStage(shared: SharedStateWithEnds, { job, stage }: ActiveJob): void {
   switch (stage.at) {
     case 'accepted':
       // The request is seen before the job would go to the scheduler.

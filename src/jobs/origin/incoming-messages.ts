@@ -5,11 +5,11 @@ import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { AttemptKey, NodeId } from '../../util/index.ts';
 import { type ActiveJob, addResultNotice, connectedAttemptOf } from './active-job.ts';
 import { olderLimitNotice } from './long-waits.ts';
-import type { PartsWithEnds } from './origin-ends.ts';
+import type { SharedStateWithEnds } from './origin-ends.ts';
 import { endAsLost, isStillConnected, type SharedState } from './shared-state.ts';
 
 export function receiveFromExecutor(
-  shared: PartsWithEnds,
+  shared: SharedStateWithEnds,
   from: NodeId,
   message: JobMessage,
 ): void {
@@ -68,7 +68,7 @@ function resumeStdinOrEndJob(shared: SharedState, active: ActiveJob, arrivedByte
 }
 
 function onItemsEnded(
-  shared: PartsWithEnds,
+  shared: SharedStateWithEnds,
   from: NodeId,
   message: JobMessageOf<'job.items'>,
 ): void {
@@ -77,7 +77,7 @@ function onItemsEnded(
 }
 
 /** If the output is read here, the scheduler learns of the end only once all of it has arrived. */
-function onEnded(shared: PartsWithEnds, from: NodeId, ended: JobEnded): void {
+function onEnded(shared: SharedStateWithEnds, from: NodeId, ended: JobEnded): void {
   // An executor repeats an end if it has missed the acknowledgement.
   if (isAlreadyRecorded(shared, ended)) return shared.acks.send(from, ended);
 

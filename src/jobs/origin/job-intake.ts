@@ -8,7 +8,7 @@ import { errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
 import { type ActiveJob, addResultNotice, newScheduledStage } from './active-job.ts';
 import { answerUnfinished, waitWhileReserving } from './client-answers.ts';
 import { termsOf } from './journal/entry-conversion.ts';
-import type { PartsWithEnds } from './origin-ends.ts';
+import type { SharedStateWithEnds } from './origin-ends.ts';
 import { isUnfinished, type SharedState } from './shared-state.ts';
 import type { PreparedJob } from './preparation/job-preparation.ts';
 import { CANCELLED_BEFORE_PLACEMENT, refusedResult } from './unplaced-results.ts';
@@ -18,7 +18,7 @@ import { CANCELLED_BEFORE_PLACEMENT, refusedResult } from './unplaced-results.ts
  * job's end.
  */
 export async function acceptBackgroundJob(
-  shared: PartsWithEnds,
+  shared: SharedStateWithEnds,
   active: ActiveJob,
   result: Promise<RunObject>,
 ): Promise<void> {
@@ -39,13 +39,13 @@ export async function acceptBackgroundJob(
 }
 
 /** Does not wait for the disk, since the job would not outlive a crash of its client's machine. */
-export function acceptForegroundJob(shared: PartsWithEnds, active: ActiveJob): void {
+export function acceptForegroundJob(shared: SharedStateWithEnds, active: ActiveJob): void {
   active.client?.onEvent({ kind: 'accepted', job: active.job });
   shared.store.note(active.entry);
   void examineAndSchedule(shared, active);
 }
 
-async function examineAndSchedule(shared: PartsWithEnds, active: ActiveJob): Promise<void> {
+async function examineAndSchedule(shared: SharedStateWithEnds, active: ActiveJob): Promise<void> {
   const { job, spec } = active;
   // The job may have been cancelled while its entry was written.
   if (active.endRequest !== null) return shared.ends.finish(job, CANCELLED_BEFORE_PLACEMENT);

@@ -9,7 +9,7 @@ import { attachAttempt, startAttempt } from './attempt-start.ts';
 import type { ClientState } from './client-answers.ts';
 import { endFirstTry } from './job-tries.ts';
 import { recordLateEnd } from './late-ends.ts';
-import type { PartsWithEnds } from './origin-ends.ts';
+import type { SharedStateWithEnds } from './origin-ends.ts';
 import { endAsLost, type SharedState } from './shared-state.ts';
 import { NO_OUTPUT } from './origin-streams.ts';
 import { sendToExecutor } from './outgoing-messages.ts';
@@ -32,7 +32,7 @@ const CLIENT_STATES: Readonly<Record<ReportedState, ClientState>> = {
   cancelling: 'running',
 };
 
-export function carryOutEffect(shared: PartsWithEnds, effect: OriginEffect): void {
+export function carryOutEffect(shared: SharedStateWithEnds, effect: OriginEffect): void {
   switch (effect.kind) {
     case 'send':
       return sendMessage(shared, effect);

@@ -29,7 +29,7 @@ import { recordOf, returningRecordOf, withChanges } from './records/job-records.
 import { withNotices, withoutNotices } from './records/record-notices.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 
-export interface PartsWithEnds extends SharedState {
+export interface SharedStateWithEnds extends SharedState {
   readonly ends: OriginEnds;
 }
 

@@ -44,7 +44,7 @@ import { backgroundEntryOf, openEntryOf, type ParentJob } from './journal/entry-
 import { asReported } from './late-ends.ts';
 import { outlastsClient } from './long-waits.ts';
 import { carryOutEffect } from './origin-effects.ts';
-import { OriginEnds, type PartsWithEnds } from './origin-ends.ts';
+import { OriginEnds, type SharedStateWithEnds } from './origin-ends.ts';
 import type {
   OriginForClients,
   OriginForLinks,
@@ -81,7 +81,7 @@ export class OriginService
   readonly #waits = new JobWaits((job) => this.record(job));
   readonly #idleCallbacks: (() => void)[] = [];
   readonly post: (input: OriginInput) => void;
-  readonly #shared: PartsWithEnds;
+  readonly #shared: SharedStateWithEnds;
   readonly #restore: OriginRestore;
   readonly #compaction = setInterval(() => this.compact(), COMPACTION_MS).unref();
   #isDaemonEnding = false;

@@ -11,9 +11,10 @@ import {
 import { notifyFollowers, recordOfActive } from './client-answers.ts';
 import type { SharedState } from './shared-state.ts';
 
-type PartsWithPorts = SharedState & Required<Pick<SharedState, 'ports'>>;
+type SharedStateWithPorts = SharedState & Required<Pick<SharedState, 'ports'>>;
 
-const hasPorts = (shared: SharedState): shared is PartsWithPorts => shared.ports !== undefined;
+const hasPorts = (shared: SharedState): shared is SharedStateWithPorts =>
+  shared.ports !== undefined;
 
 /** Call this when an attempt is sent or reattached. */
 export function beginPortAdvice(shared: SharedState, active: ActiveJob, place: AttemptPlace): void {
@@ -32,7 +33,7 @@ export function beginPortAdvice(shared: SharedState, active: ActiveJob, place: A
 
 /** Explains that the command could not open a port because another job's tunnel holds it. */
 function takenPortsOf(
-  shared: PartsWithPorts,
+  shared: SharedStateWithPorts,
   active: ActiveJob,
   { node, name }: AttemptPlace,
 ): TakenPorts {
@@ -53,7 +54,7 @@ function takenPortsOf(
 
 /** Explains that a server came up here too late to get a tunnel from the command's node. */
 function lateServersOf(
-  shared: PartsWithPorts,
+  shared: SharedStateWithPorts,
   active: ActiveJob,
   { node, name }: AttemptPlace,
 ): LateServers {

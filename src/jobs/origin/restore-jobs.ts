@@ -15,7 +15,7 @@ import {
 import { queueMsOf, statusFromJournal, withEarlierRunTime } from './earlier-jobs.ts';
 import { backgroundEntryOf, restoredOf, unresolvedOf } from './journal/entry-conversion.ts';
 import { outlastsClient } from './long-waits.ts';
-import type { PartsWithEnds } from './origin-ends.ts';
+import type { SharedStateWithEnds } from './origin-ends.ts';
 import { factsOfJob, isUnfinished } from './shared-state.ts';
 import type { PreparedJob } from './preparation/job-preparation.ts';
 import { liveRecordOf } from './records/job-records.ts';
@@ -31,11 +31,11 @@ import {
 const wasSent = (entry: OpenEntry): boolean => entry.place !== null;
 
 export class OriginRestore {
-  readonly #shared: PartsWithEnds;
+  readonly #shared: SharedStateWithEnds;
   readonly #waitingForClient = new Map<JobId, OpenEntry>();
   #resumeQueue: Promise<void> = Promise.resolve();
 
-  constructor(shared: PartsWithEnds) {
+  constructor(shared: SharedStateWithEnds) {
     this.#shared = shared;
   }
 

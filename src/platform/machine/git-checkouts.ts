@@ -1,6 +1,6 @@
 // Asks git whether a directory's files are exactly those of a commit.
 import { join, relative } from 'node:path';
-import { isAtOrBelow, sharedRuns } from '../../util/index.ts';
+import { holdsPath, sharedRuns } from '../../util/index.ts';
 import { NO_ACCESS, whenThere } from '../if-there.ts';
 import { type ProgramEnd, runProgram } from '../run-program.ts';
 import { userFiles } from '../user-files.ts';
@@ -182,7 +182,7 @@ function whyGitFailed(end: ProgramEnd): string {
  */
 async function findWorkTreeRoot(real: string, home: string): Promise<string | null> {
   for (const directory of withParents(real)) {
-    const holdsHome = isAtOrBelow(directory, home);
+    const holdsHome = holdsPath(directory, home);
     if (holdsHome) return null;
     if (await userFiles.exists(join(directory, '.git'))) return directory;
   }

@@ -1,6 +1,6 @@
 import { appendFileSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { isAtOrBelow, KeyedQueue, systemCodeOf } from '../../util/index.ts';
+import { holdsPath, KeyedQueue, systemCodeOf } from '../../util/index.ts';
 import { ifThere, NO_ACCESS, UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import { userFiles } from '../../platform/user-files.ts';
@@ -92,7 +92,7 @@ export class MadePaths {
     const trees = join(dirname(this.#listFile), 'for');
     const realTrees = ifThere(() => realpathSync(trees)) ?? trees;
     const places = [trees, realTrees, ...all.map((made) => made.path)];
-    return places.some((place) => isAtOrBelow(place, target));
+    return places.some((place) => holdsPath(place, target));
   }
 
   get isEmpty(): boolean {
@@ -121,7 +121,7 @@ export class MadePaths {
     if (this.#isWanted) return;
 
     const hasBusyPath = (line: string): boolean =>
-      busy.some((path) => isAtOrBelow(parseLine(line).topmostMade, path));
+      busy.some((path) => holdsPath(parseLine(line).topmostMade, path));
     this.#removeLines(new Set(lines.filter((line) => !hasBusyPath(line))));
   }
 
@@ -144,7 +144,7 @@ export async function topmostMissing(path: string): Promise<string | null> {
 
 /** The path itself, and the folders above it that were made for it. */
 const pathsOf = ({ topmostMade, path }: MadePath): string[] =>
-  withParents(path).filter((one) => isAtOrBelow(topmostMade, one));
+  withParents(path).filter((one) => holdsPath(topmostMade, one));
 
 /**
  * Removes a link or an empty folder.

@@ -1,6 +1,6 @@
 import { chownSync, mkdirSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import { isAtOrBelow, type Logger, messageOf } from '../../util/index.ts';
+import { holdsPath, type Logger, messageOf } from '../../util/index.ts';
 import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
 import { system } from '../../platform/system/this-system.ts';
 import type { OtherMachines } from '../launcher-interface.ts';
@@ -141,7 +141,7 @@ export class PathViews {
   #startView(plan: ViewPlan): Promise<HeldView> {
     return HeldView.start(plan, this.#options.user, (topmostMade) => {
       for (const { path } of plan.shown)
-        if (isAtOrBelow(topmostMade, path)) this.#recordMade(topmostMade, path, plan);
+        if (holdsPath(topmostMade, path)) this.#recordMade(topmostMade, path, plan);
     });
   }
 

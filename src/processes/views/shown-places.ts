@@ -1,6 +1,6 @@
 // The paths at which a command finds its tree, and the proof that links at those paths still lead
 // there.
-import { isAtOrBelow } from '../../util/index.ts';
+import { holdsPath } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
 
@@ -17,7 +17,7 @@ export interface ShownPlace {
  */
 export const outermost = <Place extends ShownPlace>(places: readonly Place[]): Place[] =>
   places.filter(
-    ({ path }) => !places.some((other) => other.path !== path && isAtOrBelow(other.path, path)),
+    ({ path }) => !places.some((other) => other.path !== path && holdsPath(other.path, path)),
   );
 
 export const lostPlaceMessage = (path: string): string =>

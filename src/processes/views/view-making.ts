@@ -3,7 +3,7 @@
  * makes for itself.
  */
 import { join, relative } from 'node:path';
-import { fillScript, isAtOrBelow, isShimFolder, quoted, wrapInShell } from '../../util/index.ts';
+import { fillScript, holdsPath, isShimFolder, quoted, wrapInShell } from '../../util/index.ts';
 import {
   SERVER_VARIABLES,
   VIEW_VARIABLE,
@@ -65,10 +65,10 @@ export function trialPlan(isRoot: boolean): ViewPlan {
  * real path.
  */
 export function ownPathOf(path: string, shown: readonly ShownFolder[]): string {
-  const typed = shown.findLast((one) => isAtOrBelow(one.path, path));
+  const typed = shown.findLast((one) => holdsPath(one.path, path));
   if (typed === undefined) return path;
   const inTree = join('/', typed.folder, path.slice(typed.path.length));
-  const own = shown.find(({ folder }) => isAtOrBelow(join('/', folder), inTree));
+  const own = shown.find(({ folder }) => holdsPath(join('/', folder), inTree));
   return own === undefined ? path : join(own.path, relative(join('/', own.folder), inTree));
 }
 

@@ -3,7 +3,7 @@
 // if it gets those variables, and its files come home.
 import { resolve } from 'node:path';
 import type { JobSpec } from '../../client/types.ts';
-import { isAtOrBelow, quoteWord } from '../../util/index.ts';
+import { holdsPath, quoteWord } from '../../util/index.ts';
 import { line } from '../shell-lines.ts';
 import type { Variables } from '../variables.ts';
 import { CannotSplit, type Suite, type TestRunnerCall } from './test-runner.ts';
@@ -22,7 +22,7 @@ export function underCoverageTool(
   if (names.length === 0) return suite;
 
   const coverageFolder = resolve(cwd, env['NODE_V8_COVERAGE'] ?? '.');
-  const comesHome = sync?.returns === true && isAtOrBelow(root, coverageFolder);
+  const comesHome = sync?.returns === true && holdsPath(root, coverageFolder);
   if (!comesHome)
     throw new CannotSplit('the coverage that parts write on other nodes would not come home');
 

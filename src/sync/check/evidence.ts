@@ -1,7 +1,7 @@
 // Gathers what `rules/check/proofs.ts` needs besides the two walks. It reads ignore files and the
 // heads of built files anew, and takes the terms of the last round from their record.
 import { posix } from 'node:path';
-import { bytesOfText, isAtOrBelow, normalisedText } from '../../util/index.ts';
+import { bytesOfText, holdsPath, normalisedText } from '../../util/index.ts';
 import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { PATHS_PER_CALL_MAX } from '../../protocol/sync/tree-calls.ts';
 import { childPath, folderOf, isPortableLink, nameOf } from '../../protocol/sync/tree-path.ts';
@@ -68,7 +68,7 @@ export async function gatherEvidence(round: RoundSetup, findings: Findings): Pro
 /** Whether a path lies in one of the folders that make up the project, or on the way to one. */
 const belongsToProject = ({ parts }: TreeRules, path: string): boolean =>
   parts.some(
-    ({ folder }) => isAtOrBelow(`/${folder}`, `/${path}`) || isAtOrBelow(`/${path}`, `/${folder}`),
+    ({ folder }) => holdsPath(`/${folder}`, `/${path}`) || holdsPath(`/${path}`, `/${folder}`),
   );
 
 function leftOutMatcher(root: string, rules: TreeRules, disks: BothDisks): Evidence['isLeftOut'] {
@@ -101,7 +101,7 @@ function defaultsWithoutGit({ parts }: TreeRules, { here, there }: BothDisks): P
 /** A link that leaves the project on its way, and comes back, leads elsewhere on a node, too. */
 function leadsOut(root: string, { parts }: TreeRules, link: string, target: string): boolean {
   const end = posix.resolve(root, folderOf(link), target);
-  const endsInside = parts.some(({ folder }) => isAtOrBelow(posix.join(root, folder), end));
+  const endsInside = parts.some(({ folder }) => holdsPath(posix.join(root, folder), end));
   const staysInside = target.startsWith('/')
     ? !target.split('/').includes('..')
     : isPortableLink(link as TreePath, target);

@@ -7,7 +7,7 @@ import {
   type ShownPlace,
 } from '../../processes/index.ts';
 import { TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
-import { err, isAtOrBelow, messageOf, ok, type Result, textOfBytes } from '../../util/index.ts';
+import { err, holdsPath, messageOf, ok, type Result, textOfBytes } from '../../util/index.ts';
 import {
   belowHome,
   shownFolders,
@@ -98,7 +98,7 @@ async function shownInHome(
     // A mount follows symbolic links, so the checks below need the real path.
     const real = (await whenThere(userFiles.realpath(path), UNREADABLE)) ?? path;
     const overlaps = [...shown, ...found].some(
-      (one) => isAtOrBelow(one.path, real) || isAtOrBelow(real, one.path),
+      (one) => holdsPath(one.path, real) || holdsPath(real, one.path),
     );
     if (!overlaps && whyNotShown(real, visible) === null)
       found.push({ folder, path, isInHome: true });
@@ -175,10 +175,10 @@ function placeInView(
     isOwnPath: true,
     enter: (command, within, named) => view.enter(withFullPaths(command, origin), within, named),
     toTree: (path) => {
-      const found = inView.find((one) => isAtOrBelow(one.path, path));
+      const found = inView.find((one) => holdsPath(one.path, path));
       return found === undefined ? path : join(tree, found.folder, path.slice(found.path.length));
     },
-    fromTree: (path) => (isAtOrBelow(tree, path) ? `${root}${path.slice(tree.length)}` : path),
+    fromTree: (path) => (holdsPath(tree, path) ? `${root}${path.slice(tree.length)}` : path),
     release: () => views.release(view),
   };
 }

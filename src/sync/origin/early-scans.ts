@@ -1,7 +1,7 @@
 // Lets the nodes that are likely to get a command scan their trees while the project is scanned
 // here. After a pause or a restart, both scans check every file, and the command would otherwise
 // wait for one after the other.
-import { isAtOrBelow, type NodeId } from '../../util/index.ts';
+import { holdsPath, type NodeId } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
@@ -21,7 +21,7 @@ export interface EarlyScanOptions extends Pick<ThisNode, 'link' | 'mesh'> {
  * registry, since the sync thread that finds projects may have to start first.
  */
 export function requestEarlyScans({ cwd, target }: JobSpec, options: EarlyScanOptions): void {
-  const aroundCwd = options.registry.all.filter(({ root }) => isAtOrBelow(root, cwd));
+  const aroundCwd = options.registry.all.filter(({ root }) => holdsPath(root, cwd));
   const [innermost] = aroundCwd.toSorted((one, other) => other.root.length - one.root.length);
   if (innermost === undefined) return;
 

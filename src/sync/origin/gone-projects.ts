@@ -1,7 +1,7 @@
 // Tells other nodes that a project no longer exists here, so that they can delete their trees of
 // it.
 import { dirname, join, resolve } from 'node:path';
-import { isAtOrBelow, MeshError, messageOf, type NodeId } from '../../util/index.ts';
+import { holdsPath, MeshError, messageOf, type NodeId } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
@@ -142,7 +142,7 @@ export async function reportRemoved(
 }
 
 const liesOnBlockedDisk = ({ root, repository }: WorkTree): boolean =>
-  blockedPaths().some((path) => isAtOrBelow(path, root) || isAtOrBelow(repository, path));
+  blockedPaths().some((path) => holdsPath(path, root) || holdsPath(repository, path));
 
 function tellNodesWithTree(
   removed: WorkTree,

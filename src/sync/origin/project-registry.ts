@@ -2,7 +2,7 @@
 // its newest products or container images, and which nodes have installed its dependencies.
 import { z } from 'zod';
 import {
-  isAtOrBelow,
+  holdsPath,
   type Logger,
   messageOf,
   namesOf,
@@ -190,7 +190,7 @@ export class ProjectRegistry {
    * another node.
    */
   withProductsElsewhere(cwd: string): RegisteredProject | undefined {
-    return this.all.find(({ root, products_at: at }) => at !== null && isAtOrBelow(root, cwd));
+    return this.all.find(({ root, products_at: at }) => at !== null && holdsPath(root, cwd));
   }
 
   /**

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { cliCommand, isAtOrBelow, MeshError, messageOf, quoteWord } from '../../util/index.ts';
+import { cliCommand, holdsPath, MeshError, messageOf, quoteWord } from '../../util/index.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
@@ -47,7 +47,7 @@ export class SecretDecisions {
    */
   variablesOf(folder: string): Readonly<Record<string, SecretDecision>> {
     const all = this.#read();
-    const around = Object.keys(all).filter((root) => isAtOrBelow(root, folder));
+    const around = Object.keys(all).filter((root) => holdsPath(root, folder));
     const nearest = around.toSorted((one, other) => other.length - one.length)[0] ?? '';
     const decided = Object.entries(all[nearest] ?? {}).filter(([key]) => VARIABLE_KEY.test(key));
     return Object.fromEntries(decided.map(([key, decision]) => [key.slice(1), decision]));

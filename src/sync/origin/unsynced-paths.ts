@@ -1,6 +1,6 @@
 // Detects a command that names paths of its project which no round syncs.
 import { join, relative, resolve, sep } from 'node:path';
-import { isAtOrBelow, textOfBytes } from '../../util/index.ts';
+import { holdsPath, textOfBytes } from '../../util/index.ts';
 import type { NamedFile } from '../../commands/rules/line-needs.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { Project } from '../thread/executor-interface.ts';
@@ -30,7 +30,7 @@ export function whyUnsynced({ project, survey, folder, files }: UnsyncedQuery): 
   }
 
   const keepsItsMode = (place: string): boolean =>
-    rootsOf(project).some((root) => place === root || isAtOrBelow(join(root, '.git'), place));
+    rootsOf(project).some((root) => place === root || holdsPath(join(root, '.git'), place));
   const changed = files.find((file) => file.access === 'mode' && keepsItsMode(placeOf(file)));
   if (changed === undefined) return null;
   const rule = "the modes of the project's own folder and of .git do not travel";

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
 import { z } from 'zod';
-import { isAtOrBelow, KIB, MIB, parseJson } from '../../util/index.ts';
+import { holdsPath, KIB, MIB, parseJson } from '../../util/index.ts';
 import { HEAD_BYTES, isMachineCode } from '../rules/machine-code.ts';
 import { isCacheName } from '../rules/tool-caches.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
@@ -221,7 +221,7 @@ export class NodeModules {
       ) ?? '';
     const target = posix.resolve(shownRoot, path, '..', text);
     const isLayout =
-      isAtOrBelow(shownRoot, target) && target.includes('/node_modules/', shownRoot.length);
+      holdsPath(shownRoot, target) && target.includes('/node_modules/', shownRoot.length);
     if (!isLayout) this.#links.push(linkedPackage(name, target, this.#context));
   }
 

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { posix } from 'node:path';
-import { isAtOrBelow } from '../../util/index.ts';
+import { holdsPath } from '../../util/index.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 
 const FINGERPRINT_CHARS = 10;
@@ -29,7 +29,7 @@ export function linkedPackage(
   { shownRoot, folder }: PackageContext,
 ): InstalledPackage {
   const path = `./${posix.relative(posix.join(shownRoot, folder), target)}`;
-  return { name, kind: 'link', version: isAtOrBelow(shownRoot, target) ? path : '', hash: '' };
+  return { name, kind: 'link', version: holdsPath(shownRoot, target) ? path : '', hash: '' };
 }
 
 /** These names, and those of all packages that they need, directly or not. */

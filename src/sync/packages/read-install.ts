@@ -1,6 +1,6 @@
 import { posix } from 'node:path';
 import { childPath, nameOf } from '../../protocol/sync/tree-path.ts';
-import { bytesOfText, isAtOrBelow } from '../../util/index.ts';
+import { bytesOfText, holdsPath } from '../../util/index.ts';
 import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import type { InstallRequest, PackageCache, ScannedInstall } from '../thread/executor-interface.ts';
@@ -26,7 +26,7 @@ export async function readInstall(
   const context = { root, shownRoot: bytesOfText(request.shownRoot), folder: step.folder };
   // A link in a tree must not make this node reveal its other files.
   const isReadable = (path: string): boolean =>
-    !isTree || isAtOrBelow(root, resolveLinks(`${root}/${path}`) ?? '');
+    !isTree || holdsPath(root, resolveLinks(`${root}/${path}`) ?? '');
   const folders = step.makes.filter(isReadable);
   const inputs = step.inputs.filter(isReadable);
 

@@ -16,7 +16,7 @@ import { folderOf } from '../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import {
   bytesOfText,
-  isAtOrBelow,
+  holdsPath,
   KIB,
   type NodeId,
   ok,
@@ -145,9 +145,9 @@ function stampOf(entries: Entries): string {
 /** The user's home folder, by its real path if only that leads to the project. */
 function homeOf(root: string): string {
   const named = posix.resolve(homedir());
-  if (isAtOrBelow(named, root)) return named;
+  if (holdsPath(named, root)) return named;
   const real = ifThere(() => realpathSync(named), UNREADABLE);
-  return real !== null && isAtOrBelow(real, root) ? real : named;
+  return real !== null && holdsPath(real, root) ? real : named;
 }
 
 /**

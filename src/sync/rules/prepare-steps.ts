@@ -8,7 +8,7 @@ import {
   PREPARE_STEPS_MAX,
   type PrepareStep,
 } from '../../protocol/sync/tree-session.ts';
-import { err, isAtOrBelow, namesOf, ok, type Result, textOfBytes } from '../../util/index.ts';
+import { err, holdsPath, namesOf, ok, type Result, textOfBytes } from '../../util/index.ts';
 import {
   type DependencyRecipe,
   matchedSuffix,
@@ -152,7 +152,7 @@ export function stepsCalledFor(
     .filter(({ operands }) => operands[0] === 'run')
     .flatMap(({ program, folder }) => {
       const serves = (step: PrepareStep): boolean =>
-        step.tool === program && isAtOrBelow(`/${step.folder}`, `/${folder}`);
+        step.tool === program && holdsPath(`/${step.folder}`, `/${folder}`);
       return innerFirst.find(serves) ?? [];
     });
   return [...new Set(called)];

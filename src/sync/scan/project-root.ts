@@ -6,7 +6,7 @@ import { dirname, join, relative } from 'node:path';
 import {
   bytesOfText,
   err,
-  isAtOrBelow,
+  holdsPath,
   isUtf8,
   ok,
   type Result,
@@ -82,11 +82,11 @@ function projectWithSyncFolder(
     return refuse(`--sync ${syncFolder} can't be a project: it is part of a .git folder`);
 
   const realCwd = realpathOrNull(cwd);
-  const isCwdOutside = realCwd !== null && !isAtOrBelow(realSyncFolder, realCwd);
+  const isCwdOutside = realCwd !== null && !holdsPath(realSyncFolder, realCwd);
   const rootOfCwd = isCwdOutside ? projectRootAbove(realCwd, homes) : null;
   if (rootOfCwd === null) return ok(projectAt(realSyncFolder, homes));
 
-  const holdsSyncFolder = isAtOrBelow(rootOfCwd, realSyncFolder);
+  const holdsSyncFolder = holdsPath(rootOfCwd, realSyncFolder);
   return holdsSyncFolder
     ? ok(projectAt(rootOfCwd, homes))
     : joinProjects([rootOfCwd, realSyncFolder], homes);
@@ -101,7 +101,7 @@ function joinProjects(
   homes: ReadonlySet<string>,
 ): Result<Project, ScanRefusal> {
   let above = dirname(roots[0]);
-  while (!isAtOrBelow(above, roots[1])) above = dirname(above);
+  while (!holdsPath(above, roots[1])) above = dirname(above);
   if (above === '/') return refuse(`${roots[0]} and --sync ${roots[1]} lie in no folder together`);
 
   const parts = roots.map((root) => ({

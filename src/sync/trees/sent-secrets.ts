@@ -2,7 +2,7 @@
 // may travel on.
 import { realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { isAtOrBelow, textOfBytes } from '../../util/index.ts';
+import { holdsPath, textOfBytes } from '../../util/index.ts';
 import { classifySecret } from '../../commands/rules/secret-files.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
@@ -29,12 +29,12 @@ export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
 export function sentSecrets(workspaces: string, root: string): ScanRequest['secrets'] {
   const { top } = new ProjectFolders(workspaces);
   const realTop = ifThere(() => realpathSync(top));
-  if (realTop === null || !isAtOrBelow(realTop, root)) return {};
+  if (realTop === null || !holdsPath(realTop, root)) return {};
 
   const inTrees = join(top, relative(realTop, root));
   const tree = new TreeRegistry(workspaces, null)
     .all()
-    .find((each) => isAtOrBelow(each.root, inTrees));
+    .find((each) => holdsPath(each.root, inTrees));
   if (tree === undefined) return {};
 
   const below = relative(tree.root, inTrees);

@@ -4,7 +4,7 @@ import type { StaysHere } from '../../../commands/rules/placement-request.ts';
 import { type JobRecord, NOTICE_CHARS_MAX, NOTICES_MAX } from '../../../protocol/job-record.ts';
 import type { JobSpec } from '../../../protocol/job-spec.ts';
 import type { JobEnded, Outcome } from '../../../protocol/jobs.ts';
-import { bounded, countOf, escapeControls, isAtOrBelow } from '../../../util/index.ts';
+import { bounded, countOf, escapeControls, holdsPath } from '../../../util/index.ts';
 import { hasPendingChanges, isAdviceOn } from '../../rules/node-away-text.ts';
 import type { AttemptPlace, JobResult } from '../../rules/scheduling/origin-job.ts';
 import type { RecordContext } from './record-context.ts';
@@ -106,7 +106,7 @@ export function otherFolderNotices(
   }: Pick<AttemptPlace, 'name' | 'cwd' | 'isOtherDirectory'>,
 ): readonly string[] {
   if (isOtherDirectory !== true) return [];
-  const isExpected = shell === true || sync === null || isAtOrBelow(cwd, homedir());
+  const isExpected = shell === true || sync === null || holdsPath(cwd, homedir());
   if (isExpected) return [];
 
   const text = `this folder is in no project: ${name} used its own ${cwdThere}, and what changed there stays there`;

@@ -1,7 +1,7 @@
 // Names the script of a test runner that was caught within Node.js, whose program is `node`, its
 // options and that script.
 import { relative } from 'node:path';
-import { isAtOrBelow } from '../../../util/index.ts';
+import { holdsPath } from '../../../util/index.ts';
 import type { TestRunnerCall } from '../test-runner.ts';
 
 /**
@@ -10,7 +10,7 @@ import type { TestRunnerCall } from '../test-runner.ts';
  */
 function isInstalledAround(script: string, cwd: string): boolean {
   const at = script.indexOf('/node_modules/');
-  return at > 0 && isAtOrBelow(script.slice(0, at), cwd);
+  return at > 0 && holdsPath(script.slice(0, at), cwd);
 }
 
 /**

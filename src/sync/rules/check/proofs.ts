@@ -1,6 +1,6 @@
 // The engine of rounds says why it passes a path over. `workspaces check` takes that for a claim,
 // and this file has, for each reason, what the disks or a record must show before the claim counts.
-import { isAtOrBelow } from '../../../util/index.ts';
+import { holdsPath } from '../../../util/index.ts';
 import type { DiskState, LastingReason } from '../../../protocol/sync/check.ts';
 import { TREE_PATH_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
 import {
@@ -135,13 +135,13 @@ function isLinkedWorkTree(path: string, { here }: Evidence): boolean {
 function holdsUnreadable(folder: string, { here, there }: Evidence): boolean {
   const isUnreadable = ([path, { kind }]: readonly [string, DiskState]): boolean =>
     (kind === 'unreadable' || path.length > ALWAYS_READABLE_PATH_BYTES_MAX) &&
-    isAtOrBelow(folder, path);
+    holdsPath(folder, path);
   return [here, there].some((disk) => [...disk].some(isUnreadable));
 }
 
 function holdsTooMany(folder: string, { here, there, ignoredFilesMax }: Evidence): boolean {
   return [here, there].some(
-    (disk) => [...disk.keys()].filter((one) => isAtOrBelow(folder, one)).length > ignoredFilesMax,
+    (disk) => [...disk.keys()].filter((one) => holdsPath(folder, one)).length > ignoredFilesMax,
   );
 }
 

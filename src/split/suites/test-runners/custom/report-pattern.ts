@@ -3,7 +3,7 @@
 // left them.
 import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
-import { append, isAtOrBelow, literalGlob, quoteWord } from '../../../../util/index.ts';
+import { append, holdsPath, literalGlob, quoteWord } from '../../../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../../../platform/if-there.ts';
 import { withParents } from '../../../../platform/with-parents.ts';
 import { SYNC_GLOBS_MAX } from '../../../../protocol/job-spec.ts';
@@ -82,7 +82,7 @@ export class ReportPattern {
     const existing = withParents(join(this.#root, path)).find((one) => existsSync(one)) ?? '/';
     return (
       fitting.test(path) &&
-      isAtOrBelow(this.#root, realpathSync(existing)) &&
+      holdsPath(this.#root, realpathSync(existing)) &&
       this.#isFreeForReport(path)
     );
   }

@@ -3,7 +3,7 @@
 // and the counts of all parts follow.
 import { relative } from 'node:path';
 import { z } from 'zod';
-import { isAtOrBelow, MS_PER_SECOND } from '../../../../util/index.ts';
+import { holdsPath, MS_PER_SECOND } from '../../../../util/index.ts';
 import { line, literalPattern, shellWords } from '../../../shell-lines.ts';
 import { findInPath } from '../../../variables.ts';
 import {
@@ -84,7 +84,7 @@ export const mocha: TestRunner = {
 function isInstalledInProject({ program, cwd }: TestRunnerCall): boolean {
   const script = program.at(-1) ?? '';
   const at = script.indexOf('/node_modules/');
-  return at >= 0 && isAtOrBelow(script.slice(0, at) || '/', cwd);
+  return at >= 0 && holdsPath(script.slice(0, at) || '/', cwd);
 }
 
 /**

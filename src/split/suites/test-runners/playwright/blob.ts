@@ -2,7 +2,7 @@
 // the attached files, and with one line of JSON for each event of the run.
 import { relative } from 'node:path';
 import { z } from 'zod';
-import { isAtOrBelow } from '../../../../util/index.ts';
+import { holdsPath } from '../../../../util/index.ts';
 import { jsonLines } from '../../../shell-lines.ts';
 import { CannotSplit } from '../../test-runner.ts';
 import { hasFailed, type PlaywrightReport, type ReportedTest } from './report.ts';
@@ -106,7 +106,7 @@ class EventRewriter {
   #pathOfNextAttachment(testId: string, inBlob: string): string {
     const { outputDir } = this.#changes.report;
     const original = this.#attachmentsLeft.get(testId)?.shift() ?? '/';
-    if (isAtOrBelow(outputDir, original)) return relative(outputDir, original);
+    if (holdsPath(outputDir, original)) return relative(outputDir, original);
 
     const content = this.#files.get(inBlob);
     if (content !== undefined) this.keptFiles.set(inBlob, content);

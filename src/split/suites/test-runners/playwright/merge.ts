@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join, relative, sep } from 'node:path';
-import { isAtOrBelow } from '../../../../util/index.ts';
+import { holdsPath } from '../../../../util/index.ts';
 import {
   CannotSplit,
   type EndedPart,
@@ -127,7 +127,7 @@ async function unpackOutput(
 
   for (const path of superseded.flatMap(({ attachments }) => attachments)) {
     const [folder = ''] = relative(report.outputDir, path).split(sep);
-    if (folder !== '' && isAtOrBelow(report.outputDir, path))
+    if (folder !== '' && holdsPath(report.outputDir, path))
       rmSync(join(outputDir, folder), { recursive: true, force: true });
   }
 }

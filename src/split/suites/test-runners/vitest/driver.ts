@@ -3,7 +3,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative, resolve, sep } from 'node:path';
 import { ifThere } from '../../../../platform/if-there.ts';
-import { isAtOrBelow } from '../../../../util/index.ts';
+import { holdsPath } from '../../../../util/index.ts';
 import { line, shellWords, writeFile } from '../../../shell-lines.ts';
 import type { TestRunnerCall, ThisMachine } from '../../test-runner.ts';
 import DRIVER from './driver.program.mjs' with { type: 'text' };
@@ -36,7 +36,7 @@ const nodeOf = ({ program }: TestRunnerCall): readonly string[] => program.slice
 function scriptOf({ program, cwd }: TestRunnerCall): string {
   const script = resolve(cwd, program.at(-1) ?? '');
   const [owner = script] = script.split(`${sep}node_modules${sep}`);
-  return isAtOrBelow(owner, cwd) ? relative(cwd, script) : script;
+  return holdsPath(owner, cwd) ? relative(cwd, script) : script;
 }
 
 const orderText = (call: TestRunnerCall, order: Order): string =>

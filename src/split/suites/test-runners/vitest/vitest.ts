@@ -2,7 +2,7 @@
 // if it had run them.
 import { dirname, relative, resolve } from 'node:path';
 import { z } from 'zod';
-import { isAtOrBelow } from '../../../../util/index.ts';
+import { holdsPath } from '../../../../util/index.ts';
 import { asOperand } from '../../../shell-lines.ts';
 import {
   CannotSplit,
@@ -104,6 +104,6 @@ function unitsOf({ files }: Listing): Unit[] {
 function topFolderOf(cwd: string, { roots, files }: Listing): string {
   let top = cwd;
   for (const path of [...roots, ...files.map(({ id }) => id)])
-    while (!isAtOrBelow(top, resolve(cwd, path))) top = dirname(top);
+    while (!holdsPath(top, resolve(cwd, path))) top = dirname(top);
   return relative(cwd, top);
 }
