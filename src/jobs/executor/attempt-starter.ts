@@ -60,6 +60,7 @@ export class AttemptStarter {
   readonly #options: ExecutorServiceOptions;
   readonly #collaborators: Collaborators;
   readonly #pending = new Map<string, PendingStart>();
+  #isStopped = false;
 
   constructor(options: ExecutorServiceOptions, collaborators: Collaborators) {
     this.#options = options;
@@ -88,6 +89,14 @@ export class AttemptStarter {
   }
 
   /**
+   * Call this before the journal closes. The next daemon would end an attempt that only the runner
+   * knows, but tells the origin to place one again that nobody knows.
+   */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /**
    * Keeps an effect for later if the start of its attempt is still pending.
    * @returns false if the caller has to carry it out now
    */
@@ -111,6 +120,7 @@ export class AttemptStarter {
   #runOrRefuse(pending: PendingStart, applied: AppliedContext): void {
     const { heartbeat, carryOut } = this.#collaborators;
     heartbeat.whenAnswered((runnerAnswers) => {
+      if (this.#isStopped) return;
       this.#pending.delete(attemptName(pending.effect.start));
 
       const refusal = this.#runIfPossible(pending, applied, runnerAnswers);

@@ -250,6 +250,7 @@ export class ExecutorService implements ExecutorJobs {
     clearInterval(this.#retentionTimer);
     clearInterval(this.#compactionTimer);
     this.#heartbeat.stop();
+    this.#starter.stop();
     await this.#options.attempts.close();
   }
 

@@ -250,6 +250,20 @@ describe('the executor service', () => {
     return rig;
   }
 
+  test('a daemon that has closed its journal gives the runner no attempt that was pending', async () => {
+    const runner = new StubRunner();
+    const answers: (() => void)[] = [];
+    runner.resumeStdin = (_key, _stream, onOffset) => void answers.push(() => onOffset(0));
+    const rig = new Rig(folder(), runner);
+    await rig.start();
+
+    await rig.die();
+    expect(answers).toHaveLength(1);
+    answers[0]?.();
+
+    expect(runner.calls).toEqual([]);
+  });
+
   test('the executor service has a record of a job that it has given to the runner', async () => {
     const rig = await withBackgroundJob();
     expect(rig.runner.calls).toEqual(['run durable unread']);
