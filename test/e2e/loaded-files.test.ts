@@ -50,10 +50,11 @@ it('the build for the quick commands lacks only what other commands import late'
     ([, path = '']) => path,
   );
   const ofMain = readFileSync(new URL('../../src/main.ts', import.meta.url), 'utf8');
-  expect(leftOut.filter((path) => !ofMain.includes(`import('${path}')`))).toEqual([
-    './split-host.ts',
-    './other-commands.ts',
+  const notOfMain = leftOut.filter((path) => !ofMain.includes(`import('${path}')`));
+  expect(notOfMain.toSorted()).toEqual([
     './map/map-command.ts',
+    './other-commands.ts',
+    './split-host.ts',
   ]);
 });
 
