@@ -1,11 +1,10 @@
-// A build that gets enough jobs to keep the whole mesh busy may use them only for compilations.
-// Links and all other steps run here, so no more of them may run at once than this machine has
-// slots. For that, ninja gets a pool, and make a shell that waits for its turn.
+// A build that gets the free slots of the whole mesh as its number of jobs may use them only for
+// compilations. Links and all other steps run here, so no more of them may run at once than this
+// machine has slots. For that, ninja gets a pool, and make a shell that waits for its turn.
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { withoutJobServer } from '../../../protocol/inherited-variables.ts';
 import type { BuildNodes } from '../build-nodes.ts';
-import { FILES_PER_SLOT } from '../compile-queue.ts';
 import { kindOfStep } from './build-steps.ts';
 import type { Builder, NinjaBuilder } from './builders.ts';
 import type { CaughtProgram, StartChanges } from '../catching/caught-programs.ts';
@@ -37,9 +36,9 @@ export class LocalSteps {
     builder: Builder,
     { freeSlots, slotsHere }: Slots,
   ): Promise<string[]> {
-    if (freeSlots <= slotsHere) return [`-j${freeSlots}`];
+    const jobs = `-j${freeSlots}`;
+    if (freeSlots <= slotsHere) return [jobs];
 
-    const jobs = `-j${slotsHere + FILES_PER_SLOT * (freeSlots - slotsHere)}`;
     if (builder.kind === 'make') {
       this.#runningMax = slotsHere;
       return [jobs, `SHELL=${this.#stepShell}`];
