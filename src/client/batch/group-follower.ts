@@ -120,7 +120,7 @@ export class GroupFollower<M extends GroupMember> {
     return this.isCountKnown ? this.#members.at(-1) : this.#members[0];
   }
 
-  /** The handlers for the group's job. */
+  /** The handlers that receive the output and events of the one job that runs the whole group. */
   get io(): Omit<JobIo, 'stdin' | 'onGroupEvent'> {
     return {
       onStdout: this.#stdout.write,

@@ -100,7 +100,7 @@ async function inFiles(
   return files.firstValues(call.folder, settingsPaths(user, context.env));
 }
 
-/** Reads the settings files of one choice, and the files that they name. None is read twice. */
+/** Reads the settings files that can choose a tool, and the files that they name, each once. */
 class SettingsFiles {
   readonly #choice: ToolChoice;
   readonly #names: readonly string[];

@@ -88,7 +88,7 @@ export class GroupItems {
     return [{ ...group, job, end: { ...endOfGroup, result } }];
   }
 
-  /** Null if the job is not an item that has begun here. */
+  /** Finds an item's output in its group's log. Null unless the job is an item that began here. */
   outputOf(job: JobId, stream: LogStream): ItemOutput | null {
     const item = this.#begunItem(job);
     if (item === null) return null;
