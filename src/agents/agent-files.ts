@@ -1,7 +1,7 @@
 // Reads files that any coding agent keeps, and that may be missing or out of reach.
 import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
 import type { SessionShell } from './shell-call.ts';
 
 /**

@@ -2,8 +2,8 @@
 import { readdirSync, readFileSync, statSync, existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { withoutBom } from '../util/index.ts';
-import { ifThere } from '../platform/if-there.ts';
-import { withParents } from '../platform/with-parents.ts';
+import { ifThere } from '../platform/files/if-there.ts';
+import { withParents } from '../platform/files/with-parents.ts';
 
 export type ClaudePaths = ReturnType<typeof claudePaths>;
 

@@ -1,8 +1,8 @@
 // The hook that Codex asks before each command of its shell.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
-import { withParents } from '../platform/with-parents.ts';
+import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
+import { withParents } from '../platform/files/with-parents.ts';
 import { resolveHome } from '../client/home-paths.ts';
 import { allowChanged, hookCommand } from './hook-command.ts';
 import { rewriteLine } from './shell-call.ts';

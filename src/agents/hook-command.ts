@@ -1,7 +1,7 @@
 // What the hooks of all agents share: how an event is read, and how it is answered.
 import { readFileSync, writeSync, appendFileSync } from 'node:fs';
 import { messageOf, KIB } from '../util/index.ts';
-import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
 import { resolveHome } from '../client/home-paths.ts';
 
 /**

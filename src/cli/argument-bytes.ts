@@ -1,7 +1,7 @@
 // Preserves command-line arguments that are not valid UTF-8, which Node.js would otherwise corrupt.
 import { readFileSync } from 'node:fs';
 import { losslessText, MeshError, quoteArgument as quote } from '../util/index.ts';
-import { ifThere } from '../platform/if-there.ts';
+import { ifThere } from '../platform/files/if-there.ts';
 
 export { quote };
 

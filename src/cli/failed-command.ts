@@ -2,8 +2,8 @@
 import { type Command, CommanderError } from 'commander';
 import { errorCodeOf, MeshError, messageOf } from '../util/index.ts';
 import { type SeparatedWords, wantsJson } from './command-words.ts';
-import { shownFolder } from '../platform/current-folder.ts';
-import { fileFault } from '../platform/file-fault.ts';
+import { shownFolder } from '../platform/files/current-folder.ts';
+import { fileFault } from '../platform/files/file-fault.ts';
 import { CliCommand, type CliContext } from './command-context.ts';
 import { EXIT_MESHWORK } from './run/exit-code.ts';
 import { DAILY_HELP, usageErrorText } from './help/help-texts.ts';

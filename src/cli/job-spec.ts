@@ -11,9 +11,9 @@ import {
   splitAtEquals,
   type MeshError,
 } from '../util/index.ts';
-import { currentFolder, directoryAsShown } from '../platform/current-folder.ts';
+import { currentFolder, directoryAsShown } from '../platform/files/current-folder.ts';
 import type { Command, JobSpec, Requirements, Target } from '../client/types.ts';
-import { exportedFunctions } from '../protocol/inherited-variables.ts';
+import { exportedFunctions } from '../protocol/jobs/inherited-variables.ts';
 import { environmentOf, jobTemplateOf, checkedLocks, sessionOf } from '../client/job-spec.ts';
 import { PRIORITY_MAX, RETRIES_MAX } from '../protocol/limits.ts';
 import { commandText, isUtf8, quote, wellFormed } from './argument-bytes.ts';

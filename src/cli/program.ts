@@ -9,7 +9,7 @@
 
 import { COMMIT, MeshError, setCommandHome, VERSION } from '../util/index.ts';
 import { PROTOCOLS } from '../protocol/version.ts';
-import { NO_HOME } from '../protocol/launch-files.ts';
+import { NO_HOME } from '../protocol/jobs/launch-files.ts';
 import { connectNextDaemon, type ApiClient } from '../client/api-client.ts';
 import { isDefaultHome, resolveHome } from '../client/daemon-control.ts';
 import { quote, wordsAsTyped } from './argument-bytes.ts';

@@ -11,11 +11,11 @@
 import { statSync } from 'node:fs';
 import { hasCode, MeshError, systemCodeOf } from '../util/index.ts';
 import { DEFAULT_TIMINGS } from '../protocol/timings.ts';
-import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
 import { pause } from '../platform/pause.ts';
 import type { ApiResults } from '../protocol/control-reports.ts';
 import type { ApiHello, ApiParams } from '../protocol/control-requests.ts';
-import type { JobSpec } from '../protocol/job-spec.ts';
+import type { JobSpec } from '../protocol/jobs/job-spec.ts';
 import type { Home } from '../settings/home-paths.ts';
 import {
   type ApiConnection,

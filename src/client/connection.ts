@@ -18,8 +18,8 @@ import {
 } from '../util/index.ts';
 import { responseWithKinds } from '../compat/earlier-sentences.ts';
 import { FrameSocket } from '../processes/frame-socket.ts';
-import { withoutJobServer } from '../protocol/inherited-variables.ts';
-import { fileFault } from '../platform/file-fault.ts';
+import { withoutJobServer } from '../protocol/jobs/inherited-variables.ts';
+import { fileFault } from '../platform/files/file-fault.ts';
 import type {
   ApiDaemonMessage,
   ApiErrorBody,
@@ -29,8 +29,8 @@ import type {
   JobEvent,
 } from '../protocol/control-reports.ts';
 import type { ApiHello, ApiMethod, ApiParams } from '../protocol/control-requests.ts';
-import type { ClientEnvironment } from '../protocol/job-spec.ts';
-import type { StreamMux } from '../protocol/stream-mux.ts';
+import type { ClientEnvironment } from '../protocol/jobs/job-spec.ts';
+import type { StreamMux } from '../protocol/streams/stream-mux.ts';
 import { PROTOCOL_VERSION } from '../protocol/version.ts';
 import { socketAddress } from '../settings/socket-address.ts';
 import { deadline } from '../platform/pause.ts';

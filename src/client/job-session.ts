@@ -2,10 +2,10 @@ import type { Readable } from 'node:stream';
 import { once } from 'node:events';
 import { hasCode, type JobId, MeshError, messageOf, cliCommand, nullOn } from '../util/index.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../protocol/control-reports.ts';
-import type { JobSpec, TerminalSize } from '../protocol/job-spec.ts';
-import type { StopSignal } from '../protocol/jobs.ts';
-import type { Steered, Steering } from '../protocol/steering.ts';
-import { STREAM_WINDOW_BYTES, type StreamMux } from '../protocol/stream-mux.ts';
+import type { JobSpec, TerminalSize } from '../protocol/jobs/job-spec.ts';
+import type { StopSignal } from '../protocol/jobs/jobs.ts';
+import type { Steered, Steering } from '../protocol/jobs/steering.ts';
+import { STREAM_WINDOW_BYTES, type StreamMux } from '../protocol/streams/stream-mux.ts';
 import {
   connectionLost,
   daemonRestarting,

@@ -7,7 +7,7 @@ import {
   isInheritedVariable,
   variableNameFault,
   withoutJobServer,
-} from '../protocol/inherited-variables.ts';
+} from '../protocol/jobs/inherited-variables.ts';
 import { LOCK_NAME, LOCK_NAME_TEXT, LOCKS_MAX, SUBMITTER_CHARS_MAX } from '../protocol/limits.ts';
 import { callersLimits } from '../platform/system/limits.ts';
 import type { ApiClient, JobSpec, Requirements, SyncSpec } from './types.ts';

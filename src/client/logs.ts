@@ -2,8 +2,8 @@
 // attempt, or where the connection is lost.
 import { MeshError } from '../util/index.ts';
 import type { ApiResults } from '../protocol/control-reports.ts';
-import type { LogStream } from '../protocol/job-query.ts';
-import { STREAM_WINDOW_BYTES } from '../protocol/stream-mux.ts';
+import type { LogStream } from '../protocol/jobs/job-query.ts';
+import { STREAM_WINDOW_BYTES } from '../protocol/streams/stream-mux.ts';
 import { connectionLost, type DaemonLink } from './connection.ts';
 import { OutputReader, type OutputHandler } from './streams.ts';
 

@@ -15,7 +15,7 @@ import {
 import { basename, dirname, join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { hasCode, managerOf, MeshError, MIB, namesOf } from '../util/index.ts';
-import { ifThere } from '../platform/if-there.ts';
+import { ifThere } from '../platform/files/if-there.ts';
 import { acquireLock, type Lock } from '../settings/daemon-lock.ts';
 
 /**

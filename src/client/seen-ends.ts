@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DAY_MS } from '../util/index.ts';
-import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
 import type { Home } from './home-paths.ts';
 
 /**

@@ -4,7 +4,7 @@ import {
   STREAM_WINDOW_BYTES,
   type OutgoingStream,
   type StreamMux,
-} from '../protocol/stream-mux.ts';
+} from '../protocol/streams/stream-mux.ts';
 
 /**
  * If the handler returns a promise, at most two more windows (2 MiB) are delivered until that

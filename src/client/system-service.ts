@@ -12,14 +12,14 @@ import type {
   ServiceState,
 } from '../platform/service/service-host.ts';
 import { Systemd } from '../platform/service/systemd.ts';
-import { fileFault } from '../platform/file-fault.ts';
-import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
-import { replaceFile, temporaryOf, writeTemporary } from '../platform/replace-file.ts';
+import { fileFault } from '../platform/files/file-fault.ts';
+import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
+import { replaceFile, temporaryOf, writeTemporary } from '../platform/files/replace-file.ts';
 import { system } from '../platform/system/this-system.ts';
 import { daemonArguments, MALLOC_ARENAS } from '../settings/daemon-flags.ts';
 import { type Home, isDefaultHome } from '../settings/home-paths.ts';
 import { missingFolders, noteMadeFolders, tidyMadeFolders } from '../settings/made-folders.ts';
-import { writeJsonFile } from '../platform/json-file.ts';
+import { writeJsonFile } from '../platform/files/json-file.ts';
 import { pollFor } from '../platform/pause.ts';
 
 /**

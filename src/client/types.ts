@@ -6,10 +6,10 @@ export type { Changes, LeftThere } from '../protocol/sync/changes.ts';
 export type * from '../protocol/control-reports.ts';
 export type * from '../protocol/control-requests.ts';
 export type { Check } from '../protocol/doctor.ts';
-export type { LoadSample, LogRead, LogStream } from '../protocol/job-query.ts';
-export type { NodeAway, JobRecord, JobTrace } from '../protocol/job-record.ts';
-export type { Steered, Steering } from '../protocol/steering.ts';
-export type { StopSignal } from '../protocol/jobs.ts';
+export type { LoadSample, LogRead, LogStream } from '../protocol/jobs/job-query.ts';
+export type { NodeAway, JobRecord, JobTrace } from '../protocol/jobs/job-record.ts';
+export type { Steered, Steering } from '../protocol/jobs/steering.ts';
+export type { StopSignal } from '../protocol/jobs/jobs.ts';
 export type {
   Command,
   JobSpec,
@@ -17,7 +17,7 @@ export type {
   SyncSpec,
   Target,
   TerminalSize,
-} from '../protocol/job-spec.ts';
+} from '../protocol/jobs/job-spec.ts';
 export type { ApiClient } from './api-client.ts';
 export type { PlainMethod } from './connection.ts';
 export type { JobHandle } from './job-session.ts';

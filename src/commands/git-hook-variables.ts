@@ -2,8 +2,8 @@
 // of these variables, and has only the repository that git finds without them. If the two differ, a
 // check there would test other content than is being committed here.
 import { join, resolve } from 'node:path';
-import { realPathOf, type SmallFileReader } from '../platform/small-file-reader.ts';
-import { withParents } from '../platform/with-parents.ts';
+import { realPathOf, type SmallFileReader } from '../platform/files/small-file-reader.ts';
+import { withParents } from '../platform/files/with-parents.ts';
 import { namesOf } from '../util/index.ts';
 import { isInProject } from './outside-files.ts';
 import { findOutsidePath } from './rules/environment/named-paths.ts';

@@ -2,14 +2,14 @@
 // elsewhere only if their ports can be "led back": tunnelled from the executor's localhost to this
 // machine. Nothing leads back to a server behind a Unix socket.
 import { relative, resolve } from 'node:path';
-import { SmallFileReader } from '../platform/small-file-reader.ts';
+import { SmallFileReader } from '../platform/files/small-file-reader.ts';
 import { system } from '../platform/system/this-system.ts';
 import {
   type ClientEnvironment,
   type JobContext,
   type JobSpec,
   PORTS_MAX,
-} from '../protocol/job-spec.ts';
+} from '../protocol/jobs/job-spec.ts';
 import { escapeControls, holdsPath, type JobId, KIB, type NodeId } from '../util/index.ts';
 import {
   localPortsInFile,

@@ -2,8 +2,8 @@
 // this machine.
 import { tmpdir } from 'node:os';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
-import { UNREADABLE, whenThere } from '../platform/if-there.ts';
-import { userFiles } from '../platform/user-files.ts';
+import { UNREADABLE, whenThere } from '../platform/files/if-there.ts';
+import { userFiles } from '../platform/files/user-files.ts';
 import { escapeControls, holdsPath, namesOf } from '../util/index.ts';
 import { isChange, type LineNeeds, type NamedFile } from './rules/line-needs.ts';
 import type { StaysHere } from './rules/placement-request.ts';

@@ -2,11 +2,11 @@
 // the machine that it runs on, so only a check or a build leaves without being asked to. No task
 // or shell script leaves if something that it is seen to run is bound.
 import { basename, dirname, join, resolve } from 'node:path';
-import { UNREADABLE, whenThere } from '../platform/if-there.ts';
-import type { SmallFileReader } from '../platform/small-file-reader.ts';
-import { userFiles } from '../platform/user-files.ts';
-import { withParents } from '../platform/with-parents.ts';
-import { type JobSpec, leavesOnlyIfWorthIt } from '../protocol/job-spec.ts';
+import { UNREADABLE, whenThere } from '../platform/files/if-there.ts';
+import type { SmallFileReader } from '../platform/files/small-file-reader.ts';
+import { userFiles } from '../platform/files/user-files.ts';
+import { withParents } from '../platform/files/with-parents.ts';
+import { type JobSpec, leavesOnlyIfWorthIt } from '../protocol/jobs/job-spec.ts';
 import type { Variables } from '../util/index.ts';
 import { type ReasonToStay, stayForMissing } from './outside-files.ts';
 import { type ClassLists, matchClass } from './rules/classes/class-lists.ts';

@@ -4,9 +4,9 @@
 // The texts here are theirs, and never change. Clients load this file, so it imports only types.
 import type { ApiErrorBody, ApiResponse, ApiResults } from '../protocol/control-reports.ts';
 import type { ApiMethod } from '../protocol/control-requests.ts';
-import type { QueryMessage } from '../protocol/job-query.ts';
-import type { JobError, JobRecord } from '../protocol/job-record.ts';
-import type { JobMessage } from '../protocol/jobs.ts';
+import type { QueryMessage } from '../protocol/jobs/job-query.ts';
+import type { JobError, JobRecord } from '../protocol/jobs/job-record.ts';
+import type { JobMessage } from '../protocol/jobs/jobs.ts';
 import type { TreeMessage } from '../protocol/sync/tree-session.ts';
 
 const KINDS_PROTOCOL = 6;

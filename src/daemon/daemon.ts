@@ -30,9 +30,9 @@ import {
   VERSION,
 } from '../util/index.ts';
 import { classListsWith } from '../commands/rules/classes/class-lists.ts';
-import { fileFault } from '../platform/file-fault.ts';
-import { replaceFile } from '../platform/replace-file.ts';
-import { dieIfBlocked } from '../platform/held-threads.ts';
+import { fileFault } from '../platform/files/file-fault.ts';
+import { replaceFile } from '../platform/files/replace-file.ts';
+import { dieIfBlocked } from '../platform/files/held-threads.ts';
 import { connectDaemon } from '../client/api-client.ts';
 import { HistoryStore, openLauncher } from '../jobs/index.ts';
 import { type ControlServer, serveControl } from './control/server.ts';

@@ -1,9 +1,9 @@
 import { constants, openSync, readFileSync, writeSync } from 'node:fs';
 import { type Logger, MS_PER_SECOND, tryOrWarn } from '../util/index.ts';
-import { ifThere } from '../platform/if-there.ts';
-import { LOAD_SAMPLE_S, LOAD_SAMPLES_MAX, type LoadSample } from '../protocol/job-query.ts';
-import type { Load } from '../protocol/load-fields.ts';
-import { closing } from '../platform/descriptors.ts';
+import { ifThere } from '../platform/files/if-there.ts';
+import { LOAD_SAMPLE_S, LOAD_SAMPLES_MAX, type LoadSample } from '../protocol/jobs/job-query.ts';
+import type { Load } from '../protocol/mesh/load-fields.ts';
+import { closing } from '../platform/files/descriptors.ts';
 
 /**
  * A sample is `u32 seconds since 1970 | u8 processor | u8 memory | u16 slots in use`, big endian.

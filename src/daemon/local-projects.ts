@@ -11,7 +11,7 @@ import {
 import type { OnlyCopies } from '../protocol/sync/only-copies.ts';
 import type { PathViews } from '../processes/index.ts';
 import type { Receiver } from '../sync/rules/sent-dependencies.ts';
-import { whenResponsive } from '../platform/user-files.ts';
+import { whenResponsive } from '../platform/files/user-files.ts';
 import {
   DependencyInstaller,
   type ExecutorFiles,
@@ -44,7 +44,7 @@ import {
 import type { ExecutorService, OriginForSync, OriginRecords, ProjectSync } from '../jobs/index.ts';
 import type { Executor } from '../jobs/rules/executor/executor.ts';
 import { nowMs } from '../platform/machine-loop.ts';
-import type { JobSpec } from '../protocol/job-spec.ts';
+import type { JobSpec } from '../protocol/jobs/job-spec.ts';
 import type { ThisNode } from '../mesh/index.ts';
 
 const SWEEP_MS = HOUR_MS;

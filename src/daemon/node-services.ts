@@ -25,8 +25,8 @@ import { compatible, pinSatisfied } from '../commands/rules/tools/compatible-ver
 import { Executor } from '../jobs/rules/executor/executor.ts';
 import { Origin } from '../jobs/rules/scheduling/origin.ts';
 import type { ToolRules } from '../commands/rules/placement-request.ts';
-import { type Facts, sharePlatform } from '../protocol/facts.ts';
-import type { JobMessage } from '../protocol/jobs.ts';
+import { type Facts, sharePlatform } from '../protocol/mesh/facts.ts';
+import type { JobMessage } from '../protocol/jobs/jobs.ts';
 import { type ExplainBasis, ExplainService } from './control/explain.ts';
 import {
   AttemptJournal,

@@ -8,9 +8,9 @@ import type {
   ReportedSpeed,
   StatusReport,
 } from '../protocol/control-reports.ts';
-import type { Facts, Load } from '../protocol/facts.ts';
-import type { NodeAway } from '../protocol/job-record.ts';
-import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
+import type { Facts, Load } from '../protocol/mesh/facts.ts';
+import type { NodeAway } from '../protocol/jobs/job-record.ts';
+import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/mesh/load-fields.ts';
 import { clusterNotices } from '../jobs/index.ts';
 import { type Mesh, sameNameNotices, type ThisNode } from '../mesh/index.ts';
 import type { LinkSpeed } from '../mesh/rules/link-meter.ts';

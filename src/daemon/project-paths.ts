@@ -1,8 +1,8 @@
 // Finds the project, and the paths in it, that a user means by what was typed.
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { bytesOfText, type ErrorCode, MeshError } from '../util/index.ts';
-import { UNREADABLE, whenThere } from '../platform/if-there.ts';
-import { userFiles, whenResponsive } from '../platform/user-files.ts';
+import { UNREADABLE, whenThere } from '../platform/files/if-there.ts';
+import { userFiles, whenResponsive } from '../platform/files/user-files.ts';
 import type { Project, ProjectFiles, ShelvedJob } from '../sync/index.ts';
 
 export const unchangedError = (code: ErrorCode, why: string): MeshError =>

@@ -7,10 +7,10 @@ import {
   looksSecret,
 } from '../commands/rules/environment/variable-tables.ts';
 import type { SecretDecision } from '../commands/rules/secret-files.ts';
-import { userFiles } from '../platform/user-files.ts';
+import { userFiles } from '../platform/files/user-files.ts';
 import type { ApiResults, SecretsReport } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
-import { type ClientEnvironment, ENV_NAME } from '../protocol/job-spec.ts';
+import { type ClientEnvironment, ENV_NAME } from '../protocol/jobs/job-spec.ts';
 import { type Project, type ProjectFiles, settingsOf, variableKey } from '../sync/index.ts';
 import type { LocalProjects } from './local-projects.ts';
 import { pathBelow, projectAt } from './project-paths.ts';

@@ -2,7 +2,7 @@ import { join, relative } from 'node:path';
 import { cliCommand, hasCode, type JobId, MeshError, messageOf } from '../util/index.ts';
 import { changeCounts } from '../client/run-reports.ts';
 import type { OriginRecords } from '../jobs/index.ts';
-import { userFiles, whenResponsive } from '../platform/user-files.ts';
+import { userFiles, whenResponsive } from '../platform/files/user-files.ts';
 import type { ApiResults } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import { joinedChanges, NO_CHANGES } from '../protocol/sync/changes.ts';

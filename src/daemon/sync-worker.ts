@@ -3,7 +3,7 @@
 import { inspect } from 'node:util';
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert, setCommandHome } from '../util/index.ts';
-import { fullDiskFault } from '../platform/file-fault.ts';
+import { fullDiskFault } from '../platform/files/file-fault.ts';
 import { syncThreadPosition } from '../platform/thread-position.ts';
 import { MirrorOperations } from '../compat/executors/thread/mirror-operations.ts';
 import { OriginOperations } from '../sync/thread/origin-operations.ts';

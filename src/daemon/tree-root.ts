@@ -1,7 +1,7 @@
 // Tells `meshwork cp` where another node keeps its tree of a project. Nothing is sent there, and no
 // tree is made.
 import type { MeshJobs } from '../jobs/index.ts';
-import { whenResponsive } from '../platform/user-files.ts';
+import { whenResponsive } from '../platform/files/user-files.ts';
 import type { ApiResults } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import type { ProjectFiles } from '../sync/index.ts';

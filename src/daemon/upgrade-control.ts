@@ -11,13 +11,13 @@ import {
 import { nowMs } from '../platform/machine-loop.ts';
 import { programHash } from '../platform/program-hash.ts';
 import { outputOnSuccess, type ProgramEnd, runProgram } from '../platform/run-program.ts';
-import type { JobAnswer } from '../protocol/job-query.ts';
+import type { JobAnswer } from '../protocol/jobs/job-query.ts';
 import {
   type UpgradeEnd,
   type UpgradeResult,
   type UpgradeStep,
   UPGRADE_MESSAGE_CHARS_MAX,
-} from '../protocol/upgrade.ts';
+} from '../protocol/mesh/upgrade.ts';
 import { holderOf } from '../settings/daemon-lock.ts';
 import { AuditedRefusals, requireAdmin, type ThisNode } from '../mesh/index.ts';
 import { errorAnswer, errorOf, type PeerQuestions } from '../jobs/index.ts';

@@ -1,6 +1,6 @@
 // Keeps a daemon within the wish that `src/settings/network-wish.ts` has noted.
 import { createServer } from 'node:net';
-import type { DialAddress } from '../protocol/membership.ts';
+import type { DialAddress } from '../protocol/mesh/membership.ts';
 import { type Config, formatHostPort } from '../settings/config-schema.ts';
 import type { Home } from '../settings/home-paths.ts';
 import { allowsAddress, ANY_PORT_ON_LOOPBACK, notedLimits } from '../settings/network-wish.ts';

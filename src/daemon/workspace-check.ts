@@ -3,7 +3,7 @@
 import { cliCommand, err, MeshError, type NodeId, type Result } from '../util/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 import { lookupNode } from '../mesh/rules/node-lookup.ts';
-import { whenResponsive } from '../platform/user-files.ts';
+import { whenResponsive } from '../platform/files/user-files.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import { CHECK_PROTOCOL, type CheckReport, type TreeCheck } from '../protocol/sync/check.ts';
 import { type Project, type ProjectFiles, settingsOf } from '../sync/index.ts';

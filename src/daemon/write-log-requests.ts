@@ -1,6 +1,6 @@
 // Answers a split run that wants to know what its parts do to the project's files.
 import { relative } from 'node:path';
-import { userFiles, whenResponsive } from '../platform/user-files.ts';
+import { userFiles, whenResponsive } from '../platform/files/user-files.ts';
 import type { ApiResults } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import { type ProjectFiles, settingsOf } from '../sync/index.ts';

@@ -1,6 +1,6 @@
 import type { NodeId } from '../util/index.ts';
-import type { JobMessage } from '../protocol/jobs.ts';
-import { StreamMux } from '../protocol/stream-mux.ts';
+import type { JobMessage } from '../protocol/jobs/jobs.ts';
+import { StreamMux } from '../protocol/streams/stream-mux.ts';
 import type { ThisNode } from '../mesh/index.ts';
 
 /**

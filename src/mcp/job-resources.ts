@@ -2,12 +2,12 @@
 import { KIB, MeshError } from '../util/index.ts';
 import type { JobRecord } from '../client/types.ts';
 import type { DaemonApi, DaemonConnection } from './daemon-connection.ts';
-import { readOutput } from './output-reading.ts';
-import { RESULT_CHARS_MAX } from './clients.ts';
-import { brief } from './brief-fields.ts';
-import { jsonChars, type JsonDocument, escaped } from './shown-text.ts';
+import { readOutput } from './output/output-reading.ts';
+import { RESULT_CHARS_MAX } from './callers/clients.ts';
+import { brief } from './results/brief-fields.ts';
+import { jsonChars, type JsonDocument, escaped } from './results/shown-text.ts';
 import type { ServerContext } from './tool.ts';
-import { JOB_URI_PREFIX, jobFacts, jobNameOf, jobNotices } from './job-facts.ts';
+import { JOB_URI_PREFIX, jobFacts, jobNameOf, jobNotices } from './results/job-facts.ts';
 
 /** How many jobs are offered as resources. Nobody picks from a longer list. */
 const LISTED_MAX = 50;

@@ -22,10 +22,10 @@ import {
 import { errorCodeOf, formatDuration, messageOf, MIB, VERSION } from '../util/index.ts';
 import { waitUpTo } from '../platform/pause.ts';
 import { jobResource, type JobResources } from './job-resources.ts';
-import type { Caller } from './callers.ts';
-import type { Client } from './clients.ts';
-import { formForModels, resultText, withOptionalFields } from './short-forms.ts';
-import { clip, escaped } from './shown-text.ts';
+import type { Caller } from './callers/callers.ts';
+import type { Client } from './callers/clients.ts';
+import { formForModels, resultText, withOptionalFields } from './results/short-forms.ts';
+import { clip, escaped } from './results/shown-text.ts';
 import type { Tool, CallContext, ToolResult } from './tool.ts';
 
 /** Size limit of one message: thousands of commands fit, endless lines don't. */

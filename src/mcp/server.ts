@@ -1,37 +1,35 @@
 // The MCP server, by which coding agents use the mesh.
 //
 // An agent starts `meshwork mcp`, and talks to it on stdin and stdout. This file lists the tools.
-// `run-tools.ts` has those that run commands, `job-tools.ts` those about earlier jobs,
-// `shelf-tools.ts` those about their changes, and `mesh-tools.ts` the status. Each asks the daemon
-// through `src/client`, and `tool.ts` checks what a model sends. A model pays for every word, so
-// results are cut to the size that `clients.ts` names and shortened (`short-forms.ts`), and long
-// output goes to files (`output-files.ts`). `sdk-server.ts` is the only file that knows the MCP
-// library.
+// They lie in `tools`, and ask the daemon through `src/client`. `tool.ts` checks what a model sends,
+// and `callers` knows which agent calls, where it works, and how large a result it accepts. A model
+// pays for every word, so `results` cuts and shortens what it gets, and `output` keeps long output
+// in files and reads it in pieces. `sdk-server.ts` is the only file that knows the MCP library.
 // docs/reference/mcp.md is the contract.
 
 import { Console } from 'node:console';
 import { join } from 'node:path';
 import { MeshError, messageOf } from '../util/index.ts';
-import { shownFolder } from '../platform/current-folder.ts';
+import { shownFolder } from '../platform/files/current-folder.ts';
 import { ensureDaemon, otherNodeHome } from '../client/daemon-control.ts';
 import { SeenEnds } from '../client/seen-ends.ts';
 import { sessionOf } from '../client/job-spec.ts';
 import { answerClaude } from '../agents/claude-hook.ts';
 import { noteUnknown } from '../agents/hook-command.ts';
 import type { OwnProgram } from '../split/split-job.ts';
-import { Callers } from './callers.ts';
-import { clientNamed } from './clients.ts';
+import { Callers } from './callers/callers.ts';
+import { clientNamed } from './callers/clients.ts';
 import { DaemonConnection, type DaemonApi } from './daemon-connection.ts';
-import { jobCancel, jobList, jobOutput } from './job-tools.ts';
-import { jobDiff, jobUndo } from './shelf-tools.ts';
+import { jobCancel, jobList, jobOutput } from './tools/job-tools.ts';
+import { jobDiff, jobUndo } from './tools/shelf-tools.ts';
 import { JobResources } from './job-resources.ts';
-import { clusterStatus, explainRoute } from './mesh-tools.ts';
+import { clusterStatus, explainRoute } from './tools/mesh-tools.ts';
 import { markingSeenEnds, type ServerContext, type Tool } from './tool.ts';
-import { OutputFiles } from './output-files.ts';
-import { clusterBash, offloadTo, parallelExecute } from './run-tools.ts';
+import { OutputFiles } from './output/output-files.ts';
+import { clusterBash, offloadTo, parallelExecute } from './tools/run-tools.ts';
 import { type ServeOptions, serveTools } from './sdk-server.ts';
-import { WithheldVariables } from './withheld-variables.ts';
-import { WorkingDirectory } from './working-directory.ts';
+import { WithheldVariables } from './callers/withheld-variables.ts';
+import { WorkingDirectory } from './callers/working-directory.ts';
 import { STOP_SIGNALS } from '../platform/shared-signals.ts';
 
 const TOOLS = [

@@ -4,14 +4,14 @@ import { err, isTable, MeshError, ok, type Result } from '../util/index.ts';
 import type { OwnProgram } from '../split/split-job.ts';
 import type { SeenEnds } from '../client/seen-ends.ts';
 import { refusalReport } from '../client/run-reports.ts';
-import type { Caller } from './callers.ts';
-import type { Client } from './clients.ts';
+import type { Caller } from './callers/callers.ts';
+import type { Client } from './callers/clients.ts';
 import type { DaemonConnection } from './daemon-connection.ts';
-import type { OutputFiles } from './output-files.ts';
-import type { WithheldVariables } from './withheld-variables.ts';
-import type { WorkingDirectory } from './working-directory.ts';
-import type { JsonDocument } from './shown-text.ts';
-import { boundedRun } from './run-report.ts';
+import type { OutputFiles } from './output/output-files.ts';
+import type { WithheldVariables } from './callers/withheld-variables.ts';
+import type { WorkingDirectory } from './callers/working-directory.ts';
+import type { JsonDocument } from './results/shown-text.ts';
+import { boundedRun } from './results/run-report.ts';
 
 /** What one call has for itself. Only sdk-server.ts knows the MCP library. */
 export interface CallContext {

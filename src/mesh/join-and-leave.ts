@@ -14,7 +14,7 @@ import { pollFor } from '../platform/pause.ts';
 import type { Address } from './transport/link-interface.ts';
 import type { InviteReport, JoinReport, LeaveReport } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
-import type { Facts } from '../protocol/facts.ts';
+import type { Facts } from '../protocol/mesh/facts.ts';
 import { adminsOf, evaluateTrust } from './rules/trust/trust-set.ts';
 import { secondAdminAdvice } from './require-admin.ts';
 import type { Mesh, MeshOptions } from './mesh.ts';
@@ -25,7 +25,7 @@ import { requireDiskSpace } from '../settings/ensure-home.ts';
 import type { ThisNode } from './this-node.ts';
 import { joinNotice } from './join-notice.ts';
 import { readPeerOption, signRevocationOf } from './member-commands.ts';
-import type { InviteToken } from '../protocol/pairing.ts';
+import type { InviteToken } from '../protocol/mesh/pairing.ts';
 
 const LINK_MS_MAX = 10_000;
 const LINK_POLL_MS = 20;

@@ -1,6 +1,6 @@
 // What a user is told after this node has joined a mesh.
 import type { TrustedNode } from './rules/trust/trust-set.ts';
-import type { Role } from '../protocol/trust.ts';
+import type { Role } from '../protocol/mesh/trust.ts';
 import type { Config } from '../settings/config-schema.ts';
 
 type NoticeMember = Pick<TrustedNode, 'node' | 'roles'> & { readonly name: string };

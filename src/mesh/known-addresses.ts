@@ -4,7 +4,7 @@ import {
   isSameAddress,
   orderAddresses,
 } from './rules/membership/address-order.ts';
-import { ADDRESSES_MAX } from '../protocol/membership.ts';
+import { ADDRESSES_MAX } from '../protocol/mesh/membership.ts';
 import { isLoopback } from './discovery/interfaces.ts';
 import { isOwnHost, localIpv4Subnets, physicalAddresses } from './own-addresses.ts';
 import type { Address } from './transport/link-interface.ts';

@@ -3,7 +3,7 @@ import { err, type Logger, type NodeId, ok, type Random, type Result } from '../
 import { DialSchedule, chooseLink } from './rules/membership/dialling.ts';
 import type { LinkSpeed } from './rules/link-meter.ts';
 import type { Address, DialFailure, PeerLink } from './transport/link-interface.ts';
-import { StreamMux } from '../protocol/stream-mux.ts';
+import { StreamMux } from '../protocol/streams/stream-mux.ts';
 import { messageFor, mismatchText } from '../protocol/version.ts';
 import { raceDials } from './dial-race.ts';
 import { KnownAddresses } from './known-addresses.ts';

@@ -1,7 +1,7 @@
 // Carries out what a user asks about one other member: `revoke`, `promote`, and a new link to it.
 import { cliCommand, MeshError, type NodeId } from '../util/index.ts';
 import type { PromoteReport, RevokeReport } from '../protocol/control-reports.ts';
-import type { Revoke, UnsignedGrant } from '../protocol/trust.ts';
+import type { Revoke, UnsignedGrant } from '../protocol/mesh/trust.ts';
 import { formatHostPort, parsePeerAddress } from '../settings/config-schema.ts';
 import { requireDiskSpace } from '../settings/ensure-home.ts';
 import { signGrant, signRevoke } from './identity/signatures.ts';

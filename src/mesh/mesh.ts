@@ -25,10 +25,10 @@ import type {
   PeerRefusal,
   Trust,
 } from './transport/link-interface.ts';
-import type { Facts, Load } from '../protocol/facts.ts';
-import type { MemberMessage } from '../protocol/membership.ts';
-import type { QueryMessage } from '../protocol/job-query.ts';
-import type { JobMessage } from '../protocol/jobs.ts';
+import type { Facts, Load } from '../protocol/mesh/facts.ts';
+import type { MemberMessage } from '../protocol/mesh/membership.ts';
+import type { QueryMessage } from '../protocol/jobs/job-query.ts';
+import type { JobMessage } from '../protocol/jobs/jobs.ts';
 import { parsePeerMessage } from '../protocol/peer-messages.ts';
 import { mismatchText, UNRELEASED_TEXT } from '../protocol/version.ts';
 import type { TunnelMessage } from '../protocol/ports.ts';

@@ -1,6 +1,6 @@
 // The addresses of this machine, and those of them that this node announces.
 import { networkInterfaces } from 'node:os';
-import { ADDRESSES_MAX } from '../protocol/membership.ts';
+import { ADDRESSES_MAX } from '../protocol/mesh/membership.ts';
 import { isLoopback } from './discovery/interfaces.ts';
 import type { LocalSubnet } from './rules/membership/address-order.ts';
 import type { Address } from './transport/link-interface.ts';

@@ -18,8 +18,8 @@ import {
   type InviteToken,
   type PairReply,
   type PairRequest,
-} from '../protocol/pairing.ts';
-import { ROLES, statementSchema, type Role } from '../protocol/trust.ts';
+} from '../protocol/mesh/pairing.ts';
+import { ROLES, statementSchema, type Role } from '../protocol/mesh/trust.ts';
 import { PROTOCOLS, protocolsText } from '../protocol/version.ts';
 import { requireAdmin } from './require-admin.ts';
 import type { Mesh } from './mesh.ts';

@@ -1,7 +1,7 @@
 import { type NodeId, RecentMap } from '../util/index.ts';
 import type { Address, DialFailure } from './transport/link-interface.ts';
 import type { DialAnswer } from '../protocol/doctor.ts';
-import type { MemberMessage, MemberMessageOf } from '../protocol/membership.ts';
+import type { MemberMessage, MemberMessageOf } from '../protocol/mesh/membership.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 
 const PEERS_MAX = 1024;

@@ -4,9 +4,13 @@ import { z } from 'zod';
 import { type Logger, type NodeId, tryOrWarn } from '../util/index.ts';
 import { formatSshUrl, parseSshDestination } from '../platform/ssh.ts';
 import type { Address } from './transport/link-interface.ts';
-import { ADDRESSES_MAX, INCARNATION_MAX, memberAddressSchema } from '../protocol/membership.ts';
-import { nodeIdSchema } from '../protocol/trust.ts';
-import { readJsonFile, writeJsonFile } from '../platform/json-file.ts';
+import {
+  ADDRESSES_MAX,
+  INCARNATION_MAX,
+  memberAddressSchema,
+} from '../protocol/mesh/membership.ts';
+import { nodeIdSchema } from '../protocol/mesh/trust.ts';
+import { readJsonFile, writeJsonFile } from '../platform/files/json-file.ts';
 
 /** Peers whose last addresses are kept: as many as a mesh has members. */
 const PEERS_KEPT_MAX = 1024;

@@ -8,7 +8,7 @@ import type { LoginEnvironment } from '../platform/machine/machine-interface.ts'
 import type { Config } from '../settings/config-schema.ts';
 import type { Home } from '../settings/home-paths.ts';
 import type { Peer } from './link-table.ts';
-import type { Facts } from '../protocol/facts.ts';
+import type { Facts } from '../protocol/mesh/facts.ts';
 import type { AuditLog } from './audit/audit-log.ts';
 
 /**

@@ -11,7 +11,7 @@ import {
 } from '../util/index.ts';
 import { TrustMachine, type TrustEffect, type TrustInput } from './rules/trust/trust-machine.ts';
 import type { TrustSet } from './rules/trust/trust-set.ts';
-import type { Statement, TrustMessage } from '../protocol/trust.ts';
+import type { Statement, TrustMessage } from '../protocol/mesh/trust.ts';
 import { type MachineLoop, nowMs, type Machine } from '../platform/machine-loop.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
 

@@ -12,7 +12,7 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { fillScript } from '../util/index.ts';
-import { ifThere, UNREADABLE } from './if-there.ts';
+import { ifThere, UNREADABLE } from './files/if-there.ts';
 import SHARED_FUNCTIONS from './pass-through.sh' with { type: 'text' };
 
 const PRIVATE_MODE = 0o700;

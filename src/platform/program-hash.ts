@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { ifThere, NO_ACCESS } from './if-there.ts';
+import { ifThere, NO_ACCESS } from './files/if-there.ts';
 
 /**
  * Identifies the code that runs by the hash of its entry file, which has the hashes of all bundles.

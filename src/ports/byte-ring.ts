@@ -1,5 +1,5 @@
 /// <reference lib="es2024.arraybuffer" />
-import { STREAM_CHUNK_BYTES_MAX } from '../protocol/stream-frame.ts';
+import { STREAM_CHUNK_BYTES_MAX } from '../protocol/streams/stream-frame.ts';
 
 /**
  * A ring buffer for the last flow-control window of bytes in one direction of a tunnel. A resizable

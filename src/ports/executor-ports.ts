@@ -9,7 +9,7 @@ import {
   type NodeId,
 } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
-import { PORTS_MAX } from '../protocol/job-spec.ts';
+import { PORTS_MAX } from '../protocol/jobs/job-spec.ts';
 import type { TunnelMessageOf } from '../protocol/ports.ts';
 import type { Config } from '../settings/config-schema.ts';
 import type { AuditLog } from '../mesh/index.ts';

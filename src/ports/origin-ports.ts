@@ -12,8 +12,8 @@ import {
 } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { ApiResults, ListedPort } from '../protocol/control-reports.ts';
-import type { JobPort } from '../protocol/job-record.ts';
-import { type JobSpec, PORTS_MAX } from '../protocol/job-spec.ts';
+import type { JobPort } from '../protocol/jobs/job-record.ts';
+import { type JobSpec, PORTS_MAX } from '../protocol/jobs/job-spec.ts';
 import { JOBS_ASKED_MAX, type TunnelMessageOf } from '../protocol/ports.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { EPHEMERAL_PORT_MIN, listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { IncomingStream, OutgoingStream, StreamMux } from '../protocol/stream-mux.ts';
+import type { IncomingStream, OutgoingStream, StreamMux } from '../protocol/streams/stream-mux.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { ByteRing } from './byte-ring.ts';
 

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { JobId, Logger, NodeId } from '../util/index.ts';
-import { STREAMS_MAX } from '../protocol/stream-mux.ts';
+import { STREAMS_MAX } from '../protocol/streams/stream-mux.ts';
 import {
   type TunnelMessageOf,
   TUNNEL_WINDOW_BYTES,

@@ -1,6 +1,6 @@
 // How the processes of an attempt are recognised, wherever they have gone: they all inherit
 // variables that name the attempt, its "cookie".
-import { groupIdOf } from '../protocol/groups.ts';
+import { groupIdOf } from '../protocol/jobs/groups.ts';
 import { type AttemptKey, attemptName, isJobId } from '../util/index.ts';
 
 export const JOB_VARIABLE = 'MESHWORK_JOB_ID';

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { type Logger, tryOrWarn } from '../util/index.ts';
-import { ifThere } from '../platform/if-there.ts';
+import { ifThere } from '../platform/files/if-there.ts';
 import { pause } from '../platform/pause.ts';
 
 const NESTED_MAX = 1000;

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import path from 'node:path';
 import { type Logger, messageOf, systemCodeOf, tryOrWarn } from '../util/index.ts';
-import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 import { ControlGroup, enterGroup, foldersIn, PROCESS_LIST_FILE } from './control-group.ts';
 

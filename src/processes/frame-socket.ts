@@ -9,8 +9,8 @@ import {
   FrameReader,
   SOCKET_FRAMES,
   type SocketFrame,
-} from '../protocol/framing.ts';
-import { StreamMux } from '../protocol/stream-mux.ts';
+} from '../protocol/streams/framing.ts';
+import { StreamMux } from '../protocol/streams/stream-mux.ts';
 
 export interface FrameSocketHandlers {
   /**

@@ -1,6 +1,6 @@
 import type { AttemptKey } from '../util/index.ts';
-import type { Load } from '../protocol/facts.ts';
-import type { JobMessageOf, Outcome, Reason } from '../protocol/jobs.ts';
+import type { Load } from '../protocol/mesh/facts.ts';
+import type { JobMessageOf, Outcome, Reason } from '../protocol/jobs/jobs.ts';
 import type { RunRequest } from './runner-client.ts';
 
 type Reserve = JobMessageOf<'job.reserve'>;

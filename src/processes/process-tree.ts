@@ -8,7 +8,7 @@ import { carriesCookie, MARK_DESCRIPTOR } from './attempt-cookie.ts';
 import type { ControlGroup } from './control-group.ts';
 import type { ProcessRow } from '../platform/system/system-interface.ts';
 import { system } from '../platform/system/this-system.ts';
-import { ifThere } from '../platform/if-there.ts';
+import { ifThere } from '../platform/files/if-there.ts';
 
 const POLL_MS_MIN = 4;
 const POLL_MS_MAX = 100;

@@ -1,7 +1,7 @@
 import { constants } from 'node:fs';
 import path from 'node:path';
 import { messageOf, systemCodeOf } from '../util/index.ts';
-import { userFiles } from '../platform/user-files.ts';
+import { userFiles } from '../platform/files/user-files.ts';
 import { whyNotLinked } from './views/shown-places.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 

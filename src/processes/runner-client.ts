@@ -17,8 +17,8 @@ import {
   type RunResult,
   runResultSchema,
   type StopSignal,
-} from '../protocol/jobs.ts';
-import type { TerminalSize } from '../protocol/job-spec.ts';
+} from '../protocol/jobs/jobs.ts';
+import type { TerminalSize } from '../protocol/jobs/job-spec.ts';
 import {
   type FromRunner,
   type FromRunnerOf,
@@ -29,9 +29,9 @@ import {
   type RunnerRun,
   type ToRunner,
 } from '../protocol/runner.ts';
-import type { Steered, Steering } from '../protocol/steering.ts';
-import { encodeStreamHeader, FRAME_ABORT, FRAME_END } from '../protocol/stream-frame.ts';
-import type { StreamMux } from '../protocol/stream-mux.ts';
+import type { Steered, Steering } from '../protocol/jobs/steering.ts';
+import { encodeStreamHeader, FRAME_ABORT, FRAME_END } from '../protocol/streams/stream-frame.ts';
+import type { StreamMux } from '../protocol/streams/stream-mux.ts';
 import { PROTOCOL_VERSION } from '../protocol/version.ts';
 import { FrameSocket } from './frame-socket.ts';
 import { killTrees } from './process-tree.ts';

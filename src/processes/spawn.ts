@@ -7,9 +7,9 @@ import { closeQuietly, type Pipe } from './pipe-pool.ts';
 import { failed, isNotStarted, type NotStarted } from './program-search.ts';
 import { MARK_DESCRIPTOR } from './attempt-cookie.ts';
 import { assert, type Logger, messageOf, systemCodeOf } from '../util/index.ts';
-import { ifThere } from '../platform/if-there.ts';
+import { ifThere } from '../platform/files/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
-import type { TerminalSize } from '../protocol/job-spec.ts';
+import type { TerminalSize } from '../protocol/jobs/job-spec.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 import { describeLaunch, type ProcessOrder, type StartRequest } from './launch-description.ts';
 

@@ -5,7 +5,7 @@ import { open, readdir, readFile, readlink } from 'node:fs/promises';
 import { execFile } from 'node:child_process';
 import { constants } from 'node:os';
 import { promisify } from 'node:util';
-import { whenThere } from '../platform/if-there.ts';
+import { whenThere } from '../platform/files/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 
 /** The kinds of system calls in which a thread may wait for input. */

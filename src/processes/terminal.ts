@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { constants as osConstants } from 'node:os';
 import { Readable, Writable } from 'node:stream';
 import { type Logger, systemCodeOf, tryOrWarn } from '../util/index.ts';
-import type { TerminalSize } from '../protocol/job-spec.ts';
+import type { TerminalSize } from '../protocol/jobs/job-spec.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 import { closeQuietly } from './pipe-pool.ts';
 import { libraryPath } from '../platform/libraries.ts';

@@ -1,7 +1,7 @@
 // Waits for the end of a process, which need not be a child of this one.
 import type { ChildProcess } from 'node:child_process';
 import { messageOf } from '../util/index.ts';
-import { ifThere } from '../platform/if-there.ts';
+import { ifThere } from '../platform/files/if-there.ts';
 import { pause } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
 

@@ -1,17 +1,17 @@
 // What a daemon sends to a client on `MESHWORK_HOME/control.sock`: the events of jobs, and the
 // answer to each request of control-requests.ts.
-import type { ResultName } from './result-fields.ts';
-import type { ArchName, OsName } from './facts.ts';
+import type { ResultName } from './jobs/result-fields.ts';
+import type { ArchName, OsName } from './mesh/facts.ts';
 import type { CheckReport } from './sync/check.ts';
 import type { Changes } from './sync/changes.ts';
 import type { PartWrites } from './sync/part-writes.ts';
 import type { DoctorReport } from './doctor.ts';
-import type { LoadHistoryReport, LogRead } from './job-query.ts';
-import type { NodeAway, JobPort, JobRecord } from './job-record.ts';
-import type { Reason } from './jobs.ts';
-import type { Load, ReportedLoadName } from './load-fields.ts';
-import type { Steered } from './steering.ts';
-import type { UpgradeResult } from './upgrade.ts';
+import type { LoadHistoryReport, LogRead } from './jobs/job-query.ts';
+import type { NodeAway, JobPort, JobRecord } from './jobs/job-record.ts';
+import type { Reason } from './jobs/jobs.ts';
+import type { Load, ReportedLoadName } from './mesh/load-fields.ts';
+import type { Steered } from './jobs/steering.ts';
+import type { UpgradeResult } from './mesh/upgrade.ts';
 
 export interface ApiErrorBody {
   readonly code: string;

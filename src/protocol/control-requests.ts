@@ -1,11 +1,11 @@
-// What a client sends to its daemon on `MESHWORK_HOME/control.sock`, framed by framing.ts.
+// What a client sends to its daemon on `MESHWORK_HOME/control.sock`, framed by `streams`.
 // Stream frames there carry jobs' output and input. "Credit" is the number of bytes that a stream's
 // receiver allows (stream-mux.ts).
 import { z } from 'zod';
 import { DAY_MS } from '../util/index.ts';
 import { INVITE_TTL_MS_MAX } from './limits.ts';
-import { LOG_STREAMS, watchShape } from './job-query.ts';
-import { jobIdSchema, stopSignalSchema, streamIdSchema, streamsSchema } from './jobs.ts';
+import { LOG_STREAMS, watchShape } from './jobs/job-query.ts';
+import { jobIdSchema, stopSignalSchema, streamIdSchema, streamsSchema } from './jobs/jobs.ts';
 import {
   clientEnvironmentSchema,
   jobSpecSchema,
@@ -13,11 +13,11 @@ import {
   portSchema,
   syncSpecSchema,
   terminalSizeSchema,
-} from './job-spec.ts';
-import { steeringSchema } from './steering.ts';
+} from './jobs/job-spec.ts';
+import { steeringSchema } from './jobs/steering.ts';
 import { WRITING_PARTS_MAX, writingPartSchema } from './sync/part-writes.ts';
-import { nodeIdSchema } from './trust.ts';
-import { upgradeEndSchema, upgradeStepSchema } from './upgrade.ts';
+import { nodeIdSchema } from './mesh/trust.ts';
+import { upgradeEndSchema, upgradeStepSchema } from './mesh/upgrade.ts';
 
 export const PEERS_MAX = 64;
 export const SHELF_PATHS_MAX = 10_000;

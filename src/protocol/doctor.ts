@@ -1,5 +1,5 @@
-import type { LinkCause, OwnNetwork, Route } from './link-causes.ts';
-import type { MemberState } from './membership.ts';
+import type { LinkCause, OwnNetwork, Route } from './mesh/link-causes.ts';
+import type { MemberState } from './mesh/membership.ts';
 
 /** One line of `meshwork doctor`. This file has the types of that command's report. */
 export interface Check {

@@ -1,10 +1,10 @@
 import type { z } from 'zod';
 import { err, ok, type Result } from '../util/index.ts';
-import { doublesMessageSchema } from './doubles.ts';
-import { queryMessageSchema } from './job-query.ts';
-import { jobMessageSchema } from './jobs.ts';
-import { memberMessageSchema } from './membership.ts';
-import { trustMessageSchema } from './trust.ts';
+import { doublesMessageSchema } from './mesh/doubles.ts';
+import { queryMessageSchema } from './jobs/job-query.ts';
+import { jobMessageSchema } from './jobs/jobs.ts';
+import { memberMessageSchema } from './mesh/membership.ts';
+import { trustMessageSchema } from './mesh/trust.ts';
 import { tunnelMessageSchema } from './ports.ts';
 import { treeMessageSchema } from './sync/tree-session.ts';
 

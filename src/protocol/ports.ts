@@ -1,8 +1,8 @@
 // Messages about the TCP ports of jobs, and about connections through them
 // (docs/reference/protocol.md, "Ports").
 import { z } from 'zod';
-import { PORTS_MAX, portSchema } from './job-spec.ts';
-import { attemptShape, jobIdSchema, streamIdSchema } from './jobs.ts';
+import { PORTS_MAX, portSchema } from './jobs/job-spec.ts';
+import { attemptShape, jobIdSchema, streamIdSchema } from './jobs/jobs.ts';
 
 /** The first protocol version that has these messages. */
 export const TUNNELS_PROTOCOL = 3;

@@ -2,14 +2,14 @@
 // `first`, and only it opens streams. The runner imports only types from here and checks what it gets
 // by hand (src/processes/runner/orders.ts), because zod would cost memory and time at its start.
 import { z } from 'zod';
-import { LOG_STREAMS, logReadSchema } from './job-query.ts';
+import { LOG_STREAMS, logReadSchema } from './jobs/job-query.ts';
 import {
   commandSchema,
   executionSchema,
   groupField,
   PATH_CHARS_MAX,
   terminalSizeSchema,
-} from './job-spec.ts';
+} from './jobs/job-spec.ts';
 import {
   attemptMessage,
   attemptShape,
@@ -17,8 +17,8 @@ import {
   runResultSchema,
   stopSignalSchema,
   streamIdSchema,
-} from './jobs.ts';
-import { steeredSchema, steeringSchema } from './steering.ts';
+} from './jobs/jobs.ts';
+import { steeredSchema, steeringSchema } from './jobs/steering.ts';
 
 const ORDER_CHARS_MAX = 40;
 const userId = z.int().min(0).max(0xffff_fffe);

@@ -2,10 +2,10 @@
 import { isIPv6 } from 'node:net';
 import { z } from 'zod';
 import { formatSshUrl, isSshUrl, parseSshDestination } from '../platform/ssh.ts';
-import { LABEL_KEY, LABELS_MAX, SLOTS_MAX } from '../protocol/facts.ts';
-import type { DialAddress } from '../protocol/membership.ts';
+import { LABEL_KEY, LABELS_MAX, SLOTS_MAX } from '../protocol/mesh/facts.ts';
+import type { DialAddress } from '../protocol/mesh/membership.ts';
 import { DEFAULT_TIMEOUTS, type Timings, timingsOf } from '../protocol/timings.ts';
-import { ROLES } from '../protocol/trust.ts';
+import { ROLES } from '../protocol/mesh/trust.ts';
 import {
   DURATION_MS_MAX,
   err,

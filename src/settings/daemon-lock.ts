@@ -19,8 +19,8 @@ import {
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { z } from 'zod';
-import { fileFault } from '../platform/file-fault.ts';
-import { ifThere, UNREADABLE } from '../platform/if-there.ts';
+import { fileFault } from '../platform/files/file-fault.ts';
+import { ifThere, UNREADABLE } from '../platform/files/if-there.ts';
 import { readPidNamespace } from '../platform/system/linux.ts';
 import { system } from '../platform/system/this-system.ts';
 import {

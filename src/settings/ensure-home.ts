@@ -2,8 +2,8 @@
 // files.
 import { accessSync, constants, existsSync, mkdirSync, statfsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { explainingFaults } from '../platform/file-fault.ts';
-import { ifThere } from '../platform/if-there.ts';
+import { explainingFaults } from '../platform/files/file-fault.ts';
+import { ifThere } from '../platform/files/if-there.ts';
 import { KIB, MeshError, messageOf, namesOf, systemCodeOf } from '../util/index.ts';
 import { takenPaths, topNamesInUse } from './home-contents.ts';
 import { hasNode, type Home, isOfNode } from './home-paths.ts';

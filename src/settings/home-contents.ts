@@ -6,7 +6,7 @@
 // one. A new file of a node needs its name here.
 import { existsSync, lstatSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere } from '../platform/if-there.ts';
+import { ifThere } from '../platform/files/if-there.ts';
 
 /**
  * Folders whose names the user may use, too. Each entry is judged by itself, and the folder goes

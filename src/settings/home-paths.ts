@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { isAbsolute, join, resolve } from 'node:path';
 import envPaths from 'env-paths';
-import { currentFolder } from '../platform/current-folder.ts';
+import { currentFolder } from '../platform/files/current-folder.ts';
 import { MeshError } from '../util/index.ts';
 import { hasRunIn } from './home-contents.ts';
 

@@ -1,9 +1,9 @@
 // Finds out whether another account could replace MESHWORK_HOME through a folder above it.
 import { readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
-import { withParents } from '../platform/with-parents.ts';
+import { withParents } from '../platform/files/with-parents.ts';
 import { cliCommand } from '../util/index.ts';
 
 const ROOT_UID = 0;

@@ -2,8 +2,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { isNodeName } from '../util/index.ts';
-import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
-import { replaceFile } from '../platform/replace-file.ts';
+import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
+import { replaceFile } from '../platform/files/replace-file.ts';
 import type { Home } from './home-paths.ts';
 
 /**

@@ -4,9 +4,9 @@
 import { appendFileSync, existsSync, readdirSync, readFileSync, rmdirSync, rmSync } from 'node:fs';
 import { dirname, isAbsolute } from 'node:path';
 import { holdsPath } from '../util/index.ts';
-import { ifThere, NO_ACCESS, UNREADABLE } from '../platform/if-there.ts';
-import { replaceFile } from '../platform/replace-file.ts';
-import { withParents } from '../platform/with-parents.ts';
+import { ifThere, NO_ACCESS, UNREADABLE } from '../platform/files/if-there.ts';
+import { replaceFile } from '../platform/files/replace-file.ts';
+import { withParents } from '../platform/files/with-parents.ts';
 
 type WithRecord = {
   /** The record's file in MESHWORK_HOME, with one absolute path on each line. */

@@ -7,9 +7,9 @@
 import { isIPv4 } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
-import { ifThere } from '../platform/if-there.ts';
-import { readJsonFile, writeJsonFile } from '../platform/json-file.ts';
-import type { DialAddress } from '../protocol/membership.ts';
+import { ifThere } from '../platform/files/if-there.ts';
+import { readJsonFile, writeJsonFile } from '../platform/files/json-file.ts';
+import type { DialAddress } from '../protocol/mesh/membership.ts';
 import { parseHostPort, SETTINGS } from './config-schema.ts';
 import { ensureHome } from './ensure-home.ts';
 import type { Home } from './home-paths.ts';

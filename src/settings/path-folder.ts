@@ -5,7 +5,7 @@ import { hash } from 'node:crypto';
 import { lstatSync, mkdirSync, realpathSync, rmSync } from 'node:fs';
 import { basename, isAbsolute, join } from 'node:path';
 import { isPlainPath } from '../util/index.ts';
-import { ifThere, UNREADABLE } from '../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../platform/files/if-there.ts';
 import { homeRisk } from './home-risk.ts';
 import { noteMadeFolders, readMadeFolders, removeEmptyFolders } from './made-folders.ts';
 

@@ -3,9 +3,9 @@
 import { readdirSync, realpathSync, rmdirSync, rmSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { fileFault } from '../platform/file-fault.ts';
-import { ifThere } from '../platform/if-there.ts';
-import { dropCopiedLink, removePlainPath, restorePlainPath } from '../platform/plain-path.ts';
+import { fileFault } from '../platform/files/file-fault.ts';
+import { ifThere } from '../platform/files/if-there.ts';
+import { dropCopiedLink, removePlainPath, restorePlainPath } from '../platform/files/plain-path.ts';
 import { cliCommand, MeshError, messageOf, namesOf, systemCodeOf } from '../util/index.ts';
 import { isTreeOrShelf, JOURNALS, SHARED_FOLDERS, writtenPaths } from './home-contents.ts';
 import { type Home, isOfNode } from './home-paths.ts';

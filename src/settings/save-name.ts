@@ -3,8 +3,8 @@
 import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { MeshError, normalisedText } from '../util/index.ts';
-import { ifThere } from '../platform/if-there.ts';
-import { replaceFile } from '../platform/replace-file.ts';
+import { ifThere } from '../platform/files/if-there.ts';
+import { replaceFile } from '../platform/files/replace-file.ts';
 import { parseSettingsBytes } from './toml-file.ts';
 
 const UTF8_MARK = '\xef\xbb\xbf';

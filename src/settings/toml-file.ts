@@ -1,9 +1,9 @@
 // Reads meshwork's settings files, which are TOML, and says where one has a fault of syntax.
 import { constants, fstatSync, openSync, readFileSync } from 'node:fs';
 import { parse as parseToml, TomlError } from 'smol-toml';
-import { closing } from '../platform/descriptors.ts';
-import { UNREADABLE, whenThere } from '../platform/if-there.ts';
-import { type FileStart, userFiles } from '../platform/user-files.ts';
+import { closing } from '../platform/files/descriptors.ts';
+import { UNREADABLE, whenThere } from '../platform/files/if-there.ts';
+import { type FileStart, userFiles } from '../platform/files/user-files.ts';
 import {
   err,
   isTable,

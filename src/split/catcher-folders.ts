@@ -3,7 +3,7 @@
 import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere } from '../platform/if-there.ts';
+import { ifThere } from '../platform/files/if-there.ts';
 import { homeAt } from '../settings/home-paths.ts';
 import { folderForPath } from '../settings/path-folder.ts';
 import type { Home } from '../client/types.ts';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { z } from 'zod';
 import { parseJson } from '../util/index.ts';
-import { ifThere, UNREADABLE } from '../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../platform/files/if-there.ts';
 
 const USUAL_FILES: readonly string[] = ['CMakePresets.json', 'CMakeUserPresets.json'];
 

@@ -5,8 +5,8 @@ import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import type { Home } from '../client/types.ts';
-import { UNREADABLE, whenThere } from '../platform/if-there.ts';
-import { writeJsonFile } from '../platform/json-file.ts';
+import { UNREADABLE, whenThere } from '../platform/files/if-there.ts';
+import { writeJsonFile } from '../platform/files/json-file.ts';
 import { parseJson } from '../util/index.ts';
 
 /** A monorepo has a record for each of its packages. */

@@ -4,7 +4,7 @@
 import { realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command, JobSpec, StopSignal } from '../client/types.ts';
-import { writeJsonFile } from '../platform/json-file.ts';
+import { writeJsonFile } from '../platform/files/json-file.ts';
 import { waitForSharedSignal } from '../platform/shared-signals.ts';
 import { system } from '../platform/system/this-system.ts';
 import { messageOf } from '../util/index.ts';

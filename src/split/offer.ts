@@ -3,7 +3,7 @@
 // its words and its history, and decides no verdict.
 import { nullIfRefused } from '../client/run-reports.ts';
 import type { ApiResults, ExplainReport, Home, JobSpec, SplitOffer } from '../client/types.ts';
-import { type Facts, sharePlatform } from '../protocol/facts.ts';
+import { type Facts, sharePlatform } from '../protocol/mesh/facts.ts';
 import { LONG_SUITE_MS } from '../protocol/timings.ts';
 import { cliCommand } from '../util/index.ts';
 import { commandHistory, type CommandHistory } from './history.ts';

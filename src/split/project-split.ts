@@ -1,8 +1,8 @@
 // Finds the section `[split]` of the project in which a command runs.
 import { join } from 'node:path';
 import type { JobSpec } from '../client/types.ts';
-import { userFiles } from '../platform/user-files.ts';
-import { withParents } from '../platform/with-parents.ts';
+import { userFiles } from '../platform/files/user-files.ts';
+import { withParents } from '../platform/files/with-parents.ts';
 import { type ProjectSettings, readProjectSettings } from '../sync/origin/project-settings.ts';
 
 const ROOT_MARKS = ['.meshwork.toml', '.git', '.meshworkignore'];

@@ -14,8 +14,8 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { JobSpec } from '../client/types.ts';
-import { ifThere, UNREADABLE } from '../platform/if-there.ts';
-import { writeJsonFile } from '../platform/json-file.ts';
+import { ifThere, UNREADABLE } from '../platform/files/if-there.ts';
+import { writeJsonFile } from '../platform/files/json-file.ts';
 import { passThroughScript } from '../platform/pass-through.ts';
 import { pause } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';

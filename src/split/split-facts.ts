@@ -3,7 +3,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Home, RunReport } from '../client/types.ts';
-import { whenThere } from '../platform/if-there.ts';
+import { whenThere } from '../platform/files/if-there.ts';
 
 /** An entry of `parts` in the run object. */
 export interface PartReport {

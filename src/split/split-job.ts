@@ -7,7 +7,7 @@ import { REQUIRES_NOTHING } from '../client/job-spec.ts';
 import { nullIfRefused } from '../client/run-reports.ts';
 import type { ApiClient, Command, ExplainReport, Home, JobSpec } from '../client/types.ts';
 import { partTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
-import { isInheritedVariable } from '../protocol/inherited-variables.ts';
+import { isInheritedVariable } from '../protocol/jobs/inherited-variables.ts';
 import { KIB, makeJobId } from '../util/index.ts';
 import { lineOf, shellWords, typedWordsOf } from './shell-lines.ts';
 

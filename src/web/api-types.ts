@@ -2,8 +2,8 @@
 // characters in texts.
 import type { Check } from '../protocol/doctor.ts';
 import type { DiffReport, NodeReport } from '../protocol/control-reports.ts';
-import type { JobRecord } from '../protocol/job-record.ts';
-import type { LoadSample } from '../protocol/job-query.ts';
+import type { JobRecord } from '../protocol/jobs/job-record.ts';
+import type { LoadSample } from '../protocol/jobs/job-query.ts';
 
 export type Result = 'waiting' | 'running' | 'ok' | 'failed' | 'cancelled';
 

@@ -1,6 +1,6 @@
 // Asks all nodes for their jobs and their load, for the page of `meshwork ui`.
 import { append, MeshError, messageOf, MS_PER_SECOND, namesOf } from '../util/index.ts';
-import { isListed } from '../protocol/groups.ts';
+import { isListed } from '../protocol/jobs/groups.ts';
 import { waitUpTo } from '../platform/pause.ts';
 import type {
   ApiClient,

@@ -11,7 +11,7 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ifThere } from '../platform/if-there.ts';
+import { ifThere } from '../platform/files/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import { createHandlers, type Connect, type Examine } from './api-routes.ts';

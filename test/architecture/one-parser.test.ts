@@ -46,7 +46,7 @@ const USES: Readonly<Record<string, string>> = {
   'daemon/doctor/trial.ts': 'writes an empty one',
   'jobs/origin/history/project-locator.ts': 'asks whether it exists',
   'jobs/origin/preparation/job-locks.ts': 'asks whether it exists, and has it parsed',
-  'mcp/clients.ts': 'has the config.toml of Codex parsed',
+  'mcp/callers/clients.ts': 'has the config.toml of Codex parsed',
   'protocol/sync/tree-path.ts': 'lists it among the protected names',
   'settings/home-contents.ts': 'removes it only if it is exactly what saveName writes',
   'settings/home-paths.ts': 'names it',

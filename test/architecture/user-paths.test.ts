@@ -7,31 +7,31 @@ const ROOT = resolve(import.meta.dirname, '../..');
 /**
  * The files on the main threads of daemon and runner that may use `node:fs`, by what they touch. No
  * path that a user or a peer names is among that: such a call may never return, and goes through
- * `src/platform/user-files.ts`.
+ * `src/platform/files/user-files.ts`.
  */
 const MAY_TOUCH: Record<string, string> = {
-  'what is in MESHWORK_HOME': `processes/runner/* settings/* mesh/audit/* daemon/daemon-log daemon/load-history platform/program-hash platform/disk-clock commands/environment/git-identity commands/environment/time-zone platform/storage/* mesh/identity/* compat/executors/* jobs/cluster/*
+  'what is in MESHWORK_HOME': `processes/runner/* settings/* mesh/audit/* daemon/daemon-log daemon/load-history platform/program-hash platform/files/disk-clock commands/environment/git-identity commands/environment/time-zone platform/storage/* mesh/identity/* compat/executors/* jobs/cluster/*
     compat/origins/change-packs client/api-client split/history split/split-facts daemon/control/server daemon/daemon daemon/drain-control mesh/stored-state
     jobs/origin/history/command-marks jobs/origin/history/history-file jobs/origin/journal/variable-files sync/origin/project-registry sync/origin/secret-decisions
     sync/origin/tree-jobs platform/storage/instance-lock processes/copied-runner processes/runner-start processes/views/made-paths
-    sync/thread/sync-thread platform/disk-space platform/file-fault platform/plain-path platform/replace-file platform/ssh
-    platform/json-file`,
+    sync/thread/sync-thread platform/files/disk-space platform/files/file-fault platform/files/plain-path platform/files/replace-file platform/ssh
+    platform/files/json-file`,
   'the trees in MESHWORK_HOME': `sync/files/* processes/views/path-views processes/views/view-cache sync/executor/project-path
     sync/executor/prepare-stamps sync/executor/tree-sessions`,
   'descriptors, terminals and control groups': `processes/control-group* processes/pipe-pool
-    platform/descriptors processes/spawn processes/terminal processes/terminal-keys`,
+    platform/files/descriptors processes/spawn processes/terminal processes/terminal-keys`,
   'the system, and the account that runs commands': `platform/process-table platform/system/* platform/run-program platform/machine/cgroup
     platform/machine/facts-file platform/machine/hardware platform/machine/listening-ports platform/machine/load
     platform/machine/login-environment platform/machine/exec-user platform/machine/system-probe jobs/origin/sent-environment`,
   'the package that runs': 'client/program-folder',
-  'the current directory, for fronts only': 'platform/current-folder',
-  'any path, on other threads': 'platform/file-calls',
+  'the current directory, for fronts only': 'platform/files/current-folder',
+  'any path, on other threads': 'platform/files/file-calls',
 };
 /** These functions of the files above take any path, so only the named files may call them. */
 const LENT: Record<string, string> = {
-  directoryAsShown: 'platform/current-folder',
+  directoryAsShown: 'platform/files/current-folder',
   readSettingsFile: 'settings/*',
-  '(?:read|write)JsonFile(?:Async)?': `platform/json-file split/history mesh/identity/* mesh/stored-state jobs/origin/history/history-file jobs/origin/journal/variable-files
+  '(?:read|write)JsonFile(?:Async)?': `platform/files/json-file split/history mesh/identity/* mesh/stored-state jobs/origin/history/history-file jobs/origin/journal/variable-files
     sync/origin/project-registry sync/origin/secret-decisions sync/origin/tree-jobs compat/executors/* client/system-service
     jobs/origin/history/command-marks jobs/origin/history/track-store settings/network-wish`,
   'lstatOrNull|statOrNull|readBytes|readByteText|resolveLinks':

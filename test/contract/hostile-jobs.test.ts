@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { signGrant } from '../../src/mesh/identity/signatures.ts';
 import { systemCodeOf } from '../../src/util/errors.ts';
-import type { JobRecord } from '../../src/protocol/job-record.ts';
+import type { JobRecord } from '../../src/protocol/jobs/job-record.ts';
 import { HostileMesh, leaseFor } from '../fixtures/hostile-mesh.ts';
 import {
   type HostileLink,

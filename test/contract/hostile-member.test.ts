@@ -5,8 +5,8 @@ import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { signGrant, signRevoke, type Identity } from '../../src/mesh/identity/signatures.ts';
 import type { MeshId } from '../../src/util/ids.ts';
 import { recordText } from '../../src/mesh/rules/membership/record.ts';
-import type { MemberRecord, RecordItem } from '../../src/protocol/membership.ts';
-import { STREAM_CREDIT_BYTES_MAX } from '../../src/protocol/stream-mux.ts';
+import type { MemberRecord, RecordItem } from '../../src/protocol/mesh/membership.ts';
+import { STREAM_CREDIT_BYTES_MAX } from '../../src/protocol/streams/stream-mux.ts';
 import { HostileMesh, leaseFor } from '../fixtures/hostile-mesh.ts';
 import {
   frame,

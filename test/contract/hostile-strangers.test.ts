@@ -1,7 +1,7 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import type { InviteToken } from '../../src/protocol/pairing.ts';
+import type { InviteToken } from '../../src/protocol/mesh/pairing.ts';
 import {
   frame,
   identityOf,

@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { STREAM_CREDIT_BYTES_MAX } from '../../src/protocol/stream-mux.ts';
+import { STREAM_CREDIT_BYTES_MAX } from '../../src/protocol/streams/stream-mux.ts';
 import { HostileMesh } from '../fixtures/hostile-mesh.ts';
 import { HostileChannel, HostileSession } from '../fixtures/hostile-origin.ts';
 import { type HostileLink, newJob, reserve, start, staysSmall } from '../fixtures/hostile-peer.ts';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { COPY_ARGV } from '../../src/commands/rules/own-scripts.ts';
-import type { JobSpec } from '../../src/protocol/job-spec.ts';
+import type { JobSpec } from '../../src/protocol/jobs/job-spec.ts';
 import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { lineSpec } from '../fixtures/plain-spec.ts';

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from 'node:path';
 import { userInfo } from 'node:os';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { decodeToken, encodeToken, type InviteToken } from '../../src/protocol/pairing.ts';
+import { decodeToken, encodeToken, type InviteToken } from '../../src/protocol/mesh/pairing.ts';
 import {
   processesAt,
   processesNamed,

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { loadOrCreateIdentity } from '../../src/mesh/identity/identity.ts';
 import { loadRoster, saveRoster } from '../../src/mesh/identity/roster-file.ts';
 import { signGrant } from '../../src/mesh/identity/signatures.ts';
-import type { Grant } from '../../src/protocol/trust.ts';
+import type { Grant } from '../../src/protocol/mesh/trust.ts';
 import { TestMesh, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
 
 /**

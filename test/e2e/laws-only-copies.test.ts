@@ -5,7 +5,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { WorkspacesReport } from '../../src/protocol/control-reports.ts';
-import type { SyncSpec } from '../../src/protocol/job-spec.ts';
+import type { SyncSpec } from '../../src/protocol/jobs/job-spec.ts';
 import { KIB } from '../../src/util/units.ts';
 import { runInProject } from '../fixtures/handed-jobs.ts';
 import { InProcessMesh } from '../fixtures/in-process-mesh.ts';

@@ -9,7 +9,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { ifThere } from '../../src/platform/if-there.ts';
+import { ifThere } from '../../src/platform/files/if-there.ts';
 import { linkNotices } from '../../src/client/link-reports.ts';
 import type { Check } from '../../src/protocol/doctor.ts';
 import type { ImitatedMac } from '../fixtures/imitated-mac.ts';

@@ -9,7 +9,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { LAUNCH_FILES } from '../../src/protocol/launch-files.ts';
+import { LAUNCH_FILES } from '../../src/protocol/jobs/launch-files.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import {

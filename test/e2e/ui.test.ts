@@ -10,7 +10,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { encodeEntry } from '../../src/platform/storage/journal-lines.ts';
 import { nullOn } from '../../src/util/errors.ts';
 import { makeJobId } from '../../src/util/ids.ts';
-import type { JobRecord } from '../../src/protocol/job-record.ts';
+import type { JobRecord } from '../../src/protocol/jobs/job-record.ts';
 import { startBrowser } from '../fixtures/browser.ts';
 import { firefoxTab, lacksFirefox } from '../fixtures/firefox.ts';
 import { jobRecord } from '../fixtures/job-record.ts';

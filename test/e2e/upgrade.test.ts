@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { buildHashOf, copyPackage, sha256Of } from '../../src/client/program-folder.ts';
-import type { UpgradeStep } from '../../src/protocol/upgrade.ts';
+import type { UpgradeStep } from '../../src/protocol/mesh/upgrade.ts';
 import { type NodeId, VERSION } from '../../src/util/index.ts';
 import { CLI, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';

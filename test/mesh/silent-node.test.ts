@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { ifThere } from '../../src/platform/if-there.ts';
+import { ifThere } from '../../src/platform/files/if-there.ts';
 import {
   PATIENT_LIMIT_S,
   processesNamed,

@@ -12,7 +12,7 @@ import {
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { JobSpec } from '../../src/client/types.ts';
-import { ifThere } from '../../src/platform/if-there.ts';
+import { ifThere } from '../../src/platform/files/if-there.ts';
 import { NO_CHANGES } from '../../src/protocol/sync/changes.ts';
 import {
   background,

@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
-import { ifThere } from '../../src/platform/if-there.ts';
+import { ifThere } from '../../src/platform/files/if-there.ts';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { lasted } from '../fixtures/lan-pair.ts';
 import { until } from '../fixtures/until.ts';

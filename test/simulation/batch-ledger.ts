@@ -1,7 +1,7 @@
 import { assert } from '../../src/util/assert.ts';
 import type { JobId } from '../../src/util/ids.ts';
 import { ranToEnd, type RunReport } from '../../src/client/run-reports.ts';
-import type { JobSpec } from '../../src/protocol/job-spec.ts';
+import type { JobSpec } from '../../src/protocol/jobs/job-spec.ts';
 
 /**
  * `leaving` leaves processes behind. A `meeting` item does not end before its partner has begun.

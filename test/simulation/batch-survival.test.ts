@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { groupIdOf } from '../../src/protocol/groups.ts';
+import { groupIdOf } from '../../src/protocol/jobs/groups.ts';
 import { pick, type Random, seededRandom } from '../../src/util/random.ts';
 import { KIB } from '../../src/util/units.ts';
 import { Batch } from '../../src/client/batch/batch.ts';

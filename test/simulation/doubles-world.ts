@@ -4,7 +4,7 @@ import {
   type DoublesInput,
 } from '../../src/mesh/rules/doubles/doubles.ts';
 import type { LinkEnd } from '../../src/mesh/rules/doubles/sightings.ts';
-import type { Daemon } from '../../src/protocol/doubles.ts';
+import type { Daemon } from '../../src/protocol/mesh/doubles.ts';
 import { LINK_CLOSED_MS_MAX } from '../../src/protocol/timings.ts';
 import type { NodeId } from '../../src/util/ids.ts';
 import { type Random, seededRandom } from '../../src/util/random.ts';

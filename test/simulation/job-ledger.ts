@@ -1,5 +1,5 @@
 import type { AttemptKey, JobId } from '../../src/util/ids.ts';
-import type { RunResult } from '../../src/protocol/jobs.ts';
+import type { RunResult } from '../../src/protocol/jobs/jobs.ts';
 
 /** What everybody agreed on when the job was submitted. */
 export interface JobFacts {

@@ -9,8 +9,8 @@ import {
 } from '../../src/util/ids.ts';
 import { seededRandom, type Random } from '../../src/util/random.ts';
 import type { NodeView } from '../../src/jobs/rules/scheduling/candidate.ts';
-import type { Load } from '../../src/protocol/facts.ts';
-import type { JobSpec } from '../../src/protocol/job-spec.ts';
+import type { Load } from '../../src/protocol/mesh/facts.ts';
+import type { JobSpec } from '../../src/protocol/jobs/job-spec.ts';
 import { MemoryJournalFile } from '../fixtures/memory-journal.ts';
 import { PLAIN_JOB, SHIPPED } from '../fixtures/plain-spec.ts';
 import { JobLedger } from './job-ledger.ts';

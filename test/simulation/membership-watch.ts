@@ -1,7 +1,7 @@
 import type { NodeId } from '../../src/util/ids.ts';
 import type { MembershipEffect } from '../../src/mesh/rules/membership/membership-types.ts';
 import { CATCH_UP_MS, type Membership } from '../../src/mesh/rules/membership/membership.ts';
-import type { MemberMessage } from '../../src/protocol/membership.ts';
+import type { MemberMessage } from '../../src/protocol/mesh/membership.ts';
 
 const RANK = { alive: 0, suspect: 1, dead: 2, left: 3 } as const;
 

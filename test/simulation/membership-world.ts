@@ -8,12 +8,12 @@ import type {
 import { DialSchedule, chooseLink } from '../../src/mesh/rules/membership/dialling.ts';
 import { FREEZE_LATE_MS, Membership } from '../../src/mesh/rules/membership/membership.ts';
 import { HEARTBEAT_MS } from '../../src/protocol/timings.ts';
-import type { Facts } from '../../src/protocol/facts.ts';
+import type { Facts } from '../../src/protocol/mesh/facts.ts';
 import {
   memberMessageSchema,
   type MemberAddress,
   type MemberMessage,
-} from '../../src/protocol/membership.ts';
+} from '../../src/protocol/mesh/membership.ts';
 import { EventQueue } from './event-queue.ts';
 import { MembershipWatch } from './membership-watch.ts';
 

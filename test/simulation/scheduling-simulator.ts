@@ -12,8 +12,8 @@ import type {
   Submission,
 } from '../../src/jobs/rules/scheduling/origin-job.ts';
 import type { PlacementRequest } from '../../src/commands/rules/placement-request.ts';
-import type { Facts, Load } from '../../src/protocol/facts.ts';
-import type { JobMessage } from '../../src/protocol/jobs.ts';
+import type { Facts, Load } from '../../src/protocol/mesh/facts.ts';
+import type { JobMessage } from '../../src/protocol/jobs/jobs.ts';
 import { EventQueue } from './event-queue.ts';
 import { PLAIN_ATTEMPT } from '../fixtures/plain-spec.ts';
 

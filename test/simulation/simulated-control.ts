@@ -4,7 +4,7 @@ import { type ApiConnection, connectionLost } from '../../src/client/connection.
 import type { OriginService } from '../../src/jobs/origin/origin-service.ts';
 import type { GroupEvent, JobEvent } from '../../src/protocol/control-reports.ts';
 import type { ApiMethod, ApiParams } from '../../src/protocol/control-requests.ts';
-import { type SendFrame, StreamMux } from '../../src/protocol/stream-mux.ts';
+import { type SendFrame, StreamMux } from '../../src/protocol/streams/stream-mux.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
 const DELAY_MS_MAX = 2;

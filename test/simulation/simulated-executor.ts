@@ -9,8 +9,8 @@ import type {
 } from '../../src/jobs/rules/executor/executor-state.ts';
 import { AttemptJournal } from '../../src/jobs/executor/attempt-journal.ts';
 import type { RunHandlers } from '../../src/processes/runner-client.ts';
-import type { Facts, Load } from '../../src/protocol/facts.ts';
-import type { JobMessage, JobMessageOf, Reason, RunResult } from '../../src/protocol/jobs.ts';
+import type { Facts, Load } from '../../src/protocol/mesh/facts.ts';
+import type { JobMessage, JobMessageOf, Reason, RunResult } from '../../src/protocol/jobs/jobs.ts';
 import type { MemoryJournalFile } from '../fixtures/memory-journal.ts';
 import type { SimulatedRunner } from './simulated-runner.ts';
 import { NOT_PLACED, SimulatedExecutorSync, type WorldMessage } from './simulated-sync.ts';

@@ -2,19 +2,19 @@ import type { Exit } from '../../src/processes/spawn.ts';
 import type { JobId } from '../../src/util/ids.ts';
 import { GroupRun } from '../../src/processes/runner/group-run.ts';
 import { type Cause, outcomeOf } from '../../src/processes/runner/command-run.ts';
-import type { Command } from '../../src/protocol/job-spec.ts';
+import type { Command } from '../../src/protocol/jobs/job-spec.ts';
 import {
   emptyResult,
   type ItemEnd,
   type JobMessageOf,
   type Outcome,
   type RunResult,
-} from '../../src/protocol/jobs.ts';
+} from '../../src/protocol/jobs/jobs.ts';
 import {
   type OutgoingStream,
   STREAM_WINDOW_BYTES,
   type StreamMux,
-} from '../../src/protocol/stream-mux.ts';
+} from '../../src/protocol/streams/stream-mux.ts';
 import type { BatchLedger, Item } from './batch-ledger.ts';
 import type { Played } from './simulated-runner.ts';
 import type { VirtualClock } from './virtual-clock.ts';

@@ -2,9 +2,9 @@
 import type { JobId } from '../../src/util/ids.ts';
 import type { Submission } from '../../src/jobs/rules/scheduling/origin-job.ts';
 import { SENT_ANYWHERE } from '../../src/commands/rules/placement-request.ts';
-import type { Facts, Load } from '../../src/protocol/facts.ts';
-import type { JobSpec } from '../../src/protocol/job-spec.ts';
-import type { JobMessage } from '../../src/protocol/jobs.ts';
+import type { Facts, Load } from '../../src/protocol/mesh/facts.ts';
+import type { JobSpec } from '../../src/protocol/jobs/job-spec.ts';
+import type { JobMessage } from '../../src/protocol/jobs/jobs.ts';
 
 export interface MachineSetup {
   readonly slots: number;

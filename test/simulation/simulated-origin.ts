@@ -20,8 +20,8 @@ import {
   needsSecondTry,
 } from '../../src/jobs/rules/tries/first-try.ts';
 import { TrackRecord } from '../../src/jobs/rules/tries/track-record.ts';
-import type { JobSpec } from '../../src/protocol/job-spec.ts';
-import type { JobMessage } from '../../src/protocol/jobs.ts';
+import type { JobSpec } from '../../src/protocol/jobs/job-spec.ts';
+import type { JobMessage } from '../../src/protocol/jobs/jobs.ts';
 import { PLAIN_ATTEMPT } from '../fixtures/plain-spec.ts';
 import type { MemoryJournalFile } from '../fixtures/memory-journal.ts';
 import type { ToldOutcome } from './job-ledger.ts';

@@ -2,7 +2,7 @@ import { assert } from '../../src/util/assert.ts';
 import { type AttemptKey, attemptName, type JobId } from '../../src/util/ids.ts';
 import type { Random } from '../../src/util/random.ts';
 import type { KeptAttempt, RunHandlers } from '../../src/processes/runner-client.ts';
-import type { ItemEnd, RunResult } from '../../src/protocol/jobs.ts';
+import type { ItemEnd, RunResult } from '../../src/protocol/jobs/jobs.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
 /** What a process does unless it is ended before. */

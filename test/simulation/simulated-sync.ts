@@ -4,7 +4,7 @@ import type { Executor } from '../../src/jobs/rules/executor/executor.ts';
 import type { ExecutorInput } from '../../src/jobs/rules/executor/executor-state.ts';
 import type { LeaseKey, SyncInput } from '../../src/sync/rules/sync-events.ts';
 import type { AttemptPlace } from '../../src/jobs/rules/scheduling/origin-job.ts';
-import type { JobMessage } from '../../src/protocol/jobs.ts';
+import type { JobMessage } from '../../src/protocol/jobs/jobs.ts';
 
 /** What `wire/workspace.ts` has, without the files. */
 export type SyncMessage = LeaseKey &

@@ -11,7 +11,7 @@ import {
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { isTable, MeshError, ok, withoutBom } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { claudePaths } from '../claude-settings.ts';
 import type { AgentClient, Change, Sandbox, Plan } from './agent-interface.ts';
 import { type Entry, fileChange, unreadable } from './settings-file.ts';

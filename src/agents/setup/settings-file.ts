@@ -14,8 +14,8 @@ import {
 import { dirname, resolve } from 'node:path';
 import { createTwoFilesPatch } from 'diff';
 import { BYTE_ORDER_MARK, MeshError, ok, type Result, withoutBom } from '../../util/index.ts';
-import { ifThere } from '../../platform/if-there.ts';
-import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
+import { temporaryOf, writeTemporary } from '../../platform/files/replace-file.ts';
 import type { Change } from './agent-interface.ts';
 
 /**

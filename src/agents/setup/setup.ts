@@ -3,7 +3,7 @@
 import { readlinkSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { MeshError, messageOf, MS_PER_SECOND } from '../../util/index.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { outputOf } from '../../platform/run-program.ts';
 import type { Check } from '../../client/types.ts';
 import { claudeClient } from './claude.ts';

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { isShimFolder } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import type { Check } from '../../client/types.ts';
 import { neededByShims } from '../shims/folder.ts';
 import { startLine } from './by-hand.ts';

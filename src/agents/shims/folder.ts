@@ -4,8 +4,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'n
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import { isShimFolder, quoted, SHIM_FOLDER_PREFIX } from '../../util/index.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import { shownFolder } from '../../platform/current-folder.ts';
+import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
+import { shownFolder } from '../../platform/files/current-folder.ts';
 import {
   isProgram,
   passThroughScript,

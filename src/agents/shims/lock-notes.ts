@@ -6,8 +6,8 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, join } from 'node:path';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import { withParents } from '../../platform/with-parents.ts';
+import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
 import type { Home } from '../../client/home-paths.ts';
 
 export const settingsFileOf = (root: string): string => join(root, '.meshwork.toml');

@@ -9,7 +9,7 @@ import {
   canonicalName,
   parsePattern,
 } from '../../settings/rules/command-pattern.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import { resolveHome } from '../../client/home-paths.ts';
 import { checkProjectSettings } from '../../client/project-settings.ts';
 import { contentOf, noteFileOf, settingsFileOf } from './lock-notes.ts';

@@ -4,7 +4,7 @@ import { requireNode } from '../../client/nodes.ts';
 import { runObjectOf, shownError } from '../../jobs/rules/run-object.ts';
 import type { ApiClient, JobRecord, JobsReport, RunObject, ListedJob } from '../../client/types.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
-import { shownFolder } from '../../platform/current-folder.ts';
+import { shownFolder } from '../../platform/files/current-folder.ts';
 import { withApi, type CliContext } from '../command-context.ts';
 import { exitCodeOf } from '../run/exit-code.ts';
 import {

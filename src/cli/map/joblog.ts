@@ -11,7 +11,7 @@ import {
 } from '../../util/index.ts';
 import type { RunReport } from '../../client/run-reports.ts';
 import { exitCodeOf } from '../run/exit-code.ts';
-import { writeWhole } from '../../platform/descriptors.ts';
+import { writeWhole } from '../../platform/files/descriptors.ts';
 
 /**
  * The header of GNU parallel's `--joblog`. `map` writes the same format, so that the same tools can

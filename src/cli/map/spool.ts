@@ -3,7 +3,7 @@ import { closeSync, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { GIB, HeadAndTail, KIB, MeshError, MIB, systemCodeOf } from '../../util/index.ts';
-import { writeWhole } from '../../platform/descriptors.ts';
+import { writeWhole } from '../../platform/files/descriptors.ts';
 import type { JobEvent, OutputHandler } from '../../client/types.ts';
 import type { JobOutput } from '../../client/batch/batch-job.ts';
 import type { LinkReporter } from '../run/live-notices.ts';

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSy
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { MeshError, MS_PER_SECOND, withoutShims } from '../../util/index.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { PROOF_MS_MAX } from '../../client/program-folder.ts';
 import { daemonsOf, resolveHome, waitForExit } from '../../client/daemon-control.ts';
 

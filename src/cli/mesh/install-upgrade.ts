@@ -7,7 +7,7 @@ import { existsSync, renameSync, rmdirSync, rmSync, statSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import { countOf, hasCode, MeshError, messageOf, VERSION } from '../../util/index.ts';
 import { pollFor, waitUpTo } from '../../platform/pause.ts';
-import { type UpgradeResult, UPGRADE_MESSAGE_CHARS_MAX } from '../../protocol/upgrade.ts';
+import { type UpgradeResult, UPGRADE_MESSAGE_CHARS_MAX } from '../../protocol/mesh/upgrade.ts';
 import { connectDaemon } from '../../client/api-client.ts';
 import {
   lockForUpgrade,
@@ -16,7 +16,7 @@ import {
   upgradePaths,
 } from '../../client/program-folder.ts';
 import { type CliContext, withApi, askDaemon } from '../command-context.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import {
   checkSettings,
   daemonsOf,

@@ -30,7 +30,7 @@ export async function tokenOf(
  */
 async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string> {
   if (stdin.isTTY === true) process.stderr.write('Token, as `meshwork invite` printed it: ');
-  const { decodeToken } = await import('../../protocol/pairing.ts');
+  const { decodeToken } = await import('../../protocol/mesh/pairing.ts');
   const isIncomplete = (token: string): boolean => {
     const read = decodeToken(token);
     return !read.ok && read.error.code === 'bad_token' && token.startsWith('mw');

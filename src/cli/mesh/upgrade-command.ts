@@ -20,7 +20,7 @@ import {
   type UpgradeResult,
   type UpgradeStep,
   UPGRADE_PIECE_BYTES_MAX,
-} from '../../protocol/upgrade.ts';
+} from '../../protocol/mesh/upgrade.ts';
 import { requireNode, isAdminHere } from '../../client/nodes.ts';
 import { buildHashOf, packProgram, sha256Of } from '../../client/program-folder.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';

@@ -6,7 +6,7 @@ import {
   MeshError,
   cliCommand,
 } from '../../util/index.ts';
-import { currentFolder } from '../../platform/current-folder.ts';
+import { currentFolder } from '../../platform/files/current-folder.ts';
 import type { SecretsReport, WorkspacesReport } from '../../client/types.ts';
 import { askDaemon, type CliCommand, type CliContext, withApi } from '../command-context.ts';
 import { colourWanted, printAnswer, printReport, terminalColumns } from '../output/print.ts';

@@ -1,7 +1,7 @@
 // The commands for the changes that jobs have made: `diff`, `undo` and `apply`.
 import { resolve } from 'node:path';
 import { MeshError, cliCommand, pathWord } from '../../util/index.ts';
-import { currentFolder, shownFolder } from '../../platform/current-folder.ts';
+import { currentFolder, shownFolder } from '../../platform/files/current-folder.ts';
 import type { ApplyReport, DiffFile, DiffReport } from '../../client/types.ts';
 import {
   askDaemon,

@@ -9,10 +9,10 @@ import {
   namesOf,
   quoted,
 } from '../../util/index.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { changeCounts, isExplained } from '../../client/run-reports.ts';
 import type { Changes, LeftThere } from '../../client/types.ts';
-import { withParents } from '../../platform/with-parents.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
 import { printError, printErrorLines, stderrColourWanted } from '../output/print.ts';
 import { painter } from '../output/text-table.ts';
 

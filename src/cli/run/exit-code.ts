@@ -1,7 +1,7 @@
 // The exit codes of `run` and `map`, and how this process ends after a signal.
 import { closeSync } from 'node:fs';
 import type { RunReport, StopSignal } from '../../client/types.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { signalExitCode, STOP_SIGNALS } from '../../platform/shared-signals.ts';
 
 /**

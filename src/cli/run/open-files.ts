@@ -5,7 +5,7 @@ import { MeshError } from '../../util/index.ts';
 import { askDaemon, type Connect } from '../command-context.ts';
 import type { JobOptions } from '../job-options.ts';
 import { resolveNode } from '../../client/nodes.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 
 /** The ways to name a descriptor: `/dev/fd/3`, `/proc/self/fd/3`, `<&3`, `>&3` and `read -u 3`. */
 const NAMED =

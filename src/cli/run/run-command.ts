@@ -2,7 +2,7 @@
 // foreground, or directly as a child of this process.
 import { cliCommand, isJobId } from '../../util/index.ts';
 import type { RunObject } from '../../client/types.ts';
-import { shownFolder } from '../../platform/current-folder.ts';
+import { shownFolder } from '../../platform/files/current-folder.ts';
 import { mayRunInPlace, runWithoutJob, whyInPlace } from './auto-command.ts';
 import { runInPlace } from './run-in-place.ts';
 import { withApi } from '../command-context.ts';

@@ -13,7 +13,7 @@ import {
   withoutShims,
 } from '../../util/index.ts';
 import type { JobSpec } from '../../client/types.ts';
-import { withoutJobServer, withoutWrappers } from '../../protocol/inherited-variables.ts';
+import { withoutJobServer, withoutWrappers } from '../../protocol/jobs/inherited-variables.ts';
 import { callersLimits, ownLimits } from '../../platform/system/limits.ts';
 import { printRemarks } from './changes-view.ts';
 import { onSignal } from './exit-code.ts';

@@ -1,7 +1,7 @@
 // Tells the user of a Mac, once, why a Linux builder gets none of their commands.
 import { existsSync, writeFileSync } from 'node:fs';
 import type { NodeReport, StatusReport } from '../../client/types.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { cliCommand } from '../../util/index.ts';
 
 /** `status` has to work on a full or read-only disk. The hint then comes again the next time. */

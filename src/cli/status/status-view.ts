@@ -2,7 +2,7 @@
 import { escapeControls, cliCommand, ID_CHARS_SHOWN } from '../../util/index.ts';
 import type { JobRecord, NodeReport, StatusReport } from '../../client/types.ts';
 import { listedCommand } from '../../jobs/rules/part-title.ts';
-import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../../protocol/load-fields.ts';
+import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../../protocol/mesh/load-fields.ts';
 import {
   displayWidth,
   fitted,

@@ -7,7 +7,7 @@ import { PassThrough } from 'node:stream';
 import { holdsPath, MeshError, type NodeId } from '../../util/index.ts';
 import { requireNode } from '../../client/nodes.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
-import { directoryAsShown, shownFolder } from '../../platform/current-folder.ts';
+import { directoryAsShown, shownFolder } from '../../platform/files/current-folder.ts';
 import type { ApiClient, NodeReport, StatusReport } from '../../client/types.ts';
 import { wellFormed } from '../argument-bytes.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';

@@ -4,7 +4,7 @@ import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { execa } from 'execa';
 import { managerOf, ok, PNPM, quoteWord } from '../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import { namesBesidePackage } from '../../client/program-folder.ts';
 import { FILES_BY_HAND } from '../../agents/setup/by-hand.ts';
 import { backupOf, fileChange, type Entry } from '../../agents/setup/settings-file.ts';

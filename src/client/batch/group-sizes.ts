@@ -1,5 +1,5 @@
 import { median } from '../../util/index.ts';
-import { GROUP_ITEMS_MAX, ITEM_MS_MAX } from '../../protocol/groups.ts';
+import { GROUP_ITEMS_MAX, ITEM_MS_MAX } from '../../protocol/jobs/groups.ts';
 
 /**
  * The overhead of a job even on the fastest link: the daemons schedule it and scan the project's

@@ -2,8 +2,8 @@
 // (`../tools/outside-environments.ts`), and makes the command's programs come from them.
 import { join } from 'node:path';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
-import type { OutsideEnvironment } from '../../protocol/job-spec.ts';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import type { OutsideEnvironment } from '../../protocol/jobs/job-spec.ts';
 import { namesOf, type Variables } from '../../util/index.ts';
 import { contentsOf, wayIntoEnvironment } from '../tools/environment-folders.ts';
 import type { Account } from './job-environment.ts';

@@ -14,10 +14,10 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { runProgram } from '../../platform/run-program.ts';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
-import { userFiles } from '../../platform/user-files.ts';
-import { withParents } from '../../platform/with-parents.ts';
-import { identitySchema, type JobContext } from '../../protocol/job-spec.ts';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { userFiles } from '../../platform/files/user-files.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
+import { identitySchema, type JobContext } from '../../protocol/jobs/job-spec.ts';
 import {
   type GitSetting,
   parseGitConfig,

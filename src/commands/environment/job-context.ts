@@ -3,15 +3,15 @@
 // command. A new item is a field of that type and an entry in `ITEMS`. Variables and umask travel
 // beside the record, where nodes of every release expect them.
 import { getPriority } from 'node:os';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { ownLimits } from '../../platform/system/limits.ts';
-import { exportedFunctions } from '../../protocol/inherited-variables.ts';
+import { exportedFunctions } from '../../protocol/jobs/inherited-variables.ts';
 import {
   type Command,
   ENV_NAMES_MAX,
   type JobContext,
   type JobSpec,
-} from '../../protocol/job-spec.ts';
+} from '../../protocol/jobs/job-spec.ts';
 import { ENVIRONMENTS_PROTOCOL } from '../../protocol/version.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { fitLimits, type JobId, namesOf, quoted, type Variables } from '../../util/index.ts';

@@ -1,13 +1,13 @@
 // Builds the environment variables of a command, for jobs of other nodes and for jobs of this node.
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import {
   functionIn,
   isInheritedVariable,
   withoutWrappers,
-} from '../../protocol/inherited-variables.ts';
-import type { AttemptSpec, ClientEnvironment } from '../../protocol/job-spec.ts';
-import { LOGIN_NAMES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs.ts';
+} from '../../protocol/jobs/inherited-variables.ts';
+import type { AttemptSpec, ClientEnvironment } from '../../protocol/jobs/job-spec.ts';
+import { LOGIN_NAMES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import type { JobId, Variables } from '../../util/index.ts';
 import { withUsableLocales } from '../rules/environment/locales.ts';

@@ -1,8 +1,8 @@
 // Finds the submitter's time zone, so that a command on another node shows the same local time.
-import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
-import { userFiles } from '../../platform/user-files.ts';
-import { type JobContext, ZONE_NAME, ZONE_RULE } from '../../protocol/job-spec.ts';
+import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { userFiles } from '../../platform/files/user-files.ts';
+import { type JobContext, ZONE_NAME, ZONE_RULE } from '../../protocol/jobs/job-spec.ts';
 import type { Variables } from '../../util/index.ts';
 import type { Account } from './job-environment.ts';
 

@@ -1,7 +1,7 @@
 // Says what a command is, from its words and package scripts alone. The most important answer is
 // its class, which decides whether it is worth running elsewhere. `shell/` finds the commands of a
 // line, and `classes/` judges each of them.
-import type { Command } from '../../protocol/job-spec.ts';
+import type { Command } from '../../protocol/jobs/job-spec.ts';
 import type { CommandClass } from '../../settings/rules/command-pattern.ts';
 import { bounded } from '../../util/index.ts';
 import { onlyChecksBuildsAndTasks } from './classes/checks-and-builds.ts';

@@ -1,6 +1,6 @@
 // Decides whether an executor allows a command of another node.
-import type { Command } from '../../protocol/job-spec.ts';
-import type { Reason } from '../../protocol/jobs.ts';
+import type { Command } from '../../protocol/jobs/job-spec.ts';
+import type { Reason } from '../../protocol/jobs/jobs.ts';
 import {
   canonicalName,
   type CommandPattern,

@@ -1,5 +1,5 @@
 import { quoteWord } from '../../util/index.ts';
-import type { Command } from '../../protocol/job-spec.ts';
+import type { Command } from '../../protocol/jobs/job-spec.ts';
 
 /**
  * The line by which the items of a group are classified together. It is never run. Each item is

@@ -1,6 +1,6 @@
 // Recognises long-running jobs, such as servers and shells: they may need no slot, and sync files
 // while they run.
-import type { JobSpec } from '../../protocol/job-spec.ts';
+import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import type { Classification } from './classify.ts';
 import type { Invocation } from './shell/command-walk.ts';

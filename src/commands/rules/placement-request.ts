@@ -1,7 +1,7 @@
 // `PlacementRequest`: everything that placement needs to know about a command in order to choose
 // its node.
-import { type Facts, sharePlatform } from '../../protocol/facts.ts';
-import type { Requirements, Target } from '../../protocol/job-spec.ts';
+import { type Facts, sharePlatform } from '../../protocol/mesh/facts.ts';
+import type { Requirements, Target } from '../../protocol/jobs/job-spec.ts';
 import type { CommandClass } from '../../settings/rules/command-pattern.ts';
 import type { NodeId } from '../../util/index.ts';
 

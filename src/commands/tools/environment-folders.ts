@@ -2,12 +2,12 @@
 // Origin and executor both do this by reading files: no program of an environment is run.
 import { createHash } from 'node:crypto';
 import { basename, dirname, join, resolve } from 'node:path';
-import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
+import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
 import { findExecutable, pathDirectories } from '../../platform/machine/path-scan.ts';
-import { realPathOf, type SmallFileReader } from '../../platform/small-file-reader.ts';
-import { userFiles } from '../../platform/user-files.ts';
-import { withParents } from '../../platform/with-parents.ts';
-import { ENVIRONMENT_HASH_CHARS } from '../../protocol/job-spec.ts';
+import { realPathOf, type SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { userFiles } from '../../platform/files/user-files.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
+import { ENVIRONMENT_HASH_CHARS } from '../../protocol/jobs/job-spec.ts';
 import { holdsPath, type Variables } from '../../util/index.ts';
 import { isSystemPath } from '../rules/system-paths.ts';
 

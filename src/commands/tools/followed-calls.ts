@@ -2,7 +2,7 @@
 // calls.
 import { homedir } from 'node:os';
 import { dirname, resolve } from 'node:path';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { RecentMap, type Variables } from '../../util/index.ts';
 import { isChange, type NamedFile, needsOf } from '../rules/line-needs.ts';
 import { type Recipes, recipesOf } from '../rules/recipes/recipes.ts';

@@ -2,7 +2,7 @@
 // repository on this machine. Another node would lack it, or have an older one.
 import { dirname, join, resolve } from 'node:path';
 import { ownAccount } from '../../platform/own-account.ts';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { isInProject } from '../outside-files.ts';
 import { withoutComments } from '../rules/tools/tool-settings.ts';
 import { type NeedSearch, type OutsideNeed, projectFoldersFrom } from './outside-needs.ts';

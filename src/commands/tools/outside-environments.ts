@@ -3,13 +3,13 @@
 // (`../environment/equal-environments.ts`).
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { pathDirectories } from '../../platform/machine/path-scan.ts';
-import { realPathOf, type SmallFileReader } from '../../platform/small-file-reader.ts';
-import { VENV_VARIABLES } from '../../protocol/job-record.ts';
+import { realPathOf, type SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { VENV_VARIABLES } from '../../protocol/jobs/job-record.ts';
 import {
   ENVIRONMENT_PROGRAMS_MAX,
   ENVIRONMENTS_MAX,
   type OutsideEnvironment,
-} from '../../protocol/job-spec.ts';
+} from '../../protocol/jobs/job-spec.ts';
 import { escapeControls, holdsPath } from '../../util/index.ts';
 import { isInProject, type JobFolders } from '../outside-files.ts';
 import type { StaysHere } from '../rules/placement-request.ts';

@@ -1,7 +1,7 @@
 // What a tool may need from outside the project without a word of the command naming it, and how
 // that is told to the user. All paths are absolute, unless they are said to be as written.
 import { relative } from 'node:path';
-import { withParents } from '../../platform/with-parents.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
 import { namesOf } from '../../util/index.ts';
 import { isInProject, type JobFolders } from '../outside-files.ts';
 import type { Caller } from './tool-calls.ts';

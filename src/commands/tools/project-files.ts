@@ -2,8 +2,8 @@
 // of tools it wants.
 import { join } from 'node:path';
 import { z } from 'zod';
-import { SmallFileReader } from '../../platform/small-file-reader.ts';
-import { withParents } from '../../platform/with-parents.ts';
+import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
 import { parseJson } from '../../util/index.ts';
 import { PIN_FILES, type PinFile } from '../rules/tools/compatible-versions.ts';
 

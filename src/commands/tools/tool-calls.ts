@@ -2,8 +2,8 @@
 // variables.
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
-import type { Facts } from '../../protocol/facts.ts';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import type { Facts } from '../../protocol/mesh/facts.ts';
 import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
 import type { Variables } from '../../util/index.ts';
 import type { NamedFile } from '../rules/line-needs.ts';

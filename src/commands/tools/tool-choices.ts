@@ -1,8 +1,8 @@
 // Looks up a value as a tool would: in its variables, else in the nearest settings file, else in the
 // user's. `ToolChoice` describes each such value.
 import { dirname, join, resolve } from 'node:path';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
-import { withParents } from '../../platform/with-parents.ts';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
 import type { Variables } from '../../util/index.ts';
 import { valuesIn } from '../rules/tools/setting-values.ts';
 import type { Files, ToolChoice } from '../rules/tools/tool-entry.ts';

@@ -1,8 +1,8 @@
 // Finds what a command needs from outside the project: the files that its words name, and what its
 // tools read besides, as TOOL_READS lists it.
 import { join, relative } from 'node:path';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
-import { withParents } from '../../platform/with-parents.ts';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
 import { escapeControls, namesOf } from '../../util/index.ts';
 import { filesOutside, isInProject, type JobFolders } from '../outside-files.ts';
 import type { NamedFile } from '../rules/line-needs.ts';

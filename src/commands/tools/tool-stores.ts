@@ -1,8 +1,8 @@
 // Checks whether a command depends on what tools have stored on this machine, such as Maven's local
 // repository.
 import { join } from 'node:path';
-import type { SmallFileReader } from '../../platform/small-file-reader.ts';
-import { withParents } from '../../platform/with-parents.ts';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
 import { isInProject } from '../outside-files.ts';
 import type { ToolReads } from '../rules/tools/tool-entry.ts';
 import { gradleArtefacts, mavenArtefacts } from './maven-repository.ts';

@@ -1,7 +1,7 @@
 // Finds what a command changes outside the project through its tools' settings, its makefiles and its
 // scripts.
 import { join, relative, resolve } from 'node:path';
-import { realPathOf } from '../../platform/small-file-reader.ts';
+import { realPathOf } from '../../platform/files/small-file-reader.ts';
 import { holdsPath, namesOf, type Variables } from '../../util/index.ts';
 import {
   isInProject,

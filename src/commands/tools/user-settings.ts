@@ -2,9 +2,9 @@
 // hashes are sent.
 import { createHash } from 'node:crypto';
 import { parse as parseToml, TomlError } from 'smol-toml';
-import { SmallFileReader } from '../../platform/small-file-reader.ts';
-import type { Facts } from '../../protocol/facts.ts';
-import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs.ts';
+import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import type { Facts } from '../../protocol/mesh/facts.ts';
+import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs/jobs.ts';
 import { holdsPath, isTable, namesOf, type Variables } from '../../util/index.ts';
 import { looksSecret } from '../rules/environment/variable-tables.ts';
 import { readsOf, TOOL_READS } from '../rules/tools/tool-reads.ts';

@@ -1,7 +1,7 @@
 import { appendFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { type AttemptKey, attemptName, type NodeId } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
-import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import { STREAM_WINDOW_BYTES } from '../../protocol/streams/stream-mux.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 

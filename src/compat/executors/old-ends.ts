@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { pause } from '../../platform/pause.ts';
-import { endedByItself } from '../../protocol/jobs.ts';
+import { endedByItself } from '../../protocol/jobs/jobs.ts';
 import {
   cappedChanges,
   type ChangePack,

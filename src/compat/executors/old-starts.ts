@@ -8,7 +8,7 @@ import type {
   RoundProgress,
   RoundRequest,
 } from '../../sync/thread/origin-interface.ts';
-import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../protocol/streams/stream-mux.ts';
 import { encodeFrameHeader, type FrameKind } from '../packs/workspace-frame.ts';
 import type { TreeMessage, TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import { consentedPaths } from '../../sync/origin/named-paths.ts';

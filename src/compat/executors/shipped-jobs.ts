@@ -8,12 +8,12 @@ import {
   type Logger,
   messageOf,
 } from '../../util/index.ts';
-import { ifThere } from '../../platform/if-there.ts';
-import { replaceFile } from '../../platform/replace-file.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
+import { replaceFile } from '../../platform/files/replace-file.ts';
 import type { Project } from '../../sync/thread/executor-interface.ts';
-import { attemptShape } from '../../protocol/jobs.ts';
+import { attemptShape } from '../../protocol/jobs/jobs.ts';
 import { manifestHashSchema } from '../../protocol/sync/manifest.ts';
-import { nodeIdSchema } from '../../protocol/trust.ts';
+import { nodeIdSchema } from '../../protocol/mesh/trust.ts';
 import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
 import type { TreeTerms } from '../../sync/thread/origin-interface.ts';
 import type { ReturnResult } from '../../sync/origin/job-ends.ts';

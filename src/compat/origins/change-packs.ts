@@ -9,15 +9,15 @@ import {
   messageOf,
   systemCodeOf,
 } from '../../util/index.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import {
   STREAM_CREDIT_BYTES_MAX,
   STREAM_WINDOW_BYTES,
   type StreamMux,
-} from '../../protocol/stream-mux.ts';
+} from '../../protocol/streams/stream-mux.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import type { TreeLink } from '../../sync/thread/tree-channel.ts';
-import { readAt } from '../../platform/descriptors.ts';
+import { readAt } from '../../platform/files/descriptors.ts';
 
 const READ_BYTES = 256 * 1024;
 /** How many change packs one origin may read at once. */

@@ -15,7 +15,7 @@ import {
   type IncomingStream,
   STREAM_CREDIT_BYTES_MAX,
   type StreamMux,
-} from '../../protocol/stream-mux.ts';
+} from '../../protocol/streams/stream-mux.ts';
 import { fileFrameReader, FRAME_HEAD_BYTES } from '../packs/workspace-frame.ts';
 
 /**

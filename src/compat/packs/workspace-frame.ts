@@ -1,4 +1,4 @@
-import { FrameReader } from '../../protocol/framing.ts';
+import { FrameReader } from '../../protocol/streams/framing.ts';
 import { MANIFEST_BYTES_MAX, PACK_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
 
 /**

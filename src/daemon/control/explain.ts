@@ -8,12 +8,12 @@ import {
   type Placement,
   type RankedCandidate,
 } from '../../jobs/rules/scheduling/placement.ts';
-import { isKnownReason } from '../../protocol/refusal-reasons.ts';
+import { isKnownReason } from '../../protocol/jobs/refusal-reasons.ts';
 import type { Expectation } from '../../jobs/rules/scheduling/score.ts';
 import { pause } from '../../platform/pause.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 import type { ExplainReport } from '../../protocol/control-reports.ts';
-import type { JobMessage, Reason } from '../../protocol/jobs.ts';
+import type { JobMessage, Reason } from '../../protocol/jobs/jobs.ts';
 import { clusterNotices, type PreparedJob } from '../../jobs/index.ts';
 import { speedFields } from '../node-views.ts';
 import { nowMs } from '../../platform/machine-loop.ts';

@@ -3,7 +3,7 @@ import type { JobId } from '../../util/index.ts';
 import type { ParentJob } from '../../jobs/index.ts';
 import type { ApiErrorBody } from '../../protocol/control-reports.ts';
 import type { ApiRequest } from '../../protocol/control-requests.ts';
-import { NESTING_MAX } from '../../protocol/job-spec.ts';
+import { NESTING_MAX } from '../../protocol/jobs/job-spec.ts';
 
 export interface NestedJobs {
   /**

@@ -16,8 +16,8 @@ import {
   stackOf,
   systemCodeOf,
 } from '../../util/index.ts';
-import { groupIdOf } from '../../protocol/groups.ts';
-import { fileFault } from '../../platform/file-fault.ts';
+import { groupIdOf } from '../../protocol/jobs/groups.ts';
+import { fileFault } from '../../platform/files/file-fault.ts';
 import type {
   ApiDaemonMessage,
   ApiErrorBody,
@@ -32,8 +32,8 @@ import {
   type ApiRequest,
   apiRequestSchema,
 } from '../../protocol/control-requests.ts';
-import { FRAME_BYTES_MAX } from '../../protocol/framing.ts';
-import type { ClientEnvironment } from '../../protocol/job-spec.ts';
+import { FRAME_BYTES_MAX } from '../../protocol/streams/framing.ts';
+import type { ClientEnvironment } from '../../protocol/jobs/job-spec.ts';
 import { PROTOCOL_VERSION } from '../../protocol/version.ts';
 import type { PlainMethod } from '../../client/connection.ts';
 import type { ClientStreams, LogsTarget, ParentJob, SubmittedJob } from '../../jobs/index.ts';

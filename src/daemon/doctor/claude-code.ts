@@ -2,7 +2,7 @@
 import { existsSync, lstatSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { cliCommand, messageOf } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { tableOf } from '../../settings/toml-file.ts';
 import { fault, type Finding, pass } from './check.ts';

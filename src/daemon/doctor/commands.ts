@@ -9,7 +9,7 @@ import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { cgroupsProblem } from '../../processes/control-groups.ts';
 import { PathViews } from '../../processes/views/path-views.ts';
 import { formatDuration, cliCommand, silentLogger } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { outputOf } from '../../platform/run-program.ts';
 import { system } from '../../platform/system/this-system.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';

@@ -8,7 +8,7 @@ import {
   parseJson,
   VERSION,
 } from '../../util/index.ts';
-import { fileFault } from '../../platform/file-fault.ts';
+import { fileFault } from '../../platform/files/file-fault.ts';
 import type { Check, DoctorReport } from '../../protocol/doctor.ts';
 import { sameNameNotices } from '../../mesh/same-names.ts';
 import { type Config, configSchema } from '../../settings/config-schema.ts';
@@ -29,7 +29,7 @@ import {
   settingsFindings,
 } from './stored-files.ts';
 import { TRIAL, trialChecks } from './trial.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { holderOf } from '../../settings/daemon-lock.ts';
 import { programHash } from '../../platform/program-hash.ts';
 import { type ApiClient, connectDaemon } from '../../client/api-client.ts';

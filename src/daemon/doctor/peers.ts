@@ -9,8 +9,8 @@ import {
 } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import type { Check, DoctorReport, PeerFindings } from '../../protocol/doctor.ts';
-import type { JobSpec } from '../../protocol/job-spec.ts';
-import type { OwnNetwork } from '../../protocol/link-causes.ts';
+import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
+import type { OwnNetwork } from '../../protocol/mesh/link-causes.ts';
 import { explainCause, explainDenialOf } from '../../mesh/rules/missing-links/cause-texts.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { checkOf, commandIn, fault, type Finding, pass } from './check.ts';

@@ -12,8 +12,8 @@ import {
 import { dirname, join } from 'node:path';
 import { countOf, formatSize, messageOf, MIB, cliCommand, quoteWord } from '../../util/index.ts';
 import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
-import { fileFault } from '../../platform/file-fault.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { fileFault } from '../../platform/files/file-fault.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { readProjectSettings } from '../../sync/origin/project-settings.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { loadConfig } from '../../settings/load-config.ts';

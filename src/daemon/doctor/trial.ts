@@ -16,13 +16,13 @@ import { resolveExecUser } from '../../platform/machine/exec-user.ts';
 import { formatDuration, messageOf, type NodeId } from '../../util/index.ts';
 import { pause, waitUpTo } from '../../platform/pause.ts';
 import type { Check, DoctorReport, PeerFindings } from '../../protocol/doctor.ts';
-import { TRIAL_PREFIX } from '../../protocol/groups.ts';
-import type { JobSpec, TerminalSize } from '../../protocol/job-spec.ts';
+import { TRIAL_PREFIX } from '../../protocol/jobs/groups.ts';
+import type { JobSpec, TerminalSize } from '../../protocol/jobs/job-spec.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import type { JobHandle } from '../../client/job-session.ts';
 import { checkOf, commandIn, fault, type Finding, pass } from './check.ts';
 import { NOOP_JOB, whyRefuses } from './peers.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import type { RunObject } from '../../protocol/control-reports.ts';
 
 /** Contains each byte value once, to show whether any of them is changed in transit. */

@@ -1,7 +1,7 @@
 // What the machines of a cluster add up to as one node, and whether one of them fits a job.
 import type { DetectedFacts } from '../../platform/machine/machine-interface.ts';
-import { CORES_MAX, GPUS_MAX, LABEL_KEY, LABELS_MAX } from '../../protocol/facts.ts';
-import type { Requirements } from '../../protocol/job-spec.ts';
+import { CORES_MAX, GPUS_MAX, LABEL_KEY, LABELS_MAX } from '../../protocol/mesh/facts.ts';
+import type { Requirements } from '../../protocol/jobs/job-spec.ts';
 import { formatSize } from '../../util/index.ts';
 import type { Machine } from './slurm-answers.ts';
 import type { JobNeeds } from './srun-words.ts';

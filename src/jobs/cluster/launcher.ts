@@ -9,8 +9,8 @@ import {
   parseAttemptName,
   type Variables,
 } from '../../util/index.ts';
-import { LAUNCH_FILES, NO_HOME } from '../../protocol/launch-files.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { LAUNCH_FILES, NO_HOME } from '../../protocol/jobs/launch-files.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { LOCAL_LAUNCHER, type Launchable, type Launcher } from '../../processes/index.ts';
 import type { Home } from '../../settings/home-paths.ts';
 

@@ -1,9 +1,9 @@
 // Slurm sends no news, so it is asked again and again: for its machines, and why jobs wait.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { whenThere } from '../../platform/if-there.ts';
+import { whenThere } from '../../platform/files/if-there.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { LAUNCH_FILES } from '../../protocol/launch-files.ts';
+import { LAUNCH_FILES } from '../../protocol/jobs/launch-files.ts';
 import { type AttemptKey, attemptName, messageOf } from '../../util/index.ts';
 import { launchesFolder, openLaunches } from './launcher.ts';
 import type { Machine } from './slurm-answers.ts';

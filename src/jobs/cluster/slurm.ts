@@ -4,10 +4,10 @@ import type { DetectedFacts } from '../../platform/machine/machine-interface.ts'
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { waitUpTo } from '../../platform/pause.ts';
 import type { Launchable, Launcher, OtherMachines } from '../../processes/index.ts';
-import { CORES_MAX, type Load, SLOTS_MAX } from '../../protocol/facts.ts';
-import type { JobMessageOf, Outcome, Reason } from '../../protocol/jobs.ts';
-import { LOAD_TEXT_CHARS_MAX } from '../../protocol/load-fields.ts';
-import { reasonOf } from '../../protocol/refusal-reasons.ts';
+import { CORES_MAX, type Load, SLOTS_MAX } from '../../protocol/mesh/facts.ts';
+import type { JobMessageOf, Outcome, Reason } from '../../protocol/jobs/jobs.ts';
+import { LOAD_TEXT_CHARS_MAX } from '../../protocol/mesh/load-fields.ts';
+import { reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import {
   attemptKey,

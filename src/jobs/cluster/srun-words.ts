@@ -1,6 +1,6 @@
 // Builds the `srun` command line for a job from the job's requirements and the cluster's settings.
 import { join } from 'node:path';
-import { LAUNCH_FILES } from '../../protocol/launch-files.ts';
+import { LAUNCH_FILES } from '../../protocol/jobs/launch-files.ts';
 import { MIB } from '../../util/index.ts';
 import type { Launchable } from '../../processes/index.ts';
 import { ONE_TASK } from './slurm-client.ts';

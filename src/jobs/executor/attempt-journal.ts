@@ -8,7 +8,7 @@ import {
   type GapEntry,
   attemptEntrySchema,
   gapEntrySchema,
-} from '../../protocol/journal-entries.ts';
+} from '../../protocol/jobs/journal-entries.ts';
 import { tryOpenJournal, StateJournal } from '../../platform/storage/state-journal.ts';
 import type { OpenedJournal } from '../../platform/storage/journal.ts';
 

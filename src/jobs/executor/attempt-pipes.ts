@@ -1,7 +1,7 @@
 // Pipes one attempt's stdin, stdout and stderr between the runner and one link to the origin. A pipe
 // is a pair of streams, one to each of them.
 import type { RunHandlers, Runner, RunRequest } from '../../processes/index.ts';
-import type { JobMessageOf, RunResult } from '../../protocol/jobs.ts';
+import type { JobMessageOf, RunResult } from '../../protocol/jobs/jobs.ts';
 import {
   type IncomingStream,
   type JoinSink,
@@ -9,7 +9,7 @@ import {
   joinStreams,
   STREAM_WINDOW_BYTES,
   type StreamMux,
-} from '../../protocol/stream-mux.ts';
+} from '../../protocol/streams/stream-mux.ts';
 import { attemptKey, type AttemptKey } from '../../util/index.ts';
 
 /**

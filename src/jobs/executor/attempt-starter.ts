@@ -5,10 +5,10 @@ import type { Applied } from '../../commands/index.ts';
 import { whyNoInput } from '../../commands/rules/exec-policy.ts';
 import type { AuditedRefusals } from '../../mesh/index.ts';
 import type { Runner } from '../../processes/index.ts';
-import { SHOWN_COMMAND_CHARS_MAX } from '../../protocol/job-record.ts';
-import { runsInBackground } from '../../protocol/job-spec.ts';
-import type { Reason } from '../../protocol/jobs.ts';
-import type { AttemptEntry } from '../../protocol/journal-entries.ts';
+import { SHOWN_COMMAND_CHARS_MAX } from '../../protocol/jobs/job-record.ts';
+import { runsInBackground } from '../../protocol/jobs/job-spec.ts';
+import type { Reason } from '../../protocol/jobs/jobs.ts';
+import type { AttemptEntry } from '../../protocol/jobs/journal-entries.ts';
 import {
   attemptKey,
   type AttemptKey,

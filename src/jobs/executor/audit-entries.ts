@@ -10,9 +10,9 @@ import {
   shortened,
 } from '../../util/index.ts';
 import { COPY_ARGV, SLEEP_ARGV } from '../../commands/rules/own-scripts.ts';
-import type { AttemptSpec, Command } from '../../protocol/job-spec.ts';
+import type { AttemptSpec, Command } from '../../protocol/jobs/job-spec.ts';
 import type { AuditEntry } from '../../mesh/index.ts';
-import type { ItemEnd } from '../../protocol/jobs.ts';
+import type { ItemEnd } from '../../protocol/jobs/jobs.ts';
 
 const OUTCOME_CHARS_MAX = 200;
 /** Enough for a `cp` with two paths of the greatest length. */

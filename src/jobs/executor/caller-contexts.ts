@@ -2,15 +2,15 @@
 // context: limits, locale, shell functions, git identity, and local ports to forward to the origin.
 // This file checks that context when a slot is asked for, and applies it at the start.
 import { err, type JobId, messageOf, type NodeId, ok, type Result } from '../../util/index.ts';
-import { reasonOf } from '../../protocol/refusal-reasons.ts';
+import { reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
 import {
   type JobMessageOf,
   type Reason,
   REASON_CHARS_MAX,
   SETTINGS_MAX,
-} from '../../protocol/jobs.ts';
-import type { Command } from '../../protocol/job-spec.ts';
-import { SmallFileReader } from '../../platform/small-file-reader.ts';
+} from '../../protocol/jobs/jobs.ts';
+import type { Command } from '../../protocol/jobs/job-spec.ts';
+import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import {
   type Applied,
   applyContext,

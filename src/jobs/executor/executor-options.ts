@@ -2,9 +2,9 @@
 import type { AttemptKey, JobId, MeshId, NodeId } from '../../util/index.ts';
 import type { CheckResult } from '../rules/executor/executor-state.ts';
 import type { Executor } from '../rules/executor/executor.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
-import type { ClientEnvironment } from '../../protocol/job-spec.ts';
-import type { JobMessageOf } from '../../protocol/jobs.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import type { ClientEnvironment } from '../../protocol/jobs/job-spec.ts';
+import type { JobMessageOf } from '../../protocol/jobs/jobs.ts';
 import type { ExecutorPorts } from '../../ports/index.ts';
 import type { AttemptTrees, ProjectPlace } from '../../sync/index.ts';
 import type { AttemptJournal } from './attempt-journal.ts';

@@ -1,7 +1,7 @@
 // Builds the records of jobs from what their executor knows. The origin's records are more
 // complete, so these are shown only if the origin can't be asked.
 import type { ThisNode } from '../../mesh/index.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import type { AttemptFacts } from '../rules/executor/attempt-records.ts';
 import { NO_RECORD } from '../rules/run-object.ts';
 import { endOfOutcome } from './job-end.ts';

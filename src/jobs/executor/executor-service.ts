@@ -6,11 +6,11 @@ import { AuditedRefusals } from '../../mesh/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { pause } from '../../platform/pause.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
-import { blockedPaths, blockedText } from '../../platform/user-files.ts';
+import { blockedPaths, blockedText } from '../../platform/files/user-files.ts';
 import type { JobTree } from '../../processes/index.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
-import type { JobMessage, JobMessageOf } from '../../protocol/jobs.ts';
-import { reasonsText } from '../../protocol/refusal-reasons.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import type { JobMessage, JobMessageOf } from '../../protocol/jobs/jobs.ts';
+import { reasonsText } from '../../protocol/jobs/refusal-reasons.ts';
 import {
   attemptKey,
   type AttemptKey,

@@ -3,8 +3,8 @@
 import { AuditedRefusals, type ThisNode } from '../../mesh/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { RunHandlers, Runner } from '../../processes/index.ts';
-import type { JobMessage, JobMessageOf } from '../../protocol/jobs.ts';
-import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import type { JobMessage, JobMessageOf } from '../../protocol/jobs/jobs.ts';
+import { STREAM_WINDOW_BYTES } from '../../protocol/streams/stream-mux.ts';
 import { attemptKey, type AttemptKey, attemptName, type NodeId } from '../../util/index.ts';
 import type { JobLink } from '../job-links.ts';
 import type { ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';

@@ -1,10 +1,10 @@
 // The journal knows a group only as one attempt. Its items are jobs to the user, with ids of their
 // own, so this file derives from the group what the audit log, `jobs` and `logs` say of each.
 import type { AuditEntry } from '../../mesh/index.ts';
-import { groupIdOf, itemIdOf, itemIndexOf } from '../../protocol/groups.ts';
-import type { LogStream } from '../../protocol/job-query.ts';
-import type { Command } from '../../protocol/job-spec.ts';
-import { emptyResult, type ItemEnd, type RunResult } from '../../protocol/jobs.ts';
+import { groupIdOf, itemIdOf, itemIndexOf } from '../../protocol/jobs/groups.ts';
+import type { LogStream } from '../../protocol/jobs/job-query.ts';
+import type { Command } from '../../protocol/jobs/job-spec.ts';
+import { emptyResult, type ItemEnd, type RunResult } from '../../protocol/jobs/jobs.ts';
 import { type AttemptKey, attemptName, isJobId, type JobId } from '../../util/index.ts';
 import type { AttemptFacts, AttemptRecords } from '../rules/executor/attempt-records.ts';
 import { type AuditedAttempt, auditedText, endEntry } from './audit-entries.ts';

@@ -1,9 +1,9 @@
 // Whether this node takes groups (items of a batch that travel as one job), and how the runner is
 // told to run one.
 import type { Launcher } from '../../processes/index.ts';
-import type { Command, Group } from '../../protocol/job-spec.ts';
-import type { Reason } from '../../protocol/jobs.ts';
-import { reasonOf } from '../../protocol/refusal-reasons.ts';
+import type { Command, Group } from '../../protocol/jobs/job-spec.ts';
+import type { Reason } from '../../protocol/jobs/jobs.ts';
+import { reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { KIB } from '../../util/index.ts';
 

@@ -2,10 +2,10 @@
 import { constants } from 'node:os';
 import { type ErrorCode, quoteWord } from '../../util/index.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
-import type { JobReason } from '../../protocol/result-fields.ts';
-import type { JobError } from '../../protocol/job-record.ts';
-import type { Command } from '../../protocol/job-spec.ts';
-import type { Outcome } from '../../protocol/jobs.ts';
+import type { JobReason } from '../../protocol/jobs/result-fields.ts';
+import type { JobError } from '../../protocol/jobs/job-record.ts';
+import type { Command } from '../../protocol/jobs/job-spec.ts';
+import type { Outcome } from '../../protocol/jobs/jobs.ts';
 
 const TIMEOUT_CODE = 124;
 export const CANCELLED_CODE = 130;

@@ -1,7 +1,7 @@
 // What another node may do here. Only this node's own settings and the trust set that it has
 // verified decide that.
 import type { ThisNode } from '../../mesh/index.ts';
-import type { Reason } from '../../protocol/jobs.ts';
+import type { Reason } from '../../protocol/jobs/jobs.ts';
 import type { NodeId } from '../../util/index.ts';
 
 const notAccepted = (text: string): Reason => ({ code: 'not_accepted', text });

@@ -1,6 +1,6 @@
 // Takes over the attempts that an earlier daemon has left in its journal and with the runner.
 import type { RunHandlers, Runner } from '../../processes/index.ts';
-import { emptyResult } from '../../protocol/jobs.ts';
+import { emptyResult } from '../../protocol/jobs/jobs.ts';
 import type { AttemptTrees } from '../../sync/index.ts';
 import { attemptKey, type AttemptKey, attemptName } from '../../util/index.ts';
 import type { AttemptFacts, KeptAttempt } from '../rules/executor/attempt-records.ts';

@@ -1,6 +1,6 @@
 // Builds the request by which the runner starts an attempt.
 import { type Applied, environmentHere, jobEnvironment } from '../../commands/index.ts';
-import { type AttemptSpec, type Command, executionOf } from '../../protocol/job-spec.ts';
+import { type AttemptSpec, type Command, executionOf } from '../../protocol/jobs/job-spec.ts';
 import { isDefaultHome } from '../../settings/home-paths.ts';
 import type { ProjectPlace } from '../../sync/index.ts';
 import {

@@ -1,7 +1,7 @@
 // Follows each attempt that the runner has, until its end is recorded. That may be well after its
 // command has ended, since the changes in its tree are collected first.
 import type { RunHandlers } from '../../processes/index.ts';
-import { emptyResult, type ItemEnd, type RunResult } from '../../protocol/jobs.ts';
+import { emptyResult, type ItemEnd, type RunResult } from '../../protocol/jobs/jobs.ts';
 import type { AttemptTrees } from '../../sync/index.ts';
 import { attemptKey, type AttemptKey, attemptName, type JobId } from '../../util/index.ts';
 import { endedEntry } from '../rules/executor/attempt-records.ts';

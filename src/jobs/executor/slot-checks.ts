@@ -1,8 +1,8 @@
 // Carries out the effect `check`. The state machine needs exactly one answer, so a check that
 // throws or hangs ends as a refusal.
-import { reportIfBlocked } from '../../platform/user-files.ts';
-import type { JobMessageOf, Reason } from '../../protocol/jobs.ts';
-import { reasonOf } from '../../protocol/refusal-reasons.ts';
+import { reportIfBlocked } from '../../platform/files/user-files.ts';
+import type { JobMessageOf, Reason } from '../../protocol/jobs/jobs.ts';
+import { reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
 import type { NodeId } from '../../util/index.ts';
 import type { CheckResult } from '../rules/executor/executor-state.ts';
 import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/answer-times.ts';

@@ -1,6 +1,6 @@
 // Which of the programs that a job needs this node has.
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
-import type { Requirements } from '../../protocol/job-spec.ts';
+import type { Requirements } from '../../protocol/jobs/job-spec.ts';
 
 const TOOL_PREFIX = 'tool:';
 

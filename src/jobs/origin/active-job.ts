@@ -3,11 +3,11 @@ import type { NamedPort } from '../../commands/rules/environment/local-ports.ts'
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { LateServers, TakenPorts } from '../../ports/index.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-reports.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
-import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/job-spec.ts';
-import type { StopSignal } from '../../protocol/jobs.ts';
-import type { OpenEntry } from '../../protocol/journal-entries.ts';
-import type { StreamMux } from '../../protocol/stream-mux.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/jobs/job-spec.ts';
+import type { StopSignal } from '../../protocol/jobs/jobs.ts';
+import type { OpenEntry } from '../../protocol/jobs/journal-entries.ts';
+import type { StreamMux } from '../../protocol/streams/stream-mux.ts';
 import type { JobId, NodeId } from '../../util/index.ts';
 import type { OriginStreams } from './origin-streams.ts';
 import type { PreparedJob } from './preparation/job-preparation.ts';

@@ -7,8 +7,8 @@ import {
   type JobContext,
   type JobSpec,
   runsInBackground,
-} from '../../protocol/job-spec.ts';
-import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+} from '../../protocol/jobs/job-spec.ts';
+import { STREAM_WINDOW_BYTES } from '../../protocol/streams/stream-mux.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { type AttemptKey, messageOf } from '../../util/index.ts';
 import type { JobLink } from '../job-links.ts';

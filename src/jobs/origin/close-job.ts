@@ -1,8 +1,8 @@
 // The last step of a job: its record is written, its end is acknowledged, and its client answered.
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { RunObject } from '../../protocol/control-reports.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
-import { type JobSpec, runsInBackground } from '../../protocol/job-spec.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import { type JobSpec, runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import { runObjectOf } from '../rules/run-object.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
 import { type ActiveJob, hadPipedInput } from './active-job.ts';

@@ -1,8 +1,8 @@
 // Gets the lease under which a node is sent its first copy of a project. The node is asked as for
 // the command itself, so all its reasons to refuse hold. No job is made, and nothing is started.
 import { Pending } from '../../platform/pending-requests.ts';
-import type { JobMessage, JobMessageOf } from '../../protocol/jobs.ts';
-import { reasonsText } from '../../protocol/refusal-reasons.ts';
+import type { JobMessage, JobMessageOf } from '../../protocol/jobs/jobs.ts';
+import { reasonsText } from '../../protocol/jobs/refusal-reasons.ts';
 import type { CopyLease } from '../../sync/index.ts';
 import { attemptKey, err, type JobId, type NodeId, ok, type Result } from '../../util/index.ts';
 import { ANSWER_MS_MAX } from '../rules/scheduling/answer-times.ts';

@@ -1,7 +1,7 @@
 // What is shown of the jobs of an earlier daemon. Their times come from the journal and the wall
 // clock.
-import type { JobRecord } from '../../protocol/job-record.ts';
-import type { OpenEntry } from '../../protocol/journal-entries.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import type { OpenEntry } from '../../protocol/jobs/journal-entries.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { JobStatus } from '../rules/scheduling/origin-job.ts';
 import { placeOf } from './journal/entry-conversion.ts';

@@ -8,16 +8,16 @@ import {
   isListed,
   itemIdOf,
   itemIndexOf,
-} from '../../protocol/groups.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
-import { COMMAND_CHARS_MAX, type JobSpec, runsInBackground } from '../../protocol/job-spec.ts';
+} from '../../protocol/jobs/groups.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import { COMMAND_CHARS_MAX, type JobSpec, runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import {
   emptyResult,
   endedByItself,
   type ItemEnd,
   type JobEnded,
   type Outcome,
-} from '../../protocol/jobs.ts';
+} from '../../protocol/jobs/jobs.ts';
 import { type JobId, MeshError } from '../../util/index.ts';
 import { runObjectOf } from '../rules/run-object.ts';
 import type { AttemptPlace, JobResult, JobStatus } from '../rules/scheduling/origin-job.ts';

@@ -1,6 +1,6 @@
 // Passes the messages of executors on to the scheduler, and keeps a job's streams in step with
 // them.
-import type { JobEnded, JobMessage, JobMessageOf } from '../../protocol/jobs.ts';
+import type { JobEnded, JobMessage, JobMessageOf } from '../../protocol/jobs/jobs.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { AttemptKey, NodeId } from '../../util/index.ts';
 import { type ActiveJob, addResultNotice, connectedAttemptOf } from './active-job.ts';

@@ -1,9 +1,9 @@
 // Takes a submitted job to the scheduler. A failure or a cancellation on the way finishes the job.
 import { whatKeepsHere } from '../../commands/rules/placement-request.ts';
-import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
-import { reportIfBlocked, userFiles } from '../../platform/user-files.ts';
+import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
+import { reportIfBlocked, userFiles } from '../../platform/files/user-files.ts';
 import type { RunObject } from '../../protocol/control-reports.ts';
-import { runsInBackground } from '../../protocol/job-spec.ts';
+import { runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import { errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
 import { type ActiveJob, addResultNotice, newScheduledStage } from './active-job.ts';
 import { answerUnfinished, waitWhileReserving } from './client-answers.ts';

@@ -1,7 +1,7 @@
 // Takes a job from a first try on another node to its second try here, and notes what both have
 // shown. The rules are in `src/jobs/rules/tries`.
-import type { JobRecord } from '../../protocol/job-record.ts';
-import type { FailedTry } from '../../protocol/journal-entries.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
 import type { ReturnResult } from '../../sync/index.ts';
 import { assert, bounded, namesOf, type NodeId } from '../../util/index.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';

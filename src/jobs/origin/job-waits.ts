@@ -1,5 +1,5 @@
 // The callers that wait for the end of a job.
-import type { JobRecord } from '../../protocol/job-record.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import type { JobId } from '../../util/index.ts';
 
 const WAITS_MAX = 4096;

@@ -1,7 +1,7 @@
 // An attempt that the origin has given up may end after all. This records such an end, and tells
 // the user of it with the next job of the same project.
-import type { JobRecord } from '../../protocol/job-record.ts';
-import type { JobEnded, Outcome } from '../../protocol/jobs.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import type { JobEnded, Outcome } from '../../protocol/jobs/jobs.ts';
 import { lateText } from '../rules/node-away-text.ts';
 import type { UnresolvedAttempt } from '../rules/scheduling/origin-job.ts';
 import { addResultNotice } from './active-job.ts';

@@ -1,6 +1,6 @@
 // The executor of a shell, or of a command typed at a terminal, waits longer for a lost origin,
 // such as a sleeping laptop. A shell also survives the closing of its terminal.
-import { type JobSpec, runsInBackground } from '../../protocol/job-spec.ts';
+import { type JobSpec, runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { cliCommand, MS_PER_SECOND } from '../../util/index.ts';

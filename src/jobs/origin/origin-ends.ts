@@ -1,10 +1,10 @@
 // Takes a job from the scheduler's result to its final record. A job ends in this order: its
 // changes come home, its record is written, and only then its executor may forget it.
 import { nowMs } from '../../platform/machine-loop.ts';
-import { itemIdOf } from '../../protocol/groups.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
-import { leavesOnlyIfWorthIt, runsInBackground } from '../../protocol/job-spec.ts';
-import type { ItemEnd } from '../../protocol/jobs.ts';
+import { itemIdOf } from '../../protocol/jobs/groups.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import { leavesOnlyIfWorthIt, runsInBackground } from '../../protocol/jobs/job-spec.ts';
+import type { ItemEnd } from '../../protocol/jobs/jobs.ts';
 import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
 import { type AttemptKey, cliCommand, type JobId } from '../../util/index.ts';
 import { shownCommand } from '../executor/job-end.ts';

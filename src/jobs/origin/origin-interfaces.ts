@@ -1,9 +1,9 @@
 // The origin serves several users, each of which needs a few of its members. `OriginService`
 // implements them all.
 import type { ApiResults } from '../../protocol/control-reports.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
-import type { ClientEnvironment, JobSpec, TerminalSize } from '../../protocol/job-spec.ts';
-import type { JobMessage, StopSignal } from '../../protocol/jobs.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import type { ClientEnvironment, JobSpec, TerminalSize } from '../../protocol/jobs/job-spec.ts';
+import type { JobMessage, StopSignal } from '../../protocol/jobs/jobs.ts';
 import type { SentFiles } from '../../sync/index.ts';
 import type { JobId, MeshId, NodeId } from '../../util/index.ts';
 import type { OriginInput, WatchedJob } from '../rules/scheduling/origin-job.ts';

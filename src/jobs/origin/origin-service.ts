@@ -2,16 +2,16 @@
 import { randomBytes } from 'node:crypto';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
-import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
+import { groupIdOf, isListed, itemIndexOf } from '../../protocol/jobs/groups.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import {
   asBackgroundJob,
   type ClientEnvironment,
   type JobSpec,
   runsInBackground,
   type TerminalSize,
-} from '../../protocol/job-spec.ts';
-import type { JobMessage, StopSignal } from '../../protocol/jobs.ts';
+} from '../../protocol/jobs/job-spec.ts';
+import type { JobMessage, StopSignal } from '../../protocol/jobs/jobs.ts';
 import type { SentFiles } from '../../sync/index.ts';
 import {
   isJobId,

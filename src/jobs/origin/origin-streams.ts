@@ -3,7 +3,7 @@ import {
   type OutgoingStream,
   STREAM_WINDOW_BYTES,
   type StreamMux,
-} from '../../protocol/stream-mux.ts';
+} from '../../protocol/streams/stream-mux.ts';
 import { StdinBuffer, type StdinSource, type StreamRelease } from './stdin-buffer.ts';
 
 /**

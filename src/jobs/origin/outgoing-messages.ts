@@ -1,13 +1,13 @@
 // Completes the scheduler's messages with what only the daemon knows, and sends them to executors.
 import { knowsContext, neededOf, settingsForOlder } from '../../commands/index.ts';
 import { namedFunctions } from '../../commands/rules/environment/shell-functions.ts';
-import type { JobContext } from '../../protocol/job-spec.ts';
+import type { JobContext } from '../../protocol/jobs/job-spec.ts';
 import {
   type JobMessage,
   type JobMessageOf,
   TOOL_CHARS_MAX,
   TOOLS_WANTED_MAX,
-} from '../../protocol/jobs.ts';
+} from '../../protocol/jobs/jobs.ts';
 import { ENVIRONMENTS_PROTOCOL, isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { NodeId } from '../../util/index.ts';
 import type { JobLink } from '../job-links.ts';

@@ -1,9 +1,9 @@
 // Takes over the jobs that the journal lists as unfinished after a restart. A background job goes
 // back to the scheduler at once, and a foreground job when its client has reconnected.
 import { nowMs } from '../../platform/machine-loop.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
-import { asBackgroundJob, runsInBackground } from '../../protocol/job-spec.ts';
-import type { OpenEntry } from '../../protocol/journal-entries.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import { asBackgroundJob, runsInBackground } from '../../protocol/jobs/job-spec.ts';
+import type { OpenEntry } from '../../protocol/jobs/journal-entries.ts';
 import { errorCodeOf, type JobId, messageOf } from '../../util/index.ts';
 import {
   type ActiveJob,

@@ -10,7 +10,7 @@ import {
 } from '../../commands/rules/environment/sent-variables.ts';
 import { noticesOf, withheldNames } from '../../commands/rules/environment/variable-notices.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
-import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
+import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { type ProjectService, RepeatedNotices, type SecretDecisions } from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';

@@ -1,8 +1,8 @@
 // What the origin needs from the rest of the daemon, and what the files of this folder share.
 import type { ThisNode } from '../../mesh/index.ts';
 import type { OriginPorts, PortService } from '../../ports/index.ts';
-import type { ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
-import type { OpenEntry } from '../../protocol/journal-entries.ts';
+import type { ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
+import type { OpenEntry } from '../../protocol/jobs/journal-entries.ts';
 import type { FirstCopies, JobEnds, JobStarts } from '../../sync/index.ts';
 import type { JobId, NodeId } from '../../util/index.ts';
 import type { JobLinks } from '../job-links.ts';

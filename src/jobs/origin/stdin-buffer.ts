@@ -4,7 +4,7 @@ import {
   type OutgoingStream,
   type StreamMux,
   STREAM_WINDOW_BYTES,
-} from '../../protocol/stream-mux.ts';
+} from '../../protocol/streams/stream-mux.ts';
 
 /**
  * How much sent stdin is kept for resending: each of the two hops to the process may lose one

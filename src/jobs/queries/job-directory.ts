@@ -11,9 +11,9 @@ import {
 } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiResults, JobsReport } from '../../protocol/control-reports.ts';
-import type { JobAnswer, PlainQuestion } from '../../protocol/job-query.ts';
-import { isListed } from '../../protocol/groups.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
+import type { JobAnswer, PlainQuestion } from '../../protocol/jobs/job-query.ts';
+import { isListed } from '../../protocol/jobs/groups.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import {
   contestedJobs,
   endText,

@@ -2,9 +2,9 @@ import { pause } from '../../platform/pause.ts';
 import { MeshError, MS_PER_SECOND, type NodeId, nullOn } from '../../util/index.ts';
 import type { ApiResults } from '../../protocol/control-reports.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
-import type { JobAnswer, LogRead } from '../../protocol/job-query.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
-import { STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
+import type { JobAnswer, LogRead } from '../../protocol/jobs/job-query.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import { STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/streams/stream-mux.ts';
 import {
   UNREACHABLE_MS_MAX,
   type JobDirectory,

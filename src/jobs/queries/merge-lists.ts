@@ -4,8 +4,8 @@ import {
   JOBS_LISTED_MAX,
   type PlainQuestion,
   type WatchQuestion,
-} from '../../protocol/job-query.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
+} from '../../protocol/jobs/job-query.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import {
   append,
   cliCommand,

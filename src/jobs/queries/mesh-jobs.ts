@@ -1,7 +1,7 @@
 import { isJobId, MeshError, type NodeId } from '../../util/index.ts';
 import type { ApiResults } from '../../protocol/control-reports.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
-import type { PlainQuestion, QueryMessage } from '../../protocol/job-query.ts';
+import type { PlainQuestion, QueryMessage } from '../../protocol/jobs/job-query.ts';
 import { PeerAnswers, type JobAnswersOptions } from './peer-answers.ts';
 import { JobDirectory } from './job-directory.ts';
 import { OutputSink, type LogsTarget } from './output-sink.ts';

@@ -3,7 +3,7 @@ import {
   type OutgoingStream,
   type StreamMux,
   STREAM_WINDOW_BYTES,
-} from '../../protocol/stream-mux.ts';
+} from '../../protocol/streams/stream-mux.ts';
 
 type SourceEnd =
   /** The source is complete. */

@@ -11,10 +11,10 @@ import type {
   LoadHistoryReport,
   LogStream,
   PlainQuestion,
-} from '../../protocol/job-query.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
+} from '../../protocol/jobs/job-query.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import type { ReadEnd } from '../../protocol/runner.ts';
-import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import { STREAM_WINDOW_BYTES } from '../../protocol/streams/stream-mux.ts';
 import {
   endText,
   listRecords,
@@ -26,7 +26,7 @@ import {
 import type { OutputSink } from './output-sink.ts';
 import type { ExecutorJobs } from '../executor/executor-options.ts';
 import type { OriginJobs } from '../origin/origin-interfaces.ts';
-import { isListed } from '../../protocol/groups.ts';
+import { isListed } from '../../protocol/jobs/groups.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
 export interface LocalJobsOptions extends ThisNode {

@@ -1,5 +1,5 @@
 import { type AttemptKey, attemptName, type NodeId, RecentMap } from '../../util/index.ts';
-import type { JobAnswer, SteerQuestion } from '../../protocol/job-query.ts';
+import type { JobAnswer, SteerQuestion } from '../../protocol/jobs/job-query.ts';
 import { steeringRefusal } from '../executor/peer-access.ts';
 import type { ExecutorJobs } from '../executor/executor-options.ts';
 import { errorAnswer } from './own-jobs.ts';

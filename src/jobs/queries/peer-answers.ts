@@ -13,8 +13,8 @@ import type {
   JobQuestion,
   QueryMessage,
   ReadQuestion,
-} from '../../protocol/job-query.ts';
-import type { UpgradeStep } from '../../protocol/upgrade.ts';
+} from '../../protocol/jobs/job-query.ts';
+import type { UpgradeStep } from '../../protocol/mesh/upgrade.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { OutputSink } from './output-sink.ts';
 import { errorAnswer, type LocalJobs } from './own-jobs.ts';

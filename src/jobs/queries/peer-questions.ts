@@ -1,6 +1,6 @@
 import { type ErrorCode, MeshError, type NodeId, PastEndError } from '../../util/index.ts';
 import { Pending } from '../../platform/pending-requests.ts';
-import type { JobAnswer, JobQuestion } from '../../protocol/job-query.ts';
+import type { JobAnswer, JobQuestion } from '../../protocol/jobs/job-query.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
 /** Limit of this node's unanswered queries, to all members together. */

@@ -1,7 +1,7 @@
 import { hasCode, type JobId, MeshError, type NodeId, RecentMap } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
-import { type Steered, type Steering, STEERING_PROTOCOL } from '../../protocol/steering.ts';
+import { type Steered, type Steering, STEERING_PROTOCOL } from '../../protocol/jobs/steering.ts';
 import { errorOf } from './peer-questions.ts';
 import { endText } from './merge-lists.ts';
 import type { LocalSteering } from './own-steering.ts';

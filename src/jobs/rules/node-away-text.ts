@@ -1,8 +1,8 @@
 // The messages about jobs whose node is out of reach or was shut down, and about results that
 // arrive late.
 import { formatDuration, MS_PER_SECOND, cliCommand, shortened } from '../../util/index.ts';
-import type { JobSpec } from '../../protocol/job-spec.ts';
-import type { NodeAway, JobRecord } from '../../protocol/job-record.ts';
+import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
+import type { NodeAway, JobRecord } from '../../protocol/jobs/job-record.ts';
 
 export const DAEMON_DOWN =
   'the daemon of this node went down: what had been started of the command was ended';

@@ -1,14 +1,14 @@
 import { cliCommand } from '../../util/index.ts';
 import type { RunObject } from '../../protocol/control-reports.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
-import type { JobError, JobRecord } from '../../protocol/job-record.ts';
+import type { JobError, JobRecord } from '../../protocol/jobs/job-record.ts';
 import {
   type ResultField,
   type ResultName,
   mapFields,
   pickFields,
   RESULT_FIELDS,
-} from '../../protocol/result-fields.ts';
+} from '../../protocol/jobs/result-fields.ts';
 
 /** Not imported from `protocol/sync/changes.ts`: the command line would load zod with it. */
 const NO_CHANGES: Changes = {

@@ -7,7 +7,7 @@ import {
   RecentMap,
   TokenBucket,
 } from '../../util/index.ts';
-import { fileFault } from '../../platform/file-fault.ts';
+import { fileFault } from '../../platform/files/file-fault.ts';
 import { chainedLine, checkAudit, type Gap, gapEntry, hashOf } from './audit-chain.ts';
 import { requireFile } from './audit-segments.ts';
 import { RotatingFile, type Rotation } from '../../platform/storage/rotating-file.ts';

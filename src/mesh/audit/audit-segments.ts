@@ -2,9 +2,9 @@
 import { closeSync, fstatSync, openSync, readdirSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { KIB, MeshError, MIB, NEWLINE, cliCommand } from '../../util/index.ts';
-import { ifThere } from '../../platform/if-there.ts';
-import { explainingFaults } from '../../platform/file-fault.ts';
-import { readAt } from '../../platform/descriptors.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
+import { explainingFaults } from '../../platform/files/file-fault.ts';
+import { readAt } from '../../platform/files/descriptors.ts';
 
 const READ_BYTES = 64 * KIB;
 /**

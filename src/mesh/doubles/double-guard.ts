@@ -1,7 +1,7 @@
 import { type MachineLoop, nowMs, type RunningMachine } from '../../platform/machine-loop.ts';
 import type { DoubleFinding } from '../../protocol/doctor.ts';
-import type { Daemon, DoublesMessage } from '../../protocol/doubles.ts';
-import type { MemberAddress } from '../../protocol/membership.ts';
+import type { Daemon, DoublesMessage } from '../../protocol/mesh/doubles.ts';
+import type { MemberAddress } from '../../protocol/mesh/membership.ts';
 import { parsePeerMessage } from '../../protocol/peer-messages.ts';
 import { LINK_PING_MS } from '../../protocol/timings.ts';
 import { formatHostPort, parseHostPort } from '../../settings/config-schema.ts';

@@ -1,6 +1,6 @@
 // What people are told of an identity under which several daemons run.
 import type { DoubleFinding } from '../../protocol/doctor.ts';
-import type { Daemon } from '../../protocol/doubles.ts';
+import type { Daemon } from '../../protocol/mesh/doubles.ts';
 import { formatHostPort } from '../../settings/config-schema.ts';
 import { cliCommand, escapeControls } from '../../util/index.ts';
 import { type DoubledNode, isSameRun, isUntold } from '../rules/doubles/daemons.ts';

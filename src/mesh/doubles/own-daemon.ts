@@ -6,8 +6,8 @@ import {
   HOME_PATH_CHARS_MAX,
   HOST_NAME_CHARS_MAX,
   MARK_CHARS,
-} from '../../protocol/doubles.ts';
-import type { MemberAddress } from '../../protocol/membership.ts';
+} from '../../protocol/mesh/doubles.ts';
+import type { MemberAddress } from '../../protocol/mesh/membership.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import { DAY_MS, type Logger, type MeshId } from '../../util/index.ts';
 import type { LoadedIdentity } from '../identity/identity.ts';

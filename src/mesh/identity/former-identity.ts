@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { explainingFaults } from '../../platform/file-fault.ts';
-import { ifThere } from '../../platform/if-there.ts';
-import { replaceFile } from '../../platform/replace-file.ts';
+import { explainingFaults } from '../../platform/files/file-fault.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
+import { replaceFile } from '../../platform/files/replace-file.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import { CERT_FILE, KEY_FILE } from './identity.ts';
 

@@ -22,9 +22,9 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { DAY_MS, MeshError, messageOf, systemCodeOf } from '../../util/index.ts';
-import { fileFault } from '../../platform/file-fault.ts';
-import { ifThere } from '../../platform/if-there.ts';
-import { flushPath } from '../../platform/replace-file.ts';
+import { fileFault } from '../../platform/files/file-fault.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
+import { flushPath } from '../../platform/files/replace-file.ts';
 import { type Identity, nodeIdOf } from './signatures.ts';
 
 const IDENTITY_DIR_MODE = 0o700;

@@ -3,10 +3,15 @@
 import { createHash } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { z } from 'zod';
-import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
-import { DAEMON_ADDRESSES_MAX, HOMES_MAX, MARK_CHARS, markSchema } from '../../protocol/doubles.ts';
-import { type MemberAddress, memberAddressSchema } from '../../protocol/membership.ts';
-import { nodeIdSchema } from '../../protocol/trust.ts';
+import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
+import {
+  DAEMON_ADDRESSES_MAX,
+  HOMES_MAX,
+  MARK_CHARS,
+  markSchema,
+} from '../../protocol/mesh/doubles.ts';
+import { type MemberAddress, memberAddressSchema } from '../../protocol/mesh/membership.ts';
+import { nodeIdSchema } from '../../protocol/mesh/trust.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import { type Logger, type NodeId, tryOrWarn } from '../../util/index.ts';
 

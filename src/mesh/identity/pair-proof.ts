@@ -2,8 +2,8 @@
 // sending it.
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { assert, base32, type InviteId, isInviteId, type NodeId } from '../../util/index.ts';
-import { PAIR_EXPORTER_BYTES } from '../../protocol/hello.ts';
-import { INVITE_ID_BYTES, INVITE_SECRET_BYTES } from '../../protocol/pairing.ts';
+import { PAIR_EXPORTER_BYTES } from '../../protocol/mesh/hello.ts';
+import { INVITE_ID_BYTES, INVITE_SECRET_BYTES } from '../../protocol/mesh/pairing.ts';
 
 /** A proof is valid only for this TLS session, these two nodes and this invitation. */
 export interface PairProofInput {

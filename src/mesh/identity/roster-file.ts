@@ -1,12 +1,12 @@
 // The roster (`trust.json`) has the signed statements that say who belongs to the mesh.
 import { z } from 'zod';
-import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
+import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
 import {
   meshIdSchema,
   type Statement,
   STATEMENTS_MAX,
   statementSchema,
-} from '../../protocol/trust.ts';
+} from '../../protocol/mesh/trust.ts';
 import { MeshError, type MeshId, messageOf, MIB } from '../../util/index.ts';
 import type { VerifiedStatement } from '../rules/trust/authority.ts';
 import { verifySet } from './signatures.ts';

@@ -11,7 +11,7 @@ import {
   hashedText,
   ROLES,
   signedText,
-} from '../../protocol/trust.ts';
+} from '../../protocol/mesh/trust.ts';
 import type { VerifiedStatement } from '../rules/trust/authority.ts';
 import type { VerifyItem } from '../rules/trust/trust-machine.ts';
 import type { TrustedNode } from '../rules/trust/trust-set.ts';

@@ -5,8 +5,8 @@
 // on what they say of their own dials. In a whole mesh, heartbeats carry neither list.
 import type { NodeId } from '../../util/index.ts';
 import type { DialAnswer } from '../../protocol/doctor.ts';
-import type { LinkCause, OwnNetwork } from '../../protocol/link-causes.ts';
-import { type MemberMessageOf, MISSING_MAX } from '../../protocol/membership.ts';
+import type { LinkCause, OwnNetwork } from '../../protocol/mesh/link-causes.ts';
+import { type MemberMessageOf, MISSING_MAX } from '../../protocol/mesh/membership.ts';
 import { SIGHTINGS_PROTOCOL } from '../../protocol/version.ts';
 import { formatHostPort, parseHostPort } from '../../settings/config-schema.ts';
 import type { DiscoveryState } from '../discovery/discovery-interface.ts';

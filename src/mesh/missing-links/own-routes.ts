@@ -1,7 +1,7 @@
 // Reads this machine's addresses and routes, as evidence of why a dial has failed.
 import { createSocket } from 'node:dgram';
 import { BlockList, isIPv6 } from 'node:net';
-import type { OwnAddress, Route } from '../../protocol/link-causes.ts';
+import type { OwnAddress, Route } from '../../protocol/mesh/link-causes.ts';
 import { localAddresses } from '../own-addresses.ts';
 
 type LocalAddress = ReturnType<typeof localAddresses>[number];

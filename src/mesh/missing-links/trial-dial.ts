@@ -1,5 +1,5 @@
 import { MS_PER_SECOND, type NodeId } from '../../util/index.ts';
-import type { OwnNetwork } from '../../protocol/link-causes.ts';
+import type { OwnNetwork } from '../../protocol/mesh/link-causes.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { Address, DialFailure } from '../transport/link-interface.ts';
 

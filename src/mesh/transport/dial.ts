@@ -13,7 +13,7 @@ import {
   LINK_PATH,
   type PAIR_SUBPROTOCOL,
   readHelloAnswer,
-} from '../../protocol/hello.ts';
+} from '../../protocol/mesh/hello.ts';
 import {
   commonProtocol,
   type ProtocolRange,

@@ -1,7 +1,12 @@
 import type { WebSocket } from 'ws';
 import type { NodeId } from '../../util/index.ts';
 import type { ListenOptions, PeerRefusal } from './link-interface.ts';
-import { type Hello, type HelloFault, type HelloRefusal, readHello } from '../../protocol/hello.ts';
+import {
+  type Hello,
+  type HelloFault,
+  type HelloRefusal,
+  readHello,
+} from '../../protocol/mesh/hello.ts';
 import {
   commonProtocol,
   PROTOCOLS,

@@ -1,9 +1,9 @@
 // The interfaces between the mesh and its transport: links to peers, dialling, listening and
 // pairing.
 import type { MeshId, NodeId } from '../../util/index.ts';
-import type { Daemon } from '../../protocol/doubles.ts';
-import type { Route } from '../../protocol/link-causes.ts';
-import type { DialAddress } from '../../protocol/membership.ts';
+import type { Daemon } from '../../protocol/mesh/doubles.ts';
+import type { Route } from '../../protocol/mesh/link-causes.ts';
+import type { DialAddress } from '../../protocol/mesh/membership.ts';
 import type { ProtocolRange } from '../../protocol/version.ts';
 import type { LinkSpeed } from '../rules/link-meter.ts';
 

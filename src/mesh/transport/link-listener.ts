@@ -6,7 +6,7 @@ import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { KIB, type LogFields, MeshError, messageOf, systemCodeOf } from '../../util/index.ts';
 import type { Listening, ListenOptions } from './link-interface.ts';
-import { LINK_PATH, PAIR_REQUEST_BYTES_MAX, REVOKED_TEXT } from '../../protocol/hello.ts';
+import { LINK_PATH, PAIR_REQUEST_BYTES_MAX, REVOKED_TEXT } from '../../protocol/mesh/hello.ts';
 import {
   commonProtocol,
   PROTOCOLS,

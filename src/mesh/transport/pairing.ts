@@ -1,7 +1,7 @@
 import type { WebSocket } from 'ws';
 import { assert, err, messageOf, ok, parseJson } from '../../util/index.ts';
 import type { PairContext, PairOptions } from './link-interface.ts';
-import { PAIR_REQUEST_BYTES_MAX, PAIR_SUBPROTOCOL } from '../../protocol/hello.ts';
+import { PAIR_REQUEST_BYTES_MAX, PAIR_SUBPROTOCOL } from '../../protocol/mesh/hello.ts';
 import {
   connectSecure,
   type Dial,

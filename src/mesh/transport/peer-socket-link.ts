@@ -3,8 +3,11 @@ import { assert, MIB } from '../../util/index.ts';
 import { every } from '../../platform/intervals.ts';
 import { LinkMeter, type LinkSpeed, METERED_BYTES } from '../rules/link-meter.ts';
 import type { PeerLink, PeerLinkHandlers } from './link-interface.ts';
-import type { Hello } from '../../protocol/hello.ts';
-import { STREAM_HEADER_BYTES, STREAM_LARGE_CHUNK_BYTES_MAX } from '../../protocol/stream-frame.ts';
+import type { Hello } from '../../protocol/mesh/hello.ts';
+import {
+  STREAM_HEADER_BYTES,
+  STREAM_LARGE_CHUNK_BYTES_MAX,
+} from '../../protocol/streams/stream-frame.ts';
 import type { PeerKey } from './tls-peer.ts';
 import {
   bytesOf,

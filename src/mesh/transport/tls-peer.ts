@@ -3,8 +3,8 @@ import { constants, type KeyObject } from 'node:crypto';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import type { NodeId } from '../../util/index.ts';
 import type { HelloFacts, Trust } from './link-interface.ts';
-import { DOUBLES_PROTOCOL } from '../../protocol/doubles.ts';
-import { type Hello, PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../protocol/hello.ts';
+import { DOUBLES_PROTOCOL } from '../../protocol/mesh/doubles.ts';
+import { type Hello, PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../protocol/mesh/hello.ts';
 
 /**
  * Time from TCP accept to the finished upgrade; when dialling, from TCP connect to the end of TLS.

@@ -1,7 +1,7 @@
 // Decides whether a connection may become a WebSocket, and of which kind.
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { err, ok, type Result } from '../../util/index.ts';
-import { DOUBLES_PROTOCOL } from '../../protocol/doubles.ts';
+import { DOUBLES_PROTOCOL } from '../../protocol/mesh/doubles.ts';
 import {
   BULK_SUBPROTOCOL,
   CONTROL_SUBPROTOCOL,
@@ -9,7 +9,7 @@ import {
   LINK_ID_HEADER,
   LINK_PATH,
   PAIR_SUBPROTOCOL,
-} from '../../protocol/hello.ts';
+} from '../../protocol/mesh/hello.ts';
 import { PROTOCOLS_HEADER, protocolsOf } from '../../protocol/version.ts';
 import type { RefusalKind } from './refusal-log.ts';
 import { avoidsProtocol, type LocalPeer, type PeerKey } from './tls-peer.ts';

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { ifThere, UNREADABLE } from '../if-there.ts';
-import { withParents } from '../with-parents.ts';
+import { ifThere, UNREADABLE } from '../files/if-there.ts';
+import { withParents } from '../files/with-parents.ts';
 
 interface Limit {
   readonly limit: number;

@@ -2,9 +2,9 @@
 // user named the node, that directory must provably have the same files as the one at the origin.
 import { isAbsolute, join, relative } from 'node:path';
 import { err, MeshError, ok, type Result, systemCodeOf } from '../../util/index.ts';
-import { UNREADABLE, whenThere } from '../if-there.ts';
-import type { CwdEvidence } from '../../protocol/job-spec.ts';
-import { userFiles } from '../user-files.ts';
+import { UNREADABLE, whenThere } from '../files/if-there.ts';
+import type { CwdEvidence } from '../../protocol/jobs/job-spec.ts';
+import { userFiles } from '../files/user-files.ts';
 import { system } from '../system/this-system.ts';
 import { GitCheckouts, type GitOptions } from './git-checkouts.ts';
 

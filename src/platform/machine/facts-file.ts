@@ -5,7 +5,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { z } from 'zod';
 import { type Logger, MeshError, messageOf, systemCodeOf } from '../../util/index.ts';
 import type { DetectedFacts, MeasuredLoad } from './machine-interface.ts';
-import { factsSchema, loadSchema } from '../../protocol/facts.ts';
+import { factsSchema, loadSchema } from '../../protocol/mesh/facts.ts';
 
 /**
  * Content of MESHWORK_FACTS_FILE. `tools` replaces all detected tools, so that one of them can be

@@ -1,10 +1,10 @@
 // Asks git whether a directory's files are exactly those of a commit.
 import { join, relative } from 'node:path';
 import { holdsPath, sharedRuns } from '../../util/index.ts';
-import { NO_ACCESS, whenThere } from '../if-there.ts';
+import { NO_ACCESS, whenThere } from '../files/if-there.ts';
 import { type ProgramEnd, runProgram } from '../run-program.ts';
-import { userFiles } from '../user-files.ts';
-import { withParents } from '../with-parents.ts';
+import { userFiles } from '../files/user-files.ts';
+import { withParents } from '../files/with-parents.ts';
 import { findExecutable } from './path-scan.ts';
 
 /**

@@ -1,11 +1,11 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { UNREADABLE, whenThere } from '../if-there.ts';
+import { UNREADABLE, whenThere } from '../files/if-there.ts';
 import { libraryPath } from '../libraries.ts';
 import { outputOf } from '../run-program.ts';
 import LIST_CARDS_SCRIPT from './list-cards.program.cjs' with { type: 'text' };
 import { system } from '../system/this-system.ts';
-import { GPUS_MAX } from '../../protocol/facts.ts';
+import { GPUS_MAX } from '../../protocol/mesh/facts.ts';
 
 const PROBE_TIMEOUT_MS = 3000;
 const NAME_CHARS_MAX = 128;

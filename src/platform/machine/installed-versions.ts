@@ -6,8 +6,8 @@ import {
   RecentMap,
   familyOfPlugin,
 } from '../../util/index.ts';
-import { UNREADABLE, whenThere } from '../if-there.ts';
-import { userFiles } from '../user-files.ts';
+import { UNREADABLE, whenThere } from '../files/if-there.ts';
+import { userFiles } from '../files/user-files.ts';
 import { KNOWN_TOOLS } from './version-questions.ts';
 import { findExecutable } from './path-scan.ts';
 

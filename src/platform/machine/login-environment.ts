@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
 import { access, stat } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { NO_ACCESS, whenThere } from '../if-there.ts';
+import { NO_ACCESS, whenThere } from '../files/if-there.ts';
 import { outputOf, type ProgramEnd, runProgram } from '../run-program.ts';
 import { system } from '../system/this-system.ts';
 import type { ExecUser } from './exec-user.ts';

@@ -1,5 +1,5 @@
 // The interfaces by which the daemon learns about its machine: facts, load and login environment.
-import type { Facts, Load } from '../../protocol/facts.ts';
+import type { Facts, Load } from '../../protocol/mesh/facts.ts';
 
 type CountedByDaemon =
   | 'jobs_running'

@@ -1,9 +1,9 @@
 import { constants } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { isShimFolder } from '../../util/index.ts';
-import { UNREADABLE, whenThere } from '../if-there.ts';
-import { userFiles } from '../user-files.ts';
-import { TOOLS_MAX } from '../../protocol/facts.ts';
+import { UNREADABLE, whenThere } from '../files/if-there.ts';
+import { userFiles } from '../files/user-files.ts';
+import { TOOLS_MAX } from '../../protocol/mesh/facts.ts';
 import { KNOWN_TOOLS } from './version-questions.ts';
 
 const PATH_DIRECTORIES_MAX = 64;

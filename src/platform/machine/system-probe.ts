@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { type Logger, MeshError, messageOf, sharedRuns } from '../../util/index.ts';
-import { UNREADABLE, whenThere } from '../if-there.ts';
+import { UNREADABLE, whenThere } from '../files/if-there.ts';
 import type { MemoryReading } from '../system/system-interface.ts';
-import { userFiles } from '../user-files.ts';
+import { userFiles } from '../files/user-files.ts';
 import { system } from '../system/this-system.ts';
 import type { DetectedFacts, MeasuredLoad } from './machine-interface.ts';
 import {
@@ -11,7 +11,7 @@ import {
   type ArchName,
   type OsName,
   TOOLS_MAX,
-} from '../../protocol/facts.ts';
+} from '../../protocol/mesh/facts.ts';
 import { type FactsFile, openFactsFile, overrideFacts, overrideLoad } from './facts-file.ts';
 import { detectGpus } from './hardware.ts';
 import { LoadSampler } from './load.ts';

@@ -1,9 +1,9 @@
 import { basename, dirname, join } from 'node:path';
 import { z } from 'zod';
 import { type Logger, messageOf, parseJson, RecentMap } from '../../util/index.ts';
-import { NO_ACCESS, whenThere } from '../if-there.ts';
+import { NO_ACCESS, whenThere } from '../files/if-there.ts';
 import { runProgram } from '../run-program.ts';
-import { throughShell, userFiles } from '../user-files.ts';
+import { throughShell, userFiles } from '../files/user-files.ts';
 import { QUIET_ENVIRONMENT, VERSION_PROBES, type VersionProbe } from './version-questions.ts';
 
 const VERSION_TIMEOUT_MS = 3000;

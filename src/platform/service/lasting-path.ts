@@ -1,7 +1,7 @@
 import { readdirSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { managerOf, PNPM } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../if-there.ts';
+import { ifThere, NO_ACCESS } from '../files/if-there.ts';
 
 /**
  * Package managers that remove the folder of a version at an upgrade, and keep a link to the one in

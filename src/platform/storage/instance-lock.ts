@@ -1,5 +1,5 @@
 import { linkSync, readFileSync, renameSync, unlinkSync, writeFileSync } from 'node:fs';
-import { ifThere } from '../if-there.ts';
+import { ifThere } from '../files/if-there.ts';
 import { system } from '../system/this-system.ts';
 
 const ATTEMPTS_MAX = 10;

@@ -15,9 +15,9 @@ import { dirname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { assert, MeshError, messageOf, MIB } from '../../util/index.ts';
-import { fileFault } from '../file-fault.ts';
-import { flushPath } from '../replace-file.ts';
-import { readAt, writeWhole } from '../descriptors.ts';
+import { fileFault } from '../files/file-fault.ts';
+import { flushPath } from '../files/replace-file.ts';
+import { readAt, writeWhole } from '../files/descriptors.ts';
 import { decodeJournal, encodeEntry, type JournalDamage } from './journal-lines.ts';
 
 /** A last resort: the owner of a journal rewrites it long before it reaches this size. */

@@ -9,7 +9,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { NEWLINE } from '../../util/index.ts';
-import { readAt, writeWhole } from '../descriptors.ts';
+import { readAt, writeWhole } from '../files/descriptors.ts';
 
 export type Rotation = { readonly bytesMax: number; readonly segmentsMax: number };
 

@@ -2,7 +2,7 @@
 // submitter has set.
 import { readFileSync } from 'node:fs';
 import { type Limits, ULIMITS, limitsToCarry, UNLIMITED } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../if-there.ts';
+import { ifThere, NO_ACCESS } from '../files/if-there.ts';
 import { system } from './this-system.ts';
 
 const amountOf = (text: unknown): number =>

@@ -1,6 +1,6 @@
 // Reads the TCP sockets of Linux from /proc.
 import { readdirSync, readlinkSync } from 'node:fs';
-import { ifThere, NO_ACCESS } from '../if-there.ts';
+import { ifThere, NO_ACCESS } from '../files/if-there.ts';
 import { readProcAsync } from './proc-files.ts';
 import type { Listener } from './system-interface.ts';
 

@@ -1,7 +1,7 @@
 // Finds out which files other processes are writing on Linux, through descriptors or through memory.
 import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
-import { ifThere, UNREADABLE } from '../if-there.ts';
+import { ifThere, UNREADABLE } from '../files/if-there.ts';
 import { allPids, readProc, statOf } from './proc-files.ts';
 import type { FileIdentity } from './system-interface.ts';
 

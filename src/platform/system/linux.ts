@@ -1,7 +1,7 @@
 import { promises, readlinkSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { KIB } from '../../util/index.ts';
-import { ifThere, UNREADABLE, NO_ACCESS, whenThere } from '../if-there.ts';
+import { ifThere, UNREADABLE, NO_ACCESS, whenThere } from '../files/if-there.ts';
 import {
   findListeners,
   findOwnConnections,

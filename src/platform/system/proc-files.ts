@@ -1,6 +1,6 @@
 // Reads the files of /proc, which may vanish or be closed to this account at any time.
 import { promises, readdirSync, readFileSync } from 'node:fs';
-import { ifThere, NO_ACCESS, UNREADABLE, whenThere } from '../if-there.ts';
+import { ifThere, NO_ACCESS, UNREADABLE, whenThere } from '../files/if-there.ts';
 
 const DIGITS = /^[0-9]+$/;
 

@@ -1,5 +1,5 @@
 // Which port an origin opens for a port of its job on another node, and how it tells the user.
-import type { JobSpec } from '../../protocol/job-spec.ts';
+import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
 import { cliCommand, PORT_MAX } from '../../util/index.ts';
 
 const PORTS_TRIED_MAX = 100;

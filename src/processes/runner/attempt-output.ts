@@ -1,7 +1,7 @@
 import type { Logger } from '../../util/index.ts';
-import type { LogStream } from '../../protocol/job-query.ts';
+import type { LogStream } from '../../protocol/jobs/job-query.ts';
 import type { ReadEnd, RunnerRun } from '../../protocol/runner.ts';
-import { STREAM_CREDIT_BYTES_MAX, type StreamMux } from '../../protocol/stream-mux.ts';
+import { STREAM_CREDIT_BYTES_MAX, type StreamMux } from '../../protocol/streams/stream-mux.ts';
 import { type CutBy, LogReader, type ReadOrder } from './log-reader.ts';
 import type { Offsets } from './log-segment.ts';
 import { offsetIn, OutputLog, type OutputStream } from './output-log.ts';

@@ -1,8 +1,8 @@
-import type { LogStream } from '../../protocol/job-query.ts';
-import type { TerminalSize } from '../../protocol/job-spec.ts';
-import type { ItemEnd, RunResult, StopSignal } from '../../protocol/jobs.ts';
-import type { Steered, Steering } from '../../protocol/steering.ts';
-import type { StreamMux } from '../../protocol/stream-mux.ts';
+import type { LogStream } from '../../protocol/jobs/job-query.ts';
+import type { TerminalSize } from '../../protocol/jobs/job-spec.ts';
+import type { ItemEnd, RunResult, StopSignal } from '../../protocol/jobs/jobs.ts';
+import type { Steered, Steering } from '../../protocol/jobs/steering.ts';
+import type { StreamMux } from '../../protocol/streams/stream-mux.ts';
 import type { ProcessOrder } from '../launch-description.ts';
 import { AttemptOutput } from './attempt-output.ts';
 import { ClusterLaunch } from './cluster/launch.ts';

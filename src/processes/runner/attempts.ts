@@ -14,9 +14,9 @@ import { Attempt, type AttemptHost } from './attempt.ts';
 import { LogReader } from './log-reader.ts';
 import { parseResult } from './orders.ts';
 import { OutputLog, removeOutputLog } from './output-log.ts';
-import type { RunResult } from '../../protocol/jobs.ts';
+import type { RunResult } from '../../protocol/jobs/jobs.ts';
 import type { FromRunner, ReadEnd, RunnerRead, RunnerRun } from '../../protocol/runner.ts';
-import { type StreamMux, STREAMS_MAX } from '../../protocol/stream-mux.ts';
+import { type StreamMux, STREAMS_MAX } from '../../protocol/streams/stream-mux.ts';
 
 /** Each attempt needs up to three streams (stdin, stdout, stderr); the fourth is spare. */
 const ATTEMPTS_OPEN_MAX = STREAMS_MAX / 4;

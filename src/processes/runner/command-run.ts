@@ -1,8 +1,8 @@
 import { DURATION_MS_MAX, type Logger, messageOf } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
-import type { LogStream } from '../../protocol/job-query.ts';
-import type { TerminalSize } from '../../protocol/job-spec.ts';
-import type { Outcome, RunResult, StopSignal } from '../../protocol/jobs.ts';
+import type { LogStream } from '../../protocol/jobs/job-query.ts';
+import type { TerminalSize } from '../../protocol/jobs/job-spec.ts';
+import type { Outcome, RunResult, StopSignal } from '../../protocol/jobs/jobs.ts';
 import type { ProcessOrder } from '../launch-description.ts';
 import { findLeftovers, waitWhileLeftoversWork } from '../leftovers.ts';
 import { ProcessTree } from '../process-tree.ts';

@@ -1,6 +1,6 @@
 import { attemptName, type Logger } from '../../util/index.ts';
-import { reportIfBlocked, throughShell } from '../../platform/user-files.ts';
-import type { TerminalSize } from '../../protocol/job-spec.ts';
+import { reportIfBlocked, throughShell } from '../../platform/files/user-files.ts';
+import type { TerminalSize } from '../../protocol/jobs/job-spec.ts';
 import type { ControlGroup } from '../control-group.ts';
 import type { ControlGroups } from '../control-groups.ts';
 import type { ForkWrapper, ProcessOrder, StartRequest } from '../launch-description.ts';

@@ -1,7 +1,7 @@
 import { assert, type JobId } from '../../util/index.ts';
-import { groupLimits, itemIdOf } from '../../protocol/groups.ts';
-import type { Command, Group } from '../../protocol/job-spec.ts';
-import type { ItemEnd, RunResult } from '../../protocol/jobs.ts';
+import { groupLimits, itemIdOf } from '../../protocol/jobs/groups.ts';
+import type { Command, Group } from '../../protocol/jobs/job-spec.ts';
+import type { ItemEnd, RunResult } from '../../protocol/jobs/jobs.ts';
 
 /**
  * Beyond this much output no further item begins, since a client buffers output until it knows

@@ -1,5 +1,5 @@
 import { closeSync, openSync, readSync } from 'node:fs';
-import type { LogStream } from '../../protocol/job-query.ts';
+import type { LogStream } from '../../protocol/jobs/job-query.ts';
 import {
   isRecordHeader,
   RECORD_HEADER_BYTES,

@@ -7,9 +7,9 @@ import {
   type OutputStream,
   type Place,
 } from './output-log.ts';
-import type { LogStream } from '../../protocol/job-query.ts';
+import type { LogStream } from '../../protocol/jobs/job-query.ts';
 import type { ReadEnd, RunnerRead } from '../../protocol/runner.ts';
-import type { OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
+import type { OutgoingStream, StreamMux } from '../../protocol/streams/stream-mux.ts';
 
 const QUEUED_BYTES_MAX = 2 * 1024 * 1024;
 /**

@@ -2,7 +2,7 @@
 // records of the form `u8 kind | u32 length (big endian) | payload`. Each record is one write, so a
 // crash can tear only the last one.
 import { fstatSync, ftruncateSync, openSync, statSync } from 'node:fs';
-import { closing, readAt, writeWhole } from '../../platform/descriptors.ts';
+import { closing, readAt, writeWhole } from '../../platform/files/descriptors.ts';
 
 export const SEGMENT_HEADER_BYTES = 32;
 export const RECORD_HEADER_BYTES = 5;

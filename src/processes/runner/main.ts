@@ -11,10 +11,10 @@ import { PipePool } from '../pipe-pool.ts';
 import { type LogFields, type Logger, messageOf, tryOrWarn } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { DEFAULT_TIMEOUTS } from '../../protocol/timings.ts';
-import { dieIfBlocked } from '../../platform/held-threads.ts';
+import { dieIfBlocked } from '../../platform/files/held-threads.ts';
 import { pause } from '../../platform/pause.ts';
 import { DaemonConnection } from './daemon-connection.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 
 /** An earlier runner may still be ending its process trees (SIGTERM, 5 s, SIGKILL). */
 const LOCK_DEADLINE_MS = 8000;

@@ -1,9 +1,9 @@
 // Validates "orders", the daemon's requests to the runner, without zod, which would take most of
 // the runner's memory. A test compares these checks with the schemas in protocol/runner.ts.
 import { isJobId, isTable, type JobId, parseJson } from '../../util/index.ts';
-import type { ItemEnd, Outcome, RunResult } from '../../protocol/jobs.ts';
+import type { ItemEnd, Outcome, RunResult } from '../../protocol/jobs/jobs.ts';
 import type { RunnerRefused, RunnerRun, ToRunner } from '../../protocol/runner.ts';
-import type { Steering } from '../../protocol/steering.ts';
+import type { Steering } from '../../protocol/jobs/steering.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 type Check<T> = (value: unknown) => value is T;

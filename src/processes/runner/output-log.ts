@@ -10,9 +10,9 @@ import {
 } from 'node:fs';
 import path from 'node:path';
 import { assert, type Logger, messageOf, tryOrWarn } from '../../util/index.ts';
-import { freeDiskSpace } from '../../platform/disk-space.ts';
-import { ifThere } from '../../platform/if-there.ts';
-import type { LogStream } from '../../protocol/job-query.ts';
+import { freeDiskSpace } from '../../platform/files/disk-space.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
+import type { LogStream } from '../../protocol/jobs/job-query.ts';
 import {
   encodeRecordHeader,
   encodeSegmentHeader,
@@ -28,7 +28,7 @@ import {
   segmentName,
   segmentNumber,
 } from './log-segment.ts';
-import { closing } from '../../platform/descriptors.ts';
+import { closing } from '../../platform/files/descriptors.ts';
 
 const SEGMENT_BYTES_MIN = 64 * 1024;
 /**

@@ -2,7 +2,7 @@ import type { Readable, Writable } from 'node:stream';
 import { type Logger, messageOf, NEWLINE, systemCodeOf } from '../../util/index.ts';
 import type { AttemptOutput } from './attempt-output.ts';
 import type { OutputStream } from './output-log.ts';
-import type { IncomingStream, StreamMux } from '../../protocol/stream-mux.ts';
+import type { IncomingStream, StreamMux } from '../../protocol/streams/stream-mux.ts';
 
 /**
  * After the process tree has gone, a pipe that is silent this long is held open by some unrelated

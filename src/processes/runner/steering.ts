@@ -5,8 +5,8 @@ import { type Logger, messageOf, RecentMap, TerminalModes, unreachable } from '.
 import { isIdInUse } from '../../platform/signals.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { pause } from '../../platform/pause.ts';
-import type { TerminalSize } from '../../protocol/job-spec.ts';
-import type { Steered, Steering } from '../../protocol/steering.ts';
+import type { TerminalSize } from '../../protocol/jobs/job-spec.ts';
+import type { Steered, Steering } from '../../protocol/jobs/steering.ts';
 
 const TYPISTS_MAX = 64;
 const WAITING_BYTES_MAX = 8 * 1024 * 1024;

@@ -13,7 +13,7 @@ import {
 } from '../../commands/rules/environment/server-tools.ts';
 import { deadline } from '../../platform/pause.ts';
 import { runProgram } from '../../platform/run-program.ts';
-import type { Command } from '../../protocol/job-spec.ts';
+import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { lookUpCommand } from '../program-search.ts';
 import { ViewKeeper } from './view-keeper.ts';
 import {

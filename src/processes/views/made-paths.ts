@@ -1,10 +1,10 @@
 import { appendFileSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { holdsPath, KeyedQueue, systemCodeOf } from '../../util/index.ts';
-import { ifThere, NO_ACCESS, UNREADABLE, whenThere } from '../../platform/if-there.ts';
-import { replaceFile } from '../../platform/replace-file.ts';
-import { userFiles } from '../../platform/user-files.ts';
-import { withParents } from '../../platform/with-parents.ts';
+import { ifThere, NO_ACCESS, UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
+import { replaceFile } from '../../platform/files/replace-file.ts';
+import { userFiles } from '../../platform/files/user-files.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
 
 /** A folder or symlink that was made. */
 interface MadePath {

@@ -1,8 +1,8 @@
 // The paths at which a command finds its tree, and the proof that links at those paths still lead
 // there.
 import { holdsPath } from '../../util/index.ts';
-import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
-import { userFiles } from '../../platform/user-files.ts';
+import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
+import { userFiles } from '../../platform/files/user-files.ts';
 
 /** A path that leads into the tree for a command. */
 export interface ShownPlace {

@@ -1,6 +1,6 @@
 import { lstatSync } from 'node:fs';
 import { type Logger, messageOf } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import type { ShownFolder } from '../rules/shown-folder.ts';
 import type { HeldView, PathView } from './held-view.ts';
 

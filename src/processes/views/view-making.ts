@@ -10,7 +10,7 @@ import {
   withPlaces,
 } from '../../commands/rules/environment/server-tools.ts';
 import type { ShownFolder } from '../rules/shown-folder.ts';
-import type { Command } from '../../protocol/job-spec.ts';
+import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { IGNORE_SIGNALS, privateFolderScript } from './view-scripts.ts';
 import MAKE_VIEW from './make.sh' with { type: 'text' };
 import OWN_VIEW from './own-view.sh' with { type: 'text' };

@@ -1,6 +1,6 @@
 // What a split run and its daemon tell each other about the files that the parts of a suite write.
 import { z } from 'zod';
-import { jobIdSchema } from '../jobs.ts';
+import { jobIdSchema } from '../jobs/jobs.ts';
 
 export const WRITING_PARTS_MAX = 10_000;
 

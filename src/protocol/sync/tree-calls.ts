@@ -7,7 +7,7 @@ import { agreedUpdateSchema, agreedVersionSchema } from './agreed-update.ts';
 import { diskStateSchema, installStateSchema } from './check.ts';
 import { contentHashSchema, entrySchema, filePathSchema, EXCLUSION_REASONS } from './file-entry.ts';
 import { gitFingerprintsSchema } from './git-calls.ts';
-import { jobIdSchema } from '../jobs.ts';
+import { jobIdSchema } from '../jobs/jobs.ts';
 import { CHUNKS_PER_FILE_MAX, MANIFEST_ENTRIES_MAX, TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { treeRulesSchema } from './tree-rules.ts';
 import {

@@ -6,9 +6,9 @@ import {
   leaseIdSchema,
   REASON_CHARS_MAX,
   streamIdSchema,
-} from '../jobs.ts';
+} from '../jobs/jobs.ts';
 import { manifestHashSchema, TREE_PATH_BYTES_MAX } from './manifest.ts';
-import { envSchema, PATH_CHARS_MAX } from '../job-spec.ts';
+import { envSchema, PATH_CHARS_MAX } from '../jobs/job-spec.ts';
 
 /**
  * Messages by which a job gets a tree (`ws`: workspace) at its executor. Files travel by calls of

@@ -1,6 +1,6 @@
 // The nodes that may compile for a build, and their free slots.
 import { MS_PER_SECOND } from '../../util/index.ts';
-import { reasonsText } from '../../protocol/refusal-reasons.ts';
+import { reasonsText } from '../../protocol/jobs/refusal-reasons.ts';
 import { pollFor } from '../../platform/pause.ts';
 import { requireNode } from '../../client/nodes.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';

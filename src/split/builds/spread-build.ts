@@ -8,7 +8,7 @@
 import { realpathSync } from 'node:fs';
 import { basename } from 'node:path';
 import { err, messageOf, type Result } from '../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import { limitsOf, ownLimits } from '../../platform/system/limits.ts';
 import { connectNextDaemon } from '../../client/api-client.ts';
 import type { ApiClient, Home, JobSpec } from '../../client/types.ts';

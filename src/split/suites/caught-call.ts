@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { BatchApi } from '../../client/batch/batch-job.ts';
 import type { Home, JobSpec, StopSignal } from '../../client/types.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 import { MeshError, messageOf, MIB } from '../../util/index.ts';
 import type { HistoryFile } from '../history.ts';

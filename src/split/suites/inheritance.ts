@@ -5,7 +5,7 @@ import { fstatSync } from 'node:fs';
 import { callersContext } from '../../client/job-spec.ts';
 import type { JobSpec } from '../../client/types.ts';
 import { ownLimits } from '../../platform/system/limits.ts';
-import { jobServerDescriptors } from '../../protocol/inherited-variables.ts';
+import { jobServerDescriptors } from '../../protocol/jobs/inherited-variables.ts';
 import { type CarriedLimits, fitLimits } from '../../util/index.ts';
 import type { Variables } from '../variables.ts';
 

@@ -6,7 +6,7 @@ import { resolveHome } from '../../client/daemon-control.ts';
 import { environmentOf } from '../../client/job-spec.ts';
 import type { Home, JobSpec, StopSignal } from '../../client/types.ts';
 import { STOP_SIGNALS } from '../../platform/shared-signals.ts';
-import { withoutJobServer } from '../../protocol/inherited-variables.ts';
+import { withoutJobServer } from '../../protocol/jobs/inherited-variables.ts';
 import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { MeshError } from '../../util/index.ts';
 import { withoutCatchers } from '../catching.ts';

@@ -2,8 +2,8 @@
 // rule, cache or file watcher, so what it finds can be held against what rounds believe.
 import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
-import { closingAsync } from '../../platform/descriptors.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { closingAsync } from '../../platform/files/descriptors.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { childPath } from '../../protocol/sync/tree-path.ts';
 import { hashFileInSlices } from '../files/file-content.ts';

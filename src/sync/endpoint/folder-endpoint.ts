@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { basename, join } from 'node:path';
 import { bytesOfText, HOUR_MS, MeshError, MIB } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { type Entry, FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
@@ -30,9 +30,9 @@ import {
 } from '../../protocol/sync/tree-calls.ts';
 import { filePathProblem, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { Chunker } from '../files/chunker.ts';
-import { waitForDiskClock } from '../../platform/disk-clock.ts';
+import { waitForDiskClock } from '../../platform/files/disk-clock.ts';
 import { hashSteps, openRegular, withReadable } from '../files/file-content.ts';
-import { closing, closingAsync, readAt } from '../../platform/descriptors.ts';
+import { closing, closingAsync, readAt } from '../../platform/files/descriptors.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { pathIn, Remover, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';

@@ -9,8 +9,8 @@ import {
   type Stats,
 } from 'node:fs';
 import { KIB } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
-import { readAt, writeWhole } from '../../platform/descriptors.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { readAt, writeWhole } from '../../platform/files/descriptors.ts';
 import { writeWithHoles, zeroBytesIn } from '../files/sparse-files.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { TreeFolders } from '../files/tree-folders.ts';

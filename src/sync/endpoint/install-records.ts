@@ -6,7 +6,7 @@ import { type BigIntStats, lstatSync, realpathSync } from 'node:fs';
 import { textOfBytes } from '../../util/index.ts';
 import { type FileAt, timeOf } from '../rules/round/path-states.ts';
 import { codeFolderOf, isUvRecord } from '../rules/sent-dependencies.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import type { UvRecord } from '../../protocol/sync/tree-calls.ts';
 import { childPath, folderOf } from '../../protocol/sync/tree-path.ts';
 import { nativePath, readByteText } from '../files/byte-files.ts';
@@ -14,7 +14,7 @@ import { hashOf } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import type { FolderEndpoint } from './folder-endpoint.ts';
 import { clearOn, placeOn } from './only-copy.ts';
-import { closing } from '../../platform/descriptors.ts';
+import { closing } from '../../platform/files/descriptors.ts';
 
 const NS_PER_SECOND = 1_000_000_000n;
 const BUILT_FROM = ['pyproject.toml', 'setup.py', 'setup.cfg'];

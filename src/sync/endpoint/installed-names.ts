@@ -2,7 +2,7 @@
 // has installed itself. pnpm makes a `file:` package of hard links to the project's sources, and a
 // write to such a source has to reach the package.
 import type { Stats } from 'node:fs';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { RecentMap } from '../../util/index.ts';
 import { TimeSlice } from '../files/time-slice.ts';

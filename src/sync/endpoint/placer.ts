@@ -21,8 +21,8 @@ import {
   unlinkSync,
   utimesSync,
 } from 'node:fs';
-import { closing, readAt } from '../../platform/descriptors.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { closing, readAt } from '../../platform/files/descriptors.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import {
   type Entry,
   type FileEntry,
@@ -36,7 +36,7 @@ import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { KIB, systemCodeOf } from '../../util/index.ts';
 import { bufferOf, isTemporary } from '../files/byte-files.ts';
 import { hashSteps, isDiskFull, openRegular, withReadable } from '../files/file-content.ts';
-import { AHEAD_WAIT_MS_MAX } from '../../platform/disk-clock.ts';
+import { AHEAD_WAIT_MS_MAX } from '../../platform/files/disk-clock.ts';
 import { secondsToSet } from '../files/file-time.ts';
 import { freshStat } from '../files/fresh-stat.ts';
 import { copyWithHoles, writeFileWithHoles, writeWithHoles } from '../files/sparse-files.ts';

@@ -18,10 +18,10 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { bytesOfText } from '../../util/index.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { RECEIPT } from '../../protocol/sync/tree-calls.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
-import { writeWhole } from '../../platform/descriptors.ts';
+import { writeWhole } from '../../platform/files/descriptors.ts';
 import { identityOf } from '../scan/disk-facts.ts';
 
 const WITNESS = /^(\d+) (\S+) (".*")$/;

@@ -10,7 +10,7 @@ import {
   rmSync,
 } from 'node:fs';
 import { bytesOfText, MIB, systemCodeOf } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { childPath, folderOf } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull, bufferOf, readBytes, temporaryName } from '../files/byte-files.ts';

@@ -1,8 +1,8 @@
 // Counts what was written at and below paths that no scan lists. It goes by the time of a file's
 // last change of status, which no program can set, so that files count which `tar` or `cp -p` gave
 // an old time.
-import { TICK_MS } from '../../platform/disk-clock.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { TICK_MS } from '../../platform/files/disk-clock.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import type { TreeAnswer } from '../../protocol/sync/tree-calls.ts';
 import { listNames } from '../files/byte-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';

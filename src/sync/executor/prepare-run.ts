@@ -6,8 +6,8 @@ import {
   MS_PER_SECOND,
 } from '../../util/index.ts';
 import type { Runner, RunRequest } from '../../processes/index.ts';
-import type { RunResult } from '../../protocol/jobs.ts';
-import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import type { RunResult } from '../../protocol/jobs/jobs.ts';
+import { STREAM_WINDOW_BYTES } from '../../protocol/streams/stream-mux.ts';
 
 /** The time limit of one step allows for downloads and native builds of large projects. */
 const STEP_MS_MAX = 30 * 60_000;

@@ -5,7 +5,7 @@ import { isProvidedBy, isJobId, parseJson } from '../../util/index.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { recipeOf } from '../rules/dependency-recipes.ts';
-import { whenThere } from '../../platform/if-there.ts';
+import { whenThere } from '../../platform/files/if-there.ts';
 import {
   type InstalledPackage,
   PREPARE_INPUTS_MAX,

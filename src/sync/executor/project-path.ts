@@ -16,9 +16,9 @@ import {
   withHomeExpanded,
 } from '../rules/own-path.ts';
 import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
-import { ifThere, UNREADABLE, whenThere } from '../../platform/if-there.ts';
-import { userFiles } from '../../platform/user-files.ts';
-import type { Command } from '../../protocol/job-spec.ts';
+import { ifThere, UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
+import { userFiles } from '../../platform/files/user-files.ts';
+import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { parseTreePath } from '../../protocol/sync/tree-path.ts';
 import type { TreeRequest, ViewNeeds } from '../../protocol/sync/tree-session.ts';
 

@@ -9,13 +9,13 @@ import {
   type Result,
 } from '../../util/index.ts';
 import type { PathViews } from '../../processes/index.ts';
-import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
-import { reportIfBlocked, userFiles } from '../../platform/user-files.ts';
+import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
+import { reportIfBlocked, userFiles } from '../../platform/files/user-files.ts';
 import type { LeaseInput, LeaseKey } from '../rules/sync-events.ts';
 import { SYNC_PROGRESS_MS } from '../../protocol/timings.ts';
 import type { OldJob, OpenedTree, TreeRefusal } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
-import { REASON_CHARS_MAX } from '../../protocol/jobs.ts';
+import { REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
 import type { TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import {

@@ -13,7 +13,7 @@ import {
   type ChangePack,
   NO_CHANGE_PACK,
 } from '../../protocol/sync/changes.ts';
-import { endedByItself, type Outcome, REASON_CHARS_MAX } from '../../protocol/jobs.ts';
+import { endedByItself, type Outcome, REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { placeOf, type ProjectPlace } from './project-path.ts';
 import { stepPathProblem } from './dependency-installer.ts';

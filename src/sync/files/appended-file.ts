@@ -3,8 +3,8 @@
 // is for what needs that.
 import { appendFileSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { ifThere } from '../../platform/if-there.ts';
-import { replaceFile } from '../../platform/replace-file.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
+import { replaceFile } from '../../platform/files/replace-file.ts';
 
 /** A file is written anew once its outdated items outnumber the current ones by this many. */
 const OUTDATED_MIN = 1024;

@@ -10,10 +10,10 @@ import {
   lstatSync,
 } from 'node:fs';
 import { hash } from 'node:crypto';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import { freshStat } from './fresh-stat.ts';
-import { closing } from '../../platform/descriptors.ts';
+import { closing } from '../../platform/files/descriptors.ts';
 
 // File helpers that take paths as strings with one character per byte, since file names need not be
 // UTF-8.

@@ -1,7 +1,7 @@
 import { readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere } from '../../platform/if-there.ts';
-import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
+import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
 import { TREE_ANSWERS } from '../../protocol/sync/tree-calls.ts';
 

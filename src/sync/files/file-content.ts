@@ -10,8 +10,8 @@ import {
 } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 import type { ObjectHash } from '../../protocol/sync/manifest.ts';
-import { closing, closingAsync, readAt } from '../../platform/descriptors.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { closing, closingAsync, readAt } from '../../platform/files/descriptors.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import type { TimeSlice } from './time-slice.ts';
 
 /**

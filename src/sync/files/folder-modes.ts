@@ -1,7 +1,7 @@
 // A folder is "locked" if its mode denies its owner access. A round adds the missing bits while it
 // works in it.
 import { chmodSync, lstatSync, type Stats } from 'node:fs';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import { listNames, lstatOrNull, bufferOf } from './byte-files.ts';
 import type { TimeSlice } from './time-slice.ts';
 

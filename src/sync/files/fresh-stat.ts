@@ -9,10 +9,10 @@ import {
   type Stats,
 } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { openRegular } from './file-content.ts';
-import { closing, readAt } from '../../platform/descriptors.ts';
+import { closing, readAt } from '../../platform/files/descriptors.ts';
 
 const IF_THERE = { throwIfNoEntry: false } as const;
 /**

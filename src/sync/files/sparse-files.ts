@@ -2,7 +2,7 @@
 // becomes one.
 import { constants, copyFileSync, fstatSync, ftruncateSync, openSync, statSync } from 'node:fs';
 import { KIB, MIB } from '../../util/index.ts';
-import { closing, readAt, writeWhole } from '../../platform/descriptors.ts';
+import { closing, readAt, writeWhole } from '../../platform/files/descriptors.ts';
 
 /** Most file systems store files in blocks of this size. */
 const BLOCK_BYTES = 4 * KIB;

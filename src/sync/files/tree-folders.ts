@@ -18,12 +18,12 @@ import {
   unlinkSync,
 } from 'node:fs';
 import { bytesOfText, systemCodeOf } from '../../util/index.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { nativePath, bufferOf } from './byte-files.ts';
 import { OWNER_ALL, OWNER_READS_FOLDER, unlock } from './folder-modes.ts';
 import { runAtOnce, type TimeSlice } from './time-slice.ts';
-import { closing } from '../../platform/descriptors.ts';
+import { closing } from '../../platform/files/descriptors.ts';
 
 /** Owner of the files in a tree; null if that is this process's own user. */
 export type TreeOwner = { readonly uid: number; readonly gid: number } | null;

@@ -15,7 +15,7 @@ import { INDEX, objectsOf } from '../rules/git-state.ts';
 import { OBJECT_BYTES, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import { bufferOf, readBytes, readByteText, statOrNull } from '../files/byte-files.ts';
 import type { Git } from './run-git.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { foldedPath } from '../../protocol/sync/tree-path.ts';
 import type { GitDirs } from './git-folders.ts';
 

@@ -4,7 +4,7 @@
 import { holdsPath, type NodeId } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
-import type { JobSpec } from '../../protocol/job-spec.ts';
+import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import { nodesWithTreeOf, type ProjectRegistry } from './project-registry.ts';
 

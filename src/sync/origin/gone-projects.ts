@@ -3,11 +3,11 @@
 import { dirname, join, resolve } from 'node:path';
 import { holdsPath, MeshError, messageOf, type NodeId } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
-import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
+import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { pause } from '../../platform/pause.ts';
-import { SmallFileReader } from '../../platform/small-file-reader.ts';
-import { blockedPaths, userFiles } from '../../platform/user-files.ts';
+import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { blockedPaths, userFiles } from '../../platform/files/user-files.ts';
 import type { ApiResults } from '../../protocol/control-reports.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
 import { GONE_PROJECTS_MAX } from '../../protocol/sync/tree-session.ts';

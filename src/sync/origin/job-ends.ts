@@ -8,7 +8,7 @@ import {
 } from '../../util/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { pause } from '../../platform/pause.ts';
-import { endedByItself, type JobEnded, type Outcome } from '../../protocol/jobs.ts';
+import { endedByItself, type JobEnded, type Outcome } from '../../protocol/jobs/jobs.ts';
 import { type Changes, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
 import type { RoundFault, RoundOutcome } from '../thread/origin-interface.ts';

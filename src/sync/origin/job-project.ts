@@ -4,7 +4,7 @@ import { bytesOfText, err, type NodeId, ok, type Result, textOfBytes } from '../
 import type { Classification } from '../../commands/rules/classify.ts';
 import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
 import { wordsWithoutTask } from '../../commands/rules/purpose.ts';
-import type { SyncSpec } from '../../protocol/job-spec.ts';
+import type { SyncSpec } from '../../protocol/jobs/job-spec.ts';
 import {
   PREPARE_STEPS_MAX,
   type PrepareStep,

@@ -1,7 +1,7 @@
 // Hashes a project's lockfiles by their contents, since their times differ among its work trees.
 import { createHash } from 'node:crypto';
-import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
-import { userFiles } from '../../platform/user-files.ts';
+import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
+import { userFiles } from '../../platform/files/user-files.ts';
 import { bytesOfText, MIB } from '../../util/index.ts';
 
 const FILES_MAX = 256;

@@ -2,7 +2,7 @@
 // command here that would miss them gets a warning, until a job here has made newer ones.
 import type { JobId } from '../../util/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
-import { userFiles } from '../../platform/user-files.ts';
+import { userFiles } from '../../platform/files/user-files.ts';
 import { isInProduct } from '../rules/newest-products.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import { namedPaths } from './job-project.ts';

@@ -9,10 +9,10 @@ import {
   type NodeId,
   RecentMap,
 } from '../../util/index.ts';
-import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
-import { PATH_CHARS_MAX } from '../../protocol/job-spec.ts';
+import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
+import { PATH_CHARS_MAX } from '../../protocol/jobs/job-spec.ts';
 import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
-import { nodeIdSchema } from '../../protocol/trust.ts';
+import { nodeIdSchema } from '../../protocol/mesh/trust.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type { TreeTerms } from '../thread/origin-interface.ts';
 

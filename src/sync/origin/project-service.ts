@@ -26,9 +26,9 @@ import {
 import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { userFiles, whenResponsive } from '../../platform/user-files.ts';
+import { userFiles, whenResponsive } from '../../platform/files/user-files.ts';
 import type { ExplainReport } from '../../protocol/control-reports.ts';
-import type { JobSpec, SyncSpec } from '../../protocol/job-spec.ts';
+import type { JobSpec, SyncSpec } from '../../protocol/jobs/job-spec.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
 import { BEST_RECEIVER, type Receiver } from '../rules/sent-dependencies.ts';

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { z } from 'zod';
 import { err, MeshError, ok, type Result } from '../../util/index.ts';
-import { SYNC_GLOBS_MAX } from '../../protocol/job-spec.ts';
+import { SYNC_GLOBS_MAX } from '../../protocol/jobs/job-spec.ts';
 import {
   GLOB_CHARS_MAX,
   LOCK_NAME,

@@ -3,8 +3,8 @@
 import { join } from 'node:path';
 import { messageOf, type NodeId } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
-import { whenThere } from '../../platform/if-there.ts';
-import { userFiles, whenResponsive } from '../../platform/user-files.ts';
+import { whenThere } from '../../platform/files/if-there.ts';
+import { userFiles, whenResponsive } from '../../platform/files/user-files.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
 import { IN_USE_MS } from '../thread/projects-in-use.ts';
 import { requestScanThere } from './early-scans.ts';

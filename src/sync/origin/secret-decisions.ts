@@ -1,8 +1,8 @@
 import { z } from 'zod';
 import { cliCommand, holdsPath, MeshError, messageOf, quoteWord } from '../../util/index.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
-import { fileFault } from '../../platform/file-fault.ts';
-import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
+import { fileFault } from '../../platform/files/file-fault.ts';
+import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 
 const ROOTS_MAX = 1024;

@@ -8,8 +8,8 @@ import {
   type Logger,
   messageOf,
 } from '../../util/index.ts';
-import { fileFault } from '../../platform/file-fault.ts';
-import { writeJsonFile } from '../../platform/json-file.ts';
+import { fileFault } from '../../platform/files/file-fault.ts';
+import { writeJsonFile } from '../../platform/files/json-file.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
 import type { RoundJob, TreeTerms } from '../thread/origin-interface.ts';
 

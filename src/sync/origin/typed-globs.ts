@@ -1,7 +1,7 @@
 // Checks the globs of `--include`, `--exclude` and `--out`, and relates them to the project's root.
 import { posix } from 'node:path';
 import { literalGlob, MeshError } from '../../util/index.ts';
-import type { SyncSpec } from '../../protocol/job-spec.ts';
+import type { SyncSpec } from '../../protocol/jobs/job-spec.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/limits.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import { hasDotDot, type ProjectSettings } from './project-settings.ts';

@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { holdsPath, KIB, MIB, parseJson } from '../../util/index.ts';
 import { HEAD_BYTES, isMachineCode } from '../rules/machine-code.ts';
 import { isCacheName } from '../rules/tool-caches.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import type { PackageCache, ScannedPackage } from '../thread/executor-interface.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 import {
@@ -18,7 +18,7 @@ import {
   readBytes,
 } from '../files/byte-files.ts';
 import { openRegular } from '../files/file-content.ts';
-import { closing, readAt } from '../../platform/descriptors.ts';
+import { closing, readAt } from '../../platform/files/descriptors.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
 import {
   type PackageContext,

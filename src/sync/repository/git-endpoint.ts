@@ -11,8 +11,8 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { closing } from '../../platform/descriptors.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { closing } from '../../platform/files/descriptors.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import {
   type GitAnswer,
   gitCallSchema,

@@ -16,13 +16,13 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { GIT_FILE_BYTES_MAX } from '../rules/git-state.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { GIT_LEFTOVERS_FOLDER, GIT_PIECE_BYTES } from '../../protocol/sync/git-calls.ts';
 import { folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull, bufferOf, readBytes, resolveLinks, statOrNull } from '../files/byte-files.ts';
-import { isSettled } from '../../platform/disk-clock.ts';
+import { isSettled } from '../../platform/files/disk-clock.ts';
 import { describeFailure, GitFailure } from './failure.ts';
-import { closingAsync } from '../../platform/descriptors.ts';
+import { closingAsync } from '../../platform/files/descriptors.ts';
 import type { TreeOwner } from '../files/tree-folders.ts';
 
 const NO_HARD_LINKS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', 'EXDEV', 'EACCES'];

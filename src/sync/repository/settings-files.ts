@@ -1,7 +1,7 @@
 // What git's files of settings say about a repository, and which programs they make git run.
 import { readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import {
   GIT_CONFIG_BYTES_MAX,
   type GitSetting,

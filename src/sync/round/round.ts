@@ -1,5 +1,5 @@
 // Runs a round: one pass through its six steps, and further passes if files change meanwhile.
-import { fullDiskFault } from '../../platform/file-fault.ts';
+import { fullDiskFault } from '../../platform/files/file-fault.ts';
 import { MeshError, messageOf, systemCodeOf } from '../../util/index.ts';
 import { type Rewrites, withRewritesIn } from '../rules/round/rewrites.ts';
 import {

@@ -1,7 +1,7 @@
 // Sums up what kind of project a scan shows: its builds, its dependencies and its settings files.
 import { realpathSync } from 'node:fs';
 import { posix } from 'node:path';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import { type Entries, ignoredRootOfEntry, type Entry } from '../../protocol/sync/file-entry.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, textOfBytes } from '../../util/index.ts';

@@ -1,7 +1,7 @@
 // Reads the facts of the file system that scans rely on: whether a file has changed, its exact
 // time, and its identity.
 import { lstatSync, rmSync, type Stats, writeFileSync } from 'node:fs';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { listNames, lstatOrNull, nativePath, temporaryName } from '../files/byte-files.ts';
 import { microsecondOf, setsNanoseconds } from '../files/file-time.ts';

@@ -3,10 +3,10 @@
 // hashes are kept: `hash-proofs.ts` says why.
 import { fstatSync, openSync, readSync, type Stats } from 'node:fs';
 import { HEAD_BYTES, isUnportableContent, isBuildState } from '../rules/machine-code.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import { type Entry, type FileEntry, ignoredRootOfEntry } from '../../protocol/sync/file-entry.ts';
 import { bufferOf, nativePath } from '../files/byte-files.ts';
-import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
+import { mayHaveChangedSince } from '../../platform/files/disk-clock.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
 import { inodeOf, isSameStamp, type Stamp, timeUsOf } from './disk-facts.ts';
 import { HardLinks, type OtherNames } from './hard-links.ts';
@@ -14,7 +14,7 @@ import { HashCache, type CachedFile } from './hash-cache.ts';
 import { HashProofs, type ScannedFile } from './hash-proofs.ts';
 import type { ScannedPath } from './scan-types.ts';
 import { isShallowEqual, SnapshotMap } from './snapshot-map.ts';
-import { closing, readAt } from '../../platform/descriptors.ts';
+import { closing, readAt } from '../../platform/files/descriptors.ts';
 import { hashOf, openRegular, READ_FLAGS } from '../files/file-content.ts';
 
 const MODE_MASK = 0o777;

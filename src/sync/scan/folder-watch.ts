@@ -1,7 +1,7 @@
 import { type FSWatcher, watch } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { systemCodeOf } from '../../util/index.ts';
-import { NO_ACCESS } from '../../platform/if-there.ts';
+import { NO_ACCESS } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { childPath, nameOf } from '../../protocol/sync/tree-path.ts';
 import { isTemporary, nativePath, readByteText } from '../files/byte-files.ts';

@@ -8,7 +8,7 @@
 // hashes of those stay unproved, and each scan reads them again. The system is asked once they have
 // become too many, or a file is large.
 import { KIB, MeshError } from '../../util/index.ts';
-import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
+import { mayHaveChangedSince } from '../../platform/files/disk-clock.ts';
 import { system } from '../../platform/system/this-system.ts';
 import type { Stamp } from './disk-facts.ts';
 

@@ -14,10 +14,10 @@ import {
   type Variables,
 } from '../../util/index.ts';
 import { type GitSetting, parseGitConfigList } from '../../protocol/sync/git-config.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { childPath, shownPath } from '../../protocol/sync/tree-path.ts';
 import { statOrNull, readByteText, readIgnoreFile, resolveLinks } from '../files/byte-files.ts';
-import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
+import { mayHaveChangedSince } from '../../platform/files/disk-clock.ts';
 import { createGit, type Git } from '../git/run-git.ts';
 import { filterNotice, filtersInUse } from '../git/filters.ts';
 import { readGitIndex, trustedTrackedPaths } from '../git/index-file.ts';

@@ -9,7 +9,7 @@ import type { ScanRefusal } from '../thread/executor-interface.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { childPath, nameOf, shownPath, filePathProblem } from '../../protocol/sync/tree-path.ts';
 import { isTemporary, nativePath, readIgnoreFile } from '../files/byte-files.ts';
-import { isSettled, mayHaveChangedSince } from '../../platform/disk-clock.ts';
+import { isSettled, mayHaveChangedSince } from '../../platform/files/disk-clock.ts';
 import { isLocked, OWNER_READS_FOLDER, unlock } from '../files/folder-modes.ts';
 import { freshStat, isOnLocalDisk } from '../files/fresh-stat.ts';
 import type { TimeSlice } from '../files/time-slice.ts';

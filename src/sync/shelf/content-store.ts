@@ -11,13 +11,13 @@ import {
 import { join } from 'node:path';
 import { MIB } from '../../util/index.ts';
 import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
 import { hashOf } from '../files/file-content.ts';
-import { closing, readAt, writeWhole } from '../../platform/descriptors.ts';
+import { closing, readAt, writeWhole } from '../../platform/files/descriptors.ts';
 import { copyWithHoles, SECTOR_BYTES, writeFileWithHoles } from '../files/sparse-files.ts';
 import { StoredMap } from '../files/stored-map.ts';
-import { flushPath } from '../../platform/replace-file.ts';
+import { flushPath } from '../../platform/files/replace-file.ts';
 import { applyDifference, writeDifference } from './difference.ts';
 
 const PACK_BYTES_MAX = 32 * MIB;

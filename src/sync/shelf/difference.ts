@@ -5,7 +5,7 @@ import { fstatSync, fsyncSync, openSync } from 'node:fs';
 import { CHUNK_BYTES_MAX, type Chunk } from '../../protocol/sync/manifest.ts';
 import { Chunker, offsetsOf } from '../files/chunker.ts';
 import { hashSteps } from '../files/file-content.ts';
-import { closingAsync, readAt, writeWhole } from '../../platform/descriptors.ts';
+import { closingAsync, readAt, writeWhole } from '../../platform/files/descriptors.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 

@@ -4,7 +4,7 @@ import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { bytesOfText, DAY_MS, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-reports.ts';
 import type { TreeCheck } from '../../protocol/sync/check.ts';
 import type { PartWrites, WritingPart } from '../../protocol/sync/part-writes.ts';

@@ -2,7 +2,7 @@
 // each.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
 import { KeyedQueue } from '../../util/index.ts';
 import { ProjectStore, SHELF_FILE } from '../round/state/project-store.ts';

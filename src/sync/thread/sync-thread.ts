@@ -9,9 +9,9 @@ import {
   getCommandHome,
 } from '../../util/index.ts';
 import { pause, waitUpTo } from '../../platform/pause.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { syncThreadPosition } from '../../platform/thread-position.ts';
-import { holdingThread } from '../../platform/held-threads.ts';
+import { holdingThread } from '../../platform/files/held-threads.ts';
 import type { ProjectFiles } from './origin-operations.ts';
 import type { ExecutorFiles } from './executor-operations.ts';
 import { GIT_LEFTOVERS_FOLDER } from '../../protocol/sync/git-calls.ts';

@@ -11,17 +11,17 @@ import {
 } from '../../util/index.ts';
 import type { LinkSpeed } from '../../mesh/rules/link-meter.ts';
 import { Pending } from '../../platform/pending-requests.ts';
-import { STREAM_LARGE_CHUNK_BYTES_MAX } from '../../protocol/stream-frame.ts';
+import { STREAM_LARGE_CHUNK_BYTES_MAX } from '../../protocol/streams/stream-frame.ts';
 import {
   type IncomingStream,
   type OutgoingStream,
   type StreamMux,
   STREAM_CREDIT_BYTES_MAX,
-} from '../../protocol/stream-mux.ts';
+} from '../../protocol/streams/stream-mux.ts';
 import { CALL_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import type { TreeMessage, TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { type FrameFormat, FrameReader } from '../../protocol/framing.ts';
+import { type FrameFormat, FrameReader } from '../../protocol/streams/framing.ts';
 
 // Two streams of a link that carry an origin's calls to an executor, and the answers back. Each
 // frame is `u32 number | u32 length (big endian) | bytes`; the daemons pass the bytes to their sync

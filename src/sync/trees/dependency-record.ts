@@ -3,8 +3,8 @@
 import { lstatSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { TICK_MS } from '../../platform/disk-clock.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { TICK_MS } from '../../platform/files/disk-clock.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, parseJson } from '../../util/index.ts';
 import { type Found, type FoundPath, walkAfresh } from '../check/fresh-walk.ts';

@@ -1,12 +1,12 @@
 import { lstatSync, readlinkSync } from 'node:fs';
 import { installPartOf } from '../rules/package-json.ts';
-import { ifThere, whenThere } from '../../platform/if-there.ts';
+import { ifThere, whenThere } from '../../platform/files/if-there.ts';
 import { WHOLE_FILE_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { hashFileInSlices, hashOf, readRegular, withReadable } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
-import { closingAsync } from '../../platform/descriptors.ts';
+import { closingAsync } from '../../platform/files/descriptors.ts';
 
 const FOLDER_DIGEST = 'folder';
 

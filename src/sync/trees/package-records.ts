@@ -2,8 +2,8 @@
 // records then tell which of the command's files are packages. Files of a manager whose records are
 // not read here count as the command's.
 import { posix } from 'node:path';
-import { closing } from '../../platform/descriptors.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { closing } from '../../platform/files/descriptors.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { folderOf, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';
 import { MIB } from '../../util/index.ts';
 import type { FoundPath } from '../check/fresh-walk.ts';

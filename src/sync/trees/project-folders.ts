@@ -16,8 +16,8 @@ import {
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { isNodeId, type NodeId } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
-import { restorePlainPath } from '../../platform/plain-path.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { restorePlainPath } from '../../platform/files/plain-path.ts';
 import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
 import { NO_LINKS } from '../endpoint/replaced-files.ts';
 import { PRIVATE_FOLDER_MODE } from './tree.ts';

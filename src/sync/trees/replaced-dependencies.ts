@@ -10,8 +10,8 @@ import {
   symlinkSync,
   unlinkSync,
 } from 'node:fs';
-import { closing, closingAsync, readAt } from '../../platform/descriptors.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { closing, closingAsync, readAt } from '../../platform/files/descriptors.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { contentOfLink } from '../../protocol/sync/agreed-update.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { MIB } from '../../util/index.ts';

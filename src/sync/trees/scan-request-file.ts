@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { z } from 'zod';
-import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
+import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
 import { scanRequestSchema } from '../../protocol/sync/tree-calls.ts';
 import { isDiskFull } from '../files/file-content.ts';
 

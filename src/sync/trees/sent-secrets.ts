@@ -4,7 +4,7 @@ import { realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { holdsPath, textOfBytes } from '../../util/index.ts';
 import { classifySecret } from '../../commands/rules/secret-files.ts';
-import { ifThere } from '../../platform/if-there.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
 import { ProjectFolders } from './project-folders.ts';
 import type { Tree } from './tree.ts';

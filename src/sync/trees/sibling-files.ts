@@ -3,8 +3,8 @@
 // A file is always copied and never linked, since a command may write to it in place.
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { closing, closingAsync, readAt } from '../../platform/descriptors.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { closing, closingAsync, readAt } from '../../platform/files/descriptors.ts';
+import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import type { FileEntry } from '../../protocol/sync/file-entry.ts';
 import { BODY_BYTES_MAX, type Placing, type TreeCallOf } from '../../protocol/sync/tree-calls.ts';
 import { MIB } from '../../util/index.ts';

@@ -1,7 +1,7 @@
 import { lstatSync, readdirSync, statfsSync } from 'node:fs';
 import { DAY_MS, formatSize, MIB, type NodeId } from '../../util/index.ts';
 import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import type { TreeFault } from '../../protocol/sync/tree-calls.ts';
 import { childPath } from '../../protocol/sync/tree-path.ts';
@@ -10,7 +10,7 @@ import { TimeSlice } from '../files/time-slice.ts';
 import type { SpareTrees } from './spare-trees.ts';
 import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
-import { closingAsync } from '../../platform/descriptors.ts';
+import { closingAsync } from '../../platform/files/descriptors.ts';
 
 /**
  * Writing into trees must leave this much of the disk free, or a sixteenth of the disk if that is

@@ -2,7 +2,7 @@
 // declared in `protocol/sync/tree-calls.ts`.
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
-import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
+import { mayHaveChangedSince } from '../../platform/files/disk-clock.ts';
 import { contentOf } from '../../protocol/sync/agreed-update.ts';
 import type { Entries } from '../../protocol/sync/file-entry.ts';
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';

@@ -12,8 +12,8 @@ import {
 import { join } from 'node:path';
 import { z } from 'zod';
 import { attemptName, isJobId, type NodeId, parseJson } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
-import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { temporaryOf, writeTemporary } from '../../platform/files/replace-file.ts';
 import { onlyCopiesSchema } from '../../protocol/sync/only-copies.ts';
 import { isDiskFull } from '../files/file-content.ts';
 import { type RoundCounts, roundCountSchema } from '../../protocol/sync/tree-calls.ts';

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { messageOf } from '../../util/index.ts';
 import type { Act, JobDetails } from '../api-types.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { linkTo, Paragraph } from './elements.tsx';
 import { callApi } from './server.tsx';
 import type { DiffFile, DiffReport } from '../../protocol/control-reports.ts';

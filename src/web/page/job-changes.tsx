@@ -1,7 +1,7 @@
 // The files that one job has changed, in its dialog.
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { JobRecord } from '../../protocol/job-record.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import type { DiffFile, DiffReport } from '../../protocol/control-reports.ts';
 
 const PATCH_LINES_MAX = 2000;

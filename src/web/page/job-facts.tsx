@@ -1,8 +1,8 @@
 // The facts of one job in its dialog: who asked for it, its figures, and where its time went.
 import type { JSX } from 'preact';
 import { formatDuration, formatSize } from '../../util/index.ts';
-import type { JobPort, JobRecord } from '../../protocol/job-record.ts';
-import { mapFields, RESULT_FIELDS, type ResultType } from '../../protocol/result-fields.ts';
+import type { JobPort, JobRecord } from '../../protocol/jobs/job-record.ts';
+import { mapFields, RESULT_FIELDS, type ResultType } from '../../protocol/jobs/result-fields.ts';
 import { clockText, Message } from './elements.tsx';
 
 const AGENTS = new Map(

@@ -6,7 +6,7 @@ import type { Machine, Row, Invite } from '../api-types.ts';
 import { isWork, type Mesh } from './mesh.ts';
 import { clockText, Copyable, JobLink, Section, tookText, Paragraph } from './elements.tsx';
 import { callApi } from './server.tsx';
-import type { LoadSample } from '../../protocol/job-query.ts';
+import type { LoadSample } from '../../protocol/jobs/job-query.ts';
 
 const HOUR_S = 3600;
 /** A curve has a point for every half minute, and is broken where one is missing. */

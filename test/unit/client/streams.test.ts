@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { expect, test } from 'vitest';
 import { InputFeed } from '../../../src/client/streams.ts';
-import { JoinedMuxes } from '../protocol/joined-muxes.ts';
+import { JoinedMuxes } from '../protocol/streams/joined-muxes.ts';
 
 test('stdin is not read on while the daemon is away', async () => {
   const { first } = new JoinedMuxes();

@@ -7,7 +7,7 @@ import { walkCommand } from '../../../src/commands/rules/shell/command-walk.ts';
 import { whatItChanges } from '../../../src/commands/outside-files.ts';
 import { callsOf } from '../../../src/commands/tools/followed-calls.ts';
 import { whatIsOutside } from '../../../src/commands/tools/tool-needs.ts';
-import { SmallFileReader } from '../../../src/platform/small-file-reader.ts';
+import { SmallFileReader } from '../../../src/platform/files/small-file-reader.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 

@@ -6,7 +6,7 @@ import {
 } from '../../../src/commands/rules/classes/class-lists.ts';
 import { commandMayBeHeavy } from '../../../src/commands/rules/classify.ts';
 import { classifyInProject } from '../../../src/jobs/origin/preparation/job-class.ts';
-import { SmallFileReader } from '../../../src/platform/small-file-reader.ts';
+import { SmallFileReader } from '../../../src/platform/files/small-file-reader.ts';
 import { lineSpec } from '../../fixtures/plain-spec.ts';
 import { folderOfRun } from '../../fixtures/run-folder.ts';
 import { writeTree } from '../../fixtures/temporary-folder.ts';

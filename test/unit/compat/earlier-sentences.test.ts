@@ -6,8 +6,8 @@ import {
   responseWithKinds,
   treeMessageWithKinds,
 } from '../../../src/compat/earlier-sentences.ts';
-import type { QueryMessage } from '../../../src/protocol/job-query.ts';
-import type { JobMessage } from '../../../src/protocol/jobs.ts';
+import type { QueryMessage } from '../../../src/protocol/jobs/job-query.ts';
+import type { JobMessage } from '../../../src/protocol/jobs/jobs.ts';
 import type { TreeMessage } from '../../../src/protocol/sync/tree-session.ts';
 import { makeJobId } from '../../../src/util/ids.ts';
 import { jobRecord } from '../../fixtures/job-record.ts';

@@ -4,8 +4,8 @@ import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/util/ids.ts';
 import { DrainControl, type DrainControlOptions } from '../../../src/daemon/drain-control.ts';
 import type { AuditEntry } from '../../../src/mesh/audit/audit-log.ts';
-import type { DrainQuestion, JobAnswer } from '../../../src/protocol/job-query.ts';
-import type { Role } from '../../../src/protocol/trust.ts';
+import type { DrainQuestion, JobAnswer } from '../../../src/protocol/jobs/job-query.ts';
+import type { Role } from '../../../src/protocol/mesh/trust.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

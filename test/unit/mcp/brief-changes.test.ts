@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { bareEntry, batchDocument } from '../../../src/mcp/batch-report.ts';
-import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
-import { briefChanges } from '../../../src/mcp/brief-fields.ts';
+import { bareEntry, batchDocument } from '../../../src/mcp/results/batch-report.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/callers/clients.ts';
+import { briefChanges } from '../../../src/mcp/results/brief-fields.ts';
 import { INSTRUCTIONS } from '../../../src/mcp/sdk-server.ts';
-import { jsonChars } from '../../../src/mcp/shown-text.ts';
+import { jsonChars } from '../../../src/mcp/results/shown-text.ts';
 import type { Changes } from '../../../src/client/types.ts';
 import { documentOf, outcomeOf, TERMS } from './fixtures.ts';
 import { sized, thorough } from '../../fixtures/soak.ts';

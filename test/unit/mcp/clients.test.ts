@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { Callers } from '../../../src/mcp/callers.ts';
-import { clientNamed } from '../../../src/mcp/clients.ts';
-import { waitOf } from '../../../src/mcp/run-arguments.ts';
-import { formForModels } from '../../../src/mcp/short-forms.ts';
-import { WithheldVariables } from '../../../src/mcp/withheld-variables.ts';
+import { Callers } from '../../../src/mcp/callers/callers.ts';
+import { clientNamed } from '../../../src/mcp/callers/clients.ts';
+import { waitOf } from '../../../src/mcp/tools/run-arguments.ts';
+import { formForModels } from '../../../src/mcp/results/short-forms.ts';
+import { WithheldVariables } from '../../../src/mcp/callers/withheld-variables.ts';
 import { outcomeOf } from './fixtures.ts';
 
 it.each([

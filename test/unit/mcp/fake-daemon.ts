@@ -1,11 +1,11 @@
 import { MeshError } from '../../../src/util/errors.ts';
 import { DaemonConnection, type DaemonApi } from '../../../src/mcp/daemon-connection.ts';
-import { UNKNOWN_CLIENT } from '../../../src/mcp/clients.ts';
-import { WithheldVariables } from '../../../src/mcp/withheld-variables.ts';
-import { OutputFiles } from '../../../src/mcp/output-files.ts';
+import { UNKNOWN_CLIENT } from '../../../src/mcp/callers/clients.ts';
+import { WithheldVariables } from '../../../src/mcp/callers/withheld-variables.ts';
+import { OutputFiles } from '../../../src/mcp/output/output-files.ts';
 import type { CallContext, ServerContext } from '../../../src/mcp/tool.ts';
 import { homeAt } from '../../../src/settings/home-paths.ts';
-import { WorkingDirectory } from '../../../src/mcp/working-directory.ts';
+import { WorkingDirectory } from '../../../src/mcp/callers/working-directory.ts';
 import type { ApiResults, JobRecord, JobSpec, RunObject } from '../../../src/client/types.ts';
 import type { JobHandle, JobIo } from '../../../src/client/job-session.ts';
 import type { LogsIo, LogsRequest } from '../../../src/client/logs.ts';

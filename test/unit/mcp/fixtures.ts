@@ -1,9 +1,9 @@
 import { realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { OutputCapture } from '../../../src/mcp/output-capture.ts';
-import type { OutputFile } from '../../../src/mcp/output-files.ts';
-import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
-import { type JobOutcome, runDocument } from '../../../src/mcp/run-report.ts';
+import { OutputCapture } from '../../../src/mcp/output/output-capture.ts';
+import type { OutputFile } from '../../../src/mcp/output/output-files.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/callers/clients.ts';
+import { type JobOutcome, runDocument } from '../../../src/mcp/results/run-report.ts';
 import { refusalReport, type RunReport } from '../../../src/client/run-reports.ts';
 
 /** A folder that is in no git repository, so that linked work trees of this one change nothing. */

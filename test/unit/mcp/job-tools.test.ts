@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { MeshError } from '../../../src/util/errors.ts';
-import { jobCancel, jobList, jobOutput } from '../../../src/mcp/job-tools.ts';
+import { jobCancel, jobList, jobOutput } from '../../../src/mcp/tools/job-tools.ts';
 import { JobResources } from '../../../src/mcp/job-resources.ts';
-import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/callers/clients.ts';
 import { FakeDaemon, FINISHED, logOf, of, quiet, recordOf } from './fake-daemon.ts';
 
 const ID = recordOf().job;

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { PastEndError } from '../../../src/util/errors.ts';
-import { clientNamed } from '../../../src/mcp/clients.ts';
-import { jobOutput } from '../../../src/mcp/job-tools.ts';
+import { clientNamed } from '../../../src/mcp/callers/clients.ts';
+import { jobOutput } from '../../../src/mcp/tools/job-tools.ts';
 import { FakeDaemon, FINISHED, logOf, of, quiet, recordOf } from './fake-daemon.ts';
 
 const CODEX = clientNamed('codex-mcp-client', { CODEX_HOME: '/dev/null/never' });

@@ -9,13 +9,13 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { OutputCapture } from '../../../src/mcp/output-capture.ts';
+import { OutputCapture } from '../../../src/mcp/output/output-capture.ts';
 import {
   OUTPUT_FILE_BYTES_MAX,
   OUTPUT_FILES_MAX,
   OUTPUT_FOLDER_BYTES_MAX,
   OutputFiles,
-} from '../../../src/mcp/output-files.ts';
+} from '../../../src/mcp/output/output-files.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();

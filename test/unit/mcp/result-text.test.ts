@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { resultText } from '../../../src/mcp/short-forms.ts';
+import { resultText } from '../../../src/mcp/results/short-forms.ts';
 
 const JOB = '01MAHF9DZPRK72SJKR2126KZ3R';
 const told = (document: Record<string, unknown>): unknown => JSON.parse(resultText(document));

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
-import { jobDiff, jobUndo } from '../../../src/mcp/shelf-tools.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/callers/clients.ts';
+import { jobDiff, jobUndo } from '../../../src/mcp/tools/shelf-tools.ts';
 import type { DiffFile } from '../../../src/client/types.ts';
 import { FakeDaemon, of, quiet } from './fake-daemon.ts';
 import { OUTSIDE_GIT } from './fixtures.ts';

@@ -8,7 +8,7 @@ import {
   escaped,
   escapeDeep,
   textChars,
-} from '../../../src/mcp/shown-text.ts';
+} from '../../../src/mcp/results/shown-text.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
 
 const anyText = fc.string({ unit: anyCharacter, maxLength: 400 });

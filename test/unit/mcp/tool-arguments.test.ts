@@ -4,8 +4,8 @@ import {
   batchArguments,
   COMMANDS_MAX,
   offloadArguments,
-} from '../../../src/mcp/run-arguments.ts';
-import { requestedJob } from '../../../src/mcp/requested-job.ts';
+} from '../../../src/mcp/tools/run-arguments.ts';
+import { requestedJob } from '../../../src/mcp/tools/requested-job.ts';
 import { jsonSchemaOf, parseArguments } from '../../../src/mcp/tool.ts';
 import { FakeDaemon, of, quiet } from './fake-daemon.ts';
 import { OUTSIDE_GIT } from './fixtures.ts';

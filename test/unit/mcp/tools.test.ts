@@ -1,8 +1,12 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { MeshError } from '../../../src/util/errors.ts';
-import { clusterStatus, explainDocument, statusDocument } from '../../../src/mcp/mesh-tools.ts';
-import { RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
-import { clusterBash, parallelExecute } from '../../../src/mcp/run-tools.ts';
+import {
+  clusterStatus,
+  explainDocument,
+  statusDocument,
+} from '../../../src/mcp/tools/mesh-tools.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/callers/clients.ts';
+import { clusterBash, parallelExecute } from '../../../src/mcp/tools/run-tools.ts';
 import type { ToolResult } from '../../../src/mcp/tool.ts';
 import type {
   ExplainReport,

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { bytesOfText, textSlice } from '../../../src/mcp/shown-text.ts';
+import { bytesOfText, textSlice } from '../../../src/mcp/results/shown-text.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
 import { fewer } from '../../fixtures/short-run.ts';
 

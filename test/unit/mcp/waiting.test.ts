@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { MeshError } from '../../../src/util/errors.ts';
-import { clientNamed, RESULT_CHARS_MAX } from '../../../src/mcp/clients.ts';
-import { clusterBash, parallelExecute } from '../../../src/mcp/run-tools.ts';
-import { waitOf } from '../../../src/mcp/run-arguments.ts';
+import { clientNamed, RESULT_CHARS_MAX } from '../../../src/mcp/callers/clients.ts';
+import { clusterBash, parallelExecute } from '../../../src/mcp/tools/run-tools.ts';
+import { waitOf } from '../../../src/mcp/tools/run-arguments.ts';
 import type { JobSpec, RunObject } from '../../../src/client/types.ts';
 import type { JobIo } from '../../../src/client/job-session.ts';
 import { ENDED, FakeDaemon, of, quiet, recordOf, RUNNING } from './fake-daemon.ts';

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { err, type MeshError, ok } from '../../../src/util/index.ts';
-import { WorkingDirectory } from '../../../src/mcp/working-directory.ts';
-import { repositoryAround } from '../../../src/mcp/work-trees.ts';
+import { WorkingDirectory } from '../../../src/mcp/callers/working-directory.ts';
+import { repositoryAround } from '../../../src/mcp/callers/work-trees.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { base32, type NodeId } from '../../../src/util/ids.ts';
 import { KnownAddresses } from '../../../src/mesh/known-addresses.ts';
 import { isOwnHost } from '../../../src/mesh/own-addresses.ts';
-import { ADDRESSES_MAX } from '../../../src/protocol/membership.ts';
+import { ADDRESSES_MAX } from '../../../src/protocol/mesh/membership.ts';
 
 const NODE = base32(new Uint8Array(33).fill(1)).slice(0, 52) as NodeId;
 const at = (host: number, port = 47470) => ({ host: `203.0.113.${host}`, port });

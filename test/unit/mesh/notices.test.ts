@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../src/util/ids.ts';
 import type { TrustSet } from '../../../src/mesh/rules/trust/trust-set.ts';
-import type { Role } from '../../../src/protocol/trust.ts';
+import type { Role } from '../../../src/protocol/mesh/trust.ts';
 import { requireAdmin, secondAdminAdvice } from '../../../src/mesh/require-admin.ts';
 import { expiryNotice, noAdminNotice } from '../../../src/mesh/mesh-notices.ts';
 

@@ -5,8 +5,8 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { loadOrCreateIdentity } from '../../../src/mesh/identity/identity.ts';
 import { createGenesis, signGrant, type Identity } from '../../../src/mesh/identity/signatures.ts';
 import { joinMesh } from '../../../src/mesh/pairing.ts';
-import type { InviteToken } from '../../../src/protocol/pairing.ts';
-import type { Role } from '../../../src/protocol/trust.ts';
+import type { InviteToken } from '../../../src/protocol/mesh/pairing.ts';
+import type { Role } from '../../../src/protocol/mesh/trust.ts';
 
 let home = '';
 let inviter: Identity;

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { fileFault } from '../../../src/platform/file-fault.ts';
+import { fileFault } from '../../../src/platform/files/file-fault.ts';
 
 afterEach(() => vi.unstubAllEnvs());
 

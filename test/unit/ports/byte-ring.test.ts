@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ByteRing } from '../../../src/ports/byte-ring.ts';
-import { STREAM_CHUNK_BYTES_MAX } from '../../../src/protocol/stream-frame.ts';
+import { STREAM_CHUNK_BYTES_MAX } from '../../../src/protocol/streams/stream-frame.ts';
 import { TUNNEL_WINDOW_BYTES } from '../../../src/protocol/ports.ts';
 import { fewer } from '../../fixtures/short-run.ts';
 

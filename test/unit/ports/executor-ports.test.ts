@@ -5,7 +5,7 @@ import type { JobId, NodeId } from '../../../src/util/ids.ts';
 import { silentLogger as log } from '../../../src/util/log.ts';
 import { system } from '../../../src/platform/system/this-system.ts';
 import { ExecutorPorts } from '../../../src/ports/executor-ports.ts';
-import type { StreamMux } from '../../../src/protocol/stream-mux.ts';
+import type { StreamMux } from '../../../src/protocol/streams/stream-mux.ts';
 import { Tunnels } from '../../../src/ports/tunnels.ts';
 
 const ACCEPTING = { log, audit: { append: () => undefined }, accessRefusal: () => null };

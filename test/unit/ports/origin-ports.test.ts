@@ -5,7 +5,7 @@ import type { JobId, NodeId } from '../../../src/util/ids.ts';
 import { silentLogger as log } from '../../../src/util/log.ts';
 import { OriginPorts } from '../../../src/ports/origin-ports.ts';
 import { type TunnelLink, Tunnels } from '../../../src/ports/tunnels.ts';
-import type { StreamMux } from '../../../src/protocol/stream-mux.ts';
+import type { StreamMux } from '../../../src/protocol/streams/stream-mux.ts';
 
 it.each([true, false])(
   "a job's port that is taken here is the job's own if its node is here, too: %s",

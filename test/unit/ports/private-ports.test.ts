@@ -3,7 +3,7 @@ import { classify } from '../../../src/commands/rules/classify.ts';
 import { defaultClassLists } from '../../../src/commands/rules/classes/class-lists.ts';
 import { isSlotless } from '../../../src/commands/rules/lasting-jobs.ts';
 import { hasPrivatePorts } from '../../../src/ports/rules/private-ports.ts';
-import type { JobSpec } from '../../../src/protocol/job-spec.ts';
+import type { JobSpec } from '../../../src/protocol/jobs/job-spec.ts';
 
 const SCRIPTS: Readonly<Record<string, string>> = {
   api: 'tsc && node dist/server.js',

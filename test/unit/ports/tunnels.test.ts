@@ -9,7 +9,7 @@ import { seededRandom } from '../../../src/util/random.ts';
 import { OriginPorts } from '../../../src/ports/origin-ports.ts';
 import { Tunnel } from '../../../src/ports/tunnel.ts';
 import { type TunnelLink, Tunnels } from '../../../src/ports/tunnels.ts';
-import { StreamMux } from '../../../src/protocol/stream-mux.ts';
+import { StreamMux } from '../../../src/protocol/streams/stream-mux.ts';
 import {
   TUNNEL_WINDOW_BYTES,
   type TunnelMessage,

@@ -2,18 +2,18 @@ import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { apiHelloSchema, apiRequestSchema } from '../../../src/protocol/control-requests.ts';
-import { helloRefusalSchema, helloSchema } from '../../../src/protocol/hello.ts';
-import { queryMessageSchema } from '../../../src/protocol/job-query.ts';
-import { jobMessageSchema } from '../../../src/protocol/jobs.ts';
+import { helloRefusalSchema, helloSchema } from '../../../src/protocol/mesh/hello.ts';
+import { queryMessageSchema } from '../../../src/protocol/jobs/job-query.ts';
+import { jobMessageSchema } from '../../../src/protocol/jobs/jobs.ts';
 import { LATER_FIELDS } from '../../../src/protocol/version.ts';
-import { memberMessageSchema } from '../../../src/protocol/membership.ts';
+import { memberMessageSchema } from '../../../src/protocol/mesh/membership.ts';
 import {
   pairHeadSchema,
   pairReplySchema,
   pairRequestSchema,
-} from '../../../src/protocol/pairing.ts';
+} from '../../../src/protocol/mesh/pairing.ts';
 import { fromRunnerSchema, toRunnerSchema } from '../../../src/protocol/runner.ts';
-import { trustMessageSchema } from '../../../src/protocol/trust.ts';
+import { trustMessageSchema } from '../../../src/protocol/mesh/trust.ts';
 import { treeMessageSchema } from '../../../src/protocol/sync/tree-session.ts';
 
 /**

@@ -1,7 +1,7 @@
 import { linkSync, lstatSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { closingAsync } from '../../../src/platform/descriptors.ts';
+import { closingAsync } from '../../../src/platform/files/descriptors.ts';
 import { InstalledNames } from '../../../src/sync/endpoint/installed-names.ts';
 import { TreeFolders } from '../../../src/sync/files/tree-folders.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';

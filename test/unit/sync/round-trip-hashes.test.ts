@@ -1,7 +1,7 @@
 import { statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { mayHaveChangedSince } from '../../../src/platform/disk-clock.ts';
+import { mayHaveChangedSince } from '../../../src/platform/files/disk-clock.ts';
 import type { TreeCall } from '../../../src/protocol/sync/tree-calls.ts';
 import { decodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';

@@ -1,5 +1,5 @@
 // Finds the ports of localhost that a command's variables, arguments or files refer to.
-import type { ClientEnvironment } from '../../../protocol/job-spec.ts';
+import type { ClientEnvironment } from '../../../protocol/jobs/job-spec.ts';
 import { describesMachine } from './variable-tables.ts';
 
 /**

@@ -1,5 +1,5 @@
 // Decides which of the submitter's environment variables are sent to another node.
-import { functionIn } from '../../../protocol/inherited-variables.ts';
+import { functionIn } from '../../../protocol/jobs/inherited-variables.ts';
 import {
   ANY_ENV_NAME,
   type AttemptSpec,
@@ -9,7 +9,7 @@ import {
   ENV_VALUE_CHARS_MAX,
   PATH_CHARS_MAX,
   PATH_FIRST_MAX,
-} from '../../../protocol/job-spec.ts';
+} from '../../../protocol/jobs/job-spec.ts';
 import type { Variables } from '../../../util/index.ts';
 import type { SecretDecision } from '../secret-files.ts';
 import { isSystemPath } from '../system-paths.ts';

@@ -1,6 +1,6 @@
 // Finds the exported bash functions that a command calls.
-import { exportedFunctions, type Functions } from '../../../protocol/inherited-variables.ts';
-import type { ClientEnvironment, Command } from '../../../protocol/job-spec.ts';
+import { exportedFunctions, type Functions } from '../../../protocol/jobs/inherited-variables.ts';
+import type { ClientEnvironment, Command } from '../../../protocol/jobs/job-spec.ts';
 import { quoted } from '../../../util/index.ts';
 
 /** The functions that a command's words name, and the functions that their bodies name in turn. */

@@ -1,5 +1,5 @@
 // Tells the submitter which variables were not sent to another node, why not, and how to send them.
-import { ENV_NAME } from '../../../protocol/job-spec.ts';
+import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { cliCommand, namesOf } from '../../../util/index.ts';
 import { isProxy } from './local-ports.ts';
 import type { PassedOn } from './sent-variables.ts';

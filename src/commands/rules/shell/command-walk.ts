@@ -9,7 +9,7 @@ import {
   type SyntaxNode,
   type Word,
 } from 'unbash';
-import type { Command } from '../../../protocol/job-spec.ts';
+import type { Command } from '../../../protocol/jobs/job-spec.ts';
 import {
   baseName,
   canonicalName,

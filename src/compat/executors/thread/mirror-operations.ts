@@ -30,7 +30,7 @@ import {
   type Manifest,
   objectsOf,
 } from '../../packs/manifest-codec.ts';
-import { closingAsync, readAt } from '../../../platform/descriptors.ts';
+import { closingAsync, readAt } from '../../../platform/files/descriptors.ts';
 import { encodeBlock, OBJECT_HEAD_BYTES, type PackedObject } from '../../packs/object-pack.ts';
 import { shownPath } from '../../../protocol/sync/tree-path.ts';
 import { bufferOf } from '../../../sync/files/byte-files.ts';

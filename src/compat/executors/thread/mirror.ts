@@ -32,8 +32,8 @@ import { TreeRegistry } from '../../../sync/trees/tree-registry.ts';
 import type { MirrorKey } from '../../thread-interface.ts';
 import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
 import { decodeManifest, type Manifest } from '../../packs/manifest-codec.ts';
-import { ifThere } from '../../../platform/if-there.ts';
-import { replaceFile } from '../../../platform/replace-file.ts';
+import { ifThere } from '../../../platform/files/if-there.ts';
+import { replaceFile } from '../../../platform/files/replace-file.ts';
 import { hashOf } from '../../../sync/files/file-content.ts';
 
 /**

@@ -1,7 +1,7 @@
 // Describes a mirror, the local stand-in for an old executor's tree, as such a node expects a
 // project: as a manifest that has `.git` as files, and ignore rules.
 import { brotliCompressSync, constants } from 'node:zlib';
-import { closingAsync } from '../../../platform/descriptors.ts';
+import { closingAsync } from '../../../platform/files/descriptors.ts';
 import { type Entries, isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import {
   MANIFEST_ENTRIES_MAX,

@@ -18,7 +18,7 @@ import {
 import { deltaOf, type GitState, withDelta } from '../../../sync/rules/git-state.ts';
 import { TEXT_BYTES_MAX } from '../../../sync/rules/round/merge-kinds.ts';
 import { fileOf, foldersAbove } from '../../../sync/rules/round/path-states.ts';
-import { ifThere } from '../../../platform/if-there.ts';
+import { ifThere } from '../../../platform/files/if-there.ts';
 import type { Entry, FileEntry as AgreedFile } from '../../../protocol/sync/file-entry.ts';
 import {
   childPath,
@@ -33,7 +33,7 @@ import {
 } from '../../../protocol/sync/tree-path.ts';
 import { bufferOf } from '../../../sync/files/byte-files.ts';
 import { hashSteps, hashOf, readRegular, secondsOf } from '../../../sync/files/file-content.ts';
-import { closing, closingAsync, readAt, writeWhole } from '../../../platform/descriptors.ts';
+import { closing, closingAsync, readAt, writeWhole } from '../../../platform/files/descriptors.ts';
 import { StoredMap } from '../../../sync/files/stored-map.ts';
 import { pathIn, TreeFolders } from '../../../sync/files/tree-folders.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';

@@ -5,7 +5,7 @@ import { isToolCache } from '../../../sync/rules/tool-caches.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
 import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
-import { mayHaveChangedSince } from '../../../platform/disk-clock.ts';
+import { mayHaveChangedSince } from '../../../platform/files/disk-clock.ts';
 import { OutputGlobs } from '../../../sync/patterns/output-globs.ts';
 import { fitsStamp, FOLDER, DELETED, type Ledger, type Row, stampOf } from './tree-state.ts';
 import { type Found, gitPartAt, isDependency, isInGit, type TreeReader } from './tree-reader.ts';

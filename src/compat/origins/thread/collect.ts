@@ -39,13 +39,13 @@ import {
   WHOLE_FILE_BYTES_MAX,
 } from '../../../protocol/sync/manifest.ts';
 import { parseChangedPath, shownPath, kindProblem } from '../../../protocol/sync/tree-path.ts';
-import { isSettled } from '../../../platform/disk-clock.ts';
+import { isSettled } from '../../../platform/files/disk-clock.ts';
 import { hashOf, isDiskFull, openRegular, withReadable } from '../../../sync/files/file-content.ts';
 import { TreeChanges } from './changes.ts';
 import { fitsStamp, DELETED, type Ledger, type Row } from './tree-state.ts';
 import { rowOf } from './plan.ts';
 import { type Found, isInGit, TreeReader } from './tree-reader.ts';
-import { closingAsync, readAt, writeWhole } from '../../../platform/descriptors.ts';
+import { closingAsync, readAt, writeWhole } from '../../../platform/files/descriptors.ts';
 import { encodeBlock } from '../../packs/object-pack.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { PRIVATE_FOLDER_MODE } from '../../../sync/trees/tree.ts';

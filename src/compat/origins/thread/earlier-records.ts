@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { ifThere, NO_ACCESS } from '../../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../../platform/files/if-there.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import { manifestHashSchema } from '../../../protocol/sync/manifest.ts';
 import { ignoreRulesSchema } from '../../../protocol/sync/tree-session.ts';

@@ -16,7 +16,7 @@ import { PlanPlacer } from './placing.ts';
 import { type Plan, type PlanContext, planOf } from './plan.ts';
 import { isGitFile, TreeReader } from './tree-reader.ts';
 import type { ReportStep } from '../../thread-interface.ts';
-import { closingAsync } from '../../../platform/descriptors.ts';
+import { closingAsync } from '../../../platform/files/descriptors.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;

@@ -9,7 +9,7 @@ import { decodePack, decompressed } from '../../packs/object-pack.ts';
 import { foldedPath, folderOf, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { MANIFEST_BYTES_MAX } from '../../../protocol/sync/tree-session.ts';
 import { hashOf } from '../../../sync/files/file-content.ts';
-import { readAt, writeWhole } from '../../../platform/descriptors.ts';
+import { readAt, writeWhole } from '../../../platform/files/descriptors.ts';
 import type { HashedManifest } from './tree-state.ts';
 import { tryDecode } from '../../packs/byte-codec.ts';
 

@@ -11,7 +11,7 @@ import {
   KeyedQueue,
   messageOf,
 } from '../../../util/index.ts';
-import { ifThere } from '../../../platform/if-there.ts';
+import { ifThere } from '../../../platform/files/if-there.ts';
 import type { OldJob, TreeRefusal } from '../../../sync/thread/executor-interface.ts';
 import {
   attemptOf,
@@ -48,7 +48,7 @@ import {
 } from './tree-state.ts';
 import { TreeReader } from './tree-reader.ts';
 import { CHANGE_PACKS_FOLDER, type ReportStep } from '../../thread-interface.ts';
-import { closingAsync } from '../../../platform/descriptors.ts';
+import { closingAsync } from '../../../platform/files/descriptors.ts';
 
 export type OldOriginFiles = Pick<AllExecutorOperations, 'fillOld' | 'settleOld'>;
 

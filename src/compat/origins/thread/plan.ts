@@ -4,7 +4,7 @@
 import type { Stats } from 'node:fs';
 import { foldedPath, isProtected, isWithin } from '../../../protocol/sync/tree-path.ts';
 import type { WsOpen } from '../../../protocol/sync/tree-session.ts';
-import { CLOCK_SKEW_MS_MAX } from '../../../platform/disk-clock.ts';
+import { CLOCK_SKEW_MS_MAX } from '../../../platform/files/disk-clock.ts';
 import {
   contentOf,
   FOLDER,

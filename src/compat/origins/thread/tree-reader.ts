@@ -3,7 +3,7 @@
 import { lstatSync, readlinkSync, type Stats } from 'node:fs';
 import { MIB, systemCodeOf } from '../../../util/index.ts';
 import { isBuildFolder, isDependencyFolder } from '../../../sync/rules/dependency-recipes.ts';
-import { ifThere, NO_ACCESS } from '../../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../../platform/files/if-there.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import { FOLDER_MODE_BITS } from '../../../protocol/sync/file-entry.ts';
 import { TREE_PATH_BYTES_MAX } from '../../../protocol/sync/manifest.ts';

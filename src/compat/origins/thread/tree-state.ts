@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readFileSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { ifThere } from '../../../platform/if-there.ts';
+import { ifThere } from '../../../platform/files/if-there.ts';
 import { decodeManifest, type Manifest, type ManifestEntry } from '../../packs/manifest-codec.ts';
 import { type ManifestHash, manifestHashSchema } from '../../../protocol/sync/manifest.ts';
 import { hashOf } from '../../../sync/files/file-content.ts';

@@ -1,7 +1,7 @@
 // Reads and writes `jobs/history.json`, which has the durations and memory peaks of commands.
 import { z } from 'zod';
-import { readJsonFile, writeJsonFileAsync } from '../../../platform/json-file.ts';
-import { nodeIdSchema } from '../../../protocol/trust.ts';
+import { readJsonFile, writeJsonFileAsync } from '../../../platform/files/json-file.ts';
+import { nodeIdSchema } from '../../../protocol/mesh/trust.ts';
 import type { Logger, NodeId } from '../../../util/index.ts';
 import {
   COMPARISONS_MAX,

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { JobHistory } from '../../../commands/rules/placement-request.ts';
-import type { JobRecord } from '../../../protocol/job-record.ts';
-import type { Command, JobSpec } from '../../../protocol/job-spec.ts';
+import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
+import type { Command, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { type Logger, messageOf, MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
 import {
   commandKey,

@@ -2,7 +2,7 @@
 // repository.
 import { homedir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
-import { userFiles } from '../../../platform/user-files.ts';
+import { userFiles } from '../../../platform/files/user-files.ts';
 import { RecentMap, systemCodeOf } from '../../../util/index.ts';
 import type { ProjectLocation } from '../../rules/history/duration-history.ts';
 

@@ -3,10 +3,10 @@
 import { join } from 'node:path';
 import type { StaysHere } from '../../../commands/rules/placement-request.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
-import { readJsonFile, writeJsonFile } from '../../../platform/json-file.ts';
+import { readJsonFile, writeJsonFile } from '../../../platform/files/json-file.ts';
 import type { ApiResults } from '../../../protocol/control-reports.ts';
-import type { JobSpec } from '../../../protocol/job-spec.ts';
-import { reasonOf } from '../../../protocol/refusal-reasons.ts';
+import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { ProjectService } from '../../../sync/index.ts';
 import { isNodeId, type NodeId, tryOrWarn } from '../../../util/index.ts';
 import type { Refusals } from '../../rules/scheduling/origin-job.ts';

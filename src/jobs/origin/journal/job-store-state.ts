@@ -1,12 +1,12 @@
 // What the entries of an origin's journal add up to.
-import type { JobRecord } from '../../../protocol/job-record.ts';
-import { asBackgroundJob } from '../../../protocol/job-spec.ts';
+import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
+import { asBackgroundJob } from '../../../protocol/jobs/job-spec.ts';
 import type {
   DroppedEntry,
   OpenEntry,
   OriginEntry,
   PlaceEntry,
-} from '../../../protocol/journal-entries.ts';
+} from '../../../protocol/jobs/journal-entries.ts';
 import {
   type AttemptKey,
   attemptName,

@@ -1,13 +1,13 @@
 import { dirname, join } from 'node:path';
 import type { OpenedJournal } from '../../../platform/storage/journal.ts';
 import { StateJournal, tryOpenJournal } from '../../../platform/storage/state-journal.ts';
-import type { JobRecord } from '../../../protocol/job-record.ts';
+import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
 import {
   type DroppedEntry,
   type OpenEntry,
   type OriginEntry,
   originEntrySchema,
-} from '../../../protocol/journal-entries.ts';
+} from '../../../protocol/jobs/journal-entries.ts';
 import {
   type AttemptKey,
   countOf,

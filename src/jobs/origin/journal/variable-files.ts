@@ -5,13 +5,17 @@ import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { isJobId, type JobId } from '../../../util/index.ts';
-import { isInheritedVariable } from '../../../protocol/inherited-variables.ts';
-import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
-import { temporaryOf } from '../../../platform/replace-file.ts';
-import { clientEnvironmentSchema } from '../../../protocol/job-spec.ts';
-import { jobIdSchema } from '../../../protocol/jobs.ts';
-import type { OpenEntry, OriginEntry } from '../../../protocol/journal-entries.ts';
-import { readJsonFile, writeJsonFile, writeJsonFileAsync } from '../../../platform/json-file.ts';
+import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
+import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
+import { temporaryOf } from '../../../platform/files/replace-file.ts';
+import { clientEnvironmentSchema } from '../../../protocol/jobs/job-spec.ts';
+import { jobIdSchema } from '../../../protocol/jobs/jobs.ts';
+import type { OpenEntry, OriginEntry } from '../../../protocol/jobs/journal-entries.ts';
+import {
+  readJsonFile,
+  writeJsonFile,
+  writeJsonFileAsync,
+} from '../../../platform/files/json-file.ts';
 
 const variablesSchema = z.strictObject({
   job: jobIdSchema,

@@ -1,5 +1,5 @@
 // Refuses commands that no shell could run.
-import type { JobSpec } from '../../../protocol/job-spec.ts';
+import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { MeshError } from '../../../util/index.ts';
 
 /**

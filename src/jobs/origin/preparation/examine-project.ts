@@ -16,7 +16,7 @@ import {
 import type { NamedPort } from '../../../commands/rules/environment/local-ports.ts';
 import { isChange } from '../../../commands/rules/line-needs.ts';
 import type { StaysHere, WorkspaceTerms } from '../../../commands/rules/placement-request.ts';
-import type { JobContext } from '../../../protocol/job-spec.ts';
+import type { JobContext } from '../../../protocol/jobs/job-spec.ts';
 import {
   type ExaminedCommand,
   mayRunElsewhere,

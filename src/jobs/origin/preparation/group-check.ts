@@ -1,7 +1,7 @@
 // Commands may run as a group only if that changes nothing for any of them.
 import { callsOf, examineTasks, type ReasonToStay } from '../../../commands/index.ts';
 import type { ClassLists } from '../../../commands/rules/classes/class-lists.ts';
-import type { Command } from '../../../protocol/job-spec.ts';
+import type { Command } from '../../../protocol/jobs/job-spec.ts';
 import { MeshError } from '../../../util/index.ts';
 import type { Refusals } from '../../rules/scheduling/origin-job.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';

@@ -3,8 +3,8 @@ import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Classification } from '../../../commands/rules/classify.ts';
 import { locksFor } from '../../../commands/rules/command-locks.ts';
-import { realPathOf, type SmallFileReader } from '../../../platform/small-file-reader.ts';
-import type { Command, JobSpec } from '../../../protocol/job-spec.ts';
+import { realPathOf, type SmallFileReader } from '../../../platform/files/small-file-reader.ts';
+import type { Command, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { PROJECT_SETTINGS_NAME, readProjectLocks } from '../../../sync/index.ts';
 
 interface JobLocks {

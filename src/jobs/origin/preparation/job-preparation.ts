@@ -14,14 +14,14 @@ import {
   type StaysHere,
   whatKeepsHere,
 } from '../../../commands/rules/placement-request.ts';
-import { isInheritedVariable } from '../../../protocol/inherited-variables.ts';
+import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import {
   type ClientEnvironment,
   type Command,
   type JobSpec,
   runsInBackground,
-} from '../../../protocol/job-spec.ts';
-import { VARIABLE_CHARS_MAX, VARIABLES_MAX } from '../../../protocol/jobs.ts';
+} from '../../../protocol/jobs/job-spec.ts';
+import { VARIABLE_CHARS_MAX, VARIABLES_MAX } from '../../../protocol/jobs/jobs.ts';
 import { isBeforeProtocol4 } from '../../../protocol/version.ts';
 import type { JobId, NodeId } from '../../../util/index.ts';
 import type { Refusals, Submission } from '../../rules/scheduling/origin-job.ts';

@@ -4,8 +4,8 @@
 import type { Classification } from '../../../commands/rules/classify.ts';
 import { hasRequirements, SHORT_COMMAND_S } from '../../../commands/rules/placement-request.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
-import { type JobSpec, leavesOnlyIfWorthIt } from '../../../protocol/job-spec.ts';
-import type { Load } from '../../../protocol/load-fields.ts';
+import { type JobSpec, leavesOnlyIfWorthIt } from '../../../protocol/jobs/job-spec.ts';
+import type { Load } from '../../../protocol/mesh/load-fields.ts';
 import type { ProjectService } from '../../../sync/index.ts';
 import { toolsHere } from '../../executor/tools-here.ts';
 import type { HistoryStore } from '../history/history-store.ts';

@@ -7,8 +7,8 @@ import type { PlacementRequest, ToolRules } from '../../../commands/rules/placem
 import type { ThisNode } from '../../../mesh/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
 import { pollFor } from '../../../platform/pause.ts';
-import { TOOLS_QUESTION_PROTOCOL } from '../../../protocol/job-query.ts';
-import { type Reason, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs.ts';
+import { TOOLS_QUESTION_PROTOCOL } from '../../../protocol/jobs/job-query.ts';
+import { type Reason, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs/jobs.ts';
 import { requiredTools } from '../../executor/tools-here.ts';
 import type { PeerQuestions } from '../../queries/peer-questions.ts';
 import type { Origin } from '../../rules/scheduling/origin.ts';

@@ -9,10 +9,10 @@ import {
   SHOWN_COMMAND_CHARS_MAX,
   TOOLS_MAX,
   WAITS_AT_MAX,
-} from '../../../protocol/job-record.ts';
-import { PATH_CHARS_MAX, runsInBackground } from '../../../protocol/job-spec.ts';
-import { ATTEMPTS_MAX, type JobEnded } from '../../../protocol/jobs.ts';
-import { MEASURED_FIELDS, pickFields } from '../../../protocol/result-fields.ts';
+} from '../../../protocol/jobs/job-record.ts';
+import { PATH_CHARS_MAX, runsInBackground } from '../../../protocol/jobs/job-spec.ts';
+import { ATTEMPTS_MAX, type JobEnded } from '../../../protocol/jobs/jobs.ts';
+import { MEASURED_FIELDS, pickFields } from '../../../protocol/jobs/result-fields.ts';
 import type { ReturnResult } from '../../../sync/index.ts';
 import { bounded, type JobId } from '../../../util/index.ts';
 import {

@@ -1,5 +1,5 @@
 import type { ReportedState } from '../../rules/scheduling/origin-job.ts';
-import type { JobTrace, TracedStep } from '../../../protocol/job-record.ts';
+import type { JobTrace, TracedStep } from '../../../protocol/jobs/job-record.ts';
 import type { SentFiles } from '../../../sync/index.ts';
 
 const STEP_OF_STATE: Readonly<Record<ReportedState, TracedStep>> = {

@@ -1,7 +1,7 @@
 // The facts from which the record of a job is made, apart from those of the scheduler.
 import type { StaysHere } from '../../../commands/rules/placement-request.ts';
-import type { Facts } from '../../../protocol/facts.ts';
-import type { ClientEnvironment, JobSpec } from '../../../protocol/job-spec.ts';
+import type { Facts } from '../../../protocol/mesh/facts.ts';
+import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { JobId, MeshId, NodeId } from '../../../util/index.ts';
 import type { OutputBytes } from '../origin-streams.ts';
 

@@ -1,9 +1,13 @@
 // Decides which notices the record of a job has, and keeps their list within its bounds.
 import { homedir } from 'node:os';
 import type { StaysHere } from '../../../commands/rules/placement-request.ts';
-import { type JobRecord, NOTICE_CHARS_MAX, NOTICES_MAX } from '../../../protocol/job-record.ts';
-import type { JobSpec } from '../../../protocol/job-spec.ts';
-import type { JobEnded, Outcome } from '../../../protocol/jobs.ts';
+import {
+  type JobRecord,
+  NOTICE_CHARS_MAX,
+  NOTICES_MAX,
+} from '../../../protocol/jobs/job-record.ts';
+import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import type { JobEnded, Outcome } from '../../../protocol/jobs/jobs.ts';
 import { bounded, countOf, escapeControls, holdsPath } from '../../../util/index.ts';
 import { hasPendingChanges, isAdviceOn } from '../../rules/node-away-text.ts';
 import type { AttemptPlace, JobResult } from '../../rules/scheduling/origin-job.ts';

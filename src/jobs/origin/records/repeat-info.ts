@@ -1,12 +1,12 @@
 // What a record says about how to submit its job again.
-import { isInheritedVariable } from '../../../protocol/inherited-variables.ts';
-import { type JobRecord, VENV_VARIABLES } from '../../../protocol/job-record.ts';
+import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
+import { type JobRecord, VENV_VARIABLES } from '../../../protocol/jobs/job-record.ts';
 import {
   type ClientEnvironment,
   type JobSpec,
   PATH_CHARS_MAX,
   type SyncSpec,
-} from '../../../protocol/job-spec.ts';
+} from '../../../protocol/jobs/job-spec.ts';
 import type { NodeId } from '../../../util/index.ts';
 import type { JobFacts } from './record-context.ts';
 

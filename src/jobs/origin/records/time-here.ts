@@ -1,5 +1,5 @@
 // Tells how long a job that ran on another node would have taken here.
-import type { JobRecord } from '../../../protocol/job-record.ts';
+import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
 import { type MeasuredRun, timeHereMs } from '../../rules/history/same-work.ts';
 import { hasSucceeded } from '../../rules/run-object.ts';
 

@@ -4,10 +4,10 @@ import type { Grant, CheckResult } from './executor-state.ts';
 import { usableMemory, shortOfMemory } from './available-memory.ts';
 import { grantOf, ownsSlot, Reservations } from './reservations.ts';
 import type { WaitsFor } from './waiting-origins.ts';
-import { reasonOf } from '../../../protocol/refusal-reasons.ts';
+import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import { requirementReasons } from '../scheduling/requirements.ts';
-import type { Facts, Load } from '../../../protocol/facts.ts';
-import { type JobMessageOf, type Reason, SLOTLESS_MAX } from '../../../protocol/jobs.ts';
+import type { Facts, Load } from '../../../protocol/mesh/facts.ts';
+import { type JobMessageOf, type Reason, SLOTLESS_MAX } from '../../../protocol/jobs/jobs.ts';
 
 export interface AdmissionOptions {
   readonly self: () => NodeId;

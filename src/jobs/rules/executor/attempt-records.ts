@@ -7,8 +7,8 @@ import {
   RecentMap,
   unreachable,
 } from '../../../util/index.ts';
-import type { AttemptEntry } from '../../../protocol/journal-entries.ts';
-import { attemptResultSchema, emptyResult } from '../../../protocol/jobs.ts';
+import type { AttemptEntry } from '../../../protocol/jobs/journal-entries.ts';
+import { attemptResultSchema, emptyResult } from '../../../protocol/jobs/jobs.ts';
 import type {
   AttemptResult,
   EarlierAttempts,

@@ -7,7 +7,7 @@ import {
   type NodeId,
   RecentMap,
 } from '../../../util/index.ts';
-import type { JobMessageOf } from '../../../protocol/jobs.ts';
+import type { JobMessageOf } from '../../../protocol/jobs/jobs.ts';
 import type {
   AttemptResult,
   GivenAttempt,

@@ -1,7 +1,7 @@
 import { attemptKey, type AttemptKey, type LeaseId, type NodeId } from '../../../util/index.ts';
-import type { Load } from '../../../protocol/facts.ts';
-import type { JobMessage, Reason } from '../../../protocol/jobs.ts';
-import { boundedReasons } from '../../../protocol/refusal-reasons.ts';
+import type { Load } from '../../../protocol/mesh/facts.ts';
+import type { JobMessage, Reason } from '../../../protocol/jobs/jobs.ts';
+import { boundedReasons } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { AttemptOf, SlotRequest } from './attempt-table.ts';
 import { LEASE_TTL_MS } from './leases.ts';
 import type { ExecutorEffect, Place } from './executor-state.ts';

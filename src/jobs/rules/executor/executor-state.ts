@@ -8,8 +8,8 @@ import type {
   Reason,
   RunResult,
   StopSignal,
-} from '../../../protocol/jobs.ts';
-import type { TerminalSize } from '../../../protocol/job-spec.ts';
+} from '../../../protocol/jobs/jobs.ts';
+import type { TerminalSize } from '../../../protocol/jobs/job-spec.ts';
 
 /** How an attempt ended. `changes` is absent or null if it had no workspace. */
 export type AttemptResult = RunResult & {

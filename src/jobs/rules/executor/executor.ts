@@ -1,14 +1,14 @@
 // The state machine of a node as executor. It takes in every event, and follows each attempt from
 // its lease to its acknowledged end. `slot-requests.ts` decides who gets a lease.
-import type { Load } from '../../../protocol/facts.ts';
+import type { Load } from '../../../protocol/mesh/facts.ts';
 import {
   emptyResult,
   type JobMessage,
   type JobMessageOf,
   type Reason,
   type StopSignal,
-} from '../../../protocol/jobs.ts';
-import { reasonOf } from '../../../protocol/refusal-reasons.ts';
+} from '../../../protocol/jobs/jobs.ts';
+import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import { DEFAULT_TIMINGS, MEMBER_SILENCE_MS, silenceEndsAtMs } from '../../../protocol/timings.ts';
 import type { LeaseInput, LeaseKey } from '../../../sync/rules/sync-events.ts';
 import {

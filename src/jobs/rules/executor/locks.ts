@@ -5,7 +5,7 @@
 // is not passed by jobs with one. That order alone could deadlock, since a running job waits for
 // the jobs that it submits. `#waiterBefore` says when such a nested job may pass.
 import type { JobId, NodeId } from '../../../util/index.ts';
-import type { JobMessageOf } from '../../../protocol/jobs.ts';
+import type { JobMessageOf } from '../../../protocol/jobs/jobs.ts';
 import type { AttemptTable, GrantHolder } from './attempt-table.ts';
 
 /**

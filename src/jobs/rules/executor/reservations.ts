@@ -8,9 +8,9 @@ import {
   type JobId,
   type NodeId,
 } from '../../../util/index.ts';
-import type { Facts } from '../../../protocol/facts.ts';
-import { NESTING_MAX } from '../../../protocol/job-spec.ts';
-import type { JobMessageOf } from '../../../protocol/jobs.ts';
+import type { Facts } from '../../../protocol/mesh/facts.ts';
+import { NESTING_MAX } from '../../../protocol/jobs/job-spec.ts';
+import type { JobMessageOf } from '../../../protocol/jobs/jobs.ts';
 import type { AttemptOf, AttemptTable, GrantHolder } from './attempt-table.ts';
 import type { Grant } from './executor-state.ts';
 import type { MemoryUse } from './available-memory.ts';

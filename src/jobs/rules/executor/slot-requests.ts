@@ -1,8 +1,8 @@
 // Answers each `job.reserve` with a lease or a refusal, and tells refused origins when to ask
 // again. A request takes two steps, since its check needs I/O: `onReserve` orders the check, and
 // `onChecked` decides.
-import type { JobMessageOf } from '../../../protocol/jobs.ts';
-import { reasonOf } from '../../../protocol/refusal-reasons.ts';
+import type { JobMessageOf } from '../../../protocol/jobs/jobs.ts';
+import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import {
   assert,
   attemptKey,

@@ -1,4 +1,4 @@
-import type { Command } from '../../../protocol/job-spec.ts';
+import type { Command } from '../../../protocol/jobs/job-spec.ts';
 import { assert, median, type NodeId } from '../../../util/index.ts';
 
 export interface ProjectLocation {

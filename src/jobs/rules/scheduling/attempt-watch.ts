@@ -12,9 +12,9 @@ import {
 } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
 import type { AwayForecast } from './reach-watch.ts';
-import { isPermanent } from '../../../protocol/refusal-reasons.ts';
+import { isPermanent } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { QueueWatch } from './queue-watch.ts';
-import { ATTEMPTS_MAX, type JobMessageOf, type Reason } from '../../../protocol/jobs.ts';
+import { ATTEMPTS_MAX, type JobMessageOf, type Reason } from '../../../protocol/jobs/jobs.ts';
 import { AwayLimits } from './away-limits.ts';
 
 export const ATTACH_TIMEOUT_MS = 15_000;

@@ -1,8 +1,8 @@
 // What placement knows about each node that is a candidate for a job, and how many of its slots are
 // free.
 import type { NodeId } from '../../../util/index.ts';
-import type { Facts, Load } from '../../../protocol/facts.ts';
-import { type Reason, SLOTLESS_MAX } from '../../../protocol/jobs.ts';
+import type { Facts, Load } from '../../../protocol/mesh/facts.ts';
+import { type Reason, SLOTLESS_MAX } from '../../../protocol/jobs/jobs.ts';
 import type { LinkSpeed } from '../../../mesh/rules/link-meter.ts';
 
 /** A node as it is known now. Placement gets one for every node, this one included. */

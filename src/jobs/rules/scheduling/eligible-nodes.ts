@@ -6,9 +6,9 @@ import {
   SHORT_COMMAND_S,
   whatKeepsHere,
 } from '../../../commands/rules/placement-request.ts';
-import { leavesOnlyIfWorthIt } from '../../../protocol/job-spec.ts';
-import type { Reason } from '../../../protocol/jobs.ts';
-import { reasonOf } from '../../../protocol/refusal-reasons.ts';
+import { leavesOnlyIfWorthIt } from '../../../protocol/jobs/job-spec.ts';
+import type { Reason } from '../../../protocol/jobs/jobs.ts';
+import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import { formatDuration, MS_PER_SECOND } from '../../../util/index.ts';
 import { type Candidate, freeSlots } from './candidate.ts';
 import { type Assessment, reasonsOf } from './node-objections.ts';

@@ -1,4 +1,4 @@
-import type { Facts } from '../../../protocol/facts.ts';
+import type { Facts } from '../../../protocol/mesh/facts.ts';
 import {
   companionsOf,
   familyOf,

@@ -1,5 +1,5 @@
 import { assert, type JobId, type NodeId } from '../../../util/index.ts';
-import type { Reason } from '../../../protocol/jobs.ts';
+import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import { JobQueue, type QueueEntry } from './job-queue.ts';
 import {
   PLAIN_TERMS,

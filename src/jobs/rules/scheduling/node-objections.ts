@@ -1,6 +1,6 @@
 // One step of placement: collects the reasons why a node can't or shouldn't run a job.
 import type { NodeId, Random } from '../../../util/index.ts';
-import type { Reason } from '../../../protocol/jobs.ts';
+import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import { type Candidate, isDrained, type UnseenMember } from './candidate.ts';
 import { fitVersions } from './fitting-versions.ts';
 import type { Backlog } from './ranking.ts';
@@ -13,7 +13,7 @@ import {
   whatKeepsHere,
 } from '../../../commands/rules/placement-request.ts';
 import { missingToolReasons, platformReasons, requirementReasons } from './requirements.ts';
-import { drainedReason, isKnownReason, reasonOf } from '../../../protocol/refusal-reasons.ts';
+import { drainedReason, isKnownReason, reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 
 export interface PlacementContext {
   readonly nodes: readonly Candidate[];

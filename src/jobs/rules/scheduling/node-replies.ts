@@ -1,5 +1,5 @@
 import { type JobId, type NodeId, RecentMap } from '../../../util/index.ts';
-import type { Load } from '../../../protocol/facts.ts';
+import type { Load } from '../../../protocol/mesh/facts.ts';
 import { freeSlots, hasSlotlessCapacity, type Candidate, type NodeView } from './candidate.ts';
 import type { JobTable } from './job-table.ts';
 import type { Submission } from './origin-job.ts';

@@ -1,9 +1,9 @@
 // The states of a job at its origin, and the inputs and effects of the `Origin` state machine.
 import type { LeaseKey, SyncInput, SyncPhase } from '../../../sync/rules/sync-events.ts';
 import type { AttemptKey, ErrorCode, JobId, LeaseId, NodeId } from '../../../util/index.ts';
-import type { NodeAway } from '../../../protocol/job-record.ts';
-import type { JobEnded, JobMessage, JobMessageOf, Reason } from '../../../protocol/jobs.ts';
-import type { Command, CwdEvidence } from '../../../protocol/job-spec.ts';
+import type { NodeAway } from '../../../protocol/jobs/job-record.ts';
+import type { JobEnded, JobMessage, JobMessageOf, Reason } from '../../../protocol/jobs/jobs.ts';
+import type { Command, CwdEvidence } from '../../../protocol/jobs/job-spec.ts';
 import type { Rejection } from './candidate.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 

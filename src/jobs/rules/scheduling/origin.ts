@@ -1,7 +1,7 @@
 import { assert, type JobId, type NodeId, unreachable } from '../../../util/index.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
-import type { NodeAway } from '../../../protocol/job-record.ts';
-import type { JobMessage } from '../../../protocol/jobs.ts';
+import type { NodeAway } from '../../../protocol/jobs/job-record.ts';
+import type { JobMessage } from '../../../protocol/jobs/jobs.ts';
 import { CHANGES_WAIT_MS, LINK_CLOSED_MS_MAX } from '../../../protocol/timings.ts';
 import { AttemptWatch } from './attempt-watch.ts';
 import type { Candidate, UnseenMember } from './candidate.ts';

@@ -26,12 +26,12 @@ import {
   optionalTools,
 } from '../../../commands/rules/placement-request.ts';
 import { findPassedOver, type PassedOver, rank, type Scored } from './ranking.ts';
-import { reasonOf, reasonsText } from '../../../protocol/refusal-reasons.ts';
+import { reasonOf, reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
 import { toolDifferences } from './requirements.ts';
 import { noNodeText } from './route-text.ts';
 import { routeSentences } from './routes.ts';
 import { type Expectation, expectationOf, type ScoreTerms } from './score.ts';
-import type { Reason } from '../../../protocol/jobs.ts';
+import type { Reason } from '../../../protocol/jobs/jobs.ts';
 
 export interface RankedCandidate {
   readonly id: NodeId;

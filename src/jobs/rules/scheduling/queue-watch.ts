@@ -1,6 +1,6 @@
 // Decides which jobs wait in the queue. A job waits as long as a node could take it, or may soon be
 // able to. Otherwise it is refused.
-import { GROUP_MS_MIN } from '../../../protocol/groups.ts';
+import { GROUP_MS_MIN } from '../../../protocol/jobs/groups.ts';
 import { assert, type JobId, type NodeId, RecentMap } from '../../../util/index.ts';
 import type { Rejection } from './candidate.ts';
 import { type Impossible, placementOf, sharedPlacements } from './job-placement.ts';

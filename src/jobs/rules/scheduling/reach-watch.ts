@@ -1,5 +1,5 @@
 import { type JobId, MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
-import type { NodeAway } from '../../../protocol/job-record.ts';
+import type { NodeAway } from '../../../protocol/jobs/job-record.ts';
 import type { NodeView } from './candidate.ts';
 import type { WatchedJob } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';

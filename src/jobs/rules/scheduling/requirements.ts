@@ -2,10 +2,10 @@
 // what is unmet.
 import { formatSize, splitAtEquals } from '../../../util/index.ts';
 import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
-import { reasonOf } from '../../../protocol/refusal-reasons.ts';
-import type { Facts, Load } from '../../../protocol/facts.ts';
-import type { Requirements } from '../../../protocol/job-spec.ts';
-import type { Reason } from '../../../protocol/jobs.ts';
+import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
+import type { Facts, Load } from '../../../protocol/mesh/facts.ts';
+import type { Requirements } from '../../../protocol/jobs/job-spec.ts';
+import type { Reason } from '../../../protocol/jobs/jobs.ts';
 
 /**
  * Lists unmet requirements. A null OS or architecture is left to `platformReasons`; free memory

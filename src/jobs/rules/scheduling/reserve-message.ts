@@ -1,7 +1,11 @@
 // Builds `job.reserve`, the message that asks a node for a slot.
 import { isUserPlaced } from '../../../commands/rules/placement-request.ts';
-import { NESTING_MAX } from '../../../protocol/job-spec.ts';
-import { type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs.ts';
+import { NESTING_MAX } from '../../../protocol/jobs/job-spec.ts';
+import {
+  type JobMessageOf,
+  TOOL_CHARS_MAX,
+  TOOLS_WANTED_MAX,
+} from '../../../protocol/jobs/jobs.ts';
 import { isProvidedBy, type JobId } from '../../../util/index.ts';
 import type { Submission } from './origin-job.ts';
 

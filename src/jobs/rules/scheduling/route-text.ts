@@ -1,6 +1,6 @@
 // Words a job's `route`: the one sentence that tells the user why it runs where it does. It names
 // the cause against each node that is left out. `explain` lists all their other reasons.
-import type { Reason } from '../../../protocol/jobs.ts';
+import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import type { Rejection } from './candidate.ts';
 
 const NODES_NAMED_MAX = 3;

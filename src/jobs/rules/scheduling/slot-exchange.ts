@@ -1,6 +1,6 @@
 // One request for a slot, and its answer: `job.reserve`, then `job.reserved` or `job.refused`.
-import type { JobMessageOf, Reason } from '../../../protocol/jobs.ts';
-import { reasonsText } from '../../../protocol/refusal-reasons.ts';
+import type { JobMessageOf, Reason } from '../../../protocol/jobs/jobs.ts';
+import { reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { NodeId } from '../../../util/index.ts';
 import { AnswerTimes } from './answer-times.ts';
 import { type OriginJob, termsOf, waitsForRestart, withRefusal } from './job-table.ts';

@@ -1,6 +1,6 @@
 // No node knows all free slots, so an origin asks: first the best node, and after a refusal the
 // next. A full node sends `job.slot_free` later.
-import type { JobMessageOf } from '../../../protocol/jobs.ts';
+import type { JobMessageOf } from '../../../protocol/jobs/jobs.ts';
 import type { NodeId } from '../../../util/index.ts';
 import { type Candidate, freeSlots } from './candidate.ts';
 import { placementOf, type Possible } from './job-placement.ts';

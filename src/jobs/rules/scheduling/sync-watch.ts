@@ -1,11 +1,11 @@
 import { type NodeId, unreachable } from '../../../util/index.ts';
-import type { JobMessageOf, Reason } from '../../../protocol/jobs.ts';
+import type { JobMessageOf, Reason } from '../../../protocol/jobs/jobs.ts';
 import { withRefusal, type OriginJob } from './job-table.ts';
 import type { OriginJobState } from './origin-job.ts';
 import type { SyncInput } from '../../../sync/rules/sync-events.ts';
 import { SYNC_SILENCE_MS } from '../../../protocol/timings.ts';
 import type { OriginState } from './origin-state.ts';
-import { isPermanent, reasonOf } from '../../../protocol/refusal-reasons.ts';
+import { isPermanent, reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { QueueWatch } from './queue-watch.ts';
 
 /**

@@ -1,5 +1,5 @@
 // Tells the user why a job waits in the queue.
-import { reasonsText } from '../../../protocol/refusal-reasons.ts';
+import { reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
 import { formatSize, namesOf } from '../../../util/index.ts';
 import { shortOfMemory } from '../executor/available-memory.ts';
 import type { OriginJob } from './job-table.ts';

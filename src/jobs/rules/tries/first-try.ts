@@ -5,9 +5,9 @@
 // T2 It gets one only after it has failed by itself, and has taken no input (`needsSecondTry`).
 // T3 The second try runs here and nowhere else, so there is no third (`placementOfSecondTry`).
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
-import type { JobSpec } from '../../../protocol/job-spec.ts';
-import { ATTEMPTS_MAX, type Outcome } from '../../../protocol/jobs.ts';
-import type { FailedTry } from '../../../protocol/journal-entries.ts';
+import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import { ATTEMPTS_MAX, type Outcome } from '../../../protocol/jobs/jobs.ts';
+import type { FailedTry } from '../../../protocol/jobs/journal-entries.ts';
 import { MIB, MS_PER_SECOND } from '../../../util/index.ts';
 import { isAutomatic } from '../scheduling/node-objections.ts';
 import { whySecondTryStays } from './try-texts.ts';

@@ -1,7 +1,7 @@
 // Words what users read about first and second tries.
-import type { JobRecord } from '../../../protocol/job-record.ts';
-import type { Outcome } from '../../../protocol/jobs.ts';
-import type { FailedTry } from '../../../protocol/journal-entries.ts';
+import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
+import type { Outcome } from '../../../protocol/jobs/jobs.ts';
+import type { FailedTry } from '../../../protocol/jobs/journal-entries.ts';
 import { cliCommand } from '../../../util/index.ts';
 
 const UNTIL_CHANGE = "until its tools or the project's lockfiles change";

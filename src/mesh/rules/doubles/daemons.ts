@@ -1,5 +1,5 @@
 // How two daemons of one node are related, and which of them may act as that node.
-import type { Daemon } from '../../../protocol/doubles.ts';
+import type { Daemon } from '../../../protocol/mesh/doubles.ts';
 import type { MeshId, NodeId } from '../../../util/index.ts';
 
 /** An identity under which several daemons run at once. */

@@ -1,4 +1,4 @@
-import { type Daemon, DAEMONS_PER_REPORT_MAX } from '../../../protocol/doubles.ts';
+import { type Daemon, DAEMONS_PER_REPORT_MAX } from '../../../protocol/mesh/doubles.ts';
 import { type NodeId, unreachable } from '../../../util/index.ts';
 import { type DoubledNode, hasCopiedHome, isOriginalOf, isSameRun, isUntold } from './daemons.ts';
 import { type LinkEnd, Sightings } from './sightings.ts';

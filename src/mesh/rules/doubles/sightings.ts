@@ -1,6 +1,6 @@
 // The evidence of which daemons run. `doubles.ts` collects it, and draws the consequences.
-import type { Daemon } from '../../../protocol/doubles.ts';
-import { TOMBSTONE_MS } from '../../../protocol/membership.ts';
+import type { Daemon } from '../../../protocol/mesh/doubles.ts';
+import { TOMBSTONE_MS } from '../../../protocol/mesh/membership.ts';
 import { MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
 import { type DoubledNode, doubledNodeOf, isOriginalOf, isSameHome, isSameRun } from './daemons.ts';
 

@@ -1,5 +1,5 @@
 // In which order the addresses of a node are dialled.
-import { ADDRESSES_MAX, type DialAddress } from '../../../protocol/membership.ts';
+import { ADDRESSES_MAX, type DialAddress } from '../../../protocol/mesh/membership.ts';
 
 export const isSameAddress = (one: DialAddress, other: DialAddress | null | undefined): boolean =>
   one.host === other?.host && one.port === other.port && one.ssh === other.ssh;

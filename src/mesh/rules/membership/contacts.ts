@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../util/index.ts';
-import type { Load } from '../../../protocol/facts.ts';
-import type { MemberMessageOf } from '../../../protocol/membership.ts';
+import type { Load } from '../../../protocol/mesh/facts.ts';
+import type { MemberMessageOf } from '../../../protocol/mesh/membership.ts';
 import { MEMBER_SILENCE_MS } from '../../../protocol/timings.ts';
 
 /**

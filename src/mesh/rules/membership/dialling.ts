@@ -1,5 +1,5 @@
 // When a node dials another, and which link it keeps if both have dialled.
-import type { DialAddress } from '../../../protocol/membership.ts';
+import type { DialAddress } from '../../../protocol/mesh/membership.ts';
 import { MS_PER_SECOND, type NodeId, type Random } from '../../../util/index.ts';
 import { isSameAddress } from './address-order.ts';
 

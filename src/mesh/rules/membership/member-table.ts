@@ -6,7 +6,7 @@ import {
   type RecordItem,
   MEMBERS_MAX,
   TOMBSTONE_MS,
-} from '../../../protocol/membership.ts';
+} from '../../../protocol/mesh/membership.ts';
 import type { Contacts } from './contacts.ts';
 import type { ChangeCause, Member, MembershipEffect } from './membership-types.ts';
 import { mergeClaim, type VersionedState } from './merge-claims.ts';

@@ -1,7 +1,11 @@
 // The options, inputs and effects of the `Membership` state machine.
 import type { MeshId, NodeId, Random } from '../../../util/index.ts';
-import type { Facts, Load } from '../../../protocol/facts.ts';
-import type { MemberAddress, MemberMessage, MemberState } from '../../../protocol/membership.ts';
+import type { Facts, Load } from '../../../protocol/mesh/facts.ts';
+import type {
+  MemberAddress,
+  MemberMessage,
+  MemberState,
+} from '../../../protocol/mesh/membership.ts';
 
 export interface MembershipOptions {
   readonly self: NodeId;

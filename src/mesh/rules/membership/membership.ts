@@ -5,7 +5,7 @@ import type {
   MemberMessage,
   MemberMessageOf,
   MemberState,
-} from '../../../protocol/membership.ts';
+} from '../../../protocol/mesh/membership.ts';
 import type {
   MembershipEffect,
   Member,
@@ -20,8 +20,8 @@ import {
   pageRecords,
   type SignedRecord,
 } from './record.ts';
-import { LOAD_FIELDS, LOAD_NAMES } from '../../../protocol/load-fields.ts';
-import type { Load } from '../../../protocol/facts.ts';
+import { LOAD_FIELDS, LOAD_NAMES } from '../../../protocol/mesh/load-fields.ts';
+import type { Load } from '../../../protocol/mesh/facts.ts';
 import { Contacts } from './contacts.ts';
 import { MemberTable } from './member-table.ts';
 import { SelfRecord } from './self-record.ts';

@@ -1,4 +1,4 @@
-import type { MemberState } from '../../../protocol/membership.ts';
+import type { MemberState } from '../../../protocol/mesh/membership.ts';
 
 /**
  * Rules for merging another node's claim about a member into our view of it. They follow SWIM (Das

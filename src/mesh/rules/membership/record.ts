@@ -8,7 +8,7 @@ import {
   RECORD_BYTES_MAX,
   RECORDS_PER_MESSAGE_MAX,
   TOMBSTONE_MS,
-} from '../../../protocol/membership.ts';
+} from '../../../protocol/mesh/membership.ts';
 import { bytesOfText } from '../../../util/index.ts';
 import { pagesOf } from '../pages.ts';
 

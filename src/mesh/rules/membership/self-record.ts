@@ -1,11 +1,11 @@
 import { MeshError, type MeshId, type NodeId } from '../../../util/index.ts';
-import type { Facts } from '../../../protocol/facts.ts';
+import type { Facts } from '../../../protocol/mesh/facts.ts';
 import {
   type MemberAddress,
   type MemberRecord,
   INCARNATION_MAX,
   RECORD_BYTES_MAX,
-} from '../../../protocol/membership.ts';
+} from '../../../protocol/mesh/membership.ts';
 import type { MembershipEffect } from './membership-types.ts';
 import { recordText, recordFits, type SignedRecord } from './record.ts';
 

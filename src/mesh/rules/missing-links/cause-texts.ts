@@ -1,6 +1,6 @@
 // Words the causes of missing links, for `doctor`, `status`, `add` and `service install`.
 import { cliCommand, namesOf, quoteWord, unreachable } from '../../../util/index.ts';
-import type { LinkCause, NetworkFault, OwnNetwork } from '../../../protocol/link-causes.ts';
+import type { LinkCause, NetworkFault, OwnNetwork } from '../../../protocol/mesh/link-causes.ts';
 import { isDenied, isIpv6, networkFaultOf } from './cause.ts';
 
 export interface Explanation {

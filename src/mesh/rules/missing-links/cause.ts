@@ -1,8 +1,13 @@
 // Finds out why a member has no link. A failed dial alone shows little: a machine that sleeps, a
 // firewall and a Mac without the permission for the local network all fail alike. So the rule looks
 // at this machine first, then at what other members see, and only then blames the missing one.
-import type { LinkCause, NetworkFault, OwnNetwork, Route } from '../../../protocol/link-causes.ts';
-import type { DialOutcome } from '../../../protocol/membership.ts';
+import type {
+  LinkCause,
+  NetworkFault,
+  OwnNetwork,
+  Route,
+} from '../../../protocol/mesh/link-causes.ts';
+import type { DialOutcome } from '../../../protocol/mesh/membership.ts';
 
 export interface FailedDial {
   readonly host: string;

@@ -7,7 +7,7 @@ import {
   ROLES,
   type Statement,
   type StatementHash,
-} from '../../../protocol/trust.ts';
+} from '../../../protocol/mesh/trust.ts';
 
 /** A statement whose signature and hash were checked. The rules of trust reason about no others. */
 export interface VerifiedStatement<S extends Statement = Statement> {

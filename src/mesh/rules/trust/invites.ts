@@ -6,7 +6,7 @@ import {
   ok,
   type Result,
 } from '../../../util/index.ts';
-import type { Grant, Role } from '../../../protocol/trust.ts';
+import type { Grant, Role } from '../../../protocol/mesh/trust.ts';
 import { INVITE_TTL_MS_MAX } from '../../../protocol/limits.ts';
 
 const INVITE_TTL_MS_MIN = 1000;

@@ -1,5 +1,5 @@
 import type { MeshId, NodeId } from '../../../util/index.ts';
-import type { Grant, Revoke, Statement, StatementHash } from '../../../protocol/trust.ts';
+import type { Grant, Revoke, Statement, StatementHash } from '../../../protocol/mesh/trust.ts';
 import {
   evaluateStatements,
   type Rulings,

@@ -14,7 +14,7 @@ import {
   type TrustMessage,
   type TrustStatements,
   type UnsignedGrant,
-} from '../../../protocol/trust.ts';
+} from '../../../protocol/mesh/trust.ts';
 import { type VerifiedStatement, chainsOf } from './authority.ts';
 import {
   keptGrants,

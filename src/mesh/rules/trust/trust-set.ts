@@ -6,7 +6,7 @@ import {
   ROLES,
   type StatementHash,
   type UnsignedGrant,
-} from '../../../protocol/trust.ts';
+} from '../../../protocol/mesh/trust.ts';
 import {
   evaluateStatements,
   grantedNodes,

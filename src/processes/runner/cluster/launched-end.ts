@@ -1,6 +1,6 @@
 import { constants } from 'node:os';
 import type { Exit } from '../../spawn.ts';
-import type { Outcome } from '../../../protocol/jobs.ts';
+import type { Outcome } from '../../../protocol/jobs/jobs.ts';
 
 const SIGNAL_CODE_BASE = 128;
 const MESSAGE_CHARS_MAX = 500;

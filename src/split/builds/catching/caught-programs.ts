@@ -17,8 +17,8 @@ import { Socket } from 'node:net';
 import { basename, delimiter, join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { KIB, quoted } from '../../../util/index.ts';
-import { closing } from '../../../platform/descriptors.ts';
-import { ifThere } from '../../../platform/if-there.ts';
+import { closing } from '../../../platform/files/descriptors.ts';
+import { ifThere } from '../../../platform/files/if-there.ts';
 import { shellWords } from '../../shell-lines.ts';
 import CATCH_BUILD from './catch-build.sh' with { type: 'text' };
 

@@ -4,7 +4,7 @@
 import { readFileSync, realpathSync, statSync, symlinkSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import { isPlainPath, quoted } from '../../../util/index.ts';
-import { ifThere } from '../../../platform/if-there.ts';
+import { ifThere } from '../../../platform/files/if-there.ts';
 import { writeIfChanged } from '../../../platform/pass-through.ts';
 import { digestOf } from '../../catcher-folders.ts';
 import { findInPath, type Variables } from '../../variables.ts';

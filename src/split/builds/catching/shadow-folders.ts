@@ -3,7 +3,7 @@
 // beside and above the real program.
 import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
 
 /** A folder with more entries, such as /nix/store, is not worth its links. */
 const LINKS_MAX = 10_000;

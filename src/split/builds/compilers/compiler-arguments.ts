@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs';
 import { basename, extname, isAbsolute } from 'node:path';
 import { err, ok, type Result } from '../../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
 import { wordSet } from '../../../commands/rules/word-lists.ts';
 import type { KeptCause } from '../kept-causes.ts';
 

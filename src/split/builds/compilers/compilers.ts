@@ -3,7 +3,7 @@
 import { homedir } from 'node:os';
 import { basename } from 'node:path';
 import { fillScript, KIB, messageOf, MS_PER_SECOND, namesOf } from '../../../util/index.ts';
-import { COMPILE_JOB_TITLE } from '../../../protocol/groups.ts';
+import { COMPILE_JOB_TITLE } from '../../../protocol/jobs/groups.ts';
 import { outputOf } from '../../../platform/run-program.ts';
 import { jobTemplateOf } from '../../../client/job-spec.ts';
 import type { ApiClient, JobSpec, NodeReport } from '../../../client/types.ts';

@@ -3,7 +3,7 @@
 import { lstatSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { MS_PER_SECOND } from '../../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
 
 /** Some disks keep times this roughly, so a younger file may change again without a sign. */
 const SETTLED_MS = 2 * MS_PER_SECOND;

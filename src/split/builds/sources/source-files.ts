@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, isAbsolute } from 'node:path';
 import { err, MIB, ok, RecentMap, type Result } from '../../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
 import {
   type Compilation,
   named,

@@ -1,7 +1,7 @@
 // Finds the tree in which a build tool works, and reads its files.
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
 import type { ProgramCall } from '../catching/caught-programs.ts';
 
 export const CMAKE_CACHE = 'CMakeCache.txt';

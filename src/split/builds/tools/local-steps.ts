@@ -3,7 +3,7 @@
 // machine has slots. For that, ninja gets a pool, and make a shell that waits for its turn.
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import { withoutJobServer } from '../../../protocol/inherited-variables.ts';
+import { withoutJobServer } from '../../../protocol/jobs/inherited-variables.ts';
 import type { BuildNodes } from '../build-nodes.ts';
 import { kindOfStep } from './build-steps.ts';
 import type { Builder, NinjaBuilder } from './builders.ts';

@@ -3,7 +3,7 @@
 // that of "Ninja file reference" in ninja's manual.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
 
 const POOL = 'meshwork_here';
 const NESTING_MAX = 32;

@@ -5,7 +5,7 @@ import { hash } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { SecretsReport } from '../../../client/types.ts';
-import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
 import { DAY_MS, MIB } from '../../../util/index.ts';
 import type { CallHistory, SeenHere } from '../call-history.ts';
 import type { Suite, TestCase, TestRunnerCall, Unit } from '../test-runner.ts';

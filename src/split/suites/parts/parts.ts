@@ -5,7 +5,7 @@ import type { BatchApi } from '../../../client/batch/batch-job.ts';
 import { ignoreFailure } from '../../../client/connection.ts';
 import type { JobSpec, RunReport, StopSignal } from '../../../client/types.ts';
 import { pause } from '../../../platform/pause.ts';
-import { COMMAND_CHARS_MAX } from '../../../protocol/job-spec.ts';
+import { COMMAND_CHARS_MAX } from '../../../protocol/jobs/job-spec.ts';
 import { countOf, MeshError, MS_PER_SECOND, quoteWord } from '../../../util/index.ts';
 import type { PartReport } from '../../split-facts.ts';
 import type { Lanes } from '../planning/lanes.ts';

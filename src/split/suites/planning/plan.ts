@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { sentenceOf } from '../../../jobs/rules/scheduling/route-text.ts';
-import { ifThere, NO_ACCESS } from '../../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../../platform/files/if-there.ts';
 import { formatDuration, MS_PER_SECOND } from '../../../util/index.ts';
 import { listOfNames } from '../../split-facts.ts';
 import type { CallHistory } from '../call-history.ts';

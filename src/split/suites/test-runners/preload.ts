@@ -4,7 +4,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { ifThere } from '../../../platform/if-there.ts';
+import { ifThere } from '../../../platform/files/if-there.ts';
 import { line, writeFile } from '../../shell-lines.ts';
 import { CannotSplit, type ThisMachine } from '../test-runner.ts';
 

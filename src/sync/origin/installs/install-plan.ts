@@ -3,9 +3,9 @@
 import { bytesOfText, MIB, namesOf, type NodeId, ok, type Result } from '../../../util/index.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
 import type { TypedCommands } from '../../../commands/rules/shell/command-walk.ts';
-import { UNREADABLE, whenThere } from '../../../platform/if-there.ts';
-import { userFiles } from '../../../platform/user-files.ts';
-import type { Command } from '../../../protocol/job-spec.ts';
+import { UNREADABLE, whenThere } from '../../../platform/files/if-there.ts';
+import { userFiles } from '../../../platform/files/user-files.ts';
+import type { Command } from '../../../protocol/jobs/job-spec.ts';
 import { childPath, folderOf, nameOf, shownPath } from '../../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
 import { labelOf } from '../../executor/dependency-installer.ts';

@@ -1,7 +1,7 @@
 // Finds the dependencies that lie outside of the project, in a cache of their package manager. No
 // ignored folder shows them to the scan, and they can't be sent, so each node has to install them.
 import { join } from 'node:path';
-import { userFiles } from '../../../platform/user-files.ts';
+import { userFiles } from '../../../platform/files/user-files.ts';
 import { childPath, folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
 import { bytesOfText } from '../../../util/index.ts';

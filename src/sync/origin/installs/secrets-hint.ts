@@ -4,8 +4,8 @@ import {
   isAgentCredential,
   looksSecret,
 } from '../../../commands/rules/environment/variable-tables.ts';
-import { UNREADABLE, whenThere } from '../../../platform/if-there.ts';
-import { userFiles } from '../../../platform/user-files.ts';
+import { UNREADABLE, whenThere } from '../../../platform/files/if-there.ts';
+import { userFiles } from '../../../platform/files/user-files.ts';
 import { nameOf } from '../../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
 import type { Project } from '../../thread/executor-interface.ts';

@@ -17,7 +17,7 @@ import {
 import { nowMs } from '../../../platform/machine-loop.ts';
 import { pause } from '../../../platform/pause.ts';
 import { Pending } from '../../../platform/pending-requests.ts';
-import type { JobSpec } from '../../../protocol/job-spec.ts';
+import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
 import { SYNC_SILENCE_MS } from '../../../protocol/timings.ts';
 import type { LeaseKey } from '../../rules/sync-events.ts';

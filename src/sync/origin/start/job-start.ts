@@ -15,7 +15,7 @@ import {
   unreachable,
 } from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
-import { reportIfBlocked } from '../../../platform/user-files.ts';
+import { reportIfBlocked } from '../../../platform/files/user-files.ts';
 import {
   type PrepareStep,
   SHARED_TREE,

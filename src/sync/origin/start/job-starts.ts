@@ -1,7 +1,7 @@
 // Keeps the starts that are under way, and hands each the messages of its executor.
 import { type JobId, type LeaseId, type NodeId, RecentMap } from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
-import type { ClientEnvironment, JobSpec } from '../../../protocol/job-spec.ts';
+import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { isBeforeProtocol4 } from '../../../protocol/version.ts';
 import type { LeaseKey } from '../../rules/sync-events.ts';
 import { JobStart, type SharedByStarts } from './job-start.ts';

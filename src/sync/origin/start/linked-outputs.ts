@@ -3,8 +3,8 @@
 // to is named after the command instead.
 import { join } from 'node:path';
 import { escapeControls } from '../../../util/index.ts';
-import { UNREADABLE, whenThere } from '../../../platform/if-there.ts';
-import { userFiles } from '../../../platform/user-files.ts';
+import { UNREADABLE, whenThere } from '../../../platform/files/if-there.ts';
+import { userFiles } from '../../../platform/files/user-files.ts';
 import type { JobProject } from '../job-project.ts';
 
 const WILDCARD = /[*?[{\\]/;

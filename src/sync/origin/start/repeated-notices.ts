@@ -1,5 +1,5 @@
 import { type JobId, RecentMap } from '../../../util/index.ts';
-import type { Command } from '../../../protocol/job-spec.ts';
+import type { Command } from '../../../protocol/jobs/job-spec.ts';
 
 /** Notices that hold for every job of a project are repeated after this time. */
 const REPEAT_MS = 30 * 60_000;

@@ -1,7 +1,7 @@
 // What the end of a start means for others: for the job's client, the scheduler, and later jobs.
 import { nowMs } from '../../../platform/machine-loop.ts';
-import type { Reason } from '../../../protocol/jobs.ts';
-import { reasonOf } from '../../../protocol/refusal-reasons.ts';
+import type { Reason } from '../../../protocol/jobs/jobs.ts';
+import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
 import type { NodeId } from '../../../util/index.ts';
 import type { LeaseKey, SyncInput } from '../../rules/sync-events.ts';

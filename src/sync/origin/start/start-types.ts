@@ -1,7 +1,7 @@
 // What the start of a job is given, and what it exchanges with the rest of the daemon.
 import type { JobId, NodeId } from '../../../util/index.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
-import type { ClientEnvironment, JobSpec } from '../../../protocol/job-spec.ts';
+import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { TreeMessageOf, TreeRequest } from '../../../protocol/sync/tree-session.ts';
 import type { Receiver } from '../../rules/sent-dependencies.ts';
 import type { LeaseKey, SyncInput } from '../../rules/sync-events.ts';

@@ -1,7 +1,7 @@
 // Describes a starting job: to its executor, to the rounds with its tree, and for its own record.
 import { basename } from 'node:path';
 import { bytesOfText } from '../../../util/index.ts';
-import type { JobSpec } from '../../../protocol/job-spec.ts';
+import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { NO_CHANGES } from '../../../protocol/sync/changes.ts';
 import {
   PREPARE_STEPS_MAX,

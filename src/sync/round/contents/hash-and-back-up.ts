@@ -1,7 +1,7 @@
 // Works on the contents of files here for a round, `undo` or `apply`: hashes them, and copies them
 // into the content store before they are replaced.
-import { closing, readAt } from '../../../platform/descriptors.ts';
-import { ifThere, NO_ACCESS } from '../../../platform/if-there.ts';
+import { closing, readAt } from '../../../platform/files/descriptors.ts';
+import { ifThere, NO_ACCESS } from '../../../platform/files/if-there.ts';
 import type { Entry } from '../../../protocol/sync/file-entry.ts';
 import { type Endpoint, isUnchanged, type OpenFile } from '../../endpoint/folder-endpoint.ts';
 import { hashOf } from '../../files/file-content.ts';

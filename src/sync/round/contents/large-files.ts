@@ -2,7 +2,7 @@
 // into chunks, and the receiver takes those that it has from its own older version. The file is put
 // together in a staging folder, so that an interrupted copy can be resumed.
 import { createHash } from 'node:crypto';
-import { readAt } from '../../../platform/descriptors.ts';
+import { readAt } from '../../../platform/files/descriptors.ts';
 import { type Chunk, CHUNK_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
 import { type Piece, PIECE_BYTES } from '../../../protocol/sync/tree-calls.ts';
 import { MIB } from '../../../util/index.ts';

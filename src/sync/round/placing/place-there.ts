@@ -1,8 +1,8 @@
 // Writes a plan into the tree. Small files go in the body of the call that places them. Large ones
 // are first copied to a staged file on the node.
 import { closeSync } from 'node:fs';
-import { readAt } from '../../../platform/descriptors.ts';
-import { isSettled } from '../../../platform/disk-clock.ts';
+import { readAt } from '../../../platform/files/descriptors.ts';
+import { isSettled } from '../../../platform/files/disk-clock.ts';
 import { type FileEntry, isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import {
   BODY_BYTES_MAX,

@@ -1,7 +1,7 @@
 // The versions that lost a conflict are also copied to `conflicts/JOB`, where people can open them.
 import { chmodSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { closing } from '../../../platform/descriptors.ts';
+import { closing } from '../../../platform/files/descriptors.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { bufferOf } from '../../files/byte-files.ts';
 import { copyWithHoles } from '../../files/sparse-files.ts';

@@ -2,7 +2,7 @@
 // replaces the products but not the record, the tool would trust the wrong files. So the round
 // deletes such records, and the tool rebuilds.
 import { readdirSync } from 'node:fs';
-import { ifThere, NO_ACCESS } from '../../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../../platform/files/if-there.ts';
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { bytesOfText } from '../../../util/index.ts';
 import type { Endpoint } from '../../endpoint/folder-endpoint.ts';

@@ -1,7 +1,7 @@
 // Dates files back for a while. A failed command may have left half a product, which make would take
 // for up to date. If nobody knows which job made the file, it can't be taken back instead.
 import { lstatSync, lutimesSync } from 'node:fs';
-import { ifThere, NO_ACCESS } from '../../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../../platform/files/if-there.ts';
 import { isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import { bytesOfText } from '../../../util/index.ts';
 import { nativePath } from '../../files/byte-files.ts';

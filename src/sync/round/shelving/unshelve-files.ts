@@ -1,7 +1,7 @@
 // Carries out the plan of `apply` or `undo` for the files of one set on the shelf. What it replaces
 // goes into the same set, so that the opposite command can bring it back.
 import { closeSync } from 'node:fs';
-import { ifThere, NO_ACCESS } from '../../../platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../../platform/files/if-there.ts';
 import type { PlacingResult } from '../../../protocol/sync/tree-calls.ts';
 import {
   type FileAt,

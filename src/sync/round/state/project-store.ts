@@ -3,8 +3,8 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { RecentMap } from '../../../util/index.ts';
-import { ifThere } from '../../../platform/if-there.ts';
-import { replaceFile } from '../../../platform/replace-file.ts';
+import { ifThere } from '../../../platform/files/if-there.ts';
+import { replaceFile } from '../../../platform/files/replace-file.ts';
 import type { Project, ScanRequest } from '../../thread/executor-interface.ts';
 import { ChunkLists } from '../../files/chunk-lists.ts';
 import { StoredMap } from '../../files/stored-map.ts';

@@ -2,7 +2,7 @@
 // with the tree's scan. The next count is stored before it is sent, so the tree must have either
 // the last count or the next.
 import { randomBytes } from 'node:crypto';
-import { CLOCK_SKEW_MS_MAX } from '../../../platform/disk-clock.ts';
+import { CLOCK_SKEW_MS_MAX } from '../../../platform/files/disk-clock.ts';
 import type { RoundCounts } from '../../../protocol/sync/tree-calls.ts';
 import type { RoundSetup } from '../situation.ts';
 import type { ScanCall, ScanThere, TreeClient } from '../tree-client.ts';

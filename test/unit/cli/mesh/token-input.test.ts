@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { base32, type InviteId, type MeshId, type NodeId } from '../../../../src/util/ids.ts';
-import { encodeToken } from '../../../../src/protocol/pairing.ts';
+import { encodeToken } from '../../../../src/protocol/mesh/pairing.ts';
 import { tokenOf } from '../../../../src/cli/mesh/token-input.ts';
 
 const bytes = (count: number): Uint8Array => new Uint8Array(count).fill(7);

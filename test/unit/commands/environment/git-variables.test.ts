@@ -2,7 +2,7 @@ import { realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { gitReasonToStay } from '../../../../src/commands/git-hook-variables.ts';
-import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';
+import { SmallFileReader } from '../../../../src/platform/files/small-file-reader.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

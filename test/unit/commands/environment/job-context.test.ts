@@ -3,9 +3,9 @@ import type { JobId } from '../../../../src/util/ids.ts';
 import {
   exportedFunctions,
   withoutJobServer,
-} from '../../../../src/protocol/inherited-variables.ts';
+} from '../../../../src/protocol/jobs/inherited-variables.ts';
 import { withDefinitions } from '../../../../src/commands/rules/environment/shell-functions.ts';
-import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';
+import { SmallFileReader } from '../../../../src/platform/files/small-file-reader.ts';
 import { IdentityFiles } from '../../../../src/commands/environment/git-identity.ts';
 import {
   applyContext,

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
 import { type LineNeeds, needsOf } from '../../../../src/commands/rules/line-needs.ts';
-import type { Command } from '../../../../src/protocol/job-spec.ts';
+import type { Command } from '../../../../src/protocol/jobs/job-spec.ts';
 import { LINE_TABLE, SCRIPTS, VARIABLES } from './line-table.ts';
 
 const LETTERS = {

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { classify } from '../../../../src/commands/rules/classify.ts';
 import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
 import { isLive } from '../../../../src/commands/rules/lasting-jobs.ts';
-import type { Command, SyncSpec } from '../../../../src/protocol/job-spec.ts';
+import type { Command, SyncSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 
 const SYNC: SyncSpec = {
   root: null,

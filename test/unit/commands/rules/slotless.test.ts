@@ -3,7 +3,7 @@ import { makeJobId } from '../../../../src/util/ids.ts';
 import { classify } from '../../../../src/commands/rules/classify.ts';
 import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
 import { isSlotless } from '../../../../src/commands/rules/lasting-jobs.ts';
-import type { JobSpec } from '../../../../src/protocol/job-spec.ts';
+import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import { NO_REQUIREMENTS } from '../../jobs/rules/scheduling/nodes.ts';
 
 function needsNoSlot(line: string, more: Partial<JobSpec> = {}): boolean {

@@ -5,7 +5,7 @@ import { matchEnvironments } from '../../../../src/commands/environment/equal-en
 import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
 import { findOutsideEnvironments } from '../../../../src/commands/tools/outside-environments.ts';
 import { callsOf } from '../../../../src/commands/tools/followed-calls.ts';
-import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';
+import { SmallFileReader } from '../../../../src/platform/files/small-file-reader.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -5,7 +5,7 @@ import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.t
 import { callsOf } from '../../../../src/commands/tools/followed-calls.ts';
 import { programsChosen } from '../../../../src/commands/tools/chosen-programs.ts';
 import { whatToolsChange } from '../../../../src/commands/tools/tool-writes.ts';
-import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';
+import { SmallFileReader } from '../../../../src/platform/files/small-file-reader.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

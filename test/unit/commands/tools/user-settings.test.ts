@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { readsOf } from '../../../../src/commands/rules/tools/tool-reads.ts';
-import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';
+import { SmallFileReader } from '../../../../src/platform/files/small-file-reader.ts';
 import {
   otherSettings,
   readSettings,

@@ -4,7 +4,7 @@ import type { UnseenMember } from '../../../../src/jobs/rules/scheduling/candida
 import { NO_HISTORY } from '../../../../src/commands/rules/placement-request.ts';
 import { nowMs } from '../../../../src/platform/machine-loop.ts';
 import { ExplainService } from '../../../../src/daemon/control/explain.ts';
-import type { JobMessage, Reason } from '../../../../src/protocol/jobs.ts';
+import type { JobMessage, Reason } from '../../../../src/protocol/jobs/jobs.ts';
 import { idOf, LOAD, RULES } from '../../jobs/rules/scheduling/nodes.ts';
 import {
   LEASE,

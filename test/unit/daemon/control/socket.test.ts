@@ -16,7 +16,7 @@ import {
   encodeFramePrefix,
   FrameReader,
   SOCKET_FRAMES,
-} from '../../../../src/protocol/framing.ts';
+} from '../../../../src/protocol/streams/framing.ts';
 import { PROTOCOL_VERSION } from '../../../../src/protocol/version.ts';
 import { FakeDaemon, JOB } from '../../../fixtures/fake-daemon.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';

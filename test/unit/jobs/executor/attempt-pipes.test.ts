@@ -3,13 +3,13 @@ import type { JobId } from '../../../../src/util/ids.ts';
 import { runAttempt, streamsAreFree } from '../../../../src/jobs/executor/attempt-pipes.ts';
 import { OriginStreams } from '../../../../src/jobs/origin/origin-streams.ts';
 import type { RunHandlers, RunRequest, Runner } from '../../../../src/processes/runner-client.ts';
-import type { RunResult } from '../../../../src/protocol/jobs.ts';
+import type { RunResult } from '../../../../src/protocol/jobs/jobs.ts';
 import {
   type IncomingStream,
   type OutgoingStream,
   STREAM_WINDOW_BYTES,
-} from '../../../../src/protocol/stream-mux.ts';
-import { JoinedMuxes, numbered } from '../../protocol/joined-muxes.ts';
+} from '../../../../src/protocol/streams/stream-mux.ts';
+import { JoinedMuxes, numbered } from '../../protocol/streams/joined-muxes.ts';
 import { PLAIN_RUN } from '../../../fixtures/plain-spec.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 

@@ -23,13 +23,13 @@ import type {
   RunHandlers,
   Runner,
 } from '../../../../src/processes/runner-client.ts';
-import type { JobMessage, JobMessageOf, RunResult } from '../../../../src/protocol/jobs.ts';
+import type { JobMessage, JobMessageOf, RunResult } from '../../../../src/protocol/jobs/jobs.ts';
 import { NO_CHANGE_PACK } from '../../../../src/protocol/sync/changes.ts';
-import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
+import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/streams/stream-mux.ts';
 import { PLAIN_ATTEMPT } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { FACTS, LOAD, NO_REQUIREMENTS } from '../rules/scheduling/nodes.ts';
-import { JoinedMuxes, numbered } from '../../protocol/joined-muxes.ts';
+import { JoinedMuxes, numbered } from '../../protocol/streams/joined-muxes.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 
 const folder = temporaryFolders();

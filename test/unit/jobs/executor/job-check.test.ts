@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/util/ids.ts';
 import { configSchema } from '../../../../src/settings/config-schema.ts';
 import { checkJob, type JobCheckContext } from '../../../../src/jobs/executor/job-check.ts';
-import type { Role } from '../../../../src/protocol/trust.ts';
+import type { Role } from '../../../../src/protocol/mesh/trust.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 
 const SELF = 'a'.repeat(52) as NodeId;

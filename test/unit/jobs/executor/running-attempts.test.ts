@@ -3,7 +3,7 @@ import { CommandDeadlines } from '../../../../src/jobs/executor/command-deadline
 import type { ExecutorServiceOptions } from '../../../../src/jobs/executor/executor-options.ts';
 import { RunningAttempts } from '../../../../src/jobs/executor/running-attempts.ts';
 import type { ExecutorInput } from '../../../../src/jobs/rules/executor/executor-state.ts';
-import { emptyResult } from '../../../../src/protocol/jobs.ts';
+import { emptyResult } from '../../../../src/protocol/jobs/jobs.ts';
 import { NO_CHANGE_PACK } from '../../../../src/protocol/sync/changes.ts';
 import { makeJobId } from '../../../../src/util/ids.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { CopyLeases } from '../../../../src/jobs/origin/copy-leases.ts';
 import { reserveForCopy } from '../../../../src/jobs/rules/scheduling/reserve-message.ts';
-import type { JobMessage } from '../../../../src/protocol/jobs.ts';
+import type { JobMessage } from '../../../../src/protocol/jobs/jobs.ts';
 import { idOf, LOAD } from '../rules/scheduling/nodes.ts';
 import { jobId, LEASE, submissionOf } from '../rules/scheduling/origin-world.ts';
 

@@ -6,7 +6,7 @@ import type { JobId } from '../../../../src/util/ids.ts';
 import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
 import { asSubmitted } from '../../../../src/jobs/origin/groups.ts';
 import { prepareJob } from '../../../../src/jobs/origin/preparation/job-preparation.ts';
-import type { Command, JobSpec } from '../../../../src/protocol/job-spec.ts';
+import type { Command, JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
 import { firstOf } from '../../../fixtures/short-run.ts';
 import { someOf, thorough } from '../../../fixtures/soak.ts';

@@ -4,8 +4,8 @@ import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../../src/util/ids.ts';
 import { silentLogger, type LogFields } from '../../../../src/util/log.ts';
 import { HistoryStore } from '../../../../src/jobs/origin/history/history-store.ts';
-import type { JobRecord } from '../../../../src/protocol/job-record.ts';
-import type { Command, JobSpec } from '../../../../src/protocol/job-spec.ts';
+import type { JobRecord } from '../../../../src/protocol/jobs/job-record.ts';
+import type { Command, JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { ProjectLocator } from '../../../../src/jobs/origin/history/project-locator.ts';
 

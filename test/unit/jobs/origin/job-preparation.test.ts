@@ -8,8 +8,8 @@ import { classListsWith } from '../../../../src/commands/rules/classes/class-lis
 import { checkJob } from '../../../../src/jobs/executor/job-check.ts';
 import { requiredTools, toolsHere } from '../../../../src/jobs/executor/tools-here.ts';
 import { prepareJob } from '../../../../src/jobs/origin/preparation/job-preparation.ts';
-import type { Command, CwdEvidence, JobSpec } from '../../../../src/protocol/job-spec.ts';
-import type { JobMessageOf } from '../../../../src/protocol/jobs.ts';
+import type { Command, CwdEvidence, JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
+import type { JobMessageOf } from '../../../../src/protocol/jobs/jobs.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';

@@ -6,7 +6,7 @@ import {
   DROPPED_KEPT_MAX,
   JobStoreState,
 } from '../../../../src/jobs/origin/journal/job-store-state.ts';
-import type { OriginEntry } from '../../../../src/protocol/journal-entries.ts';
+import type { OriginEntry } from '../../../../src/protocol/jobs/journal-entries.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
 import { BETA, silent, specOf } from './origin-rig.ts';

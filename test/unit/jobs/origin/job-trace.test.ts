@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { StepTimes } from '../../../../src/jobs/origin/records/job-trace.ts';
-import { jobTraceSchema } from '../../../../src/protocol/job-record.ts';
+import { jobTraceSchema } from '../../../../src/protocol/jobs/job-record.ts';
 
 test('each step has its time, and one that comes again has both', () => {
   const steps = new StepTimes(1000);

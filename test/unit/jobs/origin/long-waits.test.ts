@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { longWaitMsAt } from '../../../../src/jobs/origin/long-waits.ts';
 import { originAwayTextWithAdvice } from '../../../../src/jobs/rules/node-away-text.ts';
-import type { JobSpec } from '../../../../src/protocol/job-spec.ts';
+import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import type { Config } from '../../../../src/settings/config-schema.ts';
 
 const CONFIG = { jobs: { terminal_reconnect_s: 7 } } as Config;

@@ -7,14 +7,17 @@ import { JobStore } from '../../../../src/jobs/origin/journal/job-store.ts';
 import { OriginService } from '../../../../src/jobs/origin/origin-service.ts';
 import type { ClientStreams } from '../../../../src/jobs/origin/origin-streams.ts';
 import type { RunObject } from '../../../../src/protocol/control-reports.ts';
-import type { JobMessage, JobMessageOf, Outcome } from '../../../../src/protocol/jobs.ts';
-import type { JobSpec } from '../../../../src/protocol/job-spec.ts';
-import { STREAM_WINDOW_BYTES, type OutgoingStream } from '../../../../src/protocol/stream-mux.ts';
+import type { JobMessage, JobMessageOf, Outcome } from '../../../../src/protocol/jobs/jobs.ts';
+import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
+import {
+  STREAM_WINDOW_BYTES,
+  type OutgoingStream,
+} from '../../../../src/protocol/streams/stream-mux.ts';
 import type { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { lineSpec } from '../../../fixtures/plain-spec.ts';
 import { candidate, FACTS, idOf, LOAD, RULES, self } from '../rules/scheduling/nodes.ts';
 import { submissionOf } from '../rules/scheduling/origin-world.ts';
-import { JoinedMuxes } from '../../protocol/joined-muxes.ts';
+import { JoinedMuxes } from '../../protocol/streams/joined-muxes.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 import type { ProjectSync } from '../../../../src/jobs/origin/shared-state.ts';
 

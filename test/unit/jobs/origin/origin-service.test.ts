@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { MeshError } from '../../../../src/util/errors.ts';
 import type { JobId } from '../../../../src/util/ids.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
-import { numbered } from '../../protocol/joined-muxes.ts';
+import { numbered } from '../../protocol/streams/joined-muxes.ts';
 import { LOAD } from '../rules/scheduling/nodes.ts';
 import { OriginRig, peek, specOf } from './origin-rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';

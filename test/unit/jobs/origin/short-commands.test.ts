@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { isTooShortToSend } from '../../../../src/jobs/origin/preparation/short-commands.ts';
 import type { NodeProbe } from '../../../../src/platform/machine/system-probe.ts';
-import type { JobSpec } from '../../../../src/protocol/job-spec.ts';
+import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import type { JobId } from '../../../../src/util/ids.ts';
 import { lineSpec, NOT_REQUIRED } from '../../../fixtures/plain-spec.ts';
 

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { TrackStore } from '../../../../src/jobs/origin/history/track-store.ts';
-import type { JobSpec } from '../../../../src/protocol/job-spec.ts';
+import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import { type NodeId, silentLogger } from '../../../../src/util/index.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';

@@ -15,9 +15,9 @@ import {
   type LocalOutput,
 } from '../../../../src/jobs/queries/own-jobs.ts';
 import type { ReadEnd } from '../../../../src/protocol/runner.ts';
-import { queryMessageSchema, type QueryMessage } from '../../../../src/protocol/job-query.ts';
-import type { JobRecord } from '../../../../src/protocol/job-record.ts';
-import type { StreamMux } from '../../../../src/protocol/stream-mux.ts';
+import { queryMessageSchema, type QueryMessage } from '../../../../src/protocol/jobs/job-query.ts';
+import type { JobRecord } from '../../../../src/protocol/jobs/job-record.ts';
+import type { StreamMux } from '../../../../src/protocol/streams/stream-mux.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
 import { loopbackMuxes } from '../../../../src/jobs/job-links.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { mergeReported } from '../../../../src/jobs/queries/merge-lists.ts';
-import type { JobRecord } from '../../../../src/protocol/job-record.ts';
+import type { JobRecord } from '../../../../src/protocol/jobs/job-record.ts';
 import { idOf } from '../rules/scheduling/nodes.ts';
 
 const told = (by: string, more: Partial<JobRecord> = {}) => {

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { makeJobId, type JobId, type MeshId } from '../../../../src/util/ids.ts';
 import type { OutputSink } from '../../../../src/jobs/queries/output-sink.ts';
 import { LocalJobs } from '../../../../src/jobs/queries/own-jobs.ts';
-import type { PlainQuestion } from '../../../../src/protocol/job-query.ts';
-import type { JobRecord } from '../../../../src/protocol/job-record.ts';
+import type { PlainQuestion } from '../../../../src/protocol/jobs/job-query.ts';
+import type { JobRecord } from '../../../../src/protocol/jobs/job-record.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 

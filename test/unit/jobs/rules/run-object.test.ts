@@ -11,17 +11,17 @@ import {
   recordOf,
 } from '../../../../src/jobs/origin/records/job-records.ts';
 import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
-import { jobRecordSchema } from '../../../../src/protocol/job-record.ts';
+import { jobRecordSchema } from '../../../../src/protocol/jobs/job-record.ts';
 import {
   attemptResultSchema,
   emptyResult,
   type JobEnded,
   type Outcome,
-} from '../../../../src/protocol/jobs.ts';
-import { MEASURED_FIELDS } from '../../../../src/protocol/result-fields.ts';
-import { boundedRun } from '../../../../src/mcp/run-report.ts';
-import { runSchema } from '../../../../src/mcp/result-schemas.ts';
-import { jobFacts } from '../../../../src/mcp/job-facts.ts';
+} from '../../../../src/protocol/jobs/jobs.ts';
+import { MEASURED_FIELDS } from '../../../../src/protocol/jobs/result-fields.ts';
+import { boundedRun } from '../../../../src/mcp/results/run-report.ts';
+import { runSchema } from '../../../../src/mcp/results/result-schemas.ts';
+import { jobFacts } from '../../../../src/mcp/results/job-facts.ts';
 import type { RecordContext } from '../../../../src/jobs/origin/records/record-context.ts';
 import { withNotice } from '../../../../src/jobs/origin/records/record-notices.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { describeDoubled } from '../../../../src/mesh/doubles/double-texts.ts';
 import { doubledNodeOf, untoldDaemon } from '../../../../src/mesh/rules/doubles/daemons.ts';
-import type { Daemon } from '../../../../src/protocol/doubles.ts';
+import type { Daemon } from '../../../../src/protocol/mesh/doubles.ts';
 import type { NodeId } from '../../../../src/util/ids.ts';
 
 const DESK = 'd'.repeat(52) as NodeId;

@@ -15,7 +15,7 @@ import {
   makePairProof,
 } from '../../../../src/mesh/identity/pair-proof.ts';
 import { nodeIdOf } from '../../../../src/mesh/identity/signatures.ts';
-import { PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../../../src/protocol/hello.ts';
+import { PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../../../src/protocol/mesh/hello.ts';
 import type { NodeId } from '../../../../src/util/ids.ts';
 
 let home = '';

@@ -22,7 +22,7 @@ import {
 } from '../../../../src/mesh/identity/signatures.ts';
 import { MeshError } from '../../../../src/util/errors.ts';
 import { evaluateTrust } from '../../../../src/mesh/rules/trust/trust-set.ts';
-import { statementSchema, type Statement } from '../../../../src/protocol/trust.ts';
+import { statementSchema, type Statement } from '../../../../src/protocol/mesh/trust.ts';
 
 let home = '';
 let path = '';

@@ -9,7 +9,7 @@ import {
   explainCause,
   networkNotices,
 } from '../../../../src/mesh/rules/missing-links/cause-texts.ts';
-import type { LinkCause, OwnNetwork } from '../../../../src/protocol/link-causes.ts';
+import type { LinkCause, OwnNetwork } from '../../../../src/protocol/mesh/link-causes.ts';
 import { ON_LAN } from '../../../fixtures/link-evidence.ts';
 
 const TIMEOUT: FailedDial = {

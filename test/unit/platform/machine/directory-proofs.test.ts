@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { LocalDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
 import { GitCheckouts } from '../../../../src/platform/machine/git-checkouts.ts';
-import { cwdEvidenceSchema } from '../../../../src/protocol/job-spec.ts';
+import { cwdEvidenceSchema } from '../../../../src/protocol/jobs/job-spec.ts';
 import { firstOf } from '../../../fixtures/short-run.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';

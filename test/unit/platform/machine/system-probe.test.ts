@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MachineProbe, type NodeProbe } from '../../../../src/platform/machine/system-probe.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import type { DetectedFacts } from '../../../../src/platform/machine/machine-interface.ts';
-import { factsSchema, loadSchema } from '../../../../src/protocol/facts.ts';
+import { factsSchema, loadSchema } from '../../../../src/protocol/mesh/facts.ts';
 import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -17,7 +17,7 @@ import {
 } from '../../../../src/platform/machine/path-scan.ts';
 import { ToolVersions, parseVersion } from '../../../../src/platform/machine/tool-versions.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
-import { TOOLS_MAX } from '../../../../src/protocol/facts.ts';
+import { TOOLS_MAX } from '../../../../src/protocol/mesh/facts.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -13,7 +13,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { AHEAD_BYTES_MAX } from '../../../../src/processes/runner/attempt-output.ts';
-import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
+import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/streams/stream-mux.ts';
 import { takeLock } from '../../../../src/platform/storage/instance-lock.ts';
 import { startRunner } from '../../../../src/processes/runner-start.ts';
 import { silentLogger } from '../../../../src/util/log.ts';

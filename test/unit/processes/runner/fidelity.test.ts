@@ -11,7 +11,7 @@ import {
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
+import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/streams/stream-mux.ts';
 import { BASE_ENV, makePlainRig, makeRig, type Rig, run, type RunOptions } from './rig.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { sized, thorough } from '../../../fixtures/soak.ts';

@@ -1,10 +1,10 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { groupIdOf, groupLimits, itemIdOf } from '../../../../src/protocol/groups.ts';
+import { groupIdOf, groupLimits, itemIdOf } from '../../../../src/protocol/jobs/groups.ts';
 import { groupRequest } from '../../../../src/jobs/executor/group-request.ts';
-import type { Command } from '../../../../src/protocol/job-spec.ts';
-import type { ItemEnd } from '../../../../src/protocol/jobs.ts';
+import type { Command } from '../../../../src/protocol/jobs/job-spec.ts';
+import type { ItemEnd } from '../../../../src/protocol/jobs/jobs.ts';
 import {
   alive,
   BASE_ENV,

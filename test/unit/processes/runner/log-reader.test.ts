@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { LogReader } from '../../../../src/processes/runner/log-reader.ts';
 import { OutputLog } from '../../../../src/processes/runner/output-log.ts';
-import { StreamMux } from '../../../../src/protocol/stream-mux.ts';
+import { StreamMux } from '../../../../src/protocol/streams/stream-mux.ts';
 import { MIB, silentLogger } from '../../../../src/util/index.ts';
 
 it('after much output, only the first one of several writes in quick succession is sent at once', () => {

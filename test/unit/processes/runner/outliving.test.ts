@@ -9,7 +9,7 @@ import type {
   RunHandlers,
   RunnerClient,
 } from '../../../../src/processes/runner-client.ts';
-import type { RunResult } from '../../../../src/protocol/jobs.ts';
+import type { RunResult } from '../../../../src/protocol/jobs/jobs.ts';
 import { alive, GONE_MS, isAlive, makeDaemon, makeRig, newJob, read, run } from './rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { until } from '../../../fixtures/until.ts';

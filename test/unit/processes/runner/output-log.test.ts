@@ -21,7 +21,7 @@ import {
   type OutputStream,
   removeOutputLog,
 } from '../../../../src/processes/runner/output-log.ts';
-import type { LogStream } from '../../../../src/protocol/job-query.ts';
+import type { LogStream } from '../../../../src/protocol/jobs/job-query.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
 let folder: string;

@@ -14,7 +14,7 @@ import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { OutputLog, removeOutputLog } from '../../../../src/processes/runner/output-log.ts';
-import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
+import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/streams/stream-mux.ts';
 import { alive, makeRig, newJob, read, type Reading, type Rig, run } from './rig.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { thorough } from '../../../fixtures/soak.ts';

@@ -17,8 +17,11 @@ import type {
 } from '../../../../src/processes/runner-client.ts';
 import { type RunnerOptions, startRunner } from '../../../../src/processes/runner-start.ts';
 import type { ReadEnd } from '../../../../src/protocol/runner.ts';
-import type { RunResult } from '../../../../src/protocol/jobs.ts';
-import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
+import type { RunResult } from '../../../../src/protocol/jobs/jobs.ts';
+import {
+  type OutgoingStream,
+  STREAM_WINDOW_BYTES,
+} from '../../../../src/protocol/streams/stream-mux.ts';
 import { PLAIN_RUN } from '../../../fixtures/plain-spec.ts';
 import { folderOfRun } from '../../../fixtures/run-folder.ts';
 import { until } from '../../../fixtures/until.ts';

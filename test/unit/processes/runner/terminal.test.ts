@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
-import { ifThere } from '../../../../src/platform/if-there.ts';
+import { ifThere } from '../../../../src/platform/files/if-there.ts';
 import { startRunner } from '../../../../src/processes/runner-start.ts';
 import { alive, BASE_ENV, makeRig, type Rig, run } from './rig.ts';
 import { lacks } from '../../../fixtures/needs.ts';

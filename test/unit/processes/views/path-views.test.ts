@@ -18,7 +18,7 @@ import {
   serverFolderOf,
   VIEW_VARIABLE,
 } from '../../../../src/commands/rules/environment/server-tools.ts';
-import type { Command } from '../../../../src/protocol/job-spec.ts';
+import type { Command } from '../../../../src/protocol/jobs/job-spec.ts';
 import { lacks, lacksViews } from '../../../fixtures/needs.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folder.ts';

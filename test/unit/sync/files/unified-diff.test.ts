@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { unifiedDiff, type Version } from '../../../../src/sync/files/unified-diff.ts';
 import { bytesOfText } from '../../../../src/util/byte-text.ts';
-import { FRAME_BYTES_MAX } from '../../../../src/protocol/framing.ts';
+import { FRAME_BYTES_MAX } from '../../../../src/protocol/streams/framing.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { firstOf } from '../../../fixtures/short-run.ts';
 import { thorough } from '../../../fixtures/soak.ts';

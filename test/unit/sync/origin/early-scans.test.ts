@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { JobSpec } from '../../../../src/protocol/job-spec.ts';
+import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import {
   type EarlyScanOptions,
   requestEarlyScans,

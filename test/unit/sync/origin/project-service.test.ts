@@ -15,7 +15,7 @@ import type {
   ScanRefusal,
   ScanRequest,
 } from '../../../../src/sync/thread/executor-interface.ts';
-import type { JobSpec, SyncSpec } from '../../../../src/protocol/job-spec.ts';
+import type { JobSpec, SyncSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import { SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { specOf } from '../../jobs/origin/origin-rig.ts';

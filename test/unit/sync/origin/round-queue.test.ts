@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { KeyedQueue } from '../../../../src/util/keyed-queue.ts';
 import { pause } from '../../../../src/platform/pause.ts';
-import type { Outcome } from '../../../../src/protocol/jobs.ts';
+import type { Outcome } from '../../../../src/protocol/jobs/jobs.ts';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
 import { awaited, bringing, type RoundsRig, roundsRigs } from './rounds-rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';

@@ -18,7 +18,7 @@ import { ProjectService } from '../../../../src/sync/origin/project-service.ts';
 import { LiveRounds } from '../../../../src/sync/origin/live-rounds.ts';
 import { TreeJobs } from '../../../../src/sync/origin/tree-jobs.ts';
 import type { TreeLink } from '../../../../src/sync/thread/tree-channel.ts';
-import { userFiles } from '../../../../src/platform/user-files.ts';
+import { userFiles } from '../../../../src/platform/files/user-files.ts';
 import { pause } from '../../../../src/platform/pause.ts';
 import type {
   CallTree,
@@ -26,14 +26,14 @@ import type {
   RoundRequest,
 } from '../../../../src/sync/thread/origin-interface.ts';
 import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
-import type { JobSpec, SyncSpec } from '../../../../src/protocol/job-spec.ts';
-import type { Outcome } from '../../../../src/protocol/jobs.ts';
+import type { JobSpec, SyncSpec } from '../../../../src/protocol/jobs/job-spec.ts';
+import type { Outcome } from '../../../../src/protocol/jobs/jobs.ts';
 import { SHARED_TREE, type TreeMessage } from '../../../../src/protocol/sync/tree-session.ts';
 import { lineSpec, SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { idOf } from '../../jobs/rules/scheduling/nodes.ts';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
-import { JoinedMuxes } from '../../protocol/joined-muxes.ts';
+import { JoinedMuxes } from '../../protocol/streams/joined-muxes.ts';
 import { SURVEY } from './plain-survey.ts';
 import { typed } from '../../../fixtures/typed.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';

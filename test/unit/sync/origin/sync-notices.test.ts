@@ -4,7 +4,7 @@ import type { ProjectSync } from '../../../../src/jobs/origin/shared-state.ts';
 import { progressText } from '../../../../src/sync/origin/start/progress-text.ts';
 import { RepeatedNotices } from '../../../../src/sync/origin/start/repeated-notices.ts';
 import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
-import type { Command } from '../../../../src/protocol/job-spec.ts';
+import type { Command } from '../../../../src/protocol/jobs/job-spec.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { LOAD } from '../../jobs/rules/scheduling/nodes.ts';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';

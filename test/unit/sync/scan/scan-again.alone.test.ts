@@ -13,10 +13,10 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { TICK_MS } from '../../../../src/platform/disk-clock.ts';
+import { TICK_MS } from '../../../../src/platform/files/disk-clock.ts';
 import type { Scan, ScanHere } from '../../../../src/sync/scan/scan-types.ts';
 import { scannerThere } from '../../../../src/sync/scan/scanners.ts';
-import { ifThere, NO_ACCESS } from '../../../../src/platform/if-there.ts';
+import { ifThere, NO_ACCESS } from '../../../../src/platform/files/if-there.ts';
 import { system } from '../../../../src/platform/system/this-system.ts';
 import { folderOf, isWithin } from '../../../../src/protocol/sync/tree-path.ts';
 import { sized, thorough } from '../../../fixtures/soak.ts';

@@ -9,7 +9,7 @@ import {
   TreeChannel,
 } from '../../../../src/sync/thread/tree-channel.ts';
 import type { TreeMessageOf } from '../../../../src/protocol/sync/tree-session.ts';
-import { JoinedMuxes, numbered } from '../../protocol/joined-muxes.ts';
+import { JoinedMuxes, numbered } from '../../protocol/streams/joined-muxes.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
 const PATIENCE_MS = 60_000;

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { basename, dirname, relative, resolve } from 'node:path';
 import { z } from 'zod';
-import { ifThere, UNREADABLE } from '../../../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../../../platform/files/if-there.ts';
 import { CannotSplit, type Unit } from '../../test-runner.ts';
 import { linesOf } from '../../../shell-lines.ts';
 import type { Started } from './report.ts';

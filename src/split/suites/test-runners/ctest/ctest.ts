@@ -2,8 +2,8 @@
 // long pattern.
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
-import { ifThere, UNREADABLE } from '../../../../platform/if-there.ts';
-import { withParents } from '../../../../platform/with-parents.ts';
+import { ifThere, UNREADABLE } from '../../../../platform/files/if-there.ts';
+import { withParents } from '../../../../platform/files/with-parents.ts';
 import { fillScript, quoted } from '../../../../util/index.ts';
 import { literalPattern, REPORT } from '../../../shell-lines.ts';
 import {

@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { ifThere, UNREADABLE } from '../../../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../../../platform/files/if-there.ts';
 import { append } from '../../../../util/index.ts';
 import { linesOf } from '../../../shell-lines.ts';
 import { CannotSplit, type ThisMachine, type Unit } from '../../test-runner.ts';

@@ -2,7 +2,7 @@
 // shows only afterwards, in the log that it has left.
 import { readdirSync, statSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
-import { ifThere, UNREADABLE } from '../../../../platform/if-there.ts';
+import { ifThere, UNREADABLE } from '../../../../platform/files/if-there.ts';
 import { pathWord } from '../../../../util/index.ts';
 
 const LOG = 'Testing/Temporary/LastTest.log';

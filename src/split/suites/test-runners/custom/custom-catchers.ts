@@ -2,7 +2,7 @@
 // that the rest still runs.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { writeJsonFile } from '../../../../platform/json-file.ts';
+import { writeJsonFile } from '../../../../platform/files/json-file.ts';
 import { passThroughScript } from '../../../../platform/pass-through.ts';
 import { fillScript, quoted } from '../../../../util/index.ts';
 import CATCHER from '../../../catchers/catch-custom.sh' with { type: 'text' };

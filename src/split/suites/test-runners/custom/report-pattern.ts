@@ -4,9 +4,9 @@
 import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { append, holdsPath, literalGlob, quoteWord } from '../../../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../../../platform/if-there.ts';
-import { withParents } from '../../../../platform/with-parents.ts';
-import { SYNC_GLOBS_MAX } from '../../../../protocol/job-spec.ts';
+import { ifThere, UNREADABLE } from '../../../../platform/files/if-there.ts';
+import { withParents } from '../../../../platform/files/with-parents.ts';
+import { SYNC_GLOBS_MAX } from '../../../../protocol/jobs/job-spec.ts';
 import { junitOf } from '../../junit.ts';
 import { CannotSplit, type TestCase, type ThisMachine } from '../../test-runner.ts';
 import { linesOf, literalPattern } from '../../../shell-lines.ts';

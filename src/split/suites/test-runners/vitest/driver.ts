@@ -2,7 +2,7 @@
 // call in it.
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative, resolve, sep } from 'node:path';
-import { ifThere } from '../../../../platform/if-there.ts';
+import { ifThere } from '../../../../platform/files/if-there.ts';
 import { holdsPath } from '../../../../util/index.ts';
 import { line, shellWords, writeFile } from '../../../shell-lines.ts';
 import type { TestRunnerCall, ThisMachine } from '../../test-runner.ts';

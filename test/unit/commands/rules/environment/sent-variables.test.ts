@@ -11,7 +11,7 @@ import {
   ENV_NAMES_MAX,
   ENV_VALUE_CHARS_MAX,
   envSchema,
-} from '../../../../../src/protocol/job-spec.ts';
+} from '../../../../../src/protocol/jobs/job-spec.ts';
 
 const ROOT = '/home/me/my app';
 const topNames = new Set(['bin', 'etc', 'home', 'opt', 'srv', 'tmp', 'usr', 'proj']);

@@ -18,9 +18,9 @@ import type {
   ExecutorInput,
 } from '../../../../../src/jobs/rules/executor/executor-state.ts';
 import type { LeaseKey } from '../../../../../src/sync/rules/sync-events.ts';
-import type { Facts, Load } from '../../../../../src/protocol/facts.ts';
-import { type JobMessageOf, SLOTLESS_MAX } from '../../../../../src/protocol/jobs.ts';
-import type { Requirements } from '../../../../../src/protocol/job-spec.ts';
+import type { Facts, Load } from '../../../../../src/protocol/mesh/facts.ts';
+import { type JobMessageOf, SLOTLESS_MAX } from '../../../../../src/protocol/jobs/jobs.ts';
+import type { Requirements } from '../../../../../src/protocol/jobs/job-spec.ts';
 import { PLAIN_ATTEMPT } from '../../../../fixtures/plain-spec.ts';
 import { FACTS, LOAD, NO_REQUIREMENTS } from '../scheduling/nodes.ts';
 

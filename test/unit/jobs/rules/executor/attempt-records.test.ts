@@ -7,7 +7,7 @@ import {
   startedEntry,
 } from '../../../../../src/jobs/rules/executor/attempt-records.ts';
 import type { AttemptResult } from '../../../../../src/jobs/rules/executor/executor-state.ts';
-import type { AttemptEntry } from '../../../../../src/protocol/journal-entries.ts';
+import type { AttemptEntry } from '../../../../../src/protocol/jobs/journal-entries.ts';
 
 const ORIGIN = base32(new Uint8Array(33).fill(1)).slice(0, 52) as NodeId;
 const jobId = (number: number): JobId => makeJobId(number, new Uint8Array(16));

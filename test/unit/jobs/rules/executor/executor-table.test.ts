@@ -9,7 +9,7 @@ import type {
   ExecutorInput,
   RestoredAttempt,
 } from '../../../../../src/jobs/rules/executor/executor-state.ts';
-import type { JobMessage, JobMessageOf } from '../../../../../src/protocol/jobs.ts';
+import type { JobMessage, JobMessageOf } from '../../../../../src/protocol/jobs/jobs.ts';
 import { FACTS, LOAD, NO_REQUIREMENTS } from '../scheduling/nodes.ts';
 import { PLAIN_ATTEMPT } from '../../../../fixtures/plain-spec.ts';
 

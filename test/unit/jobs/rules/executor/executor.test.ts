@@ -14,8 +14,8 @@ import {
   WaitingOrigins,
   WAITERS_MAX,
 } from '../../../../../src/jobs/rules/executor/waiting-origins.ts';
-import type { Requirements } from '../../../../../src/protocol/job-spec.ts';
-import type { JobMessageOf } from '../../../../../src/protocol/jobs.ts';
+import type { Requirements } from '../../../../../src/protocol/jobs/job-spec.ts';
+import type { JobMessageOf } from '../../../../../src/protocol/jobs/jobs.ts';
 import { FACTS, LOAD, NO_REQUIREMENTS } from '../scheduling/nodes.ts';
 import { PLAIN_ATTEMPT } from '../../../../fixtures/plain-spec.ts';
 

@@ -2,7 +2,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { setCommandHome } from '../../../../../src/util/meshwork-command.ts';
 import { seededRandom } from '../../../../../src/util/random.ts';
 import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
-import { drainedReason } from '../../../../../src/protocol/refusal-reasons.ts';
+import { drainedReason } from '../../../../../src/protocol/jobs/refusal-reasons.ts';
 import { DEFAULT_TIMINGS } from '../../../../../src/protocol/timings.ts';
 import { candidate, idOf, LOAD, request, RULES, self } from './nodes.ts';
 import { FULL, one, OriginWorld, slotless } from './origin-world.ts';

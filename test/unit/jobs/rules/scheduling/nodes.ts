@@ -4,8 +4,8 @@ import type {
   PlacementRequest,
   ToolRules,
 } from '../../../../../src/commands/rules/placement-request.ts';
-import type { Facts, Load } from '../../../../../src/protocol/facts.ts';
-import type { Requirements } from '../../../../../src/protocol/job-spec.ts';
+import type { Facts, Load } from '../../../../../src/protocol/mesh/facts.ts';
+import type { Requirements } from '../../../../../src/protocol/jobs/job-spec.ts';
 
 /** A node id that begins with the name, so that failures can be read. */
 export function idOf(name: string): NodeId {

@@ -11,7 +11,7 @@ import {
   type PlacementRequest,
   SENT_ANYWHERE,
 } from '../../../../../src/commands/rules/placement-request.ts';
-import type { JobMessage } from '../../../../../src/protocol/jobs.ts';
+import type { JobMessage } from '../../../../../src/protocol/jobs/jobs.ts';
 import { candidate, idOf, LOAD, request, RULES, self } from './nodes.ts';
 
 /**

@@ -11,8 +11,8 @@ import {
   type OriginInput,
   type Submission,
 } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
-import type { JobMessage, Outcome, Reason } from '../../../../../src/protocol/jobs.ts';
-import type { Load } from '../../../../../src/protocol/facts.ts';
+import type { JobMessage, Outcome, Reason } from '../../../../../src/protocol/jobs/jobs.ts';
+import type { Load } from '../../../../../src/protocol/mesh/facts.ts';
 import { candidate, idOf, LOAD, request, RULES, self, type Overrides } from './nodes.ts';
 
 export const FULL: Partial<Load> = { slots_free: 0, jobs_running: 4 };

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
 import { QUEUED_JOBS_MAX } from '../../../../../src/jobs/rules/scheduling/queue-watch.ts';
-import { ATTEMPTS_MAX } from '../../../../../src/protocol/jobs.ts';
+import { ATTEMPTS_MAX } from '../../../../../src/protocol/jobs/jobs.ts';
 import { jobId, LEASE, one, OriginWorld, slotless } from './origin-world.ts';
 import { candidate, idOf, LOAD, self } from './nodes.ts';
 import { DEFAULT_TIMINGS } from '../../../../../src/protocol/timings.ts';

@@ -3,8 +3,8 @@ import type { NodeId } from '../../../../../src/util/ids.ts';
 import { seededRandom } from '../../../../../src/util/random.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
 import { place, type Placement } from '../../../../../src/jobs/rules/scheduling/placement.ts';
-import type { Reason } from '../../../../../src/protocol/jobs.ts';
-import type { Requirements } from '../../../../../src/protocol/job-spec.ts';
+import type { Reason } from '../../../../../src/protocol/jobs/jobs.ts';
+import type { Requirements } from '../../../../../src/protocol/jobs/job-spec.ts';
 import { candidate, idOf, request, RULES, self, type Overrides } from './nodes.ts';
 
 const decide = (

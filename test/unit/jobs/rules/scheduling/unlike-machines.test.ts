@@ -6,7 +6,7 @@ import {
   type WorkspaceTerms,
 } from '../../../../../src/commands/rules/placement-request.ts';
 import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
-import type { Requirements } from '../../../../../src/protocol/job-spec.ts';
+import type { Requirements } from '../../../../../src/protocol/jobs/job-spec.ts';
 import { candidate, idOf, type Overrides, request, RULES, self } from './nodes.ts';
 
 const MAC = { os: 'darwin', arch: 'arm64', tools: { make: '4.3' } } as const;

@@ -8,7 +8,7 @@ import {
   SENT_ANYWHERE,
   type WorkspaceTerms,
 } from '../../../../../src/commands/rules/placement-request.ts';
-import type { Reason } from '../../../../../src/protocol/jobs.ts';
+import type { Reason } from '../../../../../src/protocol/jobs/jobs.ts';
 import { candidate, idOf, request, RULES, self, type Overrides } from './nodes.ts';
 
 const MB = 1e6;

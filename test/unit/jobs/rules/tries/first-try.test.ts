@@ -9,7 +9,7 @@ import {
   mayGetSecondTry,
   needsSecondTry,
 } from '../../../../../src/jobs/rules/tries/first-try.ts';
-import type { JobSpec } from '../../../../../src/protocol/job-spec.ts';
+import type { JobSpec } from '../../../../../src/protocol/jobs/job-spec.ts';
 import type { NodeId } from '../../../../../src/util/index.ts';
 import { SHIPPED } from '../../../../fixtures/plain-spec.ts';
 

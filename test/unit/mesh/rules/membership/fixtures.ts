@@ -5,13 +5,13 @@ import type {
   MembershipInput,
 } from '../../../../../src/mesh/rules/membership/membership-types.ts';
 import { Membership } from '../../../../../src/mesh/rules/membership/membership.ts';
-import type { Facts, Load } from '../../../../../src/protocol/facts.ts';
+import type { Facts, Load } from '../../../../../src/protocol/mesh/facts.ts';
 import type {
   MemberMessage,
   MemberMessageOf,
   MemberRecord,
   RecordItem,
-} from '../../../../../src/protocol/membership.ts';
+} from '../../../../../src/protocol/mesh/membership.ts';
 
 export const nodeId = (letter: string): NodeId => letter.repeat(52) as NodeId;
 const MESH = 'm'.repeat(52) as MeshId;

@@ -6,7 +6,7 @@ import {
   MEMBERS_MAX,
   TOMBSTONE_MS,
   type DigestEntry,
-} from '../../../../../src/protocol/membership.ts';
+} from '../../../../../src/protocol/mesh/membership.ts';
 import { A, B, C, facts, item, load, nodeId, Rig } from './fixtures.ts';
 
 const linkedRig = (): { rig: Rig; link: number } => {

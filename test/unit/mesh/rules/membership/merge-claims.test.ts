@@ -6,7 +6,7 @@ import {
   type VersionedState,
   type Merged,
 } from '../../../../../src/mesh/rules/membership/merge-claims.ts';
-import type { MemberState } from '../../../../../src/protocol/membership.ts';
+import type { MemberState } from '../../../../../src/protocol/mesh/membership.ts';
 
 type View = MemberState | 'unknown';
 /** Of which incarnation, with or without the record, what is claimed. */

@@ -9,7 +9,7 @@ import {
 import {
   memberRecordSchema,
   MEMBER_MESSAGE_BYTES_MAX,
-} from '../../../../../src/protocol/membership.ts';
+} from '../../../../../src/protocol/mesh/membership.ts';
 import { B, facts, item, nodeId, record } from './fixtures.ts';
 
 test('what is signed does not depend on the order of keys', () => {

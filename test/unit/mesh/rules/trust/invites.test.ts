@@ -7,7 +7,7 @@ import {
   INVITES_OPEN_MAX,
 } from '../../../../../src/mesh/rules/trust/invites.ts';
 import { INVITE_TTL_MS_MAX } from '../../../../../src/protocol/limits.ts';
-import type { Grant } from '../../../../../src/protocol/trust.ts';
+import type { Grant } from '../../../../../src/protocol/mesh/trust.ts';
 
 const inviteId = (n: number): InviteId =>
   base32(new Uint8Array([n >>> 8, n, 0, 0, 0, 0, 0, 1])) as InviteId;

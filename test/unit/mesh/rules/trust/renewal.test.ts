@@ -2,7 +2,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../../../src/util/ids.ts';
 import type { VerifiedStatement } from '../../../../../src/mesh/rules/trust/authority.ts';
 import { TrustMachine } from '../../../../../src/mesh/rules/trust/trust-machine.ts';
-import type { Grant, UnsignedGrant } from '../../../../../src/protocol/trust.ts';
+import type { Grant, UnsignedGrant } from '../../../../../src/protocol/mesh/trust.ts';
 import { thorough } from '../../../../fixtures/soak.ts';
 import { makeGenesis, makeGrant, makeRevoke, nodeAt } from './statements.ts';
 

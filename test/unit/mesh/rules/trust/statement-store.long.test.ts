@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { StatementStore } from '../../../../../src/mesh/rules/trust/statement-store.ts';
-import { KEPT_MAX } from '../../../../../src/protocol/trust.ts';
+import { KEPT_MAX } from '../../../../../src/protocol/mesh/trust.ts';
 import { makeGenesis, makeGrant, makeRevoke, nodeAt } from './statements.ts';
 
 it('the store of statements takes the revocation that all nodes keep in place of another one, however full the store is', () => {

@@ -9,7 +9,7 @@ import {
   type Role,
   type Statement,
   type StatementHash,
-} from '../../../../../src/protocol/trust.ts';
+} from '../../../../../src/protocol/mesh/trust.ts';
 
 /** Statements as the core sees them, verified already: the signatures are stand-ins. */
 const digest = (text: string): Buffer => createHash('sha256').update(text).digest();

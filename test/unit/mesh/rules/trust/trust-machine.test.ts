@@ -20,7 +20,7 @@ import {
   trustMessageSchema,
   type Statement,
   type TrustMessage,
-} from '../../../../../src/protocol/trust.ts';
+} from '../../../../../src/protocol/mesh/trust.ts';
 import { makeGenesis, makeGrant, makeRevoke, nodeAt, verified } from './statements.ts';
 import { thorough } from '../../../../fixtures/soak.ts';
 

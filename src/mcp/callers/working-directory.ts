@@ -1,0 +1,158 @@
+import { realpath, stat } from 'node:fs/promises';
+import { homedir } from 'node:os';
+import { isAbsolute, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { holdsPath, MeshError, type ErrorCode } from '../../util/index.ts';
+import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
+import type { Caller, CallersPlace } from './callers.ts';
+import type { Client } from './clients.ts';
+import { repositoryAround } from './work-trees.ts';
+
+const WORKTREES_SHOWN_MAX = 20;
+const CLIENT_ROOTS_MAX = 64;
+
+interface Asker {
+  readonly client: Pick<Client, 'worksInOneFolder'>;
+  readonly caller: Pick<Caller, 'place'>;
+}
+
+/**
+ * Decides where commands may run: in the caller's project, the work trees of its repository, and
+ * the folders of the setting `[mcp] roots`. This protects against the wrong checkout, and is no
+ * security boundary.
+ */
+export class WorkingDirectory {
+  readonly #serverDir: string;
+  readonly #userHome: string;
+  #clientRoots: Promise<readonly string[]> = Promise.resolve([]);
+
+  /** @param own CLAUDE_PROJECT_DIR, else the directory that the server was started in; absolute */
+  constructor(own: string, userHome: string = homedir()) {
+    this.#serverDir = resolve(own);
+    this.#userHome = userHome;
+  }
+
+  /**
+   * Also allows commands in the MCP client's roots (its workspace folders).
+   * @param uris must never reject
+   */
+  setClientRoots(uris: Promise<readonly string[]>): void {
+    this.#clientRoots = uris.then(async (all) => {
+      const paths = all.slice(0, CLIENT_ROOTS_MAX).flatMap(pathOf);
+      const real = await Promise.all(paths.map(folderAt));
+      return paths.filter((_, at) => real[at] !== null);
+    });
+  }
+
+  /**
+   * Checks the `cwd` of a call, or finds the default one. Commands may run in `roots`, too.
+   * @throws MeshError
+   */
+  async resolve(cwd: string | undefined, roots: readonly string[], asker: Asker): Promise<string> {
+    const clientRoots = await this.#clientRoots;
+    // With several roots it is unclear which one is the project, so the server's own directory is
+    // used.
+    const onlyRoot = clientRoots.length === 1 ? clientRoots[0] : undefined;
+    const project = onlyRoot ?? this.#serverDir;
+    const callersDir = await this.#directoryAt(asker.caller.place);
+    if (cwd === undefined) return defaultFolder(callersDir ?? project, asker);
+    if (!isAbsolute(cwd))
+      throw refusal('bad_argument', `cwd "${cwd}" is not absolute: give a path such as ${project}`);
+
+    const path = resolve(cwd);
+    const real = await folderAt(path);
+    if (real === null)
+      throw refusal('cwd_missing', `cwd ${path} is not a directory of this machine`);
+
+    const own = await realFolders([this.#serverDir, ...(callersDir === null ? [] : [callersDir])]);
+    if (own.includes(real)) return path;
+    const allowed = await this.#allowedFolders(own, clientRoots, roots);
+    if (allowed.some((folder) => holdsPath(folder, real))) return path;
+    throw outsideProject(path, project, allowed);
+  }
+
+  /** Within the caller's work tree, the server's own directory is the one where the user began. */
+  async #directoryAt(place: CallersPlace | null): Promise<string | null> {
+    if (place?.kind !== 'work tree') return place?.path ?? null;
+
+    const own = await folderAt(this.#serverDir);
+    const ownWorkTree = own === null ? null : (await repositoryAround(own))?.workTreeRoot;
+    return ownWorkTree === (await folderAt(place.path)) ? this.#serverDir : place.path;
+  }
+
+  async #allowedFolders(
+    own: readonly string[],
+    clientRoots: readonly string[],
+    roots: readonly string[],
+  ): Promise<string[]> {
+    const bases = [...own, ...(await realFolders(clientRoots))];
+    const projects = await Promise.all(bases.map((base) => this.#project(base)));
+    const named = await realFolders([...clientRoots, ...roots]);
+    return [...new Set([...projects.flat(), ...named])];
+  }
+
+  /**
+   * The folder and the work trees of its repository, but never the user's home or a folder above
+   * it.
+   */
+  async #project(base: string): Promise<string[]> {
+    const repository = await repositoryAround(base);
+    const home = (await folderAt(this.#userHome)) ?? this.#userHome;
+    const isProject = (folder: string): boolean => !holdsPath(folder, home);
+    const worktrees = repository === null ? [] : [...repository.worktrees, repository.workTreeRoot];
+    return [...new Set([base, ...worktrees])].filter(isProject);
+  }
+}
+
+function outsideProject(path: string, project: string, allowed: readonly string[]): MeshError {
+  const where =
+    allowed.length === 0
+      ? `${project} is no project of its own`
+      : `commands run in ${allowed.join(', ')}`;
+  const remedy = 'add a folder to `roots` under [mcp] in config.toml to allow it';
+  return refusal('cwd_not_allowed', `cwd ${path} lies outside the project (${where}): ${remedy}`);
+}
+
+/** The project's folder, or a refusal if the caller may work in another of its work trees. */
+async function defaultFolder(project: string, { client, caller }: Asker): Promise<string> {
+  const real = await folderAt(project);
+  if (real === null)
+    throw refusal('cwd_missing', `the project directory ${project} does not exist`);
+  if (caller.place !== null || client.worksInOneFolder) return project;
+
+  const worktrees = (await repositoryAround(real))?.worktrees ?? [];
+  if (worktrees.length <= 1) return project;
+
+  const shown = worktrees.slice(0, WORKTREES_SHOWN_MAX).join(', ');
+  const more = worktrees.length - WORKTREES_SHOWN_MAX;
+  const remedy = `give cwd, in one of ${shown}${more > 0 ? ` and ${more} more` : ''}`;
+  throw refusal('worktree_ambiguous', `this repository has several work trees: ${remedy}`);
+}
+
+/** The path of a `file://` URI; empty if it names no path of this machine. */
+function pathOf(uri: string): string[] {
+  try {
+    return [resolve(fileURLToPath(uri))];
+  } catch {
+    return [];
+  }
+}
+
+const refusal = (code: ErrorCode, message: string): MeshError =>
+  new MeshError(code, `${message}; nothing was run`);
+
+async function realFolders(paths: readonly string[]): Promise<string[]> {
+  const real = await Promise.all(paths.map(folderAt));
+  return real.filter((path) => path !== null);
+}
+
+/**
+ * The real path of a directory; null if there is none. Links are resolved, so that none can lead
+ * out of a project.
+ */
+async function folderAt(path: string): Promise<string | null> {
+  const real = await whenThere(realpath(path), UNREADABLE);
+  if (real === null) return null;
+  const stats = await whenThere(stat(real), UNREADABLE);
+  return stats?.isDirectory() === true ? real : null;
+}

@@ -1,0 +1,97 @@
+// The files on this machine that hold a whole output, of which a result shows only the ends.
+import { closeSync, mkdirSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { MIB } from '../../util/index.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
+import { writeWhole } from '../../platform/files/descriptors.ts';
+
+/** Size limit of one file. The result still shows the end of a longer output. */
+export const OUTPUT_FILE_BYTES_MAX = 64 * MIB;
+/** Limits of the folder: the oldest files are removed before a new one is made. */
+export const OUTPUT_FILES_MAX = 100;
+export const OUTPUT_FOLDER_BYTES_MAX = 512 * MIB;
+
+/** A file of one whole output, or of a batch's results, up to `bytesMax`. */
+export class OutputFile {
+  readonly path: string;
+  readonly bytesMax: number;
+  truncated = false;
+  readonly #descriptor: number;
+  #bytes = 0;
+
+  constructor(path: string, bytesMax: number) {
+    this.path = path;
+    this.bytesMax = bytesMax;
+    this.#descriptor = openSync(path, 'wx', 0o600);
+  }
+
+  /**
+   * Leaves out bytes beyond the limit, see `truncated`.
+   * @throws system errors such as ENOSPC
+   */
+  write(bytes: Uint8Array): void {
+    const kept = bytes.subarray(0, this.bytesMax - this.#bytes);
+    this.truncated ||= kept.byteLength < bytes.byteLength;
+    this.#bytes += writeWhole(this.#descriptor, kept);
+  }
+
+  close(): void {
+    closeSync(this.#descriptor);
+  }
+
+  remove(): void {
+    this.close();
+    rmSync(this.path, { force: true });
+  }
+}
+
+/**
+ * Keeps outputs of which a result shows only a part, in files of this machine. MCP servers may
+ * share the folder.
+ */
+export class OutputFiles {
+  readonly #folder: string;
+
+  /**
+   * @param folder a folder of its own below MESHWORK_HOME/jobs; it is made together with the first
+   *   file
+   */
+  constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  /**
+   * Removes the oldest files first if the folder is full. `name` is unique, such as `JOB.stdout`.
+   */
+  create(name: string, bytesMax = OUTPUT_FILE_BYTES_MAX): OutputFile {
+    mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
+    this.#deleteOldestForSpace();
+    return new OutputFile(join(this.#folder, name), Math.min(bytesMax, OUTPUT_FILE_BYTES_MAX));
+  }
+
+  #deleteOldestForSpace(): void {
+    const files = this.#filesOldestFirst();
+    let bytes = files.reduce((sum, file) => sum + file.bytes, 0);
+    let count = files.length;
+
+    for (const file of files) {
+      const hasRoom =
+        count < OUTPUT_FILES_MAX && bytes + OUTPUT_FILE_BYTES_MAX <= OUTPUT_FOLDER_BYTES_MAX;
+      if (hasRoom) return;
+
+      rmSync(file.path, { force: true });
+      count -= 1;
+      bytes -= file.bytes;
+    }
+  }
+
+  #filesOldestFirst() {
+    const files = readdirSync(this.#folder).flatMap((name) => {
+      const path = join(this.#folder, name);
+      // Another server may have removed the file at the same moment.
+      const stats = ifThere(() => statSync(path));
+      return stats === null ? [] : [{ path, bytes: stats.size, changedMs: stats.mtimeMs }];
+    });
+    return files.sort((a, b) => a.changedMs - b.changedMs);
+  }
+}

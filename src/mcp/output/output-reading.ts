@@ -1,0 +1,244 @@
+// Reads a piece of a job's output for a tool's result, and waits for some if there is none yet.
+import { offsetOfTail } from '../../client/log-tail.ts';
+import type { Gap, LogsIo } from '../../client/logs.ts';
+import type { LogStream } from '../../client/types.ts';
+import { pause } from '../../platform/pause.ts';
+import type { DaemonApi } from '../daemon-connection.ts';
+import { bytesOfText, prefixWithin, suffixWithin, textSlice } from '../results/shown-text.ts';
+
+/**
+ * After the first new bytes, waits this long for more: otherwise a build would need a call for each
+ * line.
+ */
+const GATHER_MS = 1000;
+/** A job that waits for a slot has no output to follow, so it is checked at this interval. */
+export const RECHECK_MS = 1000;
+const CHARACTER_BYTES_MAX = 4;
+
+export interface ReadQuery {
+  readonly job: string;
+  readonly stream: LogStream;
+  readonly offset: number;
+  readonly bytesMax: number;
+  readonly waitMs: number;
+  readonly signal: AbortSignal;
+}
+
+/** What a result shows of a job's output. */
+export interface Piece {
+  readonly job: string;
+  /** The attempt that wrote it. */
+  readonly attempt: number;
+  /** The attempt has ended, and all of its output had arrived when it was read. */
+  readonly hasEnded: boolean;
+  /** Offset of the first byte. It is later than the requested one if bytes were dropped there. */
+  readonly offset: number;
+  readonly text: string;
+  /** The offset to read on from: after the last byte, or after a gap that follows it. */
+  readonly nextOffset: number;
+  /** Nothing follows, and nothing will. */
+  readonly isEnd: boolean;
+  /** More is there already than the piece shows. */
+  readonly isCut: boolean;
+  readonly gaps: readonly Gap[];
+  /** The number of the new attempt if the job was run again. Its output starts at offset 0. */
+  readonly runAgain: number | null;
+}
+
+/** Output that has been read. How much of it fits is known only once the job's facts are. */
+export interface Reading extends Pick<Piece, 'job' | 'hasEnded'> {
+  /** @param charsMax the length of the piece's text within JSON */
+  readonly piece: (charsMax: number) => Piece;
+}
+
+/**
+ * Reads output of a job. If there is none yet, waits up to `waitMs`.
+ * @throws MeshError as ApiClient.logs does
+ */
+export async function readOutput(api: DaemonApi, query: ReadQuery): Promise<OutputRead> {
+  const deadlineMs = performance.now() + query.waitMs;
+  const leftMs = (): number => Math.max(0, deadlineMs - performance.now());
+
+  let reading = await readOnce(api, query, null);
+  // The first read ended at a gap without any bytes. The second one starts after the gap.
+  if (reading.isAtGap)
+    reading = await readOnce(api, { ...query, offset: reading.offset }, null, reading.gaps);
+
+  while (!reading.hasUpdate && !query.signal.aborted && leftMs() > 0) {
+    reading = await readOnce(api, query, leftMs());
+    if (reading.hasUpdate || leftMs() === 0) break;
+
+    // The job waits for a slot or for its node, so it has no output to follow yet.
+    await api.call('wait', {
+      job: reading.job,
+      wait_ms: Math.ceil(Math.min(RECHECK_MS, leftMs())),
+    });
+  }
+  return reading;
+}
+
+/** Stands for a read of output that may not be shown yet. */
+export function nothingRead({ job, attempt }: Pick<Piece, 'job' | 'attempt'>): Reading {
+  const empty: Piece = {
+    job,
+    attempt,
+    hasEnded: false,
+    offset: 0,
+    text: '',
+    nextOffset: 0,
+    isEnd: false,
+    isCut: false,
+    gaps: [],
+    runAgain: null,
+  };
+  return { job, hasEnded: false, piece: () => empty };
+}
+
+/** Where the last lines of a job's output begin, but not before the query's offset. */
+export async function startOfTail(
+  api: DaemonApi,
+  { job, stream, offset }: ReadQuery,
+  lines: number,
+  bytesMax?: number,
+): Promise<number> {
+  // The read that follows refuses such an offset.
+  if (offset < 0) return offset;
+  return Math.max(offset, await offsetOfTail(api, { job, stream }, lines, bytesMax));
+}
+
+export async function readTail(api: DaemonApi, query: ReadQuery, lines: number): Promise<Reading> {
+  const offset = await startOfTail(api, query, lines, query.bytesMax);
+  const reading = await readOutput(api, { ...query, offset });
+  const { job, hasEnded } = reading;
+  return { job, hasEnded, piece: (charsMax) => reading.lastPiece(charsMax) };
+}
+
+/**
+ * Reads output once.
+ * @param followMs how long to wait for the first bytes; null: return what there is now
+ */
+async function readOnce(
+  api: DaemonApi,
+  query: ReadQuery,
+  followMs: number | null,
+  earlierGaps: readonly Gap[] = [],
+): Promise<OutputRead> {
+  const reading = new OutputRead(query, earlierGaps);
+  const stop = new AbortController();
+  const stopIn = (ms: number): void => void pause(ms, stop.signal).then(() => stop.abort());
+  if (followMs !== null) stopIn(followMs);
+
+  const io: LogsIo = {
+    onBytes: (bytes) => {
+      if (followMs !== null && reading.takenBytes === 0) stopIn(Math.min(GATHER_MS, followMs));
+      reading.take(bytes);
+      // Reads up to one character beyond the limit, to see where the last character that is shown
+      // ends.
+      if (reading.takenBytes >= query.bytesMax + CHARACTER_BYTES_MAX) stop.abort();
+    },
+    onGap: (from, to) => reading.noteGap(from, to),
+    onAttempt: (attempt) => {
+      reading.runAgain = attempt;
+      stop.abort();
+    },
+    signal: AbortSignal.any([stop.signal, query.signal]),
+  };
+
+  const { job, stream, offset } = query;
+  const request = { job, stream, offset, follow: followMs !== null };
+  const answer = await api.logs(request, io).finally(() => stop.abort());
+  reading.finish(answer);
+  return reading;
+}
+
+/**
+ * One unbroken piece of output, as a read has delivered it. What follows the next gap is left to
+ * the next read.
+ */
+class OutputRead implements Reading {
+  offset: number;
+  takenBytes = 0;
+  readonly gaps: Gap[];
+  runAgain: number | null = null;
+  /** The job's whole id. It and the next two fields are known only after the read. */
+  job = '';
+  hasEnded = false;
+  attempt = 1;
+  readonly #bytesMax: number;
+  readonly #chunks: Uint8Array[] = [];
+  /** Where the output goes on after a gap. Bytes from there on are not taken. */
+  #behindGap: number | null = null;
+
+  constructor({ offset, bytesMax }: ReadQuery, before: readonly Gap[]) {
+    this.offset = offset;
+    this.#bytesMax = bytesMax;
+    this.gaps = [...before];
+  }
+
+  get isAtGap(): boolean {
+    return (
+      this.takenBytes === 0 && this.gaps.length > 0 && !this.hasEnded && this.runAgain === null
+    );
+  }
+
+  get hasUpdate(): boolean {
+    return this.takenBytes > 0 || this.hasEnded || this.gaps.length > 0 || this.runAgain !== null;
+  }
+
+  take(bytes: Uint8Array): void {
+    if (this.#behindGap !== null || this.runAgain !== null) return;
+    this.#chunks.push(bytes.slice());
+    this.takenBytes += bytes.byteLength;
+  }
+
+  /** Notes that bytes are missing. If they are the first ones, `offset` moves behind them. */
+  noteGap(from: number, to: number): void {
+    if (this.#behindGap !== null || this.runAgain !== null) return;
+    this.gaps.push({ from, to });
+    if (from === this.offset) this.offset = to;
+    else this.#behindGap = to;
+  }
+
+  finish(answer: {
+    readonly job: string;
+    readonly ended: boolean;
+    readonly attempt: number;
+  }): void {
+    this.job = answer.job;
+    this.hasEnded = answer.ended && this.runAgain === null;
+    this.attempt = answer.attempt;
+  }
+
+  /** The beginning that fits. Its first character is shown even if it exceeds the bytes asked for. */
+  piece(charsMax: number): Piece {
+    const all = Buffer.concat(this.#chunks);
+    const nothingFollows = this.#behindGap !== null || this.runAgain !== null || this.hasEnded;
+    const slice = textSlice(all, this.#bytesMax, nothingFollows);
+    const text = prefixWithin(slice.text, charsMax);
+    const bytes = text.length === slice.text.length ? slice.bytes : bytesOfText(all, text.length);
+
+    const isWhole = bytes === all.byteLength;
+    const { job, attempt, hasEnded, offset, gaps } = this;
+    return {
+      job,
+      attempt,
+      hasEnded,
+      offset,
+      text,
+      nextOffset: isWhole && this.#behindGap !== null ? this.#behindGap : offset + bytes,
+      isEnd: isWhole && this.#behindGap === null && hasEnded,
+      isCut: !isWhole,
+      gaps,
+      runAgain: isWhole ? this.runAgain : null,
+    };
+  }
+
+  /** The end that fits. */
+  lastPiece(charsMax: number): Piece {
+    const whole = this.piece(Infinity);
+    // A read that began within a character has the rest of it as invalid bytes.
+    const text = suffixWithin(whole.text.replace(/^\uFFFD{1,3}/, ''), charsMax);
+    const skipped = bytesOfText(Buffer.concat(this.#chunks), whole.text.length - text.length);
+    return { ...whole, offset: whole.offset + skipped, text };
+  }
+}

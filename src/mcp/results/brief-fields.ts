@@ -1,0 +1,82 @@
+// Shortens the fields that many results have, and that may be of any length: texts, notices,
+// errors, changes and lists.
+import { changeCounts, type RunReport } from '../../client/run-reports.ts';
+import type { Changes, LeftThere } from '../../client/types.ts';
+import { fitText, withToolArgs, jsonChars, type JsonDocument } from './shown-text.ts';
+
+export const NOTICES_MAX = 12;
+const NOTICE_CHARS_MAX = 800;
+/** Errors may list nodes or jobs, so they may be longer. */
+export const ERROR_CHARS_MAX = 8000;
+
+export const brief = (text: string, charsMax: number): string =>
+  fitText(text, null, ' … ', charsMax).text;
+
+export const briefError = (
+  error: RunReport['error'] | null,
+  charsMax: number,
+): Pick<RunReport, 'error'> =>
+  error ? { error: { code: error.code, message: brief(error.message, charsMax) } } : {};
+
+export function briefNotices(notices: readonly string[]): string[] {
+  const texts = notices
+    .slice(0, NOTICES_MAX)
+    .map((notice) => brief(withToolArgs(notice), NOTICE_CHARS_MAX));
+  const leftOut = notices.length - texts.length;
+  return leftOut > 0 ? [...texts, `${leftOut} more notices`] : texts;
+}
+
+/** How many entries of each list of changes are shown; `more` counts the others. */
+const LISTED_MAX = 25;
+const LEFT_LISTED_MAX = 10;
+const CHANGED_PATH_CHARS_MAX = 240;
+
+export const briefPath = (text: string): string =>
+  fitText(text, null, '…', CHANGED_PATH_CHARS_MAX).text;
+
+/**
+ * A job's changes, shortened for a model: limited lists with escaped names, and the number of
+ * further entries.
+ */
+export function briefChanges(changes: Changes, listedMax = LISTED_MAX): Changes {
+  const some = (names: readonly string[]): string[] => names.slice(0, listedMax).map(briefPath);
+  const left = changes.left_there
+    .slice(0, Math.min(listedMax, LEFT_LISTED_MAX))
+    .map((one): LeftThere => ({ ...one, path: briefPath(one.path) }));
+  const listed = {
+    returned: some(changes.returned),
+    deleted: some(changes.deleted),
+    conflicts: some(changes.conflicts),
+    held_back: some(changes.held_back),
+    left_there: left,
+  };
+
+  const counts = changeCounts(changes);
+  const more = {
+    returned: counts.returned - listed.returned.length,
+    deleted: counts.deleted - listed.deleted.length,
+    conflicts: counts.conflicts - listed.conflicts.length,
+    held_back: counts.heldBack - listed.held_back.length,
+    left_there: counts.leftThere - left.length,
+  };
+  return Object.values(more).some((count) => count > 0) ? { ...listed, more } : listed;
+}
+
+/** Builds the document from as many leading items as fit, found by binary search. */
+export function asManyAsFit<T>(
+  items: readonly T[],
+  charsMax: number,
+  document: (some: readonly T[]) => JsonDocument,
+): JsonDocument {
+  const whole = document(items);
+  if (jsonChars(whole) <= charsMax) return whole;
+
+  let fits = 0;
+  let tooMany = items.length;
+  while (tooMany - fits > 1) {
+    const middle = Math.floor((fits + tooMany) / 2);
+    if (jsonChars(document(items.slice(0, middle))) <= charsMax) fits = middle;
+    else tooMany = middle;
+  }
+  return document(items.slice(0, fits));
+}

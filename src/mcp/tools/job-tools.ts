@@ -1,0 +1,228 @@
+// The MCP tools for jobs that were submitted earlier: `job_output`, `job_cancel` and `job_list`.
+import { z } from 'zod';
+import { hasCode, KIB, MIB } from '../../util/index.ts';
+import type { JobRecord } from '../../client/types.ts';
+import { endJob } from '../../client/batch/halt.ts';
+import { withoutSubagent } from '../../client/job-spec.ts';
+import { CONTEXT_LINES_MAX, patternOf, USUAL_CONTEXT_LINES } from '../../client/log-search.ts';
+import type { DaemonApi, DaemonSettings } from '../daemon-connection.ts';
+import { outputDocument, outputErrorResult, type OutputQuery } from '../results/job-output.ts';
+import { jobListSchema, jobOutputSchema, jobSchema } from '../results/result-schemas.ts';
+import { USUAL_TAIL_LINES } from '../results/run-report.ts';
+import { asManyAsFit, briefNotices } from '../results/brief-fields.ts';
+import type { JsonDocument } from '../results/shown-text.ts';
+import { seconds, waitOf } from './run-arguments.ts';
+import { defineTool, type ToolCall, type ToolResult } from '../tool.ts';
+import { jobFacts, jobNameOf, jobNotices, listedJob } from '../results/job-facts.ts';
+
+/**
+ * How long `job_cancel` waits for the end: time for SIGTERM, 5 s of grace, SIGKILL, and the network
+ * round trip.
+ */
+const CANCEL_WAIT_MS_MAX = 8000;
+const JOB_ID_CHARS_MAX = 200;
+/**
+ * Upper limit of `max_bytes`. It is more than a result can show, so clients may ask for more than
+ * they get.
+ */
+const READ_BYTES_MAX = MIB;
+const DEFAULT_LISTED_JOBS = 10;
+const DEFAULT_READ_BYTES = 32 * KIB;
+
+export const jobId = z.string().min(1).max(JOB_ID_CHARS_MAX).describe('The id, or its start.');
+
+const NO_JOB = {
+  notices: [],
+  state: null,
+  return_code: null,
+  success: null,
+  reason: null,
+  job_id: null,
+};
+
+const outputArguments = z.strictObject({
+  job_id: jobId,
+  until: z
+    .enum(['output', 'end'])
+    .optional()
+    .describe('"end": wait for the end, not just for new output.'),
+  tail: z.int().min(0).optional().describe('Only this many of the last lines.'),
+  grep: z
+    .string()
+    .optional()
+    .describe('A regular expression, such as "error|FAIL". Only lines that match, as OFFSET:LINE.'),
+  context: z
+    .int()
+    .min(0)
+    .max(CONTEXT_LINES_MAX)
+    .default(USUAL_CONTEXT_LINES)
+    .describe('Lines around each match.'),
+  offset: z.int().default(0).describe('The last next_offset.'),
+  stream: z
+    .enum(['stdout', 'stderr', 'merged'])
+    .default('merged')
+    .describe('Offsets count within it.'),
+  wait_s: seconds.optional().describe('How long to wait for output, a match or the end.'),
+  max_bytes: z.int().min(1).max(READ_BYTES_MAX).default(DEFAULT_READ_BYTES),
+});
+
+export const jobOutput = defineTool({
+  name: 'job_output',
+  title: 'Output and state of a job',
+  description: `Says how a job stands, with its stdout and stderr in their order. Use it for a job that goes on, instead of starting it again: until "end" with tail gives the exit code and the last lines. grep searches a long output.`,
+  arguments: outputArguments,
+  outputSchema: jobOutputSchema,
+  readOnly: true,
+  alwaysLoad: true,
+  emptyResult: { ...NO_JOB, next_offset: null, output: '' },
+  answer: (args, call) => {
+    call.progress(() => `waiting for output of job ${args.job_id}`);
+    return call.connection.ask(({ api, settings }) =>
+      outputResult(api, outputQueryOf(args, call, settings), call.program),
+    );
+  },
+});
+
+async function outputResult(
+  api: DaemonApi,
+  query: OutputQuery,
+  program: ToolCall['program'],
+): Promise<ToolResult> {
+  try {
+    return { document: await outputDocument(api, query, program), isError: false };
+  } catch (error) {
+    const ofBatch = hasCode(error, 'job_unknown') ? await jobsOfBatch(api, query) : null;
+    if (ofBatch !== null) return { document: ofBatch, isError: false };
+    return { document: await outputErrorResult(api, query, error), isError: true };
+  }
+}
+
+function outputQueryOf(
+  args: z.output<typeof outputArguments>,
+  { client, signal }: ToolCall,
+  settings: DaemonSettings,
+): OutputQuery {
+  const { grep, context: contextLines } = args;
+  const search = grep === undefined ? null : { pattern: patternOf(grep, '`grep`'), contextLines };
+
+  // The last lines are there at once, so whoever asks for them and waits, waits for the end.
+  const waitsForTail = args.tail !== undefined && search === null && args.wait_s !== undefined;
+  const isUntilEnd = (args.until ?? (waitsForTail ? 'end' : 'output')) === 'end';
+  const wait = isUntilEnd ? args : { wait_s: args.wait_s ?? 0 };
+  const { waitMs, usualS } = waitOf(wait, settings, client);
+  // A model that waits for the end wants the end. A program may read on from piece to piece.
+  const wantsEnd = isUntilEnd && search === null && client.showsResultsToModel;
+
+  return {
+    job: jobNameOf(args.job_id),
+    stream: args.stream,
+    offset: args.offset,
+    tail: args.tail ?? (wantsEnd ? USUAL_TAIL_LINES : null),
+    search,
+    bytesMax: args.max_bytes,
+    charsMax: client.resultCharsMax,
+    isUntilEnd,
+    waitMs,
+    waitS: usualS,
+    signal,
+  };
+}
+
+/**
+ * Lists a batch's jobs for `job_output`, as `job_diff` and `job_undo` may name a batch. Null if
+ * the query names no batch.
+ */
+async function jobsOfBatch(
+  api: DaemonApi,
+  { job: name, charsMax }: OutputQuery,
+): Promise<JsonDocument | null> {
+  const { jobs } = await api.call('jobs', { all: true });
+  const items = jobs.filter(
+    ({ batch }) => name !== '' && batch?.startsWith(name.toUpperCase()) === true,
+  );
+  if (new Set(items.map(({ batch }) => batch)).size !== 1) return null;
+
+  const state = items.every((item) => item.state === 'finished') ? 'finished' : 'running';
+  const notices = [
+    `this is a batch of ${items.length} commands: call job_output with a job_id from \`jobs\``,
+  ];
+  const facts = {
+    ...NO_JOB,
+    notices,
+    state,
+    job_id: items[0]?.batch,
+    next_offset: null,
+    output: '',
+  };
+  return asManyAsFit(items, charsMax, (some) => ({ ...facts, jobs: some.map(listedJob) }));
+}
+
+export const jobCancel = defineTool({
+  name: 'job_cancel',
+  title: 'End a job',
+  description: `Ends a job that runs or waits on any machine, with all its processes, and says how it ended. Its output stays readable.`,
+  arguments: z.strictObject({ job_id: jobId }),
+  outputSchema: jobSchema,
+  readOnly: false,
+  emptyResult: NO_JOB,
+  answer: ({ job_id }, { connection }) =>
+    connection.ask(async ({ api }, isRepeat) => {
+      const job = await cancelJob(api, jobNameOf(job_id), isRepeat);
+      const record = await api.call('wait', { job, wait_ms: CANCEL_WAIT_MS_MAX });
+      const notices = jobNotices(record, cancelNotices(record));
+      return { document: { notices, ...jobFacts(record) } };
+    }),
+});
+
+/**
+ * Cancelling a finished job is an error, except in a repeated request: the first one may have ended
+ * the job.
+ * @returns the id by which to wait for the job
+ */
+async function cancelJob(api: DaemonApi, job: string, isRepeat: boolean): Promise<string> {
+  if (!isRepeat) return (await api.call('cancel', { job })).job;
+  await endJob(api, job);
+  return job;
+}
+
+function cancelNotices(record: JobRecord): string[] {
+  if (record.state !== 'finished')
+    return ['its end was asked for and is not confirmed yet: see job_output'];
+  return record.reason === 'cancelled' ? [] : ['it ended by itself before it could be cancelled'];
+}
+
+export const jobList = defineTool({
+  name: 'job_list',
+  title: 'Jobs of the mesh',
+  description: `Lists the jobs of all machines with their directory and session, your own first. Use it to find a job_id.`,
+  arguments: z.strictObject({
+    all: z.boolean().default(false).describe('Also older jobs.'),
+    limit: z.int().min(1).default(DEFAULT_LISTED_JOBS),
+  }),
+  outputSchema: jobListSchema,
+  readOnly: true,
+  emptyResult: { notices: [], jobs: [], jobs_left_out: 0 },
+  answer: ({ all, limit }, { connection, client, caller }) =>
+    connection.ask(async ({ api }) => {
+      const { notices, jobs, more } = await api.call('jobs', { all });
+      const document = (some: readonly JobRecord[]): JsonDocument => ({
+        notices: briefNotices(notices),
+        jobs: some.map((job) => ({ ...listedJob(job), ...ownMark(job, caller.session) })),
+        jobs_left_out: more + jobs.length - some.length,
+      });
+      const listed = withOwnFirst(jobs, caller.session).slice(0, limit);
+      return { document: asManyAsFit(listed, client.resultCharsMax, document) };
+    }),
+});
+
+const ownMark = ({ session }: JobRecord, own: string): JsonDocument =>
+  session === own ? { own: true } : {};
+
+/** The caller's jobs come first, then those of the other agents of its session. */
+function withOwnFirst(jobs: readonly JobRecord[], own: string): JobRecord[] {
+  const rank = ({ session = '' }: JobRecord): number => {
+    if (session === own) return 0;
+    return withoutSubagent(session) === withoutSubagent(own) ? 1 : 2;
+  };
+  return jobs.toSorted((a, b) => rank(a) - rank(b));
+}

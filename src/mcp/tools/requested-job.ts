@@ -1,0 +1,114 @@
+// Turns the arguments of a tool into a job, or refuses them before anything runs.
+import { homedir } from 'node:os';
+import {
+  ARCH_ALIASES,
+  MeshError,
+  MIB,
+  MS_PER_SECOND,
+  OS_ALIASES,
+  parseSize,
+} from '../../util/index.ts';
+import {
+  checkedLocks,
+  environmentOf,
+  type JobTemplate,
+  jobTemplateOf,
+} from '../../client/job-spec.ts';
+import { describeDestruction, destructionOf } from '../../commands/rules/destructive-commands.ts';
+import type { Command, Requirements, SyncSpec, Target } from '../../client/types.ts';
+import type { DaemonSettings } from '../daemon-connection.ts';
+import type { PlacementArguments } from './run-arguments.ts';
+import type { ToolCall } from '../tool.ts';
+
+/** As `cwd`, this names the home folder on the node that runs the command. */
+const HOME_THERE = '~';
+
+const badArgument = (what: string): MeshError =>
+  new MeshError('bad_argument', `${what}; nothing was run`);
+
+export function shellLineOf(line: unknown): Extract<Command, { kind: 'line' }> {
+  const refusal = (what: string): MeshError =>
+    new MeshError('bad_command', `${what}; nothing was run`);
+  if (typeof line !== 'string') throw refusal('the command is not a string');
+  if (line.trim() === '') throw refusal('the command is empty');
+  if (line.includes('\0'))
+    throw refusal('the command holds a NUL byte, which no shell can be given');
+  return { kind: 'line', line };
+}
+
+/**
+ * The shell line of a call. This guards against accidents and is no sandbox: it reads only the line.
+ * @throws MeshError if it is none, or would destroy a home folder or a disk on any node
+ */
+export function allowedCommand(
+  given: unknown,
+  { cwd, env }: Pick<JobTemplate, 'cwd' | 'env'>,
+  settings: DaemonSettings,
+): Command {
+  const command = shellLineOf(given);
+  if (settings.allow_destructive === true) return command;
+
+  const variables = { ...process.env, ...env };
+  const destruction = destructionOf(command.line, { cwd, home: homedir(), variables });
+  if (destruction === null) return command;
+  const remedy =
+    'If it is meant, ask the user to run it, or to set `allow_destructive` under [mcp]';
+  throw new MeshError('refused', `${describeDestruction(destruction)}; nothing was run. ${remedy}`);
+}
+
+/**
+ * Makes a job without its command.
+ * @throws MeshError if the arguments don't go together, or it may not run in that directory
+ */
+export async function requestedJob(
+  args: PlacementArguments,
+  target: Target,
+  call: ToolCall,
+  settings: DaemonSettings,
+): Promise<JobTemplate> {
+  const variables = environmentOf(args.env ?? [], call.env, 'env');
+  const place = startsInHome(args, target)
+    ? ({ cwd: homedir(), in_home: true } as const)
+    : { cwd: await call.directory.resolve(args.cwd, settings.roots, call) };
+
+  return jobTemplateOf({
+    ...place,
+    ...variables,
+    ...checkedLocks(args.lock === undefined ? [] : [args.lock], 'lock'),
+    submitter: call.caller.session,
+    target,
+    requires: requirementsOf(args),
+    priority: args.priority ?? 0,
+    timeout_ms: Math.ceil((args.timeout_s ?? settings.timeout_s) * MS_PER_SECOND),
+    sync: syncOf(args),
+  });
+}
+
+function startsInHome({ cwd, sync }: PlacementArguments, target: Target): boolean {
+  if (cwd !== HOME_THERE) return false;
+  if (sync === false && target.kind === 'node') return true;
+  throw badArgument('cwd "~" is for offload_to with `sync` false; otherwise give an absolute path');
+}
+
+const requirementsOf = (args: PlacementArguments): Requirements => ({
+  os: args.requires_os === undefined ? null : OS_ALIASES[args.requires_os],
+  arch: args.requires_arch === undefined ? null : ARCH_ALIASES[args.requires_arch],
+  capabilities: args.requires ?? [],
+  cpus: args.cpus ?? null,
+  memory_bytes: args.mem === undefined ? null : memoryBytesOf(String(args.mem)),
+});
+
+function memoryBytesOf(size: string): number {
+  const bytes = parseSize(size);
+  if (!bytes.ok) throw badArgument(`\`mem\`: ${bytes.error}`);
+  if (bytes.value < MIB)
+    throw badArgument(`\`mem\` ${size} is less than 1M: give a unit, as in "512M" or "2G"`);
+  return bytes.value;
+}
+
+function syncOf({ sync, outputs = [] }: PlacementArguments): Partial<SyncSpec> | null {
+  if (sync !== false) return { outputs };
+  if (outputs.length > 0)
+    throw badArgument('`outputs` brings files back, and with `sync` false no files travel');
+  return null;
+}

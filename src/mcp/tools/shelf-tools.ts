@@ -1,0 +1,104 @@
+// The MCP tools for what a job has changed in a project: `job_diff` and `job_undo`.
+import { z } from 'zod';
+import { cliCommand } from '../../util/index.ts';
+import type { DiffFile, DiffReport } from '../../client/types.ts';
+import type { Daemon } from '../daemon-connection.ts';
+import { jobDiffSchema, jobUndoSchema } from '../results/result-schemas.ts';
+import { asManyAsFit, brief, briefChanges, briefNotices } from '../results/brief-fields.ts';
+import { fitText, type JsonDocument } from '../results/shown-text.ts';
+import { cwdArgument } from './run-arguments.ts';
+import { defineTool, type ToolCall } from '../tool.ts';
+import { jobNameOf } from '../results/job-facts.ts';
+import { jobId } from './job-tools.ts';
+
+const jobInProjectArguments = z.strictObject({
+  job_id: jobId.optional().describe('Default: the last job that changed sources.'),
+  cwd: cwdArgument,
+});
+
+/** One file then always fits into a result beside the notices, so that every call makes progress. */
+const PATCH_SHARE_OF_RESULT = 0.45;
+const PATH_CHARS_MAX = 1000;
+
+export const jobDiff = defineTool({
+  name: 'job_diff',
+  title: 'What a job changed in the project',
+  description: `Shows what a job on another machine did to the project's sources and branches, as a diff for each file. A file that is "held" or a "conflict" waits for \`meshwork apply JOB PATH\`.`,
+  arguments: jobInProjectArguments.extend({
+    offset: z.int().min(0).default(0).describe('The last next_offset.'),
+  }),
+  outputSchema: jobDiffSchema,
+  readOnly: true,
+  emptyResult: { notices: [], job_id: null, git: [], files: [] },
+  answer: ({ offset, ...args }, call) =>
+    call.connection.ask(async (daemon) => {
+      const asked = await jobInProject(args, daemon, call);
+      const report = await daemon.api.call('diff', { ...asked, offset });
+      return { document: diffDocument(report, offset, call.client.resultCharsMax) };
+    }),
+});
+
+function diffDocument(
+  { job, notices, git, files, more }: DiffReport,
+  offset: number,
+  charsMax: number,
+): JsonDocument {
+  const mark = `\n[... cut here: \`${cliCommand(`diff ${job}`)}\` in a shell prints all of it ...]\n`;
+  const shownFiles = files.map(({ path, state, patch }): DiffFile => ({
+    path: brief(path, PATH_CHARS_MAX),
+    state,
+    patch: fitText(patch, null, mark, Math.floor(charsMax * PATCH_SHARE_OF_RESULT)).text,
+  }));
+
+  return asManyAsFit(shownFiles, charsMax, (some) => {
+    const leftOut = more + files.length - some.length;
+    const nextOffset = offset + some.length;
+    const next = `Call job_diff with job_id "${job}" and offset ${nextOffset} for the other files.`;
+    const rest = leftOut === 0 ? {} : { files_left_out: leftOut, next_offset: nextOffset, next };
+    return {
+      notices: briefNotices(notices),
+      job_id: job,
+      git: briefNotices(git),
+      files: some,
+      ...rest,
+    };
+  });
+}
+
+export const jobUndo = defineTool({
+  name: 'job_undo',
+  title: "Take back a job's changes",
+  description: `Takes back what a job on another machine did to the project's sources and branches. Later edits stay. The last job may be another session's: look at job_diff first, and pass its job_id.`,
+  arguments: jobInProjectArguments,
+  outputSchema: jobUndoSchema,
+  readOnly: false,
+  emptyResult: { notices: [], job_id: null },
+  answer: async (args, call) => {
+    // A lost request is not repeated: without job_id, the second one could take back another job.
+    const daemon = await call.connection.daemon();
+    const asked = await jobInProject(args, daemon, call);
+    const { job, changes, notices } = await daemon.api.call('undo', asked);
+
+    const failed =
+      changes.conflicts.length === 0 ? [] : ['not all could be taken back: see changes.conflicts'];
+    const document = {
+      notices: briefNotices([...failed, ...notices]),
+      job_id: job,
+      changes: briefChanges(changes),
+    };
+    return { document };
+  },
+});
+
+/**
+ * Resolves the job and directory of `job_diff` or `job_undo`.
+ * @throws MeshError if commands may not run there
+ */
+async function jobInProject(
+  args: z.output<typeof jobInProjectArguments>,
+  { settings }: Daemon,
+  call: ToolCall,
+) {
+  const cwd = await call.directory.resolve(args.cwd, settings.roots, call);
+  return { ...(args.job_id === undefined ? {} : { job: jobNameOf(args.job_id) }), cwd };
+}

@@ -1,0 +1,98 @@
+// Turns file system errors into messages that tell the user the cause and the remedy.
+import { statfsSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { MeshError, MIB, systemCodeOf } from '../../util/index.ts';
+import { ifThere, NO_ACCESS } from './if-there.ts';
+
+const REMEDIES: Readonly<Record<string, string>> = {
+  ENOSPC: 'its disk is full: make room there',
+  EDQUOT: 'the quota of this account is used up: make room there',
+  EROFS: 'it can only be read: make it writable, or name another MESHWORK_HOME with --home',
+  EACCES: 'this account may not use it, as after a start with sudo: give it back with chown',
+  EPERM: 'this account may not change it: give it back with chown',
+  EBUSY: 'it is in use, or something is mounted there: end or unmount that',
+  EMFILE: 'too many files are open: raise `ulimit -n`',
+  ENFILE: 'too many files are open on this machine',
+  EIO: 'its disk has a fault',
+};
+
+const IN_CLAUDE =
+  'Claude Code\'s sandbox keeps this command from meshwork. Use its MCP tools, such as cluster_bash and job_list. For commands to share slots, the user can name them in settings.json, which takes them out of the sandbox: "sandbox": {"excludedCommands": ["meshwork *", "make *"]}';
+const IN_CODEX =
+  'Codex\'s sandbox keeps this command from meshwork. Use its MCP tools, such as cluster_bash and job_list. For commands to share slots, the user can turn the sandbox off in config.toml: sandbox_mode = "danger-full-access"';
+const IN_SANDBOX =
+  'a sandbox keeps this command from meshwork. Use its MCP tools, such as cluster_bash and job_list. Commands share slots only outside of the sandbox: see sandbox.excludedCommands of Claude Code, sandbox_mode of Codex';
+
+/**
+ * The message if a coding agent's sandbox refused the call; else null. File modes never cause EPERM
+ * on connect.
+ */
+function sandboxText(error: Error, code: string, env = process.env): string | null {
+  if (!['EPERM', 'EACCES', 'EROFS'].includes(code)) return null;
+  if (env['CODEX_SANDBOX'] || env['CODEX_SANDBOX_NETWORK_DISABLED']) return IN_CODEX;
+  if (env['SANDBOX_RUNTIME']) return IN_CLAUDE;
+  return code === 'EPERM' && 'syscall' in error && error.syscall === 'connect' ? IN_SANDBOX : null;
+}
+
+/**
+ * Turns a file system error into a message with the file (`place` if none), cause and remedy; null
+ * if unknown.
+ */
+export function fileFault(error: unknown, place: string): MeshError | null {
+  const code = systemCodeOf(error);
+  const remedy = REMEDIES[code];
+  if (!(error instanceof Error) || error instanceof MeshError || remedy === undefined) return null;
+  const ofSandbox = sandboxText(error, code);
+  if (ofSandbox !== null) return new MeshError('io', `${ofSandbox} (${code})`, error);
+  const path = 'path' in error && typeof error.path === 'string' ? error.path : place;
+
+  const closed = code === 'EACCES' ? pathDeniedToOwner(path) : null;
+  const advice = closed === null ? remedy : remedyForOwner(closed);
+  return new MeshError('io', `${path}: ${advice} (${code})`, error);
+}
+
+function remedyForOwner(closedPath: string): string {
+  return `a file mode keeps this account out of what it owns: \`chmod u+rwX '${closedPath}'\` lets it in`;
+}
+
+export function explainingFaults<T>(place: string, act: () => T): T {
+  try {
+    return act();
+  } catch (error) {
+    throw fileFault(error, place) ?? error;
+  }
+}
+
+const FULL_DISK_FREE_BYTES_MAX = MIB;
+
+/**
+ * As `fileFault`, for work that writes both to `folder` in MESHWORK_HOME and to a project; null
+ * unless a disk is full. The error of a write names no file, and that of a copy its source, so the
+ * free space shows which of the two it was.
+ */
+export function fullDiskFault(error: unknown, folder: string): MeshError | null {
+  const code = systemCodeOf(error);
+  if (code !== 'ENOSPC' && code !== 'EDQUOT') return null;
+  const disk = ifThere(() => statfsSync(folder), NO_ACCESS);
+  const isFull = disk !== null && disk.bavail * disk.bsize <= FULL_DISK_FREE_BYTES_MAX;
+  const place = isFull ? folder : `${folder}, or the project's folder`;
+  return new MeshError('io', `${place}: ${REMEDIES[code]} (${code})`, error);
+}
+
+const FOLDER_RIGHTS = 0o700;
+const FILE_RIGHTS = 0o600;
+
+/**
+ * Searches upwards, through what this account owns, for a file or folder whose mode shuts the
+ * account out.
+ */
+function pathDeniedToOwner(path: string): string | null {
+  const stats = ifThere(() => statSync(path), NO_ACCESS);
+  if (stats !== null) {
+    if (stats.uid !== process.getuid?.()) return null;
+    const rights = stats.isDirectory() ? FOLDER_RIGHTS : FILE_RIGHTS;
+    if ((stats.mode & rights) !== rights) return path;
+  }
+  const above = dirname(path);
+  return above === path ? null : pathDeniedToOwner(above);
+}

@@ -1,0 +1,54 @@
+// Runs a file operation and turns expected errors, such as a missing file, into null.
+import { systemCodeOf } from '../../util/index.ts';
+
+/** Error codes to tolerate for meshwork's own files: only that the file is missing. */
+export const ABSENT: readonly string[] = ['ENOENT'];
+/**
+ * Error codes to tolerate for other people's files, where it does not matter why this process can't
+ * see them.
+ */
+export const NO_ACCESS: readonly string[] = [
+  'ENOENT',
+  'ENOTDIR',
+  'EACCES',
+  'EPERM',
+  'EISDIR',
+  'ELOOP',
+  'ENAMETOOLONG',
+  'ENXIO',
+  'ESRCH',
+];
+/**
+ * Error codes to tolerate when probing the machine: also those of a dead mount or an unusual
+ * driver.
+ */
+export const UNREADABLE: readonly string[] = [
+  ...NO_ACCESS,
+  'EINVAL',
+  'EIO',
+  'ENODEV',
+  'EOPNOTSUPP',
+  'ESTALE',
+];
+
+/**
+ * Runs `read`, and returns null if it fails with one of these system error codes, by default for a
+ * missing file.
+ */
+export function ifThere<T>(read: () => T, codes = ABSENT): T | null {
+  try {
+    return read();
+  } catch (error) {
+    if (codes.includes(systemCodeOf(error))) return null;
+    throw error;
+  }
+}
+
+export async function whenThere<T>(read: Promise<T>, codes = ABSENT): Promise<T | null> {
+  try {
+    return await read;
+  } catch (error) {
+    if (codes.includes(systemCodeOf(error))) return null;
+    throw error;
+  }
+}

@@ -1,0 +1,235 @@
+// The schema of a job's record: what nodes store and report about a job.
+import { z } from 'zod';
+import {
+  type ResultField,
+  type ResultFields,
+  type ResultName,
+  JOB_REASONS,
+  JOB_STATES,
+  mapFields,
+  RESULT_FIELDS,
+} from './result-fields.ts';
+import { ARCH_NAMES, OS_NAMES } from '../mesh/facts.ts';
+import { changesSchema } from '../sync/changes.ts';
+import { ATTEMPTS_MAX, jobIdSchema, REASON_CHARS_MAX } from './jobs.ts';
+import { PATH_CHARS_MAX, PORTS_MAX, portSchema } from './job-spec.ts';
+import { SUBMITTER_CHARS_MAX } from '../limits.ts';
+import { meshIdSchema, nodeIdSchema } from '../mesh/trust.ts';
+
+export const SHOWN_COMMAND_CHARS_MAX = 2000;
+export const NOTICES_MAX = 32;
+export const NOTICE_CHARS_MAX = 1000;
+export const ROUTE_CHARS_MAX = 4 * NOTICE_CHARS_MAX;
+export const ERROR_CHARS_MAX = 8 * REASON_CHARS_MAX;
+export const TOOLS_MAX = 64;
+export const WAITS_AT_MAX = 16;
+/**
+ * The variables by which venv and conda name the active environment. A venv within conda comes
+ * first in the PATH.
+ */
+export const VENV_VARIABLES = ['VIRTUAL_ENV', 'CONDA_PREFIX'] as const;
+/** The last moment that a Date can hold (ECMA-262 §21.4.1.1). */
+const WALL_MS_MAX = 8.64e15;
+
+const text = z.string().max(NOTICE_CHARS_MAX);
+const count = z.int().nonnegative();
+const ms = z.number().min(0).max(WALL_MS_MAX);
+/** Milliseconds since 1970. */
+export const wallMsSchema = ms;
+
+const spentMs = ms.optional();
+
+/**
+ * How long a job was in each step, all attempts together, on its origin's clock. Steps that it
+ * skipped are absent.
+ */
+export const jobTraceSchema = z.object({
+  /** Time to inspect the command and its project. */
+  reading_ms: spentMs,
+  /** Time to ask nodes for a slot. */
+  choosing_ms: spentMs,
+  waiting_ms: spentMs,
+  sending_ms: spentMs,
+  sent_files: count.optional(),
+  sent_bytes: count.optional(),
+  preparing_ms: spentMs,
+  starting_ms: spentMs,
+  /** Time until the command's end and all of its output had arrived. */
+  running_ms: spentMs,
+  returning_ms: spentMs,
+});
+export type JobTrace = z.infer<typeof jobTraceSchema>;
+type StepKey<K> = K extends `${infer Step}_ms` ? Step : never;
+export type TracedStep = StepKey<keyof JobTrace>;
+
+/** A tunnel between a port on the origin's localhost and one at another node. */
+const jobPortSchema = z.object({
+  port: portSchema,
+  port_there: portSchema,
+  node: z.string().max(63),
+  /** The side on which the server is. */
+  leads: z.enum(['there', 'here']),
+});
+export type JobPort = z.infer<typeof jobPortSchema>;
+
+/** Describes a job whose node is out of reach. */
+const awaySchema = z.object({
+  node: z.string().max(63),
+  /**
+   * What happens after `in_ms` if the node stays away:
+   * - `ends`: the foreground command is ended on that node;
+   * - `given_up`: the origin stops waiting for the foreground command;
+   * - `unknown`: the outcome of the background command counts as unknown;
+   * - `not_begun`: the command is queued again, maybe sooner;
+   * - `changes_wait`: the job is finished without the changes that wait on that node, maybe sooner.
+   */
+  fate: z.enum(['ends', 'given_up', 'unknown', 'not_begun', 'changes_wait']),
+  in_ms: ms,
+  /**
+   * Its daemon has said that another one follows, as at `restart` and `upgrade`, and that is not
+   * overdue yet.
+   */
+  restarting: z.literal(true).optional(),
+});
+export type NodeAway = z.infer<typeof awaySchema>;
+
+const errorSchema = z.object({
+  code: z.string().max(64),
+  message: z.string().max(ERROR_CHARS_MAX),
+  /**
+   * What meshwork itself needs to know beyond the code. Users are not shown it.
+   * - `node_down`: the job is `lost`, because its origin or its executor was shut down;
+   * - `changes_wait`: it is `incomplete`, and `apply` with its id can still bring its changes;
+   * - `changes_missing`: it is `incomplete` for changes that are lost, or that wait under the id of
+   *   its group.
+   */
+  kind: z.enum(['node_down', 'changes_wait', 'changes_missing']).optional(),
+});
+export type JobError = z.infer<typeof errorSchema>;
+
+/** The schemas that the `type` of each row in RESULT_FIELDS refers to. */
+const TYPES = {
+  flag: z.boolean(),
+  integer: z.int(),
+  count,
+  bytes: z.number().nonnegative(),
+  ms,
+  message: z.string().max(ROUTE_CHARS_MAX),
+  path: z.string().max(PATH_CHARS_MAX),
+  notices: z.array(text).max(NOTICES_MAX),
+  state: z.enum(JOB_STATES),
+  reason: z.enum(JOB_REASONS),
+  signal: z.string().max(32),
+  nodeName: z.string().max(63),
+  nodeId: nodeIdSchema,
+  os: z.enum(OS_NAMES),
+  arch: z.enum(ARCH_NAMES),
+  changes: changesSchema,
+  ports: z.array(jobPortSchema).max(2 * PORTS_MAX),
+  tools: z
+    .record(
+      z.string().max(255),
+      z.object({ here: z.string().max(200), there: z.string().max(200) }),
+    )
+    .refine((tools) => Object.keys(tools).length <= TOOLS_MAX, {
+      message: `more than ${TOOLS_MAX} tools`,
+    }),
+};
+
+type SchemaOf<Field, Schema extends z.ZodType> = Field extends { initial: infer Initial }
+  ? Initial extends null
+    ? z.ZodNullable<Schema>
+    : Schema
+  : z.ZodOptional<Schema>;
+
+export function fieldSchema({ initial }: ResultField, type: z.ZodType): z.ZodType {
+  if (initial === undefined) return type.optional();
+  return initial === null ? type.nullable() : type;
+}
+
+const resultShape = mapFields(RESULT_FIELDS, (field) => fieldSchema(field, TYPES[field.type])) as {
+  [Name in ResultName]: SchemaOf<ResultFields[Name], (typeof TYPES)[ResultFields[Name]['type']]>;
+};
+
+/**
+ * What a node reports of a job: the run object without output. The executor answers if the origin
+ * is out of reach.
+ */
+export const jobRecordSchema = z.object({
+  job: jobIdSchema,
+  origin_id: nodeIdSchema,
+  origin: z.string().max(63),
+  command: z.string().max(SHOWN_COMMAND_CHARS_MAX),
+  background: z.boolean(),
+  /** Milliseconds since 1970 on the origin's clock, for display only. */
+  submitted_ms: wallMsSchema,
+  finished_ms: wallMsSchema.nullable(),
+  ...resultShape,
+  /** One line for people: why the job waits, or what it does. */
+  detail: text,
+  /** Place in the origin's queue, from 1; null if the job doesn't wait. */
+  queue_position: z.int().positive().nullable(),
+  /** The outcome was first reported as unknown, and came later. */
+  late: z.boolean(),
+  error: errorSchema.nullable(),
+  attempt: z.int().min(0).max(ATTEMPTS_MAX),
+  /** Who submitted it: a coding agent's session, a terminal or a process. */
+  session: z.string().max(SUBMITTER_CHARS_MAX).optional(),
+  /** The work tree, or the directory, in which it was submitted. */
+  project: z.string().max(PATH_CHARS_MAX).optional(),
+  /** The nodes that could run a job that waits. */
+  waits_at: z.array(nodeIdSchema).max(WAITS_AT_MAX).optional(),
+  /** An unfinished job that takes no slot, so that no other job waits for it. */
+  slotless: z.literal(true).optional(),
+  /**
+   * Why a job that its node has started still waits in that node's cluster. Only that node knows
+   * it.
+   */
+  cluster_wait: text.optional(),
+  /**
+   * The mesh in which it was submitted. Absent in answers of the first release, and when it is not
+   * known.
+   */
+  mesh: meshIdSchema.optional(),
+  /** Absent until the job has finished, and if its origin's daemon restarted meanwhile. */
+  trace: jobTraceSchema.optional(),
+  /** The `map` or call of an agent's tool that it is an item of. */
+  batch: jobIdSchema.optional(),
+  /** The group in which it ran. A group's own record names itself. */
+  group: jobIdSchema.optional(),
+  /**
+   * What is needed to repeat `command`. Absent if the job had input, or options that the record
+   * does not keep.
+   */
+  again: z
+    .object({
+      cwd: z.string().max(PATH_CHARS_MAX),
+      node: z.string().max(256).nullable(),
+      timeout_ms: ms.nullable(),
+      /** The virtual environment that was active: the variable that named it, and its folder. */
+      activated: z
+        .object({ variable: z.enum(VENV_VARIABLES), folder: z.string().max(PATH_CHARS_MAX) })
+        .optional(),
+    })
+    .optional(),
+  /**
+   * For a job of `ports open`: the one of its notices that says where its port leads, or why it is
+   * not open. Users are not shown this field.
+   */
+  port_notice: text.optional(),
+  /** Ctrl-Z has stopped its command. Only its executor knows that. */
+  stopped: z.literal(true).optional(),
+  /**
+   * Present while the job is or may become a first try, which another attempt follows if it fails.
+   * With `holds_stdout`, only a terminal is to be shown the stdout of its log.
+   */
+  first_try: z.object({ holds_stdout: z.boolean() }).optional(),
+  /** Absent while its node is in reach. */
+  away: awaySchema.optional(),
+  /**
+   * The job's result came late, and no later command of its project has reported that to the user
+   * yet.
+   */
+  untold: z.literal(true).optional(),
+});
+export type JobRecord = z.infer<typeof jobRecordSchema>;

@@ -1,0 +1,44 @@
+import { bounded, cliCommand } from '../../util/index.ts';
+import { REASON_CHARS_MAX, REASONS_MAX, type Reason } from './jobs.ts';
+
+export function reasonOf(code: Reason['code'], text: string): Reason {
+  return { code, text: bounded(text, REASON_CHARS_MAX) };
+}
+
+/**
+ * Cuts a list to the REASONS_MAX that a message may carry. The last reason then counts the others.
+ */
+export function boundedReasons(reasons: readonly Reason[]): Reason[] {
+  if (reasons.length <= REASONS_MAX) return [...reasons];
+  const kept = reasons.slice(0, REASONS_MAX - 1);
+  return [...kept, reasonOf('other', `and ${reasons.length - kept.length} more reasons`)];
+}
+
+/**
+ * Why a drained node refuses a job.
+ * @param undrain the node's name if the user may undrain it, else null
+ */
+export function drainedReason(undrain: string | null): Reason {
+  const end =
+    undrain === null
+      ? 'its owner or an admin undrains it'
+      : `\`${cliCommand(`undrain ${undrain}`)}\``;
+  return reasonOf('draining', `is drained: it takes no new jobs of others until ${end}`);
+}
+
+/**
+ * Whether `known` has a reason of this text. Two `draining` ones count as the same, though admins
+ * get another text.
+ */
+export const isKnownReason = ({ code, text }: Reason, known: readonly Reason[]): boolean =>
+  known.some((one) => one.text === text || (code === 'draining' && one.code === code));
+
+export const reasonsText = (reasons: readonly Reason[]): string =>
+  reasons.map((reason) => reason.text).join('; ');
+
+/**
+ * A node that refuses for a permanent reason is not asked again for that job. These codes are
+ * temporary.
+ */
+export const isPermanent = ({ code }: Reason): boolean =>
+  !['state', 'unreachable', 'memory', 'full', 'locked', 'other'].includes(code);

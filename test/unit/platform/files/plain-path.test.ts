@@ -1,0 +1,108 @@
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { moveToPlainPath, removePlainPath } from '../../../../src/platform/files/plain-path.ts';
+import { homeAt } from '../../../../src/settings/home-paths.ts';
+import { removeHome } from '../../../../src/settings/remove-home.ts';
+import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+
+const temporaryFolder = temporaryFolders();
+
+it.each(['Application Support/meshwork', '.local/share/meshwork'])(
+  'a node moves trees out of %s, and back to nothing',
+  (where) => {
+    const home = realpathSync(temporaryFolder());
+    const trees = join(home, where, 'workspaces/for');
+    mkdirSync(join(trees, 'origin'), { recursive: true });
+    writeFileSync(join(trees, 'origin/file'), 'kept');
+    for (const _ of ['first start', 'second start']) {
+      moveToPlainPath(trees, home);
+      expect(realpathSync(trees)).toMatch(new RegExp(`^${home}/meshwork-projects/[0-9a-f]{8}$`));
+      expect(readFileSync(join(trees, 'origin/file'), 'utf8')).toBe('kept');
+    }
+    removePlainPath(trees);
+    expect(existsSync(join(home, 'meshwork-projects'))).toBe(false);
+  },
+);
+
+it('a node removes nothing where somebody has removed the trees', () => {
+  const home = realpathSync(temporaryFolder());
+  const trees = join(home, '.hidden/workspaces/for');
+  mkdirSync(trees, { recursive: true });
+  moveToPlainPath(trees, home);
+  rmSync(join(home, 'meshwork-projects'), { recursive: true });
+  removePlainPath(trees);
+  expect(existsSync(join(home, 'meshwork-projects'))).toBe(false);
+});
+
+it('a node leaves trees where their path is plain', () => {
+  const home = realpathSync(temporaryFolder());
+  const trees = join(home, 'meshwork-home/workspaces/for');
+  moveToPlainPath(trees, home);
+  removePlainPath(trees);
+  expect(existsSync(join(home, 'meshwork-projects'))).toBe(false);
+});
+
+it('a node keeps the trees that an earlier home at the same path has left', () => {
+  const home = realpathSync(temporaryFolder());
+  const trees = join(home, '.hidden/workspaces/for');
+  mkdirSync(trees, { recursive: true });
+  moveToPlainPath(trees, home);
+  const result = join(realpathSync(trees), 'result');
+  writeFileSync(result, 'only copy');
+  rmSync(trees);
+  moveToPlainPath(trees, home);
+  removePlainPath(trees);
+  expect(readFileSync(result, 'utf8')).toBe('only copy');
+});
+
+const RESULT = 'p3f2a/1/app/result';
+
+/** Makes the home of a node whose trees are moved, and a copy of it beside it. */
+function originalAndCopy() {
+  const usersHome = realpathSync(temporaryFolder());
+  const original = homeAt(join(usersHome, '.original'));
+  const copy = homeAt(join(usersHome, '.copy'));
+  writeTree(original.path, { 'jobs/origin.journal': '' });
+  writeTree(original.trees, { [RESULT]: 'only copy' });
+  moveToPlainPath(original.trees, usersHome);
+  cpSync(original.path, copy.path, { recursive: true });
+  return { usersHome, original, copy };
+}
+
+it('the removal of a copied home keeps the trees of its original', () => {
+  const { original, copy } = originalAndCopy();
+  removeHome(copy);
+  expect(readFileSync(join(original.trees, RESULT), 'utf8')).toBe('only copy');
+});
+
+it('a copied home starts with trees of its own', () => {
+  const { usersHome, original, copy } = originalAndCopy();
+  moveToPlainPath(copy.trees, usersHome);
+  expect(realpathSync(copy.trees)).not.toBe(realpathSync(original.trees));
+});
+
+it('a copied home keeps the trees if its original is gone', () => {
+  const { usersHome, original, copy } = originalAndCopy();
+  rmSync(original.path, { recursive: true });
+  moveToPlainPath(copy.trees, usersHome);
+  expect(readFileSync(join(copy.trees, RESULT), 'utf8')).toBe('only copy');
+});
+
+it('a moved home keeps its trees when a copy of it is removed', () => {
+  const { usersHome, original, copy } = originalAndCopy();
+  const moved = homeAt(join(usersHome, '.moved'));
+  renameSync(original.path, moved.path);
+  moveToPlainPath(moved.trees, usersHome);
+  removeHome(copy);
+  expect(readFileSync(join(moved.trees, RESULT), 'utf8')).toBe('only copy');
+});
