@@ -12,10 +12,11 @@ const IN_THREAD = /^(sync\/(?!origin\/|executor\/|rules\/)|compat\/\w+\/thread\/
 /** The files that may remove, replace or write to a file, by what they touch. */
 const MAY_DESTROY: Record<string, string> = {
   "a project's files, for `Endpoint.place` and `Endpoint.clear`":
-    'sync/endpoint/placer sync/endpoint/in-place-writer sync/endpoint/replaced-files sync/endpoint/folder-endpoint sync/files/tree-folders',
+    'sync/endpoint/placer sync/endpoint/in-place-writer sync/endpoint/replaced-files sync/endpoint/folder-endpoint sync/files/remover',
   "a project's files, which they only move to a name that is free":
     'sync/endpoint/renamer compat/origins/thread/placing',
-  'what is in `.git`, by the rules of git': 'sync/repository/* sync/git/index-file',
+  'what is in `.git`, by the rules of git':
+    'sync/repository/* sync/git/index-file sync/git/node-entries',
   'whole trees, by the limits of their node': 'sync/trees/tree-registry',
   'the folder of a project whose last tree the registry has removed': 'sync/trees/project-folders',
   'mirrors, which are copies of trees on older nodes': 'compat/executors/thread/*',

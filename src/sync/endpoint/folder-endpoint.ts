@@ -34,7 +34,8 @@ import { waitForDiskClock } from '../../platform/files/disk-clock.ts';
 import { hashSteps, openRegular, withReadable } from '../files/file-content.ts';
 import { closing, closingAsync, readAt } from '../../platform/files/descriptors.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
-import { pathIn, Remover, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
+import { Remover } from '../files/remover.ts';
+import { pathIn, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { latestTimes } from '../rules/round/file-times.ts';
 import { timeUsOf } from '../scan/disk-facts.ts';
@@ -103,8 +104,8 @@ export interface FolderEndpointOptions {
   readonly side: 'here' | 'there';
   readonly root: string;
   /** A folder in MESHWORK_HOME for this endpoint alone. */
-  readonly own: string;
-  readonly memory: ScanCache;
+  readonly privateFolder: string;
+  readonly scanCache: ScanCache;
   readonly owner: TreeOwner;
   /** Whether nothing else touches the folder. For the user's own folder that is never certain. */
   readonly isQuiet: () => boolean;
@@ -141,11 +142,11 @@ export class FolderEndpoint implements Endpoint {
     this.#options = options;
     this.#replacedFiles = new ReplacedFiles(
       bytesOfText(options.root),
-      join(options.own, 'displaced'),
+      join(options.privateFolder, 'displaced'),
     );
-    this.#staging = join(options.own, 'staged');
-    this.#inPlaceWriter = new InPlaceWriter(join(options.own, 'rewrites'));
-    this.receipts = new Receipts(join(options.own, 'receipts'));
+    this.#staging = join(options.privateFolder, 'staged');
+    this.#inPlaceWriter = new InPlaceWriter(join(options.privateFolder, 'rewrites'));
+    this.receipts = new Receipts(join(options.privateFolder, 'receipts'));
     this.receipts.complete();
     if (this.#inPlaceWriter.isSettled) this.#clearStaging();
     else this.#hasStaging = true;
@@ -205,7 +206,7 @@ export class FolderEndpoint implements Endpoint {
         else
           entries.set(
             path,
-            this.#options.memory.entryIfUnchanged(path, stat) ?? {
+            this.#options.scanCache.entryIfUnchanged(path, stat) ?? {
               ...file,
               timeUs: timeUsOf(diskPath, stat),
             },
@@ -216,7 +217,7 @@ export class FolderEndpoint implements Endpoint {
   }
 
   async hash(files: readonly FileToHash[]): Promise<readonly (Hashed | null)[]> {
-    this.#options.memory.expectReads(files.map(({ path }) => path));
+    this.#options.scanCache.expectReads(files.map(({ path }) => path));
     const slice = new TimeSlice();
     return this.withFiles(async (open) => {
       const hashed: (Hashed | null)[] = [];
@@ -235,8 +236,8 @@ export class FolderEndpoint implements Endpoint {
     { path, size, timeUs, prefixBytes }: FileToHash,
     file: OpenFile,
   ): Generator<void, Hashed | null> {
-    const { memory } = this.#options;
-    const known = memory.entryIfUnchanged(path, file.stat);
+    const { scanCache } = this.#options;
+    const known = scanCache.entryIfUnchanged(path, file.stat);
     const wasSeen =
       (known?.kind === 'file' ? known.timeUs : timeUsOf(file.diskPath, file.stat)) === timeUs;
     const sum = createHash('sha256');
@@ -255,7 +256,7 @@ export class FolderEndpoint implements Endpoint {
     }
     const hash = sum.digest('hex');
     const isSteady = wasSeen && file.stat.size === size && isUnchanged(file);
-    if (isSteady) memory.noteHash(path, { hash, timeUs, readMs }, file.stat);
+    if (isSteady) scanCache.noteHash(path, { hash, timeUs, readMs }, file.stat);
     return { hash, prefixHash, isSteady };
   }
 
@@ -359,8 +360,8 @@ export class FolderEndpoint implements Endpoint {
   }
 
   async clear(paths: readonly string[]): Promise<void> {
-    const { side, own } = this.#options;
-    const remover = side === 'there' ? new Remover(join(own, 'trash')) : null;
+    const { side, privateFolder } = this.#options;
+    const remover = side === 'there' ? new Remover(join(privateFolder, 'trash')) : null;
     await this.#withFolders(async (folders) => {
       for (const path of paths) {
         const prefix = folders.enter(folderOf(path));
@@ -441,17 +442,17 @@ export class FolderEndpoint implements Endpoint {
 
   /** Of the files to be written in place, finds those that only unlisted dependencies share. */
   #linkedToInstalls(folders: TreeFolders, placings: readonly Placing[]): Promise<Set<number>> {
-    const { memory } = this.#options;
+    const { scanCache } = this.#options;
     const files = new Map<string, Stats>();
     for (const { path, seen, entry, content } of placings) {
       const isRewritten = entry?.kind === 'file' && entry.isRewritten === true;
       if (!isRewritten || seen === undefined || content === undefined) continue;
       const stat = ifThere(() => folders.lstat(path), NO_ACCESS);
       if (stat?.isFile() !== true || stat.nlink === 1) continue;
-      if (memory.otherNamesOf(path, stat) === 'unknown') files.set(path, stat);
+      if (scanCache.otherNamesOf(path, stat) === 'unknown') files.set(path, stat);
     }
 
-    const installs = files.size === 0 ? [] : memory.unlistedDependencies();
+    const installs = files.size === 0 ? [] : scanCache.unlistedDependencies();
     return this.#installedNames.withAllOtherNamesIn(folders, installs, files);
   }
 

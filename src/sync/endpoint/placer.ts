@@ -80,7 +80,7 @@ export type ScanCache = Pick<
 export interface PlacerOptions {
   readonly side: 'here' | 'there';
   readonly folders: TreeFolders;
-  readonly memory: ScanCache;
+  readonly scanCache: ScanCache;
   readonly replacedFiles: ReplacedFiles;
   readonly receipts: Receipts;
   readonly inPlaceWriter: InPlaceWriter;
@@ -175,7 +175,7 @@ export class Placer {
   }
 
   #setMode({ path, stat, seen }: TargetPath, { mode }: FolderEntry): PlacingResult {
-    const { folders, side, memory } = this.#options;
+    const { folders, side, scanCache } = this.#options;
     if (mode === undefined) return true;
     const now = stat?.isDirectory() === true ? stat.mode & FOLDER_MODE_BITS : null;
     if (now === mode) return true;
@@ -183,7 +183,7 @@ export class Placer {
     // A new folder here inherits setgid from its parent, as it would if a command had made it here.
     const inherited =
       side === 'here' && now === null ? (folders.lstat(path)?.mode ?? 0) & SET_GROUP_ID : 0;
-    if (side === 'here') memory.noteFolderMode(path, mode);
+    if (side === 'here') scanCache.noteFolderMode(path, mode);
     return folders.setMode(path, mode | inherited);
   }
 
@@ -193,7 +193,7 @@ export class Placer {
     if (seen.kind === 'link')
       return stat.isSymbolicLink() && readlinkSync(diskPath, 'latin1') === seen.target;
     if (!stat.isFile() || stat.size !== seen.size) return false;
-    const known = this.#options.memory.entryIfUnchanged(path, stat);
+    const known = this.#options.scanCache.entryIfUnchanged(path, stat);
     if (known?.kind === 'file' && known.timeUs === seen.timeUs) return true;
     // Placing another name of a hard link has changed the ctime of this one, and maybe its time.
     const timeUs = timeUsOf(diskPath, stat);
@@ -292,7 +292,7 @@ export class Placer {
   /** The store of pnpm or uv shares its files with other projects, and must not change. */
   #mayBeInStore({ path, stat }: TargetPath, seen: FileEntry): boolean {
     if (stat === undefined || stat.nlink === 1) return false;
-    const otherNames = this.#options.memory.otherNamesOf(path, stat);
+    const otherNames = this.#options.scanCache.otherNamesOf(path, stat);
     if (otherNames === 'unknown') return hasDependencyName(ignoredRootOfEntry(seen) ?? '');
     return otherNames === 'store';
   }
@@ -469,13 +469,13 @@ export class Placer {
    * Null if there is no twin, or the path is linked to it already.
    */
   #stageHardLink(path: string, entry: FileEntry): string | null {
-    const { folders, memory, staged, owner, replacedFiles } = this.#options;
+    const { folders, scanCache, staged, owner, replacedFiles } = this.#options;
     const diskPath = entry.twin === undefined ? null : folders.find(entry.twin);
     const stat = diskPath === null ? undefined : lstatSync(diskPath, { throwIfNoEntry: false });
     if (entry.twin === undefined || diskPath === null || stat?.isFile() !== true) return null;
     if (stat.ino === this.#inodeAt(path) || (owner !== null && stat.uid !== owner.uid)) return null;
     const isMeant =
-      hashOfEntry(memory.entryIfUnchanged(entry.twin, stat)) === entry.hash ||
+      hashOfEntry(scanCache.entryIfUnchanged(entry.twin, stat)) === entry.hash ||
       timeUsOf(diskPath, stat) === entry.timeUs;
     if (!isMeant) return null;
     const name = staged();
@@ -485,7 +485,7 @@ export class Placer {
         () => linkSync(folders.find(entry.twin ?? '') ?? '', to),
         [...NO_LINKS, OTHER_DISK, 'EACCES'],
       ) !== null;
-    if (memory.otherNamesOf(entry.twin, stat) !== 'store') {
+    if (scanCache.otherNamesOf(entry.twin, stat) !== 'store') {
       if (isLinked(name)) return name;
       // Staged files may lie on another disk. The root stays open while other folders are entered.
       const near = replacedFiles.temporaryBeside('', pathIn(root, ''));
@@ -556,7 +556,7 @@ export class Placer {
     stat: Stats,
     proof: Pick<HashedFile, 'isOwnContent' | 'before'>,
   ): true {
-    if (hash !== null) this.#options.memory.noteHash(path, { hash, timeUs, ...proof }, stat);
+    if (hash !== null) this.#options.scanCache.noteHash(path, { hash, timeUs, ...proof }, stat);
     return true;
   }
 }

@@ -12,17 +12,13 @@ import {
   mkdirSync,
   openSync,
   readdirSync,
-  renameSync,
-  rmdirSync,
   type Stats,
-  unlinkSync,
 } from 'node:fs';
 import { bytesOfText, systemCodeOf } from '../../util/index.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { nativePath, bufferOf } from './byte-files.ts';
 import { OWNER_ALL, OWNER_READS_FOLDER, unlock } from './folder-modes.ts';
-import { runAtOnce, type TimeSlice } from './time-slice.ts';
 import { closing } from '../../platform/files/descriptors.ts';
 
 /** Owner of the files in a tree; null if that is this process's own user. */
@@ -260,93 +256,6 @@ export function entriesIn(prefix: string): Dirent<Buffer>[] {
   // The types of Node.js know entries with bytes as names only for `encoding: 'buffer'`.
   const entries = readdirSync(bufferOf(prefix), { encoding: 'buffer', withFileTypes: true });
   return entries as unknown as Dirent<Buffer>[];
-}
-
-/**
- * Removes anything, without following links. Folders move to a trash first, so no tree shows a
- * half-deleted one.
- */
-export class Remover {
-  readonly #trash: string;
-  #next = 0;
-
-  /**
-   * @param trash private to this process, on the same file system
-   * @param leftovers what to do with old trash
-   */
-  constructor(trash: string, leftovers: 'removed' | 'kept' = 'removed') {
-    mkdirSync(trash, { recursive: true, mode: OWNER_ALL });
-    this.#trash = bytesOfText(`${trash}/`);
-    if (leftovers === 'removed') runAtOnce(this.#removalSteps(this.#leftovers()));
-  }
-
-  async emptyInSlices(slice: TimeSlice): Promise<void> {
-    await this.removeInSlices(this.#trash, this.#leftovers(), slice);
-  }
-
-  #leftovers(): string[] {
-    return entriesIn(this.#trash).map((entry) => entry.name.toString('latin1'));
-  }
-
-  /** Moves the entries to the trash at once, then deletes them with pauses for other operations. */
-  removeInSlices(prefix: string, names: readonly string[], slice: TimeSlice): Promise<void> {
-    return slice.runInSlices(this.#removalSteps(this.moveAway(prefix, names)));
-  }
-
-  /**
-   * Moves the entries to the trash, without deleting them.
-   * @returns their names there
-   */
-  moveAway(prefix: string, names: readonly string[]): readonly string[] {
-    return names.flatMap((name) =>
-      lstatSync(pathIn(prefix, name), { throwIfNoEntry: false }) === undefined
-        ? []
-        : [this.#moveToTrash(prefix, name)],
-    );
-  }
-
-  /** Deletes entries of the trash, and yields after each file. */
-  *#removalSteps(names: readonly string[]): Generator<void, void> {
-    const waiting: string[] = [];
-    for (const name of names) {
-      const stat = lstatSync(pathIn(this.#trash, name), { throwIfNoEntry: false });
-      if (stat?.isDirectory() === true) waiting.push(this.#moveToTrash(this.#trash, name));
-      else if (stat !== undefined) yield unlinkSync(pathIn(this.#trash, name));
-    }
-    for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
-      const prefix = `${this.#trash}${folder}/`;
-      // Safe: nobody else can put a link into the trash.
-      chmodSync(pathIn(this.#trash, folder), OWNER_ALL);
-      for (const entry of entriesIn(this.#trash + folder)) {
-        const child = entry.name.toString('latin1');
-        // A process that outlived its job may remove the entry first.
-        ifThere(() =>
-          entry.isDirectory()
-            ? waiting.push(this.#moveToTrash(prefix, child))
-            : unlinkSync(pathIn(prefix, child)),
-        );
-        yield;
-      }
-      // If a process still writes into the folder, it stays in the trash until the next Remover.
-      ifThere(() => rmdirSync(pathIn(this.#trash, folder)), ['ENOTEMPTY', 'EEXIST']);
-      yield;
-    }
-  }
-
-  #moveToTrash(prefix: string, name: string): string {
-    let target = String(this.#next++);
-    while (lstatSync(pathIn(this.#trash, target), { throwIfNoEntry: false }))
-      target = String(this.#next++);
-    try {
-      renameSync(pathIn(prefix, name), pathIn(this.#trash, target));
-    } catch (error) {
-      if (systemCodeOf(error) !== 'EACCES') throw error;
-      // rename(2) needs write permission on a folder that moves to another parent.
-      chmodSync(pathIn(prefix, name), OWNER_ALL);
-      renameSync(pathIn(prefix, name), pathIn(this.#trash, target));
-    }
-    return target;
-  }
 }
 
 /**

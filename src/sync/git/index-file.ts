@@ -1,23 +1,13 @@
-import { createHash, hash } from 'node:crypto';
-import {
-  appendFileSync,
-  chownSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+// Reads git's index, the file that lists what is tracked and staged.
+import { hash } from 'node:crypto';
+import { chownSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { err, ok, type Result } from '../../util/index.ts';
-import { INDEX, objectsOf } from '../rules/git-state.ts';
+import { INDEX } from '../rules/git-state.ts';
 import { OBJECT_BYTES, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
-import { bufferOf, readBytes, readByteText, statOrNull } from '../files/byte-files.ts';
+import { bufferOf, readBytes, statOrNull } from '../files/byte-files.ts';
 import type { Git } from './run-git.ts';
-import { ifThere } from '../../platform/files/if-there.ts';
-import { foldedPath } from '../../protocol/sync/tree-path.ts';
-import type { GitDirs } from './git-folders.ts';
 
 /** An index of this size describes about a million files. With a larger one, `.git` is not sent. */
 export const GIT_INDEX_BYTES_MAX = 256 * 1024 * 1024;
@@ -82,7 +72,7 @@ export function parseGitIndex(
 const typeOf = (bytes: Buffer, { at }: Entry): number => bytes.readUInt32BE(at + AT.mode) >>> 12;
 
 /** Lists each tracked path once, also one in conflict. Submodules end with a slash. */
-function pathsInIndex({ bytes, entries }: GitIndex): string[] {
+export function pathsInIndex({ bytes, entries }: GitIndex): string[] {
   const endOf = (entry: Entry): string => (typeOf(bytes, entry) === TYPE.submodule ? '/' : '');
   return entries
     .map((one) => bytes.toString('latin1', one.pathAt, one.pathEnd) + endOf(one))
@@ -163,63 +153,4 @@ export function normalisedIndex(content: Uint8Array): Uint8Array | null {
   const read =
     isSha1 || endsWithHash('sha256') ? parseGitIndex(source, isSha1 ? 'sha1' : 'sha256') : null;
   return read?.ok === true ? read.value.bytes : null;
-}
-
-// Tracked files are sent without asking the user, so a node could obtain a secret by adding it to
-// the index. Such paths are noted in the git folder, so that the note lasts as long as the index
-// does, wherever the project is moved.
-
-/**
- * If more paths than this are noted, their files are not read, and all of them count as untracked.
- */
-const COMPARED_MAX = 256;
-const SHA1_DIGITS = 40;
-
-const nodeEntriesFile = ({ shared }: GitDirs): string => `${shared}/meshwork-node-entries`;
-
-const notedIn = (gitDirs: GitDirs): Set<string> =>
-  new Set(ifThere(() => readFileSync(bufferOf(nodeEntriesFile(gitDirs)), 'latin1'))?.split('\0'));
-
-/** @param paths are bytes, from the top of the work tree */
-export function noteNodeEntries(gitDirs: GitDirs, paths: readonly string[]): void {
-  const noted = notedIn(gitDirs);
-  const fresh = paths.filter((path) => !noted.has(path)).map((path) => `\0${path}`);
-  if (fresh.length > 0)
-    appendFileSync(bufferOf(nodeEntriesFile(gitDirs)), fresh.join(''), 'latin1');
-}
-
-/** Called with each file on which the result depends. It returns its argument. */
-type OnRead = (file: string) => string;
-
-/**
- * Lists the paths that count as tracked. A path that a node added (`noteNodeEntries`) counts only
- * while its file equals the index entry, since that content is sent with the repository anyway.
- */
-export function trustedTrackedPaths(
-  index: GitIndex,
-  workTree: string,
-  gitDirs: GitDirs,
-  onRead: OnRead,
-): string[] {
-  onRead(nodeEntriesFile(gitDirs));
-  const all = pathsInIndex(index);
-  const noted = new Set([...notedIn(gitDirs)].map(foldedPath));
-  const addedByNode =
-    noted.size === 0 ? [] : all.filter((path) => noted.has(foldedPath(path.replace(/\/$/, ''))));
-  if (addedByNode.length === 0) return all;
-
-  const entries = new Map<string, string>();
-  addIndex(entries, index);
-  const isAsInIndex = (path: string): boolean => {
-    const [id = ''] = objectsOf(INDEX + path, entries.get(INDEX + path));
-    const text = readByteText(onRead(`${workTree}/${path}`));
-    const blob = createHash(id.length === SHA1_DIGITS ? 'sha1' : 'sha256');
-    return (
-      text !== null && blob.update(`blob ${text.length}\0${text}`, 'latin1').digest('hex') === id
-    );
-  };
-  const untracked = new Set(
-    addedByNode.filter((path) => addedByNode.length > COMPARED_MAX || !isAsInIndex(path)),
-  );
-  return all.filter((path) => !untracked.has(path));
 }

@@ -3,7 +3,7 @@
 import { classifySecret } from '../../commands/rules/secret-files.ts';
 import { childPath, foldedPath, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
-import { noteNodeEntries } from '../git/index-file.ts';
+import { noteNodeEntries } from '../git/node-entries.ts';
 import { onlyIgnoresMore } from '../patterns/ignore-matcher.ts';
 import {
   changesRemote,

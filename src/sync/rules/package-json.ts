@@ -7,7 +7,7 @@ const RUNS_SCRIPTS = /\b(?:npm|pnpm|yarn|bun|run-[sp]|node --run)\b/;
  * Drops from a package.json the scripts that no install runs, so that editing them causes none. Bad
  * JSON is kept.
  */
-export function installPartOf(text: string): string {
+export function withOnlyInstallScripts(text: string): string {
   try {
     const { scripts, ...rest } = JSON.parse(text) as {
       readonly scripts?: Readonly<Record<string, unknown>>;

@@ -20,7 +20,8 @@ import { statOrNull, readByteText, readIgnoreFile, resolveLinks } from '../files
 import { mayHaveChangedSince } from '../../platform/files/disk-clock.ts';
 import { createGit, type Git } from '../git/run-git.ts';
 import { filterNotice, filtersInUse } from '../git/filters.ts';
-import { readGitIndex, trustedTrackedPaths } from '../git/index-file.ts';
+import { readGitIndex } from '../git/index-file.ts';
+import { trustedTrackedPaths } from '../git/node-entries.ts';
 import { type GitDirs, gitDirsOf, TABLES_LIST } from '../git/git-folders.ts';
 import { Patterns, patternsBelow } from '../patterns/ignore-matcher.ts';
 import { GitFiles } from '../repository/git-files.ts';
@@ -345,11 +346,9 @@ async function readTrackedPaths(
     return index;
   }
 
-  const paths = trustedTrackedPaths(index.value, root, gitDirs, (file) => {
-    inputs.add(file);
-    return file;
-  });
+  const paths = trustedTrackedPaths(index.value, root, gitDirs, (file) => inputs.add(file));
   if (names.length === 0) return ok(paths);
+
   const prefix = `${names.join('/')}/`;
   const within = paths.filter((path) => path.startsWith(prefix) && path !== prefix);
   return ok(within.map((path) => path.slice(prefix.length)));

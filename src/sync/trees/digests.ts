@@ -1,5 +1,5 @@
 import { lstatSync, readlinkSync } from 'node:fs';
-import { installPartOf } from '../rules/package-json.ts';
+import { withOnlyInstallScripts } from '../rules/package-json.ts';
 import { ifThere, whenThere } from '../../platform/files/if-there.ts';
 import { WHOLE_FILE_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
@@ -42,5 +42,5 @@ async function digestOf(
     return whenThere(hashFileInSlices(where, stat.mode, slice), ['EACCES']);
   const read = () => withReadable(where, stat.mode, () => readRegular(where, WHOLE_FILE_BYTES_MAX));
   const text = ifThere(read, ['EACCES']);
-  return text === null ? null : hashOf(Buffer.from(installPartOf(text.toString('utf8'))));
+  return text === null ? null : hashOf(Buffer.from(withOnlyInstallScripts(text.toString('utf8'))));
 }

@@ -6,7 +6,8 @@ import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts
 import type { OpenRequest } from '../thread/executor-interface.ts';
 import { projectKeySchema, SHARED_TREE, treeNameSchema } from '../../protocol/sync/tree-session.ts';
 import { isLocked, OWNER_ALL } from '../files/folder-modes.ts';
-import { chownAll, ownerFor, Remover, type TreeOwner } from '../files/tree-folders.ts';
+import { Remover } from '../files/remover.ts';
+import { chownAll, ownerFor, type TreeOwner } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { namesIn, ProjectFolders, TRAVERSABLE_FOLDER_MODE } from './project-folders.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, Tree } from './tree.ts';

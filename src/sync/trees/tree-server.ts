@@ -126,8 +126,8 @@ export class TreeServer {
     this.endpoint = new FolderEndpoint({
       side: 'there',
       root,
-      own: meta,
-      memory: this.scanner,
+      privateFolder: meta,
+      scanCache: this.scanner,
       owner,
       isQuiet,
     });

@@ -90,8 +90,8 @@ describe('an install of release 1.1.0, which listed no files', () => {
     const endpoint = new FolderEndpoint({
       side: 'there',
       root,
-      own: meta,
-      memory,
+      privateFolder: meta,
+      scanCache: memory,
       owner: null,
       isQuiet: () => true,
     });

@@ -58,8 +58,8 @@ function folderWith(files: Record<string, string>) {
     return new FolderEndpoint({
       side: 'there',
       root,
-      own,
-      memory,
+      privateFolder: own,
+      scanCache: memory,
       owner: null,
       isQuiet: () => false,
     });

@@ -22,8 +22,8 @@ function treeWithLinks() {
   const side = new FolderEndpoint({
     side: 'there',
     root,
-    own,
-    memory,
+    privateFolder: own,
+    scanCache: memory,
     owner: null,
     isQuiet: () => true,
   });

@@ -55,8 +55,8 @@ export class PlanPlacer {
     this.#endpoint = new FolderEndpoint({
       side: 'there',
       root: tree.root,
-      own: ledgerFolderOf(tree),
-      memory: {
+      privateFolder: ledgerFolderOf(tree),
+      scanCache: {
         entryIfUnchanged: () => null,
         otherNamesOf: () => 'unknown',
         unlistedDependencies: () => [],

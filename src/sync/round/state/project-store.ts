@@ -58,8 +58,8 @@ export class ProjectStore {
       owner: null,
       isQuiet: () => false,
       root,
-      own: folder,
-      memory: this.scanner,
+      privateFolder: folder,
+      scanCache: this.scanner,
     });
     this.git = new GitEndpoint({ root, scratch: join(folder, 'git'), env, side: 'here' });
     this.contents = new ContentStore(join(folder, 'contents'));

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { installPartOf } from '../../../../src/sync/rules/package-json.ts';
+import { withOnlyInstallScripts } from '../../../../src/sync/rules/package-json.ts';
 
 const part = (scripts: Readonly<Record<string, string>>, more = {}): string =>
-  installPartOf(
+  withOnlyInstallScripts(
     JSON.stringify({ name: 'app', scripts, dependencies: { a: '1' }, ...more }, null, 2),
   );
 
@@ -28,6 +28,6 @@ it('the comparison of package.json sees a change of dependencies', () => {
 it.each(['{', 'null', ''])(
   'the comparison of package.json keeps %j, which is none, as it is',
   (text) => {
-    expect(installPartOf(text)).toBe(text);
+    expect(withOnlyInstallScripts(text)).toBe(text);
   },
 );

@@ -1,0 +1,106 @@
+import { chmodSync, lstatSync, mkdirSync, renameSync, rmdirSync, unlinkSync } from 'node:fs';
+import { ifThere } from '../../platform/files/if-there.ts';
+import { bytesOfText, systemCodeOf } from '../../util/index.ts';
+import { OWNER_ALL } from './folder-modes.ts';
+import { runAtOnce, type TimeSlice } from './time-slice.ts';
+import { entriesIn, pathIn } from './tree-folders.ts';
+
+/**
+ * Removes anything, without following links. Folders move to a trash first, so no tree shows a
+ * half-deleted one.
+ */
+export class Remover {
+  readonly #trash: string;
+  /** What moves to the trash is named by a number. */
+  #nextNumber = 0;
+
+  /**
+   * @param trash private to this process, on the same file system
+   * @param leftovers what to do with old trash
+   */
+  constructor(trash: string, leftovers: 'removed' | 'kept' = 'removed') {
+    mkdirSync(trash, { recursive: true, mode: OWNER_ALL });
+    this.#trash = bytesOfText(`${trash}/`);
+    if (leftovers === 'removed') runAtOnce(this.#removalSteps(this.#leftovers()));
+  }
+
+  async emptyInSlices(slice: TimeSlice): Promise<void> {
+    await this.removeInSlices(this.#trash, this.#leftovers(), slice);
+  }
+
+  #leftovers(): string[] {
+    return entriesIn(this.#trash).map((entry) => entry.name.toString('latin1'));
+  }
+
+  /** Moves the entries to the trash at once, then deletes them with pauses for other operations. */
+  removeInSlices(prefix: string, names: readonly string[], slice: TimeSlice): Promise<void> {
+    return slice.runInSlices(this.#removalSteps(this.moveAway(prefix, names)));
+  }
+
+  /**
+   * Moves the entries to the trash, without deleting them.
+   * @returns their names there
+   */
+  moveAway(prefix: string, names: readonly string[]): readonly string[] {
+    return names.flatMap((name) => (exists(prefix, name) ? [this.#moveToTrash(prefix, name)] : []));
+  }
+
+  /**
+   * Deletes entries of the trash, and yields after each file. Each subfolder is first moved to the
+   * top of the trash, so that no path gets too long, however deep the folders are nested.
+   */
+  *#removalSteps(names: readonly string[]): Generator<void, void> {
+    const foldersToEmpty: string[] = [];
+    for (const name of names) {
+      const stat = lstatSync(pathIn(this.#trash, name), { throwIfNoEntry: false });
+      if (stat?.isDirectory() === true) foldersToEmpty.push(this.#moveToTrash(this.#trash, name));
+      else if (stat !== undefined) yield unlinkSync(pathIn(this.#trash, name));
+    }
+
+    for (let folder = foldersToEmpty.pop(); folder !== undefined; folder = foldersToEmpty.pop()) {
+      const prefix = `${this.#trash}${folder}/`;
+      // This follows links, but nobody else can put one into the trash.
+      chmodSync(pathIn(this.#trash, folder), OWNER_ALL);
+
+      for (const entry of entriesIn(this.#trash + folder)) {
+        const child = entry.name.toString('latin1');
+        // A process that outlived its job may remove the entry first.
+        ifThere(() => {
+          if (entry.isDirectory()) foldersToEmpty.push(this.#moveToTrash(prefix, child));
+          else unlinkSync(pathIn(prefix, child));
+        });
+        yield;
+      }
+
+      // If a process still writes into the folder, it stays in the trash until the next Remover.
+      ifThere(() => rmdirSync(pathIn(this.#trash, folder)), ['ENOTEMPTY', 'EEXIST']);
+      yield;
+    }
+  }
+
+  /** @returns the entry's name in the trash */
+  #moveToTrash(prefix: string, name: string): string {
+    const nameInTrash = this.#freeName();
+    const from = pathIn(prefix, name);
+    const to = pathIn(this.#trash, nameInTrash);
+    try {
+      renameSync(from, to);
+    } catch (error) {
+      if (systemCodeOf(error) !== 'EACCES') throw error;
+      // rename(2) needs write permission on a folder that moves to another parent.
+      chmodSync(from, OWNER_ALL);
+      renameSync(from, to);
+    }
+    return nameInTrash;
+  }
+
+  #freeName(): string {
+    for (;;) {
+      const name = String(this.#nextNumber++);
+      if (!exists(this.#trash, name)) return name;
+    }
+  }
+}
+
+const exists = (prefix: string, name: string): boolean =>
+  lstatSync(pathIn(prefix, name), { throwIfNoEntry: false }) !== undefined;
