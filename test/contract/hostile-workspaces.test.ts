@@ -322,7 +322,7 @@ describe('calls of a round', () => {
     const made = await call(
       place(...links.map(([path, to]) => ({ path, entry: { kind: 'link', target: to } }))),
     );
-    expect(made.value).toEqual([true, true]);
+    expect(made.value, 'each link is placed').toEqual(links.map(() => true));
     const seen = { ...file('untouched'), timeUs: Math.floor(statSync(canary).mtimeMs * 1000) };
     for (const path of ['way/canary', 'last']) {
       expect(await call(read(path))).toEqual({ value: [false], body: '' });

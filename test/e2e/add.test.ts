@@ -103,12 +103,10 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
         (text: Buffer) => text.includes(step) && process.kill(group, signal),
       );
       const ran = await adding.done;
-      expect([ran.code, ran.stderr.toString()]).toEqual([
-        code,
-        expect.stringMatching(
-          new RegExp(`undoing.*ended by ${signal}\\. box is as it was \\[cancelled\\]`, 's'),
-        ),
-      ]);
+      expect(ran.code, ran.stderr.toString()).toEqual(code);
+      expect(ran.stderr.toString()).toMatch(
+        new RegExp(`undoing.*ended by ${signal}\\. box is as it was \\[cancelled\\]`, 's'),
+      );
       const files = readdirSync(made.box.home, { recursive: true }).map(String);
       expect(files.filter((file) => file.includes('meshwork'))).toEqual([]);
       const { nodes } = await made.desk.status();
@@ -129,10 +127,8 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
         /in another mesh, with 1 other node; nothing was changed there.*leave/,
       );
       const { daemon_pid: pid, nodes } = await tower.status();
-      expect([pid, nodes.map(({ name }) => name).toSorted()]).toEqual([
-        before.daemon_pid,
-        ['attic', 'tower'],
-      ]);
+      expect(pid).toEqual(before.daemon_pid);
+      expect(nodes.map(({ name }) => name).toSorted()).toEqual(['attic', 'tower']);
       expect(readdirSync(box.home)).toEqual(['.profile']);
     } finally {
       rmSync(join(box.home, '.profile'));
@@ -245,7 +241,8 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     const ran = await startProgram(join(home, '.local/bin/meshwork'), ['uninstall', '--yes'], {
       env: { HOME: home },
     }).done;
-    expect([ran.code, existsSync(join(home, '.local'))], ran.stderr.toString()).toEqual([0, false]);
+    expect(ran.code, ran.stderr.toString()).toBe(0);
+    expect(existsSync(join(home, '.local')), ran.stderr.toString()).toBe(false);
   });
 });
 
@@ -289,17 +286,16 @@ describe.skipIf(lacks('sshd', 'network namespaces'))(
       await startProgram('ssh', ['box', '~/.local/bin/meshwork leave'], { env: { PATH: box.path } })
         .done;
       const added = await desk.run(['add', 'box', '--name', 'box', '--link-key']);
-      expect([added.code, added.stderr.toString()]).toEqual([
-        0,
-        expect.stringContaining('to link, and nothing else'),
-      ]);
+      expect(added.code, added.stderr.toString()).toBe(0);
+      expect(added.stderr.toString()).toContain('to link, and nothing else');
       expect(added.stdout.toString()).not.toContain('agent');
       const key = join(desk.home, 'identity.ssh');
       const other = await startProgram('ssh', ['-i', key, 'box', 'touch ran'], {
         env: { PATH: box.path },
         input: '',
       }).done;
-      expect([existsSync(join(box.home, 'ran')), other.stdout.toString()]).toEqual([false, '']);
+      expect(existsSync(join(box.home, 'ran'))).toBe(false);
+      expect(other.stdout.toString()).toBe('');
       box.configure(['IdentityAgent none']);
       await desk.must(['restart']);
       await desk.sees('box through ssh', ({ nodes }) =>

@@ -48,7 +48,8 @@ test('a changed byte is found, with and without a daemon, and `status` tells of 
   writeFileSync(log, lines.with(4, (lines[4] ?? '').replace('event', 'evont')).join('\n'));
   const found = 'audit.log, line 5 was changed after it was written';
   const looked = await node.run(['audit', 'verify']);
-  expect([looked.code, looked.stdout.toString().split('\n')[0]]).toEqual([1, `! ${found}`]);
+  expect(looked.code).toBe(1);
+  expect(looked.stdout.toString().split('\n')[0]).toBe(`! ${found}`);
   await node.down();
   expect((await node.run(['--json', 'audit', 'verify'])).code).toBe(1);
   await node.up();
@@ -58,8 +59,6 @@ test('a changed byte is found, with and without a daemon, and `status` tells of 
 
 test('`audit verify` exits with 125 where there is no log', async () => {
   const ran = await run(mesh.folder('empty'), ['audit', 'verify']);
-  expect([ran.code, ran.stderr.toString()]).toEqual([
-    125,
-    expect.stringContaining('no node was started there'),
-  ]);
+  expect(ran.code, ran.stderr.toString()).toBe(125);
+  expect(ran.stderr.toString()).toContain('no node was started there');
 });

@@ -72,7 +72,7 @@ function read({ code, stdout, stderr }: Ran): {
 } {
   if (code !== 0 && code !== 1) throw new Error(`doctor ended with ${code}: ${stderr}`);
   const { ok, checks } = JSON.parse(stdout.toString()) as { ok: boolean; checks: readonly Check[] };
-  expect([ok, code]).toEqual([checks.every((check) => check.ok), ok ? 0 : 1]);
+  expect({ ok, code }).toEqual({ ok: checks.every((check) => check.ok), code: ok ? 0 : 1 });
   return { code, checks };
 }
 
@@ -142,10 +142,10 @@ test('a revoked node is told so, and the others are well without it', async () =
     );
   expect(await faults(desk)).toEqual([]);
   const ran = await desk.run(['doctor']);
-  expect([ran.code, ran.stdout.toString()]).toEqual([
-    0,
+  expect(ran.code).toBe(0);
+  expect(ran.stdout.toString()).toEqual(
     like(/^desk\n {2}Node\.js .*\n\nlaptop\n {2}link .*\n\nAll is well\.\n$/s),
-  ]);
+  );
 });
 
 const NO_GIT = { PATH: '/nowhere' };

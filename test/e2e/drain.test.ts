@@ -26,15 +26,13 @@ const isDraining = (name: string, at: string, draining: true | undefined) =>
 describe('drain', () => {
   it('`drain` of another node is for admins, and refuses names that nobody has', async () => {
     const refused = await node('third').run(['drain', 'desk']);
-    expect([refused.code, refused.stderr.toString()]).toEqual([
-      125,
-      expect.stringMatching(/only an admin can drain another node \(admin\); nothing was changed/),
-    ]);
+    expect(refused.code, refused.stderr.toString()).toBe(125);
+    expect(refused.stderr.toString()).toMatch(
+      /only an admin can drain another node \(admin\); nothing was changed/,
+    );
     const unknown = await node('admin').run(['drain', 'nobody']);
-    expect([unknown.code, unknown.stderr.toString()]).toEqual([
-      125,
-      expect.stringMatching(/nothing was changed/),
-    ]);
+    expect(unknown.code, unknown.stderr.toString()).toBe(125);
+    expect(unknown.stderr.toString()).toMatch(/nothing was changed/);
     expect((await node('desk').status()).nodes.every((row) => !('draining' in row))).toBe(true);
   });
 
@@ -65,10 +63,8 @@ describe('drain', () => {
     await node('desk').up();
     for (const at of ['admin', 'desk', 'third']) await isDraining('desk', at, true);
     const refused = await node('admin').run(['run', '--on', 'desk', '--', 'true'], { cwd: folder });
-    expect([refused.code, refused.stderr.toString()]).toEqual([
-      125,
-      expect.stringMatching(/desk: is drained/),
-    ]);
+    expect(refused.code, refused.stderr.toString()).toBe(125);
+    expect(refused.stderr.toString()).toMatch(/desk: is drained/);
     const explained = (at: string) => node(at).must(['explain', '--', 'make'], { cwd: folder });
     expect(await explained('third')).toMatch(
       /desk +is drained: .* until its owner or an admin undrains it/,
@@ -97,10 +93,10 @@ describe('a node that is down, and was not heard of since this one started', () 
     for (const name of ['desk', 'third', 'admin']) await node(name).down();
     await node('admin').up();
     const refused = await node('admin').run(['drain', 'third']);
-    expect([refused.code, refused.stderr.toString()]).toEqual([
-      125,
-      expect.stringMatching(/third is not linked to this node; nothing was changed/),
-    ]);
+    expect(refused.code, refused.stderr.toString()).toBe(125);
+    expect(refused.stderr.toString()).toMatch(
+      /third is not linked to this node; nothing was changed/,
+    );
     expect(await node('admin').must(['revoke', 'third'])).toMatch(/^revoked third/);
   });
 });

@@ -60,11 +60,8 @@ describe('a node whose disk is full', () => {
 
   it('a node whose disk is full passes every byte of output on to who waits for it', async () => {
     const large = await there('head -c 30000000 /dev/zero');
-    expect([large.code, large.stdout.byteLength, large.stderr.toString()]).toEqual([
-      0,
-      30_000_000,
-      expect.anything(),
-    ]);
+    expect(large.code, large.stderr.toString()).toBe(0);
+    expect(large.stdout.byteLength).toBe(30_000_000);
     const words = Array.from({ length: 20 }, (_, index) => String(index));
     const map = [
       'map',
@@ -77,7 +74,8 @@ describe('a node whose disk is full', () => {
     ];
     const many = await mesh.node('here').run(map, { cwd: project });
     const said = many.stdout.toString().replaceAll('\0', '');
-    expect([many.code, said]).toEqual([0, words.map((word) => `${word}\n`).join('')]);
+    expect(many.code).toBe(0);
+    expect(said).toEqual(words.map((word) => `${word}\n`).join(''));
   });
 
   it('a node whose disk is full yields to other nodes as an overloaded one does', async () => {
@@ -97,7 +95,8 @@ describe('a node whose disk is full', () => {
 
   it('a node whose disk is full says with exit code 125 that changes did not arrive, and brings them with the next command', async () => {
     const full = await there(`head -c ${BIG_BYTES} /dev/urandom > big.bin; echo done`, tight);
-    expect([full.code, full.stdout.toString()]).toEqual([125, 'done\n']);
+    expect(full.code).toBe(125);
+    expect(full.stdout.toString()).toBe('done\n');
     expect(full.stderr.toString()).toMatch(
       /tight has .* free: make room there.*meshwork apply .*\[incomplete\]/,
     );
@@ -105,7 +104,8 @@ describe('a node whose disk is full', () => {
     expect(here('ls -A')).toBe('.meshworkignore\n');
     here(`mount -o remount,size=50m ${tight}`);
     const next = await there('cat big.bin | wc -c', tight);
-    expect([next.code, next.stdout.toString()]).toEqual([0, `${BIG_BYTES}\n`]);
+    expect(next.code).toBe(0);
+    expect(next.stdout.toString()).toBe(`${BIG_BYTES}\n`);
     expect(here('wc -c < big.bin')).toBe(`${BIG_BYTES}\n`);
   });
 
@@ -134,7 +134,8 @@ describe('a node whose disk is full', () => {
     writeFileSync(join(large, '.meshworkignore'), '');
     writeFileSync(join(large, 'big.bin'), Buffer.alloc(4 * BIG_BYTES, 1));
     const refused = await there('echo ran', large);
-    expect([refused.code, refused.stdout.toString()]).toEqual([125, '']);
+    expect(refused.code).toBe(125);
+    expect(refused.stdout.toString()).toBe('');
     expect(refused.stderr.toString()).toMatch(/disk/);
   });
 });
@@ -178,10 +179,10 @@ describe('a submitter whose MESHWORK_HOME is on a full disk', () => {
         cwd: project,
         input: await mesh.node('there').token(),
       }).done;
-      expect([ran.code, ran.stdout.toString()], ran.stderr.toString()).toEqual([
-        code,
-        expect.stringMatching(new RegExp(`${home}\\S*: its disk is full: make room there`)),
-      ]);
+      expect(ran.code, ran.stderr.toString()).toEqual(code);
+      expect(ran.stdout.toString(), ran.stderr.toString()).toMatch(
+        new RegExp(`${home}\\S*: its disk is full: make room there`),
+      );
     },
   );
 });

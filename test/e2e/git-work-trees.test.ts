@@ -140,7 +140,8 @@ it("a round leaves the list alone while git holds its lock, and `apply` brings t
   writeFileSync(lock, 'of git');
   const { job_id: job, notices } = await run(project, stash('job'));
   expect(notices.join('\n')).toContain('list of stashes is locked');
-  expect([readFileSync(lock, 'utf8'), sh(project, STASHES)]).toEqual(['of git', 'own\n']);
+  expect(readFileSync(lock, 'utf8')).toBe('of git');
+  expect(sh(project, STASHES)).toBe('own\n');
   rmSync(lock);
   await mesh.node('desk').must(['apply', job], { cwd: project });
   expect(sh(project, STASHES)).toBe('job own\n');

@@ -113,9 +113,7 @@ it('a node that joined to submit only takes no jobs, whatever it is granted sinc
     if (restarts) await node('guest').must(['restart']);
     await mesh.linked();
     const ran = await node('admin').run(['run', '--on', 'guest', '--', 'true']);
-    expect([ran.code, ran.stderr.toString()]).toEqual([
-      125,
-      expect.stringMatching(/takes no jobs from others.*--submit-only/),
-    ]);
+    expect(ran.code, ran.stderr.toString()).toBe(125);
+    expect(ran.stderr.toString()).toMatch(/takes no jobs from others.*--submit-only/);
   }
 });

@@ -67,10 +67,17 @@ it('a node whose disk is full goes on, says so, and leaves no key behind', async
     'm leave --purge',
   ];
   const [, , run, restart, leave, status, purged, left] = await said(...steps, 'ls -A "$H"');
-  expect([run, restart, leave]).toEqual([isFull(125), isFull(125), isFull(125)]);
+  expect({ run, restart, leave }).toEqual({
+    run: isFull(125),
+    restart: isFull(125),
+    leave: isFull(125),
+  });
   expect(restart).toMatch(/was not restarted and goes on/);
   expect(status).toMatch(/ → 0\n$/);
-  expect([purged, left]).toEqual([expect.stringMatching(/ → 0\n$/), 'fill\n → 0\n']);
+  expect({ purged, left }).toEqual({
+    purged: expect.stringMatching(/ → 0\n$/),
+    left: 'fill\n → 0\n',
+  });
 });
 
 it('a node whose disk is full starts no daemon, and can be removed without one', async () => {
@@ -84,12 +91,16 @@ it('a node whose disk is full starts no daemon, and can be removed without one',
     'm leave --purge --force',
   ];
   const [, , , up, foreground, refused, purged, left] = await said(...steps, 'ls -A "$H"');
-  expect([up, foreground, refused]).toEqual([isFull(125), isFull(125), isFull(125)]);
+  expect({ up, foreground, refused }).toEqual({
+    up: isFull(125),
+    foreground: isFull(125),
+    refused: isFull(125),
+  });
   expect(refused).toMatch(/meshwork leave --purge --force/);
-  expect([purged, left]).toEqual([
-    expect.stringMatching(/no other node could be told.* → 0\n$/s),
-    'fill\n → 0\n',
-  ]);
+  expect({ purged, left }).toEqual({
+    purged: expect.stringMatching(/no other node could be told.* → 0\n$/s),
+    left: 'fill\n → 0\n',
+  });
 });
 
 it("a file of root's in the home is refused by its name, with a remedy", async () => {

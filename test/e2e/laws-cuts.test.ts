@@ -71,7 +71,8 @@ describe('the daemon here is killed straight after it placed a file', () => {
       await p.here.only(user);
       await mesh.start('here');
       await job.round();
-      expect([wordsOf(p.text('f.txt')), wordsOf(job.text('f.txt'))]).toEqual([result, result]);
+      expect(wordsOf(p.text('f.txt'))).toEqual(result);
+      expect(wordsOf(job.text('f.txt'))).toEqual(result);
       await p.must('cancel', job.id);
       await nextCommand(p);
       expect((await p.cli('apply', job.id)).stderr).not.toContain('conflict');
@@ -160,7 +161,8 @@ describe('MESHWORK_HOME is restored from a backup that was made during a live jo
     restore();
     await mesh.start('n1');
     expect(await nextCommand(p)).toMatch(/restored from a backup.*edited, made/);
-    expect([p.text('made'), p.text('edited')]).toEqual([null, 'new\n']);
+    expect(p.text('made')).toBeNull();
+    expect(p.text('edited')).toBe('new\n');
     await p.expectAlike();
   });
 });

@@ -75,7 +75,9 @@ describe('other disks', () => {
         root,
         'cat d/é; rm -r d; echo 2 > b; git -c user.name=u -c user.email=u@x commit -qam 2',
       );
-      expect([ran.error, ran.stdout, ran.notices]).toEqual([undefined, '1\n', []]);
+      expect(ran.error).toBeUndefined();
+      expect(ran.stdout).toBe('1\n');
+      expect(ran.notices).toEqual([]);
       expect(sh(root, 'ls; git log --format=%s').stdout).toBe('a\nb\nc\n2\n1\n');
     },
   );
@@ -117,10 +119,8 @@ describe('the limit of the shelf', () => {
       'printf xy | dd of=data bs=1 seek=5000000 conv=notrunc',
     );
     const changed = readFileSync(join(root, 'data'));
-    expect([changed.equals(old), (await storeOf(root)).bytes < STORE_BYTES_MAX]).toEqual([
-      false,
-      true,
-    ]);
+    expect(changed.equals(old)).toBe(false);
+    expect((await storeOf(root)).bytes).toBeLessThan(STORE_BYTES_MAX);
     for (const [verb, wanted] of [
       ['undo', old],
       ['apply', changed],
@@ -142,7 +142,8 @@ describe('the limit of the shelf', () => {
     const second = await hold('second');
     expect(second.notices.join()).toMatch(new RegExp(`let go of .* of ${first.job_id}`));
     const { name, bytes, waiting } = await storeOf(root);
-    expect([bytes < STORE_BYTES_MAX, waiting]).toEqual([true, [second.job_id]]);
+    expect(bytes).toBeLessThan(STORE_BYTES_MAX);
+    expect(waiting).toEqual([second.job_id]);
     await mesh.node('a').must(['workspaces', 'rm', name]);
     expect((await storeOf(root)).waiting).toEqual([]);
   });

@@ -58,7 +58,8 @@ describe('names that travel', () => {
     ] as const) {
       await p.here.line(`echo here ${written} > ${written}`);
       const { stdout } = await p.run('n1', `cat ${read}; echo there > ${written}`);
-      expect([stdout, p.text(read)]).toEqual([`here ${written}\n`, 'there\n']);
+      expect(stdout).toBe(`here ${written}\n`);
+      expect(p.text(read)).toBe('there\n');
     }
     await expectOneFileOnBothSides(p, first, second);
   });
@@ -143,7 +144,8 @@ describe('names that stay on their side', () => {
   it('a job on another platform that replaces a source parts it from its links here', async () => {
     const p = await withLinkedPackage();
     await p.run('mac', `echo new > saved; mv saved ${SOURCE}`);
-    expect([p.text(SOURCE), p.text(INSTALLED)]).toEqual(['new\n', OLD]);
+    expect(p.text(SOURCE)).toBe('new\n');
+    expect(p.text(INSTALLED)).toEqual(OLD);
   });
 
   it('a job that rewrites a source keeps its link into dependencies that are left out', async () => {
@@ -157,7 +159,8 @@ describe('names that stay on their side', () => {
     const p = await withLinkedPackage();
     await p.here.only('git config core.hooksPath node_modules/lib');
     await p.run('mac', `echo new > ${SOURCE}`);
-    expect([p.text(SOURCE), p.text(INSTALLED)]).toEqual(['new\n', OLD]);
+    expect(p.text(SOURCE)).toBe('new\n');
+    expect(p.text(INSTALLED)).toEqual(OLD);
   });
 
   it('an edit reaches the name that an install of the node has given a source', async () => {

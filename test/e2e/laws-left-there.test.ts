@@ -44,7 +44,8 @@ describe('what a command wrote and did not bring home', () => {
       expect(ran.changes.left_there).toEqual([{ path: 'results', files: 1, bytes: 3 }]);
       expect(ran.notices.join('\n')).toContain('results stays on n1, since it is a link here');
       await followAdvice(p, ran, 'results');
-      expect([p.text('n1-results/run2/score'), isLink(p, 'results')]).toEqual(['42\n', true]);
+      expect(p.text('n1-results/run2/score')).toBe('42\n');
+      expect(isLink(p, 'results')).toBe(true);
       expect(leftPaths(await p.play('n1', 'true'))).toEqual([]);
     },
   );
@@ -55,7 +56,8 @@ describe('what a command wrote and did not bring home', () => {
     const ran = await p.play('n1', `${writeKey('new')}; echo new > server.crt`, {
       sync: { outputs: ['server.*'] },
     });
-    expect([leftPaths(ran), p.text('server.crt')]).toEqual([['server.key'], 'new\n']);
+    expect(leftPaths(ran)).toEqual(['server.key']);
+    expect(p.text('server.crt')).toBe('new\n');
     expect(p.text('server.key')).toContain('old');
     await followAdvice(p, ran, 'server.key');
     expect(p.text('server.key')).toContain('new');
@@ -106,7 +108,8 @@ describe('what a command wrote and did not bring home', () => {
     await p.play('n1', writeKey('first'));
     await followAdvice(p, await p.play('n1', writeKey('second')), 'server.key');
     const { stdout, notices } = await p.play('n1', 'cat server.key');
-    expect([stdout, p.text('server.key')]).toEqual([expect.stringContaining('second'), stdout]);
+    expect(stdout).toContain('second');
+    expect(p.text('server.key')).toEqual(stdout);
     expect(notices.join('\n')).not.toContain('changed here');
   });
 
@@ -130,7 +133,8 @@ describe('what a command wrote and did not bring home', () => {
     await job.only('echo half > state');
     const writer = openSync(join(job.folder, 'state'), 'a');
     const ran = await job.end().finally(() => closeSync(writer));
-    expect([leftPaths(ran), p.text('state')]).toEqual([['state'], null]);
+    expect(leftPaths(ran)).toEqual(['state']);
+    expect(p.text('state')).toBeNull();
     expect(ran.notices.join('\n')).toContain('state stays on n1 for now');
     await p.play('n1', 'true');
     expect(p.text('state')).toBe('half\n');
@@ -158,7 +162,9 @@ describe('--out', () => {
       '--',
       `echo ran; ${WRITE_RESULT}`,
     );
-    expect([ran.code, ran.stdout, isLink(p, 'results')]).toEqual([125, '', true]);
+    expect(ran.code).toBe(125);
+    expect(ran.stdout).toBe('');
+    expect(isLink(p, 'results')).toBe(true);
     expect(ran.stderr).toMatch(/nothing ran:\n.*results is a link that leads out/);
   });
 
@@ -167,7 +173,8 @@ describe('--out', () => {
     await p.here.only(LINK_OUT);
     await p.play('n1', WRITE_RESULT);
     const ran = await p.play('n1', 'true', { sync: { outputs: ['**/score'] } });
-    expect([leftPaths(ran), isLink(p, 'results')]).toEqual([['results'], true]);
+    expect(leftPaths(ran)).toEqual(['results']);
+    expect(isLink(p, 'results')).toBe(true);
     expect(existsSync(join(p.root, '../bigdisk/run2'))).toBe(false);
   });
 
@@ -219,10 +226,8 @@ describe('a link here in the place of a folder there', () => {
     const { job_id: job } = await p.runCancelled('n1', WRITE_RESULT);
     await p.here.only(LINK_OUT);
     expect((await p.cli('apply', job)).code).not.toBe(0);
-    expect([isLink(p, 'results'), existsSync(join(p.root, '../bigdisk/run2'))]).toEqual([
-      true,
-      false,
-    ]);
+    expect(isLink(p, 'results')).toBe(true);
+    expect(existsSync(join(p.root, '../bigdisk/run2'))).toBe(false);
   });
 });
 
@@ -237,15 +242,11 @@ describe('a file that was sent before it was left out', () => {
     expect((await p.play('n1', 'true')).notices.join('\n')).not.toMatch(OUTDATED);
     await p.here.only('echo new > data/set');
     const stale = await p.play('n1', 'cat data/set');
-    expect([stale.stdout, stale.notices.join('\n')]).toEqual([
-      'old\n',
-      expect.stringMatching(OUTDATED),
-    ]);
+    expect(stale.stdout).toBe('old\n');
+    expect(stale.notices.join('\n')).toMatch(OUTDATED);
     const sent = await p.play('n1', 'cat data/set', { sync: { include: ['data/set'] } });
-    expect([sent.stdout, sent.notices.join('\n')]).toEqual([
-      'new\n',
-      expect.not.stringMatching(OUTDATED),
-    ]);
+    expect(sent.stdout).toBe('new\n');
+    expect(sent.notices.join('\n')).not.toMatch(OUTDATED);
     await p.here.only('echo newest > data/set');
     expect((await p.play('n1', 'rm data/set')).notices.join('\n')).toMatch(OUTDATED);
     expect((await p.play('n1', 'true')).notices.join('\n')).not.toMatch(OUTDATED);

@@ -21,7 +21,8 @@ describe('a list that is new at its path on both sides', () => {
     await job.only('mv list.txt done.txt; perl -pi -e s/2/two/ done.txt');
     await p.here.only('mv list.txt done.txt');
     await job.round();
-    expect([(await job.end()).changes.conflicts, p.text('done.txt')]).toEqual([[], EDITED]);
+    expect((await job.end()).changes.conflicts).toEqual([]);
+    expect(p.text('done.txt')).toEqual(EDITED);
   });
 
   it('a list that is new at its path on both sides gets the edits of both sides if both have renamed its folder', async () => {
@@ -29,10 +30,8 @@ describe('a list that is new at its path on both sides', () => {
     const job = await p.start('n1');
     await job.only('mv old new; perl -pi -e s/2/two/ new/list.txt');
     await p.here.only('mv old new; perl -pi -e s/6/six/ new/list.txt');
-    expect([(await job.end()).changes.conflicts, p.text('new/list.txt')]).toEqual([
-      [],
-      EDITED.replace('6', 'six'),
-    ]);
+    expect((await job.end()).changes.conflicts).toEqual([]);
+    expect(p.text('new/list.txt')).toEqual(EDITED.replace('6', 'six'));
   });
 
   it('a list that is new at its path on both sides is a conflict if both sides have made it from a text that no round knows', async () => {
@@ -40,7 +39,8 @@ describe('a list that is new at its path on both sides', () => {
     const job = await p.start('n1');
     await job.only('seq 6 | sed s/2/two/ > done.txt');
     await p.here.only('seq 6 > done.txt');
-    expect([(await job.end()).changes.conflicts, p.text('done.txt')]).toEqual([['done.txt'], LIST]);
+    expect((await job.end()).changes.conflicts).toEqual(['done.txt']);
+    expect(p.text('done.txt')).toEqual(LIST);
     await p.apply(job.id, 'done.txt');
     expect(p.text('done.txt')).toBe(EDITED);
   });
@@ -72,10 +72,8 @@ describe('the same line from two nodes', () => {
     const jobs = [await p.start('n1'), await p.start('n2')];
     for (const job of jobs) await job.only('echo ok >> results.txt');
     for (const job of jobs) await job.end();
-    expect([p.text('results.txt'), p.notices.join()]).toEqual([
-      'ok\n',
-      expect.stringMatching(/once.* results.txt/),
-    ]);
+    expect(p.text('results.txt')).toBe('ok\n');
+    expect(p.notices.join()).toMatch(/once.* results.txt/);
   });
 });
 
@@ -93,7 +91,8 @@ describe('the words of a command tell whether lines that were also written here'
       );
       await until('the command has written', () => p.text('wrote.log') !== null);
       await p.here.only(`${line}; touch go`);
-      expect([(await ended).notices, p.text(path)]).toEqual([[], expected]);
+      expect((await ended).notices).toEqual([]);
+      expect(p.text(path)).toEqual(expected);
     },
   );
 });
@@ -119,10 +118,8 @@ describe.skipIf(lacks('python3'))(
       const p = await inProcess.project(MODULE);
       expect((await p.play('n1', RUN)).stdout).toBe('old\n');
       await p.here.only(EDIT);
-      expect([(await p.play('n1', RUN)).stdout, await p.here.only(RUN)]).toEqual([
-        'new\n',
-        'new\n',
-      ]);
+      expect((await p.play('n1', RUN)).stdout).toBe('new\n');
+      expect(await p.here.only(RUN)).toBe('new\n');
       await p.play('n1', EDIT.replace('old/new', 'new/end'));
       expect(await p.here.only(RUN)).toBe('end\n');
     });
@@ -137,10 +134,8 @@ describe.skipIf(lacks('python3'))(
         const printed = verb === 'undo' ? 'old\n' : 'new\n';
         expect(await p.here.only(RUN)).toBe(printed);
       }
-      expect([new Set(seconds).size, (await p.play('n1', RUN)).stdout]).toEqual([
-        seconds.length,
-        'old\n',
-      ]);
+      expect(new Set(seconds).size).toEqual(seconds.length);
+      expect((await p.play('n1', RUN)).stdout).toBe('old\n');
     });
   },
 );

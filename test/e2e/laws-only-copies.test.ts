@@ -61,7 +61,8 @@ class TwoNodes<Mesh extends TestMesh | InProcessMesh = TestMesh> {
     if (!this.here.isOfThisBuild)
       return this.here.must(['run', '--on', 'there', '--', line], { cwd: root });
     const ran = await runInProject(this.here, line, { node: 'there', cwd: root, sync });
-    expect([ran.return_code, ran.error], `${line}: ${ran.stderr}`).toEqual([0, undefined]);
+    expect(ran.return_code, `${line}: ${ran.stderr}`).toBe(0);
+    expect(ran.error, `${line}: ${ran.stderr}`).toBeUndefined();
     return ran.stdout;
   }
 
@@ -261,10 +262,8 @@ describe('a tree on a node of the same kind', () => {
     await nodes.run(wanted, WRITES_LOG, CLEAN);
     for (const line of ['echo two > source', 'true']) await nodes.run(wanted, line, CLEAN);
     expect(existsSync(`${nodes.treeOf(wanted, '2')}/logs/run.txt`)).toBe(true);
-    expect([nodes.treeOf(wanted, '3'), nodes.treeOf(wanted, '4')]).toEqual([
-      expect.any(String),
-      null,
-    ]);
+    expect(nodes.treeOf(wanted, '3')).toEqual(expect.any(String));
+    expect(nodes.treeOf(wanted, '4')).toBeNull();
     for (const line of [WRITES_LOG, 'echo two > source'])
       await nodes.run(unwanted, line, { returns: false });
     expect(nodes.treeOf(unwanted, '3')).toBeNull();
@@ -297,7 +296,8 @@ describe('a tree on a node of the same kind', () => {
     for (const root of [kept, spare])
       writeFileSync(`${dirname(daemons.treeOf(root) ?? '')}.slot/slot.json`, '{');
     await daemons.there.up();
-    expect([await daemons.cleanUp(kept), await daemons.cleanUp(spare)]).toEqual([['logs'], 'gone']);
+    expect(await daemons.cleanUp(kept)).toEqual(['logs']);
+    expect(await daemons.cleanUp(spare)).toBe('gone');
     await daemons.here.up();
     await daemons.mesh.linked();
   });
@@ -359,7 +359,8 @@ it('uninstall and leave --purge refuse on both nodes while results lie in a tree
   expect(removes).toContain(`the copy of here:${kept}, with files that jobs left only here`);
   expect(removes).toContain(`the copy of here:${spare}`);
   await nodes.here.must(['uninstall', '--yes', '--force']);
-  expect([nodes.treeOf(kept), nodes.treeOf(spare)]).toEqual([null, null]);
+  expect(nodes.treeOf(kept)).toBeNull();
+  expect(nodes.treeOf(spare)).toBeNull();
 });
 
 it('leave --purge refuses while the shelf has the only copy of a held change', async () => {
@@ -397,7 +398,8 @@ it('a node keeps the results of an origin that leaves by force, and removes its 
   expect(await nodes.here.must(['leave', '--purge', '--force'])).toContain(
     'it has the only copy of logs',
   );
-  expect([nodes.treeOf(kept), nodes.treeOf(spare)]).toEqual([expect.any(String), null]);
+  expect(nodes.treeOf(kept)).toEqual(expect.any(String));
+  expect(nodes.treeOf(spare)).toBeNull();
 });
 
 describe.runIf(hasCommit(FOURTH_RELEASE))('a tree without a record of what was agreed', () => {

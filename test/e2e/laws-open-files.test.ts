@@ -40,10 +40,8 @@ describe('a file that is open in a build folder', () => {
 
       await p.here.only('perl -pi -e s/0/1/ main.c && cmake --build build');
       const broken = await runThere(p, 'build/app');
-      expect([broken.return_code, broken.notices.filter((one) => one.includes('older'))]).toEqual([
-        1,
-        [],
-      ]);
+      expect(broken.return_code).toBe(1);
+      expect(broken.notices.filter((one) => one.includes('older'))).toEqual([]);
 
       await runThere(p, 'perl -pi -e s/1/7/ main.c && cmake --build build');
       expect(await p.here.only('build/app || echo $?')).toBe('7\n');
@@ -208,7 +206,8 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
       await runThere(p, 'true');
       const read = await beginReading(p.here, 'store');
       await runThere(p, CHANGE);
-      expect([await read(), await rowsOf(p.here)]).toEqual(['3000|ok', '100\n']);
+      expect(await read()).toBe('3000|ok');
+      expect(await rowsOf(p.here)).toBe('100\n');
     },
   );
 
@@ -219,7 +218,8 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
     const read = await beginReading(job, 'store');
     await p.here.only(CHANGE);
     await job.round();
-    expect([await read(), await rowsOf(job)]).toEqual(['3000|ok', '100\n']);
+    expect(await read()).toBe('3000|ok');
+    expect(await rowsOf(job)).toBe('100\n');
   });
 
   it.skipIf(lacks('views'))(
@@ -243,9 +243,7 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
     const reader = openSync(join(p.root, 'table'), 'r');
     onTestFinished(() => closeSync(reader));
     await runThere(p, 'printf new | dd of=table bs=1 seek=8 conv=notrunc status=none');
-    expect([readFileSync(reader, 'latin1'), p.text('table')]).toEqual([
-      'HEAD\0\0\0\0old',
-      'HEAD\0\0\0\0new',
-    ]);
+    expect(readFileSync(reader, 'latin1')).toBe('HEAD\0\0\0\0old');
+    expect(p.text('table')).toBe('HEAD\0\0\0\0new');
   });
 });

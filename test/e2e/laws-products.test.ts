@@ -54,10 +54,8 @@ describe.skipIf(lacks('views'))('a folder that holds a program', () => {
     await job.only(WRITE_LARGE);
     await p.here.only('echo mine > out/notes.txt');
     expect((await job.end()).changes.conflicts).toEqual([]);
-    expect([p.text('out/notes.txt'), statSync(join(p.root, 'out/result.dat')).size]).toEqual([
-      'mine\n',
-      LARGE_BYTES,
-    ]);
+    expect(p.text('out/notes.txt')).toBe('mine\n');
+    expect(statSync(join(p.root, 'out/result.dat')).size).toEqual(LARGE_BYTES);
   });
 
   it('a folder that holds a program stays whole if both sides built the program, and `apply` brings the other with its large result', async () => {
@@ -142,7 +140,8 @@ describe("a tool's record", () => {
     await p.here.only(`echo b > ${failed}`);
     expect((await p.play('mac', `cat ${failed}; echo c > ${failed}`)).stdout).toBe('b\n');
     await p.must('undo');
-    expect([p.text(failed), p.text('a.ts')]).toEqual(['c\n', 'first\n']);
+    expect(p.text(failed)).toBe('c\n');
+    expect(p.text('a.ts')).toBe('first\n');
   });
 });
 
@@ -168,9 +167,11 @@ describe('dependencies', () => {
       'mac',
       `${list}; mkdir node_modules third_party; echo | tee node_modules/a > third_party/b`,
     );
-    expect([other.code, other.stdout]).toEqual([0, '']);
+    expect(other.code).toBe(0);
+    expect(other.stdout).toBe('');
     expect(other.notices.join()).toContain('[ship] ignored');
-    expect([p.text('node_modules/a'), p.text('third_party/b')]).toEqual(['mine', 'mine']);
+    expect(p.text('node_modules/a')).toBe('mine');
+    expect(p.text('third_party/b')).toBe('mine');
     expect((await p.play('n1', 'cat node_modules/a third_party/b')).stdout).toBe('minemine');
   });
 });

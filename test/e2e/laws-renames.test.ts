@@ -31,10 +31,8 @@ describe('what no round sees in a folder that goes', () => {
     await p.play('n1', WRITE_MODEL);
     await p.here.only('git checkout -q without');
     const { stdout, notices } = await p.play('n1', 'ls exp; cat exp/runs/model');
-    expect([stdout, notices.join()]).toEqual([
-      'runs\nweights\n',
-      expect.stringContaining('still there: exp/runs'),
-    ]);
+    expect(stdout).toBe('runs\nweights\n');
+    expect(notices.join()).toContain('still there: exp/runs');
     expect(await p.here.only('ls')).toBe('a\nb\n');
   });
 
@@ -69,20 +67,16 @@ describe('a renamed folder', () => {
       'n1',
       'ls; cat exp1/runs/model; git status --short -uno',
     );
-    expect([stdout, changes.held_back]).toEqual([
-      'a\nb\nexp1\nweights\nR  exp/train.py -> exp1/train.py\n',
-      [],
-    ]);
+    expect(stdout).toBe('a\nb\nexp1\nweights\nR  exp/train.py -> exp1/train.py\n');
+    expect(changes.held_back).toEqual([]);
   });
 
   it('a renamed folder takes along a cache and a secret here, also when `undo` takes the rename back', async () => {
     const p = await inProcess.project(API);
     await p.here.only(`${DOWNLOAD}; echo SECRET=1 > api/.env`);
     const { changes, job_id: job } = await p.play('n1', 'git mv api server');
-    expect([p.text('server/.cache/download.bin'), existsSync(join(p.root, 'api'))]).toEqual([
-      'download\n',
-      false,
-    ]);
+    expect(p.text('server/.cache/download.bin')).toBe('download\n');
+    expect(existsSync(join(p.root, 'api'))).toBe(false);
     expect(changes).toMatchObject({
       returned: ['.git', 'server/.cache/download.bin', 'server/main.py'],
       deleted: ['api/.cache/download.bin', 'api/main.py'],
@@ -125,10 +119,8 @@ describe('`undo`', () => {
     const p = await inProcess.project(API);
     await p.play('n1', 'mkdir server; echo new > server/app.py');
     await p.here.only('echo SECRET=1 > server/.env');
-    expect([await p.must('undo'), p.text('server/.env')]).toEqual([
-      expect.stringContaining('server/.env'),
-      'SECRET=1\n',
-    ]);
+    expect(await p.must('undo')).toContain('server/.env');
+    expect(p.text('server/.env')).toBe('SECRET=1\n');
   });
 
   it('`undo` exits with 1 if it cannot put back an ignored file', async () => {
@@ -137,7 +129,10 @@ describe('`undo`', () => {
     const { job_id: job } = await p.play('n1', 'rm results; mkdir results; echo 1 > results/run');
     await p.here.only('echo 2 > results/later');
     const { code, stdout } = await p.cli('undo', job);
-    expect([code, stdout]).toEqual([1, expect.stringMatching(/conflict +results/)]);
+    expect({ code, stdout }).toEqual({
+      code: 1,
+      stdout: expect.stringMatching(/conflict +results/),
+    });
   });
 });
 

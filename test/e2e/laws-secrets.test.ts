@@ -69,7 +69,8 @@ describe('a secret that is skipped after it was sent', () => {
     await decide(p, 'skip');
     await job.only('echo B=2 >> .env');
     expect(await search(p)).toMatchObject({ stdout: '', code: 0 });
-    expect([(await job.end()).changes.held_back, p.text('.env')]).toEqual([['.env'], TOKEN]);
+    expect((await job.end()).changes.held_back).toEqual(['.env']);
+    expect(p.text('.env')).toEqual(TOKEN);
     await p.apply(job.id);
     expect(p.text('.env')).toBe(`${TOKEN}B=2\n`);
   });
@@ -107,7 +108,8 @@ describe('a secret that `--include` has sent', () => {
   it('an included secret is gone for the next command, and what its job wrote is here', async () => {
     const p = await withSecret();
     await p.play('n1', 'echo B=2 >> .env', INCLUDED);
-    expect([(await search(p)).stdout, p.text('.env')]).toEqual(['', `${TOKEN}B=2\n`]);
+    expect((await search(p)).stdout).toBe('');
+    expect(p.text('.env')).toBe(`${TOKEN}B=2\n`);
   });
 
   it('an included secret stays for its running job, and a command beside it is told', async () => {

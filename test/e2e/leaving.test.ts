@@ -53,10 +53,8 @@ it('the next mesh is told nothing of jobs of the last one, and the own user of a
   expect(seen).toContain(recent);
   expect(seen).not.toContain(old.job_id);
   const asked = await node('desk').run(['logs', old.job_id]);
-  expect([asked.code, asked.stderr.toString()]).toEqual([
-    125,
-    expect.stringContaining('[job_unknown]'),
-  ]);
+  expect(asked.code, asked.stderr.toString()).toBe(125);
+  expect(asked.stderr.toString()).toContain('[job_unknown]');
   const own = await jobsOf('tower');
   for (const command of ['from desk', 'from tower', 'of a mesh of one', 'of this mesh'])
     expect(own).toContain(command);
@@ -79,14 +77,10 @@ it('leave --purge listens to nobody, and starts no daemon where there is no node
   await run(away, ['up', '--listen', '127.0.0.1:0', '--no-mdns']);
   await run(away, ['down']);
   const left = await run(away, ['leave', '--purge']);
-  expect([left.code, left.stderr.toString()]).toEqual([
-    0,
-    expect.stringContaining('listen 127.0.0.1:0, mDNS off'),
-  ]);
+  expect(left.code, left.stderr.toString()).toBe(0);
+  expect(left.stderr.toString()).toContain('listen 127.0.0.1:0, mDNS off');
   const again = await run(away, ['leave', '--purge']);
-  expect([again.code, again.stdout.toString(), again.stderr.toString()]).toEqual([
-    0,
-    expect.stringMatching(/^there is no node in .*away/),
-    '',
-  ]);
+  expect(again.code, again.stderr.toString()).toBe(0);
+  expect(again.stdout.toString()).toMatch(/^there is no node in .*away/);
+  expect(again.stderr.toString()).toBe('');
 });

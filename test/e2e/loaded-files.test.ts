@@ -120,7 +120,8 @@ vm.Script = class extends vm.Script {
   ])('the cache of compiled code is made anew if it is %s', (_, spoil) => {
     const { file, start } = filled();
     writeFileSync(file, spoil(readFileSync(file)));
-    expect([start(), start()]).toEqual(['none', 'taken']);
+    expect(start()).toBe('none');
+    expect(start()).toBe('taken');
   });
 
   it('the cache of compiled code is not used if other accounts may write to its folder, or if that is a link', () => {

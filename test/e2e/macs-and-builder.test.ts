@@ -221,10 +221,8 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
     it('meshwork keeps variables of toolchains on their platform unless `env` names them, and tells a failed command', async () => {
       const root = project(C);
       const failed = await machines.on('builder', root, 'echo "$CC|$CFLAGS"; false');
-      expect([failed.stdout, failed.notices.join()]).toEqual([
-        '|\n',
-        expect.stringContaining('on another: CC, CFLAGS;'),
-      ]);
+      expect(failed.stdout).toBe('|\n');
+      expect(failed.notices.join()).toContain('on another: CC, CFLAGS;');
       const named = await machines.on('builder', root, 'echo "$CC|$CFLAGS"', { env: ['CFLAGS'] });
       expect(ranOn('builder', named)).toBe('|-arch arm64\n');
     });

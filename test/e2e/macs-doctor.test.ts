@@ -79,8 +79,6 @@ test('a broken .meshwork.toml of the project is a fault of the settings', async 
   const found = expect.stringMatching(
     /app\/\.meshwork\.toml: route\.arch is not .*did you mean route\.os\?/,
   ) as string;
-  expect([code, checks.filter(({ name }) => name === 'settings')]).toMatchObject([
-    1,
-    [{ ok: false, found }],
-  ]);
+  expect(code).toBe(1);
+  expect(checks.filter(({ name }) => name === 'settings')).toMatchObject([{ ok: false, found }]);
 });

@@ -47,10 +47,8 @@ it('a revoked node says that it was revoked, and what to do', async () => {
   ]);
   const token = await node('desk').token();
   const refused = await node('laptop').run(['join'], { input: token });
-  expect([refused.code, refused.stderr.toString()]).toEqual([
-    125,
-    expect.stringMatching(/was revoked.*meshwork leave/),
-  ]);
+  expect(refused.code, refused.stderr.toString()).toBe(125);
+  expect(refused.stderr.toString()).toMatch(/was revoked.*meshwork leave/);
   await node('laptop').must(['leave']);
   await node('laptop').must(['join'], { input: `${token.slice(0, 80)}\n${token.slice(80)}\n` });
   await mesh.linked();
@@ -60,11 +58,9 @@ it('a daemon that was started for a join that fails ends again', async () => {
   const home = mesh.folder('new');
   writeFileSync(join(home, 'config.toml'), 'listen = "127.0.0.1:0"\nmdns = false\n');
   const joined = await run(home, ['join'], { input: 'mw1nonsense\n' });
-  expect([joined.code, joined.stderr.toString()]).toEqual([
-    125,
-    expect.stringMatching(
-      /^started this node's daemon .*\nthe daemon .* has ended again\n.*\[bad_token\]\n$/,
-    ),
-  ]);
+  expect(joined.code, joined.stderr.toString()).toBe(125);
+  expect(joined.stderr.toString()).toMatch(
+    /^started this node's daemon .*\nthe daemon .* has ended again\n.*\[bad_token\]\n$/,
+  );
   expect((await run(home, ['status'])).stderr.toString()).toContain('[daemon_not_running]');
 });

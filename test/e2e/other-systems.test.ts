@@ -96,6 +96,7 @@ it.each(SHELLS)(
     const mac = new ImitatedMac().env;
     const loader = { DYLD_LIBRARY_PATH: '/lib' };
     expect(await said({ ...mac, ...loader })).toContain('DYLD_*');
-    expect([await said(mac), await said(loader)]).toEqual(['', '']);
+    expect(await said(mac)).toBe('');
+    expect(await said(loader)).toBe('');
   },
 );

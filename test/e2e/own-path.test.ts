@@ -61,16 +61,15 @@ describe('a command on another node', () => {
     ['make -s -C "$PROJECT/sub"', 'made in PROJECT/sub\n'],
   ])('a command on another node sees the project at its own path: %s', async (line, stdout) => {
     const ran = await there([line.replaceAll('$PROJECT', project)]);
-    expect([ran.code, ran.stdout.toString()]).toEqual([0, stdout.replaceAll('PROJECT', project)]);
+    expect(ran.code).toBe(0);
+    expect(ran.stdout.toString()).toEqual(stdout.replaceAll('PROJECT', project));
   });
 
   it('a command on another node is itself the process that is started: exit code, signal, missing program', async () => {
     expect((await there(['kill -TERM $$'])).code).toBe(143);
     const missing = await there(['nosuch', 'word']);
-    expect([missing.code, missing.stderr.toString()]).toEqual([
-      127,
-      expect.stringContaining('nosuch: command not found'),
-    ]);
+    expect(missing.code, missing.stderr.toString()).toBe(127);
+    expect(missing.stderr.toString()).toContain('nosuch: command not found');
     expect((await there(['sh', '-c', 'exit 3'])).code).toBe(3);
   });
 
@@ -80,11 +79,8 @@ describe('a command on another node', () => {
       const inner = await there([
         `node '${CLI}' run ${on} --cwd sub -- 'pwd; cat ../in.txt; echo nested > out.txt'`,
       ]);
-      expect([inner.code, inner.stdout.toString(), inner.stderr.toString()]).toEqual([
-        0,
-        `${project}/sub\nhello\n`,
-        expect.anything(),
-      ]);
+      expect(inner.code, inner.stderr.toString()).toBe(0);
+      expect(inner.stdout.toString()).toBe(`${project}/sub\nhello\n`);
       expect(readFileSync(join(project, 'sub/out.txt'), 'utf8')).toBe('nested\n');
     },
   );
@@ -100,7 +96,8 @@ describe('a command on another node', () => {
     const ran = await mesh
       .node('here')
       .run(['run', '--on', 'there', '--sync', '../dep', '--', 'make -s'], { cwd: project });
-    expect([ran.code, ran.stdout.toString()]).toEqual([0, 'dep\ndep\nproject\n']);
+    expect(ran.code).toBe(0);
+    expect(ran.stdout.toString()).toBe('dep\ndep\nproject\n');
     expect(readFileSync(join(dep, 'made.txt'), 'utf8')).toBe('made\n');
     const explained = async (...options: string[]): Promise<string> =>
       (
@@ -119,7 +116,8 @@ describe('a command on another node', () => {
     const ran = await mesh
       .node('here')
       .run(['run', '--on', 'there', '--', line], { cwd: link, env });
-    expect([ran.code, ran.stdout.toString()]).toEqual([0, local.stdout.toString()]);
+    expect(ran.code).toBe(0);
+    expect(ran.stdout.toString()).toEqual(local.stdout.toString());
     expect(ran.stdout.toString()).toContain(`${link}\n${project}/sub\n${project}/sub\nhello\n`);
   });
 
@@ -173,18 +171,16 @@ describe('a command on a node that can make no namespaces', () => {
     ];
     it.each(lines)('a command works on a node without namespaces: %s', async (line) => {
       const ran = await run(['run', '--on', node, '--', line.replaceAll('$PROJECT', project)]);
-      expect([ran.code, ran.stdout.toString(), ran.stderr.toString()]).toEqual([
-        0,
-        'hello\n',
-        expect.anything(),
-      ]);
+      expect(ran.code, ran.stderr.toString()).toBe(0);
+      expect(ran.stdout.toString()).toBe('hello\n');
     });
 
     it('a command on a node without namespaces has a folder beside the project that --sync adds', async () => {
       writeFileSync(join(mesh.folder('dep'), 'name.txt'), 'dep\n');
       const line = `cat ../dep/name.txt ${join(project, '../dep/name.txt')} in.txt`;
       const ran = await run(['run', '--on', node, '--sync', '../dep', '--', line]);
-      expect([ran.code, ran.stdout.toString()]).toEqual([0, 'dep\ndep\nhello\n']);
+      expect(ran.code).toBe(0);
+      expect(ran.stdout.toString()).toBe('dep\ndep\nhello\n');
     });
 
     it('a command on a node without namespaces brings back what the command writes at an absolute path of the project', async () => {
@@ -202,12 +198,11 @@ describe('a command on a node that can make no namespaces', () => {
     writeBuildTree();
     const line = 'grep -o "/.*" build/CMakeCache.txt | xargs ls';
     const apart = await run(['run', '--on', 'apart', '--', line]);
-    expect([apart.code, apart.stdout.toString()], apart.stderr.toString()).toEqual([
-      0,
-      expect.stringContaining('in.txt'),
-    ]);
+    expect(apart.code, apart.stderr.toString()).toBe(0);
+    expect(apart.stdout.toString(), apart.stderr.toString()).toContain('in.txt');
     const beside = await run(['run', '--on', 'beside', '--', line]);
-    expect([beside.code, beside.stdout.toString()]).toEqual([125, '']);
+    expect(beside.code).toBe(125);
+    expect(beside.stdout.toString()).toBe('');
     expect(beside.stderr.toString()).toContain(`build/CMakeCache.txt works at ${project} only`);
   });
 

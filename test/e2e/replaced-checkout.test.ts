@@ -85,7 +85,8 @@ it.each([
     expect((await runOn(node, project, 'cat file')).stdout.toString()).toBe('project\n');
     asOwner(node, replace(project));
     const ran = await runOn(node, project, `cat file ${project}/file && rm file`);
-    expect([ran.code, ran.stdout.toString()]).toEqual([0, 'project\nproject\n']);
+    expect(ran.code).toBe(0);
+    expect(ran.stdout.toString()).toBe('project\nproject\n');
     expect(asOwner(node, `cat ${project}/file`)).toBe('own\n');
   },
 );
@@ -144,10 +145,8 @@ it.each([
     asOwner(node, replace(project));
     gate.open();
     const { code, stderr } = await running;
-    expect([code, stderr.toString()]).toEqual([
-      125,
-      expect.stringMatching(/no longer leads to .* Nothing was run/),
-    ]);
+    expect(code, stderr.toString()).toBe(125);
+    expect(stderr.toString()).toMatch(/no longer leads to .* Nothing was run/);
     expect(asOwner(node, `cat ${project}/file`)).toBe('own\n');
   },
 );

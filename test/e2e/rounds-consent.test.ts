@@ -18,7 +18,8 @@ const FILES = {
 
 async function there(p: PlayedProject, line: string) {
   const result = await (await p.submit('n1', `set -e; ${line}`)).ended;
-  expect([result.return_code, result.error], `${line}: ${result.stderr}`).toEqual([0, undefined]);
+  expect(result.return_code, `${line}: ${result.stderr}`).toBe(0);
+  expect(result.error, `${line}: ${result.stderr}`).toBeUndefined();
   return result;
 }
 
@@ -146,10 +147,8 @@ describe('settings of git from a node', () => {
       p,
       'git config branch.new.remote origin; git config remote.origin.url',
     );
-    expect([stdout, await p.here.only('git config branch.new.remote')]).toEqual([
-      'https://example.invalid/x\n',
-      'origin\n',
-    ]);
+    expect(stdout).toBe('https://example.invalid/x\n');
+    expect(await p.here.only('git config branch.new.remote')).toBe('origin\n');
   });
 });
 

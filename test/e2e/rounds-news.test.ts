@@ -97,15 +97,18 @@ it('meshwork tells each conflict of a running job, and follows its advice and un
   const namesake = await mesh
     .node('here')
     .run(['apply', shell.id, CSS], { cwd: join(project.root, 'docs') });
-  expect([namesake.code, project.text(CSS)]).toEqual([125, 'here 2\n']);
+  expect(namesake.code).toBe(125);
+  expect(project.text(CSS)).toBe('here 2\n');
   const applied = await mesh
     .node('here')
     .run(['apply', shell.id, CSS], { cwd: join(project.root, 'src') });
-  expect([applied.code, project.text(CSS)]).toEqual([0, 'there 2\n']);
+  expect(applied.code).toBe(0);
+  expect(project.text(CSS)).toBe('there 2\n');
   await until('the applied version is there', () => shell.text(CSS) === 'there 2\n');
   await project.must('undo');
   await until('the undone version is there', () => shell.text(CSS) === 'here 2\n');
-  expect([project.text(CSS), project.text('a.txt')]).toEqual(['here 2\n', 'server\n']);
+  expect(project.text(CSS)).toBe('here 2\n');
+  expect(project.text('a.txt')).toBe('server\n');
   expect((await project.diffOf(shell.id)).map(({ patch }) => patch).join('')).toMatch(
     /\+there 1[^]*\+there 2/,
   );

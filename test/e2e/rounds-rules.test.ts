@@ -183,10 +183,8 @@ describe('commands at the same time', () => {
     await p.here.only(String.raw`printf 'zero\none\ntwo\n' > run.log`);
     await job.hold('run.log', 'three\n');
     await job.close('run.log');
-    expect([(await job.end()).changes.conflicts, p.text('run.log')]).toEqual([
-      [],
-      'zero\none\ntwo\nthree\n',
-    ]);
+    expect((await job.end()).changes.conflicts).toEqual([]);
+    expect(p.text('run.log')).toBe('zero\none\ntwo\nthree\n');
   });
 
   it('commands at the same time see at their start what a command that still runs on another node has written and staged', async () => {
@@ -208,7 +206,9 @@ describe('commands at the same time', () => {
     await first.line('echo last > b');
     await second.end();
     const { changes } = await first.end();
-    expect([p.text('a'), p.text('b'), p.text('c')]).toEqual(['mine\n', 'last\n', 'y\0']);
+    expect(p.text('a')).toBe('mine\n');
+    expect(p.text('b')).toBe('last\n');
+    expect(p.text('c')).toBe('y\0');
     expect(changes.conflicts.toSorted()).toEqual(['a', 'b', 'c']);
     const shown = (await p.must('diff', first.id)) + (await p.must('diff', second.id));
     expect(shown).toContain('+theirs');
@@ -235,10 +235,8 @@ describe('times, links and folders', () => {
     await p.here.line(`echo old > $KEEP; ${touchAt(1_557_014_400_000)} b $KEEP; cp -p $KEEP c`);
     await job.end();
     const times = `${PRINT_SECONDS} b c`;
-    expect([await p.here.only(times), (await p.run('n2', times)).stdout]).toEqual([
-      '1557014400\n1557014400\n',
-      '1557014400\n1557014400\n',
-    ]);
+    expect(await p.here.only(times)).toBe('1557014400\n1557014400\n');
+    expect((await p.run('n2', times)).stdout).toBe('1557014400\n1557014400\n');
   });
 
   it('a round follows a folder that becomes a link and a folder again, with new modes', async () => {
@@ -271,7 +269,9 @@ describe('times, links and folders', () => {
     expect((await p.run('n1', 'ls -A d')).stdout).toBe('x\n');
     await p.run('n1', 'rm -r d');
     const { stdout, alone } = await p.run('n1', 'ls');
-    expect([p.text('d/.env'), p.text('d/x'), stdout]).toEqual(['S=1\n', null, alone.stdout]);
+    expect(p.text('d/.env')).toBe('S=1\n');
+    expect(p.text('d/x')).toBeNull();
+    expect(stdout).toEqual(alone.stdout);
   });
 
   it('a round deletes on no side what a command, and later the user, lists in .meshworkignore', async () => {
@@ -302,7 +302,9 @@ describe('while a command runs', () => {
     await job.line('echo broken > a; echo one >> run.log');
     await p.here.line('echo edit > b');
     await job.round();
-    expect([p.text('a'), p.text('run.log'), job.text('b')]).toEqual(['1\n', 'one\n', 'edit\n']);
+    expect(p.text('a')).toBe('1\n');
+    expect(p.text('run.log')).toBe('one\n');
+    expect(job.text('b')).toBe('edit\n');
     await job.line('echo 1 > a; echo 2 > c');
     await job.end();
     await p.expectAsIfAllRanHere();
@@ -314,7 +316,8 @@ describe('while a command runs', () => {
     const job = await p.start('n1');
     await job.line('git stash -uq');
     await job.round();
-    expect([p.text('a'), p.text('u')]).toEqual(['1\nmine\n', 'new\n']);
+    expect(p.text('a')).toBe('1\nmine\n');
+    expect(p.text('u')).toBe('new\n');
     await job.line('git stash pop -q');
     await job.end();
     await p.expectAsIfAllRanHere();
@@ -328,10 +331,12 @@ describe('files that are open for writing', () => {
     await job.hold('build/x', 'half');
     await job.hold('run.log', 'one\n');
     await job.round();
-    expect([p.text('build/x'), p.text('run.log')]).toEqual([null, 'one\n']);
+    expect(p.text('build/x')).toBeNull();
+    expect(p.text('run.log')).toBe('one\n');
     await job.hold('run.log', 'two\n');
     await job.end();
-    expect([p.text('build/x'), p.text('run.log')]).toEqual(['half', 'one\ntwo\n']);
+    expect(p.text('build/x')).toBe('half');
+    expect(p.text('run.log')).toBe('one\ntwo\n');
     await p.expectAsIfAllRanHere();
   });
 
@@ -391,10 +396,12 @@ describe('files that are open for writing', () => {
       const there = await (await Sqlite.open(job)).add(3);
       await (await (await Sqlite.open(p.here)).add(300)).close();
       await job.round();
-      expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([300, 3]);
+      expect(await rowsAt(p, p.here)).toBe(300);
+      expect(await rowsAt(p, job)).toBe(3);
       await there.kill();
       await job.end();
-      expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([300, 300]);
+      expect(await rowsAt(p, p.here)).toBe(300);
+      expect(await rowsAt(p, job)).toBe(300);
       await p.must('apply', job.id, 'dev.db');
       expect(await rowsAt(p, p.here)).toBe(3);
     },
@@ -412,7 +419,8 @@ describe('files that are open for writing', () => {
       expect(await rowsAt(p, p.here)).toBe(5);
       await (await server.add(2)).close();
       await p.settle();
-      expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([7, 7]);
+      expect(await rowsAt(p, p.here)).toBe(7);
+      expect(await rowsAt(p, job)).toBe(7);
       await p.must('apply', job.id, 'dev.db');
       expect(await rowsAt(p, p.here)).toBe(205);
     },
@@ -429,7 +437,8 @@ describe('files that are open for writing', () => {
       await (await (await Sqlite.open(p.here, 'delete')).add(300)).close();
       expect(job.text('dev.db-journal')).not.toBeNull();
       await job.end();
-      expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([350, 350]);
+      expect(await rowsAt(p, p.here)).toBe(350);
+      expect(await rowsAt(p, job)).toBe(350);
     },
   );
 });
@@ -441,7 +450,8 @@ describe('the shelf', () => {
       'n1',
       'mkdir .vscode; echo run > .vscode/tasks.json; echo 2 > a',
     );
-    expect([p.text('.vscode/tasks.json'), p.text('a')]).toEqual([null, '2\n']);
+    expect(p.text('.vscode/tasks.json')).toBeNull();
+    expect(p.text('a')).toBe('2\n');
     expect(changes.held_back).toContain('.vscode/tasks.json');
     await p.must('apply', id);
     await p.expectAsIfAllRanHere();
@@ -455,13 +465,12 @@ describe('the shelf', () => {
     );
     await job.round();
     expect((await job.cancel()).changes.held_back).toEqual(expect.arrayContaining(['a', 'x']));
-    expect([p.text('a'), job.text('a'), p.text('x'), p.text('run.log')]).toEqual([
-      '1\n',
-      '1\n',
-      null,
-      'one\n',
-    ]);
-    expect([await p.log(), await p.here.only('git stash list')]).toEqual([['start'], '']);
+    expect(p.text('a')).toBe('1\n');
+    expect(job.text('a')).toBe('1\n');
+    expect(p.text('x')).toBeNull();
+    expect(p.text('run.log')).toBe('one\n');
+    expect(await p.log()).toEqual(['start']);
+    expect(await p.here.only('git stash list')).toBe('');
     await p.expectAlike();
     await p.must('apply', job.id);
     await p.expectAsIfAllRanHere();
@@ -484,10 +493,8 @@ describe('the shelf', () => {
     const { job_id: id } = await p.runCancelled('n1', 'echo first >> results.txt; rm old.txt');
     await p.run('n1', 'echo second >> results.txt; echo second >> old.txt');
     await p.cli('apply', id);
-    expect([p.text('results.txt'), p.text('old.txt')]).toEqual([
-      '0\nsecond\nfirst\n',
-      '0\nsecond\n',
-    ]);
+    expect(p.text('results.txt')).toBe('0\nsecond\nfirst\n');
+    expect(p.text('old.txt')).toBe('0\nsecond\n');
   });
 
   it.skipIf(lacks('views', 'make'))(
@@ -516,7 +523,9 @@ describe('the shelf', () => {
       'lines.txt',
       'old.txt',
     ]);
-    expect([p.text('a'), job.text('a'), p.text('results.txt')]).toEqual(['1\n', '1\n', '2\n']);
+    expect(p.text('a')).toBe('1\n');
+    expect(job.text('a')).toBe('1\n');
+    expect(p.text('results.txt')).toBe('2\n');
     await p.must('apply', job.id);
     await p.expectAsIfAllRanHere();
     await p.here.line('mkdir d; for i in 1 2 3 4 5 6 7; do echo d$i > d/$i; done');
@@ -539,7 +548,8 @@ describe('the shelf', () => {
     await job.round();
     await job.only('rm results.txt');
     await job.end();
-    expect([p.text('lines.txt'), p.text('results.txt')]).toEqual([LETTERS['lines.txt'], '0\n']);
+    expect(p.text('lines.txt')).toEqual(LETTERS['lines.txt']);
+    expect(p.text('results.txt')).toBe('0\n');
     await p.must('undo', job.id);
     expect(contentsOf(p.root)).toEqual(contentsOf(p.one));
   });
@@ -552,12 +562,10 @@ describe('the shelf', () => {
     await p.here.line("perl -pi -e 's/^1$/later/' lines.txt; git gc -q --prune=now");
     await p.must('undo', id);
     expect(sortedLines(p.text('lines.txt'))).toEqual(expect.arrayContaining(['later', 'mine']));
-    expect([p.text('u'), p.text('a'), p.text('x'), await p.log()]).toEqual([
-      'new\n',
-      '1\n',
-      null,
-      ['start'],
-    ]);
+    expect(p.text('u')).toBe('new\n');
+    expect(p.text('a')).toBe('1\n');
+    expect(p.text('x')).toBeNull();
+    expect(await p.log()).toEqual(['start']);
     await p.expectAlike();
     await p.here.line('git gc -q --prune=now');
     await p.must('apply', id);
@@ -615,7 +623,8 @@ describe('a tree that changes without a job', () => {
     await p.stranger('n1', 'echo planted > a');
     await long.end();
     await p.settle();
-    expect([p.text('a'), p.jobsToApply.length]).toEqual(['1\n', 1]);
+    expect(p.text('a')).toBe('1\n');
+    expect(p.jobsToApply).toHaveLength(1);
   });
 
   it('a tree that changes without a job deletes nothing here if it is gone before a command', async () => {
@@ -647,7 +656,8 @@ describe('faults', () => {
     await mesh.roundsPass();
     mkdirSync(p.root);
     await mesh.roundsPass();
-    expect([job.text('a'), namesIn(p.root)]).toEqual(['1\n', []]);
+    expect(job.text('a')).toBe('1\n');
+    expect(namesIn(p.root)).toEqual([]);
     rmSync(p.root, { recursive: true });
     renameSync(away, p.root);
     await job.line('echo 2 >> a');
@@ -660,7 +670,8 @@ describe('faults', () => {
     const job = await p.start('n1');
     mesh.freeze('n1');
     const { notices } = await p.run('n2', 'echo 2 > b');
-    expect([p.text('b'), notices.join('\n')]).toEqual(['2\n', expect.stringContaining('n1')]);
+    expect(p.text('b')).toBe('2\n');
+    expect(notices.join('\n')).toContain('n1');
     await mesh.mend();
     await job.end();
     await p.expectAsIfAllRanHere();
@@ -676,10 +687,8 @@ describe('faults', () => {
       await p.run('n2', 'echo newer >> results.txt; echo 2 > a; make -s');
       await mesh.mend();
       await job.end();
-      expect([sortedLines(p.text('results.txt')), p.text('app')]).toEqual([
-        ['0', 'newer', 'older'],
-        '2\n1\n',
-      ]);
+      expect(sortedLines(p.text('results.txt'))).toEqual(['0', 'newer', 'older']);
+      expect(p.text('app')).toBe('2\n1\n');
     },
   );
 
@@ -727,7 +736,9 @@ describe('faults', () => {
     await p.settle();
     // With the state, the origin may have forgotten that a job ran in the tree.
     if (p.text('r') === null) await p.must('apply', jobToApply(p));
-    expect([p.text('a'), p.text('r'), p.text('b')]).toEqual(['2\n', 'result\n', '1\n']);
+    expect(p.text('a')).toBe('2\n');
+    expect(p.text('r')).toBe('result\n');
+    expect(p.text('b')).toBe('1\n');
     await p.expectAlike();
   });
 
@@ -784,7 +795,8 @@ describe('commits and stashes', () => {
     await p.run('n1', "git rm -q b; git commit -qm 'without b'");
     await p.here.line('echo new > b');
     await p.expectAsIfAllRanHere();
-    expect([await p.log(), p.notices]).toEqual([['without b', 'start'], []]);
+    expect(await p.log()).toEqual(['without b', 'start']);
+    expect(p.notices).toEqual([]);
   });
 
   it('commits made at once on two nodes end in one line, and the new hash is told', async () => {
@@ -965,11 +977,10 @@ describe('build folders', () => {
       await p.here.line('make -s');
       const line = 'echo 2 >> src/a.txt; make -s; mkdir gen; echo r > gen/report; echo l > run.log';
       const { changes, notices } = await p.run('mac', line);
-      expect([p.text('gen/report'), p.text('run.log')]).toEqual(['r\n', 'l\n']);
-      expect([changes.left_there.map(({ path }) => path), notices.join('\n')]).toEqual([
-        ['build'],
-        expect.stringContaining('build'),
-      ]);
+      expect(p.text('gen/report')).toBe('r\n');
+      expect(p.text('run.log')).toBe('l\n');
+      expect(changes.left_there.map(({ path }) => path)).toEqual(['build']);
+      expect(notices.join('\n')).toContain('build');
       await expectFreshBuilds(p, 'here', 'mac');
       await p.run('mac', 'rm -rf build');
       expect(p.text('build/app')).toContain('CODE linux');
@@ -1003,11 +1014,9 @@ describe('build folders', () => {
       await p.here.line('echo 2 >> src/b.txt; make -s; mkdir -p gen; echo h > gen/h');
       const before = contentsOf(join(p.root, 'build'));
       await job.end();
-      expect([contentsOf(join(p.root, 'build')), p.text('gen/t'), p.text('gen/h')]).toEqual([
-        before,
-        't\n',
-        'h\n',
-      ]);
+      expect(contentsOf(join(p.root, 'build'))).toEqual(before);
+      expect(p.text('gen/t')).toBe('t\n');
+      expect(p.text('gen/h')).toBe('h\n');
       await expectFreshBuilds(p, 'here');
     },
   );

@@ -78,10 +78,8 @@ describe('builds', () => {
     const p = await inProcess.project(LETTERS);
     const line = 'mkdir build; printf "$MAGIC" > build/app; printf "$MAGIC" > build/main.o';
     const { changes } = await p.run('mac', line, { sync: { outputs: ['build/app'] } });
-    expect([namesIn(join(p.root, 'build')), changes.returned]).toEqual([
-      ['app'],
-      expect.arrayContaining(['build/app']),
-    ]);
+    expect(namesIn(join(p.root, 'build'))).toEqual(['app']);
+    expect(changes.returned).toEqual(expect.arrayContaining(['build/app']));
   });
 
   it.skipIf(lacks('gcc', 'make'))(
@@ -118,14 +116,13 @@ describe('commands that overlap', () => {
     const job = await p.start('n1', { timeout_ms: PATIENT_LIMIT_S * 1000 });
     await job.only('echo first > a; echo first > b; rm old.txt');
     const { reason, changes } = await until('the job times out', () => p.results[0]);
-    expect([reason, changes.held_back.toSorted()]).toEqual(['timeout', ['a', 'b', 'old.txt']]);
+    expect(reason).toBe('timeout');
+    expect(changes.held_back.toSorted()).toEqual(['a', 'b', 'old.txt']);
     await p.run('n1', 'echo second > a; echo second > old.txt');
     expect((await p.cli('apply', job.id)).code).toBe(1);
-    expect([p.text('a'), p.text('b'), p.text('old.txt')]).toEqual([
-      'second\n',
-      'first\n',
-      'second\n',
-    ]);
+    expect(p.text('a')).toBe('second\n');
+    expect(p.text('b')).toBe('first\n');
+    expect(p.text('old.txt')).toBe('second\n');
     expect(await p.must('diff', job.id)).toContain('+first');
   });
 
@@ -160,9 +157,11 @@ describe('commands that overlap', () => {
     );
     expect((await p.must('diff')).match(/^\+\+\+ b\/item/gm)).toHaveLength(words.length);
     const [, batch = ''] = /apply (\w+)/.exec(await p.must('undo')) ?? [];
-    expect([made(), p.text('all.txt')]).toEqual([[], 'before\n']);
+    expect(made()).toEqual([]);
+    expect(p.text('all.txt')).toBe('before\n');
     await p.must('apply', batch);
-    expect([made(), p.text('all.txt')?.match(/item/g)?.length]).toEqual([words, words.length]);
+    expect(made()).toEqual(words);
+    expect(p.text('all.txt')?.match(/item/g)?.length).toEqual(words.length);
   });
 
   it.each([
@@ -186,7 +185,8 @@ describe('commands that overlap', () => {
   it('a commit there needs no `apply`, which changes nothing after `git add`, `git gc` and a commit here', async () => {
     const p = await inProcess.project(LETTERS);
     const { job_id: id, changes } = await p.run('n1', 'echo 2 > a; git commit -qam there');
-    expect([changes.returned, changes.held_back]).toEqual([expect.arrayContaining(['a']), []]);
+    expect(changes.returned).toEqual(expect.arrayContaining(['a']));
+    expect(changes.held_back).toEqual([]);
     await p.here.line('echo 2 > b; git add b; git gc -q; git commit -qm here');
     await p.must('apply', id);
     await p.here.line('echo 2 > c; git commit -qam next');
@@ -202,7 +202,8 @@ describe('commands that overlap', () => {
       const { notices, return_code: code } = await (
         await p.submit('n1', `sqlite3 dev.db "insert into t values('there')"`)
       ).ended;
-      expect([code, notices.join('\n')]).toEqual([0, expect.stringContaining('dev.db')]);
+      expect(code).toBe(0);
+      expect(notices.join('\n')).toContain('dev.db');
       await server.add(2);
       await p.settle();
       await (await server.add(3)).close();
@@ -218,12 +219,11 @@ describe.skipIf(lacks('mount namespaces'))('a node that shows the project by a l
     await p.run('apart', 'true');
     await p.stranger('apart', 'echo 2 > a; git commit -qam theirs; echo edited > b');
     const { stdout } = await p.run('apart', 'cat a b');
-    expect([stdout, p.text('b')]).toEqual(['1\n1\n', '1\n']);
+    expect(stdout).toBe('1\n1\n');
+    expect(p.text('b')).toBe('1\n');
     await p.must('apply', p.jobsToApply[0] ?? 'no notice names a job');
-    expect([await p.log(), await p.here.only('git status -s; cat a b')]).toEqual([
-      ['theirs', 'start'],
-      ' M b\n2\nedited\n',
-    ]);
+    expect(await p.log()).toEqual(['theirs', 'start']);
+    expect(await p.here.only('git status -s; cat a b')).toBe(' M b\n2\nedited\n');
   });
 });
 
@@ -232,9 +232,9 @@ describe('hard links', () => {
     const p = await mesh.project(LETTERS);
     await p.here.line('ln a twin');
     const { stdout, reason } = await p.play('n1', 'echo new > a; cat twin');
-    expect([reason, stdout, p.text('twin')]).toEqual(
-      reason === 'refused' ? ['refused', '', '1\n'] : ['exited', 'new\n', 'new\n'],
-    );
+    const refused = { reason: 'refused', stdout: '', twin: '1\n' };
+    const ran = { reason: 'exited', stdout: 'new\n', twin: 'new\n' };
+    expect({ reason, stdout, twin: p.text('twin') }).toEqual(reason === 'refused' ? refused : ran);
   });
 
   it('hard links that a command made are one file for the next command', async () => {
@@ -254,10 +254,8 @@ describe('a disk here that ignores case', () => {
     async () => {
       const p = await mesh.project(BOOT, join(await caselessDisk(), 'project'));
       const { changes } = await p.run('n1', 'mv boot.c Boot.c');
-      expect([namesIn(p.root).filter((name) => name.endsWith('.c')), changes.conflicts]).toEqual([
-        ['Boot.c'],
-        [],
-      ]);
+      expect(namesIn(p.root).filter((name) => name.endsWith('.c'))).toEqual(['Boot.c']);
+      expect(changes.conflicts).toEqual([]);
       expect((await p.run('n1', 'ls *.c; cat Boot.c')).stdout).toBe('Boot.c\nc\n');
     },
   );
@@ -267,10 +265,8 @@ describe('a disk here that ignores case', () => {
     async () => {
       const p = await inProcess.project(BOOT, join(await caselessDisk(), 'project'));
       expect((await p.run('n1', 'echo made > boot.s')).notices.join('\n')).toContain('boot.s');
-      expect([(await p.run('n1', 'cat boot.S boot.s')).stdout, p.text('boot.S')]).toEqual([
-        'source\nmade\n',
-        'source\n',
-      ]);
+      expect((await p.run('n1', 'cat boot.S boot.s')).stdout).toBe('source\nmade\n');
+      expect(p.text('boot.S')).toBe('source\n');
     },
   );
 });
@@ -323,7 +319,8 @@ describe('`undo`', () => {
     await p.run('n1', 'echo there | tee a > b');
     await p.here.only('echo mine > a');
     expect((await p.cli('undo')).code).toBe(1);
-    expect([p.text('a'), p.text('b')]).toEqual(['mine\n', '1\n']);
+    expect(p.text('a')).toBe('mine\n');
+    expect(p.text('b')).toBe('1\n');
   });
 });
 
@@ -365,7 +362,8 @@ describe('commands that keep running', () => {
     await until('the file is here', () => p.text('a') === 'question\n');
     await p.here.only('echo answer > b');
     const { code, stdout } = await running.done;
-    expect([code, stdout.toString()]).toEqual([0, 'answer\n']);
+    expect(code).toBe(0);
+    expect(stdout.toString()).toBe('answer\n');
   });
 
   it('`vite` there serves an edit made here, and is live without being told', async () => {
@@ -400,11 +398,9 @@ describe('private trees', () => {
     const other = await p.start('n1');
     await other.line('mkdir build; echo warm > build/x');
     const { stdout } = await p.run('n1', 'ls; echo 2 > a', { sync: { clean: true } });
-    expect([stdout.includes('build'), p.text('a'), await other.only('cat build/x')]).toEqual([
-      false,
-      '2\n',
-      'warm\n',
-    ]);
+    expect(stdout).not.toContain('build');
+    expect(p.text('a')).toBe('2\n');
+    expect(await other.only('cat build/x')).toBe('warm\n');
     await other.end();
     await p.expectAsIfAllRanHere();
   });
@@ -433,7 +429,9 @@ describe('private trees', () => {
     const ask = `read role < /dev/tcp/127.0.0.1/${(server.address() as AddressInfo).port}`;
     const line = `role=quick; [ {} != last ] || ${ask}; echo $role > {}.txt; [ $role = quick ] || ${sleepWords()}`;
     await p.must('map', '--idempotent', ...ON_ALIKE, '--', line, ':::', 'w', 'x', 'y', 'z', 'last');
-    expect([roles, p.text('last.txt'), p.text('w.txt')]).toEqual([[], 'quick\n', 'quick\n']);
+    expect(roles).toEqual([]);
+    expect(p.text('last.txt')).toBe('quick\n');
+    expect(p.text('w.txt')).toBe('quick\n');
     for (const node of ['n1', 'n2'] as const)
       expect((await p.play(node, 'cat last.txt')).stdout).toBe('quick\n');
     expect(p.text('last.txt')).toBe('quick\n');
@@ -486,7 +484,8 @@ describe('what a command on a node cannot do to this machine', () => {
     const { changes } = await job.end();
     expect(held.filter((path) => p.text(path) !== null)).toEqual([]);
     expect(changes.held_back).toEqual(expect.arrayContaining(held));
-    expect([p.text('Makefile'), p.text('package.json')]).toEqual(['# there\n', '{}\n']);
+    expect(p.text('Makefile')).toBe('# there\n');
+    expect(p.text('package.json')).toBe('{}\n');
   });
 
   it.each(UNLESS_NAMED)(
@@ -523,7 +522,8 @@ describe('what a command on a node cannot do to this machine', () => {
       .filter((link) => existsSync(link))
       .map((link) => realpathSync.native(link));
     expect(targets.filter((target) => !`${target}/`.startsWith(`${p.root}/`))).toEqual([]);
-    expect([p.text('a'), notices.join('\n')]).toEqual(['2\n', expect.stringMatching(/\bout\b/)]);
+    expect(p.text('a')).toBe('2\n');
+    expect(notices.join('\n')).toMatch(/\bout\b/);
   });
 
   it('a command on a node cannot delete most sources by calling them ignored', async () => {
@@ -554,7 +554,8 @@ describe('what a command on a node cannot do to this machine', () => {
     });
     await p.here.only('echo SECRET=1 > .env');
     const { stdout, notices } = await p.play('n1', 'cat .env');
-    expect([stdout, notices.join('\n')]).toEqual(['', expect.stringContaining('.env')]);
+    expect(stdout).toBe('');
+    expect(notices.join('\n')).toContain('.env');
     expect((await p.play('n1', 'cat .env', { sync: { include: ['.env'] } })).stdout).toBe(
       'SECRET=1\n',
     );

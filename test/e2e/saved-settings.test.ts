@@ -83,7 +83,8 @@ it.each([
     expect(said).toContain(fault);
     expect(said).toContain('No command gets a lock of this project');
     const { code, stderr } = await mesh.node('desk').run(['run', '--local', '--', 'true'], { cwd });
-    expect([code, stderr.toString()]).toEqual([125, expect.stringContaining(fault)]);
+    expect(code, stderr.toString()).toBe(125);
+    expect(stderr.toString()).toContain(fault);
   },
 );
 
@@ -99,7 +100,8 @@ it.each([
       const { code, stdout, stderr } = await mesh
         .node('desk')
         .run(['run', ...flags, '--', 'echo ran'], { cwd });
-      expect([code, stdout.toString()]).toEqual([0, 'ran\n']);
+      expect(code).toBe(0);
+      expect(stdout.toString()).toBe('ran\n');
       expect(stderr.toString()).toContain(fault);
     }
   },

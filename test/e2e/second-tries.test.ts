@@ -258,7 +258,8 @@ console.log(fs.readdirSync('.').sort().join(' '), execSync('git log --all --onel
       stdout: 'on desk\n.git .gitignore Makefile a.txt b.txt check.cjs 0\n',
       changes: { returned: [], held_back: [] },
     });
-    expect([made.text('a.txt'), made.text('b.txt')]).toEqual(['mine', 'edited']);
+    expect(made.text('a.txt')).toBe('mine');
+    expect(made.text('b.txt')).toBe('edited');
 
     await desk.must(['apply', run.job_id, 'new.txt'], made.options);
     expect(made.text('new.txt')).toBe('of tower');

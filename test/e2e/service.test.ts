@@ -231,7 +231,8 @@ describe.each([
     appendFileSync(service.file, '# mine\n');
     const [, copy = ''] = /its text is kept in (.+)/.exec(await must('leave', '--purge')) ?? [];
     expect(readFileSync(copy, 'utf8')).toContain('# mine');
-    expect([existsSync(service.file), existsSync(path('node'))]).toEqual([false, false]);
+    expect(existsSync(service.file)).toBe(false);
+    expect(existsSync(path('node'))).toBe(false);
   });
 });
 
@@ -258,7 +259,8 @@ describe('where the service manager or its folder cannot be reached', () => {
     expect(ran.stderr.toString()).toMatch(
       /\/dev\/null.*Nothing was changed, and a running daemon goes on \[io\]/,
     );
-    expect([ran.code, await pid()]).toEqual([125, before]);
+    expect(ran.code).toBe(125);
+    expect(await pid()).toEqual(before);
   });
 
   it('a service that cannot be renewed is as it was', async () => {
@@ -269,10 +271,8 @@ describe('where the service manager or its folder cannot be reached', () => {
     };
     const before = readFileSync(file, 'utf8');
     const ran = await unstartable('service', 'install');
-    expect([ran.code, ran.stderr.toString()]).toEqual([
-      125,
-      expect.stringMatching(/no.*The service is as it was/),
-    ]);
+    expect(ran.code, ran.stderr.toString()).toBe(125);
+    expect(ran.stderr.toString()).toMatch(/no.*The service is as it was/);
     expect(readFileSync(file, 'utf8')).toBe(before);
   });
 

@@ -384,10 +384,8 @@ describe('the line for a start file', () => {
       const line = `set -eu; ${startLine('bash')}; make`;
       const ran = await startProgram('dash', ['-c', line], { cwd: project, env: environment() })
         .done;
-      expect([ran.stdout.toString(), ran.stderr.toString()]).toEqual([
-        'all on tower\n',
-        'meshwork: ran on tower\n',
-      ]);
+      expect(ran.stdout.toString()).toBe('all on tower\n');
+      expect(ran.stderr.toString()).toBe('meshwork: ran on tower\n');
     },
   );
 

@@ -148,7 +148,8 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     await until('it asks', () => typed.stdoutSoFar().includes('ready?'));
     typed.child.stdin?.write('x\r');
     const { code, stdout } = await typed.done;
-    expect([code, stdout.toString()]).toEqual([4, expect.stringContaining('got x')]);
+    expect(code).toBe(4);
+    expect(stdout.toString()).toContain('got x');
   });
 
   it('a Slurm node gives Slurm the id as the name, and what the command needs', async () => {
@@ -245,10 +246,8 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     const srun = await startProgram('pgrep', ['-of', `^srun .*--job-name=${job}`]).done;
     process.kill(Number.parseInt(srun.stdout.toString(), 10), 'SIGKILL');
     const { code, stderr } = await desk().run(['wait', job]);
-    expect([code, stderr.toString()]).toEqual([
-      125,
-      expect.stringContaining('SIGKILL before the command began ['),
-    ]);
+    expect(code, stderr.toString()).toBe(125);
+    expect(stderr.toString()).toContain('SIGKILL before the command began [');
     await until('it has left the queue', async () => (await queue()) === 'wrap');
     await slurm.ask('scancel', filler);
     await emptied();
@@ -301,7 +300,8 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     await mesh.node('hpc').must(['restart']);
     writeFileSync(go, '');
     const { code, stdout, stderr } = await running.done;
-    expect([code, stdout.toString()]).toEqual([0, 'before\nafter\n']);
+    expect(code).toBe(0);
+    expect(stdout.toString()).toBe('before\nafter\n');
     expect(stderr.toString()).not.toContain('localhost');
     await desk().sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
   });
@@ -313,7 +313,8 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     slurm.allowNamespaces(false);
     try {
       const { code, stderr } = await there('touch made').done;
-      expect([code, stderr.toString()]).toEqual([125, expect.stringContaining('Nothing was run')]);
+      expect(code, stderr.toString()).toBe(125);
+      expect(stderr.toString()).toContain('Nothing was run');
       await mesh.node('hpc').must(['restart']);
       await until('doctor says why', async () =>
         /other paths .unshare/.test((await mesh.node('hpc').run(['doctor'])).stdout.toString()),
@@ -329,10 +330,8 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     const cwd = join(slurm.unshared, 'work');
     mkdirSync(cwd);
     const ran = await mesh.node('hpc').run(['run', '--local', '--', 'touch made'], { cwd });
-    expect([ran.code, ran.stderr.toString()]).toEqual([
-      125,
-      expect.stringContaining(`must see ${cwd}`),
-    ]);
+    expect(ran.code, ran.stderr.toString()).toBe(125);
+    expect(ran.stderr.toString()).toContain(`must see ${cwd}`);
     expect(existsSync(join(cwd, 'made'))).toBe(false);
     const apart = new TestNode(slurm.unshared, 'apart', { env: { apart: slurm.nodeEnv } });
     await apart.begin();
@@ -394,25 +393,22 @@ describe('another launcher', () => {
     const ran = await mesh
       .node('grid')
       .run(['run', '--local', '--', 'echo $JOB_ID; cat; exit 5'], { input: 'in' });
-    expect([ran.code, ran.stdout.toString()]).toEqual([5, '7\nin']);
+    expect(ran.code).toBe(5);
+    expect(ran.stdout.toString()).toBe('7\nin');
   });
 
   it('a node with another launcher tells a command that it cannot call meshwork', async () => {
     const ran = await mesh
       .node('grid')
       .run(['run', '--local', '--', process.execPath, CLI, 'run', '--', 'true']);
-    expect([ran.code, ran.stderr.toString()]).toEqual([
-      125,
-      expect.stringContaining('cannot call meshwork, since'),
-    ]);
+    expect(ran.code, ran.stderr.toString()).toBe(125);
+    expect(ran.stderr.toString()).toContain('cannot call meshwork, since');
   });
 
   it('a node with another launcher does not take a missing launcher for a missing command', async () => {
     const ran = await mesh.node('typo').run(['run', '--local', '--', 'true']);
-    expect([ran.code, ran.stderr.toString()]).toEqual([
-      125,
-      expect.stringContaining('exec.launcher cannot be started'),
-    ]);
+    expect(ran.code, ran.stderr.toString()).toBe(125);
+    expect(ran.stderr.toString()).toContain('exec.launcher cannot be started');
   });
 
   it.each([
@@ -424,6 +420,7 @@ describe('another launcher', () => {
     const home = mesh.folder('bad');
     writeFileSync(join(home, 'config.toml'), `[exec]\n${lines}\n`);
     const ran = await run(home, ['up', '--no-mdns', '--listen', '127.0.0.1:0']);
-    expect([ran.code, ran.stderr.toString()]).toEqual([125, expect.stringContaining(named)]);
+    expect(ran.code, ran.stderr.toString()).toBe(125);
+    expect(ran.stderr.toString()).toContain(named);
   });
 });

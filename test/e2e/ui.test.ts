@@ -103,22 +103,16 @@ describe('the server', () => {
     const asked = async (headers: Record<string, string>, body = '{"version":0}') =>
       (await get(`${origin}/api/changes`, headers, body)).statusCode;
     const both = { cookie, 'x-key': key };
-    expect([
-      await asked({ cookie }),
-      await asked({ 'x-key': key }),
-      await asked({ ...both, origin: 'http://127.0.0.1:1' }),
-    ]).toEqual([403, 403, 403]);
-    expect([
-      await asked(both, '{'),
-      await asked(both, '[]'),
-      await asked(both, ' '.repeat(5000)),
-      await asked(both),
-    ]).toEqual([400, 400, 413, 200]);
+    expect(await asked({ cookie })).toBe(403);
+    expect(await asked({ 'x-key': key })).toBe(403);
+    expect(await asked({ ...both, origin: 'http://127.0.0.1:1' })).toBe(403);
+    expect(await asked(both, '{')).toBe(400);
+    expect(await asked(both, '[]')).toBe(400);
+    expect(await asked(both, ' '.repeat(5000))).toBe(413);
+    expect(await asked(both)).toBe(200);
     const taken = await desk.run(['ui', '--print', '--port', port]);
-    expect([taken.code, taken.stderr.toString()]).toEqual([
-      125,
-      expect.stringContaining('leave --port out'),
-    ]);
+    expect(taken.code, taken.stderr.toString()).toBe(125);
+    expect(taken.stderr.toString()).toContain('leave --port out');
   });
 
   it('the server of the page gives the browser the address in a file that no other account reads, and removes that after its use', async () => {
@@ -133,10 +127,8 @@ describe('the server', () => {
       'the browser',
       () => existsSync(told) && readFileSync(told, 'utf8'),
     )) as string;
-    expect([readFileSync(file, 'utf8'), statSync(file).mode & 0o777]).toEqual([
-      expect.stringContaining(address),
-      0o600,
-    ]);
+    expect(readFileSync(file, 'utf8')).toContain(address);
+    expect(statSync(file).mode & 0o777).toBe(0o600);
     // A snap sees only what lies in the home, and is not hidden.
     expect(relative(HOME, file)).toMatch(/^\w/);
     await get(address);
@@ -319,7 +311,8 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await reads(job()).toContain('Applied: .envrc');
     await press('Undo');
     await reads(job()).toContain('a.txt taken back');
-    expect([read('a.txt'), read('.envrc')]).toEqual(['first\n', false]);
+    expect(read('a.txt')).toBe('first\n');
+    expect(read('.envrc')).toBe(false);
   });
 
   it('the page keeps a light command of an agent here when it is run again', async () => {
@@ -542,10 +535,8 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await reads(part('Jobs').getByRole('link').last()).toContain(
       `make old4999 exit 0 ${MARKUP}\\u001b[2J`,
     );
-    expect([
-      await part('Jobs').getByRole('link').count(),
-      await page.locator('img').count(),
-    ]).toEqual([18, 0]);
+    expect(await part('Jobs').getByRole('link').count()).toBe(18);
+    expect(await page.locator('img').count()).toBe(0);
     await page.getByRole('group', { name: /^List of jobs/ }).press('Home');
     await page.keyboard.press('End');
     await reads(page.locator(':focus')).toContain('make old4999');

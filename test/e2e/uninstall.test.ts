@@ -155,10 +155,10 @@ describe('meshwork uninstall', () => {
       expect(shown).toContain(part);
     for (const user of ['desk', 'tower'] as const) {
       const { code, text } = await sh(user, 'meshwork uninstall --yes');
-      expect([code, text]).toEqual([
-        125,
-        expect.stringMatching(/nothing was changed.*--force.*has not finished/s),
-      ]);
+      expect({ code, text }).toEqual({
+        code: 125,
+        text: expect.stringMatching(/nothing was changed.*--force.*has not finished/s),
+      });
     }
   });
 
@@ -175,10 +175,10 @@ describe('meshwork uninstall', () => {
     writeTree(root, { gate: '' });
     await must('tower', `meshwork wait ${running}`);
     const { code, text } = await sh('tower', 'meshwork uninstall --yes');
-    expect([code, text]).toEqual([
-      125,
-      expect.stringContaining(`job ${running} has not fetched its result`),
-    ]);
+    expect({ code, text }).toEqual({
+      code: 125,
+      text: expect.stringContaining(`job ${running} has not fetched its result`),
+    });
     expect(text).toMatch(/desk cannot be reached.*`meshwork workspaces rm` there/);
     await must('desk', `meshwork ${UP} desk; meshwork wait ${running} || true`);
     await until(
@@ -191,7 +191,10 @@ describe('meshwork uninstall', () => {
   it('meshwork uninstall refuses without a terminal to ask at, and leaves a stopped node stopped', async () => {
     await must('desk', `meshwork apply ${held}; rm app/.envrc; meshwork down`);
     const { code, text } = await sh('desk', 'meshwork uninstall');
-    expect([code, text]).toEqual([125, expect.stringContaining('no terminal to ask at')]);
+    expect({ code, text }).toEqual({
+      code: 125,
+      text: expect.stringContaining('no terminal to ask at'),
+    });
     expect(await must('desk', 'meshwork down')).toBe('no daemon is running');
   });
 
@@ -201,10 +204,10 @@ describe('meshwork uninstall', () => {
       'desk',
       `PATH=${root}/interrupting:$PATH meshwork uninstall --yes`,
     );
-    expect([code, text]).toEqual([
-      130,
-      expect.stringContaining('interrupted; nothing was changed'),
-    ]);
+    expect({ code, text }).toEqual({
+      code: 130,
+      text: expect.stringContaining('interrupted; nothing was changed'),
+    });
     expect(await must('desk', 'meshwork down')).toBe('no daemon is running');
   });
 
@@ -212,16 +215,19 @@ describe('meshwork uninstall', () => {
     const { code, text } = await uninstallUntilGit(
       'for-each-ref --format=%(refname) refs/meshwork/',
     );
-    expect([code, text]).toEqual([130, 'meshwork: interrupted; nothing was changed\n']);
+    expect({ code, text }).toEqual({
+      code: 130,
+      text: 'meshwork: interrupted; nothing was changed\n',
+    });
   });
 
   it('meshwork uninstall says after a late Ctrl-C what other nodes removed, and does not deny it next time', async () => {
     await must('desk', 'git -C app update-ref refs/meshwork/shelf HEAD');
     const { code, text } = await uninstallUntilGit('update-ref --no-deref -d');
-    expect([code, text]).toEqual([
-      130,
-      expect.stringContaining('`meshwork uninstall` removes the rest'),
-    ]);
+    expect({ code, text }).toEqual({
+      code: 130,
+      text: expect.stringContaining('`meshwork uninstall` removes the rest'),
+    });
     expect(text).toContain('removed from tower');
     const again = await must('desk', 'meshwork uninstall --dry-run');
     expect(again).toContain('this node is no member of its mesh any more');

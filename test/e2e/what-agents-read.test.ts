@@ -152,7 +152,8 @@ it('job_output knows the ids of job_diff and job_undo, job_list has a limit, and
   onTestFinished(() => session.close());
   const call = async (name: string, args = {}) => (await session.call(name, args)).document;
   const { job_id } = await call('offload_to', { node_id: 'tower', command: 'make check' });
-  expect([await call('job_diff'), await call('job_undo')]).toMatchObject([{ job_id }, { job_id }]);
+  expect(await call('job_diff')).toMatchObject({ job_id });
+  expect(await call('job_undo')).toMatchObject({ job_id });
   await call('parallel_execute', { commands: ['make check >a.txt', 'make check >b.txt'] });
   expect(await call('job_output', { job_id: (await call('job_diff'))['job_id'] })).toMatchObject({
     notices: ['this is a batch of 2 commands: call job_output with a job_id from `jobs`'],

@@ -289,14 +289,13 @@ it('the check says when there is no tree, no such node or no project', async () 
   await project.run('n1', 'true');
   expect(await project.must('workspaces', 'check', 'mac')).toMatch(/^mac has no tree of /);
   const unknown = await project.cli('workspaces', 'check', 'nowhere');
-  expect([unknown.code, unknown.stderr]).toEqual([125, expect.stringContaining('[unknown_node]')]);
+  expect(unknown.code, unknown.stderr).toBe(125);
+  expect(unknown.stderr).toContain('[unknown_node]');
   const outside = await inProcess
     .node('here')
     .start(['workspaces', 'check'], { cwd: dirname(project.root) }).done;
-  expect([outside.code, String(outside.stderr)]).toEqual([
-    125,
-    expect.stringContaining('lies in no project'),
-  ]);
+  expect(outside.code, String(outside.stderr)).toBe(125);
+  expect(String(outside.stderr)).toContain('lies in no project');
 });
 
 it('a node that is switched off is named as not checked, which is no success', async () => {
@@ -304,7 +303,10 @@ it('a node that is switched off is named as not checked, which is no success', a
   await project.run('n1', 'true');
   await mesh.node('n1').crash();
   const { code, stdout } = await project.cli('workspaces', 'check');
-  expect([code, stdout]).toEqual([125, expect.stringMatching(/^! n1 was not checked: /)]);
+  expect({ code, stdout }).toEqual({
+    code: 125,
+    stdout: expect.stringMatching(/^! n1 was not checked: /),
+  });
   expect(JSON.parse((await project.cli('workspaces', 'check', '--json')).stdout)).toMatchObject({
     ok: false,
   });
