@@ -14,6 +14,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { copyPackage } from '../../src/client/program-folder.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { CLI, processesAt, startProgram } from '../fixtures/nodes.ts';
+import { stepsInOrder } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -134,15 +135,24 @@ describe('meshwork uninstall', () => {
   });
 
   afterAll(async () => {
+    writeTree(root, { gate: '' });
     for (const user of ['desk', 'tower'] as const)
       if (existsSync(join(root, user, NODE))) await sh(user, 'meshwork down');
     await until('every process is gone', () => processesAt(root).length === 0);
     rmSync(root, { recursive: true, force: true });
   });
 
-  it('meshwork uninstall names all that goes and all that would be lost, and --yes alone gives up no work', async () => {
-    const shown = await must('desk', 'meshwork uninstall --dry-run');
-    for (const part of [
+  const step = stepsInOrder();
+
+  const whileJobRuns = step(async () => ({
+    dryRun: await must('desk', 'meshwork uninstall --dry-run'),
+    desk: await sh('desk', 'meshwork uninstall --yes'),
+    tower: await sh('tower', 'meshwork uninstall --yes'),
+  }));
+
+  it('meshwork uninstall --dry-run names all that goes and all that would be lost', async () => {
+    const { dryRun } = await whileJobRuns();
+    for (const words of [
       'on tower: the copies',
       `the shelf of ${root}/desk/app`,
       `refs/meshwork and notes in ${root}/desk/app/.git`,
@@ -152,17 +162,20 @@ describe('meshwork uninstall', () => {
       'line 2 of ~/.bashrc',
       'this is the only admin',
     ])
-      expect(shown).toContain(part);
-    for (const user of ['desk', 'tower'] as const) {
-      const { code, text } = await sh(user, 'meshwork uninstall --yes');
-      expect({ code, text }).toEqual({
+      expect(dryRun).toContain(words);
+  });
+
+  it.each(['desk', 'tower'] as const)(
+    'meshwork uninstall on %s gives up no work for --yes alone',
+    async (user) => {
+      expect((await whileJobRuns())[user]).toEqual({
         code: 125,
         text: expect.stringMatching(/nothing was changed.*--force.*has not finished/s),
       });
-    }
-  });
+    },
+  );
 
-  it('meshwork uninstall ends no job that has outlived its daemon, and keeps a result that its origin has yet to fetch', async () => {
+  const withOriginKilled = step(async () => {
     const pid = Number(
       await must(
         'desk',
@@ -171,88 +184,155 @@ describe('meshwork uninstall', () => {
     );
     process.kill(pid, 'SIGKILL');
     await until('it is gone', () => !processesAt(root).some((one) => one.pid === pid));
-    expect((await sh('desk', 'meshwork uninstall --yes')).text).toContain('has not finished');
+    const atOrigin = await sh('desk', 'meshwork uninstall --yes');
+
     writeTree(root, { gate: '' });
     await must('tower', `meshwork wait ${running}`);
-    const { code, text } = await sh('tower', 'meshwork uninstall --yes');
-    expect({ code, text }).toEqual({
-      code: 125,
-      text: expect.stringContaining(`job ${running} has not fetched its result`),
-    });
-    expect(text).toMatch(/desk cannot be reached.*`meshwork workspaces rm` there/);
+    const atExecutor = await sh('tower', 'meshwork uninstall --yes');
+
     await must('desk', `meshwork ${UP} desk; meshwork wait ${running} || true`);
     await until(
       'the changes are home',
       async () => (await sh('desk', `meshwork apply ${running}`)).code === 0,
     );
-    expect(readFileSync(join(root, 'desk/app/file'), 'utf8')).toBe('one\ntwo\nthree\n');
+    return { atOrigin, atExecutor, fetchedFile: readFileSync(join(root, 'desk/app/file'), 'utf8') };
   });
 
-  it('meshwork uninstall refuses without a terminal to ask at, and leaves a stopped node stopped', async () => {
+  it('meshwork uninstall ends no job that has outlived its daemon', async () => {
+    const { atOrigin } = await withOriginKilled();
+    expect(atOrigin.text).toContain('has not finished');
+  });
+
+  it('meshwork uninstall keeps a result that its origin has yet to fetch', async () => {
+    const { atExecutor, fetchedFile } = await withOriginKilled();
+    expect(atExecutor).toEqual({
+      code: 125,
+      text: expect.stringContaining(`job ${running} has not fetched its result`),
+    });
+    expect(fetchedFile).toBe('one\ntwo\nthree\n');
+  });
+
+  it('meshwork uninstall says how to clean up on a node that cannot be reached', async () => {
+    const { atExecutor } = await withOriginKilled();
+    expect(atExecutor.text).toMatch(/desk cannot be reached.*`meshwork workspaces rm` there/);
+  });
+
+  const withoutTerminal = step(async () => {
     await must('desk', `meshwork apply ${held}; rm app/.envrc; meshwork down`);
-    const { code, text } = await sh('desk', 'meshwork uninstall');
-    expect({ code, text }).toEqual({
+    const uninstall = await sh('desk', 'meshwork uninstall');
+    return { uninstall, downAfterwards: await must('desk', 'meshwork down') };
+  });
+
+  it('meshwork uninstall refuses without a terminal to ask at', async () => {
+    expect((await withoutTerminal()).uninstall).toEqual({
       code: 125,
       text: expect.stringContaining('no terminal to ask at'),
     });
-    expect(await must('desk', 'meshwork down')).toBe('no daemon is running');
   });
 
-  it('meshwork uninstall changes nothing after Ctrl-C during its search, and stops the daemon that it has started', async () => {
+  it('meshwork uninstall leaves a stopped node stopped when it refuses', async () => {
+    expect((await withoutTerminal()).downAfterwards).toBe('no daemon is running');
+  });
+
+  const interruptedInFind = step(async () => {
     writeScript(join(root, 'interrupting/find'), 'kill -INT $PPID');
-    const { code, text } = await sh(
-      'desk',
-      `PATH=${root}/interrupting:$PATH meshwork uninstall --yes`,
-    );
-    expect({ code, text }).toEqual({
+    const uninstall = await sh('desk', `PATH=${root}/interrupting:$PATH meshwork uninstall --yes`);
+    return { uninstall, downAfterwards: await must('desk', 'meshwork down') };
+  });
+
+  it('meshwork uninstall changes nothing after Ctrl-C during its search', async () => {
+    expect((await interruptedInFind()).uninstall).toEqual({
       code: 130,
       text: expect.stringContaining('interrupted; nothing was changed'),
     });
-    expect(await must('desk', 'meshwork down')).toBe('no daemon is running');
   });
 
+  it('meshwork uninstall stops the daemon that it has started after Ctrl-C during its search', async () => {
+    expect((await interruptedInFind()).downAfterwards).toBe('no daemon is running');
+  });
+
+  const interruptedInGit = step(() =>
+    uninstallUntilGit('for-each-ref --format=%(refname) refs/meshwork/'),
+  );
+
   it('meshwork uninstall blames no git that Ctrl-C has ended during its search', async () => {
-    const { code, text } = await uninstallUntilGit(
-      'for-each-ref --format=%(refname) refs/meshwork/',
-    );
-    expect({ code, text }).toEqual({
+    expect(await interruptedInGit()).toEqual({
       code: 130,
       text: 'meshwork: interrupted; nothing was changed\n',
     });
   });
 
-  it('meshwork uninstall says after a late Ctrl-C what other nodes removed, and does not deny it next time', async () => {
+  const interruptedLate = step(async () => {
     await must('desk', 'git -C app update-ref refs/meshwork/shelf HEAD');
-    const { code, text } = await uninstallUntilGit('update-ref --no-deref -d');
-    expect({ code, text }).toEqual({
+    const uninstall = await uninstallUntilGit('update-ref --no-deref -d');
+    return { uninstall, nextDryRun: await must('desk', 'meshwork uninstall --dry-run') };
+  });
+
+  it('meshwork uninstall says after a late Ctrl-C what other nodes have removed', async () => {
+    const { uninstall } = await interruptedLate();
+    expect(uninstall).toEqual({
       code: 130,
       text: expect.stringContaining('`meshwork uninstall` removes the rest'),
     });
-    expect(text).toContain('removed from tower');
-    const again = await must('desk', 'meshwork uninstall --dry-run');
-    expect(again).toContain('this node is no member of its mesh any more');
-    expect(again).not.toMatch(/cannot be reached|membership|only admin/);
+    expect(uninstall.text).toContain('removed from tower');
   });
 
-  it('meshwork uninstall leaves the disk as it was before, here and on the other node, and ends with the line for npm', async () => {
-    const line = `npm uninstall -g --prefix ${root}/desk/.local meshwork`;
-    for (const summary of ['Removed.', 'There was nothing to remove.']) {
-      const text = await must('desk', 'meshwork uninstall --yes');
-      expect(text.split('\n').slice(-3)).toEqual([summary, expect.any(String), line]);
-      expect(await disk('desk')).toEqual(before.get('desk'));
-      if (isRoot) expect(existsSync(`/tmp/meshwork-code-${IDS.desk}`)).toBe(false);
+  it('meshwork uninstall knows after a late Ctrl-C that the node has left its mesh', async () => {
+    const { nextDryRun } = await interruptedLate();
+    expect(nextDryRun).toContain('this node is no member of its mesh any more');
+    expect(nextDryRun).not.toMatch(/cannot be reached|membership|only admin/);
+  });
+
+  async function uninstallDesk() {
+    const text = await must('desk', 'meshwork uninstall --yes');
+    return {
+      lastLines: text.split('\n').slice(-3),
+      paths: await disk('desk'),
+      hasCodeCache: existsSync(`/tmp/meshwork-code-${IDS.desk}`),
+    };
+  }
+
+  const deskUninstalled = step(async () => ({
+    first: await uninstallDesk(),
+    second: await uninstallDesk(),
+    claudeSettings: readFileSync(join(root, 'desk/.claude/settings.json'), 'utf8'),
+    commits: await must('desk', 'cd app; git fsck --no-dangling; git log --format=%s'),
+    copiesOnTower: await must('tower', `find ${NODE} -name file`),
+    statusOfTower: await must('tower', 'meshwork status --json'),
+  }));
+
+  it.each([
+    { time: 'first', summary: 'Removed.' },
+    { time: 'second', summary: 'There was nothing to remove.' },
+  ] as const)(
+    'meshwork uninstall ends the $time time with $summary and the line for npm',
+    async ({ time, summary }) => {
+      const { lastLines } = (await deskUninstalled())[time];
+      const forNpm = `npm uninstall -g --prefix ${root}/desk/.local meshwork`;
+      expect(lastLines).toEqual([summary, expect.any(String), forNpm]);
+    },
+  );
+
+  it('meshwork uninstall leaves the disk as it was before', async () => {
+    const { first, second, claudeSettings } = await deskUninstalled();
+    for (const { paths, hasCodeCache } of [first, second]) {
+      expect(paths).toEqual(before.get('desk'));
+      if (isRoot) expect(hasCodeCache).toBe(false);
     }
-    expect(readFileSync(join(root, 'desk/.claude/settings.json'), 'utf8')).toBe(SETTINGS);
-    expect(await must('desk', 'cd app; git fsck --no-dangling; git log --format=%s')).toBe(
-      'second\nfirst',
-    );
-    expect(await must('tower', `find ${NODE} -name file`)).toBe('');
-    expect(await must('tower', 'meshwork status --json')).not.toMatch(
-      /"name": "desk",\s*"state": "alive"/,
-    );
+    expect(claudeSettings).toBe(SETTINGS);
   });
 
-  it('meshwork uninstall ends jobs with --force, stops the service first, and removes what `add` has put there', async () => {
+  it('meshwork uninstall leaves the repository whole, with the commit of a job', async () => {
+    expect((await deskUninstalled()).commits).toBe('second\nfirst');
+  });
+
+  it('meshwork uninstall leaves nothing of this node on the other one', async () => {
+    const { copiesOnTower, statusOfTower } = await deskUninstalled();
+    expect(copiesOnTower).toBe('');
+    expect(statusOfTower).not.toMatch(/"name": "desk",\s*"state": "alive"/);
+  });
+
+  const towerUninstalledByForce = step(async () => {
     const manager = join(root, 'manager');
     writeTree(manager, { 'mock.mjs': readFileSync('test/fixtures/mock-systemctl.mjs', 'utf8') });
     writeScript(join(manager, 'loginctl'), 'echo Linger=yes');
@@ -269,12 +349,27 @@ describe('meshwork uninstall', () => {
       'tower',
       'meshwork setup claude --yes --status-line; meshwork run --background -- sleep 98761',
     );
-    expect(await must('tower', `${meshwork} uninstall --yes --force`)).toMatch(/Removed\.$/);
-    expect(readFileSync(join(manager, 'keys-at-stop'), 'utf8')).toMatch(/^1\n/);
-    expect(await disk('tower')).toEqual(before.get('tower'));
-    expect(readFileSync(join(root, 'tower/.ssh/authorized_keys'), 'utf8')).toBe(
-      'ssh-ed25519 MINE\n',
-    );
+
+    return {
+      text: await must('tower', `${meshwork} uninstall --yes --force`),
+      ourKeysAtEachStop: readFileSync(join(manager, 'keys-at-stop'), 'utf8'),
+      paths: await disk('tower'),
+      keys: readFileSync(join(root, 'tower/.ssh/authorized_keys'), 'utf8'),
+    };
+  });
+
+  it('meshwork uninstall ends jobs with --force', async () => {
+    expect((await towerUninstalledByForce()).text).toMatch(/Removed\.$/);
     await until('every process is gone', () => processesAt(root).length === 0);
+  });
+
+  it('meshwork uninstall stops the service before it removes the key for ssh', async () => {
+    expect((await towerUninstalledByForce()).ourKeysAtEachStop).toMatch(/^1\n/);
+  });
+
+  it('meshwork uninstall removes what `add` has put there', async () => {
+    const { paths, keys } = await towerUninstalledByForce();
+    expect(paths).toEqual(before.get('tower'));
+    expect(keys).toBe('ssh-ed25519 MINE\n');
   });
 });
