@@ -46,7 +46,7 @@ const NOT_RUN: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'docs/terminals.md': { htop: 'It waits for keys. attach.test.ts types into such programs.' },
   'docs/ui.md': { 'ssh -L': 'It never ends, and needs a machine that ssh reaches.' },
   'docs/upgrading.md': {
-    'npm install': 'It needs an installed node. old-home.test.ts restarts one with a new build.',
+    'npm install': 'It needs an installed node. upgrade-release.test.ts takes the same steps.',
     '.meshwork.upgrade': 'upgrade.test.ts reads this line, and runs it after a crash.',
   },
 };
