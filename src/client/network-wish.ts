@@ -22,10 +22,13 @@ export async function noteWishOfUp(home: Home, words: readonly string[]): Promis
   else wishes.noteNewStart(home, wishes.requestIn(words, process.env));
 }
 
-/** `restart` keeps the variables of the daemon, so only its flags count. */
-export async function noteWishOfRestart(home: Home, words: readonly string[]): Promise<void> {
+/**
+ * `restart` keeps the variables of the daemon, so only its flags count.
+ * @returns a function that closes again what they have opened, for a restart that fails
+ */
+export async function noteWishOfRestart(home: Home, words: readonly string[]): Promise<() => void> {
   const { noteRequest, requestIn } = await loadWishes();
-  noteRequest(home, requestIn(words));
+  return noteRequest(home, requestIn(words));
 }
 
 /** A service takes a running daemon over as it is. Otherwise it gets this process's variables. */

@@ -87,22 +87,33 @@ export function noteNewStart(home: Home, request: NetworkRequest): void {
   changeWish(home, ({ unmet }) => ({ last: request, unmet: without(unmet, request) }));
 }
 
-/** Notes a request that adds to those with which the node was started. */
-export function noteRequest(home: Home, request: NetworkRequest): void {
-  changeWish(home, ({ last, unmet }) => ({
-    last: { ...last, ...request },
-    unmet: without(unmet, request),
-  }));
+/**
+ * Notes a request that adds to those with which the node was started.
+ * @returns a function that closes again what the request has opened
+ */
+export function noteRequest(home: Home, request: NetworkRequest): () => void {
+  const before = readWish(home);
+  changeWish(home, (wish) => withRequest(wish, request));
+  return () => changeWish(home, () => withRequest(before, closingPartOf(request)));
 }
+
+const withRequest = ({ last, unmet }: Wish, request: NetworkRequest): Wish => ({
+  last: { ...last, ...request },
+  unmet: without(unmet, request),
+});
 
 /** Notes what a request closes that was not carried out. What it would have opened is dropped. */
 export function noteUnmet(home: Home, request: NetworkRequest): void {
+  const closing = closingPartOf(request);
+  changeWish(home, ({ last, unmet }) => ({ last, unmet: { ...unmet, ...closing } }));
+}
+
+function closingPartOf(request: NetworkRequest): NetworkRequest {
   const { listen, forbidsMdns } = limitsOf(request);
-  const closing = {
+  return {
     ...(listen !== null && { listen: request.listen }),
     ...(forbidsMdns && { mdns: false }),
   };
-  changeWish(home, ({ last, unmet }) => ({ last, unmet: { ...unmet, ...closing } }));
 }
 
 /** The settings of a request that the other one does not name. */

@@ -23,8 +23,13 @@ const RECHECK_MS = 100;
  * runner meanwhile.
  */
 export async function restartCommand(context: CliContext, options: UpOptions): Promise<void> {
-  await noteWishOfRestart(context.home, flagWords(options));
-  const { api, jobs } = await restartDaemon(context, options);
+  const closeAgain = await noteWishOfRestart(context.home, flagWords(options));
+  const { api, jobs } = await restartDaemon(context, options, closeAgain).catch(
+    (error: unknown) => {
+      closeAgain();
+      throw error;
+    },
+  );
   const { daemon } = api;
   api.close();
   for (const notice of await keepName(context.home, options.name)) printError(notice);
@@ -51,8 +56,15 @@ export async function handOver(api: ApiClient): Promise<HandOver> {
   return released;
 }
 
-/** @returns a connection to the new daemon, which the caller closes, and how many jobs ran on */
-export async function restartDaemon(context: CliContext, options: UpOptions) {
+/**
+ * @param beforeFallback runs before a daemon is started with the earlier flags after all
+ * @returns a connection to the new daemon, which the caller closes, and how many jobs ran on
+ */
+export async function restartDaemon(
+  context: CliContext,
+  options: UpOptions,
+  beforeFallback?: () => void,
+) {
   checkUpFlags(options);
   const service = await installedService(context.home);
 
@@ -72,7 +84,7 @@ export async function restartDaemon(context: CliContext, options: UpOptions) {
 
   const api = isSupervised
     ? await waitForSupervisor(context)
-    : await startAgain(context, released, options);
+    : await startAgain(context, released, options, beforeFallback);
   return { api, jobs: released.jobs_running };
 }
 
@@ -89,6 +101,7 @@ async function startAgain(
   context: CliContext,
   { flags, env }: HandOver,
   options: UpOptions,
+  beforeFallback?: () => void,
 ): Promise<ApiClient> {
   const start = async (words: readonly string[]): Promise<ApiClient> =>
     (await ensureDaemon(context.home, 'cli', { cliPath: context.cliPath, flags: words, env })).api;
@@ -97,6 +110,7 @@ async function startAgain(
     return await start(withFlags(flags, options));
   } catch (error) {
     if (!(error instanceof MeshError) || flagWords(options).length === 0) throw error;
+    beforeFallback?.();
     (await start(flags)).close();
     throw new MeshError(
       error.code,
