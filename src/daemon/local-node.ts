@@ -53,7 +53,7 @@ export class LocalNode {
 
   /** @throws MeshError if the port, the roster or the runner can't be used */
   async start(): Promise<void> {
-    const { probe, home, login, user, launcher, runnerHost, views } = this.#services;
+    const { probe, home, login, user, launcher, runnerHost, views, log } = this.#services;
     const {
       syncThread,
       executorJobs,
@@ -65,7 +65,7 @@ export class LocalNode {
       projects,
     } = this.#services;
 
-    if (this.#services.isNewCopy) await forgetCopiedRunner(home.runnerSocket);
+    if (this.#services.isNewCopy) await forgetCopiedRunner(home.runnerSocket, log);
     const [detected] = await Promise.all([
       probe.start((facts) => this.#publishFacts(facts)),
       runnerHost.start(),

@@ -1,23 +1,38 @@
 import { once } from 'node:events';
-import { rmSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import path from 'node:path';
-import { systemCodeOf } from '../util/index.ts';
+import { ifThere } from '../platform/files/if-there.ts';
+import { type Logger, systemCodeOf, tryOrWarn } from '../util/index.ts';
+import { parseResult } from './runner/orders.ts';
+import { OutputLog } from './runner/output-log.ts';
 
-/** The lock names a runner, and the folder names the attempts whose processes the next one ends. */
-const RECORDS_OF_PROCESSES = ['runner.lock', 'runner-jobs'];
 const NOBODY_LISTENS = ['ENOENT', 'ECONNREFUSED', 'ENOTSOCK'];
 
 /**
  * Call this at the first start in a copy of a MESHWORK_HOME. The processes that its records name
  * belong to the original, which may run on this machine, and must not be ended.
  */
-export async function forgetCopiedRunner(socketPath: string): Promise<void> {
+export async function forgetCopiedRunner(socketPath: string, log: Logger): Promise<void> {
   // Some file systems number their folders anew, so that a home only looks like a copy.
   if (await mayListen(socketPath)) return;
 
-  for (const name of RECORDS_OF_PROCESSES)
-    rmSync(path.join(path.dirname(socketPath), name), { recursive: true, force: true });
+  const home = path.dirname(socketPath);
+  rmSync(path.join(home, 'runner.lock'), { recursive: true, force: true });
+
+  // The next runner ends the processes of each attempt in its journal that has no result. One that
+  // has a result stays, since the home may only have been moved, and nobody else could report it.
+  const journal = path.join(home, 'runner-jobs');
+  for (const name of ifThere(() => readdirSync(journal)) ?? []) {
+    if (!hasResult(path.join(home, 'jobs', name), log))
+      rmSync(path.join(journal, name), { recursive: true, force: true });
+  }
+}
+
+function hasResult(folder: string, log: Logger): boolean {
+  const load = () => OutputLog.load(folder, Number.MAX_SAFE_INTEGER, log);
+  const loaded = tryOrWarn(log, 'an output log cannot be read', { folder }, load);
+  return parseResult(loaded?.result ?? '') !== null;
 }
 
 async function mayListen(socketPath: string): Promise<boolean> {
