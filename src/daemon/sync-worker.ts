@@ -7,7 +7,7 @@ import { fullDiskFault } from '../platform/files/file-fault.ts';
 import { syncThreadPosition } from '../platform/thread-position.ts';
 import { MirrorOperations } from '../compat/executors/thread/mirror-operations.ts';
 import { OriginOperations } from '../sync/thread/origin-operations.ts';
-import { setLeftoversFolder, removeLeftovers } from '../sync/repository/git-files.ts';
+import { setLeftoversFolder, removeLeftovers } from '../sync/repository/leftovers.ts';
 import { unloadUnused } from '../sync/thread/projects-in-use.ts';
 import {
   codeOf,

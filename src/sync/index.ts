@@ -17,13 +17,14 @@
 export { DependencyInstaller } from './executor/dependency-installer.ts';
 export type { ProjectPlace } from './executor/project-path.ts';
 export { type AttemptTrees, TreeSessions } from './executor/tree-sessions.ts';
-export { reportRemoved, TemporaryProjects } from './origin/gone-projects.ts';
+export { reportRemoved } from './origin/removed-work-trees.ts';
+export { TemporaryProjects } from './origin/temporary-projects.ts';
 export type { JobEnds, ReturnResult } from './origin/job-ends.ts';
 export { type CopyLease, FirstCopies } from './origin/start/first-copies.ts';
 export { JobStarts } from './origin/start/job-starts.ts';
 export type { SentFiles } from './origin/start/start-types.ts';
 export { LiveRounds } from './origin/live-rounds.ts';
-export { settingsOf } from './origin/project-parts.ts';
+export { settingsOf } from './origin/joined-folders.ts';
 export { ProjectRegistry } from './origin/project-registry.ts';
 export { ProjectService } from './origin/project-service.ts';
 export { PROJECT_SETTINGS_NAME, readProjectLocks } from './origin/project-settings.ts';

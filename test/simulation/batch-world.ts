@@ -315,7 +315,7 @@ export class BatchWorld {
       returns: {
         nodeOf: ({ job }) => this.#machines[this.#ledger.nodes.get(job) ?? -1]?.id ?? null,
         bringBack: round,
-        bringBackPart: round,
+        bringBackSoFar: round,
         notStarted: nothing,
         giveUp: nothing,
         holdLateChanges: () => null,

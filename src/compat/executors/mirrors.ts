@@ -8,7 +8,7 @@ import {
 import type { RoundRequest, TreeTerms } from '../../sync/thread/origin-interface.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { ProjectRegistry } from '../../sync/origin/project-registry.ts';
-import { decisionsOf } from '../../sync/origin/project-parts.ts';
+import { decisionsOf } from '../../sync/origin/joined-folders.ts';
 import { isOldExecutor } from '../../sync/origin/old-executors.ts';
 import type { SecretDecisions } from '../../sync/origin/secret-decisions.ts';
 import type { TreeJobs } from '../../sync/origin/tree-jobs.ts';

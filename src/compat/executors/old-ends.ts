@@ -28,7 +28,7 @@ import {
   type ReturnResult,
 } from '../../sync/origin/job-ends.ts';
 import { downgradedText, isOldExecutor } from '../../sync/origin/old-executors.ts';
-import { settingsOf } from '../../sync/origin/project-parts.ts';
+import { settingsOf } from '../../sync/origin/joined-folders.ts';
 import type { ProjectService } from '../../sync/origin/project-service.ts';
 import type { RoundQueue } from '../../sync/origin/round-queue.ts';
 import { unmatchedNotices } from '../../sync/origin/round-records.ts';

@@ -99,7 +99,7 @@ export class OriginEnds {
     if (returns === null) return closeItems(this.#shared, group, drafts, place);
 
     const firstItem = itemIdOf(job, 0);
-    const returned = await returns.bringBackPart({ job, attempt }, firstItem, outcome);
+    const returned = await returns.bringBackSoFar({ job, attempt }, firstItem, outcome);
     // If their changes did not come, these items wait for the round at the end of the group.
     if (isDaemonEnding() || returned.missing !== null) return;
 

@@ -33,7 +33,7 @@ export interface ProjectSync {
     | 'nodeOf'
     | 'notStarted'
     | 'bringBack'
-    | 'bringBackPart'
+    | 'bringBackSoFar'
     | 'holdLateChanges'
     | 'noticesOnUnknownOutcome'
     | 'giveUp'

@@ -2,7 +2,7 @@
 import { cliCommand, type JobId, namesOf } from '../../util/index.ts';
 import type { Outcome } from '../../protocol/jobs/jobs.ts';
 import { otherPlaceText } from '../thread/origin-interface.ts';
-import { fromOwnFolder } from './project-parts.ts';
+import { fromOwnFolder } from './joined-folders.ts';
 import { sendCommand, skipCommand } from './secret-decisions.ts';
 import type { TreeJob } from './tree-jobs.ts';
 

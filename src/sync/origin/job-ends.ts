@@ -148,14 +148,20 @@ export class JobEnds {
   }
 
   /**
-   * Brings home the changes that a running job has made so far, and files them under the id `part`.
-   * Never throws.
+   * Brings home the changes that a running job has made so far. Never throws.
+   * @param filedUnder the id by which `undo` and `diff` find these changes
    */
-  async bringBackPart(key: AttemptKey, part: JobId, outcome: Outcome): Promise<ReturnResult> {
-    const whole = this.#jobs.get(key);
-    if (whole !== null) this.#jobs.addInMemory({ ...whole, job: part });
-    const returned = await this.bringBack({ job: part, attempt: key.attempt, outcome });
-    this.#jobs.forget({ job: part, attempt: key.attempt });
+  async bringBackSoFar(
+    key: AttemptKey,
+    filedUnder: JobId,
+    outcome: Outcome,
+  ): Promise<ReturnResult> {
+    const running = this.#jobs.get(key);
+    const standIn = { job: filedUnder, attempt: key.attempt };
+    if (running !== null) this.#jobs.addInMemory({ ...running, job: filedUnder });
+
+    const returned = await this.bringBack({ ...standIn, outcome });
+    this.#jobs.forget(standIn);
     return returned;
   }
 

@@ -1,5 +1,7 @@
 // Tells apart the nodes of earlier releases, which know no rounds.
 
+/** From this protocol on, a node understands `ws.gone`. */
+export const FIRST_PROTOCOL_WITH_GONE = 2;
 const FIRST_PROTOCOL_WITH_ROUNDS = 3;
 
 export const isOldExecutor = ({ protocol }: { readonly protocol: number }): boolean =>

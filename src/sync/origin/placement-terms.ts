@@ -16,7 +16,7 @@ import type { Receiver } from '../rules/sent-dependencies.ts';
 import type { Project, ScanRefusal } from '../thread/executor-interface.ts';
 import type { SendCosts, Survey } from '../thread/origin-interface.ts';
 import { buildsNamedBy, dependenciesTo, type JobProject } from './job-project.ts';
-import { fromOwnFolder, rootsOf } from './project-parts.ts';
+import { fromOwnFolder, rootsOf } from './joined-folders.ts';
 import type { ProductsAt } from './project-registry.ts';
 import { sendCommand, skipCommand } from './secret-decisions.ts';
 import { whyUnsynced } from './unsynced-paths.ts';

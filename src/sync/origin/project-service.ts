@@ -50,7 +50,7 @@ import { dependenciesTo, type JobProject, stepsBeforeCommand } from './job-proje
 import { hashOfFiles } from './lockfile-hash.ts';
 import { cannotBeSent, placementTermsOf, type Refusal } from './placement-terms.ts';
 import { ProducingJobs, staleProductsNotice } from './products-elsewhere.ts';
-import { decisionsOf, patternOf, rootsOf, settingsOf } from './project-parts.ts';
+import { decisionsOf, patternOf, rootsOf, settingsOf } from './joined-folders.ts';
 import { type ProjectRegistry, PROJECTS_MAX } from './project-registry.ts';
 import type { ProjectSettings } from './project-settings.ts';
 import { type Scanned, ScanQueue } from './scan-queue.ts';

@@ -10,7 +10,7 @@ import { IN_USE_MS } from '../thread/projects-in-use.ts';
 import { requestScanThere } from './early-scans.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import type { ProjectService } from './project-service.ts';
-import { settingsOf } from './project-parts.ts';
+import { settingsOf } from './joined-folders.ts';
 import { PROJECT_FILE, storesIn } from '../round/state/store-paths.ts';
 import { hadFinalRound, projectKeyOf, type TreeJobs } from './tree-jobs.ts';
 

@@ -11,7 +11,7 @@ import type {
   TreeTerms,
 } from '../thread/origin-interface.ts';
 import { isWorthCompressing, type TreeLink } from '../thread/tree-channel.ts';
-import { decisionsOf } from './project-parts.ts';
+import { decisionsOf } from './joined-folders.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import { hadFinalRound, type TreeJob } from './tree-jobs.ts';

@@ -5,7 +5,7 @@ import type { NamedFile } from '../../commands/rules/line-needs.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type { Survey } from '../thread/origin-interface.ts';
-import { fromOwnFolder, rootsOf } from './project-parts.ts';
+import { fromOwnFolder, rootsOf } from './joined-folders.ts';
 
 interface UnsyncedQuery {
   readonly project: Project;

@@ -1,3 +1,4 @@
+// Reads and writes the files of a git folder without starting git, under git's own locks.
 import { hash, randomUUID } from 'node:crypto';
 import {
   closeSync,
@@ -6,28 +7,26 @@ import {
   linkSync,
   mkdirSync,
   openSync,
-  readdirSync,
-  readFileSync,
   readSync,
   renameSync,
   rmSync,
   type Stats,
   writeFileSync,
 } from 'node:fs';
-import { join } from 'node:path';
 import { GIT_FILE_BYTES_MAX } from '../rules/git-state.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
-import { GIT_LEFTOVERS_FOLDER, GIT_PIECE_BYTES } from '../../protocol/sync/git-calls.ts';
+import { GIT_PIECE_BYTES } from '../../protocol/sync/git-calls.ts';
 import { folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull, bufferOf, readBytes, resolveLinks, statOrNull } from '../files/byte-files.ts';
 import { isSettled } from '../../platform/files/disk-clock.ts';
-import { describeFailure, GitFailure } from './failure.ts';
+import { GitFailure } from './failure.ts';
 import { closingAsync } from '../../platform/files/descriptors.ts';
 import type { TreeOwner } from '../files/tree-folders.ts';
+import { noteLeftovers } from './leftovers.ts';
 
 const NO_HARD_LINKS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', 'EXDEV', 'EACCES'];
 
-/** A value parsed from a file, with a fingerprint that changes whenever the value does. */
+/** A value parsed from a file, with a digest that changes whenever the value does. */
 export interface Parsed<T> {
   readonly value: T;
   readonly digest: string;
@@ -63,23 +62,25 @@ export function readPiece(fd: number, at: number, bytes: number): Uint8Array {
  * unchanged.
  */
 export class StatCache<T> {
-  readonly #known = new Map<string, { readonly stats: string; readonly made: T }>();
+  readonly #known = new Map<string, { readonly stamp: string; readonly value: T }>();
 
   /**
-   * Returns the cached value or calls `make`; null if the path is missing. `question` is an extra
-   * cache key.
+   * Returns the cached value or calls `make`; null if the path is missing.
+   * @param question what `make` depends on besides the path; a value is reused only for the same
    */
   of(path: string, make: () => T, question = ''): T | null {
     const startedMs = Date.now();
-    const found = statOrNull(path);
+    const stats = statOrNull(path);
+    const stamp = stampOf(stats) + question;
     const known = this.#known.get(path);
-    const stats = stampOf(found) + question;
-    if (known?.stats === stats) return known.made;
+    if (known?.stamp === stamp) return known.value;
+
     this.#known.delete(path);
-    if (found === null) return null;
-    const made = make();
-    if (isSettled(found, startedMs)) this.#known.set(path, { stats, made });
-    return made;
+    if (stats === null) return null;
+    const value = make();
+    // A file that was written just now may be written again without getting a new stamp.
+    if (isSettled(stats, startedMs)) this.#known.set(path, { stamp, value });
+    return value;
   }
 }
 
@@ -98,7 +99,8 @@ export class GitFiles {
   }
 
   read(path: string, bytesMax = GIT_FILE_BYTES_MAX): Buffer | null {
-    return this.#followsLinks || resolveLinks(path) === path ? readBytes(path, bytesMax) : null;
+    const mayRead = this.#followsLinks || resolveLinks(path) === path;
+    return mayRead ? readBytes(path, bytesMax) : null;
   }
 
   /**
@@ -133,11 +135,12 @@ export class GitFiles {
       { path: lock, sha1: digestOf(Buffer.from(content, 'latin1')) },
       { path: draft },
     ]);
+
     try {
       this.create(draft, content);
-      const isLinked =
-        ifThere(() => linkSync(bufferOf(draft), bufferOf(lock)), ['EEXIST', ...NO_HARD_LINKS]) !==
-        null;
+      const link = (): void => linkSync(bufferOf(draft), bufferOf(lock));
+      const isLinked = ifThere(link, ['EEXIST', ...NO_HARD_LINKS]) !== null;
+      // On a disk without hard links, the lock is made first and filled afterwards.
       if (isLinked || this.create(lock, content)) return forget;
     } finally {
       this.remove(draft);
@@ -170,19 +173,24 @@ export class GitFiles {
   writeIf(path: string, content: string | null, mayWrite: () => boolean): boolean {
     const forget = this.lock(path, content ?? `meshwork removes this file (${randomUUID()})\n`);
     if (forget === null) return false;
-    let isLocked = true;
+
+    let hasLockBecomeFile = false;
     try {
       if (!mayWrite()) return false;
-      if (content === null) this.remove(path);
-      else renameSync(bufferOf(`${path}.lock`), bufferOf(path));
-      isLocked = content === null;
+      if (content === null) {
+        this.remove(path);
+      } else {
+        renameSync(bufferOf(`${path}.lock`), bufferOf(path));
+        hasLockBecomeFile = true;
+      }
       return true;
     } finally {
-      if (isLocked) this.remove(`${path}.lock`);
+      if (!hasLockBecomeFile) this.remove(`${path}.lock`);
       forget();
     }
   }
 
+  /** Removes a file or folder, unless it is reached through a link. */
   remove(path: string): void {
     if (resolveLinks(folderOf(path)) === folderOf(path))
       rmSync(bufferOf(path), { force: true, recursive: true });
@@ -219,67 +227,4 @@ export class GitFiles {
       forget();
     }
   }
-}
-
-// Removes the locks and temporary files that a killed daemon left in `.git`. Each is noted in
-// MESHWORK_HOME before it is made, with what proves it to be ours: a random name, or its content.
-// Anybody else's lock has other content.
-
-const LOCK_BYTES_MAX = 256 * 1024 * 1024;
-
-interface Leftover {
-  readonly path: string;
-  /**
-   * The hash of the file's content, which proves it to be ours. It is absent if a random name
-   * proves that.
-   */
-  readonly sha1?: string;
-  /** A second lock file, which the same git process holds and leaves empty. */
-  readonly along?: string;
-}
-
-let notes: string | null = null;
-
-export function setLeftoversFolder(workspaces: string): void {
-  notes = join(workspaces, GIT_LEFTOVERS_FOLDER);
-}
-
-/**
- * Notes files that are about to be made, for cleanup after a crash.
- * @returns a function to call once they are gone
- */
-export function noteLeftovers(files: readonly Leftover[]): () => void {
-  if (notes === null || files.length === 0) return () => undefined;
-  const note = join(notes, randomUUID());
-  mkdirSync(notes, { recursive: true, mode: 0o700 });
-  writeFileSync(note, `${JSON.stringify(files)}\n`);
-  return () => rmSync(note, { force: true });
-}
-
-/**
- * Call this only when the sync thread starts or ends. A note stays while its files can't be
- * removed.
- */
-export function removeLeftovers(): void {
-  const folder = notes;
-  if (folder === null) return;
-  for (const note of (ifThere(() => readdirSync(folder)) ?? []).map((name) => join(folder, name))) {
-    try {
-      const text = readFileSync(note, 'utf8');
-      // If a note was cut off, its files were never made.
-      for (const file of text.endsWith('}]\n') ? (JSON.parse(text) as Leftover[]) : [])
-        removeIfOurs(file);
-      rmSync(note);
-    } catch (error) {
-      process.stderr.write(`a lock of git could not be removed: ${describeFailure(error)}\n`);
-    }
-  }
-}
-
-function removeIfOurs({ path, sha1, along }: Leftover): void {
-  const content = sha1 === undefined ? null : readBytes(path, LOCK_BYTES_MAX);
-  if (sha1 !== undefined && (content === null || hash('sha1', content) !== sha1)) return;
-  for (const one of along !== undefined && lstatOrNull(along)?.size === 0 ? [along, path] : [path])
-    if (resolveLinks(folderOf(one)) === folderOf(one))
-      rmSync(bufferOf(one), { force: true, recursive: true });
 }

@@ -28,7 +28,7 @@ import {
   type RoundOutcome,
   type TreeTerms,
 } from '../../thread/origin-interface.ts';
-import { reportRemoved } from '../gone-projects.ts';
+import { reportRemoved } from '../removed-work-trees.ts';
 import type { Comparison } from '../installs/installs.ts';
 import { withSecretsHint } from '../installs/secrets-hint.ts';
 import type { JobProject } from '../job-project.ts';

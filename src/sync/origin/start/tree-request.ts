@@ -18,7 +18,7 @@ import type { TreeLink } from '../../thread/tree-channel.ts';
 import { missingBuilds } from '../installs/copied-builds.ts';
 import { buildsNamedBy, type JobProject } from '../job-project.ts';
 import { consentedPaths, redirectedPaths, withheldFrom } from '../named-paths.ts';
-import { rootsOf } from '../project-parts.ts';
+import { rootsOf } from '../joined-folders.ts';
 import type { TreeJob } from '../tree-jobs.ts';
 import type { JobStartsOptions, LeasedJob, TreeGrant } from './start-types.ts';
 

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync, statSync } fr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { lookFor, reportRemoved } from '../../../../src/sync/origin/gone-projects.ts';
+import { lookFor, reportRemoved } from '../../../../src/sync/origin/removed-work-trees.ts';
 import { writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const RECORD = 'app/.git/worktrees/work';

@@ -18,7 +18,7 @@ function carrier(isShipped: boolean, notStarted: string[] = []): ProjectSync {
     returns: {
       nodeOf: () => (isShipped ? BETA : null),
       notStarted: ({ job, attempt }) => void notStarted.push(`${job}/${attempt}`),
-      bringBackPart: () => Promise.reject(new Error('no job here is a group')),
+      bringBackSoFar: () => Promise.reject(new Error('no job here is a group')),
       bringBack: async () => ({ changes: NO_CHANGES, notices: [], missing: null }),
       holdLateChanges: () => null,
       noticesOnUnknownOutcome: () => [],

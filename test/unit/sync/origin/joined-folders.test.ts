@@ -8,7 +8,7 @@ import {
   patternOf,
   rootsOf,
   settingsOf,
-} from '../../../../src/sync/origin/project-parts.ts';
+} from '../../../../src/sync/origin/joined-folders.ts';
 import type { Project } from '../../../../src/sync/thread/executor-interface.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { IgnoreMatcher } from '../../../../src/compat/origins/thread/tree-reader.ts';
