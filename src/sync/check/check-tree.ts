@@ -38,6 +38,7 @@ export async function checkTree(
   const terms = syncState.facts.lastTerms;
   if (terms === undefined)
     return err('no command of this release has run in its tree yet. Run one, and check again');
+
   const scan = terms.withholdsIgnored
     ? { ...request.scan, isForOtherPlatform: true }
     : request.scan;
@@ -56,6 +57,7 @@ export async function checkTree(
   }
 }
 
+/** What a check lacks to be the request of a round, which the engine's first step needs. */
 const NO_JOB_STARTS = {
   kind: 'full',
   isPeriodic: false,
@@ -78,13 +80,11 @@ async function compareAndJudge(round: RoundSetup): Promise<TreeCheck> {
   const judge = judgeOf(account, evidence);
   const secrets = { sent: scans.here.secrets, leftThere: evidence.secretsLeftThere };
   const judged = differencesOf(disks, secrets).map((one) => ({ ...one, ...judge(one) }));
-  return summaryOf(
-    await confirmFaults(round.store, round.tree, judged),
-    inGit,
-    countFilesAlike(disks),
-  );
+  const confirmed = await confirmFaults(round.store, round.tree, judged);
+  return summaryOf(confirmed, inGit, countFilesAlike(disks));
 }
 
+/** Lists both disks, and then hashes the files that their sizes don't tell apart. */
 async function readBothDisks(store: ProjectStore, tree: TreeClient): Promise<BothDisks> {
   const listed = await askBothDisks(store, tree, { paths: null, corrects: false });
   const paths = filesOfEqualSize(listed.here, listed.there);
@@ -130,6 +130,7 @@ async function confirmFaults(
 ): Promise<JudgedDifference[]> {
   const suspects = withoutMereContainers(all).filter(({ explanation }) => explanation === null);
   if (suspects.length === 0) return [...all];
+
   const now = await askBothDisks(store, tree, {
     paths: suspects.map(({ path }) => path),
     corrects: true,

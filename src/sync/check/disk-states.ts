@@ -55,6 +55,7 @@ async function listAll({ root, side }: CheckedFolder): Promise<[string, DiskStat
   return [...states];
 }
 
+/** @param corrects the scanner is told the true hash of each file that it takes for unchanged */
 async function hashSome(
   { root, side, scanner }: CheckedFolder,
   paths: readonly string[],
@@ -65,15 +66,19 @@ async function hashSome(
   const states = new Map<string, DiskState>();
   await walkAfresh(root, side, async (found): Promise<NextStep> => {
     const { path } = found;
-    if (!wanted.has(path)) return onTheWay.has(path) ? 'go on' : 'skip';
+    const nextStep = onTheWay.has(path) ? 'go on' : 'skip';
+    if (!wanted.has(path)) return nextStep;
+
     const state = stateOf(found);
     if (found.kind !== 'file' || state.kind !== 'file') {
       states.set(path, state);
-      return onTheWay.has(path) ? 'go on' : 'skip';
+      return nextStep;
     }
+
     const readMs = Date.now();
     const hash = await found.hash();
     states.set(path, { ...state, hash });
+
     const believed = corrects ? scanner.entryIfUnchanged(path, found.stat) : null;
     if (hash !== null && believed?.kind === 'file')
       scanner.noteHash(path, { ...believed, hash, readMs }, found.stat);

@@ -126,18 +126,25 @@ async function boundBuildsOn(
     .filter(({ path }) => scope.unportable.has(folderByWitness.get(path) ?? ''))
     .map(({ path, entry }) => ({ path, offset: 0, size: Math.min(entry.size, HEAD_BYTES) }));
 
-  const heads: (Uint8Array | null)[] = [];
-  for (let at = 0; at < pieces.length; at += PATHS_PER_CALL_MAX)
-    heads.push(...(await endpoint.read(pieces.slice(at, at + PATHS_PER_CALL_MAX))));
+  const heads = await readPieces(endpoint, pieces);
 
   const isBound = (path: string, head: Uint8Array | null): boolean => {
     // A build that is under way may have removed the file since the walk.
     if (head === null) return disks[side].has(path);
     return isBuildState(path) || isUnportableContent(Buffer.from(head).toString('latin1'));
   };
-  return pieces.flatMap(({ path }, at) =>
-    isBound(path, heads[at] ?? null) ? (folderByWitness.get(path) ?? []) : [],
-  );
+  const witnesses = pieces.filter(({ path }, at) => isBound(path, heads[at] ?? null));
+  return witnesses.flatMap(({ path }) => folderByWitness.get(path) ?? []);
+}
+
+async function readPieces(
+  endpoint: Pick<Endpoint, 'read'>,
+  pieces: Parameters<Endpoint['read']>[0],
+): Promise<(Uint8Array | null)[]> {
+  const contents: (Uint8Array | null)[] = [];
+  for (let at = 0; at < pieces.length; at += PATHS_PER_CALL_MAX)
+    contents.push(...(await endpoint.read(pieces.slice(at, at + PATHS_PER_CALL_MAX))));
+  return contents;
 }
 
 /** Without a budget, no ignored file travels. */
@@ -157,6 +164,8 @@ function exceedsBudget(budget: Budget | null, scope: RoundScope, disks: BothDisk
 }
 
 /**
+ * Finds the secrets in the tree that no command is known to have made there.
+ *
  * The content of such a file tells nothing, since commands and the user may have written to it. A
  * sent one is known by its mode, and any other by the fact that no round has seen a command make it.
  */

@@ -55,8 +55,8 @@ export async function compareRepositories(
     for (const one of gitDifferencesOf(folder, found)) differences.push(one);
 
     const isClone = folder !== '' && account.scope.ignoredRootOf(folder) !== null;
-    const keys = isClone || found === null ? [] : found.listings.here.keys();
-    for (const key of keys)
+    if (isClone || found === null) continue;
+    for (const key of found.listings.here.keys())
       if (isIndex(key)) tracked.add(childPath(folder, key.slice(INDEX.length)));
   }
   return { differences, tracked };
@@ -129,6 +129,7 @@ async function accountOfRepository(
   };
 }
 
+/** The keys of the index entries that `git add -N` has made. */
 function onlyIntendedIn(state: GitState): Set<string> {
   const keys = new Set<string>();
   for (const [key, value] of state)
@@ -136,14 +137,14 @@ function onlyIntendedIn(state: GitState): Set<string> {
   return keys;
 }
 
-function whyNotHome({
-  hasUnfinishedJobs,
-  isPostponed,
-  isRebasing,
-}: Record<
-  'hasUnfinishedJobs' | 'isPostponed' | 'isRebasing',
-  boolean
->): RepositoryAccount['whyNotHome'] {
+interface Delays {
+  readonly hasUnfinishedJobs: boolean;
+  readonly isPostponed: boolean;
+  readonly isRebasing: boolean;
+}
+
+function whyNotHome(delays: Delays): RepositoryAccount['whyNotHome'] {
+  const { hasUnfinishedJobs, isPostponed, isRebasing } = delays;
   if (!hasUnfinishedJobs && !isPostponed) return null;
   if (isRebasing) return 'rebase';
   return isPostponed ? 'postponed' : 'not_home_yet';

@@ -20,14 +20,17 @@ export async function accountOfRounds(round: RoundSetup): Promise<Account> {
   const { request, store, syncState } = round;
   const scans = await scanBoth(round);
   const { here, there } = scans;
+
   const { identities, isRestored, mayHaveMissedChanges } = syncState.facts;
   const postponedPaths = new Set(syncState.pending.all.keys());
   // A tree also stays unsettled while a change is postponed, and that must not excuse every other
   // path.
   const hasUnknownJobs =
     there.running.length > 0 || (there.isUnsettled && postponedPaths.size === 0);
+
   const scope = scopeOfScans(request, syncState, scans);
   const { clones } = await repositoriesOfRound(round, scans, scope);
+
   const account: RoundsAccount = {
     scope,
     excludedHere: here.excluded,

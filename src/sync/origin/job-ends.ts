@@ -133,7 +133,8 @@ export class JobEnds {
       return { ...result, ...heldChanges(job.job, job.terms.nodeName, round.missing) };
     }
 
-    // Write the job's end to disk now, since the executor does not report it again after a restart.
+    // Even an empty update writes the job's end to disk. The executor does not report that end
+    // again after a restart.
     const isTreeGone = round.fault.code === 'gone';
     this.#jobs.update(key, isTreeGone ? { stage: 'returned' } : {});
     return withFault(result, job, round.fault);

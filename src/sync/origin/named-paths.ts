@@ -76,12 +76,11 @@ export function redirectedPaths(
   const nonAppends = typed.otherWords.filter(({ place }) => !APPENDING.has(place));
   const overwrites = nonAppends.filter(({ place }) => OVERWRITING.has(place));
 
-  // Another part of the command, such as `cp` or `rm`, may have made the file anew.
+  // Another program of the command, such as `cp` or `rm`, may have made the file anew.
   const usedOtherwise = pathsIn(typed.invocations, nonAppends);
+  const onlyAppended = [...pathsIn([], appends)].filter((path) => !usedOtherwise.has(path));
   return {
-    appended: [...pathsIn([], appends)]
-      .filter((path) => !usedOtherwise.has(path))
-      .slice(0, REDIRECTED_MAX),
+    appended: onlyAppended.slice(0, REDIRECTED_MAX),
     overwritten: [...pathsIn([], overwrites)].slice(0, REDIRECTED_MAX),
   };
 }
@@ -117,9 +116,8 @@ function pathsInWords(
 ): PathsInWords {
   const cwd = resolve(root, textOfBytes(folder));
   const pathIfInProject = (directory: string | null, name: string): TreePath[] => {
-    const path = parseChangedPath(
-      bytesOfText(relative(root, resolve(cwd, directoryAt(directory, name)))),
-    );
+    const absolute = resolve(cwd, directoryAt(directory, name));
+    const path = parseChangedPath(bytesOfText(relative(root, absolute)));
     return path.ok ? [path.value] : [];
   };
 

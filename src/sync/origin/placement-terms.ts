@@ -189,9 +189,10 @@ function oversizeText(
 function outwardText(links: readonly string[], dependencies: Survey['dependencies']): string {
   const shown = namesOf(links, links.length, NAMES_SHOWN_MAX);
   const [verb, pronoun] = links.length === 1 ? ['leads', 'it'] : ['lead', 'them'];
-  const remedy = links.every((link) =>
+  const areAllPackages = links.every((link) =>
     dependencies.some(({ folder }) => link.startsWith(`${folder}/`)),
-  )
+  );
+  const remedy = areAllPackages
     ? '`--sync FOLDER` sends the folder of such a package along'
     : `if commands do without, .meshworkignore or --exclude leaves ${pronoun} out`;
   return `${shown} ${verb} out of the project, and what is behind ${pronoun} would be missing there (${remedy})`;

@@ -174,11 +174,7 @@ export class ProjectService {
       folder: await folderBelow(project, spec.cwd),
       settings: await settingsOf(project),
       typed: classified.typed,
-      calls: (classified.calls ?? []).map(({ program, operands, folder }) => ({
-        program,
-        operands,
-        folder: bytesOfText(relative(project.root, folder)),
-      })),
+      calls: callsBelow(project, classified.calls ?? []),
       files: classified.files,
       sync,
       item: spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs },
@@ -230,11 +226,8 @@ export class ProjectService {
     const afterMs = this.#outdatedUntilMs(lastScanned);
     if (lastScanned.scannedAtMs > afterMs) return ok(lastScanned);
 
-    const scanned = await this.#scanProject(
-      { ...lastScanned, settings: await settingsOf(lastScanned.project) },
-      spec,
-      afterMs,
-    );
+    const settings = await settingsOf(lastScanned.project);
+    const scanned = await this.#scanProject({ ...lastScanned, settings }, spec, afterMs);
     if (scanned.ok) {
       this.#jobs.set(job, scanned.value);
       return scanned;
@@ -465,7 +458,7 @@ export class ProjectService {
     spec: JobSpec,
     afterMs: number,
   ): Promise<Result<JobProject, Refusal>> {
-    const { project, folder, sync, settings, budget, typed } = unscanned;
+    const { project, folder, sync, settings, budget } = unscanned;
     checkSyncGlobs(project, sync);
 
     const scan = this.scanRequest(project, settings, sync);
@@ -474,24 +467,9 @@ export class ProjectService {
     const scanned = await this.#scans.scan(request, afterMs);
     if (!scanned.ok) return scanned;
 
-    const found = scanned.value.survey;
-    const { trackedFiles, stepsOnDemand } = await findOutsideInstalls(
-      project.root,
-      found,
-      settings,
-    );
-    const dependencies = [...found.dependencies, ...trackedFiles.map((file) => ({ folder: file }))];
-    const survey = { ...found, dependencies };
-    const installPlan = await planDependencyInstall(project.root, survey, settings, typed, folder);
-    const planned = {
-      ...unscanned,
-      ...scanned.value,
-      survey,
-      scan,
-      nodesWithTree,
-      installPlan,
-      stepsOnDemand,
-    };
+    const installs = await planInstalls(unscanned, scanned.value.survey);
+    const { installPlan } = installs;
+    const planned = { ...unscanned, ...scanned.value, ...installs, scan, nodesWithTree };
     // Dependencies that no node can install are no obstacle if they might be sent as files.
     if (!installPlan.ok && !dependenciesTo(BEST_RECEIVER, planned).prepare.ok) return installPlan;
 
@@ -524,6 +502,34 @@ export class ProjectService {
         return jobClass !== 'bound' && (jobClass !== 'light' || hasRequirements(requires));
     }
   }
+}
+
+/**
+ * Plans how a node would install the project's dependencies.
+ * @returns also the survey, with the dependencies that no ignored folder has shown to the scan
+ */
+async function planInstalls(
+  { project: { root }, settings, typed, folder }: UnscannedProject,
+  asScanned: Survey,
+): Promise<Pick<JobProject, 'survey' | 'installPlan' | 'stepsOnDemand'>> {
+  const { trackedFiles, stepsOnDemand } = await findOutsideInstalls(root, asScanned, settings);
+  const trackedDependencies = trackedFiles.map((file) => ({ folder: file }));
+  const survey = {
+    ...asScanned,
+    dependencies: [...asScanned.dependencies, ...trackedDependencies],
+  };
+
+  const installPlan = await planDependencyInstall(root, survey, settings, typed, folder);
+  return { survey, installPlan, stepsOnDemand };
+}
+
+/** Makes the folders of these calls relative to the project's root, as bytes. */
+function callsBelow({ root }: Project, calls: readonly ProgramCall[]): ProgramCall[] {
+  return calls.map(({ program, operands, folder }) => ({
+    program,
+    operands,
+    folder: bytesOfText(relative(root, folder)),
+  }));
 }
 
 /**

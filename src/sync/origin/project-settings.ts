@@ -36,7 +36,7 @@ const line = z
   .string()
   .max(RUN_CHARS_MAX)
   .refine((text) => text.trim() !== '' && !text.includes('\0'));
-const inside = z
+const pathInProject = z
   .string()
   .min(1)
   .max(TREE_PATH_BYTES_MAX)
@@ -50,7 +50,7 @@ const glob = z
   .refine((text) => !text.includes('\0') && !hasDotDot(text));
 
 const paths = z
-  .array(inside)
+  .array(pathInProject)
   .max(PREPARE_INPUTS_MAX)
   .default([])
   .register(accepts, {
@@ -106,7 +106,7 @@ const sections = {
     list: splitLine('a shell line that prints one unit on each line'),
     run: splitLine('a shell line with {} in the place of the units', line.includes('{}')),
     command: splitLine('the command that list and run stand for, as it is typed'),
-    junit: splitLine('a path relative to this file, without ".."', inside),
+    junit: splitLine('a path relative to this file, without ".."', pathInProject),
   },
   ship: {
     ignored: globListSchema(SYNC_GLOBS_MAX),
@@ -200,8 +200,8 @@ export async function checkProjectSettings(root: string): Promise<Result<Project
 
 /** Describes a setting that is of no use without another one; null if there is none. */
 function missingCompanionSetting({ prepare, split }: ProjectSettings): string | null {
-  const describesRunner = (split.list ?? split.run ?? split.junit ?? split.command) !== null;
-  if (describesRunner && (split.list === null || split.run === null))
+  const describesTestRunner = (split.list ?? split.run ?? split.junit ?? split.command) !== null;
+  if (describesTestRunner && (split.list === null || split.run === null))
     return 'a runner in [split] needs both split.list and split.run';
   if (prepare.run === null && prepare.makes.length > 0)
     return `prepare.makes = ${shownValue(prepare.makes)} needs prepare.run: what makes it?`;

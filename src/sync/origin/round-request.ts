@@ -202,7 +202,7 @@ function joinedScan(scan: ScanRequest, all: readonly TreeTerms[]): ScanRequest {
 const hasTypedExclude = ({ typedExclude = [] }: ScanRequest, glob: string): boolean =>
   typedExclude.includes(glob);
 
-/** The part of a job that the sync thread needs. */
+/** What the sync thread needs of a job. */
 export function roundJobOf(job: TreeJob): RoundJob {
   return {
     job: job.job,

@@ -46,7 +46,8 @@ function globBelow(place: JobPlace, glob: string): string {
   const joined = relativeToRoot(place, isNegated ? glob.slice(1) : glob);
   // No pattern can match the root itself, so all of its files are meant.
   const path = /^\.\/?$/.test(joined) ? '**' : joined;
-  if (path === '..' || path.startsWith('../') || /^\/+$/.test(path)) {
+  const leadsOut = path === '..' || path.startsWith('../') || /^\/+$/.test(path);
+  if (leadsOut) {
     throw new MeshError(
       'bad_argument',
       `the output ${glob} lies outside of the project; nothing was run`,

@@ -24,7 +24,10 @@ export interface Agreement {
  */
 export type GitAgreed = string | readonly (readonly [repository: string, agreement: Agreement])[];
 
+/** The key of the list of all agreements. No repository's folder begins with a slash. */
 const AGREEMENTS = '/';
+
+const storedKeyOf = (repository: string, key: string): string => `${repository}\0${key}`;
 
 export class AgreedStates {
   readonly #stored: StoredMap<GitAgreed>;
@@ -44,11 +47,12 @@ export class AgreedStates {
   stateOf(repository: string): GitState {
     const known = this.#states.get(repository);
     if (known !== undefined) return known;
+
     const state = new Map<string, string>();
-    const start = `${repository}\0`;
+    const prefix = storedKeyOf(repository, '');
     for (const [key, value] of this.#stored.all) {
-      if (key.startsWith(start) && typeof value === 'string')
-        state.set(key.slice(start.length), value);
+      if (key.startsWith(prefix) && typeof value === 'string')
+        state.set(key.slice(prefix.length), value);
     }
     this.#states.set(repository, state);
     return state;
@@ -58,17 +62,19 @@ export class AgreedStates {
   set(repository: string, agreement: Agreement | null, state: GitState = NO_STATE): void {
     const delta = deltaOf(this.stateOf(repository), state);
     const old = this.#agreements.get(repository);
+
     // A crash may leave only some keys written. So clear the fingerprints first, or they would
     // vouch for a mixed state.
     if (delta.length > 0 && old !== undefined)
-      this.#note(repository, { ...old, here: null, there: null });
-    for (const [key, value] of delta) this.#stored.set(`${repository}\0${key}`, value);
-    this.#note(repository, agreement);
+      this.#storeAgreement(repository, { ...old, here: null, there: null });
+    for (const [key, value] of delta) this.#stored.set(storedKeyOf(repository, key), value);
+    this.#storeAgreement(repository, agreement);
+
     this.#states.set(repository, state);
     this.#stored.flush();
   }
 
-  #note(repository: string, agreement: Agreement | null): void {
+  #storeAgreement(repository: string, agreement: Agreement | null): void {
     if (agreement === null) this.#agreements.delete(repository);
     else this.#agreements.set(repository, agreement);
     this.#stored.set(AGREEMENTS, this.#agreements.size === 0 ? null : [...this.#agreements]);

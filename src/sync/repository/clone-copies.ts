@@ -37,8 +37,10 @@ export function isUntouchedCopy({ folder, isClone, repositories }: ExchangeConte
   if (!isClone) return false;
   const repository = repositories.get(folder);
   const { files, gitDirs, workTree } = repository;
-  const noted =
-    gitDirs.shared === `${workTree}/.git` ? files.read(`${gitDirs.own}/${COPY_FILE}`) : null;
+  const hasOwnGitFolder = gitDirs.shared === `${workTree}/.git`;
+  if (!hasOwnGitFolder) return false;
+
+  const noted = files.read(`${gitDirs.own}/${COPY_FILE}`);
   if (noted === null) return false;
   const { fingerprint, busy } = repository.scan();
   return busy === null && noted.toString('latin1') === digestOfClone(repository, fingerprint);

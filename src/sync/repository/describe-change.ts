@@ -16,6 +16,7 @@ import {
 import { describeFailure } from './failure.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { type GitChange, shownGit } from './git-shelf.ts';
+import type { Repository } from './repository.ts';
 
 const LINES_MAX = 20;
 
@@ -49,17 +50,22 @@ async function refLines(here: GitEndpoint, change: GitChange): Promise<string[]>
   const ids = refs
     .slice(0, LINES_MAX)
     .flatMap(([key, before, after]) => [...objectsOf(key, before), ...objectsOf(key, after)]);
-  // If the repository is gone or git fails, the lines only lack the subjects.
-  const read = await here.repositories
-    .find(change.repository)
-    ?.contentsOf(ids)
-    .catch(describeFailure);
-  const objects = typeof read === 'object' ? read : new Map<string, string>();
+  const objects = await readIfPossible(here.repositories.find(change.repository), ids);
 
   return refs.map(([key, before, after]) => {
-    const name = /^refs\/(?:heads|tags)\//.test(key) ? namesOfKeys([key]).join('') : printable(key);
+    const isBranchOrTag = /^refs\/(?:heads|tags)\//.test(key);
+    const name = isBranchOrTag ? namesOfKeys([key]).join('') : printable(key);
     return `${name}: ${describeTarget(before, objects)} -> ${describeTarget(after, objects)}`;
   });
+}
+
+/** If the repository is gone or git fails, the lines only lack the subjects of their commits. */
+async function readIfPossible(
+  repository: Repository | null,
+  ids: string[],
+): Promise<ReadonlyMap<string, string>> {
+  const contentsOrFailure = await repository?.contentsOf(ids).catch(describeFailure);
+  return typeof contentsOrFailure === 'object' ? contentsOrFailure : new Map();
 }
 
 function describeTarget(value: string | null, objects: ReadonlyMap<string, string>): string {
@@ -81,9 +87,15 @@ function summaryLines(keys: readonly string[]): string[] {
   );
 }
 
-function stashLines(word: string, some: string | null, others: string | null): string[] {
-  const known = new Set(linesOf(others).map(firstWord));
-  return linesOf(some)
-    .filter((line) => !known.has(firstWord(line)))
-    .map((line) => `${word} stash: ${shownPath(line.slice(line.indexOf('\t') + 1))}`);
+/** A line for each stash of `list` that `otherList` lacks. */
+function stashLines(
+  word: 'new' | 'dropped',
+  list: string | null,
+  otherList: string | null,
+): string[] {
+  const otherIds = new Set(linesOf(otherList).map(firstWord));
+  const messageOf = (line: string): string => line.slice(line.indexOf('\t') + 1);
+  return linesOf(list)
+    .filter((line) => !otherIds.has(firstWord(line)))
+    .map((line) => `${word} stash: ${shownPath(messageOf(line))}`);
 }

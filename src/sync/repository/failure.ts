@@ -11,10 +11,7 @@ export class GitFailure extends Error {}
  * program.
  */
 export function describeFailure(error: unknown): string {
-  if (
-    error instanceof GitFailure ||
-    (error instanceof Error && 'syscall' in error && systemCodeOf(error) !== '')
-  )
-    return messageOf(error);
+  const isOfDisk = error instanceof Error && 'syscall' in error && systemCodeOf(error) !== '';
+  if (error instanceof GitFailure || isOfDisk) return messageOf(error);
   throw error;
 }

@@ -48,7 +48,10 @@ async function listIndex(repository: Repository): Promise<GitState> {
   const listed = await repository.run(['ls-files', '--stage', '-z']);
   for (const [, entry = '', path = ''] of listed.matchAll(INDEX_ENTRY)) {
     const earlierStages = state.get(INDEX + path);
-    state.set(INDEX + path, `${earlierStages === undefined ? '' : `${earlierStages},`}${entry} `);
+    const stageWithoutFlags = `${entry} `;
+    const stages =
+      earlierStages === undefined ? stageWithoutFlags : `${earlierStages},${stageWithoutFlags}`;
+    state.set(INDEX + path, stages);
   }
   return state;
 }

@@ -25,7 +25,7 @@ import {
   packOrderSchema,
   type ReadAnswer,
 } from '../../protocol/sync/git-calls.ts';
-import { isDiskSetting, writeGitConfig } from '../../protocol/sync/git-config.ts';
+import { type GitSetting, isDiskSetting, writeGitConfig } from '../../protocol/sync/git-config.ts';
 import { filePathProblem } from '../../protocol/sync/tree-path.ts';
 import { RecentMap, unreachable } from '../../util/index.ts';
 import { bufferOf, lstatOrNull } from '../files/byte-files.ts';
@@ -73,7 +73,9 @@ export class GitEndpoint {
   readonly lastEventMs = new RecentMap<string, number>(REMEMBERED_MAX);
   /** The repositories from which the shelf's ref of earlier releases has been removed. */
   readonly withoutOldShelfRef = new WeakSet<Repository>();
+  /** The states that were read lately, by fingerprint, so that an answer can be a delta to one. */
   readonly #states = new WeakMap<Repository, RecentMap<string, Snapshot>>();
+  /** The id of the last call that has succeeded. A call may say that it has to follow that one. */
   #lastSucceeded: string | undefined;
 
   constructor(options: GitEndpointOptions) {
@@ -85,12 +87,12 @@ export class GitEndpoint {
    * are left out.
    */
   fingerprints(folders: readonly string[]): GitFingerprints {
-    return Object.fromEntries(
-      folders.flatMap((folder) => {
-        const scan = this.repositories.find(folder)?.scan();
-        return scan === undefined ? [] : [[folder, { mark: scan.fingerprint, busy: scan.busy }]];
-      }),
-    );
+    const entries = folders.flatMap((folder) => {
+      const scan = this.repositories.find(folder)?.scan();
+      if (scan === undefined) return [];
+      return [[folder, { mark: scan.fingerprint, busy: scan.busy }] as const];
+    });
+    return Object.fromEntries(entries);
   }
 
   /**
@@ -145,19 +147,25 @@ export class GitEndpoint {
     }
   }
 
+  /**
+   * A long request comes as `put`s and a last piece, and the rest of a long answer is fetched by
+   * `get`s.
+   * @param at the offset of `body` in the whole request
+   */
   async #serve(request: GitRequest, at: number, body: Uint8Array): Promise<Served> {
-    const asked = this.repositories.scratchFile('asked');
-    const answer = this.repositories.scratchFile('answer');
-    if (request.kind === 'get') return answerFrom(answer, request.from);
-    if (at > 0 && statSync(asked).size !== at)
-      throw new GitFailure('a piece of the request is missing');
-    writeFileSync(asked, body, { flag: at === 0 ? 'w' : 'a' });
+    const requestFile = this.repositories.scratchFile('asked');
+    const answerFile = this.repositories.scratchFile('answer');
+    if (request.kind === 'get') return pieceOfAnswer(answerFile, request.from);
+
+    storePieceOfRequest(requestFile, at, body);
     if (request.kind === 'put') return { value: { bytes: 0 }, body: NO_BODY };
-    const value = await this.#carryOut(request, asked, answer).finally(() =>
-      rmSync(asked, { force: true }),
+
+    const value = await this.#carryOut(request, requestFile, answerFile).finally(() =>
+      rmSync(requestFile, { force: true }),
     );
-    if (request.kind !== 'pack') writeFileSync(answer, JSON.stringify(value ?? null));
-    return answerFrom(answer, 0);
+    // Git has written a pack straight into the answer's file.
+    if (request.kind !== 'pack') writeFileSync(answerFile, JSON.stringify(value ?? null));
+    return pieceOfAnswer(answerFile, 0);
   }
 
   async #carryOut(
@@ -199,28 +207,26 @@ export class GitEndpoint {
     if (this.repositories.find(folder) === null) this.repositories.remove(folder);
     const repository = await this.repositories.make(folder, format);
     if (repository === null) return false;
+
     const { files, gitDirs } = repository;
-    const settings = delta.flatMap(([key, values]) =>
-      (values?.split('\0') ?? []).map((value) => ({ key: key.slice(CONFIG.length), value })),
-    );
-    settings.push(...repository.settingsFiles.own().value.filter(({ key }) => isDiskSetting(key)));
-    if (format !== 'sha1')
-      settings.push(
-        { key: 'core.repositoryformatversion', value: '1' },
-        { key: 'extensions.objectformat', value: format },
-      );
+    const settings = firstSettingsOf(repository, format, delta);
     files.write(`${gitDirs.own}/config`, writeGitConfig(settings));
     for (const name of USUAL_FOLDERS) files.makeFolder(`${gitDirs.own}/${name}`);
     return true;
   }
 
+  /** @param known the fingerprint of a state that the origin has, to which the answer may refer */
   async #read(repository: Repository, known: string | null): Promise<ReadAnswer> {
     const { own, shared } = repository.gitDirs;
-    repository.files.create(`${own}/${IDENTITY_FILE}`, randomUUID());
-    const identity = digestOf(repository.files.read(`${own}/${IDENTITY_FILE}`) ?? '');
+    const identity = ensureIdentity(repository);
+
     const base = this.#states.get(repository)?.get(known ?? '');
+    // The agreed state must not be pushed out by the newer ones.
     if (base !== undefined) this.#remember(repository, base);
-    const { fingerprint, format, state } = this.#remember(repository, await repository.read());
+    const now = await repository.read();
+    this.#remember(repository, now);
+
+    const { fingerprint, format, state } = now;
     const delta = deltaOf(base?.state ?? NO_STATE, state);
     return {
       mark: fingerprint,
@@ -238,35 +244,79 @@ export class GitEndpoint {
     delta: GitDelta,
   ): Promise<MoveAnswer> {
     const from = await repository.read();
+    if (from.fingerprint !== expectedFingerprint) return null;
+
     const changes = delta.filter(([key, value]) => (from.state.get(key) ?? null) !== value);
-    const moved =
-      from.fingerprint === expectedFingerprint
-        ? await applyDelta(repository, from, changes, 'origin')
-        : null;
+    const moved = await applyDelta(repository, from, changes, 'origin');
     if (moved === null) return null;
 
-    const asked = new Set(changes.map(([key]) => key));
-    const wanted = withDelta(from.state, changes);
-    const unlike = deltaOf(wanted, this.#remember(repository, moved).state);
-    // Git either updates a ref or fails. So if a ref or the set of stashes differs now, a job has
-    // changed it since.
-    const isOfJob = (key: string, value: string | null): boolean =>
-      key === 'stash'
-        ? stashIdsOf(value).join() !== stashIdsOf(wanted.get(key)).join()
-        : isRef(key) || key === 'HEAD';
-    const missed = unlike.filter(([key, value]) => asked.has(key) && !isOfJob(key, value));
-    return { mark: missed.length === unlike.length ? moved.fingerprint : '', missed };
+    this.#remember(repository, moved);
+    return answerToMove(from, changes, moved);
   }
 
-  #remember(repository: Repository, snapshot: Snapshot): Snapshot {
+  #remember(repository: Repository, snapshot: Snapshot): void {
+    if (snapshot.fingerprint === '') return;
     const states = this.#states.get(repository) ?? new RecentMap(STATES_KEPT_MAX);
-    if (snapshot.fingerprint !== '')
-      this.#states.set(repository, states.set(snapshot.fingerprint, snapshot));
-    return snapshot;
+    states.set(snapshot.fingerprint, snapshot);
+    this.#states.set(repository, states);
   }
 }
 
-function answerFrom(file: string, from: number): Served {
+/** The origin's settings, what `git init` has found out about this disk, and the object format. */
+function firstSettingsOf(
+  repository: Repository,
+  format: ObjectFormat,
+  delta: GitDelta,
+): GitSetting[] {
+  const ofOrigin = delta.flatMap(([key, values]) =>
+    (values?.split('\0') ?? []).map((value) => ({ key: key.slice(CONFIG.length), value })),
+  );
+  const ofDisk = repository.settingsFiles.own().value.filter(({ key }) => isDiskSetting(key));
+  if (format === 'sha1') return [...ofOrigin, ...ofDisk];
+
+  const ofFormat = [
+    { key: 'core.repositoryformatversion', value: '1' },
+    { key: 'extensions.objectformat', value: format },
+  ];
+  return [...ofOrigin, ...ofDisk, ...ofFormat];
+}
+
+/** Returns the repository's identity, and gives it one first if it has none. */
+function ensureIdentity({ files, gitDirs }: Repository): string {
+  const file = `${gitDirs.own}/${IDENTITY_FILE}`;
+  files.create(file, randomUUID());
+  return digestOf(files.read(file) ?? '');
+}
+
+/**
+ * Lists the changes that git did not make as asked. If a job has changed anything meanwhile, the
+ * answer has no fingerprint, so that the next round reads the repository.
+ */
+function answerToMove(from: Snapshot, changes: GitDelta, moved: Snapshot): MoveAnswer {
+  const asked = new Set(changes.map(([key]) => key));
+  const wanted = withDelta(from.state, changes);
+  const unlike = deltaOf(wanted, moved.state);
+
+  // Git either updates a ref or fails. So if a ref or the set of stashes differs now, a job has
+  // changed it since.
+  const isOfJob = (key: string, value: string | null): boolean =>
+    key === 'stash'
+      ? stashIdsOf(value).join() !== stashIdsOf(wanted.get(key)).join()
+      : isRef(key) || key === 'HEAD';
+  const missed = unlike.filter(([key, value]) => asked.has(key) && !isOfJob(key, value));
+
+  const hasJobChangedAny = missed.length < unlike.length;
+  return { mark: hasJobChangedAny ? '' : moved.fingerprint, missed };
+}
+
+function storePieceOfRequest(file: string, at: number, piece: Uint8Array): void {
+  if (at > 0 && statSync(file).size !== at)
+    throw new GitFailure('a piece of the request is missing');
+  writeFileSync(file, piece, { flag: at === 0 ? 'w' : 'a' });
+}
+
+/** The answer's file goes with its last piece. */
+function pieceOfAnswer(file: string, from: number): Served {
   const bytes = statSync(file).size;
   const body = closing(openSync(file, 'r'), (fd) => readPiece(fd, from, bytes));
   if (from + body.length >= bytes) rmSync(file);
@@ -277,8 +327,8 @@ function storePackFile({ files, gitDirs }: Repository, file: string, name: strin
   const folder = `${gitDirs.shared}/objects/pack`;
   files.makeFolder(folder);
   return files.withTemporary(folder, (temporary) => {
-    const isCopied = ifThere(() => renameSync(file, bufferOf(temporary)), ['EXDEV']) === null;
-    if (isCopied) copyFileSync(file, bufferOf(temporary), constants.COPYFILE_EXCL);
+    const isOnOtherDisk = ifThere(() => renameSync(file, bufferOf(temporary)), ['EXDEV']) === null;
+    if (isOnOtherDisk) copyFileSync(file, bufferOf(temporary), constants.COPYFILE_EXCL);
     files.giveToOwner(temporary);
     renameSync(bufferOf(temporary), bufferOf(`${folder}/${name}`));
   });

@@ -1,7 +1,8 @@
+// Carries the origin's git calls to a node. A body of any size travels in pieces, both ways.
 import { randomUUID } from 'node:crypto';
 import { fstatSync, writeFileSync } from 'node:fs';
 import type { z } from 'zod';
-import { escapeControls, parseJson } from '../../util/index.ts';
+import { escapeControls, MIB, parseJson } from '../../util/index.ts';
 import {
   type gitCallSchema,
   type GitRequest,
@@ -18,10 +19,11 @@ export type GitCall = (
 ) => Promise<{ value: unknown; body: Uint8Array }>;
 
 /** This is enough for an index of two million files. */
-const JSON_BYTES_MAX = 256 * 1024 * 1024;
+const JSON_BYTES_MAX = 256 * MIB;
 /** At most this many calls that only upload data may be unanswered while the next one is sent. */
 const UNANSWERED_MAX = 3;
 
+/** The size of an answer's whole body, and one piece of it. */
 type Answer = { readonly bytes: number; readonly piece: Uint8Array };
 
 /**
@@ -76,8 +78,9 @@ export class GitLink {
   }
 
   /**
-   * Sends bytes or an open file with the request, and waits until at most `openMax` calls lack
-   * their answers.
+   * Sends a body with the request, and waits until at most `openMax` calls lack their answers.
+   * @param body bytes, or the descriptor of an open file
+   * @returns the answer inside an object, so that awaiting this method does not wait for it
    */
   async #send(
     request: GitRequest,
@@ -86,30 +89,31 @@ export class GitLink {
   ): Promise<{ answer: Promise<Answer> }> {
     const size = typeof body === 'number' ? fstatSync(body).size : body.length;
     for (let at = 0; ; at += GIT_PIECE_BYTES) {
-      const piece =
-        typeof body === 'number'
-          ? readPiece(body, at, size)
-          : new Uint8Array(body.subarray(at, at + GIT_PIECE_BYTES));
-      const id = randomUUID();
       const isLast = size - at <= GIT_PIECE_BYTES;
-      const after = this.#unanswered.at(-1)?.id;
-      const answer = this.#callOnce(
-        { request: isLast ? request : { kind: 'put' }, at, id, after },
-        piece,
-      );
-      this.#unanswered.push({ id, answer });
-      // `#waitForAllBut` throws a failure later. Until then the rejection must not count as
-      // unhandled.
-      void Promise.allSettled([answer]);
+      const piece = pieceOf(body, at, size);
+      const answer = this.#callWithoutWaiting(isLast ? request : { kind: 'put' }, at, piece);
       await this.#waitForAllBut(isLast ? openMax : UNANSWERED_MAX);
       if (isLast) return { answer };
     }
   }
 
+  /** The node runs this call only if the unanswered one before it succeeds. */
+  #callWithoutWaiting(request: GitRequest, at: number, piece: Uint8Array): Promise<Answer> {
+    const id = randomUUID();
+    const after = this.#unanswered.at(-1)?.id;
+    const answer = this.#callOnce({ request, at, id, after }, piece);
+
+    this.#unanswered.push({ id, answer });
+    // `#waitForAllBut` throws a failure later. Until then the rejection must not count as
+    // unhandled.
+    void Promise.allSettled([answer]);
+    return answer;
+  }
+
   async #waitForAllBut(count: number): Promise<void> {
+    const openMax = this.isPipelined ? count : 0;
     try {
-      while (this.#unanswered.length > (this.isPipelined ? count : 0))
-        await this.#unanswered.shift()?.answer;
+      while (this.#unanswered.length > openMax) await this.#unanswered.shift()?.answer;
     } catch (error) {
       await Promise.allSettled(this.#unanswered.splice(0).map(({ answer }) => answer));
       throw error;
@@ -122,21 +126,24 @@ export class GitLink {
     body: Buffer,
     bytesMax: number,
     take: (piece: Uint8Array) => void,
-  ) {
-    const { bytes, piece: first } = await (await this.#send(request, body, 0)).answer;
+  ): Promise<void> {
+    const { answer } = await this.#send(request, body, 0);
+    const first = await answer;
+    const { bytes } = first;
     if (bytes > bytesMax)
       throw new GitFailure(
         `${this.#nodeName} would send ${bytes} bytes, and at most ${bytesMax} may come`,
       );
+
     for (let from = 0; from < bytes; from += GIT_PIECE_BYTES) {
-      const piece =
-        from === 0
-          ? first
-          : (await this.#callOnce({ request: { kind: 'get', from }, at: 0 }, new Uint8Array(0)))
-              .piece;
+      const { piece } = from === 0 ? first : await this.#getPiece(from);
       if (piece.length !== Math.min(GIT_PIECE_BYTES, bytes - from)) this.#refuse();
       take(piece);
     }
+  }
+
+  #getPiece(from: number): Promise<Answer> {
+    return this.#callOnce({ request: { kind: 'get', from }, at: 0 }, new Uint8Array(0));
   }
 
   async #callOnce(call: z.infer<typeof gitCallSchema>, body: Uint8Array): Promise<Answer> {
@@ -160,3 +167,8 @@ export class GitLink {
 }
 
 const bodyOf = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
+
+function pieceOf(body: Buffer | number, at: number, size: number): Uint8Array {
+  if (typeof body === 'number') return readPiece(body, at, size);
+  return new Uint8Array(body.subarray(at, at + GIT_PIECE_BYTES));
+}

@@ -65,34 +65,26 @@ export const agreedRepositories = (agreed: StoredMap<GitAgreed>): string[] => [
 ];
 
 /**
- * Git's part of one round. A repository for which git fails is skipped with a notice. Only a lost
- * link throws.
+ * What one round does in git. A repository for which git fails is skipped with a notice. Only a
+ * lost link throws.
  */
 export class GitRound {
   readonly #options: GitRoundOptions;
   readonly #exchanges: Exchange[] = [];
   /**
-   * The exchanges that have not failed, each with the name under which its failures are remembered.
+   * The exchanges that have not failed, each with the key under which its failures are remembered.
    */
   readonly #running = new Map<Exchange, string>();
 
   /**
-   * Begins git's part of a round. If all fingerprints are as agreed, it calls no node and starts no
-   * process.
+   * Begins the round's work in git. If all fingerprints are as agreed, it calls no node and starts
+   * no process.
    */
   static async open(options: GitRoundOptions): Promise<GitRound> {
-    const { repositories, withoutOldShelfRef } = options.here;
-    for (const repository of repositories.among(Object.keys(options.fingerprints.here))) {
-      // Removes a ref that earlier releases made. If git is busy and this fails, the next round
-      // tries again.
-      if (!withoutOldShelfRef.has(repository))
-        await removeShelfRef(repository).then(
-          () => withoutOldShelfRef.add(repository),
-          describeFailure,
-        );
-    }
+    await removeOldShelfRefs(options.here, Object.keys(options.fingerprints.here));
+
     const round = new GitRound(options);
-    await round.#forEachRepo((exchange) => exchange.open());
+    await round.#forEachRunning((exchange) => exchange.open());
     return round;
   }
 
@@ -119,9 +111,9 @@ export class GitRound {
       const exchange = new Exchange({ ...context, folder, scanned, node, mode, isClone });
       this.#exchanges.push(exchange);
 
-      const name = [options.nodeName, mode, folder, here?.mark, there?.mark].join('\0');
-      const failedAgainMs = lastEventMs.get(repeatedFailureOf(name)) ?? -Infinity;
-      if (Date.now() - failedAgainMs >= BACKOFF_MS) this.#running.set(exchange, name);
+      const failureKey = [options.nodeName, mode, folder, here?.mark, there?.mark].join('\0');
+      const failedAgainMs = lastEventMs.get(repeatedFailureOf(failureKey)) ?? -Infinity;
+      if (Date.now() - failedAgainMs >= BACKOFF_MS) this.#running.set(exchange, failureKey);
     }
   }
 
@@ -166,7 +158,7 @@ export class GitRound {
    */
   async changesOfNodeCommits(paths: readonly string[]): Promise<Map<string, CommittedFile | null>> {
     let files = new Map<string, CommittedFile | null>();
-    await this.#forEachRepo(async (exchange) => {
+    await this.#forEachRunning(async (exchange) => {
       if (exchange.folder === '') files = await exchange.changesOfNodeCommits(paths);
     });
     return files;
@@ -196,7 +188,8 @@ export class GitRound {
     }
 
     const isFolder = (path: string): boolean => (changes.get(path)?.kind ?? 'folder') === 'folder';
-    return new Set([...found, ...[...found].flatMap(foldersAbove).filter(isFolder)]);
+    const foldersOnTheWay = [...found].flatMap(foldersAbove).filter(isFolder);
+    return new Set([...found, ...foldersOnTheWay]);
   }
 
   /**
@@ -215,10 +208,11 @@ export class GitRound {
     readonly isOnOtherBranch: boolean;
   }): Promise<void> {
     const destinationOf = ({ folder, isClone }: Exchange): Destination => {
-      if (isClone ? areProductsHeld : isHeld) return 'shelf';
+      const isRepositoryHeld = isClone ? areProductsHeld : isHeld;
+      if (isRepositoryHeld) return 'shelf';
       return isOnOtherBranch && folder === '' ? 'other branch' : 'checkout';
     };
-    return this.#forEachRepo((exchange) => exchange.beforePlacing(destinationOf(exchange)));
+    return this.#forEachRunning((exchange) => exchange.beforePlacing(destinationOf(exchange)));
   }
 
   /**
@@ -229,7 +223,7 @@ export class GitRound {
   async afterPlacing(
     isDeleted: (folder: string) => boolean = () => false,
   ): Promise<{ isSettled: boolean; hasMovedHere: boolean }> {
-    await this.#forEachRepo((exchange) =>
+    await this.#forEachRunning((exchange) =>
       exchange.afterPlacing({ isFolderDeleted: isDeleted(exchange.folder) }),
     );
     const isSettled = this.#exchanges.every((exchange) => exchange.isSettled);
@@ -254,7 +248,7 @@ export class GitRound {
     const states = new Map<string, GitState | null>(
       this.#exchanges.map(({ folder }) => [folder, null]),
     );
-    await this.#forEachRepo(async (exchange) => {
+    await this.#forEachRunning(async (exchange) => {
       states.set(exchange.folder, await exchange.fetched());
     });
     return states;
@@ -288,33 +282,53 @@ export class GitRound {
     }
   }
 
-  async #forEachRepo(step: (exchange: Exchange) => Promise<void>): Promise<void> {
-    const { lastEventMs } = this.#options.here;
-    for (const [exchange, name] of this.#running) {
+  /** An exchange in which git fails takes no further step in this round. */
+  async #forEachRunning(step: (exchange: Exchange) => Promise<void>): Promise<void> {
+    for (const [exchange, failureKey] of this.#running) {
       try {
         await step(exchange);
       } catch (error) {
         if (error instanceof LinkLost) throw error.cause;
-        const why = describeFailure(error);
-        this.#running.delete(exchange);
-        lastEventMs.set(lastEventMs.has(name) ? repeatedFailureOf(name) : name, Date.now());
-        const what = why.endsWith(GIT_IS_MISSING) ? '.git' : shownGit(exchange.folder);
-        this.#notifyOnce(
-          `${what} is not kept alike with ${this.#options.nodeName}, only the files are: ${why}`,
-        );
+        this.#giveUp(exchange, failureKey, describeFailure(error));
       }
     }
   }
 
+  #giveUp(exchange: Exchange, failureKey: string, why: string): void {
+    const { here, nodeName } = this.#options;
+    this.#running.delete(exchange);
+    const hasFailedBefore = here.lastEventMs.has(failureKey);
+    here.lastEventMs.set(hasFailedBefore ? repeatedFailureOf(failureKey) : failureKey, Date.now());
+
+    // Without git, all repositories fail alike, and one notice is enough for them.
+    const what = why.endsWith(GIT_IS_MISSING) ? '.git' : shownGit(exchange.folder);
+    this.#notifyOnce(`${what} is not kept alike with ${nodeName}, only the files are: ${why}`);
+  }
+
   #notifyOnce(notice: string): void {
     const { here, notify } = this.#options;
-    if (Date.now() - (here.lastEventMs.get(notice) ?? -Infinity) < REPEAT_MS) return;
+    const lastShownMs = here.lastEventMs.get(notice) ?? -Infinity;
+    if (Date.now() - lastShownMs < REPEAT_MS) return;
+
     here.lastEventMs.set(notice, Date.now());
     notify(notice);
   }
 }
 
-const repeatedFailureOf = (name: string): string => `${name}\0again`;
+/** The key under which a failure is remembered from its second time on. */
+const repeatedFailureOf = (failureKey: string): string => `${failureKey}\0again`;
+
+/** Removes a ref that earlier releases made. If git is busy, the next round tries again. */
+async function removeOldShelfRefs(
+  { repositories, withoutOldShelfRef }: GitEndpoint,
+  folders: readonly string[],
+): Promise<void> {
+  for (const repository of repositories.among(folders)) {
+    if (withoutOldShelfRef.has(repository)) continue;
+    const noteRemoved = () => withoutOldShelfRef.add(repository);
+    await removeShelfRef(repository).then(noteRemoved, describeFailure);
+  }
+}
 
 interface ChangedRepository extends ScannedRepository, Pick<ExchangeContext, 'mode' | 'isClone'> {
   readonly folder: string;

@@ -137,7 +137,8 @@ async function planChange(
     here: now.state,
     there: withDelta(now.state, to),
   };
-  const { delta, notices } = await reconcile(repository, states, 'shelf', false);
+  const isOnOtherBranch = false;
+  const { delta, notices } = await reconcile(repository, states, 'shelf', isOnOtherBranch);
   return ok({ repository, now, delta, notices });
 }
 
@@ -188,7 +189,10 @@ async function whyCommitStays(
     const [old] = objectsOf(key, before);
     const [made] = objectsOf(key, after);
     const [tip] = objectsOf(key, now.get(key));
-    if (made === undefined || tip === undefined || tip === made || tip === old) continue;
+    if (made === undefined || tip === undefined) continue;
+    const hasMovedOn = tip !== made && tip !== old;
+    if (!hasMovedOn) continue;
+    // The job has only moved the branch back, so it has made no commit that would have to go.
     if (old !== undefined && (await reaches(old, made))) continue;
 
     const id = shortId(made);
@@ -200,6 +204,7 @@ async function whyCommitStays(
   return null;
 }
 
+/** @throws GitFailure if the repository lacks an object that these values need */
 async function checkObjects(repository: Repository, values: GitDelta): Promise<void> {
   const ids = values
     .filter(([key]) => !isIncidental(key) && !(repository.isPartial && isIndex(key)))

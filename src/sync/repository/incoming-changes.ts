@@ -216,10 +216,12 @@ export class IncomingChanges {
    * delta no longer fits.
    */
   async #apply(from: Snapshot, delta: GitDelta): Promise<Snapshot | null> {
-    const who = this.#context.nodeName.replaceAll(/[^ -~]/g, '_');
+    const nameInReflog = this.#context.nodeName.replaceAll(/[^ -~]/g, '_');
     const wasCopy = isUntouchedCopy(this.#context);
     const moved =
-      delta.length === 0 ? from : await applyDelta(this.#findRepository(), from, delta, who);
+      delta.length === 0
+        ? from
+        : await applyDelta(this.#findRepository(), from, delta, nameInReflog);
     if (moved === null) return null;
 
     // A copy stays one only if nobody else has changed it meanwhile.

@@ -47,6 +47,9 @@ const REFRESH_TIMEOUT_MS = 10 * 60_000;
 
 /** The flags of an index entry, as a `GitState` spells them. */
 const FLAG = { assumeUnchanged: 'a', skipWorktree: 's', intentToAdd: 'i' };
+const SET_INTENT_TO_ADD = ['add', '-N', '-f', '--pathspec-from-file=-', '--pathspec-file-nul'];
+const SET_ASSUME_UNCHANGED = ['update-index', '--assume-unchanged', '-z', '--stdin'];
+const SET_SKIP_WORKTREE = ['update-index', '--skip-worktree', '-z', '--stdin'];
 
 const isSymbolic = (value: string | null | undefined): boolean =>
   value?.startsWith(SYMBOLIC) === true;
@@ -72,8 +75,9 @@ export async function applyDelta(
   if (settings.length + symbolicRefs.length > SINGLE_CHANGES_MAX)
     throw new GitFailure(`more than ${SINGLE_CHANGES_MAX} settings and symbolic refs have changed`);
 
-  return repository.files.withTemporary(repository.gitDirs.own, async (copy) => {
-    if (entries.length > 0) await changeIndex(repository, entries, nullIdOf(from), copy);
+  return repository.files.withTemporary(repository.gitDirs.own, async (newIndex) => {
+    if (entries.length > 0) await buildIndex(repository, entries, nullIdOf(from), newIndex);
+
     const move = async (): Promise<Snapshot | null> => {
       const { fingerprint, busy } = repository.scan();
       const now = fingerprint === from.fingerprint ? from : await repository.read();
@@ -81,7 +85,8 @@ export async function applyDelta(
 
       await moveRefs(repository, from, delta, who);
       await moveHead(repository, from.state.get('HEAD') ?? '', to.get('HEAD') ?? '');
-      if (lstatOrNull(copy) !== null) renameSync(bufferOf(copy), bufferOf(indexOf(repository)));
+      const hasNewIndex = lstatOrNull(newIndex) !== null;
+      if (hasNewIndex) renameSync(bufferOf(newIndex), bufferOf(indexOf(repository)));
       await writeFiles(repository, from.state, to, delta);
       for (const [key, value] of settings)
         await writeSetting(repository, key.slice(CONFIG.length), from.state.get(key), value);
@@ -97,17 +102,23 @@ export async function applyDelta(
  */
 export async function refreshIndex(repository: Repository): Promise<void> {
   const index = indexOf(repository);
-  const before = stampOf(lstatOrNull(index));
-  if (before === '' || repository.scan().busy === 'locked') return;
+  const indexStamp = stampOf(lstatOrNull(index));
+  const hasIndex = indexStamp !== '';
+  if (!hasIndex || repository.scan().busy === 'locked') return;
   // Reading the settings tells `Repository` which git filters it has to switch off.
   if (repository.isHere) await repository.read();
+
   await repository.files.withTemporary(repository.gitDirs.own, async (copy) => {
     copyIndex(repository, copy);
-    const copied = stampOf(lstatOrNull(copy));
+    const copyStamp = stampOf(lstatOrNull(copy));
     await refreshCopy(repository, copy);
-    if (stampOf(lstatOrNull(copy)) === copied) return;
-    const isUnchanged = (): boolean => stampOf(lstatOrNull(index)) === before;
-    await underLock(repository, () => isUnchanged() && renameSync(bufferOf(copy), bufferOf(index)));
+    const wasFreshAlready = stampOf(lstatOrNull(copy)) === copyStamp;
+    if (wasFreshAlready) return;
+
+    await underLock(repository, () => {
+      const isIndexUnchanged = stampOf(lstatOrNull(index)) === indexStamp;
+      if (isIndexUnchanged) renameSync(bufferOf(copy), bufferOf(index));
+    });
   });
 }
 
@@ -133,6 +144,7 @@ async function refreshCopy(repository: Repository, copy: string): Promise<void> 
 const indexOf = ({ gitDirs }: Repository): string => `${gitDirs.own}/index`;
 const nullIdOf = ({ format }: Snapshot): string => '00'.repeat(OBJECT_BYTES[format]);
 
+/** Runs `work` while holding `index.lock`. Returns null if somebody else holds it. */
 async function underLock<T>(
   { files, gitDirs }: Repository,
   work: () => T | Promise<T>,
@@ -160,45 +172,69 @@ function copyIndex(repository: Repository, copy: string): boolean {
   return true;
 }
 
-async function changeIndex(
+/** What the index is to hold for one path. Without stages, the path leaves the index. */
+interface WantedEntry {
+  readonly path: string;
+  readonly stages: ReturnType<typeof stagesOf>;
+}
+
+/** Copies the index to the file `copy`, and changes these entries in the copy. */
+async function buildIndex(
   repository: Repository,
   entries: GitDelta,
   nullId: string,
   copy: string,
 ): Promise<void> {
-  const paths = entries.map(([key, value]) => ({
+  const wanted = entries.map(([key, value]) => ({
     path: key.slice(INDEX.length),
     stages: stagesOf(value),
   }));
   const env = { GIT_INDEX_FILE: copy };
-  const isFresh = !copyIndex(repository, copy);
+  const hasOldEntries = copyIndex(repository, copy);
 
-  const lines = paths.flatMap(({ path, stages }) => {
-    const added = stages
-      .filter(({ flags }) => !flags.includes(FLAG.intentToAdd))
-      .map(({ mode, id, stage }) => `${mode} ${id} ${stage}\t${path}\0`);
-    // Git shifts all later entries for each one that it adds or removes, so only what can't be
-    // replaced is removed.
-    const canReplace = stages[0]?.stage === '0' && !stages[0].flags.includes(FLAG.intentToAdd);
-    return isFresh || canReplace ? added : [`0 ${nullId}\t${path}\0`, ...added];
+  const lines = wanted.flatMap((entry) => {
+    const mustRemoveOld = hasOldEntries && !replacesOldEntry(entry);
+    const added = linesThatAdd(entry);
+    return mustRemoveOld ? [`0 ${nullId}\t${entry.path}\0`, ...added] : added;
   });
   await repository.run(['update-index', '-z', '--index-info'], { input: lines.join(''), env });
 
-  const flagged = (flag: string): string[] =>
-    paths.filter(({ stages }) => stages[0]?.flags.includes(flag)).map(({ path }) => path);
-  // A flag that git refuses is missing in the state that is read afterwards.
-  const setFlag = async (args: readonly string[], some: readonly string[]): Promise<unknown> =>
-    some.length > 0 && repository.tryRun(args, { input: `${some.join('\0')}\0`, env });
-  const intended = flagged(FLAG.intentToAdd).filter(
+  await setFlags(repository, wanted, copy);
+  await refreshCopy(repository, copy);
+}
+
+/**
+ * Git shifts all later entries for each one that it adds or removes, so only what can't be replaced
+ * is removed.
+ */
+const replacesOldEntry = ({ stages: [first] }: WantedEntry): boolean =>
+  first?.stage === '0' && !first.flags.includes(FLAG.intentToAdd);
+
+/** Lines for `update-index --index-info`. What is only intended is left to `setFlags`. */
+const linesThatAdd = ({ path, stages }: WantedEntry): string[] =>
+  stages
+    .filter(({ flags }) => !flags.includes(FLAG.intentToAdd))
+    .map(({ mode, id, stage }) => `${mode} ${id} ${stage}\t${path}\0`);
+
+/** A flag that git refuses is missing in the state that is read afterwards. */
+async function setFlags(
+  repository: Repository,
+  wanted: readonly WantedEntry[],
+  copy: string,
+): Promise<void> {
+  const env = { GIT_INDEX_FILE: copy };
+  const pathsWith = (flag: string): string[] =>
+    wanted.filter(({ stages }) => stages[0]?.flags.includes(flag)).map(({ path }) => path);
+  const runFor = async (paths: readonly string[], args: readonly string[]): Promise<void> => {
+    if (paths.length > 0) await repository.tryRun(args, { input: `${paths.join('\0')}\0`, env });
+  };
+
+  const intended = pathsWith(FLAG.intentToAdd).filter(
     (path) => lstatOrNull(`${repository.workTree}/${path}`)?.isDirectory() === false,
   );
-  await setFlag(['add', '-N', '-f', '--pathspec-from-file=-', '--pathspec-file-nul'], intended);
-  await setFlag(
-    ['update-index', '--assume-unchanged', '-z', '--stdin'],
-    flagged(FLAG.assumeUnchanged),
-  );
-  await setFlag(['update-index', '--skip-worktree', '-z', '--stdin'], flagged(FLAG.skipWorktree));
-  await refreshCopy(repository, copy);
+  await runFor(intended, SET_INTENT_TO_ADD);
+  await runFor(pathsWith(FLAG.assumeUnchanged), SET_ASSUME_UNCHANGED);
+  await runFor(pathsWith(FLAG.skipWorktree), SET_SKIP_WORKTREE);
 }
 
 async function moveRefs(
@@ -270,17 +306,19 @@ function noteRefLocks({ gitDirs }: Repository, from: Snapshot, refs: GitDelta): 
   return noteLeftovers(locks);
 }
 
-async function moveHead(repository: Repository, left: string, head: string): Promise<void> {
-  if (left === head) return;
+async function moveHead(repository: Repository, from: string, to: string): Promise<void> {
+  if (from === to) return;
+
   const nameOf = (value: string): string => value.replace(SYMBOLIC + BRANCHES, '');
   // `git checkout -` reads this line in the log of HEAD.
-  const why = isUtf8(left)
-    ? `checkout: moving from ${nameOf(left)} to ${nameOf(head)}`
+  const logLine = isUtf8(from)
+    ? `checkout: moving from ${nameOf(from)} to ${nameOf(to)}`
     : 'checkout';
-  const command = isSymbolic(head) ? ['symbolic-ref'] : ['update-ref', '--no-deref'];
-  await repository.run([...command, '-m', why, 'HEAD', head.replace(SYMBOLIC, '')]);
+  const command = isSymbolic(to) ? ['symbolic-ref'] : ['update-ref', '--no-deref'];
+  await repository.run([...command, '-m', logLine, 'HEAD', to.replace(SYMBOLIC, '')]);
 }
 
+/** Writes the small files of the git folder that a state has, such as MERGE_HEAD. */
 async function writeFiles(
   repository: Repository,
   from: GitState,
@@ -298,18 +336,24 @@ async function writeFiles(
 
   for (const name of WORK_TREE_FILES.filter((one) => keys.has(FILE + one))) {
     const content = contentIn(to, name);
-    // Git refuses an ORIG_HEAD whose object is missing. It then stays as it is.
-    if (repository.hasReftables && ROOT_REFS.includes(name))
-      await repository.tryRun([
-        'update-ref',
-        '--no-deref',
-        ...(content ? [name, firstWord(content)] : ['-d', name]),
-      ]);
+    const isKeptAsRef = repository.hasReftables && ROOT_REFS.includes(name);
+    if (isKeptAsRef) await writeRootRef(repository, name, content);
     else files.write(`${gitDirs.own}/${name}`, content);
   }
+
   // The lock of this work tree's index does not keep the others from these files.
   for (const name of SHARED_FILES.filter((one) => keys.has(FILE + one)))
     files.replace(`${gitDirs.shared}/${name}`, contentIn(from, name) ?? '', contentIn(to, name));
+}
+
+/** Git refuses an ORIG_HEAD whose object is missing. It then stays as it is. */
+async function writeRootRef(
+  repository: Repository,
+  name: string,
+  content: string | null,
+): Promise<void> {
+  const setOrDelete = content ? [name, firstWord(content)] : ['-d', name];
+  await repository.tryRun(['update-ref', '--no-deref', ...setOrDelete]);
 }
 
 /**
@@ -324,24 +368,26 @@ async function writeSetting(
   value: string | null,
 ): Promise<void> {
   if (!isUtf8(key + (value ?? ''))) return;
-  const written =
-    repository.isHere && key.endsWith('.url') ? repository.settingsFiles.ownValue(key) : undefined;
-  if (written !== undefined && written !== old) return;
+  const isUsersUrl = repository.isHere && key.endsWith('.url');
+  const urlInFile = isUsersUrl ? repository.settingsFiles.ownValue(key) : undefined;
+  const mayHavePassword = urlInFile !== undefined && urlInFile !== old;
+  if (mayHavePassword) return;
 
-  const ofWorkTree = `${repository.gitDirs.own}/config.worktree`;
-  const isOfWorkTree =
-    repository.settingsFiles.of(ofWorkTree)?.value.some((setting) => setting.key === key) === true;
-  const config = [
-    'config',
-    '--file',
-    isOfWorkTree ? ofWorkTree : `${repository.gitDirs.shared}/config`,
-  ];
-
+  const config = ['config', '--file', fileOfSetting(repository, key)];
   const [first, ...others] = value?.split('\0') ?? [];
   const isList = others.length > 0 || old?.includes('\0') === true;
   const unset = [isList ? '--unset-all' : '--unset', key];
   const set = isList ? ['--replace-all', key] : [key];
   const args = first === undefined ? unset : [...set, first];
-  if (!(await repository.tryRun([...config, ...args])).ok) return;
+
+  const written = await repository.tryRun([...config, ...args]);
+  if (!written.ok) return;
   for (const other of others) await repository.run([...config, '--add', key, other]);
+}
+
+/** A setting goes into the shared file, unless the work tree's own file has it already. */
+function fileOfSetting({ gitDirs, settingsFiles }: Repository, key: string): string {
+  const ofWorkTree = `${gitDirs.own}/config.worktree`;
+  const settings = settingsFiles.of(ofWorkTree)?.value ?? [];
+  return settings.some((setting) => setting.key === key) ? ofWorkTree : `${gitDirs.shared}/config`;
 }

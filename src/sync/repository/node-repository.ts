@@ -4,13 +4,16 @@ import { z } from 'zod';
 import {
   moveAnswerSchema,
   OBJECT_BYTES,
+  type ObjectFormat,
   objectIdsSchema,
+  type PackOrder,
   readAnswerSchema,
 } from '../../protocol/sync/git-calls.ts';
 import { bufferOf } from '../files/byte-files.ts';
 import {
   CONFIG,
   deltaOf,
+  type GitDelta,
   type GitState,
   type GitStates,
   isAcceptable,
@@ -40,6 +43,12 @@ import type { Repository, Snapshot } from './repository.ts';
  */
 const BLOBS_UNASKED_MAX = 32;
 const COMMITS_ASKED_MAX = 256;
+const LIST_NEWEST_COMMITS = [
+  'rev-list',
+  `--max-count=${COMMITS_ASKED_MAX}`,
+  '--ignore-missing',
+  '--stdin',
+];
 
 export interface NodeSnapshot extends Snapshot {
   /** It changes if a job replaces the repository. */
@@ -84,19 +93,14 @@ export class NodeRepository {
     } as const;
     const answer = await this.#link.ask(request, null, readAnswerSchema);
     const { mark: fingerprint, identity, format, isLinked, isWhole } = answer;
+
     const isSameRepository = agreed?.identity === identity && agreed.format === format;
     const base = isSameRepository ? agreed.state : NO_STATE;
-    const whole = withDelta(isWhole || agreed === null ? NO_STATE : agreed.state, answer.delta);
+    const answerRefersTo = isWhole || agreed === null ? NO_STATE : agreed.state;
+    const stateAsSent = withDelta(answerRefersTo, answer.delta);
 
-    const refused: string[] = [];
-    const delta = deltaOf(base, whole).filter(([key, value]) => {
-      if (onlyGoesThere(key)) return acceptsAll && value === null;
-      if (isAcceptable(key, value, 2 * OBJECT_BYTES[format])) return true;
-      refused.push(key);
-      return false;
-    });
-
-    const state = withDelta(base, delta);
+    const { accepted, refused } = checkChanges(deltaOf(base, stateAsSent), format, acceptsAll);
+    const state = withDelta(base, accepted);
     if (!state.has('HEAD') && !acceptsAll)
       throw new GitFailure('its HEAD there names no branch and no commit');
     return { fingerprint, identity, format, isLinked, state, refused };
@@ -114,6 +118,7 @@ export class NodeRepository {
       z.boolean(),
     );
     if (!this.isPipelined && !(await made)) return null;
+
     const read = this.read(null, { acceptsAll: false });
     await Promise.allSettled([made, read]);
     return (await made) ? read : null;
@@ -129,28 +134,32 @@ export class NodeRepository {
    */
   async fetch(into: Repository, { agreed, here, there }: GitStates): Promise<string[]> {
     const needs = needsOf(here, there, deltaOf(agreed, there));
-    const all = [...needs.tips, ...needs.blobs];
-    const bring = (wanted: string[], known: string[]): Promise<string[]> =>
-      this.#here.withScratchFile(async (file) => {
-        if (wanted.length > 0)
-          await this.#link.fetchPack(
-            { kind: 'pack', repository: this.#folder },
-            { wanted, known },
-            file,
-          );
-        return receivePack(into, wanted.length > 0 ? file : null, needs);
-      });
-    if (all.length === 0 || needs.known.length === 0) return bring(all, []);
+    const needed = [...needs.tips, ...needs.blobs];
+    if (needed.length === 0 || needs.known.length === 0)
+      return this.#fetchPack(into, { wanted: needed, known: [] }, needs);
+
     // The node has the agreed commits, even if the branches here have moved since.
-    const present = await into.typesOf([...all, ...tipsOf(agreed)]);
-    const missing = all.filter((id) => !present.has(id));
+    const present = await into.typesOf([...needed, ...tipsOf(agreed)]);
+    const missing = needed.filter((id) => !present.has(id));
     try {
-      return await bring(missing, [...needs.known, ...present.keys()]);
+      const known = [...needs.known, ...present.keys()];
+      return await this.#fetchPack(into, { wanted: missing, known }, needs);
     } catch (error) {
       // An interrupted round may have left a commit here without what it refers to.
-      if (!(error instanceof GitFailure) || !needs.tips.some((id) => present.has(id))) throw error;
-      return bring(all, needs.known);
+      const hasSparedCommit = needs.tips.some((id) => present.has(id));
+      if (!(error instanceof GitFailure) || !hasSparedCommit) throw error;
+      return this.#fetchPack(into, { wanted: needed, known: needs.known }, needs);
     }
+  }
+
+  /** Even if nothing is wanted, this checks that the repository has all that it needs. */
+  #fetchPack(into: Repository, order: PackOrder, needs: Needs): Promise<string[]> {
+    return this.#here.withScratchFile(async (file) => {
+      if (order.wanted.length === 0) return receivePack(into, null, needs);
+
+      await this.#link.fetchPack({ kind: 'pack', repository: this.#folder }, order, file);
+      return receivePack(into, file, needs);
+    });
   }
 
   /**
@@ -166,6 +175,7 @@ export class NodeRepository {
     const delta = deltaOf(there.state, to);
     if (isEmpty(there.state)) await this.sendAllObjects(from);
     else await this.#sendObjects(from, needsOf(there.state, to, delta), overwrites);
+
     const request = {
       kind: 'move',
       repository: this.#folder,
@@ -176,9 +186,8 @@ export class NodeRepository {
     if (answer === null) return null;
 
     const asked = new Set(delta.map(([key]) => key));
-    const digits = 2 * OBJECT_BYTES[there.format];
     const notSetAsAsked = answer.missed.filter(
-      ([key, value]) => asked.has(key) && isAcceptable(key, value, digits),
+      ([key, value]) => asked.has(key) && isAcceptable(key, value, digitsOfId(there.format)),
     );
     return { ...there, fingerprint: answer.mark, state: withDelta(to, notSetAsAsked) };
   }
@@ -203,27 +212,52 @@ export class NodeRepository {
     { blobs, tips, known }: Needs,
     overwrites: boolean,
   ): Promise<void> {
-    const repository = this.#folder;
     // The commits of a tree that is overwritten are not known here, so they don't tell which
     // history it has.
-    const isUnknown = overwrites && tips.length > 0 && known.length > 0;
-    const list = ['rev-list', `--max-count=${COMMITS_ASKED_MAX}`, '--ignore-missing', '--stdin'];
-    const commits = isUnknown ? linesOf(await from.run(list, { input: tips })) : [];
-    const asked = [...commits, ...(blobs.length > BLOBS_UNASKED_MAX ? blobs : [])];
-    const had =
-      asked.length === 0
-        ? []
-        : await this.#link.ask({ kind: 'has', repository }, asked, objectIdsSchema);
-    const present = new Set(had);
+    const isHistoryUnknown = overwrites && tips.length > 0 && known.length > 0;
+    const newestCommits = isHistoryUnknown
+      ? linesOf(await from.run(LIST_NEWEST_COMMITS, { input: tips }))
+      : [];
+    const blobsToAskFor = blobs.length > BLOBS_UNASKED_MAX ? blobs : [];
+    const present = await this.#askWhichArePresent([...newestCommits, ...blobsToAskFor]);
+
     const wanted = [...tips, ...blobs].filter((id) => !present.has(id));
     if (wanted.length === 0) return;
+
+    const commitsThere = newestCommits.filter((id) => present.has(id));
     await this.#here.withScratchFile(async (file) => {
-      await writePack(
-        from,
-        { wanted, known: [...known, ...commits.filter((id) => present.has(id))] },
-        file,
-      );
-      await this.#link.sendFile({ kind: 'unpack', repository }, file);
+      await writePack(from, { wanted, known: [...known, ...commitsThere] }, file);
+      await this.#link.sendFile({ kind: 'unpack', repository: this.#folder }, file);
     });
   }
+
+  async #askWhichArePresent(ids: readonly string[]): Promise<Set<string>> {
+    if (ids.length === 0) return new Set();
+    const request = { kind: 'has', repository: this.#folder } as const;
+    return new Set(await this.#link.ask(request, ids, objectIdsSchema));
+  }
+}
+
+const digitsOfId = (format: ObjectFormat): number => 2 * OBJECT_BYTES[format];
+
+/** Sorts the node's changes into those that count, and the keys of those that may not come home. */
+function checkChanges(
+  changes: GitDelta,
+  format: ObjectFormat,
+  acceptsAll: boolean,
+): { readonly accepted: GitDelta; readonly refused: readonly string[] } {
+  const accepted: GitDelta[number][] = [];
+  const refused: string[] = [];
+  for (const change of changes) {
+    const [key, value] = change;
+    if (onlyGoesThere(key)) {
+      // A tree that is overwritten must get such a value again if a job has removed it.
+      if (acceptsAll && value === null) accepted.push(change);
+    } else if (isAcceptable(key, value, digitsOfId(format))) {
+      accepted.push(change);
+    } else {
+      refused.push(key);
+    }
+  }
+  return { accepted, refused };
 }

@@ -21,6 +21,9 @@ import type { Repository } from './repository.ts';
 const BASE_COMMITS_MAX = 8;
 const STASHES_MAX = 4;
 const COMPARED_BYTES_MAX = 16 * MIB;
+const LIST_WITH_BOUNDARY = ['rev-list', '--boundary', '--ignore-missing', '--stdin'];
+/** In that list, a dash marks each excluded commit that is the parent of a listed one. */
+const BOUNDARY_COMMIT = /(?<=^-)[0-9a-f]+$/gm;
 
 /** A changed path, and the blob that a commit has there. */
 interface Comparison {
@@ -44,20 +47,22 @@ export async function matchingUserCommits(
   const bases = await basesOf(repository, beforeJobs, there);
   const leftTheIndex = (path: string): boolean =>
     beforeJobs.has(INDEX + path) && !there.has(INDEX + path);
-  const others = [
+  const branchAndStashes = [
     ...objectsOf('HEAD', beforeJobs.get(branchOf(there) ?? 'HEAD')),
     ...objectsOf('stash', beforeJobs.get('stash')).slice(-STASHES_MAX),
   ];
 
   const found = new Set<string>();
-  for (const commit of new Set([...bases, ...others])) {
+  for (const commit of new Set([...bases, ...branchAndStashes])) {
     if (found.size === changes.size) break;
     const files = await entriesOf(repository, commit);
     const comparisons: Comparison[] = [];
     for (const [path, entry] of changes) {
       const [file] = stagesOf(files.get(INDEX + path));
       if (entry === undefined) {
-        if (file === undefined && bases.includes(commit) && leftTheIndex(path)) found.add(path);
+        const isDeletedByCheckout =
+          file === undefined && bases.includes(commit) && leftTheIndex(path);
+        if (isDeletedByCheckout) found.add(path);
       } else if (!found.has(path) && file?.mode === gitModeOf(entry)) {
         comparisons.push(...comparisonsOf(path, entry, file.id));
       }
@@ -106,17 +111,16 @@ async function basesOf(
 ): Promise<string[]> {
   const merged = objectsOf('file:MERGE_HEAD', there.get('file:MERGE_HEAD'));
   const starts = [...objectsOf('HEAD', commitOf(there)), ...merged].slice(0, BASE_COMMITS_MAX);
-  const known = tipsOf(beforeJobs).map((id) => `^${id}`);
+  const notBeforeJobs = tipsOf(beforeJobs).map((id) => `^${id}`);
+
   const bases: string[] = [];
   for (const [id, type] of await repository.typesOf(starts)) {
     // `rev-list` prints nothing for a git tree object, which would look like a commit that
     // `beforeJobs` reaches.
     if (type !== 'commit') continue;
-    const input = [id, ...known];
-    const listed = await repository.run(['rev-list', '--boundary', '--ignore-missing', '--stdin'], {
-      input,
-    });
-    bases.push(...(listed === '' ? [id] : (listed.match(/(?<=^-)[0-9a-f]+$/gm) ?? [])));
+    const newCommits = await repository.run(LIST_WITH_BOUNDARY, { input: [id, ...notBeforeJobs] });
+    if (newCommits === '') bases.push(id);
+    else bases.push(...(newCommits.match(BOUNDARY_COMMIT) ?? []));
   }
   return bases.slice(0, BASE_COMMITS_MAX);
 }

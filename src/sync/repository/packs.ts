@@ -29,6 +29,7 @@ const PACK_TIMEOUT_MS = 30 * 60_000;
  * `git gc`.
  */
 const PACKED_OBJECTS_MIN = 100;
+/** A pack's header ends with the number of its objects, in four bytes. */
 const PACK_HEADER_BYTES = 12;
 const ALTERNATES_MAX = 32;
 /** With these options git reuses existing deltas, and searches for no new ones. */
@@ -48,6 +49,7 @@ const HARMLESS = [
   'missingSpaceBeforeEmail',
 ];
 const STRICT = `--strict=${HARMLESS.map((flaw) => `${flaw}=ignore`).join(',')}`;
+/** The keys of a state whose values need not be commits. */
 const NAMES_ANY_TYPE = /^(?:refs\/(?:tags|remotes|notes)\/|file:MERGE_HEAD)/;
 
 /** The objects that a repository needs before it can take a new state. */
@@ -75,19 +77,20 @@ export function needsOf(current: GitState, wanted: GitState, delta: GitDelta): N
   const isDeepened =
     delta.some(([key]) => key === SHALLOW) &&
     [...shallow.current].some((id) => !shallow.wanted.has(id));
-  const all = isDeepened
+  const newValues = isDeepened
     ? deltaOf(NO_STATE, wanted)
     : delta.filter(([key, value]) => current.get(key) !== value);
   const known = new Set(isDeepened ? [] : tipsOf(current));
 
   const blobs = new Set<string>();
   const tips = new Set<string>();
-  for (const [key, value] of all) {
-    const old = isIndex(key) ? objectsOf(key, current.get(key)) : [];
+  for (const [key, value] of newValues) {
+    const stagedBefore = isIndex(key) ? objectsOf(key, current.get(key)) : [];
+    const needed = isIndex(key) ? blobs : tips;
     for (const id of objectsOf(key, value))
-      if (!known.has(id) && !old.includes(id)) (isIndex(key) ? blobs : tips).add(id);
+      if (!known.has(id) && !stagedBefore.includes(id)) needed.add(id);
   }
-  return { delta: all, blobs: [...blobs], tips: [...tips], known: [...known], shallow };
+  return { delta: newValues, blobs: [...blobs], tips: [...tips], known: [...known], shallow };
 }
 
 /**
@@ -159,10 +162,13 @@ export function packFiles(repository: Repository): Map<string, string> {
   for (const objects of objectFolders(repository)) {
     const names = new Set(listNames(`${objects}/pack`));
     for (const name of names) {
-      const [, start, id] = /^([a-z]+-)([0-9a-f]+)\.idx$/.exec(name) ?? [];
-      if (id === undefined || !names.has(`${start}${id}.pack`)) continue;
-      for (const end of [`${id}.promisor`, `${id}.pack`, `${id}.idx`]) {
-        if (names.has(start + end)) files.set(`pack-${end}`, `${objects}/pack/${start}${end}`);
+      const [, prefix, id] = /^([a-z]+-)([0-9a-f]+)\.idx$/.exec(name) ?? [];
+      if (id === undefined || !names.has(`${prefix}${id}.pack`)) continue;
+
+      for (const extension of ['promisor', 'pack', 'idx']) {
+        const nameHere = `${prefix}${id}.${extension}`;
+        if (names.has(nameHere))
+          files.set(`pack-${id}.${extension}`, `${objects}/pack/${nameHere}`);
       }
     }
   }
@@ -181,9 +187,10 @@ export async function readPack(
   await withFile(file, 'r', async (input) => {
     const header = Buffer.alloc(PACK_HEADER_BYTES);
     readSync(input, header, 0, PACK_HEADER_BYTES, 0);
-    const objects = header.readUInt32BE(PACK_HEADER_BYTES - 4);
-    if (objects === 0) return;
-    await repository.run(importCommand(repository, objects), {
+    const objectCount = header.readUInt32BE(PACK_HEADER_BYTES - 4);
+    if (objectCount === 0) return;
+
+    await repository.run(importCommand(repository, objectCount), {
       input,
       env,
       timeoutMs: PACK_TIMEOUT_MS,
@@ -213,44 +220,51 @@ export async function receivePack(
   const { files, gitDirs } = repository;
   const { current: shallowHere, wanted: shallowThere } = needs.shallow;
   const shallowOnEither = [...new Set([...shallowHere, ...shallowThere])].toSorted();
+
   return files.withTemporary(gitDirs.own, async (shallowFile) => {
-    const endingAt = (ids: readonly string[]): Record<string, string> => {
+    const withHistoryEndingAt = (commits: readonly string[]): Record<string, string> => {
       if (shallowOnEither.length === 0) return {};
-      files.write(shallowFile, textOf(ids));
+      files.write(shallowFile, textOf(commits));
       return { GIT_SHALLOW_FILE: shallowFile };
     };
-    if (file !== null) await readPack(repository, file, endingAt(shallowOnEither));
+    if (file !== null) await readPack(repository, file, withHistoryEndingAt(shallowOnEither));
 
-    const isKept = (id: string): boolean =>
-      shallowHere.has(id) && (shallowThere.has(id) || needs.known.length > 0);
-    const doubtful = shallowOnEither.filter((id) => !isKept(id));
-    const withoutParents = await withMissingParents(repository, doubtful);
-    const shallow = shallowOnEither.filter((id) => isKept(id) || withoutParents.has(id));
-
+    const shallow = await stillShallow(repository, shallowOnEither, needs);
     const deepened = [...shallowHere].filter((id) => !shallow.includes(id));
-    const types = await repository.typesOf([
-      ...needs.blobs,
-      ...needs.tips,
-      ...needs.known,
-      ...deepened,
-    ]);
+
+    const { blobs, tips, known } = needs;
+    const types = await repository.typesOf([...blobs, ...tips, ...known, ...deepened]);
     checkTypes(needs, types, repository.isPartial);
 
-    const input = revisions(types, [...needs.tips, ...deepened], needs.known);
-    const args = [
-      'rev-list',
-      '--objects',
-      '--quiet',
-      ...(repository.isPartial ? ['--missing=allow-promisor'] : []),
-    ];
-    if (input.some((line) => !line.startsWith('^')))
-      await repository.run([...args, '--stdin'], {
-        input,
-        env: endingAt(shallow),
-        timeoutMs: PACK_TIMEOUT_MS,
-      });
+    const newHistory = revisions(types, [...tips, ...deepened], known);
+    const hasNewHistory = newHistory.some((line) => !line.startsWith('^'));
+    if (hasNewHistory) await checkComplete(repository, newHistory, withHistoryEndingAt(shallow));
     return shallow;
   });
+}
+
+/** Of the commits that are shallow at either endpoint, those at which the history here ends now. */
+async function stillShallow(
+  repository: Repository,
+  commits: readonly string[],
+  { shallow: { current: shallowHere, wanted: shallowThere }, known }: Needs,
+): Promise<string[]> {
+  const staysShallow = (id: string): boolean =>
+    shallowHere.has(id) && (shallowThere.has(id) || known.length > 0);
+  const doubtful = commits.filter((id) => !staysShallow(id));
+  const withoutParents = await withMissingParents(repository, doubtful);
+  return commits.filter((id) => staysShallow(id) || withoutParents.has(id));
+}
+
+/** @throws GitFailure if an object that these revisions reach is missing */
+async function checkComplete(
+  repository: Repository,
+  input: string[],
+  env: Record<string, string>,
+): Promise<void> {
+  const mayLack = repository.isPartial ? ['--missing=allow-promisor'] : [];
+  const args = ['rev-list', '--objects', '--quiet', ...mayLack, '--stdin'];
+  await repository.run(args, { input, env, timeoutMs: PACK_TIMEOUT_MS });
 }
 
 /**
@@ -258,13 +272,16 @@ export async function receivePack(
  * delete history.
  */
 async function withMissingParents(repository: Repository, commits: string[]): Promise<Set<string>> {
-  const parentsOf = (text: string): string[] =>
-    (text.split('\n\n', 1)[0] ?? '').match(/(?<=^parent )[0-9a-f]+$/gm) ?? [];
   const contents = [...(await repository.contentsOf(commits))];
-  const types = await repository.typesOf(contents.flatMap(([, text]) => parentsOf(text)));
-  return new Set(
-    contents.filter(([, text]) => parentsOf(text).some((id) => !types.has(id))).map(([id]) => id),
-  );
+  const present = await repository.typesOf(contents.flatMap(([, text]) => parentsOf(text)));
+
+  const lacksParent = (text: string): boolean => parentsOf(text).some((id) => !present.has(id));
+  return new Set(contents.filter(([, text]) => lacksParent(text)).map(([id]) => id));
+}
+
+function parentsOf(commitText: string): string[] {
+  const [header = ''] = commitText.split('\n\n', 1);
+  return header.match(/(?<=^parent )[0-9a-f]+$/gm) ?? [];
 }
 
 function checkTypes(
@@ -279,10 +296,12 @@ function checkTypes(
       isPartial && isIndex(key) && stagesOf(value)[0]?.flags.includes('s') === true;
     if (isIncidental(key) || mayLackBlob) continue;
 
-    const type = requiredTypeOf(key);
-    const wrong = objectsOf(key, value).find((id) =>
-      types.has(id) ? type !== null && types.get(id) !== type : asked.has(id),
-    );
+    const requiredType = requiredTypeOf(key);
+    const isWrong = (id: string): boolean => {
+      if (!types.has(id)) return asked.has(id);
+      return requiredType !== null && types.get(id) !== requiredType;
+    };
+    const wrong = objectsOf(key, value).find(isWrong);
     if (wrong !== undefined)
       throw new GitFailure(`${shownPath(key)} names ${wrong}, which is missing or of another type`);
   }

@@ -13,28 +13,36 @@ const PACKED_REFS_BYTES_MAX = 64 * MIB;
  * reflog need a ref; it points to a git tree object.
  */
 export async function pin(repository: Repository, values: GitDelta): Promise<void> {
-  const types = [
-    ...(await repository.typesOf(values.flatMap(([key, value]) => objectsOf(key, value)))),
-  ];
-  if (types.length === 0) return;
+  const named = values.flatMap(([key, value]) => objectsOf(key, value));
+  const present = [...(await repository.typesOf(named))];
+  if (present.length === 0) return;
 
-  const blobs = types
-    .filter(([, type]) => type === 'blob')
-    .map(([id]) => `100644 blob ${id}\t${id}`);
-  const tree = (await repository.run(['mktree'], { input: blobs })).trim();
-  const ids = [...types.filter(([, type]) => type !== 'blob').map(([id]) => id), tree];
-  if (repository.hasReftables) {
-    const input = ids.map((id) => `start\nupdate ${SHELF_REF} ${id}\ncommit`);
-    await repository.run(['update-ref', '--create-reflog', '-m', 'shelf', '--stdin'], { input });
-    return;
-  }
+  // One git tree object holds all blobs, so that they take a single entry of the log.
+  const blobs = present.filter(([, type]) => type === 'blob').map(([id]) => id);
+  const others = present.filter(([, type]) => type !== 'blob').map(([id]) => id);
+  const treeEntries = blobs.map((id) => `100644 blob ${id}\t${id}`);
+  const treeOfBlobs = (await repository.run(['mktree'], { input: treeEntries })).trim();
 
-  const zero = '0'.repeat(tree.length);
+  const ids = [...others, treeOfBlobs];
+  if (repository.hasReftables) await logInReftables(repository, ids);
+  else await logInFile(repository, ids, '0'.repeat(treeOfBlobs.length));
+}
+
+async function logInReftables(repository: Repository, ids: readonly string[]): Promise<void> {
+  const input = ids.map((id) => `start\nupdate ${SHELF_REF} ${id}\ncommit`);
+  await repository.run(['update-ref', '--create-reflog', '-m', 'shelf', '--stdin'], { input });
+}
+
+async function logInFile(
+  repository: Repository,
+  ids: readonly string[],
+  nullId: string,
+): Promise<void> {
   const seconds = Math.floor(Date.now() / 1000);
-  const added = ids.map(
-    (id) => `${zero} ${id} meshwork <meshwork@localhost> ${seconds} +0000\tshelf`,
+  const lines = ids.map(
+    (id) => `${nullId} ${id} meshwork <meshwork@localhost> ${seconds} +0000\tshelf`,
   );
-  await repository.inTurn(() => Promise.resolve(appendToShelfLog(repository, textOf(added))));
+  await repository.inTurn(() => Promise.resolve(appendToShelfLog(repository, textOf(lines))));
 }
 
 /**

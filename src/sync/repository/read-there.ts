@@ -27,7 +27,9 @@ export async function readThere(context: ExchangeContext): Promise<Finding> {
   if (needsRepair(scanned)) await repairThere(context);
 
   const known = agreedSnapshot(context);
-  if (known !== null && known.fingerprint !== '' && known.fingerprint === fingerprintThere(scanned))
+  const isAsAgreed =
+    known !== null && known.fingerprint !== '' && known.fingerprint === fingerprintThere(scanned);
+  if (isAsAgreed)
     return {
       kind: 'as agreed',
       there: { ...known, isLinked: false, refused: [] },

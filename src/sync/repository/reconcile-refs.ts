@@ -22,6 +22,9 @@ import type { Repository } from './repository.ts';
 
 /** The limit exists because replaying one commit takes about seven git processes. */
 const REPLAYED_COMMITS_MAX = 100;
+/** `rev-list` then prints, oldest first, a mark of each commit's side, its id and its parents. */
+const LIST_BOTH_SIDES = ['--reverse', '--topo-order', '--left-right', '--parents'];
+const ON_RIGHT_SIDE = '>';
 
 /**
  * Decides what changes here, and which notices to show. The repository must have the objects of all
@@ -37,6 +40,7 @@ export async function reconcile(
   const replays: Replays = { repository, notices, newIds: new Map() };
   const taken = new Set(await repository.branchesOfOthers());
   if (isOnOtherBranch) taken.add(branchOf(states.here) ?? '');
+
   const delta = await reconcileGit({
     ...states,
     nodeName,
@@ -69,12 +73,10 @@ async function mergeEntries(
   const stages = values.flatMap(stagesOf);
   const [old, ours, theirs] = stages;
   if (old === undefined || ours === undefined || theirs === undefined) return null;
-  if (
-    stages.some(
-      ({ mode, stage, flags }) => !mode.startsWith('100') || stage !== '0' || flags !== '',
-    )
-  )
-    return null;
+  const arePlainFiles = stages.every(
+    ({ mode, stage, flags }) => mode.startsWith('100') && stage === '0' && flags === '',
+  );
+  if (!arePlainFiles) return null;
 
   const mode = ours.mode === old.mode ? theirs.mode : ours.mode;
   if (ours.id === old.id || ours.id === theirs.id) return plainEntry(mode, theirs.id);
@@ -83,6 +85,7 @@ async function mergeEntries(
   const ids = [ours.id, old.id, theirs.id];
   const sizes = await repository.run(['cat-file', '--batch-check=%(objectsize)'], { input: ids });
   if (!linesOf(sizes).every((size) => Number(size) <= TEXT_BYTES_MAX)) return null;
+
   const contents = await repository.contentsOf(ids);
   const texts = ids.map((id) => Buffer.from(contents.get(id) ?? '', 'latin1'));
   const merged = await mergeTexts(repository, texts);
@@ -92,6 +95,7 @@ async function mergeEntries(
 /**
  * Merges texts the same way as a round merges files, so that the merged file still equals what is
  * staged.
+ * @param texts the one here, the agreed one, and the one there, as `git merge-file` takes them
  */
 async function mergeTexts(
   repository: Repository,
@@ -100,17 +104,16 @@ async function mergeTexts(
   const [ours, old, theirs] = texts;
   if (ours === undefined || old === undefined || theirs === undefined || !texts.every(isText))
     return null;
-  const haveAppended = texts.every((text) => text.subarray(0, old.length).equals(old));
-  const ends = haveAppended ? mergeEnds(old.length, ours, theirs) : null;
+
+  const haveBothAppended = texts.every((text) => text.subarray(0, old.length).equals(old));
+  const ends = haveBothAppended ? mergeEnds(old.length, ours, theirs) : null;
   if (ends !== null) return ends;
+
   return repository.files.withTemporary(repository.gitDirs.own, async (folder) => {
-    for (const [at, text] of texts.entries()) repository.files.create(`${folder}/${at}`, text);
-    const merged = await repository.tryRun([
-      'merge-file',
-      '-p',
-      '-q',
-      ...texts.map((_, at) => `${folder}/${at}`),
-    ]);
+    const fileOf = (at: number): string => `${folder}/${at}`;
+    for (const [at, text] of texts.entries()) repository.files.create(fileOf(at), text);
+    const files = texts.map((_, at) => fileOf(at));
+    const merged = await repository.tryRun(['merge-file', '-p', '-q', ...files]);
     return merged.ok ? merged.value.stdout : null;
   });
 }
@@ -143,51 +146,66 @@ async function replay(
   const dropped = new Set(
     agreed === null ? [] : await list('--ignore-missing', agreed, `^${ours}`),
   );
-  const listed = await list(
-    '--reverse',
-    '--topo-order',
-    '--left-right',
-    '--parents',
-    `${ours}...${theirs}`,
-  );
-  const onlyTheirs = listed
-    .filter((line) => line.startsWith('>'))
-    .map((line) => line.slice(1).split(' '));
-  const commits = onlyTheirs.filter(([id = '']) => !dropped.has(id));
+  const onOneSideOnly = await list(...LIST_BOTH_SIDES, `${ours}...${theirs}`);
+  const commits = onOneSideOnly
+    .filter((line) => line.startsWith(ON_RIGHT_SIDE))
+    .map(parseListedCommit)
+    .filter(({ id }) => !dropped.has(id));
 
   if (commits.length === 0) return ours;
-  if (commits.length === listed.length) return theirs;
-  if (commits.length > REPLAYED_COMMITS_MAX || commits.some((ids) => ids.length !== 2)) return null;
+  const isFastForward = commits.length === onOneSideOnly.length;
+  if (isFastForward) return theirs;
+
+  const isLinear = commits.every(({ parents }) => parents.length === 1);
+  if (commits.length > REPLAYED_COMMITS_MAX || !isLinear) return null;
   return pickAll(replays, commits, ours);
+}
+
+interface ListedCommit {
+  readonly id: string;
+  readonly parents: readonly string[];
+}
+
+function parseListedCommit(line: string): ListedCommit {
+  const [id = '', ...parents] = line.slice(ON_RIGHT_SIDE.length).split(' ');
+  return { id, parents };
 }
 
 /**
  * Puts commits on top of another one, either all of them or none.
- * @param commits the id and the parent of each, oldest first
+ * @param commits each has one parent; the oldest comes first
  * @returns the new tip; null if a commit is signed or conflicts
  */
 async function pickAll(
   { repository, notices, newIds }: Replays,
-  commits: readonly (readonly string[])[],
+  commits: readonly ListedCommit[],
   onto: string,
 ): Promise<string | null> {
-  const contents = await repository.contentsOf(commits.map(([id = '']) => id));
-  const made: { id: string; tip: string; isNew: boolean }[] = [];
+  const contents = await repository.contentsOf(commits.map(({ id }) => id));
+
+  const picked: { oldId: string; newId: string; isNewCommit: boolean }[] = [];
   let tip = onto;
-  for (const [id = '', parent = ''] of commits) {
+  for (const { id, parents } of commits) {
     const text = contents.get(id) ?? '';
-    if (/^gpgsig/m.test(text.split('\n\n', 1)[0] ?? '')) return null;
-    const lines = await changesOnTop(repository, parent, tip, id);
-    if (lines === null) return null;
-    if (lines !== 'done') tip = await commitLike(repository, text, tip, lines);
-    made.push({ id, tip, isNew: lines !== 'done' });
+    if (isSignedCommit(text)) return null;
+    const changes = await changesOnTop(repository, parents[0] ?? '', tip, id);
+    if (changes === 'conflict') return null;
+
+    const isNewCommit = changes !== 'already there';
+    if (isNewCommit) tip = await commitLike(repository, text, tip, changes);
+    picked.push({ oldId: id, newId: tip, isNewCommit });
   }
 
-  for (const one of made) {
-    newIds.set(one.id, one.tip);
-    if (one.isNew) notices.push(`commit ${shortId(one.id)} is now ${shortId(one.tip)}`);
+  for (const { oldId, newId, isNewCommit } of picked) {
+    newIds.set(oldId, newId);
+    if (isNewCommit) notices.push(`commit ${shortId(oldId)} is now ${shortId(newId)}`);
   }
   return tip;
+}
+
+function isSignedCommit(text: string): boolean {
+  const [header = ''] = text.split('\n\n', 1);
+  return /^gpgsig/m.test(header);
 }
 
 /**
@@ -199,28 +217,34 @@ async function withTagsMoved(
   delta: GitDelta,
 ): Promise<GitDelta> {
   if (newIds.size === 0) return delta;
-  const moved = new Map(delta);
+
   const tags = delta.flatMap(([key, value]) =>
     key.startsWith(TAGS) ? objectsOf(key, value).map((id) => ({ key, id })) : [],
   );
   const contents = await repository.contentsOf(tags.map(({ id }) => id));
+
+  const moved = new Map(delta);
   for (const { key, id } of tags) {
+    // An annotated tag is an object that names its commit. Any other tag is the commit itself.
     const text = contents.get(id) ?? '';
-    const old = /^object (\w+)\ntype commit\n/.exec(text)?.[1] ?? id;
-    const commit = newIds.get(old);
-    if (commit === undefined) continue;
-    if (old !== id && /^-----BEGIN /m.test(text)) {
-      const remedy = `make it anew on ${shortId(commit)}`;
-      notices.push(
-        `the tag ${shortName(key)} stays on ${shortId(old)}, since it is signed: ${remedy}`,
-      );
+    const oldCommit = /^object (\w+)\ntype commit\n/.exec(text)?.[1] ?? id;
+    const isAnnotated = oldCommit !== id;
+    const newCommit = newIds.get(oldCommit);
+    if (newCommit === undefined) continue;
+
+    const tag = `the tag ${shortName(key)}`;
+    const isSigned = isAnnotated && /^-----BEGIN /m.test(text);
+    if (isSigned) {
+      const remedy = `make it anew on ${shortId(newCommit)}`;
+      notices.push(`${tag} stays on ${shortId(oldCommit)}, since it is signed: ${remedy}`);
       continue;
     }
-    moved.set(
-      key,
-      old === id ? commit : await repository.writeObject('tag', text.replace(old, commit)),
-    );
-    notices.push(`the tag ${shortName(key)} is now on ${shortId(commit)}`);
+
+    const target = isAnnotated
+      ? await repository.writeObject('tag', text.replace(oldCommit, newCommit))
+      : newCommit;
+    moved.set(key, target);
+    notices.push(`${tag} is now on ${shortId(newCommit)}`);
   }
   return [...moved];
 }
@@ -245,11 +269,8 @@ function commitLike(
   });
 }
 
-/**
- * Lines for `update-index --index-info`; 'done' if nothing is left to change, and null for a
- * conflict.
- */
-type Changes = string[] | 'done' | null;
+/** Lines for `update-index --index-info`, or why there are none. */
+type Changes = string[] | 'already there' | 'conflict';
 
 /** Finds the changes that apply `commit` on top of `tip`, as a cherry-pick would. */
 async function changesOnTop(
@@ -262,18 +283,29 @@ async function changesOnTop(
     differences(repository, parent, tip),
     differences(repository, parent, commit),
   ]);
-  const clashes = clashesWith([...ours].filter(([, { to }]) => to !== null).map(([path]) => path));
+  const writtenByUs = [...ours].filter(([, { to }]) => to !== null).map(([path]) => path);
+  const clashes = clashesWith(writtenByUs);
+  const removal = `0 ${'0'.repeat(tip.length)}`;
+  const lineFor = (path: string, entry: string | null): string =>
+    `${entry?.trimEnd() ?? removal}\t${path}\0`;
+
   const lines: string[] = [];
   for (const [path, { from, to }] of theirs) {
-    const mine = ours.get(path)?.to;
-    if (mine === to) continue;
-    if (to !== null && clashes(path)) return null;
-    const merged = mine === undefined ? to : await mergeEntries(repository, [from, mine, to]);
-    if (merged === null && mine !== undefined) return null;
-    if (merged !== mine)
-      lines.push(`${merged?.trimEnd() ?? `0 ${'0'.repeat(tip.length)}`}\t${path}\0`);
+    const ourChange = ours.get(path);
+    if (ourChange?.to === to) continue;
+    if (to !== null && clashes(path)) return 'conflict';
+
+    if (ourChange === undefined) {
+      lines.push(lineFor(path, to));
+      continue;
+    }
+    const merged = await mergeEntries(repository, [from, ourChange.to, to]);
+    if (merged === null) return 'conflict';
+    if (merged !== ourChange.to) lines.push(lineFor(path, merged));
   }
-  return lines.length === 0 && theirs.size > 0 ? 'done' : lines;
+
+  // A commit that was empty from the start is made again.
+  return lines.length === 0 && theirs.size > 0 ? 'already there' : lines;
 }
 
 /** A path's entry in two commits; null where it is missing. */
@@ -288,8 +320,9 @@ async function differences(
   const found = (await repository.run(args)).matchAll(/:(\d+) (\d+) (\w+) (\w+) \w+\0([^\0]+)\0/g);
   const entryOf = (mode = '', id = ''): string | null =>
     Number(mode) === 0 ? null : plainEntry(mode, id);
+
   const changed = new Map<string, Difference>();
-  for (const [, was, mode, old, id, path = ''] of found)
-    changed.set(path, { from: entryOf(was, old), to: entryOf(mode, id) });
+  for (const [, oldMode, newMode, oldId, newId, path = ''] of found)
+    changed.set(path, { from: entryOf(oldMode, oldId), to: entryOf(newMode, newId) });
   return changed;
 }

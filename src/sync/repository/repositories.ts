@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { isRepositoryFolder, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import { bytesOfText, isUtf8, textOfBytes } from '../../util/index.ts';
 import { bufferOf, lstatOrNull, resolveLinks } from '../files/byte-files.ts';
-import { gitDirsOf } from '../git/git-folders.ts';
+import { type GitDirs, gitDirsOf } from '../git/git-folders.ts';
 import { createGit } from '../git/run-git.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
 import { GitFailure } from './failure.ts';
@@ -46,10 +46,10 @@ export class Repositories {
   pathOfFolder(folder: string): string | null {
     const root = isRepositoryFolder(folder) ? this.root : null;
     if (root === null || folder === '') return root;
-    const workTree = `${root}/${folder}`;
-    return resolveLinks(workTree) === workTree && lstatOrNull(workTree)?.isDirectory() === true
-      ? workTree
-      : null;
+
+    const path = `${root}/${folder}`;
+    const isRealFolder = resolveLinks(path) === path && lstatOrNull(path)?.isDirectory() === true;
+    return isRealFolder ? path : null;
   }
 
   /** In a tree, a `.git` that leads out of the tree counts as none. */
@@ -57,23 +57,24 @@ export class Repositories {
     const workTree = this.pathOfFolder(folder);
     const gitDirs = workTree === null ? null : gitDirsOf(workTree);
     const known = this.#known.get(folder);
-    if (
+    const isAsKnown =
       known?.workTree === workTree &&
       known.gitDirs.own === gitDirs?.own &&
-      known.gitDirs.shared === gitDirs.shared
-    )
-      return known;
+      known.gitDirs.shared === gitDirs.shared;
+    if (isAsKnown) return known;
+
     this.#known.delete(folder);
     if (workTree === null || gitDirs === null) return null;
     const isHere = this.#options.side === 'here';
-    if (
-      !isHere &&
-      ![gitDirs.own, gitDirs.shared].every((place) => place.startsWith(`${this.root}/`))
-    )
-      return null;
+    if (!isHere && !this.#liesInside(gitDirs)) return null;
+
     const repository = new Repository(workTree, gitDirs, this.#options.env, isHere);
     this.#known.set(folder, repository);
     return repository;
+  }
+
+  #liesInside({ own, shared }: GitDirs): boolean {
+    return [own, shared].every((folder) => folder.startsWith(`${this.root}/`));
   }
 
   among(folders: readonly string[]): Repository[] {
@@ -88,6 +89,7 @@ export class Repositories {
     });
   }
 
+  /** @throws GitFailure if the folder has no repository */
   get(folder: string): Repository {
     const repository = this.find(folder);
     if (repository === null) throw new GitFailure('the repository is gone');
@@ -106,10 +108,13 @@ export class Repositories {
     if (!isUtf8(workTree)) throw new GitFailure('the name of its folder is not UTF-8');
     if (this.hasDotGit(folder))
       throw new GitFailure('a .git that is no usable repository is in the way');
-    const args = ['init', '-q', ...(this.#options.side === 'there' ? ['--template='] : [])];
-    const form = { GIT_DEFAULT_HASH: format, GIT_DEFAULT_REF_FORMAT: 'files' };
-    const made = await createGit(textOfBytes(workTree), this.#options.env).run(args, form);
+
+    const { side, env } = this.#options;
+    const init = side === 'there' ? ['init', '-q', '--template='] : ['init', '-q'];
+    const formats = { GIT_DEFAULT_HASH: format, GIT_DEFAULT_REF_FORMAT: 'files' };
+    const made = await createGit(textOfBytes(workTree), env).run(init, formats);
     if (!made.ok) throw new GitFailure(made.error);
+
     this.#known.delete(folder);
     return this.get(folder);
   }

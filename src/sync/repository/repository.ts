@@ -185,24 +185,21 @@ export class Repository {
     args: readonly string[],
     { input, env = {}, ...streams }: RunOptions = {},
   ): Promise<GitResult> {
-    const all = [...this.#safetyOptions(), ...args];
-    const notUtf8 = [this.workTree, ...all].find((arg) => !isUtf8(arg));
+    const allArgs = [...this.#safetyOptions(), ...args];
+    const notUtf8 = [this.workTree, ...allArgs].find((arg) => !isUtf8(arg));
     if (notUtf8 !== undefined)
       throw new GitFailure(`${shownPath(notUtf8)} is not UTF-8, so git can't be told about it`);
+
     const text = Array.isArray(input) ? textOf(input) : input;
-    const bytes = typeof text === 'string' ? Buffer.from(text, 'latin1') : text;
-    // If this repository is damaged, git must not fall back on one in a parent folder.
-    const named = { ...ENVIRONMENT, GIT_CEILING_DIRECTORIES: posix.dirname(this.workTree), ...env };
-    const more = Object.fromEntries(
-      Object.entries(named).map(([name, value]) => [name, textOfBytes(value)]),
-    );
-    return this.#git.run(all.map(textOfBytes), more, { ...streams, input: bytes });
+    const stdin = typeof text === 'string' ? Buffer.from(text, 'latin1') : text;
+    const variables = this.#variablesWith(env);
+    return this.#git.run(allArgs.map(textOfBytes), variables, { ...streams, input: stdin });
   }
 
   async writeObject(type: 'blob' | 'commit' | 'tag', input: string | Uint8Array): Promise<string> {
-    return (
-      await this.run(['hash-object', '-w', '-t', type, '--no-filters', '--stdin'], { input })
-    ).trim();
+    const args = ['hash-object', '-w', '-t', type, '--no-filters', '--stdin'];
+    const id = await this.run(args, { input });
+    return id.trim();
   }
 
   /** Returns the type of each given object that the repository has. */
@@ -216,23 +213,19 @@ export class Repository {
       ['cat-file', '--buffer', '--batch-check=%(objectname) %(objecttype)'],
       { input },
     );
-    const pairs = linesOf(output).map((line) => line.split(' '));
-    return new Map(
-      pairs.flatMap(([id = '', type = '']) => (type === 'missing' ? [] : [[id, type] as const])),
-    );
+
+    const types = new Map<string, string>();
+    for (const line of linesOf(output)) {
+      const [id = '', type = ''] = line.split(' ');
+      if (type !== 'missing') types.set(id, type);
+    }
+    return types;
   }
 
+  /** Returns the content of each given object that the repository has, one character per byte. */
   async contentsOf(ids: string[]): Promise<Map<string, string>> {
-    const contents = new Map<string, string>();
-    const output =
-      ids.length === 0 ? '' : await this.run(['cat-file', '--buffer', '--batch'], { input: ids });
-    for (let at = 0; at < output.length;) {
-      const start = output.indexOf('\n', at) + 1;
-      const [id = '', , size] = output.slice(at, start - 1).split(' ');
-      if (size !== undefined) contents.set(id, output.slice(start, start + Number(size)));
-      at = size === undefined ? start : start + Number(size) + 1;
-    }
-    return contents;
+    if (ids.length === 0) return new Map();
+    return parseObjects(await this.run(['cat-file', '--buffer', '--batch'], { input: ids }));
   }
 
   get isPartial(): boolean {
@@ -245,21 +238,29 @@ export class Repository {
 
   /** Lists the branches that the other work trees of this repository have checked out. */
   async branchesOfOthers(): Promise<string[]> {
-    const { own, shared } = this.gitDirs;
-    const isBare = this.settingsFiles
-      .own()
-      .value.some(({ key, value }) => key === 'core.bare' && value === 'true');
-    const linked = listNames(`${shared}/worktrees`).map((name) => `${shared}/worktrees/${name}`);
-    const folders = (isBare ? linked : [shared, ...linked]).filter((folder) => folder !== own);
+    const folders = this.#gitFoldersOfOthers();
     const files = folders.flatMap((folder) => BRANCH_NAME_FILES.map((name) => `${folder}/${name}`));
-    const named = files.flatMap((file) =>
+    const branches = files.flatMap((file) =>
       linesOf(readByteText(file)).map((line) => line.replace(SYMBOLIC, '')),
     );
-    for (const folder of this.hasReftables ? folders : []) {
+    if (!this.hasReftables) return branches;
+
+    // With reftables, only git can tell what HEAD is.
+    for (const folder of folders) {
       const head = await this.tryRun(['symbolic-ref', '-q', 'HEAD'], { env: { GIT_DIR: folder } });
-      if (head.ok) named.push(...linesOf(head.value.stdout.toString('latin1')));
+      if (head.ok) branches.push(...linesOf(head.value.stdout.toString('latin1')));
     }
-    return named;
+    return branches;
+  }
+
+  #gitFoldersOfOthers(): string[] {
+    const { own, shared } = this.gitDirs;
+    const settings = this.settingsFiles.own().value;
+    const isBare = settings.some(({ key, value }) => key === 'core.bare' && value === 'true');
+
+    const linked = listNames(`${shared}/worktrees`).map((name) => `${shared}/worktrees/${name}`);
+    const ofAllWorkTrees = isBare ? linked : [shared, ...linked];
+    return ofAllWorkTrees.filter((folder) => folder !== own);
   }
 
   async #readState(scan: Scan): Promise<GitState> {
@@ -287,6 +288,14 @@ export class Repository {
     return state;
   }
 
+  /** The variables that git gets, as text. Those that are given have one character per byte. */
+  #variablesWith(env: Readonly<Record<string, string>>): Record<string, string> {
+    // If this repository is damaged, git must not fall back on one in a parent folder.
+    const ceiling = posix.dirname(this.workTree);
+    const variables = Object.entries({ ...ENVIRONMENT, GIT_CEILING_DIRECTORIES: ceiling, ...env });
+    return Object.fromEntries(variables.map(([name, value]) => [name, textOfBytes(value)]));
+  }
+
   /**
    * Options that keep git from starting programs. In the user's repository that includes filters: a
    * node could select one through `.gitattributes`, or change the script that a filter runs.
@@ -298,11 +307,12 @@ export class Repository {
     const filters = new Set(
       settings.flatMap(({ key }) => /^(filter\..*)\.[^.]*$/s.exec(key)?.[1] ?? []),
     );
-    const off = [...filters].flatMap((name) => {
+    const filtersOff = [...filters].flatMap((name) => {
       if (name.includes('=')) throw new GitFailure(`${shownPath(name)} can't be switched off`);
       return FILTER_OFF.map((value) => `${name}.${value}`);
     });
-    return ['gc.auto=0', 'maintenance.auto=false', ...off].flatMap((setting) => ['-c', setting]);
+    const overrides = ['gc.auto=0', 'maintenance.auto=false', ...filtersOff];
+    return overrides.flatMap((setting) => ['-c', setting]);
   }
 
   /**
@@ -310,9 +320,8 @@ export class Repository {
    * the branch.
    */
   async #listSettings({ settings }: Scan, head: string): Promise<readonly GitSetting[]> {
-    const digest =
-      settings.digest +
-      (settings.value.some(({ key }) => key.startsWith('includeif.onbranch:')) ? head : '');
+    const dependsOnBranch = settings.value.some(({ key }) => key.startsWith('includeif.onbranch:'));
+    const digest = dependsOnBranch ? settings.digest + head : settings.digest;
     if (this.#listedSettings?.digest !== digest) {
       const listed = await this.run(['config', '--list', '-z', '--includes']);
       this.#listedSettings = { digest, value: parseGitConfigList(listed) };
@@ -336,15 +345,22 @@ export class Repository {
     if (!state.has('HEAD'))
       state.set('HEAD', SYMBOLIC + linesOf(await this.run(['symbolic-ref', 'HEAD'])).join());
 
-    const stashes = state.delete('refs/stash')
-      ? linesOf(await this.run([...LIST_STASHES, '--'])).toReversed()
-      : [];
-    const lines = stashes.map((line) =>
-      line.replace(/> \S+@\{(\d+ \S+)\}\t/, '> $1\t').replace(/\t$/, ''),
-    );
-    return lines.length === 0 ? state : state.set('stash', lines.join('\n'));
+    const hasStashRef = state.delete('refs/stash');
+    const stashes = hasStashRef ? await this.#listStashes() : [];
+    if (stashes.length > 0) state.set('stash', stashes.join('\n'));
+    return state;
   }
 
+  /** The stashes, oldest first, spelled as a log in a file spells them. */
+  async #listStashes(): Promise<string[]> {
+    const newestFirst = linesOf(await this.run([...LIST_STASHES, '--']));
+    // Git prints the time as `stash@{TIME ZONE}`, and a tab even if no message follows.
+    return newestFirst
+      .toReversed()
+      .map((line) => line.replace(/> \S+@\{(\d+ \S+)\}\t/, '> $1\t').replace(/\t$/, ''));
+  }
+
+  /** Reads, with git's help, an index whose format meshwork can't read by itself. */
   async #convertIndex(scan: Scan): Promise<GitIndex> {
     // Unlike `files`, `readGitIndex` would follow a link in a job's tree.
     if (this.files.read(`${this.gitDirs.own}/index`, Infinity) === null)
@@ -355,6 +371,7 @@ export class Repository {
     return read.value;
   }
 
+  /** @throws GitFailure for a kind of repository that rounds can't sync */
   #checkFormat(): void {
     const { own, shared } = this.gitDirs;
     const storage = this.settingsFiles.ownValue('extensions.refstorage') ?? 'files';
@@ -363,13 +380,29 @@ export class Repository {
       throw new GitFailure('the name of its folder is not UTF-8');
     if (storage !== 'files' && !this.hasReftables)
       throw new GitFailure(`its refs are kept as ${shownPath(storage)}`);
+
     // git-config(1): core.worktree is about the main work tree only.
-    if (
-      configuredWorkTree !== undefined &&
-      own === shared &&
-      resolveLinks(posix.resolve(own, configuredWorkTree)) !== this.workTree
-    ) {
+    if (configuredWorkTree === undefined || own !== shared) return;
+    if (resolveLinks(posix.resolve(own, configuredWorkTree)) !== this.workTree)
       throw new GitFailure('its work tree is another folder (core.worktree)');
-    }
   }
+}
+
+/**
+ * Parses the output of `cat-file --batch`. Each object has a line with its id, type and size, and
+ * then its content and a line break. A missing one has only a line without a size.
+ */
+function parseObjects(output: string): Map<string, string> {
+  const contents = new Map<string, string>();
+  let at = 0;
+  while (at < output.length) {
+    const endOfLine = output.indexOf('\n', at);
+    const [id = '', , size] = output.slice(at, endOfLine).split(' ');
+    at = endOfLine + 1;
+    if (size === undefined) continue;
+
+    contents.set(id, output.slice(at, at + Number(size)));
+    at += Number(size) + 1;
+  }
+  return contents;
 }

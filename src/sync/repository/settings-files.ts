@@ -23,6 +23,10 @@ const INCLUDE = /^include(?:if\..*)?\.path$/s;
 
 const NAMES_PROGRAM = /^(?:core\.fsmonitor|hook\..*\.command)$/s;
 
+const BOOLEAN = /^(?:true|false|yes|no|on|off|0|1)$/i;
+
+const LOOKS_LIKE_PATH = /\w[./]|[./]\w/;
+
 /**
  * If the hooks folder is the work tree's top folder, only these names count as hooks, not the whole
  * project.
@@ -86,11 +90,13 @@ export class SettingsFiles {
     return this.own().value.findLast(({ key }) => key === wanted)?.value;
   }
 
+  /** Reads the system's, the user's and the repository's files, and all that they include. */
   all(): ParsedSettings {
     const ofUser = [`${this.#userFolder}/config`, `${this.#home}/.gitconfig`];
     return this.#read([...SYSTEM_FILES, ...ofUser, ...this.#ownFiles()], true);
   }
 
+  /** Reads one file, without those that it includes; null if it is missing. */
   of(file: string): Parsed<GitSetting[]> | null {
     return this.#parsed.of(file, () => {
       const text =
@@ -118,23 +124,21 @@ export class SettingsFiles {
       settings.filter(({ key, value }) => keys.test(key) && value !== '').map(({ value }) => value);
     const fromTop = (path: string): string => this.#resolve(this.#workTree, path);
 
-    const folders = [`${shared}/hooks`, ...valuesOf(/^core\.hookspath$/).map(fromTop)];
-    const hooks = folders.flatMap((folder) => {
-      if (resolveLinks(folder) === this.#workTree)
-        return USUAL_HOOKS.map((name) => `${this.#workTree}/${name}`);
-      const links = (listFolder(folder) ?? []).filter(({ kind }) => kind === 'link');
-      return [folder, ...links.map(({ name }) => `${folder}/${name}`)];
-    });
+    const hookFolders = [`${shared}/hooks`, ...valuesOf(/^core\.hookspath$/).map(fromTop)];
+    const hooks = hookFolders.flatMap((folder) => this.#hooksIn(folder));
+    const commands = valuesOf(NAMES_PROGRAM).filter((value) => !BOOLEAN.test(value));
+    const programs = commands.flatMap(possiblePathsIn).map(fromTop);
 
-    const programs = valuesOf(NAMES_PROGRAM)
-      .filter((value) => !/^(?:true|false|yes|no|on|off|0|1)$/i.test(value))
-      .flatMap((value) => [
-        value,
-        ...value.split(/[\s"']+/).filter((word) => /\w[./]|[./]\w/.test(word)),
-      ]);
-    return [own, shared, ...files, ...hooks, ...programs.map(fromTop)].flatMap((path) =>
-      withTargets(path, 0),
-    );
+    return [own, shared, ...files, ...hooks, ...programs].flatMap((path) => withTargets(path, 0));
+  }
+
+  /** A folder stands for all its hooks. Links are listed, too, since they may lead out of it. */
+  #hooksIn(folder: string): string[] {
+    if (resolveLinks(folder) === this.#workTree)
+      return USUAL_HOOKS.map((name) => `${this.#workTree}/${name}`);
+
+    const links = (listFolder(folder) ?? []).filter(({ kind }) => kind === 'link');
+    return [folder, ...links.map(({ name }) => `${folder}/${name}`)];
   }
 
   #ownFiles(): string[] {
@@ -145,10 +149,11 @@ export class SettingsFiles {
     const files = new Set(first);
     const settings: GitSetting[] = [];
     let digests = '';
+    // The loop also visits the included files, which it adds as it goes.
     for (const file of files) {
-      const seen = this.of(file);
-      digests += `${seen?.digest ?? ''} `;
-      for (const setting of seen?.value ?? []) {
+      const parsed = this.of(file);
+      digests += `${parsed?.digest ?? ''} `;
+      for (const setting of parsed?.value ?? []) {
         settings.push(setting);
         if (followsIncludes && files.size < FILES_MAX && INCLUDE.test(setting.key))
           files.add(this.#resolve(folderOf(file), setting.value));
@@ -163,6 +168,12 @@ export class SettingsFiles {
   }
 }
 
+/** A command may be one path with spaces, or a shell line with paths among its words. */
+function possiblePathsIn(command: string): string[] {
+  const words = command.split(/[\s"']+/);
+  return [command, ...words.filter((word) => LOOKS_LIKE_PATH.test(word))];
+}
+
 /**
  * Lists the path as given and with its folder resolved, and likewise each link target. The last may
  * be missing.
@@ -170,15 +181,14 @@ export class SettingsFiles {
 function withTargets(path: string, depth: number): string[] {
   const real = `${realFolder(folderOf(path))}/${nameOf(path)}`;
   const target = ifThere(() => readlinkSync(bufferOf(real), 'latin1'), UNREADABLE);
-  const isLast = target === null || depth >= LINKS_IN_A_ROW_MAX;
-  return [
-    path,
-    real,
-    ...(isLast ? [] : withTargets(posix.resolve(folderOf(real), target), depth + 1)),
-  ];
+  if (target === null || depth >= LINKS_IN_A_ROW_MAX) return [path, real];
+
+  const next = posix.resolve(folderOf(real), target);
+  return [path, real, ...withTargets(next, depth + 1)];
 }
 
-const realFolder = (folder: string): string =>
-  folder === ''
-    ? ''
-    : (resolveLinks(folder) ?? `${realFolder(folderOf(folder))}/${nameOf(folder)}`);
+/** Resolves the links of as much of a folder's path as exists. */
+function realFolder(folder: string): string {
+  if (folder === '') return '';
+  return resolveLinks(folder) ?? `${realFolder(folderOf(folder))}/${nameOf(folder)}`;
+}

@@ -63,20 +63,23 @@ async function tryInFiles(
     [refFile, logFile]
       .map((file) => files.read(file, GIT_INDEX_BYTES_MAX)?.toString('latin1'))
       .join('\0');
+
   const before = readFiles();
   const now = repository.scan().baseState().get('stash') ?? null;
   const lines = joined(change, now);
   const newest = lines.at(-1);
   if (newest === undefined) return clear(repository, linesOf(now), who);
-  const id = firstWord(newest);
-  const log = lines
-    .map((line, at) => `${firstWord(lines[at - 1] ?? '0'.repeat(id.length))} ${line}\n`)
-    .join('');
-  return files.writeIf(
-    refFile,
-    `${id}\n`,
-    () => readFiles() === before && files.writeIf(logFile, log, () => true),
-  );
+
+  const newestId = firstWord(newest);
+  const log = logOf(lines, '0'.repeat(newestId.length));
+  const replaceLogIfUnchanged = (): boolean =>
+    readFiles() === before && files.writeIf(logFile, log, () => true);
+  return files.writeIf(refFile, `${newestId}\n`, replaceLogIfUnchanged);
+}
+
+/** In git's log, each line begins with the id of the stash before it. */
+function logOf(lines: readonly string[], nullId: string): string {
+  return lines.map((line, at) => `${firstWord(lines[at - 1] ?? nullId)} ${line}\n`).join('');
 }
 
 /**
@@ -117,23 +120,38 @@ async function tryInReftables(
   const old = linesOf(now);
   const lines = joined(change, now);
   if (lines.length === 0) return clear(repository, old, who);
-  // The stashes that already stand in the wanted order stay. Positions count from the oldest, so no
-  // push changes them.
-  let kept = 0;
-  const dropped: number[] = [];
-  for (const [at, line] of old.entries()) {
-    if (firstWord(line) === firstWord(lines[kept] ?? '')) kept += 1;
-    else dropped.push(at);
-  }
-  for (const line of lines.slice(kept)) await push(repository, line);
-  if (dropped.length === 0) return true;
+
+  const { toPush, toDrop } = stepsBetween(old, lines);
+  for (const line of toPush) await push(repository, line);
+  if (toDrop.length === 0) return true;
+
   const longer = linesOf(await readList());
-  if (dropped.some((at) => longer[at] !== old[at])) return false;
+  const haveOthersDropped = toDrop.some((at) => longer[at] !== old[at]);
+  if (haveOthersDropped) return false;
+
   // Git counts from the newest, so dropping the oldest first leaves the numbers of the others as
   // they are.
-  const names = dropped.map((at) => `${STASH_REF}@{${longer.length - 1 - at}}`);
+  const names = toDrop.map((at) => `${STASH_REF}@{${longer.length - 1 - at}}`);
   await repository.run(['reflog', 'delete', '--updateref', '--rewrite', ...names]);
   return true;
+}
+
+/**
+ * The stashes that already stand in the wanted order stay.
+ * @returns the lines to push, and the positions to drop. Those count from the oldest, so no push
+ *   changes them
+ */
+function stepsBetween(
+  old: readonly string[],
+  wanted: readonly string[],
+): { readonly toPush: readonly string[]; readonly toDrop: readonly number[] } {
+  let kept = 0;
+  const toDrop: number[] = [];
+  for (const [at, line] of old.entries()) {
+    if (firstWord(line) === firstWord(wanted[kept] ?? '')) kept += 1;
+    else toDrop.push(at);
+  }
+  return { toPush: wanted.slice(kept), toDrop };
 }
 
 async function push(repository: Repository, line: string): Promise<void> {
@@ -144,6 +162,6 @@ async function push(repository: Repository, line: string): Promise<void> {
     GIT_COMMITTER_EMAIL: email,
     GIT_COMMITTER_DATE: `@${date}`,
   };
-  const message = (isUtf8(why) && why) || 'WIP';
+  const message = isUtf8(why) && why !== '' ? why : 'WIP';
   await repository.run(['update-ref', '--create-reflog', '-m', message, STASH_REF, id], { env });
 }

@@ -157,8 +157,8 @@ export class StateReader {
   /** In very old repositories, HEAD is a symbolic link to a ref. */
   #head(): string {
     const { own, shared } = this.#gitDirs;
-    const target =
-      lstatOrNull(`${own}/HEAD`)?.isSymbolicLink() === true ? resolveLinks(`${own}/HEAD`) : null;
+    const isLink = lstatOrNull(`${own}/HEAD`)?.isSymbolicLink() === true;
+    const target = isLink ? resolveLinks(`${own}/HEAD`) : null;
     if (target?.startsWith(`${shared}/refs/`) === true)
       return SYMBOLIC + target.slice(shared.length + 1);
     return this.#line(`${own}/HEAD`);
@@ -170,10 +170,9 @@ export class StateReader {
       this.#files.read(`${this.#gitDirs.own}/index`, GIT_INDEX_BYTES_MAX) ?? Buffer.alloc(0);
     const read = parseGitIndex(source, format);
     if (!read.ok) return { value: null, digest: digestOf(source) };
-    return {
-      value: read.value,
-      digest: digestOf(read.value.bytes.subarray(-OBJECT_BYTES[format])),
-    };
+
+    const checksum = read.value.bytes.subarray(-OBJECT_BYTES[format]);
+    return { value: read.value, digest: digestOf(checksum) };
   }
 
   /**
@@ -186,9 +185,10 @@ export class StateReader {
     const found = isOfBranches
       ? read()
       : this.#refFolders.of(`${this.#gitDirs.shared}/${folder}`, read);
-    return found === null
-      ? []
-      : [found, ...found.value.folders.flatMap((inner) => this.#refsBelow(inner))];
+    if (found === null) return [];
+
+    const below = found.value.folders.flatMap((inner) => this.#refsBelow(inner));
+    return [found, ...below];
   }
 
   #refFolder(folder: string): Parsed<RefFolder> {
@@ -210,17 +210,24 @@ export class StateReader {
     const objects = `${this.#gitDirs.shared}/objects`;
     // Check for a loose object first, since `git gc` writes a pack before it deletes the loose
     // objects.
-    const looseObject = `${id.slice(0, 2)}/${id.slice(2)}`;
-    if ([looseObject, 'info/alternates'].some((name) => lstatOrNull(`${objects}/${name}`) !== null))
-      return false;
-    const mayList = (index: string): boolean =>
-      lstatOrNull(index.replace(/idx$/, 'pack')) !== null &&
-      this.#files.read(index, SEARCHED_BYTES_MAX)?.includes(id, 'hex') !== false;
-    const search = (): boolean =>
-      listNames(`${objects}/pack`).some(
-        (name) => name.endsWith('.idx') && mayList(`${objects}/pack/${name}`),
-      );
+    const isLoose = lstatOrNull(`${objects}/${id.slice(0, 2)}/${id.slice(2)}`) !== null;
+    if (isLoose) return false;
+    const borrowsObjects = lstatOrNull(`${objects}/info/alternates`) !== null;
+    if (borrowsObjects) return false;
+
+    const search = (): boolean => this.#mayBeInPack(`${objects}/pack`, id);
     return this.#isPacked.of(`${objects}/pack`, search, id) !== true;
+  }
+
+  #mayBeInPack(packFolder: string, id: string): boolean {
+    const mayList = (index: string): boolean => {
+      const hasPack = lstatOrNull(index.replace(/idx$/, 'pack')) !== null;
+      if (!hasPack) return false;
+      const content = this.#files.read(index, SEARCHED_BYTES_MAX);
+      return content === null || content.includes(id, 'hex');
+    };
+    const indexes = listNames(packFolder).filter((name) => name.endsWith('.idx'));
+    return indexes.some((name) => mayList(`${packFolder}/${name}`));
   }
 }
 
@@ -260,23 +267,26 @@ function hooksIn(gitFolder: string): string[] {
   );
 }
 
-/**
- * Null on a branch without commits. Every scan calls this function, so it searches `packed` without
- * parsing it.
- */
+/** Null on a branch without commits. */
 function commitOfHead(
   head: string,
   packed: string,
   looseRefs: readonly RefFolder[],
 ): string | null {
-  const branch = head.slice(SYMBOLIC.length);
-  const ofBranch = (): string => {
-    const own = looseRefs.flatMap(({ refs }) => refs).find(([ref]) => ref === branch);
-    const end = own === undefined ? packed.indexOf(` ${branch}\n`) : -1;
-    return end === -1 ? (own?.[1] ?? '') : packed.slice(packed.lastIndexOf('\n', end) + 1, end);
-  };
-  const value = head.startsWith(SYMBOLIC) ? ofBranch() : head;
+  const isOnBranch = head.startsWith(SYMBOLIC);
+  const value = isOnBranch ? valueOfRef(head.slice(SYMBOLIC.length), packed, looseRefs) : head;
   return REF_VALUE.test(value) && !value.startsWith(SYMBOLIC) ? value : null;
+}
+
+/** Empty for a missing ref. Every scan calls this, so it searches `packed` without parsing it. */
+function valueOfRef(ref: string, packed: string, looseRefs: readonly RefFolder[]): string {
+  const [, looseValue] = looseRefs.flatMap(({ refs }) => refs).find(([name]) => name === ref) ?? [];
+  if (looseValue !== undefined) return looseValue;
+
+  const endOfId = packed.indexOf(` ${ref}\n`);
+  if (endOfId === -1) return '';
+  const startOfLine = packed.lastIndexOf('\n', endOfId) + 1;
+  return packed.slice(startOfLine, endOfId);
 }
 
 function refsOf(
@@ -289,17 +299,21 @@ function refsOf(
     if (isRefThatTravels(ref)) state.set(ref, id);
   for (const [ref, value] of looseRefs.flatMap(({ refs }) => refs))
     if (REF_VALUE.test(value)) state.set(ref, value);
+
+  // A line of the log begins with the id of the stash before it, which is no fact of this stash.
   const stashes = linesOf(stashLog).map((line) => line.slice(line.indexOf(' ') + 1));
-  if (state.delete('refs/stash') && stashes.length > 0) state.set('stash', stashes.join('\n'));
+  const hasStashRef = state.delete('refs/stash');
+  if (hasStashRef && stashes.length > 0) state.set('stash', stashes.join('\n'));
   return state;
 }
 
+/** In a tree, `info/exclude` begins with the user's global patterns, which have their own key. */
 function withExcludesApart(state: Map<string, string>): Map<string, string> {
   const text = state.get(EXCLUDE) ?? '';
   const end = text.indexOf(END_OF_EXCLUDES);
-  if (end !== -1)
-    state
-      .set('excludes', text.slice(0, end))
-      .set(EXCLUDE, text.slice(end + END_OF_EXCLUDES.length));
+  if (end === -1) return state;
+
+  state.set('excludes', text.slice(0, end));
+  state.set(EXCLUDE, text.slice(end + END_OF_EXCLUDES.length));
   return state;
 }

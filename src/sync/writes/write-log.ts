@@ -58,12 +58,7 @@ export class WriteLog {
     const conflicts = new Set(round?.changes.conflicts.map(bytesOfText));
     const lostRewrites = new Set(round?.rewrites.lost);
     const workOfNode = new Set([...conflicts, ...lostRewrites, ...(round?.rewrites.there ?? [])]);
-    const differing = differencesBetween(this.#entries, scan.entries).filter((path) =>
-      hasChanged(this.#entries.get(path), scan.entries.get(path)),
-    );
-    const paths = [...new Set([...differing, ...workOfNode])].filter(
-      (path) => !isCache(scan, path),
-    );
+    const paths = this.#pathsWritten(scan, workOfNode);
 
     const versions = await this.#versionsOf(store, scan, paths);
     const isPlaced = round === null ? () => false : placedBy(store, round.changes);
@@ -77,6 +72,7 @@ export class WriteLog {
         losesRewrite: lostRewrites.has(path),
       });
     }
+
     this.writeCount += versions.size;
     this.#entries = scan.entries;
   }
@@ -85,6 +81,15 @@ export class WriteLog {
   endPartHere(job: string): void {
     this.#jobsHere.push(job);
     this.#jobsHere = [];
+  }
+
+  /** The paths that have changed since the last scan or that a node has written, without caches. */
+  #pathsWritten(scan: ScanHere, workOfNode: ReadonlySet<string>): string[] {
+    const changed = differencesBetween(this.#entries, scan.entries).filter((path) =>
+      hasChanged(this.#entries.get(path), scan.entries.get(path)),
+    );
+    const written = new Set([...changed, ...workOfNode]);
+    return [...written].filter((path) => !isCache(scan, path));
   }
 
   #historyOf(path: string): FileHistory {

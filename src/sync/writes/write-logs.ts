@@ -51,8 +51,10 @@ export class WriteLogs {
         log.record(store, scan, round),
       );
       const [{ status }] = await Promise.allSettled([recording]);
-      const isTooLong = log.writeCount > WRITES_PER_LOG_MAX || Date.now() - openedMs > OPEN_MS_MAX;
-      if (status === 'rejected' || isTooLong) this.#logs.delete(id);
+
+      const isTooLong = log.writeCount > WRITES_PER_LOG_MAX;
+      const isAbandoned = Date.now() - openedMs > OPEN_MS_MAX;
+      if (status === 'rejected' || isTooLong || isAbandoned) this.#logs.delete(id);
     }
   }
 
@@ -124,7 +126,7 @@ function restorableFiles(
     const after = history.writes.at(-1)?.entry;
     const hash = fileOf(before)?.hash;
     const isStored = hash === undefined || (hash !== null && contents.has(hash));
-    const isDue = isChangedOnNode(history, jobs) && !hasSameContent(before, after);
-    return isDue && isStored ? { path, before, after, isApplied: true } : [];
+    const isToTakeBack = isChangedOnNode(history, jobs) && !hasSameContent(before, after);
+    return isToTakeBack && isStored ? { path, before, after, isApplied: true } : [];
   });
 }

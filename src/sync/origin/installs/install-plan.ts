@@ -89,11 +89,10 @@ export function needsDependencyInstall(
 }
 
 /** A hash of a node and its install commands. If the commands change, they are announced again. */
-export const installFingerprint = (node: NodeId, steps: readonly PrepareStep[]): string =>
-  hashOf(Buffer.from(JSON.stringify([node, steps.map(({ folder, run }) => [folder, run])]))).slice(
-    0,
-    SHORT_HASH_CHARS,
-  );
+export function installFingerprint(node: NodeId, steps: readonly PrepareStep[]): string {
+  const commands = steps.map(({ folder, run }) => [folder, run]);
+  return hashOf(Buffer.from(JSON.stringify([node, commands]))).slice(0, SHORT_HASH_CHARS);
+}
 
 /**
  * Announces the install commands that a node will run, since they may come from a project that
@@ -169,7 +168,9 @@ async function findPackageManagers(
   const locks = files.filter((file) =>
     SIMILAR_MANAGERS.some((recipe) => recipe.locks.includes(nameOf(file))),
   );
-  for (const folder of [...new Set(locks.map(folderOf))].slice(0, MARKED_FOLDERS_MAX)) {
+  const folders = [...new Set(locks.map(folderOf))].slice(0, MARKED_FOLDERS_MAX);
+
+  for (const folder of folders) {
     const lockNames = locks.filter((file) => folderOf(file) === folder).map(nameOf);
     const byMarker = await managerByMarkerFile(root, folder);
     const byHeader = await managerByLockHeader(root, folder, lockNames);

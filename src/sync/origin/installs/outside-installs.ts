@@ -30,22 +30,40 @@ export async function findOutsideInstalls(
 ): Promise<OutsideInstalls> {
   if (prepare.run !== null) return { trackedFiles: [], stepsOnDemand: [] };
 
-  const has = (path: string): Promise<boolean> => userFiles.exists(join(root, path));
-  const foldersWithout = async (lockfile: string, installed: string): Promise<string[]> => {
-    const named = lockfiles.filter((file) => nameOf(file) === lockfile);
-    const folders = named.slice(0, LOCKFILES_MAX).map(folderOf);
-    const isInside = await Promise.all(folders.map((folder) => has(childPath(folder, installed))));
-    return folders.filter((_, at) => !isInside[at]);
-  };
-
-  const candidates = (await foldersWithout('yarn.lock', '.yarn/cache'))
+  const yarnFolders = await foldersLacking('.yarn/cache', { root, lockfiles, beside: 'yarn.lock' });
+  const plugNPlayFiles = yarnFolders
     .flatMap((folder) => PLUG_N_PLAY_FILES.map((name) => childPath(folder, name)))
     .filter((file) => !dependencies.some(({ folder }) => folder === file));
-  const exists = await Promise.all(candidates.map(has));
+  const exists = await whichExist(root, plugNPlayFiles);
+  const trackedFiles = plugNPlayFiles.filter((_, at) => exists[at]);
 
+  const poetryFolders = await foldersLacking('.venv', { root, lockfiles, beside: 'poetry.lock' });
   const files = lockfiles.map(bytesOfText);
-  const stepsOnDemand = (await foldersWithout('poetry.lock', '.venv')).map((folder) =>
+  const stepsOnDemand = poetryFolders.map((folder) =>
     poetryStepOf(bytesOfText(folder), files, prepare.inputs.map(bytesOfText)),
   );
-  return { trackedFiles: candidates.filter((_, at) => exists[at]), stepsOnDemand };
+
+  return { trackedFiles, stepsOnDemand };
 }
+
+interface LockfileSearch {
+  readonly root: string;
+  readonly lockfiles: readonly string[];
+  /** The name of one package manager's lockfile. */
+  readonly beside: string;
+}
+
+/** The folders that have such a lockfile, but not what its manager would install beside it. */
+async function foldersLacking(
+  installed: string,
+  { root, lockfiles, beside }: LockfileSearch,
+): Promise<string[]> {
+  const named = lockfiles.filter((file) => nameOf(file) === beside);
+  const folders = named.slice(0, LOCKFILES_MAX).map(folderOf);
+  const installs = folders.map((folder) => childPath(folder, installed));
+  const isInstalled = await whichExist(root, installs);
+  return folders.filter((_, at) => !isInstalled[at]);
+}
+
+const whichExist = (root: string, paths: readonly string[]): Promise<boolean[]> =>
+  Promise.all(paths.map((path) => userFiles.exists(join(root, path))));

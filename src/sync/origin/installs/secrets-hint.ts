@@ -24,13 +24,14 @@ const MANAGER_VARIABLE =
 const REGISTRY_SETTING = /index|registry|auth|username|^BUNDLE_\w+__/i;
 /** The files in which package managers look for passwords, in the project or in the home folder. */
 const AUTH_FILES = ['.npmrc', '.yarnrc', '.yarnrc.yml', 'bunfig.toml', 'auth.json', '.netrc'];
+const NAME_AFTER_DOLLAR = /(?<=\$\{?)\w+/g;
 const AUTH_ERROR = /\bE?40[13]\b|unauthori[sz]ed|forbidden|authenticat|credentials/i;
 
 /**
  * Appends to the first line of an install's error message which secret variables and password files
  * the node lacked.
  * @param own the submitter's whole environment
- * @param sent the part of it that the install got
+ * @param sent what the install got of it
  */
 export async function withSecretsHint(
   failure: string,
@@ -56,12 +57,11 @@ export async function withSecretsHint(
 
 /** The paths are absolute, as bytes. */
 function filesReadByInstall(root: string, steps: readonly PrepareStep[], own: Variables): string[] {
-  return [
-    ...steps.flatMap(({ inputs }) => inputs.map((input) => `${bytesOfText(root)}/${input}`)),
-    ...[root, own['HOME'] ?? root].flatMap((folder) =>
-      AUTH_FILES.map((name) => bytesOfText(`${folder}/${name}`)),
-    ),
-  ];
+  const inputs = steps.flatMap((step) => step.inputs.map((path) => `${bytesOfText(root)}/${path}`));
+  const authFiles = [root, own['HOME'] ?? root].flatMap((folder) =>
+    AUTH_FILES.map((name) => bytesOfText(`${folder}/${name}`)),
+  );
+  return [...inputs, ...authFiles];
 }
 
 /** The words of the error message, and the variables that these files use, as in `$NAME`. */
@@ -72,8 +72,8 @@ async function mentionedNames(failure: string, files: readonly string[]): Promis
       userFiles.readStart(Buffer.from(file, 'latin1'), SETTINGS_BYTES_MAX),
       UNREADABLE,
     );
-    for (const [name] of start?.bytes.toString('latin1').matchAll(/(?<=\$\{?)\w+/g) ?? [])
-      mentioned.add(name);
+    const text = start?.bytes.toString('latin1') ?? '';
+    for (const [name] of text.matchAll(NAME_AFTER_DOLLAR)) mentioned.add(name);
   }
   return mentioned;
 }

@@ -133,7 +133,8 @@ export class FirstCopies {
       const link = linkTo(target.node);
       if (link === null || link.protocol < FIRST_COPY_PROTOCOL) continue;
       const copy = { ...target, job, spec, scanned, link, signal };
-      if ((this.#waits.get(waitKeyOf(copy))?.untilMs ?? 0) <= nowMs()) return copy;
+      const waitsUntilMs = this.#waits.get(waitKeyOf(copy))?.untilMs ?? 0;
+      if (waitsUntilMs <= nowMs()) return copy;
     }
     return null;
   }

@@ -34,8 +34,10 @@ async function linkLeadingOut(root: string, glob: string): Promise<string | null
     const stat = await whenThere(userFiles.lstat(join(root, path)), UNREADABLE);
     if (stat === null) return null;
     if (!stat.isSymbolicLink()) continue;
+
     const target = await whenThere(userFiles.realpath(join(root, path)), UNREADABLE);
-    if (target === null || !`${target}/`.startsWith(`${root}/`)) return path;
+    const staysInside = target !== null && `${target}/`.startsWith(`${root}/`);
+    if (!staysInside) return path;
   }
   return null;
 }

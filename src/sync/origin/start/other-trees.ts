@@ -1,3 +1,4 @@
+// A starting job must see what earlier ones have written, also if they ran in another tree.
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
 import type { NodeId } from '../../../util/index.ts';
 import type { TreeTerms } from '../../thread/origin-interface.ts';

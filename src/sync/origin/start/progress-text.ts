@@ -10,17 +10,17 @@ export function progressText(
   { files, bytes, filesInAll, bytesInAll }: RoundProgress,
   spentMs: number,
 ): string {
-  const parts = [
-    `${formatCount(files)} of ${formatCount(filesInAll)} files`,
-    `${megabytes(bytes)} of ${megabytes(bytesInAll)} MB`,
-  ];
-  if (spentMs >= ESTIMATE_MS_MIN && bytes > 0 && bytesInAll > bytes) {
-    parts.push(`${Math.ceil(((bytesInAll - bytes) / bytes) * (spentMs / MS_PER_SECOND))} s left`);
-  }
-  return parts.join(', ');
+  const filesDone = `${formatCount(files)} of ${formatCount(filesInAll)} files`;
+  const done = `${filesDone}, ${megabytes(bytes)} of ${megabytes(bytesInAll)} MB`;
+  const canEstimate = spentMs >= ESTIMATE_MS_MIN && bytes > 0 && bytesInAll > bytes;
+  if (!canEstimate) return done;
+
+  const secondsLeft = Math.ceil(((bytesInAll - bytes) / bytes) * (spentMs / MS_PER_SECOND));
+  return `${done}, ${secondsLeft} s left`;
 }
 
-const megabytes = (bytes: number): string =>
-  formatCount(
-    bytes < 10 * MEGABYTE ? Math.round((bytes / MEGABYTE) * 10) / 10 : Math.round(bytes / MEGABYTE),
-  );
+/** Below 10 MB, the number has one decimal. */
+function megabytes(bytes: number): string {
+  const exact = bytes / MEGABYTE;
+  return formatCount(bytes < 10 * MEGABYTE ? Math.round(exact * 10) / 10 : Math.round(exact));
+}
