@@ -2,6 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { run, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { stepsInOrder } from '../fixtures/shared-run.ts';
 
 let mesh: TestMesh;
 let node: TestNode;
@@ -14,22 +15,32 @@ beforeAll(async () => {
 });
 afterAll(() => mesh?.stop());
 
-test('`audit verify` finds the log whole while jobs are written to it', async () => {
+const step = stepsInOrder();
+
+const verifiedDuringJobs = step(async () => {
   const jobs = node.run(['map', '--', 'true'], {
     input: Array.from({ length: 40 }, (_, i) => `${i}\n`).join(''),
   });
-  let checks = 0;
-  for (let running = true; running; checks++) {
-    const check = await node.run(['--json', 'audit', 'verify']);
-    expect(JSON.parse(check.stdout.toString())).toMatchObject({ ok: true, faults: [], cut: [] });
-    running = (await Promise.race([jobs, null])) === null;
-  }
+  const meanwhile: unknown[] = [];
+  do {
+    const { stdout } = await node.run(['--json', 'audit', 'verify']);
+    meanwhile.push(JSON.parse(stdout.toString()));
+  } while ((await Promise.race([jobs, null])) === null);
   expect((await jobs).code).toBe(0);
-  expect(checks).toBeGreaterThan(0);
+
   const lines = readFileSync(log, 'utf8').trim().split('\n');
-  expect((await node.must(['audit', 'verify'])).trim()).toBe(
-    `${log} is whole: ${lines.length} lines in 1 file`,
-  );
+  return { meanwhile, lines, afterwards: await node.must(['audit', 'verify']) };
+});
+
+test('`audit verify` finds the log whole while jobs are written to it', async () => {
+  const { meanwhile, lines, afterwards } = await verifiedDuringJobs();
+  expect(meanwhile.length).toBeGreaterThan(0);
+  for (const report of meanwhile) expect(report).toMatchObject({ ok: true, faults: [], cut: [] });
+  expect(afterwards.trim()).toBe(`${log} is whole: ${lines.length} lines in 1 file`);
+});
+
+test('the audit log has one start and one end for each item of a batch', async () => {
+  const { lines } = await verifiedDuringJobs();
   // A group of items has a start and an end of its own.
   const entries = lines.map(
     (line) => JSON.parse(line) as { event: string; job: string; command?: string },
@@ -43,18 +54,36 @@ test('`audit verify` finds the log whole while jobs are written to it', async ()
     ]);
 });
 
-test('a changed byte is found, with and without a daemon, and `status` tells of it after the next start', async () => {
+const FOUND = 'audit.log, line 5 was changed after it was written';
+
+const afterChangedByte = step(async () => {
   const lines = readFileSync(log, 'utf8').split('\n');
   writeFileSync(log, lines.with(4, (lines[4] ?? '').replace('event', 'evont')).join('\n'));
-  const found = 'audit.log, line 5 was changed after it was written';
-  const looked = await node.run(['audit', 'verify']);
-  expect(looked.code).toBe(1);
-  expect(looked.stdout.toString().split('\n')[0]).toBe(`! ${found}`);
+  const withDaemon = await node.run(['audit', 'verify']);
+
   await node.down();
-  expect((await node.run(['--json', 'audit', 'verify'])).code).toBe(1);
+  const withoutDaemon = await node.run(['--json', 'audit', 'verify']);
+
   await node.up();
-  expect((await node.status()).notices).toEqual([expect.stringContaining(found)]);
-  expect(readFileSync(join(node.home, 'daemon.log'), 'utf8')).toContain(found);
+  const { notices } = await node.status();
+  const daemonLog = readFileSync(join(node.home, 'daemon.log'), 'utf8');
+  return { withDaemon, withoutDaemon, notices, daemonLog };
+});
+
+test('`audit verify` finds a changed byte while the daemon runs', async () => {
+  const { code, stdout } = (await afterChangedByte()).withDaemon;
+  expect(code).toBe(1);
+  expect(stdout.toString().split('\n')[0]).toBe(`! ${FOUND}`);
+});
+
+test('`audit verify` finds a changed byte without a daemon', async () => {
+  expect((await afterChangedByte()).withoutDaemon.code).toBe(1);
+});
+
+test('the next daemon tells of a changed byte of the audit log', async () => {
+  const { notices, daemonLog } = await afterChangedByte();
+  expect(notices).toEqual([expect.stringContaining(FOUND)]);
+  expect(daemonLog).toContain(FOUND);
 });
 
 test('`audit verify` exits with 125 where there is no log', async () => {

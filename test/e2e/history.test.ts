@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';
 
@@ -38,12 +39,8 @@ const explain = async (command: string): Promise<Explained> =>
   (await session.call('explain_route', { command })).document as unknown as Explained;
 
 describe('a heavy command', () => {
-  it('a heavy command goes to the best node until it is known to be short, and then stays, which explain and route say', async () => {
+  const learned = sharedRun(async () => {
     const first = await session.call('cluster_bash', { command: 'make test-quick' });
-    expect(first.document).toMatchObject({
-      executed_on: wasPassedOver(first.document) ? 'origin' : 'peer',
-      return_code: 0,
-    });
     // On a machine that stands still for a moment the first run was not short: the median of some
     // is.
     const explained = await until('it is known to be short', async () => {
@@ -53,15 +50,33 @@ describe('a heavy command', () => {
       await session.call('offload_to', { command: 'make test-quick', node_id: 'peer' });
       return null;
     });
-    expect(explained).toMatchObject({ would_run_on: 'origin', class: 'heavy' });
     const second = await session.call('cluster_bash', { command: "make  'test-quick'" });
+    return { first, explained, second };
+  });
+
+  it('a heavy command goes to the best node while nothing is known of it', async () => {
+    const { first } = await learned();
+    expect(first.document).toMatchObject({
+      executed_on: wasPassedOver(first.document) ? 'origin' : 'peer',
+      return_code: 0,
+    });
+  });
+
+  it('a heavy command stays here once it is known to be short', async () => {
+    const { explained, second } = await learned();
+    expect(explained).toMatchObject({ would_run_on: 'origin', class: 'heavy' });
     expect(second.document['executed_on']).toBe('origin');
+  });
+
+  it('the route of a heavy command says that it stays here for being short', async () => {
+    const { second } = await learned();
     expect(second.document['route']).toMatch(
       /^here: `make` is heavy, but takes only about \d+ ms, so it stays here/,
     );
   });
 
   it('a heavy command is as new where it only failed, with other words, or in another directory', async () => {
+    await learned();
     await session.call('cluster_bash', { command: 'make test-fails' });
     for (const command of [
       'make test-fails',
@@ -73,6 +88,7 @@ describe('a heavy command', () => {
   });
 
   it('a heavy command is still known after a restart of the daemon, from a file without its words', async () => {
+    await learned();
     await origin().down();
     const path = join(origin().home, 'jobs', 'history.json');
     expect(existsSync(path)).toBe(true);

@@ -1,5 +1,5 @@
 import { rmSync } from 'node:fs';
-import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { writtenPaths } from '../../src/settings/home-contents.ts';
 import { resolveHome } from '../../src/settings/home-paths.ts';
 import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
@@ -41,6 +41,12 @@ it('`status` on Linux gives no hint about a builder', async () => {
 
 it('`status` does not advise a builder that is drained', async () => {
   await mesh.node('builder').must(['drain']);
+  onTestFinished(async () => {
+    await mesh.node('builder').must(['undrain']);
+    await mac.sees('the end of the drain', ({ nodes }) =>
+      nodes.every((node) => node['draining'] !== true),
+    );
+  });
   await mac.sees('the drained builder', ({ nodes }) =>
     nodes.some((node) => node['draining'] === true),
   );

@@ -62,6 +62,7 @@ describe("a job has its caller's niceness", () => {
   });
 
   it('a job does not inherit the niceness of the one before', async () => {
+    await typed('nice -n 7 mw run --on tower -- nice');
     expect(await typed('mw run --on tower -- nice')).toEqual({ printed: [OWN], said: '' });
   });
 });

@@ -284,8 +284,10 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
       (await jobs()).every(({ state }) => state === 'finished'),
     );
     const all = await jobs();
-    const reasons = [timed, unwanted, last].map((id) => all.find(({ job }) => job === id)?.reason);
-    expect(reasons).toEqual(['timeout', 'cancelled', 'exited']);
+    const reasonOf = (id: string) => all.find(({ job }) => job === id)?.reason;
+    expect(reasonOf(timed)).toBe('timeout');
+    expect(reasonOf(unwanted)).toBe('cancelled');
+    expect(reasonOf(last)).toBe('exited');
     expect(readFileSync(marks, 'utf8').split('\n').sort()).toEqual(['', 'last', 'timed']);
     await emptied();
     await desk().sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
