@@ -21,6 +21,7 @@ import {
   type TestNode,
   type RunOptions,
 } from '../fixtures/nodes.ts';
+import { stepsInOrder } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { ownPort } from '../fixtures/own-port.ts';
@@ -93,58 +94,81 @@ function homeWith(name: string, profile: string): string {
 
 const like = (pattern: RegExp): string => expect.stringMatching(pattern) as string;
 
-test('in a mesh of several another admin is advised, which is no fault', async () => {
+const seesTwoNodes = (node: TestNode) =>
+  node.sees(
+    'the other node',
+    ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2,
+  );
+
+const step = stepsInOrder();
+
+const withAttic = step(async () => {
   await attic.must(['join', '-'], { input: await desk.token() });
-  await mesh
-    .node('desk')
-    .sees('the other node', ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2);
-  const { checks } = read(await desk.run(['--json', 'doctor']));
-  expect(checks.find(({ name }) => name === 'admins')).toMatchObject({
+  await seesTwoNodes(desk);
+  return {
+    checksAtDesk: read(await desk.run(['--json', 'doctor'])).checks,
+    faultsAtDesk: await faults(desk),
+    faultsAtAttic: await faults(attic),
+  };
+});
+
+test('in a mesh of several another admin is advised, which is no fault', async () => {
+  const { checksAtDesk } = await withAttic();
+  expect(checksAtDesk.find(({ name }) => name === 'admins')).toMatchObject({
     ok: true,
     remedy: like(/^meshwork promote NODE/),
   });
-  const found = await faults(desk);
-  expect(found).toContainEqual(
-    like(/^attic: clock: is (1 h|59 min .*) ahead of this machine's.* → sudo /),
-  );
 });
 
-test('limits that are too low, a wrong address and a clock that differs are named where they are', async () => {
-  const found = await faults(attic);
-  expect(found).toContainEqual(
+test('`doctor` names a clock that differs on both nodes', async () => {
+  const { faultsAtDesk, faultsAtAttic } = await withAttic();
+  expect(faultsAtDesk).toContainEqual(
+    like(/^attic: clock: is (1 h|59 min .*) ahead of this machine's.* → sudo /),
+  );
+  expect(faultsAtAttic).toContainEqual(like(/^desk: clock: .*behind this machine's/));
+});
+
+test('`doctor` names limits that are too low', async () => {
+  expect((await withAttic()).faultsAtAttic).toContainEqual(
     like(
       /^attic: limits: let the daemon open 400 files, 1024 are needed.* → ulimit -n \d+ && meshwork restart --home /,
     ),
   );
-  expect(found).toContainEqual(
+});
+
+test('`doctor` names an address of --peer at which nobody listens', async () => {
+  expect((await withAttic()).faultsAtAttic).toContainEqual(
     like(
       new RegExp(`^attic: peer address: 127.0.0.1:${closedPort}, given by --peer.*nobody listens`),
     ),
   );
-  expect(found).toContainEqual(like(/^desk: clock: .*behind this machine's/));
 });
 
-test('a revoked node is told so, and the others are well without it', async () => {
+/** From here on `desk` and `laptop` are a mesh without faults. A test that makes one there mends it. */
+const withAtticRevoked = step(async () => {
   await laptop.must(['join', '-'], { input: await desk.token(['--admin']) });
   await desk.must(['revoke', 'attic']);
-  const refused = like(
-    /^desk: link: no link.* says that this node was revoked.* → meshwork leave --home /,
-  );
   await until('the revoked node finds out', async () =>
-    (await faults(attic)).some((one) => refused === one || /was revoked/.test(one)),
+    (await faults(attic)).some((one) => /was revoked/.test(one)),
   );
-  expect(await faults(attic)).toContainEqual(refused);
-  await mesh
-    .node('laptop')
-    .sees(
-      'the other admin',
-      ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2,
-    );
-  expect(await faults(desk)).toEqual([]);
-  const ran = await desk.run(['doctor']);
-  expect(ran.code).toBe(0);
-  expect(ran.stdout.toString()).toEqual(
-    like(/^desk\n {2}Node\.js .*\n\nlaptop\n {2}link .*\n\nAll is well\.\n$/s),
+  const faultsAtAttic = await faults(attic);
+
+  await seesTwoNodes(laptop);
+  return { faultsAtAttic, faultsAtDesk: await faults(desk), shown: await desk.run(['doctor']) };
+});
+
+test('`doctor` tells a revoked node that it was revoked', async () => {
+  expect((await withAtticRevoked()).faultsAtAttic).toContainEqual(
+    like(/^desk: link: no link.* says that this node was revoked.* → meshwork leave --home /),
+  );
+});
+
+test('`doctor` finds a mesh well without its revoked node', async () => {
+  const { faultsAtDesk, shown } = await withAtticRevoked();
+  expect(faultsAtDesk).toEqual([]);
+  expect(shown.code).toBe(0);
+  expect(shown.stdout.toString()).toMatch(
+    /^desk\n {2}Node\.js .*\n\nlaptop\n {2}link .*\n\nAll is well\.\n$/s,
   );
 });
 
@@ -169,12 +193,14 @@ test.each([
     /^desk: git: is not on the PATH of a login shell \(\/nowhere\)/,
   ],
 ])('%s is the one fault that `doctor` finds', async (name, profile, env, fault) => {
+  await withAtticRevoked();
   expect(await faults(desk, { env: { HOME: homeWith(name, profile), ...env } })).toEqual([
     like(fault),
   ]);
 });
 
 test('an MCP server that Claude Code cannot start is the one fault that `doctor` finds', async () => {
+  await withAtticRevoked();
   const home = mesh.folder('claude');
   const settle = (command: string): void =>
     writeFileSync(
@@ -191,6 +217,7 @@ test('an MCP server that Claude Code cannot start is the one fault that `doctor`
 });
 
 test('`doctor` finds a wrong setting as the one fault, while the daemon goes on with what it had', async () => {
+  await withAtticRevoked();
   const file = join(desk.home, 'config.toml');
   writeFileSync(file, 'slotts = 4\n');
   expect(await faults(desk)).toEqual([
@@ -200,21 +227,18 @@ test('`doctor` finds a wrong setting as the one fault, while the daemon goes on 
 });
 
 test('a daemon from before the program was replaced is the one fault that `doctor` finds', async () => {
+  await withAtticRevoked();
   appendFileSync(installed, '\n// a new release\n');
   expect(await faults(laptop)).toEqual([
     like(/^laptop: daemon: runs another build than this program.* → meshwork restart --home /),
   ]);
   await laptop.must(['restart']);
-  await mesh
-    .node('laptop')
-    .sees(
-      'the other admin',
-      ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2,
-    );
+  await seesTwoNodes(laptop);
   expect(await faults(laptop)).toEqual([]);
 });
 
 test('`doctor` finds a peer that is down as the one fault, with what its address answered', async () => {
+  await withAtticRevoked();
   await laptop.down();
   const gone = like(
     /^laptop: link: no link, .*nobody listens at 127\.0\.0\.1:\d+ → on laptop: meshwork up$/,
@@ -224,9 +248,11 @@ test('`doctor` finds a peer that is down as the one fault, with what its address
   );
   expect(await faults(desk)).toEqual([gone]);
   await laptop.up();
+  for (const node of [desk, laptop]) await seesTwoNodes(node);
 });
 
 test('`doctor` names a missing daemon as the fault, and checks what it can without one', async () => {
+  await withAtticRevoked();
   await attic.down();
   const log = join(attic.home, 'audit.log');
   writeFileSync(log, readFileSync(log, 'utf8').replace('joined', 'jOined'));

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { CLI, isAlive, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -45,28 +46,40 @@ const typed = async (...words: Parameters<typeof start>): Promise<string> =>
 
 const FAILED = 'this failed on tower, not on this machine; `MESHWORK=off make check` runs it here';
 
-it('a failure on a node that has passed the command says where it ran; once it has passed here on the same files, that node is left out until `unmark`', async () => {
+const failedOnTowerOnly = sharedRun(async () => {
   const cwd = project(
     'needs-desk',
     'echo "on $${MESHWORK_HOME##*/}"; test ! -e strict -o $${MESHWORK_HOME##*/} = desk',
   );
   await typed(cwd, 'meshwork run --on tower -- make check; echo >strict');
-  const there = `on tower\nmeshwork: ${FAILED}\n`;
-  // An edit may have mended the command.
-  expect(await typed(cwd, 'make check; echo >edited; MESHWORK=off make check')).toBe(
-    `${there}on desk\n`,
-  );
-  const leftOut =
-    "it failed on tower and passed here on the same files, so tower is left out for this command until its tools or the project's lockfiles change";
-  expect(await typed(cwd, 'make check; MESHWORK=off make check; make check')).toBe(
-    `${there}on desk\nmeshwork: ${leftOut}\non desk\n`,
-  );
+  const withEdit = await typed(cwd, 'make check; echo >edited; MESHWORK=off make check');
+  const withoutEdit = await typed(cwd, 'make check; MESHWORK=off make check; make check');
+
   const { route } = (await mesh.node('desk').json(['explain', '--', 'make', 'check'], { cwd })) as {
     route: string;
   };
   const [id] = /(?<=unmark )\w+/.exec(route) ?? [];
+  const unmarked = await typed(cwd, `meshwork unmark ${id}; meshwork explain -- make check`);
+  return { withEdit, withoutEdit, route, unmarked };
+});
+
+const FAILED_THEN_PASSED = `on tower\nmeshwork: ${FAILED}\non desk\n`;
+
+it('a failure on a node that has passed the command only says where it ran, if it passes here after an edit', async () => {
+  // The edit may have mended the command.
+  expect((await failedOnTowerOnly()).withEdit).toBe(FAILED_THEN_PASSED);
+});
+
+it('a node is left out once a command that it has failed has passed here on the same files', async () => {
+  const { withoutEdit, route } = await failedOnTowerOnly();
+  const leftOut =
+    "it failed on tower and passed here on the same files, so tower is left out for this command until its tools or the project's lockfiles change";
+  expect(withoutEdit).toBe(`${FAILED_THEN_PASSED}meshwork: ${leftOut}\non desk\n`);
   expect(route).toContain('tower has failed this command, which then passed here');
-  expect(await typed(cwd, `meshwork unmark ${id}; meshwork explain -- make check`)).toMatch(
+});
+
+it('`unmark` lets a command go again to the node that was left out', async () => {
+  expect((await failedOnTowerOnly()).unmarked).toMatch(
     /^the command may run on other nodes again\n[^]*runs on +tower/,
   );
 });
@@ -146,27 +159,56 @@ it('a command that waits for a slot says so in one line', async () => {
   );
 });
 
-it('job_output knows the ids of job_diff and job_undo, job_list has a limit, and the tools are short', async () => {
+const sessionOfAgent = sharedRun(async () => {
   const cwd = project('mcp', 'echo made | tee made.txt');
   const session = await McpSession.start(mesh.node('desk').home, cwd);
   onTestFinished(() => session.close());
   const call = async (name: string, args = {}) => (await session.call(name, args)).document;
-  const { job_id } = await call('offload_to', { node_id: 'tower', command: 'make check' });
-  expect(await call('job_diff')).toMatchObject({ job_id });
-  expect(await call('job_undo')).toMatchObject({ job_id });
+
+  const lastJob = {
+    ran: await call('offload_to', { node_id: 'tower', command: 'make check' }),
+    diff: await call('job_diff'),
+    undo: await call('job_undo'),
+  };
+
   await call('parallel_execute', { commands: ['make check >a.txt', 'make check >b.txt'] });
-  expect(await call('job_output', { job_id: (await call('job_diff'))['job_id'] })).toMatchObject({
+  const outputOfBatch = await call('job_output', { job_id: (await call('job_diff'))['job_id'] });
+
+  writeFileSync(join(cwd, 'Makefile'), 'check:\n\t@false\n');
+  const failed = await call('cluster_bash', { command: 'make check' });
+
+  const listed = await call('job_list', { limit: 1 });
+  const { tools } = await session.client.listTools();
+  return { lastJob, outputOfBatch, failed, listed, tools };
+});
+
+it('job_diff and job_undo name the job that they take by default', async () => {
+  const { ran, diff, undo } = (await sessionOfAgent()).lastJob;
+  expect(diff).toMatchObject({ job_id: ran['job_id'] });
+  expect(undo).toMatchObject({ job_id: ran['job_id'] });
+});
+
+it('job_output knows the id that job_diff gives for a batch', async () => {
+  expect((await sessionOfAgent()).outputOfBatch).toMatchObject({
     notices: ['this is a batch of 2 commands: call job_output with a job_id from `jobs`'],
     jobs: [{ return_code: 0 }, { return_code: 0 }],
   });
-  writeFileSync(join(cwd, 'Makefile'), 'check:\n\t@false\n');
-  expect(await call('cluster_bash', { command: 'make check' })).toMatchObject({
+});
+
+it('cluster_bash says how a command that failed elsewhere runs here', async () => {
+  expect((await sessionOfAgent()).failed).toMatchObject({
     notices: ['this failed on tower, not on this machine; auto_route false runs it here'],
   });
-  const listed = await call('job_list', { limit: 1 });
+});
+
+it('job_list counts the jobs that its limit leaves out', async () => {
+  const { listed } = await sessionOfAgent();
   expect(listed['jobs']).toHaveLength(1);
   expect(listed['jobs_left_out']).toBeGreaterThanOrEqual(2);
-  const { tools } = await session.client.listTools();
+});
+
+it('the descriptions of the MCP tools are short', async () => {
+  const { tools } = await sessionOfAgent();
   const offered = tools.map(({ description, inputSchema }) => ({ description, inputSchema }));
   const descriptions = JSON.stringify(offered).match(/"description":"(?:[^"\\]|\\.)*"/g) ?? [];
   expect(descriptions.join('').length).toBeLessThan(7500);
