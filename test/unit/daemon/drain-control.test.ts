@@ -127,13 +127,17 @@ describe('this node', () => {
 });
 
 describe('another node', () => {
-  test('`drain` of another node asks that node alone, and says which jobs wait for it', async () => {
-    const { control, asked } = rig();
-    const report = await control.change({ node: 'desk', drain: true });
-    expect(report).toMatchObject({ node: DESK, name: 'desk', draining: true, changed: true });
+  test('`drain` of another node says which jobs wait for it', async () => {
+    const report = await rig().control.change({ node: 'desk', drain: true });
     expect(report.notices).toEqual([
       expect.stringMatching(/^1 queued job waits.*`meshwork undrain desk`.*cancel/),
     ]);
+  });
+
+  test('`drain` of another node asks that node alone', async () => {
+    const { control, asked } = rig();
+    const report = await control.change({ node: 'desk', drain: true });
+    expect(report).toMatchObject({ node: DESK, name: 'desk', draining: true, changed: true });
     expect(asked).toEqual(['drain desk']);
     expect(control.isDrained).toBe(false);
   });

@@ -27,12 +27,18 @@ test('where a node says that it is now takes the place of where it was long ago,
   expect(book.addressesOf(NODE).slice(0, 3)).toEqual(many(100, 3));
 });
 
-test('where links stood comes first, and does not keep out where the node says that it is', () => {
+function bookFullOfLinks(): KnownAddresses {
   const book = new KnownAddresses();
   for (let host = 1; host <= 2 * ADDRESSES_MAX; host++) book.dialWorked(NODE, at(host));
-  const known = book.learn(NODE, [at(200)]);
-  expect(known[0]).toEqual(at(2 * ADDRESSES_MAX));
-  expect(known).toContainEqual(at(200));
+  return book;
+}
+
+test('where a link stood last comes before where the node says that it is', () => {
+  expect(bookFullOfLinks().learn(NODE, [at(200)])[0]).toEqual(at(2 * ADDRESSES_MAX));
+});
+
+test('where links stood does not keep out where the node says that it is', () => {
+  expect(bookFullOfLinks().learn(NODE, [at(200)])).toContainEqual(at(200));
 });
 
 test('at the host where it was last, the port that it says it is at now is tried before the others', () => {

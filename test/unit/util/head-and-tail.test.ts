@@ -35,11 +35,17 @@ describe('HeadAndTail', () => {
     );
   });
 
-  test('HeadAndTail keeps copies, and gives copies', () => {
+  test('HeadAndTail keeps a copy of what it is given', () => {
     const kept = new HeadAndTail(2, 2);
     const buffer = new Uint8Array([1, 2, 3]);
     kept.push(buffer);
     buffer.fill(9);
+    expect(kept.kept().head).toEqual(new Uint8Array([1, 2, 3]));
+  });
+
+  test('HeadAndTail gives copies, which later bytes do not change', () => {
+    const kept = new HeadAndTail(2, 2);
+    kept.push(new Uint8Array([1, 2, 3]));
     const before = kept.kept();
     kept.push(new Uint8Array([4, 5]));
     expect(before.head).toEqual(new Uint8Array([1, 2, 3]));

@@ -78,12 +78,19 @@ describe('what became of the files, on a terminal', () => {
     expect(hint('build/', 2, 'build')).toContain("--out '**'");
   });
 
-  test('the summary of a batch names each file once, and each folder once for a node', () => {
+  function summaryOfFiveLikeJobs() {
     const one = { ...NONE, returned: ['a'], left_there: [build] };
     let seen = EMPTY_TOTALS;
     for (const node of ['b', 'b', 'c', 'd', 'e']) seen = addChanges(seen, one, node);
-    const lines = changesLines(seen, '');
-    expect(lines[0]).toBe('a came back');
+    return changesLines(seen, '');
+  }
+
+  test('the summary of a batch names each file once', () => {
+    expect(summaryOfFiveLikeJobs()[0]).toBe('a came back');
+  });
+
+  test('the summary of a batch names each folder once for a node', () => {
+    const lines = summaryOfFiveLikeJobs();
     expect(lines.slice(1).map((line) => line.split(':')[0])).toEqual([
       'build/ (12 files, 3.4 MiB) stayed on b',
       'build/ (12 files, 3.4 MiB) stayed on c',

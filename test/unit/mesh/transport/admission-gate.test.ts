@@ -112,7 +112,14 @@ describe('the admission gate', () => {
     );
   });
 
-  test('the admission gate bounds all connections together; the oldest gives way to another address', () => {
+  test('the admission gate bounds all connections together', () => {
+    const gate = new AdmissionGate();
+    for (let i = 0; i < PENDING_MAX; i++) gate.admit(`10.0.${i}.1`, 0, never);
+    expect(gate.admit('10.1.0.1', 1, never)).toBeNull();
+    expect(gate.pendingCount).toBe(PENDING_MAX);
+  });
+
+  test('the oldest connection at a full admission gate gives way to another address', () => {
     const gate = new AdmissionGate();
     let evictions = 0;
     for (let i = 0; i < PENDING_MAX; i++) gate.admit(`10.0.${i}.1`, 0, () => evictions++);

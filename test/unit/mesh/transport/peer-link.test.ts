@@ -119,7 +119,7 @@ describe('a link', () => {
     expect(theirs.remoteAddress).toMatch(/^127\.0\.0\.1:\d+$/);
   });
 
-  test('a link outlives the listening it came through; the port is free at once', async () => {
+  test('a link goes on when the listening that it came through is closed and begun anew', async () => {
     const { b, ours, theirs } = await linkedPair();
     await b.listening.close();
     const options = {

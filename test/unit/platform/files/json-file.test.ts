@@ -8,11 +8,16 @@ import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 const folder = temporaryFolders();
 const schema = z.object({ count: z.int() });
 
-test('a file is missing until it is written, and then only its owner may read it', () => {
+test('a file is missing until it is written', () => {
   const path = join(folder(), 'new', 'a.json');
   expect(readJsonFile(path, schema)).toEqual({ ok: true, value: null });
   writeJsonFile(path, { count: 3 }, { makesFolder: true });
   expect(readJsonFile(path, schema)).toEqual({ ok: true, value: { count: 3 } });
+});
+
+test('only its owner may read a file that was written', () => {
+  const path = join(folder(), 'new', 'a.json');
+  writeJsonFile(path, { count: 3 }, { makesFolder: true });
   expect(statSync(path).mode & 0o777).toBe(0o600);
 });
 

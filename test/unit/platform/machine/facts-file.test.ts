@@ -44,10 +44,11 @@ const MEASURED: MeasuredLoad = {
 };
 
 describe('MESHWORK_FACTS_FILE', () => {
-  it('MESHWORK_FACTS_FILE overrides any subset, and says so', () => {
-    const facts = factsFile(
-      '{"os":"darwin","tools":{"node":"22.1.0"},"labels":{"disk":"hdd"},"cpu_percent":95}',
-    ).open();
+  const SUBSET =
+    '{"os":"darwin","tools":{"node":"22.1.0"},"labels":{"disk":"hdd"},"cpu_percent":95}';
+
+  it('MESHWORK_FACTS_FILE overrides any subset of the facts, and says so', () => {
+    const facts = factsFile(SUBSET).open();
     expect(overrideFacts(DETECTED, facts.current())).toEqual({
       ...DETECTED,
       os: 'darwin',
@@ -55,6 +56,10 @@ describe('MESHWORK_FACTS_FILE', () => {
       labels: { room: 'attic', disk: 'hdd' },
       overridden: true,
     });
+  });
+
+  it('MESHWORK_FACTS_FILE overrides any subset of the load', () => {
+    const facts = factsFile(SUBSET).open();
     expect(overrideLoad(MEASURED, facts.current(), 1000)).toEqual({
       ...MEASURED,
       cpu_percent: 95,

@@ -134,11 +134,16 @@ describe('revocations', () => {
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(A, A, toB, toC), revoke(G, A, toB)], G, B);
   });
 
-  it('revocations void a whole branch; a kept grant under a void one is void too', () => {
+  it('a revocation voids a whole branch, but for the grants that it keeps', () => {
     const toB = grant(A, B, ADMIN);
     const toC = grant(B, C);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(G, A)], G);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(G, A, toB)], G, B, C);
+  });
+
+  it('a kept grant under a void one is void too', () => {
+    const toB = grant(A, B, ADMIN);
+    const toC = grant(B, C);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(G, A), revoke(G, B, toC)], G);
   });
 
