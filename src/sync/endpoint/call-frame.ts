@@ -28,24 +28,30 @@ export interface CallFrame {
 export function encodeCallFrame({ value, body, isFar }: CallFrame): Uint8Array {
   const json = JSON.stringify(value);
   const jsonBytes = Buffer.byteLength(json);
-  const bytes = HEAD_BYTES + jsonBytes + body.length;
-  let frame = Buffer.allocUnsafeSlow(bytes);
+  const frame = Buffer.allocUnsafeSlow(HEAD_BYTES + jsonBytes + body.length);
   frame.write(json, HEAD_BYTES);
   frame.set(body, HEAD_BYTES + jsonBytes);
-  const isWorthTrying = isFar && bytes >= COMPRESSED_BYTES_MIN && isCompressible(frame);
-  const packed = isWorthTrying ? deflateRawSync(frame.subarray(HEAD_BYTES), { level: 1 }) : null;
-  const isCompressed = packed !== null && HEAD_BYTES + packed.length < bytes;
-  if (isCompressed) {
-    frame.set(packed, HEAD_BYTES);
-    frame = frame.subarray(0, HEAD_BYTES + packed.length);
-  }
-  frame[0] = (isCompressed ? IS_COMPRESSED : 0) | (isFar ? IS_FAR : 0);
+
+  const compressed = isFar ? compressIfItPays(frame) : null;
+  frame[0] = (compressed === null ? 0 : IS_COMPRESSED) | (isFar ? IS_FAR : 0);
   frame.writeUInt32BE(jsonBytes, 1);
-  return frame;
+  if (compressed === null) return frame;
+
+  frame.set(compressed, HEAD_BYTES);
+  return frame.subarray(0, HEAD_BYTES + compressed.length);
+}
+
+/** Compresses what follows the head. Null if the frame is small, or would not shrink. */
+function compressIfItPays(frame: Buffer): Buffer | null {
+  if (frame.length < COMPRESSED_BYTES_MIN || !isCompressible(frame)) return null;
+  const compressed = deflateRawSync(frame.subarray(HEAD_BYTES), { level: 1 });
+  return HEAD_BYTES + compressed.length < frame.length ? compressed : null;
 }
 
 function isCompressible(frame: Buffer): boolean {
-  if (frame.length - zeroBytesIn(frame) <= frame.length * SHRUNK_SHARE_MAX) return true;
+  const hasManyZeros = frame.length - zeroBytesIn(frame) <= frame.length * SHRUNK_SHARE_MAX;
+  if (hasManyZeros) return true;
+
   const start = Math.max(0, (frame.length - SAMPLE_BYTES) >> 1);
   const sample = frame.subarray(start, start + SAMPLE_BYTES);
   return deflateRawSync(sample, { level: 1 }).length <= sample.length * SHRUNK_SHARE_MAX;
@@ -57,11 +63,10 @@ export function decodeCallFrame(bytes: Uint8Array): CallFrame {
     const frame = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     const flags = frame.readUInt8(0);
     const jsonBytes = frame.readUInt32BE(1);
+    const isCompressed = (flags & IS_COMPRESSED) !== 0;
+
     const rest = frame.subarray(HEAD_BYTES);
-    const plain =
-      (flags & IS_COMPRESSED) === 0
-        ? rest
-        : inflateRawSync(rest, { maxOutputLength: CALL_BYTES_MAX });
+    const plain = isCompressed ? inflateRawSync(rest, { maxOutputLength: CALL_BYTES_MAX }) : rest;
     const value: unknown = JSON.parse(plain.toString('utf8', 0, jsonBytes));
     return { value, body: plain.subarray(jsonBytes), isFar: (flags & IS_FAR) !== 0 };
   } catch (error) {

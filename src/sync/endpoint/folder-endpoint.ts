@@ -63,6 +63,15 @@ const LISTED_FILES_MAX = 20_000;
  */
 const scratch = Buffer.allocUnsafeSlow(READ_BYTES);
 
+/** What is written next into a staged file: so many bytes of a call's body, or a local piece. */
+type Segment = number | Piece;
+
+/** The hash of a staged file's first `size` bytes, to which more can be added. */
+interface RunningHash {
+  readonly sum: Hash;
+  readonly size: number;
+}
+
 /**
  * The file operations of a round on one copy of a project. `FolderEndpoint` is local, and
  * `TreeClient` remote.
@@ -83,13 +92,14 @@ export interface Endpoint {
   stage(
     name: string,
     offset: number,
-    parts: readonly (number | Piece)[],
+    segments: readonly Segment[],
     body: Uint8Array,
   ): Promise<boolean>;
   stagedBytes(name: string): Promise<number>;
   clear(paths: readonly string[]): Promise<void>;
   /**
    * Writes or deletes paths. `body` has their contents in order.
+   * @param areClocksApart the clocks of the two nodes differ, so a time in the future is limited
    * @param id names the call's receipt
    */
   place(
@@ -133,8 +143,9 @@ export class FolderEndpoint implements Endpoint {
    * Running hashes of staged files that reuse local pieces, so that those can be verified without a
    * second read.
    */
-  readonly #sums = new Map<string, { readonly sum: Hash; readonly size: number }>();
-  #hasStaging = false;
+  readonly #runningHashes = new Map<string, RunningHash>();
+  /** The staging folder is known to exist, and may have files in it. */
+  #isStagingInUse = false;
   #stagedCount = 0;
   #newestPlacedMs = 0;
 
@@ -147,9 +158,11 @@ export class FolderEndpoint implements Endpoint {
     this.#staging = join(options.privateFolder, 'staged');
     this.#inPlaceWriter = new InPlaceWriter(join(options.privateFolder, 'rewrites'));
     this.receipts = new Receipts(join(options.privateFolder, 'receipts'));
+
+    // An earlier process may have died in the middle of a round.
     this.receipts.complete();
     if (this.#inPlaceWriter.isSettled) this.#clearStaging();
-    else this.#hasStaging = true;
+    else this.#isStagingInUse = true;
   }
 
   /**
@@ -157,8 +170,8 @@ export class FolderEndpoint implements Endpoint {
    * `finish`.
    */
   stagedPath = (name = this.newStagedName()): string => {
-    if (!this.#hasStaging) mkdirSync(this.#staging, { recursive: true, mode: 0o700 });
-    this.#hasStaging = true;
+    if (!this.#isStagingInUse) mkdirSync(this.#staging, { recursive: true, mode: 0o700 });
+    this.#isStagingInUse = true;
     return join(this.#staging, name);
   };
 
@@ -169,20 +182,17 @@ export class FolderEndpoint implements Endpoint {
 
   /** Calls `use` with a function that opens files of the project. The caller closes them. */
   async withFiles<T>(use: (open: FileOpener) => Promise<T> | T): Promise<T> {
-    return this.#withFolders(
-      (folders) =>
-        use((path) => {
-          const diskPath = folders.find(path);
-          if (diskPath === null) return null;
-          const open = (): ReturnType<typeof openRegular> => openRegular(diskPath);
-          const file =
-            this.#options.side === 'here'
-              ? open()
-              : (ifThere(open, ['EACCES']) ?? openUnreadable(diskPath));
-          return file === null ? null : { fd: file.fd, stat: file.stat, diskPath };
-        }),
-      this.#options.side === 'here' && statSync(this.#options.root).uid === process.geteuid?.(),
-    );
+    const { side, root } = this.#options;
+    const isOwnProject = side === 'here' && statSync(root).uid === process.geteuid?.();
+    return this.#withFolders((folders) => use((path) => this.#open(folders, path)), isOwnProject);
+  }
+
+  #open(folders: TreeFolders, path: string): OpenFile | null {
+    const diskPath = folders.find(path);
+    if (diskPath === null) return null;
+
+    const file = this.#options.side === 'here' ? openRegular(diskPath) : openInTree(diskPath);
+    return file === null ? null : { fd: file.fd, stat: file.stat, diskPath };
   }
 
   /** What lies at these paths now, whether or not a scan lists them. No file is hashed. */
@@ -190,56 +200,58 @@ export class FolderEndpoint implements Endpoint {
     return this.#withFolders((folders) => {
       const entries = new Map<string, Entry>();
       for (const path of paths) {
-        const diskPath = ifThere(() => folders.find(path), NO_ACCESS);
-        const stat = diskPath === null ? undefined : lstatSync(diskPath, { throwIfNoEntry: false });
-        if (diskPath === null || stat === undefined) continue;
-        const file = {
-          kind: 'file',
-          size: stat.size,
-          mode: stat.mode & 0o777,
-          hash: null,
-        } as const;
-        if (stat.isDirectory())
-          entries.set(path, { kind: 'folder', mode: stat.mode & FOLDER_MODE_BITS });
-        else if (stat.isSymbolicLink())
-          entries.set(path, { kind: 'link', target: readlinkSync(diskPath, 'latin1') });
-        else
-          entries.set(
-            path,
-            this.#options.scanCache.entryIfUnchanged(path, stat) ?? {
-              ...file,
-              timeUs: timeUsOf(diskPath, stat),
-            },
-          );
+        const entry = this.#entryAt(folders, path);
+        if (entry !== null) entries.set(path, entry);
       }
       return entries;
     });
   }
 
+  #entryAt(folders: TreeFolders, path: string): Entry | null {
+    const diskPath = ifThere(() => folders.find(path), NO_ACCESS);
+    if (diskPath === null) return null;
+    const stat = lstatSync(diskPath, { throwIfNoEntry: false });
+    if (stat === undefined) return null;
+
+    if (stat.isDirectory()) return { kind: 'folder', mode: stat.mode & FOLDER_MODE_BITS };
+    if (stat.isSymbolicLink()) return { kind: 'link', target: readlinkSync(diskPath, 'latin1') };
+
+    const known = this.#options.scanCache.entryIfUnchanged(path, stat);
+    if (known !== null) return known;
+    const timeUs = timeUsOf(diskPath, stat);
+    return { kind: 'file', size: stat.size, mode: stat.mode & 0o777, hash: null, timeUs };
+  }
+
   async hash(files: readonly FileToHash[]): Promise<readonly (Hashed | null)[]> {
     this.#options.scanCache.expectReads(files.map(({ path }) => path));
+
     const slice = new TimeSlice();
     return this.withFiles(async (open) => {
       const hashed: (Hashed | null)[] = [];
       for (const wanted of files) {
         const file = ifThere(() => open(wanted.path), NO_ACCESS);
-        hashed.push(
-          file &&
-            (await closingAsync(file, () => slice.runInSlices(this.#hashSteps(wanted, file)))),
-        );
+        if (file === null) {
+          hashed.push(null);
+          continue;
+        }
+        const steps = this.#hashSteps(wanted, file);
+        hashed.push(await closingAsync(file, () => slice.runInSlices(steps)));
       }
       return hashed;
     });
   }
 
+  /** Hashes a file up to the size that the scan saw, and caches the hash if the file is steady. */
   *#hashSteps(
     { path, size, timeUs, prefixBytes }: FileToHash,
     file: OpenFile,
   ): Generator<void, Hashed | null> {
     const { scanCache } = this.#options;
     const known = scanCache.entryIfUnchanged(path, file.stat);
-    const wasSeen =
-      (known?.kind === 'file' ? known.timeUs : timeUsOf(file.diskPath, file.stat)) === timeUs;
+    const presentTimeUs =
+      known?.kind === 'file' ? known.timeUs : timeUsOf(file.diskPath, file.stat);
+
+    // The prefix is read first, and then the rest, so that one reading gives both hashes.
     const sum = createHash('sha256');
     const readMs = Date.now();
     let prefixHash = '';
@@ -255,7 +267,8 @@ export class FolderEndpoint implements Endpoint {
       prefixHash ||= sum.copy().digest('hex');
     }
     const hash = sum.digest('hex');
-    const isSteady = wasSeen && file.stat.size === size && isUnchanged(file);
+
+    const isSteady = presentTimeUs === timeUs && file.stat.size === size && isUnchanged(file);
     if (isSteady) scanCache.noteHash(path, { hash, timeUs, readMs }, file.stat);
     return { hash, prefixHash, isSteady };
   }
@@ -281,55 +294,54 @@ export class FolderEndpoint implements Endpoint {
   async chunks(path: string): Promise<readonly Chunk[]> {
     return this.withFiles(async (open) => {
       const file = ifThere(() => open(path), NO_ACCESS);
-      if (file === null) return [];
-      return closingAsync(file, async () => {
-        const chunks = new Chunker();
-        const slice = new TimeSlice();
-        for (let done = 0; done < file.stat.size; done += READ_BYTES) {
-          chunks.add(readAt(file.fd, done, Math.min(READ_BYTES, file.stat.size - done), scratch));
-          if (slice.isOver()) await slice.pause();
-        }
-        return chunks.finish();
-      });
+      return file === null ? [] : closingAsync(file, chunksOf);
     });
   }
 
   async stage(
     name: string,
     offset: number,
-    parts: readonly (number | Piece)[],
+    segments: readonly Segment[],
     body: Uint8Array,
   ): Promise<boolean> {
-    return closingAsync(
-      openSync(this.stagedPath(name), constants.O_WRONLY | constants.O_CREAT, 0o600),
-      async (fd) => {
+    const fd = openSync(this.stagedPath(name), constants.O_WRONLY | constants.O_CREAT, 0o600);
+    return closingAsync(fd, async () => {
+      const sum = this.#takeSumToContinue(name, fd, offset, segments);
+
+      return await this.withFiles(async (open) => {
+        const slice = new TimeSlice();
         let position = offset;
-        let used = 0;
-        const isFirst = offset === 0 && parts.some((part) => typeof part !== 'number');
-        const hashed = isFirst ? { sum: createHash('sha256'), size: 0 } : this.#sums.get(name);
-        const isHashed = hashed?.size === offset && fstatSync(fd).size === offset;
-        this.#sums.delete(name);
-        return await this.withFiles(async (open) => {
-          const slice = new TimeSlice();
-          for (const part of parts) {
-            const size = typeof part === 'number' ? part : part.size;
-            if (typeof part !== 'number' && size > READ_BYTES) return false;
-            const bytes =
-              typeof part === 'number'
-                ? body.subarray(used, used + size)
-                : readPiece(open, part, scratch);
-            if (typeof part === 'number') used += size;
-            if (bytes?.length !== size) return false;
-            writeWithHoles(fd, bytes, position);
-            if (isHashed) hashed.sum.update(bytes);
-            position += size;
-            if (slice.isOver()) await slice.pause();
-          }
-          if (isHashed) this.#sums.set(name, { sum: hashed.sum, size: position });
-          return true;
-        });
-      },
-    );
+        for (const bytes of contentsOf(segments, body, open)) {
+          if (bytes === null) return false;
+          writeWithHoles(fd, bytes, position);
+          sum?.update(bytes);
+          position += bytes.length;
+          if (slice.isOver()) await slice.pause();
+        }
+
+        if (sum !== null) this.#runningHashes.set(name, { sum, size: position });
+        return true;
+      });
+    });
+  }
+
+  /**
+   * Takes the running hash of a staged file, or begins one if the file begins with local pieces.
+   * Null unless it covers the whole file, and the segments are written at its end.
+   */
+  #takeSumToContinue(
+    name: string,
+    fd: number,
+    offset: number,
+    segments: readonly Segment[],
+  ): Hash | null {
+    const beginsHash = offset === 0 && segments.some((segment) => typeof segment !== 'number');
+    const running = beginsHash
+      ? { sum: createHash('sha256'), size: 0 }
+      : this.#runningHashes.get(name);
+    const canContinue = running?.size === offset && fstatSync(fd).size === offset;
+    this.#runningHashes.delete(name);
+    return canContinue ? running.sum : null;
   }
 
   async stagedBytes(name: string): Promise<number> {
@@ -352,11 +364,13 @@ export class FolderEndpoint implements Endpoint {
   }
 
   async hashOfStaged(name: string): Promise<string> {
-    const hashed = this.#sums.get(name);
-    this.#sums.delete(name);
-    if (hashed?.size === (await this.stagedBytes(name))) return hashed.sum.digest('hex');
+    const running = this.#runningHashes.get(name);
+    this.#runningHashes.delete(name);
+    if (running?.size === (await this.stagedBytes(name))) return running.sum.digest('hex');
+
     const fd = openSync(this.stagedPath(name), constants.O_RDONLY);
-    return (await closingAsync(fd, () => new TimeSlice().runInSlices(hashSteps(fd)))).hash;
+    const { hash } = await closingAsync(fd, () => new TimeSlice().runInSlices(hashSteps(fd)));
+    return hash;
   }
 
   async clear(paths: readonly string[]): Promise<void> {
@@ -366,14 +380,10 @@ export class FolderEndpoint implements Endpoint {
       for (const path of paths) {
         const prefix = folders.enter(folderOf(path));
         if (prefix === null) continue;
+
         folders.unlock();
-        if (remover !== null) await remover.removeInSlices(prefix, [nameOf(path)], new TimeSlice());
-        // What can't be removed stays, and so does its folder. The round tolerates that.
-        else
-          ifThere(
-            () => rmSync(pathIn(prefix, nameOf(path)), { recursive: true, force: true }),
-            NO_ACCESS,
-          );
+        if (remover === null) removeIfPossible(pathIn(prefix, nameOf(path)));
+        else await remover.removeInSlices(prefix, [nameOf(path)], new TimeSlice());
       }
     });
   }
@@ -399,45 +409,59 @@ export class FolderEndpoint implements Endpoint {
       newestPlacedUs: Math.round(this.#newestPlacedMs * 1000),
     };
     const latestUsOf = areClocksApart ? latestTimes(placings, clock) : null;
+    const { side, owner, scanCache } = this.#options;
     const isQuiet = this.#options.isQuiet();
-    return this.#withFolders(
-      async (folders) => {
-        const own = {
-          replacedFiles: this.#replacedFiles,
-          inPlaceWriter: this.#inPlaceWriter,
-          receipts: this.receipts,
-        };
-        const placer = new Placer({
-          ...this.#options,
-          ...own,
-          staged: this.stagedPath,
-          folders,
-          linkedToInstalls: await this.#linkedToInstalls(folders, placings),
-          isQuiet,
-          latestUsOf,
-        });
-        const slice = new TimeSlice();
-        const placed: PlacingResult[] = [];
-        let used = 0;
-        for (const placing of placings) {
-          const { content } = placing;
-          const bytes = typeof content === 'number' ? body.subarray(used, used + content) : null;
-          if (typeof content === 'number') used += content;
+    const isAlone = isQuiet && owner === null;
 
-          this.receipts.index = placed.length;
-          // The placer itself marks the receipt of a placing with content, just before it changes
-          // the project.
-          if (content === undefined) this.receipts.mark('doubt');
-          const isDamaged = placing.isUnchecked === true && !(await this.#verifyStaged(placing));
-          placed.push(isDamaged ? false : placer.place(placing, bytes));
-          this.receipts.mark(placed.at(-1) === true ? 'placed' : 'unplaced');
-          if (placed.length % FILES_PER_SLICE_CHECK === 0 && slice.isOver()) await slice.pause();
-        }
-        this.#newestPlacedMs = Math.max(this.#newestPlacedMs, placer.newestMs);
-        return placed;
-      },
-      isQuiet && this.#options.owner === null,
-    );
+    return this.#withFolders(async (folders) => {
+      const linkedToInstalls = await this.#linkedToInstalls(folders, placings);
+      const placer = new Placer({
+        side,
+        owner,
+        scanCache,
+        folders,
+        replacedFiles: this.#replacedFiles,
+        inPlaceWriter: this.#inPlaceWriter,
+        receipts: this.receipts,
+        stagedPath: this.stagedPath,
+        linkedToInstalls,
+        isQuiet,
+        latestUsOf,
+      });
+
+      const results = await this.#placeEach(placer, placings, body);
+      this.#newestPlacedMs = Math.max(this.#newestPlacedMs, placer.newestMs);
+      return results;
+    }, isAlone);
+  }
+
+  /** Makes the placings in their order, and marks each result in the call's receipt. */
+  async #placeEach(
+    placer: Placer,
+    placings: readonly Placing[],
+    body: Uint8Array,
+  ): Promise<PlacingResult[]> {
+    const slice = new TimeSlice();
+    const results: PlacingResult[] = [];
+    let bodyOffset = 0;
+    for (const placing of placings) {
+      const { content } = placing;
+      const isInBody = typeof content === 'number';
+      const bytes = isInBody ? body.subarray(bodyOffset, bodyOffset + content) : null;
+      if (isInBody) bodyOffset += content;
+
+      this.receipts.index = results.length;
+      // The placer itself marks the receipt of a placing with content, just before it changes the
+      // project.
+      if (content === undefined) this.receipts.mark('doubt');
+      const isDamaged = placing.isUnchecked === true && !(await this.#verifyStaged(placing));
+      const result = isDamaged ? false : placer.place(placing, bytes);
+      this.receipts.mark(result === true ? 'placed' : 'unplaced');
+
+      results.push(result);
+      if (results.length % FILES_PER_SLICE_CHECK === 0 && slice.isOver()) await slice.pause();
+    }
+    return results;
   }
 
   /** Of the files to be written in place, finds those that only unlisted dependencies share. */
@@ -447,6 +471,7 @@ export class FolderEndpoint implements Endpoint {
     for (const { path, seen, entry, content } of placings) {
       const isRewritten = entry?.kind === 'file' && entry.isRewritten === true;
       if (!isRewritten || seen === undefined || content === undefined) continue;
+
       const stat = ifThere(() => folders.lstat(path), NO_ACCESS);
       if (stat?.isFile() !== true || stat.nlink === 1) continue;
       if (scanCache.otherNamesOf(path, stat) === 'unknown') files.set(path, stat);
@@ -459,22 +484,24 @@ export class FolderEndpoint implements Endpoint {
   /**
    * Tidies up after a round, and before the next one in case of an interruption. It waits until the
    * disk's clock has passed the times of the placed files.
-   * @param isWhole the round was completed, so partial transfers can be deleted
+   * @param wasRoundCompleted partial transfers are then deleted, since no round will resume them
    */
-  async finish(isWhole = false): Promise<void> {
+  async finish(wasRoundCompleted = false): Promise<void> {
     this.receipts.complete();
     if (!this.#inPlaceWriter.isSettled)
       await this.#withFolders((folders) => this.#inPlaceWriter.rollBackAll(folders));
+
     if (this.#newestPlacedMs > 0)
       await waitForDiskClock(this.#newestPlacedMs, this.stagedPath('clock'));
     this.#newestPlacedMs = 0;
-    if (this.#hasStaging) this.#clearStaging(isWhole);
+
+    if (this.#isStagingInUse) this.#clearStaging(wasRoundCompleted);
     if (!this.#replacedFiles.isEmpty)
       await this.#withFolders((folders) => this.#replacedFiles.cleanUp(folders));
   }
 
   /**
-   * Checks the hash of a staged file with parts that its sender never saw (`isUnchecked`), and
+   * Checks the hash of a staged file with pieces that its sender never saw (`isUnchecked`), and
    * removes a wrong one.
    */
   async #verifyStaged({ content, entry }: Placing): Promise<boolean> {
@@ -487,29 +514,24 @@ export class FolderEndpoint implements Endpoint {
     return isSound;
   }
 
-  #clearStaging(isWhole = false): void {
-    this.#sums.clear();
-    const paths = (ifThere(() => readdirSync(this.#staging)) ?? []).map((name) =>
-      join(this.#staging, name),
-    );
-    const stays = (path: string): boolean =>
-      !isWhole &&
-      basename(path).startsWith(RESUMABLE) &&
-      statSync(path).mtimeMs > Date.now() - RESUMABLE_MS_MAX;
-    const going = paths.filter((path) => !stays(path));
+  #clearStaging(wasRoundCompleted = false): void {
+    this.#runningHashes.clear();
+
+    const names = ifThere(() => readdirSync(this.#staging)) ?? [];
+    const paths = names.map((name) => join(this.#staging, name));
+    const going = wasRoundCompleted ? paths : paths.filter((path) => !isWorthResuming(path));
     for (const path of going) rmSync(path, { force: true });
-    this.#hasStaging = going.length < paths.length;
+    this.#isStagingInUse = going.length < paths.length;
   }
 
+  /** @param isAlone see `TreeFolders` */
   async #withFolders<T>(
     use: (folders: TreeFolders) => Promise<T> | T,
     isAlone = false,
   ): Promise<T> {
     const { root, owner, side } = this.#options;
-    return closingAsync(
-      new TreeFolders(root, owner, side === 'there' ? 'ours' : 'theirs', isAlone),
-      use,
-    );
+    const whose = side === 'there' ? 'ours' : 'theirs';
+    return closingAsync(new TreeFolders(root, owner, whose, isAlone), use);
   }
 }
 
@@ -520,19 +542,62 @@ export class FolderEndpoint implements Endpoint {
 export const resumableName = (...facts: readonly (string | number | null)[]): string =>
   RESUMABLE + createHash('sha256').update(JSON.stringify(facts)).digest('hex').slice(0, 40);
 
+const isWorthResuming = (stagedFile: string): boolean =>
+  basename(stagedFile).startsWith(RESUMABLE) &&
+  statSync(stagedFile).mtimeMs > Date.now() - RESUMABLE_MS_MAX;
+
 /** Whether nobody has written to the file since it was opened. */
 export function isUnchanged({ fd, stat }: OpenFile): boolean {
   const now = fstatSync(fd);
   return now.size === stat.size && now.mtimeMs === stat.mtimeMs && now.ctimeMs === stat.ctimeMs;
 }
 
-/** Opens a file of a tree that a job has made unreadable. */
-function openUnreadable(diskPath: Buffer): ReturnType<typeof openRegular> {
+/** Opens a file of a tree, even if a job has made it unreadable. */
+function openInTree(diskPath: Buffer): ReturnType<typeof openRegular> {
+  const readable = ifThere(() => openRegular(diskPath), ['EACCES']);
+  if (readable !== null) return readable;
+
   const stat = lstatSync(diskPath, { throwIfNoEntry: false });
-  const file =
-    stat?.isFile() === true ? withReadable(diskPath, stat.mode, () => openRegular(diskPath)) : null;
+  if (stat?.isFile() !== true) return null;
+  const file = withReadable(diskPath, stat.mode, () => openRegular(diskPath));
   // Taking the permission away again has changed the file's ctime.
   return file === null ? null : { fd: file.fd, stat: fstatSync(file.fd) };
+}
+
+/** What can't be removed stays, and so does its folder. The round tolerates that. */
+function removeIfPossible(diskPath: Buffer): void {
+  ifThere(() => rmSync(diskPath, { recursive: true, force: true }), NO_ACCESS);
+}
+
+async function chunksOf({ fd, stat }: OpenFile): Promise<readonly Chunk[]> {
+  const chunker = new Chunker();
+  const slice = new TimeSlice();
+  for (let done = 0; done < stat.size; done += READ_BYTES) {
+    chunker.add(readAt(fd, done, Math.min(READ_BYTES, stat.size - done), scratch));
+    if (slice.isOver()) await slice.pause();
+  }
+  return chunker.finish();
+}
+
+/**
+ * Yields the bytes of each segment, or null if they can't be had. They may lie in `scratch`, so the
+ * caller must use them up at once.
+ */
+function* contentsOf(
+  segments: readonly Segment[],
+  body: Uint8Array,
+  open: FileOpener,
+): Generator<Uint8Array | null> {
+  let bodyOffset = 0;
+  for (const segment of segments) {
+    if (typeof segment === 'number') {
+      const bytes = body.subarray(bodyOffset, bodyOffset + segment);
+      bodyOffset += segment;
+      yield bytes.length === segment ? bytes : null;
+    } else {
+      yield segment.size > READ_BYTES ? null : readPiece(open, segment, scratch);
+    }
+  }
 }
 
 function readPiece(

@@ -29,12 +29,25 @@ interface JournalEntry extends Pick<Stats, 'ino' | 'size'> {
   /** The staged file with the new content from `offset` on. */
   readonly fresh: string;
   readonly offset: number;
-  /**
-   * The offsets of the blocks that are overwritten or truncated. The staged file `kept` has them at
-   * these offsets.
-   */
+  /** The offsets of the blocks that are overwritten or truncated. */
   readonly blocks: readonly number[];
+  /** The staged file that has the old content of these blocks, at their offsets. */
   readonly kept: string;
+}
+
+interface WriteHooks {
+  /** Says, just before the first byte is written, whether the file is still as the scan saw it. */
+  isAsSeen(stat: Stats): boolean;
+  beforeChange(): void;
+  /** Gets the written file. */
+  afterWrite(fd: number): void;
+}
+
+/** The descriptors of the file that changes, and of the two staged files of its journal entry. */
+interface OpenFiles {
+  readonly file: number;
+  readonly fresh: number;
+  readonly kept: number;
 }
 
 /**
@@ -54,57 +67,43 @@ export class InPlaceWriter {
     return this.#journal.all.size === 0;
   }
 
-  /**
-   * @param isAsSeen says, just before the first byte is written, whether the file is still as the
-   *   scan saw it
-   * @param begin is called when the file is about to change
-   * @param finish gets the written file
-   * @returns false if the file was not as seen
-   */
+  /** @returns false if the file was not as seen */
   write(
     { path, diskPath }: { readonly path: string; readonly diskPath: Buffer },
-    files: Pick<JournalEntry, 'fresh' | 'offset' | 'kept'>,
-    isAsSeen: (stat: Stats) => boolean,
-    begin: () => void,
-    finish: (fd: number) => void,
+    staged: Pick<JournalEntry, 'fresh' | 'offset' | 'kept'>,
+    hooks: WriteHooks,
   ): boolean {
     return withOpen((open) => {
-      const fd = open(diskPath, WRITE);
-      const end = open(diskPath, WRITE | constants.O_APPEND);
-      const fresh = open(files.fresh, 'r');
-      const kept = open(files.kept, 'w');
-      const stat = fstatSync(fd);
-      if (!isAsSeen(stat)) return false;
-      const { offset } = files;
-      const size = offset + fstatSync(fresh).size;
-      const blocks = offsetsIn(offset, stat.size).filter((at) => {
-        const old = readAt(fd, at, Math.min(BLOCK_BYTES, stat.size - at));
-        const differs = !old.equals(readAt(fresh, at - offset, old.length));
-        if (differs) writeWithHoles(kept, old, at);
-        return differs;
-      });
-      const note = {
-        ...files,
-        ino: stat.ino,
-        size: stat.size,
-        timeUs: timeUsOf(diskPath, stat),
-        blocks,
-      };
+      const file = open(diskPath, WRITE);
+      const appending = open(diskPath, WRITE | constants.O_APPEND);
+      const fds = { file, fresh: open(staged.fresh, 'r'), kept: open(staged.kept, 'w') };
+      const stat = fstatSync(file);
+      if (!hooks.isAsSeen(stat)) return false;
+
+      const newSize = staged.offset + fstatSync(fds.fresh).size;
+      const blocks = keepChangingBlocks(fds, staged.offset, stat.size);
+      const timeUs = timeUsOf(diskPath, stat);
+      const note = { ...staged, ino: stat.ino, size: stat.size, timeUs, blocks };
       this.#journal.set(path, note);
-      let isUntouched = false;
+
+      let hasBegunWriting = false;
       try {
         this.#journal.flush();
-        begin();
-        isUntouched = isAsSeen(fstatSync(fd));
-        if (isUntouched) overwrite({ fd, end, fresh }, note, size);
+        hooks.beforeChange();
+        // Keeping the blocks took time, in which somebody may have written to the file.
+        if (hooks.isAsSeen(fstatSync(file))) {
+          hasBegunWriting = true;
+          overwrite(fds, appending, note, newSize);
+        }
       } catch (error) {
-        if (isUntouched) rollBack(diskPath, note);
+        if (hasBegunWriting) rollBack(diskPath, note);
         this.#forget(path, note);
         throw error;
       }
+
       this.#forget(path, note);
-      if (isUntouched) finish(fd);
-      return isUntouched;
+      if (hasBegunWriting) hooks.afterWrite(file);
+      return hasBegunWriting;
     });
   }
 
@@ -125,68 +124,102 @@ export class InPlaceWriter {
 }
 
 /**
- * Writes the new content. `end` is opened for appending, so a line that another process appends now
- * is not lost.
+ * Copies the blocks that the write will change into the staged file `kept`.
+ * @returns their offsets
  */
-function overwrite(
-  { fd, end, fresh }: Record<'fd' | 'end' | 'fresh', number>,
-  note: JournalEntry,
-  size: number,
-): void {
-  const newAt = (at: number, bytes = BLOCK_BYTES): Buffer => readAt(fresh, at - note.offset, bytes);
-  if (size < note.size) ftruncateSync(fd, size);
-  for (const at of offsetsIn(note.size, size)) {
-    const bytes = newAt(at);
-    if (zeroBytesIn(bytes) === bytes.length) ftruncateSync(fd, fstatSync(fd).size + bytes.length);
-    else writeWhole(end, bytes);
+function keepChangingBlocks(fds: OpenFiles, offset: number, oldSize: number): number[] {
+  const changing: number[] = [];
+  for (const at of blockOffsetsIn(offset, oldSize)) {
+    const old = readAt(fds.file, at, Math.min(BLOCK_BYTES, oldSize - at));
+    if (old.equals(readAt(fds.fresh, at - offset, old.length))) continue;
+    writeWithHoles(fds.kept, old, at);
+    changing.push(at);
   }
-  for (const at of note.blocks)
-    writeWhole(fd, newAt(at, Math.min(BLOCK_BYTES, note.size - at)), at);
-  if (note.blocks.length === 0 || fstatSync(fd).size === size) return;
-  // Another process has appended a line, maybe in the middle of the new content. Move it to the
-  // end.
-  const own = newAt(note.size);
-  const tail = readAt(fd, note.size, 2 * BLOCK_BYTES);
-  writeWhole(fd, Buffer.concat([own, tail.subarray(0, Math.max(0, tail.indexOf(own)))]), note.size);
+  return changing;
 }
 
+/** Reads the new content that belongs at this offset of the file. */
+const newBytesAt = (fds: OpenFiles, note: JournalEntry, at: number, bytes = BLOCK_BYTES): Buffer =>
+  readAt(fds.fresh, at - note.offset, bytes);
+
+/** Reads the old content of one of the journal entry's `blocks`. */
+const oldBlockAt = (fds: OpenFiles, note: JournalEntry, at: number): Buffer =>
+  readAt(fds.kept, at, Math.min(BLOCK_BYTES, note.size - at));
+
 /**
- * Rolls a write back, unless the file has a byte that is neither old nor new: then somebody has
- * edited it since.
+ * Gives the file its new length, and then overwrites the blocks that change.
+ * @param appending the file, opened for appending, so that a line which another process appends
+ *   now is not lost
  */
+function overwrite(fds: OpenFiles, appending: number, note: JournalEntry, newSize: number): void {
+  const { file } = fds;
+  if (newSize < note.size) ftruncateSync(file, newSize);
+  for (const at of blockOffsetsIn(note.size, newSize)) {
+    const bytes = newBytesAt(fds, note, at);
+    const isHole = zeroBytesIn(bytes) === bytes.length;
+    if (isHole) ftruncateSync(file, fstatSync(file).size + bytes.length);
+    else writeWhole(appending, bytes);
+  }
+
+  for (const at of note.blocks) {
+    const bytes = newBytesAt(fds, note, at, Math.min(BLOCK_BYTES, note.size - at));
+    writeWhole(file, bytes, at);
+  }
+
+  const hasForeignLines = note.blocks.length > 0 && fstatSync(file).size !== newSize;
+  if (hasForeignLines) moveForeignLinesToEnd(fds, note);
+}
+
+/** What another process has appended during the write may lie in the middle of the new content. */
+function moveForeignLinesToEnd(fds: OpenFiles, note: JournalEntry): void {
+  const own = newBytesAt(fds, note, note.size);
+  const tail = readAt(fds.file, note.size, 2 * BLOCK_BYTES);
+  const foreign = tail.subarray(0, Math.max(0, tail.indexOf(own)));
+  writeWhole(fds.file, Buffer.concat([own, foreign]), note.size);
+}
+
+/** Rolls a write back, unless somebody has edited the file since. */
 function rollBack(diskPath: Buffer, note: JournalEntry): void {
   withOpen((open) => {
-    const fd = open(diskPath, WRITE);
-    const fresh = open(note.fresh, 'r');
-    const kept = open(note.kept, 'r');
-    const { ino, size } = fstatSync(fd);
-    const oldAt = (at: number): Buffer => readAt(kept, at, Math.min(BLOCK_BYTES, note.size - at));
-    const isOurs = (at: number, end: number, old?: Buffer): boolean => {
-      const wanted = readAt(fresh, at - note.offset, BLOCK_BYTES);
-      return readAt(fd, at, Math.min(BLOCK_BYTES, end - at)).every(
-        (byte, i) => byte === wanted[i] || byte === old?.[i],
-      );
-    };
-    const wasInterrupted =
-      ino === note.ino &&
-      (size >= note.size || size === note.offset + fstatSync(fresh).size) &&
-      note.blocks.every((at) => isOurs(at, note.size, oldAt(at))) &&
-      offsetsIn(note.size, size).every((at) => isOurs(at, size));
-    if (!wasInterrupted) return;
-    if (size > note.size) ftruncateSync(fd, note.size);
-    for (const at of note.blocks)
-      if (!oldAt(at).equals(readAt(fd, at, BLOCK_BYTES))) writeWhole(fd, oldAt(at), at);
+    const file = open(diskPath, WRITE);
+    const fds = { file, fresh: open(note.fresh, 'r'), kept: open(note.kept, 'r') };
+    const stat = fstatSync(file);
+    if (!isAsWriteLeftIt(fds, note, stat)) return;
+
+    if (stat.size > note.size) ftruncateSync(file, note.size);
+    for (const at of note.blocks) {
+      const old = oldBlockAt(fds, note, at);
+      if (!old.equals(readAt(file, at, BLOCK_BYTES))) writeWhole(file, old, at);
+    }
     const seconds = secondsToSet(note.timeUs);
-    futimesSync(fd, seconds, seconds);
+    futimesSync(file, seconds, seconds);
   });
 }
 
-const offsetsIn = (start: number, end: number): number[] =>
-  Array.from(
-    { length: Math.max(0, Math.ceil((end - start) / BLOCK_BYTES)) },
-    (_, nth) => start + nth * BLOCK_BYTES,
-  );
+/** Whether each byte that the interrupted write was to change is either the old or the new one. */
+function isAsWriteLeftIt(fds: OpenFiles, note: JournalEntry, { ino, size }: Stats): boolean {
+  if (ino !== note.ino) return false;
+  const wasCutByOthers = size < note.size && size !== note.offset + fstatSync(fds.fresh).size;
+  if (wasCutByOthers) return false;
 
+  const isOldOrNew = (at: number, end: number, old?: Buffer): boolean => {
+    const wanted = newBytesAt(fds, note, at);
+    const present = readAt(fds.file, at, Math.min(BLOCK_BYTES, end - at));
+    return present.every((byte, index) => byte === wanted[index] || byte === old?.[index]);
+  };
+  return (
+    note.blocks.every((at) => isOldOrNew(at, note.size, oldBlockAt(fds, note, at))) &&
+    blockOffsetsIn(note.size, size).every((at) => isOldOrNew(at, size))
+  );
+}
+
+function blockOffsetsIn(start: number, end: number): number[] {
+  const offsets: number[] = [];
+  for (let at = start; at < end; at += BLOCK_BYTES) offsets.push(at);
+  return offsets;
+}
+
+/** Calls `use` with a function that opens files, and closes them all afterwards. */
 function withOpen<T>(
   use: (open: (path: string | Buffer, flags: string | number) => number) => T,
 ): T {

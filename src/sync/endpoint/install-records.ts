@@ -28,18 +28,23 @@ function statsAt(root: string, paths: readonly string[]): (BigIntStats | null)[]
   );
 }
 
-/** The times of a package's folder, or of its archive, as uv writes them. No link is followed. */
-function timesOf(root: string, source: string): string[] {
+/**
+ * The two times that uv records of a package's folder, or of its archive: when the files that it is
+ * built from last changed, and when its `src` was made. No link is followed.
+ */
+function timesOf(root: string, source: string): [changed: string, made: string] {
   const builtFrom = BUILT_FROM.map((name) => childPath(source, name));
-  const [src, ...files] = statsAt(root, [childPath(source, 'src'), source, ...builtFrom]);
-  const changedNs = files.reduce(
-    (last, stat) => (stat?.isFile() && stat.ctimeNs > last ? stat.ctimeNs : last),
-    0n,
-  );
-  return [changedNs, src?.birthtimeNs ?? 0n].map(
-    (ns) => `{"secs_since_epoch":${ns / NS_PER_SECOND},"nanos_since_epoch":${ns % NS_PER_SECOND}}`,
-  );
+  const [src, ...inputs] = statsAt(root, [childPath(source, 'src'), source, ...builtFrom]);
+
+  let changedNs = 0n;
+  for (const stat of inputs) {
+    if (stat?.isFile() === true && stat.ctimeNs > changedNs) changedNs = stat.ctimeNs;
+  }
+  return [asUvTime(changedNs), asUvTime(src?.birthtimeNs ?? 0n)];
 }
+
+const asUvTime = (ns: bigint): string =>
+  `{"secs_since_epoch":${ns / NS_PER_SECOND},"nanos_since_epoch":${ns % NS_PER_SECOND}}`;
 
 /**
  * Reads uv's records, each with its package's `source` folder and `times`. One outdated here stays
@@ -48,11 +53,16 @@ function timesOf(root: string, source: string): string[] {
 export function readUvRecords(root: string, paths: readonly string[]): UvRecord[] {
   return paths.filter(isUvRecord).flatMap((path) => {
     const text = readByteText(`${root}/${path}`);
-    const from =
-      codeFolderOf(readByteText(`${root}/${folderOf(path)}/direct_url.json`) ?? '') ?? '';
-    const source = `${from}/`.startsWith(`${root}/`) ? from.slice(root.length + 1) : '';
+    const source = sourceOfPackage(root, folderOf(path));
     return text === null ? [] : [{ path, text, source, times: timesOf(root, source) }];
   });
+}
+
+/** The path in the project from which a package was installed; '' also if it lies outside. */
+function sourceOfPackage(root: string, distInfo: string): string {
+  const directUrl = readByteText(`${root}/${distInfo}/direct_url.json`) ?? '';
+  const absolute = codeFolderOf(directUrl) ?? '';
+  return `${absolute}/`.startsWith(`${root}/`) ? absolute.slice(root.length + 1) : '';
 }
 
 /** The beginning of the JSON strings that name the root or a path below it. */
@@ -61,22 +71,21 @@ const jsonPrefix = (root: string): string => JSON.stringify(root).slice(0, -1);
 export function readPnpmStates(root: string, files: readonly FileAt[]): UvRecord[] {
   return files.flatMap(({ path, entry: { timeUs } }) => {
     const text = readByteText(`${root}/${path}`);
-    return text === null
-      ? []
-      : [{ path, text, source: '', times: [], ofPnpm: { root: jsonPrefix(root), timeUs } }];
+    if (text === null) return [];
+    return [{ path, text, source: '', times: [], ofPnpm: { root: jsonPrefix(root), timeUs } }];
   });
 }
 
-function textForTree(root: string, { text, source, times, ofPnpm }: UvRecord): string {
-  if (ofPnpm !== undefined) {
-    const real = jsonPrefix(realpathSync(nativePath(root), 'latin1'));
-    return text
-      .replaceAll(`${ofPnpm.root}/`, '\0/')
-      .replaceAll(`${ofPnpm.root}"`, '\0"')
-      .split('\0')
-      .join(real);
-  }
-  const [changed = '', made = ''] = timesOf(root, source);
+/** @param originPrefix the `jsonPrefix` of the project's root at the origin */
+function pnpmStateForTree(root: string, text: string, originPrefix: string): string {
+  const treePrefix = jsonPrefix(realpathSync(nativePath(root), 'latin1'));
+  // A NUL first marks each place, so that no text which was put in is replaced again.
+  const marked = text.replaceAll(`${originPrefix}/`, '\0/').replaceAll(`${originPrefix}"`, '\0"');
+  return marked.split('\0').join(treePrefix);
+}
+
+function uvRecordForTree(root: string, { text, source, times }: UvRecord): string {
+  const [changed, made] = timesOf(root, source);
   // The two times may be equal at the origin but differ in the tree, so each is replaced under its
   // own key.
   return text
@@ -84,6 +93,7 @@ function textForTree(root: string, { text, source, times, ofPnpm }: UvRecord): s
     .replace(`"src":${times[1]}`, `"src":${made}`);
 }
 
+/** Writes the records of uv, and those of pnpm, as they must be in the tree at `root`. */
 export async function writeUvRecords(
   root: string,
   endpoint: FolderEndpoint,
@@ -91,23 +101,37 @@ export async function writeUvRecords(
 ): Promise<void> {
   for (const record of records) {
     const { path, ofPnpm } = record;
-    const bytes = Buffer.from(textForTree(root, record), 'latin1');
+    const text =
+      ofPnpm === undefined
+        ? uvRecordForTree(root, record)
+        : pnpmStateForTree(root, record.text, ofPnpm.root);
+    const bytes = Buffer.from(text, 'latin1');
+
     const old = (await endpoint.entriesAt([path])).get(path);
-    // pnpm has written a newer state in the tree.
-    if (ofPnpm !== undefined && timeOf(old) > ofPnpm.timeUs) continue;
+    const hasPnpmWrittenSince = ofPnpm !== undefined && timeOf(old) > ofPnpm.timeUs;
+    if (hasPnpmWrittenSince) continue;
     const isAsLong = old?.kind === 'file' && old.size === bytes.length;
-    const [content] = isAsLong ? await endpoint.read([{ path, offset: 0, size: old.size }]) : [];
-    if (content && bytes.equals(content)) continue;
-    const timeUs = ofPnpm?.timeUs ?? Date.now() * 1000;
-    const entry = {
-      kind: 'file',
-      size: bytes.length,
-      mode: RECORD_MODE,
-      timeUs,
-      hash: hashOf(bytes),
-    } as const;
-    const placings = [{ path, entry, content: bytes.length }];
-    await clearOn(endpoint, [path], () => 'remakeable');
-    await placeOn(endpoint, { placings, body: bytes, areClocksApart: false }, () => null);
+    if (isAsLong && (await beginsWith(endpoint, path, bytes))) continue;
+
+    await replaceRecord(endpoint, path, bytes, ofPnpm?.timeUs ?? Date.now() * 1000);
   }
+}
+
+async function beginsWith(endpoint: FolderEndpoint, path: string, bytes: Buffer): Promise<boolean> {
+  const [content = null] = await endpoint.read([{ path, offset: 0, size: bytes.length }]);
+  return content !== null && bytes.equals(content);
+}
+
+async function replaceRecord(
+  endpoint: FolderEndpoint,
+  path: string,
+  bytes: Buffer,
+  timeUs: number,
+): Promise<void> {
+  const size = bytes.length;
+  const entry = { kind: 'file', size, mode: RECORD_MODE, timeUs, hash: hashOf(bytes) } as const;
+  const placings = [{ path, entry, content: size }];
+
+  await clearOn(endpoint, [path], () => 'remakeable');
+  await placeOn(endpoint, { placings, body: bytes, areClocksApart: false }, () => null);
 }

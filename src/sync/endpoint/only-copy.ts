@@ -83,14 +83,14 @@ function bodyWithout(
   placings: readonly Placing[],
   body: Uint8Array,
 ): Uint8Array {
-  const parts: Uint8Array[] = [];
+  const contents: Uint8Array[] = [];
   let offset = 0;
   for (const placing of placings) {
     const size = typeof placing.content === 'number' ? placing.content : 0;
-    if (!refused.has(placing)) parts.push(body.subarray(offset, offset + size));
+    if (!refused.has(placing)) contents.push(body.subarray(offset, offset + size));
     offset += size;
   }
-  return Buffer.concat(parts);
+  return Buffer.concat(contents);
 }
 
 /** Removes those of these folders that are empty, the innermost first. */

@@ -53,6 +53,8 @@ import { NO_LINKS, OTHER_DISK, type ReplacedFiles } from './replaced-files.ts';
 
 const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
 const SET_GROUP_ID = 0o2000;
+/** Tells chown(2) to leave an id as it is. */
+const UNCHANGED_ID = -1;
 /** Error codes that mean that somebody changed the path after the scan. */
 const RACED: readonly string[] = ['EEXIST', 'ENOENT', 'ENOTDIR', 'EISDIR', 'ELOOP'];
 /**
@@ -65,8 +67,14 @@ const NOT_IN_PLACE: readonly string[] = ['ETXTBSY', 'EACCES', 'EPERM', 'ENOSPC',
  * have many.
  */
 const TEXT_PROBE_BYTES = 8 * KIB;
+/** The round has written the content itself, which proves its hash (`scan/hash-proofs.ts`). */
 const OWN_CONTENT = { isOwnContent: true };
 
+/** The values for a parameter `unlocksFolder`. */
+const AS_IT_IS = false;
+const UNLOCKED = true;
+
+/** What the endpoint's scanner knows of its files, and learns from a round. */
 export type ScanCache = Pick<
   Scanner<never, never>,
   | 'entryIfUnchanged'
@@ -86,7 +94,7 @@ export interface PlacerOptions {
   readonly inPlaceWriter: InPlaceWriter;
   readonly owner: TreeOwner;
   /** The path of a staged file of that name, or of a new one. */
-  readonly staged: (name?: string) => string;
+  readonly stagedPath: (name?: string) => string;
   /** The inode numbers of files whose other names all lie in dependencies that no scan lists. */
   readonly linkedToInstalls: ReadonlySet<number>;
   /** No job runs in the tree, so nobody reads or writes what is placed. */
@@ -102,10 +110,12 @@ export interface PlacerOptions {
  * A path that is about to change. `diskPath` reaches it through its open folder, and so follows no
  * symbolic link.
  */
-interface TargetPath {
+interface Destination {
   readonly path: string;
   readonly diskPath: Buffer;
+  /** What lies at the path now. */
   readonly stat: Stats | undefined;
+  /** What the scan saw there. */
   readonly seen: Entry | undefined;
 }
 
@@ -124,132 +134,182 @@ export class Placer {
 
   /**
    * @param bytes the content, if it is not staged
+   * @returns false if the path is no longer as the scan saw it, and the system's error code if it
+   *   can't be changed
    * @throws the system's error if the disk is full
    */
   place(placing: Placing, bytes: Uint8Array | null): PlacingResult {
-    for (let unlocks = false; ; unlocks = true) {
-      try {
-        return this.#place(placing, bytes, unlocks);
-      } catch (error) {
-        const code = systemCodeOf(error);
-        if (code === '' || isDiskFull(error)) throw error;
-        if (code === 'ENOTEMPTY' && this.#options.side === 'there') return false;
-        if (code !== 'EACCES' || unlocks) return RACED.includes(code) ? false : code;
-      }
+    try {
+      return this.#place(placing, bytes, AS_IT_IS);
+    } catch (error) {
+      const mayFolderBeReadOnly = systemCodeOf(error) === 'EACCES';
+      if (!mayFolderBeReadOnly) return this.#resultOfFailure(error);
+    }
+
+    try {
+      return this.#place(placing, bytes, UNLOCKED);
+    } catch (error) {
+      return this.#resultOfFailure(error);
     }
   }
 
-  /** @param unlocks an earlier try has shown that the folder may be read-only */
-  #place(placing: Placing, bytes: Uint8Array | null, unlocks: boolean): PlacingResult {
+  /** A bug and a full disk are thrown again. */
+  #resultOfFailure(error: unknown): PlacingResult {
+    const code = systemCodeOf(error);
+    if (code === '' || isDiskFull(error)) throw error;
+    if (code === 'ENOTEMPTY' && this.#options.side === 'there') return false;
+    return RACED.includes(code) ? false : code;
+  }
+
+  #place(placing: Placing, bytes: Uint8Array | null, unlocksFolder: boolean): PlacingResult {
     const { folders, isQuiet } = this.#options;
     const { path, seen, entry } = placing;
-    const stagedLink =
-      entry?.kind === 'file' && placing.content === undefined
-        ? this.#stageHardLink(path, entry)
-        : null;
+    // This enters the folder of the file's other name, so it comes before the path's is entered.
+    const isFileWithoutContent = entry?.kind === 'file' && placing.content === undefined;
+    const stagedLink = isFileWithoutContent ? this.#stageHardLink(path, entry) : null;
+
     const prefix = folders.enter(folderOf(path));
     if (prefix === null) return entry === undefined;
-    if (unlocks) folders.unlock();
+    if (unlocksFolder) folders.unlock();
 
     const diskPath = pathIn(prefix, nameOf(path));
     // A new file in an idle tree needs no `lstat`, since creating the file fails if one exists.
     const isSurelyNew = isQuiet && seen === undefined && bytes !== null;
     const dest = { path, diskPath, seen, stat: isSurelyNew ? undefined : freshStat(diskPath) };
-    if (entry === undefined && dest.stat === undefined) return true;
-    if (entry?.kind === 'folder' && dest.stat?.isDirectory() === true)
-      return this.#setMode(dest, entry);
-    if (!this.#isAsSeen(dest, entry)) return false;
 
-    if (entry?.kind === 'file') return this.#placeFile(dest, entry, placing, bytes, stagedLink);
-    if (seen?.kind === 'folder' && entry === undefined) {
-      // What is left in the folder is new or left out of scans. Either way the folder is no longer
-      // agreed.
-      ifThere(() => rmdirSync(diskPath), ['ENOTEMPTY', 'EEXIST']);
-      return true;
-    }
-    const replaced = this.#removeOld(dest, entry !== undefined);
-    if (entry?.kind === 'folder') folders.make(path, () => undefined);
-    else if (entry !== undefined) this.#makeLink(diskPath, prefix, entry.target);
-    replaced();
-    return entry?.kind !== 'folder' || this.#setMode(dest, entry);
+    if (entry === undefined) return this.#delete(dest);
+    if (entry.kind === 'folder') return this.#placeFolder(dest, entry);
+    if (!this.#isAsSeen(dest, entry)) return false;
+    if (entry.kind === 'link') return this.#placeLink(dest, prefix, entry.target);
+    return this.#placeFile(dest, entry, placing, bytes, stagedLink);
   }
 
-  #setMode({ path, stat, seen }: TargetPath, { mode }: FolderEntry): PlacingResult {
+  #delete(dest: Destination): PlacingResult {
+    if (dest.stat === undefined) return true;
+    if (!this.#isAsSeen(dest, undefined)) return false;
+
+    if (dest.seen?.kind === 'folder') {
+      // What is left in the folder is new or left out of scans. Either way the folder is no longer
+      // agreed.
+      ifThere(() => rmdirSync(dest.diskPath), ['ENOTEMPTY', 'EEXIST']);
+      return true;
+    }
+
+    const noteDone = this.#removeOld(dest, 'deleted');
+    noteDone();
+    return true;
+  }
+
+  #placeFolder(dest: Destination, entry: FolderEntry): PlacingResult {
+    if (dest.stat?.isDirectory() === true) return this.#setFolderMode(dest, entry);
+    if (!this.#isAsSeen(dest, entry)) return false;
+
+    const noteDone = this.#removeOld(dest, 'replaced');
+    this.#options.folders.make(dest.path, () => undefined);
+    noteDone();
+    return this.#setFolderMode(dest, entry);
+  }
+
+  #setFolderMode({ path, stat, seen }: Destination, { mode }: FolderEntry): PlacingResult {
     const { folders, side, scanCache } = this.#options;
     if (mode === undefined) return true;
-    const now = stat?.isDirectory() === true ? stat.mode & FOLDER_MODE_BITS : null;
-    if (now === mode) return true;
-    if (now !== null && seen?.kind === 'folder' && now !== seen.mode) return false;
+
+    const oldMode = stat?.isDirectory() === true ? stat.mode & FOLDER_MODE_BITS : null;
+    if (oldMode === mode) return true;
+    const hasChangedSinceScan =
+      oldMode !== null && seen?.kind === 'folder' && oldMode !== seen.mode;
+    if (hasChangedSinceScan) return false;
+    if (side === 'there') return folders.setMode(path, mode);
+
     // A new folder here inherits setgid from its parent, as it would if a command had made it here.
-    const inherited =
-      side === 'here' && now === null ? (folders.lstat(path)?.mode ?? 0) & SET_GROUP_ID : 0;
-    if (side === 'here') scanCache.noteFolderMode(path, mode);
+    const inherited = oldMode === null ? (folders.lstat(path)?.mode ?? 0) & SET_GROUP_ID : 0;
+    scanCache.noteFolderMode(path, mode);
     return folders.setMode(path, mode | inherited);
   }
 
-  #isAsSeen({ path, diskPath, stat, seen }: TargetPath, wanted: Entry | undefined): boolean {
+  #isAsSeen({ path, diskPath, stat, seen }: Destination, wanted: Entry | undefined): boolean {
     if (stat === undefined || seen === undefined) return stat === seen;
     if (seen.kind === 'folder') return stat.isDirectory();
     if (seen.kind === 'link')
       return stat.isSymbolicLink() && readlinkSync(diskPath, 'latin1') === seen.target;
     if (!stat.isFile() || stat.size !== seen.size) return false;
+
     const known = this.#options.scanCache.entryIfUnchanged(path, stat);
     if (known?.kind === 'file' && known.timeUs === seen.timeUs) return true;
+
     // Placing another name of a hard link has changed the ctime of this one, and maybe its time.
     const timeUs = timeUsOf(diskPath, stat);
-    return (
-      timeUs === seen.timeUs ||
-      (stat.nlink > 1 && wanted?.kind === 'file' && timeUs === wanted.timeUs)
-    );
+    if (timeUs === seen.timeUs) return true;
+    return stat.nlink > 1 && wanted?.kind === 'file' && timeUs === wanted.timeUs;
   }
 
   /**
-   * Removes what lies at the path.
-   * @returns a function to call once its replacement is in place
+   * Removes what lies at the path. A file that somebody may have open is only moved aside.
+   * @returns a function to call once its replacement, if any, is in place
    */
-  #removeOld({ path, diskPath, stat, seen }: TargetPath, isReplaced: boolean): () => void {
+  #removeOld(
+    { path, diskPath, stat, seen }: Destination,
+    fate: 'replaced' | 'deleted',
+  ): () => void {
     const { replacedFiles, isQuiet } = this.#options;
-    if (stat?.isDirectory() === true) rmdirSync(diskPath);
-    else if (stat !== undefined && isQuiet) unlinkSync(diskPath);
-    else if (stat !== undefined)
-      return replacedFiles.move(path, diskPath, stat, hashOfEntry(seen), isReplaced);
-    return () => undefined;
+    if (stat === undefined) return nothingToNote;
+
+    if (stat.isDirectory()) rmdirSync(diskPath);
+    else if (isQuiet) unlinkSync(diskPath);
+    else return replacedFiles.move(path, diskPath, stat, hashOfEntry(seen), fate === 'replaced');
+    return nothingToNote;
   }
 
-  #makeLink(diskPath: Buffer, prefix: string, target: string): void {
-    symlinkSync(bufferOf(target), diskPath);
+  #placeLink(dest: Destination, prefix: string, target: string): true {
+    const noteDone = this.#removeOld(dest, 'replaced');
+    symlinkSync(bufferOf(target), dest.diskPath);
     const owner = this.#ownerIn(prefix);
-    if (owner !== null) lchownSync(diskPath, owner.uid, owner.gid);
+    if (owner !== null) lchownSync(dest.diskPath, owner.uid, owner.gid);
+    noteDone();
+    return true;
   }
 
   /** @param stagedLink a staged hard link to a file that has the content already */
   #placeFile(
-    dest: TargetPath,
+    dest: Destination,
     entry: FileEntry,
     placing: Placing,
     bytes: Uint8Array | null,
     stagedLink: string | null,
   ): PlacingResult {
-    const { staged, isQuiet } = this.#options;
     const { content } = placing;
     if (placing.appends === true) return this.#rewrite(dest, entry, placing, bytes);
     if (this.#mayRewrite(dest, entry, content, bytes))
       return this.#rewriteOrReplace(dest, entry, placing, bytes);
-    if (bytes !== null && isQuiet) return this.#writeDirectly(dest, entry, bytes);
+    if (bytes !== null && this.#options.isQuiet) return this.#writeDirectly(dest, entry, bytes);
     if (stagedLink !== null)
       return this.#replaceBy(stagedLink, dest, entry, bytes, { isOwnContent: false });
 
-    const ready = staged(typeof content === 'string' ? content : undefined);
-    if (content === undefined) {
-      if (dest.seen?.kind !== 'file' || dest.seen.hash !== entry.hash) return false;
-      if (!this.#mustBreakHardLink(dest, dest.seen, entry)) return this.#setAttributes(dest, entry);
-      copyWithHoles(dest.diskPath, ready);
-    }
-    return this.#replaceBy(ready, dest, entry, bytes, OWN_CONTENT);
+    const stagedFile = this.#stagedFileFor(content);
+    if (content === undefined) return this.#keepContent(dest, entry, stagedFile);
+    return this.#replaceBy(stagedFile, dest, entry, bytes, OWN_CONTENT);
+  }
+
+  /** The staged file that a placing names as its content, or else the path for a new one. */
+  #stagedFileFor(content: Placing['content']): string {
+    return this.#options.stagedPath(typeof content === 'string' ? content : undefined);
+  }
+
+  /**
+   * Gives a file that has its content already a new time and mode.
+   * @param copy the staged path to use if the file must first become a copy
+   */
+  #keepContent(dest: Destination, entry: FileEntry, copy: string): PlacingResult {
+    const { seen } = dest;
+    if (seen?.kind !== 'file' || seen.hash !== entry.hash) return false;
+    if (!this.#mustBreakHardLink(dest, seen, entry)) return this.#setAttributes(dest, entry);
+
+    copyWithHoles(dest.diskPath, copy);
+    return this.#replaceBy(copy, dest, entry, null, OWN_CONTENT);
   }
 
   #rewriteOrReplace(
-    dest: TargetPath,
+    dest: Destination,
     entry: FileEntry,
     placing: Placing,
     bytes: Uint8Array | null,
@@ -264,12 +324,15 @@ export class Placer {
   }
 
   /** In an idle tree nobody can see a half-written file, so it needs no staging. */
-  #writeDirectly(dest: TargetPath, entry: FileEntry, bytes: Uint8Array): PlacingResult {
+  #writeDirectly(dest: Destination, entry: FileEntry, bytes: Uint8Array): PlacingResult {
     this.#options.receipts.mark('doubt');
-    this.#removeOld(dest, true);
+    this.#removeOld(dest, 'replaced');
+
     const fd = openSync(dest.diskPath, CREATE, entry.mode);
     try {
-      return this.#cacheHash(dest.path, entry, this.#finish(fd, dest, entry, bytes), OWN_CONTENT);
+      const stat = this.#completeAndClose(fd, dest, entry, bytes);
+      this.#cacheHash(dest.path, entry, stat, OWN_CONTENT);
+      return true;
     } catch (error) {
       // A half-written file would count as a job's change.
       unlinkSync(dest.diskPath);
@@ -278,40 +341,41 @@ export class Placer {
   }
 
   /** Whether a file that keeps its content must become a copy before it gets its time and mode. */
-  #mustBreakHardLink(dest: TargetPath, seen: FileEntry, entry: FileEntry): boolean {
+  #mustBreakHardLink(dest: Destination, seen: FileEntry, entry: FileEntry): boolean {
     const hasOtherNames = (dest.stat?.nlink ?? 1) > 1;
     // A new mode would also apply to the file's other hard links, one of which may be held back.
     const wouldShareMode =
       this.#options.side === 'here' && hasOtherNames && seen.mode !== entry.mode;
-    const partsFromOthers = wouldShareMode
+    const leavesOtherNames = wouldShareMode
       ? ((dest.stat?.mode ?? 0) & 0o777) !== entry.mode
       : entry.twin === undefined && this.#isLinkedTo(dest, seen.twin);
-    return partsFromOthers || this.#mayBeInStore(dest, seen);
+    return leavesOtherNames || this.#mayBeInStore(dest, seen);
   }
 
   /** The store of pnpm or uv shares its files with other projects, and must not change. */
-  #mayBeInStore({ path, stat }: TargetPath, seen: FileEntry): boolean {
+  #mayBeInStore({ path, stat }: Destination, seen: FileEntry): boolean {
     if (stat === undefined || stat.nlink === 1) return false;
     const otherNames = this.#options.scanCache.otherNamesOf(path, stat);
     if (otherNames === 'unknown') return hasDependencyName(ignoredRootOfEntry(seen) ?? '');
     return otherNames === 'store';
   }
 
-  /**
-   * Finishes the staged file `ready`, which is made from `bytes` if there are any, and moves it in.
-   */
+  /** Completes a staged file, which is made from `bytes` if there are any, and moves it in. */
   #replaceBy(
-    ready: string,
-    dest: TargetPath,
+    stagedFile: string,
+    dest: Destination,
     entry: FileEntry,
     bytes: Uint8Array | null,
     proof: Pick<HashedFile, 'isOwnContent'>,
   ): PlacingResult {
     const fd =
-      bytes === null ? openSync(ready, constants.O_RDONLY) : openSync(ready, CREATE, 0o600);
-    const made = this.#finish(fd, dest, entry, bytes);
-    if (made.size !== entry.size) return false;
-    const written = this.#moveIn(ready, dest, entry, made);
+      bytes === null
+        ? openSync(stagedFile, constants.O_RDONLY)
+        : openSync(stagedFile, CREATE, 0o600);
+    const stagedStat = this.#completeAndClose(fd, dest, entry, bytes);
+    if (stagedStat.size !== entry.size) return false;
+
+    const written = this.#moveIn(stagedFile, dest, entry, stagedStat);
     if (written === null) return false;
 
     const stat = lstatSync(dest.diskPath);
@@ -327,7 +391,7 @@ export class Placer {
    * one that must not change, unless that name is the file as an installed package has it.
    */
   #mayRewrite(
-    dest: TargetPath,
+    dest: Destination,
     entry: FileEntry,
     content: Placing['content'],
     bytes: Uint8Array | null,
@@ -335,51 +399,60 @@ export class Placer {
     const { stat, diskPath } = dest;
     if (entry.isRewritten !== true || content === undefined || stat?.isFile() !== true)
       return false;
+
     const mayChangeOthers = stat.nlink > 1 && !this.#options.linkedToInstalls.has(stat.ino);
     if (mayChangeOthers || entry.twin !== undefined || !this.#canSetTime(stat)) return false;
+
     const isNewText =
       bytes === null
-        ? beginsAsText(Buffer.from(this.#options.staged(String(content))))
+        ? beginsAsText(Buffer.from(this.#options.stagedPath(String(content))))
         : isText(bytes.subarray(0, TEXT_PROBE_BYTES));
     return isNewText && beginsAsText(diskPath);
   }
 
   /**
-   * Moves a finished file into place.
+   * Moves a completed file into place.
    * @returns its `stat` from before anybody could write to it; null after a race
    */
-  #moveIn(ready: string, dest: TargetPath, entry: FileEntry, made: Stats): Stats | null {
-    const swapIn = (): void => this.#swapInWitnessed(ready, dest, entry);
+  #moveIn(
+    stagedFile: string,
+    dest: Destination,
+    entry: FileEntry,
+    stagedStat: Stats,
+  ): Stats | null {
     // Check for another disk first, so that the path is not left empty while the new file is
     // copied.
-    const isSameDisk = dest.stat === undefined || dest.stat.dev === made.dev;
-    if (isSameDisk && ifThere(swapIn, [OTHER_DISK]) !== null) return made;
-    const near = this.#options.replacedFiles.temporaryBeside(dest.path, dest.diskPath);
-    copyWithHoles(ready, near, constants.COPYFILE_EXCL);
-    rmSync(ready);
-    const copied = this.#finish(
-      openSync(near, constants.O_RDONLY | constants.O_NOFOLLOW),
-      dest,
-      entry,
-      null,
-    );
+    const mayBeSameDisk = dest.stat === undefined || dest.stat.dev === stagedStat.dev;
+    const swapIn = (): void => this.#swapInWitnessed(stagedFile, dest, entry);
+    const isMoved = mayBeSameDisk && ifThere(swapIn, [OTHER_DISK]) !== null;
+    return isMoved ? stagedStat : this.#moveInFromOtherDisk(stagedFile, dest, entry);
+  }
+
+  /** Copies the staged file beside its place, from where it can be swapped in at once. */
+  #moveInFromOtherDisk(stagedFile: string, dest: Destination, entry: FileEntry): Stats | null {
+    const copy = this.#options.replacedFiles.temporaryBeside(dest.path, dest.diskPath);
+    copyWithHoles(stagedFile, copy, constants.COPYFILE_EXCL);
+    rmSync(stagedFile);
+    const fd = openSync(copy, constants.O_RDONLY | constants.O_NOFOLLOW);
+    const copyStat = this.#completeAndClose(fd, dest, entry, null);
+
     // Somebody may have saved the file while the copy was made.
-    const now = { ...dest, stat: freshStat(dest.diskPath) };
-    if (now.stat !== undefined && !this.#isAsSeen(now, entry)) return null;
-    this.#swapInWitnessed(near, now, entry);
-    return copied;
+    const destNow = { ...dest, stat: freshStat(dest.diskPath) };
+    if (destNow.stat !== undefined && !this.#isAsSeen(destNow, entry)) return null;
+    this.#swapInWitnessed(copy, destNow, entry);
+    return copyStat;
   }
 
   /**
    * Swaps the file in so that, after a crash, the staged file shows whether that happened
    * (`receipts.ts`). A temporary file in the project can't show that, since people may move it.
    */
-  #swapInWitnessed(ready: string | Buffer, dest: TargetPath, entry: FileEntry): void {
+  #swapInWitnessed(newFile: string | Buffer, dest: Destination, entry: FileEntry): void {
     const { receipts } = this.#options;
-    if (!isTemporary(String(ready)))
-      return receipts.witnessed(String(ready), () => this.#swapIn(ready, dest, entry));
+    if (!isTemporary(String(newFile)))
+      return receipts.witnessed(String(newFile), () => this.#swapIn(newFile, dest, entry));
     receipts.mark('doubt');
-    this.#swapIn(ready, dest, entry);
+    this.#swapIn(newFile, dest, entry);
   }
 
   /**
@@ -388,62 +461,72 @@ export class Placer {
    * new file is renamed over the old one, so that a running build always finds a file. So it is
    * with what may be a database (`#mayRewrite`): a reader that found none would make an empty one.
    */
-  #swapIn(ready: string | Buffer, dest: TargetPath, entry: FileEntry): void {
+  #swapIn(newFile: string | Buffer, dest: Destination, entry: FileEntry): void {
     const { side, replacedFiles, isQuiet } = this.#options;
     const { path, diskPath, stat, seen } = dest;
     const mayBeDatabase = (): boolean => entry.isRewritten === true && !beginsAsText(diskPath);
-    if (stat?.isFile() === true && (side === 'there' || isProductEntry(entry) || mayBeDatabase())) {
+    const mustNeverBeMissing =
+      stat?.isFile() === true && (side === 'there' || isProductEntry(entry) || mayBeDatabase());
+    if (mustNeverBeMissing) {
       if (!isQuiet) replacedFiles.link(path, diskPath, stat, hashOfEntry(seen));
-      return renameSync(ready, diskPath);
+      renameSync(newFile, diskPath);
+      return;
     }
-    const replaced = this.#removeOld(dest, true);
-    if (ifThere(() => linkSync(ready, diskPath), NO_LINKS) === null) renameSync(ready, diskPath);
-    else unlinkSync(ready);
-    replaced();
+
+    const noteDone = this.#removeOld(dest, 'replaced');
+    // Unlike a rename, a link fails if somebody has saved a file at the path meanwhile.
+    const isLinked = ifThere(() => linkSync(newFile, diskPath), NO_LINKS) !== null;
+    if (isLinked) unlinkSync(newFile);
+    else renameSync(newFile, diskPath);
+    noteDone();
   }
 
   /** Writes into the file that is there: its whole content, or what it has gained at its end. */
   #rewrite(
-    dest: TargetPath,
+    dest: Destination,
     entry: FileEntry,
     { content, appends }: Placing,
     bytes: Uint8Array | null,
   ): PlacingResult {
-    const { inPlaceWriter, staged, receipts } = this.#options;
-    const fresh = staged(typeof content === 'string' ? content : undefined);
+    const { inPlaceWriter, stagedPath, receipts } = this.#options;
+    const fresh = this.#stagedFileFor(content);
     if (bytes !== null) writeFileWithHoles(fresh, bytes);
     const offset = appends === true ? (dest.stat?.size ?? 0) : 0;
     if (offset + statSync(fresh).size !== entry.size) return false;
-    const finish = (fd: number): void => {
-      receipts.mark('placed');
-      const stat = this.#setTimeAndMode(fd, entry);
-      // Only a verified hash is cached, so that a concurrent write shows as an edit. Appends are
-      // not verified.
-      if (appends !== true && runAtOnce(hashSteps(fd)).hash === entry.hash)
-        this.#cacheHash(dest.path, entry, stat, OWN_CONTENT);
-    };
-    const isAsSeen = (now: Stats) => this.#isExpected(now, dest);
-    const begin = () => receipts.mark('doubt');
-    return inPlaceWriter.write(dest, { fresh, offset, kept: staged() }, isAsSeen, begin, finish);
+
+    const staged = { fresh, offset, kept: stagedPath() };
+    return inPlaceWriter.write(dest, staged, {
+      isAsSeen: (now) => this.#isExpected(now, dest),
+      beforeChange: () => receipts.mark('doubt'),
+      afterWrite: (fd) => {
+        receipts.mark('placed');
+        const stat = this.#setTimeAndMode(fd, entry);
+        // Only a verified hash is cached, so that a concurrent write shows as an edit. Appends are
+        // not verified.
+        const isVerified = appends !== true && runAtOnce(hashSteps(fd)).hash === entry.hash;
+        if (isVerified) this.#cacheHash(dest.path, entry, stat, OWN_CONTENT);
+      },
+    });
   }
 
-  #setAttributes(dest: TargetPath, entry: FileEntry): PlacingResult {
-    const open = withReadable(dest.diskPath, dest.stat?.mode ?? 0, () =>
-      openRegular(dest.diskPath),
-    );
-    if (open === null) return false;
-    const stamp = (): true =>
-      this.#cacheHash(dest.path, entry, this.#setTimeAndMode(open.fd, entry), {
-        before: open.stat,
-      });
-    return closing(open, () => this.#isExpected(open.stat, dest) && stamp());
+  #setAttributes(dest: Destination, entry: FileEntry): PlacingResult {
+    const { path, diskPath, stat } = dest;
+    const file = withReadable(diskPath, stat?.mode ?? 0, () => openRegular(diskPath));
+    if (file === null) return false;
+
+    return closing(file, () => {
+      if (!this.#isExpected(file.stat, dest)) return false;
+      const newStat = this.#setTimeAndMode(file.fd, entry);
+      this.#cacheHash(path, entry, newStat, { before: file.stat });
+      return true;
+    });
   }
 
   /**
    * Whether the open file is the expected one. Another account's job could hard-link a file it may
    * not change.
    */
-  #isExpected(now: Stats, { stat }: TargetPath): boolean {
+  #isExpected(now: Stats, { stat }: Destination): boolean {
     const { owner } = this.#options;
     const isUnchanged =
       now.ino === stat?.ino && now.size === stat.size && now.mtimeMs === stat.mtimeMs;
@@ -456,7 +539,7 @@ export class Placer {
     return own === uid || own === 0;
   }
 
-  #isLinkedTo({ stat }: TargetPath, twin: string | undefined): boolean {
+  #isLinkedTo({ stat }: Destination, twin: string | undefined): boolean {
     return twin !== undefined && stat !== undefined && this.#inodeAt(twin) === stat.ino;
   }
 
@@ -465,53 +548,75 @@ export class Placer {
   }
 
   /**
-   * Makes a staged hard link to the entry's twin, or a copy if that is a file of a package store.
-   * Null if there is no twin, or the path is linked to it already.
+   * Makes a staged hard link to the entry's twin, which is another name of the same file, or a copy
+   * if that is a file of a package store. Null if there is no twin to link the path to.
    */
   #stageHardLink(path: string, entry: FileEntry): string | null {
-    const { folders, scanCache, staged, owner, replacedFiles } = this.#options;
-    const diskPath = entry.twin === undefined ? null : folders.find(entry.twin);
-    const stat = diskPath === null ? undefined : lstatSync(diskPath, { throwIfNoEntry: false });
-    if (entry.twin === undefined || diskPath === null || stat?.isFile() !== true) return null;
-    if (stat.ino === this.#inodeAt(path) || (owner !== null && stat.uid !== owner.uid)) return null;
-    const isMeant =
-      hashOfEntry(scanCache.entryIfUnchanged(entry.twin, stat)) === entry.hash ||
-      timeUsOf(diskPath, stat) === entry.timeUs;
-    if (!isMeant) return null;
-    const name = staged();
-    const root = folders.enter('') ?? '';
-    const isLinked = (to: string | Buffer): boolean =>
-      ifThere(
-        () => linkSync(folders.find(entry.twin ?? '') ?? '', to),
-        [...NO_LINKS, OTHER_DISK, 'EACCES'],
-      ) !== null;
-    if (scanCache.otherNamesOf(entry.twin, stat) !== 'store') {
-      if (isLinked(name)) return name;
-      // Staged files may lie on another disk. The root stays open while other folders are entered.
-      const near = replacedFiles.temporaryBeside('', pathIn(root, ''));
-      if (isLinked(near)) return near.toString();
+    const { folders, scanCache, stagedPath, replacedFiles } = this.#options;
+    const { twin } = entry;
+    if (twin === undefined) return null;
+    const twinStat = this.#statOfLinkableTwin(path, twin, entry);
+    if (twinStat === null) return null;
+
+    const stagedFile = stagedPath();
+    // The root stays open while other folders are entered.
+    const rootPrefix = folders.enter('') ?? '';
+    const isInStore = scanCache.otherNamesOf(twin, twinStat) === 'store';
+    if (!isInStore) {
+      if (this.#tryLink(twin, stagedFile)) return stagedFile;
+      // Staged files may lie on another disk.
+      const inRoot = replacedFiles.temporaryBeside('', pathIn(rootPrefix, ''));
+      if (this.#tryLink(twin, inRoot)) return inRoot.toString();
     }
-    copyWithHoles(folders.find(entry.twin) ?? '', name);
-    return name;
+
+    copyWithHoles(folders.find(twin) ?? '', stagedFile);
+    return stagedFile;
   }
 
-  /** Writes the content, sets the file's owner, permissions and time, and closes it. */
-  #finish(
+  /**
+   * Null if the path is linked to the twin already, or the twin is missing, another account's, or
+   * not the version that the entry describes.
+   */
+  #statOfLinkableTwin(path: string, twin: string, entry: FileEntry): Stats | null {
+    const { folders, scanCache, owner } = this.#options;
+    const diskPath = folders.find(twin);
+    if (diskPath === null) return null;
+    const stat = lstatSync(diskPath, { throwIfNoEntry: false });
+    if (stat?.isFile() !== true) return null;
+
+    if (stat.ino === this.#inodeAt(path)) return null;
+    if (owner !== null && stat.uid !== owner.uid) return null;
+
+    const isSameVersion =
+      hashOfEntry(scanCache.entryIfUnchanged(twin, stat)) === entry.hash ||
+      timeUsOf(diskPath, stat) === entry.timeUs;
+    return isSameVersion ? stat : null;
+  }
+
+  #tryLink(path: string, newName: string | Buffer): boolean {
+    const link = (): void => linkSync(this.#options.folders.find(path) ?? '', newName);
+    return ifThere(link, [...NO_LINKS, OTHER_DISK, 'EACCES']) !== null;
+  }
+
+  /** Writes the content, if any, and sets the file's owner, permissions and time. */
+  #completeAndClose(
     fd: number,
-    { diskPath, stat }: TargetPath,
+    dest: Destination,
     entry: FileEntry,
     bytes: Uint8Array | null,
   ): Stats {
     return closing(fd, () => {
       if (bytes !== null) writeWithHoles(fd, bytes);
-      const { side, owner: ofTree } = this.#options;
-      const owner =
-        side === 'there'
-          ? ofTree
-          : this.#ownerIn(diskPath.toString('latin1', 0, diskPath.lastIndexOf('/') + 1), stat);
+      const owner = this.#ownerOfFile(dest);
       if (owner !== null) ifThere(() => fchownSync(fd, owner.uid, owner.gid), ['EPERM']);
       return this.#setTimeAndMode(fd, entry);
     });
+  }
+
+  #ownerOfFile({ diskPath, stat }: Destination): TreeOwner {
+    if (this.#options.side === 'there') return this.#options.owner;
+    const prefix = diskPath.toString('latin1', 0, diskPath.lastIndexOf('/') + 1);
+    return this.#ownerIn(prefix, stat);
   }
 
   /**
@@ -520,11 +625,13 @@ export class Placer {
    */
   #ownerIn(prefix: string, replaced?: Stats): TreeOwner {
     if (this.#options.side === 'there') return this.#options.owner;
+
     const folder = statSync(bufferOf(prefix));
-    return (
-      ownerFor(replaced ?? folder) ??
-      ((folder.mode & SET_GROUP_ID) === 0 ? null : { uid: -1, gid: folder.gid })
-    );
+    const ownerSetByRoot = ownerFor(replaced ?? folder);
+    if (ownerSetByRoot !== null) return ownerSetByRoot;
+
+    const handsDownGroup = (folder.mode & SET_GROUP_ID) !== 0;
+    return handsDownGroup ? { uid: UNCHANGED_ID, gid: folder.gid } : null;
   }
 
   #setTimeAndMode(fd: number, entry: FileEntry): Stats {
@@ -532,21 +639,25 @@ export class Placer {
     const wantedUs = Math.min(timeUs, this.#options.latestUsOf?.(entry) ?? timeUs);
     const seconds = secondsToSet(wantedUs);
     futimesSync(fd, seconds, seconds);
+
     let stat = fstatSync(fd);
     if ((stat.mode & 0o7777) !== mode) {
       // Some file systems have no permission bits.
       ifThere(() => fchmodSync(fd, mode), ['ENOTSUP', 'EOPNOTSUPP', 'ENOSYS']);
       stat = fstatSync(fd);
     }
+
     // On a disk that stores whole seconds, round up: a source must not get the same time as an
     // older product.
-    if (!isProductEntry(entry) && stat.mtimeMs % 1000 === 0 && stat.mtimeMs * 1000 < wantedUs) {
+    const wasRoundedDown = stat.mtimeMs % 1000 === 0 && stat.mtimeMs * 1000 < wantedUs;
+    if (wasRoundedDown && !isProductEntry(entry)) {
       const nextSecond = Math.floor(seconds) + 1;
       futimesSync(fd, nextSecond, nextSecond);
       stat = fstatSync(fd);
     }
-    if (stat.mtimeMs <= Date.now() + AHEAD_WAIT_MS_MAX)
-      this.newestMs = Math.max(this.newestMs, stat.mtimeMs);
+
+    const isWorthWaitingFor = stat.mtimeMs <= Date.now() + AHEAD_WAIT_MS_MAX;
+    if (isWorthWaitingFor) this.newestMs = Math.max(this.newestMs, stat.mtimeMs);
     return stat;
   }
 
@@ -555,11 +666,12 @@ export class Placer {
     { hash, timeUs }: FileEntry,
     stat: Stats,
     proof: Pick<HashedFile, 'isOwnContent' | 'before'>,
-  ): true {
+  ): void {
     if (hash !== null) this.#options.scanCache.noteHash(path, { hash, timeUs, ...proof }, stat);
-    return true;
   }
 }
+
+const nothingToNote = (): void => undefined;
 
 /** False also for a file that can't be read. */
 function beginsAsText(diskPath: Buffer): boolean {
@@ -572,11 +684,9 @@ function beginsAsText(diskPath: Buffer): boolean {
  * updates its time.
  */
 function touchFolderOf(diskPath: Buffer): void {
+  const folder = diskPath.subarray(0, diskPath.lastIndexOf('/') + 1);
   const now = new Date();
-  ifThere(
-    () => utimesSync(diskPath.subarray(0, diskPath.lastIndexOf('/') + 1), now, now),
-    NO_ACCESS,
-  );
+  ifThere(() => utimesSync(folder, now, now), NO_ACCESS);
 }
 
 const hashOfEntry = (entry: Entry | null | undefined): string | null =>

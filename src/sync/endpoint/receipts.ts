@@ -24,10 +24,11 @@ import { lstatOrNull } from '../files/byte-files.ts';
 import { writeWhole } from '../../platform/files/descriptors.ts';
 import { identityOf } from '../scan/disk-facts.ts';
 
+/** The index of the placing, the `stateOf` its staged file before, and that file's path as JSON. */
 const WITNESS = /^(\d+) (\S+) (".*")$/;
 
 /**
- * A fingerprint that a link or a rename changes. For a copy from a backup, the part before the
+ * A fingerprint that a link or a rename changes. For a copy from a backup, the text before the
  * first slash differs.
  */
 function stateOf(path: string): string {
@@ -40,6 +41,21 @@ function markByWitness(before: string, now: string): string {
   const isSameFile = now === 'gone' || now.split('/')[0] === before.split('/')[0];
   if (!isSameFile) return RECEIPT.doubt;
   return now === before ? RECEIPT.unplaced : RECEIPT.placed;
+}
+
+/**
+ * Marks all placings as not made. Deletions must go on when the disk is full, so the receipt then
+ * becomes a file of zeros, which takes no room and says that all is in doubt.
+ * @returns false in that case
+ */
+function beginReceipt(fd: number, count: number): boolean {
+  const writeMarks = (): void => writeFileSync(fd, `${RECEIPT.unplaced.repeat(count)}\n`);
+  const hasRoom = ifThere(writeMarks, ['ENOSPC', 'EDQUOT']) !== null;
+  if (hasRoom) return true;
+
+  ftruncateSync(fd, 0);
+  ftruncateSync(fd, count);
+  return false;
 }
 
 export class Receipts {
@@ -57,15 +73,12 @@ export class Receipts {
   /** Runs a call that makes `count` placings. Without an id it gets no receipt. */
   async withReceipt<T>(id: string | undefined, count: number, call: () => Promise<T>): Promise<T> {
     if (id === undefined) return call();
+
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     const fd = openSync(join(this.#folder, id), 'w', 0o600);
     try {
-      const begin = (): void => writeFileSync(fd, `${RECEIPT.unplaced.repeat(count)}\n`);
-      // Deletions must go on when the disk is full. A file of zeros takes no room, and says that
-      // all is in doubt.
-      if (ifThere(begin, ['ENOSPC', 'EDQUOT']) === null)
-        for (const size of [0, count]) ftruncateSync(fd, size);
-      else this.#open = { fd, count };
+      const canBeMarked = beginReceipt(fd, count);
+      if (canBeMarked) this.#open = { fd, count };
       return await call();
     } catch (error) {
       this.#mayBeIncomplete = true;
@@ -80,17 +93,20 @@ export class Receipts {
     if (this.#open !== null) writeSync(this.#open.fd, RECEIPT[state], this.index);
   }
 
-  /** Runs the step that links or renames the staged file `ready` into the project. */
-  witnessed(ready: string, step: () => void): void {
+  /** Runs the step that links or renames this staged file into the project. */
+  witnessed(stagedFile: string, step: () => void): void {
     if (this.#open === null) return step();
+
     const { fd, count } = this.#open;
-    const before = stateOf(ready);
+    const secondLineAt = count + 1;
+    const before = stateOf(stagedFile);
     try {
-      writeWhole(fd, Buffer.from(`${this.index} ${before} ${JSON.stringify(ready)}\n`), count + 1);
+      const witness = `${this.index} ${before} ${JSON.stringify(stagedFile)}\n`;
+      writeWhole(fd, Buffer.from(witness), secondLineAt);
       step();
     } catch (error) {
       // The line may be half written, or the caller may remove the file and try another way.
-      if (stateOf(ready) === before) writeSync(fd, '\n', count + 1);
+      if (stateOf(stagedFile) === before) writeSync(fd, '\n', secondLineAt);
       throw error;
     }
   }
@@ -100,19 +116,19 @@ export class Receipts {
    * are removed.
    */
   complete(): void {
-    for (const id of this.#mayBeIncomplete ? this.#ids() : []) {
-      const [marks = '', witness = ''] = this.#lines(id);
-      const [, at, before = '', path] = WITNESS.exec(witness) ?? [];
-      if (path === undefined) continue;
-
-      const mark = markByWitness(before, stateOf(String(JSON.parse(path))));
-      writeFileSync(
-        join(this.#folder, id),
-        `${marks.split('').with(Number(at), mark).join('')}\n\n`,
-        { flag: 'r+' },
-      );
-    }
+    if (!this.#mayBeIncomplete) return;
+    for (const id of this.#ids()) this.#completeFromWitness(id);
     this.#mayBeIncomplete = false;
+  }
+
+  #completeFromWitness(id: string): void {
+    const [marks = '', witness = ''] = this.#lines(id);
+    const [, index, before = '', pathAsJson] = WITNESS.exec(witness) ?? [];
+    if (pathAsJson === undefined) return;
+
+    const mark = markByWitness(before, stateOf(String(JSON.parse(pathAsJson))));
+    const completed = marks.split('').with(Number(index), mark).join('');
+    writeFileSync(join(this.#folder, id), `${completed}\n\n`, { flag: 'r+' });
   }
 
   /**

@@ -38,6 +38,13 @@ interface KeptFile {
   readonly isUnreplaced: boolean;
 }
 
+interface FileOnDisk {
+  /** The absolute path, as bytes, at which the kept file lies now. */
+  readonly path: string;
+  readonly note: KeptFile;
+  readonly stat: Stats;
+}
+
 /**
  * Keeps the files that a round replaces or deletes until no process has them open for writing. A
  * process may have opened one just before, and what it still writes must not be lost. The files lie
@@ -108,106 +115,150 @@ export class ReplacedFiles {
    * the project.
    */
   cleanUp(folders: TreeFolders): void {
-    // A file beside its old place may lie in a read-only folder.
-    const unlockAbove = (aside: string): string => {
-      const isBeside = aside.startsWith(`${this.#root}/`);
-      if (
-        isBeside &&
-        ifThere(() => folders.find(aside.slice(this.#root.length + 1)), NO_ACCESS) !== null
-      )
-        folders.unlock();
-      return aside;
-    };
-    const files = [...this.#notes.all].flatMap(([path, note]) => {
-      const stat = lstatOrNull(unlockAbove(path));
-      if (stat === null) this.#notes.delete(path);
-      return stat === null ? [] : [{ path, note, stat }];
-    });
-    const open = new Set(
-      system.filesBeingWritten(
-        files.filter(({ note, stat }) => note.path !== null && stat.isFile()),
-      ),
-    );
+    const files = this.#findKeptFiles(folders);
+    const userFiles = files.filter(({ note, stat }) => note.path !== null && stat.isFile());
+    const beingWritten = new Set(system.filesBeingWritten(userFiles));
+
     for (const file of files) {
-      if (open.has(file) && !file.note.isUnreplaced) continue;
-      const { path, size, mtimeMs, hash, isUnreplaced } = file.note;
-      const stat = lstatOrNull(unlockAbove(file.path)) ?? file.stat;
-      // If the file has another hard link, it still exists elsewhere, and so does any change to it.
-      const isTouched = stat.nlink === 1 && (stat.size !== size || stat.mtimeMs !== mtimeMs);
-      // Compare the content, since restoring a backup changes times, too.
-      const content =
-        isTouched && stat.size === size ? readBytes(file.path, APPENDED_TO_BYTES_MAX) : null;
-      const isChanged = isTouched && (content === null || hashOf(content) !== hash);
-      if (path !== null && (isChanged || isUnreplaced))
-        this.#bringBack(file.path, { ...file.note, path }, isChanged, folders);
-      rmSync(bufferOf(file.path), { force: true });
-      this.#notes.delete(file.path);
+      const mustWait = beingWritten.has(file) && !file.note.isUnreplaced;
+      if (!mustWait) this.#release(file, folders);
     }
+
     if (this.isEmpty) this.#notes.clear();
     else this.#notes.flush();
   }
 
-  #bringBack(
-    aside: string,
-    note: KeptFile & { path: string },
-    isChanged: boolean,
-    folders: TreeFolders,
-  ): void {
-    folders.make(folderOf(note.path), () => undefined);
-    const diskPath = folders.find(note.path);
-    if (diskPath === null) return;
-    folders.unlock();
-    const now = lstatOrNull(diskPath.toString('latin1'));
-    if (now === null) return renameSync(bufferOf(aside), diskPath);
-    if (!isChanged) return;
-    const content = now.isFile() ? readBytes(aside, APPENDED_TO_BYTES_MAX) : null;
-    if (
-      content !== null &&
-      content.length > note.size &&
-      hashOf(content.subarray(0, note.size)) === note.hash
-    ) {
-      const fd = ifThere(
-        () => openSync(diskPath, constants.O_WRONLY | constants.O_APPEND | constants.O_NOFOLLOW),
-        NO_ACCESS,
-      );
-      if (fd !== null) appendFileSync(fd, content.subarray(note.size));
-      if (fd !== null) return closeSync(fd);
+  /** Also forgets the notes of files that are gone. */
+  #findKeptFiles(folders: TreeFolders): FileOnDisk[] {
+    const files: FileOnDisk[] = [];
+    for (const [path, note] of this.#notes.all) {
+      this.#unlockFolderOf(path, folders);
+      const stat = lstatOrNull(path);
+      if (stat === null) this.#notes.delete(path);
+      else files.push({ path, note, stat });
     }
-    let number = 1;
-    const kept = (): string => `${diskPath.toString('latin1')}.meshwork-kept-${number}`;
-    while (lstatOrNull(kept()) !== null) number += 1;
-    renameSync(bufferOf(aside), bufferOf(kept()));
+    return files;
   }
 
-  /** @returns the absolute path at which the file lies now */
+  /** A file that is kept in the project may lie in a read-only folder. */
+  #unlockFolderOf(aside: string, folders: TreeFolders): void {
+    if (!this.#liesInProject(aside)) return;
+    const path = aside.slice(this.#root.length + 1);
+    const isEntered = ifThere(() => folders.find(path), NO_ACCESS) !== null;
+    if (isEntered) folders.unlock();
+  }
+
+  #liesInProject(aside: string): boolean {
+    return aside.startsWith(`${this.#root}/`);
+  }
+
+  /** Deletes a kept file, after what the project would lose with it has been brought back. */
+  #release(file: FileOnDisk, folders: TreeFolders): void {
+    const { path: aside, note } = file;
+    this.#unlockFolderOf(aside, folders);
+    const isChanged = wasWrittenSinceKept(aside, note, lstatOrNull(aside) ?? file.stat);
+    if (note.path !== null && (isChanged || note.isUnreplaced))
+      bringBack(aside, { ...note, path: note.path }, isChanged, folders);
+
+    rmSync(bufferOf(aside), { force: true });
+    this.#notes.delete(aside);
+  }
+
+  /**
+   * Has `put` move or link the file to the first of three places that works: the private folder,
+   * the project's root, or its own folder.
+   * @returns the absolute path at which the file lies now
+   */
   #putAside(path: string, diskPath: Buffer, note: KeptFile, put: (to: Buffer) => void): string {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     const name = this.#nextName();
-    const tryAt = (aside: string, to: Buffer, codes: readonly string[]): string | null => {
+    const tryPut = (aside: string, to: Buffer, toleratedCodes: readonly string[]): boolean => {
       this.#notes.set(aside, note);
-      if (aside.startsWith(`${this.#root}/`)) this.#notes.flush();
+      if (this.#liesInProject(aside)) this.#notes.flush();
       try {
         put(to);
-        return aside;
+        return true;
       } catch (error) {
         this.#notes.delete(aside);
-        if (!codes.includes(systemCodeOf(error))) throw error;
-        return null;
+        if (!toleratedCodes.includes(systemCodeOf(error))) throw error;
+        return false;
       }
     };
-    const own = `${bytesOfText(this.#folder)}/${name}`;
+
+    const inPrivateFolder = `${bytesOfText(this.#folder)}/${name}`;
+    if (tryPut(inPrivateFolder, bufferOf(inPrivateFolder), [OTHER_DISK])) return inPrivateFolder;
+
     // The project's root is preferred: there the file keeps no subfolder from being removed.
     const inRoot = `${this.#root}/${name}`;
-    const near = `${this.#root}/${childPath(folderOf(path), name)}`;
-    const aside =
-      tryAt(own, bufferOf(own), [OTHER_DISK]) ??
-      tryAt(inRoot, bufferOf(inRoot), [OTHER_DISK, 'EACCES']);
-    return aside ?? tryAt(near, beside(diskPath, name), []) ?? near;
+    if (tryPut(inRoot, bufferOf(inRoot), [OTHER_DISK, 'EACCES'])) return inRoot;
+
+    const inOwnFolder = `${this.#root}/${childPath(folderOf(path), name)}`;
+    tryPut(inOwnFolder, beside(diskPath, name), []);
+    return inOwnFolder;
   }
 
   #nextName(): string {
     this.#count += 1;
     return temporaryName(String(Date.now()), String(this.#count));
+  }
+}
+
+function wasWrittenSinceKept(aside: string, note: KeptFile, stat: Stats): boolean {
+  // If the file has another hard link, it still exists elsewhere, and so does any change to it.
+  if (stat.nlink !== 1) return false;
+  if (stat.size !== note.size) return true;
+  if (stat.mtimeMs === note.mtimeMs) return false;
+
+  // Compare the content, since restoring a backup changes times, too.
+  const content = readBytes(aside, APPENDED_TO_BYTES_MAX);
+  return content === null || hashOf(content) !== note.hash;
+}
+
+/**
+ * Moves a kept file back if its path is free. Otherwise only a changed one matters: what it has
+ * gained is appended to the new file, or else it gets a name beside that.
+ */
+function bringBack(
+  aside: string,
+  note: KeptFile & { path: string },
+  isChanged: boolean,
+  folders: TreeFolders,
+): void {
+  folders.make(folderOf(note.path), () => undefined);
+  const diskPath = folders.find(note.path);
+  if (diskPath === null) return;
+  folders.unlock();
+
+  const successor = lstatOrNull(diskPath.toString('latin1'));
+  if (successor === null) return renameSync(bufferOf(aside), diskPath);
+  if (!isChanged) return;
+
+  const gained = successor.isFile() ? bytesAppendedTo(aside, note) : null;
+  if (gained !== null && tryAppend(diskPath, gained)) return;
+  renameSync(bufferOf(aside), freeKeptName(diskPath));
+}
+
+/** What a kept file has gained at its end; null if it has changed in another way. */
+function bytesAppendedTo(aside: string, { size, hash }: KeptFile): Buffer | null {
+  const content = readBytes(aside, APPENDED_TO_BYTES_MAX);
+  if (content === null || content.length <= size) return null;
+  return hashOf(content.subarray(0, size)) === hash ? content.subarray(size) : null;
+}
+
+function tryAppend(diskPath: Buffer, bytes: Buffer): boolean {
+  const flags = constants.O_WRONLY | constants.O_APPEND | constants.O_NOFOLLOW;
+  const fd = ifThere(() => openSync(diskPath, flags), NO_ACCESS);
+  if (fd === null) return false;
+
+  appendFileSync(fd, bytes);
+  closeSync(fd);
+  return true;
+}
+
+function freeKeptName(diskPath: Buffer): Buffer {
+  for (let number = 1; ; number++) {
+    const name = `${diskPath.toString('latin1')}.meshwork-kept-${number}`;
+    if (lstatOrNull(name) === null) return bufferOf(name);
   }
 }
 

@@ -56,7 +56,8 @@ export class TreeList {
 
   differenceTo(now: Entries): Difference {
     const sinceScan = this.#seen === now ? [] : findDifferences(now, this.#seen);
-    return [...new Set([...sinceScan, ...this.#placed.keys()])].flatMap((path): Difference => {
+    const mayDiffer = new Set([...sinceScan, ...this.#placed.keys()]);
+    return [...mayDiffer].flatMap((path): Difference => {
       const listed = this.#placed.has(path) ? this.#placed.get(path) : this.#seen.get(path);
       const entry = now.get(path) ?? null;
       return isShallowEqual(listed ?? null, entry) ? [] : [[path, entry]];

@@ -25,8 +25,20 @@ interface Visit {
   readonly isMoved: boolean;
 }
 
+/** How far the search at and below one path has come. */
+interface Search {
+  /**
+   * New files lie in folders that have changed, so those are entered first, in case the visits run
+   * out.
+   */
+  readonly changedFolders: Visit[];
+  readonly otherFolders: Visit[];
+  readonly sum: { files: number; bytes: number };
+}
+
 /**
- * Counts, for each path, all but folders that was written or moved there since `sinceMs`.
+ * Counts the files and links at and below each path that were written or moved there since
+ * `sinceMs`.
  * @param onArrived gets those that may be new at their path, since their folder has changed, too.
  *   A file's status also changes when another name of it is removed or renamed
  */
@@ -36,50 +48,67 @@ export async function countWritten(
   sinceMs: number,
   onArrived?: (path: string) => void,
 ): Promise<Count[]> {
-  const slice = new TimeSlice();
-  const isSince = (timeMs: number): boolean => timeMs >= sinceMs - TICK_MS;
-  let visitsLeft = VISITED_PATHS_MAX;
+  const counter = new WrittenCounter(folders, sinceMs, onArrived);
+  const counts: Count[] = [];
+  for (const path of paths) counts.push(await counter.countBelow(path));
+  return counts;
+}
 
-  const countBelow = async (start: string): Promise<Count> => {
-    // New files lie in folders that have changed, so those are searched first, in case that the
-    // visits run out.
-    const changedFolders: Visit[] = [];
-    const otherFolders: Visit[] = [];
-    const sum = { files: 0, bytes: 0 };
-    const look = ({ path, isMoved }: Visit, mayBeNew: boolean): void => {
-      const stat = ifThere(() => folders.lstat(path), NO_ACCESS);
-      if (!stat) return;
-      const isChanged = isMoved || isSince(stat.ctimeMs);
-      if (stat.isDirectory()) {
-        const hasOldContents = !isSince(stat.mtimeMs);
-        (isChanged ? changedFolders : otherFolders).push({
-          path,
-          isMoved: isMoved || (isChanged && hasOldContents),
-        });
-      } else if (isChanged) {
-        sum.files += 1;
-        sum.bytes += stat.size;
-        if (mayBeNew) onArrived?.(path);
-      }
-    };
-    look({ path: start, isMoved: false }, true);
-    visitsLeft = Math.max(visitsLeft, VISITED_PATHS_MIN);
+/** Counts below one path after the other. All of them share the limit on visits. */
+class WrittenCounter {
+  readonly #folders: TreeFolders;
+  readonly #sinceMs: number;
+  readonly #onArrived: ((path: string) => void) | undefined;
+  readonly #slice = new TimeSlice();
+  #visitsLeft = VISITED_PATHS_MAX;
+
+  constructor(folders: TreeFolders, sinceMs: number, onArrived?: (path: string) => void) {
+    this.#folders = folders;
+    this.#sinceMs = sinceMs;
+    this.#onArrived = onArrived;
+  }
+
+  async countBelow(start: string): Promise<Count> {
+    const search: Search = { changedFolders: [], otherFolders: [], sum: { files: 0, bytes: 0 } };
+    const startMayBeNew = true;
+    this.#visit(search, { path: start, isMoved: false }, startMayBeNew);
+    this.#visitsLeft = Math.max(this.#visitsLeft, VISITED_PATHS_MIN);
+
     for (;;) {
-      const hasFolderChanged = changedFolders.length > 0;
-      const folder = changedFolders.pop() ?? otherFolders.pop();
-      if (folder === undefined) return sum;
-      if (visitsLeft <= 0) return { ...sum, isPartial: true };
-      for (const path of pathsIn(folders, folder.path)) {
-        look({ path, isMoved: folder.isMoved }, hasFolderChanged);
-        visitsLeft -= 1;
-        if (slice.isOver()) await slice.pause();
+      const hasFolderChanged = search.changedFolders.length > 0;
+      const folder = search.changedFolders.pop() ?? search.otherFolders.pop();
+      if (folder === undefined) return search.sum;
+      if (this.#visitsLeft <= 0) return { ...search.sum, isPartial: true };
+
+      for (const path of pathsIn(this.#folders, folder.path)) {
+        this.#visit(search, { path, isMoved: folder.isMoved }, hasFolderChanged);
+        this.#visitsLeft -= 1;
+        if (this.#slice.isOver()) await this.#slice.pause();
       }
     }
-  };
+  }
 
-  const counts: Count[] = [];
-  for (const path of paths) counts.push(await countBelow(path));
-  return counts;
+  /** Adds a changed file to the search's sum, and a folder to those that it has yet to enter. */
+  #visit(search: Search, { path, isMoved }: Visit, mayBeNew: boolean): void {
+    const stat = ifThere(() => this.#folders.lstat(path), NO_ACCESS);
+    if (!stat) return;
+    const isChanged = isMoved || this.#isRecent(stat.ctimeMs);
+
+    if (stat.isDirectory()) {
+      // A move changes the status of a folder, but not the time of its list of names.
+      const looksMoved = isChanged && !this.#isRecent(stat.mtimeMs);
+      const toEnter = isChanged ? search.changedFolders : search.otherFolders;
+      toEnter.push({ path, isMoved: isMoved || looksMoved });
+    } else if (isChanged) {
+      search.sum.files += 1;
+      search.sum.bytes += stat.size;
+      if (mayBeNew) this.#onArrived?.(path);
+    }
+  }
+
+  #isRecent(timeMs: number): boolean {
+    return timeMs >= this.#sinceMs - TICK_MS;
+  }
 }
 
 export function pathsIn(folders: TreeFolders, folder: string): string[] {
