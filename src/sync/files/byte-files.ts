@@ -1,3 +1,5 @@
+// File helpers that take paths as strings with one character per byte, since file names need not be
+// UTF-8.
 import {
   type Stats,
   constants,
@@ -14,9 +16,6 @@ import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import { freshStat } from './fresh-stat.ts';
 import { closing } from '../../platform/files/descriptors.ts';
-
-// File helpers that take paths as strings with one character per byte, since file names need not be
-// UTF-8.
 
 const TEXT_BYTES_MAX = 4 * 1024 * 1024;
 
@@ -72,9 +71,8 @@ export function readByteText(file: string): string | null {
  */
 export function readIgnoreFile(file: string): string {
   const stats = lstatOrNull(file);
-  return stats?.isFile() === true && stats.size <= RULES_CHARS_MAX
-    ? (readByteText(file) ?? '')
-    : '';
+  if (stats?.isFile() !== true || stats.size > RULES_CHARS_MAX) return '';
+  return readByteText(file) ?? '';
 }
 
 export function lstatOrNull(path: string): Stats | null {
@@ -104,7 +102,7 @@ export function nativePath(bytes: string): string | Buffer {
   return NOT_ASCII.test(bytes) ? Buffer.from(bytes, 'latin1') : bytes;
 }
 
-const PREFIX = '.meshwork-tmp-';
+const TEMPORARY_PREFIX = '.meshwork-tmp-';
 const HASH_CHARS = 12;
 
 /**
@@ -113,9 +111,9 @@ const HASH_CHARS = 12;
  * @param operationId identifies the changes
  */
 export function temporaryName(operationId: string, path: string): string {
-  return PREFIX + hash('sha256', `${operationId}\0${path}`, 'hex').slice(0, HASH_CHARS);
+  return TEMPORARY_PREFIX + hash('sha256', `${operationId}\0${path}`, 'hex').slice(0, HASH_CHARS);
 }
 
 export function isTemporary(path: string): boolean {
-  return path.startsWith(PREFIX, path.lastIndexOf('/') + 1);
+  return path.startsWith(TEMPORARY_PREFIX, path.lastIndexOf('/') + 1);
 }

@@ -27,16 +27,20 @@ export class ChunkLists {
     return read.ok ? (read.value as readonly Chunk[] | null) : null;
   }
 
+  /** On a full disk nothing is kept. */
   keep(hash: string, chunks: readonly Chunk[]): void {
-    const paths = (ifThere(() => readdirSync(this.#folder)) ?? []).map((name) =>
-      join(this.#folder, name),
-    );
-    paths.sort((one, other) => statSync(other).mtimeMs - statSync(one).mtimeMs);
-    for (const path of paths.slice(LISTS_MAX - 1)) rmSync(path);
-    ifThere(
-      () => writeJsonFile(join(this.#folder, hash), chunks, { makesFolder: true }),
-      ['ENOSPC', 'EDQUOT'],
-    );
+    this.#makeRoomForOne();
+    const write = (): void =>
+      writeJsonFile(join(this.#folder, hash), chunks, { makesFolder: true });
+    ifThere(write, ['ENOSPC', 'EDQUOT']);
+  }
+
+  #makeRoomForOne(): void {
+    const names = ifThere(() => readdirSync(this.#folder)) ?? [];
+    const newestFirst = names
+      .map((name) => join(this.#folder, name))
+      .toSorted((one, other) => statSync(other).mtimeMs - statSync(one).mtimeMs);
+    for (const path of newestFirst.slice(LISTS_MAX - 1)) rmSync(path);
   }
 
   drop(hash: string | null = null): void {

@@ -1,3 +1,5 @@
+// Cuts large files into chunks by their content, so that only the chunks that differ between two
+// versions have to be sent or stored.
 import { type Chunk, CHUNK_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { hashOf } from './file-content.ts';
 
@@ -15,6 +17,7 @@ const MASK_AFTER = highBits(AVERAGE_BITS - 2);
 /** Stored and sent chunks depend on this table, so it must not change. */
 const GEAR = gearTable(0x6d_77_63_31);
 
+/** Adds a byte to `gear`, the rolling hash of the last 32 bytes. */
 const rolled = (gear: number, byte: number): number => ((gear << 1) + (GEAR[byte] as number)) | 0;
 const mayEnd = (gear: number): boolean => (gear & MASK_AFTER) === 0;
 
@@ -26,6 +29,7 @@ const mayEnd = (gear: number): boolean => (gear & MASK_AFTER) === 0;
 export function chunkEnd(bytes: Uint8Array, from: number, to: number): number {
   const end = Math.min(to, from + CHUNK_BYTES_MAX);
   if (end - from <= CHUNK_BYTES_MIN) return end;
+
   const middle = Math.min(end, from + CHUNK_BYTES_AVERAGE);
   const words = new DataView(bytes.buffer, bytes.byteOffset);
   let gear = 0;
@@ -72,10 +76,10 @@ export class Chunker {
 
   readonly add = (bytes: Uint8Array): void => {
     for (let done = 0; done < bytes.length;) {
-      const part = bytes.subarray(done, done + this.#buffer.length - this.#size);
-      this.#buffer.set(part, this.#size);
-      this.#size += part.length;
-      done += part.length;
+      const piece = bytes.subarray(done, done + this.#buffer.length - this.#size);
+      this.#buffer.set(piece, this.#size);
+      this.#size += piece.length;
+      done += piece.length;
       this.#cut(CHUNK_BYTES_MAX);
     }
   };
@@ -93,30 +97,38 @@ export class Chunker {
     let from = 0;
     while (this.#size - from >= needed) {
       const rest = this.#buffer.subarray(from, this.#size);
-      const chunkOf = (size: number): Chunk => ({ hash: hashOf(rest.subarray(0, size)), size });
-      const last = this.#chunks.at(-1)?.hash ?? '';
-      const likely = this.#following.get(last);
-      const isLikely =
-        likely !== undefined &&
-        likely.size <= rest.length &&
-        chunkOf(likely.size).hash === likely.hash;
-      const chunk = isLikely ? likely : chunkOf(chunkEnd(rest, 0, rest.length));
-      // A long run of zeros yields the same chunk again and again, so guess that this chunk
-      // repeats.
-      if (chunk.hash === last) this.#following.set(last, chunk);
+      const chunk = this.#chunkAtStartOf(rest);
       this.#chunks.push(chunk);
       this.#onChunk?.(chunk, rest.subarray(0, chunk.size));
       from += chunk.size;
     }
+
     this.#buffer.copyWithin(0, from, this.#size);
     this.#size -= from;
+  }
+
+  #chunkAtStartOf(rest: Buffer): Chunk {
+    const chunkOf = (size: number): Chunk => ({ hash: hashOf(rest.subarray(0, size)), size });
+    const lastHash = this.#chunks.at(-1)?.hash ?? '';
+    const guess = this.#following.get(lastHash);
+    const isGuessRight =
+      guess !== undefined && guess.size <= rest.length && chunkOf(guess.size).hash === guess.hash;
+    const chunk = isGuessRight ? guess : chunkOf(chunkEnd(rest, 0, rest.length));
+
+    // A long run of zeros yields the same chunk again and again, so guess that this chunk repeats.
+    if (chunk.hash === lastHash) this.#following.set(lastHash, chunk);
+    return chunk;
   }
 }
 
 /** Where each chunk begins in its file, by its hash. */
 export function offsetsOf(chunks: readonly Chunk[]): Map<string, number> {
   const offsets = new Map<string, number>();
-  chunks.reduce((at, { hash, size }) => (offsets.set(hash, at), at + size), 0);
+  let offset = 0;
+  for (const { hash, size } of chunks) {
+    offsets.set(hash, offset);
+    offset += size;
+  }
   return offsets;
 }
 

@@ -1,3 +1,4 @@
+// Reads and hashes regular files, without following a link.
 import { createHash, hash as digest } from 'node:crypto';
 import {
   chmodSync,
@@ -14,10 +15,7 @@ import { closing, closingAsync, readAt } from '../../platform/files/descriptors.
 import { ifThere } from '../../platform/files/if-there.ts';
 import type { TimeSlice } from './time-slice.ts';
 
-/**
- * Helpers that read and hash regular files. O_NONBLOCK keeps a FIFO in a file's place from blocking
- * the open.
- */
+/** O_NONBLOCK keeps a FIFO in a file's place from blocking the open. */
 export const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 const READ_BYTES = 256 * 1024;
 const buffer = Buffer.allocUnsafe(READ_BYTES);

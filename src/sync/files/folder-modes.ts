@@ -39,14 +39,16 @@ const changeMode = (path: string | Buffer, mode: number): boolean =>
  *   nothing was unlocked
  */
 export function unlock(folder: string | Buffer, stat: Stats, needed: number): (() => void) | null {
-  if (!stat.isDirectory() || !isLocked(stat, needed) || !changeMode(folder, stat.mode | needed))
-    return null;
+  if (!stat.isDirectory() || !isLocked(stat, needed)) return null;
+  const unlockedMode = stat.mode | needed;
+  if (!changeMode(folder, unlockedMode)) return null;
+
   unlocked.add(stat);
   return () => {
     unlocked.delete(stat);
     const now = ifThere(() => lstatSync(folder), UNREADABLE);
-    if (now?.ino === stat.ino && (now.mode & 0o777) === ((stat.mode | needed) & 0o777))
-      changeMode(folder, stat.mode);
+    const isAsLeft = now?.ino === stat.ino && (now.mode & 0o777) === (unlockedMode & 0o777);
+    if (isAsLeft) changeMode(folder, stat.mode);
   };
 }
 
@@ -57,17 +59,17 @@ export function unlock(folder: string | Buffer, stat: Stats, needed: number): ((
  * @param root the folder's path, one character per byte
  */
 export async function unlockPermanently(root: string, slice: TimeSlice): Promise<void> {
-  const first = lstatOrNull(root);
-  for (
-    const ahead = first?.isDirectory() === true && isLocked(first, OWNER_ALL) ? [root] : [];
-    ahead.length > 0;
-  ) {
-    const path = ahead.pop() ?? root;
+  const rootStat = lstatOrNull(root);
+  if (rootStat?.isDirectory() !== true || !isLocked(rootStat, OWNER_ALL)) return;
+
+  const toVisit = [root];
+  for (let path = toVisit.pop(); path !== undefined; path = toVisit.pop()) {
     const stat = lstatOrNull(path);
     if (stat === null || stat.isSymbolicLink()) continue;
+
     const needed = stat.isDirectory() ? OWNER_ALL : OWNER_EDITS_FILE;
     if (isLocked(stat, needed)) changeMode(bufferOf(path), stat.mode | needed);
-    for (const name of stat.isDirectory() ? listNames(path) : []) ahead.push(`${path}/${name}`);
+    if (stat.isDirectory()) for (const name of listNames(path)) toVisit.push(`${path}/${name}`);
     if (slice.isOver()) await slice.pause();
   }
 }

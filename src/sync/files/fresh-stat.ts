@@ -29,8 +29,10 @@ export function isOnLocalDisk(where: string | Buffer, { dev }: Stats): boolean {
     isLocalByDevice.clear();
     knownUntilMs = performance.now() + DEVICE_CACHE_MS;
   }
+
   const known = isLocalByDevice.get(dev);
   if (known !== undefined) return known;
+
   const type = ifThere(() => statfsSync(where).type, [...UNREADABLE, 'ENOSYS']);
   if (type === null) return false;
   isLocalByDevice.set(dev, system.isOwnDisk(type));
@@ -45,13 +47,14 @@ export function isOnLocalDisk(where: string | Buffer, { dev }: Stats): boolean {
  */
 export function freshStat(where: string | Buffer): Stats | undefined {
   const stat = lstatSync(where, IF_THERE);
-  if (stat === undefined || !(stat.isFile() || stat.isDirectory()) || isOnLocalDisk(where, stat))
-    return stat;
-  const read = ifThere(
-    () => (stat.isFile() ? refreshStat(Buffer.from(where), stat) : readdirSync(where)),
-    UNREADABLE,
-  );
-  return read === null && isGone(where) ? undefined : lstatSync(where, IF_THERE);
+  if (stat === undefined) return undefined;
+  const mayBeOutdated = (stat.isFile() || stat.isDirectory()) && !isOnLocalDisk(where, stat);
+  if (!mayBeOutdated) return stat;
+
+  const refresh = () =>
+    stat.isFile() ? refreshStat(Buffer.from(where), stat) : readdirSync(where);
+  const isRefreshed = ifThere(refresh, UNREADABLE) !== null;
+  return !isRefreshed && isGone(where) ? undefined : lstatSync(where, IF_THERE);
 }
 
 /**

@@ -30,15 +30,22 @@ export function zeroBytesIn(bytes: Uint8Array): number {
  * would stay.
  */
 export function writeWithHoles(fd: number, bytes: Uint8Array, position = 0): void {
+  // All bytes before `done` are written, or left as a hole.
   let done = 0;
   for (let start = 0, end = 0; start < bytes.length; start = end) {
-    end = Math.min(bytes.length, start + BLOCK_BYTES - ((position + start) % BLOCK_BYTES));
+    const restOfBlock = BLOCK_BYTES - ((position + start) % BLOCK_BYTES);
+    end = Math.min(bytes.length, start + restOfBlock);
     if (!areZeros(bytes, start, end)) continue;
     if (done < start) writeWhole(fd, bytes.subarray(done, start), position + done);
     done = end;
   }
-  if (done < bytes.length) writeWhole(fd, bytes.subarray(done), position + done);
-  else if (done > 0 && fstatSync(fd).size < position + done) ftruncateSync(fd, position + done);
+
+  if (done < bytes.length) {
+    writeWhole(fd, bytes.subarray(done), position + done);
+    return;
+  }
+  // A hole at the end exists only once the file is that long.
+  if (done > 0 && fstatSync(fd).size < position + done) ftruncateSync(fd, position + done);
 }
 
 /** Makes a file with these bytes that only its owner can read. */
@@ -49,15 +56,17 @@ export function writeFileWithHoles(path: string, bytes: Uint8Array): void {
 /** Copies a file and keeps its holes, which `copyFileSync` would fill. */
 export function copyWithHoles(from: string | Buffer, to: string | Buffer, flags = 0): void {
   const { size, blocks, mode } = statSync(from);
-  if (blocks * SECTOR_BYTES + BLOCK_BYTES > size) return copyFileSync(from, to, flags);
+  const hasHoles = blocks * SECTOR_BYTES + BLOCK_BYTES <= size;
+  if (!hasHoles) return copyFileSync(from, to, flags);
+
+  const openFlags = (flags & constants.COPYFILE_EXCL) === 0 ? 'w' : 'wx';
   closing(openSync(from, 'r'), (source) => {
-    closing(
-      openSync(to, (flags & constants.COPYFILE_EXCL) === 0 ? 'w' : 'wx', mode & 0o777),
-      (target) => {
-        const buffer = Buffer.allocUnsafeSlow(COPIED_BYTES);
-        for (let at = 0; at < size; at += COPIED_BYTES)
-          writeWithHoles(target, readAt(source, at, COPIED_BYTES, buffer), at);
-      },
-    );
+    closing(openSync(to, openFlags, mode & 0o777), (target) => copyBytes(source, target, size));
   });
+}
+
+function copyBytes(source: number, target: number, size: number): void {
+  const buffer = Buffer.allocUnsafeSlow(COPIED_BYTES);
+  for (let at = 0; at < size; at += COPIED_BYTES)
+    writeWithHoles(target, readAt(source, at, COPIED_BYTES, buffer), at);
 }

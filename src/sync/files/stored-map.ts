@@ -120,7 +120,6 @@ function linesOf<V>(pairs: readonly Pair<V>[]): string {
 
 function pairsOf(line: string): Pair<unknown>[] | null {
   const pairs: unknown = parseJson(line);
-  return Array.isArray(pairs) && pairs.every(Array.isArray)
-    ? (pairs as unknown as Pair<unknown>[])
-    : null;
+  const isListOfPairs = Array.isArray(pairs) && pairs.every(Array.isArray);
+  return isListOfPairs ? (pairs as unknown as Pair<unknown>[]) : null;
 }

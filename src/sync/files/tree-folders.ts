@@ -26,6 +26,8 @@ export type TreeOwner = { readonly uid: number; readonly gid: number } | null;
 
 const FOLDER_FLAGS = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 const NEW_FOLDER_MODE = 0o755;
+/** How often a folder is made if somebody removes or replaces it before it can be opened. */
+const MAKINGS_MAX = 2;
 /**
  * System calls take up to PATH_MAX bytes: 4,096 on Linux, 1,024 on macOS. Longer paths are walked
  * folder by folder.
@@ -35,7 +37,7 @@ const STAT_PATH_BYTES_MAX = 2048;
 /**
  * Node.js lacks openat(2), which opens a name relative to an open folder. On Linux,
  * `/proc/self/fd/N/name` does the same, so nobody can swap the folder for a link in between.
- * Elsewhere every part of the path was checked just before.
+ * Elsewhere every folder on the path was checked just before.
  */
 const HAS_PROC = existsSync('/proc/self/fd');
 
@@ -53,7 +55,9 @@ type Discard = (prefix: string, name: string) => void;
 interface OpenFolder {
   readonly path: string;
   readonly fd: number;
+  /** What to put before a name to reach that entry of the folder. */
   readonly prefix: string;
+  /** The path by which the folder was opened. */
   readonly where: Buffer;
   /**
    * Functions that restore the folder's mode after it was unlocked for its owner, the latest first.
@@ -85,10 +89,12 @@ export class TreeFolders {
     this.#root = bytesOfText(root);
     this.#owner = owner;
     this.#isTree = whose === 'ours';
+
     try {
       this.#openFolder('', Buffer.from(root));
     } catch (error) {
       if (systemCodeOf(error) !== 'EACCES' || !this.#isTree) throw error;
+      // A job may have locked the root of its tree.
       chmodSync(root, OWNER_ALL);
       this.#openFolder('', Buffer.from(root));
     }
@@ -164,21 +170,17 @@ export class TreeFolders {
 
   /** Without `discard` nothing is made, and the result is null if a folder is missing. */
   #enterEach(folder: string, discard: Discard | null): string | null {
+    while (!leadsTo(this.#lastEntered().path, folder)) this.#leave();
+
     let innermost = this.#lastEntered();
-    while (
-      innermost.path !== '' &&
-      innermost.path !== folder &&
-      !folder.startsWith(`${innermost.path}/`)
-    ) {
-      this.#leave();
-      innermost = this.#lastEntered();
-    }
     while (innermost.path !== folder) {
-      const start = innermost.path === '' ? 0 : innermost.path.length + 1;
-      const slash = folder.indexOf('/', start);
-      const end = slash === -1 ? folder.length : slash;
-      if (!this.#enterNext(innermost, folder.slice(start, end), folder.slice(0, end), discard))
-        return null;
+      const nameStart = innermost.path === '' ? 0 : innermost.path.length + 1;
+      const slash = folder.indexOf('/', nameStart);
+      const nameEnd = slash === -1 ? folder.length : slash;
+      const name = folder.slice(nameStart, nameEnd);
+
+      const isEntered = this.#enterNext(innermost, name, folder.slice(0, nameEnd), discard);
+      if (!isEntered) return null;
       innermost = this.#lastEntered();
     }
     return innermost.prefix;
@@ -186,17 +188,18 @@ export class TreeFolders {
 
   #enterNext(above: OpenFolder, name: string, path: string, discard: Discard | null): boolean {
     const where = pathIn(above.prefix, name);
-    for (let attempt = 0; ; attempt++) {
+    for (let timesMade = 0; ; timesMade++) {
       try {
         this.#openFolder(path, where);
         return true;
       } catch (error) {
         const code = systemCodeOf(error);
-        const isOther = code === 'ELOOP' || code === 'ENOTDIR' || code === 'EMLINK';
-        if (!isOther && code !== 'ENOENT') throw error;
+        const isFileOrLink = code === 'ELOOP' || code === 'ENOTDIR' || code === 'EMLINK';
+        if (!isFileOrLink && code !== 'ENOENT') throw error;
         if (discard === null) return false;
-        if (attempt > 1) throw error;
-        if (isOther) discard(above.prefix, name);
+        if (timesMade >= MAKINGS_MAX) throw error;
+
+        if (isFileOrLink) discard(above.prefix, name);
         this.#makeFolder(where, above);
       }
     }
@@ -210,16 +213,15 @@ export class TreeFolders {
       if (systemCodeOf(error) !== 'EACCES' || !this.unlock()) throw error;
       mkdirSync(where, NEW_FOLDER_MODE);
     }
+
     const owner = this.#isTree ? this.#owner : ownerFor(fstatSync(above.fd));
     if (owner === null) return;
     closing(openSync(where, FOLDER_FLAGS), (fd) => fchownSync(fd, owner.uid, owner.gid));
   }
 
   #openFolder(path: string, where: Buffer): void {
-    const relock =
-      path === '' || process.geteuid?.() === 0
-        ? null
-        : unlock(where, lstatSync(where), OWNER_READS_FOLDER);
+    const mayNeedUnlocking = path !== '' && process.geteuid?.() !== 0;
+    const relock = mayNeedUnlocking ? unlock(where, lstatSync(where), OWNER_READS_FOLDER) : null;
     let fd: number;
     try {
       fd = openSync(where, FOLDER_FLAGS);
@@ -227,10 +229,16 @@ export class TreeFolders {
       relock?.();
       throw error;
     }
-    const isAbovePlain = this.#stack.at(-1)?.prefix.startsWith(this.#root) ?? true;
-    const isPlain = this.#isAlone && where.length < STAT_PATH_BYTES_MAX && isAbovePlain;
-    const prefix = isPlain ? `${where.toString('latin1')}/` : pathThroughFolder(fd, where);
+
+    const prefix = this.#prefixOf(fd, where);
     this.#stack.push({ path, fd, prefix, where, relocks: relock === null ? [] : [relock] });
+  }
+
+  /** The prefix of a folder that was just opened in the one entered last. */
+  #prefixOf(fd: number, where: Buffer): string {
+    const isAbovePlain = this.#stack.at(-1)?.prefix.startsWith(this.#root) ?? true;
+    const mayBePlain = this.#isAlone && where.length < STAT_PATH_BYTES_MAX && isAbovePlain;
+    return mayBePlain ? `${where.toString('latin1')}/` : pathThroughFolder(fd, where);
   }
 
   #lastEntered(): OpenFolder {
@@ -239,6 +247,10 @@ export class TreeFolders {
     return innermost;
   }
 }
+
+/** Whether `above` is the folder itself, or lies on the way to it. */
+const leadsTo = (above: string, folder: string): boolean =>
+  above === '' || above === folder || folder.startsWith(`${above}/`);
 
 /**
  * The owner for a new file or folder beside `neighbour`. Only root has to set one, since it works
@@ -271,12 +283,14 @@ export function chownAll(
 ): void {
   const stat = lstatSync(where, { bigint: true, throwIfNoEntry: false });
   if (stat === undefined) return;
+
   if (!stat.isDirectory()) {
     const seen = (namesSeen.get(stat.ino) ?? 0n) + 1n;
     if (seen < stat.nlink) namesSeen.set(stat.ino, seen);
     else ifThere(() => lchownSync(where, to.uid, to.gid));
     return;
   }
+
   closing(openSync(where, FOLDER_FLAGS), (fd) => {
     const prefix = pathThroughFolder(fd, where);
     for (const { name } of entriesIn(prefix))

@@ -46,15 +46,14 @@ export function unifiedDiff(path: string, before: Version | null, after: Version
   if (before !== null && after !== null && before.kind !== after.kind) {
     return unifiedDiff(path, before, null) + unifiedDiff(path, null, after);
   }
+
   const from = quotedForPatch(`a/${path}`);
   const to = quotedForPatch(`b/${path}`);
+  const oldName = before === null ? '/dev/null' : from;
+  const newName = after === null ? '/dev/null' : to;
+
   const modes = modeLines(before, after);
-  const body = bodyOf(
-    before === null ? '/dev/null' : from,
-    after === null ? '/dev/null' : to,
-    before,
-    after,
-  );
+  const body = bodyOf(oldName, newName, before, after);
   if (modes === '' && body === '') return '';
   return `diff --git ${from} ${to}\n${modes}${indexLine(before, after, body)}${body}`;
 }
@@ -72,9 +71,8 @@ function indexLine(before: Version | null, after: Version | null, body: string):
 function modeLines(before: Version | null, after: Version | null): string {
   if (before === null) return after === null ? '' : `new file mode ${modeOf(after)}\n`;
   if (after === null) return `deleted file mode ${modeOf(before)}\n`;
-  return modeOf(before) === modeOf(after)
-    ? ''
-    : `old mode ${modeOf(before)}\nnew mode ${modeOf(after)}\n`;
+  if (modeOf(before) === modeOf(after)) return '';
+  return `old mode ${modeOf(before)}\nnew mode ${modeOf(after)}\n`;
 }
 
 function modeOf(version: Version): string {
@@ -86,8 +84,10 @@ function bodyOf(from: string, to: string, before: Version | null, after: Version
   const old = bytesOf(before);
   const now = bytesOf(after);
   if (old !== null && now !== null && old.equals(now)) return '';
+
   const differ = `Binary files ${from} and ${to} differ\n`;
   if (!isText(old) || !isText(now)) return differ;
+
   const hunks = hunksOf(old.toString(), now.toString());
   if (Buffer.byteLength(JSON.stringify(hunks)) > HUNKS_BYTES_MAX) return differ;
   return `--- ${from}\n+++ ${to}\n${hunks}`;
@@ -106,12 +106,12 @@ function hunksOf(old: string, now: string): string {
   const limits = { context: CONTEXT_LINES, maxEditLength: EDIT_LINES_MAX, timeout: SEARCH_MS_MAX };
   const patch = structuredPatch('', '', old, now, '', '', limits);
   if (patch === undefined) return oneHunk(linesOf(old), linesOf(now));
-  return patch.hunks
-    .map(
-      (hunk) =>
-        `${hunkHead(hunk.oldStart, hunk.oldLines, hunk.newStart, hunk.newLines)}${hunk.lines.join('\n')}\n`,
-    )
-    .join('');
+
+  const hunks = patch.hunks.map(({ oldStart, oldLines, newStart, newLines, lines }) => {
+    const head = hunkHead(oldStart, oldLines, newStart, newLines);
+    return `${head}${lines.join('\n')}\n`;
+  });
+  return hunks.join('');
 }
 
 const linesOf = (text: string): string[] => text.match(/[^\n]*\n|[^\n]+/g) ?? [];
@@ -119,28 +119,35 @@ const linesOf = (text: string): string[] => text.match(/[^\n]*\n|[^\n]+/g) ?? []
 /** Makes a single hunk that replaces everything from the first differing line to the last one. */
 function oneHunk(old: readonly string[], now: readonly string[]): string {
   const shorter = Math.min(old.length, now.length);
-  let head = 0;
-  let tail = 0;
-  while (head < shorter && old[head] === now[head]) head += 1;
-  while (head + tail < shorter && old.at(-1 - tail) === now.at(-1 - tail)) tail += 1;
-  const marked = (mark: string, lines: readonly string[]): string =>
-    lines.map((line) => `${mark}${line}${line.endsWith('\n') ? '' : NO_NEWLINE}`).join('');
-  const first = Math.max(0, head - CONTEXT_LINES);
-  const unshown = first + Math.max(0, tail - CONTEXT_LINES);
+  let sameAtStart = 0;
+  while (sameAtStart < shorter && old[sameAtStart] === now[sameAtStart]) sameAtStart += 1;
+  let sameAtEnd = 0;
+  while (sameAtStart + sameAtEnd < shorter && old.at(-1 - sameAtEnd) === now.at(-1 - sameAtEnd))
+    sameAtEnd += 1;
+
+  const firstShown = Math.max(0, sameAtStart - CONTEXT_LINES);
+  const unshown = firstShown + Math.max(0, sameAtEnd - CONTEXT_LINES);
+  const oldEnd = old.length - sameAtEnd;
   return [
-    hunkHead(first + 1, old.length - unshown, first + 1, now.length - unshown),
-    marked(' ', old.slice(first, head)),
-    marked('-', old.slice(head, old.length - tail)),
-    marked('+', now.slice(head, now.length - tail)),
-    marked(' ', old.slice(old.length - tail, old.length - tail + CONTEXT_LINES)),
+    hunkHead(firstShown + 1, old.length - unshown, firstShown + 1, now.length - unshown),
+    marked(' ', old.slice(firstShown, sameAtStart)),
+    marked('-', old.slice(sameAtStart, oldEnd)),
+    marked('+', now.slice(sameAtStart, now.length - sameAtEnd)),
+    marked(' ', old.slice(oldEnd, oldEnd + CONTEXT_LINES)),
   ].join('');
 }
 
+const marked = (mark: string, lines: readonly string[]): string =>
+  lines.map((line) => `${mark}${line}${line.endsWith('\n') ? '' : NO_NEWLINE}`).join('');
+
 function hunkHead(oldStart: number, oldLines: number, newStart: number, newLines: number): string {
+  return `@@ -${rangeOf(oldStart, oldLines)} +${rangeOf(newStart, newLines)} @@\n`;
+}
+
+function rangeOf(start: number, lines: number): string {
   // An empty range is named by the line before it.
-  const range = (start: number, lines: number): string =>
-    lines === 1 ? `${start}` : `${lines === 0 ? start - 1 : start},${lines}`;
-  return `@@ -${range(oldStart, oldLines)} +${range(newStart, newLines)} @@\n`;
+  if (lines === 0) return `${start - 1},0`;
+  return lines === 1 ? `${start}` : `${start},${lines}`;
 }
 
 /**

@@ -8,6 +8,8 @@ import { Patterns } from '../patterns/ignore-matcher.ts';
 const ATTRIBUTES_FILE = '.gitattributes';
 const FILES_READ_MAX = 64;
 const NAMES_SHOWN_MAX = 3;
+const FILTER_SETTING = /^filter\.(.+)\.(?:clean|process)$/;
+const FILTER_ATTRIBUTE = /\sfilter=(\S+)/;
 
 /**
  * Names the git filters (gitattributes(5)) that tracked files use here, such as git-lfs. Their
@@ -18,16 +20,15 @@ export function filtersInUse(
   workTree: string,
   tracked: readonly string[],
 ): string[] {
-  const known = new Set(
-    settings.flatMap(({ key }) => /^filter\.(.+)\.(?:clean|process)$/.exec(key)?.[1] ?? []),
-  );
-  if (known.size === 0) return [];
+  const configured = new Set(settings.flatMap(({ key }) => FILTER_SETTING.exec(key)?.[1] ?? []));
+  if (configured.size === 0) return [];
+
   const files = tracked.filter((path) => nameOf(path) === ATTRIBUTES_FILE).slice(0, FILES_READ_MAX);
-  const lines = files.flatMap((path) => readIgnoreFile(`${workTree}/${path}`).split('\n'));
-  const used = lines.flatMap((line) =>
-    line.startsWith('#') ? [] : (/\sfilter=(\S+)/.exec(line)?.[1] ?? []),
-  );
-  return [...new Set(used)].filter((name) => known.has(name));
+  const assigned = files
+    .flatMap((path) => readIgnoreFile(`${workTree}/${path}`).split('\n'))
+    .filter((line) => !line.startsWith('#'))
+    .flatMap((line) => FILTER_ATTRIBUTE.exec(line)?.[1] ?? []);
+  return [...new Set(assigned)].filter((name) => configured.has(name));
 }
 
 /** Warns that git on another node shows files as modified if it lacks their filter. */
@@ -40,6 +41,7 @@ export function filterNotice(filters: readonly string[]): string {
   return `files that git changes by a filter (${names}) count as modified where git there has no such filter${lfs}`;
 }
 
+/** The pattern at the start of each line that says `filter=lfs`. */
 const LFS_PATTERN = /^[^#\s]\S*(?=\s)(?=.*\sfilter=lfs\b)/gm;
 
 /**
@@ -48,15 +50,17 @@ const LFS_PATTERN = /^[^#\s]\S*(?=\s)(?=.*\sfilter=lfs\b)/gm;
  */
 export function lfsMatcher(root: string): (path: string) => boolean {
   const patterns = new Patterns();
-  const read = new Set<string>();
+  const foldersRead = new Set<string>();
+  const readAttributesIn = (folder: string): void => {
+    foldersRead.add(folder);
+    const attributes = readIgnoreFile(`${root}/${childPath(folder, ATTRIBUTES_FILE)}`);
+    const lines = attributes.match(LFS_PATTERN);
+    if (lines !== null) patterns.add(folder, lines.join('\n'));
+  };
+
   return (path) => {
-    for (const folder of ['', ...foldersAbove(path)].filter((one) => !read.has(one))) {
-      read.add(folder);
-      const lines = readIgnoreFile(`${root}/${childPath(folder, ATTRIBUTES_FILE)}`).match(
-        LFS_PATTERN,
-      );
-      if (lines !== null) patterns.add(folder, lines.join('\n'));
-    }
+    const unread = ['', ...foldersAbove(path)].filter((folder) => !foldersRead.has(folder));
+    for (const folder of unread) readAttributesIn(folder);
     return patterns.match(path, false);
   };
 }

@@ -21,17 +21,23 @@ export const TABLES_LIST = 'reftable/tables.list';
  * folder.
  */
 export function gitDirsOf(workTree: string): GitDirs | null {
-  const dotGit = childPath(workTree, '.git');
-  const stats = statOrNull(dotGit);
-  if (stats === null) return null;
-  const named = stats.isDirectory()
-    ? '.git'
-    : /^gitdir: (.*[^\r\n])/s.exec(readByteText(dotGit) ?? '')?.[1];
-  const own = named === undefined ? null : resolvedFrom(workTree, named);
+  const own = ownGitFolderOf(workTree);
   if (own === null || statOrNull(childPath(own, 'HEAD')) === null) return null;
+
   const common = readByteText(childPath(own, 'commondir'))?.trimEnd();
   const shared = common === undefined ? own : resolvedFrom(own, common);
   return shared === null ? null : { own, shared };
+}
+
+/** `.git` is that folder itself, or a file that names it. */
+function ownGitFolderOf(workTree: string): string | null {
+  const dotGit = childPath(workTree, '.git');
+  const stats = statOrNull(dotGit);
+  if (stats === null) return null;
+  if (stats.isDirectory()) return resolvedFrom(workTree, '.git');
+
+  const named = /^gitdir: (.*[^\r\n])/s.exec(readByteText(dotGit) ?? '')?.[1];
+  return named === undefined ? null : resolvedFrom(workTree, named);
 }
 
 const resolvedFrom = (folder: string, path: string): string | null =>
@@ -41,10 +47,9 @@ const resolvedFrom = (folder: string, path: string): string | null =>
 export function splitAtGit(
   path: string,
 ): { readonly repository: string; readonly inside: string } | null {
-  const at = path.startsWith('.git/') ? 0 : path.indexOf('/.git/') + 1;
-  if (at === 0 && !path.startsWith('.git/')) return null;
-  return {
-    repository: path.slice(0, Math.max(at - 1, 0)),
-    inside: path.slice(at + '.git/'.length),
-  };
+  if (path.startsWith('.git/')) return { repository: '', inside: path.slice('.git/'.length) };
+
+  const at = path.indexOf('/.git/');
+  if (at === -1) return null;
+  return { repository: path.slice(0, at), inside: path.slice(at + '/.git/'.length) };
 }

@@ -17,7 +17,22 @@ const AT = { mode: 24, owner: 28, id: 40 };
 const BIT = { assumed: 0x8000, extended: 0x4000, skipped: 0x4000, intended: 0x2000 };
 const TYPE = { folder: 0o4, submodule: 0o16 };
 const HEADER_BYTES = 12;
+/** An extension begins with its name and its length, of four bytes each. */
+const EXTENSION_HEADER_BYTES = 8;
+/** Has git write an index in the one form that `parseGitIndex` reads. */
+const WRITE_PLAIN_INDEX = [
+  '-c',
+  'index.sparse=false',
+  '-c',
+  'core.splitIndex=false',
+  'update-index',
+  '--no-split-index',
+  '--force-write-index',
+  '--index-version',
+  '2',
+];
 
+/** Where an entry and its fields lie among the bytes of the index. */
 interface Entry {
   readonly at: number;
   readonly flagsAt: number;
@@ -42,31 +57,67 @@ export function parseGitIndex(
   source: Buffer,
   format: ObjectFormat,
 ): Result<GitIndex, 'form' | 'damaged'> {
-  const limit = source.length - OBJECT_BYTES[format];
-  if (limit < HEADER_BYTES || source.toString('latin1', 0, 4) !== 'DIRC') return err('damaged');
+  const idBytes = OBJECT_BYTES[format];
+  const checksumAt = source.length - idBytes;
+  if (checksumAt < HEADER_BYTES || source.toString('latin1', 0, 4) !== 'DIRC')
+    return err('damaged');
   const version = source.readUInt32BE(4);
   if (version !== 2 && version !== 3) return err(version === 4 ? 'form' : 'damaged');
+
+  const found = findEntries(source, idBytes, checksumAt);
+  if (!found.ok) return found;
+  const { entries, end } = found.value;
+  if (hasRequiredExtension(source, end, checksumAt)) return err('form');
+
+  // The copy has room for a new checksum after the entries.
+  const bytes = Buffer.concat([source], end + idBytes);
+  for (const { at } of entries) clearStatData(bytes, at);
+  bytes.set(hash(format, bytes.subarray(0, end), 'buffer'), end);
+  return ok({ bytes, entries });
+}
+
+/** @returns the entries, and where the last one ends */
+function findEntries(
+  source: Buffer,
+  idBytes: number,
+  checksumAt: number,
+): Result<{ readonly entries: Entry[]; readonly end: number }, 'form' | 'damaged'> {
   const entries: Entry[] = [];
   let end = HEADER_BYTES;
   for (let left = source.readUInt32BE(8); left > 0; left--) {
-    const flagsAt = end + AT.id + OBJECT_BYTES[format];
-    if (flagsAt + 2 > limit) return err('damaged');
-    const pathAt = flagsAt + (source.readUInt16BE(flagsAt) & BIT.extended ? 4 : 2);
+    const flagsAt = end + AT.id + idBytes;
+    if (flagsAt + 2 > checksumAt) return err('damaged');
+    const flagsBytes = source.readUInt16BE(flagsAt) & BIT.extended ? 4 : 2;
+    const pathAt = flagsAt + flagsBytes;
     const entry = { at: end, flagsAt, pathAt, pathEnd: source.indexOf(0, pathAt) };
+
     // An entry ends with 1 to 8 NULs, so that its length is a multiple of eight.
     end += (entry.pathEnd - end + 8) & ~7;
-    if (entry.pathEnd === -1 || end > limit) return err('damaged');
-    // In a split index, entries of which only the stat data changed have no path.
+    if (entry.pathEnd === -1 || end > checksumAt) return err('damaged');
+
+    // Only a sparse index lists folders. In a split index, entries of which only the stat data
+    // changed have no path.
     if (typeOf(source, entry) === TYPE.folder || entry.pathEnd === pathAt) return err('form');
     entries.push(entry);
   }
-  // An extension whose name begins with no capital letter changes what the entries mean.
-  for (let at = end; at + 8 <= limit; at += 8 + source.readUInt32BE(at + 4))
-    if (!/[A-Z]/.test(source.toString('latin1', at, at + 1))) return err('form');
-  const bytes = Buffer.concat([source], end + OBJECT_BYTES[format]);
-  for (const { at } of entries) bytes.fill(0, at, at + AT.mode).fill(0, at + AT.owner, at + AT.id);
-  bytes.set(hash(format, bytes.subarray(0, end), 'buffer'), end);
-  return ok({ bytes, entries });
+  return ok({ entries, end });
+}
+
+/** An extension whose name begins with no capital letter changes what the entries mean. */
+function hasRequiredExtension(source: Buffer, start: number, end: number): boolean {
+  let at = start;
+  while (at + EXTENSION_HEADER_BYTES <= end) {
+    const isOptional = /[A-Z]/.test(source.toString('latin1', at, at + 1));
+    if (!isOptional) return true;
+    at += EXTENSION_HEADER_BYTES + source.readUInt32BE(at + 4);
+  }
+  return false;
+}
+
+/** Of what comes before an entry's object, only the mode stays. */
+function clearStatData(bytes: Buffer, entryAt: number): void {
+  bytes.fill(0, entryAt, entryAt + AT.mode);
+  bytes.fill(0, entryAt + AT.owner, entryAt + AT.id);
 }
 
 const typeOf = (bytes: Buffer, { at }: Entry): number => bytes.readUInt32BE(at + AT.mode) >>> 12;
@@ -83,19 +134,22 @@ export function pathsInIndex({ bytes, entries }: GitIndex): string[] {
 export function addIndex(state: Map<string, string>, { bytes, entries }: GitIndex): void {
   for (const { at, flagsAt, pathAt, pathEnd } of entries) {
     const bits = bytes.readUInt16BE(flagsAt);
-    const more = bits & BIT.extended ? bytes.readUInt16BE(flagsAt + 2) : 0;
-    const flags =
-      (bits & BIT.assumed ? 'a' : '') +
-      (more & BIT.skipped ? 's' : '') +
-      (more & BIT.intended ? 'i' : '');
+    const extendedBits = bits & BIT.extended ? bytes.readUInt16BE(flagsAt + 2) : 0;
     const mode = bytes.readUInt32BE(at + AT.mode).toString(8);
-    const entry = [mode, bytes.toString('hex', at + AT.id, flagsAt), (bits >> 12) & 3, flags].join(
-      ' ',
-    );
+    const id = bytes.toString('hex', at + AT.id, flagsAt);
+    const stage = (bits >> 12) & 3;
+    const entry = [mode, id, stage, flagLetters(bits, extendedBits)].join(' ');
+
+    // A path in conflict has an entry for each of its stages.
     const key = INDEX + bytes.toString('latin1', pathAt, pathEnd);
     state.set(key, state.has(key) ? `${state.get(key)},${entry}` : entry);
   }
 }
+
+const flagLetters = (bits: number, extendedBits: number): string =>
+  (bits & BIT.assumed ? 'a' : '') +
+  (extendedBits & BIT.skipped ? 's' : '') +
+  (extendedBits & BIT.intended ? 'i' : '');
 
 /**
  * Reads the index in the git folder `own`. Git converts a copy of one that `parseGitIndex` does not
@@ -109,28 +163,30 @@ export async function readGitIndex(
   if (statOrNull(`${own}/index`) === null) return ok({ bytes: Buffer.alloc(0), entries: [] });
   const source = readBytes(`${own}/index`, GIT_INDEX_BYTES_MAX);
   if (source === null) return err("its index can't be read");
+
   const read = parseGitIndex(source, format);
-  if (read.ok || read.error === 'damaged') return read.ok ? read : err('its index is damaged');
+  if (read.ok) return read;
+  if (read.error === 'damaged') return err('its index is damaged');
+  return convertAndParse(source, own, git, format);
+}
+
+async function convertAndParse(
+  source: Buffer,
+  gitFolder: string,
+  git: Pick<Git, 'run'>,
+  format: ObjectFormat,
+): Promise<Result<GitIndex, string>> {
   const folder = mkdtempSync(join(tmpdir(), 'meshwork-index-'));
   try {
     const copy = join(folder, 'index');
     writeFileSync(copy, source);
-    const { uid, gid } = statSync(bufferOf(own));
-    if (process.getuid?.() === 0 && uid !== 0)
-      for (const path of [folder, copy]) chownSync(path, uid, gid);
-    const args = [
-      '-c',
-      'index.sparse=false',
-      '-c',
-      'core.splitIndex=false',
-      'update-index',
-      '--no-split-index',
-    ];
-    const written = await git.run([...args, '--force-write-index', '--index-version', '2'], {
-      GIT_INDEX_FILE: copy,
-    });
-    const again = written.ok ? parseGitIndex(readFileSync(copy), format) : written;
-    return again.ok ? again : err(`its index can't be read: ${again.error}`);
+    const { uid, gid } = statSync(bufferOf(gitFolder));
+    const runsGitAsOwner = process.getuid?.() === 0 && uid !== 0;
+    if (runsGitAsOwner) for (const path of [folder, copy]) chownSync(path, uid, gid);
+
+    const written = await git.run(WRITE_PLAIN_INDEX, { GIT_INDEX_FILE: copy });
+    const converted = written.ok ? parseGitIndex(readFileSync(copy), format) : written;
+    return converted.ok ? converted : err(`its index can't be read: ${converted.error}`);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
@@ -142,15 +198,22 @@ export async function readGitIndex(
  */
 export function normalisedIndex(content: Uint8Array): Uint8Array | null {
   const source = Buffer.from(content.buffer, content.byteOffset, content.length);
-  // An index ends with the hash of everything before it, or with zeros (index.skipHash), which
-  // count as SHA-1.
+  const format = formatByChecksum(source);
+  if (format === null) return null;
+
+  const read = parseGitIndex(source, format);
+  return read.ok ? read.value.bytes : null;
+}
+
+/**
+ * An index ends with the hash of everything before it, or with zeros (index.skipHash), which count
+ * as SHA-1.
+ */
+function formatByChecksum(source: Buffer): ObjectFormat | null {
+  const checksumOf = (format: ObjectFormat): Buffer => source.subarray(-OBJECT_BYTES[format]);
   const endsWithHash = (format: ObjectFormat): boolean =>
-    hash(format, source.subarray(0, -OBJECT_BYTES[format]), 'buffer').equals(
-      source.subarray(-OBJECT_BYTES[format]),
-    );
-  const isSha1 =
-    endsWithHash('sha1') || source.subarray(-OBJECT_BYTES.sha1).every((byte) => byte === 0);
-  const read =
-    isSha1 || endsWithHash('sha256') ? parseGitIndex(source, isSha1 ? 'sha1' : 'sha256') : null;
-  return read?.ok === true ? read.value.bytes : null;
+    hash(format, source.subarray(0, -OBJECT_BYTES[format]), 'buffer').equals(checksumOf(format));
+
+  if (endsWithHash('sha1') || checksumOf('sha1').every((byte) => byte === 0)) return 'sha1';
+  return endsWithHash('sha256') ? 'sha256' : null;
 }

@@ -52,7 +52,7 @@ export const GIT_IS_MISSING = 'git is not on PATH';
 /** Runs git in one work tree. Failures are returned as texts for people, never thrown. */
 export interface Git {
   readonly env: Variables;
-  run(args: readonly string[], more?: Variables, streams?: GitStreams): Promise<GitResult>;
+  run(args: readonly string[], moreEnv?: Variables, streams?: GitStreams): Promise<GitResult>;
 }
 
 /**
@@ -70,21 +70,21 @@ export function createGit(workTree: string, env: Variables): Git {
   }
 
   const user = owner === null ? {} : { uid: owner.uid, gid: owner.gid };
-  const run: Git['run'] = (args, more = {}, streams = {}) =>
-    runGit(
-      ['-C', workTree, ...NO_HOOKS, ...args],
-      { env: { ...gitEnv, ...more }, ...user },
-      streams,
-    );
-  return {
-    env: gitEnv,
-    run: async (args, more, streams) => {
-      if (!args.some((word) => HOOKED_COMMAND.test(word))) return run(args, more, streams);
-      const keys = await run(['config', '--list', '-z', '--name-only'], more);
-      const off = keys.ok ? hooksOff(keys.value.stdout.toString('utf8').split('\0')) : keys;
-      return off.ok ? run([...off.value, ...args], more, streams) : off;
-    },
+  const runAsGiven: Git['run'] = (args, moreEnv = {}, streams = {}) => {
+    const options = { env: { ...gitEnv, ...moreEnv }, ...user };
+    return runGit(['-C', workTree, ...NO_HOOKS, ...args], options, streams);
   };
+
+  const runWithoutHooks: Git['run'] = async (args, moreEnv, streams) => {
+    const mayRunHooks = args.some((word) => HOOKED_COMMAND.test(word));
+    if (!mayRunHooks) return runAsGiven(args, moreEnv, streams);
+
+    const keys = await runAsGiven(['config', '--list', '-z', '--name-only'], moreEnv);
+    if (!keys.ok) return keys;
+    const switches = hooksOff(keys.value.stdout.toString('utf8').split('\0'));
+    return switches.ok ? runAsGiven([...switches.value, ...args], moreEnv, streams) : switches;
+  };
+  return { env: gitEnv, run: runWithoutHooks };
 }
 
 /**
@@ -105,11 +105,13 @@ function hooksOff(keys: readonly string[]): Result<string[], string> {
 export function foreignOwner(workTree: string): { uid: number; gid: number; home: string } | null {
   const stats = statSync(workTree);
   if (process.getuid?.() !== 0 || stats.uid === 0) return null;
-  const line = readFileSync('/etc/passwd', 'utf8')
+
+  // passwd(5): name:password:uid:gid:gecos:home:shell
+  const account = readFileSync('/etc/passwd', 'utf8')
     .split('\n')
-    .map((entry) => entry.split(':'))
+    .map((line) => line.split(':'))
     .find((fields) => fields[2] === String(stats.uid));
-  return { uid: stats.uid, gid: stats.gid, home: line?.[5] ?? NO_HOME };
+  return { uid: stats.uid, gid: stats.gid, home: account?.[5] ?? NO_HOME };
 }
 
 /**
@@ -129,46 +131,50 @@ function runGit(
       detached: true,
       stdio: [stdin, output ?? 'pipe', 'pipe'],
     });
-    const parts: Buffer[] = [];
+
+    const pieces: Buffer[] = [];
     let bytes = 0;
     let stderr = '';
     const settle = (result: GitResult): void => {
-      clearTimeout(late);
+      clearTimeout(timeLimit);
       resolve(result);
     };
     const stop = (why: string): void => {
       signalGroup(child.pid, 'SIGKILL');
       settle(err(why));
     };
-    const late = deadline(() => stop(`git did not end within ${timeoutMs / 1000} s`), timeoutMs);
+    const timeLimit = deadline(
+      () => stop(`git did not end within ${timeoutMs / 1000} s`),
+      timeoutMs,
+    );
 
     // If git ends before it has read everything, its exit code and stderr say why.
     child.stdin?.on('error', (error) => {
       stderr += `\n${messageOf(error)}`;
     });
     if (input instanceof Uint8Array) child.stdin?.end(input);
-    child.stdout?.on('data', (part: Buffer) => {
-      bytes += part.length;
-      if (bytes <= GIT_OUTPUT_BYTES_MAX) parts.push(part);
+    child.stdout?.on('data', (piece: Buffer) => {
+      bytes += piece.length;
+      if (bytes <= GIT_OUTPUT_BYTES_MAX) pieces.push(piece);
       else stop('git lists too many files');
     });
-    child.stderr?.on('data', (part: Buffer) => {
-      if (stderr.length < STDERR_BYTES_MAX) stderr += part.toString('utf8');
+    child.stderr?.on('data', (piece: Buffer) => {
+      if (stderr.length < STDERR_BYTES_MAX) stderr += piece.toString('utf8');
     });
 
-    child.on('error', (error) =>
-      settle(
-        err(
-          systemCodeOf(error) === 'ENOENT'
-            ? GIT_IS_MISSING
-            : `git can't be started: ${messageOf(error)}`,
-        ),
-      ),
-    );
+    child.on('error', (error) => settle(err(whyNotStarted(error))));
     child.on('close', (code, signal) => {
-      if (code === 0) return settle(ok({ stdout: Buffer.concat(parts) }));
-      const firstLine = stderr.trim().split('\n')[0]?.slice(0, SHOWN_CHARS_MAX) ?? '';
-      settle(err(signal === null ? `git failed: ${firstLine}` : `git was ended by ${signal}`));
+      if (code === 0) settle(ok({ stdout: Buffer.concat(pieces) }));
+      else settle(err(whyFailed(signal, stderr)));
     });
   });
+}
+
+const whyNotStarted = (error: Error): string =>
+  systemCodeOf(error) === 'ENOENT' ? GIT_IS_MISSING : `git can't be started: ${messageOf(error)}`;
+
+function whyFailed(signal: NodeJS.Signals | null, stderr: string): string {
+  if (signal !== null) return `git was ended by ${signal}`;
+  const firstLine = stderr.trim().split('\n')[0]?.slice(0, SHOWN_CHARS_MAX) ?? '';
+  return `git failed: ${firstLine}`;
 }

@@ -1,11 +1,12 @@
+// Matches paths against ignore files, by the rules of gitignore(5).
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { matchesPath, pathPattern, type PathPattern } from './path-pattern.ts';
 
-/** The part of a pattern before its first wildcard. Git compares it as plain text. */
-const LITERAL = /^[^\\*?[]*/;
+/** The text of a pattern before its first wildcard. Git compares it as plain text. */
+const LITERAL_START = /^[^\\*?[]*/;
 /** The literal end of a pattern. Comparing it rules out most names quickly. */
-const PLAIN_END = /[\w.-]*$/;
-const PLAIN_END_CHARS_MAX = 16;
+const LITERAL_END = /[\w.-]*$/;
+const LITERAL_END_CHARS_MAX = 16;
 
 interface FolderRules {
   readonly isIgnored: boolean;
@@ -21,8 +22,9 @@ interface FolderRules {
  */
 export class Patterns {
   #foldsCase = false;
-  #files = new Map<string, readonly RuleFile[]>();
-  readonly #known = new Map<string, FolderRules>();
+  #filesByFolder = new Map<string, readonly RuleFile[]>();
+  readonly #rulesByFolder = new Map<string, FolderRules>();
+  /** What `below` has made these patterns of, so that it can tell whether they are current. */
   #madeOf: { readonly above: Patterns | null; readonly own: string } | null = null;
 
   /**
@@ -39,13 +41,15 @@ export class Patterns {
     foldsCase = false,
   ): Patterns | null {
     if (texts.every((text) => text === '')) return above;
+
     const own = [folder, foldsCase, ...texts].join('\0');
     if (before !== null && before.#madeOf?.above === above && before.#madeOf.own === own)
       return before;
+
     const patterns = new Patterns();
     patterns.#madeOf = { above, own };
     patterns.#foldsCase = foldsCase;
-    if (above !== null) patterns.#files = new Map(above.#files);
+    if (above !== null) patterns.#filesByFolder = new Map(above.#filesByFolder);
     for (const text of texts) if (text !== '') patterns.add(folder, text);
     return patterns;
   }
@@ -53,8 +57,9 @@ export class Patterns {
   /** Rules that are added later for the same folder win. The order of folders does not matter. */
   add(folder: string, text: string): this {
     const key = this.#fold(folder);
-    this.#files.set(key, [new RuleFile(key, this.#fold(text)), ...(this.#files.get(key) ?? [])]);
-    this.#known.clear();
+    const earlier = this.#filesByFolder.get(key) ?? [];
+    this.#filesByFolder.set(key, [new RuleFile(key, this.#fold(text)), ...earlier]);
+    this.#rulesByFolder.clear();
     return this;
   }
 
@@ -64,6 +69,7 @@ export class Patterns {
     const folder = folderOf(folded);
     const { isIgnored, files } = this.#rulesIn(folder);
     if (isIgnored) return true;
+
     const name = folder === '' ? folded : folded.slice(folder.length + 1);
     for (const file of files) {
       const rule = file.lastMatch(folded, name, isFolder);
@@ -73,13 +79,14 @@ export class Patterns {
   }
 
   #rulesIn(folder: string): FolderRules {
-    const known = this.#known.get(folder);
+    const known = this.#rulesByFolder.get(folder);
     if (known !== undefined) return known;
+
     const above = folder === '' ? [] : this.#rulesIn(folderOf(folder)).files;
-    const own = this.#files.get(folder);
+    const own = this.#filesByFolder.get(folder);
     const files = own === undefined ? above : [...own, ...above];
     const rules = { isIgnored: folder !== '' && this.match(folder, true), files };
-    this.#known.set(folder, rules);
+    this.#rulesByFolder.set(folder, rules);
     return rules;
   }
 
@@ -89,18 +96,21 @@ export class Patterns {
 }
 
 interface Rule {
+  /** The rule's place in its file. Of the rules that match a path, the last one decides. */
   readonly order: number;
+  /** The line begins with `!`. */
   readonly isNegative: boolean;
 }
-interface WildRule extends Rule {
+
+interface WildcardRule extends Rule {
   readonly foldersOnly: boolean;
   /**
    * True if the pattern is compared with the whole path below the file's folder, false if only with
    * the last name.
    */
-  readonly isTied: boolean;
-  readonly start: string;
-  readonly end: string;
+  readonly isAnchored: boolean;
+  readonly literalStart: string;
+  readonly literalEnd: string;
   readonly patterns: readonly PathPattern[];
 }
 
@@ -117,57 +127,59 @@ class RuleFile {
   readonly #literal = new Map<string, Rule>();
   readonly #literalFolders = new Map<string, Rule>();
   /** The other rules, the last one first. */
-  readonly #wild: readonly WildRule[];
-  #hasTied = false;
+  readonly #wildcardRules: WildcardRule[] = [];
+  #hasAnchoredLiterals = false;
 
   constructor(folder: string, text: string) {
     this.#prefix = folder === '' ? '' : `${folder}/`;
-    this.#wild = patternLines(text)
-      .flatMap((line, order) => this.#parse(line, order))
-      .toReversed();
+    for (const [order, line] of patternLines(text).entries()) this.#addRule(line, order);
+    this.#wildcardRules.reverse();
   }
 
-  #parse(line: string, order: number): WildRule[] {
+  #addRule(line: string, order: number): void {
     const isNegative = line.startsWith('!');
     const foldersOnly = line.endsWith('/');
     const written = line.slice(isNegative ? 1 : 0, foldersOnly ? -1 : undefined);
     // gitignore(5): with a slash anywhere but at the end, a pattern is relative to the file's
     // folder.
-    const isTied = written.includes('/');
+    const isAnchored = written.includes('/');
     const text = written.replace(/^\//, '');
-    const start = LITERAL.exec(text)?.[0] ?? '';
-    if (start === text) {
-      this.#hasTied ||= isTied;
-      (foldersOnly ? this.#literalFolders : this.#literal).set(isTied ? `/${text}` : text, {
-        order,
-        isNegative,
-      });
-      return [];
+
+    const literalStart = LITERAL_START.exec(text)?.[0] ?? '';
+    if (literalStart === text) {
+      const literals = foldersOnly ? this.#literalFolders : this.#literal;
+      literals.set(isAnchored ? `/${text}` : text, { order, isNegative });
+      this.#hasAnchoredLiterals ||= isAnchored;
+      return;
     }
-    const end = PLAIN_END.exec(text.slice(-PLAIN_END_CHARS_MAX))?.[0] ?? '';
-    const patterns = (isTied ? gitPatterns(text, start) : [text]).map((one) => pathPattern(one));
-    if (!patterns.every(({ isWhole }) => isWhole)) return [];
-    return [{ order, isNegative, foldersOnly, isTied, start, end, patterns }];
+
+    const literalEnd = LITERAL_END.exec(text.slice(-LITERAL_END_CHARS_MAX))?.[0] ?? '';
+    const alternatives = isAnchored ? gitPatterns(text, literalStart) : [text];
+    const patterns = alternatives.map((one) => pathPattern(one));
+    if (!patterns.every(({ isWellFormed }) => isWellFormed)) return;
+    const rule = { order, isNegative, foldersOnly, isAnchored, literalStart, literalEnd, patterns };
+    this.#wildcardRules.push(rule);
   }
 
+  /** The rule that decides about the path, if any. `name` is the path's last name. */
   lastMatch(path: string, name: string, isFolder: boolean): Rule | undefined {
     const below = path.slice(this.#prefix.length);
-    let last = this.#literalFor(name, isFolder);
-    if (this.#hasTied) last = lastOf(last, this.#literalFor(`/${below}`, isFolder));
-    let tiedNames: readonly string[] | undefined;
-    for (const rule of this.#wild) {
-      if (rule.order < (last?.order ?? 0)) break;
-      const subject = rule.isTied ? below : name;
-      if (
-        (rule.foldersOnly && !isFolder) ||
-        !name.endsWith(rule.end) ||
-        !subject.startsWith(rule.start)
-      )
-        continue;
-      const names = rule.isTied ? (tiedNames ??= below.split('/')) : [name];
+    let literal = this.#literalFor(name, isFolder);
+    if (this.#hasAnchoredLiterals)
+      literal = lastOf(literal, this.#literalFor(`/${below}`, isFolder));
+
+    // The path is split only once a rule needs that.
+    let namesBelow: readonly string[] | undefined;
+    for (const rule of this.#wildcardRules) {
+      if (rule.order < (literal?.order ?? 0)) break;
+      if (rule.foldersOnly && !isFolder) continue;
+      const subject = rule.isAnchored ? below : name;
+      if (!name.endsWith(rule.literalEnd) || !subject.startsWith(rule.literalStart)) continue;
+
+      const names = rule.isAnchored ? (namesBelow ??= below.split('/')) : [name];
       for (const pattern of rule.patterns) if (matchesPath(pattern, names)) return rule;
     }
-    return last;
+    return literal;
   }
 
   #literalFor(key: string, isFolder: boolean): Rule | undefined {
@@ -217,12 +229,12 @@ const lastOf = (one: Rule | undefined, other: Rule | undefined): Rule | undefine
 // In git, `a**/b` also matches `ab`, so this returns `ab` and `a*/**/b` for it, and other patterns
 // as they are.
 function gitPatterns(text: string, textBeforeWildcard: string): readonly string[] {
+  const beginsName = textBeforeWildcard === '' || textBeforeWildcard.endsWith('/');
+  if (beginsName) return [text];
   const rest = text.slice(textBeforeWildcard.length);
-  const stars =
-    textBeforeWildcard === '' || textBeforeWildcard.endsWith('/')
-      ? null
-      : /^\*\*+(?=\/|$)/.exec(rest);
+  const stars = /^\*\*+(?=\/|$)/.exec(rest);
   if (stars === null) return [text];
+
   const after = rest.slice(stars[0].length);
   return [
     `${textBeforeWildcard}${after === '' ? '*' : after.slice(1)}`,
@@ -264,28 +276,31 @@ export function patternsBelow(text: string, names: readonly string[]): string[] 
     // gitignore(5): without a slash, or with one at the end only, a pattern matches names at any
     // depth.
     if (!pattern.slice(0, -1).includes('/')) return [line];
-    const parts = pattern.replace(/^\//, '').split('/');
-    const remainders = startsOfRest(parts, names).map((place) => parts.slice(place).join('/'));
+
+    const segments = pattern.replace(/^\//, '').split('/');
+    const remainders = startsOfRest(segments, names).map((place) =>
+      segments.slice(place).join('/'),
+    );
     // An empty rest means that the pattern matches one of the folders on the way.
     return remainders.filter((rest) => rest !== '').map((rest) => `${negation}/${rest}`);
   });
 }
 
 /**
- * Matches folders with the first parts of a pattern.
- * @returns the places in `parts` at which its rest may begin
+ * Matches folders with the first segments of a pattern.
+ * @returns the places in `segments` at which its rest may begin
  */
-function startsOfRest(parts: readonly string[], names: readonly string[]): number[] {
+function startsOfRest(segments: readonly string[], names: readonly string[]): number[] {
   let places = new Set([0]);
   for (const name of names) {
     const next = new Set<number>();
     // The loop also visits the places that it adds: a `**` may stand for no folder at all.
     for (const place of places) {
-      const part = parts[place] ?? '';
-      if (/^\*\*+$/.test(part)) {
+      const segment = segments[place] ?? '';
+      if (/^\*\*+$/.test(segment)) {
         next.add(place);
         places.add(place + 1);
-      } else if (matchesPath(pathPattern(part), [name])) next.add(place + 1);
+      } else if (matchesPath(pathPattern(segment), [name])) next.add(place + 1);
     }
     places = next;
   }

@@ -4,6 +4,7 @@ import { matchesPath, mayMatchBelow, type PathPattern, pathPattern } from './pat
 const ALTERNATIVES_MAX = 64;
 
 interface Glob extends PathPattern {
+  /** The glob as the user gave it, before its braces were expanded. */
   readonly source: string;
   readonly isNegative: boolean;
 }
@@ -33,14 +34,16 @@ export class OutputGlobs {
 
   /** The globs that match none of the paths, for a notice. Globs with `!` don't count. */
   unmatchedBy(paths: Iterable<string>): string[] {
-    let open = this.#globs.filter(({ isNegative }) => !isNegative);
+    let unmatched = this.#globs.filter(({ isNegative }) => !isNegative);
     for (const path of paths) {
-      if (open.length === 0) break;
+      if (unmatched.length === 0) break;
       const names = path.split('/');
-      const matched = open.filter((glob) => matchesPath(glob, names)).map(({ source }) => source);
-      open = open.filter(({ source }) => !matched.includes(source));
+      const matched = unmatched
+        .filter((glob) => matchesPath(glob, names))
+        .map(({ source }) => source);
+      unmatched = unmatched.filter(({ source }) => !matched.includes(source));
     }
-    return [...new Set(open.map(({ source }) => source))];
+    return [...new Set(unmatched.map(({ source }) => source))];
   }
 
   mayMatchBelow(folder: string): boolean {
@@ -53,7 +56,10 @@ function parseGlob(source: string, expanded: string): Glob[] {
   const isNegative = expanded.startsWith('!');
   const path = isNegative ? expanded.slice(1) : expanded;
   const names = path.split('/').filter((name) => name !== '' && name !== '.');
-  return names.length === 0 ? [] : [{ source, ...pathPattern(names.join('/'), true), isNegative }];
+  if (names.length === 0) return [];
+
+  const withAllBelow = true;
+  return [{ source, ...pathPattern(names.join('/'), withAllBelow), isNegative }];
 }
 
 /**
@@ -73,8 +79,9 @@ function expandBraces(glob: string): string[] {
 function expandFirstBraces(glob: string): string[] {
   const match = /\{([^{}]*,[^{}]*)\}/.exec(glob);
   if (match === null) return [glob];
-  const [whole, body = ''] = match;
-  return body
-    .split(',')
-    .map((choice) => glob.slice(0, match.index) + choice + glob.slice(match.index + whole.length));
+
+  const [whole, choices = ''] = match;
+  const before = glob.slice(0, match.index);
+  const after = glob.slice(match.index + whole.length);
+  return choices.split(',').map((choice) => before + choice + after);
 }

@@ -1,11 +1,12 @@
-/**
- * Matches glob patterns in bounded time. They may come from another node, and a regular expression
- * could backtrack for years. Only the last `*` or `**` is ever tried again: everything before it
- * was matched as early as possible.
- */
+// Matches glob patterns in bounded time. They may come from another node, and a regular expression
+// could backtrack for years. Only the last `*` or `**` is ever tried again: everything before it
+// was matched as early as possible.
+
 const ANY_DEPTH = '**';
+/** The token for `*`. Those for wildcards are numbers, since a string stands for itself. */
 const ANY_CHARACTERS = 1;
-const ANY_CHARACTER = 2;
+/** The token for `?`. */
+const ONE_CHARACTER = 2;
 /**
  * Stands for `[…]`. `ranges` has the first and the last character of each range, one after the
  * other.
@@ -14,8 +15,9 @@ interface CharacterClass {
   readonly isNegative: boolean;
   readonly ranges: string;
 }
-type Token = string | CharacterClass | typeof ANY_CHARACTERS | typeof ANY_CHARACTER;
-type PathPart = typeof ANY_DEPTH | readonly Token[];
+type Token = string | CharacterClass | typeof ANY_CHARACTERS | typeof ONE_CHARACTER;
+/** What a pattern has between two slashes. */
+type Segment = typeof ANY_DEPTH | readonly Token[];
 
 /** Ranges of `[[:digit:]]` and the like, ASCII only, as in git. */
 const NAMED_RANGES: Readonly<Record<string, string>> = {
@@ -35,11 +37,11 @@ const NAMED_RANGES: Readonly<Record<string, string>> = {
 const NAMED_RANGE = /\[:([a-z]{0,9}):\]/y;
 
 export interface PathPattern {
-  readonly parts: readonly PathPart[];
+  readonly segments: readonly Segment[];
   /**
    * False if a `[` is never closed or the last character is a backslash. Git ignores such patterns.
    */
-  readonly isWhole: boolean;
+  readonly isWellFormed: boolean;
 }
 
 /**
@@ -48,36 +50,47 @@ export interface PathPattern {
  * @param withAllBelow what matches a folder also matches all that is in it
  */
 export function pathPattern(text: string, withAllBelow = false): PathPattern {
-  const parts: PathPart[] = [];
+  const segments: Segment[] = [];
   let tokens: Token[] = [];
-  let isWhole = true;
-  let start = 0;
+  let isWellFormed = true;
+  let segmentStart = 0;
+
   for (let at = 0; at <= text.length; at++) {
     const character = text.charAt(at);
     if (character === '/' || at === text.length) {
-      // Git reads three or more stars as two.
-      const isAnyDepth = /^\*\*+$/.test(text.slice(start, at));
-      if (!isAnyDepth) parts.push(tokens);
-      else if (parts.at(-1) !== ANY_DEPTH) parts.push(ANY_DEPTH);
+      addSegment(segments, text.slice(segmentStart, at), tokens);
       tokens = [];
-      start = at + 1;
+      segmentStart = at + 1;
     } else if (character === '*') {
       if (tokens.at(-1) !== ANY_CHARACTERS) tokens.push(ANY_CHARACTERS);
-    } else if (character === '?') tokens.push(ANY_CHARACTER);
-    else if (character === '[' && isWhole) {
+    } else if (character === '?') {
+      tokens.push(ONE_CHARACTER);
+    } else if (character === '[' && isWellFormed) {
       const found = classAt(text, at);
-      isWhole = found !== null;
+      isWellFormed = found !== null;
       tokens.push(found?.token ?? character);
       at = found?.end ?? at;
-    } else if (character === '\\' && text.charAt(at + 1) !== '/') {
+    } else if (character === '\\') {
+      // A slash ends the segment even after a backslash.
+      if (text.charAt(at + 1) === '/') continue;
       at += 1;
-      isWhole &&= at < text.length;
+      isWellFormed &&= at < text.length;
       tokens.push(text.charAt(at) || character);
-    } else if (character !== '\\') tokens.push(character);
+    } else {
+      tokens.push(character);
+    }
   }
-  if (parts.at(-1) === ANY_DEPTH) parts.splice(-1, 0, [ANY_CHARACTERS]);
-  else if (withAllBelow) parts.push(ANY_DEPTH);
-  return { parts, isWhole };
+
+  if (segments.at(-1) === ANY_DEPTH) segments.splice(-1, 0, [ANY_CHARACTERS]);
+  else if (withAllBelow) segments.push(ANY_DEPTH);
+  return { segments, isWellFormed };
+}
+
+function addSegment(segments: Segment[], text: string, tokens: readonly Token[]): void {
+  // Git reads three or more stars as two.
+  const isAnyDepth = /^\*\*+$/.test(text);
+  if (!isAnyDepth) segments.push(tokens);
+  else if (segments.at(-1) !== ANY_DEPTH) segments.push(ANY_DEPTH);
 }
 
 /**
@@ -91,40 +104,48 @@ function classAt(
   const isNegative = /[!^]/.test(text.charAt(start + 1));
   const first = isNegative ? start + 2 : start + 1;
   let ranges = '';
-  let previous = '';
-  // A `]` as the first character is a member of the class.
+  // The last member, if a `-` can make a range of it.
+  let rangeStart = '';
+
   for (let at = first; at < text.length; at++) {
-    let character = text.charAt(at);
+    const character = text.charAt(at);
+    // A `]` as the first character is a member of the class.
     if (character === ']' && at > first) return { token: { isNegative, ranges }, end: at };
+
     NAMED_RANGE.lastIndex = at;
     const named = character === '[' ? NAMED_RANGE.exec(text) : null;
+    if (named !== null) {
+      const [whole, name = ''] = named;
+      if (!Object.hasOwn(NAMED_RANGES, name)) return null;
+      ranges += NAMED_RANGES[name] ?? '';
+      rangeStart = '';
+      at += whole.length - 1;
+      continue;
+    }
+
     // A `-` before the closing `]` is a literal character.
-    const isRange = character === '-' && previous !== '' && text.charAt(at + 1) !== ']';
+    const isRange = character === '-' && rangeStart !== '' && text.charAt(at + 1) !== ']';
     if (isRange) at += 1;
     if (text.charAt(at) === '\\') at += 1;
-    character = text.charAt(at);
-    if (named !== null) {
-      if (!Object.hasOwn(NAMED_RANGES, named[1] ?? '')) return null;
-      ranges += NAMED_RANGES[named[1] ?? ''] ?? '';
-      at += named[0].length - 1;
-    } else ranges += (isRange ? previous : character) + character;
-    previous = isRange || named !== null ? '' : character;
+    const member = text.charAt(at);
+    ranges += (isRange ? rangeStart : member) + member;
+    rangeStart = isRange ? '' : member;
   }
   return null;
 }
 
-export const matchesPath = ({ parts }: PathPattern, names: readonly string[]): boolean =>
-  matchesAll(parts, names, ANY_DEPTH, matchesName);
+export const matchesPath = ({ segments }: PathPattern, names: readonly string[]): boolean =>
+  matchesAll(segments, names, ANY_DEPTH, matchesName);
 
 /**
  * Whether a pattern that was compiled `withAllBelow` may match something in the folder that has
  * these names.
  */
-export function mayMatchBelow({ parts }: PathPattern, folder: readonly string[]): boolean {
+export function mayMatchBelow({ segments }: PathPattern, folder: readonly string[]): boolean {
   for (const [index, name] of folder.entries()) {
-    const part = parts[index];
-    if (part === undefined || part === ANY_DEPTH) return true;
-    if (!matchesName(part, name)) return false;
+    const segment = segments[index];
+    if (segment === undefined || segment === ANY_DEPTH) return true;
+    if (!matchesName(segment, name)) return false;
   }
   return true;
 }
@@ -144,21 +165,27 @@ function matchesAll<Step, Star>(
 ): boolean {
   let step = 0;
   let at = 0;
-  let lastStar = -1;
-  let lastStarAt = 0;
+  let lastStarStep = -1;
+  // Where in the subject the match of the last star ends.
+  let lastStarEnd = 0;
+
   while (at < subject.length) {
     if (steps[step] === star) {
-      lastStar = step++;
-      lastStarAt = at;
+      lastStarStep = step;
+      lastStarEnd = at;
+      step++;
     } else if (step < steps.length && fits(steps[step] as Step, subject[at] ?? '')) {
       step++;
       at++;
-    } else if (lastStar < 0) return false;
-    else {
-      step = lastStar + 1;
-      at = ++lastStarAt;
+    } else {
+      if (lastStarStep < 0) return false;
+      // The last star takes one more, and the steps after it are tried again.
+      lastStarEnd++;
+      step = lastStarStep + 1;
+      at = lastStarEnd;
     }
   }
+
   while (steps[step] === star) step++;
   return step === steps.length;
 }
@@ -168,7 +195,7 @@ function matchesCharacter(
   character: string,
 ): boolean {
   if (typeof token === 'string') return token === character;
-  if (token === ANY_CHARACTER) return true;
+  if (token === ONE_CHARACTER) return true;
   for (let at = 0; at < token.ranges.length; at += 2) {
     if (character >= token.ranges.charAt(at) && character <= token.ranges.charAt(at + 1))
       return !token.isNegative;

@@ -29,6 +29,7 @@ const TEXTS_BYTES_MAX = 1024 * MIB;
 const PACK = /^pack-(\d+)$/;
 /** The name of the temporary file into which a large content is copied before it is renamed. */
 const COPY = 'copy';
+/** The ending of a large content that is stored as its difference to another version. */
 const DIFFERENCE = '.difference';
 const LARGE = /^([0-9a-f]{64})(?:\.difference)?$/;
 
@@ -45,7 +46,8 @@ export class ContentStore {
   readonly #packBytes = new Map<number, number>();
   /** The room that each large content takes, by the name of its file. */
   readonly #largeBytes = new Map<string, number>();
-  #pack = 0;
+  /** The number of the pack to which contents are appended. */
+  #newestPack = 0;
   /** The contents that the next `flush` appends to the newest pack, by their hash. */
   #unwritten = new Map<string, Uint8Array>();
   /**
@@ -58,27 +60,27 @@ export class ContentStore {
     this.#folder = folder;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     this.#index = new StoredMap(join(folder, 'index'));
+
     for (const name of readdirSync(folder)) {
       const number = Number(PACK.exec(name)?.[1] ?? -1);
       if (number >= 0) this.#packBytes.set(number, statSync(join(folder, name)).size);
       if (LARGE.test(name)) this.#noteLarge(name);
       if (name === COPY) rmSync(join(folder, name));
-      this.#pack = Math.max(this.#pack, number);
+      this.#newestPack = Math.max(this.#newestPack, number);
     }
   }
 
   /** The room that all contents take on the disk. */
   get bytes(): number {
-    return [...this.#packBytes.values(), ...this.#largeBytes.values()].reduce(
-      (sum, bytes) => sum + bytes,
-      0,
-    );
+    const sizes = [...this.#packBytes.values(), ...this.#largeBytes.values()];
+    return sizes.reduce((sum, bytes) => sum + bytes, 0);
   }
 
   bytesOf(hash: string): number {
-    const large =
-      (this.#largeBytes.get(hash) ?? 0) + (this.#largeBytes.get(hash + DIFFERENCE) ?? 0);
-    return large + (this.#index.get(hash)?.[2] ?? 0);
+    const whole = this.#largeBytes.get(hash) ?? 0;
+    const asDifference = this.#largeBytes.get(hash + DIFFERENCE) ?? 0;
+    const inPack = this.#index.get(hash)?.[2] ?? 0;
+    return whole + asDifference + inPack;
   }
 
   /** Whether this content is kept, and could be the base of a merge. */
@@ -107,8 +109,11 @@ export class ContentStore {
    * may have damaged.
    */
   keepVerified(hash: string, bytes: Uint8Array): void {
-    if (this.read(hash) === null) this.#add(hash, bytes);
-    else this.#unsynced.add(this.#pathOf(this.#index.get(hash)?.[0] ?? this.#pack));
+    if (this.read(hash) === null) return this.#add(hash, bytes);
+
+    // The stored copy may have been written without an fsync.
+    const pack = this.#index.get(hash)?.[0] ?? this.#newestPack;
+    this.#unsynced.add(this.#pathOf(pack));
   }
 
   #add(hash: string, bytes: Uint8Array): void {
@@ -126,13 +131,17 @@ export class ContentStore {
    */
   keepFile(hash: string, from: string | Buffer, hasThatHash = (): boolean => true): boolean {
     if (this.has(hash)) return true;
+
     const temporary = join(this.#folder, COPY);
     copyWithHoles(from, temporary, constants.COPYFILE_FICLONE);
-    const isSound = hasThatHash();
-    if (isSound) flushPath(temporary);
-    if (isSound) this.#commitCopy(hash);
-    else rmSync(temporary);
-    return isSound;
+    if (!hasThatHash()) {
+      rmSync(temporary);
+      return false;
+    }
+
+    flushPath(temporary);
+    this.#commitCopy(hash);
+    return true;
   }
 
   /**
@@ -140,7 +149,10 @@ export class ContentStore {
    * smaller.
    */
   async keepAsDifference(hash: string, base: readonly Chunk[]): Promise<void> {
-    if (!(await writeDifference(join(this.#folder, hash), base, join(this.#folder, COPY)))) return;
+    const whole = join(this.#folder, hash);
+    const isWritten = await writeDifference(whole, base, join(this.#folder, COPY));
+    if (!isWritten) return;
+
     this.#commitCopy(hash + DIFFERENCE);
     this.#dropLargeFile(hash);
   }
@@ -178,6 +190,7 @@ export class ContentStore {
     const contents = this.#unwritten;
     this.#unwritten = new Map();
     if (contents.size > 0) this.#write(contents);
+
     if (!mustSync || this.#unsynced.size === 0) return;
     for (const file of [...this.#unsynced, join(this.#folder, 'index')])
       ifThere(() => flushPath(file));
@@ -185,34 +198,30 @@ export class ContentStore {
   }
 
   #write(contents: ReadonlyMap<string, Uint8Array>): void {
-    const offset = this.#packBytes.get(this.#pack) ?? 0;
-    const parts = [...contents.values()];
-    const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-    closing(
-      openSync(this.#pathOf(this.#pack), constants.O_WRONLY | constants.O_CREAT, 0o600),
-      (fd) => {
-        const written = writevSync(fd, parts, offset);
-        // A second write throws the error that cut the first one short.
-        if (written < bytes)
-          writeWhole(fd, Buffer.concat(parts).subarray(written), offset + written);
-        this.#unsynced.add(this.#pathOf(this.#pack));
-      },
-    );
+    const offset = this.#packBytes.get(this.#newestPack) ?? 0;
+    const packFile = this.#pathOf(this.#newestPack);
+    closing(openSync(packFile, constants.O_WRONLY | constants.O_CREAT, 0o600), (fd) => {
+      writeAll(fd, [...contents.values()], offset);
+      this.#unsynced.add(packFile);
+    });
+
     let end = offset;
     for (const [hash, { length }] of contents) {
-      this.#index.set(hash, [this.#pack, end, length]);
+      this.#index.set(hash, [this.#newestPack, end, length]);
       end += length;
     }
-    this.#packBytes.set(this.#pack, end);
-    if (end >= PACK_BYTES_MAX) this.#pack += 1;
+    this.#packBytes.set(this.#newestPack, end);
+    if (end >= PACK_BYTES_MAX) this.#newestPack += 1;
     this.#index.flush();
   }
 
   /** A content of at most TEXT_BYTES_MAX; null if it is not kept, larger or damaged. */
   read(hash: string): Uint8Array | null {
-    const [pack, offset, size] = this.#index.get(hash) ?? [];
-    if (pack === undefined || offset === undefined || size === undefined || size > TEXT_BYTES_MAX)
-      return null;
+    const location = this.#index.get(hash);
+    if (location === undefined) return null;
+    const [pack, offset, size] = location;
+    if (size > TEXT_BYTES_MAX) return null;
+
     const fd = ifThere(() => openSync(this.#pathOf(pack), 'r'));
     if (fd === null) return null;
     const bytes = closing(fd, () => readAt(fd, offset, size));
@@ -225,13 +234,13 @@ export class ContentStore {
    */
   copyTo(hash: string, path: string): boolean {
     const bytes = this.read(hash);
-    if (bytes === null)
-      return (
-        ifThere(() => copyWithHoles(join(this.#folder, hash), path, constants.COPYFILE_FICLONE)) !==
-        null
-      );
-    writeFileWithHoles(path, bytes);
-    return true;
+    if (bytes !== null) {
+      writeFileWithHoles(path, bytes);
+      return true;
+    }
+
+    const largeFile = join(this.#folder, hash);
+    return ifThere(() => copyWithHoles(largeFile, path, constants.COPYFILE_FICLONE)) !== null;
   }
 
   dropLarge(isNeeded: (hash: string) => boolean): void {
@@ -252,30 +261,44 @@ export class ContentStore {
 
   /** Rewrites the packs of which less than this share is needed. */
   #compact(isNeeded: (hash: string) => boolean, share: number): void {
-    const needed = new Map<number, number>();
+    const neededBytes = new Map<number, number>();
     for (const [hash, [pack, , size]] of this.#index.all) {
-      if (isNeeded(hash)) needed.set(pack, (needed.get(pack) ?? 0) + size);
+      if (isNeeded(hash)) neededBytes.set(pack, (neededBytes.get(pack) ?? 0) + size);
       else this.#index.delete(hash);
     }
-    const sparse = [...this.#packBytes].filter(
-      ([pack, bytes]) => (needed.get(pack) ?? 0) < bytes * share,
+
+    const wasteful = [...this.#packBytes].filter(
+      ([pack, bytes]) => (neededBytes.get(pack) ?? 0) < bytes * share,
     );
-    if (sparse.length > 0) this.#pack += 1;
-    for (const [pack] of sparse) {
-      for (const [hash, [of]] of Array.from(this.#index.all)) {
-        const bytes = of === pack ? this.read(hash) : null;
-        if (bytes !== null) this.#add(hash, bytes);
-        else if (of === pack) this.#index.delete(hash);
-      }
-      this.flush(true);
-      this.#index.flush();
-      rmSync(this.#pathOf(pack));
-      this.#packBytes.delete(pack);
-    }
+    // The newest pack may be among them, so their contents move to a new one.
+    if (wasteful.length > 0) this.#newestPack += 1;
+    for (const [pack] of wasteful) this.#dissolve(pack);
     this.#index.flush();
+  }
+
+  /** Moves the contents of a pack to the newest one, and deletes it once they are on the disk. */
+  #dissolve(pack: number): void {
+    for (const [hash, [packOfHash]] of Array.from(this.#index.all)) {
+      if (packOfHash !== pack) continue;
+      const bytes = this.read(hash);
+      if (bytes === null) this.#index.delete(hash);
+      else this.#add(hash, bytes);
+    }
+
+    this.flush(true);
+    this.#index.flush();
+    rmSync(this.#pathOf(pack));
+    this.#packBytes.delete(pack);
   }
 
   #pathOf(pack: number): string {
     return join(this.#folder, `pack-${pack}`);
   }
+}
+
+function writeAll(fd: number, contents: readonly Uint8Array[], offset: number): void {
+  const bytes = contents.reduce((sum, { length }) => sum + length, 0);
+  const written = writevSync(fd, contents, offset);
+  // A second write throws the error that cut the first one short.
+  if (written < bytes) writeWhole(fd, Buffer.concat(contents).subarray(written), offset + written);
 }

@@ -23,28 +23,22 @@ export async function writeDifference(
   base: readonly Chunk[],
   to: string,
 ): Promise<boolean> {
-  const offsets = offsetsOf(base);
+  const offsetsInBase = offsetsOf(base);
   const from = openSync(whole, 'r');
   const chunker = new Chunker(base);
   const slice = new TimeSlice();
+
   return closingAsync(from, async () => {
     await slice.runInSlices(hashSteps(from, chunker.add));
     const chunks = chunker.finish();
-    const ownBytes = chunks.reduce(
-      (sum, { hash, size }) => sum + (offsets.has(hash) ? 0 : size),
-      0,
-    );
-    if (ownBytes * 2 > fstatSync(from).size) return false;
+    const newChunks = chunks.filter(({ hash }) => !offsetsInBase.has(hash));
+    const newBytes = newChunks.reduce((sum, { size }) => sum + size, 0);
+    if (newBytes * 2 > fstatSync(from).size) return false;
+
     await closingAsync(openSync(to, 'w', 0o600), async (fd) => {
       let at = 0;
       for (const { hash, size } of chunks) {
-        const header = Buffer.alloc(HEADER_BYTES);
-        header.writeUInt32LE(size);
-        header.writeDoubleLE(offsets.get(hash) ?? NOT_IN_BASE, SIZE_BYTES);
-        writeWhole(
-          fd,
-          offsets.has(hash) ? header : Buffer.concat([header, readAt(from, at, size)]),
-        );
+        writeWhole(fd, recordOfChunk(from, at, size, offsetsInBase.get(hash)));
         at += size;
         if (slice.isOver()) await slice.pause();
       }
@@ -52,6 +46,19 @@ export async function writeDifference(
     });
     return true;
   });
+}
+
+/** The record for the chunk that lies at `at` in the open file. */
+function recordOfChunk(
+  fd: number,
+  at: number,
+  size: number,
+  offsetInBase: number | undefined,
+): Buffer {
+  const header = Buffer.alloc(HEADER_BYTES);
+  header.writeUInt32LE(size);
+  header.writeDoubleLE(offsetInBase ?? NOT_IN_BASE, SIZE_BYTES);
+  return offsetInBase === undefined ? Buffer.concat([header, readAt(fd, at, size)]) : header;
 }
 
 /**
@@ -64,26 +71,30 @@ export async function applyDifference(
   to: string,
 ): Promise<void> {
   const from = openSync(difference, 'r');
+  return closingAsync(from, () =>
+    closingAsync(openSync(to, 'w', 0o600), (toFd) => applyRecords(from, baseFd, toFd)),
+  );
+}
+
+async function applyRecords(differenceFd: number, baseFd: number, toFd: number): Promise<void> {
   const buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX);
   const slice = new TimeSlice();
-  const write = async (fd: number): Promise<void> => {
-    let read = 0;
-    let written = 0;
-    for (;;) {
-      const header = readAt(from, read, HEADER_BYTES);
-      if (header.length < HEADER_BYTES) return;
-      const size = Math.min(header.readUInt32LE(0), CHUNK_BYTES_MAX);
-      const offset = header.readDoubleLE(SIZE_BYTES);
-      read += HEADER_BYTES;
-      const bytes =
-        offset === NOT_IN_BASE
-          ? readAt(from, read, size, buffer)
-          : readAt(baseFd, offset, size, buffer);
-      writeWithHoles(fd, bytes, written);
-      written += size;
-      if (offset === NOT_IN_BASE) read += size;
-      if (slice.isOver()) await slice.pause();
+  let read = 0;
+  let written = 0;
+  for (;;) {
+    const header = readAt(differenceFd, read, HEADER_BYTES);
+    if (header.length < HEADER_BYTES) return;
+    const size = Math.min(header.readUInt32LE(0), CHUNK_BYTES_MAX);
+    const offsetInBase = header.readDoubleLE(SIZE_BYTES);
+    read += HEADER_BYTES;
+
+    if (offsetInBase === NOT_IN_BASE) {
+      writeWithHoles(toFd, readAt(differenceFd, read, size, buffer), written);
+      read += size;
+    } else {
+      writeWithHoles(toFd, readAt(baseFd, offsetInBase, size, buffer), written);
     }
-  };
-  return closingAsync(from, () => closingAsync(openSync(to, 'w', 0o600), write));
+    written += size;
+    if (slice.isOver()) await slice.pause();
+  }
 }

@@ -123,6 +123,7 @@ export class Shelf {
     this.#hasChanged = true;
     const before = this.#sets.get(id);
     this.#sets.set(id, isEmpty ? null : set);
+
     try {
       this.#sets.flush();
     } catch (error) {
@@ -142,14 +143,17 @@ export class Shelf {
    */
   updateFiles(id: string, { newRecords, markInDoubt = new Set() }: FileUpdates): void {
     const set = this.#sets.get(id);
-    if (set === undefined || set.isGone === true || newRecords.length + markInDoubt.size === 0)
-      return;
-    const byPath = new Map(newRecords.map((file) => [file.path, file]));
-    const known = new Set(set.files.map(({ path }) => path));
-    const own = set.files.map((file): ShelfFile =>
-      markInDoubt.has(file.path) ? { ...file, isInDoubt: true } : (byPath.get(file.path) ?? file),
-    );
-    this.put({ ...set, files: [...own, ...newRecords.filter(({ path }) => !known.has(path))] }, id);
+    if (set === undefined || set.isGone === true) return;
+    if (newRecords.length === 0 && markInDoubt.size === 0) return;
+
+    const newByPath = new Map(newRecords.map((file) => [file.path, file]));
+    const updated = set.files.map((file): ShelfFile => {
+      if (markInDoubt.has(file.path)) return { ...file, isInDoubt: true };
+      return newByPath.get(file.path) ?? file;
+    });
+    const knownPaths = new Set(set.files.map(({ path }) => path));
+    const added = newRecords.filter(({ path }) => !knownPaths.has(path));
+    this.put({ ...set, files: [...updated, ...added] }, id);
   }
 
   /**
@@ -185,8 +189,9 @@ export class Shelf {
    */
   evict(id: string): void {
     const set = this.#sets.get(id);
-    if (set !== undefined)
-      this.put(this.#sets.all.size > 2 * SETS_MAX ? null : tombstoneOf(set), id);
+    if (set === undefined) return;
+    const hasTooManyMarkers = this.#sets.all.size > 2 * SETS_MAX;
+    this.put(hasTooManyMarkers ? null : markerOf(set), id);
   }
 
   /**
@@ -194,10 +199,11 @@ export class Shelf {
    * @returns all of these sets
    */
   evictBefore(momentMs: number, nowMs: number): ShelfSet[] {
+    const twiceAsOldMs = 2 * momentMs - nowMs;
     const old = this.all.filter(([, { atMs }]) => atMs < momentMs);
     for (const [id, set] of old) {
-      if (set.atMs < 2 * momentMs - nowMs) this.put(null, id);
-      else if (set.isGone !== true) this.put(tombstoneOf(set), id);
+      if (set.atMs < twiceAsOldMs) this.put(null, id);
+      else if (set.isGone !== true) this.put(markerOf(set), id);
     }
     return old.map(([, set]) => set);
   }
@@ -221,7 +227,7 @@ function joinedFiles(earlier: ShelfSet, later: ShelfSet): ShelfFile[] | null {
   return [...files.values()];
 }
 
-const tombstoneOf = (set: ShelfSet): ShelfSet => ({ ...set, files: [], git: [], isGone: true });
+const markerOf = (set: ShelfSet): ShelfSet => ({ ...set, files: [], git: [], isGone: true });
 
 /** Whether all of the set is applied here, so that only `undo` needs it. */
 export const isUndoOnly = ({ files, git }: ShelfSet): boolean =>
