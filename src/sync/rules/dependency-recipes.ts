@@ -1,3 +1,5 @@
+// The table of package managers: which folders each makes, by which lockfile it is recognised, and
+// how an executor runs it.
 import { quoteWord } from '../../util/index.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
@@ -13,7 +15,7 @@ export interface DependencyRecipe {
   /** The program that the tool runs on, whose version matters too; null if there is none. */
   readonly runtime: string | null;
   /**
-   * The folders (with `makesFiles`, the files) that the tool makes, by the last parts of their
+   * The folders (with `makesFiles`, the files) that the tool makes, by the last names of their
    * paths.
    */
   readonly makes: readonly string[];
@@ -334,11 +336,10 @@ export function isBuildFolder(path: string): boolean {
  */
 export function isOnlyNamedLikeDependencies(path: string, has: (file: string) => boolean): boolean {
   const isRuledOut = (recipe: DependencyRecipe): boolean => {
-    const above = path.slice(0, -(matchedSuffix(recipe, path) ?? '').length);
-    return (
-      recipe.hasEverydayName === true &&
-      !recipe.inputs.some((name) => typeof name === 'string' && has(above + name))
-    );
+    if (recipe.hasEverydayName !== true) return false;
+    const suffix = matchedSuffix(recipe, path) ?? '';
+    const above = path.slice(0, -suffix.length);
+    return !recipe.inputs.some((name) => typeof name === 'string' && has(above + name));
   };
   const recipes = recipesFor(path);
   return recipes.length > 0 && recipes.every(isRuledOut);
@@ -358,8 +359,9 @@ export function recipesFor(path: string): readonly DependencyRecipe[] {
   return RECIPES.filter((recipe) => matchedSuffix(recipe, path) !== undefined);
 }
 
+/** Which of the recipe's `makes` the path ends with. */
 export function matchedSuffix({ makes }: DependencyRecipe, path: string): string | undefined {
-  return makes.find((part) => path === part || path.endsWith(`/${part}`));
+  return makes.find((suffix) => path === suffix || path.endsWith(`/${suffix}`));
 }
 
 /**

@@ -45,6 +45,8 @@ export const GIT_FILE_BYTES_MAX = 4 * 1024 * 1024;
 const REF_BYTES_MAX = 1024;
 const SHORT_ID_CHARS = 7;
 
+const OBJECT_AT_LINE_START = /(?<=^|\n)(?:[0-9a-f]{40}|[0-9a-f]{64})(?!\S)/g;
+/** The keys besides HEAD, refs and the index whose lines begin with an object. */
 const NAMES_OBJECTS = /^(?:stash|file:(?:[A-Z_]+_HEAD|MERGE_AUTOSTASH))$/;
 export const REF_THAT_COMES_HOME = /^refs\/(?:heads|tags|remotes|notes)\//;
 /** See git-check-ref-format(1). */
@@ -98,6 +100,7 @@ export function withDelta(state: GitState, delta: GitDelta): GitState {
 export function outdatesDelta(read: GitState, now: GitState, delta: GitDelta): boolean {
   const changed = deltaOf(read, now);
   if (changed.length === 0) return false;
+
   const needed = new Set([
     ...delta.map(([key]) => key),
     branchOf(read),
@@ -137,17 +140,18 @@ export const onlyGoesThere = (key: string): boolean =>
  * follow one of the user's remotes.
  */
 export function changesRemote(here: GitState, key: string, value: string | null): boolean {
-  const mine = here.get(key) ?? null;
-  if (mine === value || (mine === null && isEmpty(here))) return false;
+  const valueHere = here.get(key) ?? null;
+  if (valueHere === value || (valueHere === null && isEmpty(here))) return false;
+
+  const replacesValue = valueHere !== null && value !== null;
   if (/^config:branch\..*\.remote$/s.test(key)) {
-    const remote = mine ?? value;
-    return (
-      (mine !== null && value !== null) ||
-      (remote !== '.' && !here.has(`${CONFIG}remote.${remote}.url`))
-    );
+    const remote = valueHere ?? value;
+    // The remote `.` is the repository itself.
+    const isKnownRemote = remote === '.' || here.has(`${CONFIG}remote.${remote}.url`);
+    return replacesValue || !isKnownRemote;
   }
   if (key.startsWith(`${CONFIG}remote.`)) return true;
-  return /^config:submodule\..*\.url$/s.test(key) && mine !== null && value !== null;
+  return /^config:submodule\..*\.url$/s.test(key) && replacesValue;
 }
 
 const STAGE = /^1(?:00644|00755|20000|60000) \S+ [0-3] a?s?i?$/;
@@ -227,7 +231,7 @@ export function objectsOf(key: string, value: string | null | undefined): string
       mode === SUBMODULE_MODE || flags.includes('i') ? [] : id,
     );
   if (key !== 'HEAD' && !isRef(key) && !NAMES_OBJECTS.test(key)) return [];
-  return value?.match(/(?<=^|\n)(?:[0-9a-f]{40}|[0-9a-f]{64})(?!\S)/g) ?? [];
+  return value?.match(OBJECT_AT_LINE_START) ?? [];
 }
 
 /** Lists the objects of which a repository in this state has the whole history. */
@@ -280,7 +284,7 @@ export interface GitStates {
   readonly there: GitState;
 }
 
-/** The part of a state that goes with the files of its work tree: HEAD and the index. */
+/** What goes with the files of a work tree: HEAD and the index. */
 export const checkoutOf = (state: GitState): GitState =>
   new Map([...state].filter(([key]) => isIndex(key) || key === 'HEAD'));
 
@@ -298,10 +302,9 @@ export function areOnOtherBranches(
   if (agreed.size === 0 || here.get('HEAD') === there.get('HEAD')) return false;
   const hasMoved = (state: GitState): boolean =>
     deltaOf(agreed, state).some(([key]) => isOfHistory(key) || isIndex(key));
-  return (
-    hasMoved(here) &&
-    (hasMoved(there) || (sourcesChangedThere && commitOf(here) !== commitOf(agreed)))
-  );
+
+  if (!hasMoved(here)) return false;
+  return hasMoved(there) || (sourcesChangedThere && commitOf(here) !== commitOf(agreed));
 }
 
 /**

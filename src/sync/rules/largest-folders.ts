@@ -23,21 +23,22 @@ export function largestFolders(files: Iterable<Weighed>): Weighed[] {
   let shown = [root];
   let largest: Folder | undefined = root;
   while (largest !== undefined) {
-    const next: Folder[] = [...shown.toSpliced(shown.indexOf(largest), 1), ...partsOf(largest)];
+    const next: Folder[] = [...shown.toSpliced(shown.indexOf(largest), 1), ...splitUp(largest)];
     // Stop splitting when the list gets long: one folder's name says more than its many small
     // subfolders.
     if (largest !== root && (next.length > 2 * SHOWN_MAX || shown.length >= SHOWN_MAX)) break;
-    shown = next.toSorted(
-      (one, other) => other.weight - one.weight || (one.path < other.path ? -1 : 1),
-    );
+    shown = next.toSorted(heaviestFirst);
     largest = shown.find(({ below }) => below.size > 0);
   }
 
   return shown.slice(0, SHOWN_MAX).map(({ path, weight }) => ({ path, weight }));
 }
 
+const heaviestFirst = (one: Weighed, other: Weighed): number =>
+  other.weight - one.weight || (one.path < other.path ? -1 : 1);
+
 /** A folder's subfolders, and the folder itself with the weight of only its own files. */
-function partsOf({ path, weight, below }: Folder): Folder[] {
+function splitUp({ path, weight, below }: Folder): Folder[] {
   const subfolders = [...below.values()];
   const ownWeight = subfolders.reduce((rest, subfolder) => rest - subfolder.weight, weight);
   return ownWeight > 0
@@ -45,23 +46,23 @@ function partsOf({ path, weight, below }: Folder): Folder[] {
     : subfolders;
 }
 
+/** Adds a file's weight to the root and to each folder above the file. */
 function addFile(root: Folder, { path, weight }: Weighed): void {
   let folder = root;
   for (let slash = path.indexOf('/'); ; slash = path.indexOf('/', slash + 1)) {
     folder.weight += weight;
     if (slash === -1) return;
-    const next = folder.below.get(path.slice(0, slash)) ?? {
-      path: path.slice(0, slash),
-      weight: 0,
-      below: new Map(),
-    };
-    folder.below.set(next.path, next);
+
+    const nextPath = path.slice(0, slash);
+    const next = folder.below.get(nextPath) ?? { path: nextPath, weight: 0, below: new Map() };
+    folder.below.set(nextPath, next);
     folder = next;
   }
 }
 
 const mib = (bytes: number): string => `${formatCount(Math.ceil(bytes / MIB))} MiB`;
 
+/** How the message about each limit words the project's total, the limit, and a folder's share. */
 const LIMITS = {
   files_max: {
     ofAll: (count: number): string => `${formatCount(count)} files`,

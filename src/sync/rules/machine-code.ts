@@ -38,8 +38,9 @@ export function isMachineCode(head: string): boolean {
   if (SIGNATURES.some((signature) => head.startsWith(signature)) || PRECOMPILED.test(head))
     return true;
   if (FAT_MACH_O.test(head)) return head.charCodeAt(7) < JAVA_VERSION_MIN;
-  const at = head.charCodeAt(PE_POINTER_AT) + 256 * head.charCodeAt(PE_POINTER_AT + 1);
-  return head.startsWith('MZ') && head.startsWith('PE\0\0', at);
+
+  const peHeaderAt = head.charCodeAt(PE_POINTER_AT) + 256 * head.charCodeAt(PE_POINTER_AT + 1);
+  return head.startsWith('MZ') && head.startsWith('PE\0\0', peHeaderAt);
 }
 
 const BUILD_STATE =

@@ -1,3 +1,5 @@
+// Rules for showing a tree at the path that its project has at the origin, and for the commands
+// and files that name this path.
 import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
 
 /**
@@ -26,7 +28,7 @@ const SYSTEM_OF_VAR = /^\/var\/(?:(?:cache|lib|lock|log|mail|run|spool)(?:\/|$)|
  * stay visible.
  */
 export function whyNotShown(path: string, kept: readonly string[]): string | null {
-  const hasDots = path.split('/').some((part) => part === '.' || part === '..');
+  const hasDots = path.split('/').some((name) => name === '.' || name === '..');
   if (!path.startsWith('/') || path.includes('\0') || hasDots) return 'its path is not absolute';
   if (SHARED.has(path) || SYSTEM.test(path) || SYSTEM_OF_VAR.test(path))
     return `${path} belongs to the system`;
@@ -39,23 +41,31 @@ export function whyNotShown(path: string, kept: readonly string[]): string | nul
  * symbolic link, that one.
  * @param folder the command's directory below the root
  * @param typed the path of that directory in the submitter's shell
- * @param parts the folders of the project that are shown, the command's one first; '' is the root
+ * @param projectFolders those that are shown, the command's one first; '' is the root
  */
 export function shownFolders(
   root: string,
   folder: string,
   typed: string,
-  parts: readonly string[] = [''],
+  projectFolders: readonly string[] = [''],
 ): readonly ShownFolder[] {
-  const own = parts.map((part) => ({ folder: part, path: part === '' ? root : `${root}/${part}` }));
-  if (typed === (folder === '' ? root : `${root}/${folder}`)) return own;
-  const [part = ''] = parts;
-  const inner = part === '' ? folder : folder.slice(part.length + 1);
-  const isBelow = inner !== '' && typed.endsWith(`/${inner}`);
-  return [
-    ...own,
-    isBelow ? { folder: part, path: typed.slice(0, -inner.length - 1) } : { folder, path: typed },
-  ];
+  const absolute = (below: string): string => (below === '' ? root : `${root}/${below}`);
+  const atOwnPaths = projectFolders.map((one) => ({ folder: one, path: absolute(one) }));
+  if (typed === absolute(folder)) return atOwnPaths;
+
+  const [projectFolder = ''] = projectFolders;
+  return [...atOwnPaths, shownThroughLink(projectFolder, folder, typed)];
+}
+
+/**
+ * If the typed path ends with the way from the project's folder to the command's directory, the
+ * link leads to all of that folder. Otherwise only the directory is shown at the typed path.
+ */
+function shownThroughLink(projectFolder: string, folder: string, typed: string): ShownFolder {
+  const way = projectFolder === '' ? folder : folder.slice(projectFolder.length + 1);
+  const endsWithWay = way !== '' && typed.endsWith(`/${way}`);
+  if (!endsWithWay) return { folder, path: typed };
+  return { folder: projectFolder, path: typed.slice(0, -way.length - 1) };
 }
 
 /** Folders where programs and libraries have the same place on every machine. */
@@ -82,10 +92,9 @@ const AFTER = String.raw`(?=$|/|[^\w.-])`;
  */
 export function replaceRoot(text: string, root: string, tree: string): string {
   if (!text.includes(root)) return text;
-  const named = new RegExp(
-    `${BEFORE}${root.replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`)}${AFTER}`,
-    'g',
-  );
+
+  const escapedRoot = root.replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`);
+  const named = new RegExp(`${BEFORE}${escapedRoot}${AFTER}`, 'g');
   return text.replaceAll(named, (_, before: string) => before + tree);
 }
 
@@ -97,7 +106,7 @@ export const belowHome = (path: string, home: string): string | null =>
  * Finds `~`, `$HOME`, and what decides whether a shell expands them: quotes, escapes, comments,
  * `<<` and `HOME=`.
  */
-const LINE_PARTS =
+const LINE_TOKENS =
   /"\$(?:HOME|\{HOME\})"|\$(?:HOME\b|\{HOME\})|(?<=^|[\s;&|(<>])[~#]|\\.|<<|\bHOME=|\$[(']|['"`]/gs;
 /**
  * What may follow a whole name. Any other character would continue the name, as in `~/app+old` or
@@ -134,30 +143,30 @@ type OpenQuote = '"' | "'" | null;
 function* mentionsOfHome(line: string): Generator<{ start: number; end: number }> {
   let quote: OpenQuote = null;
 
-  for (const { 0: part, index } of line.matchAll(LINE_PARTS)) {
+  for (const { 0: token, index } of line.matchAll(LINE_TOKENS)) {
     if (quote === "'") {
-      if (part.endsWith("'")) quote = null;
-    } else if (part === quote) {
+      if (token.endsWith("'")) quote = null;
+    } else if (token === quote) {
       quote = null;
-    } else if (part === '"' || part === "'") {
-      quote ??= part;
-    } else if (makesRestDoubtful(part, quote)) {
+    } else if (token === '"' || token === "'") {
+      quote ??= token;
+    } else if (makesRestDoubtful(token, quote)) {
       return;
-    } else if (standsForHome(part, quote)) {
-      yield { start: index, end: index + part.length };
+    } else if (standsForHome(token, quote)) {
+      yield { start: index, end: index + token.length };
     }
   }
 }
 
-function makesRestDoubtful(part: string, quote: OpenQuote): boolean {
-  if (part === '<<' || part === 'HOME=') return true;
-  if (quote === null) return part === '#' || part === "$'";
-  return part === '$(' || part === '`';
+function makesRestDoubtful(token: string, quote: OpenQuote): boolean {
+  if (token === '<<' || token === 'HOME=') return true;
+  if (quote === null) return token === '#' || token === "$'";
+  return token === '$(' || token === '`';
 }
 
-function standsForHome(part: string, quote: OpenQuote): boolean {
-  if (part.startsWith('$')) return part.includes('HOME');
-  return quote === null && (part === '~' || part.startsWith('"$'));
+function standsForHome(token: string, quote: OpenQuote): boolean {
+  if (token.startsWith('$')) return token.includes('HOME');
+  return quote === null && (token === '~' || token.startsWith('"$'));
 }
 
 /** Files in which CMake, autotools and Meson write the project's path. */

@@ -49,13 +49,15 @@ export function differencesOf(
   const found: Difference[] = [];
   for (const one of here) {
     const sameVersion = thereByKey.get(keyOf(one));
-    const other = sameVersion ?? onlyThere.get(one.name);
-    if (sameVersion === undefined) onlyThere.delete(one.name);
-    const differs =
-      sameVersion === undefined
-        ? other !== undefined || !one.is_optional
-        : !areSame(one, sameVersion);
-    if (differs) found.push({ name: one.name, here: one, there: other });
+    if (sameVersion !== undefined) {
+      if (!areSame(one, sameVersion)) found.push({ name: one.name, here: one, there: sameVersion });
+      continue;
+    }
+
+    const otherVersion = onlyThere.get(one.name);
+    onlyThere.delete(one.name);
+    if (otherVersion !== undefined || !one.is_optional)
+      found.push({ name: one.name, here: one, there: otherVersion });
   }
   for (const [name, one] of onlyThere)
     if (!one.is_optional) found.push({ name, here: undefined, there: one });
@@ -96,8 +98,11 @@ export function fixUpCommand(
   here: Packages,
   there: Packages,
 ): string | null {
-  if (tool === 'python3')
-    return pipCommand(makes[0]?.split('/').at(-1) ?? '.venv', differencesOf(here, there));
+  if (tool === 'python3') {
+    const environment = makes[0]?.split('/').at(-1) ?? '.venv';
+    return pipCommand(environment, differencesOf(here, there));
+  }
+
   const names = wordsOf(skippedScripts(here, there));
   if (names === '') return null;
   if (tool === 'npm')
@@ -151,9 +156,8 @@ function pipCommand(environment: string, differences: readonly Difference[]): st
   const spare = differences.filter(({ here }) => here === undefined).map(({ name }) => name);
 
   const pip = `${environment}/bin/python -m pip --disable-pip-version-check`;
-  const lines = [
-    ...(wanted.length === 0 ? [] : [`${pip} install --no-deps ${wordsOf(wanted)}`]),
-    ...(spare.length === 0 ? [] : [`${pip} uninstall --yes ${wordsOf(spare)}`]),
-  ];
+  const lines: string[] = [];
+  if (wanted.length > 0) lines.push(`${pip} install --no-deps ${wordsOf(wanted)}`);
+  if (spare.length > 0) lines.push(`${pip} uninstall --yes ${wordsOf(spare)}`);
   return lines.length === 0 ? null : lines.join(' && ');
 }

@@ -13,9 +13,9 @@ export function withOnlyInstallScripts(text: string): string {
       readonly scripts?: Readonly<Record<string, unknown>>;
     };
     const all = Object.entries(scripts ?? {});
-    const run = all.filter(([name]) => INSTALL_SCRIPT.test(name));
-    const needsOthers = run.some(([, line]) => RUNS_SCRIPTS.test(String(line)));
-    return JSON.stringify([rest, needsOthers ? all : run]);
+    const installScripts = all.filter(([name]) => INSTALL_SCRIPT.test(name));
+    const needsOthers = installScripts.some(([, line]) => RUNS_SCRIPTS.test(String(line)));
+    return JSON.stringify([rest, needsOthers ? all : installScripts]);
   } catch {
     return text;
   }

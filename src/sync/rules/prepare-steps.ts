@@ -181,10 +181,10 @@ function stepFor(
   { used, listHashes }: DependencyFacts,
 ): PrepareStep | null {
   const makers = recipesFor(folder);
-  const part = makers[0] && matchedSuffix(makers[0], folder);
-  if (part === undefined) return null;
+  const suffix = makers[0] && matchedSuffix(makers[0], folder);
+  if (suffix === undefined) return null;
 
-  const beside = folder.slice(0, -part.length - 1);
+  const beside = folder.slice(0, -suffix.length - 1);
   for (let lockFolder = beside; ; lockFolder = folderOf(lockFolder)) {
     const names = files.get(lockFolder);
     const near = makers.filter(({ isForAllBelow }) => lockFolder === beside || isForAllBelow);
@@ -193,9 +193,8 @@ function stepFor(
     );
     if (names !== undefined && withLockfile.length > 0) {
       const recipe = recipeAmong(withLockfile, names, used.get(lockFolder));
-      return (
-        recipe && stepOf(recipe, lockFolder, folder, [...names].sort(), listHashes.get(folder))
-      );
+      if (recipe === null) return null;
+      return stepOf(recipe, lockFolder, folder, [...names].sort(), listHashes.get(folder));
     }
     if (lockFolder === '') return null;
   }
@@ -211,12 +210,12 @@ function recipeAmong(
   used: DependencyRecipe | undefined,
 ): DependencyRecipe | null {
   if (used !== undefined && withLockfile.includes(used)) return used;
+
   const meant = withLockfile.filter(
     ({ isMeant }) => isMeant === undefined || isMeant((file) => names.has(file)),
   );
-  return meant.length > 1 && meant.some(({ isForAllBelow }) => isForAllBelow)
-    ? null
-    : (meant[0] ?? null);
+  const isAmbiguous = meant.length > 1 && meant.some(({ isForAllBelow }) => isForAllBelow);
+  return isAmbiguous ? null : (meant[0] ?? null);
 }
 
 /**

@@ -33,7 +33,7 @@ const CONFIG_LINE =
   /^[ \t]*(?:#!|\[[A-Za-z][^\n]*\][ \t\r]*$|[{(]|--?[a-z]|(?:export |set )?[A-Za-z][\w.-]* ?(?:=|:\s))/m;
 
 /**
- * Returns the path in lower case, from its first part that begins with a dot and is not HARMLESS;
+ * Returns the path in lower case, from its first name that begins with a dot and is not HARMLESS;
  * null if none.
  */
 export function fromDotName(path: string): string | null {

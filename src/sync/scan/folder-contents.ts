@@ -68,7 +68,7 @@ export function withIgnoreFiles(
   const hasIgnoreFiles = contents.gitignore !== '' || contents.meshworkignore !== '';
   const lockfiles =
     repository === null ? LOCKS_WITH_EXCLUDES.filter((name) => contents.names.includes(name)) : [];
-  if (!beginsRepository && !hasIgnoreFiles && lockfiles.length === 0 && !scope.isAboveParts)
+  if (!beginsRepository && !hasIgnoreFiles && lockfiles.length === 0 && !scope.isOutsideProject)
     return scope;
 
   const meshworkignore = normalisedText(contents.meshworkignore);
@@ -87,7 +87,7 @@ export function withIgnoreFiles(
   const outerGitignore = beginsRepository ? null : scope.gitignore;
   return {
     ...scope,
-    isAboveParts: false,
+    isOutsideProject: false,
     repository,
     outer: beginsRepository ? scope : scope.outer,
     gitignore: Patterns.below(

@@ -134,7 +134,7 @@ export class HashCache {
   }
 
   #unwrittenBlocks(): Buffer {
-    const parts: Uint8Array[] = [];
+    const buffers: Uint8Array[] = [];
     for (let row = this.#rowsInFile; row < this.#rowCount; row += ROWS_PER_BLOCK_MAX) {
       const end = row + ROWS_PER_BLOCK_MAX;
       const numbers = new Float64Array(
@@ -145,8 +145,8 @@ export class HashCache {
       const header = Buffer.alloc(HEADER_BYTES);
       header.writeUInt32LE(numbers.length / NUMBERS_PER_ROW, 0);
       header.writeUInt32LE(text.length, 4);
-      parts.push(header, new Uint8Array(numbers.buffer), text);
+      buffers.push(header, new Uint8Array(numbers.buffer), text);
     }
-    return Buffer.concat(parts);
+    return Buffer.concat(buffers);
   }
 }

@@ -32,7 +32,7 @@ import {
 } from './scope.ts';
 import {
   type FolderTreatment,
-  OUTSIDE_OF_PARTS,
+  OUTSIDE_OF_PROJECT,
   SOURCE,
   SOURCE_FOLDER,
   type Treatment,
@@ -118,8 +118,8 @@ export class PathClassifier {
   }
 
   /** Undefined unless the folder is the project's own, or one of those that `--sync` joins. */
-  kindOfPart(folder: string): 'git' | 'plain' | undefined {
-    return this.rules.parts.find((part) => part.folder === folder)?.kind;
+  kindOfProjectFolder(folder: string): 'git' | 'plain' | undefined {
+    return this.rules.parts.find((listed) => listed.folder === folder)?.kind;
   }
 
   /**
@@ -145,7 +145,7 @@ export class PathClassifier {
 
   /** Classifies anything but a folder. */
   file(scope: Scope, path: string, isLink = false): Treatment {
-    if (scope.isAboveParts) return OUTSIDE_OF_PARTS;
+    if (scope.isOutsideProject) return OUTSIDE_OF_PROJECT;
 
     // A node's own `.pnp.cjs` is no source, even if git tracks the origin's.
     const isNodesOwn = this.#installedByNode.has(path) && isInstalledFile(path);
@@ -210,7 +210,8 @@ export class PathClassifier {
 
   /** Classifies a folder by its path and, once its names have been read, by what they show. */
   folder(scope: Scope, path: string, kind: KindByContents = 'ordinary'): FolderTreatment {
-    if (scope.isAboveParts) return this.#leadsToPart(path) ? SOURCE_FOLDER : OUTSIDE_OF_PARTS;
+    if (scope.isOutsideProject)
+      return this.#leadsToProjectFolder(path) ? SOURCE_FOLDER : OUTSIDE_OF_PROJECT;
 
     const matches = this.#matchFolder(scope, path, kind);
     const { reasonOfExclude, isIncluded, isInIndex, isLeftOut } = matches;
@@ -249,7 +250,7 @@ export class PathClassifier {
     };
   }
 
-  #leadsToPart(path: string): boolean {
+  #leadsToProjectFolder(path: string): boolean {
     return (
       path === '' || this.rules.parts.some(({ folder }) => `${folder}/`.startsWith(`${path}/`))
     );
@@ -327,16 +328,16 @@ export class PathClassifier {
     contents = NO_CONTENTS,
     previous: Scope | null = null,
   ): { readonly treatment: FolderTreatment; readonly inner: Scope } {
-    const partKind = scope.isAboveParts ? this.kindOfPart(path) : undefined;
-    if (scope.isAboveParts && partKind === undefined)
+    const projectKind = scope.isOutsideProject ? this.kindOfProjectFolder(path) : undefined;
+    if (scope.isOutsideProject && projectKind === undefined)
       return { treatment: treatmentByPath, inner: scope };
 
     // Ignore files within packages don't count.
     const withOwnRules = treatmentByPath.listsDependencies
       ? scope
-      : withIgnoreFiles(scope, path, contents, partKind === 'plain', previous);
+      : withIgnoreFiles(scope, path, contents, projectKind === 'plain', previous);
 
-    const dependsOnContents = partKind === undefined && treatmentByPath.gitIgnoredRoot === null;
+    const dependsOnContents = projectKind === undefined && treatmentByPath.gitIgnoredRoot === null;
     const kind = dependsOnContents
       ? kindByContents(this.#root, withOwnRules, path, contents)
       : 'ordinary';

@@ -41,12 +41,10 @@ function homesOfPeople(): (string | undefined)[] {
   const accounts = textOfBytes(readByteText('/etc/passwd') ?? '')
     .split('\n')
     .map((line) => line.split(':'));
-  return accounts
-    .filter(
-      ([, , uid, , , , shell]) =>
-        (uid === '0' || Number(uid) >= FIRST_PERSON_UID) && !NO_LOGIN.test(shell ?? ''),
-    )
-    .map((fields) => fields[5]);
+  return accounts.flatMap(([, , uid, , , home, shell = '']) => {
+    const isPerson = uid === '0' || Number(uid) >= FIRST_PERSON_UID;
+    return isPerson && !NO_LOGIN.test(shell) ? [home] : [];
+  });
 }
 
 /**
@@ -104,12 +102,12 @@ function joinProjects(
   while (!holdsPath(above, roots[1])) above = dirname(above);
   if (above === '/') return refuse(`${roots[0]} and --sync ${roots[1]} lie in no folder together`);
 
-  const parts = roots.map((root) => ({
+  const joined = roots.map((root) => ({
     folder: relative(above, root),
     kind: projectAt(root, homes).kind,
   }));
-  const name = [above, ...parts.map(({ folder }) => folder)].join('\0');
-  return ok({ root: above, key: keyOf(name), kind: 'plain', parts });
+  const name = [above, ...joined.map(({ folder }) => folder)].join('\0');
+  return ok({ root: above, key: keyOf(name), kind: 'plain', parts: joined });
 }
 
 const refuse = (problem: string): Result<never, ScanRefusal> =>

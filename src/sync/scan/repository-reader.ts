@@ -133,11 +133,7 @@ export class RepositoryReader {
     const workTree = findWorkTree(this.#absolute, isProjectFolder);
     if (workTree === null) return isProjectFolder ? this.#reuseIfSame({}) : null;
 
-    if (
-      this.#settings === null ||
-      !isDeepStrictEqual(workTree, this.#settings.workTree) ||
-      !this.#settings.inputs.areCurrent()
-    ) {
+    if (this.#settings === null || !areCurrent(this.#settings, workTree)) {
       this.#inputs = null;
       this.#settings = await readSettings(workTree, this.#env);
     }
@@ -233,6 +229,9 @@ export class RepositoryReader {
     return this.#last;
   }
 }
+
+const areCurrent = (settings: Settings, workTree: WorkTree): boolean =>
+  isDeepStrictEqual(workTree, settings.workTree) && settings.inputs.areCurrent();
 
 function findWorkTree(folder: string, mayLieAbove: boolean): WorkTree | null {
   for (let root = folder; ; root = dirname(root)) {

@@ -44,7 +44,7 @@ export function scannerHere(
   return new Scanner(options, scanRulesOf, (scan, classifier, { scopes, remarks }, scopeIn) => {
     dropUnusedReaders(readers, scopes);
 
-    const refusal = refusalOfMissingPart(root, scan, classifier) ?? refusalOfIgnoreFiles(scopes);
+    const refusal = refusalOfMissingFolder(root, scan, classifier) ?? refusalOfIgnoreFiles(scopes);
     if (refusal !== null) return err(refusal);
 
     const { facts, treeRules, secrets } = cachedSummaryOf(classifier, scopes, remarks);
@@ -68,7 +68,7 @@ function dropUnusedReaders(
 }
 
 /** Refuses a project of which a folder that `--sync` has joined is gone. */
-function refusalOfMissingPart(
+function refusalOfMissingFolder(
   root: string,
   { entries }: Scan,
   { rules }: PathClassifier,
@@ -127,7 +127,7 @@ function scanRulesHere(
   const classifier = classifierHere(root, request, decided);
 
   const repositoryAt = (folder: string, hasDotGit: boolean): Promise<Repository | null> | null => {
-    const isProjectInGit = classifier.kindOfPart(folder) === 'git';
+    const isProjectInGit = classifier.kindOfProjectFolder(folder) === 'git';
     if (!hasDotGit && !isProjectInGit) return null;
     const reader = readers.get(folder) ?? new RepositoryReader(root, folder, env);
     readers.set(folder, reader);
@@ -135,14 +135,14 @@ function scanRulesHere(
   };
 
   const isOtherWorkTree = (folder: string): boolean => {
-    const isProjectFolder = classifier.kindOfPart(folder) !== undefined;
+    const isProjectFolder = classifier.kindOfProjectFolder(folder) !== undefined;
     if (isProjectFolder) return false;
 
     const gitDirs = gitDirsOf(`${root}/${folder}`);
     const isLinkedWorkTree = gitDirs !== null && gitDirs.own !== gitDirs.shared;
     if (!isLinkedWorkTree) return false;
     return classifier.rules.parts.some(
-      (part) => readers.get(part.folder)?.sharedGit === gitDirs.shared,
+      (projectFolder) => readers.get(projectFolder.folder)?.sharedGit === gitDirs.shared,
     );
   };
 
@@ -166,9 +166,9 @@ function classifierHere(
   const { project, ship, typedExclude = [], isForOtherPlatform = false } = request;
   // `[ship] ignored` sends ignored files as sources, but only to nodes of this platform.
   const shippedIgnored = ship.ignored.map(bytesOfText);
-  const parts = project.parts ?? [{ folder: '', kind: project.kind }];
+  const projectFolders = project.parts ?? [{ folder: '', kind: project.kind }];
   return new PathClassifier(root, {
-    parts: parts.map(({ folder, kind }) => ({ folder: bytesOfText(folder), kind })),
+    parts: projectFolders.map(({ folder, kind }) => ({ folder: bytesOfText(folder), kind })),
     git: ship.git,
     include: ship.include.map(bytesOfText),
     asIs: isForOtherPlatform ? [] : shippedIgnored,

@@ -37,8 +37,8 @@ export const NO_GIT = {
 export interface Scope {
   /** Identifies the options and settings under which the scope was made. */
   readonly request: symbol;
-  /** `--sync` has joined several folders into the project, and this one only lies above them. */
-  readonly isAboveParts: boolean;
+  /** The folder only lies above the project's own, or above those that `--sync` has joined. */
+  readonly isOutsideProject: boolean;
   /** The nearest repository at or above the folder. */
   readonly repository: Repository | null;
   /** The scope around the top of that repository, whose index may also name paths in it. */
@@ -86,7 +86,7 @@ export const gitIgnoredRootOf = (scope: Scope, path: string, isFolder: boolean):
 /** The scope outside of the root folder, in which no ignore file applies yet. */
 export const outermostScope = (): Scope => ({
   request: Symbol('request'),
-  isAboveParts: true,
+  isOutsideProject: true,
   repository: null,
   outer: null,
   gitignore: null,

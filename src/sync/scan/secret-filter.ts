@@ -122,7 +122,7 @@ export class SecretFilter {
 
   #checkSecret(scope: Scope, path: string, treatment: Treatment): Listing {
     if (treatment.excluded !== null) {
-      const isInIgnoreFile = treatment.excluded === 'ignore_file' && !scope.isAboveParts;
+      const isInIgnoreFile = treatment.excluded === 'ignore_file' && !scope.isOutsideProject;
       const isSecret = isInIgnoreFile && classifySecret(path, AS_IF_IGNORED) === 'secret';
       return isSecret ? excludedAs('secret') : treatment;
     }

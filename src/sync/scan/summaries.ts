@@ -189,13 +189,13 @@ export function summaryOf(
     treeRules.tracked.length < tracked.length ||
     treeRules.sent.length < sent.length;
 
-  const notices = [
-    ...repositories.flatMap((repository) => repository.notices),
-    ...(areRulesIncomplete
-      ? ['there are too many ignore rules: some ignored files may come back']
-      : []),
-    ...sortedRemarks.flatMap(([, remark]) => (typeof remark === 'string' ? [] : remark.notice)),
-  ];
+  const notices = repositories.flatMap((repository) => repository.notices);
+  if (areRulesIncomplete)
+    notices.push('there are too many ignore rules: some ignored files may come back');
+  for (const [, remark] of sortedRemarks) {
+    if (typeof remark !== 'string') notices.push(remark.notice);
+  }
+
   const facts = {
     ...factsOfRemarks(sortedRemarks),
     notices: notices.slice(0, NOTICES_MAX),

@@ -66,7 +66,7 @@ export const SOURCE_FOLDER: FolderTreatment = {
 };
 
 /** For what lies beside the folders that `--sync` has joined into a project. */
-export const OUTSIDE_OF_PARTS: FolderTreatment = {
+export const OUTSIDE_OF_PROJECT: FolderTreatment = {
   ...SOURCE_FOLDER,
   excluded: 'ignore_file',
   shouldEnter: false,

@@ -284,7 +284,8 @@ export class Walk {
     const { classifier, root } = this.#options;
     const { path } = item;
     const { names } = folder;
-    const isInProject = !parent.scope.isAboveParts || classifier.kindOfPart(path) !== undefined;
+    const isInProject =
+      !parent.scope.isOutsideProject || classifier.kindOfProjectFolder(path) !== undefined;
     const isReadByGit = isInProject && treatmentByPath.gitIgnoredRoot === null;
 
     const hasDotGit = names.includes('.git');
@@ -476,7 +477,7 @@ export class Walk {
     this.#memory.forget(item, watch);
     this.#memory.recheckInNextWalk(path);
 
-    const isProjectItself = path === '' || (call === 'readdir' && scope.isAboveParts);
+    const isProjectItself = path === '' || (call === 'readdir' && scope.isOutsideProject);
     if (isProjectItself) {
       const message = `${shownPath(childPath(root, path))} cannot be read (${code}); nothing was sent.`;
       this.refusal = { code: 'no_project', message };

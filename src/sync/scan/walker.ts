@@ -44,6 +44,7 @@ export class Walker {
     let walk = new Walk(memory, options);
     await walk.visitRoot(rootItem, rootStat, { trustsWatcher: request.trust === 'everywhere' });
 
+    // The file watcher reports only one name of a changed file, so a second walk checks the others.
     const mayHaveMissedNames = request.trust !== 'nowhere' && !walk.mustStop;
     const otherNames = new Set<string>();
     if (mayHaveMissedNames) addWithFolders(otherNames, this.files.outdatedNames());
