@@ -138,6 +138,19 @@ def routes():
       },
     },
     {
+      what: 'a fixture of the session has a library check what all files did',
+      reason: 'the end of the fixture routes',
+      files: {
+        ...SAME_ROUTE_TWICE,
+        'conftest.py': `import pytest, unittest.mock
+@pytest.fixture(scope="session")
+def routes():
+    routes = unittest.mock.Mock()
+    yield routes
+    routes.append.assert_called_once()`,
+      },
+    },
+    {
       what: 'conftest.py sets the exit code by what all files did',
       reason: 'pytest_sessionfinish in conftest.py',
       files: {

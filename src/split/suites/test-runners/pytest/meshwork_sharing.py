@@ -16,6 +16,8 @@ from meshwork_notes import is_project_file, is_worker, note, package_of, unit_of
 SCOPES_ACROSS_FILES = ("session", "package")
 # Code without any of these only cleans up. It does the same whatever the tests have done.
 DECISIONS = (ast.Assert, ast.Raise, ast.If, ast.IfExp, ast.While, ast.BoolOp, ast.Compare, getattr(ast, "Match", ast.If))
+# Nearly all code of libraries branches. Their assertions, as in unittest.mock or numpy.testing, name one of these errors.
+ASSERTION_ERRORS = {"AssertionError", "failureException"}
 OWN_PACKAGES = ("_pytest", "pytest", "pluggy")
 
 
@@ -107,8 +109,14 @@ class FixtureEnd:
 
     def stop_watching(self):
         sys.setprofile(self.profiler)
-        if any(is_project_file(code.co_filename) and may_decide(code, line) for code, line in self.entered.items()):
+        if any(may_judge(code, line) for code, line in self.entered.items()):
             note("shared memory", hook=f"the end of the fixture {self.name}")
+
+
+def may_judge(code, first_line):
+    if is_project_file(code.co_filename):
+        return may_decide(code, first_line)
+    return not ASSERTION_ERRORS.isdisjoint(code.co_names)
 
 
 def may_decide(code, first_line):
