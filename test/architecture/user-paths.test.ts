@@ -35,7 +35,7 @@ const LENT: Record<string, string> = {
     sync/origin/project-registry sync/origin/secret-decisions sync/origin/tree-jobs compat/executors/* client/system-service
     jobs/origin/history/command-marks jobs/origin/history/track-store settings/network-wish`,
   'lstatOrNull|statOrNull|readBytes|readByteText|resolveLinks':
-    'sync/files/* sync/executor/dependency-installer',
+    'sync/files/* sync/executor/preparation',
 };
 
 const { metafile } = buildSync({

@@ -13,7 +13,8 @@ const wordOf = (tree: string, path: string): string => quoteWord(join(tree, text
  * rebuilds what depends on those.
  */
 export function copyBuildLine(trees: readonly string[], to: string, path: string): string {
-  return `${fillScript(FUNCTIONS)}\ncopy_build ${[to, ...trees].map((tree) => wordOf(tree, path)).join(' ')}`;
+  const folders = [to, ...trees].map((tree) => wordOf(tree, path));
+  return `${fillScript(FUNCTIONS)}\ncopy_build ${folders.join(' ')}`;
 }
 
 /**
@@ -21,9 +22,9 @@ export function copyBuildLine(trees: readonly string[], to: string, path: string
  * commands.
  */
 export function afterRemoving(tree: string, paths: readonly string[], line: string): string {
-  return paths.length === 0
-    ? line
-    : `rm -rf -- ${paths.map((path) => wordOf(tree, path)).join(' ')} && {\n${line}\n}`;
+  if (paths.length === 0) return line;
+  const words = paths.map((path) => wordOf(tree, path));
+  return `rm -rf -- ${words.join(' ')} && {\n${line}\n}`;
 }
 
 /**

@@ -12,6 +12,7 @@ copy() {
   rm -rf -- "$2"
   return 1
 }
+# Whether two files have the same content, or are both missing.
 same() {
   cmp -s -- "$1" "$2" || { [ ! -e "$1" ] && [ ! -e "$2" ]; }
 }

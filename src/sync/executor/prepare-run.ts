@@ -1,3 +1,5 @@
+// Hands one line of an install step to the runner, and turns its output into progress and into the
+// text of a failure.
 import {
   escapeControls,
   formatDuration,
@@ -57,7 +59,9 @@ export async function runPreparation(
 ): Promise<{ readonly result: RunResult; readonly failure: string | null }> {
   const { job } = run;
   const streamId = runner.mux.nextId();
-  const timeoutMs = Math.min(STEP_MS_MAX, timeoutMaxS * MS_PER_SECOND || Infinity);
+  // A setting of 0 means that the node has no limit.
+  const nodeLimitMs = timeoutMaxS * MS_PER_SECOND || Infinity;
+  const timeoutMs = Math.min(STEP_MS_MAX, nodeLimitMs);
   const request = { ...STEP_RUN_OPTIONS, ...run, timeout_ms: timeoutMs, stdout_stream: streamId };
 
   const printed = readOutput(runner, streamId, onProgress);
@@ -88,8 +92,10 @@ function failureText({ outcome, duration_ms: durationMs }: RunResult, timeoutMs:
       return `failed with exit code ${outcome.code} ${after}`;
     case 'signaled':
       return `was killed by ${outcome.signal} ${after}`;
-    case 'timeout':
-      return `took longer than ${formatDuration(timeoutMs)}${timeoutMs < STEP_MS_MAX ? ' (exec.timeout_max_s)' : ''} and was ended`;
+    case 'timeout': {
+      const setting = timeoutMs < STEP_MS_MAX ? ' (exec.timeout_max_s)' : '';
+      return `took longer than ${formatDuration(timeoutMs)}${setting} and was ended`;
+    }
     case 'cancelled':
       return `was cancelled ${after}`;
     case 'spawn_failed':

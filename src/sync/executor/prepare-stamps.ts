@@ -1,3 +1,5 @@
+// What a tree's note says of the install steps that have run in it, and the hashes by which a step
+// is known to be up to date.
 import { hash as digest } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { z } from 'zod';
@@ -53,19 +55,19 @@ const noteSchema = z.strictObject({
     .nullable(),
   entries: z.array(entrySchema).max(ENTRIES_MAX),
 });
+export type NoteEntry = z.infer<typeof entrySchema>;
 export type PrepareNote = z.infer<typeof noteSchema>;
 export const NO_NOTE: PrepareNote = { v: 1, begun: null, entries: [] };
 
+/** A missing note is an empty one, and a damaged one is null. */
 export function parseNote(text: string | null): PrepareNote | null {
   return text === null ? NO_NOTE : (noteSchema.safeParse(parseJson(text)).data ?? null);
 }
 
 export const keyOf = (step: PrepareStep): string => hash([step.folder, step.run]);
 
-export const entryOf = (
-  note: PrepareNote | null,
-  step: PrepareStep,
-): z.infer<typeof entrySchema> | undefined => note?.entries.find(({ key }) => key === keyOf(step));
+export const entryOf = (note: PrepareNote | null, step: PrepareStep): NoteEntry | undefined =>
+  note?.entries.find(({ key }) => key === keyOf(step));
 
 /**
  * A hash of the installed packages. Generated files don't count, since some commands write them at
@@ -79,6 +81,7 @@ export const packagesHash = (packages: readonly InstalledPackage[]): string =>
 interface StampContext {
   /** The project's root, as commands see it. */
   readonly root: string;
+  /** The PATH in which the step finds its tools. */
   readonly path: string;
   readonly digests: readonly (string | null)[];
   readonly probe: Pick<NodeProbe, 'facts' | 'whenProbed'>;
@@ -96,17 +99,17 @@ export async function stampOf(step: PrepareStep, context: StampContext): Promise
   // differ.
   await probe.whenProbed();
   const { os, arch, tools } = probe.facts();
+  const versionOf = async (tool: string): Promise<string> => {
+    if (tool === '') return '';
+    const ofVersionManager = installed.find((name) => isProvidedBy([name], tool));
+    return ofVersionManager || tools[tool] || toolFileOf(tool, path);
+  };
+
   const recipe = recipeOf(step);
-  const versionOf = async (tool: string): Promise<string> =>
-    tool &&
-    (installed.find((name) => isProvidedBy([name], tool)) || tools[tool] || toolFileOf(tool, path));
-  return hash([
-    step.run,
-    step.folder,
-    step.inputs.map((input, at) => [input, digests[at] ?? null]),
-    [os, arch, await versionOf(step.tool), await versionOf(recipe?.runtime ?? '')],
-    recipe?.copy === 'works' ? '' : root,
-  ]);
+  const inputs = step.inputs.map((input, at) => [input, digests[at] ?? null]);
+  const machine = [os, arch, await versionOf(step.tool), await versionOf(recipe?.runtime ?? '')];
+  const worksAtAnyPath = recipe?.copy === 'works';
+  return hash([step.run, step.folder, inputs, machine, worksAtAnyPath ? '' : root]);
 }
 
 /**

@@ -1,3 +1,5 @@
+// Decides at which path a command sees the tree of its project, and translates between that path
+// and the tree's real one.
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -82,19 +84,22 @@ interface Machine {
 }
 
 /**
- * Maps the project's paths in the submitter's home (`from`) to this node's home, unless that hides
- * needed files.
+ * Maps the project's paths in the submitter's home to this node's home, unless that hides needed
+ * files.
  */
 async function shownInHome(
   shown: readonly ShownFolder[],
-  from: string,
-  { visible, accountHome: home }: Machine,
+  submittersHome: string,
+  { visible, accountHome }: Machine,
 ): Promise<ShownFolder[]> {
+  if (submittersHome === accountHome) return [];
+
   const found: ShownFolder[] = [];
-  for (const { folder, path: own } of from === home ? [] : shown) {
-    const rest = belowHome(own, from);
+  for (const { folder, path: atOrigin } of shown) {
+    const rest = belowHome(atOrigin, submittersHome);
     if (rest === null) continue;
-    const path = join(home, rest);
+    const path = join(accountHome, rest);
+
     // A mount follows symbolic links, so the checks below need the real path.
     const real = (await whenThere(userFiles.realpath(path), UNREADABLE)) ?? path;
     const overlaps = [...shown, ...found].some(
@@ -189,8 +194,10 @@ function placeByLinks(origin: PathsAtOrigin, tree: string): ProjectPlace {
   return { ...WITHOUT_VIEW, root, cwd, enter: (command) => withFullPaths(command, origin), links };
 }
 
+const realPathOf = (tree: string): string => ifThere(() => realpathSync(tree)) ?? tree;
+
 function placeAtRealPath(origin: PathsAtOrigin, tree: string): ProjectPlace {
-  const real = ifThere(() => realpathSync(tree)) ?? tree;
+  const real = realPathOf(tree);
   const withRealPaths = (text: string): string =>
     origin.shown.reduce(
       (done, { path, folder }) => replaceRoot(done, path, join(real, folder)),
@@ -210,9 +217,8 @@ export function cwdExpected(asked: PlaceRequest, tree: string, ofRoot: ProjectPl
   const { root, folder, typed, keepsBuilds } = asked;
   const below = textOfBytes(folder);
   const isShown = ofRoot.isOwnPath || (ofRoot.root === root && keepsBuilds !== true);
-  return isShown
-    ? (typed ?? join(root, below))
-    : join(ifThere(() => realpathSync(tree)) ?? tree, below);
+  if (!isShown) return join(realPathOf(tree), below);
+  return typed ?? join(root, below);
 }
 
 /** On some distributions, the program at this path is a script that runs podman. */
@@ -230,6 +236,7 @@ export async function viewBlockerOf(
   // A configured build folder surely needs its original path. That outweighs a script that may
   // never reach its sudo.
   if (asked !== undefined && (asked.is_certain || buildTree === undefined)) return asked.program;
+
   if (containers !== true) return null;
   const docker = await whenThere(userFiles.readStart(SYSTEM_DOCKER, SCRIPT_BYTES_MAX), UNREADABLE);
   return docker?.bytes.includes('podman') === true ? 'podman' : null;

@@ -33,6 +33,8 @@ import type { ThisNode } from '../../mesh/index.ts';
 const PROGRESS_MS_MIN = 200;
 const NOTICES_MAX = 16;
 const LINE_CHARS_MAX = 200;
+/** A refusal may quote the output of an install. */
+const REFUSAL_CHARS_MAX = 8 * REASON_CHARS_MAX;
 /** An origin loses its slot if it has not filled the tree within this time. */
 const FILL_MS_MAX = 6 * HOUR_MS;
 /** How long a lease lasts after each sign of life of its session. */
@@ -125,6 +127,7 @@ export class TreeSession {
    * being deferred.
    */
   deferred: Map<string, () => void> | null = null;
+  /** Ends the wait for the origin's round. */
   #onFilled: () => void = () => undefined;
   #filled: TreeMessageOf<'ws.filled'> | null = null;
   #wish: SessionRequest;
@@ -167,23 +170,27 @@ export class TreeSession {
     });
     clearInterval(keepAlive);
     if (this.#isReady) return;
+
     const hasFailed = refusal !== null && !this.#isClosed;
     this.close('the session failed');
     if (this.#leased !== null) await releaseTree(this.#leased, true, this.#options);
-    if (!hasFailed) return;
-    post({ kind: 'unlease', ...this.key, wasted: false });
-    const message = refusal.message.slice(0, REASON_CHARS_MAX * 8);
+    if (hasFailed) this.#announceFailure(refusal);
+  }
+
+  #announceFailure(refusal: TreeRefusal): void {
+    this.#options.post({ kind: 'unlease', ...this.key, wasted: false });
+    const message = refusal.message.slice(0, REFUSAL_CHARS_MAX);
     this.#link.send({ t: 'ws.failed', ...attemptKey(this.key), ...refusal, message });
   }
 
-  /**
-   * Call this after the origin's round.
-   */
+  /** Call this after the origin's round. The session goes on once its last call has been read. */
   async filled(
     filled: TreeMessageOf<'ws.filled'>,
     channel: ServedChannel | undefined,
   ): Promise<void> {
-    if (this.#filled !== null || this.#isReady || this.#filler !== null) return;
+    const waitsForRound = this.#filled === null && !this.#isReady && this.#filler === null;
+    if (!waitsForRound) return;
+
     const { prepare = this.#wish.prepare, after_call: lastCall = 0, last_look: finalScan } = filled;
     this.#filled = filled;
     this.#wish = { ...this.#wish, prepare };
@@ -200,6 +207,7 @@ export class TreeSession {
           files.scanAhead(leased.openedTree.id, finalScan, isFar),
         );
     }
+
     await channel?.whenRead(lastCall);
     this.#onFilled();
   }
@@ -263,7 +271,7 @@ export class TreeSession {
     // Which files the origin sends depends on whether the project appears at its own path. Until
     // the round has ended, the view shows only the project's top folders, since a round never
     // replaces those.
-    for (const part of parts ?? []) ensureFolder(openedTree.tree, part, user);
+    for (const joinedFolder of parts ?? []) ensureFolder(openedTree.tree, joinedFolder, user);
     const earlyPlace = await this.#placeOf({ root, folder: '', parts, home }, openedTree.tree);
     leased.place = earlyPlace;
     if (pathBoundFile !== undefined && earlyPlace.root !== root) {
@@ -317,7 +325,8 @@ export class TreeSession {
     leased.place = place;
     earlyPlace.release();
     if (this.#isClosed) return null;
-    if ((this.#filled?.starts_in ?? place.cwd) !== place.cwd)
+    const announcedCwd = this.#filled?.starts_in ?? place.cwd;
+    if (announcedCwd !== place.cwd)
       return { code: 'busy', message: 'it shows the project at another path than it has said' };
 
     const prepared = await preparer.prepare({
@@ -370,6 +379,7 @@ export class TreeSession {
     return place;
   }
 
+  /** Waits until the origin has put the project's files into the tree. */
   #fill(
     { id, name }: OpenedTree,
     facts: Pick<TreeMessageOf<'ws.taken'>, 'is_own_path' | 'programs' | 'cwd'>,
@@ -397,7 +407,11 @@ export class TreeSession {
 
   #reportProgress(): void {
     if (this.#isClosed || this.#isReady) return;
-    if (this.#progress.phase === 'receiving' && nowMs() - this.#startedMs > FILL_MS_MAX) return;
+    // Without a report the lease is not renewed, and so it ends.
+    const isOverdue =
+      this.#progress.phase === 'receiving' && nowMs() - this.#startedMs > FILL_MS_MAX;
+    if (isOverdue) return;
+
     this.#reportedAtMs = nowMs();
     this.#options.post({ kind: 'renew', ...this.key, ttlMs: RENEW_MS });
     this.#link.send({ t: 'ws.progress', ...attemptKey(this.key), ...this.#progress });
@@ -412,10 +426,9 @@ export async function programsOf(
   asked: readonly string[],
   { exec, user }: Pick<SessionOptions, 'exec'> & { readonly user: object | null },
 ): Promise<Record<string, string>> {
-  const paths =
-    exec.mode === 'shell' && user === null
-      ? asked
-      : asked.filter((path) => SYSTEM_PYTHON.test(path));
+  const hasShellAccess = exec.mode === 'shell' && user === null;
+  const paths = hasShellAccess ? asked : asked.filter((path) => SYSTEM_PYTHON.test(path));
+
   const real = await Promise.all(
     paths.map((path) => whenThere(userFiles.realpath(path), UNREADABLE)),
   );

@@ -90,7 +90,6 @@ export class TreeSessions {
     from: NodeId,
     message: SessionRequest | TreeMessageOf<'ws.filled' | 'ws.close' | 'ws.channel'>,
   ): void {
-    const { files, log } = this.#options;
     const link = this.#options.link(from);
     switch (message.t) {
       case 'ws.tree':
@@ -98,23 +97,33 @@ export class TreeSessions {
         if (link !== null) void this.#open(from, message, link);
         return;
       case 'ws.filled':
+        void this.#sessionOf(from, message)?.filled(message, this.#channels.get(from));
+        return;
       case 'ws.close': {
-        const session = this.#sessions.get(attemptName(message));
-        if (session?.from !== from) return;
-        if (message.t === 'ws.close') return this.#end(session, 'the origin closed it');
-        void session.filled(message, this.#channels.get(from));
+        const session = this.#sessionOf(from, message);
+        if (session !== null) this.#end(session, 'the origin closed it');
         return;
       }
-      case 'ws.channel': {
-        this.#channels.get(from)?.close();
-        if (link?.mux.canOpen([message.up, message.down]) !== true) return;
-        const channel = serveChannel(link.mux, message, (call) => files.serve(from, call), log);
-        this.#channels.set(from, channel);
-        return;
-      }
+      case 'ws.channel':
+        return this.#replaceChannel(from, message, link);
       default:
         unreachable(message);
     }
+  }
+
+  /** An origin reaches only its own sessions. */
+  #sessionOf(origin: NodeId, key: AttemptKey): TreeSession | null {
+    const session = this.#sessions.get(attemptName(key));
+    return session?.from === origin ? session : null;
+  }
+
+  #replaceChannel(from: NodeId, streams: TreeMessageOf<'ws.channel'>, link: TreeLink | null): void {
+    const { files, log } = this.#options;
+    this.#channels.get(from)?.close();
+    if (link?.mux.canOpen([streams.up, streams.down]) !== true) return;
+
+    const channel = serveChannel(link.mux, streams, (call) => files.serve(from, call), log);
+    this.#channels.set(from, channel);
   }
 
   /**
@@ -161,8 +170,11 @@ export class TreeSessions {
     message: AttemptKey & { readonly t: string },
     deliver: () => void,
   ): boolean {
-    const session = this.#sessions.get(attemptName(message));
-    return session?.from === from && session.deferred?.set(message.t, deliver) !== undefined;
+    const deferred = this.#sessionOf(from, message)?.deferred ?? null;
+    if (deferred === null) return false;
+
+    deferred.set(message.t, deliver);
+    return true;
   }
 
   /**
@@ -170,10 +182,11 @@ export class TreeSessions {
    * @returns false if there is none
    */
   begin(from: NodeId, key: AttemptKey): boolean {
-    const session = this.#sessions.get(attemptName(key));
-    if (session?.from !== from || session.ready === null) return false;
+    const leased = this.#sessionOf(from, key)?.ready ?? null;
+    if (leased === null) return false;
+
     this.#sessions.delete(attemptName(key));
-    this.#inUse.set(attemptName(key), session.ready);
+    this.#inUse.set(attemptName(key), leased);
     return true;
   }
 
@@ -183,7 +196,9 @@ export class TreeSessions {
   }
 
   placeOfJob(job: string): ProjectPlace | null {
-    return [...this.#inUse].find(([name]) => name.startsWith(`${job}.`))?.[1]?.place ?? null;
+    for (const [attempt, leased] of this.#inUse)
+      if (attempt.startsWith(`${job}.`)) return leased?.place ?? null;
+    return null;
   }
 
   isInUse(key: AttemptKey): boolean {
@@ -232,14 +247,17 @@ export class TreeSessions {
 
   async #adopt(key: AttemptKey): Promise<void> {
     const openedTree = await this.#options.files.reopen(key);
-    const leased: LeasedTree | null = openedTree && { openedTree, place: null };
-    this.#inUse.set(attemptName(key), leased);
-    if (leased === null)
+    if (openedTree === null) {
+      this.#inUse.set(attemptName(key), null);
       return this.#options.log.error('the workspace of a job is gone', { ...key });
-    const note = JSON.parse(openedTree?.note ?? 'null') as SessionNote | null;
+    }
+
+    const leased: LeasedTree = { openedTree, place: null };
+    this.#inUse.set(attemptName(key), leased);
+
+    const note = JSON.parse(openedTree.note ?? 'null') as SessionNote | null;
     leased.old = note?.old;
-    if (note?.asked)
-      leased.place = await placeOf(note.asked, leased.openedTree.tree, this.#options);
+    if (note?.asked) leased.place = await placeOf(note.asked, openedTree.tree, this.#options);
   }
 
   /**

@@ -8,7 +8,7 @@ import { userFiles } from '../../../platform/files/user-files.ts';
 import type { Command } from '../../../protocol/jobs/job-spec.ts';
 import { childPath, folderOf, nameOf, shownPath } from '../../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
-import { labelOf } from '../../executor/dependency-installer.ts';
+import { labelOf } from '../../executor/prepare-texts.ts';
 import { hashOf } from '../../files/file-content.ts';
 import { type DependencyRecipe, RECIPES, recipesFor } from '../../rules/dependency-recipes.ts';
 import {
