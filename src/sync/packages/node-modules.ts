@@ -41,6 +41,10 @@ const STORES = new Set(['.pnpm', '.store', '.bun']);
 const SCRATCH =
   /^\.(?:(?:bin|nx|mf|deno|te?mp)$|ignored|old-|pnpm|yarn|vite|vue|svelte|astro|nitro|.*cache|.*-(?=\w*[A-Z])\w{8}$)/;
 
+const INSTALL_EVENTS = ['preinstall', 'install', 'postinstall'];
+/** A package with one of these fields in its package.json is installed on some platforms only. */
+const PLATFORM_FIELDS = ['os', 'cpu', 'libc'];
+
 const namesSchema = z.record(z.string(), z.unknown()).catch({});
 const manifestSchema = z.looseObject({
   version: z.string().catch(''),
@@ -50,12 +54,13 @@ const manifestSchema = z.looseObject({
   allowScripts: namesSchema,
   packages: namesSchema,
 });
+type Manifest = z.infer<typeof manifestSchema>;
 
 /**
  * Reads a package.json, or npm's record of an install.
  * @returns null if it is missing or broken
  */
-export function readManifest(file: string): z.infer<typeof manifestSchema> | null {
+export function readManifest(file: string): Manifest | null {
   const text = readBytes(file, MANIFEST_BYTES_MAX)?.toString('utf8').trimStart();
   return manifestSchema.safeParse(parseJson(text ?? 'null')).data ?? null;
 }
@@ -85,28 +90,27 @@ export class NodeModules {
    * @param scope `@scope/` inside a scope's folder
    */
   async read(folder: string, scope = ''): Promise<void> {
-    const { root } = this.#context;
-    for (const entry of listFolder(`${root}/${folder}`) ?? []) {
+    for (const entry of listFolder(`${this.#context.root}/${folder}`) ?? []) {
+      if (this.#slice.isOver()) await this.#slice.pause();
+
       const name = scope + entry.name;
       const path = `${folder}/${entry.name}`;
       const isFolder = entry.kind === 'folder';
-      if (this.#slice.isOver()) await this.#slice.pause();
-      if (isFolder && STORES.has(name)) {
-        for (const { name: key, kind } of listFolder(`${root}/${path}`) ?? [])
-          if (kind === 'folder') await this.#readInner(`${path}/${key}`);
-      } else if (
-        SCRATCH.test(name) ||
-        isCacheName(name) ||
-        (name.startsWith('.') && entry.kind === 'file')
-      )
-        continue;
+      const isScope = isFolder && name.startsWith('@') && scope === '';
+      if (isFolder && STORES.has(name)) await this.#readStore(path);
+      else if (isScratch(name, entry.kind)) continue;
       else if (entry.kind === 'link') this.#readLink(path, name);
-      else if (isFolder && name.startsWith('@') && scope === '') await this.read(path, `${name}/`);
+      else if (isScope) await this.read(path, `${name}/`);
       else {
         this.memory.set(path, await this.readPackage(path, name, entry.kind));
         if (isFolder) await this.#readInner(path);
       }
     }
+  }
+
+  async #readStore(store: string): Promise<void> {
+    for (const { name, kind } of listFolder(`${this.#context.root}/${store}`) ?? [])
+      if (kind === 'folder') await this.#readInner(`${store}/${name}`);
   }
 
   /**
@@ -115,28 +119,19 @@ export class NodeModules {
    */
   packages(folder: string): InstalledPackage[] {
     const read = [...this.memory.values()].filter(({ found }) => found.files !== 0);
+    const ofPlatform = read.filter(({ isOfPlatform }) => isOfPlatform);
     const optional = withAllNeeded(
-      [
-        ...read.filter(({ isOfPlatform }) => isOfPlatform).map(({ found }) => found.name),
-        ...this.#strays(folder),
-      ],
+      [...ofPlatform.map(({ found }) => found.name), ...this.#strays(folder)],
       read.map(({ found, dependencies }) => [found.name, dependencies]),
     );
-    const all = new Map<string, InstalledPackage>();
-    const found = read
-      .map((one) => one.found)
+
+    const byHash = read
+      .map(({ found }) => found)
       .sort((one, other) => (one.hash < other.hash ? -1 : 1));
-    for (const one of [...found, ...this.#links]) {
-      const key = `${one.name}\0${one.version}`;
-      const hashes = [...new Set([...(all.get(key)?.hash.split(' ') ?? []), one.hash])];
+    return oncePerVersion([...byHash, ...this.#links]).map((one) => {
       const isOptional = one.kind === undefined && optional.has(one.name);
-      all.set(key, {
-        ...one,
-        hash: hashes.join(' '),
-        ...(isOptional ? { is_optional: true } : {}),
-      });
-    }
-    return [...all.values()];
+      return isOptional ? { ...one, is_optional: true } : one;
+    });
   }
 
   /**
@@ -150,12 +145,8 @@ export class NodeModules {
     const place = `${this.#context.root}/${path}`;
     const known = this.#before.get(path);
     const changedMs = lstatOrNull(place)?.ctimeMs ?? 0;
-    if (
-      this.#checkedFiles > CHECKED_FILES_MAX &&
-      known?.changedMs === changedMs &&
-      known.found.kind === undefined
-    )
-      return known;
+    const seemsUnchanged = known?.changedMs === changedMs && known.found.kind === undefined;
+    if (seemsUnchanged && this.#checkedFiles > CHECKED_FILES_MAX) return known;
 
     const files = kind === 'folder' ? filesIn(place, '').sort() : [''];
     this.#checkedFiles += files.length;
@@ -167,39 +158,11 @@ export class NodeModules {
     const contents = await contentsOf(place, files, this.#slice);
     const isPackage = files.includes('/package.json') && !name.startsWith('.');
     const manifest = isPackage ? readManifest(`${place}/package.json`) : null;
-    const facts = {
-      changedMs,
-      hashOfFileTimes,
-      isOfPlatform: false,
-      dependencies: [],
-      optionalDependencies: [],
-    };
-    if (manifest === null) {
-      const found = {
-        name: `node_modules/${name}`,
-        version: '',
-        kind: 'generated',
-        ...contents,
-      } as const;
-      return { ...facts, found: { ...found, files: files.length } };
-    }
-
-    const { version, scripts, dependencies, optionalDependencies } = manifest;
-    const hasScript =
-      files.includes('/binding.gyp') ||
-      ['preinstall', 'install', 'postinstall'].some((event) => event in scripts);
-    return {
-      ...facts,
-      found: {
-        name,
-        version,
-        ...contents,
-        ...(hasScript ? { script: 'unknown', files: files.length } : {}),
-      },
-      isOfPlatform: ['os', 'cpu', 'libc'].some((field) => field in manifest),
-      dependencies: Object.keys({ ...dependencies, ...optionalDependencies }),
-      optionalDependencies: Object.keys(optionalDependencies),
-    };
+    const description =
+      manifest === null
+        ? describeGenerated(name, files, contents)
+        : describePackage(name, files, contents, manifest);
+    return { changedMs, hashOfFileTimes, ...description };
   }
 
   async #readInner(path: string): Promise<void> {
@@ -214,11 +177,8 @@ export class NodeModules {
    */
   #readLink(path: string, name: string): void {
     const { root, shownRoot } = this.#context;
-    const text =
-      ifThere(
-        () => readlinkSync(bufferOf(`${root}/${path}`), 'latin1'),
-        [...NO_ACCESS, 'EINVAL'],
-      ) ?? '';
+    const link = bufferOf(`${root}/${path}`);
+    const text = ifThere(() => readlinkSync(link, 'latin1'), [...NO_ACCESS, 'EINVAL']) ?? '';
     const target = posix.resolve(shownRoot, path, '..', text);
     const isLayout =
       holdsPath(shownRoot, target) && target.includes('/node_modules/', shownRoot.length);
@@ -230,18 +190,76 @@ export class NodeModules {
    * those packages.
    */
   #strays(folder: string): string[] {
-    const at = posix.join(this.#context.root, folder);
-    const own = Object.keys(readManifest(`${at}/package.json`)?.optionalDependencies ?? {});
-    const read = [...this.memory.values()];
-    const needed = new Set([
-      ...own,
-      ...read.flatMap(({ optionalDependencies }) => optionalDependencies),
-    ]);
-    return Object.entries(readManifest(`${at}/node_modules/.package-lock.json`)?.packages ?? {})
+    const top = posix.join(this.#context.root, folder);
+    const ofProject = Object.keys(readManifest(`${top}/package.json`)?.optionalDependencies ?? {});
+    const ofPackages = [...this.memory.values()].flatMap((one) => one.optionalDependencies);
+    const needed = new Set([...ofProject, ...ofPackages]);
+
+    const recordedByNpm = readManifest(`${top}/node_modules/.package-lock.json`)?.packages ?? {};
+    return Object.entries(recordedByNpm)
       .filter(([, entry]) => ['optional', 'devOptional'].some((flag) => flag in Object(entry)))
       .map(([path]) => path.split('node_modules/').at(-1) ?? '')
       .filter((name) => !needed.has(name));
   }
+}
+
+function isScratch(name: string, kind: FolderEntry['kind']): boolean {
+  const isHiddenFile = name.startsWith('.') && kind === 'file';
+  return SCRATCH.test(name) || isCacheName(name) || isHiddenFile;
+}
+
+/** Joins the packages with the same name and version into one, which lists all their hashes. */
+function oncePerVersion(packages: readonly InstalledPackage[]): InstalledPackage[] {
+  const joined = new Map<string, InstalledPackage>();
+  for (const one of packages) {
+    const key = `${one.name}\0${one.version}`;
+    const earlierHashes = joined.get(key)?.hash.split(' ') ?? [];
+    const hashes = [...new Set([...earlierHashes, one.hash])];
+    joined.set(key, { ...one, hash: hashes.join(' ') });
+  }
+  return [...joined.values()];
+}
+
+type Description = Omit<ScannedPackage, 'changedMs' | 'hashOfFileTimes'>;
+
+/** What lies in `node_modules` and is no package was generated there, as `.prisma` is. */
+function describeGenerated(
+  name: string,
+  files: readonly string[],
+  contents: Contents,
+): Description {
+  return {
+    found: {
+      name: `node_modules/${name}`,
+      version: '',
+      kind: 'generated',
+      ...contents,
+      files: files.length,
+    },
+    isOfPlatform: false,
+    dependencies: [],
+    optionalDependencies: [],
+  };
+}
+
+function describePackage(
+  name: string,
+  files: readonly string[],
+  contents: Contents,
+  manifest: Manifest,
+): Description {
+  const { version, scripts, dependencies, optionalDependencies } = manifest;
+  const found = { name, version, ...contents };
+  // npm compiles a package that has a binding.gyp, even if it names no script.
+  const hasScript =
+    files.includes('/binding.gyp') || INSTALL_EVENTS.some((event) => event in scripts);
+
+  return {
+    found: hasScript ? { ...found, script: 'unknown', files: files.length } : found,
+    isOfPlatform: PLATFORM_FIELDS.some((field) => field in manifest),
+    dependencies: Object.keys({ ...dependencies, ...optionalDependencies }),
+    optionalDependencies: Object.keys(optionalDependencies),
+  };
 }
 
 /**

@@ -80,9 +80,8 @@ export class NpmScripts {
     const env = this.#env;
     const folders = [this.#folder, bytesOfText(env['HOME'] ?? '')];
     const text = folders.map((folder) => readByteText(`${folder}/.npmrc`)).join('\n');
-    const inFiles = new RegExp(`^[ \\t]*${name}[ \\t]*=[ \\t]*"?([^"\\r\\n;#]*)`, 'm').exec(
-      text,
-    )?.[1];
+    const assignment = new RegExp(`^[ \\t]*${name}[ \\t]*=[ \\t]*"?([^"\\r\\n;#]*)`, 'm');
+    const inFiles = assignment.exec(text)?.[1];
 
     const variable = `npm_config_${name.replaceAll('-', '_')}`;
     return (env[variable] ?? env[variable.toUpperCase()] ?? inFiles ?? '').trim();

@@ -32,7 +32,10 @@ export function linkedPackage(
   return { name, kind: 'link', version: holdsPath(shownRoot, target) ? path : '', hash: '' };
 }
 
-/** These names, and those of all packages that they need, directly or not. */
+/**
+ * These names, and those of all packages that they need, directly or not.
+ * @param needs the name of each package, with the names of those that it needs directly
+ */
 export function withAllNeeded(
   names: readonly string[],
   needs: readonly (readonly [string, readonly string[]])[],

@@ -33,19 +33,24 @@ const REQUIREMENT =
 /** Names are compared as PEP 503 says. */
 const normalName = (name: string): string => name.toLowerCase().replaceAll(/[-_.]+/g, '-');
 const nameIn = (line: string): string => normalName(REQUIREMENT.exec(line)?.[1] ?? '');
+const hasMarker = (line: string): boolean => MARKER.test(line);
 const textOf = (file: string): string => readBytes(file, TEXT_BYTES_MAX)?.toString('latin1') ?? '';
 const foldersIn = (folder: string, names: RegExp): string[] =>
   (listFolder(folder) ?? []).flatMap(({ name, kind }) =>
     kind === 'folder' && names.test(name) ? `${folder}/${name}` : [],
   );
 
-const distInfosOf = (environment: string, { root }: PackageContext): string[] =>
-  [/^lib(?:64)?$/, /^(?:python|pypy)/, /^site-packages$/, /-.*\.dist-info$/].reduce(
-    (folders, names) => folders.flatMap((folder) => foldersIn(folder, names)),
-    [`${root}/${environment}`],
-  );
+/** Each installed package has a folder `NAME-VERSION.dist-info` that describes it. */
+function distInfosOf(environment: string, { root }: PackageContext): string[] {
+  return foldersIn(`${root}/${environment}`, /^lib(?:64)?$/)
+    .flatMap((lib) => foldersIn(lib, /^(?:python|pypy)/))
+    .flatMap((python) => foldersIn(python, /^site-packages$/))
+    .flatMap((sitePackages) => foldersIn(sitePackages, /-.*\.dist-info$/));
+}
 
-function idOf(info: string): { readonly name: string; readonly version: string } {
+type PackageId = Pick<InstalledPackage, 'name' | 'version'>;
+
+function idOf(info: string): PackageId {
   const [, name = '', version = ''] = /^(.*)-(.*)\.dist-info$/.exec(posix.basename(info)) ?? [];
   return { name: normalName(name), version };
 }
@@ -59,39 +64,65 @@ export function pythonPackages(
   inputs: readonly string[],
   context: PackageContext,
 ): InstalledPackage[] {
-  const read = distInfosOf(venv, context).map((info) => ({
+  const installed = distInfosOf(venv, context).map((info) => ({
     found: packageOf(info, context),
-    requires: textOf(`${info}/METADATA`).match(/^Requires-Dist: .*/gm) ?? [],
+    requirements: requirementsOf(info),
   }));
-  const listed = inputs.flatMap((input) => textOf(`${context.root}/${input}`).split('\n'));
-  const marked = listed.filter((line) => MARKER.test(line));
-  // Requirements of a package's extras (optional features) are skipped: they don't tell why a
-  // package is installed.
-  const needs = read.map(({ requires }) => requires.filter((line) => !/\bextra\s*==/.test(line)));
+  const inputLines = inputs.flatMap((input) => textOf(`${context.root}/${input}`).split('\n'));
+
+  // What is required on some machines only is optional, and so is all that it requires.
+  const markedInInputs = inputLines.filter(hasMarker);
+  const markedInPackages = installed.flatMap(({ requirements }) => requirements.filter(hasMarker));
   const optional = withAllNeeded(
-    [...marked, ...needs.flat().filter((line) => MARKER.test(line))].map(nameIn),
-    read.map(({ found }, at) => [found.name, needs[at]?.map(nameIn) ?? []]),
+    [...markedInInputs, ...markedInPackages].map(nameIn),
+    installed.map(({ found, requirements }) => [found.name, requirements.map(nameIn)]),
   );
-  const pins = marked.map((line) => [nameIn(line), REQUIREMENT.exec(line)?.[2]] as const);
-  const hasSeveralPins = (name: string): boolean =>
-    new Set(pins.flatMap(([own, version]) => (own === name ? (version ?? []) : []))).size > 1;
-  return read.flatMap(({ found }) => {
-    if (SEEDS.has(found.name)) return [];
+  const withSeveralPins = pinnedToSeveralVersions(markedInInputs);
+
+  const compared = installed.map(({ found }) => found).filter(({ name }) => !SEEDS.has(name));
+  return compared.map((found) => {
     if (found.kind === 'link' || !optional.has(found.name)) return found;
-    return { ...found, is_optional: true, ...(hasSeveralPins(found.name) ? { version: '' } : {}) };
+    const version = withSeveralPins.has(found.name) ? '' : found.version;
+    return { ...found, version, is_optional: true };
   });
+}
+
+/**
+ * The lines that say what a package requires. Those for its extras (optional features) are skipped:
+ * they don't tell why a package is installed.
+ */
+function requirementsOf(info: string): string[] {
+  const lines = textOf(`${info}/METADATA`).match(/^Requires-Dist: .*/gm) ?? [];
+  return lines.filter((line) => !/\bextra\s*==/.test(line));
+}
+
+/** The packages of which these lines ask for one version on one machine, and another elsewhere. */
+function pinnedToSeveralVersions(markedLines: readonly string[]): Set<string> {
+  const firstPins = new Map<string, string>();
+  const names = new Set<string>();
+  for (const line of markedLines) {
+    const version = REQUIREMENT.exec(line)?.[2];
+    if (version === undefined) continue;
+
+    const name = nameIn(line);
+    if (!firstPins.has(name)) firstPins.set(name, version);
+    else if (firstPins.get(name) !== version) names.add(name);
+  }
+  return names;
 }
 
 function packageOf(info: string, context: PackageContext): InstalledPackage {
   // What follows a `+` names the build, as in `2.1.0+cpu`.
   const { name, version: whole } = idOf(info);
   const version = whole.replace(/\+.*/, '');
+
   // Only a package installed from a path or URL has this file (PEP 610). Its version says little
   // about its content.
   const source = textOf(`${info}/direct_url.json`);
   if (source === '') return { name, version, hash: '' };
   const path = editableFolderOf(source);
   if (path !== undefined) return linkedPackage(name, path, context);
+
   const modules = textOf(`${info}/RECORD`).match(/^[^.].*\.py,.*/gm) ?? [];
   return { name, version, hash: fingerprintOf(modules.sort()) };
 }
@@ -101,6 +132,7 @@ const needSchema = z.object({
   version: z.string().optional(),
   marker: z.string().optional(),
 });
+/** The extras or the groups of a package, by name, each with the packages that it needs. */
 const choicesSchema = z.record(z.string().regex(/^\w[\w.-]*$/), z.array(needSchema)).default({});
 const lockSchema = z.object({
   manifest: z.object({ members: z.array(z.string()).default([]) }).default({ members: [] }),
@@ -113,6 +145,8 @@ const lockSchema = z.object({
     }),
   ),
 });
+type Need = z.infer<typeof needSchema>;
+type Choices = z.infer<typeof choicesSchema>;
 
 /**
  * The options of `uv sync` for the extras, groups and members that are installed. uv keeps no
@@ -121,49 +155,63 @@ const lockSchema = z.object({
 export function uvOptions(environments: readonly string[], context: PackageContext): string[] {
   const lock = lockIn(posix.join(context.root, context.folder, 'uv.lock'));
   if (lock === null) return [];
+
   const ids = environments.flatMap((environment) => distInfosOf(environment, context)).map(idOf);
-  const has = ({ name, version }: z.infer<typeof needSchema>): boolean =>
-    ids.some((one) => one.name === name && one.version === (version ?? one.version));
-  const isMet = (needs: readonly z.infer<typeof needSchema>[]): boolean =>
-    needs.some(has) && needs.every((need) => need.marker !== undefined || has(need));
+  const isInstalled = ({ name, version }: Need): boolean =>
+    ids.some((id) => id.name === name && (version === undefined || id.version === version));
+
   const rootPackages = lock.package.filter(
     ({ source }) => (source.editable ?? source.virtual) === '.',
   );
   const members = lock.package.filter(
     (one) => lock.manifest.members.includes(one.name) && !rootPackages.includes(one),
   );
+  // A virtual member is never installed itself.
   const hasAllMembers =
-    members.some(has) && members.every((one) => has(one) || one.source.virtual !== undefined);
-  const choices = (
-    kind: 'optional-dependencies' | 'dev-dependencies',
-  ): { all: string[]; met: string[] } => {
-    const lists = [...rootPackages, ...(hasAllMembers ? members : [])].flatMap((one) =>
-      Object.entries(one[kind]),
-    );
-    const all = [...new Set(lists.map(([name]) => name))];
-    return {
-      all,
-      met: all.filter((name) =>
-        isMet(lists.flatMap(([own, needs]) => (own === name ? needs : []))),
-      ),
-    };
-  };
-  const groups = choices('dev-dependencies');
-  const areDefault = groups.all.every((name) => name === 'dev' && groups.met.includes(name));
-  return [
-    ...(hasAllMembers ? ['--all-packages'] : []),
-    ...choices('optional-dependencies').met.map((name) => `--extra ${name}`),
-    ...(areDefault ? [] : ['--no-default-groups', ...groups.met.map((name) => `--group ${name}`)]),
-  ];
+    members.some(isInstalled) &&
+    members.every((one) => isInstalled(one) || one.source.virtual !== undefined);
+  const synced = hasAllMembers ? [...rootPackages, ...members] : rootPackages;
+
+  const extras = needsByChoice(synced.map((one) => one['optional-dependencies']));
+  const groups = needsByChoice(synced.map((one) => one['dev-dependencies']));
+  const installedExtras = installedChoices(extras, isInstalled);
+  const installedGroups = installedChoices(groups, isInstalled);
+  const hasDefaultGroups = [...groups.keys()].every(
+    (name) => name === 'dev' && installedGroups.includes(name),
+  );
+
+  const options = hasAllMembers ? ['--all-packages'] : [];
+  options.push(...installedExtras.map((name) => `--extra ${name}`));
+  if (!hasDefaultGroups)
+    options.push('--no-default-groups', ...installedGroups.map((name) => `--group ${name}`));
+  return options;
+}
+
+/** One option of uv chooses the extras or groups of that name in all packages. */
+function needsByChoice(ofPackages: readonly Choices[]): Map<string, Need[]> {
+  const joined = new Map<string, Need[]>();
+  for (const [name, needs] of ofPackages.flatMap((choices) => Object.entries(choices)))
+    joined.set(name, [...(joined.get(name) ?? []), ...needs]);
+  return joined;
+}
+
+/** A need with a marker may be meant for other machines, so it can be missing. */
+function installedChoices(
+  choices: ReadonlyMap<string, readonly Need[]>,
+  isInstalled: (need: Need) => boolean,
+): string[] {
+  const areMet = (needs: readonly Need[]): boolean =>
+    needs.some(isInstalled) &&
+    needs.every((need) => need.marker !== undefined || isInstalled(need));
+  return [...choices].filter(([, needs]) => areMet(needs)).map(([name]) => name);
 }
 
 /** @returns null if the lockfile is broken; uv reports that itself */
 function lockIn(file: string): z.infer<typeof lockSchema> | null {
   try {
     // Drop the long lists of files to download, since parsing them would take most of the time.
-    return (
-      lockSchema.safeParse(parse(textOf(file).replaceAll(/^ {4}\{ url = .*\n/gm, ''))).data ?? null
-    );
+    const text = textOf(file).replaceAll(/^ {4}\{ url = .*\n/gm, '');
+    return lockSchema.safeParse(parse(text)).data ?? null;
   } catch (error) {
     if (error instanceof TomlError) return null;
     throw error;

@@ -1,5 +1,6 @@
 import { posix } from 'node:path';
 import { childPath, nameOf } from '../../protocol/sync/tree-path.ts';
+import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 import { bytesOfText, holdsPath } from '../../util/index.ts';
 import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
@@ -43,9 +44,7 @@ export async function readInstall(
   const found = [
     ...modules.packages(step.folder),
     ...environments.flatMap((folder) => pythonPackages(folder, inputs, context)),
-  ].sort((one, other) =>
-    `${one.name} ${one.version}` < `${other.name} ${other.version}` ? -1 : 1,
-  );
+  ].sort(byNameAndVersion);
 
   const npm = step.tool === 'npm' ? new NpmScripts(posix.join(root, step.folder), env) : null;
   const packages = found.map((one) =>
@@ -54,19 +53,27 @@ export async function readInstall(
   const memory = [...modules.memory];
   if (isTree) return { run: step.run, packages, print: '', changed: '', memory };
 
-  const patches = PATCHES.map((name) =>
-    modules.readPackage(childPath(step.folder, name), name, 'folder'),
-  );
-  const print = fingerprintOf([found, (await Promise.all(patches)).map((one) => one.found.hash)]);
-  const changed = fingerprintOf([
-    print,
-    inputs.map((input) => lstatOrNull(`${root}/${input}`)?.mtimeMs),
-  ]);
-  const hasOwnPackage = found.some(({ kind, version }) => kind === 'link' && version === './');
-  const options = [
-    ...(step.tool === 'uv' ? uvOptions(folders, context) : []),
-    ...(outside === undefined || hasOwnPackage ? [] : ['--no-root']),
-  ];
+  const print = fingerprintOf([found, await hashesOfPatches(modules, step.folder)]);
+  const inputTimes = inputs.map((input) => lstatOrNull(`${root}/${input}`)?.mtimeMs);
+  const changed = fingerprintOf([print, inputTimes]);
+
+  const options = step.tool === 'uv' ? uvOptions(folders, context) : [];
+  // poetry installs the project itself as a package, unless it is told not to.
+  if (outside !== undefined && !found.some(isProjectItself)) options.push('--no-root');
   const run = npm?.installLine(step.run, packages) ?? [step.run, ...options].join(' ');
   return { run, packages, print, changed, memory, outside };
+}
+
+const byNameAndVersion = (one: InstalledPackage, other: InstalledPackage): number =>
+  `${one.name} ${one.version}` < `${other.name} ${other.version}` ? -1 : 1;
+
+const isProjectItself = ({ kind, version }: InstalledPackage): boolean =>
+  kind === 'link' && version === './';
+
+/** Each folder of patches is hashed as if it were a package. */
+async function hashesOfPatches(modules: NodeModules, folder: string): Promise<string[]> {
+  const patches = await Promise.all(
+    PATCHES.map((name) => modules.readPackage(childPath(folder, name), name, 'folder')),
+  );
+  return patches.map(({ found }) => found.hash);
 }

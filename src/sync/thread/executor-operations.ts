@@ -47,6 +47,14 @@ export const KEY_CHARS_SHOWN = 8;
  */
 const IDLE_SERVED_MAX = 8;
 const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as const;
+const TOO_MANY_PROJECTS: TreeRefusal = {
+  code: 'busy',
+  message: 'there are too many of your projects there, and all are in use or hold only copies',
+};
+const TOO_MANY_TREES: TreeRefusal = {
+  code: 'busy',
+  message: `there are ${TREES_PER_PROJECT_MAX} copies of this project there`,
+};
 
 /**
  * The executor's file operations on trees. They run in the sync thread, because they would block
@@ -103,13 +111,9 @@ export class ExecutorOperations {
   }
 
   async #open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
-    if (!(await this.room.makeRoomFor(request.origin, request.project))) {
-      return err({
-        code: 'busy',
-        message:
-          'there are too many of your projects there, and all are in use or hold only copies',
-      });
-    }
+    const hasRoom = await this.room.makeRoomFor(request.origin, request.project);
+    if (!hasRoom) return err(TOO_MANY_PROJECTS);
+
     let tree: Tree | null;
     try {
       tree = await this.#lease(request);
@@ -117,13 +121,11 @@ export class ExecutorOperations {
       if (isDiskFull(error)) return err(DISK_FULL);
       throw error;
     }
-    if (tree === null)
-      return err({
-        code: 'busy',
-        message: `there are ${TREES_PER_PROJECT_MAX} copies of this project there`,
-      });
+    if (tree === null) return err(TOO_MANY_TREES);
+
     const blocked = this.trees.blockedAt(tree);
     if (blocked === null) return ok(openedTreeOf(tree, attemptName(request)));
+
     tree.release(attemptName(request));
     const remedy = 'it needs chmod o+x, or another MESHWORK_HOME';
     const message = `the user that jobs run as there cannot pass through ${blocked}: ${remedy}`;
@@ -150,19 +152,19 @@ export class ExecutorOperations {
    * `frame` again.
    */
   async serve(origin: NodeId, frame: Uint8Array): Promise<Uint8Array> {
+    // A frame that can't be decoded is answered without compression.
     let isFar = false;
     const answer = async (): Promise<Answer> => {
       const decoded = decodeCallFrame(frame);
       isFar = decoded.isFar;
       const { data, error } = addressedCallSchema.safeParse(decoded.value);
-      if (data === undefined)
-        return err({
-          code: 'refused',
-          message: `a call is not understood there: ${error.issues[0]?.message ?? ''}`,
-        });
-      return this.#enqueue(`${origin}/${data.project}/${data.tree}`, (server) =>
-        server.serve(data.call, decoded.body),
-      );
+      if (data === undefined) {
+        const message = `a call is not understood there: ${error.issues[0]?.message ?? ''}`;
+        return err({ code: 'refused', message });
+      }
+
+      const treeId = `${origin}/${data.project}/${data.tree}`;
+      return this.#enqueue(treeId, (server) => server.serve(data.call, decoded.body));
     };
     return frameOf(await answer().catch(faultOf), isFar);
   }
@@ -172,9 +174,7 @@ export class ExecutorOperations {
    * @param id from `open`
    */
   async scanAhead(id: string, look: FinalScan, isFar: boolean): Promise<Uint8Array> {
-    const scanned = this.#enqueue(id.slice(0, id.lastIndexOf('/')), (server) =>
-      server.scanAhead(look),
-    );
+    const scanned = this.#enqueue(treeIdOf(id), (server) => server.scanAhead(look));
     return frameOf(await scanned.catch(faultOf), isFar);
   }
 
@@ -289,9 +289,8 @@ export class ExecutorOperations {
   async reopen(key: AttemptKey): Promise<(OpenedTree & { readonly note: string | null }) | null> {
     const attempt = attemptName(key);
     const tree = this.trees.all().find(({ leases }) => leases.has(attempt));
-    return tree === undefined
-      ? null
-      : { ...openedTreeOf(tree, attempt), note: tree.leases.get(attempt)?.note ?? null };
+    if (tree === undefined) return null;
+    return { ...openedTreeOf(tree, attempt), note: tree.leases.get(attempt)?.note ?? null };
   }
 
   /** Releases the trees that an earlier daemon left open, except for those of `attempts`. */
@@ -383,6 +382,7 @@ export class ExecutorOperations {
       await this.#finishCalls(trees);
       if (trees.some(({ leases }) => leases.size > 0)) continue;
       for (const tree of trees) await remove(tree);
+
       const staying = trees.filter((tree) => this.trees.find(tree.id) === tree);
       for (const tree of trees) if (!staying.includes(tree)) bytes += tree.record.bytes;
       if (staying.length === 0) removed.push(name);
@@ -444,18 +444,20 @@ export class ExecutorOperations {
   }
 
   #serverOf(tree: Tree): TreeServer {
-    const around = {
+    const context = {
       trees: this.trees,
       room: this.room,
       env: this.settings.env,
       earlier: this.earlier,
     };
-    const served = this.#served.get(tree) ?? new TreeServer(tree, around);
+    const server = this.#served.get(tree) ?? new TreeServer(tree, context);
+    // Setting it anew moves it to the end, as the most recently used.
     this.#served.delete(tree);
-    this.#served.set(tree, served);
+    this.#served.set(tree, server);
+
     const idle = [...this.#served.keys()].filter(({ leases }) => leases.size === 0);
     for (const other of idle.slice(0, -IDLE_SERVED_MAX)) this.#closeServer(other);
-    return served;
+    return server;
   }
 
   #closeServer(tree: Tree): void {
@@ -475,9 +477,8 @@ interface ProjectTrees {
 /** What the last proof has found in a tree. */
 function keptIn(tree: Tree, name: string, root: string): OnlyCopies[] {
   const { kept } = tree.record;
-  return kept === undefined
-    ? []
-    : [{ name, root, tree: tree.root, paths: kept.paths, more: kept.more }];
+  if (kept === undefined) return [];
+  return [{ name, root, tree: tree.root, paths: kept.paths, more: kept.more }];
 }
 
 type Answer = Result<Served, TreeFault>;
@@ -486,19 +487,20 @@ const faultOf = (error: unknown): Answer =>
   err(isDiskFull(error) ? DISK_FULL : { code: 'io', message: messageOf(error) });
 
 function frameOf(answer: Answer, isFar: boolean): Uint8Array {
-  if (answer.ok)
-    return encodeCallFrame({
-      value: { value: answer.value.value },
-      body: answer.value.body,
-      isFar,
-    });
+  if (answer.ok) {
+    const { value, body } = answer.value;
+    return encodeCallFrame({ value: { value }, body, isFar });
+  }
+
   const fault = { ...answer.error, message: answer.error.message.slice(0, FAULT_CHARS_MAX) };
   return encodeCallFrame({ value: { fault }, body: NO_BYTES, isFar });
 }
 
+/** The id of an opened tree is that of the tree, a slash, and the name of the attempt. */
 const openedTreeOf = ({ id, root, name }: Tree, attempt: string): OpenedTree => ({
   id: `${id}/${attempt}`,
   tree: root,
   name,
 });
+const treeIdOf = (id: string): string => id.slice(0, id.lastIndexOf('/'));
 export const attemptOf = (id: string): string => id.slice(id.lastIndexOf('/') + 1);

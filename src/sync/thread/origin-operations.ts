@@ -102,13 +102,11 @@ export class OriginOperations {
       if (request.starting.length > 0) store.touch();
       syncState.noteTerms(request);
       if (request.isRetry === true) store.git.lastEventMs.clear();
+
       const onCounted = (count: string | null): void => this.#confirm(request, count);
-      const { rewrites, ...outcome } = await runRound(
-        store,
-        { ...request, scan: this.#withSentSecrets(request.scan) },
-        ask,
-        onCounted,
-      );
+      const scan = this.#withSentSecrets(request.scan);
+      const { rewrites, ...outcome } = await runRound(store, { ...request, scan }, ask, onCounted);
+
       const jobs = request.jobs.map(({ job }) => job);
       await this.#writeLogs.afterRound(store, { jobs, changes: outcome.changes, rewrites });
       return keepWithinLimit(store, request, outcome);
@@ -227,13 +225,8 @@ export class OriginOperations {
 
   /** The job that last changed files of the project at `root`, or its batch if it has one. */
   async lastShelved(root: string): Promise<string | null> {
-    const isAround = (project: Project): boolean =>
-      [{ folder: '' }, ...(project.parts ?? [])].some(
-        ({ folder }) => join(project.root, folder) === root,
-      );
-    const sets = this.#stores
-      .projects()
-      .flatMap((project) => (isAround(project) ? this.#stores.setsOf(project) : []));
+    const projects = this.#stores.projects().filter((project) => hasTopFolder(project, root));
+    const sets = projects.flatMap((project) => this.#stores.setsOf(project));
     const last = sets.toSorted((one, other) => one.atMs - other.atMs).findLast(changesFiles);
     return last?.batch ?? last?.jobs[0] ?? null;
   }
@@ -241,9 +234,8 @@ export class OriginOperations {
   async listStores(): Promise<readonly OwnProjectReport[]> {
     const stores = [];
     for (const project of this.#stores.projects()) {
-      const waiting = [
-        ...new Set(this.#stores.setsOf(project).flatMap((set) => (isWaiting(set) ? set.jobs : []))),
-      ];
+      const waitingSets = this.#stores.setsOf(project).filter(isWaiting);
+      const waiting = [...new Set(waitingSets.flatMap(({ jobs }) => jobs))];
       stores.push({
         name: nameOf(project),
         root: project.root,
@@ -262,7 +254,8 @@ export class OriginOperations {
     names: readonly string[] | null,
     conflicts: string,
   ): Promise<ApiResults['workspaces_rm']> {
-    const isNamed = (project: Project): boolean => names?.includes(nameOf(project)) !== false;
+    const isNamed = (project: Project): boolean =>
+      names === null || names.includes(nameOf(project));
     const removed: string[] = [];
     const notices: string[] = [];
     let bytes = 0;
@@ -355,6 +348,12 @@ export class OriginOperations {
   }
 }
 
+/** Whether this is the project's root, or one of the folders that `--sync` has joined in it. */
+function hasTopFolder(project: Project, path: string): boolean {
+  const joined = (project.parts ?? []).map(({ folder }) => folder);
+  return ['', ...joined].some((folder) => join(project.root, folder) === path);
+}
+
 const foldersUpToRoot = (path: string): string[] =>
   path === dirname(path) ? [] : [path, ...foldersUpToRoot(dirname(path))];
 
@@ -423,11 +422,13 @@ const nameOf = ({ root, key }: Project): string =>
 const isWaiting = (set: ShelfSet): boolean =>
   set.why !== 'came home' && set.why !== 'failed try' && !isUndoOnly(set);
 
-const changesFiles = ({ why, jobs, files, git }: ShelfSet): boolean =>
-  why !== 'no job' &&
-  why !== 'failed try' &&
-  jobs.length > 0 &&
-  (git.length > 0 ||
-    files.some(
-      ({ before, after }) => [before, after].some(isFileOrLink) || isNewFolderMode(before, after),
-    ));
+/** Whether a set holds changes of a job to files or to git. */
+function changesFiles({ why, jobs, files, git }: ShelfSet): boolean {
+  const isOfJob = why !== 'no job' && why !== 'failed try' && jobs.length > 0;
+  if (!isOfJob) return false;
+  if (git.length > 0) return true;
+
+  return files.some(
+    ({ before, after }) => [before, after].some(isFileOrLink) || isNewFolderMode(before, after),
+  );
+}

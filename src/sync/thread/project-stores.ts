@@ -131,8 +131,9 @@ export class ProjectStores {
   #openStore(project: Project): OpenStore {
     const { key } = project;
     const earlier = this.#open.get(key);
-    if (this.#hasOtherRoot(project) || (earlier?.users === 0 && earlier.store.isGone))
-      this.unload(key);
+    const isOutdated =
+      this.#hasOtherRoot(project) || (earlier?.users === 0 && earlier.store.isGone);
+    if (isOutdated) this.unload(key);
 
     const open = this.#open.get(key) ?? {
       store: new ProjectStore(this.folderOf(project), project, this.#env),

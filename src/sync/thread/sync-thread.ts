@@ -75,9 +75,10 @@ export class SyncThread<MoreFiles = object> {
    */
   async removeOwnLocks(): Promise<void> {
     const { folder, log } = this.#options;
-    const removing = async (): Promise<unknown> =>
-      ifThere(() => readdirSync(join(folder, GIT_LEFTOVERS_FOLDER)))?.length &&
-      this.#call('started', []);
+    const removing = async (): Promise<void> => {
+      const leftovers = ifThere(() => readdirSync(join(folder, GIT_LEFTOVERS_FOLDER))) ?? [];
+      if (leftovers.length > 0) await this.#call('started', []);
+    };
     const failed = (error: unknown): void =>
       log.warn('locks of git were not removed', { error: messageOf(error) });
     await waitUpTo(removing().catch(failed), LOCKS_WAIT_MS_MAX);
@@ -92,6 +93,7 @@ export class SyncThread<MoreFiles = object> {
   async #call(op: string, args: readonly unknown[]): Promise<unknown> {
     if (this.#isStopped)
       throw new MeshError('internal', `${op}: the workspace thread is stopped; nothing was done.`);
+
     this.#running ??= this.#launch();
     const running = this.#running;
     const { worker, calls } = running;
@@ -101,6 +103,8 @@ export class SyncThread<MoreFiles = object> {
         `${op}: ${CALLS_OPEN_MAX} calls wait for the workspace thread; nothing was done.`,
       );
     }
+
+    // The thread keeps the process alive only while a call is open.
     clearTimeout(this.#idleTimer);
     worker.ref();
     try {
@@ -131,30 +135,10 @@ export class SyncThread<MoreFiles = object> {
   }
 
   #launch(): Running {
-    const { workerUrl, log, heapMb = HEAP_MB_MAX } = this.#options;
-    const { folder, home, env, user, quotaBytes } = this.#options;
-    const trail = syncThreadPosition.renew();
-    const worker = new Worker(workerUrl, {
-      name: 'workspace',
-      workerData: {
-        folder,
-        home,
-        env,
-        user,
-        quotaBytes,
-        namedHome: getCommandHome(),
-        trail,
-      } satisfies ThreadSettings,
-      resourceLimits: {
-        maxOldGenerationSizeMb: heapMb,
-        maxYoungGenerationSizeMb: YOUNG_HEAP_MB_MAX,
-      },
-      stdout: true,
-      stderr: true,
-      env: {},
-      execArgv: [],
-    });
+    const { log } = this.#options;
+    const worker = startWorker(this.#options);
     const calls = new ThreadCalls((message, transfer) => worker.postMessage(message, transfer));
+
     const onLost = (reason: string): void => {
       // Only the first event that tells of the thread's end counts, since `exit` follows `error`.
       if (worker !== this.#running?.worker) return;
@@ -165,13 +149,7 @@ export class SyncThread<MoreFiles = object> {
     worker.on('messageerror', (error) => onLost(messageOf(error)));
     worker.on('error', (error) => onLost(messageOf(error)));
     worker.on('exit', (code) => onLost(`it ended with code ${code}`));
-    for (const output of [worker.stdout, worker.stderr]) {
-      output.setEncoding('utf8');
-      output.on('data', (text: string) =>
-        log.warn('workspace thread', { text: text.slice(0, LOG_CHARS_MAX) }),
-      );
-      output.on('error', (error: Error) => log.debug('workspace thread', { error: error.message }));
-    }
+    logOutputOf(worker, log);
     return { worker, calls };
   }
 
@@ -187,6 +165,7 @@ export class SyncThread<MoreFiles = object> {
         `the workspace thread was lost (${reason}); what it had done is kept.`,
       ),
     );
+
     const exited = new AbortController();
     worker.once('exit', () => exited.abort());
     worker.postMessage({ t: 'stop' }, []);
@@ -194,5 +173,41 @@ export class SyncThread<MoreFiles = object> {
     // A thread that hangs in a system call, as on a dead mount, can't be terminated, so this wait
     // is limited.
     await waitUpTo(holdingThread(worker.terminate()), STOP_MS_MAX);
+  }
+}
+
+function startWorker(options: SyncThreadOptions): Worker {
+  const { workerUrl, heapMb = HEAP_MB_MAX } = options;
+  const { folder, home, env, user, quotaBytes } = options;
+  const trail = syncThreadPosition.renew();
+  return new Worker(workerUrl, {
+    name: 'workspace',
+    workerData: {
+      folder,
+      home,
+      env,
+      user,
+      quotaBytes,
+      namedHome: getCommandHome(),
+      trail,
+    } satisfies ThreadSettings,
+    resourceLimits: {
+      maxOldGenerationSizeMb: heapMb,
+      maxYoungGenerationSizeMb: YOUNG_HEAP_MB_MAX,
+    },
+    stdout: true,
+    stderr: true,
+    env: {},
+    execArgv: [],
+  });
+}
+
+function logOutputOf(worker: Worker, log: Logger): void {
+  for (const output of [worker.stdout, worker.stderr]) {
+    output.setEncoding('utf8');
+    output.on('data', (text: string) =>
+      log.warn('workspace thread', { text: text.slice(0, LOG_CHARS_MAX) }),
+    );
+    output.on('error', (error: Error) => log.debug('workspace thread', { error: error.message }));
   }
 }

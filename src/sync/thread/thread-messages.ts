@@ -98,14 +98,12 @@ export class ThreadCalls {
     const args = plain.map((arg, at) =>
       at === callback ? (...given: unknown[]) => this.call(id, given) : arg,
     );
-    const called = typeof op === 'string' ? this.#run : this.#open.contextOf(op);
+    const isCallBack = typeof op === 'number';
+    const called = isCallBack ? this.#open.contextOf(op) : this.#run;
     if (typeof called !== 'function') return;
+
     try {
-      const value: unknown = await Reflect.apply(
-        called,
-        null,
-        typeof op === 'string' ? [op, args] : args,
-      );
+      const value: unknown = await Reflect.apply(called, null, isCallBack ? args : [op, args]);
       const transfer: ArrayBuffer[] = [];
       this.#post({ t: 'done', id, value: detachable(value, transfer) }, transfer);
     } catch (error) {
@@ -122,20 +120,26 @@ const DEPTH_MAX = 2;
  * their buffer.
  */
 export function detachable(value: unknown, transfer: ArrayBuffer[], depth = 0): unknown {
-  if (value instanceof Uint8Array) {
-    const isOwn = value.byteLength === value.buffer.byteLength;
-    const whole = isOwn && value.buffer instanceof ArrayBuffer;
-    const own = whole ? value : Uint8Array.prototype.slice.call(value);
-    // A buffer that is listed twice would be refused.
-    if (own.buffer instanceof ArrayBuffer && !transfer.includes(own.buffer))
-      transfer.push(own.buffer);
-    return new Uint8Array(own.buffer, own.byteOffset, own.byteLength);
-  }
-  if (typeof value !== 'object' || value === null || Array.isArray(value) || depth >= DEPTH_MAX)
-    return value;
+  if (value instanceof Uint8Array) return detachableBytes(value, transfer);
+
+  const hasFields = typeof value === 'object' && value !== null && !Array.isArray(value);
+  if (!hasFields || depth >= DEPTH_MAX) return value;
   return Object.fromEntries(
     Object.entries(value).map(([key, field]) => [key, detachable(field, transfer, depth + 1)]),
   );
+}
+
+/** An array that shares its buffer is copied, since a transfer would take that from the others. */
+function detachableBytes(bytes: Uint8Array, transfer: ArrayBuffer[]): Uint8Array {
+  const fillsBuffer = bytes.byteLength === bytes.buffer.byteLength;
+  const ownsBuffer = fillsBuffer && bytes.buffer instanceof ArrayBuffer;
+  // The `slice` of a Buffer makes no copy.
+  const own = ownsBuffer ? bytes : Uint8Array.prototype.slice.call(bytes);
+
+  // A buffer that is listed twice would be refused.
+  if (own.buffer instanceof ArrayBuffer && !transfer.includes(own.buffer))
+    transfer.push(own.buffer);
+  return new Uint8Array(own.buffer, own.byteOffset, own.byteLength);
 }
 
 export function codeOf(error: unknown): ErrorCode {

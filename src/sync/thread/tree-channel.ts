@@ -1,3 +1,7 @@
+// Two streams of a link that carry an origin's calls to an executor, and the answers back. Each
+// frame is `u32 number | u32 length (big endian) | bytes`; the daemons pass the bytes to their sync
+// threads unread. While calls are open, the executor sends empty frames with the number 0, so that
+// slow work is not taken for silence.
 import {
   type Logger,
   type Result,
@@ -22,11 +26,6 @@ import { CALL_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import type { TreeMessage, TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { type FrameFormat, FrameReader } from '../../protocol/streams/framing.ts';
-
-// Two streams of a link that carry an origin's calls to an executor, and the answers back. Each
-// frame is `u32 number | u32 length (big endian) | bytes`; the daemons pass the bytes to their sync
-// threads unread. While calls are open, the executor sends empty frames with the number 0, so that
-// slow work is not taken for silence.
 
 export interface TreeLink {
   readonly mux: StreamMux;
@@ -64,6 +63,8 @@ const CALL_MS_MAX = 10 * 60_000;
  */
 const OPEN_CALLS_MAX = 64;
 const OPEN_BYTES_MAX = 32 * MIB;
+/** Tiny calls use almost no flow-control credit, so with this many open the channel is closed. */
+const FLOOD_CALLS_MAX = OPEN_CALLS_MAX * OPEN_CALLS_MAX;
 /**
  * The most unrequested answers that may be expected. The oldest is dropped, and its round makes a
  * call instead.
@@ -92,6 +93,7 @@ interface OpenCall {
   readonly patienceMs: number;
   /**
    * The position in the stream at which the call ends: it is fully sent once this many bytes are.
+   * It is 0 for an answer that comes without a call.
    */
   readonly endsAt: number;
 }
@@ -195,8 +197,10 @@ export class TreeChannel {
   #onAnswer(number: number, bytes: Uint8Array): void {
     for (const expected of this.#expected.values())
       if (expected.number === number) expected.answer = bytes;
-    if ((this.#calls.contextOf(number)?.endsAt ?? 0) > this.#writtenBytes - this.#up.queuedBytes)
-      this.#close();
+
+    const endsAt = this.#calls.contextOf(number)?.endsAt ?? 0;
+    const sentBytes = this.#writtenBytes - this.#up.queuedBytes;
+    if (endsAt > sentBytes) this.#close();
     else this.#calls.settle(number, ok(bytes));
   }
 
@@ -204,12 +208,12 @@ export class TreeChannel {
     for (const [number, { sentAtMs, patienceMs }] of this.#calls.entries()) {
       const isSilent = nowMs() - Math.max(sentAtMs, this.#activeAtMs) > patienceMs;
       if (!isSilent && nowMs() - sentAtMs <= CALL_MS_MAX) continue;
+
       this.#isSilent ||= isSilent;
-      this.#calls.settle(
-        number,
-        err(`it has not answered for ${formatDuration(isSilent ? patienceMs : CALL_MS_MAX)}`),
-      );
+      const waited = formatDuration(isSilent ? patienceMs : CALL_MS_MAX);
+      this.#calls.settle(number, err(`it has not answered for ${waited}`));
     }
+
     if (this.#calls.size > 0 || this.#silenceTimer === null) return;
     clearInterval(this.#silenceTimer);
     this.#silenceTimer = null;
@@ -238,68 +242,80 @@ export function serveChannel(
   serve: (call: Uint8Array) => Promise<Uint8Array>,
   log: Logger,
 ): ServedChannel {
+  const reader = new FrameReader(CALL_FRAMES);
+  /** Those who wait until a call has been read, each with the number of that call. */
   const awaited = new Pending<symbol, void, number>();
   let lastRead = 0;
-  const noteRead = (number: number): void => {
+  /** The calls that are being served. */
+  const open = { calls: 0, bytes: 0 };
+  /** What was read, and for which the origin has not yet got new credit. */
+  let unconsumedBytes = 0;
+  let keepAlive: NodeJS.Timeout | undefined;
+
+  function noteRead(number: number): void {
     lastRead = Math.max(lastRead, number);
     awaited.settleAll(undefined, (wanted) => wanted <= lastRead);
-  };
-  const reader = new FrameReader(CALL_FRAMES);
-  const open = { calls: 0, bytes: 0, unconsumed: 0 };
-  let keepAlive: NodeJS.Timeout | undefined;
-  const close = (): void => {
+  }
+
+  function close(): void {
     clearInterval(keepAlive);
     noteRead(Number.POSITIVE_INFINITY);
     incoming.abort();
     outgoing.abort();
-  };
-  const resumeReading = (): void => {
-    if (open.calls >= OPEN_CALLS_MAX || open.bytes + outgoing.queuedBytes >= OPEN_BYTES_MAX) return;
-    incoming.consumed(open.unconsumed);
-    open.unconsumed = 0;
-  };
-  const answer = async (
+  }
+
+  function resumeReading(): void {
+    const isBusy =
+      open.calls >= OPEN_CALLS_MAX || open.bytes + outgoing.queuedBytes >= OPEN_BYTES_MAX;
+    if (isBusy) return;
+    incoming.consumed(unconsumedBytes);
+    unconsumedBytes = 0;
+  }
+
+  async function answer(
     number: number,
-    bytes: number,
+    callBytes: number,
     answering: Promise<Uint8Array>,
-  ): Promise<void> => {
-    open.calls = open.calls + 1;
-    open.bytes = open.bytes + bytes;
+  ): Promise<void> {
+    open.calls += 1;
+    open.bytes += callBytes;
     if (open.calls === 1)
       keepAlive = setInterval(() => writeFrame(outgoing, 0, new Uint8Array(0)), KEEPALIVE_MS);
+
     try {
       writeFrame(outgoing, number, await answering);
     } catch (error) {
       log.warn('a call about a tree was not answered', { error: messageOf(error) });
       close();
     }
-    open.calls = open.calls - 1;
-    open.bytes = open.bytes - bytes;
+
+    open.calls -= 1;
+    open.bytes -= callBytes;
     if (open.calls === 0) clearInterval(keepAlive);
     resumeReading();
-  };
+  }
+
+  function onCall(number: number, call: Uint8Array): void {
+    if (open.calls < FLOOD_CALLS_MAX) void answer(number, call.length, serve(call));
+    else close();
+    noteRead(number);
+  }
+
+  function onData(chunk: Uint8Array): void {
+    unconsumedBytes += chunk.length;
+    const malformed = reader.push(chunk, ({ number }, call) => onCall(number, call));
+    if (malformed === null) resumeReading();
+    else close();
+  }
+
   const onAbort = (): void => queueMicrotask(close);
   const outgoing = mux.openOutgoing(down, STREAM_CREDIT_BYTES_MAX, {
     onAbort,
     onSent: () => queueMicrotask(resumeReading),
   });
-  const incoming = mux.openIncoming(up, 0, {
-    onData: (chunk) => {
-      open.unconsumed += chunk.length;
-      const malformed = reader.push(chunk, ({ number }, call) => {
-        // Tiny calls use almost no flow-control credit, so their number is bounded, too.
-        if (open.calls < OPEN_CALLS_MAX * OPEN_CALLS_MAX)
-          void answer(number, call.length, serve(call));
-        else close();
-        noteRead(number);
-      });
-      if (malformed === null) resumeReading();
-      else close();
-    },
-    onEnd: onAbort,
-    onAbort,
-  });
+  const incoming = mux.openIncoming(up, 0, { onData, onEnd: onAbort, onAbort });
   incoming.grant(STREAM_CREDIT_BYTES_MAX);
+
   return {
     whenRead: async (number) => (number <= lastRead ? undefined : awaited.wait(Symbol(), number)),
     answerAhead: (number, answering) => void answer(number, 0, answering),

@@ -38,8 +38,11 @@ async function digestOf(
   if (where === null || stat === undefined) return null;
   if (stat.isDirectory()) return FOLDER_DIGEST;
   if (stat.isSymbolicLink()) return hashOf(readlinkSync(where, 'buffer'));
-  if (nameOf(path) !== 'package.json' || stat.size > WHOLE_FILE_BYTES_MAX)
-    return whenThere(hashFileInSlices(where, stat.mode, slice), ['EACCES']);
+
+  const isManifest = nameOf(path) === 'package.json' && stat.size <= WHOLE_FILE_BYTES_MAX;
+  if (!isManifest) return whenThere(hashFileInSlices(where, stat.mode, slice), ['EACCES']);
+
+  // Of a package.json, only the fields count that affect an install.
   const read = () => withReadable(where, stat.mode, () => readRegular(where, WHOLE_FILE_BYTES_MAX));
   const text = ifThere(read, ['EACCES']);
   return text === null ? null : hashOf(Buffer.from(withOnlyInstallScripts(text.toString('utf8'))));

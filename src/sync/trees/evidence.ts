@@ -115,18 +115,14 @@ function evidenceOfRecord(
 async function holdsNothingNew(repository: Repository, agreed: AgreedRepository): Promise<boolean> {
   const { fingerprint, state } = await repository.read();
   const input = [...tipsOf(state), ...agreed.tips.map((tip) => `^${tip}`)];
-  const newCommit = await repository.run(
-    ['rev-list', '--max-count=1', '--ignore-missing', '--all', '--stdin'],
-    {
-      input,
-    },
-  );
+  const findNewCommit = ['rev-list', '--max-count=1', '--ignore-missing', '--all', '--stdin'];
+  const newCommit = await repository.run(findNewCommit, { input });
   if (newCommit !== '') return false;
+
   // The fingerprint covers the index, but also changes when nothing is gained, as by `git gc`.
-  return (
-    fingerprint === agreed.mark ||
-    (await repository.run(['diff-index', '--cached', '--name-only', 'HEAD', '--'])) === ''
-  );
+  if (fingerprint === agreed.mark) return true;
+  const staged = await repository.run(['diff-index', '--cached', '--name-only', 'HEAD', '--']);
+  return staged === '';
 }
 
 /**

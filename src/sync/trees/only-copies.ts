@@ -25,6 +25,7 @@ const IN_GIT = /(?:^|\/)\.git\/(.+)$/s;
  */
 const OWN_GIT_FOLDER =
   /^(?:objects|refs|reftable|logs|info|branches|modules|worktrees|rr-cache)(?:\/|$)/;
+const SAMPLE_HOOK = /^hooks\/.*\.sample$/;
 const NAMES_COMMITS = /(?:^|\/)(?:HEAD|packed-refs|(?:refs|reftable)\/.+)$/s;
 
 /**
@@ -66,6 +67,7 @@ class Proof {
   readonly #foldersWithCopies = new Set<string>();
   /** For each file with several names that is no copy under one of them: its inode, by that name. */
   readonly #linkedOnlyCopies = new Map<string, number>();
+  /** The inodes of the copies that have several names. */
   readonly #linkedCopies = new Set<number>();
 
   constructor(evidence: Evidence) {
@@ -112,16 +114,15 @@ class Proof {
   /** @param inGit the path from the `.git` folder on */
   async #visitInGit(found: Found, inGit: string): Promise<NextStep> {
     if (found.kind === 'unreadable') return this.#visitContent(found);
-    const isGitsOwn =
-      !inGit.includes('/') || OWN_GIT_FOLDER.test(inGit) || /^hooks\/.*\.sample$/.test(inGit);
+    const isGitsOwn = !inGit.includes('/') || OWN_GIT_FOLDER.test(inGit) || SAMPLE_HOOK.test(inGit);
     if (!isGitsOwn) return this.#visitContent(found);
     if (inGit === 'objects') return 'skip';
-    if (
-      found.kind === 'file' &&
-      NAMES_COMMITS.test(inGit) &&
-      !(await this.#evidence.isCopiedRef(found))
-    )
-      this.#onlyCopies.set(found.path.slice(0, -`/${inGit}`.length), 0);
+
+    const namesCommits = found.kind === 'file' && NAMES_COMMITS.test(inGit);
+    if (namesCommits && !(await this.#evidence.isCopiedRef(found))) {
+      const gitFolder = found.path.slice(0, -`/${inGit}`.length);
+      this.#onlyCopies.set(gitFolder, 0);
+    }
     return 'go on';
   }
 
@@ -130,6 +131,7 @@ class Proof {
     for (const folder of foldersAbove(path)) this.#foldersWithCopies.add(folder);
   }
 
+  /** Sums up the only copies, each under the topmost folder around it that holds no copy. */
   sums(): LeftThere[] {
     // The origin has such a file under another name, as the source of a `file:` package of pnpm.
     for (const [path, inode] of this.#linkedOnlyCopies)

@@ -15,11 +15,10 @@ const SECRETS_MAX = 1024;
 
 export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
   const secrets = paths.filter((path) => classifySecret(path, true) !== 'plain');
-  if (secrets.length > 0)
-    tree.writeNote(
-      NOTE,
-      [...new Set([...notedIn(tree), ...secrets])].slice(-SECRETS_MAX).join('\0'),
-    );
+  if (secrets.length === 0) return;
+
+  const all = [...new Set([...notedIn(tree), ...secrets])];
+  tree.writeNote(NOTE, all.slice(-SECRETS_MAX).join('\0'));
 }
 
 /**

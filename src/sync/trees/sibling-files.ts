@@ -20,6 +20,9 @@ import type { Tree } from './tree.ts';
 /** A larger file is copied to a staged file, in pieces of this size. */
 const PIECE_BYTES = MIB;
 
+/** The paths and sizes of some of the files that the origin is about to offer. */
+type Sample = TreeCallOf<'siblings'>['sample'];
+
 interface Sibling {
   readonly root: string;
   /** What rounds had read or written in that tree when it was chosen. */
@@ -53,17 +56,12 @@ export class SiblingFiles {
   readonly #buffer = Buffer.allocUnsafeSlow(BODY_BYTES_MAX);
 
   /** Chooses the trees that have a file of the sample which none before them has. */
-  constructor(trees: readonly Tree[], sample: TreeCallOf<'siblings'>['sample']) {
+  constructor(trees: readonly Tree[], sample: Sample) {
     const siblings: Sibling[] = [];
     let lacking = sample;
     for (const { root, meta } of trees) {
       const lackingBefore = lacking.length;
-      lacking = withFilesIn(root, (open) =>
-        lacking.filter(([path, size]) => {
-          const file = open(path);
-          return file === null || closing(file, ({ stat }) => stat.size !== size);
-        }),
-      );
+      lacking = lackingIn(root, lacking);
       if (lacking.length < lackingBefore)
         siblings.push({ root, hashes: new HashCache(join(meta, 'look')) });
     }
@@ -91,7 +89,7 @@ export class SiblingFiles {
 
   #readSmallFiles(offers: readonly Placing[]): PlacingsWithBody {
     const placings = [...offers];
-    const parts = offers.map((): Uint8Array => NO_BYTES);
+    const contents = offers.map((): Uint8Array => NO_BYTES);
     let usedBytes = 0;
 
     for (const sibling of this.#siblings) {
@@ -106,7 +104,7 @@ export class SiblingFiles {
           const bytes = file && closing(file, () => readIfWanted(file, entry, into));
           if (bytes === null) continue;
           placings[at] = { path: placing.path, entry, content: bytes.length };
-          parts[at] = bytes;
+          contents[at] = bytes;
           usedBytes += bytes.length;
         }
       });
@@ -116,7 +114,7 @@ export class SiblingFiles {
     const isInOrder = this.#siblings.length === 1;
     return {
       placings,
-      body: isInOrder ? this.#buffer.subarray(0, usedBytes) : Buffer.concat(parts),
+      body: isInOrder ? this.#buffer.subarray(0, usedBytes) : Buffer.concat(contents),
     };
   }
 
@@ -146,6 +144,16 @@ function withFilesIn<T>(root: string, use: (open: (path: string) => OpenFile | n
     return diskPath === null || file === null ? null : { fd: file.fd, stat: file.stat, diskPath };
   };
   return closing(folders, () => use((path) => ifThere(() => open(path), UNREADABLE)));
+}
+
+/** The files of the sample that a tree lacks, or has with another size. */
+function lackingIn(root: string, sample: Sample): Sample {
+  return withFilesIn(root, (open) =>
+    sample.filter(([path, size]) => {
+      const file = open(path);
+      return file === null || closing(file, ({ stat }) => stat.size !== size);
+    }),
+  );
 }
 
 /** A cached hash holds as it does for the sibling's own scans: while the stamp is the same. */

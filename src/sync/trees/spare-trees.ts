@@ -35,13 +35,8 @@ export class SpareTrees {
       // A tree that can't be read stays, and must not stop the cleanup of the others.
       return [WHOLE_TREE];
     });
-    const paths = found
-      .slice(0, ONLY_COPY_PATHS_MAX)
-      .map((one) => ({ ...one, path: shownPath(one.path) }));
-    const kept =
-      found.length === 0
-        ? undefined
-        : { paths, more: found.length - paths.length, atMs: Date.now() };
+
+    const kept = found.length === 0 ? undefined : keptNoteOf(found);
     const hasNews = kept !== tree.record.kept;
     tree.update({ kept });
     if (hasNews && this.#exists(tree)) tree.saveIfRoom();
@@ -95,4 +90,12 @@ export class SpareTrees {
   #exists(tree: Tree): boolean {
     return this.#trees.find(tree.id) === tree;
   }
+}
+
+/** The record names the first only copies, and counts the others. */
+function keptNoteOf(onlyCopies: readonly LeftThere[]): Tree['record']['kept'] {
+  const paths = onlyCopies
+    .slice(0, ONLY_COPY_PATHS_MAX)
+    .map((one) => ({ ...one, path: shownPath(one.path) }));
+  return { paths, more: onlyCopies.length - paths.length, atMs: Date.now() };
 }

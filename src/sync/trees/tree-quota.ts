@@ -47,16 +47,19 @@ export class TreeQuota {
   async reserve(tree: Tree, bytes: number): Promise<TreeFault | null> {
     const { origin } = tree;
     let granted = this.#granted.get(origin) ?? 0;
-    if (granted < bytes)
-      granted =
-        Math.min(await this.#shrink(origin, this.#quotaBytes - bytes, tree), UNCOUNTED_BYTES_MAX) +
-        bytes;
+    if (granted < bytes) {
+      const leftAfterWriting = await this.#shrink(origin, this.#quotaBytes - bytes, tree);
+      granted = Math.min(leftAfterWriting, UNCOUNTED_BYTES_MAX) + bytes;
+    }
     if (granted < bytes) {
       const message = `your projects there would take more than ${formatSize(this.#quotaBytes)} (workspaces.quota_bytes on that node), and none is spare: \`meshwork workspaces\` there names what they alone hold, and \`meshwork workspaces rm NAME\` removes one`;
       return { code: 'quota', message };
     }
+
+    // On a full disk, all spare trees of the origin go.
     if (!hasFree(tree, bytes)) await this.#shrink(origin, 0, tree);
     if (!hasFree(tree, bytes)) return { code: 'no_space', message: 'the disk there is full' };
+
     this.#granted.set(origin, granted - bytes);
     tree.update({ bytes: tree.record.bytes + bytes, measuredMs: 0 });
     return null;
@@ -71,11 +74,12 @@ export class TreeQuota {
     if (projects.includes(project) || projects.length < PROJECTS_MAX) return true;
     const lastUse = (trees: readonly Tree[]): number =>
       Math.max(0, ...trees.map(({ record }) => record.usedMs));
-    const idle = projects
+    const idleOldestFirst = projects
       .map((each) => this.#trees.of(origin, each))
       .filter((trees) => trees.every(({ isIdle }) => isIdle))
       .sort((one, other) => lastUse(one) - lastUse(other));
-    for (const trees of idle) {
+
+    for (const trees of idleOldestFirst) {
       for (const tree of trees) await this.#spare.removeIfSpare(tree);
       if (trees.every((tree) => this.#trees.find(tree.id) === null)) return true;
     }
@@ -101,8 +105,9 @@ export class TreeQuota {
 
   /** The size of a tree, measured anew if it may have changed. */
   async bytesOf(tree: Tree): Promise<number> {
-    if (tree.record.measuredMs >= tree.record.usedMs && tree.leases.size === 0)
-      return tree.record.bytes;
+    const isUnchanged = tree.record.measuredMs >= tree.record.usedMs && tree.leases.size === 0;
+    if (isUnchanged) return tree.record.bytes;
+
     const bytes = (await folderBytes(tree.root)) + (await folderBytes(serverFolderOf(tree.root)));
     tree.update({ bytes, measuredMs: Date.now() });
     if (this.#trees.find(tree.id) === tree) tree.saveIfRoom();
@@ -116,7 +121,10 @@ export class TreeQuota {
   async #shrink(origin: NodeId, bytesMax: number, kept: Tree | null): Promise<number> {
     const bytesLeft = (): number =>
       this.#trees.all([origin]).reduce((left, { record }) => left - record.bytes, bytesMax);
+
+    // The recorded sizes may be too high, so the trees are measured before any of them goes.
     if (bytesLeft() < 0) for (const tree of this.#trees.all([origin])) await this.bytesOf(tree);
+
     const oldestFirst = this.#trees.all([origin]).sort((a, b) => a.record.usedMs - b.record.usedMs);
     for (const tree of oldestFirst)
       if (bytesLeft() < 0 && tree !== kept) await this.#spare.removeIfSpare(tree);
@@ -126,7 +134,8 @@ export class TreeQuota {
 
 function hasFree({ meta }: Tree, bytes: number): boolean {
   const { bavail, blocks, bsize } = statfsSync(meta);
-  return bavail * bsize - bytes >= Math.min(FREE_BYTES_MIN, blocks * bsize * FREE_SHARE_MIN);
+  const freeAfterWriting = bavail * bsize - bytes;
+  return freeAfterWriting >= Math.min(FREE_BYTES_MIN, blocks * bsize * FREE_SHARE_MIN);
 }
 
 export async function folderBytes(root: string): Promise<number> {

@@ -15,6 +15,7 @@ import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, Tree } from './tree.ts'
 /** This is more than any machine has job slots. */
 export const TREES_PER_PROJECT_MAX = 1024;
 const SIBLINGS_MAX = 8;
+const OWNER_MAY_PASS = 0o100;
 const OTHERS_MAY_PASS = 0o001;
 const LABEL_BYTES_MAX = 200;
 
@@ -89,10 +90,9 @@ export class TreeRegistry {
   #salvage(key: Pick<Tree, 'origin' | 'project' | 'name'>): Tree | null {
     const projectFolder = this.#folders.folderOf(key.origin, key.project);
     if (!namesIn(projectFolder).includes(key.name)) return null;
-    const labelled = folderNameOf(this.recordOf(key.origin, key.project)?.label ?? '');
-    const names = namesIn(join(projectFolder, key.name));
-    const roots = names.filter((name) => !names.some((other) => serverFolderOf(other) === name));
-    const folder = roots.includes(labelled) ? labelled : (roots[0] ?? labelled);
+
+    const label = this.recordOf(key.origin, key.project)?.label ?? '';
+    const folder = rootNameIn(join(projectFolder, key.name), folderNameOf(label));
     const tree = new Tree(projectFolder, key, {
       folder,
       usedMs: Date.now(),
@@ -113,8 +113,9 @@ export class TreeRegistry {
   /** Lists the shared trees of other work trees of the same repository, the last used first. */
   siblings({ origin, project }: Tree): Tree[] {
     const repository = this.recordOf(origin, project)?.repository;
-    const others =
-      repository === undefined ? [] : this.projects(origin).filter((other) => other !== project);
+    if (repository === undefined) return [];
+
+    const others = this.projects(origin).filter((other) => other !== project);
     return others
       .filter((other) => this.recordOf(origin, other)?.repository === repository)
       .flatMap((other) => this.find(`${origin}/${other}/${SHARED_TREE}`) ?? [])
@@ -174,14 +175,8 @@ export class TreeRegistry {
    */
   makeRoot(tree: Tree): void {
     const { parentFolder, root } = tree;
-    for (const folder of [parentFolder, root]) {
-      const stat = lstatSync(folder, { throwIfNoEntry: false });
-      // The root's mode does not travel, so no round would ever unlock it.
-      if (stat?.isDirectory() === true && isLocked(stat, OWNER_ALL)) chmodSync(folder, OWNER_ALL);
-      if (stat?.isDirectory() === true) continue;
-      if (stat !== undefined) rmSync(folder);
-      mkdirSync(folder, { mode: PRIVATE_FOLDER_MODE });
-    }
+    for (const folder of [parentFolder, root]) ensureUsableFolder(folder);
+
     this.#updateOwner(tree);
     if (this.owner === null) return;
     chmodSync(parentFolder, TRAVERSABLE_FOLDER_MODE);
@@ -195,10 +190,12 @@ export class TreeRegistry {
   #updateOwner(tree: Tree): void {
     const account = this.owner === null ? undefined : `${this.owner.uid}:${this.owner.gid}`;
     if (account === tree.record.account) return;
-    const to = this.owner ?? ownerFor(statSync(tree.parentFolder));
-    if (to !== null)
+
+    const newOwner = this.owner ?? ownerFor(statSync(tree.parentFolder));
+    if (newOwner !== null)
       for (const folder of [serverFolderOf(tree.root), tree.root])
-        chownAll(Buffer.from(folder), to);
+        chownAll(Buffer.from(folder), newOwner);
+
     // A command of the earlier account may still make files.
     if (tree.running.length > 0) return;
     tree.update({ account });
@@ -210,13 +207,14 @@ export class TreeRegistry {
    * none.
    */
   blockedAt({ parentFolder }: Tree): string | null {
-    for (let folder = parentFolder; this.owner !== null; folder = dirname(folder)) {
-      const stat = statSync(folder);
-      if ((stat.mode & (stat.uid === this.owner.uid ? 0o100 : OTHERS_MAY_PASS)) === 0)
-        return folder;
-      if (folder === dirname(folder)) break;
+    if (this.owner === null) return null;
+
+    for (let folder = parentFolder; ; folder = dirname(folder)) {
+      const { uid, mode } = statSync(folder);
+      const neededBit = uid === this.owner.uid ? OWNER_MAY_PASS : OTHERS_MAY_PASS;
+      if ((mode & neededBit) === 0) return folder;
+      if (folder === dirname(folder)) return null;
     }
-    return null;
   }
 
   /**
@@ -256,6 +254,7 @@ export class TreeRegistry {
     this.#known.delete(tree.id);
   }
 
+  /** The shared tree is the first, so private ones are numbered from 2 on. */
   #newPrivateName(origin: NodeId, project: string): string | null {
     const trees = this.of(origin, project);
     for (let number = 2; number <= TREES_PER_PROJECT_MAX; number++) {
@@ -265,24 +264,45 @@ export class TreeRegistry {
   }
 }
 
+/** Tells which entry of a tree's parent folder is its root, if no record says so. */
+function rootNameIn(parentFolder: string, expected: string): string {
+  const names = namesIn(parentFolder);
+  const isServerFolder = (name: string): boolean =>
+    names.some((other) => serverFolderOf(other) === name);
+  const candidates = names.filter((name) => !isServerFolder(name));
+  return candidates.includes(expected) ? expected : (candidates[0] ?? expected);
+}
+
+function ensureUsableFolder(folder: string): void {
+  const stat = lstatSync(folder, { throwIfNoEntry: false });
+  if (stat?.isDirectory() === true) {
+    // The root's mode does not travel, so no round would ever unlock it.
+    if (isLocked(stat, OWNER_ALL)) chmodSync(folder, OWNER_ALL);
+    return;
+  }
+
+  if (stat !== undefined) rmSync(folder);
+  mkdirSync(folder, { mode: PRIVATE_FOLDER_MODE });
+}
+
 function moveToTrash(projectFolder: string, names: readonly string[]): void {
   // The files go first. Without its records, a tree could never be proved to hold only copies.
   const entries = names.flatMap((name) => [name, `${name}.slot`]);
-  if (entries.length > 0)
-    new Remover(join(projectFolder, 'trash'), 'kept').moveAway(
-      bytesOfText(`${projectFolder}/`),
-      entries,
-    );
+  if (entries.length === 0) return;
+
+  const remover = new Remover(join(projectFolder, 'trash'), 'kept');
+  remover.moveAway(bytesOfText(`${projectFolder}/`), entries);
 }
 
 /** Turns a project's name into a valid folder name. Several projects may get the same one. */
 function folderNameOf(label: string): string {
   const plain = label.replaceAll(/[/\\\p{Cc}]/gu, '_');
   const bytes = Buffer.from(plain).subarray(0, LABEL_BYTES_MAX);
-  const shortened = bytes.toString('utf8').replace(/\uFFFD+$/, '');
-  return shortened === '' || shortened === '.' || shortened === '..' || /^\.git$/i.test(shortened)
-    ? 'project'
-    : shortened;
+  // The cut may have split a character.
+  const name = bytes.toString('utf8').replace(/\uFFFD+$/, '');
+
+  const isReserved = ['', '.', '..'].includes(name) || /^\.git$/i.test(name);
+  return isReserved ? 'project' : name;
 }
 
 const treeNamesIn = (folder: string): string[] =>

@@ -239,13 +239,10 @@ export class TreeServer {
   async scanAhead({ outputs, wanted }: FinalScan): Promise<Result<Served, TreeFault>> {
     const last = this.#lastScanCall;
     const list = this.#sentList;
-    if (
-      last?.counts === undefined ||
-      list === null ||
-      this.#isWriting ||
-      this.#tree.running.length > 0
-    )
-      return withoutBody(null);
+    if (last?.counts === undefined || list === null) return withoutBody(null);
+    const mayBeChanging = this.#isWriting || this.#tree.running.length > 0;
+    if (mayBeChanging) return withoutBody(null);
+
     const counts = { last: last.counts.next, next: last.counts.next };
     const call = {
       ...last,
@@ -290,7 +287,8 @@ export class TreeServer {
       .map(({ path }) => path);
     noteSentSecrets(this.#tree, secrets);
 
-    const siblings = placings.every(({ content }) => content === undefined) ? this.#siblings : null;
+    const bringsNoContent = placings.every(({ content }) => content === undefined);
+    const siblings = bringsNoContent ? this.#siblings : null;
     const filled = (await siblings?.fillIn(placings, this.endpoint)) ?? { placings, body };
     const placed = await this.endpoint.place(filled.placings, filled.body, areClocksApart, id);
     this.#sentList?.notePlaced(placings, placed);
@@ -329,13 +327,14 @@ export class TreeServer {
     const difference = sentList?.differenceTo(entries) ?? [];
     const files = await this.#readFilesAhead(call, { entries, difference }, start);
 
+    const listed =
+      sentList === null ? withoutKnownSections(entries, call.sections) : { entries: difference };
+    const isNewToOrigin = isAsked && identity !== call.identity;
     const value: TreeAnswer<'look'> = {
       identity,
       version,
       isWhole: sentList === null,
-      ...(sentList === null
-        ? withoutKnownSections(entries, call.sections)
-        : { entries: difference }),
+      ...listed,
       out: sentList?.excluded === excluded ? null : [...excluded],
       repositories,
       foldsNames,
@@ -346,7 +345,7 @@ export class TreeServer {
       isUnsettled: start.isUnsettled,
       agreedVersion: this.#agreed.version,
       recordedDependencies: this.dependencies.recorded,
-      newer: identity === call.identity || !isAsked ? [] : await this.#changedSinceSync(entries),
+      newer: isNewToOrigin ? await this.#changedSinceSync(entries) : [],
       count: call.counts && countRound(tree.meta, call.counts),
       receipts: isAsked ? this.endpoint.receipts.readAndPrune(call.open ?? []) : [],
       ahead: files?.ahead,
@@ -496,19 +495,26 @@ function rulesOf({ rules, outputs, prepared, installed }: TreeScanRequest): Rule
   return { rules, outputs, prepared, installed, filesMax: MANIFEST_ENTRIES_MAX };
 }
 
+/** What a call costs against the quota. */
 function bytesWrittenBy(call: TreeCall, body: Uint8Array): number {
-  if (call.op === 'stage')
-    return call.parts.reduce<number>(
-      (sum, part) => sum + (typeof part === 'number' ? part : part.size),
-      0,
-    );
-  if (call.op === 'rename') return call.renames.length * ENTRY_BYTES;
-  if (call.op === 'uv') return call.records.reduce((sum, { text }) => sum + text.length, 0);
-  if (call.op !== 'place') return body.length;
-  return call.placings
-    .filter(({ seen }) => seen === undefined)
-    .reduce((sum, placing) => sum + ENTRY_BYTES + sizeOf(offeredFileOf(placing)), body.length);
+  switch (call.op) {
+    case 'stage':
+      return sumOf(call.parts.map((piece) => (typeof piece === 'number' ? piece : piece.size)));
+    case 'rename':
+      return call.renames.length * ENTRY_BYTES;
+    case 'uv':
+      return sumOf(call.records.map(({ text }) => text.length));
+    case 'place': {
+      const added = call.placings.filter(({ seen }) => seen === undefined);
+      const copiedFromSiblings = sumOf(added.map((placing) => sizeOf(offeredFileOf(placing))));
+      return body.length + added.length * ENTRY_BYTES + copiedFromSiblings;
+    }
+    default:
+      return body.length;
+  }
 }
+
+const sumOf = (sizes: readonly number[]): number => sizes.reduce((sum, size) => sum + size, 0);
 
 function changedAfter(settledMs: number, root: string, entries: Entries): string[] {
   return pathsWhere(entries, (entry, path) => {

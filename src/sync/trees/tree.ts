@@ -98,11 +98,21 @@ export class Tree {
     key: Pick<Tree, 'origin' | 'project' | 'name'>,
     record: TreeRecord,
   ) {
-    ({ origin: this.origin, project: this.project, name: this.name } = key);
+    this.origin = key.origin;
+    this.project = key.project;
+    this.name = key.name;
     this.parentFolder = join(projectFolder, key.name);
     this.meta = `${this.parentFolder}.slot`;
     this.#record = record;
-    if (record.lease) this.#leases.set(attemptName(record.lease), { hasBegun: true, note: null });
+    this.#readLeases();
+  }
+
+  /** Finds the commands that an earlier daemon or thread has left in the tree. */
+  #readLeases(): void {
+    const ofFirstRelease = this.#record.lease;
+    if (ofFirstRelease)
+      this.#leases.set(attemptName(ofFirstRelease), { hasBegun: true, note: null });
+
     for (const file of ifThere(() => readdirSync(this.meta), NO_ACCESS) ?? []) {
       const attempt = LEASE_FILE.exec(file)?.[1];
       if (attempt === undefined) continue;
@@ -231,7 +241,10 @@ export class Tree {
    */
   get settledMs(): number {
     const markedMs = statSync(join(this.meta, 'rested'), { throwIfNoEntry: false })?.mtimeMs;
-    return markedMs ?? (this.isUnsettled || this.running.length > 0 ? 0 : Number.POSITIVE_INFINITY);
+    if (markedMs !== undefined) return markedMs;
+
+    const mayHaveChanges = this.isUnsettled || this.running.length > 0;
+    return mayHaveChanges ? 0 : Number.POSITIVE_INFINITY;
   }
 
   readNote(name: string): string | null {
@@ -289,7 +302,8 @@ export function replaceRecord(path: string, content: string | Uint8Array): void 
 export function readRecord<T>(path: string, schema: z.ZodType<T>): T | null {
   const read = (file: string): string | null =>
     ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS);
-  return schema.safeParse(parseJson(read(path) ?? read(temporaryOf(path)) ?? 'null')).data ?? null;
+  const text = read(path) ?? read(temporaryOf(path)) ?? 'null';
+  return schema.safeParse(parseJson(text)).data ?? null;
 }
 
 /**
@@ -301,9 +315,12 @@ export function readRecord<T>(path: string, schema: z.ZodType<T>): T | null {
 export function countRound(meta: string, { last, next }: RoundCounts): string | null {
   const file = join(meta, 'rounds');
   const own = roundCountSchema.safeParse(ifThere(() => readFileSync(file, 'utf8'))).data ?? null;
-  if (own !== null && last !== null && own !== last) return own;
+  const differsFromOrigin = own !== null && last !== null && own !== last;
+  if (differsFromOrigin) return own;
+
   // All counts have one length, so one write in place replaces the last one whole.
   const write = (): void =>
     writeFileSync(file, next, { flag: existsSync(file) ? 'r+' : 'w', mode: 0o600 });
-  return ifThere(write, ['ENOSPC', 'EDQUOT']) === null ? own : next;
+  const isWritten = ifThere(write, ['ENOSPC', 'EDQUOT']) !== null;
+  return isWritten ? next : own;
 }
