@@ -5,11 +5,16 @@
 # shellcheck disable=SC2034 # The functions of places.sh read it.
 mw_own=@own@
 @places@
-cd / || exit
+
+# Mounts the tree's folder $2 at the path $1 again if need be. It never fails, so that all places get their turn.
 mend() {
+  if mw_is_shown "$@"; then return 0; fi
   # A missing folder is not made: its owner may be about to move another one there.
-  mw_is_shown "$@" || [ ! -d "$1" ] || [ -L "$1" ] || mount -n --rbind "$2" "$1" || true
+  if [ ! -d "$1" ] || [ -L "$1" ]; then return 0; fi
+  mount -n --rbind "$2" "$1" || true
 }
+
+cd / || exit
 while read -r _; do
   mw_each_place mend
   if mw_each_place mw_is_shown; then echo shown; else echo lost; fi

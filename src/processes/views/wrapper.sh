@@ -1,64 +1,161 @@
 #!/bin/sh
 # shellcheck disable=SC1007,SC2034
 # Wraps the next program of the same name in the PATH, so that it does not reach a server outside of the view.
-mw_kept=@kept@ mw_own=@own@
+
+# The folder that build servers may fill, and the view's own folder.
+mw_kept=@kept@
+mw_own=@own@
 MW_VIEW=${MW_VIEW:-$mw_own}
-mw_name=${0##*/} mw_rest=:$PATH: mw_program=
-mw_rest=${mw_rest#*:"${0%/*}":}
-while [ -n "$mw_rest" ] && [ -z "$mw_program" ]; do
-  mw_program=${mw_rest%%:*}/$mw_name mw_rest=${mw_rest#*:}
-  if [ ! -x "$mw_program" ] || [ -d "$mw_program" ] || [ "$mw_program" -ef "$0" ]; then mw_program=; fi
-done
-[ -n "$mw_program" ] || { echo "$mw_name: command not found" >&2; exit 127; }
+mw_name=${0##*/}
+
+# Sets mw_program to the first program of this name that follows the wrapper's folder in the PATH, or to nothing.
+mw_find_program() {
+  mw_program=
+  mw_rest=:$PATH:
+  mw_rest=${mw_rest#*:"${0%/*}":}
+  while [ -n "$mw_rest" ] && [ -z "$mw_program" ]; do
+    mw_program=${mw_rest%%:*}/$mw_name
+    mw_rest=${mw_rest#*:}
+    if [ ! -x "$mw_program" ] || [ -d "$mw_program" ] || [ "$mw_program" -ef "$0" ]; then mw_program=; fi
+  done
+}
+
+# The functions below change mw_text in place, since to capture their output would start a process.
+
 # Replaces the path $1 by $2 in mw_text, where it is not part of another path and follows the text $3.
 mw_swap() {
-  mw_rest=$mw_text mw_text=
-  while case $mw_rest in *"$3$1"*) ;; *) false;; esac; do
-    mw_text=$mw_text${mw_rest%%"$3$1"*}$3 mw_rest=${mw_rest#*"$3$1"} mw_path=$1
-    case $mw_text in '' | -? | *[!A-Za-z0-9_./-]) case $mw_rest in [A-Za-z0-9_.-]*) ;; *) mw_path=$2;; esac;; esac
-    mw_text=$mw_text$mw_path
+  mw_rest=$mw_text
+  mw_text=
+  while mw_rest_contains "$3$1"; do
+    mw_text=$mw_text${mw_rest%%"$3$1"*}$3
+    mw_rest=${mw_rest#*"$3$1"}
+    if mw_is_whole_path; then mw_text=$mw_text$2; else mw_text=$mw_text$1; fi
   done
   mw_text=$mw_text$mw_rest
 }
-mw_real() { @swaps@; }
-@servers@
-# A container tool gets the tree's real paths: as its directory, in its words, and for compose in its variables. After
-# `run`, `create` and `exec` only the sources of mounts change, since other paths are the container's. Files of compose
-# can't be changed, so one that spells out the path is refused: it could mount somebody's checkout.
-case $mw_name in @containers@)
-  mw_text=$(pwd -P); mw_real; cd "$mw_text" || exit 125
-  mw_verb= mw_last= mw_compose=${mw_name#"${mw_name%-compose}"}
-  for mw_text do
-    shift; mw_word=$mw_text
-    case $mw_verb/$mw_last/$mw_text in
-      /*/compose | /*/stack) mw_compose=1;;
-      /*/run | /*/create | /*/exec) case $mw_text in */*) mw_real;; *) mw_verb=$mw_text;; esac;;
-      /*) mw_real;;
-      */volume/*:* | *//-v?*:* | *//--volume=*:*) mw_text=${mw_word%%:*}; mw_real; mw_text=$mw_text:${mw_word#*:};;
-      *) mw_real source=; mw_real src=; mw_real device=;;
+
+mw_rest_contains() {
+  case $mw_rest in
+    *"$1"*) return 0 ;;
+    *) return 1 ;;
+  esac
+}
+
+# Whether what stood between mw_text and mw_rest is the beginning of a path, and ends with a whole name. A short option
+# such as -v may stand right before it.
+mw_is_whole_path() {
+  case $mw_rest in [A-Za-z0-9_.-]*) return 1 ;; esac
+  case $mw_text in
+    '' | -? | *[!A-Za-z0-9_./-]) return 0 ;;
+    *) return 1 ;;
+  esac
+}
+
+# Replaces the project's paths in mw_text by the tree's real ones. With $1, only those that follow this text.
+mw_use_real_paths() { @swaps@; }
+
+# Translates one word of a container tool, which is in mw_text. After `run`, `create` and `exec` only the sources of
+# mounts change, since other paths are the container's. From word to word, mw_verb keeps which of these three has come,
+# mw_expects whether a volume is next, and mw_compose whether the tool reads compose files.
+mw_translate_word() {
+  mw_given=$mw_text
+  case $mw_verb/$mw_expects/$mw_text in
+    # The patterns that begin with a slash match until a verb has come.
+    /*/compose | /*/stack)
+      mw_compose=1 ;;
+    /*/run | /*/create | /*/exec)
+      case $mw_text in
+        */*) mw_use_real_paths ;;
+        *) mw_verb=$mw_text ;;
+      esac ;;
+    /*)
+      mw_use_real_paths ;;
+    # This is SOURCE:TARGET of a volume, after its option or in one word with it.
+    */volume/*:* | *//-v?*:* | *//--volume=*:*)
+      mw_text=${mw_given%%:*}
+      mw_use_real_paths
+      mw_text=$mw_text:${mw_given#*:} ;;
+    # Any other word may be the value of --mount.
+    *)
+      mw_use_real_paths source=
+      mw_use_real_paths src=
+      mw_use_real_paths device= ;;
+  esac
+
+  case $mw_given in
+    --volume | -v | -[dit]v | -[dit][dit]v) mw_expects=volume ;;
+    *) mw_expects= ;;
+  esac
+}
+
+# Files of compose can't be changed, so one that spells out the project's path is refused: it could mount somebody's
+# checkout. The arguments are the words that may name such a file.
+mw_check_compose_files() {
+  for mw_file do
+    case $mw_file in
+      *.env | *.y*ml) [ -f "$mw_file" ] || continue ;;
+      *) continue ;;
     esac
-    case $mw_word in --volume | -v | -[dit]v | -[dit][dit]v) mw_last=volume;; *) mw_last=;; esac
+
+    # These are the lines that may name the source of a mount, without comments and without the targets of mounts.
+    mw_text=$(grep -v '^ *#' "$mw_file" | grep -E '/[^:]*:|source:|device:|^[A-Za-z0-9_]*=' | sed 's|\(/[^:]*\):.*|\1|')
+    mw_given=$mw_text
+    mw_use_real_paths
+    [ "$mw_text" = "$mw_given" ] && continue
+
+    echo "meshwork: $mw_file spells out the project's path, at which the daemon of $mw_name on this node finds other files or none. Nothing was started. Write that path relative to the compose file, or give it in a variable of the command" >&2
+    exit 125
+  done
+}
+
+# A compose file may take a path from any variable, so all are translated that have a slash in their value.
+mw_translate_variables() {
+  for mw_variable in $(env | sed -n 's|^\([A-Za-z_][A-Za-z0-9_]*\)=.*/.*|\1|p'); do
+    eval "mw_text=\${$mw_variable-}"
+    mw_given=$mw_text
+    mw_use_real_paths
+    [ "$mw_text" = "$mw_given" ] || export "$mw_variable=$mw_text"
+  done
+}
+
+mw_find_program
+if [ -z "$mw_program" ]; then
+  echo "$mw_name: command not found" >&2
+  exit 127
+fi
+
+# These are the lines that server-tools.ts has for single tools.
+@servers@
+
+# The daemon of a container tool runs outside of the view. So the tool gets the tree's real paths: as its directory, in
+# its words, and for compose in its variables.
+case $mw_name in @containers@)
+  mw_text=$(pwd -P)
+  mw_use_real_paths
+  cd "$mw_text" || exit 125
+
+  mw_verb= mw_expects= mw_compose=
+  case $mw_name in *-compose) mw_compose=1 ;; esac
+  # Each word is taken from the front of the arguments, and its translation is put at their end.
+  for mw_text do
+    shift
+    mw_translate_word
     set -- "$@" "$mw_text"
   done
+
   if [ -n "$mw_compose" ]; then
-    for mw_file in .env *compose*.y*ml "$@"; do
-      case $mw_file in *.env | *.y*ml) [ -f "$mw_file" ] || continue;; *) continue;; esac
-      mw_text=$(grep -v '^ *#' "$mw_file" | grep -E '/[^:]*:|source:|device:|^[A-Za-z0-9_]*=' | sed 's|\(/[^:]*\):.*|\1|')
-      mw_word=$mw_text; mw_real
-      [ "$mw_text" = "$mw_word" ] && continue
-      echo "meshwork: $mw_file spells out the project's path, at which the daemon of $mw_name on this node finds other files or none. Nothing was started. Write that path relative to the compose file, or give it in a variable of the command" >&2
-      exit 125
-    done
-    for mw_variable in $(env | sed -n 's|^\([A-Za-z_][A-Za-z0-9_]*\)=.*/.*|\1|p'); do
-      eval "mw_text=\${$mw_variable-}"; mw_word=$mw_text; mw_real
-      [ "$mw_text" = "$mw_word" ] || export "$mw_variable=$mw_text"
-    done
+    # shellcheck disable=SC2035 # The function takes no options.
+    mw_check_compose_files .env *compose*.y*ml "$@"
+    mw_translate_variables
   fi
 esac
+
+# A program that switches to another account, such as sudo, is still tried. Its failure gets an explanation.
 case $mw_name in @needAccounts@)
   "$mw_program" "$@" && exit
   mw_code=$?
   echo "meshwork: $mw_name failed. On this node it can't work in a command that sees the project at its own path, since that takes a user namespace with one account. Give run or shell the option --need tool:$mw_name (in MCP: requires), and it runs without that view" >&2
   exit $mw_code
 esac
+
 exec "$mw_program" "$@"
