@@ -74,21 +74,26 @@ export class ChangeFetch {
   async fetch(request: FetchRequest): Promise<FetchRefusal | null> {
     const { path, bytes, node, patienceMs, signal } = request;
     if (sizeOf(path) === bytes) return null;
-    const part = `${path}.part`;
-    if (sizeOf(part) > bytes) rmSync(part);
+
+    const partial = `${path}.part`;
+    if (sizeOf(partial) > bytes) rmSync(partial);
+
     let receivedAtMs = performance.now();
     let emptyReads = 0;
-    for (let before = sizeOf(part); before !== bytes; before = sizeOf(part)) {
+    for (let before = sizeOf(partial); before !== bytes; before = sizeOf(partial)) {
       if (signal.aborted) return { code: 'away', message: 'it was given up' };
+
       const link = this.#link(node);
-      const end = link === null ? 'cut_off' : await this.#readOnce(request, link, part);
+      const end = link === null ? 'cut_off' : await this.#readOnce(request, link, partial);
       if (typeof end === 'object' && end.code !== 'busy')
         return { code: end.code === 'expired' ? 'gone' : 'bad', message: end.message };
-      if (sizeOf(part) > before) {
+
+      if (sizeOf(partial) > before) {
         emptyReads = 0;
         receivedAtMs = performance.now();
         continue;
       }
+
       // Only empty reads that the executor itself ended count as its fault. A lost link says
       // nothing about the pack.
       if (end === 'ended') emptyReads += 1;
@@ -98,15 +103,17 @@ export class ChangeFetch {
         return { code: 'bad', message: 'it sends less than it said' };
       await pause(RETRY_MS, signal);
     }
-    renameSync(part, path);
+
+    renameSync(partial, path);
     return null;
   }
 
   /** Reads over one link until it ends, fails, or the pack is complete. */
-  async #readOnce(request: FetchRequest, link: TreeLink, part: string): Promise<ReadEnd> {
+  async #readOnce(request: FetchRequest, link: TreeLink, partial: string): Promise<ReadEnd> {
     const { job, attempt, bytes, node, signal } = request;
-    let offset = sizeOf(part);
-    const over = new AbortController();
+    let offset = sizeOf(partial);
+    const readEnded = new AbortController();
+
     return new Promise<ReadEnd>((resolve, reject) => {
       const giveUp = (): void => resolve('cut_off');
       const onEnd = (): void => resolve('ended');
@@ -116,7 +123,7 @@ export class ChangeFetch {
         silence.refresh();
         try {
           // Bytes beyond the announced size are dropped, so that they don't fill this disk.
-          appendFileSync(part, data.subarray(0, bytes - offset), { mode: 0o600 });
+          appendFileSync(partial, data.subarray(0, bytes - offset), { mode: 0o600 });
           offset = Math.min(bytes, offset + data.length);
           if (offset === bytes) onEnd();
           else incoming.consumed(data.length);
@@ -125,33 +132,29 @@ export class ChangeFetch {
           reject(error);
         }
       };
+      // If the link is still there a moment later, the executor itself has ended the stream.
       const onAbort = (): unknown =>
         setImmediate(() => (this.#link(node)?.mux === link.mux ? onEnd() : giveUp()));
+
       const stream = link.mux.nextId();
       const incoming = link.mux.openIncoming(stream, STREAM_WINDOW_BYTES, {
         onData,
         onEnd,
         onAbort,
       });
+
       this.#readings.set(attemptName(request), { node, fail: resolve });
-      signal.addEventListener('abort', giveUp, { signal: over.signal });
-      over.signal.addEventListener('abort', () => {
+      signal.addEventListener('abort', giveUp, { signal: readEnded.signal });
+      readEnded.signal.addEventListener('abort', () => {
         this.#readings.delete(attemptName(request));
         clearTimeout(silence);
         incoming.abort();
       });
-      if (
-        !link.send({
-          t: 'ws.fetch',
-          job,
-          attempt,
-          offset,
-          stream,
-          window_bytes: STREAM_WINDOW_BYTES,
-        })
-      )
-        giveUp();
-    }).finally(() => over.abort());
+
+      const range = { offset, stream, window_bytes: STREAM_WINDOW_BYTES };
+      const isAsked = link.send({ t: 'ws.fetch', job, attempt, ...range });
+      if (!isAsked) giveUp();
+    }).finally(() => readEnded.abort());
   }
 }
 

@@ -24,6 +24,7 @@ import type { MirrorFiles } from './thread/mirror-operations.ts';
  * executor.
  */
 export interface Mirrors {
+  /** The queue behind `withMirrorLock`. */
   readonly turns: KeyedQueue;
   readonly files: MirrorFiles;
   readonly shipped: ShippedJobs;
@@ -56,6 +57,7 @@ export function strandedJob({ jobs }: Mirrors, { scan, node }: TreeTerms): JobId
   return own.find(({ returns, stage }) => returns && stage !== 'returned')?.job ?? null;
 }
 
+/** The request for a round between a project and its mirror. */
 export function requestOf(
   mirrors: Mirrors,
   terms: TreeTerms,
@@ -63,7 +65,13 @@ export function requestOf(
 ): RoundRequest {
   const { config, conflicts, secrets, registry } = mirrors;
   const { scan, node } = terms;
+
+  // The node may have a real tree, too. Then a spare mirror is used, so that the tree's agreed
+  // state stays.
   const link = mirrors.link(node);
+  const mayHaveRealTree =
+    link === null || !isOldExecutor(link) || strandedJob(mirrors, terms) !== null;
+
   return {
     ...terms,
     ...jobs,
@@ -72,12 +80,7 @@ export function requestOf(
     isThorough: true,
     conflicts,
     scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },
-    // The node may have a real tree, too. Then a spare mirror is used, so that the tree's agreed
-    // state stays.
-    tree:
-      link !== null && isOldExecutor(link) && strandedJob(mirrors, terms) === null
-        ? SHARED_TREE
-        : SPARE_MIRROR,
+    tree: mayHaveRealTree ? SPARE_MIRROR : SHARED_TREE,
     isFar: false,
     foldersNewerThere: registry.productsOn(scan.project, node).map(bytesOfText),
     bytesMax: config.workspaces.quota_bytes,

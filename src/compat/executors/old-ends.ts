@@ -34,7 +34,7 @@ import type { RoundQueue } from '../../sync/origin/round-queue.ts';
 import { unmatchedNotices } from '../../sync/origin/round-records.ts';
 import { OutputGlobs } from '../../sync/patterns/output-globs.ts';
 import { pinsProject } from '../../sync/rules/newest-products.ts';
-import type { RoundOutcome, TreeTerms } from '../../sync/thread/origin-interface.ts';
+import type { RoundOutcome, RoundRequest, TreeTerms } from '../../sync/thread/origin-interface.ts';
 import {
   type AttemptKey,
   bytesOfText,
@@ -63,12 +63,20 @@ export interface OldEndsOptions extends Mirrors {
   readonly isOpen: (job: JobId) => boolean;
 }
 
-/** The outcome of bringing a pack home, or why that has failed. */
-type PackOutcome = RoundOutcome | { readonly code: FetchRefusal['code']; readonly why: string };
+/** Why a pack has not come home. */
+interface PackFailure {
+  readonly code: FetchRefusal['code'];
+  readonly why: string;
+}
+
+/** The outcome of the round that has applied a pack, or why there was none. */
+type PackOutcome = RoundOutcome | PackFailure;
+
+const isFailure = (outcome: PackOutcome): outcome is PackFailure => 'why' in outcome;
 
 type Bringing = Pick<FetchRequest, 'patienceMs' | 'signal'> & Pick<FetchedPack, 'isInOrder'>;
 
-const notBrought = (why: string): PackOutcome => ({
+const notBrought = (why: string): PackFailure => ({
   code: 'bad',
   why: `it could not be brought here (${why})`,
 });
@@ -142,42 +150,35 @@ export class AllJobEnds extends JobEnds {
     }
   }
 
-  async #bringBack(
-    shipped: ShippedJob,
-    { changes: pack = null, outcome, isNodeDown, isFailedTry }: JobEnd,
-  ): Promise<ReturnResult> {
+  async #bringBack(shipped: ShippedJob, ended: JobEnd): Promise<ReturnResult> {
     const { job, node_name: name, withheld, bound_here: boundHere, asked } = shipped;
+    const { changes: pack = null, outcome } = ended;
     const terms = await this.#termsOf(shipped);
+
     const changes = withLeftThere(NO_CHANGES, pack);
-    const told = [
+    const notices = [
       ...notSentNotices({ withheld, boundHere, terms, namesBuild: false, changes }, outcome),
       ...(pack === null ? [] : unmatchedNotices({ asked, terms }, pack)),
     ];
-    const isWhole = endedByItself(outcome);
-    const problem = pack?.problem == null ? null : `${name}: ${pack.problem}`;
     if (pack !== null) this.#noteProducts(terms, shipped.outputs, pack);
-    const whyWholeIsHeld = isFailedTry === true ? 'it was to run here again' : null;
-    const why = isWhole ? whyWholeIsHeld : whyInterrupted(outcome, isNodeDown);
+
     // A batch's duplicate of a slow job is cut off when the first copy wins, and nobody wants its
     // changes then.
-    const held = terms.isSecondCopy && !isWhole ? null : this.#withPack(shipped, pack, why);
-    const brought = held === null ? null : await this.#bring(held, CHANGES_WAIT_MS, true);
-    if (brought !== null && 'why' in brought) {
-      const missing =
-        brought.code === 'gone'
-          ? lostChanges(name, brought.why)
-          : heldChanges(job, name, brought.why);
-      return { changes, notices: told, ...missing };
+    const hasLostRace = terms.isSecondCopy && !endedByItself(outcome);
+    const waiting = hasLostRace ? null : this.#noteWaitingPack(shipped, pack, whyToHold(ended));
+    const brought =
+      waiting === null
+        ? null
+        : await this.#bring(waiting, { patienceMs: CHANGES_WAIT_MS, isInOrder: true });
+    if (brought !== null && isFailure(brought)) {
+      const { code, why } = brought;
+      const missing = code === 'gone' ? lostChanges(name, why) : heldChanges(job, name, why);
+      return { changes, notices, ...missing };
     }
-    const home = {
-      changes: withLeftThere(brought?.changes ?? NO_CHANGES, pack),
-      notices: [...told, ...(brought?.notices ?? [])],
-      ...(brought?.missing == null
-        ? { missing: problem }
-        : heldChanges(job, name, brought.missing)),
-    };
+
+    const home = resultOf(shipped, pack, brought, notices);
     if (brought === null || isAllHome(brought))
-      this.#shipped.save({ ...(held ?? shipped), home }, false);
+      this.#shipped.save({ ...(waiting ?? shipped), home }, false);
     return home;
   }
 
@@ -191,6 +192,7 @@ export class AllJobEnds extends JobEnds {
     const shipped = this.#shipped.get(job);
     if (shipped?.node === node && shipped.returns)
       return [lostNotice(job, shipped.node_name, mayGoOn)];
+
     const link = this.#options.link(node);
     const inTree = this.#options.jobs
       .attemptsOf(job)
@@ -203,29 +205,30 @@ export class AllJobEnds extends JobEnds {
   override holdLateChanges(ended: Omit<JobEnd, 'outcome'>): string | null {
     const shipped = this.#shipped.of(ended);
     if (shipped === null) return super.holdLateChanges(ended);
-    const held = this.#withPack(shipped, ended.changes ?? null, 'its end came late');
-    if (held === null) this.#forget(shipped);
-    else void this.#bringLate(held, CHANGES_WAIT_MS);
-    return held === null ? null : lateNotice(held.job, held.node_name);
+
+    const waiting = this.#noteWaitingPack(shipped, ended.changes ?? null, 'its end came late');
+    if (waiting === null) {
+      this.#forget(shipped);
+      return null;
+    }
+
+    void this.#bringLate(waiting, CHANGES_WAIT_MS);
+    return lateNotice(waiting.job, waiting.node_name);
   }
 
   override async catchUp(job: JobId): Promise<ReturnResult | null> {
     // A node that has reconnected reports the job's end unasked, so wait for that.
-    for (const untilMs = nowMs() + APPLY_TIMEOUT_MS; this.#isAwaited(job) && nowMs() < untilMs;)
-      await pause(RETRY_MS);
+    const untilMs = nowMs() + APPLY_TIMEOUT_MS;
+    while (this.#isEndAwaited(job) && nowMs() < untilMs) await pause(RETRY_MS);
+
     const shipped = this.#shipped.get(job);
     if (shipped === null || shipped.home !== undefined || !shipped.returns)
       return super.catchUp(job);
-    const name = shipped.node_name;
-    const unknown = `what job ${job} changed on ${name} is not known here yet: ${name} tells it when it is back and the job has ended`;
-    if (shipped.held === null)
-      throw new MeshError('job_unreachable', `${unknown}; nothing was changed`);
+    if (shipped.held === null) throw endUnknownError(shipped);
+
     const brought = await this.#bringLate(shipped, APPLY_TIMEOUT_MS);
-    if (!('why' in brought) && brought.missing === null) return brought;
-    const away = `what job ${job} changed is on ${name}, which is unreachable; nothing was changed`;
-    if ('why' in brought && brought.code === 'away') throw new MeshError('job_unreachable', away);
-    const why = 'why' in brought ? brought.why : brought.missing;
-    throw new MeshError('io', `what job ${job} changed on ${name} is not here: ${why}`);
+    if (isFailure(brought) || brought.missing !== null) throw notHereError(shipped, brought);
+    return brought;
   }
 
   override sweep(beforeMs: number): void {
@@ -235,20 +238,26 @@ export class AllJobEnds extends JobEnds {
     this.#sweepFiles(beforeMs);
   }
 
-  #isAwaited(job: JobId): boolean {
+  #isEndAwaited(job: JobId): boolean {
     const shipped = this.#shipped.get(job);
     return shipped?.held === null && shipped.home === undefined && shipped.returns;
   }
 
   /**
-   * Records that the job's change pack waits at the executor. Null if there is none, or it is not
-   * wanted.
+   * Records that the job's change pack waits at the executor.
+   * @param why why the changes are to wait on the shelf; null if they are to be applied
+   * @returns the job's new record; null if there is no pack, or it is not wanted
    */
-  #withPack(shipped: ShippedJob, pack: ChangePack | null, why: string | null): ShippedJob | null {
+  #noteWaitingPack(
+    shipped: ShippedJob,
+    pack: ChangePack | null,
+    why: string | null,
+  ): ShippedJob | null {
     if (pack === null || pack.pack_bytes === 0 || !shipped.returns) return null;
     // The pack of a job that was cut off may have nothing but products of earlier jobs, which can
     // be asked for again.
     if (why !== null && pack.changed + pack.deleted === 0) return null;
+
     const held = { pack_bytes: pack.pack_bytes, pack_sha256: pack.pack_sha256 };
     return this.#shipped.save(
       { ...shipped, held, base: pack.base, why_cut: why, at_ms: Date.now() },
@@ -258,28 +267,32 @@ export class AllJobEnds extends JobEnds {
 
   /** Fetches and applies the changes of a job whose result was reported without them. */
   async #bringLate(shipped: ShippedJob, patienceMs: number): Promise<PackOutcome> {
-    const brought = await this.#bring(shipped, patienceMs, false);
-    if ('why' in brought)
+    const brought = await this.#bring(shipped, { patienceMs, isInOrder: false });
+    if (isFailure(brought))
       this.#options.log.warn('changes of a job are not here', {
         job: shipped.job,
         why: brought.why,
       });
-    if ('why' in brought ? brought.code === 'gone' : isAllHome(brought)) this.#forget(shipped);
+
+    const isNothingLeft = isFailure(brought) ? brought.code === 'gone' : isAllHome(brought);
+    if (isNothingLeft) this.#forget(shipped);
     return brought;
   }
 
   /** Fetches and applies a pack, or joins the call that is doing so. Never rejects. */
-  #bring(shipped: ShippedJob, patienceMs: number, isInOrder: boolean): Promise<PackOutcome> {
+  #bring(shipped: ShippedJob, how: Omit<Bringing, 'signal'>): Promise<PackOutcome> {
     const { job } = shipped;
     const known = this.#bringing.get(job);
     if (known !== undefined) return known.brought;
+
     const control = new AbortController();
     const work = async (): Promise<PackOutcome> => {
       const terms = await this.#termsOf(shipped);
       const fetchAndUnpack = () =>
-        this.#fetchAndUnpack(shipped, terms, { patienceMs, isInOrder, signal: control.signal });
+        this.#fetchAndUnpack(shipped, terms, { ...how, signal: control.signal });
       return withMirrorLock(this.#options, terms, fetchAndUnpack);
     };
+
     const brought = work()
       .catch((error: unknown) => notBrought(messageOf(error)))
       .finally(() => this.#bringing.delete(job));
@@ -293,30 +306,20 @@ export class AllJobEnds extends JobEnds {
     how: Bringing,
   ): Promise<PackOutcome> {
     const { patienceMs, isInOrder, signal } = how;
-    const { files, config } = this.#options;
-    const {
-      job,
-      attempt,
-      node,
-      node_name: name,
-      named,
-      removed,
-      cleared,
-      outputs,
-      base,
-      manifest,
-    } = shipped;
+    const { files, config, projects } = this.#options;
+    const { job, attempt, node, base, manifest } = shipped;
     const { pack_bytes: bytes = 0, pack_sha256: sha256 = '' } = shipped.held ?? {};
     if (bytes > config.workspaces.quota_bytes)
       return {
         code: 'bad',
         why: `they have ${bytes} bytes, more than workspaces.quota_bytes here`,
       };
+
     const path = this.#shipped.packOf(shipped);
     // An earlier release fetched a pack early only to apply its ignored files, which needed no
     // consent. Skip those.
     const skipsIgnored = shipped.why_cut === undefined && existsSync(path);
-    const fetched = await this.#fetch.fetch({
+    const refusal = await this.#fetch.fetch({
       node,
       job,
       attempt,
@@ -325,32 +328,15 @@ export class AllJobEnds extends JobEnds {
       patienceMs,
       signal,
     });
-    if (fetched !== null) {
-      const { code, message } = fetched;
-      return {
-        code,
-        why:
-          code === 'away' ? 'that node is unreachable' : `${name} did not send them (${message})`,
-      };
-    }
-    const why = shipped.why_cut === undefined ? 'an earlier release held it' : shipped.why_cut;
-    const ran = {
-      job,
-      isLive: false,
-      whyInterrupted: why,
-      sinceMs: shipped.scanned_ms,
-      named,
-      removed,
-      cleared,
-      outputs,
-    };
-    const stage = why === null ? 'done' : 'interrupted';
-    const request = requestOf(this.#options, terms, { jobs: [{ ...ran, stage }], starting: [] });
+    if (refusal !== null) return notFetched(refusal, shipped.node_name);
+
+    const request = requestOf(this.#options, terms, { jobs: [jobInRound(shipped)], starting: [] });
     const bases = base === undefined ? [manifest] : [base, manifest];
     const pack = { path, sha256, bases, isShared: shipped.shared, isInOrder, skipsIgnored };
     const outcome = await files.bringPack(request, pack);
-    this.#options.projects.noteApplied(shipped.project);
+    projects.noteApplied(shipped.project);
     if (outcome.fault !== null) return notBrought(outcome.fault.message);
+
     this.#letExecutorDelete(shipped);
     return outcome;
   }
@@ -359,14 +345,10 @@ export class AllJobEnds extends JobEnds {
    * Earlier releases stored no sync settings. Their packs hold only wanted files, so no limit on
    * size applies.
    */
-  async #termsOf({
-    terms,
-    project,
-    node,
-    node_name: nodeName,
-    shared,
-  }: ShippedJob): Promise<TreeTerms> {
+  async #termsOf(shipped: ShippedJob): Promise<TreeTerms> {
+    const { terms, project, node, node_name: nodeName, shared } = shipped;
     if (terms !== undefined) return terms;
+
     const scan = this.#options.projects.scanRequest(project, await settingsOf(project));
     const budget = shared ? ANY_SIZE : null;
     return {
@@ -406,10 +388,13 @@ export class AllJobEnds extends JobEnds {
    */
   #sweepFiles(mirrorsMs: number): void {
     const { files, log } = this.#options;
-    const needs = this.#shipped.all.map(({ terms, scanned_ms }) =>
+    const neededSinceMs = this.#shipped.all.map(({ terms, scanned_ms }) =>
       terms === undefined ? 0 : scanned_ms,
     );
-    const sentMs = this.#shipped.hasDamaged ? 0 : Math.min(Date.now(), ...needs) - SENT_KEPT_MS;
+    const sentMs = this.#shipped.hasDamaged
+      ? 0
+      : Math.min(Date.now(), ...neededSinceMs) - SENT_KEPT_MS;
+
     this.#sweptMs = nowMs();
     files
       .sweepMirrors({ mirrorsMs, sentMs })
@@ -438,9 +423,68 @@ export class AllJobEnds extends JobEnds {
   }
 }
 
+/** Why a job's changes are to wait on the shelf; null if they are to be applied. */
+function whyToHold({ outcome, isNodeDown, isFailedTry }: JobEnd): string | null {
+  if (!endedByItself(outcome)) return whyInterrupted(outcome, isNodeDown);
+  return isFailedTry === true ? 'it was to run here again' : null;
+}
+
+/** Describes an ended job for the round that applies its pack. */
+function jobInRound(shipped: ShippedJob): RoundRequest['jobs'][number] {
+  const { job, named, removed, cleared, outputs } = shipped;
+  const why = shipped.why_cut === undefined ? 'an earlier release held it' : shipped.why_cut;
+  return {
+    job,
+    isLive: false,
+    whyInterrupted: why,
+    sinceMs: shipped.scanned_ms,
+    named,
+    removed,
+    cleared,
+    outputs,
+    stage: why === null ? 'done' : 'interrupted',
+  };
+}
+
+/** @param round the outcome of the round that has applied the pack; null if none was needed */
+function resultOf(
+  { job, node_name: name }: ShippedJob,
+  pack: ChangePack | null,
+  round: RoundOutcome | null,
+  earlierNotices: readonly string[],
+): ReturnResult {
+  const changes = withLeftThere(round?.changes ?? NO_CHANGES, pack);
+  const notices = [...earlierNotices, ...(round?.notices ?? [])];
+  if (round?.missing != null) return { changes, notices, ...heldChanges(job, name, round.missing) };
+
+  const problemThere = pack?.problem == null ? null : `${name}: ${pack.problem}`;
+  return { changes, notices, missing: problemThere };
+}
+
+function notFetched({ code, message }: FetchRefusal, nodeName: string): PackFailure {
+  if (code === 'away') return { code, why: 'that node is unreachable' };
+  return { code, why: `${nodeName} did not send them (${message})` };
+}
+
+function endUnknownError({ job, node_name: name }: ShippedJob): MeshError {
+  const unknown = `what job ${job} changed on ${name} is not known here yet: ${name} tells it when it is back and the job has ended`;
+  return new MeshError('job_unreachable', `${unknown}; nothing was changed`);
+}
+
+function notHereError({ job, node_name: name }: ShippedJob, brought: PackOutcome): MeshError {
+  if (isFailure(brought) && brought.code === 'away') {
+    const away = `what job ${job} changed is on ${name}, which is unreachable; nothing was changed`;
+    return new MeshError('job_unreachable', away);
+  }
+
+  const why = isFailure(brought) ? brought.why : brought.missing;
+  return new MeshError('io', `what job ${job} changed on ${name} is not here: ${why}`);
+}
+
 const isAllHome = ({ hasPending, missing }: RoundOutcome): boolean =>
   !hasPending && missing === null;
 
+/** Adds to the changes what the executor has kept out of its pack. */
 function withLeftThere(changes: Changes, pack: ChangePack | null): Changes {
   if (pack === null) return changes;
   const left = new Map([...changes.left_there, ...pack.left_there].map((one) => [one.path, one]));

@@ -1,7 +1,7 @@
 // An executor of protocol 1 or 2 has no rounds, so a round fills a mirror, a stand-in tree here.
 // The node gets its manifest (file list) unless it has that (`ws.base`), and then packs of the
 // contents that it lacks (`ws.want`).
-import { attemptKey, attemptName, MeshError, type NodeId } from '../../util/index.ts';
+import { attemptKey, attemptName, type JobId, MeshError, type NodeId } from '../../util/index.ts';
 import { SYNC_PROGRESS_MS } from '../../protocol/timings.ts';
 import type {
   RoundOutcome,
@@ -33,41 +33,15 @@ export class OldStarts implements OldStarter {
   }
 
   async send(start: OldStart): Promise<void> {
-    const { wish, terms, link, signal } = start;
-    const { files, shipped } = this.#mirrors;
-    const session = new Session(start);
-    const name = attemptName(wish);
-    this.#sessions.set(name, session);
-    void session.placed.then(
-      () => this.#sessions.get(name) === session && this.#sessions.delete(name),
-    );
+    const session = this.#beginSession(start);
+
     // The scheduler abandons a start that reports no progress, and the executor sends none before
     // `ws.open`.
     const keepAlive = setInterval(() => start.onProgress(null), SYNC_PROGRESS_MS).unref();
-    const sending = async (): Promise<void> => {
-      if (signal.aborted) return;
-      const request = requestOf(this.#mirrors, terms, { jobs: [], starting: [wish.job] });
-      const onProgress = async (progress: RoundProgress): Promise<void> =>
-        start.onProgress(progress);
-      const { outcome, offer } = await files.fillMirror(request, link.protocol, onProgress);
-      clearInterval(keepAlive);
-      if (signal.aborted) return;
-      if (offer !== null) this.#remember(start, outcome, offer);
-      signal.addEventListener('abort', () => shipped.forget(wish));
-      const stranded = strandedJob(this.#mirrors, terms);
-      const warnings =
-        stranded === null
-          ? []
-          : [`what job ${stranded} changed is missing, since ${downgradedText(terms.nodeName)}`];
-      start.onRoundEnded({ ...outcome, startNotices: [...warnings, ...outcome.startNotices] });
-      // The node would overwrite the tree that holds the stranded job's changes. A reversed key
-      // gives it a new tree.
-      const project =
-        stranded === null ? wish.project : wish.project.split('').toReversed().join('');
-      if (offer !== null)
-        await this.#transfer(session, { ...start, wish: { ...wish, project } }, request, offer);
-    };
-    await withMirrorLock(this.#mirrors, terms, sending).finally(() => clearInterval(keepAlive));
+    const stopKeepAlive = (): void => clearInterval(keepAlive);
+
+    const sending = (): Promise<void> => this.#fillAndTransfer(session, start, stopKeepAlive);
+    await withMirrorLock(this.#mirrors, start.terms, sending).finally(stopKeepAlive);
   }
 
   receive(from: NodeId, message: TreeMessage): void {
@@ -84,6 +58,43 @@ export class OldStarts implements OldStarter {
       (session) => session.node === node && session.isOpen,
     );
     await Promise.all(sessions.map(({ placed }) => placed));
+  }
+
+  /** The session gets the executor's messages about the attempt until its files are placed. */
+  #beginSession(start: OldStart): Session {
+    const session = new Session(start);
+    const name = attemptName(start.wish);
+    this.#sessions.set(name, session);
+
+    void session.placed.then(
+      () => this.#sessions.get(name) === session && this.#sessions.delete(name),
+    );
+    return session;
+  }
+
+  async #fillAndTransfer(session: Session, start: OldStart, onFilled: () => void): Promise<void> {
+    const { wish, terms, link, signal } = start;
+    const { files, shipped } = this.#mirrors;
+    if (signal.aborted) return;
+
+    const request = requestOf(this.#mirrors, terms, { jobs: [], starting: [wish.job] });
+    const onProgress = async (progress: RoundProgress): Promise<void> => start.onProgress(progress);
+    const { outcome, offer } = await files.fillMirror(request, link.protocol, onProgress);
+    onFilled();
+    if (signal.aborted) return;
+
+    if (offer !== null) this.#remember(start, outcome, offer);
+    signal.addEventListener('abort', () => shipped.forget(wish));
+
+    const stranded = strandedJob(this.#mirrors, terms);
+    const warnings = stranded === null ? [] : [strandedNotice(stranded, terms.nodeName)];
+    start.onRoundEnded({ ...outcome, startNotices: [...warnings, ...outcome.startNotices] });
+    if (offer === null) return;
+
+    // The node would overwrite the tree that holds the stranded job's changes. A reversed key
+    // gives it a new tree.
+    const project = stranded === null ? wish.project : wish.project.split('').toReversed().join('');
+    await this.#transfer(session, { ...start, wish: { ...wish, project } }, request, offer);
   }
 
   #remember(
@@ -119,28 +130,13 @@ export class OldStarts implements OldStarter {
     request: RoundRequest,
     offer: Offer,
   ): Promise<void> {
-    const { link, wish, scanned } = start;
-    const { budget } = request;
-    const { encoded, apart, ...described } = offer;
+    const { encoded, ...described } = offer;
     const { manifest } = described;
-    const ignored = budget && {
-      bytes_max: budget.bytesMax,
-      files_max: budget.filesMax,
-      apart: [...apart],
-    };
-    const open: WsOpen = {
-      t: 'ws.open',
-      ...wish,
-      ...described,
-      up: session.open(),
-      is_git: scanned.project.kind === 'git',
-      outputs: [...scanned.outputs],
-      clean: scanned.sync.clean,
-      ...(ignored === null ? {} : { ignored }),
-    };
-    link.send(open);
+    start.link.send(openMessageOf(start, request, described, session.open()));
+
     const { base } = await session.until(() => session.base);
     if (base !== manifest) await session.write('manifest', encoded);
+
     const wanted = await session.until(() => session.want);
     start.onWanted({ files: wanted.objects, bytes: wanted.bytes });
     if (wanted.objects > 0) {
@@ -150,8 +146,34 @@ export class OldStarts implements OldStarter {
       );
       await session.write('end', new Uint8Array(0));
     }
+
     session.end();
   }
+}
+
+const strandedNotice = (job: JobId, nodeName: string): string =>
+  `what job ${job} changed is missing, since ${downgradedText(nodeName)}`;
+
+/** @param stream the id of the stream that will carry the files */
+function openMessageOf(
+  { wish, scanned }: OldStart,
+  { budget }: RoundRequest,
+  { apart, ...described }: Omit<Offer, 'encoded'>,
+  stream: number,
+): WsOpen {
+  const open: WsOpen = {
+    t: 'ws.open',
+    ...wish,
+    ...described,
+    up: stream,
+    is_git: scanned.project.kind === 'git',
+    outputs: [...scanned.outputs],
+    clean: scanned.sync.clean,
+  };
+  if (budget === null) return open;
+
+  const ignored = { bytes_max: budget.bytesMax, files_max: budget.filesMax, apart: [...apart] };
+  return { ...open, ignored };
 }
 
 /** The origin's state of one job's transfer, from `ws.open` to `ws.ready`. */
@@ -191,8 +213,10 @@ class Session {
   receive(message: TreeMessage): void {
     if (message.t === 'ws.base') this.base ??= message;
     if (message.t === 'ws.want') this.want ??= message;
-    if (message.t === 'ws.ready' || (message.t === 'ws.progress' && message.phase === 'preparing'))
-      this.#close();
+
+    // The executor installs dependencies only once the files are in place.
+    const isPreparing = message.t === 'ws.progress' && message.phase === 'preparing';
+    if (message.t === 'ws.ready' || isPreparing) this.#close();
     if (message.t !== 'ws.progress') this.#wake();
   }
 
@@ -216,19 +240,23 @@ class Session {
    * @throws MeshError if the start is aborted, or the transfer stalls
    */
   async until<T>(value: () => T | null): Promise<T> {
-    for (let isStalled = false; ;) {
-      if (this.#start.signal.aborted || isStalled)
-        throw new MeshError('io', 'the transfer of its files stands still');
+    let isStalled = false;
+    while (!this.#start.signal.aborted && !isStalled) {
       const found = value();
       if (found !== null) return found;
-      isStalled = await new Promise<boolean>((resolve) => {
-        const timer = setTimeout(resolve, STALL_MS_MAX, true).unref();
-        this.#wake = () => {
-          clearTimeout(timer);
-          resolve(false);
-        };
-      });
+      isStalled = (await this.#wakeOrStall()) === 'stalled';
     }
+    throw new MeshError('io', 'the transfer of its files stands still');
+  }
+
+  #wakeOrStall(): Promise<'woken' | 'stalled'> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(() => resolve('stalled'), STALL_MS_MAX).unref();
+      this.#wake = () => {
+        clearTimeout(timer);
+        resolve('woken');
+      };
+    });
   }
 
   #close(): void {

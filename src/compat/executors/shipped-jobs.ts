@@ -77,9 +77,10 @@ export class ShippedJobs {
 
   constructor(folder: string, log: Logger) {
     this.#folder = folder;
-    for (const name of (ifThere(() => readdirSync(folder)) ?? [])
-      .filter((one) => one.endsWith('.json'))
-      .sort()) {
+
+    const names = ifThere(() => readdirSync(folder)) ?? [];
+    const records = names.filter((name) => name.endsWith('.json')).sort();
+    for (const name of records) {
       const path = join(folder, name);
       try {
         const shipped = shippedJobSchema.parse(JSON.parse(readFileSync(path, 'utf8')));

@@ -12,9 +12,10 @@ import type { ProjectStore } from '../../../sync/round/state/project-store.ts';
 import { runRound } from '../../../sync/round/round.ts';
 import { keepWithinLimit } from '../../../sync/round/shelving/shelf-limit.ts';
 import { sentSecrets } from '../../../sync/trees/sent-secrets.ts';
-import { ChangePackFile, MalformedPack, PackApplier } from './unpack.ts';
+import { ChangePackFile, MalformedPack } from './change-pack-file.ts';
+import { PackApplier } from './unpack.ts';
 import { isGitState, Mirror, type MirrorSettings, removeOlder, SentStore } from './mirror.ts';
-import { type MirrorParts, offerOf } from './offer.ts';
+import { type MirrorContext, offerOf } from './offer.ts';
 import {
   type FetchedPack,
   type FilledMirror,
@@ -64,10 +65,10 @@ export class MirrorOperations {
     protocol: number,
     onProgress: OnProgress,
   ): Promise<FilledMirror> {
-    return this.#withMirror(request, async (parts) => {
-      parts.store.touch();
-      const outcome = await roundOf(parts, {}, onProgress);
-      return { outcome, offer: outcome.fault === null ? await offerOf(parts, protocol) : null };
+    return this.#withMirror(request, async (context) => {
+      context.store.touch();
+      const outcome = await roundOf(context, {}, onProgress);
+      return { outcome, offer: outcome.fault === null ? await offerOf(context, protocol) : null };
     });
   }
 
@@ -91,25 +92,24 @@ export class MirrorOperations {
    * Unpacks a job's changes into the mirror, and runs a round with it. A malformed pack is deleted.
    */
   bringPack(request: RoundRequest, pack: FetchedPack): Promise<RoundOutcome> {
-    return this.#withMirror(request, async (parts) => {
-      const { store, mirror } = parts;
-      // Without a manifest every file counts as new on both sides, so that nothing here is
-      // replaced.
-      const base = pack.bases.flatMap((hash) => this.#manifests.manifest(hash) ?? [])[0] ?? {
-        entries: [],
-      };
+    return this.#withMirror(request, async (context) => {
+      const { store, mirror } = context;
+      const base = this.#baseOf(pack);
+
       // The job may have been sent by an earlier release, or from another mirror.
-      const isKnown =
-        store.syncState(request.node, request.tree).facts.identities?.there === mirror.identity;
-      if (!isKnown || !mirror.hasObjectsOf(base)) {
-        const first = await roundOf(parts, { jobs: [] });
+      const { identities } = store.syncState(request.node, request.tree).facts;
+      const hasAgreedState = identities?.there === mirror.identity;
+      if (!hasAgreedState || !mirror.hasObjectsOf(base)) {
+        const first = await roundOf(context, { jobs: [] });
         if (first.fault !== null) return first;
       }
+
       // The job's base commits may no longer be on any branch here, and then no round copies them
       // to the mirror.
       if (!mirror.hasObjectsOf(base)) await mirror.copyObjects(store.git, store.repositories ?? []);
-      const notices = await unpack(parts, pack, base);
-      const outcome = await roundOf(parts, {});
+
+      const notices = await unpack(context, pack, base);
+      const outcome = await roundOf(context, {});
       return { ...outcome, notices: [...outcome.notices, ...notices] };
     });
   }
@@ -130,36 +130,44 @@ export class MirrorOperations {
       name.endsWith(`.${SPARE_MIRROR}`) ? sentMs : mirrorsMs,
     );
     for (const store of [this.#manifests, this.#gitStates]) removeOlder(store.folder, () => sentMs);
+
     // Earlier releases cached file hashes in the folder `scan`.
     if (sentMs > 0) rmSync(join(folder, 'scan'), { recursive: true, force: true });
   }
 
-  #withMirror<T>(given: RoundRequest, work: (parts: MirrorParts) => Promise<T>): Promise<T> {
+  /** The manifest that the pack's changes are relative to. */
+  #baseOf({ bases }: FetchedPack): Manifest {
+    const [stored] = bases.flatMap((hash) => this.#manifests.manifest(hash) ?? []);
+    // Without a manifest every file counts as new on both sides, so that nothing here is replaced.
+    return stored ?? { entries: [] };
+  }
+
+  #withMirror<T>(given: RoundRequest, work: (context: MirrorContext) => Promise<T>): Promise<T> {
     const { project, secrets } = given.scan;
     const scan = {
       ...given.scan,
       secrets: { ...sentSecrets(this.#settings.folder, project.root), ...secrets },
     };
+
     return this.#enqueue(project, async (store) => {
       const mirror = new Mirror(this.#settings, given);
       const stores = { manifests: this.#manifests, gitStates: this.#gitStates };
-      return work({ request: { ...given, scan }, store, mirror, ...stores }).finally(() =>
-        mirror.close(),
-      );
+      const context = { request: { ...given, scan }, store, mirror, ...stores };
+      return work(context).finally(() => mirror.close());
     });
   }
 }
 
 /** @returns notices about what did not come back */
 async function unpack(
-  parts: MirrorParts,
+  context: MirrorContext,
   pack: FetchedPack,
   base: Manifest,
 ): Promise<readonly string[]> {
   try {
     return await closingAsync(openSync(pack.path, 'r'), async (fd) => {
-      const file = await ChangePackFile.check(fd, pack.sha256, parts.request.bytesMax);
-      return new PackApplier(parts, file, pack, base).run();
+      const file = await ChangePackFile.check(fd, pack.sha256, context.request.bytesMax);
+      return new PackApplier(context, file, pack, base).run();
     });
   } catch (error) {
     // A power cut may have damaged the pack. Deleting it makes the next try fetch it again.
@@ -169,20 +177,18 @@ async function unpack(
 }
 
 async function roundOf(
-  parts: MirrorParts,
+  context: MirrorContext,
   change: Partial<RoundRequest>,
   onProgress?: OnProgress,
 ): Promise<RoundOutcome> {
-  const { request, store, mirror } = parts;
+  const { request, store, mirror } = context;
   const ask: CallTree = async (call, progress) => {
     if (progress !== null) await onProgress?.(progress);
     return mirror.answer(call);
   };
-  const outcome = await runRound(
-    store,
-    { ...request, isMirror: true, foldersNewerThere: [], ...change },
-    ask,
-  );
+
+  const ofMirror: RoundRequest = { ...request, isMirror: true, foldersNewerThere: [], ...change };
+  const outcome = await runRound(store, ofMirror, ask);
   return keepWithinLimit(store, request, outcome);
 }
 
@@ -190,6 +196,7 @@ async function roundOf(
 function* packsOf(mirror: Mirror, { entries }: Manifest, want: Uint8Array): Generator<Uint8Array> {
   const asked = decodeWant(want, objectsOf(entries));
   if (asked === null) throw new MeshError('io', 'it wants contents that were not offered');
+
   const wanted = new Set(asked.map(({ hash }) => hash));
   const objects = function* (): Generator<PackedObject> {
     for (const entry of entries) if (entry.kind === 'file') yield* wantedOf(mirror, entry, wanted);
@@ -202,6 +209,7 @@ function* packsOf(mirror: Mirror, { entries }: Manifest, want: Uint8Array): Gene
 function* wantedOf(mirror: Mirror, entry: FileEntry, wanted: Set<string>): Generator<PackedObject> {
   const objects = entry.chunks ?? [entry];
   if (!objects.some(({ hash }) => wanted.has(hash))) return;
+
   const state = isGitState(entry.path) ? mirror.gitState(entry.path) : null;
   const fd = openRegular(bufferOf(`${mirror.rootBytes}/${entry.path}`))?.fd ?? null;
   try {

@@ -68,16 +68,20 @@ export class Mirror {
     const record = { folder: 'project', usedMs: 0, bytes: 0, measuredMs: 0 };
     const tree = new Tree(folder, { origin: node, project, name }, record);
     const trees = new TreeRegistry(folder, null);
+    this.root = tree.root;
+    this.rootBytes = bytesOfText(tree.root);
+    this.meta = tree.meta;
+
     mkdirSync(tree.meta, { recursive: true, mode: PRIVATE_FOLDER_MODE });
+    // `removeOlder` takes the folder's time for that of its last use.
     utimesSync(folder, new Date(), new Date());
     trees.makeRoot(tree);
+
     // Hide the user's git config: it may define filter programs, which a node could invoke through
     // `.gitattributes`.
     writeFileSync(join(tree.meta, '.gitconfig'), GIT_SETTINGS);
     const env = { ...settings.env, HOME: tree.meta, XDG_CONFIG_HOME: tree.meta };
-    this.root = tree.root;
-    this.rootBytes = bytesOfText(tree.root);
-    this.meta = tree.meta;
+
     // Without an agreed state no file in a mirror counts as changed: a job's pack is kept until a
     // round has applied it.
     const earlier = { newerIn: () => Promise.resolve([]), forget: () => undefined };
@@ -130,26 +134,17 @@ export class Mirror {
   async answer(frame: Uint8Array): Promise<Uint8Array> {
     const { value, body } = decodeCallFrame(frame);
     const { call } = value as { readonly call: TreeCall };
+
+    // Refreshing an index would read the files through the system's filters, and no command here
+    // gains by it.
+    const withoutRefresh = call.op === 'finish' ? { ...call, repositories: [] } : call;
     const served = await this.served
-      // Refreshing an index would read the files through the system's filters, and no command here
-      // gains by it.
-      .serve(call.op === 'finish' ? { ...call, repositories: [] } : call, body)
+      .serve(withoutRefresh, body)
       .catch((error: unknown) => err<TreeFault>({ code: 'io', message: messageOf(error) }));
-    if (served.ok)
-      return encodeCallFrame({
-        value: { value: served.value.value },
-        body: served.value.body,
-        isFar: false,
-      });
-    const message = `its copy of the project on this machine failed: ${served.error.message}`.slice(
-      0,
-      FAULT_CHARS_MAX,
-    );
-    return encodeCallFrame({
-      value: { fault: { ...served.error, message } },
-      body: NO_BYTES,
-      isFar: false,
-    });
+    if (!served.ok) return faultFrameOf(served.error);
+
+    const answer = served.value;
+    return encodeCallFrame({ value: { value: answer.value }, body: answer.body, isFar: false });
   }
 
   /**
@@ -158,9 +153,11 @@ export class Mirror {
    */
   gitState(path: string): Uint8Array | null {
     const content = readBytes(`${this.rootBytes}/${path}`, GIT_INDEX_BYTES_MAX);
+    if (content === null) return null;
+
     const inside = splitAtGit(path)?.inside;
-    if (content !== null && inside === 'index') return normalisedIndex(content) ?? content;
-    return content !== null && inside === 'config' ? safeConfig(content) : content;
+    if (inside === 'index') return normalisedIndex(content) ?? content;
+    return inside === 'config' ? safeConfig(content) : content;
   }
 
   async close(): Promise<void> {
@@ -168,6 +165,12 @@ export class Mirror {
     await this.served.endpoint.finish();
     this.served.scanner.flush();
   }
+}
+
+function faultFrameOf(cause: TreeFault): Uint8Array {
+  const message = `its copy of the project on this machine failed: ${cause.message}`;
+  const fault = { ...cause, message: message.slice(0, FAULT_CHARS_MAX) };
+  return encodeCallFrame({ value: { fault }, body: NO_BYTES, isFar: false });
 }
 
 export const safeConfig = (content: Buffer): Buffer =>
@@ -195,7 +198,9 @@ export class SentStore {
   keep(content: Uint8Array): string {
     const hash = hashOf(content);
     const path = join(this.folder, hash);
-    if (ifThere(() => utimesSync(path, new Date(), new Date())) !== null) return hash;
+    const isStored = ifThere(() => utimesSync(path, new Date(), new Date())) !== null;
+    if (isStored) return hash;
+
     mkdirSync(this.folder, { recursive: true, mode: 0o700 });
     replaceFile(path, content);
     return hash;

@@ -56,7 +56,8 @@ import { GIT_FILE_MODE, isGitState, type Mirror, type SentStore } from './mirror
 const GIT_FOLDER =
   /\/?\.git\/(?:objects(?:\/info|\/pack)?|refs(?:\/heads|\/tags)?|hooks|info|branches)$/;
 
-export interface MirrorParts {
+/** A mirror that is open for one request, with the stores of its project and of what was sent. */
+export interface MirrorContext {
   readonly request: RoundRequest;
   readonly store: ProjectStore;
   readonly mirror: Mirror;
@@ -64,39 +65,28 @@ export interface MirrorParts {
   readonly gitStates: SentStore;
 }
 
-export async function offerOf(parts: MirrorParts, protocol: number): Promise<Offer> {
-  const { request, store, mirror, manifests } = parts;
+export async function offerOf(context: MirrorContext, protocol: number): Promise<Offer> {
+  const { request, store, mirror, manifests } = context;
   const here = await store.scanner.scan(request.scan, 'watched');
   if (!here.ok) throw new MeshError('io', here.error.message);
+
   const { treeRules: rules } = here.value;
   const asked = { rules, outputs: [], prepared: request.prepared, filesMax: MANIFEST_ENTRIES_MAX };
   const there = await mirror.served.scanner.scan(asked, 'thorough');
   if (!there.ok) throw new MeshError('io', there.error.message);
-  const keptByExecutor = unsentOf(
-    request,
-    store.syncState(request.node, request.tree).agreed.all,
-    here.value,
-    there.value,
-  );
-  const left = new Set([...keptByExecutor, ...here.value.excluded.keys()]);
-  const lister = new ManifestBuilder(parts);
-  for (const [path, entry] of there.value.entries) {
-    const at = { path: path as TreePath };
-    if (isWithin(path, left) || (request.budget === null && isProductEntry(entry))) continue;
-    if (entry.kind === 'file')
-      await lister.addFile(at.path, entry.mode, Math.floor(entry.timeUs / 1000), entry.hash);
-    else if (entry.kind === 'folder') lister.entries.push({ kind: 'folder', ...at });
-    else if (
-      isPortableLink(at.path, entry.target) ||
-      (protocol > 1 && isAbsoluteLink(entry.target))
-    )
-      lister.entries.push({ kind: 'link', ...at, target: entry.target });
-  }
-  for (const repository of there.value.repositories.filter((one) =>
+
+  const agreed = store.syncState(request.node, request.tree).agreed.all;
+  const keptByExecutor = unsentOf(request, agreed, here.value, there.value);
+  const leftOut = new Set([...keptByExecutor, ...here.value.excluded.keys()]);
+  const repositories = there.value.repositories.filter((one) =>
     here.value.repositories.includes(one),
-  ))
-    await lister.addGit(childPath(repository, '.git'));
-  const entries = lister.finish().filter(({ path }) => protocol > 1 || !isStashLog(path));
+  );
+
+  const builder = new ManifestBuilder(context, protocol);
+  await builder.addScanned(there.value.entries, leftOut);
+  for (const repository of repositories) await builder.addGit(childPath(repository, '.git'));
+  const entries = builder.finish();
+
   const encoded = encodeManifest({ entries });
   return {
     manifest: manifests.keep(encoded) as ManifestHash,
@@ -119,17 +109,20 @@ function unsentOf(
   there: Scan,
 ): Set<string> {
   const keptByExecutor = new Set(foldersNewerThere);
-  for (const side of budget === null ? [] : [here, there]) {
+  if (budget === null) return keptByExecutor;
+
+  for (const side of [here, there]) {
     for (const [path, { top: ignoredRoot }] of side.entries) {
-      const mine = here.entries.get(path);
-      const theirs = there.entries.get(path);
+      const inProject = here.entries.get(path);
+      const inMirror = there.entries.get(path);
       // Rounds do not copy the modes of folders to a mirror, so two folders always count as alike.
-      if (mine?.kind === 'folder' && theirs?.kind === 'folder') continue;
+      if (inProject?.kind === 'folder' && inMirror?.kind === 'folder') continue;
+
       // A file that has only been modified since the round, such as a log, is sent in the mirror's
       // version.
-      const isAlike =
-        seemsTheSame(mine, theirs) ||
-        (mine !== undefined && isSame(theirs, agreed.get(path)) && agreed.has(path));
+      const isOnlyModified =
+        inProject !== undefined && isSame(inMirror, agreed.get(path)) && agreed.has(path);
+      const isAlike = seemsTheSame(inProject, inMirror) || isOnlyModified;
       if (ignoredRoot !== undefined && !isAlike) keptByExecutor.add(ignoredRoot);
     }
   }
@@ -140,12 +133,28 @@ function unsentOf(
  * Rules beyond the limits are dropped. The executor then sends more files back, which stay in the
  * mirror.
  */
-function ignoreRulesOf(rules: TreeRules, scan: Scan, { rootBytes }: Mirror): IgnoreRules {
+function ignoreRulesOf(rules: TreeRules, scan: Scan, mirror: Mirror): IgnoreRules {
+  const ofProject = rulesOfProject(rules, scan, mirror);
+  const ofGit = rules.repositories.map(({ folder, excludes: text }) => ({
+    folder,
+    text,
+    source: 'exclude' as const,
+  }));
+
+  let chars = 0;
+  return [...ofGit, ...ofProject.filter(({ text }) => text !== '')]
+    .slice(0, RULE_FILES_MAX)
+    .filter(({ text }) => (chars += text.length) <= RULES_CHARS_MAX);
+}
+
+/** The rules that are not git's: the defaults without git, `.meshworkignore`, and the settings. */
+function rulesOfProject(rules: TreeRules, scan: Scan, { rootBytes }: Mirror): IgnoreRules {
   const own = (folder: string, text: string): IgnoreRules[number] => ({
     folder,
     text,
     source: 'project',
   });
+
   const paths = [...scan.entries.keys()];
   const isPlain = (path: string): boolean =>
     !rules.repositories.some(({ folder }) => folder === '' || path.startsWith(`${folder}/`));
@@ -154,7 +163,8 @@ function ignoreRulesOf(rules: TreeRules, scan: Scan, { rootBytes }: Mirror): Ign
     (path) => excludesBeside(nameOf(path)) !== undefined && isPlain(path),
   );
   const ignoreFiles = paths.filter((path) => nameOf(path) === IGNORE_FILE);
-  const all: IgnoreRules = [
+
+  return [
     ...plainParts.map(({ folder }) => own(folder, PLAIN_IGNORED + PLAIN_EXCLUDES)),
     ...besideRecipes.map((path) => own(folderOf(path), excludesBeside(nameOf(path)) ?? '')),
     ...ignoreFiles.map((path) =>
@@ -162,75 +172,50 @@ function ignoreRulesOf(rules: TreeRules, scan: Scan, { rootBytes }: Mirror): Ign
     ),
     own('', rules.exclude.join('\n')),
   ];
-  const ofGit = rules.repositories.map(({ folder, excludes: text }) => ({
-    folder,
-    text,
-    source: 'exclude' as const,
-  }));
-  let chars = 0;
-  return [...ofGit, ...all.filter(({ text }) => text !== '')]
-    .slice(0, RULE_FILES_MAX)
-    .filter(({ text }) => (chars += text.length) <= RULES_CHARS_MAX);
 }
 
+/** Gathers the entries of a mirror's manifest, and hashes the files whose hashes no scan has. */
 class ManifestBuilder {
-  readonly entries: ManifestEntry[] = [];
-  readonly #parts: MirrorParts;
+  readonly #entries: ManifestEntry[] = [];
+  readonly #context: MirrorContext;
+  /** The version of the protocol that the executor speaks. */
+  readonly #protocol: number;
   readonly #slice = new TimeSlice();
 
-  constructor(parts: MirrorParts) {
-    this.#parts = parts;
+  constructor(context: MirrorContext, protocol: number) {
+    this.#context = context;
+    this.#protocol = protocol;
   }
 
-  async addFile(path: TreePath, mode: number, mtimeMs: number, hash: string | null): Promise<void> {
-    const where = `${this.#parts.mirror.rootBytes}/${path}`;
-    const stat = lstatOrNull(where);
-    const gone = (): MeshError =>
-      new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);
-    if (stat === null) throw gone();
-    const file = { kind: 'file', path, mode, mtimeMs } as const;
-    if (this.#slice.isOver()) await this.#slice.pause();
-    if (hash !== null && stat.size <= WHOLE_FILE_BYTES_MAX)
-      return void this.entries.push({
-        ...file,
-        size: stat.size,
-        hash: hash as ObjectHash,
-        chunks: null,
-      });
-    const open = openRegular(bufferOf(where));
-    if (open === null) throw gone();
-    const chunker = open.stat.size > WHOLE_FILE_BYTES_MAX ? new Chunker() : null;
-    const content = await closingAsync(open, () =>
-      this.#slice.runInSlices(hashSteps(open.fd, chunker?.add)),
-    );
-    this.entries.push({ ...file, ...content, chunks: chunker?.finish() ?? null });
+  /** Adds the files, folders and links of a scan, except for what lies within `leftOut`. */
+  async addScanned(scanned: Entries, leftOut: ReadonlySet<string>): Promise<void> {
+    const sendsProducts = this.#context.request.budget !== null;
+    for (const [name, entry] of scanned) {
+      const path = name as TreePath;
+      if (isWithin(path, leftOut) || (!sendsProducts && isProductEntry(entry))) continue;
+
+      if (entry.kind === 'file')
+        await this.#addFile(path, entry.mode, Math.floor(entry.timeUs / 1000), entry.hash);
+      else if (entry.kind === 'folder') this.#entries.push({ kind: 'folder', path });
+      else this.#addLink(path, entry.target);
+    }
   }
 
+  /** Adds a `.git`, or a folder in it, with all that is below. */
   async addGit(folder: string): Promise<void> {
-    const { mirror, gitStates } = this.#parts;
+    const { mirror } = this.#context;
     for (const { name, kind } of listFolder(`${mirror.rootBytes}/${folder}`) ?? []) {
       const path = childPath(folder, name) as TreePath;
-      if (kind === 'folder' && GIT_FOLDER.test(path)) this.entries.push({ kind, path });
-      if (kind === 'folder') await this.addGit(path);
+      if (kind === 'folder') {
+        if (GIT_FOLDER.test(path)) this.#entries.push({ kind, path });
+        await this.addGit(path);
+      }
       if (kind !== 'file' || treePathProblem(path) !== null) continue;
+
       const mtimeMs = Math.floor(lstatOrNull(`${mirror.rootBytes}/${path}`)?.mtimeMs ?? 0);
       const state = isGitState(path) ? mirror.gitState(path) : null;
-      if (state === null) await this.addFile(path, GIT_FILE_MODE, mtimeMs, null);
-      else {
-        const chunker = state.length > WHOLE_FILE_BYTES_MAX ? new Chunker() : null;
-        chunker?.add(state);
-        const hash = gitStates.keep(state) as ObjectHash;
-        const chunks = chunker?.finish() ?? null;
-        this.entries.push({
-          kind,
-          path,
-          mode: GIT_FILE_MODE,
-          mtimeMs,
-          size: state.length,
-          hash,
-          chunks,
-        });
-      }
+      if (state === null) await this.#addFile(path, GIT_FILE_MODE, mtimeMs, null);
+      else this.#addGitState(path, state, mtimeMs);
     }
   }
 
@@ -239,7 +224,58 @@ class ManifestBuilder {
    * empty folders.
    */
   finish(): ManifestEntry[] {
-    const filled = new Set(this.entries.flatMap(({ path }) => foldersAbove(path)));
-    return sortEntries(this.entries.filter(({ path }) => !filled.has(path)));
+    const filled = new Set(this.#entries.flatMap(({ path }) => foldersAbove(path)));
+    const entries = sortEntries(this.#entries.filter(({ path }) => !filled.has(path)));
+
+    const takesStashLog = this.#protocol > 1;
+    return entries.filter(({ path }) => takesStashLog || !isStashLog(path));
+  }
+
+  /** @param hash null if it is not known yet */
+  async #addFile(
+    path: TreePath,
+    mode: number,
+    mtimeMs: number,
+    hash: string | null,
+  ): Promise<void> {
+    const where = `${this.#context.mirror.rootBytes}/${path}`;
+    const stat = lstatOrNull(where);
+    if (stat === null) throw goneError(path);
+    if (this.#slice.isOver()) await this.#slice.pause();
+
+    const file = { kind: 'file', path, mode, mtimeMs } as const;
+    if (hash !== null && stat.size <= WHOLE_FILE_BYTES_MAX) {
+      this.#entries.push({ ...file, size: stat.size, hash: hash as ObjectHash, chunks: null });
+      return;
+    }
+
+    const open = openRegular(bufferOf(where));
+    if (open === null) throw goneError(path);
+    const chunker = open.stat.size > WHOLE_FILE_BYTES_MAX ? new Chunker() : null;
+    const content = await closingAsync(open, () =>
+      this.#slice.runInSlices(hashSteps(open.fd, chunker?.add)),
+    );
+    this.#entries.push({ ...file, ...content, chunks: chunker?.finish() ?? null });
+  }
+
+  /** Leaves out a link that the executor would refuse. */
+  #addLink(path: TreePath, target: string): void {
+    const takesAbsoluteLinks = this.#protocol > 1;
+    if (isPortableLink(path, target) || (takesAbsoluteLinks && isAbsoluteLink(target)))
+      this.#entries.push({ kind: 'link', path, target });
+  }
+
+  /** The content is stored, too, since the job's changes to git will be relative to it. */
+  #addGitState(path: TreePath, state: Uint8Array, mtimeMs: number): void {
+    const chunker = state.length > WHOLE_FILE_BYTES_MAX ? new Chunker() : null;
+    chunker?.add(state);
+    const hash = this.#context.gitStates.keep(state) as ObjectHash;
+    const chunks = chunker?.finish() ?? null;
+
+    const file = { kind: 'file', path, mode: GIT_FILE_MODE, mtimeMs } as const;
+    this.#entries.push({ ...file, size: state.length, hash, chunks });
   }
 }
+
+const goneError = (path: string): MeshError =>
+  new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);

@@ -37,7 +37,7 @@ export interface OldStart {
    * `ws.failed` follows.
    */
   readonly onRoundEnded: (outcome: RoundOutcome) => void;
-  readonly onWanted: (sent: SentFiles, noticesOnPackages?: readonly string[]) => void;
+  readonly onWanted: (sent: SentFiles) => void;
 }
 
 export interface OldStarter {
