@@ -51,21 +51,21 @@ export class ChangePacks {
     const refuse = (code: 'expired' | 'refused' | 'busy' | 'io', message: string): void => {
       link.send({ t: 'ws.failed', job: fetch.job, attempt: fetch.attempt, code, message });
     };
+
     if (!link.mux.canOpen([fetch.stream]) || fetch.window_bytes > STREAM_CREDIT_BYTES_MAX) {
       return refuse('refused', 'the stream of the request is in use, or its window too large');
     }
     const reads = [...this.#reads.values()].filter((reader) => reader === origin).length;
     if (reads >= READS_MAX) return refuse('busy', `${READS_MAX} packs are being read already`);
+
     let descriptor: number;
     try {
       descriptor = openSync(this.#pathFor(origin, fetch), 'r');
     } catch (error) {
-      const isGone = systemCodeOf(error) === 'ENOENT';
-      return refuse(
-        isGone ? 'expired' : 'io',
-        isGone ? 'its changes are not kept here any more' : messageOf(error),
-      );
+      if (systemCodeOf(error) !== 'ENOENT') return refuse('io', messageOf(error));
+      return refuse('expired', 'its changes are not kept here any more');
     }
+
     this.#reads.set(descriptor, origin);
     this.#send(descriptor, fetch, link.mux);
   }
@@ -87,16 +87,12 @@ export class ChangePacks {
     nowWallMs: number,
   ): void {
     for (const origin of namesIn(this.#folder)) {
-      const packs = namesIn(join(this.#folder, origin)).flatMap((name) => {
-        const path = join(this.#folder, origin, name);
-        const stats = statSync(path, { throwIfNoEntry: false });
-        return stats === undefined ? [] : [{ path, bytes: stats.size, atMs: stats.mtimeMs }];
-      });
       let bytes = 0;
-      for (const pack of packs.toSorted((a, b) => b.atMs - a.atMs)) {
+      for (const pack of newestPacksFirst(join(this.#folder, origin))) {
         bytes += pack.bytes;
-        if (nowWallMs - pack.atMs <= limits.keepDays * DAY_MS && bytes <= limits.quotaBytes)
-          continue;
+        const isRecent = nowWallMs - pack.atMs <= limits.keepDays * DAY_MS;
+        if (isRecent && bytes <= limits.quotaBytes) continue;
+
         rmSync(pack.path, { force: true });
         this.#log.info('changes of a job were dropped', { origin, path: pack.path });
       }
@@ -117,6 +113,7 @@ export class ChangePacks {
       this.#reads.delete(descriptor);
       closeSync(descriptor);
     };
+
     const sendMore = (): void => {
       if (isClosed || outgoing.queuedBytes >= STREAM_WINDOW_BYTES) return;
       try {
@@ -130,6 +127,7 @@ export class ChangePacks {
       }
       close();
     };
+
     // `onSent` may be called from within `write`. The delay keeps `sendMore` from calling itself.
     const outgoing = mux.openOutgoing(stream, creditBytes, {
       onSent: () => setImmediate(sendMore),
@@ -140,3 +138,12 @@ export class ChangePacks {
 }
 
 const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder)) ?? [];
+
+function newestPacksFirst(folder: string): { path: string; bytes: number; atMs: number }[] {
+  const packs = namesIn(folder).flatMap((name) => {
+    const path = join(folder, name);
+    const stats = statSync(path, { throwIfNoEntry: false });
+    return stats === undefined ? [] : [{ path, bytes: stats.size, atMs: stats.mtimeMs }];
+  });
+  return packs.toSorted((a, b) => b.atMs - a.atMs);
+}

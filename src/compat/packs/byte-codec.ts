@@ -1,5 +1,4 @@
-// The parts that all binary formats here share. Encoders return strings with one character for each
-// byte.
+// What all binary formats here share. Encoders return strings with one character for each byte.
 import { err, ok, type Result } from '../../util/index.ts';
 import type { ObjectHash } from '../../protocol/sync/manifest.ts';
 

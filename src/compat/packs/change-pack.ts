@@ -48,11 +48,10 @@ export function encodeChangeList(list: ChangeList): Uint8Array {
   const lists = [deleted, earlier, ignored, touched];
   // The first release refuses the last two lists, so they are left out while they are empty.
   while (lists.length > 2 && lists.at(-1)?.length === 0) lists.pop();
+
   const head = magic(MAGIC).padEnd(CHANGE_HEAD_BYTES);
-  const bytes = Buffer.from(
-    head + encodeEntries(changed) + lists.map(encodePaths).join(''),
-    'latin1',
-  );
+  const body = encodeEntries(changed) + lists.map(encodePaths).join('');
+  const bytes = Buffer.from(head + body, 'latin1');
   bytes.writeUInt32BE(bytes.length - CHANGE_HEAD_BYTES, magic(MAGIC).length);
   return bytes;
 }
@@ -78,6 +77,7 @@ export function decodeChangeList(bytes: Uint8Array): Result<ChangeList, string> 
     const ignored = reader.left === 0 ? [] : readPaths(reader);
     const touched = reader.left === 0 ? [] : readPaths(reader);
     reader.end();
+
     const paths = new Set(changed.map(({ path }) => path));
     const both = deleted.find((path) => paths.has(path));
     if (both !== undefined) throw new Malformed(`${shownPath(both)} is changed and deleted`);

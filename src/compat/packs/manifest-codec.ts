@@ -52,11 +52,10 @@ export function sortEntries(entries: ManifestEntry[]): ManifestEntry[] {
  * first counts.
  */
 export function objectsOf(entries: readonly ManifestEntry[]): Chunk[] {
+  const all = entries.flatMap((entry) => (entry.kind === 'file' ? (entry.chunks ?? [entry]) : []));
+
   const objects = new Map<string, Chunk>();
-  for (const { hash, size } of entries.flatMap((entry) =>
-    entry.kind === 'file' ? (entry.chunks ?? [entry]) : [],
-  ))
-    if (!objects.has(hash)) objects.set(hash, { hash, size });
+  for (const { hash, size } of all) if (!objects.has(hash)) objects.set(hash, { hash, size });
   return [...objects.values()];
 }
 
@@ -91,7 +90,7 @@ export interface FileEntry {
   /** Milliseconds since 1970 on the submitter's clock, rounded down. */
   readonly mtimeMs: number;
   readonly hash: ObjectHash;
-  /** The parts of a file above WHOLE_FILE_BYTES_MAX, in order. Null if the file is one object. */
+  /** The pieces of a file above WHOLE_FILE_BYTES_MAX, in order. Null if the file is one object. */
   readonly chunks: readonly Chunk[] | null;
 }
 
@@ -172,8 +171,9 @@ function encodePath(path: string, previous = ''): string {
 }
 
 function encodeContent(entry: ManifestEntry): string {
-  if (entry.kind !== 'file')
-    return entry.kind === 'link' ? varint(entry.target.length) + entry.target : '';
+  if (entry.kind === 'folder') return '';
+  if (entry.kind === 'link') return varint(entry.target.length) + entry.target;
+
   const chunks = (entry.chunks ?? []).map(({ hash, size }) => encodeHash(hash) + varint(size));
   return (
     varint(entry.size) +
@@ -198,12 +198,14 @@ export function readEntries(reader: ByteReader, rules: EntryRules): ManifestEntr
     const code = reader.byte();
     const kind = KINDS[code];
     if (kind === undefined) throw new Malformed(`an entry of kind ${code}`);
+
     const { path, shared } = nextPath();
     while ((prefixes.at(-1) ?? 0) > shared) prefixes.pop();
     // Shorter prefixes were checked for an earlier path, which had the same byte after them.
     if (prefixes.at(-1) === shared && path[shared] === '/')
       throw new Malformed(`${shownPath(path)} lies below an entry that is no folder of others`);
     prefixes.push(path.length);
+
     const problem = kindProblem(path, kind);
     if (problem !== null) throw new Malformed(`${shownPath(path)} ${problem}`);
     if (kind === 'link') return { kind, path, target: readTarget(reader, path, rules) };
@@ -277,11 +279,13 @@ function pathReader(
     const shared = reader.varint(previous.length);
     const rest = reader.byteString(reader.varint(TREE_PATH_BYTES_MAX - shared));
     const path = previous.slice(0, shared) + rest;
+
     // `charCodeAt` gives NaN at the end of a path, and no comparison with NaN is true.
     if (rest === '' || previous.charCodeAt(shared) >= rest.charCodeAt(0))
       throw new Malformed(`${shownPath(path)} is out of order or there twice`);
     const parsed = rules === 'manifest' ? parseTreePath(path) : parseChangedPath(path);
     if (!parsed.ok) throw new Malformed(parsed.error);
+
     previous = path;
     bytes += path.length;
     folders += rest.split('/').length - 1;

@@ -53,32 +53,43 @@ export function decodePack(pack: Uint8Array): Result<PackedObject[], string> {
   return tryDecode('a pack', () => {
     const reader = new ByteReader(pack);
     const objects: PackedObject[] = [];
-    for (let packBytes = 0; reader.left > 0;) {
-      const method = reader.byte();
-      const count = reader.raw(4).readUInt32LE();
-      const bodyBytes = reader.raw(4).readUInt32LE();
-      if (method !== STORED && method !== BROTLI)
-        throw new Malformed(`a block has the unknown method ${method}`);
-      if (count * OBJECT_HEAD_BYTES > reader.left) throw new Malformed('it ends too early');
-      const heads = Array.from({ length: count }, () => ({
-        hash: reader.hash(),
-        size: reader.raw(4).readUInt32LE(),
-      }));
-      const bytesInAll = heads.reduce((sum, { size }) => sum + size, 0);
-      packBytes += bytesInAll;
-      if (packBytes > PACK_BYTES_MAX || heads.some(({ size }) => size > WHOLE_FILE_BYTES_MAX))
-        throw new Malformed('its objects are too large');
-      const body = reader.raw(bodyBytes);
-      const content = new ByteReader(method === STORED ? body : decompressed(body, bytesInAll));
-      for (const { hash, size } of heads) {
-        const bytes = content.raw(size);
-        if (hashOf(bytes) !== hash) throw new Malformed('an object does not fit its hash');
-        objects.push({ hash, bytes });
+    let roomBytes = PACK_BYTES_MAX;
+    while (reader.left > 0) {
+      for (const object of readBlock(reader, roomBytes)) {
+        objects.push(object);
+        roomBytes -= object.bytes.length;
       }
-      content.end();
     }
     return objects;
   });
+}
+
+/** @throws Malformed, also if the block's objects have more than `bytesMax` in all */
+function readBlock(reader: ByteReader, bytesMax: number): PackedObject[] {
+  const method = reader.byte();
+  const count = reader.raw(4).readUInt32LE();
+  const bodyBytes = reader.raw(4).readUInt32LE();
+  if (method !== STORED && method !== BROTLI)
+    throw new Malformed(`a block has the unknown method ${method}`);
+  if (count * OBJECT_HEAD_BYTES > reader.left) throw new Malformed('it ends too early');
+
+  const heads = Array.from({ length: count }, () => ({
+    hash: reader.hash(),
+    size: reader.raw(4).readUInt32LE(),
+  }));
+  const bytesInAll = heads.reduce((sum, { size }) => sum + size, 0);
+  if (bytesInAll > bytesMax || heads.some(({ size }) => size > WHOLE_FILE_BYTES_MAX))
+    throw new Malformed('its objects are too large');
+
+  const body = reader.raw(bodyBytes);
+  const content = new ByteReader(method === STORED ? body : decompressed(body, bytesInAll));
+  const objects = heads.map(({ hash, size }) => {
+    const bytes = content.raw(size);
+    if (hashOf(bytes) !== hash) throw new Malformed('an object does not fit its hash');
+    return { hash, bytes };
+  });
+  content.end();
+  return objects;
 }
 
 /** @throws Malformed if the bytes are damaged, or would become more than `bytesMax` */

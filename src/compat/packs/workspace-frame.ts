@@ -33,11 +33,14 @@ export function fileFrameReader(
       const kind = KINDS[head.getUint8(0) - 1];
       const bodyBytes = head.getUint32(1);
       if (kind === undefined) return `an unknown frame kind ${head.getUint8(0)}`;
-      if (last === 'end' || (kind === 'manifest') !== (last === null))
-        return `a frame '${kind}' out of turn`;
+
+      const isInTurn = last === null ? kind === 'manifest' : last !== 'end' && kind !== 'manifest';
+      if (!isInTurn) return `a frame '${kind}' out of turn`;
       if (bodyBytes > BYTES_MAX[kind]) return `a frame '${kind}' of ${bodyBytes} bytes`;
+
       last = kind;
-      return (kind === 'manifest' ? reserve(bodyBytes) : null) ?? { kind, bodyBytes };
+      const whyNoRoom = kind === 'manifest' ? reserve(bodyBytes) : null;
+      return whyNoRoom ?? { kind, bodyBytes };
     },
   });
 }

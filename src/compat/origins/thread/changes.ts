@@ -7,8 +7,23 @@ import type { LeftThere } from '../../../protocol/sync/changes.ts';
 import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { mayHaveChangedSince } from '../../../platform/files/disk-clock.ts';
 import { OutputGlobs } from '../../../sync/patterns/output-globs.ts';
-import { fitsStamp, FOLDER, DELETED, type Ledger, type Row, stampOf } from './tree-state.ts';
-import { type Found, gitPartAt, isDependency, isInGit, type TreeReader } from './tree-reader.ts';
+import {
+  fitsStamp,
+  FOLDER,
+  DELETED,
+  type Ledger,
+  type Row,
+  type Stamp,
+  stampOf,
+} from './tree-state.ts';
+import {
+  type Found,
+  insideGit,
+  isDependency,
+  isInGit,
+  startInsideGit,
+  type TreeReader,
+} from './tree-reader.ts';
 
 /**
  * Files of `.git` that are not sent: temporary files, reflogs (except the stash's), and `info/refs`
@@ -17,11 +32,25 @@ import { type Found, gitPartAt, isDependency, isInGit, type TreeReader } from '.
 const GIT_NOISE =
   /(?:^|\/)(?:[^/]*\.lock|gc\.(?:log|pid)|tmp_obj_[^/]*|\.tmp-[^/]*)$|^info\/refs$|^logs\/(?!refs\/stash$)|^fsmonitor--daemon/;
 
-const repositoryOf = (path: string): string => path.slice(0, gitPartAt(path));
+/** The `.git/` that a path lies in, with its slash. */
+const dotGitOf = (path: string): string => path.slice(0, startInsideGit(path));
 const isGitObject = (path: string): boolean =>
-  isInGit(path) && path.startsWith('objects/', gitPartAt(path));
+  isInGit(path) && insideGit(path).startsWith('objects/');
+const isGitNoise = (path: string): boolean => isInGit(path) && GIT_NOISE.test(insideGit(path));
+
 /** Identifies a file by the metadata that stays the same when the file is moved. */
-const identityOf = ({ size, mtimeMs, ino }: Stats): string => `${size} ${mtimeMs} ${ino}`;
+const identityOf = ({ size, mtimeMs, ino }: Pick<Stats, 'size' | 'mtimeMs' | 'ino'>): string =>
+  `${size} ${mtimeMs} ${ino}`;
+const identityIn = ([size, mtimeMs, , ino]: Stamp): string => identityOf({ size, mtimeMs, ino });
+
+/** Changed products, by what `TreeReader.ignoredRootOf` says of them. */
+type Products = Map<string, Found[]>;
+
+interface Walked {
+  readonly found: readonly Found[];
+  /** The folders that were not entered, since nothing in them can go home. */
+  readonly skipped: readonly string[];
+}
 
 /**
  * Finds what has changed in a tree compared with the versions that its old origin has, and chooses
@@ -32,8 +61,10 @@ export class TreeChanges {
   deleted: string[] = [];
   /** The paths in `changed` that earlier jobs made. They go home because `--out` names them. */
   readonly earlier = new Set<string>();
+  /** The changed products that stay in the tree. */
   readonly left: LeftThere[] = [];
   newestUnsentProductMs = 0;
+  /** The patterns of `--out` that match nothing. */
   unmatched: string[] = [];
   readonly problems: string[] = [];
   readonly #ledger: Ledger;
@@ -54,8 +85,23 @@ export class TreeChanges {
   }
 
   async find(): Promise<void> {
+    const walked = await this.#walkTree();
+    this.deleted = this.#deletedPaths(walked);
+    const deletedByIdentity = this.#byIdentity(this.deleted);
+
+    const products = await this.#sortOutChanged(walked.found, deletedByIdentity);
+    this.#spendBudget(products);
+    if (this.#job.outputs.length > 0)
+      this.unmatched = this.#outputs.unmatchedBy(walked.found.map(({ path }) => path));
+
+    await this.#dropNeedlessDeletions(walked, deletedByIdentity);
+    this.#dropHousekeeping();
+  }
+
+  async #walkTree(): Promise<Walked> {
     const { rows } = this.#ledger;
     const known = foldersAboveAll(Array.from(rows.all.keys(), (path) => `${path}/`));
+
     const skipped: string[] = [];
     const found = await this.#walk('', (folder) => {
       const isSkipped =
@@ -65,32 +111,7 @@ export class TreeChanges {
       if (isSkipped) skipped.push(folder);
       return !isSkipped;
     });
-    this.#findDeleted(found, new Set(skipped));
-    const moved = new Map(
-      this.deleted.flatMap((path) => {
-        const stamp = rows.get(path)?.stamp;
-        return stamp === undefined ? [] : [[`${stamp[0]} ${stamp[1]} ${stamp[3]}`, path]];
-      }),
-    );
-    const products = new Map<string, Found[]>();
-    for (const one of found) {
-      if (this.#reader.timeSlice.isOver()) await this.#reader.timeSlice.pause();
-      if (await this.#differs(one)) this.#classify(one, moved.has(identityOf(one.stat)), products);
-    }
-    this.#spendBudget(products);
-    if (this.#job.outputs.length > 0)
-      this.unmatched = this.#outputs.unmatchedBy(found.map(({ path }) => path));
-    // If a moved file does not go home under its new name, the origin keeps it under the old one.
-    const inside = await Promise.all(
-      (moved.size === 0 ? [] : skipped).map((folder) => this.#walk(folder, () => true)),
-    );
-    const going = new Set(this.changed.map(({ path }) => path));
-    const staying = [...found, ...inside.flat()].filter(
-      ({ path }) => !going.has(path) && !rows.all.has(path),
-    );
-    const kept = new Set(staying.map(({ stat }) => moved.get(identityOf(stat))));
-    this.deleted = this.deleted.filter((path) => !kept.has(path) && !going.has(path));
-    this.#dropHousekeeping();
+    return { found, skipped };
   }
 
   #walk(start: string, enters: (folder: string) => boolean): Promise<Found[]> {
@@ -108,40 +129,76 @@ export class TreeChanges {
     return row.by === this.#attempt;
   }
 
-  #findDeleted(found: readonly Found[], skipped: ReadonlySet<string>): void {
-    if (this.#unreadable.has('')) return;
+  /** The paths of the ledger that are gone, or that have become a folder or ceased to be one. */
+  #deletedPaths({ found, skipped }: Walked): string[] {
+    if (this.#unreadable.has('')) return [];
     const isFolder = new Map(found.map(({ path, stat }) => [path, stat.isDirectory()]));
+    const skippedFolders = new Set(skipped);
+
+    const deleted: string[] = [];
     for (const [path, row] of this.#ledger.rows.all) {
-      if (
-        isWithin(path, this.#unreadable) ||
-        skipped.has(path) ||
-        (row.content === DELETED && !this.#isOwn(row))
-      )
-        continue;
-      if (isFolder.get(path) !== (row.content === FOLDER)) this.deleted.push(path);
+      const isUnseen = isWithin(path, this.#unreadable) || skippedFolders.has(path);
+      const isReportedAlready = row.content === DELETED && !this.#isOwn(row);
+      if (isUnseen || isReportedAlready) continue;
+      if (isFolder.get(path) !== (row.content === FOLDER)) deleted.push(path);
     }
+    return deleted;
   }
 
+  /** Lists files by their identity in the ledger, so that a moved one is recognised. */
+  #byIdentity(paths: readonly string[]): ReadonlyMap<string, string> {
+    const byIdentity = new Map<string, string>();
+    for (const path of paths) {
+      const stamp = this.#ledger.rows.get(path)?.stamp;
+      if (stamp !== undefined) byIdentity.set(identityIn(stamp), path);
+    }
+    return byIdentity;
+  }
+
+  /**
+   * Adds to `changed` what goes home in any case.
+   * @returns the changed products that go home only if the budget allows
+   */
+  async #sortOutChanged(
+    found: readonly Found[],
+    deletedByIdentity: ReadonlyMap<string, string>,
+  ): Promise<Products> {
+    const products: Products = new Map();
+    for (const one of found) {
+      if (this.#reader.timeSlice.isOver()) await this.#reader.timeSlice.pause();
+      if (!(await this.#differs(one))) continue;
+
+      const isMoved = deletedByIdentity.has(identityOf(one.stat));
+      this.#classify(one, isMoved, products);
+    }
+    return products;
+  }
+
+  /** If a file had to be read and is unchanged, its row gets the new stamp. */
   async #differs({ path, stat, isEmpty }: Found): Promise<boolean> {
     const { rows } = this.#ledger;
     const row = rows.get(path);
-    if (
-      (stat.isDirectory() && !isEmpty) ||
-      (isInGit(path) && GIT_NOISE.test(path.slice(gitPartAt(path))))
-    )
-      return false;
-    if (!stat.isDirectory() && !stat.isFile() && !stat.isSymbolicLink()) {
+    const isFilledFolder = stat.isDirectory() && !isEmpty;
+    if (isFilledFolder || isGitNoise(path)) return false;
+
+    const isSpecial = !stat.isDirectory() && !stat.isFile() && !stat.isSymbolicLink();
+    if (isSpecial) {
       if (row !== undefined)
         this.problems.push(`${shownPath(path)} is no file or link there any more`);
       return false;
     }
+
     if (row === undefined || row.content === DELETED || this.#isOwn(row)) return true;
     if (stat.isFile() && fitsStamp(row.stamp, stat)) return false;
     if ((await this.#reader.contentAt(path, stat, row)) !== row.content) return true;
     if (!stat.isFile()) return false;
-    const isTouched = this.#job.bring !== null && (row.stamp?.[1] ?? stat.mtimeMs) !== stat.mtimeMs;
-    if (!isInGit(path) && (isTouched || (row.mode ?? stat.mode & 0o777) !== (stat.mode & 0o777)))
-      return true;
+
+    const mode = stat.mode & 0o777;
+    const hasNewMode = (row.mode ?? mode) !== mode;
+    const hasNewTime = (row.stamp?.[1] ?? stat.mtimeMs) !== stat.mtimeMs;
+    const isTouched = this.#job.bring !== null && hasNewTime;
+    if (!isInGit(path) && (isTouched || hasNewMode)) return true;
+
     rows.set(path, { ...row, stamp: stampOf(stat) });
     return false;
   }
@@ -161,13 +218,14 @@ export class TreeChanges {
    * Adds a changed path to `changed`, or to `products` (by `ignoredRootOf`) if it is ignored and
    * needs budget.
    */
-  #classify(one: Found, isMoved: boolean, products: Map<string, Found[]>): void {
+  #classify(one: Found, isMoved: boolean, products: Products): void {
     const { path, stat, isEmpty } = one;
     const ignoredRoot = this.#reader.ignoredRootOf(path, isEmpty);
     const isSent = (this.#ledger.rows.get(path)?.content ?? DELETED) !== DELETED;
     const isNews =
       isSent || isMoved || mayHaveChangedSince(stat.ctimeMs, this.#ledger.facts.sinceMs);
     const isOutput = !isEmpty && this.#outputs.matches(path);
+
     if (ignoredRoot === null || isOutput || (isSent && this.#job.bring === null)) {
       this.changed.push(one);
       if (ignoredRoot !== null && !isNews) this.earlier.add(path);
@@ -180,38 +238,72 @@ export class TreeChanges {
    * Spends the budget for ignored files: each folder is sent whole or not at all, fewest changed
    * bytes first.
    */
-  #spendBudget(products: ReadonlyMap<string, readonly Found[]>): void {
-    const { bring: productBudget } = this.#job;
-    const budget = { files: productBudget?.filesMax ?? -1, bytes: productBudget?.bytesMax ?? -1 };
+  #spendBudget(products: Products): void {
+    const { bring: budget } = this.#job;
+    // Without a budget nothing fits, not even a folder whose changes have no files.
+    let filesLeft = budget?.filesMax ?? -1;
+    let bytesLeft = budget?.bytesMax ?? -1;
+
     const groups = [...products].map(([ignoredRoot, all]) => {
-      const isSent = ({ path }: Found): boolean => this.#ledger.rows.all.has(path);
-      const isLeftOut = (one: Found): boolean =>
-        isDependency(ignoredRoot) || this.#reader.matcher.isLeftOut(one.path, one.isEmpty);
-      const free = all.filter((one) => isSent(one) || !isLeftOut(one));
-      return { ignoredRoot, all, free, ...sizeOf(free) };
+      const sendable = all.filter((one) => this.#mayGoHome(one, ignoredRoot));
+      return { ignoredRoot, all, sendable, ...sizeOf(sendable) };
     });
-    for (const { ignoredRoot, all, free, files, bytes } of groups.toSorted(
-      (one, other) => one.bytes - other.bytes,
-    )) {
-      const fits = files <= budget.files && bytes <= budget.bytes;
+    const smallestFirst = groups.toSorted((one, other) => one.bytes - other.bytes);
+
+    for (const { ignoredRoot, all, sendable, files, bytes } of smallestFirst) {
+      const fits = files <= filesLeft && bytes <= bytesLeft;
       if (fits) {
-        budget.files -= files;
-        budget.bytes -= bytes;
-      } else if (ignoredRoot !== '' && productBudget !== null)
+        filesLeft -= files;
+        bytesLeft -= bytes;
+      } else if (ignoredRoot !== '' && budget !== null) {
+        // A folder that stays is not changed at the origin at all, so nothing in it is deleted.
         this.deleted = this.deleted.filter((path) => !path.startsWith(`${ignoredRoot}/`));
-      const going = new Set(fits ? free : []);
+      }
+
+      const going = new Set(fits ? sendable : []);
       for (const one of going) this.changed.push(one);
       const staying = all.filter((one) => !going.has(one) && !one.isEmpty);
-      this.newestUnsentProductMs = staying.reduce(
-        (newest, { stat }) => Math.max(newest, stat.mtimeMs),
-        this.newestUnsentProductMs,
-      );
-      if (ignoredRoot === '')
-        for (const one of staying)
-          this.left.push({ path: textOfBytes(one.path), ...sizeOf([one]) });
-      else if (staying.length > 0)
-        this.left.push({ path: textOfBytes(ignoredRoot), ...sizeOf(staying) });
+      this.#noteLeft(ignoredRoot, staying);
     }
+  }
+
+  /** Dependencies, and what the project's rules leave out, go home only if the ledger has them. */
+  #mayGoHome({ path, isEmpty }: Found, ignoredRoot: string): boolean {
+    if (this.#ledger.rows.all.has(path)) return true;
+    return !isDependency(ignoredRoot) && !this.#reader.matcher.isLeftOut(path, isEmpty);
+  }
+
+  /** An ignored folder is named as a whole, and ignored files outside of one by themselves. */
+  #noteLeft(ignoredRoot: string, staying: readonly Found[]): void {
+    for (const { stat } of staying)
+      this.newestUnsentProductMs = Math.max(this.newestUnsentProductMs, stat.mtimeMs);
+
+    if (ignoredRoot === '') {
+      for (const one of staying) this.left.push({ path: textOfBytes(one.path), ...sizeOf([one]) });
+    } else if (staying.length > 0) {
+      this.left.push({ path: textOfBytes(ignoredRoot), ...sizeOf(staying) });
+    }
+  }
+
+  /**
+   * A path that goes home as changed needs no deletion. And if a moved file does not go home under
+   * its new name, the origin keeps it under the old one.
+   */
+  async #dropNeedlessDeletions(
+    { found, skipped }: Walked,
+    deletedByIdentity: ReadonlyMap<string, string>,
+  ): Promise<void> {
+    const mayHoldMoved = deletedByIdentity.size === 0 ? [] : skipped;
+    const inSkipped = await Promise.all(
+      mayHoldMoved.map((folder) => this.#walk(folder, () => true)),
+    );
+
+    const going = new Set(this.changed.map(({ path }) => path));
+    const staying = [...found, ...inSkipped.flat()].filter(
+      ({ path }) => !going.has(path) && !this.#ledger.rows.all.has(path),
+    );
+    const oldNames = new Set(staying.map(({ stat }) => deletedByIdentity.get(identityOf(stat))));
+    this.deleted = this.deleted.filter((path) => !oldNames.has(path) && !going.has(path));
   }
 
   /**
@@ -225,14 +317,15 @@ export class TreeChanges {
     // Git takes a folder for a repository only if it has `objects` and `refs`, which are empty in a
     // new one.
     const news = this.changed.filter(
-      ({ path, isEmpty }) => !isEmpty || !isInGit(path) || made.has(`${repositoryOf(path)}HEAD`),
+      ({ path, isEmpty }) => !isEmpty || !isInGit(path) || made.has(`${dotGitOf(path)}HEAD`),
     );
     this.deleted = this.deleted.filter((path) => !isGitObject(path));
+
     const paths = [...news.map(({ path }) => path), ...this.deleted];
     const touched = new Set(
-      paths.filter((path) => isInGit(path) && !isGitObject(path)).map(repositoryOf),
+      paths.filter((path) => isInGit(path) && !isGitObject(path)).map(dotGitOf),
     );
-    this.changed = news.filter(({ path }) => !isGitObject(path) || touched.has(repositoryOf(path)));
+    this.changed = news.filter(({ path }) => !isGitObject(path) || touched.has(dotGitOf(path)));
   }
 }
 

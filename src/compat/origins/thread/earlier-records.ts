@@ -79,11 +79,13 @@ export function takeOverEarlierRecords(ledger: Ledger): void {
   const hash = slotSchema.safeParse(tree.record).data?.manifest ?? null;
   const manifest = readManifest(join(tree.meta, `manifest-${hash}`), hash);
   if (manifest === null) return;
+
   const state = stateOf(tree, manifest);
   for (const [at, entry] of manifest.entries.entries()) {
     const file = entry.kind === 'file' ? { mode: entry.mode, stamp: stampIn(state, at) } : {};
     rows.set(entry.path, { content: contentOf(entry), ...file });
   }
+
   const reported = readRecord(join(tree.meta, 'told'), reportedSchema);
   const before = (path: string): string[] => [rows.get(path)?.content ?? DELETED];
   for (const { path, hash: content, stamp, by, earlier } of reported?.files ?? []) {
@@ -92,6 +94,7 @@ export function takeOverEarlierRecords(ledger: Ledger): void {
   }
   for (const [path, by] of Object.entries(reported?.deletedBy ?? {}))
     rows.set(path, { content: DELETED, by, earlier: before(path) });
+
   ledger.notePlaced(manifest);
   ledger.save({
     sinceMs: state?.readDoubleLE(STATE.timeAt) ?? 0,
@@ -119,5 +122,6 @@ function stateOf({ meta }: Tree, { hash, entries }: HashedManifest): Buffer | nu
 function stampIn(state: Buffer | null, row: number): Stamp | undefined {
   const field = (at: number): number =>
     state?.readDoubleLE(STATE.headBytes + row * STATE.rowBytes + at * STATE.fieldBytes) ?? 0;
-  return field(2) === 0 ? undefined : [field(0), field(1), field(2), field(3)];
+  const ctimeMs = field(2);
+  return ctimeMs === 0 ? undefined : [field(0), field(1), ctimeMs, field(3)];
 }

@@ -5,13 +5,15 @@ import { attemptName, err, KIB, ok, type Result } from '../../../util/index.ts';
 import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
 import type { TreeRefusal } from '../../../sync/thread/executor-interface.ts';
 import { encodeWant, type FileEntry, objectsOf } from '../../packs/manifest-codec.ts';
+import type { Chunk } from '../../../protocol/sync/manifest.ts';
 import { folderOf, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE, type WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
 import { noteSentSecrets } from '../../../sync/trees/sent-secrets.ts';
 import type { ServerContext } from '../../../sync/trees/tree-server.ts';
+import type { Tree } from '../../../sync/trees/tree.ts';
 import { collisionIn, foldsNames, receivedManifest, Spool } from './object-spool.ts';
-import type { Ledger } from './tree-state.ts';
+import type { HashedManifest, Ledger } from './tree-state.ts';
 import { PlanPlacer } from './placing.ts';
 import { type Plan, type PlanContext, planOf } from './plan.ts';
 import { isGitFile, TreeReader } from './tree-reader.ts';
@@ -25,7 +27,7 @@ type FillResult<T> = Result<T, TreeRefusal>;
 
 export interface FillContext extends Pick<ServerContext, 'trees' | 'room' | 'env'> {
   readonly open: WsOpen;
-  readonly talk: ReportStep;
+  readonly report: ReportStep;
   /** Runs work in the tree's queue. Jobs in the tree may end between two calls. */
   readonly inTurn: <T>(work: (ledger: Ledger) => Promise<T> | T) => Promise<T>;
 }
@@ -41,121 +43,188 @@ const writtenBy = ({ steps }: Plan): FileEntry[] =>
  * overlap.
  */
 export async function fillTree(filling: FillContext): Promise<FillResult<null>> {
-  const { open, talk, inTurn, room } = filling;
+  const { inTurn } = filling;
   const { tree, base } = await inTurn((ledger) => ({ tree: ledger.tree, base: ledger.placed() }));
-  const sent = await talk({ t: 'begin' });
-  if (!sent.ok) return sent;
-  const manifest =
-    sent.value === null
-      ? err('a manifest is missing')
-      : receivedManifest(sent.value, open.manifest);
-  if (!manifest.ok) return refused(manifest.error);
-  const collision = foldsNames(tree.meta) ? collisionIn(manifest.value.entries) : null;
-  if (collision !== null) {
-    const why = 'are one file where the workspace is: its file system does not tell them apart';
-    return err({
-      code: 'collision',
-      message: `${collision} ${why}. Rename one, or choose another node`,
-    });
-  }
+  const manifest = await receiveManifest(filling, tree);
+  if (!manifest.ok) return manifest;
+
   const before = new Map(base?.entries.map((entry) => [entry.path, entry]));
-  const withPlan = <T>(use: (plan: Plan, planning: PlanContext) => Promise<T> | T): Promise<T> =>
-    inTurn(async (ledger) => {
-      filling.trees.makeRoot(tree);
-      return closingAsync(
-        new TreeReader(tree.root, { isGit: open.is_git, rules: open.rules }),
-        async (reader) => {
-          const mayHaveUnpackedChanges =
-            tree.name === SHARED_TREE &&
-            (ledger.facts.mayHaveUnpackedChanges || tree.running.length > 0);
-          const planning = {
-            open,
-            manifest: manifest.value,
-            before,
-            ledger,
-            reader,
-            mayHaveUnpackedChanges,
-          };
-          return await use(await planOf(planning), planning);
-        },
-      );
-    });
-  const plan = await withPlan((first) => first);
-  const bytes = writtenBy(plan).reduce(
-    (sum, { size }) => sum + size,
-    plan.steps.length * ENTRY_BYTES,
-  );
-  const fault = bytes === 0 ? null : await room.reserve(tree, bytes);
-  if (fault !== null)
-    return err({ code: fault.code === 'quota' ? 'quota' : 'no_space', message: fault.message });
-  const missing = new Set(objectsOf(writtenBy(plan)).map(({ hash }) => hash));
-  const objects = objectsOf(manifest.value.entries);
-  const isWanted = objects.map(({ hash }) => missing.has(hash));
-  const wanted = objects.filter((_, at) => isWanted[at]);
-  const want = encodeWant(wanted.length === 0 ? 0 : objects.length, (at) => isWanted[at] === true);
-  return closingAsync(new Spool(join(tree.meta, 'spool'), wanted), async (spool) => {
-    const wantedBytes = wanted.reduce((sum, { size }) => sum + size, 0);
-    let frame = await talk({ t: 'want', want, objects: wanted.length, bytes: wantedBytes });
-    while (frame.ok && frame.value !== null) {
-      const problem = spool.add(frame.value);
-      if (problem !== null) return refused(problem);
-      frame = await talk({ t: 'received', objects: spool.objects, bytes: spool.bytes });
-    }
-    if (!frame.ok) return frame;
-    if (spool.objects < wanted.length) return refused('not all was sent that was asked for');
-    return await withPlan((second, planning) => place(filling, second, planning, spool));
+  const manifests = { manifest: manifest.value, before };
+  const firstPlan = await withPlan(filling, manifests, (plan) => plan);
+  const reserved = await reserveRoom(filling, tree, firstPlan);
+  if (!reserved.ok) return reserved;
+
+  const missing = missingObjectsOf(firstPlan, manifest.value);
+  return closingAsync(new Spool(join(tree.meta, 'spool'), missing.objects), async (spool) => {
+    const received = await receiveObjects(filling, missing, spool);
+    if (!received.ok) return received;
+
+    // Jobs may have changed the tree while the contents came, so the plan is made anew.
+    return withPlan(filling, manifests, (plan, planning) => place(filling, plan, planning, spool));
   });
 }
 
+async function receiveManifest(
+  { open, report }: FillContext,
+  tree: Tree,
+): Promise<FillResult<HashedManifest>> {
+  const sent = await report({ t: 'begin' });
+  if (!sent.ok) return sent;
+  if (sent.value === null) return refused('a manifest is missing');
+
+  const manifest = receivedManifest(sent.value, open.manifest);
+  if (!manifest.ok) return refused(manifest.error);
+
+  const collision = foldsNames(tree.meta) ? collisionIn(manifest.value.entries) : null;
+  if (collision === null) return manifest;
+  const why = 'are one file where the workspace is: its file system does not tell them apart';
+  return err({
+    code: 'collision',
+    message: `${collision} ${why}. Rename one, or choose another node`,
+  });
+}
+
+/** Makes a plan for the tree as it is now, and uses it within the same turn of the tree's queue. */
+function withPlan<T>(
+  { open, trees, inTurn }: FillContext,
+  { manifest, before }: Pick<PlanContext, 'manifest' | 'before'>,
+  use: (plan: Plan, planning: PlanContext) => Promise<T> | T,
+): Promise<T> {
+  return inTurn(async (ledger) => {
+    const { tree } = ledger;
+    trees.makeRoot(tree);
+
+    const reader = new TreeReader(tree.root, { isGit: open.is_git, rules: open.rules });
+    return closingAsync(reader, async () => {
+      const mayHaveUnpackedChanges =
+        tree.name === SHARED_TREE &&
+        (ledger.facts.mayHaveUnpackedChanges || tree.running.length > 0);
+      const planning = { open, manifest, before, ledger, reader, mayHaveUnpackedChanges };
+      return await use(await planOf(planning), planning);
+    });
+  });
+}
+
+async function reserveRoom(
+  { room }: FillContext,
+  tree: Tree,
+  plan: Plan,
+): Promise<FillResult<null>> {
+  const contentBytes = writtenBy(plan).reduce((sum, { size }) => sum + size, 0);
+  const bytes = contentBytes + plan.steps.length * ENTRY_BYTES;
+
+  const fault = bytes === 0 ? null : await room.reserve(tree, bytes);
+  if (fault === null) return ok(null);
+  return err({ code: fault.code === 'quota' ? 'quota' : 'no_space', message: fault.message });
+}
+
+interface MissingObjects {
+  readonly objects: readonly Chunk[];
+  /** The same, as the bits of `ws.want`. */
+  readonly want: Uint8Array;
+}
+
+function missingObjectsOf(plan: Plan, manifest: HashedManifest): MissingObjects {
+  const hashes = new Set(objectsOf(writtenBy(plan)).map(({ hash }) => hash));
+  const all = objectsOf(manifest.entries);
+  const isWanted = all.map(({ hash }) => hashes.has(hash));
+
+  const objects = all.filter((_, at) => isWanted[at]);
+  const want = encodeWant(objects.length === 0 ? 0 : all.length, (at) => isWanted[at] === true);
+  return { objects, want };
+}
+
+/** Asks the origin for the missing contents, and puts them into the spool. */
+async function receiveObjects(
+  { report }: FillContext,
+  { objects, want }: MissingObjects,
+  spool: Spool,
+): Promise<FillResult<null>> {
+  const bytes = objects.reduce((sum, { size }) => sum + size, 0);
+
+  let frame = await report({ t: 'want', want, objects: objects.length, bytes });
+  while (frame.ok && frame.value !== null) {
+    const problem = spool.add(frame.value);
+    if (problem !== null) return refused(problem);
+    frame = await report({ t: 'received', objects: spool.objects, bytes: spool.bytes });
+  }
+
+  if (!frame.ok) return frame;
+  if (spool.objects < objects.length) return refused('not all was sent that was asked for');
+  return ok(null);
+}
+
 async function place(
-  filling: FillContext,
+  { report, trees, env }: FillContext,
   plan: Plan,
   planning: PlanContext,
   spool: Spool,
 ): Promise<FillResult<null>> {
-  const { open, talk, trees, env } = filling;
   const { ledger, manifest, mayHaveUnpackedChanges } = planning;
-  const { tree } = ledger;
   const written = writtenBy(plan);
-  for (const entry of written) {
+  const checked = checkContents(written, spool);
+  if (!checked.ok) return checked;
+
+  const paths = written.map(({ path }) => path);
+  noteSentSecrets(ledger.tree, paths);
+  ledger.save();
+
+  try {
+    const onPlaced = (files: number) => report({ t: 'placed', files });
+    await new PlanPlacer(planning, spool, trees.owner).place(plan, onPlaced);
+  } finally {
+    ledger.rows.flush();
+  }
+  if (!mayHaveUnpackedChanges && plan.steps.length > 0)
+    await refreshIndexes(ledger.tree, manifest, env);
+
+  noteFilled(planning);
+  return ok(null);
+}
+
+/** Refuses files whose contents have not come, and git configs that may not be written. */
+function checkContents(files: readonly FileEntry[], spool: Spool): FillResult<null> {
+  for (const entry of files) {
     const path = shownPath(entry.path);
-    if (!(entry.chunks ?? [entry]).every((object) => spool.has(object)))
+    const hasCome = (entry.chunks ?? [entry]).every((object) => spool.has(object));
+    if (!hasCome)
       return err({
         code: 'busy',
         message: `${path} has changed there while files were sent; nothing has run`,
       });
-    if (!isGitFile(entry.path, 'config')) continue;
-    // A git config can run programs, so it is written only if sanitising it would change nothing.
-    const text =
-      entry.size > GIT_CONFIG_BYTES_MAX ? null : Buffer.from(spool.read(entry)).toString('latin1');
-    if (text === null || sanitiseGitConfig(text) !== text)
+
+    if (isGitFile(entry.path, 'config') && !isHarmlessConfig(entry, spool))
       return refused(`${path} has settings that do not travel`);
   }
-  const paths = written.map(({ path }) => path);
-  noteSentSecrets(tree, paths);
-  ledger.save();
-  try {
-    await new PlanPlacer(planning, spool, trees.owner).place(plan, (files) =>
-      talk({ t: 'placed', files }),
-    );
-  } finally {
-    ledger.rows.flush();
-  }
-  if (!mayHaveUnpackedChanges && plan.steps.length > 0) {
-    const indexes = manifest.entries.filter(({ path }) => isGitFile(path, 'index'));
-    const git = new GitEndpoint({
-      root: tree.root,
-      scratch: join(tree.meta, 'git'),
-      env,
-      side: 'there',
-    });
-    await git.refresh(indexes.map(({ path }) => folderOf(folderOf(path))));
-  }
+  return ok(null);
+}
+
+/** A git config can run programs, so it is written only if sanitising it would change nothing. */
+function isHarmlessConfig(config: FileEntry, spool: Spool): boolean {
+  if (config.size > GIT_CONFIG_BYTES_MAX) return false;
+  const text = Buffer.from(spool.read(config)).toString('latin1');
+  return sanitiseGitConfig(text) === text;
+}
+
+/** An index travels without inode numbers and times, so git has to note those of the tree. */
+async function refreshIndexes(
+  tree: Tree,
+  { entries }: HashedManifest,
+  env: FillContext['env'],
+): Promise<void> {
+  const indexes = entries.filter(({ path }) => isGitFile(path, 'index'));
+  const repositories = indexes.map(({ path }) => folderOf(folderOf(path)));
+
+  const scratch = join(tree.meta, 'git');
+  await new GitEndpoint({ root: tree.root, scratch, env, side: 'there' }).refresh(repositories);
+}
+
+function noteFilled({ open, ledger, manifest, mayHaveUnpackedChanges }: PlanContext): void {
   ledger.notePlaced(manifest);
+
   const use = mayHaveUnpackedChanges
     ? { filledOnlyFor: undefined }
     : { filledOnlyFor: attemptName(open), sinceMs: Date.now() };
   ledger.save({ mayHaveUnpackedChanges: true, ...use });
-  tree.save();
-  return ok(null);
+  ledger.tree.save();
 }

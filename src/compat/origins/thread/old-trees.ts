@@ -44,6 +44,7 @@ import {
   ledgerFolderOf,
   packFileOf,
   readFacts,
+  type Row,
   writeFacts,
 } from './tree-state.ts';
 import { TreeReader } from './tree-reader.ts';
@@ -70,13 +71,13 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
   readonly #fills = new KeyedQueue();
 
   /** Gives the tree the files of an old origin's manifest. */
-  async fillOld(id: string, open: WsOpen, talk: ReportStep): Promise<Result<null, TreeRefusal>> {
+  async fillOld(id: string, open: WsOpen, report: ReportStep): Promise<Result<null, TreeRefusal>> {
     const tree = this.treeOf(id);
-    const around = { trees: this.trees, room: this.room, env: this.settings.env };
+    const ofNode = { trees: this.trees, room: this.room, env: this.settings.env };
     const inTurn = <T>(work: (ledger: Ledger) => Promise<T> | T): Promise<T> =>
       this.#withLedger(tree, work);
     try {
-      return await this.#fills.run(tree.id, () => fillTree({ ...around, open, talk, inTurn }));
+      return await this.#fills.run(tree.id, () => fillTree({ ...ofNode, open, report, inTurn }));
     } catch (error) {
       if (!isDiskFull(error)) throw error;
       return err({ code: 'no_space', message: 'the disk there is full; nothing has run' });
@@ -120,6 +121,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
       const facts = readFacts(tree);
       if (facts?.mayHaveUnpackedChanges === false)
         writeFacts(tree, { ...facts, mayHaveUnpackedChanges: true });
+
       // For an old origin's private tree `returns` is false even if changes are wanted, since no
       // round fetches them.
       const isWanted = returns || (JSON.parse(note) as SessionNote).old?.returns === true;
@@ -135,6 +137,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     const tree = this.trees.find(id);
     await super.close(id, isUnused);
     if (tree === null || !isUnused) return;
+
     await this.queue.run(tree.id, async () => {
       const facts = readFacts(tree);
       if (facts?.filledOnlyFor !== attemptOf(id)) return;
@@ -169,6 +172,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     if (readFacts(tree) === null && !hasEarlierRecords(tree)) return null;
     const ledger = this.#ledgerOf(tree);
     if (ledger.facts.manifest === null) return null;
+
     const fetched = [...ledger.rows.all].filter(([, row]) => !ledger.isPending(row.by));
     return new Map(fetched.map(([path, { content }]) => [path, content]));
   }
@@ -185,38 +189,26 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     }
   }
 
+  /** See `LegacyState`. Null if no ledger tells what the origin has. */
   async #newerIn(tree: Tree, entries: Entries): Promise<string[] | null> {
-    // An executor of an earlier release packed all changes of ended jobs, so the origin can lack
-    // only those packs.
-    const hasPacks = (): boolean =>
-      (ifThere(() => readdirSync(this.#packsOf(tree))) ?? []).length > 0;
-    if (readFacts(tree) === null && !(hasEarlierRecords(tree) && (tree.isUnsettled || hasPacks())))
-      return null;
+    if (readFacts(tree) === null && !this.#mayOweChangesOfEarlierRelease(tree)) return null;
     const ledger = this.#ledgerOf(tree);
     if (ledger.facts.manifest === null) return null;
-    const rows = new Map(
-      [...ledger.rows.all].filter(
-        ([, row]) => row.content !== DELETED && !ledger.isPending(row.by),
-      ),
-    );
+
+    const isAtOrigin = (row: Row): boolean => row.content !== DELETED && !ledger.isPending(row.by);
+    const atOrigin = new Map([...ledger.rows.all].filter(([, row]) => isAtOrigin(row)));
     return closingAsync(new TreeReader(tree.root, { isGit: false, rules: [] }), async (reader) => {
-      const root = bytesOfText(tree.root);
-      const known = foldersAboveAll(Array.from(rows.keys(), (path) => `${path}/`));
-      const newer: string[] = [];
-      for (const [path, { kind }] of entries) {
-        const row = rows.get(path);
-        const stat =
-          kind === 'folder' || row === undefined
-            ? undefined
-            : (lstatOrNull(`${root}/${path}`) ?? undefined);
-        const isOld =
-          kind === 'folder'
-            ? known.has(path)
-            : (await reader.contentAt(path, stat, row)) === row?.content;
-        if (!isOld) newer.push(path);
-      }
+      const newer = await pathsThatDiffer(tree, reader, entries, atOrigin);
       return [...new Set([...newer, ...foldersAboveAll(newer)])];
     });
+  }
+
+  /**
+   * An executor of an earlier release packed all changes of ended jobs, so the origin can lack only
+   * those packs.
+   */
+  #mayOweChangesOfEarlierRelease(tree: Tree): boolean {
+    return hasEarlierRecords(tree) && (tree.isUnsettled || this.#packNamesOf(tree).length > 0);
   }
 
   /**
@@ -225,14 +217,12 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
    */
   #settle(tree: Tree, ending: string | null): void {
     const facts = readFacts(tree);
-    if (
-      facts === null ||
-      facts.mayHaveUnpackedChanges ||
-      tree.running.some((attempt) => attempt !== ending)
-    )
-      return;
-    const packs = new Set(ifThere(() => readdirSync(this.#packsOf(tree))));
+    if (facts === null || facts.mayHaveUnpackedChanges) return;
+    if (tree.running.some((attempt) => attempt !== ending)) return;
+
+    const packs = new Set(this.#packNamesOf(tree));
     if (facts.awaitedPacks.some((attempt) => packs.has(packFileOf('', attempt)))) return;
+
     writeFacts(tree, { ...facts, awaitedPacks: [] });
     tree.settle();
   }
@@ -248,11 +238,42 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     return ledger;
   }
 
+  #packNamesOf(tree: Tree): string[] {
+    return ifThere(() => readdirSync(this.#packsOf(tree))) ?? [];
+  }
+
+  /** The folder with the change packs that wait for the tree's origin. */
   #packsOf({ origin }: Tree): string {
     return join(this.settings.folder, CHANGE_PACKS_FOLDER, origin);
   }
 }
 
+/** The scanned paths that hold something else than these rows say, or that have no row. */
+async function pathsThatDiffer(
+  tree: Tree,
+  reader: TreeReader,
+  entries: Entries,
+  rows: ReadonlyMap<string, Row>,
+): Promise<string[]> {
+  const root = bytesOfText(tree.root);
+  const knownFolders = foldersAboveAll(Array.from(rows.keys(), (path) => `${path}/`));
+
+  const differing: string[] = [];
+  for (const [path, { kind }] of entries) {
+    if (kind === 'folder') {
+      if (!knownFolders.has(path)) differing.push(path);
+      continue;
+    }
+
+    const row = rows.get(path);
+    const stat = row === undefined ? null : lstatOrNull(`${root}/${path}`);
+    const content = await reader.contentAt(path, stat ?? undefined, row);
+    if (content !== row?.content) differing.push(path);
+  }
+  return differing;
+}
+
+/** Removes all that was recorded of a tree for an old origin, or by an earlier release. */
 function forget(tree: Tree): void {
   rmSync(ledgerFolderOf(tree), { recursive: true, force: true });
   if (!hasEarlierRecords(tree)) return;

@@ -17,8 +17,8 @@ import { clearOn, placeOn, type WhyExpendable } from '../../../sync/endpoint/onl
 import type { Spool } from './object-spool.ts';
 import { ledgerFolderOf } from './tree-state.ts';
 import { type Plan, type PlanContext, rowOf, type Step, timesOf } from './plan.ts';
-import { gitPartAt, isDependency, isInGit, TreeReader } from './tree-reader.ts';
-import type { FileEntry } from '../../packs/manifest-codec.ts';
+import { type Found, insideGit, isDependency, isInGit, TreeReader } from './tree-reader.ts';
+import type { FileEntry, Manifest } from '../../packs/manifest-codec.ts';
 import { closingAsync } from '../../../platform/files/descriptors.ts';
 import { batchesOf } from '../../../sync/round/contents/pipeline.ts';
 
@@ -29,6 +29,9 @@ const COMPILED = /\.(?:o|obj|a|so|d|class|pyc)$/;
  * moved aside first.
  */
 const byOrigin: WhyExpendable = () => 'unwanted';
+
+/** Gives the mtime with which a file is placed. */
+type TimeOf = ReturnType<typeof timesOf>;
 
 /**
  * Old origins compare whole milliseconds, so a file must not fall into the one before its own.
@@ -46,6 +49,7 @@ export class PlanPlacer {
   readonly #planning: PlanContext;
   readonly #spool: Spool;
   readonly #endpoint: FolderEndpoint;
+  /** The metadata of each placed file, for its row in the ledger. */
   readonly #stats = new Map<string, Stats>();
 
   constructor(planning: PlanContext, spool: Spool, owner: TreeOwner) {
@@ -56,6 +60,7 @@ export class PlanPlacer {
       side: 'there',
       root: tree.root,
       privateFolder: ledgerFolderOf(tree),
+      // The ledger takes the place of a scan, and needs only the metadata of placed files.
       scanCache: {
         entryIfUnchanged: () => null,
         otherNamesOf: () => 'unknown',
@@ -82,25 +87,22 @@ export class PlanPlacer {
     const folders = foldersAboveAll(
       manifest.entries.map(({ path, kind }) => (kind === 'folder' ? `${path}/` : path)),
     );
+
     if (!mayHaveUnpackedChanges) await reader.unlockForGood(folders);
     await this.#delete(deletions, folders);
     for (const [path, row] of rows) ledger.rows.set(path, row);
-    const above = [...foldersAboveAll(steps.map(({ entry }) => entry.path))].toSorted();
-    for (const path of above) {
-      const stat = reader.statAt(path);
-      if (stat?.isDirectory() === true) continue;
-      if (stat !== undefined) await this.#clearWay(path, mayHaveUnpackedChanges);
-      await this.#place([{ path, entry: { kind: 'folder' } }], new Uint8Array(0));
-    }
+
+    await this.#makeFoldersAbove(steps);
     let done = 0;
-    const bytesOf = ({ entry, isWritten }: Step): number =>
-      entry.kind === 'file' && isWritten ? entry.size : 0;
-    for (const batch of batchesOf(steps, bytesOf)) {
+    for (const batch of batchesOf(steps, writtenBytesOf)) {
       await this.#placeBatch(batch, timeOf);
-      await onPlaced((done += batch.length));
+      done += batch.length;
+      await onPlaced(done);
     }
+
     if (!mayHaveUnpackedChanges) await this.#removeExtras(folders);
     await this.#endpoint.finish();
+
     // Wait until the file system's clock has advanced, so that any later write changes a file's
     // timestamps.
     await waitForDiskClock(Date.now(), join(ledgerFolderOf(ledger.tree), 'clock'));
@@ -110,13 +112,26 @@ export class PlanPlacer {
     return placeOn(this.#endpoint, { placings, body, areClocksApart: false }, byOrigin);
   }
 
+  async #makeFoldersAbove(steps: readonly Step[]): Promise<void> {
+    const { reader, mayHaveUnpackedChanges } = this.#planning;
+    const outermostFirst = [...foldersAboveAll(steps.map(({ entry }) => entry.path))].toSorted();
+
+    for (const path of outermostFirst) {
+      const stat = reader.statAt(path);
+      if (stat?.isDirectory() === true) continue;
+      if (stat !== undefined) await this.#clearWay(path, mayHaveUnpackedChanges);
+      await this.#place([{ path, entry: { kind: 'folder' } }], new Uint8Array(0));
+    }
+  }
+
+  /** Deletes files and links, and then the unwanted folders that this leaves empty. */
   async #delete(paths: readonly string[], wanted: ReadonlySet<string>): Promise<void> {
     const { reader } = this.#planning;
     const isFolder = (path: string): boolean => reader.statAt(path)?.isDirectory() === true;
     await clearOn(this.#endpoint, paths, (path) => (isFolder(path) ? null : 'agreed'));
-    this.#removeEmpty(
-      [...foldersAboveAll(paths.map((path) => `${path}/`))].filter((path) => !wanted.has(path)),
-    );
+
+    const folders = [...foldersAboveAll(paths.map((path) => `${path}/`))];
+    this.#removeEmpty(folders.filter((path) => !wanted.has(path)));
   }
 
   #removeEmpty(folders: readonly string[]): void {
@@ -134,26 +149,57 @@ export class PlanPlacer {
     const { reader } = this.#planning;
     const ignoredRoot = reader.ignoredRootOf(path, false);
     const isRemade = ignoredRoot !== null && (isDependency(ignoredRoot) || COMPILED.test(path));
-    const isKept = isInGit(path) ? path.startsWith('refs/', gitPartAt(path)) : !isRemade;
-    if (!overwritesChangeOfJob || !isKept)
-      return clearOn(this.#endpoint, [path], overwritesChangeOfJob ? () => 'remakeable' : byOrigin);
+    const isKept = isInGit(path) ? insideGit(path).startsWith('refs/') : !isRemade;
+
+    if (!overwritesChangeOfJob) return clearOn(this.#endpoint, [path], byOrigin);
+    if (!isKept) return clearOn(this.#endpoint, [path], () => 'remakeable');
+    this.#moveAside(path);
+  }
+
+  #moveAside(path: string): void {
+    const { reader } = this.#planning;
     let number = 1;
     while (reader.statAt(`${path}.meshwork-kept-${number}`) !== undefined) number += 1;
+
     const where = reader.folders.find(path);
     if (where !== null)
       renameSync(where, Buffer.concat([where, bufferOf(`.meshwork-kept-${number}`)]));
   }
 
-  async #placeBatch(steps: readonly Step[], timeOf: (entry: FileEntry) => number): Promise<void> {
+  async #placeBatch(steps: readonly Step[], timeOf: TimeOf): Promise<void> {
+    await this.#clearWays(steps);
+    const { placings, body } = await this.#placingsFor(steps, timeOf);
+    const results = await this.#place(placings, body);
+
+    for (const [at, { entry }] of steps.entries()) {
+      if (results[at] === true)
+        this.#planning.ledger.rows.set(entry.path, rowOf(entry, this.#stats.get(entry.path)));
+    }
+
+    const failed = results.findIndex((result) => result !== true);
+    if (failed < 0) return;
+    const why = String(results[failed] || 'a job is changing it');
+    throw notPlaced(placings[failed]?.path ?? '', why);
+  }
+
+  async #clearWays(steps: readonly Step[]): Promise<void> {
     for (const { entry, stat, overwritesChangeOfJob } of steps) {
       const isInTheWay = stat !== undefined && !stat.isFile() && !stat.isSymbolicLink();
       const isBusyFolder = this.#planning.mayHaveUnpackedChanges && stat?.isDirectory() === true;
       if (overwritesChangeOfJob || isInTheWay)
         await this.#clearWay(entry.path, overwritesChangeOfJob || isBusyFolder);
     }
+  }
+
+  /** One placing for each step. The body has the contents of small files; large ones are staged. */
+  async #placingsFor(
+    steps: readonly Step[],
+    timeOf: TimeOf,
+  ): Promise<{ readonly placings: readonly Placing[]; readonly body: Uint8Array }> {
     const present = await this.#endpoint.entriesAt(steps.map(({ entry }) => entry.path));
+
     const placings: Placing[] = [];
-    const body: Uint8Array[] = [];
+    const contents: Uint8Array[] = [];
     for (const step of steps) {
       const { entry, stat, isWritten, keepsTime } = step;
       const { path } = entry;
@@ -164,40 +210,30 @@ export class PlanPlacer {
         placings.push({ path, seen, entry });
         continue;
       }
+
       const { size, mode, hash } = entry;
       const timeUs = timeUsWithin(keepsTime ? (stat?.mtimeMs ?? 0) : timeOf(entry));
       const file: Entry = { kind: 'file', size, mode, timeUs, hash };
-      if (!isWritten)
-        placings.push({
-          path,
-          seen: seen?.kind === 'file' ? { ...seen, hash } : seen,
-          entry: file,
-        });
-      else if (entry.chunks !== null)
+      if (!isWritten) {
+        const seenWithHash = seen?.kind === 'file' ? { ...seen, hash } : seen;
+        placings.push({ path, seen: seenWithHash, entry: file });
+      } else if (entry.chunks !== null) {
         placings.push({ path, seen, entry: file, content: await this.#stage(entry) });
-      else placings.push({ path, seen, entry: file, content: size });
-      if (isWritten && entry.chunks === null) body.push(this.#spool.read(entry));
+      } else {
+        placings.push({ path, seen, entry: file, content: size });
+        contents.push(this.#spool.read(entry));
+      }
     }
-    const placed = await this.#place(placings, Buffer.concat(body));
-    for (const [at, { entry }] of steps.entries()) {
-      if (placed[at] === true)
-        this.#planning.ledger.rows.set(entry.path, rowOf(entry, this.#stats.get(entry.path)));
-    }
-    const failed = placed.findIndex((one) => one !== true);
-    if (failed >= 0)
-      throw notPlaced(
-        placings[failed]?.path ?? '',
-        String(placed[failed] || 'a job is changing it'),
-      );
+    return { placings, body: Buffer.concat(contents) };
   }
 
   #hasChangedSincePlan({ entry, stat }: Step): boolean {
-    const now = this.#planning.mayHaveUnpackedChanges
-      ? this.#planning.reader.statAt(entry.path)
-      : stat;
-    return (
-      now?.isDirectory() !== true && (now?.mtimeMs !== stat?.mtimeMs || now?.size !== stat?.size)
-    );
+    const { reader, mayHaveUnpackedChanges } = this.#planning;
+    if (!mayHaveUnpackedChanges) return false;
+
+    const now = reader.statAt(entry.path);
+    if (now?.isDirectory() === true) return false;
+    return now?.mtimeMs !== stat?.mtimeMs || now?.size !== stat?.size;
   }
 
   async #stage({ chunks }: FileEntry): Promise<string> {
@@ -211,45 +247,75 @@ export class PlanPlacer {
     return name;
   }
 
-  /**
-   * Deletes files not in the manifest. A shared tree keeps products, a private one dependencies,
-   * `--clean` nothing.
-   */
+  /** Deletes what the manifest does not have, except for what `staysInTree`. */
   async #removeExtras(folders: ReadonlySet<string>): Promise<void> {
     const { open, manifest, ledger } = this.#planning;
     // A new reader is needed, since placing may have changed the .gitignore files.
-    return closingAsync(
-      new TreeReader(ledger.tree.root, { isGit: open.is_git, rules: open.rules }),
-      async (reader) => {
-        const keptByTree = new Set(open.ignored?.apart);
-        const stays = (path: string, isFolder: boolean): boolean => {
-          if (open.clean || folders.has(path)) return false;
-          if (ledger.tree.name !== SHARED_TREE) return isFolder && isDependency(path);
-          return isWithin(path, keptByTree) || reader.ignoredRootOf(path, isFolder) !== null;
-        };
-        const extras: string[] = [];
-        const onUnreadable = (path: string): void =>
-          void (folders.has(path) || path === '' || extras.push(path));
-        const found = await reader.walk('', (folder) => !stays(folder, true), onUnreadable);
-        const wanted = new Set<string>(manifest.entries.map(({ path }) => path));
-        const spelled = new Set([...wanted].map(foldedPath));
-        const isWanted = (path: string, { ino }: Stats): boolean => {
-          if (wanted.has(path) || folders.has(path)) return true;
-          // If the file system ignores case, an existing folder may be spelled differently than in
-          // the manifest.
-          const isSpelling = (one: string): boolean =>
-            folderOf(one) !== folderOf(path) && foldedPath(one) === foldedPath(path);
-          const other = spelled.has(foldedPath(path)) ? [...wanted].find(isSpelling) : undefined;
-          return other !== undefined && reader.statAt(other)?.ino === ino;
-        };
-        const others = found.filter(({ path, stat }) => !isWanted(path, stat));
-        for (const { path, stat } of others)
-          if (!stat.isDirectory() && !stays(path, false)) extras.push(path);
-        await clearOn(this.#endpoint, extras, byOrigin);
-        this.#removeEmpty(others.flatMap(({ path, stat }) => (stat.isDirectory() ? [path] : [])));
-      },
-    );
+    const reader = new TreeReader(ledger.tree.root, { isGit: open.is_git, rules: open.rules });
+
+    return closingAsync(reader, async () => {
+      const stays = staysInTree(this.#planning, reader, folders);
+      const unreadable: string[] = [];
+      const onUnreadable = (path: string): void => {
+        if (path !== '' && !folders.has(path)) unreadable.push(path);
+      };
+      const found = await reader.walk('', (folder) => !stays(folder, true), onUnreadable);
+
+      const extras = notInManifest(found, manifest, folders, reader);
+      const extraFiles = extras.filter(
+        ({ path, stat }) => !stat.isDirectory() && !stays(path, false),
+      );
+      const extraFolders = extras.filter(({ stat }) => stat.isDirectory());
+      await clearOn(this.#endpoint, [...unreadable, ...pathsOf(extraFiles)], byOrigin);
+      this.#removeEmpty(pathsOf(extraFolders));
+    });
   }
+}
+
+const pathsOf = (found: readonly Found[]): string[] => found.map(({ path }) => path);
+
+const writtenBytesOf = ({ entry, isWritten }: Step): number =>
+  entry.kind === 'file' && isWritten ? entry.size : 0;
+
+/**
+ * Makes the test for the paths that stay although no manifest has them. A shared tree keeps
+ * products, a private one dependencies, `--clean` nothing.
+ * @param folders those of the manifest
+ */
+function staysInTree(
+  { open, ledger }: PlanContext,
+  reader: TreeReader,
+  folders: ReadonlySet<string>,
+): (path: string, isFolder: boolean) => boolean {
+  const keptByTree = new Set(open.ignored?.apart);
+  return (path, isFolder) => {
+    if (open.clean || folders.has(path)) return false;
+    if (ledger.tree.name !== SHARED_TREE) return isFolder && isDependency(path);
+    return isWithin(path, keptByTree) || reader.ignoredRootOf(path, isFolder) !== null;
+  };
+}
+
+/** @param folders those of the manifest */
+function notInManifest(
+  found: readonly Found[],
+  { entries }: Manifest,
+  folders: ReadonlySet<string>,
+  reader: TreeReader,
+): Found[] {
+  const wanted = new Set<string>(entries.map(({ path }) => path));
+  const folded = new Set([...wanted].map(foldedPath));
+
+  const isWanted = ({ path, stat }: Found): boolean => {
+    if (wanted.has(path) || folders.has(path)) return true;
+
+    // If the file system ignores case, an existing folder may be spelled differently than in the
+    // manifest.
+    const isSpelling = (one: string): boolean =>
+      folderOf(one) !== folderOf(path) && foldedPath(one) === foldedPath(path);
+    const other = folded.has(foldedPath(path)) ? [...wanted].find(isSpelling) : undefined;
+    return other !== undefined && reader.statAt(other)?.ino === stat.ino;
+  };
+  return found.filter((one) => !isWanted(one));
 }
 
 const notPlaced = (path: string, why: string): MeshError =>

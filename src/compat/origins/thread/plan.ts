@@ -65,37 +65,79 @@ export const rowOf = (entry: ManifestEntry, stat: Stats | undefined): Row =>
 const mtimeOf = (entry: ManifestEntry): number => (entry.kind === 'file' ? entry.mtimeMs : 0);
 
 export async function planOf(planning: PlanContext): Promise<Plan> {
-  const { manifest, before, ledger, reader, mayHaveUnpackedChanges } = planning;
-  const rows = new Map<string, Row | null>();
-  const deletions = await deletionsOf(planning, rows);
+  const { manifest, ledger, reader, mayHaveUnpackedChanges } = planning;
+  const { deletions, forgotten } = await deletionsOf(planning);
+  const rows = new Map<string, Row | null>(forgotten.map((path) => [path, null]));
   // A file whose name changes only in case is deleted first, since the file system may ignore case.
   const respelled = new Set(deletions.map(foldedPath));
+
   const steps: Step[] = [];
   for (const entry of manifest.entries) {
     if (reader.timeSlice.isOver()) await reader.timeSlice.pause();
     const { path } = entry;
     const row = ledger.rows.get(path);
-    const was = before.get(path);
-    const content = contentOf(entry);
-    const isOvertaken = ledger.isPending(row?.by) && row?.earlier?.includes(content) === true;
-    const isUnchanged =
-      was !== undefined && isSameContent(was, entry) && mtimeOf(was) === mtimeOf(entry);
-    if (mayHaveUnpackedChanges && row !== undefined && (isOvertaken || isUnchanged)) continue;
+    const isNews = isNewsOfOrigin(entry, row, planning);
+    if (mayHaveUnpackedChanges && !isNews) continue;
+
     const stat = reader.statAt(path);
-    const now = await reader.contentAt(path, stat, row, entry.kind === 'file' ? entry.size : -1);
-    const isWritten = now !== content || respelled.has(foldedPath(path));
-    if (mayHaveUnpackedChanges && now !== content && row?.content === content) continue;
-    const keepsTime = !isWritten && (entry.kind !== 'file' || canKeepTime(entry, stat, planning));
-    const hasMode =
-      entry.kind !== 'file' || isInGit(path) || ((stat?.mode ?? 0) & 0o7777) === entry.mode;
-    const overwritesChangeOfJob =
-      mayHaveUnpackedChanges && now !== content && now !== DELETED && now !== row?.content;
-    if (!keepsTime || !hasMode)
-      steps.push({ entry, stat, isWritten, keepsTime, overwritesChangeOfJob });
+    const size = entry.kind === 'file' ? entry.size : -1;
+    const content = await reader.contentAt(path, stat, row, size);
+    const isChangedOnlyByJob = content !== contentOf(entry) && row?.content === contentOf(entry);
+    if (mayHaveUnpackedChanges && isChangedOnlyByJob) continue;
+
+    const isRespelled = respelled.has(foldedPath(path));
+    const step = stepFor(entry, { stat, content, row, isRespelled }, planning);
+    if (step !== null) steps.push(step);
     else if (JSON.stringify(row) !== JSON.stringify(rowOf(entry, stat)))
       rows.set(path, rowOf(entry, stat));
   }
   return { steps, deletions, rows };
+}
+
+/**
+ * An entry is no news if the last manifest had it, too, or if a pack that the origin has not
+ * fetched yet replaces that very version.
+ */
+function isNewsOfOrigin(
+  entry: ManifestEntry,
+  row: Row | undefined,
+  { before, ledger }: PlanContext,
+): boolean {
+  if (row === undefined) return true;
+
+  const was = before.get(entry.path);
+  const isOvertaken = ledger.isPending(row.by) && row.earlier?.includes(contentOf(entry)) === true;
+  const isUnchanged =
+    was !== undefined && isSameContent(was, entry) && mtimeOf(was) === mtimeOf(entry);
+  return !isOvertaken && !isUnchanged;
+}
+
+/** What the tree and its ledger have at a path. */
+interface InTree {
+  readonly stat: Stats | undefined;
+  /** As `TreeReader.contentAt` gives it. */
+  readonly content: string;
+  readonly row: Row | undefined;
+  /** The plan deletes a path that differs from this one only in its spelling. */
+  readonly isRespelled: boolean;
+}
+
+/** Null if the tree has the entry as it should be. */
+function stepFor(
+  entry: ManifestEntry,
+  { stat, content, row, isRespelled }: InTree,
+  planning: PlanContext,
+): Step | null {
+  const differs = content !== contentOf(entry);
+  const isWritten = differs || isRespelled;
+  const keepsTime = !isWritten && (entry.kind !== 'file' || canKeepTime(entry, stat, planning));
+  const hasMode =
+    entry.kind !== 'file' || isInGit(entry.path) || ((stat?.mode ?? 0) & 0o7777) === entry.mode;
+  if (keepsTime && hasMode) return null;
+
+  const isChangedByJob = content !== DELETED && content !== row?.content;
+  const overwritesChangeOfJob = planning.mayHaveUnpackedChanges && differs && isChangedByJob;
+  return { entry, stat, isWritten, keepsTime, overwritesChangeOfJob };
 }
 
 /**
@@ -115,17 +157,18 @@ function canKeepTime(
 }
 
 /**
- * Finds the paths that the origin has deleted.
- * @param rows gets a null for each path that leaves the ledger
+ * Finds the paths that the origin no longer has. All of them are `forgotten` by the ledger, and
+ * those in `deletions` are removed from the tree, too.
  */
 async function deletionsOf(
   planning: PlanContext,
-  rows: Map<string, Row | null>,
-): Promise<string[]> {
+): Promise<{ readonly deletions: string[]; readonly forgotten: string[] }> {
   const { open, manifest, before, ledger, reader, mayHaveUnpackedChanges } = planning;
   const wanted = new Set<string>(manifest.entries.map(({ path }) => path));
   const keptByTree = new Set(open.ignored?.apart);
+
   const deletions: string[] = [];
+  const forgotten: string[] = [];
   for (const [path, row] of ledger.rows.all) {
     if (wanted.has(path)) continue;
     // The origin lacks such a path only because its change pack is not fetched yet, or waits there
@@ -133,18 +176,20 @@ async function deletionsOf(
     const isAhead =
       ledger.isPending(row.by) || (row.by !== undefined && !before.has(path) && isProtected(path));
     if (mayHaveUnpackedChanges && isAhead) continue;
-    rows.set(path, null);
+    forgotten.push(path);
+
     const ignoredRoot = reader.ignoredRootOf(path, false);
     const isOwnProduct =
       ignoredRoot !== null && row.by !== undefined && (open.ignored === undefined || isAhead);
-    if (isOwnProduct || isWithin(path, keptByTree) || (ignoredRoot === '' && keptByTree.has('')))
-      continue;
+    const isKeptApart = isWithin(path, keptByTree) || (ignoredRoot === '' && keptByTree.has(''));
+    if (isOwnProduct || isKeptApart) continue;
+
     const stat = reader.statAt(path);
     if (stat === undefined || (stat.isDirectory() && row.content !== FOLDER)) continue;
     if (!mayHaveUnpackedChanges || (await reader.contentAt(path, stat, row)) === row.content)
       deletions.push(path);
   }
-  return deletions;
+  return { deletions, forgotten };
 }
 
 /**
@@ -155,32 +200,53 @@ async function deletionsOf(
  */
 export function timesOf(
   steps: readonly Step[],
-  { open, before, ledger, reader, mayHaveUnpackedChanges }: PlanContext,
-) {
+  planning: PlanContext,
+): (entry: FileEntry) => number {
+  const { open, before, ledger, reader, mayHaveUnpackedChanges } = planning;
   const nowMs = Date.now() + 1;
-  const files = steps.flatMap(({ entry, stat, keepsTime }) =>
-    entry.kind === 'file' &&
-    !keepsTime &&
-    !isInGit(entry.path) &&
-    reader.ignoredRootOf(entry.path, false) === null
-      ? [{ path: entry.path, ownMs: entry.mtimeMs, hereMs: stat?.mtimeMs ?? 0 }]
-      : [],
-  );
+  const isInFuture = (timeMs: number): boolean => timeMs > nowMs + CLOCK_SKEW_MS_MAX;
+  const sources = sourcesWithNewTime(steps, reader);
+
   const hasUnseenProducts =
     mayHaveUnpackedChanges || (open.ignored === undefined && before.size > 0);
-  const mustBeRaised = ({ ownMs, hereMs }: (typeof files)[number]): boolean =>
+  const mustBeRaised = ({ originMs, treeMs }: Source): boolean =>
     hasUnseenProducts ||
-    ownMs <= Math.max(ledger.facts.newestUnsentProductMs, hereMs) ||
-    ownMs > nowMs + CLOCK_SKEW_MS_MAX;
-  const firstMs = files
+    originMs <= Math.max(ledger.facts.newestUnsentProductMs, treeMs) ||
+    isInFuture(originMs);
+  const firstMs = sources
     .filter(mustBeRaised)
-    .reduce((least, { ownMs }) => Math.min(least, ownMs), Infinity);
-  const late = files.filter(({ ownMs }) => ownMs >= firstMs);
-  const order = [...new Set(late.map(({ ownMs }) => ownMs))].toSorted((one, other) => one - other);
-  const ranks = new Map(
-    order.map((ownMs, rank) => [ownMs, rank * Math.min(1, SPREAD_MS_MAX / order.length)]),
+    .reduce((least, { originMs }) => Math.min(least, originMs), Infinity);
+
+  const toRaise = sources.filter(({ originMs }) => originMs >= firstMs);
+  const raised = timesInOrderFrom(nowMs, toRaise);
+  return ({ path, mtimeMs }) => raised.get(path) ?? (isInFuture(mtimeMs) ? nowMs : mtimeMs);
+}
+
+/** A source with its mtimes at the origin and in the tree. The latter is 0 for a new file. */
+interface Source {
+  readonly path: string;
+  readonly originMs: number;
+  readonly treeMs: number;
+}
+
+function sourcesWithNewTime(steps: readonly Step[], reader: TreeReader): Source[] {
+  return steps.flatMap(({ entry, stat, keepsTime }) => {
+    if (entry.kind !== 'file' || keepsTime) return [];
+
+    const { path } = entry;
+    const isSource = !isInGit(path) && reader.ignoredRootOf(path, false) === null;
+    return isSource ? [{ path, originMs: entry.mtimeMs, treeMs: stat?.mtimeMs ?? 0 }] : [];
+  });
+}
+
+/** New mtimes by path, from `startMs` on, in the same order as those at the origin. */
+function timesInOrderFrom(startMs: number, sources: readonly Source[]): Map<string, number> {
+  const distinct = new Set(sources.map(({ originMs }) => originMs));
+  const ascending = [...distinct].toSorted((one, other) => one - other);
+
+  const gapMs = Math.min(1, SPREAD_MS_MAX / ascending.length);
+  const delays = new Map(ascending.map((originMs, rank) => [originMs, rank * gapMs]));
+  return new Map(
+    sources.map(({ path, originMs }) => [path, startMs + (delays.get(originMs) ?? 0)]),
   );
-  const raised = new Map(late.map(({ path, ownMs }) => [path, nowMs + (ranks.get(ownMs) ?? 0)]));
-  return ({ path, mtimeMs }: FileEntry): number =>
-    raised.get(path) ?? (mtimeMs > nowMs + CLOCK_SKEW_MS_MAX ? nowMs : mtimeMs);
 }

@@ -34,13 +34,15 @@ const OTHER = 'other';
  * @returns the position behind `.git/` (for `.git` itself, the path's length); -1 outside of `.git`
  *   folders
  */
-export function gitPartAt(path: string): number {
+export function startInsideGit(path: string): number {
   const start = `/${path}/`.indexOf('/.git/');
   return start < 0 ? -1 : Math.min(start + '.git/'.length, path.length);
 }
-export const isInGit = (path: string): boolean => gitPartAt(path) >= 0;
+export const isInGit = (path: string): boolean => startInsideGit(path) >= 0;
+/** The rest of a path behind `.git/`. Call this only if `isInGit`. */
+export const insideGit = (path: string): string => path.slice(startInsideGit(path));
 export const isGitFile = (path: string, name: string): boolean =>
-  isInGit(path) && path.slice(gitPartAt(path)) === name;
+  isInGit(path) && insideGit(path) === name;
 export const isDependency = (path: string): boolean =>
   isDependencyFolder(path) && !isBuildFolder(path);
 
@@ -86,17 +88,19 @@ export class TreeReader {
   ): Promise<string> {
     if (stat?.isFile() === true && row !== undefined && fitsStamp(row.stamp, stat))
       return row.content;
+
     const where = stat === undefined ? null : this.folders.find(path);
     if (stat === undefined || where === null) return DELETED;
     if (stat.isDirectory()) return FOLDER;
     if (stat.isSymbolicLink()) return `link ${readlinkSync(where, 'latin1')}`;
+
     const index = this.indexAt(path, stat);
     if (index !== null) return hashOf(index);
-    const mayBeKnown =
-      stat.size === size || (row !== undefined && stat.size === (row.stamp?.[0] ?? stat.size));
-    return stat.isFile() && mayBeKnown
-      ? ((await hashFileInSlices(where, stat.mode, this.timeSlice)) ?? OTHER)
-      : OTHER;
+
+    const hasRecordedSize = row !== undefined && stat.size === (row.stamp?.[0] ?? stat.size);
+    const mayBeKnown = stat.size === size || hasRecordedSize;
+    if (!stat.isFile() || !mayBeKnown) return OTHER;
+    return (await hashFileInSlices(where, stat.mode, this.timeSlice)) ?? OTHER;
   }
 
   /**
@@ -105,10 +109,9 @@ export class TreeReader {
    */
   indexAt(path: string, { mode }: Stats): Uint8Array | null {
     const where = isGitFile(path, 'index') ? this.folders.find(path) : null;
-    const bytes =
-      where === null
-        ? null
-        : withReadable(where, mode, () => readRegular(where, GIT_INDEX_BYTES_MAX));
+    if (where === null) return null;
+
+    const bytes = withReadable(where, mode, () => readRegular(where, GIT_INDEX_BYTES_MAX));
     return bytes === null ? null : normalisedIndex(bytes);
   }
 
@@ -119,9 +122,10 @@ export class TreeReader {
   ignoredRootOf(path: string, isFolder: boolean): string | null {
     if (isInGit(path)) return null;
     if (isFolder) return this.#ignoredRootOfFolder(path);
-    return (
-      this.#ignoredRootOfFolder(folderOf(path)) ?? (this.matcher.isIgnored(path, false) ? '' : null)
-    );
+
+    const ignoredFolder = this.#ignoredRootOfFolder(folderOf(path));
+    if (ignoredFolder !== null) return ignoredFolder;
+    return this.matcher.isIgnored(path, false) ? '' : null;
   }
 
   /**
@@ -132,9 +136,11 @@ export class TreeReader {
     startFolder: string,
     enters: (folder: string) => boolean,
     onFault: (path: string, why: string) => void,
-  ) {
+  ): Promise<Found[]> {
     const found: Found[] = [];
     const waiting: Pick<Found, 'path' | 'stat'>[] = [];
+
+    /** Adds a folder's files to `found` and its folders to `waiting`, and counts its names. */
     const list = (folder: string): number => {
       const names = entriesIn(this.folders.enter(folder) ?? '').map(({ name }) =>
         name.toString('latin1'),
@@ -150,20 +156,24 @@ export class TreeReader {
       }
       return names.length;
     };
-    const listSafely = (folder: string): number => {
+
+    /** Null if the folder is gone, or can't be read. */
+    const listSafely = (folder: string): number | null => {
       try {
-        return this.folders.enter(folder) === null ? -1 : list(folder);
+        return this.folders.enter(folder) === null ? null : list(folder);
       } catch (error) {
         if (systemCodeOf(error) === '') throw error;
         onFault(folder, `cannot be read there (${systemCodeOf(error)})`);
-        return -1;
+        return null;
       }
     };
+
     listSafely(startFolder);
     for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
       if (this.timeSlice.isOver()) await this.timeSlice.pause();
-      const place = found.push({ ...folder, isEmpty: false }) - 1;
-      if (listSafely(folder.path) === 0) found[place] = { ...folder, isEmpty: true };
+      const ownIndex = found.push({ ...folder, isEmpty: false }) - 1;
+      const isEmpty = listSafely(folder.path) === 0;
+      if (isEmpty) found[ownIndex] = { ...folder, isEmpty };
     }
     return found;
   }
@@ -191,16 +201,15 @@ export class TreeReader {
   #ignoredRootOfFolder(folder: string): string | null {
     const known = this.#ignoredRoots.get(folder);
     if (known !== undefined) return known;
+
     let ignoredRoot = folder === '' ? null : this.#ignoredRootOfFolder(folderOf(folder));
     if (ignoredRoot === null && folder !== '' && this.matcher.isIgnored(folder, true))
       ignoredRoot = folder;
+
     const text = ignoredRoot === null ? this.#gitignoreIn(folder) : '';
     if (text !== '') this.matcher.learnGitignore(folder, text);
-    // A folder that a tool made for itself, such as a virtual environment, ignores all that is in
-    // it.
-    const lines = patternLines(text);
-    if (folder !== '' && lines.includes('*') && !lines.some((line) => line.startsWith('!')))
-      ignoredRoot = folder;
+    if (folder !== '' && ignoresEverything(text)) ignoredRoot = folder;
+
     this.#ignoredRoots.set(folder, ignoredRoot);
     return ignoredRoot;
   }
@@ -212,6 +221,12 @@ export class TreeReader {
     this.#ignoreBytesLeft -= bytes?.length ?? 0;
     return bytes?.toString('latin1') ?? '';
   }
+}
+
+/** A folder that a tool made for itself, such as a virtual environment, has such a .gitignore. */
+function ignoresEverything(gitignore: string): boolean {
+  const lines = patternLines(gitignore);
+  return lines.includes('*') && !lines.some((line) => line.startsWith('!'));
 }
 
 /**
