@@ -91,13 +91,14 @@ export async function searchListeners(
     return { tree, pids: members.map(({ pid }) => pid) };
   });
 
-  const all = (await system.listenersOf(withPids.flatMap(({ pids }) => pids))).filter(
+  const listeners = await system.listenersOf(withPids.flatMap(({ pids }) => pids));
+  const mayBeOpened = listeners.filter(
     ({ pid, port }) =>
       !NEVER_OPENED.includes(port) && !isServerOfView(pid, environments.get(pid) ?? ''),
   );
   return withPids.map(({ tree, pids }) => ({
     tree,
-    listeners: all.filter(({ pid }) => pids.includes(pid)),
+    listeners: mayBeOpened.filter(({ pid }) => pids.includes(pid)),
   }));
 }
 

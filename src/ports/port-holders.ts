@@ -27,6 +27,7 @@ interface PortHoldersOptions {
 }
 
 interface Searched {
+  /** What tells the listening socket from a later one at the same port. */
   readonly socket: string;
   readonly jobs: readonly JobId[];
   readonly atMs: number;
@@ -66,7 +67,10 @@ export class PortHolders {
       if (known === null) unknown.set(port, socket);
       else holders.set(port, known);
     }
-    return unknown.size === 0 ? holders : new Map([...holders, ...(await this.#find(unknown))]);
+    if (unknown.size === 0) return holders;
+
+    const found = await this.#find(unknown);
+    return new Map([...holders, ...found]);
   }
 
   #remembered(port: number, socket: string): Holder | null {

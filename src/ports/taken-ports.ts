@@ -58,9 +58,11 @@ export class TakenPorts {
   read(bytes: Uint8Array): void {
     const held = this.#attempt.held();
     if (held.length === 0) return;
+
     const text = this.#lastOutput + Buffer.from(bytes).toString('latin1');
     this.#lastOutput = text.slice(-OVERLAP_BYTES);
     if (!COMPLAINT.test(text)) return;
+
     const complaints = text.split('\n').filter((line) => COMPLAINT.test(line));
     const named = complaints.flatMap((line) => line.match(PORT_IN_COMPLAINT) ?? []).map(Number);
     this.#hasComplaintNamedPort ||= named.length > 0;

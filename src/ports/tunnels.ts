@@ -78,13 +78,14 @@ export class Tunnels {
    */
   forward(socket: Socket, { node, job, port }: Destination): void {
     if (!this.#makeRoom(node)) return void socket.on('error', () => undefined).resetAndDestroy();
-    const id = randomUUID();
+
     const link = this.linkTo(node);
-    const wide =
-      link !== null &&
-      !isBeforeProtocol4(link) &&
-      (this.#byNode.get(node)?.size ?? 0) < WIDE_TUNNELS_MAX;
-    this.#offer(node, id, this.#add(node, id, socket, { port, wide, offeredFor: job }));
+    const areFewOpen = (this.#byNode.get(node)?.size ?? 0) < WIDE_TUNNELS_MAX;
+    const wide = link !== null && !isBeforeProtocol4(link) && areFewOpen;
+
+    const id = randomUUID();
+    const entry = this.#add(node, id, socket, { port, wide, offeredFor: job });
+    this.#offer(node, id, entry);
   }
 
   receive(node: NodeId, message: TunnelMessageOf<'port.connect' | 'port.done'>): void {
@@ -164,7 +165,8 @@ export class Tunnels {
 
   #add(node: NodeId, id: string, socket: Socket, about: Omit<Entry, 'tunnel'>): Entry {
     const entries = this.#byNode.get(node) ?? new Map<string, Entry>();
-    const tunnel = new Tunnel(socket, about.wide ? WIDE_TUNNEL_WINDOW_BYTES : TUNNEL_WINDOW_BYTES, {
+    const windowBytes = about.wide ? WIDE_TUNNEL_WINDOW_BYTES : TUNNEL_WINDOW_BYTES;
+    const tunnel = new Tunnel(socket, windowBytes, {
       sendDone: (isWhole) => this.linkTo(node)?.send({ t: 'port.done', id, is_whole: isWhole }),
       onClosed: () => {
         entries.delete(id);
@@ -179,7 +181,11 @@ export class Tunnels {
   #offer(node: NodeId, id: string, { tunnel, port, wide, offeredFor: job }: Entry): void {
     const link = this.linkTo(node);
     if (link === null || job === null) return;
-    if (link.mux.size + 2 > STREAMS_MAX || (wide && isBeforeProtocol4(link))) return tunnel.reset();
+
+    const hasRoomForBothStreams = link.mux.size + 2 <= STREAMS_MAX;
+    const isTooWideForNode = wide && isBeforeProtocol4(link);
+    if (!hasRoomForBothStreams || isTooWideForNode) return tunnel.reset();
+
     link.send({ t: 'port.connect', id, job, port, wide, ...tunnel.offer(link.mux) });
   }
 }

@@ -9,10 +9,10 @@ import { realPathOf, SmallFileReader } from '../platform/files/small-file-reader
 import type { JobSpec } from '../protocol/jobs/job-spec.ts';
 import type { JobId } from '../util/index.ts';
 import type { Holder, PortHolders } from './port-holders.ts';
-import { hasPrivatePorts, type PortHolder } from './rules/private-ports.ts';
+import { hasPrivatePorts, type JobWithPort } from './rules/private-ports.ts';
 
 /** What a node knows of an unfinished job, whichever node has submitted it. */
-export interface KnownJob extends Pick<PortHolder, 'isSlotless' | 'isInBatch'> {
+export interface KnownJob extends Pick<JobWithPort, 'isSlotless' | 'isInBatch'> {
   /** As lists of jobs show it. */
   readonly command: string;
   readonly cwd: string;
@@ -60,7 +60,8 @@ export class UsersServers {
     if (holder.jobs.some((job) => ancestors.includes(job))) return true;
     if (holder.kind === 'way back') return false;
 
-    return (await Promise.all(holder.jobs.map((job) => this.#serves(job, asking)))).includes(true);
+    const serves = await Promise.all(holder.jobs.map((job) => this.#serves(job, asking)));
+    return serves.includes(true);
   }
 
   async #serves(job: JobId, { spec }: AskingJob): Promise<boolean> {

@@ -6,7 +6,7 @@ import type { ApiClient, ApplyReport, Check, JobRecord, Target } from '../client
 import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
 import { NO_IO } from '../client/job-session.ts';
 import { Feed } from './feed.ts';
-import type { Output, Requests, Act, ActResult } from './api-types.ts';
+import type { Output, Requests, Act, ActResult, Invite, JobDetails } from './api-types.ts';
 import { rowOf, escapeDeep } from './job-row.ts';
 
 /** The most output in one answer. If the page has missed more, it gets only the end. */
@@ -40,6 +40,7 @@ const digestOf = ({ command, again }: JobRecord): string =>
     .update(JSON.stringify([command, again?.cwd, again?.node, again?.timeout_ms, again?.activated]))
     .digest('hex');
 
+/** Makes a handler that answers only the questions that fit the schema. */
 const checked =
   <Question>(
     schema: z.ZodType<Question>,
@@ -67,30 +68,33 @@ export function createHandlers(
   const freshChecks = sharedRuns(examine);
   return {
     changes: checked(z.object({ version: z.int() }), ({ version }) => feed.changes(version)),
-    job: checked(z.object({ job }), async (question) => {
-      const record = await (await api()).call('job', question);
-      if (record.state === 'finished') feed.note(record);
-      return {
-        record: escapeDeep(record),
-        row: rowOf(record, Date.now()),
-        digest: digestOf(record),
-      };
-    }),
+    job: checked(z.object({ job }), async (question) => detailsOf(await api(), feed, question.job)),
     output: checked(z.object({ job, offset: z.int().nonnegative().optional() }), async (question) =>
       readOutput(await api(), question.job, question.offset),
     ),
-    diff: checked(z.object({ job }), async (question) =>
-      escapeDeep(await (await api()).call('diff', { ...question, cwd: '/' })),
-    ),
+    diff: checked(z.object({ job }), async (question) => diffOf(await api(), question.job)),
     act: checked(actSchema, async (question) => escapeDeep(await act(await api(), question))),
-    invite: async () => {
-      const made = await (await api()).call('invite', { ttl_ms: INVITE_MS, admin: false });
-      return escapeDeep({ token: made.token, seconds: made.expires_in_s, notices: made.notices });
-    },
+    invite: async () => invite(await api()),
     health: async () => ({ checks: escapeDeep(await freshChecks()) }),
   };
 }
 
+async function detailsOf(api: ApiClient, feed: Feed, id: string): Promise<JobDetails> {
+  const record = await api.call('job', { job: id });
+  if (record.state === 'finished') feed.note(record);
+  return { record: escapeDeep(record), row: rowOf(record, Date.now()), digest: digestOf(record) };
+}
+
+async function diffOf(api: ApiClient, id: string): Promise<Requests['diff']['answer']> {
+  return escapeDeep(await api.call('diff', { job: id, cwd: '/' }));
+}
+
+async function invite(api: ApiClient): Promise<Invite> {
+  const made = await api.call('invite', { ttl_ms: INVITE_MS, admin: false });
+  return escapeDeep({ token: made.token, seconds: made.expires_in_s, notices: made.notices });
+}
+
+/** @param asked the offset to read from; without it, only the end of the output is read */
 async function readOutput(api: ApiClient, id: string, asked: number | undefined): Promise<Output> {
   const known = asked === undefined ? await api.call('job', { job: id }) : null;
   // Output of earlier attempts may be counted, too, so only a single attempt is read from near its

@@ -4,7 +4,7 @@ import type { Classification } from '../../commands/rules/classify.ts';
 import { isTestRunner } from '../../commands/rules/test-runners.ts';
 
 /** A job that has a port of this machine. */
-export interface PortHolder {
+export interface JobWithPort {
   readonly classified: Pick<Classification, 'invocations' | 'purpose' | 'servesOrWatches'>;
   /** It takes no slot, as a shell, a known server, a watcher and `ports open` do. */
   readonly isSlotless: boolean;
@@ -23,7 +23,7 @@ export function hasPrivatePorts({
   isSlotless,
   isInBatch,
   isTwin,
-}: PortHolder): boolean {
+}: JobWithPort): boolean {
   const { invocations, purpose, servesOrWatches } = classified;
   const startsTestRunner = invocations.some(isTestRunner);
   // `vitest --watch` only tests, whereas `npm run test:serve` and `vitest run && vite` serve.

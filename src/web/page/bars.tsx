@@ -9,6 +9,7 @@ export const TRACK_PX = 24;
 export const LABEL_PX_MIN = 44;
 const GROUP_LABEL_PX = 120;
 const MARK_PX = 14;
+
 export interface ViewProps {
   readonly view: View;
   readonly zoomTo: (rows: readonly Row[]) => void;
@@ -26,7 +27,7 @@ function JobBar({ row, view, left, top, width }: JobBarProps): JSX.Element {
   const { result, command, text } = row;
   const isMark = result === 'failed' && width < LABEL_PX_MIN;
   const shownWidth = isMark ? Math.max(MARK_PX, width) : width;
-  const reported = `${command}: ${text}, ${tookText(row, view.nowMs)}`;
+  const description = `${command}: ${text}, ${tookText(row, view.nowMs)}`;
   const style = inPixels({
     top,
     left: Math.min(left, view.widthPx - shownWidth),
@@ -37,8 +38,8 @@ function JobBar({ row, view, left, top, width }: JobBarProps): JSX.Element {
       class={`bar ${result} ${isMark ? 'mark' : ''}`}
       href={linkTo(row)}
       style={style}
-      title={reported}
-      aria-label={reported}
+      title={description}
+      aria-label={description}
       draggable={false}
       tabIndex={-1}
     >

@@ -67,7 +67,7 @@ function offersFor(record: JobRecord, diff: DiffReport | null, isOwn: boolean): 
     diff?.files.some(({ state }) => states.includes(state)) === true;
   const isFinished = record.state === 'finished';
 
-  return [
+  const offers: Offer[] = [
     { action: 'cancel', label: 'Cancel', help: 'Ends its processes.', isOffered: !isFinished },
     {
       action: 'again',
@@ -88,6 +88,7 @@ function offersFor(record: JobRecord, diff: DiffReport | null, isOwn: boolean): 
       isOffered: hasFiles('applied') || (diff?.git.length ?? 0) > 0,
     },
   ];
+  return offers.filter(({ isOffered }) => isOffered);
 }
 
 interface ButtonsProps {
@@ -128,32 +129,31 @@ export function Buttons({
     else location.hash = linkTo({ id: job });
   };
 
+  const choose = (action: Act['action']): unknown =>
+    action === 'again' ? setAsking(!isAsking) : act(action);
+  const isActing = messages === null;
   const losers = new Set(
     diff?.files.flatMap(({ state, path }) => (state === 'conflict' ? [path] : [])),
   );
+
   return (
     <>
       <div class="tools">
-        {offersFor(record, diff, isOwn).map(
-          ({ action, label, isOffered, help }) =>
-            isOffered && (
-              <button
-                key={action}
-                title={help}
-                disabled={messages === null}
-                onClick={onFirstClick(() =>
-                  action === 'again' ? setAsking(!isAsking) : act(action),
-                )}
-              >
-                {label}
-              </button>
-            ),
-        )}
+        {offersFor(record, diff, isOwn).map(({ action, label, help }) => (
+          <button
+            key={action}
+            title={help}
+            disabled={isActing}
+            onClick={onFirstClick(() => choose(action))}
+          >
+            {label}
+          </button>
+        ))}
       </div>
       {[...losers].slice(0, LOSERS_SHOWN_MAX).map((path) => (
         <p key={path}>
           <button
-            disabled={messages === null}
+            disabled={isActing}
             onClick={onFirstClick(() => act('apply', { path: `${diff?.root}/${path}` }))}
           >
             Take the version that lost

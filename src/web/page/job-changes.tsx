@@ -52,6 +52,7 @@ export function Changes({
 }): JSX.Element {
   const shown = new Set(diff?.files.map(({ path }) => path));
   const others = pathsWithoutPatch(record, shown);
+  const hasNoChanges = others.length + shown.size + (diff?.git.length ?? 0) === 0;
 
   return (
     <>
@@ -78,9 +79,7 @@ export function Changes({
           differences, and <code>undo</code> and <code>apply</code> work.
         </p>
       )}
-      {others.length + shown.size + (diff?.git.length ?? 0) === 0 && (
-        <p class="dim">{whyNoChanges(record)}</p>
-      )}
+      {hasNoChanges && <p class="dim">{whyNoChanges(record)}</p>}
     </>
   );
 }

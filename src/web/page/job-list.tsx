@@ -107,6 +107,17 @@ function JobRow({ row, nowMs, onOpen }: JobRowProps): JSX.Element {
   );
 }
 
+/** @param open the split test suites whose parts are shown */
+function listedRowsOf(all: readonly Row[], filter: Filter, open: ReadonlySet<string>): ListedRow[] {
+  const words = filter.text.toLowerCase().split(/\s+/).filter(Boolean);
+  const rows = all.filter(
+    (row) => filter.only?.has(row.id) !== false && (words.length === 0 || matches(row, words)),
+  );
+  // A split test suite is folded into one row only in the unfiltered list. A search shows each
+  // matching job.
+  return rows.length === all.length ? withSplitRuns(rows, open) : rows;
+}
+
 interface JobsProps {
   readonly mesh: Mesh;
   readonly filter: Filter;
@@ -115,20 +126,16 @@ interface JobsProps {
 
 export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
   const [open, setOpen] = useState<ReadonlySet<string>>(new Set());
-  const found = useMemo(() => {
-    const words = filter.text.toLowerCase().split(/\s+/).filter(Boolean);
-    const rows = mesh.rows.filter(
-      (row) => filter.only?.has(row.id) !== false && (words.length === 0 || matches(row, words)),
-    );
-    // A split test suite is folded into one row only in the unfiltered list. A search shows each
-    // matching job.
-    return rows.length === mesh.rows.length ? withSplitRuns(rows, open) : rows;
-  }, [mesh.rows, filter, open]);
+  const found = useMemo(() => listedRowsOf(mesh.rows, filter, open), [mesh.rows, filter, open]);
   const toggle = (id: string): void =>
     setOpen(new Set(open.has(id) ? [...open].filter((one) => one !== id) : [...open, id]));
 
   const { first, handlers } = useScrolling(found);
   const from = Math.max(0, Math.min(first, found.length - VISIBLE_ROWS) - OVERSCAN_ROWS);
+  const whyEmpty =
+    mesh.rows.length === 0
+      ? 'No jobs yet. Try `meshwork run -- make` in a project.'
+      : 'No job fits.';
 
   const tools = (
     <div class="tools">
@@ -158,16 +165,7 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
         aria-label="List of jobs: up and down choose one"
         {...handlers}
       >
-        {found.length === 0 && (
-          <Paragraph
-            kind="dim"
-            text={
-              mesh.rows.length === 0
-                ? 'No jobs yet. Try `meshwork run -- make` in a project.'
-                : 'No job fits.'
-            }
-          />
-        )}
+        {found.length === 0 && <Paragraph kind="dim" text={whyEmpty} />}
         <div style={inPixels({ height: found.length * ROW_PX, paddingTop: from * ROW_PX })}>
           {found.slice(from, from + VISIBLE_ROWS + 2 * OVERSCAN_ROWS).map((row) => (
             <JobRow key={row.id} row={row} nowMs={mesh.nowMs} onOpen={() => toggle(row.id)} />

@@ -29,7 +29,8 @@ function useJob(id: string, self: string) {
     // The diff costs too much to fetch at every poll. A new conflict or held change always comes
     // with a notice.
     const reason = JSON.stringify([reloads, state, notices]);
-    if (origin === self && node !== null && node !== self && reason !== diffReason.current) {
+    const mayHaveDiff = origin === self && node !== null && node !== self;
+    if (mayHaveDiff && reason !== diffReason.current) {
       setDiff(await callApi('diff', { job: id }));
       diffReason.current = reason;
     }

@@ -57,7 +57,8 @@ export function barsOf(rows: readonly Row[], view: View): Bar[] {
     const track = free >= 0 ? free : Math.min(tracks.length, TRACKS_MAX - 1);
 
     const last = tracks[track];
-    if (last !== undefined && (free < 0 || joins(last.bar))) {
+    const hasNoFreeTrack = free < 0;
+    if (last !== undefined && (hasNoFreeTrack || joins(last.bar))) {
       last.bar.rows.push(row);
       last.bar.right = Math.max(last.bar.right, right);
       last.endMs = Math.max(last.endMs, endOf(row));

@@ -76,29 +76,31 @@ const WaitingJob = ({ row, blockers, nowMs }: WaitingJobProps): JSX.Element => (
 );
 
 export function OffloadedTimes({ rows }: { readonly rows: readonly Row[] }): JSX.Element {
-  const gains = useMemo(() => offloadedTimesOf(rows), [rows]);
-  const most = Math.max(1, ...gains.map(({ ms }) => ms));
+  const times = useMemo(() => offloadedTimesOf(rows), [rows]);
+  const longestMs = Math.max(1, ...times.map(({ ms }) => ms));
+  const totalMs = times.reduce((sum, { ms }) => sum + ms, 0);
+
   return (
     <Section id="gains" title="What it brings">
       <div class="box">
         <p>
-          {gains.length === 0 ? (
+          {times.length === 0 ? (
             'No job has ended on another machine than its own yet.'
           ) : (
             <>
-              <b>{formatDuration(gains.reduce((sum, { ms }) => sum + ms, 0))}</b> of work were done
-              on other machines: the measured time for which the commands ran there.
+              <b>{formatDuration(totalMs)}</b> of work were done on other machines: the measured
+              time for which the commands ran there.
             </>
           )}
         </p>
         <table class="gains">
           <tbody>
-            {gains.slice(0, TIMES_SHOWN_MAX).map(({ day, project, jobs, ms }, at) => (
+            {times.slice(0, TIMES_SHOWN_MAX).map(({ day, project, jobs, ms }, at) => (
               <tr>
-                <th scope="row">{day === gains[at - 1]?.day ? '' : day}</th>
+                <th scope="row">{day === times[at - 1]?.day ? '' : day}</th>
                 <td title={project}>{nameOfFolder(project)}</td>
                 <td>
-                  <span class="share" style={{ width: `${(ms / most) * 100}%` }} />
+                  <span class="share" style={{ width: `${(ms / longestMs) * 100}%` }} />
                 </td>
                 <td>{formatDuration(ms)}</td>
                 <td class="dim">{groupedCountOf(jobs, 'job')}</td>

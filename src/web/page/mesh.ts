@@ -30,20 +30,29 @@ function rankOf({ endMs, result }: Row): number {
   return result === 'waiting' ? 1 : 0;
 }
 
+/** Running jobs come first, then waiting ones, then ended ones. Ids sort by age. */
+const inListOrder = (a: Row, b: Row): number => rankOf(a) - rankOf(b) || (a.id < b.id ? 1 : -1);
+
 export function withChanges(
   mesh: Mesh,
   { rows: changed, gone, isNew, ...reported }: MeshUpdate,
   nowMs: number,
 ): Mesh {
   const before = isNew ? NO_MESH : mesh;
-  const replaced = new Set([...gone, ...changed.map(({ id }) => id)]);
-  const rows =
-    replaced.size === 0
-      ? before.rows
-      : [...changed, ...before.rows.filter(({ id }) => !replaced.has(id))]
-          .sort((a, b) => rankOf(a) - rankOf(b) || (a.id < b.id ? 1 : -1))
-          .slice(0, ROWS_MAX);
+  const rows = withChangedRows(before.rows, changed, gone);
   return { ...reported, rows, samples: { ...before.samples, ...reported.samples }, nowMs };
+}
+
+function withChangedRows(
+  rows: readonly Row[],
+  changed: readonly Row[],
+  gone: readonly string[],
+): readonly Row[] {
+  const replaced = new Set([...gone, ...changed.map(({ id }) => id)]);
+  if (replaced.size === 0) return rows;
+
+  const unchanged = rows.filter(({ id }) => !replaced.has(id));
+  return [...changed, ...unchanged].sort(inListOrder).slice(0, ROWS_MAX);
 }
 
 export function matches(row: Row, words: readonly string[]): boolean {
@@ -107,20 +116,20 @@ interface OffloadedTime {
  * comes first.
  */
 export function offloadedTimesOf(rows: readonly Row[]): OffloadedTime[] {
-  const gains = new Map<string, OffloadedTime & { readonly dayMs: number }>();
+  const times = new Map<string, OffloadedTime & { readonly dayMs: number }>();
   for (const { node, origin, startMs, endMs, project } of rows.filter(isWork)) {
     if (node === origin || startMs === null || endMs === null) continue;
     const date = new Date(endMs);
     const dayMs = date.setHours(0, 0, 0, 0);
     const key = `${dayMs} ${project}`;
 
-    const known = gains.get(key);
+    const known = times.get(key);
     const day = known?.day ?? date.toLocaleDateString('en', DAY_FORMAT);
     const jobs = (known?.jobs ?? 0) + 1;
     const ms = (known?.ms ?? 0) + endMs - startMs;
-    gains.set(key, { dayMs, day, project, jobs, ms });
+    times.set(key, { dayMs, day, project, jobs, ms });
   }
-  return [...gains.values()].sort((a, b) => b.dayMs - a.dayMs || b.ms - a.ms);
+  return [...times.values()].sort((a, b) => b.dayMs - a.dayMs || b.ms - a.ms);
 }
 
 /**

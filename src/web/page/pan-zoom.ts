@@ -6,6 +6,9 @@ import type { View } from './lanes.ts';
 const SPAN_MS_MIN = 500;
 const SPAN_MS_MAX = 14 * DAY_MS;
 const DRAG_PX_MIN = 4;
+/** Scrolling by this much scales the span by the factor e. */
+const WHEEL_PX_PER_ZOOM = 200;
+
 /** The stretch of time that is shown. Without `toMs` it follows the clock. */
 export interface Span {
   readonly ms: number;
@@ -67,8 +70,10 @@ export function usePanZoom(
       void (drag.current = { x: event.clientX, toMs, hasMoved: false }),
     onPointerMove(event: PointerEvent): void {
       const from = event.buttons === 0 ? null : drag.current;
-      if (from === null || (!from.hasMoved && Math.abs(event.clientX - from.x) < DRAG_PX_MIN))
-        return;
+      if (from === null) return;
+      const isStillClick = !from.hasMoved && Math.abs(event.clientX - from.x) < DRAG_PX_MIN;
+      if (isStillClick) return;
+
       // Capturing the pointer keeps the click at the end of the drag from opening a bar.
       if (!from.hasMoved) (event.currentTarget as HTMLElement).setPointerCapture(event.pointerId);
       from.hasMoved = true;
@@ -76,14 +81,18 @@ export function usePanZoom(
     },
     onWheel(event: WheelEvent): void {
       const isZoom = event.ctrlKey || event.metaKey;
-      if (!isZoom && Math.abs(event.deltaX) <= Math.abs(event.deltaY)) return;
+      const scrollsPage = !isZoom && Math.abs(event.deltaX) <= Math.abs(event.deltaY);
+      if (scrollsPage) return;
+
       event.preventDefault();
       const x = event.clientX - (axis.current?.getBoundingClientRect().left ?? 0);
-      if (isZoom) zoom(Math.exp(event.deltaY / 200), x / widthPx);
+      if (isZoom) zoom(Math.exp(event.deltaY / WHEEL_PX_PER_ZOOM), x / widthPx);
       else move(event.deltaX);
     },
-    onKeyDown: (event: KeyboardEvent): void =>
-      event.ctrlKey || event.metaKey || event.altKey ? undefined : keys[event.key]?.(event),
+    onKeyDown(event: KeyboardEvent): void {
+      const isForBrowser = event.ctrlKey || event.metaKey || event.altKey;
+      if (!isForBrowser) keys[event.key]?.(event);
+    },
   };
   return { zoom, handlers };
 }

@@ -66,6 +66,7 @@ interface SummaryProps extends FailuresProps {
 export function Summary({ mesh, unfinished, search }: SummaryProps): JSX.Element {
   const { machines, nowMs } = mesh;
   const work = unfinished.filter(isWork);
+  const shells = unfinished.length - work.length;
   const running = work.filter(({ result }) => result === 'running').length;
   const busy = machines
     .filter((one) => stateOf(one, nowMs).kind === 'busy')
@@ -79,8 +80,7 @@ export function Summary({ mesh, unfinished, search }: SummaryProps): JSX.Element
       <p class="summary">
         {groupedCountOf(machines.length, 'machine')}
         {away > 0 && ` (${away} unreachable)`} · {running} running · {work.length - running} waiting
-        {work.length < unfinished.length &&
-          ` · ${groupedCountOf(unfinished.length - work.length, 'shell')}`}
+        {shells > 0 && ` · ${groupedCountOf(shells, 'shell')}`}
         {busy.length > 0 && ` · busy: ${namesOf(busy, busy.length, BUSY_SHOWN_MAX)}`}
       </p>
       <Failures mesh={mesh} search={search} />

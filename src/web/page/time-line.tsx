@@ -67,6 +67,7 @@ function Lanes({
   view,
   zoomTo,
 }: ViewProps & Pick<Mesh, 'rows' | 'machines'>): JSX.Element {
+  // Each poll brings new objects for machines and view, so the memo depends on their values.
   const names = machines.map(({ id, name }) => `${id} ${name}`).join();
   return useMemo(() => {
     const byNode = new Map<string | null, Row[]>();
@@ -148,7 +149,10 @@ export function TimeLine({ mesh, list }: TimeLineProps): JSX.Element {
   const zoomTo = (some: readonly Row[]): void => {
     const fromMs = Math.min(...some.map(beginOf));
     const endMs = Math.max(...some.map((row) => row.endMs ?? nowMs));
-    const span = spanOf((endMs - fromMs) * 1.2, endMs + (endMs - fromMs) * 0.1, nowMs);
+    // A tenth of the jobs' time stays free on either side.
+    const tookMs = endMs - fromMs;
+    const span = spanOf(tookMs * 1.2, endMs + tookMs * 0.1, nowMs);
+
     // If zooming in would hardly separate the jobs, they are shown as a list.
     if (span.ms >= ms * 0.7) return list(some);
     setSpan(span);
