@@ -1,12 +1,12 @@
 // `meshwork explain`: shows where a command would run and why, and runs nothing.
 import { escapeControls, formatDuration, formatSize, MS_PER_SECOND } from '../util/index.ts';
-import { headlineOf, sentenceOf, staysBecause } from '../jobs/rules/scheduling/route-text.ts';
+import { NO_NODE, sentenceOf } from '../jobs/rules/scheduling/route-text.ts';
 import type { ExplainReport, JobSpec } from '../client/types.ts';
 import { EXIT_MESHWORK } from './run/exit-code.ts';
 import type { JobOptions } from './job-options.ts';
 import { getsTerminal, terminalSize } from './run/terminal.ts';
 import { type CliContext, askDaemon, type Connect } from './command-context.ts';
-import { printReport } from './output/print.ts';
+import { printJson, printLine } from './output/print.ts';
 import { checkRunsHere, referencedFds, openFilesText } from './run/open-files.ts';
 import { jobSpecOf } from './job-spec.ts';
 
@@ -38,7 +38,8 @@ export async function explainCommand(
       ? await explainWithOpenFiles(connect, spec, openFds)
       : await askDaemon(connect, 'explain', { spec });
 
-  printReport({ json }, report, explainView);
+  if (json) printJson({ ...report, kept_here_by: undefined });
+  else printLine(explainView(report));
   return report.error === undefined ? 0 : EXIT_MESHWORK;
 }
 
@@ -65,11 +66,18 @@ export function explainView(report: ExplainReport): string {
 }
 
 /** One sentence: where the command would run, and why. */
-function placementLineOf({ error, route, would_run_on: node }: ExplainReport): string {
-  // Keep only an error's first line, since its reasons are listed below. From a route, drop the
-  // leading place name.
-  const why = error === undefined ? sentenceOf(route) : headlineOf(error.message);
-  return `This command runs on ${error === undefined ? node : 'no node'}: ${why.replace(/\.$/, '')}.`;
+function placementLineOf(report: ExplainReport): string {
+  const node = report.error === undefined ? report.would_run_on : 'no node';
+  return `This command runs on ${node}: ${whyPlacedSo(report).replace(/\.$/, '')}.`;
+}
+
+function whyPlacedSo({ error, route, rejected }: ExplainReport): string {
+  if (error === undefined) return sentenceOf(route);
+  // The error would list the reasons against each node, which follow below.
+  if (rejected.length > 0) return NO_NODE;
+
+  const [firstLine = ''] = error.message.split('\n');
+  return firstLine;
 }
 
 function commandFacts(report: ExplainReport): string[] {
@@ -142,10 +150,10 @@ function memoryRemark({ memory_room_bytes: freeBytes }: ExplainCandidate): strin
   return freeBytes === undefined ? null : `waits for memory: ${formatSize(freeBytes)} are free`;
 }
 
-function rejectedLines({ rejected, route }: ExplainReport): string[] {
+function rejectedLines({ rejected, kept_here_by: keptHereBy }: ExplainReport): string[] {
   // A reason that the first line names already is not repeated for every node.
   const shown = ({ text }: { readonly text: string }): string =>
-    staysBecause(route, { text }) ? 'see above' : escapeControls(text);
+    text === keptHereBy ? 'see above' : escapeControls(text);
   return rejected.map(
     ({ name, reasons }) => `    ${escapeControls(name)}  ${reasons.map(shown).join('; ')}`,
   );

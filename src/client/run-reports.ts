@@ -1,7 +1,7 @@
-import { errorCodeOf, messageOf, MeshError, namesOf } from '../util/index.ts';
+import { errorCodeOf, messageOf, MeshError } from '../util/index.ts';
 import type { RunObject } from '../protocol/control-reports.ts';
 import { NO_RECORD, runObjectOf } from '../jobs/rules/run-object.ts';
-import type { Changes, LeftThere } from '../protocol/sync/changes.ts';
+import type { Changes } from '../protocol/sync/changes.ts';
 
 export type RunReport = Omit<RunObject, 'job_id'> & { readonly job_id: string | null };
 
@@ -51,16 +51,4 @@ export function changeCounts(changes: Changes): Readonly<Record<ChangeKind, numb
     heldBack: changes.held_back.length + (more?.held_back ?? 0),
     leftThere: changes.left_there.length + (more?.left_there ?? 0),
   };
-}
-
-const NAMES_THAT_STAY = /^(.+?)(?: and \d+ more)? stays? on /;
-
-/**
- * Whether a notice says why this stayed and how it comes. That way may be another one than `--out`.
- */
-export function isExplained({ path }: LeftThere, notices: readonly string[]): boolean {
-  const name = namesOf([path]);
-  return notices.some(
-    (notice) => NAMES_THAT_STAY.exec(notice)?.[1]?.split(', ').includes(name) === true,
-  );
 }

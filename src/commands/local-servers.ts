@@ -24,7 +24,7 @@ import {
   socketsNamedBy,
 } from './rules/environment/local-sockets.ts';
 import { providerOf } from './rules/environment/variable-tables.ts';
-import type { StaysHere, WorkspaceTerms } from './rules/placement-request.ts';
+import type { StaysHere, WorkspaceTerms, WhyAvoided } from './rules/placement-request.ts';
 import { classifySecret } from './rules/secret-files.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
@@ -316,7 +316,8 @@ function whyTooOld(
   node: NodeId,
   needed: NamedPort,
   access: ServerAccess | undefined,
-): string | null {
+): WhyAvoided | null {
   if (access?.isOlder(node) !== true) return null;
-  return `runs an older meshwork, which leads no port back here, and ${listenerText(needed)}`;
+  const text = `runs an older meshwork, which leads no port back here, and ${listenerText(needed)}`;
+  return { text, grammar: 'predicate' };
 }

@@ -1,13 +1,23 @@
-// Up to protocol 5, only the wording of some errors and notices told what kind they are. Now a field
-// does. This is the one place that reads those sentences: it adds the fields to what such nodes send,
+// Up to protocol 5, only the wording of some errors, notices and reasons told what kind they are.
+// Now a field does. This is the one place that reads those sentences: it adds the fields to what such nodes send,
 // to the records that their releases have stored, and to what their daemons answer a newer client.
-// The texts here are theirs, and never change. Clients load this file, so it imports only types.
-import type { ApiErrorBody, ApiResponse, ApiResults } from '../protocol/control-reports.ts';
+// The texts here are theirs, and never change. Clients load this file, so it imports nothing else of
+// `compat`, and nothing of `sync`.
+import type {
+  ApiErrorBody,
+  ApiResponse,
+  ApiResults,
+  ExplainReport,
+  GroupEvent,
+  JobEvent,
+  RunObject,
+} from '../protocol/control-reports.ts';
 import type { ApiMethod } from '../protocol/control-requests.ts';
 import type { QueryMessage } from '../protocol/jobs/job-query.ts';
-import type { JobError, JobRecord } from '../protocol/jobs/job-record.ts';
-import type { JobMessage } from '../protocol/jobs/jobs.ts';
+import type { JobError, JobRecord, NoticeFacts } from '../protocol/jobs/job-record.ts';
+import type { JobMessage, Reason } from '../protocol/jobs/jobs.ts';
 import type { TreeMessage } from '../protocol/sync/tree-session.ts';
+import { namesOf } from '../util/index.ts';
 
 const KINDS_PROTOCOL = 6;
 
@@ -20,8 +30,20 @@ const TUNNEL_END = 'back to this machine while the command runs';
 const DIFFERING_PACKAGES_START = 'dependencies there, made by';
 const LOG_SIZE = / has (\d+) bytes?;/;
 const PORT_NOTICE = /^localhost:|is not open here|opens no port/;
+const NAMES_THAT_STAY = /^(.+?)(?: and \d+ more)? stays? on /;
+const OMITTED_NOTICES = /^and ([1-9]\d*) more notices$/;
+const STAYS_HERE = ', but stays here because ';
+const MISSING_TOOL = /^has no (.+), which the command runs$/s;
+const BEGINS_WITH_VERB =
+  /^(?:has|is|was|runs|takes|lacks|lets|gives|needs|speaks|said|does|did|could|cannot|can't) /;
+/** The texts of these codes follow the node's name if they begin with a verb, and else don't. */
+const CODES_OF_BOTH_GRAMMARS: readonly Reason['code'][] = ['files', 'cwd_missing', 'sync', 'other'];
+const VIOLATION = 'protocol violation';
 
-export function recordWithKinds(record: JobRecord): JobRecord {
+export const recordWithKinds = (record: JobRecord): JobRecord =>
+  withNoticeFacts(withErrorKind(record), record.job);
+
+function withErrorKind(record: JobRecord): JobRecord {
   const { error } = record;
   if (error === null || error.kind !== undefined) return record;
 
@@ -39,6 +61,31 @@ function kindOfError(
   if (message.includes(`apply ${job}`)) return 'changes_wait';
   return message.startsWith(MISSING_CHANGES_START) ? 'changes_missing' : undefined;
 }
+
+function withNoticeFacts<Result extends JobRecord | RunObject>(
+  result: Result,
+  job: string,
+): Result {
+  if (result.notice_facts !== undefined) return result;
+  const { notices, changes } = result;
+  const facts: NoticeFacts = {};
+
+  const remedies = notices.filter(
+    (text) => text.includes(`apply ${job}`) || text.includes(`wait ${job}`),
+  );
+  if (remedies.length > 0) facts.remedies = remedies;
+
+  const names = notices.flatMap((text) => NAMES_THAT_STAY.exec(text)?.[1]?.split(', ') ?? []);
+  const explained = changes?.left_there.filter(({ path }) => names.includes(namesOf([path]))) ?? [];
+  if (explained.length > 0) facts.explained_paths = explained.map(({ path }) => path);
+
+  const omitted = OMITTED_NOTICES.exec(notices.at(-1) ?? '')?.[1];
+  if (omitted !== undefined) facts.omitted = Number(omitted);
+
+  return Object.keys(facts).length === 0 ? result : { ...result, notice_facts: facts };
+}
+
+const runWithKinds = (run: RunObject): RunObject => withNoticeFacts(run, run.job_id);
 
 export function queryMessageWithKinds(message: QueryMessage, protocol: number): QueryMessage {
   if (protocol >= KINDS_PROTOCOL || message.t !== 'query.answer') return message;
@@ -63,10 +110,17 @@ export function responseWithKinds(response: ApiResponse, method: ApiMethod): Api
   return { ...response, error: { ...response.error, ...logSizeIn(response.error) } };
 }
 
+/** Like `responseWithKinds`. The results of a group's items come as events. */
+export function eventWithKinds(event: JobEvent | GroupEvent): JobEvent | GroupEvent {
+  return event.kind === 'item' ? { ...event, run: runWithKinds(event.run) } : event;
+}
+
 function resultWithKinds(result: unknown, method: ApiMethod): unknown {
   // The casts are safe: the daemon is this user's own, and each method has its kind of result.
   if (method === 'job') return withPortNotice(recordWithKinds(result as ApiResults['job']));
   if (method === 'wait') return recordWithKinds(result as ApiResults['wait']);
+  if (method === 'submit' || method === 'attach') return runWithKinds(result as RunObject);
+  if (method === 'explain') return withWhatKeepsHere(result as ExplainReport);
   if (method === 'jobs') {
     const report = result as ApiResults['jobs'];
     return { ...report, jobs: report.jobs.map(recordWithKinds) };
@@ -83,12 +137,35 @@ function withPortNotice(record: JobRecord): JobRecord {
   return notice === undefined ? record : { ...record, port_notice: notice };
 }
 
+/** A route has only the first sentence of the reason in one piece. */
+function withWhatKeepsHere(report: ExplainReport): ExplainReport {
+  const reasons = report.rejected.flatMap((node) => node.reasons);
+  const named = reasons.find(({ text }) => report.route.includes(STAYS_HERE + text.split('. ')[0]));
+  return named === undefined ? report : { ...report, kept_here_by: named.text };
+}
+
 export function jobMessageWithKinds(message: JobMessage, protocol: number): JobMessage {
-  if (protocol >= KINDS_PROTOCOL || message.t !== 'job.reserved') return message;
+  if (protocol >= KINDS_PROTOCOL) return message;
+  if (message.t === 'job.refused')
+    return { ...message, reasons: message.reasons.map(reasonWithKinds) };
+  if (message.t === 'job.not_started')
+    return { ...message, reason: reasonWithKinds(message.reason) };
+  if (message.t !== 'job.reserved') return message;
 
   const phrase = message.differs?.find((text) => text.endsWith(TUNNEL_END));
   return phrase === undefined ? message : { ...message, tunnel_phrase: phrase };
 }
+
+function reasonWithKinds(reason: Reason): Reason {
+  const { code, text } = reason;
+  if (code === 'tool_missing') return { ...reason, tool: MISSING_TOOL.exec(text)?.[1] };
+  if (!CODES_OF_BOTH_GRAMMARS.includes(code)) return reason;
+  return { ...reason, grammar: BEGINS_WITH_VERB.test(text) ? 'predicate' : 'clause' };
+}
+
+/** Whether a node of protocol 1 has closed a link because it could not read a message. */
+export const isRefusalOfMessage = (closeReason: string): boolean =>
+  closeReason.startsWith(VIOLATION);
 
 export function treeMessageWithKinds(message: TreeMessage, protocol: number): TreeMessage {
   if (protocol >= KINDS_PROTOCOL || message.t !== 'ws.ready') return message;

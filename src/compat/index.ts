@@ -16,6 +16,7 @@ import type { MirrorFiles } from './executors/thread/mirror-operations.ts';
 import type { OldOriginFiles } from './origins/thread/old-trees.ts';
 
 export {
+  isRefusalOfMessage,
   jobMessageWithKinds,
   queryMessageWithKinds,
   recordWithKinds,

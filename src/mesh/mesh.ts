@@ -59,7 +59,6 @@ const LEAVE_MS_MAX = 2000;
 /**
  * The reason for closing a link begins with this if one side could not read a message of the other.
  */
-const VIOLATION = 'protocol violation';
 
 export interface MeshOptions {
   readonly home: Home;
@@ -86,6 +85,8 @@ export interface MeshOptions {
   readonly onQuery: (from: NodeId, message: QueryMessage, protocol: number) => void;
   readonly onWorkspace: (from: NodeId, message: TreeMessage, protocol: number) => void;
   readonly onPort: (from: NodeId, message: TunnelMessage) => void;
+  /** Whether a node of protocol 1 has closed a link because it could not read a message. */
+  readonly isRefusalOfMessage: (closeReason: string) => boolean;
   readonly onPeerUp: (peer: NodeId) => void;
   readonly onPeerDown: (peer: NodeId, heardAtMs: number) => void;
   /** A member, its load or a link changed, so jobs that wait may find a node now. */
@@ -202,7 +203,7 @@ export class Mesh {
         return this.doubles.screenDialled(dialled, address);
       },
       onUp: (peer) => this.#linkUp(peer),
-      onDown: (peer, reason) => this.#linkDown(peer, reason),
+      onDown: (peer, reason, hasPeerViolated) => this.#linkDown(peer, reason, hasPeerViolated),
       onMismatch: (peer, text) => this.#noteMismatch(peer, { text, instance: null }),
       onControl: (peer, json) => this.#receive(peer, json),
       onRefused: (peer) => this.#dialRefused(peer),
@@ -471,9 +472,9 @@ export class Mesh {
     this.#options.onChanged();
   }
 
-  #linkDown(peer: Peer, reason: string): void {
+  #linkDown(peer: Peer, reason: string, hasPeerViolated: boolean): void {
     // Builds from before the first release name the same version, but send other messages.
-    if (peer.protocol === 1 && reason.startsWith(VIOLATION)) {
+    if (peer.protocol === 1 && (hasPeerViolated || this.#options.isRefusalOfMessage(reason))) {
       this.#noteMismatch(peer.id, { text: UNRELEASED_TEXT, instance: peer.instance });
     }
     if (reason === 'restart') this.obstacles.noteRestart(peer.id);
@@ -490,7 +491,7 @@ export class Mesh {
     const parsed = parsePeerMessage(json);
     if (!parsed.ok) {
       this.#options.log.warn('malformed message', { peer: peer.id, what: parsed.error });
-      return this.links.close(peer.id, `${VIOLATION}: ${parsed.error}`);
+      return this.links.closeForViolation(peer.id, parsed.error);
     }
 
     const { family, message } = parsed.value;

@@ -97,7 +97,7 @@ export type GroupEvent =
  * fills in `stdout`, `stderr`.
  */
 export interface RunObject extends Readonly<
-  Pick<JobRecord, Exclude<ResultName, 'notices' | 'changes'>>
+  Pick<JobRecord, Exclude<ResultName, 'notices' | 'changes'> | 'notice_facts'>
 > {
   readonly notices: readonly string[];
   readonly stdout: string;
@@ -231,6 +231,11 @@ export interface ExplainReport {
   readonly would_run_on: string | null;
   readonly would_run_on_id: string | null;
   readonly route: string;
+  /**
+   * The text of the reason by which the route says that the command stays here. Users are not shown
+   * this field.
+   */
+  readonly kept_here_by?: string | undefined;
   /**
    * Expected duration on this node when idle, from earlier runs or by its class; null if no node
    * can run it.

@@ -150,8 +150,15 @@ export const LATER_FIELDS: LaterFields = {
     'member.heartbeat': ['missing', 'sightings', 'local_network'],
     'job.reserve': ['context.environments'],
     'job.reserved': ['login_names', 'tunnel_phrase'],
+    'job.refused': ['reasons.grammar', 'reasons.tool'],
+    'job.not_started': ['reason.grammar', 'reason.tool'],
     'job.start': ['spec.context.environments', 'spec.env_if_found'],
-    'query.answer': ['answer.records.error.kind', 'answer.records.port_notice', 'answer.log_bytes'],
+    'query.answer': [
+      'answer.records.error.kind',
+      'answer.records.port_notice',
+      'answer.records.notice_facts',
+      'answer.log_bytes',
+    ],
     'ws.ready': ['package_notices'],
   },
 };

@@ -36,6 +36,7 @@ type FactsOfParts =
   | 'changes'
   | 'route'
   | 'auto_routed'
+  | 'notice_facts'
   | 'error';
 
 /**

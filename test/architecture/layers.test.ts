@@ -40,16 +40,30 @@ const FOR_INTERFACES = [
   'jobs/rules',
 ];
 
+const SENTENCE_READER = 'compat/earlier-sentences.ts';
+/**
+ * All that is imported of `compat`. Nothing new may depend on its sync engine, so this list does not
+ * grow. A client may meet a daemon of an earlier release, and takes the reader of its sentences.
+ */
+const IMPORTERS_OF_COMPAT: Readonly<Record<string, readonly string[]>> = {
+  'client/connection.ts': [SENTENCE_READER],
+  'daemon/local-projects.ts': ['compat/index.ts'],
+  'daemon/node-services.ts': ['compat/index.ts'],
+  'daemon/sync-worker.ts': [
+    'compat/executors/thread/mirror-operations.ts',
+    'compat/origins/thread/old-trees.ts',
+  ],
+};
+
 function mayImport(from: string, target: string): boolean {
   const own = subjectOf(from);
   const other = subjectOf(target);
-  if (own === other || own === 'main.ts') return true;
+  if (own === other) return true;
+  if (other === 'compat') return IMPORTERS_OF_COMPAT[from]?.includes(target) === true;
+  if (own === 'main.ts') return true;
   if (own === 'cli.ts') return under(target, 'platform', 'main.ts', 'cli/first-word.ts');
   if (INTERFACES.includes(own) || own === 'agents')
     return under(target, 'protocol', ...FOR_INTERFACES);
-  // A client may meet a daemon of an earlier release, whose sentences only this file may read.
-  if (from === 'client/connection.ts' && target === 'compat/earlier-sentences.ts') return true;
-  if (other === 'compat') return own === 'daemon';
   return SUBJECTS.includes(other) && SUBJECTS.indexOf(other) < SUBJECTS.indexOf(own);
 }
 
@@ -195,6 +209,12 @@ describe('the subjects', () => {
 
   it('the subjects of the source import only downwards, types too', () => {
     expect(importsWhere((from, target) => !mayImport(from, target))).toEqual([]);
+  });
+
+  it('the reader of earlier sentences needs neither sync engine', () => {
+    const isWrong = (from: string, target: string): boolean =>
+      from === SENTENCE_READER && !under(target, 'util', 'protocol');
+    expect(importsWhere(isWrong)).toEqual([]);
   });
 
   it('the subjects of the source use each other through index.ts', () => {

@@ -7,8 +7,7 @@ import { expect, it } from 'vitest';
 
 const ROOT = resolve(import.meta.dirname, '../../src');
 const COMMENT = /^\s*(?:\/\/|\/?\*).*$/gm;
-const READS_OTHER_PROGRAMS =
-  /^(?:agents|commands\/rules|platform|processes|sync\/(?:git|packages|repository))\/|(?:^|\/)split\//;
+const READS_OTHER_PROGRAMS = /^(?:platform|sync\/repository|split\/suites\/test-runners)\//;
 
 const SENTENCE = String.raw`\b(?:message|notice|detail|route|why|problem)\b`;
 const SEARCH = String.raw`\??\.(?:startsWith|endsWith|includes|indexOf|match|search)\(`;
@@ -25,6 +24,7 @@ const OF_ANOTHER_PROGRAM = 'reads the words of another program';
 const READERS: Readonly<Record<string, string>> = {
   'compat/earlier-sentences.ts': 'is the reader for earlier releases',
 
+  'agents/setup/codex.ts': OF_ANOTHER_PROGRAM,
   'cli/add/ssh-session.ts': OF_ANOTHER_PROGRAM,
   'cli/help/help-texts.ts': OF_ANOTHER_PROGRAM,
   'cli/uninstall/traces.ts': OF_ANOTHER_PROGRAM,
@@ -33,11 +33,7 @@ const READERS: Readonly<Record<string, string>> = {
   'daemon/doctor/trial.ts': OF_ANOTHER_PROGRAM,
   'mcp/tool.ts': OF_ANOTHER_PROGRAM,
 
-  'client/run-reports.ts': 'decides only that a file which a notice names is not named again',
-  'jobs/origin/records/record-notices.ts': 'reads the count in a line that it has written itself',
-  'jobs/rules/scheduling/route-text.ts':
-    "decides only how a reason is joined to its node's name, and shortens its own texts",
-  'jobs/rules/node-away-text.ts': 'looks for a quoted command, whatever stands around it',
+  'commands/rules/files/word-uses.ts': 'looks into a list of kinds, whose names have two words',
 };
 
 function looksIntoSentence(file: string): boolean {

@@ -1,7 +1,7 @@
 // `jobs`, `wait` and `cancel`: the commands for jobs that were submitted before.
 import { escapeControls, MeshError } from '../../util/index.ts';
 import { requireNode } from '../../client/nodes.ts';
-import { runObjectOf, shownError } from '../../jobs/rules/run-object.ts';
+import { runObjectOf, shownError, shownRun } from '../../jobs/rules/run-object.ts';
 import type { ApiClient, JobRecord, JobsReport, RunObject, ListedJob } from '../../client/types.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
 import { shownFolder } from '../../platform/files/current-folder.ts';
@@ -44,7 +44,14 @@ export async function jobsCommand(
 /** Leaves out the fields that serve only meshwork itself. */
 function jobAsJson({ job, ...fields }: ListedJob): object {
   const error = fields.error && shownError(fields.error);
-  return { job_id: job, ...fields, error, mesh: undefined, port_notice: undefined };
+  return {
+    job_id: job,
+    ...fields,
+    error,
+    mesh: undefined,
+    port_notice: undefined,
+    notice_facts: undefined,
+  };
 }
 
 /**
@@ -74,7 +81,7 @@ export async function waitCommand({ connect, json }: CliContext, job: string): P
     const record = await (json ? ended : withLiveNotices(api, job, ended, 'reach'));
     const result = runObjectOf(record);
 
-    if (json) printJson(await withLogs(api, result));
+    if (json) printJson(shownRun(await withLogs(api, result)));
     else reportWaitedJob(result);
     return exitCodeOf(result);
   });
@@ -121,7 +128,7 @@ export async function cancelCommand({ connect, json }: CliContext, job: string):
     const record = await api.call('wait', { job: wholeId, wait_ms: null });
     const result = runObjectOf(record);
 
-    if (json) printJson(result);
+    if (json) printJson(shownRun(result));
     else reportCancelled(record);
 
     const isEndUnknown = record.reason === 'unknown' || record.reason === 'lost';

@@ -12,7 +12,7 @@ import { hasSucceeded } from '../../jobs/rules/run-object.ts';
 import type { JobRecord, JobsReport, ListedJob } from '../../client/types.ts';
 import { listedCommand } from '../../jobs/rules/part-title.ts';
 import {
-  adviceOf,
+  lastRemedyOf,
   awayText,
   endedByShutdown,
   hasPendingChanges,
@@ -113,7 +113,7 @@ export const awayNotices = (jobs: readonly JobRecord[]): string[] => [
  */
 function needsLateNotice(job: JobRecord, nowMs: number): boolean {
   if (job.untold === true) return true;
-  const hasAdvice = hasPendingChanges(job) || (job.late && adviceOf(job) !== undefined);
+  const hasAdvice = hasPendingChanges(job) || (job.late && lastRemedyOf(job) !== undefined);
   return hasAdvice && nowMs - (job.finished_ms ?? 0) < LATE_SHOWN_MS;
 }
 

@@ -1,6 +1,7 @@
 // Collects the output of a command for `--json`, which prints it only at the end.
 import { HeadAndTail, MIB } from '../../util/index.ts';
 import type { RunReport } from '../../client/run-reports.ts';
+import { shownRun } from '../../jobs/rules/run-object.ts';
 
 /**
  * How much of each stream `--json` keeps. Of a longer stream the middle is dropped, and `truncated`
@@ -29,17 +30,17 @@ export class JsonOutput extends HeadAndTail {
 }
 
 /**
- * Puts the collected output into the run object; the order of its keys (docs/reference/json.md) is
- * kept.
+ * Makes the run object for `--json`, with the collected output. The order of its keys
+ * (docs/reference/json.md) is kept.
  */
 export function withOutput<R extends RunReport>(
   result: R,
   stdout: JsonOutput,
   stderr: JsonOutput,
-): R {
+): Omit<R, 'notice_facts'> {
   const dropped = stdout.droppedBytes + stderr.droppedBytes > 0;
   return {
-    ...result,
+    ...shownRun(result),
     stdout: stdout.text(),
     stderr: stderr.text(),
     truncated: result.truncated || dropped,

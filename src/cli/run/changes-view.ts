@@ -10,7 +10,7 @@ import {
   quoted,
 } from '../../util/index.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
-import { changeCounts, isExplained } from '../../client/run-reports.ts';
+import { changeCounts } from '../../client/run-reports.ts';
 import type { Changes, LeftThere } from '../../client/types.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { printError, printErrorLines, stderrColourWanted } from '../output/print.ts';
@@ -50,19 +50,19 @@ export const EMPTY_TOTALS: ChangeTotals = {
 
 /**
  * Adds a job's changes to the totals.
- * @param notices the job's notices; files named in them are not listed again
+ * @param explainedPaths what stayed there and is named in a notice; it is not listed again
  */
 export function addChanges(
   totals: ChangeTotals,
   changes: Changes,
   node: string | null,
-  notices: readonly string[] = [],
+  explainedPaths: readonly string[] = [],
 ): ChangeTotals {
   const counts = changeCounts(changes);
   const isKnown = (left: LeftThere): boolean =>
     totals.left.some((one) => one.path === left.path && one.node === node);
   const newlyLeft = changes.left_there
-    .filter((left) => !isKnown(left) && !isExplained(left, notices))
+    .filter((left) => !isKnown(left) && !explainedPaths.includes(left.path))
     .map((left) => ({ ...left, node }));
   const unlistedLeft = counts.leftThere - changes.left_there.length;
 

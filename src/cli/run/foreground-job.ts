@@ -1,5 +1,6 @@
 // Runs the job of `run` or `shell` to its end, and reports that end: to people, or as JSON.
 import type { Readable } from 'node:stream';
+import { shownRun } from '../../jobs/rules/run-object.ts';
 import { readSplitFacts, withSplitFacts } from '../../split/split-facts.ts';
 import { CountingOutput } from '../../client/counting-output.ts';
 import type { ApiClient, JobEvent, JobSpec, RunObject } from '../../client/types.ts';
@@ -177,7 +178,8 @@ async function documentOf(
   { splitId }: PlannedJob,
   { home, options }: JobCall,
 ): Promise<object> {
-  if (splitId !== null) return withSplitFacts(result, await readSplitFacts(home, splitId));
+  if (splitId !== null)
+    return shownRun(withSplitFacts(result, await readSplitFacts(home, splitId)));
 
   const trace = options.trace === true ? await traceOf(api, result) : undefined;
   return trace === undefined ? result : { ...result, trace };

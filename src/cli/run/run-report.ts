@@ -1,6 +1,6 @@
 // Prints the end of a job for the user: notices, errors, and the summary of where it ran.
 import { escapeControls, formatDuration, cliCommand } from '../../util/index.ts';
-import { adviceOf } from '../../jobs/rules/node-away-text.ts';
+import { lastRemedyOf } from '../../jobs/rules/node-away-text.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import type { SplitFacts } from '../../split/split-facts.ts';
 import type { ApiClient, JobSpec, RunObject } from '../../client/types.ts';
@@ -44,8 +44,9 @@ export function printSplitSummary(facts: SplitFacts | null, { cwd, sync }: JobSp
  * If contact with a job was lost, finds the notice that names a command to recover. It is appended
  * to the error.
  */
-function remedyOf({ reason, notices, job_id: job }: RunObject): string | undefined {
-  return reason === 'unknown' || reason === 'lost' ? adviceOf({ job, notices }) : undefined;
+function remedyOf(result: RunObject): string | undefined {
+  const isOutOfContact = result.reason === 'unknown' || result.reason === 'lost';
+  return isOutOfContact ? lastRemedyOf(result) : undefined;
 }
 
 const otherNotices = (result: RunObject): string[] =>
@@ -140,8 +141,8 @@ async function reportInOneLine(
   if (line !== '') printError(line);
 }
 
-const totalsOf = ({ changes, executed_on: node, notices }: RunObject) =>
-  addChanges(EMPTY_TOTALS, changes, node, notices);
+const totalsOf = ({ changes, executed_on: node, notice_facts: facts }: RunObject) =>
+  addChanges(EMPTY_TOTALS, changes, node, facts?.explained_paths);
 
 /** Says how to run a command here that has failed on a node which meshwork chose; else null. */
 async function hintToRunHere(

@@ -2,6 +2,7 @@
 // its node.
 import { type Facts, sharePlatform } from '../../protocol/mesh/facts.ts';
 import type { Requirements, Target } from '../../protocol/jobs/job-spec.ts';
+import type { Reason } from '../../protocol/jobs/jobs.ts';
 import type { CommandClass } from '../../settings/rules/command-pattern.ts';
 import type { NodeId } from '../../util/index.ts';
 
@@ -126,6 +127,8 @@ export interface StaysHere {
   readonly bindsNamed?: true;
 }
 
+export type WhyAvoided = Pick<Reason, 'text' | 'grammar'>;
+
 /** The constraints and costs that a project's files put on the choice of a node. */
 export interface WorkspaceTerms {
   readonly staysHere: StaysHere | null;
@@ -152,7 +155,7 @@ export interface WorkspaceTerms {
    * Why automatic routing avoids a node, such as for large files that it lacks; null if it need
    * not.
    */
-  readonly whyAvoided: (node: NodeId) => string | null;
+  readonly whyAvoided: (node: NodeId) => WhyAvoided | null;
   /**
    * The other node that has the newest ignored products of this project; null if they are here or
    * nowhere.

@@ -455,10 +455,11 @@ function resultOf(
 ): ReturnResult {
   const changes = withLeftThere(round?.changes ?? NO_CHANGES, pack);
   const notices = [...earlierNotices, ...(round?.notices ?? [])];
-  if (round?.missing != null) return { changes, notices, ...heldChanges(job, name, round.missing) };
+  const result = { changes, notices, noticeFacts: round?.noticeFacts };
+  if (round?.missing != null) return { ...result, ...heldChanges(job, name, round.missing) };
 
   const problemThere = pack?.problem == null ? null : `${name}: ${pack.problem}`;
-  return { changes, notices, missing: problemThere };
+  return { ...result, missing: problemThere };
 }
 
 function notFetched({ code, message }: FetchRefusal, nodeName: string): PackFailure {

@@ -2,13 +2,17 @@ import type { NodeId, Random } from '../../util/index.ts';
 import type { NodeView } from '../../jobs/rules/scheduling/candidate.ts';
 import type { Submission } from '../../jobs/rules/scheduling/origin-job.ts';
 import type { Origin } from '../../jobs/rules/scheduling/origin.ts';
-import type { JobHistory, ToolRules } from '../../commands/rules/placement-request.ts';
+import {
+  type JobHistory,
+  type ToolRules,
+  whatKeepsHere,
+} from '../../commands/rules/placement-request.ts';
 import {
   place,
   type Placement,
   type RankedCandidate,
 } from '../../jobs/rules/scheduling/placement.ts';
-import { isKnownReason } from '../../protocol/jobs/refusal-reasons.ts';
+import { isKnownReason, reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
 import type { Expectation } from '../../jobs/rules/scheduling/score.ts';
 import { pause } from '../../platform/pause.ts';
 import { Pending } from '../../platform/pending-requests.ts';
@@ -157,7 +161,7 @@ export class ExplainService {
     // not have.
     const { installed, spared } = ranked;
     if (this.#pending.size >= PENDING_MAX)
-      return [{ code: 'other', text: 'too many questions at once' }];
+      return [{ code: 'other', text: 'too many questions at once', grammar: 'clause' }];
 
     const key = `${submission.job} ${node}`;
     const giveUp = (): Reason[] => [{ code: 'unreachable', text: 'did not answer in time' }];
@@ -204,6 +208,7 @@ function reportOf(
   const ordered = found?.ordered ?? [];
   const [chosen] = ordered;
   const able = ordered.map(({ id }) => id);
+  const keeper = chosen?.isKeptHere === true ? whatKeepsHere(submission.placement) : null;
   return {
     notices: [
       ...(submission.notices ?? []),
@@ -216,14 +221,22 @@ function reportOf(
     would_run_on: chosen?.name ?? null,
     would_run_on_id: chosen?.id ?? null,
     route: found?.route ?? '',
+    ...(keeper === null ? {} : { kept_here_by: reasonOf(keeper.code, keeper.text).text }),
     candidates: ordered.map((one) => candidateOf(one, one === chosen, nodes)),
     expected: found && expectedOf(found.expected),
-    rejected: placement.rejected.map(({ id, name, reasons }) => ({ id, name, reasons })),
+    rejected: placement.rejected.map(({ id, name, reasons }) => ({
+      id,
+      name,
+      reasons: reasons.map(shownReason),
+    })),
     ...(placement.kind === 'impossible'
       ? { error: { code: placement.code, message: placement.message } }
       : {}),
   };
 }
+
+/** Leaves out the fields that only serve the wording of routes. */
+const shownReason = ({ code, text }: Reason): Reason => ({ code, text });
 
 function expectedOf({ hereS, source, memoryPeakBytes }: Expectation): ExplainReport['expected'] {
   const memory = memoryPeakBytes === undefined ? {} : { memory_peak_bytes: memoryPeakBytes };

@@ -14,7 +14,7 @@ import { countOf, formatSize, messageOf, MIB, cliCommand, quoteWord } from '../.
 import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
 import { fileFault } from '../../platform/files/file-fault.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
-import { readProjectSettings } from '../../sync/origin/project-settings.ts';
+import { checkProjectSettings, SETTINGS_REMEDY } from '../../sync/origin/project-settings.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { loadConfig } from '../../settings/load-config.ts';
 import type { Home } from '../../settings/home-paths.ts';
@@ -50,10 +50,12 @@ export async function settingsFindings(
 async function projectSettingsFaults(): Promise<Finding[]> {
   try {
     const found = ifThere(() => findProject(process.cwd(), null, homeFolders([])));
-    if (found?.ok === true && found.value !== null) await readProjectSettings(found.value.root);
-    return [];
+    if (found?.ok !== true || found.value === null) return [];
+
+    const settings = await checkProjectSettings(found.value.root);
+    return settings.ok ? [] : [fault('settings', `${settings.error} ${SETTINGS_REMEDY}`)];
   } catch (error) {
-    return [fault('settings', messageOf(error).replace(' Nothing was sent or run.', ''))];
+    return [fault('settings', messageOf(error))];
   }
 }
 

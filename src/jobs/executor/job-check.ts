@@ -6,7 +6,7 @@ import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
 import { type JobMessageOf, type Reason, REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
-import { drainedReason, reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
+import { drainedReason, missingToolReason, reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { err, namesOf, type NodeId, ok, type Result } from '../../util/index.ts';
 import type { CheckResult, Place } from '../rules/executor/executor-state.ts';
@@ -145,7 +145,7 @@ function missingToolReasons(request: SlotRequest, toolsFound: readonly string[])
   return missing.map((tool) =>
     required.includes(tool)
       ? { code: 'capability', text: `has no ${tool} (tool:${tool} is required)` }
-      : { code: 'tool_missing', text: `has no ${tool}, which the command runs` },
+      : missingToolReason(tool),
   );
 }
 

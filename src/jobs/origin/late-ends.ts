@@ -8,7 +8,7 @@ import { addResultNotice } from './active-job.ts';
 import type { JobStore } from './journal/job-store.ts';
 import type { SharedState } from './shared-state.ts';
 import { lateRecordOf } from './records/job-records.ts';
-import { withNotice } from './records/record-notices.ts';
+import { withNotices, withRemedies } from './records/record-notices.ts';
 
 const REPORTED_AT_ONCE_MAX = 3;
 
@@ -44,7 +44,7 @@ function updateJob(
 
   const updated = withLateOutcome(record, unresolved, ended);
   store.replaceRecord(
-    heldChangesNotice === null ? updated : withNotice(updated, heldChangesNotice),
+    heldChangesNotice === null ? updated : withRemedies(updated, [heldChangesNotice]),
   );
 }
 
@@ -55,7 +55,7 @@ function withLateOutcome(
   ended: JobEnded,
 ): JobRecord {
   const isSuperseded = record.attempts > unresolved.attempt || record.reason !== 'unknown';
-  if (isSuperseded) return withNotice(record, supersededNotice(unresolved, ended));
+  if (isSuperseded) return withNotices(record, [supersededNotice(unresolved, ended)]);
 
   const facts = { finishedMs: Date.now(), cancelAsked: unresolved.mustBeEnded };
   return asUnreported(lateRecordOf(record, unresolved.place, ended, facts));

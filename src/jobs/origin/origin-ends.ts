@@ -26,7 +26,7 @@ import { endFirstTry, isDueForSecondTry, queueSecondTry, takeBackFirstTry } from
 import { factsOfJob, type SharedState, type ProjectSync } from './shared-state.ts';
 import { endPortAdvice } from './port-advice.ts';
 import { recordOf, returningRecordOf, withChanges } from './records/job-records.ts';
-import { withNotices, withoutNotices } from './records/record-notices.ts';
+import { withNotices, withoutNotices, withRemedies } from './records/record-notices.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 
 export interface SharedStateWithEnds extends SharedState {
@@ -131,7 +131,7 @@ export class OriginEnds {
     const advice =
       result.kind === 'unknown' ? this.#adviceOnUnknownOutcome(active, result.place) : [];
     if (result.kind === 'ended') closeItems(this.#shared, active, drafts.items, result.place);
-    closeJob(this.#shared, active, withNotices(drafts.job, advice), result);
+    closeJob(this.#shared, active, withRemedies(drafts.job, advice), result);
   }
 
   /** Names the command that helps with the job, if any does. */
@@ -237,7 +237,7 @@ export class OriginEnds {
     const advice = needsAdvice
       ? (projects?.returns.noticesOnUnknownOutcome(active.job, result.place.node) ?? [])
       : [];
-    closeJob(this.#shared, active, withNotices(withChanges(draft, returned), advice), result);
+    closeJob(this.#shared, active, withRemedies(withChanges(draft, returned), advice), result);
   }
 
   /** Results beyond the number of the group's commands are ignored. */

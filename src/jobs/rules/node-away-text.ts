@@ -63,15 +63,9 @@ export const awayAfter = (away: NodeAway, passedMs: number): NodeAway => ({
 
 export const backText = (node: string): string => `${node} is back`;
 
-/** Whether a notice quotes the command `apply` or `wait` for the job, whatever it says around it. */
-export const isAdviceOn = (job: string, text: string): boolean =>
-  text.includes(`apply ${job}`) || text.includes(`wait ${job}`);
-
 /** Finds the job's last notice that advises `meshwork apply` or `meshwork wait`. */
-export const adviceOf = (record: {
-  readonly job: string;
-  readonly notices: readonly string[];
-}): string | undefined => record.notices.findLast((notice) => isAdviceOn(record.job, notice));
+export const lastRemedyOf = ({ notice_facts: facts }: Pick<JobRecord, 'notice_facts'>) =>
+  facts?.remedies?.at(-1);
 
 const LATE_COMMAND_CHARS_MAX = 40;
 
@@ -98,6 +92,6 @@ export function lateText(record: JobRecord): string {
   // A later command on that node may have brought the changes meanwhile.
   const advice = hasPendingChanges(record)
     ? `its changes did not come home then: \`${cliCommand(`apply ${job}`)}\` brings what is missing`
-    : adviceOf(record);
+    : lastRemedyOf(record);
   return `job ${job} (${short.replaceAll('\n', ' ')}) has ended on ${node}: ${end}${advice === undefined ? '' : `; ${advice}`}`;
 }

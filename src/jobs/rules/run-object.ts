@@ -71,8 +71,15 @@ export function runObjectOf(
     ...(record.error === null ? {} : { error: shownError(record.error) }),
     ...(isFinished ? {} : { next: howToFollow(record.job) }),
     ...(record.late ? { late: true as const } : {}),
+    ...(record.notice_facts === undefined ? {} : { notice_facts: record.notice_facts }),
   };
 }
+
+/** A run object as users and their scripts get it. */
+export const shownRun = <Run extends Pick<RunObject, 'notice_facts'>>({
+  notice_facts: _noticeFacts,
+  ...shown
+}: Run) => shown;
 
 /** An error as users and their scripts get it. */
 export const shownError = ({ code, message }: JobError) => ({ code, message });

@@ -1,5 +1,6 @@
 // Builds the MCP result of a batch (`parallel_execute`) within the size that clients accept.
 import { messageOf } from '../../util/index.ts';
+import { shownRun } from '../../jobs/rules/run-object.ts';
 import { type BatchEntry, boundedRun, askingForEnd, type ResultTerms } from './run-report.ts';
 import { brief, briefChanges, briefError } from './brief-fields.ts';
 import { RESULT_CHARS_MAX } from '../callers/clients.ts';
@@ -293,7 +294,7 @@ function wholeEntry({ index, command, outcome }: BatchEntry): JsonDocument {
       ...(file === null ? {} : { [`${stream}_file`]: file.path }),
     };
   };
-  return { index, command, ...outcome.run, ...whole('stdout'), ...whole('stderr') };
+  return { index, command, ...shownRun(outcome.run), ...whole('stdout'), ...whole('stderr') };
 }
 
 /** An entry in one of the forms, without its outputs. */

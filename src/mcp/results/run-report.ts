@@ -2,7 +2,8 @@
 // necessary.
 import { countOf, formatSize } from '../../util/index.ts';
 import { NO_CHANGES } from '../../protocol/sync/changes.ts';
-import { isExplained, type RunReport } from '../../client/run-reports.ts';
+import { shownRun } from '../../jobs/rules/run-object.ts';
+import type { RunReport } from '../../client/run-reports.ts';
 import type { LeftThere } from '../../client/types.ts';
 import { RESULT_CHARS_MAX } from '../callers/clients.ts';
 import { KEPT_BYTES_MAX, type OutputCapture } from '../output/output-capture.ts';
@@ -73,7 +74,7 @@ export function boundedRun(run: RunReport): RunReport {
   const { error } = run;
   return {
     // The lists of changes may have megabytes, so they are cut before they are escaped.
-    ...escapeDeep({ ...run, changes: NO_CHANGES }),
+    ...escapeDeep({ ...shownRun(run), changes: NO_CHANGES }),
     notices: briefNotices([...run.notices, ...leftNotice(run)]),
     cwd: run.cwd === null ? null : brief(run.cwd, PATH_CHARS_MAX),
     tools: escapeDeep(Object.fromEntries(Object.entries(run.tools).slice(0, TOOLS_MAX))),
@@ -180,8 +181,9 @@ const LEFT_NAMED_MAX = 3;
  * Names what stayed on the executor and is in no other notice: a model may try to run one of them
  * here next.
  */
-function leftNotice({ changes, notices, executed_on: node }: RunReport): string[] {
-  const unexplained = changes.left_there.filter((left) => !isExplained(left, notices));
+function leftNotice({ changes, notice_facts: facts, executed_on: node }: RunReport): string[] {
+  const explained = facts?.explained_paths ?? [];
+  const unexplained = changes.left_there.filter(({ path }) => !explained.includes(path));
   const count = unexplained.length + (changes.more?.left_there ?? 0);
   if (count === 0) return [];
 

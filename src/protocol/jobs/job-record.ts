@@ -10,7 +10,7 @@ import {
   RESULT_FIELDS,
 } from './result-fields.ts';
 import { ARCH_NAMES, OS_NAMES } from '../mesh/facts.ts';
-import { changesSchema } from '../sync/changes.ts';
+import { changesSchema, LEFT_THERE_MAX, leftThereSchema } from '../sync/changes.ts';
 import { ATTEMPTS_MAX, jobIdSchema, REASON_CHARS_MAX } from './jobs.ts';
 import { PATH_CHARS_MAX, PORTS_MAX, portSchema } from './job-spec.ts';
 import { SUBMITTER_CHARS_MAX } from '../limits.ts';
@@ -106,6 +106,17 @@ const errorSchema = z.object({
   kind: z.enum(['node_down', 'changes_wait', 'changes_missing']).optional(),
 });
 export type JobError = z.infer<typeof errorSchema>;
+
+/** What meshwork itself needs to know of a job's notices. Users are not shown it. */
+const noticeFactsSchema = z.object({
+  /** The notices that tell the user to run `apply` or `wait` for this job. */
+  remedies: z.array(text).max(NOTICES_MAX).optional(),
+  /** The paths of `changes.left_there` of which a notice says why they stayed, and how they come. */
+  explained_paths: z.array(leftThereSchema.shape.path).max(LEFT_THERE_MAX).optional(),
+  /** How many notices had no room. The last line of the list then only says this number. */
+  omitted: z.int().positive().optional(),
+});
+export type NoticeFacts = z.infer<typeof noticeFactsSchema>;
 
 /** The schemas that the `type` of each row in RESULT_FIELDS refers to. */
 const TYPES = {
@@ -217,6 +228,7 @@ export const jobRecordSchema = z.object({
    * not open. Users are not shown this field.
    */
   port_notice: text.optional(),
+  notice_facts: noticeFactsSchema.optional(),
   /** Ctrl-Z has stopped its command. Only its executor knows that. */
   stopped: z.literal(true).optional(),
   /**

@@ -78,6 +78,13 @@ const REASON_CODES = [
 const reasonSchema = z.object({
   code: z.enum(REASON_CODES),
   text: z.string().max(REASON_CHARS_MAX),
+  /**
+   * Set if the text reads otherwise than most texts of its code. A `predicate` follows the node's
+   * name, and a `clause` has a subject of its own.
+   */
+  grammar: z.enum(['predicate', 'clause']).optional(),
+  /** With `tool_missing`: the program. */
+  tool: z.string().max(TOOL_CHARS_MAX).optional(),
 });
 export type Reason = z.infer<typeof reasonSchema>;
 

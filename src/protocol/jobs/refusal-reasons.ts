@@ -5,6 +5,17 @@ export function reasonOf(code: Reason['code'], text: string): Reason {
   return { code, text: bounded(text, REASON_CHARS_MAX) };
 }
 
+/** A reason whose text follows the node's name, although most texts of its code do not. */
+export const predicateOf = (code: Reason['code'], text: string): Reason => ({
+  ...reasonOf(code, text),
+  grammar: 'predicate',
+});
+
+export const missingToolReason = (tool: string): Reason => ({
+  ...reasonOf('tool_missing', `has no ${tool}, which the command runs`),
+  tool,
+});
+
 /**
  * Cuts a list to the REASONS_MAX that a message may carry. The last reason then counts the others.
  */

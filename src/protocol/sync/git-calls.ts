@@ -99,6 +99,12 @@ export const gitCallSchema = z.object({
 });
 
 /**
+ * What `failed` is if the node has no git. Every release sends these very characters, so they are a
+ * code of the protocol, and must not be reworded.
+ */
+export const FAILED_WITHOUT_GIT = 'git is not on PATH';
+
+/**
  * `bytes` is the size of the answer's whole body, which is a pack or JSON. Its first piece comes at
  * once.
  */

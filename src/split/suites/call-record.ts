@@ -26,6 +26,8 @@ export class CallRecord {
   unsplit: Unsplit | null = null;
   /** As in `CallResult`. */
   aloneMs: number | null = null;
+  /** As in `CallResult`. */
+  explainedPaths: CallResult['explainedPaths'];
   readonly #notices = new Set<string>();
 
   /** Each notice is told once. */
@@ -43,6 +45,7 @@ export class CallRecord {
       noun: this.suite?.noun ?? 'file',
       units: this.suite?.units.length ?? unitsWithCases.size,
       notices,
+      explainedPaths: this.explainedPaths,
       parts: this.parts,
       changes: this.runs.reduce((all, { changes }) => joinedChanges(all, changes), NO_CHANGES),
       aloneMs: this.aloneMs,

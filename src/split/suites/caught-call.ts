@@ -352,6 +352,7 @@ export class CaughtCall {
     const run = await this.#newBatch().start(request).ended;
     this.#record.runs.push(run);
     this.#record.notify(...run.notices);
+    this.#record.explainedPaths = run.notice_facts?.explained_paths;
 
     return this.#stoppedBy === null ? verdictOfJob(run) : this.#cancelled();
   }

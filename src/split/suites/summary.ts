@@ -35,6 +35,7 @@ export function summaryOf(calls: readonly NotedCall[], cwd: string, tookMs: numb
   const hasCounts = results.some((result) => result.cases !== null);
   const tests = hasCounts ? testsOf(cases) : undefined;
   const error = results.find((result) => result.error !== undefined)?.error;
+  const explained = results.flatMap(({ explainedPaths = [] }) => explainedPaths);
 
   const facts: SplitFacts = {
     notices: [...notices],
@@ -43,6 +44,7 @@ export function summaryOf(calls: readonly NotedCall[], cwd: string, tookMs: numb
     route: verdictLineOf(calls, places, tests, tookMs),
     auto_routed: true,
     ...(error === undefined ? {} : { error }),
+    ...(explained.length === 0 ? {} : { notice_facts: { explained_paths: explained } }),
     ...(tests === undefined ? {} : { tests }),
     parts: results.flatMap(({ parts }) => parts),
   };

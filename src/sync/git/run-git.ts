@@ -34,7 +34,9 @@ const NO_HOOKS = ['-c', 'core.fsmonitor=false', '-c', 'core.hooksPath=/dev/null'
 const HOOKED_COMMAND =
   /^(?:init|update-ref|symbolic-ref|reflog|update-index|read-tree|write-tree)$/;
 
-export type GitResult = Result<{ readonly stdout: Buffer }, string>;
+export type GitResult = Result<{ readonly stdout: Buffer }, string> & {
+  readonly isGitMissing?: true;
+};
 
 export interface GitStreams {
   /**
@@ -46,8 +48,6 @@ export interface GitStreams {
   readonly output?: number;
   readonly timeoutMs?: number;
 }
-
-export const GIT_IS_MISSING = 'git is not on PATH';
 
 /** Runs git in one work tree. Failures are returned as texts for people, never thrown. */
 export interface Git {
@@ -162,7 +162,7 @@ function runGit(
       if (stderr.length < STDERR_BYTES_MAX) stderr += piece.toString('utf8');
     });
 
-    child.on('error', (error) => settle(err(whyNotStarted(error))));
+    child.on('error', (error) => settle(startFailure(error)));
     child.on('close', (code, signal) => {
       if (code === 0) settle(ok({ stdout: Buffer.concat(pieces) }));
       else settle(err(whyFailed(signal, stderr)));
@@ -170,8 +170,10 @@ function runGit(
   });
 }
 
-const whyNotStarted = (error: Error): string =>
-  systemCodeOf(error) === 'ENOENT' ? GIT_IS_MISSING : `git can't be started: ${messageOf(error)}`;
+function startFailure(error: Error): GitResult {
+  if (systemCodeOf(error) === 'ENOENT') return { ...err('git is not on PATH'), isGitMissing: true };
+  return err(`git can't be started: ${messageOf(error)}`);
+}
 
 function whyFailed(signal: NodeJS.Signals | null, stderr: string): string {
   if (signal !== null) return `git was ended by ${signal}`;

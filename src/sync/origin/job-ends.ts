@@ -64,6 +64,7 @@ export interface ReturnResult {
   /** What has become of the missing changes. Absent if that is not known. */
   readonly fate?: { readonly kind: 'lost' } | { readonly kind: 'waiting'; readonly job: JobId };
   readonly advice?: RoundOutcome['advice'];
+  readonly noticeFacts?: RoundOutcome['noticeFacts'];
 }
 
 type MissingChanges = Required<Pick<ReturnResult, 'missing' | 'fate'>>;
@@ -314,6 +315,7 @@ function demandAtEnd({ terms, sinceMs }: TreeJob, outcome: Outcome): Demand {
 const resultSoFar = (job: TreeJob, outcome: Outcome): ReturnResult => ({
   changes: job.changes,
   notices: [...notSentNotices(job, outcome), ...job.notices],
+  noticeFacts: job.noticeFacts,
   missing: null,
 });
 
@@ -321,7 +323,7 @@ const resultSoFar = (job: TreeJob, outcome: Outcome): ReturnResult => ({
 function withFault(
   result: ReturnResult,
   { job, terms: { nodeName } }: TreeJob,
-  { code, message }: RoundFault,
+  { code, message, remedyFor }: RoundFault,
 ): ReturnResult {
   if (code === 'gone') return { ...result, ...lostChanges(nodeName, message) };
 
@@ -333,7 +335,8 @@ function withFault(
 
   if (code === 'paused') {
     const notice = `what it changed stays on ${nodeName} for now, since ${message}`;
-    return { ...result, notices: [...result.notices, notice] };
+    const noticeFacts = [...(result.noticeFacts ?? []), { notice, remedyFor }];
+    return { ...result, notices: [...result.notices, notice], noticeFacts };
   }
 
   const why = `it could not be brought here (${message})`;

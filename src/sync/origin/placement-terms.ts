@@ -6,6 +6,7 @@ import {
   SENT_ANYWHERE,
   type StaysHere,
   type WorkspaceTerms,
+  type WhyAvoided,
 } from '../../commands/rules/placement-request.ts';
 import type { Purpose } from '../../commands/rules/purpose.ts';
 import { pathsOf, PLACEHOLDER } from '../../commands/rules/shell/word-paths.ts';
@@ -110,14 +111,18 @@ function refusalOfDependencies(
   return prepare.ok ? null : { code: prepare.error.code, text: prepare.error.message };
 }
 
-function whyAvoided(facts: PlacementFacts, node: NodeId, neededBuild?: string): string | null {
+function whyAvoided(facts: PlacementFacts, node: NodeId, neededBuild?: string): WhyAvoided | null {
   const whyNotSent =
     costsOf(facts.scanned, node).pauseReason ?? whyTooLarge(facts, transferTo(facts, node));
-  if (whyNotSent !== null) return whyNotSent;
+  if (whyNotSent !== null) return { text: whyNotSent };
 
-  if (neededBuild !== undefined && !facts.canUseBuilds(node))
-    return `lacks ${neededBuild}, which the command names and which was built for this machine`;
-  return facts.installDifferences.get(node) ?? null;
+  if (neededBuild !== undefined && !facts.canUseBuilds(node)) {
+    const text = `lacks ${neededBuild}, which the command names and which was built for this machine`;
+    return { text, grammar: 'predicate' };
+  }
+
+  const difference = facts.installDifferences.get(node) ?? null;
+  return difference === null ? null : { text: difference };
 }
 
 /** Names ignored files too large for automatic routing to send, unless a node has newer ones. */

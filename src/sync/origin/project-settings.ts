@@ -154,11 +154,11 @@ export async function readProjectSettings(root: string): Promise<ProjectSettings
   throw refusalFor(settings.error);
 }
 
+export const SETTINGS_REMEDY =
+  'Correct it and try again: config/meshwork-project.example.toml of the package shows every setting';
+
 const refusalFor = (what: string): MeshError =>
-  new MeshError(
-    'bad_config',
-    `${what} Nothing was sent or run. Correct it and try again: config/meshwork-project.example.toml of the package shows every setting`,
-  );
+  new MeshError('bad_config', `${what} Nothing was sent or run. ${SETTINGS_REMEDY}`);
 
 /**
  * Reads the locks, which every job of a project needs, also one that sends no files and so needs no

@@ -5,7 +5,12 @@ import { type Changes, isUnchanged, joinedChanges } from '../../protocol/sync/ch
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { pinsProject } from '../rules/newest-products.ts';
 import type { Project } from '../thread/executor-interface.ts';
-import type { RoundOutcome, RoundRequest, TreeTerms } from '../thread/origin-interface.ts';
+import type {
+  NoticeFact,
+  RoundOutcome,
+  RoundRequest,
+  TreeTerms,
+} from '../thread/origin-interface.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import type { DueRound } from './round-request.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
@@ -106,19 +111,20 @@ export class RoundRecords {
   #updateJobs(round: FinishedRound): void {
     const { jobs, projects } = this.#options;
     const { terms, outcome } = round;
-    const notices = [...outcome.notices, ...pauseNoticesForResults(round)];
-    const hasNews = !isUnchanged(outcome.changes) || notices.length > 0;
+    const news = newsOf(round);
+    const hasNews = !isUnchanged(news.changes) || news.notices.length > 0;
     if (hasNews) projects.noteApplied(terms.scan.project);
 
     for (const job of round.jobs) {
       // A job that ended during the round needs another round.
       const isFinalRound = hasSettledTree(round) && !ranDuring(job, outcome);
       if (isFinalRound) {
-        const change = afterFinalRound(job, outcome, notices);
+        const change = afterFinalRound(job, outcome, news);
         if (hasNews || outcome.hasPending) jobs.update(job, change);
         else jobs.updateInMemory(job, change);
       } else if (hasNews) {
-        jobs.update(job, withNews(job, { ...outcome.changes, left_there: [] }, notices));
+        const changes = { ...news.changes, left_there: [] };
+        jobs.update(job, withNews(job, { ...news, changes }));
       }
     }
   }
@@ -156,20 +162,37 @@ function pauseNoticesForResults(round: FinishedRound): string[] {
   return round.jobs.every(({ notices }) => notices.includes(notice)) ? [] : [notice];
 }
 
-function withNews(job: TreeJob, changes: Changes, notices: readonly string[]): Partial<TreeJob> {
+/** What a round adds to the results of its jobs. */
+interface News {
+  readonly changes: Changes;
+  readonly notices: readonly string[];
+  readonly noticeFacts: readonly NoticeFact[];
+}
+
+function newsOf(round: FinishedRound): News {
+  const { changes, notices, noticeFacts = [], fault } = round.outcome;
+  const pauseNotices = pauseNoticesForResults(round);
+  const pauseFacts = pauseNotices.map((notice) => ({ notice, remedyFor: fault?.remedyFor }));
   return {
-    changes: joinedChanges(job.changes, changes),
-    notices: [...new Set([...job.notices, ...notices])].slice(-NOTICES_MAX),
+    changes,
+    notices: [...notices, ...pauseNotices],
+    noticeFacts: [...noticeFacts, ...pauseFacts],
   };
 }
 
-function afterFinalRound(
-  job: TreeJob,
-  outcome: RoundOutcome,
-  notices: readonly string[],
-): Partial<TreeJob> {
+function withNews(job: TreeJob, news: News): Partial<TreeJob> {
+  const notices = [...new Set([...job.notices, ...news.notices])].slice(-NOTICES_MAX);
+  const allFacts = [...(job.noticeFacts ?? []), ...news.noticeFacts];
+  const noticeFacts = notices.flatMap(
+    (text) => allFacts.find(({ notice }) => notice === text) ?? [],
+  );
+  return { changes: joinedChanges(job.changes, news.changes), notices, noticeFacts };
+}
+
+function afterFinalRound(job: TreeJob, outcome: RoundOutcome, news: News): Partial<TreeJob> {
+  const notices = [...news.notices, ...unmatchedNotices(job, outcome)];
   return {
-    ...withNews(job, outcome.changes, [...notices, ...unmatchedNotices(job, outcome)]),
+    ...withNews(job, { ...news, notices }),
     stage: outcome.hasPending ? 'partly returned' : 'returned',
   };
 }

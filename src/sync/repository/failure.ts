@@ -6,6 +6,12 @@ import { messageOf, systemCodeOf } from '../../util/index.ts';
  */
 export class GitFailure extends Error {}
 
+/** One of the two nodes has no git, so that all repositories fail alike. */
+export class MissingGit extends GitFailure {}
+
+export const failureOfRun = (run: { error: string; isGitMissing?: true }): GitFailure =>
+  run.isGitMissing === true ? new MissingGit(run.error) : new GitFailure(run.error);
+
 /**
  * Describes a failure of git or of the disk. It rethrows all other errors, which are bugs of this
  * program.

@@ -15,6 +15,7 @@ import { closing } from '../../platform/files/descriptors.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import {
   type GitAnswer,
+  FAILED_WITHOUT_GIT,
   gitCallSchema,
   gitDeltaSchema,
   type GitFingerprints,
@@ -38,7 +39,7 @@ import {
   stashIdsOf,
   withDelta,
 } from '../rules/git-state.ts';
-import { describeFailure, GitFailure } from './failure.ts';
+import { describeFailure, GitFailure, MissingGit } from './failure.ts';
 import { listAfresh } from './fresh-listing.ts';
 import { digestOf, readPiece } from './git-files.ts';
 import { applyDelta, endRebase, refreshIndex } from './move-refs.ts';
@@ -143,7 +144,8 @@ export class GitEndpoint {
       this.#lastSucceeded = id;
       return served;
     } catch (error) {
-      return { value: { failed: describeFailure(error).slice(0, ERROR_CHARS_MAX) }, body: NO_BODY };
+      const failed = error instanceof MissingGit ? FAILED_WITHOUT_GIT : describeFailure(error);
+      return { value: { failed: failed.slice(0, ERROR_CHARS_MAX) }, body: NO_BODY };
     }
   }
 

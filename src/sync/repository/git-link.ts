@@ -7,9 +7,10 @@ import {
   type gitCallSchema,
   type GitRequest,
   GIT_PIECE_BYTES,
+  FAILED_WITHOUT_GIT,
   gitAnswerSchema,
 } from '../../protocol/sync/git-calls.ts';
-import { GitFailure } from './failure.ts';
+import { GitFailure, MissingGit } from './failure.ts';
 import { readPiece, withFile } from './git-files.ts';
 
 /** Reaches `GitEndpoint.serve` there, and throws if the link is lost. */
@@ -151,9 +152,10 @@ export class GitLink {
       throw new LinkLost('the link is lost', { cause });
     });
     const answer = this.#parse(gitAnswerSchema, reply.value);
-    if ('failed' in answer)
-      throw new GitFailure(`on ${this.#nodeName}, ${escapeControls(answer.failed)}`);
-    return { bytes: answer.bytes, piece: reply.body };
+    if (!('failed' in answer)) return { bytes: answer.bytes, piece: reply.body };
+
+    const message = `on ${this.#nodeName}, ${escapeControls(answer.failed)}`;
+    throw answer.failed === FAILED_WITHOUT_GIT ? new MissingGit(message) : new GitFailure(message);
   }
 
   #parse<T>(schema: z.ZodType<T>, value: unknown): T {

@@ -4,14 +4,13 @@
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import { childPath } from '../../protocol/sync/tree-path.ts';
 import type { StoredMap } from '../files/stored-map.ts';
-import { GIT_IS_MISSING } from '../git/run-git.ts';
 import { type GitState, withDelta } from '../rules/git-state.ts';
 import { foldersAbove, type MaybeEntry } from '../rules/round/path-states.ts';
 import { AgreedStates, type Agreement, type GitAgreed } from './agreed-states.ts';
 import type { CommittedFile } from './committed-files.ts';
 import type { Destination, ExchangeContext, ScannedRepository } from './exchange-context.ts';
 import { Exchange } from './exchange.ts';
-import { describeFailure } from './failure.ts';
+import { describeFailure, MissingGit } from './failure.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { type GitCall, GitLink, LinkLost } from './git-link.ts';
 import { beforeOf, type GitChange, shownGit } from './git-shelf.ts';
@@ -289,19 +288,20 @@ export class GitRound {
         await step(exchange);
       } catch (error) {
         if (error instanceof LinkLost) throw error.cause;
-        this.#giveUp(exchange, failureKey, describeFailure(error));
+        this.#giveUp(exchange, failureKey, error);
       }
     }
   }
 
-  #giveUp(exchange: Exchange, failureKey: string, why: string): void {
+  #giveUp(exchange: Exchange, failureKey: string, error: unknown): void {
+    const why = describeFailure(error);
     const { here, nodeName } = this.#options;
     this.#running.delete(exchange);
     const hasFailedBefore = here.lastEventMs.has(failureKey);
     here.lastEventMs.set(hasFailedBefore ? repeatedFailureOf(failureKey) : failureKey, Date.now());
 
     // Without git, all repositories fail alike, and one notice is enough for them.
-    const what = why.endsWith(GIT_IS_MISSING) ? '.git' : shownGit(exchange.folder);
+    const what = error instanceof MissingGit ? '.git' : shownGit(exchange.folder);
     this.#notifyOnce(`${what} is not kept alike with ${nodeName}, only the files are: ${why}`);
   }
 

@@ -8,7 +8,7 @@ import { bufferOf, lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { type GitDirs, gitDirsOf } from '../git/git-folders.ts';
 import { createGit } from '../git/run-git.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
-import { GitFailure } from './failure.ts';
+import { failureOfRun, GitFailure } from './failure.ts';
 import { Repository } from './repository.ts';
 
 export interface GitEndpointOptions {
@@ -113,7 +113,7 @@ export class Repositories {
     const init = side === 'there' ? ['init', '-q', '--template='] : ['init', '-q'];
     const formats = { GIT_DEFAULT_HASH: format, GIT_DEFAULT_REF_FORMAT: 'files' };
     const made = await createGit(textOfBytes(workTree), env).run(init, formats);
-    if (!made.ok) throw new GitFailure(made.error);
+    if (!made.ok) throw failureOfRun(made);
 
     this.#known.delete(folder);
     return this.get(folder);

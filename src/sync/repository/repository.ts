@@ -31,7 +31,7 @@ import {
   SYMBOLIC,
   textOf,
 } from '../rules/git-state.ts';
-import { GitFailure } from './failure.ts';
+import { GitFailure, failureOfRun } from './failure.ts';
 import { GitFiles, type Parsed } from './git-files.ts';
 import { SettingsFiles } from './settings-files.ts';
 import { isRefThatTravels, type Scan, StateReader } from './state-reader.ts';
@@ -177,7 +177,7 @@ export class Repository {
    */
   async run(args: readonly string[], options: RunOptions = {}): Promise<string> {
     const ran = await this.tryRun(args, options);
-    if (!ran.ok) throw new GitFailure(ran.error);
+    if (!ran.ok) throw failureOfRun(ran);
     return ran.value.stdout.toString('latin1');
   }
 
@@ -367,7 +367,7 @@ export class Repository {
       throw new GitFailure("its index can't be read");
     const run: Git['run'] = (args, env = {}) => this.tryRun(args, { env });
     const read = await readGitIndex(this.gitDirs.own, { run }, scan.format);
-    if (!read.ok) throw new GitFailure(read.error);
+    if (!read.ok) throw failureOfRun(read);
     return read.value;
   }
 

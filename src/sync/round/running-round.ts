@@ -76,6 +76,7 @@ export function outcomeOf(
   conclusion: Conclusion,
   fault: RoundFault | null,
 ): RoundOutcome {
-  const { changes, notices, advice, sent, runningJobs: running } = report;
-  return { atMs, ...conclusion, fault, changes, notices: [...notices], advice, sent, running };
+  const { changes, advice, noticeFacts, sent, runningJobs: running } = report;
+  const notices = [...report.notices];
+  return { atMs, ...conclusion, fault, changes, notices, advice, noticeFacts, sent, running };
 }

@@ -36,9 +36,9 @@ import { sectionsOfAgreed } from '../endpoint/list-sections.ts';
 export class RoundError extends Error {
   readonly fault: RoundFault;
 
-  constructor(code: RoundFault['code'], message: string) {
+  constructor(code: RoundFault['code'], message: string, more?: Pick<RoundFault, 'remedyFor'>) {
     super(message);
-    this.fault = { code, message };
+    this.fault = { code, message, ...more };
   }
 }
 

@@ -233,6 +233,17 @@ export interface RoundFault {
    */
   readonly code: WsFailure | ScanRefusal['code'] | 'away' | 'locked' | 'paused' | 'gone';
   readonly message: string;
+  /** The job for which the message tells the user to run `apply`. */
+  readonly remedyFor?: string | undefined;
+}
+
+/** What the records of jobs need to know of a notice of a round. */
+export interface NoticeFact {
+  readonly notice: string;
+  /** The job for which it tells the user to run `apply`. */
+  readonly remedyFor?: string | undefined;
+  /** The paths, as text, of which it says why they stayed on the node, and how they come. */
+  readonly explainedPaths?: readonly string[];
 }
 
 /**
@@ -254,6 +265,7 @@ export interface RoundOutcome {
   readonly notices: readonly string[];
   /** The notices that ask the user to run `apply`. They are outdated as soon as it has run. */
   readonly advice?: readonly string[];
+  readonly noticeFacts?: readonly NoticeFact[];
   /** Notices for starting jobs, about what they do not get. */
   readonly startNotices: readonly string[];
   /**

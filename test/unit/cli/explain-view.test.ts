@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { explainView } from '../../../src/cli/explain-command.ts';
+import { noNodeText } from '../../../src/jobs/rules/scheduling/route-text.ts';
 import type { ExplainReport } from '../../../src/client/types.ts';
 
 const HOSTILE = 'x\u001B[2J\u202Ey';
@@ -79,6 +80,7 @@ describe('the text of explain', () => {
     const view = explainView({
       ...report,
       route: `here: \`make\` is heavy, but stays here because ${text}`,
+      kept_here_by: text,
       rejected,
     });
     expect(view.split(text)).toHaveLength(2);
@@ -122,13 +124,13 @@ describe('the text of explain', () => {
   });
 
   test('the text of explain says why nothing can run it, in place of candidates', () => {
-    const view = explainView(nowhere('none has a gpu'));
-    expect(view).toContain('runs on no node: none has a gpu.');
+    const view = explainView({ ...nowhere('no node is called tower'), rejected: [] });
+    expect(view).toContain('runs on no node: no node is called tower.');
     expect(view).not.toContain('candidates');
   });
 
   test("the text of explain keeps an error's list of reasons out of its first line", () => {
-    const view = explainView(nowhere('none can, so nothing ran:\n  desk: has no gpu'));
-    expect(view).toMatch(/^This command runs on no node: none can\.\n\nclass/);
+    const view = explainView(nowhere(noNodeText(['  desk: has no gpu'])));
+    expect(view).toMatch(/^This command runs on no node: no node can take this command\.\n\nclass/);
   });
 });

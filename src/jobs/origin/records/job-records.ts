@@ -34,9 +34,9 @@ import type { AttemptPlace, JobResult, JobStatus } from '../../rules/scheduling/
 import type { OutputBytes } from '../origin-streams.ts';
 import type { JobFacts, Loss, RecordContext } from './record-context.ts';
 import {
-  boundedNotices,
   noticesOfResult,
   withNotices,
+  withNoticesOfRounds,
   withoutApplyAdvice,
 } from './record-notices.ts';
 import { repeatInfoOf } from './repeat-info.ts';
@@ -46,7 +46,7 @@ export function recordOf(result: JobResult, context: RecordContext): JobRecord {
   const place = 'place' in result ? result.place : null;
   const end = endOf(result, context);
   const ended = result.kind === 'ended' ? result.ended : null;
-  return {
+  const record: JobRecord = {
     ...recordOfSubmission(context),
     finished_ms: context.finishedMs,
     state: 'finished',
@@ -54,7 +54,6 @@ export function recordOf(result: JobResult, context: RecordContext): JobRecord {
     signal: end.signal,
     reason: end.reason,
     error: boundedError(end) ?? outputLossError(result, context),
-    notices: boundedNotices(noticesOfResult(result, context)),
     ...placeFields(place, context),
     attempt: Math.min(result.attempts, ATTEMPTS_MAX),
     attempts: result.attempts,
@@ -69,6 +68,7 @@ export function recordOf(result: JobResult, context: RecordContext): JobRecord {
     duration_ms: Math.round(ended?.duration_ms ?? 0),
     ...pickFields(MEASURED_FIELDS, ended),
   };
+  return withNotices(record, noticesOfResult(result, context));
 }
 
 /**
@@ -76,21 +76,18 @@ export function recordOf(result: JobResult, context: RecordContext): JobRecord {
  * @param status the scheduler's; null while the project is being read
  */
 export function liveRecordOf(status: JobStatus | null, facts: JobFacts, nowMs: number): JobRecord {
-  const submitted = { ...recordOfSubmission(facts), notices: boundedNotices(facts.notices) };
+  const submitted = withNotices(recordOfSubmission(facts), facts.notices);
   if (status === null)
     return { ...submitted, state: 'preparing', detail: 'reads what placement needs to know' };
 
   const { place, isSent } = status;
   const sentAttempts = isSent ? status.attempt : status.attempt - 1;
+  const rerunNotices = status.reruns.map((text) => `${text}; it is run again`);
   return {
-    ...submitted,
+    ...withNotices(submitted, rerunNotices),
     state: RECORD_STATES[status.state],
     detail: bounded(status.detail, NOTICE_CHARS_MAX),
     queue_position: status.queuePosition,
-    notices: boundedNotices([
-      ...facts.notices,
-      ...status.reruns.map((text) => `${text}; it is run again`),
-    ]),
     ...placeFields(place, facts),
     // The directory on the executor is known only once the files are there.
     ...(isSent ? {} : { cwd: null }),
@@ -135,20 +132,16 @@ export function lateRecordOf(
   ended: JobEnded,
   { finishedMs, cancelAsked }: Pick<RecordContext, 'finishedMs' | 'cancelAsked'>,
 ): JobRecord {
-  const stillValidNotices = withoutApplyAdvice(record).notices;
+  const notice = 'how it ended was unknown at first and came to be known later';
   const end = lateEndOf(ended, place, record.origin, cancelAsked);
   return {
-    ...record,
+    ...withNotices(withoutApplyAdvice(record), [notice]),
     finished_ms: finishedMs,
     late: true,
     return_code: end.returnCode,
     signal: end.signal,
     reason: end.reason,
     error: boundedError(end),
-    notices: boundedNotices([
-      ...stillValidNotices,
-      'how it ended was unknown at first and came to be known later',
-    ]),
     stdout_bytes: ended.stdout_bytes,
     stderr_bytes: ended.stderr_bytes,
     truncated: ended.truncated,
@@ -184,9 +177,9 @@ export function returningRecordOf(ended: JobRecord, detail: string): JobRecord {
 
 /** Completes a record with what came back from the job's tree. */
 export function withChanges(record: JobRecord, returned: ReturnResult): JobRecord {
-  const { changes, notices } = returned;
+  const { changes } = returned;
   const error = record.error ?? missingChangesError(record.job, returned);
-  return { ...withNotices(record, notices), error, changes, finished_ms: Date.now() };
+  return withNoticesOfRounds({ ...record, error, changes, finished_ms: Date.now() }, returned);
 }
 
 function missingChangesError(job: JobId, { missing, fate }: ReturnResult): JobError | null {

@@ -4,12 +4,14 @@ import type { StaysHere } from '../../../commands/rules/placement-request.ts';
 import {
   type JobRecord,
   NOTICE_CHARS_MAX,
+  type NoticeFacts,
   NOTICES_MAX,
 } from '../../../protocol/jobs/job-record.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { JobEnded, Outcome } from '../../../protocol/jobs/jobs.ts';
+import type { ReturnResult } from '../../../sync/index.ts';
 import { bounded, countOf, escapeControls, holdsPath } from '../../../util/index.ts';
-import { hasPendingChanges, isAdviceOn } from '../../rules/node-away-text.ts';
+import { hasPendingChanges } from '../../rules/node-away-text.ts';
 import type { AttemptPlace, JobResult } from '../../rules/scheduling/origin-job.ts';
 import type { RecordContext } from './record-context.ts';
 
@@ -117,17 +119,61 @@ export function otherFolderNotices(
   return [`${text}. \`git init\` or \`--sync .\` sends yours`];
 }
 
-export const withNotice = (record: JobRecord, notice: string): JobRecord => ({
+const asRecorded = (notice: string): string => bounded(notice, NOTICE_CHARS_MAX);
+
+/** Shortens long notices. If there are too many, the last line says how many are left out. */
+export function withNotices(record: JobRecord, added: readonly string[]): JobRecord {
+  const omittedBefore = record.notice_facts?.omitted ?? 0;
+  const listed = omittedBefore === 0 ? record.notices : record.notices.slice(0, -1);
+  const all = [...listed, ...added.map(asRecorded)];
+  if (omittedBefore === 0 && all.length <= NOTICES_MAX) return { ...record, notices: all };
+
+  const shown = all.slice(0, NOTICES_MAX - 1);
+  const omitted = omittedBefore + all.length - shown.length;
+  const notices = [...shown, `and ${omitted} more notices`];
+  return withFacts({ ...record, notices }, { omitted });
+}
+
+/** Adds notices that tell the user to run `apply` or `wait` for this job. */
+export const withRemedies = (record: JobRecord, remedies: readonly string[]): JobRecord =>
+  withKnownRemedies(withNotices(record, remedies), remedies);
+
+/** Adds the notices of the job's rounds. The record must have their changes already. */
+export function withNoticesOfRounds(
+  record: JobRecord,
+  { notices, noticeFacts = [] }: Pick<ReturnResult, 'notices' | 'noticeFacts'>,
+): JobRecord {
+  const told = withNotices(record, notices);
+  const facts = noticeFacts.filter(({ notice }) => told.notices.includes(asRecorded(notice)));
+
+  const remedies = facts.filter(({ remedyFor }) => remedyFor === record.job);
+  const withRemediesKnown = withKnownRemedies(
+    told,
+    remedies.map(({ notice }) => notice),
+  );
+
+  const named = facts.flatMap(({ explainedPaths = [] }) => explainedPaths);
+  const leftPaths = record.changes?.left_there.map(({ path }) => path) ?? [];
+  const explained = leftPaths.filter((path) => named.includes(path));
+  if (explained.length === 0) return withRemediesKnown;
+  return withFacts(withRemediesKnown, { explained_paths: explained });
+}
+
+/** Notes that these notices are remedies, as far as the record had room for them. */
+function withKnownRemedies(record: JobRecord, added: readonly string[]): JobRecord {
+  if (added.length === 0) return record;
+  const known = [...(record.notice_facts?.remedies ?? []), ...added.map(asRecorded)];
+  return withFacts(record, { remedies: record.notices.filter((one) => known.includes(one)) });
+}
+
+const withFacts = (record: JobRecord, facts: NoticeFacts): JobRecord => ({
   ...record,
-  notices: boundedNotices([...record.notices, notice]),
+  notice_facts: { ...record.notice_facts, ...facts },
 });
 
-export const withNotices = (record: JobRecord, notices: readonly string[]): JobRecord =>
-  notices.reduce(withNotice, record);
-
 export function withoutNotices(record: JobRecord, outdated: readonly string[]): JobRecord {
-  const asRecorded = outdated.map((notice) => bounded(notice, NOTICE_CHARS_MAX));
-  return { ...record, notices: record.notices.filter((notice) => !asRecorded.includes(notice)) };
+  const dropped = outdated.map(asRecorded);
+  return { ...record, notices: record.notices.filter((notice) => !dropped.includes(notice)) };
 }
 
 /**
@@ -135,20 +181,8 @@ export function withoutNotices(record: JobRecord, outdated: readonly string[]): 
  * follows.
  */
 export function withoutApplyAdvice(record: JobRecord): JobRecord {
-  return {
-    ...record,
-    error: hasPendingChanges(record) ? null : record.error,
-    notices: record.notices.filter((notice) => !isAdviceOn(record.job, notice)),
-  };
-}
-
-/** Shortens long notices. If there are too many, the last one says how many are left out. */
-export function boundedNotices(notices: readonly string[]): string[] {
-  const shown = notices.slice(0, NOTICES_MAX).map((notice) => bounded(notice, NOTICE_CHARS_MAX));
-  if (notices.length <= NOTICES_MAX) return shown;
-
-  // If the list was shortened before, its last line stands for several notices.
-  const lastLine = shown.pop() ?? '';
-  const countInLastLine = Number(/^and (\d+) more notices$/.exec(lastLine)?.[1] ?? 1);
-  return [...shown, `and ${notices.length - NOTICES_MAX + countInLastLine} more notices`];
+  const error = hasPendingChanges(record) ? null : record.error;
+  const remedies = record.notice_facts?.remedies ?? [];
+  if (remedies.length === 0) return { ...record, error };
+  return withFacts(withoutNotices({ ...record, error }, remedies), { remedies: [] });
 }

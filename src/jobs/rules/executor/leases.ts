@@ -1,7 +1,7 @@
 // A lease begins with `job.reserve`, and is used up by `job.start`. If the project's files are sent
 // first, the lease is renewed until they are in place.
 import type { JobMessageOf, Reason } from '../../../protocol/jobs/jobs.ts';
-import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
+import { predicateOf, reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { AttemptOf, AttemptTable } from './attempt-table.ts';
 import type { LeaseInput } from '../../../sync/rules/sync-events.ts';
 
@@ -66,5 +66,5 @@ export function startRefusal(
   }
   return isReady
     ? null
-    : reasonOf('sync', "was told to start before the project's files were in place");
+    : predicateOf('sync', "was told to start before the project's files were in place");
 }

@@ -13,7 +13,12 @@ import {
   whatKeepsHere,
 } from '../../../commands/rules/placement-request.ts';
 import { missingToolReasons, platformReasons, requirementReasons } from './requirements.ts';
-import { drainedReason, isKnownReason, reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
+import {
+  drainedReason,
+  isKnownReason,
+  predicateOf,
+  reasonOf,
+} from '../../../protocol/jobs/refusal-reasons.ts';
 
 export interface PlacementContext {
   readonly nodes: readonly Candidate[];
@@ -127,11 +132,11 @@ function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
 
   const needsOwnPath = workspace?.needsOwnPath ?? null;
   if (needsOwnPath !== null && !node.ownPaths)
-    reasons.push(reasonOf('sync', `has the project at another path, and ${needsOwnPath}`));
+    reasons.push(predicateOf('sync', `has the project at another path, and ${needsOwnPath}`));
 
   const missingProducts = workspace?.whyAvoided(node.id) ?? null;
-  if (missingProducts !== null && missingProducts !== whyStay?.text)
-    reasons.push(reasonOf('products', missingProducts));
+  if (missingProducts !== null && missingProducts.text !== whyStay?.text)
+    reasons.push({ ...missingProducts, ...reasonOf('products', missingProducts.text) });
   return reasons;
 }
 
@@ -159,7 +164,7 @@ function imagesReasons(
     if (against.length > 0) return [];
   }
   return [
-    reasonOf(
+    predicateOf(
       'products',
       `lacks the project's images, which are on ${name}: name it to build them there, too`,
     ),

@@ -2,7 +2,7 @@
 // what is unmet.
 import { formatSize, splitAtEquals } from '../../../util/index.ts';
 import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
-import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
+import { missingToolReason, reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { Facts, Load } from '../../../protocol/mesh/facts.ts';
 import type { Requirements } from '../../../protocol/jobs/job-spec.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
@@ -135,7 +135,7 @@ export function missingToolReasons(
 ): Reason[] {
   return request.tools
     .filter((tool) => !hasTool(tool) && !request.requires.capabilities.includes(`tool:${tool}`))
-    .map((tool) => reasonOf('tool_missing', `has no ${tool}, which the command runs`));
+    .map(missingToolReason);
 }
 
 /**

@@ -4,9 +4,7 @@ import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import type { Rejection } from './candidate.ts';
 
 const NODES_NAMED_MAX = 3;
-const STAYS_HERE = ', but stays here because ';
-const TOOL_IS_RUN = ', which the command runs';
-const REASONS_FOLLOW = ', so nothing ran:\n';
+export const NO_NODE = 'no node can take this command';
 
 /**
  * How the text of a reason joins its node's name. A `predicate` follows the name, and a `clause` has
@@ -14,7 +12,8 @@ const REASONS_FOLLOW = ', so nothing ran:\n';
  */
 type Grammar = 'predicate' | 'clause' | 'quote';
 
-const GRAMMAR: Readonly<Record<Reason['code'], Grammar | 'varies'>> = {
+/** A reason that differs from the others of its code says so itself. */
+const USUAL_GRAMMAR: Readonly<Record<Reason['code'], Grammar>> = {
   os: 'predicate',
   arch: 'predicate',
   capability: 'predicate',
@@ -29,30 +28,22 @@ const GRAMMAR: Readonly<Record<Reason['code'], Grammar | 'varies'>> = {
   not_accepted: 'predicate',
   state: 'predicate',
   draining: 'predicate',
+  unreachable: 'predicate',
+  other: 'predicate',
   exec_off: 'quote',
   denied: 'quote',
-  files: 'varies',
-  cwd_missing: 'varies',
-  too_large: 'varies',
-  secrets: 'varies',
-  products: 'varies',
-  needs_prepare: 'varies',
-  sync: 'varies',
-  unreachable: 'varies',
-  other: 'varies',
+  files: 'clause',
+  cwd_missing: 'clause',
+  too_large: 'clause',
+  secrets: 'clause',
+  products: 'clause',
+  needs_prepare: 'clause',
+  sync: 'clause',
 };
-/**
- * Some codes carry texts of both kinds, also from nodes of earlier releases. Only the first word
- * tells these apart.
- */
-const BEGINS_WITH_VERB =
-  /^(?:has|is|was|runs|takes|lacks|lets|gives|needs|speaks|said|does|did|could|cannot|can't) /;
 
 function grammarOf([first]: readonly Reason[]): Grammar {
   if (first === undefined) return 'clause';
-  const grammar = GRAMMAR[first.code];
-  if (grammar !== 'varies') return grammar;
-  return BEGINS_WITH_VERB.test(first.text) ? 'predicate' : 'clause';
+  return first.grammar ?? USUAL_GRAMMAR[first.code];
 }
 
 const firstSentenceOf = (text: string): string => text.split('. ')[0] ?? text;
@@ -67,25 +58,15 @@ export function staysText(
   although: string,
 ): string {
   const cause = firstSentenceOf(text);
-  return classReason + STAYS_HERE + cause + although + text.slice(cause.length);
+  return `${classReason}, but stays here because ${cause}${although}${text.slice(cause.length)}`;
 }
 
-/** Whether a route has said this already, so that `explain` need not repeat it. */
-export const staysBecause = (route: string, staysHere: { readonly text: string }): boolean =>
-  route.includes(STAYS_HERE + firstSentenceOf(staysHere.text));
-
-/** The sentence of a route, without the place before it. */
+/** A route has the form `PLACE: SENTENCE`, whatever the sentence says. */
 export const sentenceOf = (route: string): string => route.replace(/^[\w.-]+: /, '');
 
 /** The error text that takes the place of a route if no node can take the job. */
 export const noNodeText = (linesOfNodes: readonly string[]): string =>
-  `no node can take this command${REASONS_FOLLOW}${linesOfNodes.join('\n')}`;
-
-/** The first line of an error text, without the words by which `noNodeText` leads to its list. */
-export function headlineOf(errorText: string): string {
-  const [headline = ''] = errorText.replace(REASONS_FOLLOW, '\n').split('\n');
-  return headline;
-}
+  `${NO_NODE}, so nothing ran:\n${linesOfNodes.join('\n')}`;
 
 export const calledInRoute = ({
   isSelf,
@@ -103,13 +84,14 @@ function causeOf(reasons: readonly Reason[]): string {
   const [first] = reasons;
   if (first === undefined) return '';
   if (grammarOf(reasons) === 'quote') return `says "${withoutQuotedOutput(first.text)}"`;
-  if (first.code === 'draining') return first.text.replace(/: .*/, '');
-  if (first.code !== 'tool_missing') return withoutQuotedOutput(first.text);
-  const lacks = reasons
-    .filter(({ code }) => code === 'tool_missing')
-    .map(({ text }) => text.replace(TOOL_IS_RUN, ''));
-  return lacks.join(' and ').replaceAll(' and has no ', ' and no ');
+  if (first.code === 'draining') return upToColon(first.text);
+  if (first.tool === undefined) return withoutQuotedOutput(first.text);
+
+  const lacks = reasons.flatMap(({ tool }) => (tool === undefined ? [] : [`no ${tool}`]));
+  return `has ${lacks.join(' and ')}`;
 }
+
+const upToColon = (text: string): string => text.split(': ')[0] ?? text;
 
 const withoutQuotedOutput = (text: string): string =>
   (text.split('\n')[0] ?? '').replace(/[.:]$/, '');

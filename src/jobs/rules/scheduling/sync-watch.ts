@@ -5,7 +5,7 @@ import type { OriginJobState } from './origin-job.ts';
 import type { SyncInput } from '../../../sync/rules/sync-events.ts';
 import { SYNC_SILENCE_MS } from '../../../protocol/timings.ts';
 import type { OriginState } from './origin-state.ts';
-import { isPermanent, reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
+import { isPermanent, predicateOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { QueueWatch } from './queue-watch.ts';
 
 /**
@@ -88,7 +88,7 @@ export class SyncWatch {
   onDeadline(job: OriginJob, state: SyncingState, nowMs: number): void {
     this.#stopAndRelease(job, state);
     const text = `said nothing for ${SYNC_SILENCE_MS / 1000} s while files were sent there`;
-    this.#failed(job, state, reasonOf('sync', text), false, nowMs);
+    this.#failed(job, state, predicateOf('sync', text), false, nowMs);
   }
 
   #progress(job: OriginJob, state: SyncingState, { phase, detail }: Progress, nowMs: number): void {

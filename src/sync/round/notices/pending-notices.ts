@@ -12,8 +12,8 @@ import { findLeft } from './left-there.ts';
 import type { Outputs } from '../steps/out-files.ts';
 import { secretsToWithdraw } from '../state/secrets-record.ts';
 import type { SyncState } from '../state/sync-state.ts';
-import { namesOfPaths, pluralize, quotedCommand, type Report } from './report.ts';
-import { leftNotices } from './ways-home.ts';
+import { NAMED_PATHS_MAX, namesOfPaths, pluralize, quotedCommand, type Report } from './report.ts';
+import { explainLeft } from './ways-home.ts';
 
 const INSTALLS_NAMED_MAX = 3;
 
@@ -51,7 +51,7 @@ function reportLeftFiles(
   const secrets = secretsToWithdraw(round);
   const missed = left.filter(({ path }) => !isHandedOver(path) && !secrets.includes(path));
   report.leftThere = missed.map(({ path, files, bytes }) => ({ path, files, bytes }));
-  for (const notice of leftNotices(request, missed)) report.notify(notice);
+  explainLeft(request, report, missed);
 }
 
 /**
@@ -91,13 +91,14 @@ function reportOpenHere(
   const blocked = [...withWholeUnits(decided.open.here, decided.units)].filter((path) =>
     isPending(syncState, decided, path),
   );
+  if (blocked.length === 0) return;
   for (const path of blocked) report.held.add(path);
 
-  const apply = quotedCommand(`apply ${jobs[0]?.job ?? ''}`);
-  report.notifyIfAny(
-    blocked,
-    (names) =>
-      `a program here is writing to ${names}, ` +
+  const job = jobs[0]?.job ?? '';
+  const apply = quotedCommand(`apply ${job}`);
+  report.notifyOfRemedy(
+    job,
+    `a program here is writing to ${namesOfPaths(blocked)}, ` +
       `so what was changed in it on ${request.nodeName} is not here: ` +
       `once it is closed, ${apply} or the next command there brings the change`,
   );
@@ -112,11 +113,11 @@ function reportOpenThere(
   const unclosed = decided.open.there.filter((path) => isPending(syncState, decided, path));
   if (unclosed.length === 0) return;
   const waiting = left.filter(({ why }) => why === 'postponed').map(({ path }) => path);
+  if (waiting.length === 0) return;
 
-  report.notifyIfAny(
-    waiting,
-    (names) =>
-      `${names} ${pluralize(waiting, 'stays', 'stay')} on ${request.nodeName} for now, ` +
+  report.notifyOfLeft(
+    waiting.slice(0, NAMED_PATHS_MAX),
+    `${namesOfPaths(waiting)} ${pluralize(waiting, 'stays', 'stay')} on ${request.nodeName} for now, ` +
       `since a program there is still writing to ${namesOfPaths(unclosed)}: ` +
       'the next command there brings it',
   );
@@ -204,10 +205,9 @@ export function reportPendingGit(
   const isAskedFor = !request.isPeriodic && request.starting.length === 0;
   if (endedJob === undefined && !isAskedFor) return;
 
-  const remedy =
-    endedJob === undefined ? 'try again' : `${quotedCommand(`apply ${endedJob.job}`)} brings it`;
-  report.notify(
-    `what changed in git on ${request.nodeName} is not here yet, ` +
-      `since ${git.whyChangesStayedThere}: ${remedy} afterwards`,
-  );
+  const whyNotHere = `what changed in git on ${request.nodeName} is not here yet, since ${git.whyChangesStayedThere}`;
+  if (endedJob === undefined) return report.notify(`${whyNotHere}: try again afterwards`);
+
+  const apply = quotedCommand(`apply ${endedJob.job}`);
+  report.notifyOfRemedy(endedJob.job, `${whyNotHere}: ${apply} brings it afterwards`);
 }

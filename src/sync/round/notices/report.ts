@@ -5,9 +5,10 @@ import { cliCommand, type JobId, namesOf, pathWord, textOfBytes } from '../../..
 import { isFileOrLink, isNewFolderMode, type MaybeEntry } from '../../rules/round/path-states.ts';
 import { NO_REWRITES } from '../../rules/round/rewrites.ts';
 import { hasDependencyName } from '../../rules/sent-dependencies.ts';
+import type { NoticeFact } from '../../thread/origin-interface.ts';
 
 const NOTICES_MAX = 16;
-const NAMED_PATHS_MAX = 8;
+export const NAMED_PATHS_MAX = 8;
 const ADVISED_PATHS_MAX = 8;
 /**
  * If more paths change in a folder of dependencies, the folder is listed in their place, so that
@@ -37,6 +38,7 @@ export class Report {
   readonly notices = new Set<string>();
   /** The notices that ask the user to run `apply`. They are outdated as soon as it has run. */
   readonly advice: string[] = [];
+  readonly noticeFacts: NoticeFact[] = [];
   readonly #foldersWithWrites = new Set<string>();
   readonly #foldersWithDeletions = new Set<string>();
   /**
@@ -54,6 +56,18 @@ export class Report {
   notify = (notice: string): void => {
     if (this.notices.size < NOTICES_MAX) this.notices.add(notice);
   };
+
+  /** Adds a notice that tells the user to run `apply` for this job. */
+  notifyOfRemedy(job: string, notice: string): void {
+    this.notify(notice);
+    this.noticeFacts.push({ notice, remedyFor: job });
+  }
+
+  /** Adds a notice that says why these paths stayed on the node, so that clients need not. */
+  notifyOfLeft(namedPaths: readonly string[], notice: string): void {
+    this.notify(notice);
+    this.noticeFacts.push({ notice, explainedPaths: namedPaths.map(textOfBytes) });
+  }
 
   /**
    * Adds a notice about these paths, unless there are none. `wordNotice` builds its text from

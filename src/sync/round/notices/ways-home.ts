@@ -1,34 +1,37 @@
 // Words the notices about files that a job left on its node: why they stayed, and a command that
-// fetches them. Each begins with "NAMES stays on NODE" or "NAMES stay on NODE", by which clients
-// know that they need not add advice.
+// fetches them.
 import { childPath, folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
 import { append, literalGlob, pathWord, textOfBytes, unreachable } from '../../../util/index.ts';
 import type { LeftFiles, WhyLeft } from '../../rules/round/left-there.ts';
 import { otherPlaceText, type RoundRequest } from '../../thread/origin-interface.ts';
-import { namesOfPaths, pluralize, quotedCommand } from './report.ts';
+import { NAMED_PATHS_MAX, namesOfPaths, pluralize, quotedCommand, type Report } from './report.ts';
 
 const BUILDS_NAMED_MAX = 3;
 
 /**
- * One notice for each reason. Where the reason is the user's own rule and `--out` helps, clients
+ * Adds one notice for each reason. Where the reason is the user's own rule and `--out` helps, clients
  * say that instead.
  */
-export function leftNotices(request: RoundRequest, left: readonly LeftFiles[]): string[] {
+export function explainLeft(
+  request: RoundRequest,
+  report: Report,
+  left: readonly LeftFiles[],
+): void {
   const pathsByReason = new Map<WhyLeft, string[]>();
   for (const { why, path } of left) append(pathsByReason, why, path);
 
-  const notices: string[] = [];
   for (const [why, paths] of pathsByReason) {
     const reasonAndWay = wordReasonAndWay(request, why, paths);
     if (reasonAndWay === null) continue;
-    const names =
-      why === 'unportable' ? namesOfPaths(paths, BUILDS_NAMED_MAX) : namesOfPaths(paths);
-    notices.push(
+
+    const namedMax = why === 'unportable' ? BUILDS_NAMED_MAX : NAMED_PATHS_MAX;
+    const names = namesOfPaths(paths, namedMax);
+    report.notifyOfLeft(
+      paths.slice(0, namedMax),
       `${names} ${pluralize(paths, 'stays', 'stay')} on ${request.nodeName}, ${reasonAndWay}`,
     );
   }
-  return notices;
 }
 
 /** @returns the second half of the notice, or null if the reason gets no notice from this file */

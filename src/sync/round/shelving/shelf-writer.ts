@@ -176,8 +176,9 @@ export class ShelfWriter {
     if (names.length === 0) return;
     for (const name of names) this.#report.held.add(name);
 
-    const notice = describeHeldChanges(why, names, set.jobs[0] ?? '', this.#request);
-    this.#report.notify(notice);
+    const [job = ''] = set.jobs;
+    const notice = describeHeldChanges(why, names, job, this.#request);
+    this.#report.notifyOfRemedy(job, notice);
     if (why === 'restored' && this.#request.jobs.length > 0)
       this.#syncState.update({ restoreNotice: notice });
     if (!needsWarning(why)) this.#report.advice.push(notice);
@@ -200,7 +201,8 @@ export class ShelfWriter {
     if (copied.length > 0) writeConflictCopies(this.#store, folder, copied);
 
     const where = copied.length === 0 ? 'on the shelf' : `in ${folder}`;
-    this.#report.notify(
+    this.#report.notifyOfRemedy(
+      job,
       `${namesOfPaths(names)} changed both here and on ${this.#request.nodeName}, ` +
         `and could not be merged: ${this.#describeWinner(lost)} stayed, the other is ${where}, ` +
         `and ${applyCommand(job, names)} takes that instead`,

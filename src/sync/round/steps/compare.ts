@@ -171,6 +171,7 @@ function pauseForRebaseUnlessTreeIsNeeded(request: RoundRequest, jobs: readonly 
   throw new RoundError(
     'paused',
     `${why}: when it has ended, ${apply} brings the commits with their files`,
+    { remedyFor: endedJob.job },
   );
 }
 

@@ -23,7 +23,7 @@ import { boundedRun } from '../../../../src/mcp/results/run-report.ts';
 import { runSchema } from '../../../../src/mcp/results/result-schemas.ts';
 import { jobFacts } from '../../../../src/mcp/results/job-facts.ts';
 import type { RecordContext } from '../../../../src/jobs/origin/records/record-context.ts';
-import { withNotice } from '../../../../src/jobs/origin/records/record-notices.ts';
+import { withRemedies } from '../../../../src/jobs/origin/records/record-notices.ts';
 
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
 const PLACE: AttemptPlace = {
@@ -358,10 +358,9 @@ test('a late outcome takes the place of the unknown one', () => {
   );
   const result = ended({ kind: 'exited', code: 4 }, { stdout_bytes: 9 });
   if (result.kind !== 'ended') throw new Error('not an end');
-  const told = withNotice(
-    record,
+  const told = withRemedies(record, [
     `once desk is back, \`meshwork apply ${JOB} --home /h\` applies it`,
-  );
+  ]);
   const late = lateRecordOf(told, PLACE, result.ended, { finishedMs: 9, cancelAsked: false });
   // How its changes come home is told anew.
   expect(late.notices.join()).not.toContain('apply');

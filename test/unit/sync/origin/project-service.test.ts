@@ -205,7 +205,7 @@ test('automatic routing stays with ignored files that are too large to be sent u
     code: 'products',
     text: expect.stringMatching(/^data \(3\.0 GiB\) is /),
   });
-  expect(terms?.whyAvoided(COLD)).toBe(terms?.staysHere?.text);
+  expect(terms?.whyAvoided(COLD)?.text).toBe(terms?.staysHere?.text);
 });
 
 test('large ignored files keep no command here if newer ones are on another node', async () => {
@@ -236,7 +236,7 @@ test('a large build folder keeps no command here', async () => {
 test('a large build folder counts against a node to which it would pass', async () => {
   const terms = await rigWithLargeBuild().terms();
   expect(terms?.bytesTo(COLD)).toBe(5000);
-  expect(terms?.whyAvoided(COLD)).toMatch(/^target /);
+  expect(terms?.whyAvoided(COLD)?.text).toMatch(/^target /);
 });
 
 test('a large build folder does not count against a node of another platform', async () => {
@@ -249,7 +249,7 @@ test('a large build folder does not count against a node of another platform', a
 
 test('a node whose tree is paused is avoided for the reason of the pause', async () => {
   const terms = await rigWithLargeBuild().terms();
-  expect(terms?.whyAvoided(WARM)).toBe('a rebase is under way');
+  expect(terms?.whyAvoided(WARM)?.text).toBe('a rebase is under way');
 });
 
 test.each([

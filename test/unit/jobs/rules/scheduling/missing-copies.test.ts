@@ -88,7 +88,10 @@ test.each<Case & { readonly when: string }>([
   { when: 'the user has named this node', asked: { target: { kind: 'node', node: 'here' } } },
   { when: 'the command is bound to this node', asked: { jobClass: 'bound' } },
   { when: 'a secret is undecided', workspace: { staysHere: { code: 'secrets', text: '.env' } } },
-  { when: 'ignored files are too large', workspace: { whyAvoided: () => 'data is too large' } },
+  {
+    when: 'ignored files are too large',
+    workspace: { whyAvoided: () => ({ text: 'data is too large' }) },
+  },
   { when: 'the other node is overloaded', ...beta({ load: { overloaded: true } }) },
   { when: 'the other node has no free slot', ...beta({ load: FULL }), hereS: 1.5 },
   { when: 'the other node is drained', ...beta({ load: { draining: true } }) },

@@ -452,7 +452,9 @@ describe('the route names what has decided', () => {
 describe('nodes that have refused', () => {
   /** Places a job from an overloaded node, after these nodes have refused it for its files. */
   function refusedBy(...refusers: string[]): Placement {
-    const files = [{ code: 'files', text: 'has other files in /work' } as const];
+    const files = [
+      { code: 'files', text: 'has other files in /work', grammar: 'predicate' } as const,
+    ];
     const nodes = [self(BUSY), candidate('beta'), candidate('gamma')];
     return decide({}, nodes, new Map(refusers.map((name) => [idOf(name), files])));
   }

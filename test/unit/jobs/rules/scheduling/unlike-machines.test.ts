@@ -47,9 +47,12 @@ describe('a requirement that this machine does not meet', () => {
     'the requirement %j, which this machine does not meet, sends a bound command as naming a node does',
     (requires) => {
       const asked = { jobClass: 'bound', mustLeave: 'requirement', requires } as const;
-      expect(decide(asked, { ...SECRET, whyAvoided: () => 'lacks data' }).nodes).toEqual([
-        'builder',
-      ]);
+      expect(
+        decide(asked, {
+          ...SECRET,
+          whyAvoided: () => ({ text: 'lacks data', grammar: 'predicate' }),
+        }).nodes,
+      ).toEqual(['builder']);
     },
   );
 
@@ -162,6 +165,8 @@ describe('what can not bring its products home', () => {
   });
 
   test('the route says what a node lacks', () => {
-    expect(decide({}, { whyAvoided: () => 'lacks build' }).text).toContain('laptop lacks build');
+    expect(
+      decide({}, { whyAvoided: () => ({ text: 'lacks build', grammar: 'predicate' }) }).text,
+    ).toContain('laptop lacks build');
   });
 });

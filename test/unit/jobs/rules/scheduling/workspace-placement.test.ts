@@ -9,6 +9,7 @@ import {
   type WorkspaceTerms,
 } from '../../../../../src/commands/rules/placement-request.ts';
 import type { Reason } from '../../../../../src/protocol/jobs/jobs.ts';
+import { missingToolReason } from '../../../../../src/protocol/jobs/refusal-reasons.ts';
 import { candidate, idOf, request, RULES, self, type Overrides } from './nodes.ts';
 
 const MB = 1e6;
@@ -209,8 +210,8 @@ describe('what refuses every other node', () => {
 });
 
 describe('large ignored files', () => {
-  const lackedBy = (node: NodeId): string | null =>
-    node === idOf('gamma') ? 'data (9 GiB) is too large' : null;
+  const lackedBy = (node: NodeId) =>
+    node === idOf('gamma') ? { text: 'data (9 GiB) is too large' } : null;
   const nodes = [self({ load: { overloaded: true } }), candidate('beta'), candidate('gamma')];
 
   test('automatic routing leaves out the nodes that lack large ignored files', () => {
@@ -296,12 +297,22 @@ describe('the newest products', () => {
     { code: 'full', text: 'still runs another attempt of this job' },
     { code: 'full', text: 'waits for /mnt, which does not answer' },
     { code: 'locked', text: 'keeps the lock db for job j1, which has waited longer' },
-    { code: 'sync', text: 'said nothing for 60 s while files were sent there' },
+    {
+      code: 'sync',
+      text: 'said nothing for 60 s while files were sent there',
+      grammar: 'predicate',
+    },
     { code: 'other', text: "cannot give the command its caller's context" },
   ])("the refusal `$text` follows its node's name in the route", (reason) => {
     const refusals = new Map([[idOf('beta'), [reason]]]);
     const shown = route(decide({}, [self(), candidate('beta')], {}, refusals));
     expect(shown).toContain(`since beta ${reason.text}`);
+  });
+
+  test('a route names all programs that a node lacks in one clause', () => {
+    const refusals = new Map([[idOf('beta'), ['pnpm', 'cargo'].map(missingToolReason)]]);
+    const shown = route(decide({}, [self(), candidate('beta')], {}, refusals));
+    expect(shown).toMatch(/since beta has no pnpm and no cargo$/);
   });
 
   test('a refusal in which another node calls itself "this node" is quoted in the route', () => {
