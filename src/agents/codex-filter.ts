@@ -15,5 +15,5 @@ export function codexFilter(script: string): string {
     crossTools: CROSS_TOOLS.map((name) => `*-${name} | *-${name}-[0-9]*`).join(' | '),
     versioned: VERSIONED.map((name) => `${name}[0-9]* | ${name}-[0-9]*`).join(' | '),
   };
-  return script.replaceAll(/@(\w+)@/g, (mark, name: string) => lists[name] ?? mark);
+  return script.replaceAll(/@(\w+)@/g, (placeholder, name: string) => lists[name] ?? placeholder);
 }

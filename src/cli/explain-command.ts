@@ -103,7 +103,7 @@ function expectedLines(expected: NonNullable<ExplainReport['expected']>): string
 }
 
 function candidateLine(candidate: ExplainCandidate): string {
-  const mark = candidate.chosen ? '>' : ' ';
+  const pointer = candidate.chosen ? '>' : ' ';
   const remarks = [
     slownessRemark(candidate),
     filesRemark(candidate),
@@ -111,7 +111,7 @@ function candidateLine(candidate: ExplainCandidate): string {
     memoryRemark(candidate),
   ];
   const inBrackets = remarks.filter((remark) => remark !== null).map((remark) => `  (${remark})`);
-  return `  ${mark} ${escapeControls(candidate.name)}  ${scoreText(candidate)}${inBrackets.join('')}`;
+  return `  ${pointer} ${escapeControls(candidate.name)}  ${scoreText(candidate)}${inBrackets.join('')}`;
 }
 
 /** The estimated time, with the terms that it is the sum of if several of them matter. */

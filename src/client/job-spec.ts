@@ -147,15 +147,16 @@ export function agentSessionOf(env: NodeJS.ProcessEnv): string | null {
   return null;
 }
 
-const SUBAGENT_MARK = '#';
+const SUBAGENT_SEPARATOR = '#';
 
 /** Such as `claude:ID`, or `claude:ID#SUBAGENT` for one of the agents within that session. */
 export function sessionOfAgent(agent: Agent, id: string, subagent?: string): string {
-  const within = subagent === undefined ? '' : `${SUBAGENT_MARK}${subagent}`;
+  const within = subagent === undefined ? '' : `${SUBAGENT_SEPARATOR}${subagent}`;
   return `${agent}:${id}${within}`.slice(0, SUBMITTER_CHARS_MAX);
 }
 
-export const withoutSubagent = (session: string): string => session.split(SUBAGENT_MARK)[0] ?? '';
+export const withoutSubagent = (session: string): string =>
+  session.split(SUBAGENT_SEPARATOR)[0] ?? '';
 
 /** A command's locks, including those from its project's settings; undefined if it has none. */
 export async function allLocks(api: ApiClient, spec: JobSpec): Promise<JobSpec['locks']> {

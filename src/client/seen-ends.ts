@@ -59,7 +59,7 @@ export class SeenEnds {
     }
   }
 
-  /** Deletes the old marks of all sessions. */
+  /** Deletes the old notes of all sessions. */
   sweep(): void {
     for (const name of ifThere(() => readdirSync(this.#folder), NO_ACCESS) ?? []) {
       const madeMs = statSync(join(this.#folder, name), { throwIfNoEntry: false })?.mtimeMs ?? 0;

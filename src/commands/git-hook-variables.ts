@@ -134,12 +134,12 @@ export async function repositoryAt(
   reader: SmallFileReader,
 ): Promise<Repository | null> {
   for (const workTreeRoot of withParents(await realPathOf(cwd))) {
-    const mark = join(workTreeRoot, '.git');
-    if (!(await reader.exists(mark))) continue;
+    const dotGit = join(workTreeRoot, '.git');
+    if (!(await reader.exists(dotGit))) continue;
 
     // In a linked work tree, `.git` is a file that names the folder.
-    const linked = /^gitdir: (.+)/.exec((await reader.text(mark)) ?? '')?.[1];
-    const own = resolve(workTreeRoot, linked ?? mark);
+    const linked = /^gitdir: (.+)/.exec((await reader.text(dotGit)) ?? '')?.[1];
+    const own = resolve(workTreeRoot, linked ?? dotGit);
     const common = (await reader.text(join(own, 'commondir')))?.trim();
     return { workTreeRoot, own, shared: resolve(own, common ?? '.') };
   }

@@ -6,9 +6,9 @@ import { nowMs } from '../platform/machine-loop.ts';
 import type { LoopbackHost } from './loopback.ts';
 
 /**
- * Processes are scanned only if `system.listenersMark` has changed or a job is new. The mark counts
- * sockets, so it misses a server that starts just as another program's socket closes. Therefore a
- * scan runs after this time anyway.
+ * Processes are scanned only if `system.listenersFingerprint` has changed or a job is new. That
+ * counts sockets, so it misses a server that starts just as another program's socket closes.
+ * Therefore a scan runs after this time anyway.
  */
 const AGE_MS_MAX = 5000;
 /**
@@ -40,7 +40,7 @@ export class JobListeners {
   #found = new Map<string, Ports>();
   /** The pids of the processes that listened at the last search. */
   #servers: readonly number[] = [];
-  #last = { mark: '', endMs: Number.NEGATIVE_INFINITY, tookMs: 0 };
+  #last = { fingerprint: '', endMs: Number.NEGATIVE_INFINITY, tookMs: 0 };
   #scanning: Promise<void> | null = null;
 
   constructor(running: () => readonly JobTree[]) {
@@ -63,8 +63,8 @@ export class JobListeners {
     const ageMs = nowMs() - this.#last.endMs;
     if (ageMs < Math.min(PAUSE_MS_MAX, this.#last.tookMs * SCAN_COST_FACTOR)) return;
 
-    const mark = await system.listenersMark(this.#servers);
-    const looksUnchanged = mark !== '' && mark === this.#last.mark;
+    const fingerprint = await system.listenersFingerprint(this.#servers);
+    const looksUnchanged = fingerprint !== '' && fingerprint === this.#last.fingerprint;
     const hasNewJob = this.#running().some((tree) => !this.#found.has(attemptName(tree)));
     if (looksUnchanged && !hasNewJob && ageMs < AGE_MS_MAX) return;
 
@@ -74,7 +74,7 @@ export class JobListeners {
       found.map(({ tree, listeners }) => [attemptName(tree), portsOf(listeners)]),
     );
     this.#servers = [...new Set(found.flatMap(({ listeners }) => listeners.map(({ pid }) => pid)))];
-    this.#last = { mark, endMs: nowMs(), tookMs: nowMs() - startMs };
+    this.#last = { fingerprint, endMs: nowMs(), tookMs: nowMs() - startMs };
   }
 }
 

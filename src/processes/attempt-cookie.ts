@@ -14,7 +14,7 @@ const ATTEMPT_VARIABLE = 'MW_ATTEMPT';
  * descriptor, of a file that is named after its attempt. Scripts don't use descriptors above 9 by
  * themselves.
  */
-export const MARK_DESCRIPTOR = 19;
+export const COOKIE_DESCRIPTOR = 19;
 
 const JOB_ENTRY = new RegExp(`\\0${JOB_VARIABLE}=(\\w+)\\0`);
 

@@ -20,9 +20,9 @@ export type ProcessOrder = RunnerRun & {
   readonly item?: JobId;
   /**
    * A file named after the attempt. Its processes inherit it open, and are found by it: see
-   * MARK_DESCRIPTOR.
+   * COOKIE_DESCRIPTOR.
    */
-  readonly mark?: string;
+  readonly cookieFile?: string;
 };
 
 /**

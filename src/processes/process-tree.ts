@@ -4,7 +4,7 @@ import { append, type AttemptKey, attemptName, type Logger, tryOrWarn } from '..
 import { SERVER_MARKERS, VIEW_VARIABLE } from '../commands/rules/environment/server-tools.ts';
 import { pause } from '../platform/pause.ts';
 import { DEFAULT_TIMEOUTS } from '../protocol/timings.ts';
-import { carriesCookie, MARK_DESCRIPTOR } from './attempt-cookie.ts';
+import { carriesCookie, COOKIE_DESCRIPTOR } from './attempt-cookie.ts';
 import type { ControlGroup } from './control-group.ts';
 import type { ProcessRow } from '../platform/system/system-interface.ts';
 import { system } from '../platform/system/this-system.ts';
@@ -89,16 +89,16 @@ export class ProcessTree {
   async scan(fromPid?: number, toPid?: number): Promise<ProcessRow[]> {
     const inCgroup = new Set(this.#group?.pids());
     // The process table is read last, so that it is fresh when its processes get signals.
-    const [environmentOf, marks] = await Promise.all([
+    const [environmentOf, cookieFiles] = await Promise.all([
       system.environments(),
-      system.filesAt(MARK_DESCRIPTOR),
+      system.filesAt(COOKIE_DESCRIPTOR),
     ]);
     const { rows } = await system.processes(fromPid, toPid);
     this.#lastTable = withRowsOf(rows, inCgroup);
 
     const isOurs = (row: ProcessRow): boolean =>
       inCgroup.has(row.pid) ||
-      marks.get(row.pid)?.endsWith(`/${attemptName(this.#tree)}`) === true ||
+      cookieFiles.get(row.pid)?.endsWith(`/${attemptName(this.#tree)}`) === true ||
       carriesCookie(environmentOf(row.pid), this.#tree);
     const found = membersOf(this.#lastTable, this.#tree.leaderPid, this.#known, isOurs);
 

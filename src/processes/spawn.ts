@@ -5,7 +5,7 @@ import { Socket } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
 import { closeQuietly, type Pipe } from './pipe-pool.ts';
 import { failed, isNotStarted, type NotStarted } from './program-search.ts';
-import { MARK_DESCRIPTOR } from './attempt-cookie.ts';
+import { COOKIE_DESCRIPTOR } from './attempt-cookie.ts';
 import { assert, type Logger, messageOf, systemCodeOf } from '../util/index.ts';
 import { ifThere } from '../platform/files/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
@@ -57,11 +57,11 @@ export async function spawnCommand(
     if (isNotStarted(launch)) return launch;
 
     giveToUser(childsEnds, order);
-    const markFd = openMark(order);
-    if (markFd !== null) toClose.add(markFd);
+    const cookieFd = openCookieFile(order);
+    if (cookieFd !== null) toClose.add(cookieFd);
 
     const { file, args, argv0, cwd, env, ids } = launch;
-    const stdio = withMark(stdioOf(assigned, order), markFd);
+    const stdio = withCookieFile(stdioOf(assigned, order), cookieFd);
     // execa is not used here: it takes 60 % longer (measured) and ends processes by itself.
     const child = launch.wrapFork(() =>
       spawn(file, args, { argv0, cwd, env, detached: true, stdio, ...ids }),
@@ -108,12 +108,12 @@ function giveToUser(fds: readonly number[], { user }: RunnerRun): void {
 }
 
 /**
- * Opens the file that the command inherits at MARK_DESCRIPTOR; null if this system needs none. The
+ * Opens the file that the command inherits at COOKIE_DESCRIPTOR; null if this system needs none. The
  * file is missing if the disk was full, which the runner has logged.
  */
-function openMark({ mark }: ProcessOrder): number | null {
-  if (!system.protectsOwnPrograms || mark === undefined) return null;
-  return ifThere(() => openSync(mark, 'r'));
+function openCookieFile({ cookieFile }: ProcessOrder): number | null {
+  if (!system.protectsOwnPrograms || cookieFile === undefined) return null;
+  return ifThere(() => openSync(cookieFile, 'r'));
 }
 
 function stdioOf({ stdin, stdout, stderr }: CommandPipes, order: RunnerRun): Stdio {
@@ -123,10 +123,10 @@ function stdioOf({ stdin, stdout, stderr }: CommandPipes, order: RunnerRun): Std
   return [hasStdin(order) ? 'pipe' : 'ignore', 'pipe', order.merge ? 'ignore' : 'pipe'];
 }
 
-function withMark(stdio: Stdio, markFd: number | null): Stdio {
-  if (markFd === null) return stdio;
-  const unused = Array<'ignore'>(MARK_DESCRIPTOR - stdio.length).fill('ignore');
-  return [...stdio, ...unused, markFd];
+function withCookieFile(stdio: Stdio, cookieFd: number | null): Stdio {
+  if (cookieFd === null) return stdio;
+  const unused = Array<'ignore'>(COOKIE_DESCRIPTOR - stdio.length).fill('ignore');
+  return [...stdio, ...unused, cookieFd];
 }
 
 function streamsOf(

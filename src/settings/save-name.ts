@@ -7,7 +7,7 @@ import { ifThere } from '../platform/files/if-there.ts';
 import { replaceFile } from '../platform/files/replace-file.ts';
 import { parseSettingsBytes } from './toml-file.ts';
 
-const UTF8_MARK = '\xef\xbb\xbf';
+const UTF8_BOM = '\xef\xbb\xbf';
 
 /**
  * Writes a node's name into its settings, so that each later start has it. A file in UTF-16 becomes
@@ -26,7 +26,7 @@ export function saveName(file: string, name: string): void {
     if (!after.ok || !isDeepStrictEqual({ ...after.value }, wanted)) continue;
     return replaceFile(
       file,
-      Buffer.from(bytes.startsWith(UTF8_MARK) ? UTF8_MARK + edited : edited, 'latin1'),
+      Buffer.from(bytes.startsWith(UTF8_BOM) ? UTF8_BOM + edited : edited, 'latin1'),
     );
   }
   throw notSaved(`${file} sets the name on several lines`, name);

@@ -5,7 +5,7 @@ import { userFiles } from '../platform/files/user-files.ts';
 import { withParents } from '../platform/files/with-parents.ts';
 import { type ProjectSettings, readProjectSettings } from '../sync/origin/project-settings.ts';
 
-const ROOT_MARKS = ['.meshwork.toml', '.git', '.meshworkignore'];
+const ROOT_MARKERS = ['.meshwork.toml', '.git', '.meshworkignore'];
 
 export type SplitSettings = ProjectSettings['split'];
 
@@ -22,6 +22,7 @@ export async function splitSettingsAt(
 
 async function rootOf(cwd: string): Promise<string> {
   for (const folder of withParents(cwd))
-    for (const mark of ROOT_MARKS) if (await userFiles.exists(join(folder, mark))) return folder;
+    for (const marker of ROOT_MARKERS)
+      if (await userFiles.exists(join(folder, marker))) return folder;
   return cwd;
 }

@@ -30,7 +30,7 @@ export const fillScript = (
   script
     .replaceAll(/^ *#( .*)?\n/gm, '')
     .trimEnd()
-    .replaceAll(/@(\w+)@/g, (mark, name: string) => String(values[name] ?? mark));
+    .replaceAll(/@(\w+)@/g, (placeholder, name: string) => String(values[name] ?? placeholder));
 
 /**
  * A relative path as an argument that people can paste: quoted only if need be, and never taken for

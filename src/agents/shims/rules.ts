@@ -128,6 +128,9 @@ export function builtShims(template: string): BuiltShims {
     versioned: VERSIONED.map((name) => `${name}[0-9]* | ${name}-[0-9]*`).join(' | '),
     names: names.flatMap(spellings).join(' '),
   };
-  const script = template.replaceAll(/@(\w+)@/g, (mark, name: string) => lists[name] ?? mark);
+  const script = template.replaceAll(
+    /@(\w+)@/g,
+    (placeholder, name: string) => lists[name] ?? placeholder,
+  );
   return { rules, shellRule: LAUNCHER_RULE, script };
 }

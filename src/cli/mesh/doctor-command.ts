@@ -8,7 +8,7 @@ import { displayWidth, type Paint, painter, wrapped } from '../output/text-table
 import { signalExitCode } from '../../platform/shared-signals.ts';
 
 const EXIT_FAULTS = 1;
-const MARK = '! ';
+const FAULT_SIGN = '! ';
 const GAP = '  ';
 
 export function addDoctorCommand(program: CliCommand, examine: Examine): void {
@@ -57,7 +57,7 @@ function closingLineOf(checks: readonly Check[]): string {
  */
 export function doctorView(checks: readonly Check[], columns: number | null, paint: Paint): string {
   const width = Math.max(...checks.map(({ name }) => displayWidth(name)));
-  const indent = ' '.repeat(width + MARK.length + GAP.length);
+  const indent = ' '.repeat(width + FAULT_SIGN.length + GAP.length);
   const widthLeft = columns === null ? null : columns - indent.length;
 
   const lines: string[] = [];
@@ -67,7 +67,7 @@ export function doctorView(checks: readonly Check[], columns: number | null, pai
       lines.push(paint('bold', escapeControls(node)));
     }
 
-    const label = `${ok ? '  ' : MARK}${name}${' '.repeat(width - displayWidth(name))}`;
+    const label = `${ok ? '  ' : FAULT_SIGN}${name}${' '.repeat(width - displayWidth(name))}`;
     const text = wrapped(escapeControls(found), widthLeft).replaceAll('\n', `\n${indent}`);
     lines.push(`${ok ? label : paint('red', label)}${GAP}${text}`);
     // A remedy is never wrapped, since users copy it.

@@ -19,7 +19,7 @@ import { painter } from '../output/text-table.ts';
 const LEFT_SHOWN_MAX = 3;
 const NAMES_SHOWN_MAX = 3;
 const NAMES_KEPT_MAX = 256;
-const ROOT_MARKS = ['.git', '.meshwork.toml', '.meshworkignore'] as const;
+const ROOT_MARKERS = ['.git', '.meshwork.toml', '.meshworkignore'] as const;
 
 /** A number of files, and the names of the first ones. */
 interface SomeFiles {
@@ -160,14 +160,14 @@ function patternOf(left: LeftThere, folder: string): string {
 
 /**
  * The path of a directory below its project's root, which is `syncRoot` or the nearest folder with
- * one of ROOT_MARKS.
+ * one of ROOT_MARKERS.
  */
 export function folderInProject(cwd: string, syncRoot: string | null): string {
   if (syncRoot !== null) return relative(syncRoot, cwd);
   // A link may lead into another project.
   const realCwd = ifThere(() => realpathSync(cwd)) ?? cwd;
   const isRoot = (folder: string): boolean =>
-    ROOT_MARKS.some((mark) => existsSync(join(folder, mark)));
+    ROOT_MARKERS.some((marker) => existsSync(join(folder, marker)));
   return relative(withParents(realCwd).find(isRoot) ?? realCwd, realCwd);
 }
 

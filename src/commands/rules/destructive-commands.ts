@@ -147,7 +147,7 @@ function absolutePaths(
 ): string[] {
   // An empty word names nothing, whereas it would resolve to the working directory.
   const paths = withOtherHome(word.text, pathsOf(word)).filter((path) => path !== '');
-  // The walk has one mark for a glob and for a name such as a date. Only `*` stands for all names.
+  // The walk has one marker for a glob and for a name such as a date. Only `*` stands for all names.
   const anyName = ALL_NAMES.test(word.text) ? '*' : ELLIPSIS;
   return resolvePaths(withOtherHome(directory ?? '', folders), paths)
     .map((path) =>

@@ -89,7 +89,7 @@ const QUOTED_PATH = /(?<=["'>] ?)(?:\/[\w.-]+|~|\.\.)\/[^"'\s]*/g;
 const CHANGES_FILES =
   /write|append|dump|save|unlink|remove|\brm|mkdir|makedirs|touch|rename|copy|move|system|exec|[^=-]> ?["'/]|["'][wax]b?\+?["']/i;
 
-/** A path as a word gives it: maybe relative, and with the marks of PLACEHOLDER. */
+/** A path as a word gives it: maybe relative, and with the markers of PLACEHOLDER. */
 type WrittenPath = Pick<NamedFile, 'path' | 'access'>;
 
 /** The files that a word may name. What the line has made with `mktemp` is left out. */
@@ -137,7 +137,7 @@ function pathsInValue(marked: string, access: Access): WrittenPath[] {
     .map((path) => ({ path, access: 'search' }));
 }
 
-/** Replaces the marks of PLACEHOLDER by the `~`, `*` and `…` that `NamedFile.path` uses. */
+/** Replaces the markers of PLACEHOLDER by the `~`, `*` and `…` that `NamedFile.path` uses. */
 function displayPath(place: string): string {
   const [knownStart = '', unknownRest] = place.split(/\0[?t]/, 2);
   const filled = knownStart

@@ -31,7 +31,7 @@ const BARE_SHARE_MAX: Readonly<Record<BatchForm, number>> = {
 const SHARE_CHARS_MIN = 120;
 const NODES_COUNTED_MAX = 32;
 const FITTING_TRIES_MAX = 12;
-const CUT_MARK = '\n[... cut ...]\n';
+const CUT_MARKER = '\n[... cut ...]\n';
 
 type Shorten = (entry: JsonDocument) => JsonDocument;
 
@@ -252,7 +252,7 @@ function shownOutput(capture: OutputCapture, shares: Shares): { text: string; cu
   if (share === 0) return { text: '', cut: true };
 
   const { head, tail } = capture.text();
-  return fitText(head, tail, CUT_MARK, share);
+  return fitText(head, tail, CUT_MARKER, share);
 }
 
 /**
@@ -290,7 +290,7 @@ function wholeEntry({ index, command, outcome }: BatchEntry): JsonDocument {
 
     const file = outcome.run.state === 'finished' ? outcome[stream].saveToFile() : null;
     return {
-      [stream]: `${head}${CUT_MARK}${tail}`,
+      [stream]: `${head}${CUT_MARKER}${tail}`,
       ...(file === null ? {} : { [`${stream}_file`]: file.path }),
     };
   };

@@ -33,7 +33,7 @@ const FITTING_TRIES_MAX = 4;
  * many characters.
  */
 const UNUSED_CHARS_MAX = 32;
-const CUT_MARK = '\n[... cut here, see notices ...]\n';
+const CUT_MARKER = '\n[... cut here, see notices ...]\n';
 
 const STREAMS = ['stdout', 'stderr'] as const;
 
@@ -115,7 +115,7 @@ function withOutputs(bare: RunReport, outcome: JobOutcome, charsLeft: number): J
   const cutNotices: string[] = [];
   for (const stream of STREAMS) {
     const { head, tail } = outcome[stream].text();
-    const fit = fitText(head, tail, CUT_MARK, shares[stream]);
+    const fit = fitText(head, tail, CUT_MARKER, shares[stream]);
     shown[stream] = fit.text;
     if (fit.cut) cutNotices.push(escaped(cutNotice(stream, outcome, fit.headChars)));
   }

@@ -62,25 +62,25 @@ export function clip(text: string, charsMax: number): string {
 interface FittedText {
   text: string;
   cut: boolean;
-  /** How much of the head comes before the mark, in UTF-16 units of the original text. */
+  /** How much of the head comes before the marker, in UTF-16 units of the original text. */
   headChars: number;
 }
 
 /**
  * Leaves out the middle of a text, so that it takes at most `charsMax` within JSON.
  * @param tail null if `head` is the whole text; else the middle is missing already
- * @param mark stands in place of the removed part
+ * @param marker stands in place of the removed part
  */
 export function fitText(
   head: string,
   tail: string | null,
-  mark: string,
+  marker: string,
   charsMax: number,
 ): FittedText {
   if (tail === null && textCharsUpTo(head, charsMax) <= charsMax)
     return { text: escaped(head), cut: false, headChars: head.length };
 
-  const charsLeft = charsMax - textChars(mark);
+  const charsLeft = charsMax - textChars(marker);
   if (charsLeft <= 0) return { text: '', cut: true, headChars: 0 };
 
   // The beginning also gets what a short end does not need.
@@ -91,7 +91,7 @@ export function fitText(
   // Within JSON no character is shorter than in the text, so at most `charsLeft` of them can fit.
   const keptHead = takeFirst(head.slice(0, charsLeft), headCharsMax);
   const keptEnd = takeLast(end.slice(-charsLeft), charsLeft - textChars(keptHead));
-  return { text: escaped(`${keptHead}${mark}${keptEnd}`), cut: true, headChars: keptHead.length };
+  return { text: escaped(`${keptHead}${marker}${keptEnd}`), cut: true, headChars: keptHead.length };
 }
 
 /**

@@ -207,7 +207,7 @@ export const jobList = defineTool({
       const { notices, jobs, more } = await api.call('jobs', { all });
       const document = (some: readonly JobRecord[]): JsonDocument => ({
         notices: briefNotices(notices),
-        jobs: some.map((job) => ({ ...listedJob(job), ...ownMark(job, caller.session) })),
+        jobs: some.map((job) => ({ ...listedJob(job), ...ownFlag(job, caller.session) })),
         jobs_left_out: more + jobs.length - some.length,
       });
       const listed = withOwnFirst(jobs, caller.session).slice(0, limit);
@@ -215,7 +215,7 @@ export const jobList = defineTool({
     }),
 });
 
-const ownMark = ({ session }: JobRecord, own: string): JsonDocument =>
+const ownFlag = ({ session }: JobRecord, own: string): JsonDocument =>
   session === own ? { own: true } : {};
 
 /** The caller's jobs come first, then those of the other agents of its session. */

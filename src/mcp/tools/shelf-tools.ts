@@ -43,11 +43,11 @@ function diffDocument(
   offset: number,
   charsMax: number,
 ): JsonDocument {
-  const mark = `\n[... cut here: \`${cliCommand(`diff ${job}`)}\` in a shell prints all of it ...]\n`;
+  const marker = `\n[... cut here: \`${cliCommand(`diff ${job}`)}\` in a shell prints all of it ...]\n`;
   const shownFiles = files.map(({ path, state, patch }): DiffFile => ({
     path: brief(path, PATH_CHARS_MAX),
     state,
-    patch: fitText(patch, null, mark, Math.floor(charsMax * PATCH_SHARE_OF_RESULT)).text,
+    patch: fitText(patch, null, marker, Math.floor(charsMax * PATCH_SHARE_OF_RESULT)).text,
   }));
 
   return asManyAsFit(shownFiles, charsMax, (some) => {

@@ -5,7 +5,7 @@ import {
   DAEMON_ADDRESSES_MAX,
   HOME_PATH_CHARS_MAX,
   HOST_NAME_CHARS_MAX,
-  MARK_CHARS,
+  OPAQUE_ID_CHARS,
 } from '../../protocol/mesh/doubles.ts';
 import type { MemberAddress } from '../../protocol/mesh/membership.ts';
 import type { Home } from '../../settings/home-paths.ts';
@@ -28,7 +28,7 @@ export interface OwnDaemonOptions {
 /** Keeps the signed description by which other nodes tell this daemon from a double. */
 export class OwnDaemon {
   readonly #options: OwnDaemonOptions;
-  readonly #run = randomBytes(MARK_CHARS / 2).toString('hex');
+  readonly #run = randomBytes(OPAQUE_ID_CHARS / 2).toString('hex');
   readonly #lineage: Lineage;
   #signed: Daemon;
 

@@ -7,8 +7,8 @@ import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
 import {
   DAEMON_ADDRESSES_MAX,
   HOMES_MAX,
-  MARK_CHARS,
-  markSchema,
+  OPAQUE_ID_CHARS,
+  opaqueIdSchema,
 } from '../../protocol/mesh/doubles.ts';
 import { type MemberAddress, memberAddressSchema } from '../../protocol/mesh/membership.ts';
 import { nodeIdSchema } from '../../protocol/mesh/trust.ts';
@@ -19,8 +19,8 @@ const addressesSchema = z.array(memberAddressSchema).max(DAEMON_ADDRESSES_MAX);
 const lineageSchema = z.object({
   version: z.literal(1),
   node: nodeIdSchema,
-  /** Marks of folders, the oldest first, and last that of this home. */
-  homes: z.array(markSchema).min(1).max(HOMES_MAX),
+  /** The ids of folders, the oldest first, and last that of this home. */
+  homes: z.array(opaqueIdSchema).min(1).max(HOMES_MAX),
   /** Where this home's daemon has listened last. A copy looks for its original there. */
   addresses: addressesSchema,
   /** Null unless the home is a copy. `at_ms` is the time of its first start here. */
@@ -30,7 +30,7 @@ export type Lineage = z.infer<typeof lineageSchema>;
 
 /** Reads the lineage, and adds this home if the file was written in another one. */
 export function loadLineage(home: Home, node: NodeId, nowWallMs: number, log: Logger): Lineage {
-  const here = markOfFolder(home.identity);
+  const here = idOfFolder(home.identity);
   const read = readJsonFile(home.lineage, lineageSchema);
   if (!read.ok)
     log.warn('a damaged file is made anew', { path: home.lineage, error: read.error.what });
@@ -49,7 +49,7 @@ export function loadLineage(home: Home, node: NodeId, nowWallMs: number, log: Lo
 export function isNewCopy(home: Home): boolean {
   const read = readJsonFile(home.lineage, lineageSchema);
   const lastHome = read.ok ? read.value?.homes.at(-1) : undefined;
-  return lastHome !== undefined && lastHome !== markOfFolder(home.identity);
+  return lastHome !== undefined && lastHome !== idOfFolder(home.identity);
 }
 
 export function saveLineage(
@@ -66,11 +66,14 @@ export function saveLineage(
  * Stays the same over reboots and renames, and differs in a copy, even in one that keeps all times.
  * The number of the device is left out, since it changes with the order of mounts.
  *
- * The mark also changes on a disk that numbers its folders anew, and after a `chmod` where Node.js
+ * The id also changes on a disk that numbers its folders anew, and after a `chmod` where Node.js
  * gives the ctime for the birth time. That is the safe error: a supposed copy drops its queued jobs
  * with a notice, while a copy that is taken for its original would run them a second time.
  */
-function markOfFolder(folder: string): string {
+function idOfFolder(folder: string): string {
   const { ino, birthtimeNs } = statSync(folder, { bigint: true });
-  return createHash('sha256').update(`${ino} ${birthtimeNs}`).digest('hex').slice(0, MARK_CHARS);
+  return createHash('sha256')
+    .update(`${ino} ${birthtimeNs}`)
+    .digest('hex')
+    .slice(0, OPAQUE_ID_CHARS);
 }

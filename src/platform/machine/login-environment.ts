@@ -95,7 +95,7 @@ async function runLoginShell(
   options: LoginOptions,
 ): Promise<Required<Pick<LoginEnvironment, 'env' | 'warning' | 'printed'>>> {
   const { user, timeoutMs = LOGIN_SHELL_TIMEOUT_MS } = options;
-  const mark = `meshwork-${randomBytes(12).toString('hex')}`;
+  const marker = `meshwork-${randomBytes(12).toString('hex')}`;
   const hasHome = (await whenThere(stat(user.home), NO_ACCESS))?.isDirectory() === true;
 
   // As in login(1), a leading `-` asks for a login shell. So does `-l`. Both are used, since csh
@@ -104,7 +104,7 @@ async function runLoginShell(
   const end = await runProgram({
     file: shell,
     argv0: `-${basename(shell)}`,
-    args: [...loginOption, '-c', printCommand(mark)],
+    args: [...loginOption, '-c', printCommand(marker)],
     env,
     cwd: hasHome ? user.home : '/',
     timeoutMs,
@@ -114,9 +114,9 @@ async function runLoginShell(
   });
 
   const output = end.kind === 'exited' ? end.stdout.toString('utf8') : '';
-  const found = betweenMarks(output, mark);
+  const found = betweenMarkers(output, marker);
   if (found !== null) {
-    const printed = output.slice(0, output.indexOf(mark));
+    const printed = output.slice(0, output.indexOf(marker));
     return { env: parseEnvironment(found), warning: null, printed };
   }
 
@@ -136,13 +136,13 @@ function whyNoEnvironment(end: ProgramEnd, timeoutMs: number): string {
  * A command that prints the environment between two marker lines, since login profiles may print
  * text, too.
  */
-function printCommand(mark: string): string {
+function printCommand(marker: string): string {
   // Single-quoted arguments work in every shell. The environment is read raw, as `sh` would omit
   // bash functions.
   const print = system.hasProc
     ? 'PATH=$PATH:/usr/bin:/bin cat /proc/$$/environ'
     : `"${process.execPath}" -e "${PRINT_ENVIRONMENT}"`;
-  return `/bin/sh -c 'echo ${mark}; ${print}; echo; echo ${mark}'`;
+  return `/bin/sh -c 'echo ${marker}; ${print}; echo; echo ${marker}'`;
 }
 
 /** The program as one line without comments: csh takes no line break within quotes. */
@@ -150,12 +150,12 @@ const PRINT_ENVIRONMENT = PRINT_ENVIRONMENT_PROGRAM.replaceAll(/^\/\/.*$/gm, '')
   .replaceAll(/\s+/g, ' ')
   .trim();
 
-function betweenMarks(output: string, mark: string): string | null {
-  const start = output.indexOf(`${mark}\n`);
-  const end = output.lastIndexOf(`\n${mark}`);
-  return start < 0 || end <= start + mark.length
+function betweenMarkers(output: string, marker: string): string | null {
+  const start = output.indexOf(`${marker}\n`);
+  const end = output.lastIndexOf(`\n${marker}`);
+  return start < 0 || end <= start + marker.length
     ? null
-    : output.slice(start + mark.length + 1, end);
+    : output.slice(start + marker.length + 1, end);
 }
 
 /** Leaves out variables of the shell itself and of meshwork. */

@@ -138,7 +138,7 @@ export class Linux implements System {
    * Counts the TCP sockets in use. Listing them would take the kernel many milliseconds, however
    * few they are.
    */
-  async listenersMark(servers: readonly number[]): Promise<string> {
+  async listenersFingerprint(servers: readonly number[]): Promise<string> {
     const counts = ['/proc/net/sockstat', '/proc/net/sockstat6'].flatMap(
       (file) => /^TCP6?: inuse \d+/m.exec(readProc(file)) ?? [],
     );

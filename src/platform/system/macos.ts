@@ -206,7 +206,7 @@ export class Macos implements System {
     return new Map([...(await this.listeningPorts(among))].map((port) => [port, '']));
   }
 
-  async listenersMark(): Promise<string> {
+  async listenersFingerprint(): Promise<string> {
     const listed = await this.#portsInNetstat();
     return listed?.toSorted((one, other) => one - other).join() ?? '';
   }

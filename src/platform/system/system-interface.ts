@@ -161,7 +161,7 @@ export interface System {
    * @param servers processes that are known to listen: the result also changes if a listener
    *   replaces theirs
    */
-  listenersMark(servers: readonly number[]): Promise<string>;
+  listenersFingerprint(servers: readonly number[]): Promise<string>;
   listenersOf(pids: readonly number[]): Promise<Listener[]>;
   /**
    * The TCP connections within localhost that this account has open, each as

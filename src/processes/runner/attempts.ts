@@ -123,14 +123,14 @@ export class Attempts {
 
     const key = attemptKey(order);
     const name = attemptName(key);
-    const mark = path.join(this.#journal, name);
-    const attempt = new Attempt({ ...order, mark }, mux, this.#hostOf(key));
+    const cookieFile = path.join(this.#journal, name);
+    const attempt = new Attempt({ ...order, cookieFile }, mux, this.#hostOf(key));
     this.#running.set(name, { key, attempt });
 
     // The command runs even without this file. Its processes are then orphaned only if runner and
     // daemon are killed.
     tryOrWarn(this.#options.log, 'cannot note an attempt', { job: key.job }, () =>
-      writeFileSync(mark, '', { mode: 0o600 }),
+      writeFileSync(cookieFile, '', { mode: 0o600 }),
     );
     void attempt.run().then((result) => this.#onEnded(key, result, attempt.output.log));
     return null;
@@ -204,9 +204,9 @@ export class Attempts {
     const ended = this.#ended.get(name);
     if (ended === undefined) return;
     this.#ended.delete(name);
-    const mark = path.join(this.#journal, name);
+    const cookieFile = path.join(this.#journal, name);
     tryOrWarn(this.#options.log, 'cannot strike an attempt off', { name }, () =>
-      rmSync(mark, { force: true }),
+      rmSync(cookieFile, { force: true }),
     );
     ended.log.trim(() => true);
   }

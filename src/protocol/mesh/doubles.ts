@@ -13,17 +13,17 @@ export const HOST_NAME_CHARS_MAX = 64;
 export const HOME_PATH_CHARS_MAX = 200;
 export const DAEMONS_PER_REPORT_MAX = 64;
 
-export const MARK_CHARS = 16;
-/** Stands for a run of a daemon, or for a folder. Marks are only compared. */
-export const markSchema = z.string().regex(new RegExp(`^[0-9a-f]{${MARK_CHARS}}$`));
+export const OPAQUE_ID_CHARS = 16;
+/** Stands for a run of a daemon, or for a folder. Such ids are only compared. */
+export const opaqueIdSchema = z.string().regex(new RegExp(`^[0-9a-f]{${OPAQUE_ID_CHARS}}$`));
 
 /** What a daemon says of itself, to be told from another one with the same key. */
 export const daemonSchema = z.object({
   node: nodeIdSchema,
   /** Drawn at each start. */
-  run: markSchema,
+  run: opaqueIdSchema,
   /** The folders from which its MESHWORK_HOME was copied, the oldest first, and last its own. */
-  homes: z.array(markSchema).min(1).max(HOMES_MAX),
+  homes: z.array(opaqueIdSchema).min(1).max(HOMES_MAX),
   host: z.string().max(HOST_NAME_CHARS_MAX),
   /** The path of its MESHWORK_HOME. Like `host`, it is only shown to people. */
   path: z.string().max(HOME_PATH_CHARS_MAX),

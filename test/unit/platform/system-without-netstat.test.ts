@@ -47,5 +47,5 @@ it('a port that refuses connections is free', async () => {
 });
 
 it('a silent netstat does not say that the servers are as before', async () => {
-  expect(await macWith({ netstat: 'true', lsof: FINDS_NOTHING }).listenersMark()).toBe('');
+  expect(await macWith({ netstat: 'true', lsof: FINDS_NOTHING }).listenersFingerprint()).toBe('');
 });

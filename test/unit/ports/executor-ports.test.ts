@@ -28,7 +28,7 @@ it('an executor admits no connection to a port that the job has closed, even if 
     ports.stop();
     vi.restoreAllMocks();
   });
-  vi.spyOn(system, 'listenersMark').mockResolvedValue('');
+  vi.spyOn(system, 'listenersFingerprint').mockResolvedValue('');
   const listeners = vi
     .spyOn(system, 'listenersOf')
     .mockResolvedValue([{ pid: process.ppid, port: 5173, on: 'ipv4' }]);

@@ -9,7 +9,7 @@ import { JobListeners } from '../../../src/ports/job-listeners.ts';
 it('an executor finds the server of a job that has replaced another one, although the number of sockets is the same', async () => {
   vi.useFakeTimers({ toFake: ['performance', 'hrtime'] });
   onTestFinished(() => void vi.useRealTimers().restoreAllMocks());
-  vi.spyOn(system, 'listenersMark').mockResolvedValue('the same');
+  vi.spyOn(system, 'listenersFingerprint').mockResolvedValue('the same');
   vi.spyOn(system, 'listenersOf').mockResolvedValue([
     { pid: process.ppid, port: 5173, on: 'ipv4' },
   ]);

@@ -43,7 +43,7 @@ const FREE_BYTES_MIN = 200 * MIB;
 const SURVEY_MS_MAX = 30_000;
 
 /** survey.sh begins each line of its report with this. */
-const MARK = 'meshwork:';
+const LINE_PREFIX = 'meshwork:';
 
 /** @throws MeshError if the machine does not answer, or can't be a node */
 export async function surveyMachine(ssh: SshSession, host: string): Promise<MachineSurvey> {
@@ -60,8 +60,8 @@ export async function surveyMachine(ssh: SshSession, host: string): Promise<Mach
  * @throws MeshError `refused` if the machine cannot be a node, with the remedy
  */
 export function readSurvey(output: string, host: string): MachineSurvey {
-  const lines = output.split('\n').filter((line) => line.startsWith(MARK));
-  const fields = new Map(lines.map((line) => splitAtEquals(line.slice(MARK.length))));
+  const lines = output.split('\n').filter((line) => line.startsWith(LINE_PREFIX));
+  const fields = new Map(lines.map((line) => splitAtEquals(line.slice(LINE_PREFIX.length))));
   const get = (name: string): string => fields.get(name)?.trim() ?? '';
 
   const survey = surveyOf(get);

@@ -1,7 +1,7 @@
 // Puts values into the placeholders of a shell line, so that the shell reads each as text, whatever
 // quotes are open there. `map` and the `run` line of `[split]` are filled this way.
 import { MeshError, quoteArgument } from '../../../util/index.ts';
-import { indexOfMark, markOf, MARKS, type Quoting, quotingsOf } from './quoting-contexts.ts';
+import { indexOfMarker, markerOf, MARKERS, type Quoting, quotingsOf } from './quoting-contexts.ts';
 
 export class UnfitLineError extends MeshError {
   /** What is wrong with the line, for callers that run it in another way. */
@@ -90,9 +90,9 @@ const expansionOf = (name: string): string => `"\${${name}}"`;
 const lastActive = (text: string): string | undefined => text.replaceAll(/\\[^]|\$\$/g, '_').at(-1);
 
 function placesIn(pieces: readonly string[], isAdded: boolean): Quoting[] {
-  // A mark that the user's own text holds must not be taken for a placeholder.
+  // A marker that the user's own text holds must not be taken for a placeholder.
   const marked = pieces.map((piece, at) =>
-    at % 2 === 0 ? piece.replaceAll(MARKS, '§') : markOf((at - 1) / 2),
+    at % 2 === 0 ? piece.replaceAll(MARKERS, '§') : markerOf((at - 1) / 2),
   );
   const places = quotingsOf(marked.join(''), (pieces.length - 1) / 2);
   if (places === null) {
@@ -152,7 +152,7 @@ function wouldEndDocument(
 ): boolean {
   const markedLines = text.match(/^.*[\uE000-\uF8FF].*$/gm) ?? [];
   return markedLines
-    .map((line) => line.replaceAll(MARKS, (mark) => values[indexOfMark(mark)] ?? ''))
+    .map((line) => line.replaceAll(MARKERS, (marker) => values[indexOfMarker(marker)] ?? ''))
     .flatMap((filled) => filled.split('\n'))
     .some((line) => line.replace(/^\t+/, '').startsWith(delimiter));
 }

@@ -30,13 +30,13 @@ export interface Quoting {
 }
 
 /**
- * For parsing, each placeholder is replaced by a "mark": one character of Unicode's private use
+ * For parsing, each placeholder is replaced by a "marker": one character of Unicode's private use
  * area.
  */
-const FIRST_MARK = 0xe000;
-export const MARKS = /[\uE000-\uF8FF]/g;
-export const markOf = (index: number): string => String.fromCharCode(FIRST_MARK + index);
-export const indexOfMark = (mark: string): number => mark.charCodeAt(0) - FIRST_MARK;
+const FIRST_MARKER = 0xe000;
+export const MARKERS = /[\uE000-\uF8FF]/g;
+export const markerOf = (index: number): string => String.fromCharCode(FIRST_MARKER + index);
+export const indexOfMarker = (marker: string): number => marker.charCodeAt(0) - FIRST_MARKER;
 
 const IN_LINE: Quoting = { within: '', isNested: false, isSyntax: true };
 const QUOTES: Partial<Record<SyntaxNode['type'], Quoting['within']>> = {
@@ -48,23 +48,24 @@ const QUOTES: Partial<Record<SyntaxNode['type'], Quoting['within']>> = {
 const IN_COMMENT = /(?:^|[\s;&|(])#[^\n]*$/;
 
 /**
- * The context of each of `count` marks, by index; an unknown one has no entry. Null if the line
+ * The context of each of `count` markers, by index; an unknown one has no entry. Null if the line
  * can't be parsed.
  */
 export function quotingsOf(line: string, count: number): (Quoting | undefined)[] | null {
   const script = parseShellLine(line);
   if (script === null) return null;
 
-  // The syntax tree has no comments, so a mark in one is found by the text before it.
+  // The syntax tree has no comments, so a marker in one is found by the text before it.
   const places = Array.from({ length: count }, (_, index): Quoting | undefined => {
-    const before = line.slice(0, line.indexOf(markOf(index)));
+    const before = line.slice(0, line.indexOf(markerOf(index)));
     return IN_COMMENT.test(before) ? { ...IN_LINE, within: 'comment' } : undefined;
   });
 
   let isValid = true;
   const visit = (node: SyntaxNode, place: Quoting): void => {
     if (node.type === 'Script' && node.errors !== undefined) isValid = false;
-    for (const mark of plainTextOf(node).match(MARKS) ?? []) places[indexOfMark(mark)] = place;
+    for (const marker of plainTextOf(node).match(MARKERS) ?? [])
+      places[indexOfMarker(marker)] = place;
     forEachChild(node, (child) => visit(child, contextOf(child, node, place)));
   };
   visit(script, IN_LINE);

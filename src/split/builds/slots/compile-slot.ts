@@ -6,7 +6,7 @@ import { fillScript, messageOf, MS_PER_SECOND } from '../../../util/index.ts';
 import type { ApiClient, JobEvent, JobHandle, JobSpec, NodeReport } from '../../../client/types.ts';
 import { compileJobOf } from '../compilers/compilers.ts';
 import { AnswerReader, type CompileAnswer, writeRequest } from './distcc-messages.ts';
-import { Mirror } from './mirror.ts';
+import { FileCopies } from './file-copies.ts';
 import SERVE_SLOT from './serve-slot.sh' with { type: 'text' };
 
 /**
@@ -44,7 +44,7 @@ export class CompileSlot {
   #openedMs = performance.now();
   /** When the current file began, or the last one ended. */
   #changedMs = performance.now();
-  #mirror: Mirror | null = null;
+  #copies: FileCopies | null = null;
   #openLine = '';
   #lastMessage = '';
 
@@ -81,9 +81,9 @@ export class CompileSlot {
   }
 
   /** The copies of sources that this slot has. It is known once the slot `takesFile`. */
-  get mirror(): Mirror {
-    if (this.#mirror === null) throw new Error(`${this.node.name} has not named its folder`);
-    return this.#mirror;
+  get copies(): FileCopies {
+    if (this.#copies === null) throw new Error(`${this.node.name} has not named its folder`);
+    return this.#copies;
   }
 
   get isIdle(): boolean {
@@ -101,7 +101,7 @@ export class CompileSlot {
 
   /**
    * May be called only while the slot `takesFile`.
-   * @param archive what its mirror has packed last
+   * @param archive what `copies` has packed last
    * @returns null if the slot is lost first
    */
   compile(archive: Buffer): Promise<CompileAnswer | null> {
@@ -143,7 +143,7 @@ export class CompileSlot {
     for (const line of lines) {
       if (line === 'ready') this.#onReady();
       else if (line.startsWith(FOLDER_LINE))
-        this.#mirror ??= new Mirror(line.slice(FOLDER_LINE.length));
+        this.#copies ??= new FileCopies(line.slice(FOLDER_LINE.length));
       else this.#lastMessage = line.slice(0, LINE_CHARS_MAX);
     }
   }

@@ -1,10 +1,10 @@
-// Calls a compiler in a mirror so that it makes the object that it would make here, and judges
-// whether it has.
+// Calls a compiler on a slot's file copies so that it makes the object that it would make here, and
+// judges whether it has.
 //
 // The compiler reads the same text as here, so pragmas, macros, columns and warnings need no care.
-// Only paths differ: each absolute one gets the mirror's root, and a map takes that out again. What
-// comes of it is checked. The compiler must have read the very files that were listed here, all in
-// the mirror, and the object must not have the mirror's path.
+// Only paths differ: each absolute one gets the root of the copies, and a map takes that out again.
+// What comes of it is checked. The compiler must have read the very files that were listed here, all
+// below that root, and the object must not have the root's path.
 import { basename, isAbsolute } from 'node:path';
 import { quoted, shortened } from '../../../util/index.ts';
 import { shellWords } from '../../shell-lines.ts';
@@ -34,20 +34,20 @@ export type Outcome =
   | { readonly kind: 'object'; readonly object: Buffer }
   | { readonly kind: 'kept'; readonly cause: KeptCause }
   | { readonly kind: 'slot lost' }
-  /** The compiler has not started, or it is not known what the mirror has now. */
+  /** The compiler has not started, or it is not known which copies the slot has now. */
   | { readonly kind: 'slot broken'; readonly message: string };
 
 /** @param program the compiler's path on the slot's node */
 export async function compileThere(
-  slot: Pick<CompileSlot, 'mirror' | 'compile'>,
+  slot: Pick<CompileSlot, 'copies' | 'compile'>,
   program: string,
   parcel: Parcel,
 ): Promise<Outcome> {
-  const { mirror } = slot;
-  const map = mapOfFolder(parcel.compilation, mirror.folder);
+  const { copies } = slot;
+  const map = mapOfFolder(parcel.compilation, copies.folder);
   if (map !== undefined) return kept({ kind: 'option', subject: map.name });
 
-  const { archive, root } = mirror.pack(parcel.entries, (at) => commandOf(parcel, program, at));
+  const { archive, root } = copies.pack(parcel.entries, (at) => commandOf(parcel, program, at));
   const answer = await slot.compile(archive);
   if (answer === null) return { kind: 'slot lost' };
 
@@ -59,7 +59,7 @@ export async function compileThere(
   return judge(answer, parcel, root);
 }
 
-const inMirror = (root: string, path: string): string => (isAbsolute(path) ? root + path : path);
+const belowRoot = (root: string, path: string): string => (isAbsolute(path) ? root + path : path);
 
 const kept = (cause: KeptCause): Outcome => ({ kind: 'kept', cause });
 
@@ -70,7 +70,7 @@ const mapOfFolder = ({ options }: Compilation, folder: string): Option | undefin
 /** The shell line for compile-file.sh, which has the path of the object in `$object`. */
 function commandOf({ compilation, compiler }: Parcel, program: string, root: string): string {
   const { cwd, source, options } = compilation;
-  const moved = (path: string): string => inMirror(root, path);
+  const moved = (path: string): string => belowRoot(root, path);
   const movedOption = (option: Option): Option =>
     ['header', 'header folder'].includes(option.role)
       ? { ...option, value: moved(option.value ?? '') }
@@ -147,7 +147,7 @@ function strayFileAmong(
   // clang lists the settings of its SDK, which the comparison of the compilers has covered.
   const counts = (path: string): boolean =>
     !isClang(compiler) || !compiler.implicitFiles.includes(basename(path));
-  const expected = new Set(listed.filter(counts).map((path) => inMirror(root, path)));
+  const expected = new Set(listed.filter(counts).map((path) => belowRoot(root, path)));
   const found = new Set(readThere.filter(counts));
   return [...found, ...expected].find((path) => !found.has(path) || !expected.has(path));
 }

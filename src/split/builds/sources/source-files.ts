@@ -1,4 +1,4 @@
-// Gathers all that a mirror must have for a compilation to find there what it finds here: the
+// Gathers all that a slot must have for a compilation to find there what it finds here: the
 // listed files, the folders and links on their paths, and the headers whose mere existence counts.
 import { readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, isAbsolute } from 'node:path';
@@ -14,7 +14,7 @@ import {
 } from '../compilers/compiler-arguments.ts';
 import { isClang } from '../compilers/compilers.ts';
 import type { KeptCause } from '../kept-causes.ts';
-import { nameOnAnyDisk } from '../slots/mirror.ts';
+import { nameOnAnyDisk } from '../slots/file-copies.ts';
 import type { OwnCompiler } from '../compilers/own-compiler.ts';
 import { type Entry, type FileEntry, PathWalk } from './path-walk.ts';
 import { findingsIn, type TextFindings } from './source-text.ts';
@@ -116,10 +116,10 @@ function followFiles(
     if (entry.kind !== 'file') return err({ kind: 'odd path', subject: path });
     if (files.has(entry)) continue;
 
-    // A mirror makes two files of a hard link, and may make one of two names that differ in case.
-    const marks = [entry.identity, nameOnAnyDisk(entry)];
-    if (marks.some((mark) => seen.has(mark))) return err({ kind: 'odd path', subject: path });
-    for (const mark of marks) seen.add(mark);
+    // Copying makes two files of a hard link, and may make one of two names that differ in case.
+    const keys = [entry.identity, nameOnAnyDisk(entry)];
+    if (keys.some((key) => seen.has(key))) return err({ kind: 'odd path', subject: path });
+    for (const key of keys) seen.add(key);
     files.add(entry);
   }
 

@@ -7,7 +7,7 @@ export interface TextFindings {
   readonly namesClock: boolean;
   /** The assembler reads a file, which no list of headers has. */
   readonly readsFileInAssembly: boolean;
-  /** Such a path leads another node out of its mirror. */
+  /** Such a path leads another node out of its file copies. */
   readonly absoluteIncludes: readonly string[];
   /**
    * What `__has_include` and its like ask for, each with its `<` or `"`. gcc does not list these

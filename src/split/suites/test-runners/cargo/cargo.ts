@@ -31,7 +31,7 @@ import { type CargoUnit, identityOf, makeupOf, unitsOf } from './units.ts';
  * Ends the arguments of the tests. If cargo ever bypassed the stand-in, the harness would refuse
  * it, and run nothing.
  */
-const MARK = '--meshwork-end-of-arguments';
+const END_MARKER = '--meshwork-end-of-arguments';
 /** This holds for every target, and is unlike any key in the user's own settings. */
 const EVERY_TARGET = 'cfg(any(all(), meshwork))';
 /** Cargo is always made quiet, since it would announce the units of other parts, too. */
@@ -120,12 +120,12 @@ function lineWithStandIn(
   more: readonly string[],
 ): string {
   return line(
-    writeFile('stand-in', fillScript(STAND_IN, { mark: MARK })),
+    writeFile('stand-in', fillScript(STAND_IN, { marker: END_MARKER })),
     'chmod +x "$mw/stand-in" &&',
     shellWords([...program, ...typed.toolchain, 'test', '--quiet', ...more]),
     `--config "target.'${EVERY_TARGET}'.runner=['$mw/stand-in', 'program']"`,
     `--config "build.rustdoc='$mw/stand-in'"`,
-    shellWords([...wordsWithout(typed, VERBOSITY_OPTIONS), '--', ...typed.forTests, MARK]),
+    shellWords([...wordsWithout(typed, VERBOSITY_OPTIONS), '--', ...typed.forTests, END_MARKER]),
   );
 }
 

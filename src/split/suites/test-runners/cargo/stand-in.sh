@@ -12,11 +12,11 @@ section() {
   printf '\n\036meshwork %s\n' "$*" >>"$mw_report"
 }
 
-# The user's arguments for the tests end with a mark. After it, a quiet cargo adds --quiet unless `harness = false`.
+# The user's arguments for the tests end with a marker. After it, a quiet cargo adds --quiet unless `harness = false`.
 read_program_call() {
   mw_kind=program
   mw_name=$1
-  while [ $# -gt 0 ] && [ "$1" != @mark@ ]; do
+  while [ $# -gt 0 ] && [ "$1" != @marker@ ]; do
     mw_words+=("$1")
     shift
   done
@@ -26,21 +26,21 @@ read_program_call() {
   fi
 }
 
-# Doctests must not be run through this script once more, so its name leaves the arguments, as does the mark.
+# Doctests must not be run through this script once more, so its name leaves the arguments, as does the marker.
 read_rustdoc_call() {
-  local is_after_mark=
+  local is_after_marker=
   mw_kind=
   mw_words=(rustdoc)
   while [ $# -gt 0 ]; do
     case "$1 ${2-}" in
       '--test-runtool '* | '--test-runtool-arg '*) shift ;;
-      '--test-args @mark@')
+      '--test-args @marker@')
         mw_kind=doctests
-        is_after_mark=yes
+        is_after_marker=yes
         shift
         ;;
       '--test-args --quiet')
-        if [ -z "$is_after_mark" ] || [ -e "$mw_folder/quiet" ]; then mw_words+=("$1" "$2"); fi
+        if [ -z "$is_after_marker" ] || [ -e "$mw_folder/quiet" ]; then mw_words+=("$1" "$2"); fi
         shift
         ;;
       *)

@@ -1,5 +1,5 @@
 // The copies of this machine's files that one slot of another node has. Each lies at its own path
-// below the mirror's root, and is sent once for as long as it does not change.
+// below their root, and is sent once for as long as it does not change.
 import { readFileSync } from 'node:fs';
 import { dirname, relative } from 'node:path';
 import type { Entry } from '../sources/path-walk.ts';
@@ -12,11 +12,11 @@ const ENTRIES_MAX = 100_000;
 /** The node's disk may take two names that differ only in case for one. */
 export const nameOnAnyDisk = ({ path }: Entry): string => path.toLowerCase();
 
-export class Mirror {
+export class FileCopies {
   /** The folder of the node in which archives are unpacked. */
   readonly folder: string;
   #copies = new Map<string, Entry>();
-  /** Nothing is removed from a mirror. Where something would have to be, a new root begins. */
+  /** No copy is ever removed. Where something would have to be, a new root begins. */
   #rootCount = 1;
 
   constructor(folder: string) {
@@ -24,9 +24,9 @@ export class Mirror {
   }
 
   /**
-   * Makes the archive that brings the mirror up to these entries. The slot has to get it.
-   * @param commandFor gives the shell line that is to run then, for the path of the mirror's root
-   * @throws if a file can't be read. Then the mirror is as it was
+   * Makes the archive that brings the copies up to these entries. The slot has to get it.
+   * @param commandFor gives the shell line that is to run then, for the path of their root
+   * @throws if a file can't be read. Then the copies are as they were
    */
   pack(
     entries: readonly Entry[],
