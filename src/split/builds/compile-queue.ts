@@ -27,7 +27,7 @@ import { SlotPool } from './slots/slot-pool.ts';
 import { SourceFiles } from './sources/source-files.ts';
 
 /** While a slot compiles one file, the headers of the next are listed. */
-const FILES_PER_SLOT = 2;
+export const FILES_PER_SLOT = 2;
 const LISTINGS_MAX = 8;
 const LOAD_EVERY_MS = MS_PER_SECOND;
 /** A shell reports a program that a signal has ended with a code above this. */

@@ -211,6 +211,14 @@ rule link
     expect((await project.plain(row.line)).output).toContain('no work to do');
   });
 
+  it('ninja starts more compilations than the mesh has free slots, so that the next is ready', async () => {
+    const count = 2 * SLOTS.freeSlots;
+    const steps = Array.from({ length: count }, (_, at) => `build ${at}.o: compile\n`);
+    const project = new CaughtProject({ 'build.ninja': RULES + steps.join('') });
+    project.compilationsAwaited = count;
+    expect(await project.caught('ninja')).toMatchObject({ code: 0 });
+  });
+
   it('ninja renews an outdated manifest before it builds', async () => {
     const renewal =
       'rule renew\n  command = cp next $out\n  generator = 1\nbuild build.ninja: renew next\n';

@@ -1,14 +1,21 @@
-// A build that gets the free slots of the whole mesh as its number of jobs may use them only for
-// compilations. Links and all other steps run here, so no more of them may run at once than this
-// machine has slots. For that, ninja gets a pool, and make a shell that waits for its turn.
+// A build that gets enough jobs to keep the whole mesh busy may use them only for compilations.
+// Links and all other steps run here, so no more of them may run at once than this machine has
+// slots. For that, ninja gets a pool, and make a shell that waits for its turn.
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { withoutJobServer } from '../../../protocol/jobs/inherited-variables.ts';
 import type { BuildNodes } from '../build-nodes.ts';
+import { FILES_PER_SLOT } from '../compile-queue.ts';
 import { kindOfStep } from './build-steps.ts';
 import type { Builder, NinjaBuilder } from './builders.ts';
 import type { CaughtProgram, StartChanges } from '../catching/caught-programs.ts';
 import { copyWithPool } from './ninja-manifest.ts';
+
+/**
+ * An object that waits for its node's proof takes up one of the build's jobs, and the proof waits
+ * for a slot here. With this many spare jobs, the node goes on compiling meanwhile.
+ */
+const JOBS_FOR_HELD_OBJECTS = 8;
 
 type Slots = Pick<BuildNodes, 'freeSlots' | 'slotsHere'>;
 
@@ -36,9 +43,10 @@ export class LocalSteps {
     builder: Builder,
     { freeSlots, slotsHere }: Slots,
   ): Promise<string[]> {
-    const jobs = `-j${freeSlots}`;
-    if (freeSlots <= slotsHere) return [jobs];
+    if (freeSlots <= slotsHere) return [`-j${freeSlots}`];
 
+    const slotsThere = freeSlots - slotsHere;
+    const jobs = `-j${slotsHere + FILES_PER_SLOT * slotsThere + JOBS_FOR_HELD_OBJECTS}`;
     if (builder.kind === 'make') {
       this.#runningMax = slotsHere;
       return [jobs, `SHELL=${this.#stepShell}`];
