@@ -61,12 +61,7 @@ function addUpCommand(program: CliCommand, entryPoints: EntryPoints): void {
       .addOption(new Option('--detached-child', 'internal: started by `up`').hideHelp()),
   )
     .example('meshwork up --name desk --label room=office')
-    .runs(async (context, options: UpOptions) => {
-      await noteWishOfUp(context.home, [...modeWords(options), ...flagWords(options)]);
-      return options.foreground === true
-        ? entryPoints.runDaemon(context.home, options)
-        : upCommand(context, options);
-    });
+    .runs((context, options: UpOptions) => upCommand(context, options, entryPoints));
 }
 
 function addDownCommand(program: CliCommand): void {
@@ -137,8 +132,18 @@ const modeWords = ({ foreground, detachedChild }: UpOptions): string[] => [
   ...(detachedChild === true ? ['--detached-child'] : []),
 ];
 
-/** `up`: starts the daemon. If one runs already, it must have the flags that are given. */
-async function upCommand(context: CliContext, options: UpOptions): Promise<void> {
+export async function upCommand(
+  context: CliContext,
+  options: UpOptions,
+  entryPoints: Pick<EntryPoints, 'runDaemon'>,
+): Promise<number | void> {
+  await noteWishOfUp(context.home, [...modeWords(options), ...flagWords(options)]);
+  if (options.foreground === true) return entryPoints.runDaemon(context.home, options);
+  return startInBackground(context, options);
+}
+
+/** Starts the daemon. If one runs already, it must have the flags that are given. */
+async function startInBackground(context: CliContext, options: UpOptions): Promise<void> {
   checkUpFlags(options);
   const { home, cliPath } = context;
   const { api, started } = await ensureDaemon(home, 'cli', { cliPath, flags: flagWords(options) });

@@ -55,9 +55,9 @@ export async function chosenFor(
     return [{ value: defaultValue, setBy: { kind: 'default' }, from: call.folder }];
   }
 
-  const counts =
+  const applies =
     onlyWithFiles === undefined || (await hasAnyOf(onlyWithFiles, call.folder, context));
-  return counts ? found : [];
+  return applies ? found : [];
 }
 
 function inVariables(
@@ -86,7 +86,7 @@ async function inFiles(
   call: ToolCall,
   context: ChoiceContext,
 ): Promise<Chosen[]> {
-  const { finds, fileOption, user } = choice;
+  const { finds, fileOption, userSettings } = choice;
   if (finds === undefined) return [];
 
   const words = call.words.join(' ');
@@ -96,8 +96,9 @@ async function inFiles(
 
   const given = fileOption?.exec(words)?.[1];
   if (given !== undefined) return files.valuesAt(resolve(call.folder, given));
-  if (user === undefined) return files.valuesOfNearest(projectFoldersFrom(call.folder, context));
-  return files.firstValues(call.folder, settingsPaths(user, context.env));
+  if (userSettings === undefined)
+    return files.valuesOfNearest(projectFoldersFrom(call.folder, context));
+  return files.firstValues(call.folder, settingsPaths(userSettings, context.env));
 }
 
 /** Reads the settings files that can choose a tool, and the files that they name, each once. */
@@ -132,7 +133,7 @@ class SettingsFiles {
    * A tool with user settings reads on until it finds a value: in all folders above its own, and
    * then in the user's file.
    */
-  async firstValues(toolFolder: string, ofUser: readonly string[]): Promise<Chosen[]> {
+  async firstValues(toolFolder: string, userFiles: readonly string[]): Promise<Chosen[]> {
     for (const { paths, folder } of this.#candidatesIn(withParents(toolFolder))) {
       const found = await this.#read(paths, folder);
       if (found !== null && found.length > 0) return found;
@@ -140,7 +141,7 @@ class SettingsFiles {
 
     // In a file such as `.cargo/config.toml`, a relative path begins above the file's own folder.
     const liesInSubfolder = this.#names.some((name) => name.includes('/'));
-    for (const path of ofUser) {
+    for (const path of userFiles) {
       const found = await this.#read([path], liesInSubfolder ? resolve(path, '../..') : toolFolder);
       if (found !== null) return found;
     }

@@ -238,12 +238,12 @@ const callNumber = z.int().min(1).max(0xffff_ffff);
  * When the command has ended, the executor repeats its last scan (`look`) with these values, as
  * answer to `call`.
  */
-const finalScanSchema = z.object({
+const scanAheadRequestSchema = z.object({
   call: callNumber,
   outputs: outputGlobsSchema,
   wanted: wantedFilesSchema,
 });
-export type FinalScan = z.infer<typeof finalScanSchema>;
+export type ScanAheadRequest = z.infer<typeof scanAheadRequestSchema>;
 
 export const treeMessageSchema = z.discriminatedUnion('t', [
   /** Origin → executor: asks for a tree of the project. A private one is for this job alone. */
@@ -297,7 +297,8 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
      * tree.
      */
     starts_in: z.string().max(PATH_CHARS_MAX).optional(),
-    last_look: finalScanSchema.optional(),
+    /** Asks for the scan that is sent ahead of the round after the job. */
+    last_look: scanAheadRequestSchema.optional(),
   }),
   /**
    * Origin → executor: opens the two streams that carry the calls of all rounds on this link, and

@@ -27,7 +27,7 @@ export function hashAgreedAhead(agreed: Entries): void {
 }
 
 /** @param scanned the entries of a tree's scan, which never change */
-export function hashScanAhead(scanned: Entries): void {
+export function hashSectionsInAdvance(scanned: Entries): void {
   if (!hashedAhead.has(scanned)) hashedAhead.set(scanned, sectionsOf(scanned));
 }
 

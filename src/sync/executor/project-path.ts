@@ -84,17 +84,17 @@ interface Machine {
 }
 
 /**
- * Maps the project's paths in the submitter's home to this node's home, unless that hides needed
- * files.
+ * The further paths at which a project in the submitter's home is shown, so that `~/app` leads to
+ * the tree on this node, too. A path that would hide needed files is left out.
  */
-async function shownInHome(
+async function extraPathsInHome(
   shown: readonly ShownFolder[],
   submittersHome: string,
   { visible, accountHome }: Machine,
 ): Promise<ShownFolder[]> {
   if (submittersHome === accountHome) return [];
 
-  const found: ShownFolder[] = [];
+  const extra: ShownFolder[] = [];
   for (const { folder, path: atOrigin } of shown) {
     const rest = belowHome(atOrigin, submittersHome);
     if (rest === null) continue;
@@ -102,13 +102,13 @@ async function shownInHome(
 
     // A mount follows symbolic links, so the checks below need the real path.
     const real = (await whenThere(userFiles.realpath(path), UNREADABLE)) ?? path;
-    const overlaps = [...shown, ...found].some(
+    const overlaps = [...shown, ...extra].some(
       (one) => holdsPath(one.path, real) || holdsPath(real, one.path),
     );
     if (!overlaps && whyNotShown(real, visible) === null)
-      found.push({ folder, path, isInHome: true });
+      extra.push({ folder, path, isInHome: true });
   }
-  return found;
+  return extra;
 }
 
 /**
@@ -126,9 +126,9 @@ export async function placeOf(
   const mayBeShown = origin.shown.every(({ path }) => whyNotShown(path, visible) === null);
   if (!mayBeShown) return placeAtRealPath(origin, tree);
 
-  const inHome =
-    origin.home === undefined ? [] : await shownInHome(origin.shown, origin.home, machine);
-  const inView = [...origin.shown, ...inHome];
+  const extraInHome =
+    origin.home === undefined ? [] : await extraPathsInHome(origin.shown, origin.home, machine);
+  const inView = [...origin.shown, ...extraInHome];
   const view = await views.open(tree, inView);
   if (view !== null && !shunsView) return placeInView(origin, tree, { views, view, inView });
   if (view !== null) views.release(view);

@@ -82,8 +82,8 @@ export interface LeasedTree {
   old?: OldJob | undefined;
   /** Names the packages that have changed since the dependencies were installed for the attempt. */
   changesSince?: (() => Promise<string | null>) | undefined;
-  /** Sends the origin a scan of the tree, once the command has ended. */
-  sendLastLook?: (() => void) | undefined;
+  /** Sends the origin a scan of the tree ahead of its round, once the command has ended. */
+  sendScanAhead?: (() => void) | undefined;
 }
 
 /** A tree that has the project's files, and what was settled about its path before it got them. */
@@ -109,7 +109,7 @@ export async function releaseTree(
   const { id } = leased.openedTree;
   leased.place?.release();
   const closed = files.close(id, isUnused);
-  if (!isUnused) leased.sendLastLook?.();
+  if (!isUnused) leased.sendScanAhead?.();
   await closed.catch((error: unknown) =>
     log.error('a workspace could not be released', { id, error: messageOf(error) }),
   );
@@ -127,9 +127,10 @@ export class TreeSession {
    * being deferred.
    */
   deferred: Map<string, () => void> | null = null;
-  /** Ends the wait for the origin's round. */
-  #onFilled: () => void = () => undefined;
-  #filled: TreeMessageOf<'ws.filled'> | null = null;
+  /** This is set before `ws.taken` is sent, and no origin hands a tree over before it has that. */
+  #endWaitForRound: () => void = () => undefined;
+  /** The message by which the origin has said that its round is over. */
+  #handOver: TreeMessageOf<'ws.filled'> | null = null;
   #wish: SessionRequest;
   readonly #filler: Filler | null;
   readonly #options: SessionOptions;
@@ -183,33 +184,37 @@ export class TreeSession {
     this.#link.send({ t: 'ws.failed', ...attemptKey(this.key), ...refusal, message });
   }
 
-  /** Call this after the origin's round. The session goes on once its last call has been read. */
-  async filled(
-    filled: TreeMessageOf<'ws.filled'>,
+  /** Takes the tree over after the origin's round, once that round's last call has been read. */
+  async acceptHandOver(
+    handOver: TreeMessageOf<'ws.filled'>,
     channel: ServedChannel | undefined,
   ): Promise<void> {
-    const waitsForRound = this.#filled === null && !this.#isReady && this.#filler === null;
+    const waitsForRound = this.#handOver === null && !this.#isReady && this.#filler === null;
     if (!waitsForRound) return;
 
-    const { prepare = this.#wish.prepare, after_call: lastCall = 0, last_look: finalScan } = filled;
-    this.#filled = filled;
+    const {
+      prepare = this.#wish.prepare,
+      after_call: lastCall = 0,
+      last_look: scanRequest,
+    } = handOver;
+    this.#handOver = handOver;
     this.#wish = { ...this.#wish, prepare };
-    const startsEarly = filled.starts_in !== undefined;
+    const startsEarly = handOver.starts_in !== undefined;
     if (startsEarly) this.deferred = new Map();
 
     const leased = this.#leased;
-    if (leased !== null && finalScan !== undefined) {
+    if (leased !== null && scanRequest !== undefined) {
       const { files } = this.#options;
       const isFar = isWorthCompressing(this.#link);
-      leased.sendLastLook = () =>
+      leased.sendScanAhead = () =>
         channel?.answerAhead(
-          finalScan.call,
-          files.scanAhead(leased.openedTree.id, finalScan, isFar),
+          scanRequest.call,
+          files.scanAhead(leased.openedTree.id, scanRequest, isFar),
         );
     }
 
     await channel?.whenRead(lastCall);
-    this.#onFilled();
+    this.#endWaitForRound();
   }
 
   /**
@@ -228,7 +233,7 @@ export class TreeSession {
     this.#options.log.info('workspace given up', { ...attemptKey(this.key), why });
     if (this.ready !== null) void releaseTree(this.ready, true, this.#options);
     this.#closed.abort();
-    this.#onFilled();
+    this.#endWaitForRound();
     this.#filler?.close(why);
   }
 
@@ -250,10 +255,10 @@ export class TreeSession {
     const old = wish.t === 'ws.open' ? oldJobOf(wish) : undefined;
     this.#leased = { openedTree: opened.value, place: null, old };
 
-    const filled = await this.#showAndFill(wish, this.#leased);
-    if (!filled.ok) return filled.error;
+    const filledTree = await this.#showAndFill(wish, this.#leased);
+    if (!filledTree.ok) return filledTree.error;
     if (this.#isClosed) return null;
-    return this.#prepareForCommand(filled.value);
+    return this.#prepareForCommand(filledTree.value);
   }
 
   /** The error is null if the session was closed meanwhile. */
@@ -287,12 +292,12 @@ export class TreeSession {
     const cwd = shunsView ? undefined : cwdExpected(asked, openedTree.tree, earlyPlace);
     if (this.#isClosed) return err(null);
 
-    const filled = await this.#fill(openedTree, {
+    const transfer = await this.#fill(openedTree, {
       is_own_path: earlyPlace.isOwnPath,
       programs,
       cwd,
     });
-    if (!filled.ok) return filled;
+    if (!transfer.ok) return transfer;
     // A scan that came before the lease may have seen an earlier tree, which was removed in
     // between.
     if (this.#filler === null && (await files.isUnscanned(openedTree.id))) {
@@ -325,7 +330,7 @@ export class TreeSession {
     leased.place = place;
     earlyPlace.release();
     if (this.#isClosed) return null;
-    const announcedCwd = this.#filled?.starts_in ?? place.cwd;
+    const announcedCwd = this.#handOver?.starts_in ?? place.cwd;
     if (announcedCwd !== place.cwd)
       return { code: 'busy', message: 'it shows the project at another path than it has said' };
 
@@ -387,7 +392,7 @@ export class TreeSession {
     if (this.#filler !== null)
       return this.#filler.fill(id, (progress) => this.#noteProgress(progress));
     return new Promise((resolve) => {
-      this.#onFilled = () => {
+      this.#endWaitForRound = () => {
         const message = stepPathProblem(this.#wish);
         resolve(message === null ? ok(null) : err({ code: 'refused', message }));
       };

@@ -97,7 +97,7 @@ export class TreeSessions {
         if (link !== null) void this.#open(from, message, link);
         return;
       case 'ws.filled':
-        void this.#sessionOf(from, message)?.filled(message, this.#channels.get(from));
+        void this.#sessionOf(from, message)?.acceptHandOver(message, this.#channels.get(from));
         return;
       case 'ws.close': {
         const session = this.#sessionOf(from, message);

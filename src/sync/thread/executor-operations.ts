@@ -28,7 +28,7 @@ import {
   FAULT_CHARS_MAX,
   type TreeFault,
 } from '../../protocol/sync/tree-calls.ts';
-import { type FinalScan, SHARED_TREE } from '../../protocol/sync/tree-session.ts';
+import { type ScanAheadRequest, SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { isDiskFull } from '../files/file-content.ts';
 import { readInstall } from '../packages/read-install.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-frame.ts';
@@ -173,8 +173,8 @@ export class ExecutorOperations {
    * Scans a tree right after its command ended, which saves the origin a call (`last_look`).
    * @param id from `open`
    */
-  async scanAhead(id: string, look: FinalScan, isFar: boolean): Promise<Uint8Array> {
-    const scanned = this.#enqueue(treeIdOf(id), (server) => server.scanAhead(look));
+  async scanAhead(id: string, request: ScanAheadRequest, isFar: boolean): Promise<Uint8Array> {
+    const scanned = this.#enqueue(treeIdOf(id), (server) => server.scanAhead(request));
     return frameOf(await scanned.catch(faultOf), isFar);
   }
 

@@ -131,12 +131,12 @@ async function holdsNothingNew(repository: Repository, agreed: AgreedRepository)
  * unless a rule that only the origin knows kept out a small file which was read to be sent ahead.
  */
 async function evidenceOfHashCache(tree: Tree): Promise<Evidence> {
-  const { remakeable, repositories } = await scanByOwnRules(tree);
-  const cache = new HashCache(join(tree.meta, 'look'));
+  const cacheOfRounds = new HashCache(tree.hashFile);
   const { settledMs } = tree;
+  const { remakeable, repositories } = await scanByOwnRules(tree);
   return {
     isRemakeable: ({ path }) => isWithin(path, remakeable),
-    isCopy: (found) => wasCachedBefore(settledMs, cache, found),
+    isCopy: (found) => wasCachedBefore(settledMs, cacheOfRounds, found),
     isCopiedRepository: (folder) => Promise.resolve(repositories.includes(folder)),
     isCopiedRef: ({ stat }) => Promise.resolve(stat.ctimeMs <= settledMs),
   };
@@ -180,11 +180,12 @@ async function evidenceOfOldOrigin(
 
 /**
  * Finds dependencies, caches, builds and repositories by the ignore files in the tree, without the
- * origin's rules.
+ * origin's rules. The scanner is never flushed, so it adds nothing to the cache of hashes, where a
+ * file that it has read would pass for a copy.
  */
 async function scanByOwnRules({
   root,
-  meta,
+  hashFile,
 }: Tree): Promise<{ remakeable: ReadonlySet<string>; repositories: readonly string[] }> {
   const request = {
     rules: defaultRulesFor(root),
@@ -192,7 +193,7 @@ async function scanByOwnRules({
     prepared: [],
     filesMax: MANIFEST_ENTRIES_MAX,
   };
-  const scanner = scannerThere({ root, hashFile: join(meta, 'look') });
+  const scanner = scannerThere({ root, hashFile });
   const scanned = await scanner.scan(request, 'thorough');
   if (!scanned.ok) return { remakeable: new Set(), repositories: [] };
 

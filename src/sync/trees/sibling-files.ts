@@ -2,7 +2,6 @@
 // that a new tree needs, at the same paths, so these are copied on the node instead of being sent.
 // A file is always copied and never linked, since a command may write to it in place.
 import { createHash } from 'node:crypto';
-import { join } from 'node:path';
 import { closing, closingAsync, readAt } from '../../platform/files/descriptors.ts';
 import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import type { FileEntry } from '../../protocol/sync/file-entry.ts';
@@ -59,11 +58,10 @@ export class SiblingFiles {
   constructor(trees: readonly Tree[], sample: Sample) {
     const siblings: Sibling[] = [];
     let lacking = sample;
-    for (const { root, meta } of trees) {
+    for (const { root, hashFile } of trees) {
       const lackingBefore = lacking.length;
       lacking = lackingIn(root, lacking);
-      if (lacking.length < lackingBefore)
-        siblings.push({ root, hashes: new HashCache(join(meta, 'look')) });
+      if (lacking.length < lackingBefore) siblings.push({ root, hashes: new HashCache(hashFile) });
     }
     this.#siblings = siblings;
     this.matches = sample.length - lacking.length;

@@ -15,7 +15,7 @@ import type {
   TreeFault,
 } from '../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
-import type { FinalScan } from '../../protocol/sync/tree-session.ts';
+import type { ScanAheadRequest } from '../../protocol/sync/tree-session.ts';
 import {
   bytesOfText,
   err,
@@ -52,7 +52,7 @@ import { TreeDependencies } from './tree-dependencies.ts';
 import type { TreeQuota } from './tree-quota.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 import { countRound, type Tree } from './tree.ts';
-import { withoutKnownSections, hashScanAhead } from '../endpoint/list-sections.ts';
+import { withoutKnownSections, hashSectionsInAdvance } from '../endpoint/list-sections.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;
@@ -115,12 +115,12 @@ export class TreeServer {
   #siblings: SiblingFiles | null = null;
 
   constructor(tree: Tree, context: ServerContext) {
-    const { root, meta } = tree;
+    const { root, meta, hashFile } = tree;
     this.#tree = tree;
     this.#context = context;
     this.#agreed = new AgreedRecord(meta);
     this.#scanRequest = new ScanRequestFile(meta);
-    this.scanner = scannerThere({ root, hashFile: join(meta, 'look') });
+    this.scanner = scannerThere({ root, hashFile });
     const isQuiet = (): boolean => tree.running.length === 0;
     const { owner } = context.trees;
     this.endpoint = new FolderEndpoint({
@@ -236,7 +236,7 @@ export class TreeServer {
    * the answer, so this changes neither the file list that both nodes keep, nor the round counter,
    * nor the receipts of placed files.
    */
-  async scanAhead({ outputs, wanted }: FinalScan): Promise<Result<Served, TreeFault>> {
+  async scanAhead({ outputs, wanted }: ScanAheadRequest): Promise<Result<Served, TreeFault>> {
     const last = this.#lastScanCall;
     const list = this.#sentList;
     if (last?.counts === undefined || list === null) return withoutBody(null);
@@ -265,7 +265,7 @@ export class TreeServer {
     // A failure is dropped here: the origin's own request for a scan follows, and its answer
     // reports why.
     const scanned = await this.scanner.scan(rulesOf(request), 'watched');
-    if (scanned.ok && this.#sentList === null) hashScanAhead(scanned.value.entries);
+    if (scanned.ok && this.#sentList === null) hashSectionsInAdvance(scanned.value.entries);
   }
 
   async #read(call: TreeCallOf<'read'>): Promise<Result<Served, TreeFault>> {

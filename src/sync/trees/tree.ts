@@ -137,6 +137,11 @@ export class Tree {
     return join(this.parentFolder, this.#record.folder);
   }
 
+  /** The file of the tree's `HashCache`. It has the name that earlier releases gave it. */
+  get hashFile(): string {
+    return join(this.meta, 'look');
+  }
+
   get record(): TreeRecord {
     return this.#record;
   }

@@ -57,13 +57,16 @@ export class WriteLog {
   async record(store: ProjectStore, scan: ScanHere, round: EndedRound | null): Promise<void> {
     const conflicts = new Set(round?.changes.conflicts.map(bytesOfText));
     const lostRewrites = new Set(round?.rewrites.lost);
-    const workOfNode = new Set([...conflicts, ...lostRewrites, ...(round?.rewrites.there ?? [])]);
-    const paths = this.#pathsWritten(scan, workOfNode);
+    const rewritesThere = round?.rewrites.there ?? [];
+    // Comparing two scans may miss these: a conflict can leave the file here as it was, and a
+    // rewrite has the content that the file had.
+    const conflictsAndRewrites = new Set([...conflicts, ...lostRewrites, ...rewritesThere]);
+    const paths = this.#pathsWritten(scan, conflictsAndRewrites);
 
     const versions = await this.#versionsOf(store, scan, paths);
     const isPlaced = round === null ? () => false : placedBy(store, round.changes);
     for (const [path, version] of versions) {
-      const isFromNode = workOfNode.has(path) || isPlaced(path, version.entry);
+      const isFromNode = conflictsAndRewrites.has(path) || isPlaced(path, version.entry);
       this.#historyOf(path).writes.push({
         ...version,
         jobs: isFromNode && round !== null ? round.jobs : this.#jobsHere,
@@ -83,12 +86,12 @@ export class WriteLog {
     this.#jobsHere = [];
   }
 
-  /** The paths that have changed since the last scan or that a node has written, without caches. */
-  #pathsWritten(scan: ScanHere, workOfNode: ReadonlySet<string>): string[] {
+  /** The paths that have changed since the last scan, and those given, without caches. */
+  #pathsWritten(scan: ScanHere, conflictsAndRewrites: ReadonlySet<string>): string[] {
     const changed = differencesBetween(this.#entries, scan.entries).filter((path) =>
       hasChanged(this.#entries.get(path), scan.entries.get(path)),
     );
-    const written = new Set([...changed, ...workOfNode]);
+    const written = new Set([...changed, ...conflictsAndRewrites]);
     return [...written].filter((path) => !isCache(scan, path));
   }
 

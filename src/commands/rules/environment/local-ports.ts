@@ -81,15 +81,15 @@ const TO_LISTEN = /(?:^| )(?:--?(?:bind|listen)[\w-]{0,16}[ =]\S+|(?:--\w+=)?0\.
 
 /**
  * Finds local ports in a program's arguments.
- * @param serves only URLs count: a server listens on bare addresses
+ * @param isServer if so, only URLs count, since a bare address is one on which it listens
  */
 export function localPortsInWords(
   program: string,
   words: readonly string[],
-  serves: boolean,
+  isServer: boolean,
 ): NamedPort[] {
   const text = words
-    .filter((word) => !serves || word.includes('://'))
+    .filter((word) => !isServer || word.includes('://'))
     .join(' ')
     .replaceAll(TO_LISTEN, '');
   return namedBy(program, text, localPortsIn(text));

@@ -55,7 +55,8 @@ export interface ToolChoice {
   readonly files?: string;
   /** Finds an option that names the file, or its folder, in the first group. */
   readonly fileOption?: RegExp;
-  readonly user?: UserSettings;
+  /** The settings in the user's home, which count if no folder's file has a value. */
+  readonly userSettings?: UserSettings;
   /**
    * Finds the values in a file without its comments. For these patterns see `paths` of Manifest.
    */

@@ -84,7 +84,7 @@ const CARGO_BUILDS =
 const CARGO_FILES = {
   onlyForWords: CARGO_BUILDS,
   files: '.cargo/config.toml .cargo/config',
-  user: CARGO_SETTINGS,
+  userSettings: CARGO_SETTINGS,
 };
 const CARGO_OUTPUTS: readonly ToolChoice[] = [
   {
@@ -201,7 +201,7 @@ export const TOOL_READS: readonly ToolReads[] = [
     outputs: [
       {
         variables: 'GOBIN',
-        user: GO_SETTINGS,
+        userSettings: GO_SETTINGS,
         finds: plainValueOf('GOBIN'),
         defaultValue: '${GOPATH:-~/go}/bin',
       },
@@ -245,7 +245,7 @@ export const TOOL_READS: readonly ToolReads[] = [
         overridingOption: /--prefix\b/,
         variables: 'npm_config_prefix NPM_CONFIG_PREFIX',
         files: '.npmrc',
-        user: NPM_SETTINGS,
+        userSettings: NPM_SETTINGS,
         finds: plainValueOf('prefix'),
       },
     ],
@@ -438,7 +438,11 @@ export const TOOL_READS: readonly ToolReads[] = [
         finds:
           /\b(?:buildDir|buildDirectory|destinationDirectory)(?:\.set)?[ \t]*[=(][^"'\n]{0,80}("[^"\n]+"|'[^'\n]+')/g,
       },
-      { files: 'gradle.properties', user: GRADLE_SETTINGS, finds: plainValueOf('buildDir') },
+      {
+        files: 'gradle.properties',
+        userSettings: GRADLE_SETTINGS,
+        finds: plainValueOf('buildDir'),
+      },
     ],
   },
   {

@@ -12,7 +12,7 @@ import { type Entries, type FileEntry } from '../../../../src/protocol/sync/file
 import {
   withoutKnownSections,
   hashAgreedAhead,
-  hashScanAhead,
+  hashSectionsInAdvance,
 } from '../../../../src/sync/endpoint/list-sections.ts';
 
 const REWRITTEN = hashOf(Buffer.from('BBBB'));
@@ -125,7 +125,7 @@ it('after a restart, sections that were hashed ahead give the true list although
   const agreed = new Map(AGREED);
   const inTree = new Map(AGREED).set('new', fileEntry({}));
   hashAgreedAhead(agreed);
-  hashScanAhead(inTree);
+  hashSectionsInAdvance(inTree);
   for (const path of agreed.keys()) agreed.set(path, fileEntry({ size: 12_345 }));
   expect(await scanAfterRestart(inTree, agreed)).toBeLessThan(20);
 });
