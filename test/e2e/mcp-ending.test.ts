@@ -6,7 +6,7 @@ import { processesNamed, sleepWords, TestMesh, TREE_GONE_MS_MAX } from '../fixtu
 import { until } from '../fixtures/until.ts';
 import { someOf } from '../fixtures/soak.ts';
 
-/** However a call ends, nothing of its tree stays; however the daemon ends, the server goes on. */
+/** However a call ends, none of its processes stays; however the daemon ends, the server goes on. */
 let mesh: TestMesh;
 let folder: string;
 let shared: McpSession;
@@ -22,16 +22,20 @@ afterAll(async () => {
   await mesh.stop();
 });
 
-/** A tree with a child in a session of its own, known by its seconds. */
-function tree(): { readonly line: string; readonly words: string } {
+/**
+ * A line that starts two sleeping processes, one of them in a session of its own. No other process
+ * has their `words`, so these find them in the list of processes.
+ */
+function processTree(): { readonly line: string; readonly words: string } {
   const words = sleepWords();
   return { words, line: `${words} & (setsid ${words} &) ; echo up; wait` };
 }
-const living = (words: string): number =>
+const countRunning = (words: string): number =>
   processesNamed(words).filter(({ args }) => args === words).length;
-const up = (words: string): Promise<unknown> => until(`${words} runs`, () => living(words) === 2);
-const gone = (words: string): Promise<unknown> =>
-  until(`${words} is gone`, () => living(words) === 0, TREE_GONE_MS_MAX);
+const untilBothRun = (words: string): Promise<unknown> =>
+  until(`${words} runs`, () => countRunning(words) === 2);
+const untilGone = (words: string): Promise<unknown> =>
+  until(`${words} is gone`, () => countRunning(words) === 0, TREE_GONE_MS_MAX);
 
 /** None of the calls that are ended is over by itself. */
 const CALL_S = 110;
@@ -42,19 +46,19 @@ const onPeer = (line: string) => ({
 
 describe('the end of a call', () => {
   describe('a call that is cancelled', () => {
-    const { line, words } = tree();
+    const { line, words } = processTree();
 
     beforeAll(async () => {
       const controller = new AbortController();
       const call = shared.call('offload_to', onPeer(line).arguments, { signal: controller.signal });
       const refused = expect(call).rejects.toThrow();
-      await up(words);
+      await untilBothRun(words);
       controller.abort();
       await refused;
     });
 
-    it('the cancellation of a call ends the remote tree', async () => {
-      await gone(words);
+    it('the cancellation of a call ends its remote processes', async () => {
+      await untilGone(words);
     });
 
     it('the server goes on after the cancellation of a call', async () => {
@@ -64,7 +68,7 @@ describe('the end of a call', () => {
   });
 
   it('the cancellation of a batch leaves none of it running or waiting', async () => {
-    const { words } = tree();
+    const words = sleepWords();
     const controller = new AbortController();
     const commands = Array.from({ length: 100 }, () => words);
     const call = shared.call(
@@ -73,29 +77,29 @@ describe('the end of a call', () => {
       { signal: controller.signal },
     );
     const refused = expect(call).rejects.toThrow();
-    await until('some run', () => living(words) > 1);
+    await until('some run', () => countRunning(words) > 1);
     controller.abort();
     await refused;
-    await gone(words);
+    await untilGone(words);
     await until('none waits', async () => {
       const status = await shared.call('cluster_status', {});
       const nodes = status.document['nodes'] as { jobs_queued: number; jobs_running: number }[];
       return nodes.every(({ jobs_queued, jobs_running }) => jobs_queued + jobs_running === 0);
     });
-    expect(living(words)).toBe(0);
+    expect(countRunning(words)).toBe(0);
   });
 
   it.each(someOf(['SIGTERM', 'SIGINT', 'SIGKILL', 'a closed stdin'] as const, 1))(
-    'the end of the MCP server by %s ends the remote tree',
+    'the end of the MCP server by %s ends the remote processes of its call',
     async (how) => {
       const raw = new RawMcp(mesh.node('origin').home, folder);
       await raw.initialize();
-      const { line, words } = tree();
+      const { line, words } = processTree();
       raw.send('tools/call', onPeer(line));
-      await up(words);
+      await untilBothRun(words);
       if (how === 'a closed stdin') raw.running.child.stdin?.end();
       else raw.running.child.kill(how);
-      await gone(words);
+      await untilGone(words);
       const ran = await raw.running.done;
       raw.messages();
       expect({ code: ran.code, signal: ran.signal }).toEqual(
@@ -128,18 +132,18 @@ describe('a daemon that crashes during a call, and that nobody else starts', () 
 
   beforeAll(async () => {
     const { alone, cwd, session, stop } = await startAlone();
-    const { words } = tree();
+    const words = sleepWords();
     const go = join(cwd, 'go');
     const command = `echo half; ${words} & until [ -e ${go} ]; do sleep 0.1; done; echo whole; exit 3`;
     const call = session.call('cluster_bash', { command, wait_s: CALL_S });
-    await until('it runs', () => living(words) === 1);
+    await until('it runs', () => countRunning(words) === 1);
 
     await alone.crash();
     writeFileSync(go, '');
     during = await call;
     next = await session.call('cluster_bash', { command: 'echo again' });
 
-    await gone(words);
+    await untilGone(words);
     await stop();
   });
 
@@ -161,13 +165,13 @@ describe('`down` during a call', () => {
 
   beforeAll(async () => {
     const { alone, session, stop } = await startAlone();
-    const { words } = tree();
+    const words = sleepWords();
     const call = session.call('cluster_bash', { command: words, wait_s: CALL_S });
-    await until('it runs', () => living(words) === 1);
+    await until('it runs', () => countRunning(words) === 1);
 
     await alone.down();
     during = await call;
-    await gone(words);
+    await untilGone(words);
 
     next = await session.call('cluster_bash', { command: 'echo again' });
     await stop();

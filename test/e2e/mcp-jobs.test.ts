@@ -18,9 +18,9 @@ const RESULT_CHARS_MAX = 45_000;
  * end.
  */
 const GIVE_UP_S = 200;
-/** So long calls wait whose end is looked at: the client itself waits 120 s. */
+/** How long a call waits if a test needs its end. The client itself gives up after 120 s. */
 const CALL_S = 110;
-/** Within this commands end that take no time, on any machine. */
+/** A command that takes no time ends within this, on any machine. */
 const QUICK_S = 20;
 
 let mesh: TestMesh;
@@ -38,17 +38,20 @@ afterAll(async () => {
   await mesh.stop();
 });
 
-/** A command that goes on once `release` was called, and a tree that is known by its seconds. */
+/**
+ * A command that waits between `before` and `after` until `release` is called. It has a sleeping
+ * child, whose `words` no other process has, so these find it in the list of processes.
+ */
 function held(before: string, after: string) {
   const words = sleepWords();
   const file = join(folder, `${words.replace(' ', '-')}.go`);
   const line = `${before}; ${words} & for i in $(seq ${GIVE_UP_S * 10}); do [ -e ${file} ] && break; sleep 0.1; done; ${after}`;
   return { line, words, release: () => writeFileSync(file, '') };
 }
-const living = (words: string): number =>
+const countRunning = (words: string): number =>
   processesNamed(words).filter(({ args }) => args === words).length;
-const gone = (words: string): Promise<unknown> =>
-  until(`${words} is gone`, () => living(words) === 0, TREE_GONE_MS_MAX);
+const untilGone = (words: string): Promise<unknown> =>
+  until(`${words} is gone`, () => countRunning(words) === 0, TREE_GONE_MS_MAX);
 
 const onPeer = (command: string, args: Record<string, unknown> = {}, by = session) =>
   by.call('offload_to', { command, node_id: 'peer', ...args });
@@ -102,7 +105,7 @@ describe('a call that waits no longer, whose job is followed to its end', () => 
 
     job.release();
     rest = await follow(job_id, { stream: 'stdout', offset: stdout_bytes });
-    await gone(job.words);
+    await untilGone(job.words);
     merged = await follow(job_id, { stream: 'merged', offset: 0 });
   });
 
@@ -218,16 +221,16 @@ describe('job_cancel of a job that has outlived its call', () => {
   beforeAll(async () => {
     job = held('echo up', 'true');
     ({ job_id } = (await onPeer(job.line, { wait_s: 1 })).document);
-    await until('it runs', () => living(job.words) === 1);
+    await until('it runs', () => countRunning(job.words) === 1);
     cancelled = await session.call('job_cancel', { job_id });
   });
 
-  it('job_cancel ends a job with its tree', async () => {
+  it('job_cancel ends a job with all its processes', async () => {
     expect(cancelled).toMatchObject({
       isError: false,
       document: { state: 'finished', reason: 'cancelled' },
     });
-    await gone(job.words);
+    await untilGone(job.words);
   });
 
   it('the output of a cancelled job stays readable', async () => {
@@ -263,7 +266,7 @@ describe('a job in the background', () => {
       job.release();
       end = await follow(job_id, { stream: 'merged', offset: 0 }, other);
       await other.close();
-      await gone(job.words);
+      await untilGone(job.words);
     });
 
     it('a call with `background` returns without an exit code', () => {
@@ -307,11 +310,14 @@ describe('a job in the background', () => {
     call(waitedFor.line, { wait_s: CALL_S });
     const answer = await raw.answer(id);
     const { job_id } = (answer.result?.['structuredContent'] ?? {}) as Record<string, unknown>;
-    await until('both run', () => living(handedOut.words) + living(waitedFor.words) === 2);
+    await until(
+      'both run',
+      () => countRunning(handedOut.words) + countRunning(waitedFor.words) === 2,
+    );
     raw.running.child.kill('SIGKILL');
     await raw.running.done;
-    await gone(waitedFor.words);
-    expect(living(handedOut.words)).toBe(1);
+    await untilGone(waitedFor.words);
+    expect(countRunning(handedOut.words)).toBe(1);
     handedOut.release();
     expect((await follow(job_id, { stream: 'stdout', offset: 0 })).document).toMatchObject({
       return_code: 3,
@@ -401,26 +407,27 @@ describe('parallel_execute', () => {
   });
 
   it('parallel_execute ends the others at the first failure where it is told to', async () => {
-    const [up, begun] = ['up', 'begun'].map((name) => join(folder, name));
-    const job = held(`touch ${up}`, 'true');
-    const failing = `touch ${begun}; until [ -e ${up} ]; do sleep 0.1; done; exit 3`;
-    // In which order they get their slots is not said: one that comes before both of these run
-    // makes room for them.
-    const other = `[ ! -e ${begun} ] || [ ! -e ${up} ] || sleep ${GIVE_UP_S}`;
+    const heldStarted = join(folder, 'held-started');
+    const failingStarted = join(folder, 'failing-started');
+    const job = held(`touch ${heldStarted}`, 'true');
+    const failing = `touch ${failingStarted}; until [ -e ${heldStarted} ]; do sleep 0.1; done; exit 3`;
+    // Commands get their slots in any order. So the others pass at once until those two have
+    // started, or they could take all slots. After that, they sleep until they are halted.
+    const other = `if [ -e ${failingStarted} ] && [ -e ${heldStarted} ]; then sleep ${GIVE_UP_S}; fi`;
     const commands = [job.line, failing, ...Array.from({ length: 100 }, () => other)];
     const { document } = await session.call('parallel_execute', {
       commands,
       halt: 'now,fail=1',
       wait_s: CALL_S,
     });
-    const [first, second, ...others] = document['results'] as Record<string, unknown>[];
-    expect(second).toMatchObject({ return_code: 3 });
-    expect(first).toMatchObject({ reason: 'cancelled' });
-    const ended = others.filter(({ return_code: code }) => code === 0);
+    const [ofHeld, ofFailing, ...others] = document['results'] as Record<string, unknown>[];
+    expect(ofFailing).toMatchObject({ return_code: 3 });
+    expect(ofHeld).toMatchObject({ reason: 'cancelled' });
+    const passed = others.filter(({ return_code: code }) => code === 0);
     const halted = others.filter(({ reason }) => reason === 'cancelled');
-    expect(ended.length + halted.length).toBe(others.length);
-    expect(document['succeeded']).toBe(ended.length);
-    await gone(job.words);
+    expect(passed.length + halted.length).toBe(others.length);
+    expect(document['succeeded']).toBe(passed.length);
+    await untilGone(job.words);
   });
 });
 
@@ -435,7 +442,7 @@ describe('progress', () => {
     const { nodes } = await mesh.node('peer').status();
     const slots = Number(nodes.find(({ name }) => name === 'peer')?.['slots']);
     await Promise.all(Array.from({ length: slots }, () => onPeer(busy.line, { background: true })));
-    await until('every slot is taken', () => living(busy.words) === slots);
+    await until('every slot is taken', () => countRunning(busy.words) === slots);
 
     const job = held('echo working', 'true');
     const call = session.call(
@@ -468,12 +475,12 @@ describe('a restart of the daemon', () => {
     const origin = mesh.node('origin');
     const job = held('echo half', 'echo whole; exit 6');
     const call = onPeer(job.line, { wait_s: CALL_S });
-    await until('it runs', () => living(job.words) === 1);
+    await until('it runs', () => countRunning(job.words) === 1);
     await origin.crash();
     await origin.up();
     job.release();
     const { document } = await call;
     expect(document).toMatchObject({ stdout: 'half\nwhole\n', return_code: 6, reason: 'exited' });
-    await gone(job.words);
+    await untilGone(job.words);
   });
 });

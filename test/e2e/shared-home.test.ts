@@ -112,12 +112,14 @@ it("a service.json of another program is not taken for the record of meshwork's 
 });
 
 it('settings that the user wrote outlast uninstall, which names them', async () => {
-  makeBlog({ 'config.toml': '# For the night.\nmdns = false\n' });
-  await meshwork('up');
+  const files = { 'config.toml': '# For the night.\nmdns = false\n' };
+  makeBlog(files);
+  expect(await meshwork('up')).toMatchObject({ code: 0 });
   expect((await meshwork('uninstall', '--yes')).text).toContain(
     'other files are in it (config.toml)',
   );
   expect(readdirSync(blog)).toEqual(['config.toml']);
+  expect(readTree(blog)).toEqual(files);
 });
 
 it("neither a new key nor a purge takes the user's files from `identity` or from behind a link for the trees", async () => {
@@ -125,7 +127,7 @@ it("neither a new key nor a purge takes the user's files from `identity` or from
   const disk = temporaryFolder();
   writeTree(disk, { 'data.csv': '1' });
   symlinkSync(disk, join(blog, 'workspaces/for'));
-  await meshwork('up');
+  expect(await meshwork('up')).toMatchObject({ code: 0 });
   writeTree(blog, { 'identity/passport': 'scan' });
   expect(await meshwork('leave')).toMatchObject({ code: 0 });
   expect(await meshwork('leave', '--purge')).toMatchObject({ code: 0 });

@@ -196,14 +196,14 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect(faults).toEqual([]);
   });
 
-  const part = (name: string): Locator => page.getByRole('region', { name, exact: true });
+  const region = (name: string): Locator => page.getByRole('region', { name, exact: true });
   const card = (name: string): Locator => page.getByRole('article', { name, exact: true });
   const job = (): Locator => page.getByRole('dialog');
   const reads = (where: Locator) =>
     expect.poll(async () => (await where.innerText()).replaceAll(/\s+/g, ' '), LOOK);
   const press = (name: string) => job().getByRole('button', { name, exact: true }).click();
   async function show(command: string): Promise<void> {
-    await part('Jobs').getByRole('link').filter({ hasText: command }).first().click();
+    await region('Jobs').getByRole('link').filter({ hasText: command }).first().click();
     onTestFinished(() => page.keyboard.press('Escape'));
   }
 
@@ -219,14 +219,14 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await expect
       .poll(() => card('tower').locator('path').first().getAttribute('d'))
       .toMatch(/^M\d+ 100V98H/);
-    await reads(part('Queue')).toMatch(
+    await reads(region('Queue')).toMatch(
       /sleep 602 has waited .*tower has no free slot.* behind ▸ sleep 601 on tower/,
     );
     await reads(page.locator('.summary')).toBe('3 machines · 1 running · 1 waiting · busy: tower');
     await show('sleep 601');
     await press('Cancel');
     await reads(job()).toMatch(/^– sleep 601 Close cancelled/);
-    await reads(part('Queue')).toBe('Queue Nothing waits.');
+    await reads(region('Queue')).toBe('Queue Nothing waits.');
   });
 
   it('the page shows output as it comes, in its colours, and runs a job again', async () => {
@@ -264,14 +264,16 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   });
 
   it('the page does not offer to run a job again whose options or input it does not know', async () => {
+    await run('laptop', 'echo plain');
     await run('laptop', 'echo own variable', '--env', 'DRY=1');
     await desk.run(['run', '--on', 'laptop', '--', 'cat # fed'], { cwd, input: 'x' });
     const { jobs } = await desk.ask((api) => api.call('jobs', { all: false }));
-    expect(jobs.slice(0, 3).map(({ again }) => again?.node)).toEqual([
-      undefined,
-      undefined,
-      'laptop',
-    ]);
+    const [withInput, withVariable, plain] = jobs.map(({ again }) => again?.node);
+    expect({ withInput, withVariable, plain }).toEqual({
+      withInput: undefined,
+      withVariable: undefined,
+      plain: 'laptop',
+    });
   });
 
   it('the page still knows that a job had input after its daemon and its client were killed', async () => {
@@ -376,20 +378,31 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect(readFileSync(join(cwd, 'a.txt'), 'utf8')).toBe('lost\n');
   });
 
+  /** Dismisses the failures of other tests. One more makes sure that there is a banner at all. */
+  async function emptyBanner(banner: Locator): Promise<void> {
+    await run('laptop', 'exit 8');
+    await reads(banner).toContain('exit 8');
+    await banner.getByRole('button', { name: 'Dismiss' }).click();
+  }
+
   it('the page has only real failures in its banner, until they succeed or are dismissed', async () => {
     const banner = page.locator('.failures');
-    const mended = 'test -e mended';
-    await banner.getByRole('button', { name: 'Dismiss' }).click();
-    await run('laptop', mended);
-    await Promise.all([run('laptp', 'true'), run('laptop', 'mkae'), run('laptop', 'kill -INT $$')]);
+    const failsUntilMended = 'test -e mended';
+    await emptyBanner(banner);
+
+    await run('laptop', failsUntilMended);
+    const mistypedNode = run('laptp', 'true');
+    const mistypedProgram = run('laptop', 'mkae');
+    const interrupted = run('laptop', 'kill -INT $$');
+    await Promise.all([mistypedNode, mistypedProgram, interrupted]);
     await run('laptop', 'exit 9');
     await reads(banner).toMatch(/^2 jobs failed .* ✕ exit 9 .* ✕ test -e mended [^✕]*$/);
     writeFileSync(join(cwd, 'mended'), '');
-    await run('laptop', mended);
+    await run('laptop', failsUntilMended);
     await reads(banner).toMatch(/^1 job failed .* ✕ exit 9 [^✕]*$/);
     await banner.getByRole('button', { name: 'Dismiss' }).click();
     await page.reload();
-    await reads(part('Jobs')).toContain('exit 9');
+    await reads(region('Jobs')).toContain('exit 9');
     expect(await banner.count()).toBe(0);
   });
 
@@ -399,7 +412,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     onTestFinished(async () => void (shell.child.stdin?.end(), await shell.done));
     await reads(card('laptop')).toMatch(/^laptop idle .* ▸ shell/);
     await reads(page.locator('.summary')).toBe('3 machines · 0 running · 0 waiting · 1 shell');
-    await reads(part('Jobs')).not.toContain('doctor');
+    await reads(region('Jobs')).not.toContain('doctor');
     for (const node of mesh.nodes)
       expect(String((await node.run(['jobs', '--all', '--json'])).stdout)).not.toContain('doctor');
   });
@@ -452,12 +465,12 @@ describe.skipIf(lacks('chromium'))('the page', () => {
       .call('offload_to', { command: 'echo from an agent', node_id: 'tower' })
       .finally(() => mcp.close());
     await page.getByRole('searchbox').fill('AGENT tower');
-    await reads(part('Jobs')).toMatch(/^Jobs 1 job ✓ echo from an agent exit 0 tower shop/);
+    await reads(region('Jobs')).toMatch(/^Jobs 1 job ✓ echo from an agent exit 0 tower shop/);
     await show('from an agent');
     await reads(job()).toContain('Asked by an agent (an MCP client) at laptop');
     await page.keyboard.press('Escape');
     await page.getByRole('searchbox').fill('');
-    await reads(part('What it brings')).toMatch(
+    await reads(region('What it brings')).toMatch(
       /\d (?:s|min) of work were done on other machines.* shop .* 1\d\d jobs/,
     );
   });
@@ -468,8 +481,8 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await desk.must(['undrain', 'laptop']);
     await mesh.node('tower').crash();
     await reads(card('tower')).toMatch(/^tower unreachable since \d\d:\d\d/);
-    await reads(part('Health')).toMatch(/✕ tower, .* Copy/);
-    await part('Health').getByRole('button', { name: 'Copy' }).first().click();
+    await reads(region('Health')).toMatch(/✕ tower, .* Copy/);
+    await region('Health').getByRole('button', { name: 'Copy' }).first().click();
     await expect.poll(() => page.evaluate('navigator.clipboard.readText()')).toContain('meshwork');
     await mesh.node('tower').up();
     await mesh.linked();
@@ -523,7 +536,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await page.context().close();
     await mesh.linked();
     page = await open(mesh.node('laptop'));
-    await reads(part('Jobs').getByRole('status')).toMatch(/^5,1\d\d jobs$/);
+    await reads(region('Jobs').getByRole('status')).toMatch(/^5,1\d\d jobs$/);
     await page.evaluate(`(async () => {
       const list = document.querySelector('.job-list');
       list.scrollIntoView();
@@ -532,10 +545,10 @@ describe.skipIf(lacks('chromium'))('the page', () => {
         await new Promise(requestAnimationFrame);
       }
     })()`);
-    await reads(part('Jobs').getByRole('link').last()).toContain(
+    await reads(region('Jobs').getByRole('link').last()).toContain(
       `make old4999 exit 0 ${MARKUP}\\u001b[2J`,
     );
-    expect(await part('Jobs').getByRole('link').count()).toBe(18);
+    expect(await region('Jobs').getByRole('link').count()).toBe(18);
     expect(await page.locator('img').count()).toBe(0);
     await page.getByRole('group', { name: /^List of jobs/ }).press('Home');
     await page.keyboard.press('End');
@@ -551,7 +564,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await page.setViewportSize({ width: 390, height: 844 });
     await page.reload();
     await reads(card('laptop')).toContain('this machine');
-    await reads(part('What it brings')).toContain('customer-portal');
+    await reads(region('What it brings')).toContain('customer-portal');
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
     const other = await browser.newPage();
     expect((await other.goto(page.url()))?.status()).toBe(403);

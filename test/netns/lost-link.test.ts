@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { DEFAULT_TIMEOUTS } from '../../src/protocol/timings.ts';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { until } from '../fixtures/until.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
@@ -33,6 +34,7 @@ const commandsIn = (text: string): string[] =>
 const lastLineOf = (text: string): string => text.trimEnd().split('\n').at(-1) ?? '';
 
 describe('a link that is cut for ten seconds', () => {
+  const CUT_MS = 10_000;
   const { peer, begin, cut } = machines();
 
   const runThroughCut = sharedRun(async () => {
@@ -47,7 +49,8 @@ describe('a link that is cut for ten seconds', () => {
     ]);
     await until('ten seconds are over', async () => {
       const { jobs } = await peer.node('desk').ask((api) => api.call('jobs', { all: false }));
-      return (jobs[0]?.away?.in_ms ?? Infinity) <= 50_000;
+      const untilGivenUpMs = jobs[0]?.away?.in_ms ?? Infinity;
+      return DEFAULT_TIMEOUTS.reconnectMs - untilGivenUpMs >= CUT_MS;
     });
     peer.lan.heal();
     const { code, stdout } = await job.done;

@@ -132,7 +132,8 @@ describe('the document of a batch', () => {
 
     it('the document of a batch with too many entries counts those that it leaves out', () => {
       expect(chars).toBeLessThanOrEqual(RESULT_CHARS_MAX);
-      expect((batch.results_left_out ?? 0) + batch.results.length).toBe(1000);
+      expect(batch.results.length).toBeLessThan(1000);
+      expect(batch.results_left_out).toBe(1000 - batch.results.length);
     });
 
     it('the document of a batch with too many entries keeps the failures', () => {

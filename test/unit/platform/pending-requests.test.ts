@@ -15,6 +15,16 @@ it('a pending request is settled by its first answer', async () => {
   expect(pending.size).toBe(0);
 });
 
+it('a pending request is settled only once', () => {
+  // A promise would hide a second answer, so this request has a callback.
+  const answers: string[] = [];
+  pending.add(1, 'a', (answer) => answers.push(answer));
+  pending.settle(1, 'first');
+  pending.settle(1, 'second');
+  pending.settleAll('gone');
+  expect(answers).toEqual(['first']);
+});
+
 it('a pending request is settled by its time limit', async () => {
   expect(await pending.wait(1, 'a', BRIEFLY)).toBe('timeout');
   expect(pending.size).toBe(0);

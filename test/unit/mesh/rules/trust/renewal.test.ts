@@ -8,14 +8,13 @@ import { makeGenesis, makeGrant, makeRevoke, nodeAt } from './statements.ts';
 
 const DAY_MS = 86_400_000;
 const TERM_MS = 90 * DAY_MS;
-const G = nodeAt(50);
+const FOUNDER = nodeAt(50);
 const A = nodeAt(1);
 const B = nodeAt(2);
-const C = nodeAt(3);
-const { mesh, genesis } = makeGenesis(G);
+const { mesh, genesis } = makeGenesis(FOUNDER);
 const ADMIN = { roles: ['submit', 'run', 'admin'] as const };
 const forTerm = (node: NodeId): VerifiedStatement<Grant> =>
-  makeGrant(mesh, G, node, { at: 0, expires: TERM_MS, name: 'laptop' });
+  makeGrant(mesh, FOUNDER, node, { at: 0, expires: TERM_MS, name: 'laptop' });
 const machineOf = (self: NodeId, ...entries: VerifiedStatement[]): TrustMachine =>
   new TrustMachine(self, mesh, [genesis, ...entries], 0);
 const signed = ({ by, node, roles, at, expires, name }: UnsignedGrant): VerifiedStatement<Grant> =>
@@ -28,14 +27,14 @@ const signed = ({ by, node, roles, at, expires, name }: UnsignedGrant): Verified
 
 describe('an admin', () => {
   it('an admin renews the grant of a linked member once half of its time is over, for as long again', () => {
-    const machine = machineOf(G, forTerm(A));
+    const machine = machineOf(FOUNDER, forTerm(A));
     expect(machine.renewalsDue([A], TERM_MS / 2 - 1)).toEqual([]);
     const atMs = TERM_MS / 2 + 5;
     const [grant, ...more] = machine.renewalsDue([A, B], atMs);
     expect(more).toEqual([]);
     expect(grant).toMatchObject({
       node: A,
-      by: G,
+      by: FOUNDER,
       name: 'laptop',
       roles: ['submit', 'run'],
       expires: atMs + TERM_MS,
@@ -46,36 +45,44 @@ describe('an admin', () => {
     expect(machine.renewalsDue([A], atMs)).toEqual([]);
   });
 
-  it('an admin renews nothing of members without an end, of revoked ones and of those that are away', () => {
-    const machine = machineOf(
-      G,
-      forTerm(A),
-      makeGrant(mesh, G, B),
-      forTerm(C),
-      makeRevoke(mesh, G, C),
-    );
-    expect(machine.renewalsDue([B, C], TERM_MS)).toEqual([]);
+  it('an admin renews no grant that has no end', () => {
+    const machine = machineOf(FOUNDER, makeGrant(mesh, FOUNDER, A));
+    expect(machine.renewalsDue([A], TERM_MS)).toEqual([]);
+  });
+
+  it('an admin renews no grant of a revoked member', () => {
+    const machine = machineOf(FOUNDER, forTerm(A), makeRevoke(mesh, FOUNDER, A));
+    expect(machine.renewalsDue([A], TERM_MS)).toEqual([]);
+  });
+
+  it('an admin renews no grant of a member that is away', () => {
+    const [away, linked] = [A, B];
+    const machine = machineOf(FOUNDER, forTerm(away), forTerm(linked));
+    expect(machine.renewalsDue([linked], TERM_MS)).toMatchObject([{ node: linked }]);
   });
 
   it('only an admin renews grants', () => {
-    expect(machineOf(B, forTerm(A), makeGrant(mesh, G, B)).renewalsDue([A], TERM_MS)).toEqual([]);
+    expect(machineOf(B, forTerm(A), makeGrant(mesh, FOUNDER, B)).renewalsDue([A], TERM_MS)).toEqual(
+      [],
+    );
     expect(
-      machineOf(B, forTerm(A), makeGrant(mesh, G, B, ADMIN)).renewalsDue([A], TERM_MS),
+      machineOf(B, forTerm(A), makeGrant(mesh, FOUNDER, B, ADMIN)).renewalsDue([A], TERM_MS),
     ).toHaveLength(1);
   });
 });
 
 it('a node that missed a revocation trusts the revoked one no longer than its grant lasts', () => {
-  const away = machineOf(B, forTerm(A), makeGrant(mesh, G, B));
-  const at = (days: number) => away.step({ kind: 'tick' }, { nowMs: 0, wallMs: days * DAY_MS });
-  expect(at(90)).toEqual([]);
-  expect(at(91)).toMatchObject([{ kind: 'changed', removed: [A] }]);
+  const uninformed = machineOf(B, forTerm(A), makeGrant(mesh, FOUNDER, B));
+  const tickOnDay = (days: number) =>
+    uninformed.step({ kind: 'tick' }, { nowMs: 0, wallMs: days * DAY_MS });
+  expect(tickOnDay(90)).toEqual([]);
+  expect(tickOnDay(91)).toMatchObject([{ kind: 'changed', removed: [A] }]);
 });
 
 describe.runIf(thorough)('after twenty years of renewals', () => {
   const first = forTerm(A);
-  const machine = machineOf(G, first);
-  let most = 0;
+  const machine = machineOf(FOUNDER, first);
+  let mostStatements = 0;
   let daysWithoutGrant = 0;
 
   beforeAll(() => {
@@ -86,7 +93,7 @@ describe.runIf(thorough)('after twenty years of renewals', () => {
         machine.step({ kind: 'add', entry: signed(grant) }, { nowMs: 0, wallMs });
       }
       if (!machine.trust.members.has(A)) daysWithoutGrant += 1;
-      most = Math.max(most, machine.statementCount);
+      mostStatements = Math.max(mostStatements, machine.statementCount);
     }
   });
 
@@ -95,7 +102,7 @@ describe.runIf(thorough)('after twenty years of renewals', () => {
   });
 
   it('twenty years of renewals leave a few statements', () => {
-    expect(most).toBeLessThan(6);
+    expect(mostStatements).toBeLessThan(6);
   });
 
   it('a late copy of a grant of twenty years ago is not even verified', () => {
