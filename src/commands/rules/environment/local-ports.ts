@@ -76,8 +76,13 @@ export function localPortsNamedBy(variables: ClientEnvironment): NamedPort[] {
   return found.slice(0, FOUND_MAX);
 }
 
+const LISTEN_OPTION = String.raw`--?(?:bind|listen)[\w-]{0,16}`;
+const ONLY_LISTEN_OPTION = new RegExp(`^${LISTEN_OPTION}$`);
 /** Matches arguments that give the address on which the program itself listens. */
-const TO_LISTEN = /(?:^| )(?:--?(?:bind|listen)[\w-]{0,16}[ =]\S+|(?:--\w+=)?0\.0\.0\.0\b)/g;
+const TO_LISTEN = new RegExp(
+  String.raw`(?:^| )(?:${LISTEN_OPTION}[ =]\S+|(?:--\w+=)?0\.0\.0\.0\b)`,
+  'g',
+);
 
 /**
  * Finds local ports in a program's arguments.
@@ -88,12 +93,14 @@ export function localPortsInWords(
   words: readonly string[],
   isServer: boolean,
 ): NamedPort[] {
-  const text = words
-    .filter((word) => !isServer || word.includes('://'))
-    .join(' ')
-    .replaceAll(TO_LISTEN, '');
+  const candidates = isServer ? urlsToConnectTo(words) : words;
+  const text = candidates.join(' ').replaceAll(TO_LISTEN, '');
   return namedBy(program, text, localPortsIn(text));
 }
+
+/** The words with a URL, except one that follows an option such as `--listen`. */
+const urlsToConnectTo = (words: readonly string[]): string[] =>
+  words.filter((word, at) => word.includes('://') && !ONLY_LISTEN_OPTION.test(words[at - 1] ?? ''));
 
 /** `NAME=value`, `name: value` and `"name": "value",`. */
 const SETTING = /^\s*(?:export |- )?["']?([\w.-]+)["']?\s*[=:]\s*["']?([^\s"',]*)/;

@@ -51,6 +51,14 @@ test.each<[string, number[]]>([
   expect(localPortsInWords('a', words.split(' '), false).map(({ port }) => port)).toEqual(ports);
 });
 
+test.each(['--listen tcp://localhost:3000', '--listen=tcp://localhost:3000'])(
+  'the URL in `%s` of a server is its own',
+  (option) => {
+    const words = [...option.split(' '), '--proxy', 'http://localhost:81'];
+    expect(localPortsInWords('a', words, true).map(({ port }) => port)).toEqual([81]);
+  },
+);
+
 test("a server's bare address is its own", () => {
   const words = ['localhost:80', '--proxy', 'http://localhost:81'];
   expect(localPortsInWords('a', words, true)).toEqual([{ by: 'a', port: 81, isUsual: true }]);
