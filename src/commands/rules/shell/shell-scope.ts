@@ -1,5 +1,5 @@
 // What a shell knows at one place of a line, and how assignments and builtins change that.
-import type { Assignment, SyntaxNode } from 'unbash';
+import type { Assignment, Redirection, SyntaxNode } from 'unbash';
 import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
 import type { Variables } from '../../../util/index.ts';
 import type { PathsFromInput } from './printed-paths.ts';
@@ -197,7 +197,7 @@ export function withParameters(scope: Scope, words: Argv): Scope {
 /** All that `$@` may hold. */
 export const allParametersOf = (scope: Scope): Paths => scope.possibleValues.get('@') ?? UNKNOWN;
 
-export function withInput(scope: Scope, redirects: readonly SyntaxNode[]): Scope {
+export function withInput(scope: Scope, redirects: readonly Redirection[]): Scope {
   const stdinLines = stdinAfter(redirects, scope);
   return stdinLines === scope.stdinLines ? scope : { ...scope, stdinLines };
 }

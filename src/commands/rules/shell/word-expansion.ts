@@ -1,5 +1,12 @@
 // Works out what a shell may expand a word to: its tilde, variables, braces and substitutions.
-import type { Assignment, ParameterExpansionPart, SyntaxNode, Word, WordPart } from 'unbash';
+import type {
+  Assignment,
+  ParameterExpansionPart,
+  Redirection,
+  SyntaxNode,
+  Word,
+  WordPart,
+} from 'unbash';
 import { baseName, type CommandArg } from '../../../settings/rules/command-pattern.ts';
 import type { Variables } from '../../../util/index.ts';
 import { isKnownPrinter, printedByProgram } from './printed-paths.ts';
@@ -183,16 +190,41 @@ export function printedBy(node: SyntaxNode, shell: ShellState): Paths {
   }
 }
 
-/** What comes on the standard input of a command with these redirections. */
-export function stdinAfter(redirects: readonly SyntaxNode[], shell: ShellState): Paths {
-  const input = redirects.findLast((one) => one.type !== 'Redirect' || one.operator === '<');
-  if (input === undefined) return shell.stdinLines;
-  if (input.type === 'HereString' && input.target !== undefined)
-    return wordPaths(input.target, shell);
+/**
+ * The lines that a command with these redirections may read. Those of another descriptor count
+ * besides the standard input, since `read -u 3` or a `<&3` within the command reads them.
+ */
+export function stdinAfter(redirects: readonly Redirection[], shell: ShellState): Paths {
+  let lines = shell.stdinLines;
+  for (const input of redirects.filter(isInput)) {
+    const ofInput = linesOf(input, shell);
+    lines = replacesAllLines(input) ? ofInput : capPaths([...lines, ...ofInput]);
+  }
+  return lines;
+}
 
-  // Of other inputs only `< <(command)` is known.
-  const part = input.type === 'Redirect' ? input.target?.parts?.[0] : undefined;
-  return part?.type === 'ProcessSubstitution' && part.script !== undefined
-    ? printedBy(part.script, shell)
-    : UNKNOWN;
+/** These are `<`, `<>`, `<&`, here-documents and here-strings. */
+const isInput = ({ operator }: Redirection): boolean => operator.startsWith('<');
+
+/** `<&3` does not, since the lines so far include those of descriptor 3. */
+function replacesAllLines({ descriptor, operator }: Redirection): boolean {
+  if (operator === '<&') return false;
+  return (
+    descriptor === undefined || (descriptor.type === 'FileDescriptor' && descriptor.value === 0)
+  );
+}
+
+function linesOf(input: Redirection, shell: ShellState): Paths {
+  switch (input.type) {
+    case 'HereDoc':
+      return UNKNOWN;
+    case 'HereString':
+      return input.target === undefined ? UNKNOWN : wordPaths(input.target, shell);
+    case 'Redirect': {
+      // Of files, only `<(command)` is known.
+      const file = input.target?.parts?.[0];
+      const command = file?.type === 'ProcessSubstitution' ? file.script : undefined;
+      return command === undefined ? UNKNOWN : printedBy(command, shell);
+    }
+  }
 }
