@@ -42,7 +42,7 @@ export async function mapCommand(context: CliContext, options: MapOptions): Prom
   const { width, halt } = checkedBatchOptions(options);
   // Reports a wrong option or an empty command before anything is read or run.
   const sharedSpec = jobSpecOf(command, options, false);
-  requireUsableWords(context.words, given);
+  requireUsableWords(command, given);
   const template = checkedCommand(command, given ?? []);
 
   const api = await context.connect();
@@ -99,8 +99,9 @@ function checkedBatchOptions(options: MapOptions): Pick<MapPlan, 'width' | 'halt
 /** The separators by which GNU parallel combines several lists of arguments. */
 const FURTHER_SEPARATOR = /^:::+\+?$/;
 
-function requireUsableWords(words: readonly string[], given: readonly string[] | null): void {
-  if ((given ?? words).some((word) => FURTHER_SEPARATOR.test(word)))
+function requireUsableWords(command: readonly string[], given: readonly string[] | null): void {
+  const words = [...command, ...(given ?? [])];
+  if (words.some((word) => FURTHER_SEPARATOR.test(word)))
     throw badArgument('arguments are given once, behind `:::`, or on stdin');
   if (given === null && process.stdin.isTTY)
     throw badArgument('no arguments: give them after `:::` or as lines on stdin');
