@@ -73,9 +73,11 @@ export function pathPattern(text: string, withAllBelow = false): PathPattern {
     } else if (character === '\\') {
       // A slash ends the segment even after a backslash.
       if (text.charAt(at + 1) === '/') continue;
-      at += 1;
-      isWellFormed &&= at < text.length;
-      tokens.push(text.charAt(at) || character);
+      // A backslash at the very end has nothing to escape, and stands for itself.
+      const isLast = at === text.length - 1;
+      if (isLast) isWellFormed = false;
+      else at += 1;
+      tokens.push(text.charAt(at));
     } else {
       tokens.push(character);
     }

@@ -260,3 +260,12 @@ test('globs of outputs match the paths that they name', () => {
   const no = ['dist', 'x/x.tgz', 'abuild', 'deep/a.c', 'a1.txt', 'dist/no', 'dist/none', 'xb'];
   expect([...yes, ...no].filter((each) => globs.matches(each))).toEqual(yes);
 });
+
+test.each([
+  { glob: 'dist\\', other: 'src/a.c' },
+  { glob: 'out/dist\\', other: 'out/a.c' },
+])('the backslash at the end of the glob $glob stands for itself', ({ glob, other }) => {
+  const globs = new OutputGlobs([glob]);
+  expect(globs.matches(other)).toBe(false);
+  expect(globs.matches(`${glob}/a.o`)).toBe(true);
+});
