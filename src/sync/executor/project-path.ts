@@ -95,6 +95,7 @@ async function extraPathsInHome(
   if (submittersHome === accountHome) return [];
 
   const extra: ShownFolder[] = [];
+  const taken = shown.map(({ path }) => path);
   for (const { folder, path: atOrigin } of shown) {
     const rest = belowHome(atOrigin, submittersHome);
     if (rest === null) continue;
@@ -102,11 +103,11 @@ async function extraPathsInHome(
 
     // A mount follows symbolic links, so the checks below need the real path.
     const real = (await whenThere(userFiles.realpath(path), UNREADABLE)) ?? path;
-    const overlaps = [...shown, ...extra].some(
-      (one) => holdsPath(one.path, real) || holdsPath(real, one.path),
-    );
-    if (!overlaps && whyNotShown(real, visible) === null)
-      extra.push({ folder, path, isInHome: true });
+    const overlaps = taken.some((other) => holdsPath(other, real) || holdsPath(real, other));
+    if (overlaps || whyNotShown(real, visible) !== null) continue;
+
+    extra.push({ folder, path, isInHome: true });
+    taken.push(path, real);
   }
   return extra;
 }

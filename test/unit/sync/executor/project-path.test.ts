@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { PathViews } from '../../../../src/processes/views/path-views.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { ensureFolder, placeOf } from '../../../../src/sync/executor/project-path.ts';
@@ -77,6 +77,22 @@ it('an executor translates the words that lead through the home to the project, 
   );
   expect(entered).toEqual({ kind: 'line', line: `cd ${tree} && cat ${tree}/x ~/other` });
   expect(readdirSync(accountHome)).toEqual([]);
+});
+
+it('an executor shows only one folder at a place in its home to which two paths lead', async () => {
+  const home = temporary();
+  const accountHome = temporary();
+  mkdirSync(join(accountHome, 'work/lib'), { recursive: true });
+  symlinkSync('lib', join(accountHome, 'work/app'));
+  const views = new PathViews({ user: null, madeList: '/dev/null', log: silentLogger });
+  const open = vi.spyOn(views, 'open').mockResolvedValue(null);
+
+  const request = { root: join(home, 'work'), folder: 'app', parts: ['app', 'lib'], home };
+  const machine = { views, visible: [], accountHome };
+  await placeOf({ ...request, shunsView: true }, temporary(), machine);
+
+  const [, shown = []] = open.mock.lastCall ?? [];
+  expect(shown.filter(({ isInHome }) => isInHome)).toMatchObject([{ folder: 'app' }]);
 });
 
 const STEP = {
