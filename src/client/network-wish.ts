@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { cliCommand, messageOf, nullOn } from '../util/index.ts';
-import type { NetworkLimits } from '../settings/network-wish.ts';
+import type { CloseAgain, NetworkLimits } from '../settings/network-wish.ts';
 import { type Home, installedService } from './daemon-control.ts';
 import type { SettingsReport } from './types.ts';
 
@@ -14,19 +14,16 @@ const loadWishes = () => import('../settings/network-wish.ts');
  * Call this before `up` does anything else.
  * @param words its flags, with `--foreground` or `--detached-child` if it has them
  */
-export async function noteWishOfUp(home: Home, words: readonly string[]): Promise<void> {
-  if (await isRunByMeshwork(home, words)) return;
+export async function noteWishOfUp(home: Home, words: readonly string[]): Promise<CloseAgain> {
+  if (await isRunByMeshwork(home, words)) return () => undefined;
 
   const wishes = await loadWishes();
-  if (await hasDaemon(home)) wishes.noteRequest(home, wishes.requestIn(words));
-  else wishes.noteNewStart(home, wishes.requestIn(words, process.env));
+  if (await hasDaemon(home)) return wishes.noteRequest(home, wishes.requestIn(words));
+  return wishes.noteNewStart(home, wishes.requestIn(words, process.env));
 }
 
-/**
- * `restart` keeps the variables of the daemon, so only its flags count.
- * @returns a function that closes again what they have opened, for a restart that fails
- */
-export async function noteWishOfRestart(home: Home, words: readonly string[]): Promise<() => void> {
+/** `restart` keeps the variables of the daemon, so only its flags count. */
+export async function noteWishOfRestart(home: Home, words: readonly string[]): Promise<CloseAgain> {
   const { noteRequest, requestIn } = await loadWishes();
   return noteRequest(home, requestIn(words));
 }

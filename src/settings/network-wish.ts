@@ -82,18 +82,25 @@ export function notedLimits(home: Home): NetworkLimits {
 /** Those of the limits that come from commands which have failed. */
 export const unmetLimits = (home: Home): NetworkLimits => limitsOf(readWish(home).unmet);
 
+/** Closes again what a request has opened. Call it if the request's command fails. */
+export type CloseAgain = () => void;
+
 /** Notes the request with which `up` is about to start a daemon. */
-export function noteNewStart(home: Home, request: NetworkRequest): void {
+export function noteNewStart(home: Home, request: NetworkRequest): CloseAgain {
+  const closeAgain = prepareToCloseAgain(home, request);
   changeWish(home, ({ unmet }) => ({ last: request, unmet: without(unmet, request) }));
+  return closeAgain;
 }
 
-/**
- * Notes a request that adds to those with which the node was started.
- * @returns a function that closes again what the request has opened
- */
-export function noteRequest(home: Home, request: NetworkRequest): () => void {
-  const before = readWish(home);
+/** Notes a request that adds to those with which the node was started. */
+export function noteRequest(home: Home, request: NetworkRequest): CloseAgain {
+  const closeAgain = prepareToCloseAgain(home, request);
   changeWish(home, (wish) => withRequest(wish, request));
+  return closeAgain;
+}
+
+function prepareToCloseAgain(home: Home, request: NetworkRequest): CloseAgain {
+  const before = readWish(home);
   return () => changeWish(home, () => withRequest(before, closingPartOf(request)));
 }
 

@@ -137,9 +137,15 @@ export async function upCommand(
   options: UpOptions,
   entryPoints: Pick<EntryPoints, 'runDaemon'>,
 ): Promise<number | void> {
-  await noteWishOfUp(context.home, [...modeWords(options), ...flagWords(options)]);
-  if (options.foreground === true) return entryPoints.runDaemon(context.home, options);
-  return startInBackground(context, options);
+  const words = [...modeWords(options), ...flagWords(options)];
+  const closeAgain = await noteWishOfUp(context.home, words);
+  try {
+    if (options.foreground === true) return await entryPoints.runDaemon(context.home, options);
+    return await startInBackground(context, options);
+  } catch (error) {
+    closeAgain();
+    throw error;
+  }
 }
 
 /** Starts the daemon. If one runs already, it must have the flags that are given. */
