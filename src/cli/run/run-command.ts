@@ -2,6 +2,7 @@
 // foreground, or directly as a child of this process.
 import { cliCommand, isJobId } from '../../util/index.ts';
 import type { RunObject } from '../../client/types.ts';
+import { shownRun } from '../../jobs/rules/run-object.ts';
 import { shownFolder } from '../../platform/files/current-folder.ts';
 import { mayRunInPlace, runWithoutJob, whyInPlace } from './auto-command.ts';
 import { runInPlace } from './run-in-place.ts';
@@ -106,7 +107,7 @@ async function runInBackground(call: JobCall): Promise<number> {
     return api.submit(spec).result;
   });
 
-  if (json) printJson(result);
+  if (json) printJson(shownRun(result));
   else printSubmission(result);
   return isAccepted(result) ? 0 : exitCodeOf(result);
 }
