@@ -56,10 +56,6 @@ import { expiryNotice, noAdminNotice } from './mesh-notices.ts';
 const FIRST_LINKS_MS = 5000;
 const LEAVE_MS_MAX = 2000;
 
-/**
- * The reason for closing a link begins with this if one side could not read a message of the other.
- */
-
 export interface MeshOptions {
   readonly home: Home;
   readonly loop: MachineLoop;
