@@ -15,6 +15,7 @@ import { copyPackage } from '../../src/client/program-folder.ts';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, isAlive, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { stepsInOrder } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
@@ -59,20 +60,6 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     },
   );
 
-  it('`add` refuses a name that the mesh has, before anything is done', async () => {
-    const ran = await made.desk.run(['add', 'box', '--name', 'desk']);
-    expect(ran.stderr.toString()).toMatch(/has a node of the name desk already.*--name/);
-    expect(readdirSync(made.box.home)).toEqual([]);
-  });
-
-  it('`add` refuses a name that no node can have, before anything is done', async () => {
-    const ran = await made.desk.run(['add', 'box', '--name', 'Bad Name']);
-    expect(ran.stderr.toString()).toMatch(
-      /--name Bad Name: give 1 to 63 of .*nothing was changed \[bad_argument\]/,
-    );
-    expect(readdirSync(made.box.home)).toEqual([]);
-  });
-
   it('`add` leaves no connection behind where it is ended from outside', async () => {
     const bin = join(made.box.folder, 'waiting');
     const pid = join(bin, 'pid');
@@ -86,56 +73,6 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     await until('ssh has ended', () => !isAlive(ssh));
   });
 
-  const SIGNALS = [
-    ['started', 'SIGHUP', 129],
-    ['MiB free', 'SIGINT', 130],
-    ['copied', 'SIGTERM', 143],
-  ] as const;
-  it.each(SIGNALS)(
-    '`add` undoes what was done where a signal comes after it said "%s"',
-    async (step, signal, code) => {
-      const before = (await made.desk.status()).nodes.length;
-      const adding = made.desk.start(['add', 'box', '--name', 'box'], { ownGroup: true });
-      // A terminal tells each process of the group, so every ssh, too.
-      const group = -(adding.child.pid ?? 0);
-      adding.child.stderr?.on(
-        'data',
-        (text: Buffer) => text.includes(step) && process.kill(group, signal),
-      );
-      const ran = await adding.done;
-      expect(ran.code, ran.stderr.toString()).toEqual(code);
-      expect(ran.stderr.toString()).toMatch(
-        new RegExp(`undoing.*ended by ${signal}\\. box is as it was \\[cancelled\\]`, 's'),
-      );
-      const files = readdirSync(made.box.home, { recursive: true }).map(String);
-      expect(files.filter((file) => file.includes('meshwork'))).toEqual([]);
-      const { nodes } = await made.desk.status();
-      expect(nodes.filter(({ state }) => state === 'alive')).toHaveLength(before);
-      rmSync(join(made.box.home, '.local'), { recursive: true, force: true });
-    },
-  );
-
-  it('`add` leaves a member of another mesh as it is', async () => {
-    const { box } = made;
-    const other = await TestMesh.start(['tower', 'attic'], { env: { tower: { PATH: box.path } } });
-    try {
-      const tower = other.node('tower');
-      writeTree(box.home, { '.profile': `export MESHWORK_HOME='${tower.home}'\n` });
-      const before = await tower.status();
-      const ran = await made.desk.run(['add', 'box', '--name', 'hijack']);
-      expect(ran.stderr.toString()).toMatch(
-        /in another mesh, with 1 other node; nothing was changed there.*leave/,
-      );
-      const { daemon_pid: pid, nodes } = await tower.status();
-      expect(pid).toEqual(before.daemon_pid);
-      expect(nodes.map(({ name }) => name).toSorted()).toEqual(['attic', 'tower']);
-      expect(readdirSync(box.home)).toEqual(['.profile']);
-    } finally {
-      rmSync(join(box.home, '.profile'));
-      await other.stop();
-    }
-  });
-
   it('`add` says why ssh does not let it in', async () => {
     made.box.configure(['PubkeyAuthentication no']);
     const ran = await made.desk.run(['add', 'box']);
@@ -145,20 +82,123 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     );
   });
 
-  it('`add` takes everything back where a step fails, and leaves what was there', async () => {
+  // The first steps need a machine with an empty home, and the later ones need it as a node.
+  const step = stepsInOrder();
+
+  async function addWithName(name: string) {
+    const ran = await made.desk.run(['add', 'box', '--name', name]);
+    return { said: ran.stderr.toString(), inHome: readdirSync(made.box.home) };
+  }
+
+  const withTakenName = step(() => addWithName('desk'));
+
+  it('`add` refuses a name that the mesh has, before anything is done', async () => {
+    const { said, inHome } = await withTakenName();
+    expect(said).toMatch(/has a node of the name desk already.*--name/);
+    expect(inHome).toEqual([]);
+  });
+
+  const withBadName = step(() => addWithName('Bad Name'));
+
+  it('`add` refuses a name that no node can have, before anything is done', async () => {
+    const { said, inHome } = await withBadName();
+    expect(said).toMatch(/--name Bad Name: give 1 to 63 of .*nothing was changed \[bad_argument\]/);
+    expect(inHome).toEqual([]);
+  });
+
+  async function addUntilItSays(words: string, signal: NodeJS.Signals) {
+    const nodesBefore = (await made.desk.status()).nodes.length;
+    const adding = made.desk.start(['add', 'box', '--name', 'box'], { ownGroup: true });
+    // A terminal tells each process of the group, so every ssh, too.
+    const group = -(adding.child.pid ?? 0);
+    adding.child.stderr?.on(
+      'data',
+      (text: Buffer) => text.includes(words) && process.kill(group, signal),
+    );
+    const ran = await adding.done;
+
+    const files = readdirSync(made.box.home, { recursive: true }).map(String);
+    const { nodes } = await made.desk.status();
+    rmSync(join(made.box.home, '.local'), { recursive: true, force: true });
+    return { code: ran.code, said: ran.stderr.toString(), files, nodesBefore, nodes };
+  }
+
+  const SIGNALS = [
+    { after: 'started', signal: 'SIGHUP', code: 129 },
+    { after: 'MiB free', signal: 'SIGINT', code: 130 },
+    { after: 'copied', signal: 'SIGTERM', code: 143 },
+  ] as const;
+  const interruptions = SIGNALS.map((row) => ({
+    ...row,
+    interrupted: step(() => addUntilItSays(row.after, row.signal)),
+  }));
+
+  it.each(interruptions)(
+    '`add` undoes what was done where $signal comes after it said $after',
+    async ({ signal, code, interrupted }) => {
+      const ended = await interrupted();
+      expect(ended.code, ended.said).toEqual(code);
+      expect(ended.said).toMatch(
+        new RegExp(`undoing.*ended by ${signal}\\. box is as it was \\[cancelled\\]`, 's'),
+      );
+      expect(ended.files.filter((file) => file.includes('meshwork'))).toEqual([]);
+      expect(ended.nodes.filter(({ state }) => state === 'alive')).toHaveLength(ended.nodesBefore);
+    },
+  );
+
+  const inAnotherMesh = step(async () => {
+    const { box } = made;
+    const other = await TestMesh.start(['tower', 'attic'], { env: { tower: { PATH: box.path } } });
+    try {
+      const tower = other.node('tower');
+      writeTree(box.home, { '.profile': `export MESHWORK_HOME='${tower.home}'\n` });
+      const before = await tower.status();
+      const ran = await made.desk.run(['add', 'box', '--name', 'hijack']);
+      const after = await tower.status();
+      return { before, said: ran.stderr.toString(), after, inHome: readdirSync(box.home) };
+    } finally {
+      rmSync(join(box.home, '.profile'));
+      await other.stop();
+    }
+  });
+
+  it('`add` leaves a member of another mesh as it is', async () => {
+    const { before, said, after, inHome } = await inAnotherMesh();
+    expect(said).toMatch(/in another mesh, with 1 other node; nothing was changed there.*leave/);
+    expect(after.daemon_pid).toEqual(before.daemon_pid);
+    expect(after.nodes.map(({ name }) => name).toSorted()).toEqual(['attic', 'tower']);
+    expect(inHome).toEqual(['.profile']);
+  });
+
+  const withBadSettings = step(async () => {
+    const local = join(made.box.home, '.local');
     writeTree(made.box.home, {
       '.local/share/meshwork/config.toml': 'nonsense = 1\n',
       '.local/bin/meshwork': 'mine',
     });
     const ran = await made.desk.run(['add', 'box']);
-    expect(ran.stderr.toString()).toMatch(/nonsense.*box is as it was \[bad_config\]/s);
-    expect(readdirSync(join(made.box.home, '.local/lib'))).toEqual([]);
-    expect(readdirSync(join(made.box.home, '.local/bin'))).toEqual(['meshwork']);
-    expect(existsSync(join(made.box.home, '.local/share/meshwork/config.toml'))).toBe(true);
-    rmSync(join(made.box.home, '.local'), { recursive: true });
+    const left = {
+      inLib: readdirSync(join(local, 'lib')),
+      inBin: readdirSync(join(local, 'bin')),
+      hasSettings: existsSync(join(local, 'share/meshwork/config.toml')),
+    };
+    rmSync(local, { recursive: true });
+    return { said: ran.stderr.toString(), ...left };
   });
 
-  it('`add` makes the machine a node that runs commands, linked at its port, also from another platform', async () => {
+  it('`add` takes everything back where a step fails', async () => {
+    const { said, inLib } = await withBadSettings();
+    expect(said).toMatch(/nonsense.*box is as it was \[bad_config\]/s);
+    expect(inLib).toEqual([]);
+  });
+
+  it('`add` leaves what was there before where a step fails', async () => {
+    const { inBin, hasSettings } = await withBadSettings();
+    expect(inBin).toEqual(['meshwork']);
+    expect(hasSettings).toBe(true);
+  });
+
+  const addedFromMac = step(async () => {
     const installed = join(made.mesh.root, 'installed');
     copyPackage('.', installed);
     made.desk.install(join(installed, 'dist/cli.js'));
@@ -166,13 +206,22 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     const added = await made.desk
       .json(['add', 'box', '--name', 'box'], { env })
       .finally(() => made.desk.install(null));
-    expect(added).toMatchObject({
+    return { added, job: await made.desk.run(['run', '--on', 'box', '--', 'exit 7']) };
+  });
+
+  it('`add` links a machine at its port', async () => {
+    expect((await addedFromMac()).added).toMatchObject({
       name: 'box',
       host: 'box',
       address: expect.stringMatching(/^127\.0\.0\.1:\d+$/) as string,
     });
-    expect((await made.desk.run(['run', '--on', 'box', '--', 'exit 7'])).code).toBe(7);
-    // The end of the tunnel that the token went through is none of them.
+  });
+
+  it('`add` makes the machine a node that runs commands, also from another platform', async () => {
+    expect((await addedFromMac()).job.code).toBe(7);
+  });
+
+  const addressesOfDesk = step(async () => {
     const own = (await made.desk.status()).nodes.find(({ name }) => name === 'desk')?.addresses;
     const members = join(made.box.home, '.local/share/meshwork/members.json');
     const kept = (): readonly {
@@ -184,65 +233,106 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     const known = (): string[] =>
       kept().flatMap(({ addresses }) => addresses.map(({ host, port }) => `${host}:${port}`));
     await until('only the addresses of desk are kept', () => known().join() === own?.join());
+    return { own, knownAtBox: known() };
+  });
+
+  it('a node that `add` has made keeps no address of the tunnel that the token went through', async () => {
+    const { own, knownAtBox } = await addressesOfDesk();
+    expect(knownAtBox).toEqual(own);
+  });
+
+  const ttyAtBox = step(async () => {
+    // The `script` of macOS has other options.
+    if (process.platform !== 'linux') return null;
+    const line = `'${process.execPath}' '${CLI}' --home '${made.desk.home}' run --on box -- tty`;
+    const ran = await startProgram('script', ['-qec', line, '/dev/null'], { input: 'pipe' }).done;
+    return ran.stdout.toString();
   });
 
   it.runIf(process.platform === 'linux')(
     'a node that `add` has made can give terminals',
     async () => {
-      const line = `'${process.execPath}' '${CLI}' --home '${made.desk.home}' run --on box -- tty`;
-      const ran = await startProgram('script', ['-qec', line, '/dev/null'], { input: 'pipe' }).done;
-      expect(ran.stdout.toString()).toContain('/dev/pts/');
+      expect(await ttyAtBox()).toContain('/dev/pts/');
     },
   );
 
-  it('`add` brings its own build to a machine that is a node already, whose jobs run on', async () => {
+  const addedAgain = step(
+    async () =>
+      (await made.desk.json(['add', 'box', '--name', 'other'])) as Record<string, unknown>,
+  );
+
+  it('`add` changes nothing on a node that has its build already', async () => {
+    expect((await addedAgain())['change']).toBe('none');
+  });
+
+  const updated = step(async () => {
     const { box, desk } = made;
     const program = join(box.home, '.local/lib/meshwork/dist/cli.js');
     const build = readFileSync(program);
-    const { node, change } = (await desk.json(['add', 'box', '--name', 'other'])) as Record<
-      string,
-      unknown
-    >;
-    expect(change).toBe('none');
     appendFileSync(program, '\n// an earlier release\n');
     const job = desk.start(['run', '--on', 'box', '--', 'echo begun; read line; echo "$line"'], {
       input: 'pipe',
     });
     await until('the job runs', () => job.stdoutSoFar().includes('begun'));
-    expect(await desk.json(['add', 'box', '--name', 'box'])).toMatchObject({
-      node,
-      name: 'box',
-      change: 'updated',
-    });
-    expect(readFileSync(program).equals(build)).toBe(true);
+
+    const added = await desk.json(['add', 'box', '--name', 'box']);
+    const hasOwnBuild = readFileSync(program).equals(build);
     job.child.stdin?.end('whole\n');
-    expect((await job.done).stdout.toString()).toBe('begun\nwhole\n');
+    return { added, hasOwnBuild, outputOfJob: (await job.done).stdout.toString() };
   });
 
-  it('`add` leaves the build of a node in place if the new one cannot run a job with files', async () => {
+  it('`add` brings its own build to a machine that is a node already', async () => {
+    const { node } = await addedAgain();
+    const { added, hasOwnBuild } = await updated();
+    expect(added).toMatchObject({ node, name: 'box', change: 'updated' });
+    expect(hasOwnBuild).toBe(true);
+  });
+
+  it('the jobs of a node run on while `add` brings it another build', async () => {
+    expect((await updated()).outputOfJob).toBe('begun\nwhole\n');
+  });
+
+  const withBrokenBuild = step(async () => {
     const { box, desk, mesh } = made;
     const broken = join(mesh.root, 'broken');
     copyPackage('.', broken);
     writeTree(broken, { 'dist/workspace-worker.js': "throw new Error('broken');\n" });
     appendFileSync(join(broken, 'dist/cli.js'), '\n// another build\n');
     const worker = join(box.home, '.local/lib/meshwork/dist/workspace-worker.js');
-    const before = readFileSync(worker, 'utf8');
+    const workerBefore = readFileSync(worker, 'utf8');
     desk.install(join(broken, 'dist/cli.js'));
     const ran = await desk.run(['add', 'box']).finally(() => desk.install(null));
-    expect(ran.stderr.toString()).toMatch(
-      /running a small job with the new build at box failed.*box is as it was/s,
-    );
-    expect(readFileSync(worker, 'utf8')).toBe(before);
-    expect(readdirSync(join(box.home, '.local/lib'))).toEqual(['meshwork']);
+    return {
+      said: ran.stderr.toString(),
+      workerBefore,
+      workerAfter: readFileSync(worker, 'utf8'),
+      inLib: readdirSync(join(box.home, '.local/lib')),
+    };
   });
 
-  it('`add` tells a node which folders it made, so that `uninstall` there removes them', async () => {
+  it('`add` leaves the build of a node in place if the new one cannot run a job with files', async () => {
+    const { said, workerBefore, workerAfter, inLib } = await withBrokenBuild();
+    expect(said).toMatch(/running a small job with the new build at box failed.*box is as it was/s);
+    expect(workerAfter).toBe(workerBefore);
+    expect(inLib).toEqual(['meshwork']);
+  });
+
+  const uninstalled = step(async () => {
     const { home } = made.box;
     const ran = await startProgram(join(home, '.local/bin/meshwork'), ['uninstall', '--yes'], {
       env: { HOME: home },
     }).done;
-    expect(ran.code, ran.stderr.toString()).toBe(0);
-    expect(existsSync(join(home, '.local')), ran.stderr.toString()).toBe(false);
+    return {
+      code: ran.code,
+      said: ran.stderr.toString(),
+      hasLocal: existsSync(join(home, '.local')),
+    };
+  });
+
+  it('`add` tells a node which folders it made, so that `uninstall` there removes them', async () => {
+    const { code, said, hasLocal } = await uninstalled();
+    expect(code, said).toBe(0);
+    expect(hasLocal, said).toBe(false);
   });
 });
 
@@ -266,43 +356,83 @@ describe.skipIf(lacks('sshd', 'network namespaces'))(
       box.configure([`IdentityAgent ${socket}`]);
     }
 
-    it('`add` of a machine that only ssh reaches says each step, links through ssh, and tells that this needs the agent', async () => {
+    const step = stepsInOrder();
+
+    const addedWithAgent = step(async () => {
       await giveKeyToAgent(made.box);
       const ran = await made.desk.run(['add', 'box', '--name', 'box']);
-      expect(ran.stderr.toString()).toMatch(
-        /^box: linux .*\n.*copied.*\n.*started.*\n.*joined.*\n.*linked through ssh.*\n$/,
-      );
-      expect(ran.stdout.toString()).toMatch(/^added box.*needs your ssh agent/s);
-      expect(await made.desk.json(['add', 'box'])).toMatchObject({
-        change: 'none',
-        address: 'ssh://box',
-      });
-      expect((await made.desk.run(['run', '--on', 'box', '--', 'exit 7'])).code).toBe(7);
+      return {
+        stdout: ran.stdout.toString(),
+        stderr: ran.stderr.toString(),
+        addedAgain: await made.desk.json(['add', 'box']),
+        job: await made.desk.run(['run', '--on', 'box', '--', 'exit 7']),
+      };
     });
 
-    it('`add` of a machine that only ssh reaches needs no agent with a key of its own, which may only link', async () => {
+    it('`add` of a machine that only ssh reaches says each step', async () => {
+      expect((await addedWithAgent()).stderr).toMatch(
+        /^box: linux .*\n.*copied.*\n.*started.*\n.*joined.*\n.*linked through ssh.*\n$/,
+      );
+    });
+
+    it('`add` of a machine that only ssh reaches tells that the link needs the agent', async () => {
+      expect((await addedWithAgent()).stdout).toMatch(/^added box.*needs your ssh agent/s);
+    });
+
+    it('`add` of a machine that only ssh reaches links through ssh', async () => {
+      const { addedAgain, job } = await addedWithAgent();
+      expect(addedAgain).toMatchObject({ change: 'none', address: 'ssh://box' });
+      expect(job.code).toBe(7);
+    });
+
+    const addedWithLinkKey = step(async () => {
       const { box, desk } = made;
       await desk.must(['revoke', 'box']);
       await startProgram('ssh', ['box', '~/.local/bin/meshwork leave'], { env: { PATH: box.path } })
         .done;
       const added = await desk.run(['add', 'box', '--name', 'box', '--link-key']);
       expect(added.code, added.stderr.toString()).toBe(0);
-      expect(added.stderr.toString()).toContain('to link, and nothing else');
-      expect(added.stdout.toString()).not.toContain('agent');
+
       const key = join(desk.home, 'identity.ssh');
       const other = await startProgram('ssh', ['-i', key, 'box', 'touch ran'], {
         env: { PATH: box.path },
         input: '',
       }).done;
-      expect(existsSync(join(box.home, 'ran'))).toBe(false);
-      expect(other.stdout.toString()).toBe('');
+      return {
+        stdout: added.stdout.toString(),
+        stderr: added.stderr.toString(),
+        otherCommand: {
+          hasRun: existsSync(join(box.home, 'ran')),
+          stdout: other.stdout.toString(),
+        },
+      };
+    });
+
+    it('`add --link-key` makes a key that may only link', async () => {
+      const { stderr, otherCommand } = await addedWithLinkKey();
+      expect(stderr).toContain('to link, and nothing else');
+      expect(otherCommand).toEqual({ hasRun: false, stdout: '' });
+    });
+
+    it('`add --link-key` does not ask for an agent', async () => {
+      expect((await addedWithLinkKey()).stdout).not.toContain('agent');
+    });
+
+    const restartedWithoutAgent = step(async () => {
+      const { box, desk } = made;
       box.configure(['IdentityAgent none']);
       await desk.must(['restart']);
-      await desk.sees('box through ssh', ({ nodes }) =>
+      const status = await desk.sees('box through ssh', ({ nodes }) =>
         nodes.some(({ name, reachable }) => name === 'box' && reachable),
       );
       // What ends the machine's node afterwards needs the agent.
       box.configure([`IdentityAgent ${join(box.folder, 'agent')}`]);
+      return status;
+    });
+
+    it('a machine that was added with --link-key is linked without an agent', async () => {
+      const { nodes } = await restartedWithoutAgent();
+      expect(nodes).toContainEqual(expect.objectContaining({ name: 'box', reachable: true }));
     });
   },
 );

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
+import { stepsInOrder } from '../fixtures/shared-run.ts';
 import { someOf } from '../fixtures/soak.ts';
 import { treesFolderOf } from '../fixtures/tree-places.ts';
 
@@ -93,47 +94,82 @@ describe('a node whose disk is full', () => {
     execFileSync('nsenter', [`--target=${pid}`, '--mount', 'rm', `${home}/jobs/large`]);
   });
 
-  it('a node whose disk is full says with exit code 125 that changes did not arrive, and brings them with the next command', async () => {
+  // The first step makes the disk of `tight` larger for good.
+  const step = stepsInOrder();
+
+  const withBigFile = step(async () => {
     const full = await there(`head -c ${BIG_BYTES} /dev/urandom > big.bin; echo done`, tight);
+    const filesWhileFull = here('ls -A');
+
+    here(`mount -o remount,size=50m ${tight}`);
+    const next = await there('cat big.bin | wc -c', tight);
+    return { full, filesWhileFull, next, bytesHere: here('wc -c < big.bin') };
+  });
+
+  it('a node whose disk is full says with exit code 125 that changes did not arrive', async () => {
+    const { full, filesWhileFull } = await withBigFile();
     expect(full.code).toBe(125);
     expect(full.stdout.toString()).toBe('done\n');
     expect(full.stderr.toString()).toMatch(
       /tight has .* free: make room there.*meshwork apply .*\[incomplete\]/,
     );
     expect(full.stderr.toString()).toContain('the command ended with exit 0, but ');
-    expect(here('ls -A')).toBe('.meshworkignore\n');
-    here(`mount -o remount,size=50m ${tight}`);
-    const next = await there('cat big.bin | wc -c', tight);
-    expect(next.code).toBe(0);
-    expect(next.stdout.toString()).toBe(`${BIG_BYTES}\n`);
-    expect(here('wc -c < big.bin')).toBe(`${BIG_BYTES}\n`);
+    expect(filesWhileFull).toBe('.meshworkignore\n');
   });
 
-  it('a node whose disk is full brings a commit with its files as soon as there is room, and names the disk that `undo` finds full', async () => {
+  it('a node whose disk was full brings the missing changes with the next command', async () => {
+    const { next, bytesHere } = await withBigFile();
+    expect(next.code).toBe(0);
+    expect(next.stdout.toString()).toBe(`${BIG_BYTES}\n`);
+    expect(bytesHere).toBe(`${BIG_BYTES}\n`);
+  });
+
+  const withCommit = step(async () => {
     const commit = 'git add -A; git -c user.name=n -c user.email=e commit -qm';
     const fill = 'cat /dev/zero > fill 2>&- || true';
     here(
       `rm -f big.bin; echo fill > .meshworkignore; echo fill > .gitignore; seq 9000 > f; git init -q; ${commit} first`,
     );
     await there('true', tight);
+
     here(fill);
     const { stderr } = await there(`sed -i 1d f; ${commit} second`, tight);
     const job = /meshwork apply (\w+)/.exec(stderr.toString())?.[1] ?? '';
-    expect((await mesh.node('here').run(['apply', job])).code).toBe(125);
+    const appliedWhileFull = await mesh.node('here').run(['apply', job]);
+
     here('rm fill');
     await mesh.node('here').must(['apply', job]);
-    expect(here('git status --short; git log --format=%s')).toBe('second\nfirst\n');
+    const statusAndLog = here('git status --short; git log --format=%s');
+
     here(fill);
     const undone = await mesh.node('here').run(['undo', job, join(tight, 'f')]);
-    expect(undone.stderr.toString()).toMatch(/the project's folder: its disk is full/);
-    expect(here('rm fill; head -1 f')).toBe('2\n');
+    return { appliedWhileFull, statusAndLog, undone, firstLine: here('rm fill; head -1 f') };
   });
 
-  it('a node whose disk is full refuses a project that does not fit, and says why', async () => {
+  it('a node whose disk is full brings a commit with its files as soon as there is room', async () => {
+    const { appliedWhileFull, statusAndLog } = await withCommit();
+    expect(appliedWhileFull.code).toBe(125);
+    expect(statusAndLog).toBe('second\nfirst\n');
+  });
+
+  it('`undo` names the disk that it finds full', async () => {
+    const { undone } = await withCommit();
+    expect(undone.stderr.toString()).toMatch(/the project's folder: its disk is full/);
+  });
+
+  it('`undo` leaves a file as it is where the disk is full', async () => {
+    expect((await withCommit()).firstLine).toBe('2\n');
+  });
+
+  const withLargeProject = step(() => {
     const large = mesh.folder('large');
     writeFileSync(join(large, '.meshworkignore'), '');
     writeFileSync(join(large, 'big.bin'), Buffer.alloc(4 * BIG_BYTES, 1));
-    const refused = await there('echo ran', large);
+    return there('echo ran', large);
+  });
+
+  it('a node whose disk is full refuses a project that does not fit, and says why', async () => {
+    const refused = await withLargeProject();
     expect(refused.code).toBe(125);
     expect(refused.stdout.toString()).toBe('');
     expect(refused.stderr.toString()).toMatch(/disk/);

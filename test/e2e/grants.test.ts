@@ -6,6 +6,7 @@ import { loadRoster, saveRoster } from '../../src/mesh/identity/roster-file.ts';
 import { signGrant } from '../../src/mesh/identity/signatures.ts';
 import type { Grant } from '../../src/protocol/mesh/trust.ts';
 import { TestMesh, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
+import { stepsInOrder } from '../fixtures/shared-run.ts';
 
 /**
  * Grants that end or say more than was asked for, as they are after some weeks: no test waits for
@@ -61,29 +62,58 @@ async function afterDays(days: number): Promise<void> {
   for (const each of mesh.nodes) await each.up();
 }
 
-it('grants are renewed while an admin is linked', async () => {
+const step = stepsInOrder();
+
+const after60Days = step(async () => {
   await afterDays(60);
   await mesh.linked();
-  await node('laptop').sees(
-    'its new grant',
-    () => (grantOf('laptop').expires ?? 0) > Date.now() + 89 * DAY_MS,
-  );
+  const daysLeft = (): number => ((grantOf('laptop').expires ?? 0) - Date.now()) / DAY_MS;
+  await node('laptop').sees('its new grant', () => daysLeft() > 89);
+  return { daysLeft: daysLeft() };
 });
 
-it('grants end where no admin was met for so long, and a new token brings the node back with its key', async () => {
+it('grants are renewed while an admin is linked', async () => {
+  expect((await after60Days()).daysLeft).toBeGreaterThan(89);
+});
+
+const after92Days = step(async () => {
   await afterDays(92);
   const isGone = ({ nodes }: StatusJson): boolean => nodes.every(({ name }) => name !== 'laptop');
-  await node('admin').sees('no laptop any more', isGone);
-  const { local_node: id, notices } = await node('laptop').status();
+  return {
+    atAdmin: await node('admin').sees('no laptop any more', isGone),
+    atLaptop: await node('laptop').status(),
+    job: await node('laptop').run(['run', '--on', 'admin', '--', 'true']),
+  };
+});
+
+it('grants end where no admin was met for so long', async () => {
+  const { atAdmin, job } = await after92Days();
+  expect(atAdmin.nodes.map(({ name }) => name)).not.toContain('laptop');
+  expect(job.code).toBe(125);
+});
+
+it('a node whose grant has ended says how to join again', async () => {
+  const { notices } = (await after92Days()).atLaptop;
   expect(notices.join()).toMatch(/no member of its mesh any more.*meshwork join/);
-  expect((await node('laptop').run(['run', '--on', 'admin', '--', 'true'])).code).toBe(125);
+});
+
+const joinedAgain = step(async () => {
   await node('laptop').must(['join'], { input: await node('admin').token() });
   await mesh.linked();
-  expect((await node('laptop').status()).local_node).toBe(id);
-  expect(await node('laptop').must(['run', '--on', 'admin', '--', 'echo back'])).toBe('back\n');
+  return {
+    id: (await node('laptop').status()).local_node,
+    output: await node('laptop').must(['run', '--on', 'admin', '--', 'echo back']),
+  };
+});
+
+it('a new token brings a node whose grant has ended back with its key', async () => {
+  const { atLaptop } = await after92Days();
+  expect(await joinedAgain()).toEqual({ id: atLaptop.local_node, output: 'back\n' });
 });
 
 it('a node that joined to submit only takes no jobs, whatever it is granted since', async () => {
+  // All three nodes must be members, and the laptop is none between the steps above.
+  await joinedAgain();
   const { local_node: guest } = await node('guest').status();
   // The first release kept the decision in the grant alone.
   await node('guest').down();

@@ -2,13 +2,14 @@
  * What meshwork says of where a command runs and how long it takes, and how it finds tools that are
  * installed later.
  */
-import { appendFileSync, mkdirSync } from 'node:fs';
+import { appendFileSync, mkdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ExplainReport, RunObject } from '../../src/protocol/control-reports.ts';
 import { PROFILE_FOR_OWN_NODE } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { type StatusJson, type TestFacts, TestMesh } from '../fixtures/nodes.ts';
+import { sharedRun, stepsInOrder } from '../fixtures/shared-run.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 /** Facts without a list of tools, so that a node finds its tools itself. */
@@ -35,6 +36,7 @@ beforeAll(async () => {
       deskBin = join(root, 'desk-bin');
       for (const folder of [towerHome, towerBin, deskBin]) mkdirSync(folder, { recursive: true });
       writeTree(towerHome, PROFILE_FOR_OWN_NODE);
+      install(join(towerBin, 'node'), process.version);
       return { tower: ['env', `HOME=${towerHome}`, `PATH=${towerBin}:${DAEMONS_PATH}`] };
     },
   });
@@ -68,27 +70,40 @@ async function setLoad(name: string, load: typeof IDLE): Promise<void> {
     );
 }
 
+/** A node remembers where it has found a tool, so what needs the tool to be missing comes first. */
+const step = stepsInOrder();
+
 describe('an estimate', () => {
   const runSecondsOf = async (line: string, flags: readonly string[]): Promise<number> =>
     (await explain(line, flags)).candidates[0]?.terms['run'] ?? Number.NaN;
 
-  it.each([
-    ['desk', ['--local']],
-    ['tower', ['--on', 'tower']],
-  ])(
-    'an estimate on %s is the time that the command took under this very load, and less once it is idle',
-    async (name, flags) => {
+  describe.each([
+    { name: 'desk', flags: ['--local'] },
+    { name: 'tower', flags: ['--on', 'tower'] },
+  ])('on $name', ({ name, flags }) => {
+    const ranWhileBusy = sharedRun(async () => {
       const line = `: on ${name}; sleep 0.2`;
       await setLoad(name, BUSY);
       const tookS = (await run(line, flags)).duration_ms / 1000;
-      expect((await runSecondsOf(line, flags)) / tookS).toBeCloseTo(1, 1);
+      const whileBusyS = await runSecondsOf(line, flags);
       await setLoad(name, IDLE);
-      expect(await runSecondsOf(line, flags)).toBeLessThan(tookS / 2);
-    },
-  );
+      return { tookS, whileBusyS, whileIdleS: await runSecondsOf(line, flags) };
+    });
+
+    it(`an estimate on ${name} is the time that the command took under this very load`, async () => {
+      const { tookS, whileBusyS } = await ranWhileBusy();
+      expect(whileBusyS / tookS).toBeCloseTo(1, 1);
+    });
+
+    it(`an estimate on ${name} is less than the time under load once the node is idle`, async () => {
+      const { tookS, whileIdleS } = await ranWhileBusy();
+      expect(whileIdleS).toBeLessThan(tookS / 2);
+    });
+  });
 
   it("an estimate from runs on an idle node grows by the command's share of the busy cores, not fifty-fold", async () => {
     const line = ': first idle; sleep 0.2';
+    await setLoad('desk', IDLE);
     const tookS = (await run(line, ['--local'])).duration_ms / 1000;
     await setLoad('desk', BUSY);
     // Seven threads share two cores.
@@ -99,14 +114,21 @@ describe('an estimate', () => {
 describe('the reason for a placement', () => {
   beforeAll(() => setLoad('desk', BUSY));
 
-  it('the reason for a placement names the program that the other node lacks, alike in run, explain and their JSON', async () => {
+  const withoutPnpmOnTower = step(async () => {
     install(join(deskBin, 'pnpm'), 'desk');
-    install(join(towerBin, 'node'), process.version);
+    return {
+      explained: await explain('pnpm test'),
+      ran: await run('pnpm test'),
+      printed: await mesh.node('desk').must(['explain', '--', 'pnpm test'], atDesk()),
+    };
+  });
+
+  it('the reason for a placement names the program that the other node lacks, alike in run, explain and their JSON', async () => {
+    const { explained, ran, printed } = await withoutPnpmOnTower();
     const sentence =
       '`pnpm test` runs `vitest run`, which is heavy, and only this node can take it, since tower has no pnpm';
-    expect((await explain('pnpm test')).route).toBe(`here: ${sentence}`);
-    expect((await run('pnpm test')).route).toBe(`here: ${sentence}`);
-    const printed = await mesh.node('desk').must(['explain', '--', 'pnpm test'], atDesk());
+    expect(explained.route).toBe(`here: ${sentence}`);
+    expect(ran.route).toBe(`here: ${sentence}`);
     expect(printed.split('\n')[0]).toBe(`This command runs on desk: ${sentence}.`);
   });
 
@@ -168,11 +190,13 @@ describe("a tool that is installed after its node's start is found by the next c
     expect(await run('nim c')).toMatchObject({ executed_on: 'tower', stdout: 'tower\n' });
   });
 
-  it("the next command finds a tool that was newly installed in the folder of pnpm's installer, which no login shell names", async () => {
-    install(join(deskBin, 'pnpm'), 'desk');
-    install(join(towerBin, 'node'), process.version);
+  const withPnpmOnTower = step(() => {
     install(join(towerHome, '.local/share/pnpm/pnpm'), 'tower');
-    expect(await run('pnpm test')).toMatchObject({ executed_on: 'tower', stdout: 'tower\n' });
+    return run('pnpm test');
+  });
+
+  it("the next command finds a tool that was newly installed in the folder of pnpm's installer, which no login shell names", async () => {
+    expect(await withPnpmOnTower()).toMatchObject({ executed_on: 'tower', stdout: 'tower\n' });
   });
 
   it('the next command finds a tool that was newly installed in a folder that its installer has added to the profile, also if no node lists such programs', async () => {
@@ -183,12 +207,22 @@ describe("a tool that is installed after its node's start is found by the next c
     expect(await run('frobnicate', ['--on', 'tower'])).toMatchObject({ stdout: 'tower\n' });
   });
 
-  it("the next command finds a tool that was newly installed in Volta's store, where it is the version of Node.js that fits", async () => {
+  const withVoltaOnTower = step(async () => {
     install(join(deskBin, 'node'), 'v98.1.0');
-    const before = await explain('node build.js');
+    try {
+      const before = await explain('node build.js');
+      install(join(towerHome, '.volta/tools/image/node/98.2.0/bin/node'), 'v98.2.0');
+      return { before, after: await run('node build.js') };
+    } finally {
+      // Another test needs the real Node.js at the desk.
+      rmSync(join(deskBin, 'node'));
+    }
+  });
+
+  it("the next command finds a tool that was newly installed in Volta's store, where it is the version of Node.js that fits", async () => {
+    const { before, after } = await withVoltaOnTower();
     expect(before.route).toMatch(/since tower has node [\d.]+ instead of 98\.1\.0/);
-    install(join(towerHome, '.volta/tools/image/node/98.2.0/bin/node'), 'v98.2.0');
-    expect(await run('node build.js')).toMatchObject({ executed_on: 'tower', stdout: 'v98.2.0\n' });
+    expect(after).toMatchObject({ executed_on: 'tower', stdout: 'v98.2.0\n' });
   });
 
   it("a command does not get Volta's mark of a running shim, with which Volta would pass over its own Node.js", async () => {

@@ -8,7 +8,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { LAUNCH_FILES } from '../../src/protocol/jobs/launch-files.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
@@ -25,6 +25,7 @@ import { until } from '../fixtures/until.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
 import { TestSlurm } from '../fixtures/slurm.ts';
 import { drawBytes } from '../fixtures/seed.ts';
+import { sharedRun, stepsInOrder } from '../fixtures/shared-run.ts';
 
 const ON = ['--on', 'hpc'];
 const FILES = { 'a.txt': 'one\n', 'sub/b.txt': 'two\n' };
@@ -33,7 +34,10 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   let slurm: TestSlurm;
   let mesh: TestMesh;
   let project: TypedLine;
-  beforeAll(async () => {
+  /** Whether tests have left the cluster, or its node, unfit for the others. */
+  let isSpoiled = false;
+
+  async function startCluster(): Promise<void> {
     slurm = new TestSlurm();
     await slurm.start();
     mesh = await TestMesh.start(['desk', 'hpc'], {
@@ -52,8 +56,17 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
       nodes.some(({ cores, status }) => cores === 4 && status === 'healthy'),
     );
     await hasOwnPaths(true);
+  }
+  const stopCluster = (): Promise<void> => mesh.stop().finally(() => slurm.stop());
+
+  beforeAll(startCluster);
+  beforeEach(async () => {
+    if (!isSpoiled) return;
+    isSpoiled = false;
+    await stopCluster();
+    await startCluster();
   });
-  afterAll(async () => mesh.stop().finally(() => slurm.stop()));
+  afterAll(stopCluster);
 
   const desk = (): TestNode => mesh.node('desk');
   const there = (line: string, flags: readonly string[] = [], options: RunOptions = {}) =>
@@ -105,9 +118,12 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     expect(await project.play(line, ON)).toEqual(await project.play(line, null));
   });
 
-  it('a Slurm node passes bytes on, and tells signals from exit codes', async () => {
+  it('a Slurm node passes bytes on', async () => {
     const input = drawBytes(300_000);
     expect((await there('cat', [], { input }).done).stdout.equals(input)).toBe(true);
+  });
+
+  it('a Slurm node tells signals from exit codes', async () => {
     expect(await record('kill -SEGV $$')).toMatchObject({
       reason: 'signaled',
       signal: 'SIGSEGV',
@@ -169,6 +185,9 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     expect(ran['stdout']).toMatch(
       new RegExp(`^${String(ran['job_id'])} short 2 100M fast 3:00 .*gpu:1`),
     );
+  });
+
+  it('a Slurm node refuses a command that needs more CPUs than the cluster has', async () => {
     expect(JSON.stringify(await record('true', ['--cpus', '5']))).toContain('5 are required');
   });
 
@@ -222,7 +241,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     await mcp.close();
   });
 
-  it('a Slurm node lets a command that is cancelled end by itself, and leaves nothing', async () => {
+  const cancelled = sharedRun(async () => {
     // The loops that run beside the command must outlast a signal to all its processes, as for a
     // checkpoint.
     const running = there(
@@ -233,10 +252,20 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
       () => /^(\w+)\n/.exec(running.stdoutSoFar().toString())?.[1],
     );
     await desk().must(['cancel', job]);
-    expect((await running.done).code).toBe(130);
-    expect(await desk().must(['logs', job])).toBe(`${job}\nbye\n`);
+    const { code } = await running.done;
+    const log = await desk().must(['logs', job]);
     await emptied();
-    expect(readdirSync(join(mesh.node('hpc').home, 'launches'))).toEqual([]);
+    return { job, code, log, launches: readdirSync(join(mesh.node('hpc').home, 'launches')) };
+  });
+
+  it('a Slurm node lets a command that is cancelled end by itself', async () => {
+    const { job, code, log } = await cancelled();
+    expect(code).toBe(130);
+    expect(log).toBe(`${job}\nbye\n`);
+  });
+
+  it('a Slurm node leaves nothing of a command that is cancelled', async () => {
+    expect((await cancelled()).launches).toEqual([]);
   });
 
   it('a Slurm node takes a job out of the queue whose srun was killed', async () => {
@@ -253,7 +282,10 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     await emptied();
   });
 
-  it('a Slurm node says why commands wait, keeps to the slots, and runs each once although the daemon restarts', async () => {
+  // The crash comes first, since the fixture does not know the daemon's pid after a `restart`.
+  const step = stepsInOrder();
+
+  const crashedWhileFull = step(async () => {
     const filler = await fill();
     const marks = join(mesh.folder('marks'), 'ran');
     const submit = async (line: string, ...flags: string[]) =>
@@ -265,14 +297,16 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     await until('a third waits at home', async () =>
       (await jobs()).some(({ state }) => state === 'queued'),
     );
-    expect(JSON.stringify((await json(['explain', ...ON, '--', 'make']))['notices'])).toContain(
-      'wait in Slurm',
-    );
-    expect(await desk().must(['jobs'])).toMatch(/waits in Slurm: (Resources|Priority)/);
-    expect((await queue()).split('\n').sort()).toEqual([timed, unwanted, 'wrap']);
+    const whileFull = {
+      explained: await json(['explain', ...ON, '--', 'make']),
+      listed: await desk().must(['jobs']),
+      inSlurm: (await queue()).split('\n').sort(),
+    };
+
     await desk().must(['cancel', unwanted]);
     const last = await submitted;
     await until('the next takes its slot', async () => (await queue()).includes(last));
+
     await mesh.node('hpc').crash();
     await mesh.node('hpc').up();
     await mesh.linked();
@@ -285,15 +319,32 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     );
     const all = await jobs();
     const reasonOf = (id: string) => all.find(({ job }) => job === id)?.reason;
-    expect(reasonOf(timed)).toBe('timeout');
-    expect(reasonOf(unwanted)).toBe('cancelled');
-    expect(reasonOf(last)).toBe('exited');
-    expect(readFileSync(marks, 'utf8').split('\n').sort()).toEqual(['', 'last', 'timed']);
+    const reasons = { timed: reasonOf(timed), unwanted: reasonOf(unwanted), last: reasonOf(last) };
+    const marked = readFileSync(marks, 'utf8').split('\n').sort();
+
     await emptied();
     await desk().sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
+    return { timed, unwanted, whileFull, reasons, marked };
   });
 
-  it('a Slurm node keeps a command and its output through a restart, and leads no port of srun here', async () => {
+  it('a Slurm node says why commands wait', async () => {
+    const { explained, listed } = (await crashedWhileFull()).whileFull;
+    expect(JSON.stringify(explained['notices'])).toContain('wait in Slurm');
+    expect(listed).toMatch(/waits in Slurm: (Resources|Priority)/);
+  });
+
+  it('a Slurm node gives Slurm no more commands than it has slots', async () => {
+    const { timed, unwanted, whileFull } = await crashedWhileFull();
+    expect(whileFull.inSlurm).toEqual([timed, unwanted, 'wrap']);
+  });
+
+  it('a Slurm node runs each waiting command once although the daemon restarts', async () => {
+    const { reasons, marked } = await crashedWhileFull();
+    expect(reasons).toEqual({ timed: 'timeout', unwanted: 'cancelled', last: 'exited' });
+    expect(marked).toEqual(['', 'last', 'timed']);
+  });
+
+  const restartedUnderJob = step(async () => {
     const go = join(mesh.folder('marks'), 'go');
     const running = there(
       `echo before; until [ -e ${go} ]; do sleep 0.1; done; sleep 2; echo after`,
@@ -302,80 +353,147 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     await mesh.node('hpc').must(['restart']);
     writeFileSync(go, '');
     const { code, stdout, stderr } = await running.done;
-    expect(code).toBe(0);
-    expect(stdout.toString()).toBe('before\nafter\n');
-    expect(stderr.toString()).not.toContain('localhost');
+
     await desk().sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
-  });
-
-  it('a Slurm node shows the project at its own path, and has other paths where the cluster allows no namespace', async () => {
-    const where = async () => (await there('pwd -P').done).stdout.toString().trim();
     await hasOwnPaths(true);
-    expect(await where()).toBe(project.root);
-    slurm.allowNamespaces(false);
-    try {
-      const { code, stderr } = await there('touch made').done;
-      expect(code, stderr.toString()).toBe(125);
-      expect(stderr.toString()).toContain('Nothing was run');
+    return { code, stdout: stdout.toString(), stderr: stderr.toString() };
+  });
+
+  it('a Slurm node keeps a command and its output through a restart', async () => {
+    expect(await restartedUnderJob()).toMatchObject({ code: 0, stdout: 'before\nafter\n' });
+  });
+
+  it('a Slurm node leads no port of srun here', async () => {
+    expect((await restartedUnderJob()).stderr).not.toContain('localhost');
+  });
+
+  describe('while the cluster has faults', () => {
+    // These steps leave the node with other paths, and Slurm with room for no job.
+    const fault = stepsInOrder();
+    afterAll(() => {
+      isSpoiled = true;
+    });
+
+    const where = async () => (await there('pwd -P').done).stdout.toString().trim();
+
+    const withNamespaces = fault(async () => {
+      await hasOwnPaths(true);
+      return where();
+    });
+
+    it('a Slurm node shows the project at its own path', async () => {
+      expect(await withNamespaces()).toBe(project.root);
+    });
+
+    const withoutNamespaces = fault(async () => {
+      slurm.allowNamespaces(false);
+      try {
+        const { code, stderr } = await there('touch made').done;
+        await mesh.node('hpc').must(['restart']);
+        await until('doctor says why', async () =>
+          /other paths .unshare/.test((await mesh.node('hpc').run(['doctor'])).stdout.toString()),
+        );
+        await hasOwnPaths(false);
+        return { code, stderr: stderr.toString(), folderAfterRestart: await where() };
+      } finally {
+        slurm.allowNamespaces(true);
+      }
+    });
+
+    it('a Slurm node runs nothing when the cluster no longer allows the namespace that it counts on', async () => {
+      const { code, stderr } = await withoutNamespaces();
+      expect(code, stderr).toBe(125);
+      expect(stderr).toContain('Nothing was run');
+    });
+
+    it('a Slurm node has other paths where the cluster allows no namespace', async () => {
+      expect((await withoutNamespaces()).folderAfterRestart).toContain(mesh.node('hpc').home);
+    });
+
+    const inUnseenFolder = fault(async () => {
+      const cwd = join(slurm.unshared, 'work');
+      mkdirSync(cwd);
+      const ran = await mesh.node('hpc').run(['run', '--local', '--', 'touch made'], { cwd });
+      const hasRun = existsSync(join(cwd, 'made'));
+      return { cwd, code: ran.code, stderr: ran.stderr.toString(), hasRun };
+    });
+
+    it('a Slurm node runs nothing in a folder that the cluster does not see', async () => {
+      const { cwd, code, stderr, hasRun } = await inUnseenFolder();
+      expect(code, stderr).toBe(125);
+      expect(stderr).toContain(`must see ${cwd}`);
+      expect(hasRun).toBe(false);
+    });
+
+    const withUnseenHome = fault(async () => {
+      const apart = new TestNode(slurm.unshared, 'apart', { env: { apart: slurm.nodeEnv } });
+      await apart.begin();
+      try {
+        await apart.sees('the fault', ({ notices }) =>
+          notices.join().includes(`mv ${apart.home} SHARED`),
+        );
+        const refusal = (await apart.run(['run', '--local', '--', 'true'])).stderr.toString();
+        const doctorBefore = (await apart.run(['doctor'])).stdout.toString();
+
+        await apart.down();
+        const moved = join(mesh.folder('shared'), 'meshwork');
+        renameSync(apart.home, moved);
+        symlinkSync(moved, apart.home);
+        await apart.up();
+        const doctorAfter = (await apart.run(['doctor'])).stdout.toString();
+        await apart.sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
+        const output = await apart.must(['run', '--local', '--', 'echo $SLURMD_NODENAME']);
+        return { refusal, doctorBefore, doctorAfter, output };
+      } finally {
+        await apart.end();
+      }
+    });
+
+    it('a Slurm node refuses commands while the cluster does not see its home', async () => {
+      const { refusal, doctorBefore } = await withUnseenHome();
+      expect(refusal).toContain('do not see');
+      expect(doctorBefore).toContain('do not see');
+    });
+
+    it('a Slurm node runs commands once its home is moved as it advises', async () => {
+      const { doctorAfter, output } = await withUnseenHome();
+      expect(doctorAfter).toContain('Slurm offers 4 CPUs');
+      expect(output).toBe('c1\n');
+    });
+
+    const withoutController = fault(async () => {
+      await slurm.stopController();
       await mesh.node('hpc').must(['restart']);
-      await until('doctor says why', async () =>
-        /other paths .unshare/.test((await mesh.node('hpc').run(['doctor'])).stdout.toString()),
-      );
-      await hasOwnPaths(false);
-      expect(await where()).toContain(mesh.node('hpc').home);
-    } finally {
-      slurm.allowNamespaces(true);
-    }
-  });
+      await mesh.linked();
+      await told('hpc: Slurm');
+      return record('true');
+    });
 
-  it('a Slurm node runs nothing in a folder that the cluster does not see, and refuses with a home there', async () => {
-    const cwd = join(slurm.unshared, 'work');
-    mkdirSync(cwd);
-    const ran = await mesh.node('hpc').run(['run', '--local', '--', 'touch made'], { cwd });
-    expect(ran.code, ran.stderr.toString()).toBe(125);
-    expect(ran.stderr.toString()).toContain(`must see ${cwd}`);
-    expect(existsSync(join(cwd, 'made'))).toBe(false);
-    const apart = new TestNode(slurm.unshared, 'apart', { env: { apart: slurm.nodeEnv } });
-    await apart.begin();
-    try {
-      await apart.sees('the fault', ({ notices }) =>
-        notices.join().includes(`mv ${apart.home} SHARED`),
+    it('a Slurm node refuses while the controller does not answer', async () => {
+      expect(JSON.stringify(await withoutController())).toContain(
+        'takes no commands now, since Slurm',
       );
-      expect((await apart.run(['run', '--local', '--', 'true'])).stderr.toString()).toContain(
-        'do not see',
-      );
-      expect((await apart.run(['doctor'])).stdout.toString()).toContain('do not see');
-      await apart.down();
-      const moved = join(mesh.folder('shared'), 'meshwork');
-      renameSync(apart.home, moved);
-      symlinkSync(moved, apart.home);
-      await apart.up();
-      expect((await apart.run(['doctor'])).stdout.toString()).toContain('Slurm offers 4 CPUs');
-      await apart.sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
-      expect(await apart.must(['run', '--local', '--', 'echo $SLURMD_NODENAME'])).toBe('c1\n');
-    } finally {
-      await apart.end();
-    }
-  });
+    });
 
-  it('a Slurm node refuses while the controller does not answer, and waits while its queue is full', async () => {
-    await slurm.stopController();
-    await mesh.node('hpc').must(['restart']);
-    await mesh.linked();
-    await told('hpc: Slurm');
-    expect(JSON.stringify(await record('true'))).toContain('takes no commands now, since Slurm');
-    // With this limit, Slurm has room for no job.
-    await slurm.startController('MaxJobCount=1');
-    await desk().sees(
-      'Slurm again',
-      ({ notices }) => !notices.some((notice) => notice.includes('hpc: Slurm')),
-    );
-    const { job_id: job } = await record('true', ['--background']);
-    await told('in Slurm: its queue is full');
-    await desk().must(['cancel', String(job)]);
-    await until('it has ended', async () =>
-      (await jobs()).every(({ state }) => state === 'finished'),
-    );
+    const withFullQueue = fault(async () => {
+      // With this limit, Slurm has room for no job.
+      await slurm.startController('MaxJobCount=1');
+      await desk().sees(
+        'Slurm again',
+        ({ notices }) => !notices.some((notice) => notice.includes('hpc: Slurm')),
+      );
+      const { job_id: job } = await record('true', ['--background']);
+      const { notices } = await told('in Slurm: its queue is full');
+      await desk().must(['cancel', String(job)]);
+      await until('it has ended', async () =>
+        (await jobs()).every(({ state }) => state === 'finished'),
+      );
+      return notices;
+    });
+
+    it('a Slurm node waits while the queue of Slurm is full', async () => {
+      expect((await withFullQueue()).join()).toContain('in Slurm: its queue is full');
+    });
   });
 });
 

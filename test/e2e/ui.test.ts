@@ -6,7 +6,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { dirname, join, relative } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import type { Browser, Locator, Page, Route } from 'playwright-core';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { encodeEntry } from '../../src/platform/storage/journal-lines.ts';
 import { nullOn } from '../../src/util/errors.ts';
 import { makeJobId } from '../../src/util/ids.ts';
@@ -16,8 +16,16 @@ import { firefoxTab, lacksFirefox } from '../fixtures/firefox.ts';
 import { jobRecord } from '../fixtures/job-record.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { CLI, type Running, type RunOptions, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import {
+  CLI,
+  type Running,
+  type RunOptions,
+  type StatusJson,
+  TestMesh,
+  type TestNode,
+} from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
+import { sharedRun, stepsInOrder } from '../fixtures/shared-run.ts';
 import { endOf, logOf } from '../fixtures/side-steps.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -36,8 +44,10 @@ let mesh: TestMesh;
 let desk: TestNode;
 let cwd: string;
 const servers: Running[] = [];
+/** Whether tests have left the mesh unfit for the others. */
+let isSpoiled = false;
 
-beforeAll(async () => {
+async function startMesh(): Promise<void> {
   mesh = await TestMesh.start(['desk', 'laptop', 'tower'], {
     upFlags: { tower: ['--slots', '1'] },
   });
@@ -45,14 +55,24 @@ beforeAll(async () => {
   cwd = mesh.folder('shop');
   writeTree(cwd, { 'a.txt': 'first\n' });
   execFileSync('git', ['init', '-q'], { cwd });
-});
-afterAll(async () => {
-  for (const { child } of servers) child.kill('SIGINT');
-  expect((await Promise.all(servers.map(({ done }) => done))).map(({ code }) => code)).toEqual(
-    servers.map(() => 0),
-  );
+}
+
+async function stopMesh(): Promise<void> {
+  const ending = servers.splice(0);
+  for (const { child } of ending) child.kill('SIGINT');
+  const ended = await Promise.all(ending.map(({ done }) => done));
+  expect(ended.map(({ code }) => code)).toEqual(ending.map(() => 0));
   await mesh.stop();
+}
+
+beforeAll(startMesh);
+beforeEach(async () => {
+  if (!isSpoiled) return;
+  isSpoiled = false;
+  await stopMesh();
+  await startMesh();
 });
+afterAll(stopMesh);
 
 async function serve(
   node: TestNode,
@@ -71,8 +91,11 @@ async function cancel(job: string): Promise<void> {
   await desk.ask((api) => api.call('cancel', { job })).catch(nullOn('job_finished'));
   await endOf(desk, job);
 }
+const submit = async (on: string, line: string, ...flags: string[]): Promise<string> =>
+  (await run(on, line, '--background', ...flags)).stdout.toString().trim();
+/** Submits a job that ends with the test at the latest. */
 async function begin(on: string, line: string, ...flags: string[]): Promise<string> {
-  const job = (await run(on, line, '--background', ...flags)).stdout.toString().trim();
+  const job = await submit(on, line, ...flags);
   onTestFinished(() => cancel(job));
   return job;
 }
@@ -86,36 +109,84 @@ describe('the server', () => {
         .end(body);
     });
 
-  it('the server of the page lets the address in once, and needs cookie and key from then on', async () => {
+  const visited = sharedRun(async () => {
     const address = await serve(desk);
-    const { origin, port, hostname } = new URL(address);
-    expect(hostname).toBe('127.0.0.1');
-    for (const foreign of [{ host: `evil.example:${port}` }, { origin: 'http://evil.example' }])
-      expect((await get(address, foreign)).statusCode).toBe(403);
+    const { origin, port } = new URL(address);
+    const foreign = {
+      host: (await get(address, { host: `evil.example:${port}` })).statusCode,
+      origin: (await get(address, { origin: 'http://evil.example' })).statusCode,
+    };
+
     const first = await fetch(address);
-    expect(first.headers.get('content-security-policy')).toContain("default-src 'none'");
     const [cookie = '', ...attributes] = first.headers.get('set-cookie')?.split('; ') ?? [];
-    expect(attributes).toEqual(['HttpOnly', 'SameSite=Lax', 'Path=/']);
     const key = /name="key" content="([^"]+)"/.exec(await first.text())?.[1] ?? '';
+    const policy = first.headers.get('content-security-policy');
+    return { address, origin, port, foreign, policy, cookie, attributes, key };
+  });
+
+  async function statusOfCall(headers: Record<string, string>, body = '{"version":0}') {
+    const { origin } = await visited();
+    return (await get(`${origin}/api/changes`, headers, body)).statusCode;
+  }
+
+  it('the server of the page has an address on loopback', async () => {
+    expect(new URL((await visited()).address).hostname).toBe('127.0.0.1');
+  });
+
+  it('the server of the page refuses its address under a foreign host or origin', async () => {
+    expect((await visited()).foreign).toEqual({ host: 403, origin: 403 });
+  });
+
+  it('the server of the page forbids the browser all sources that it does not name', async () => {
+    expect((await visited()).policy).toContain("default-src 'none'");
+  });
+
+  it('the server of the page sets a cookie that scripts cannot read', async () => {
+    expect((await visited()).attributes).toEqual(['HttpOnly', 'SameSite=Lax', 'Path=/']);
+  });
+
+  it('the server of the page lets the address in only once', async () => {
+    const { address, origin } = await visited();
     for (const path of [address, origin, `${origin}/page.js`])
       expect((await get(path)).statusCode).toBe(403);
+  });
+
+  it('the server of the page does not tell the key for the cookie alone', async () => {
+    const { origin, cookie, key } = await visited();
     expect(await (await fetch(origin, { headers: { cookie } })).text()).not.toContain(key);
-    const asked = async (headers: Record<string, string>, body = '{"version":0}') =>
-      (await get(`${origin}/api/changes`, headers, body)).statusCode;
+  });
+
+  it('the server of the page answers only calls with cookie and key that have no foreign origin', async () => {
+    const { cookie, key } = await visited();
     const both = { cookie, 'x-key': key };
-    expect(await asked({ cookie })).toBe(403);
-    expect(await asked({ 'x-key': key })).toBe(403);
-    expect(await asked({ ...both, origin: 'http://127.0.0.1:1' })).toBe(403);
-    expect(await asked(both, '{')).toBe(400);
-    expect(await asked(both, '[]')).toBe(400);
-    expect(await asked(both, ' '.repeat(5000))).toBe(413);
-    expect(await asked(both)).toBe(200);
+    expect(await statusOfCall({ cookie })).toBe(403);
+    expect(await statusOfCall({ 'x-key': key })).toBe(403);
+    expect(await statusOfCall({ ...both, origin: 'http://127.0.0.1:1' })).toBe(403);
+    expect(await statusOfCall(both)).toBe(200);
+  });
+
+  it.each([
+    { what: 'no JSON', body: '{', status: 400 },
+    { what: 'no object', body: '[]', status: 400 },
+    { what: 'too long', body: ' '.repeat(5000), status: 413 },
+  ])(
+    'the server of the page refuses a call that is $what, and goes on',
+    async ({ body, status }) => {
+      const { cookie, key } = await visited();
+      const both = { cookie, 'x-key': key };
+      expect(await statusOfCall(both, body)).toBe(status);
+      expect(await statusOfCall(both)).toBe(200);
+    },
+  );
+
+  it('the server of the page says what to do if its port is taken', async () => {
+    const { port } = await visited();
     const taken = await desk.run(['ui', '--print', '--port', port]);
     expect(taken.code, taken.stderr.toString()).toBe(125);
     expect(taken.stderr.toString()).toContain('leave --port out');
   });
 
-  it('the server of the page gives the browser the address in a file that no other account reads, and removes that after its use', async () => {
+  const openedByFile = sharedRun(async () => {
     const told = join(mesh.root, 'browser.args');
     const BROWSER = writeScript(
       join(mesh.root, 'browser'),
@@ -127,11 +198,25 @@ describe('the server', () => {
       'the browser',
       () => existsSync(told) && readFileSync(told, 'utf8'),
     )) as string;
-    expect(readFileSync(file, 'utf8')).toContain(address);
-    expect(statSync(file).mode & 0o777).toBe(0o600);
-    // A snap sees only what lies in the home, and is not hidden.
-    expect(relative(HOME, file)).toMatch(/^\w/);
+    const text = readFileSync(file, 'utf8');
+    const mode = statSync(file).mode & 0o777;
     await get(address);
+    return { address, file, text, mode, pathInHome: relative(HOME, file) };
+  });
+
+  it('the server of the page gives the browser the address in a file that no other account reads', async () => {
+    const { address, text, mode } = await openedByFile();
+    expect(text).toContain(address);
+    expect(mode).toBe(0o600);
+  });
+
+  it('the server of the page puts the file with the address where a snap sees it', async () => {
+    // A snap sees only what lies in the home, and is not hidden.
+    expect((await openedByFile()).pathInHome).toMatch(/^\w/);
+  });
+
+  it('the server of the page removes the file with the address after its use', async () => {
+    const { file } = await openedByFile();
     await expect.poll(() => existsSync(dirname(file))).toBe(false);
   });
 
@@ -162,6 +247,8 @@ describe('the server', () => {
   });
 });
 
+// Where several tests follow one visit of the page, each of them is a step of `stepsInOrder`.
+// They have a `describe` of their own, so that no other test uses the page in between.
 describe.skipIf(lacks('chromium'))('the page', () => {
   let browser: Browser;
   let page: Page;
@@ -191,6 +278,9 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     browser = await startBrowser();
     page = await open(desk);
   });
+  beforeEach(async () => {
+    if (page.isClosed()) page = await open(desk);
+  });
   afterAll(async () => {
     await browser.close();
     expect(faults).toEqual([]);
@@ -199,67 +289,164 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   const region = (name: string): Locator => page.getByRole('region', { name, exact: true });
   const card = (name: string): Locator => page.getByRole('article', { name, exact: true });
   const job = (): Locator => page.getByRole('dialog');
-  const reads = (where: Locator) =>
-    expect.poll(async () => (await where.innerText()).replaceAll(/\s+/g, ' '), LOOK);
+  const textOf = async (where: Locator) => (await where.innerText()).replaceAll(/\s+/g, ' ');
+  const reads = (where: Locator) => expect.poll(() => textOf(where), LOOK);
+  async function textOnceItHas(where: Locator, words: string): Promise<string> {
+    await reads(where).toContain(words);
+    return textOf(where);
+  }
   const press = (name: string) => job().getByRole('button', { name, exact: true }).click();
+  const openJob = (command: string) =>
+    region('Jobs').getByRole('link').filter({ hasText: command }).first().click();
+  const closeJob = () => page.keyboard.press('Escape');
+  /** Opens a job until the end of the test. */
   async function show(command: string): Promise<void> {
-    await region('Jobs').getByRole('link').filter({ hasText: command }).first().click();
-    onTestFinished(() => page.keyboard.press('Escape'));
+    await openJob(command);
+    onTestFinished(closeJob);
   }
 
-  it('the page shows each machine with its load and jobs, and what waits behind what', async () => {
+  it('the page shows a machine with its load', async () => {
     await reads(card('desk')).toMatch(
       /^desk idle this machine · .* Processor 1 % Memory 10 % Slots 0 of 4$/,
     );
-    await begin('tower', 'sleep 601');
-    await begin('tower', 'sleep 602');
-    await reads(card('tower')).toMatch(
-      /^tower busy: all slots taken .* Slots 1 of 1 ▸ sleep 601 \d+ s$/,
-    );
-    await expect
-      .poll(() => card('tower').locator('path').first().getAttribute('d'))
-      .toMatch(/^M\d+ 100V98H/);
-    await reads(region('Queue')).toMatch(
-      /sleep 602 has waited .*tower has no free slot.* behind ▸ sleep 601 on tower/,
-    );
-    await reads(page.locator('.summary')).toBe('3 machines · 1 running · 1 waiting · busy: tower');
-    await show('sleep 601');
-    await press('Cancel');
-    await reads(job()).toMatch(/^– sleep 601 Close cancelled/);
-    await reads(region('Queue')).toBe('Queue Nothing waits.');
   });
 
-  it('the page shows output as it comes, in its colours, and runs a job again', async () => {
-    const gate = join(mesh.root, 'gate');
-    const first = await begin(
-      'laptop',
-      `printf '\\033[32mgreen\\033[0m 1%%\\rat 100%% \\033[31mred\\n'; until [ -e ${gate} ]; do sleep 0.1; done; echo last; exit 3`,
+  describe('while one job waits for another', () => {
+    const step = stepsInOrder();
+    const submitted: string[] = [];
+    afterAll(async () => {
+      await closeJob();
+      for (const id of submitted.toReversed()) await cancel(id);
+    });
+
+    it(
+      'the page shows a busy machine with its jobs',
+      step(async () => {
+        submitted.push(await submit('tower', 'sleep 601'));
+        submitted.push(await submit('tower', 'sleep 602'));
+        await reads(card('tower')).toMatch(
+          /^tower busy: all slots taken .* Slots 1 of 1 ▸ sleep 601 \d+ s$/,
+        );
+      }),
     );
-    await show('printf');
-    const output = job().getByLabel('Output');
-    await reads(output).toBe('at 100% red ');
-    expect(await output.getByText('red').getAttribute('style')).toContain('187, 0, 0');
-    writeFileSync(gate, '');
-    await reads(output).toBe('at 100% red last ');
-    await reads(job()).toMatch(
-      /failed: exit 3.* Project \S+shop Asked by a terminal.* at desk.* Machine laptop Why there .*named.* Where its time went .*running/,
+
+    it(
+      'the page draws the load of a machine as a curve',
+      step(async () => {
+        await expect
+          .poll(() => card('tower').locator('path').first().getAttribute('d'))
+          .toMatch(/^M\d+ 100V98H/);
+      }),
     );
-    await press('Run again…');
-    await reads(job().locator('.question')).toMatch(
-      /exit 3 This runs in the background, in \S+shop .* on laptop\./,
+
+    it(
+      'the page shows what waits behind what',
+      step(async () => {
+        await reads(region('Queue')).toMatch(
+          /sleep 602 has waited .*tower has no free slot.* behind ▸ sleep 601 on tower/,
+        );
+      }),
     );
-    const seenOther = (route: Route) =>
-      route.continue({ postData: { ...route.request().postDataJSON(), seen: '' } });
-    await page.route('**/api/act', seenOther, { times: 1 });
-    await press('Run it');
-    await reads(job()).toContain('is not what this page shows');
-    await press('Run again…');
-    await press('Run it');
-    await reads(job()).toMatch(
-      new RegExp(`failed: exit 3.* Asked by this page.* Machine laptop .* Job (?!${first})`),
+
+    it(
+      'the page sums up what runs and what waits',
+      step(async () => {
+        await reads(page.locator('.summary')).toBe(
+          '3 machines · 1 running · 1 waiting · busy: tower',
+        );
+      }),
     );
-    await reads(page.locator('.failures')).toMatch(
-      /^1 job failed in the last hour Dismiss ✕ printf.* exit 3 on laptop/,
+
+    it(
+      'the page cancels a job, so that the next one no longer waits',
+      step(async () => {
+        await openJob('sleep 601');
+        await press('Cancel');
+        await reads(job()).toMatch(/^– sleep 601 Close cancelled/);
+        await reads(region('Queue')).toBe('Queue Nothing waits.');
+      }),
+    );
+  });
+
+  describe('with a job that fails', () => {
+    const step = stepsInOrder();
+    let first = '';
+    afterAll(closeJob);
+
+    /** A page that lists this command knows the failures of all tests before it, too. */
+    async function dismissFailuresBefore(command: string): Promise<void> {
+      await reads(region('Jobs')).toContain(command);
+      const dismiss = page.locator('.failures').getByRole('button', { name: 'Dismiss' });
+      if (await dismiss.isVisible()) await dismiss.click();
+    }
+
+    it(
+      'the page shows output as it comes, in its colours',
+      step(async () => {
+        const gate = join(mesh.root, 'gate');
+        first = await begin(
+          'laptop',
+          `printf '\\033[32mgreen\\033[0m 1%%\\rat 100%% \\033[31mred\\n'; until [ -e ${gate} ]; do sleep 0.1; done; echo last; exit 3`,
+        );
+        await dismissFailuresBefore('green');
+        await openJob('green');
+        const output = job().getByLabel('Output');
+        await reads(output).toBe('at 100% red ');
+        expect(await output.getByText('red').getAttribute('style')).toContain('187, 0, 0');
+        writeFileSync(gate, '');
+        await reads(output).toBe('at 100% red last ');
+        await endOf(desk, first);
+      }),
+    );
+
+    it(
+      'the page tells how a job ended, who asked for it, and why it ran where it did',
+      step(async () => {
+        await reads(job()).toMatch(
+          /failed: exit 3.* Project \S+shop Asked by a terminal.* at desk.* Machine laptop Why there .*named.* Where its time went .*running/,
+        );
+      }),
+    );
+
+    it(
+      'the page says what would run where before it runs a job again',
+      step(async () => {
+        await press('Run again…');
+        await reads(job().locator('.question')).toMatch(
+          /exit 3 This runs in the background, in \S+shop .* on laptop\./,
+        );
+      }),
+    );
+
+    it(
+      'the page does not run a job again that is not the one it shows',
+      step(async () => {
+        const seenOther = (route: Route) =>
+          route.continue({ postData: { ...route.request().postDataJSON(), seen: '' } });
+        await page.route('**/api/act', seenOther, { times: 1 });
+        await press('Run it');
+        await reads(job()).toContain('is not what this page shows');
+      }),
+    );
+
+    it(
+      'the page runs a job again',
+      step(async () => {
+        await press('Run again…');
+        await press('Run it');
+        await reads(job()).toMatch(
+          new RegExp(`failed: exit 3.* Asked by this page.* Machine laptop .* Job (?!${first})`),
+        );
+      }),
+    );
+
+    it(
+      'the page counts a command that has failed twice as one failure',
+      step(async () => {
+        await reads(page.locator('.failures')).toMatch(
+          /^1 job failed in the last hour Dismiss ✕ printf.* exit 3 on laptop/,
+        );
+      }),
     );
   });
 
@@ -293,61 +480,122 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect(record.again).toBeUndefined();
   });
 
-  it('the page shows what a job changed and what is held back, and applies and undoes that', async () => {
+  const appliedAndUndone = sharedRun(async () => {
     const read = (name: string) =>
       existsSync(join(cwd, name)) && readFileSync(join(cwd, name), 'utf8');
+    // Other tests change this file.
+    writeTree(cwd, { 'a.txt': 'first\n' });
     await run('laptop', 'echo second >> a.txt; echo A=1 > .envrc');
-    await show('echo second');
-    await reads(job()).toContain('a.txt came home @@ -1 +1,2 @@ first +second');
-    await reads(job()).toContain('.envrc held back @@ -0,0 +1 @@ +A=1');
-    await press('Apply');
-    await reads(job()).toContain('Applied: .envrc');
-    expect(read('.envrc')).toBe('A=1\n');
-    // The second click of a double click on Apply may land on Undo.
-    await job()
-      .getByRole('button', { name: 'Undo' })
-      .evaluate((button) => {
-        const { MouseEvent } = button.ownerDocument.defaultView;
-        button.dispatchEvent(new MouseEvent('click', { detail: 2 }));
-      });
-    await reads(job()).toContain('Applied: .envrc');
-    await press('Undo');
-    await reads(job()).toContain('a.txt taken back');
-    expect(read('a.txt')).toBe('first\n');
-    expect(read('.envrc')).toBe(false);
-  });
+    await openJob('echo second');
+    try {
+      const changes = await textOnceItHas(job(), '+A=1');
 
-  it('the page keeps a light command of an agent here when it is run again', async () => {
-    const mcp = await McpSession.start(desk.home, cwd);
-    await mcp.call('cluster_bash', { command: 'echo light' }).finally(() => mcp.close());
-    await show('echo light');
-    const why = () => job().locator('dt:text("Why there") + dd').innerText();
-    const first = await why();
-    await press('Run again…');
-    await press('Run it');
-    await reads(job()).toMatch(/succeeded.* Asked by this page/);
-    expect(await why()).toBe(first);
-  });
+      await press('Apply');
+      const applied = { said: await textOnceItHas(job(), 'Applied'), envrc: read('.envrc') };
 
-  it('the page gives the focus back after a job, goes back and forward, and says what is wrong with an id', async () => {
-    const focused = () => reads(page.locator(':focus'));
-    await page.getByRole('group', { name: /^List of jobs/ }).press('ArrowDown');
-    for (const close of [() => page.keyboard.press('Escape'), () => page.goBack()]) {
-      await page.keyboard.press('Enter');
-      await reads(job()).toMatch(/^✓ echo light/);
-      await close();
-      await expect.poll(() => job().count()).toBe(0);
-      await focused().toMatch(/^✓ echo light/);
+      // The second click of a double click on Apply may land on Undo.
+      await job()
+        .getByRole('button', { name: 'Undo' })
+        .evaluate((button) => {
+          const { MouseEvent } = button.ownerDocument.defaultView;
+          button.dispatchEvent(new MouseEvent('click', { detail: 2 }));
+        });
+      const afterSecondClick = await textOnceItHas(job(), 'Applied');
+
+      await press('Undo');
+      const said = await textOnceItHas(job(), 'a.txt taken back');
+      const undone = { said, text: read('a.txt'), envrc: read('.envrc') };
+      return { changes, applied, afterSecondClick, undone };
+    } finally {
+      await closeJob();
     }
-    await page.goForward();
-    await reads(job()).toMatch(/^✓ echo light/);
-    await page.evaluate(`location.hash = '#job=ab'`);
-    await reads(job()).toMatch(/^Job ab Close "ab" is no job id/);
-    await page.keyboard.press('Escape');
-    await page.getByRole('group', { name: /^Time line/ }).press('ArrowDown');
-    expect(await page.locator('.bar:focus').count()).toBe(1);
-    await page.keyboard.press('Tab');
-    expect(await page.locator('.time-line :focus').count()).toBe(0);
+  });
+
+  it('the page shows what a job changed', async () => {
+    const { changes } = await appliedAndUndone();
+    expect(changes).toContain('a.txt came home @@ -1 +1,2 @@ first +second');
+  });
+
+  it('the page shows the changes of a job that are held back', async () => {
+    expect((await appliedAndUndone()).changes).toContain('.envrc held back @@ -0,0 +1 @@ +A=1');
+  });
+
+  it('the page applies the changes that are held back', async () => {
+    expect((await appliedAndUndone()).applied).toEqual({
+      said: expect.stringContaining('Applied: .envrc'),
+      envrc: 'A=1\n',
+    });
+  });
+
+  it('the page does not take the second click of a double click on Apply for Undo', async () => {
+    expect((await appliedAndUndone()).afterSecondClick).toContain('Applied: .envrc');
+  });
+
+  it('the page undoes the changes of a job', async () => {
+    expect((await appliedAndUndone()).undone).toMatchObject({ text: 'first\n', envrc: false });
+  });
+
+  describe('with a light command as the latest job', () => {
+    const step = stepsInOrder();
+    afterAll(closeJob);
+
+    it(
+      'the page keeps a light command of an agent here when it is run again',
+      step(async () => {
+        const mcp = await McpSession.start(desk.home, cwd);
+        await mcp.call('cluster_bash', { command: 'echo light' }).finally(() => mcp.close());
+        await openJob('echo light');
+        const why = () => job().locator('dt:text("Why there") + dd').innerText();
+        const first = await why();
+        await press('Run again…');
+        await press('Run it');
+        await reads(job()).toMatch(/succeeded.* Asked by this page/);
+        expect(await why()).toBe(first);
+        await closeJob();
+      }),
+    );
+
+    it(
+      'the page gives the focus back after a job that is closed by Escape or by going back',
+      step(async () => {
+        const focused = () => reads(page.locator(':focus'));
+        await page.getByRole('group', { name: /^List of jobs/ }).press('ArrowDown');
+        for (const close of [closeJob, () => page.goBack()]) {
+          await page.keyboard.press('Enter');
+          await reads(job()).toMatch(/^✓ echo light/);
+          await close();
+          await expect.poll(() => job().count()).toBe(0);
+          await focused().toMatch(/^✓ echo light/);
+        }
+      }),
+    );
+
+    it(
+      'the page goes forward to a job again',
+      step(async () => {
+        await page.goForward();
+        await reads(job()).toMatch(/^✓ echo light/);
+      }),
+    );
+
+    it(
+      'the page says what is wrong with an id',
+      step(async () => {
+        await page.evaluate(`location.hash = '#job=ab'`);
+        await reads(job()).toMatch(/^Job ab Close "ab" is no job id/);
+        await closeJob();
+      }),
+    );
+
+    it(
+      'the page lets arrow keys choose a bar of the time line, and Tab pass over the others',
+      step(async () => {
+        await page.getByRole('group', { name: /^Time line/ }).press('ArrowDown');
+        expect(await page.locator('.bar:focus').count()).toBe(1);
+        await page.keyboard.press('Tab');
+        expect(await page.locator('.time-line :focus').count()).toBe(0);
+      }),
+    );
   });
 
   it('the page shows a conflict with its difference', async () => {
@@ -364,7 +612,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await reads(job()).toMatch(/a\.txt conflict: this version lost .* -mine \+theirs/);
   });
 
-  it('the page shows the conflict of a job that still runs, and takes the version that lost', async () => {
+  it('the page takes the version that lost in a conflict of a job that still runs', async () => {
     const gate = join(mesh.root, 'gate-live');
     const line = `exec 7>a.txt; echo lost >&7; echo begun; until [ -e ${gate} ]; do sleep 0.1; done; exec 7>&-; sleep 604`;
     const id = await begin('laptop', line, '--live');
@@ -406,15 +654,30 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect(await banner.count()).toBe(0);
   });
 
-  it('the page lists no job of doctor, and takes no shell for work', async () => {
-    await desk.run(['doctor', '--try']);
-    const shell = desk.start(['shell', 'laptop'], { cwd, input: 'pipe' });
-    onTestFinished(async () => void (shell.child.stdin?.end(), await shell.done));
-    await reads(card('laptop')).toMatch(/^laptop idle .* ▸ shell/);
-    await reads(page.locator('.summary')).toBe('3 machines · 0 running · 0 waiting · 1 shell');
-    await reads(region('Jobs')).not.toContain('doctor');
-    for (const node of mesh.nodes)
-      expect(String((await node.run(['jobs', '--all', '--json'])).stdout)).not.toContain('doctor');
+  describe('after a trial of doctor and a shell', () => {
+    const step = stepsInOrder();
+
+    it(
+      'the page takes no shell for work',
+      step(async () => {
+        await desk.run(['doctor', '--try']);
+        const shell = desk.start(['shell', 'laptop'], { cwd, input: 'pipe' });
+        onTestFinished(async () => void (shell.child.stdin?.end(), await shell.done));
+        await reads(card('laptop')).toMatch(/^laptop idle .* ▸ shell/);
+        await reads(page.locator('.summary')).toBe('3 machines · 0 running · 0 waiting · 1 shell');
+      }),
+    );
+
+    it(
+      'the page lists no job of doctor, and neither does any node',
+      step(async () => {
+        await reads(region('Jobs')).not.toContain('doctor');
+        for (const node of mesh.nodes)
+          expect(String((await node.run(['jobs', '--all', '--json'])).stdout)).not.toContain(
+            'doctor',
+          );
+      }),
+    );
   });
 
   it('the page runs a job again in its virtual environment', async () => {
@@ -430,62 +693,38 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await reads(job()).toMatch(/succeeded.* active: \S+shop\/env .* Asked by this page/);
   });
 
-  it('the page has a lane for each machine, on which a batch is a few bars and its failure stands out', async () => {
-    const items = Array.from({ length: 100 }, (_, at) => String(at));
-    await desk.run(['map', '--on', 'laptop', '--', 'test {} != 77', ':::', ...items], { cwd });
-    const lane = page.getByRole('group', { name: 'Jobs of laptop' });
-    for (let times = 0; times < 4; times++)
-      await page.getByRole('button', { name: 'Zoom out' }).click();
-    await expect
-      .poll(() =>
-        lane
-          .getByRole('link', { name: 'test 77 != 77: exit 1' })
-          .or(lane.getByRole('button', { name: /\d\d jobs.* failed/ }))
-          .count(),
-      )
-      .toBeGreaterThan(0);
-    expect(await lane.locator('.bar').count()).toBeLessThan(40);
-    const line = page.getByRole('group', { name: /^Time line/ });
-    const ticks = () => line.locator('.tick:not(:empty)').allInnerTexts();
-    const before = await ticks();
-    await line.hover({ position: { x: 300, y: 10 } });
-    await page.mouse.down();
-    await page.mouse.move(900, ((await line.boundingBox())?.y ?? 0) + 10, { steps: 3 });
-    await page.mouse.up();
-    await expect.poll(async () => (await ticks()).includes(before.at(-1) ?? '')).toBe(false);
-    await page.getByRole('button', { name: 'Back to now' }).click();
-    await lane.getByRole('link', { name: 'test 77 != 77: exit 1' }).press('Enter');
-    await reads(job()).toContain('Asked by a batch (map)');
-    await page.keyboard.press('Escape');
-  });
-
-  it("the page finds an agent's job on another node, and adds up the work done elsewhere", async () => {
-    const mcp = await McpSession.start(mesh.node('laptop').home, cwd);
-    await mcp
-      .call('offload_to', { command: 'echo from an agent', node_id: 'tower' })
-      .finally(() => mcp.close());
-    await page.getByRole('searchbox').fill('AGENT tower');
-    await reads(region('Jobs')).toMatch(/^Jobs 1 job ✓ echo from an agent exit 0 tower shop/);
-    await show('from an agent');
-    await reads(job()).toContain('Asked by an agent (an MCP client) at laptop');
-    await page.keyboard.press('Escape');
-    await page.getByRole('searchbox').fill('');
-    await reads(region('What it brings')).toMatch(
-      /\d (?:s|min) of work were done on other machines.* shop .* 1\d\d jobs/,
-    );
-  });
-
-  it('the page shows a drained machine, an unreachable one, and what doctor advises', async () => {
+  it('the page shows a drained machine', async () => {
     await desk.must(['drain', 'laptop']);
     await reads(card('laptop')).toContain('drained');
     await desk.must(['undrain', 'laptop']);
-    await mesh.node('tower').crash();
-    await reads(card('tower')).toMatch(/^tower unreachable since \d\d:\d\d/);
-    await reads(region('Health')).toMatch(/✕ tower, .* Copy/);
-    await region('Health').getByRole('button', { name: 'Copy' }).first().click();
-    await expect.poll(() => page.evaluate('navigator.clipboard.readText()')).toContain('meshwork');
-    await mesh.node('tower').up();
-    await mesh.linked();
+    await reads(card('laptop')).not.toContain('drained');
+  });
+
+  describe('after a machine has crashed', () => {
+    const step = stepsInOrder();
+    afterAll(async () => {
+      await mesh.node('tower').up();
+      await mesh.linked();
+    });
+
+    it(
+      'the page shows an unreachable machine',
+      step(async () => {
+        await mesh.node('tower').crash();
+        await reads(card('tower')).toMatch(/^tower unreachable since \d\d:\d\d/);
+      }),
+    );
+
+    it(
+      'the page shows what doctor advises, ready to be copied',
+      step(async () => {
+        await reads(region('Health')).toMatch(/✕ tower, .* Copy/);
+        await region('Health').getByRole('button', { name: 'Copy' }).first().click();
+        await expect
+          .poll(() => page.evaluate('navigator.clipboard.readText()'))
+          .toContain('meshwork');
+      }),
+    );
   });
 
   it('the page shows markup and escape sequences in commands, output and names of files as text', async () => {
@@ -502,84 +741,226 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect(await page.locator('img').count()).toBe(0);
   });
 
-  it('the page says that the daemon is gone, comes back by itself, and has only the rows in sight of 5,000 jobs', async () => {
-    const { local_node: self, mesh_id: id } = await desk.status();
-    await desk.down();
-    await reads(page.getByRole('alert')).toContain('The daemon does not answer');
-    const lines = Array.from({ length: 5000 }, (_, at) => {
-      const atMs = Date.now() - 3_600_000 - at * 2000;
-      const ended = {
-        state: 'finished',
-        reason: 'exited',
-        return_code: 0,
-        finished_ms: atMs + 900,
-        duration_ms: 900,
-      };
-      const names = {
-        origin_id: self,
-        executed_on_id: self,
-        executed_on: at === 4999 ? `${MARKUP}\x1b[2J` : 'desk',
-        mesh: id,
-      };
-      const record = {
-        ...ended,
-        ...names,
-        job: makeJobId(atMs, randomBytes(16)),
-        command: `make old${at}`,
-        submitted_ms: atMs,
-      };
-      return encodeEntry({ e: 'finished', record: jobRecord(record as Partial<JobRecord>) });
+  describe('with many jobs', () => {
+    // These steps leave 5,000 jobs behind, and the last one dissolves the mesh.
+    const step = stepsInOrder();
+    afterAll(async () => {
+      isSpoiled = true;
+      await page.context().close();
     });
-    appendFileSync(join(desk.home, 'jobs/origin.journal'), Buffer.concat(lines));
-    await desk.up();
-    await reads(page.getByRole('alert')).toBe('');
-    await page.context().close();
-    await mesh.linked();
-    page = await open(mesh.node('laptop'));
-    await reads(region('Jobs').getByRole('status')).toMatch(/^5,1\d\d jobs$/);
-    await page.evaluate(`(async () => {
-      const list = document.querySelector('.job-list');
-      list.scrollIntoView();
-      for (let frame = 1; frame <= ${FRAMES}; frame++) {
-        list.scrollTop = (list.scrollHeight * frame) / ${FRAMES};
-        await new Promise(requestAnimationFrame);
-      }
-    })()`);
-    await reads(region('Jobs').getByRole('link').last()).toContain(
-      `make old4999 exit 0 ${MARKUP}\\u001b[2J`,
+
+    const lane = (): Locator => page.getByRole('group', { name: 'Jobs of laptop' });
+
+    it(
+      'the page lets the failure in a batch stand out on the lane of its machine',
+      step(async () => {
+        const items = Array.from({ length: 100 }, (_, at) => String(at));
+        await Promise.all([
+          desk.run(['map', '--on', 'laptop', '--', 'test {} != 77', ':::', ...items], { cwd }),
+          // A later step expects seconds of work, which the batch may not take on a fast machine.
+          run('tower', 'sleep 1'),
+        ]);
+        for (let times = 0; times < 4; times++)
+          await page.getByRole('button', { name: 'Zoom out' }).click();
+        await expect
+          .poll(() =>
+            lane()
+              .getByRole('link', { name: 'test 77 != 77: exit 1' })
+              .or(lane().getByRole('button', { name: /\d\d jobs.* failed/ }))
+              .count(),
+          )
+          .toBeGreaterThan(0);
+      }),
     );
-    expect(await region('Jobs').getByRole('link').count()).toBe(18);
-    expect(await page.locator('img').count()).toBe(0);
-    await page.getByRole('group', { name: /^List of jobs/ }).press('Home');
-    await page.keyboard.press('End');
-    await reads(page.locator(':focus')).toContain('make old4999');
-    await page.keyboard.press('PageUp');
-    await reads(page.locator(':focus')).toContain('make old4989');
-  });
 
-  it('the page fits a phone, lives through a reload, and gives another browser nothing', async () => {
-    const project = mesh.folder('customer-portal-frontend-v2');
-    writeTree(project, { '.meshwork.toml': '' });
-    await desk.run(['run', '--on', 'laptop', '--', 'true'], { cwd: project });
-    await page.setViewportSize({ width: 390, height: 844 });
-    await page.reload();
-    await reads(card('laptop')).toContain('this machine');
-    await reads(region('What it brings')).toContain('customer-portal');
-    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
-    const other = await browser.newPage();
-    expect((await other.goto(page.url()))?.status()).toBe(403);
-    await reads(other.locator('body')).toMatch(/^An address of `meshwork ui` lets one browser in/);
-  });
+    it(
+      'the page draws a batch as a few bars',
+      step(async () => {
+        expect(await lane().locator('.bar').count()).toBeLessThan(40);
+      }),
+    );
 
-  it('the page shows a mesh of one how to add a machine, with a token that works', async () => {
-    const tower = mesh.node('tower');
-    await page.context().close();
-    await mesh.node('laptop').must(['leave']);
-    await tower.must(['leave']);
-    page = await open(tower);
-    await reads(card('Add a machine')).toContain('meshwork add user@host');
-    await page.getByRole('button', { name: 'Invite' }).click();
-    await mesh.node('laptop').must(['join', await page.getByText(/^mw1/).innerText()]);
-    await reads(card('laptop')).toMatch(/^laptop idle/);
+    it(
+      'the page moves its time line when that is dragged',
+      step(async () => {
+        const line = page.getByRole('group', { name: /^Time line/ });
+        const ticks = () => line.locator('.tick:not(:empty)').allInnerTexts();
+        const before = await ticks();
+        await line.hover({ position: { x: 300, y: 10 } });
+        await page.mouse.down();
+        await page.mouse.move(900, ((await line.boundingBox())?.y ?? 0) + 10, { steps: 3 });
+        await page.mouse.up();
+        await expect.poll(async () => (await ticks()).includes(before.at(-1) ?? '')).toBe(false);
+      }),
+    );
+
+    it(
+      'the page opens a job of a batch from its bar',
+      step(async () => {
+        await page.getByRole('button', { name: 'Back to now' }).click();
+        await lane().getByRole('link', { name: 'test 77 != 77: exit 1' }).press('Enter');
+        await reads(job()).toContain('Asked by a batch (map)');
+        await closeJob();
+      }),
+    );
+
+    it(
+      "the page finds an agent's job on another node",
+      step(async () => {
+        const mcp = await McpSession.start(mesh.node('laptop').home, cwd);
+        await mcp
+          .call('offload_to', { command: 'echo from an agent', node_id: 'tower' })
+          .finally(() => mcp.close());
+        await page.getByRole('searchbox').fill('AGENT tower');
+        await reads(region('Jobs')).toMatch(/^Jobs 1 job ✓ echo from an agent exit 0 tower shop/);
+        await openJob('from an agent');
+        await reads(job()).toContain('Asked by an agent (an MCP client) at laptop');
+        await closeJob();
+        await page.getByRole('searchbox').fill('');
+      }),
+    );
+
+    it(
+      'the page adds up the work done elsewhere',
+      step(async () => {
+        await reads(region('What it brings')).toMatch(
+          /\d (?:s|min) of work were done on other machines.* shop .* 1\d\d jobs/,
+        );
+      }),
+    );
+
+    /** Adds 5,000 finished jobs to the journal of the desk, which must be down. */
+    function addOldJobs({ local_node: self, mesh_id: id }: StatusJson): void {
+      const lines = Array.from({ length: 5000 }, (_, at) => {
+        const atMs = Date.now() - 3_600_000 - at * 2000;
+        const ended = {
+          state: 'finished',
+          reason: 'exited',
+          return_code: 0,
+          finished_ms: atMs + 900,
+          duration_ms: 900,
+        };
+        const names = {
+          origin_id: self,
+          executed_on_id: self,
+          executed_on: at === 4999 ? `${MARKUP}\x1b[2J` : 'desk',
+          mesh: id,
+        };
+        const record = {
+          ...ended,
+          ...names,
+          job: makeJobId(atMs, randomBytes(16)),
+          command: `make old${at}`,
+          submitted_ms: atMs,
+        };
+        return encodeEntry({ e: 'finished', record: jobRecord(record as Partial<JobRecord>) });
+      });
+      appendFileSync(join(desk.home, 'jobs/origin.journal'), Buffer.concat(lines));
+    }
+
+    it(
+      'the page says that the daemon is gone until it is back',
+      step(async () => {
+        const status = await desk.status();
+        await desk.down();
+        await reads(page.getByRole('alert')).toContain('The daemon does not answer');
+        addOldJobs(status);
+        await desk.up();
+        await reads(page.getByRole('alert')).toBe('');
+      }),
+    );
+
+    it(
+      'the page of another node counts 5,000 jobs more than the batch',
+      step(async () => {
+        await page.context().close();
+        await mesh.linked();
+        page = await open(mesh.node('laptop'));
+        await reads(region('Jobs').getByRole('status')).toMatch(/^5,1\d\d jobs$/);
+      }),
+    );
+
+    it(
+      'the page has only the rows in sight of 5,000 jobs',
+      step(async () => {
+        await page.evaluate(`(async () => {
+          const list = document.querySelector('.job-list');
+          list.scrollIntoView();
+          for (let frame = 1; frame <= ${FRAMES}; frame++) {
+            list.scrollTop = (list.scrollHeight * frame) / ${FRAMES};
+            await new Promise(requestAnimationFrame);
+          }
+        })()`);
+        await reads(region('Jobs').getByRole('link').last()).toContain('make old4999');
+        expect(await region('Jobs').getByRole('link').count()).toBe(18);
+      }),
+    );
+
+    it(
+      'the page shows markup and escape sequences in the name of a machine as text',
+      step(async () => {
+        await reads(region('Jobs').getByRole('link').last()).toContain(
+          `make old4999 exit 0 ${MARKUP}\\u001b[2J`,
+        );
+        expect(await page.locator('img').count()).toBe(0);
+      }),
+    );
+
+    it(
+      'the page lets keys move the focus to rows that are not in sight',
+      step(async () => {
+        await page.getByRole('group', { name: /^List of jobs/ }).press('Home');
+        await page.keyboard.press('End');
+        await reads(page.locator(':focus')).toContain('make old4999');
+        await page.keyboard.press('PageUp');
+        await reads(page.locator(':focus')).toContain('make old4989');
+      }),
+    );
+
+    it(
+      'the page lives through a reload',
+      step(async () => {
+        const project = mesh.folder('customer-portal-frontend-v2');
+        writeTree(project, { '.meshwork.toml': '' });
+        await desk.run(['run', '--on', 'laptop', '--', 'true'], { cwd: project });
+        await page.setViewportSize({ width: 390, height: 844 });
+        await page.reload();
+        await reads(card('laptop')).toContain('this machine');
+        await reads(region('What it brings')).toContain('customer-portal');
+      }),
+    );
+
+    it(
+      'the page fits a phone',
+      step(async () => {
+        expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
+      }),
+    );
+
+    it(
+      'the page gives another browser nothing',
+      step(async () => {
+        const other = await browser.newPage();
+        expect((await other.goto(page.url()))?.status()).toBe(403);
+        await reads(other.locator('body')).toMatch(
+          /^An address of `meshwork ui` lets one browser in/,
+        );
+      }),
+    );
+
+    it(
+      'the page shows a mesh of one how to add a machine, with a token that works',
+      step(async () => {
+        const tower = mesh.node('tower');
+        await page.context().close();
+        await mesh.node('laptop').must(['leave']);
+        await tower.must(['leave']);
+        page = await open(tower);
+        await reads(card('Add a machine')).toContain('meshwork add user@host');
+        await page.getByRole('button', { name: 'Invite' }).click();
+        await mesh.node('laptop').must(['join', await page.getByText(/^mw1/).innerText()]);
+        await reads(card('laptop')).toMatch(/^laptop idle/);
+      }),
+    );
   });
 });
