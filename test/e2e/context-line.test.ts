@@ -83,7 +83,8 @@ it('meshwork tells whose files a command changes on a node that was named', asyn
 
 it('meshwork says nothing of whose files a command changes if the named node is this one', async () => {
   const root = machines.project(FILES);
-  expect((await machines.run(root, 'touch /srv/own', '--on desk')).notices).toEqual([]);
+  const run = await machines.run(root, 'touch /srv/own', '--on desk');
+  expect(run).toMatchObject({ return_code: 0, notices: [] });
 });
 
 it('meshwork sends a command away that reads the system and writes only its project and temporary files', async () => {

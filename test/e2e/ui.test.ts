@@ -333,9 +333,10 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     it(
       'the page draws the load of a machine as a curve',
       step(async () => {
-        await expect
-          .poll(() => card('tower').locator('path').first().getAttribute('d'))
-          .toMatch(/^M\d+ 100V98H/);
+        const curveOfProcessor = card('tower').locator('path').first();
+        // The machine is quiet, so its curve rises from the base at 100 by the least height, 2.
+        const outlineOfQuietMachine = /^M\d+ 100V98H/;
+        await expect.poll(() => curveOfProcessor.getAttribute('d')).toMatch(outlineOfQuietMachine);
       }),
     );
 

@@ -1,7 +1,7 @@
 /** What the worlds of jobs and of batches say of their machines and jobs. */
 import type { JobId } from '../../src/util/ids.ts';
 import type { Submission } from '../../src/jobs/rules/scheduling/origin-job.ts';
-import { SENT_ANYWHERE } from '../../src/commands/rules/placement-request.ts';
+import { NEUTRAL_TERMS } from '../../src/commands/rules/placement-request.ts';
 import type { Facts, Load } from '../../src/protocol/mesh/facts.ts';
 import type { JobSpec } from '../../src/protocol/jobs/job-spec.ts';
 import type { JobMessage } from '../../src/protocol/jobs/jobs.ts';
@@ -46,7 +46,7 @@ export function submissionOf(
     target,
     requires,
     ...(locks && { locks }),
-    ...(sync === null ? {} : { workspace: SENT_ANYWHERE }),
+    ...(sync === null ? {} : { workspace: NEUTRAL_TERMS }),
   };
   return {
     job,

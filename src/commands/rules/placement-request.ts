@@ -184,7 +184,7 @@ export interface WorkspaceTerms {
  * The terms of a project that may go to any node, and that has no products or large missing files
  * anywhere.
  */
-export const SENT_ANYWHERE: WorkspaceTerms = {
+export const NEUTRAL_TERMS: WorkspaceTerms = {
   staysHere: null,
   needsOwnPath: null,
   refused: null,

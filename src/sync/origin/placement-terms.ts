@@ -3,7 +3,7 @@
 import { formatSize, namesOf, type NodeId, textOfBytes } from '../../util/index.ts';
 import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
 import {
-  SENT_ANYWHERE,
+  NEUTRAL_TERMS,
   type StaysHere,
   type WorkspaceTerms,
   type WhyAvoided,
@@ -75,7 +75,7 @@ export type Refusal = ScanRefusal | { readonly code: 'needs_prepare'; readonly m
 export function cannotBeSent({ code, message }: Refusal): WorkspaceTerms {
   const reasonCode = code === 'too_large' || code === 'needs_prepare' ? code : 'sync';
   const reason = { code: reasonCode, text: message } as const;
-  return { ...SENT_ANYWHERE, staysHere: reason, refused: reason };
+  return { ...NEUTRAL_TERMS, staysHere: reason, refused: reason };
 }
 
 /** What sending costs for this node's own tree, or else for any node without a tree. */

@@ -19,7 +19,7 @@ import {
   hasRequirements,
   isUserPlaced,
   type PlacementRequest,
-  SENT_ANYWHERE,
+  NEUTRAL_TERMS,
   type StaysHere,
   type WorkspaceTerms,
 } from '../../commands/rules/placement-request.ts';
@@ -146,7 +146,7 @@ export class ProjectService {
     const isPlacedByUser = isUserPlaced({ target: spec.target, mustLeave: classified.mustLeave });
     if (reasonToStay !== null && !isPlacedByUser) {
       const productsAt = this.#options.registry.productsAt(project);
-      return { ...SENT_ANYWHERE, staysHere: reasonToStay, productsAt };
+      return { ...NEUTRAL_TERMS, staysHere: reasonToStay, productsAt };
     }
 
     const submission = { spec, sync, classified, submittedMs, isPlacedByUser };

@@ -273,7 +273,8 @@ export class RoundQueue {
 
   /**
    * Remembers the last round before a start. A later round that sent nothing extends its validity,
-   * unless it is periodic. A round that fails or overwrites the tree ends it.
+   * unless it is periodic, since that may have looked only where a file watcher pointed. A round
+   * that fails or overwrites the tree ends it.
    */
   #noteReusable({ request, demands, outcome }: FinishedRound, beganMs: number): void {
     const tree = treeIdOf(request);

@@ -148,6 +148,9 @@ const lockSchema = z.object({
 type Need = z.infer<typeof needSchema>;
 type Choices = z.infer<typeof choicesSchema>;
 
+/** Without options, `uv sync` installs this group and no other. */
+const UV_DEFAULT_GROUP = 'dev';
+
 /**
  * The options of `uv sync` for the extras, groups and members that are installed. uv keeps no
  * record of them.
@@ -176,13 +179,13 @@ export function uvOptions(environments: readonly string[], context: PackageConte
   const groups = needsByChoice(synced.map((one) => one['dev-dependencies']));
   const installedExtras = installedChoices(extras, isInstalled);
   const installedGroups = installedChoices(groups, isInstalled);
-  const hasDefaultGroups = [...groups.keys()].every(
-    (name) => name === 'dev' && installedGroups.includes(name),
+  const needsNoGroupOptions = [...groups.keys()].every(
+    (name) => name === UV_DEFAULT_GROUP && installedGroups.includes(name),
   );
 
   const options = hasAllMembers ? ['--all-packages'] : [];
   options.push(...installedExtras.map((name) => `--extra ${name}`));
-  if (!hasDefaultGroups)
+  if (!needsNoGroupOptions)
     options.push('--no-default-groups', ...installedGroups.map((name) => `--group ${name}`));
   return options;
 }

@@ -310,8 +310,10 @@ async function moveHead(repository: Repository, from: string, to: string): Promi
   if (from === to) return;
 
   const nameOf = (value: string): string => value.replace(SYMBOLIC + BRANCHES, '');
+  // Only UTF-8 can be passed to git, and a branch with another name must still be left.
+  const canNameOldBranch = isUtf8(from);
   // `git checkout -` reads this line in the log of HEAD.
-  const logLine = isUtf8(from)
+  const logLine = canNameOldBranch
     ? `checkout: moving from ${nameOf(from)} to ${nameOf(to)}`
     : 'checkout';
   const command = isSymbolic(to) ? ['symbolic-ref'] : ['update-ref', '--no-deref'];

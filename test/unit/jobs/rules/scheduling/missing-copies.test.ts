@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import {
-  SENT_ANYWHERE,
+  NEUTRAL_TERMS,
   type WorkspaceTerms,
 } from '../../../../../src/commands/rules/placement-request.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
@@ -26,7 +26,7 @@ function placed({ hereS = 8, slownessThere = 0.5, others, workspace, asked, term
   const world = new OriginWorld([self(), ...(others ?? [candidate('beta')])], {
     historyOf: () => ({ durationS: hereS, slownessOf }),
   });
-  const unsent = { ...SENT_ANYWHERE, bytesTo: () => 200 * MB, lacksCopy: () => true };
+  const unsent = { ...NEUTRAL_TERMS, bytesTo: () => 200 * MB, lacksCopy: () => true };
   const job = world.submit(1, terms, { workspace: { ...unsent, ...workspace }, ...asked });
   const [node = ''] = world.asked().map((text) => text.replace('1@', ''));
   world.grant(node, job);

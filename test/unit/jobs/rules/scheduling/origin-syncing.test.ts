@@ -3,13 +3,13 @@ import type { JobId, LeaseId } from '../../../../../src/util/ids.ts';
 import { RETRY_MS } from '../../../../../src/jobs/rules/scheduling/slot-search.ts';
 import { SYNC_FAILURES_MAX } from '../../../../../src/jobs/rules/scheduling/sync-watch.ts';
 import type { OriginEffect } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
-import { SENT_ANYWHERE } from '../../../../../src/commands/rules/placement-request.ts';
+import { NEUTRAL_TERMS } from '../../../../../src/commands/rules/placement-request.ts';
 import { LOAD, self, type request } from './nodes.ts';
 import { LEASE, one, OriginWorld, slotless } from './origin-world.ts';
 import { DEFAULT_TIMINGS, SYNC_SILENCE_MS } from '../../../../../src/protocol/timings.ts';
 
-const ANY = { target: { kind: 'any' }, workspace: SENT_ANYWHERE } as const;
-const BETA = { target: { kind: 'node', node: 'beta' }, workspace: SENT_ANYWHERE } as const;
+const ANY = { target: { kind: 'any' }, workspace: NEUTRAL_TERMS } as const;
+const BETA = { target: { kind: 'node', node: 'beta' }, workspace: NEUTRAL_TERMS } as const;
 const key = (job: JobId) => ({ job, attempt: 1, lease: LEASE });
 
 /** A job whose files are on their way to beta. */

@@ -9,7 +9,7 @@ import type {
 } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
 import {
   type PlacementRequest,
-  SENT_ANYWHERE,
+  NEUTRAL_TERMS,
 } from '../../../../../src/commands/rules/placement-request.ts';
 import type { JobMessage } from '../../../../../src/protocol/jobs/jobs.ts';
 import { candidate, idOf, LOAD, request, RULES, self } from './nodes.ts';
@@ -188,7 +188,7 @@ const REACH: Record<State, (world: World) => void> = {
     expect(world.step({ kind: 'submit', submission: submission(JOB) })).toBe('reserve beta');
   },
   'reserving, with files': (world) => {
-    const shipped = submission(JOB, { workspace: SENT_ANYWHERE });
+    const shipped = submission(JOB, { workspace: NEUTRAL_TERMS });
     expect(world.step({ kind: 'submit', submission: shipped })).toBe('reserve beta');
   },
   syncing: (world) => {

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../../src/util/random.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
 import {
-  SENT_ANYWHERE,
+  NEUTRAL_TERMS,
   type WorkspaceTerms,
 } from '../../../../../src/commands/rules/placement-request.ts';
 import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
@@ -19,7 +19,7 @@ function decide(
   terms: Partial<WorkspaceTerms> = {},
   nodes = MESH,
 ) {
-  const workspace = { ...SENT_ANYWHERE, ...terms };
+  const workspace = { ...NEUTRAL_TERMS, ...terms };
   const placement = place(request({ ...asked, workspace }), {
     nodes,
     rules: RULES,
@@ -120,7 +120,7 @@ describe('a container command whose tool this machine lacks', () => {
   });
 
   test('a container command whose tool this machine lacks does not go elsewhere if nothing was heard of the node with the images since the start', () => {
-    const workspace = { ...SENT_ANYWHERE, imagesAt: idOf('away') };
+    const workspace = { ...NEUTRAL_TERMS, imagesAt: idOf('away') };
     const context = {
       nodes: MESH,
       unseen: [{ id: idOf('away'), name: 'away' }],

@@ -5,7 +5,7 @@ import { seededRandom } from '../../../../../src/util/random.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
 import { place, type Placement } from '../../../../../src/jobs/rules/scheduling/placement.ts';
 import {
-  SENT_ANYWHERE,
+  NEUTRAL_TERMS,
   type WorkspaceTerms,
 } from '../../../../../src/commands/rules/placement-request.ts';
 import type { Reason } from '../../../../../src/protocol/jobs/jobs.ts';
@@ -19,7 +19,7 @@ const FULL: Overrides = { load: { slots_free: 0, jobs_running: 4 } };
 type Asked = Omit<NonNullable<Parameters<typeof request>[0]>, 'workspace'>;
 
 const workspace = (terms: Partial<WorkspaceTerms> = {}): WorkspaceTerms => ({
-  ...SENT_ANYWHERE,
+  ...NEUTRAL_TERMS,
   ...terms,
 });
 

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { REQUIRES_NOTHING } from '../../../../../src/client/job-spec.ts';
 import {
   type PlacementRequest,
-  SENT_ANYWHERE,
+  NEUTRAL_TERMS,
 } from '../../../../../src/commands/rules/placement-request.ts';
 import {
   type EndedTry,
@@ -48,7 +48,7 @@ it.each<{
   { job: 'a check with --no-return', spec: { sync: { ...SHIPPED, returns: false } }, may: false },
   {
     job: 'a check whose build is only there',
-    placement: { workspace: { ...SENT_ANYWHERE, productsAt } },
+    placement: { workspace: { ...NEUTRAL_TERMS, productsAt } },
     may: false,
   },
 ])('$job may get a second try: $may', ({ spec, placement, isCheckOrBuild = true, may }) => {
