@@ -26,7 +26,10 @@ it('`status` on a Mac says once that the Linux builder stands idle, and how to u
     /^! builder stands idle.*\[route\] os = "any".*meshwork run --os linux/m,
   );
   expect(await mac.must(['status'])).not.toContain(HINT);
-  expect(writtenPaths(mac.home, true)).toContain('builder-hint-given');
+
+  const isOfNode = true;
+  const removedWithNode = writtenPaths(mac.home, isOfNode);
+  expect(removedWithNode).toContain('builder-hint-given');
 });
 
 it('`status --json` and `status --short` leave the hint about a builder for a person', async () => {

@@ -53,7 +53,7 @@ export class BatchJob<T, O extends JobOutput> {
   output: O;
   /**
    * Whether the command has started. Unlike `runningSinceMs`, this stays set while its changes are
-   * synced back.
+   * synced back. It is cleared when an execution is queued or prepared anew.
    */
   hasBegun = false;
   readonly #api: BatchApi;
@@ -170,7 +170,7 @@ export class BatchJob<T, O extends JobOutput> {
       return;
     }
 
-    // Files travel both before and after the command.
+    // Files travel both before and after the command, so `syncing` does not tell whether it began.
     if (event.state !== 'syncing') this.hasBegun = event.state === 'running';
 
     if (event.state === 'running') {

@@ -186,9 +186,11 @@ export function currentEntry(
 ): FileEntry {
   const hasSameSize = stat.size === entry.size;
   // `mtimeMs` is rounded, so it is compared with the middle of the entry's microsecond.
-  const hasSameTime = Math.abs(stat.mtimeMs * 1000 - entry.timeUs - 0.5) < 1;
-  if (hasSameSize && hasSameTime) return entry;
+  const hasSameTimeOnDisk = Math.abs(stat.mtimeMs * 1000 - entry.timeUs - 0.5) < 1;
+  if (hasSameSize && hasSameTimeOnDisk) return entry;
 
+  // The file may be unchanged all the same: a scan gives the time that a round has noted for it,
+  // even if the disk stores a coarser one.
   const cachedEntry = scanner.entryIfUnchanged(path, stat);
   const timeUs = cachedEntry?.kind === 'file' ? cachedEntry.timeUs : timeUsOf(diskPath, stat);
   if (hasSameSize && timeUs === entry.timeUs) return entry;
