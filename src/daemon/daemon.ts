@@ -142,7 +142,8 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
       `${home.config}: classes: ${lists.error}; nothing was started`,
     );
 
-  // Until both have passed, the folder may be one of the user's, named by mistake.
+  // The folder may be one of the user's, named by mistake. So no log is opened in it until its
+  // names have proved free and its key has loaded.
   requireFreeNames(home);
   const identity = await loadOrCreateIdentity(home.identity, Date.now());
 

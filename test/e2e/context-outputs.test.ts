@@ -10,9 +10,11 @@ import { sharedRun } from '../fixtures/shared-run.ts';
  */
 const machines = new ForeignPeer();
 
-const HERE_AND_NOT_THERE = { desk: 0, tower: 1 };
+const EXISTS = 0;
+const IS_MISSING = 1;
+const HERE_AND_NOT_THERE = { desk: EXISTS, tower: IS_MISSING };
 /** The exit codes of `test -e` for a path on both machines. */
-const readerFor = async (path: string) => ({
+const existenceOf = async (path: string) => ({
   desk: (await machines.type('desk', '/', `test -e ${path}`)).code,
   tower: (await machines.type('tower', '/', `test -e ${path}`)).code,
 });
@@ -41,7 +43,7 @@ describe('a place of output outside the project', () => {
     expect((await machines.run(root, 'make test', '', { env })).executed_on).toBe('tower');
     const ran = await machines.run(root, 'make tools', '--env GOBIN=/opt/go-bin');
     expect(ran.route).toContain('go writes to /opt/go-bin (set by GOBIN), outside the project');
-    expect(await readerFor('/opt/go-bin/app')).toEqual(HERE_AND_NOT_THERE);
+    expect(await existenceOf('/opt/go-bin/app')).toEqual(HERE_AND_NOT_THERE);
   });
 
   const builtHereAndThere = sharedRun(async () => {
@@ -50,14 +52,14 @@ describe('a place of output outside the project', () => {
       'base.json': '{"compilerOptions": {"outDir": "/srv/site"}}',
     });
     const routed = await machines.run(root, 'tsc');
-    const output = await readerFor('/srv/site');
-    return { routed, output, named: await machines.run(root, 'tsc', '--on tower') };
+    const existence = await existenceOf('/srv/site');
+    return { routed, existence, named: await machines.run(root, 'tsc', '--on tower') };
   });
 
   it("a place of output outside the project keeps a command here by the tool's settings", async () => {
-    const { routed, output } = await builtHereAndThere();
+    const { routed, existence } = await builtHereAndThere();
     expect(routed.route).toContain('/srv/site (set by base.json)');
-    expect(output).toEqual(HERE_AND_NOT_THERE);
+    expect(existence).toEqual(HERE_AND_NOT_THERE);
   });
 
   it('a named node says whose files a place of output outside the project has', async () => {
@@ -77,7 +79,7 @@ describe('a place of output outside the project', () => {
     expect((await machines.run(root, 'make place')).route).toContain('/usr/local/bin/one');
     expect((await machines.run(root, 'sh place.sh')).route).toContain('/opt/two');
     for (const path of ['/usr/local/bin/one', '/opt/two'])
-      expect(await readerFor(path)).toEqual(HERE_AND_NOT_THERE);
+      expect(await existenceOf(path)).toEqual(HERE_AND_NOT_THERE);
   });
 });
 

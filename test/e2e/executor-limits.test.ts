@@ -110,26 +110,29 @@ const runnerDiesWhileSteered = sharedRun(async () => {
   const job = (await desk.must(words, { cwd })).trim();
   const attached = desk.start(['attach', '--from-start', job], { cwd });
   await until('it is attached', () => attached.stdoutSoFar().includes('begun'));
-  const { pid } = await until('the runner', () =>
+  const { pid: runnerPid } = await until('the runner', () =>
     processesAt(tower.home).find(({ args }) => args.includes('runner.js')),
   );
-  const ends = await tower.ask(async (api) => {
+  const answers = await tower.ask(async (api) => {
+    // After a look the daemon knows where the job runs, so the requests go straight to the runner.
+    // That is frozen, and leaves them unanswered.
     await api.call('steer', { job, steering: { act: 'look' } });
-    process.kill(pid, 'SIGSTOP');
+    process.kill(runnerPid, 'SIGSTOP');
     const typing = { act: 'type', typist: 'a', count: 1, keys: btoa('x') } as const;
     const asked = [typing, { act: 'suspend' }, { act: 'leave' }] as const;
     const steered = Promise.allSettled(
       asked.map((steering) => api.call('steer', { job, steering })),
     );
-    await api.call('status', {}).finally(() => process.kill(pid, 'SIGKILL'));
+    // Once the daemon has answered a later call, it has read the three requests.
+    await api.call('status', {}).finally(() => process.kill(runnerPid, 'SIGKILL'));
     return steered;
   });
-  return { ends, attached: await attached.done };
+  return { answers, attached: await attached.done };
 });
 
 it('a node answers every request to steer a job when the runner dies', async () => {
-  const { ends } = await runnerDiesWhileSteered();
-  expect(ends).toMatchObject(
+  const { answers } = await runnerDiesWhileSteered();
+  expect(answers).toMatchObject(
     Array.from({ length: 3 }, () => ({ reason: { code: 'job_finished' } })),
   );
 });

@@ -212,21 +212,24 @@ function noMatchText({ offset, nextOffset }: Piece, { pattern }: SearchTerms): s
 
 /** Says how to get the rest of the output; null if there is none. */
 function nextCall(record: JobRecord, piece: Piece, query: OutputQuery): string | null {
-  const stream = query.stream === 'merged' ? '' : `, stream "${query.stream}"`;
+  const streamArgument = query.stream === 'merged' ? '' : `, stream "${query.stream}"`;
   const call = `job_output with job_id "${record.job}"`;
   const offset = offsetAfter(piece);
 
   if (query.search !== null && piece.isCut)
-    return `There is more to search: ${call}${stream}, the same grep and offset ${offset}.`;
+    return `There is more to search: ${call}${streamArgument}, the same grep and offset ${offset}.`;
   if (record.state !== 'finished') {
-    // An offset counts within one stream of one attempt. The cause of a failure may be in the other
-    // stream, and a first try may be followed by a second.
-    const isAllSeen = query.stream === 'merged' && query.search === null;
-    const from = isAllSeen && record.first_try === undefined ? `, offset ${offset}` : '';
-    return `It goes on; do not start it again. Call ${call}${from}, ${askingForEnd(query.waitS)}.`;
+    // The next call reads the merged output, since the cause of a failure may be in either stream.
+    // An offset counts within one stream of one attempt, and a second try may follow a first.
+    const hasReadMergedUnfiltered = query.stream === 'merged' && query.search === null;
+    const canReadOn = hasReadMergedUnfiltered && record.first_try === undefined;
+    const offsetArgument = canReadOn ? `, offset ${offset}` : '';
+    return `It goes on; do not start it again. Call ${call}${offsetArgument}, ${askingForEnd(query.waitS)}.`;
   }
-  if (!piece.isEnd && record.attempts > 0)
-    return `There is more output: ${call}${stream}, offset ${offset}.`;
+
+  const wasEverStarted = record.attempts > 0;
+  if (wasEverStarted && !piece.isEnd)
+    return `There is more output: ${call}${streamArgument}, offset ${offset}.`;
 
   const hasSkipped = query.tail !== null && query.search === null && piece.offset > query.offset;
   return hasSkipped

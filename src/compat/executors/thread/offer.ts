@@ -67,23 +67,28 @@ export interface MirrorContext {
 
 export async function offerOf(context: MirrorContext, protocol: number): Promise<Offer> {
   const { request, store, mirror, manifests } = context;
-  const here = await store.scanner.scan(request.scan, 'watched');
-  if (!here.ok) throw new MeshError('io', here.error.message);
+  const projectScan = await store.scanner.scan(request.scan, 'watched');
+  if (!projectScan.ok) throw new MeshError('io', projectScan.error.message);
 
-  const { treeRules: rules } = here.value;
+  const { treeRules: rules } = projectScan.value;
   const asked = { rules, outputs: [], prepared: request.prepared, filesMax: MANIFEST_ENTRIES_MAX };
-  const there = await mirror.served.scanner.scan(asked, 'thorough');
-  if (!there.ok) throw new MeshError('io', there.error.message);
+  const mirrorScan = await mirror.served.scanner.scan(asked, 'thorough');
+  if (!mirrorScan.ok) throw new MeshError('io', mirrorScan.error.message);
 
   const agreed = store.syncState(request.node, request.tree).agreed.all;
-  const keptByExecutor = unsentOf(request, agreed, here.value, there.value);
-  const leftOut = new Set([...keptByExecutor, ...here.value.excluded.keys()]);
-  const repositories = there.value.repositories.filter((one) =>
-    here.value.repositories.includes(one),
+  const keptByExecutor = ignoredRootsKeptByExecutor(
+    request,
+    agreed,
+    projectScan.value,
+    mirrorScan.value,
+  );
+  const leftOut = new Set([...keptByExecutor, ...projectScan.value.excluded.keys()]);
+  const repositories = mirrorScan.value.repositories.filter((one) =>
+    projectScan.value.repositories.includes(one),
   );
 
   const builder = new ManifestBuilder(context, protocol);
-  await builder.addScanned(there.value.entries, leftOut);
+  await builder.addScanned(mirrorScan.value.entries, leftOut);
   for (const repository of repositories) await builder.addGit(childPath(repository, '.git'));
   const entries = builder.finish();
 
@@ -93,28 +98,29 @@ export async function offerOf(context: MirrorContext, protocol: number): Promise
     encoded: brotliCompressSync(encoded, { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } }),
     files: entries.length,
     bytes: entries.reduce((sum, entry) => sum + (entry.kind === 'file' ? entry.size : 0), 0),
-    rules: ignoreRulesOf(rules, there.value, mirror),
+    rules: ignoreRulesOf(rules, mirrorScan.value, mirror),
     apart: [...keptByExecutor].slice(0, IGNORED_APART_MAX),
   };
 }
 
 /**
- * The ignored paths that the round did not copy to the mirror: they are too large, or work only at
- * their own path.
+ * The topmost ignored paths that are not sent, so that the executor keeps its own versions. These
+ * are the folders that are newer there, and those that the round did not copy to the mirror whole,
+ * since they are too large, or work only at their own path.
  */
-function unsentOf(
+function ignoredRootsKeptByExecutor(
   { foldersNewerThere, budget }: RoundRequest,
   agreed: Entries,
-  here: ScanHere,
-  there: Scan,
+  projectScan: ScanHere,
+  mirrorScan: Scan,
 ): Set<string> {
   const keptByExecutor = new Set(foldersNewerThere);
   if (budget === null) return keptByExecutor;
 
-  for (const side of [here, there]) {
-    for (const [path, { top: ignoredRoot }] of side.entries) {
-      const inProject = here.entries.get(path);
-      const inMirror = there.entries.get(path);
+  for (const scan of [projectScan, mirrorScan]) {
+    for (const [path, { top: ignoredRoot }] of scan.entries) {
+      const inProject = projectScan.entries.get(path);
+      const inMirror = mirrorScan.entries.get(path);
       // Rounds do not copy the modes of folders to a mirror, so two folders always count as alike.
       if (inProject?.kind === 'folder' && inMirror?.kind === 'folder') continue;
 
