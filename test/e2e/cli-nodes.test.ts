@@ -226,8 +226,18 @@ it('cp goes on after a source that fails, and says so', async () => {
 
 it('the receiver of cp places nothing of a whole archive whose token has not come', async () => {
   const script = `sh '${join(process.cwd(), 'src/commands/rules/copy.sh')}'`;
-  const line = `mkdir cut; cd cut; echo new > a; echo old > b; ${script} send ./a | ${script} receive ./b a token; echo $?; cat b; ls -A`;
-  expect(await here(line)).toBe('1\nold\na\nb\n');
+  const prepare = 'mkdir cut; cd cut; echo new > a; echo old > b';
+  // The token is added by `meshwork cp`, not by `send`.
+  const sendWithoutToken = `${script} send ./a`;
+  const sourceName = 'a';
+  const awaitedToken = 'token';
+  const receive = `${script} receive ./b ${sourceName} ${awaitedToken}`;
+
+  const line = `${prepare}; ${sendWithoutToken} | ${receive}; echo $?; cat b; ls -A`;
+  const exitCode = '1\n';
+  const textOfTarget = 'old\n';
+  const names = 'a\nb\n';
+  expect(await here(line)).toBe(exitCode + textOfTarget + names);
 });
 
 describe('ports open', () => {

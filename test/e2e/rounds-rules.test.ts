@@ -251,7 +251,7 @@ describe('times, links and folders', () => {
     await p.expectAsIfAllRanHere();
   });
 
-  it('a round keeps a file made here in a folder that a command replaces by a file, and shelves that file', async () => {
+  it('a round keeps a file made here in a folder that a command replaces by a file, and shelves the file of the command', async () => {
     const p = await inProcess.project({ ...LETTERS, 'd/f': '1\n' });
     const job = await p.start('n1');
     await job.only('rm -r d; echo theirs > d');

@@ -118,18 +118,19 @@ export class NodeModules {
    * platforms get are marked as optional.
    */
   packages(folder: string): InstalledPackage[] {
-    const read = [...this.memory.values()].filter(({ found }) => found.files !== 0);
-    const ofPlatform = read.filter(({ isOfPlatform }) => isOfPlatform);
+    const scanned = [...this.memory.values()].filter(({ found }) => !isEmptyFolder(found));
+    const ofPlatform = scanned.filter(({ isOfPlatform }) => isOfPlatform);
     const optional = withAllNeeded(
-      [...ofPlatform.map(({ found }) => found.name), ...this.#strays(folder)],
-      read.map(({ found, dependencies }) => [found.name, dependencies]),
+      [...ofPlatform.map(({ found }) => found.name), ...this.#neededByOtherPlatforms(folder)],
+      scanned.map(({ found, dependencies }) => [found.name, dependencies]),
     );
 
-    const byHash = read
+    // Equal installs must list the hashes of a version in one order, whatever their layout.
+    const byHash = scanned
       .map(({ found }) => found)
       .sort((one, other) => (one.hash < other.hash ? -1 : 1));
     return oncePerVersion([...byHash, ...this.#links]).map((one) => {
-      const isOptional = one.kind === undefined && optional.has(one.name);
+      const isOptional = isOrdinaryPackage(one) && optional.has(one.name);
       return isOptional ? { ...one, is_optional: true } : one;
     });
   }
@@ -145,7 +146,7 @@ export class NodeModules {
     const place = `${this.#context.root}/${path}`;
     const known = this.#before.get(path);
     const changedMs = lstatOrNull(place)?.ctimeMs ?? 0;
-    const seemsUnchanged = known?.changedMs === changedMs && known.found.kind === undefined;
+    const seemsUnchanged = known?.changedMs === changedMs && isOrdinaryPackage(known.found);
     if (seemsUnchanged && this.#checkedFiles > CHECKED_FILES_MAX) return known;
 
     const files = kind === 'folder' ? filesIn(place, '').sort() : [''];
@@ -189,7 +190,7 @@ export class NodeModules {
    * Finds dependencies of another platform's packages. Some versions of npm install them without
    * those packages.
    */
-  #strays(folder: string): string[] {
+  #neededByOtherPlatforms(folder: string): string[] {
     const top = posix.join(this.#context.root, folder);
     const ofProject = Object.keys(readManifest(`${top}/package.json`)?.optionalDependencies ?? {});
     const ofPackages = [...this.memory.values()].flatMap((one) => one.optionalDependencies);
@@ -202,6 +203,12 @@ export class NodeModules {
       .filter((name) => !needed.has(name));
   }
 }
+
+/** Whether it is neither generated nor a link. */
+const isOrdinaryPackage = ({ kind }: InstalledPackage): boolean => kind === undefined;
+
+/** A folder without files has no package.json, so it counts as generated, and has a count. */
+const isEmptyFolder = ({ files }: InstalledPackage): boolean => files === 0;
 
 function isScratch(name: string, kind: FolderEntry['kind']): boolean {
   const isHiddenFile = name.startsWith('.') && kind === 'file';

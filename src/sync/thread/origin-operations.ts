@@ -252,7 +252,7 @@ export class OriginOperations {
    */
   async freeStores(
     names: readonly string[] | null,
-    conflicts: string,
+    conflictsFolder: string,
   ): Promise<ApiResults['workspaces_rm']> {
     const isNamed = (project: Project): boolean =>
       names === null || names.includes(nameOf(project));
@@ -263,7 +263,7 @@ export class OriginOperations {
     for (const project of this.#stores.projects().filter(isNamed)) {
       const bytesBefore = await this.#bytesOf(project);
       const { hasEvicted, keepsHeldChanges } = await this.enqueue(project, (store) =>
-        freeStore(store, names === null ? 'trim' : 'empty', conflicts),
+        freeStore(store, names === null ? 'trim' : 'empty', conflictsFolder),
       );
       bytes += Math.max(0, bytesBefore - (await this.#bytesOf(project)));
 
@@ -302,13 +302,13 @@ export class OriginOperations {
   async sweepProjects(
     shelfDays: number,
     stateDays: number,
-    conflicts: string,
+    conflictsFolder: string,
   ): Promise<readonly string[]> {
     const lines: string[] = [];
     for (const project of this.#stores.projects()) {
       await this.enqueue(project, (store) => {
         const nowMs = Date.now();
-        const jobs = evictOldSets(store, nowMs - shelfDays * DAY_MS, nowMs, conflicts);
+        const jobs = evictOldSets(store, nowMs - shelfDays * DAY_MS, nowMs, conflictsFolder);
         if (jobs.length > 0) lines.push(`${project.root}: ${jobs.join(' ')}`);
 
         const unusedSinceMs = nowMs - stateDays * DAY_MS;
@@ -375,7 +375,7 @@ function certainIdentityIn(storeFolder: string): string | null {
 async function freeStore(
   store: ProjectStore,
   mode: 'trim' | 'empty',
-  conflicts: string,
+  conflictsFolder: string,
 ): Promise<{ hasEvicted: boolean; keepsHeldChanges: boolean }> {
   const { project, shelf, contents } = store;
   if (existsSync(project.root)) await recoverHere(store);
@@ -384,12 +384,13 @@ async function freeStore(
     ([, set]) => set.isGone !== true && (mode === 'empty' || !isWaiting(set)),
   );
   for (const [id] of going) shelf.evict(id);
-  for (const [, set] of going) removeConflictCopies(shelf, set, conflicts);
+  for (const [, set] of going) removeConflictCopies(shelf, set, conflictsFolder);
 
   const shelved = shelf.hashes();
   const agreed = mode === 'trim' ? store.agreedHashes() : new Set<string>();
   const isMergeBase = (hash: string): boolean => agreed.has(hash) && contents.hasText(hash);
-  contents.keepOnly((hash) => shelved.has(hash) || isMergeBase(hash), 0);
+  const bytesToAimAt = 0;
+  contents.keepOnly((hash) => shelved.has(hash) || isMergeBase(hash), bytesToAimAt);
 
   const keepsHeldChanges = shelf.all.some(([, set]) => isWaiting(set));
   return { hasEvicted: going.length > 0, keepsHeldChanges };
@@ -405,10 +406,10 @@ function evictOldSets(
   { shelf }: ProjectStore,
   beforeMs: number,
   nowMs: number,
-  conflicts: string,
+  conflictsFolder: string,
 ): string[] {
   const old = shelf.evictBefore(beforeMs, nowMs);
-  for (const set of old) removeConflictCopies(shelf, set, conflicts);
+  for (const set of old) removeConflictCopies(shelf, set, conflictsFolder);
   return [...new Set(old.flatMap((set) => (set.isGone ? [] : set.jobs)))];
 }
 

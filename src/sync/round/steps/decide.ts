@@ -146,13 +146,17 @@ async function findOpenFiles(
     !hasSameContent(planned, states.here.get(path)) && (!isOutward || isLog(path));
   const mattersThere = (_: MaybeEntry, path: string): boolean => {
     const entryThere = states.there.get(path);
-    if (entryThere === undefined && !units.has(path)) return false;
+    const hasNothingToOpen = entryThere === undefined && !units.has(path);
+    if (hasNothingToOpen) return false;
+    // An open file there matters in both directions: it may be replaced, or come home half written.
     if (hasSameContent(states.here.get(path), entryThere)) return false;
     return !isOutward || isSame(entryThere, states.agreed.get(path));
   };
   const filesWithUnits = (entries: Entries, paths: readonly string[]): string[] =>
     [...withWholeUnits(paths, units)].filter((path) => entries.get(path)?.kind === 'file');
 
+  // A process may outlive its job. So an idle tree is asked, too, in a thorough round, as after a
+  // job's end, and while changes there have yet to come home.
   const mayHaveWritersThere =
     !isTreeIdle(situation) || request.isThorough || syncState.pending.all.size > 0;
   const [openHere, openThere] = await Promise.all([
