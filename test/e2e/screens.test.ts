@@ -202,7 +202,10 @@ describe('the summary of a split run without a terminal', () => {
 
   it('the summary of a split run without a terminal begins a line of its own after the last unit', async () => {
     const { stdout } = await shell('mw run --split -- sh unit.sh 2>&1');
-    expect(stdout.toString()).toMatch(/unit [ab]\nmeshwork: .*\n$/);
+    // The heading of a part takes the other pipe, so it may arrive after the part's output.
+    expect(stdout.toString()).toMatch(
+      /unit [ab]\n(?:meshwork: 1 unit on \w+:\n+)*meshwork: 2 units .*\n$/,
+    );
   });
 
   it('the summary of a split run without a terminal begins a line of its own in the log of a job in the background', async () => {
