@@ -131,6 +131,7 @@ export type WhyAvoided = Pick<Reason, 'text' | 'grammar'>;
 
 /** The constraints and costs that a project's files put on the choice of a node. */
 export interface WorkspaceTerms {
+  /** Why automatic routing keeps the job here. It does not bind a job that the user has placed. */
   readonly staysHere: StaysHere | null;
   /**
    * Why the project works only at its own path. Automatic routing avoids nodes without it. Null: it
