@@ -31,6 +31,11 @@ interface Whereabouts {
   node: string | null;
   /** performance.now() when the command began to run; null while it waits for a slot. */
   runningSinceMs: number | null;
+  /**
+   * Whether the command has started. Unlike `runningSinceMs`, this stays set while its changes are
+   * synced back. It is cleared when the execution is queued or prepared anew.
+   */
+  hasBegun: boolean;
 }
 
 /** One execution of a job: the first one, or a second copy. */
@@ -51,11 +56,6 @@ export class BatchJob<T, O extends JobOutput> {
   /** Resolves with the end of the job, after all of its output was taken. Never rejects. */
   readonly ended: Promise<RunReport>;
   output: O;
-  /**
-   * Whether the command has started. Unlike `runningSinceMs`, this stays set while its changes are
-   * synced back. It is cleared when an execution is queued or prepared anew.
-   */
-  hasBegun = false;
   readonly #api: BatchApi;
   readonly #dispatch: Dispatch;
   readonly #source: JobSource<T, O>;
@@ -92,6 +92,10 @@ export class BatchJob<T, O extends JobOutput> {
 
   get runningSinceMs(): number | null {
     return this.#copies[0]?.whereabouts.runningSinceMs ?? null;
+  }
+
+  get hasBegun(): boolean {
+    return this.#copies.some(({ whereabouts }) => whereabouts.hasBegun);
   }
 
   get isWaiting(): boolean {
@@ -148,7 +152,12 @@ export class BatchJob<T, O extends JobOutput> {
   }
 
   #submit(spec: JobSpec, output: O): void {
-    const whereabouts: Whereabouts = { job: null, node: null, runningSinceMs: null };
+    const whereabouts: Whereabouts = {
+      job: null,
+      node: null,
+      runningSinceMs: null,
+      hasBegun: false,
+    };
     const io: Omit<JobIo, 'stdin'> = {
       onStdout: output.onStdout,
       onStderr: output.onStderr,
@@ -171,7 +180,7 @@ export class BatchJob<T, O extends JobOutput> {
     }
 
     // Files travel both before and after the command, so `syncing` does not tell whether it began.
-    if (event.state !== 'syncing') this.hasBegun = event.state === 'running';
+    if (event.state !== 'syncing') whereabouts.hasBegun = event.state === 'running';
 
     if (event.state === 'running') {
       whereabouts.node = event.node ?? whereabouts.node;
