@@ -12,10 +12,10 @@ const answerHook: EntryPoints['answerHook'] = async (agent) =>
  * The composition root: the only place that knows every part. Parts that a command does not need
  * are not loaded.
  */
-function entryPointsOf(realPath: string): EntryPoints {
-  const cliPath = lastingProgramPath(realPath, process.argv[1] ?? realPath);
+function entryPointsOf(realCliPath: string): EntryPoints {
+  const cliPath = lastingProgramPath(realCliPath, process.argv[1] ?? realCliPath);
   // A process loads the files of its own build, also once `cliPath` leads to a later one.
-  const beside = (name: string): string => join(dirname(realPath), name);
+  const beside = (name: string): string => join(dirname(realCliPath), name);
   const examine: EntryPoints['examine'] = async (home, trial) =>
     (await import('./daemon/doctor/doctor.ts')).examine(
       home,
@@ -52,10 +52,10 @@ function entryPointsOf(realPath: string): EntryPoints {
 
 /**
  * Runs the command that the words name.
- * @param cliPath the path of dist/cli.js
+ * @param realCliPath the path of this build's dist/cli.js, with links resolved
  * @returns the exit code
  */
-export async function main(words: readonly string[], cliPath: string): Promise<number> {
+export async function main(words: readonly string[], realCliPath: string): Promise<number> {
   keepFlagsOfSharedStreams(!runsDaemon(words));
   // A coding agent waits for its hook at every tool call, so the usual hook commands skip loading
   // the argument parser.
@@ -71,5 +71,5 @@ export async function main(words: readonly string[], cliPath: string): Promise<n
   // Only the catchers of a split run call this.
   if (command === 'split-call')
     return (await import('./cli/run/split-call.ts')).splitCallCommand(words.slice(1));
-  return (await import('./cli/program.ts')).runCli(words, entryPointsOf(cliPath));
+  return (await import('./cli/program.ts')).runCli(words, entryPointsOf(realCliPath));
 }

@@ -249,6 +249,8 @@ describe('bad input', () => {
     const before = readTree(home);
     expect(said(await setup('claude', '--yes'))).toMatch(/^125: .*is no JSON.*Nothing was changed/);
     expect(readTree(home)).toEqual(before);
+
+    // `setup` can edit a file with comments, so it only warns that Claude Code can't read it.
     writeTree(home, { '.claude/settings.json': '{ /* mine */ }' });
     expect(said(await setup('claude', '--yes'))).toMatch(
       /^0: [^]*! Claude Code ignores all of .*settings\.json, since/,

@@ -105,6 +105,7 @@ export class RelayedJob {
   /** The command gets SIGPIPE as it would locally, so its changes still come back. */
   #closeOutput(name: OutputName): void {
     this.#closedOutputs.add(name);
+    // An interactive shell takes this as a closed window instead: it goes on without this process.
     const isLeftForAttach = this.input.terminal?.handleSignal('SIGHUP') === true;
     if (!isLeftForAttach) this.handle.closeOutput(name);
   }

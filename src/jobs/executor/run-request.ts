@@ -32,10 +32,11 @@ export function runRequestOf(
   const { place, shownCwd } = projectPlaceOf(node, effect);
   const env = { ...environmentOf(node, effect, shownCwd), ...applied.variables };
 
-  const wrap = (command: Command): Command =>
-    place === null
-      ? withContext(command, applied.lines, env)
-      : place.enter(throughShell(command, applied.lines, env), shownCwd, Object.keys(spec.env));
+  const wrap = (command: Command): Command => {
+    const inShell = (): Command => throughShell(command, applied.lines, env);
+    if (place !== null) return place.enter(inShell(), shownCwd, Object.keys(spec.env));
+    return needsShellWithoutPlace(command, applied.lines, env) ? inShell() : command;
+  };
   const commands =
     spec.group === undefined ? { command: wrap(spec.command) } : groupRequest(spec.group, wrap);
 
@@ -110,11 +111,17 @@ export function environmentOf(
   return { ...jobEnvironment(loginOfJob, spec, { job, home }, config.exec), PWD: cwd };
 }
 
-/** Gives a command the lines of its caller's context, such as limits, if there are any. */
-function withContext(command: Command, lines: readonly string[], env: Variables): Command {
+/**
+ * Without a place, no view's shell drops variables. So a wrapper is needed only for the lines
+ * of the caller's context, such as limits, or if macOS strips variables from a line's own shell.
+ */
+function needsShellWithoutPlace(
+  command: Command,
+  lines: readonly string[],
+  env: Variables,
+): boolean {
   const losesLoaderVariables = command.kind === 'line' && Object.keys(env).some(isDyldVariable);
-  const needsShell = lines.length > 0 || losesLoaderVariables;
-  return needsShell ? throughShell(command, lines, env) : command;
+  return lines.length > 0 || losesLoaderVariables;
 }
 
 /**
