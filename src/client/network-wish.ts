@@ -46,10 +46,11 @@ export async function noteLateVariables(home: Home, has: SettingsReport): Promis
 }
 
 /**
- * Notes the wish of a command that has failed, for whatever reason.
+ * Notes a command's wish to stay off the network, although the command has failed, for whatever
+ * reason. Otherwise a later start without its flags would open what the user wanted closed.
  * @returns a sentence for its error; null if the command had no such wish
  */
-export async function noteWishOfFailure(
+export async function noteWishOfFailedCommand(
   home: Home,
   words: readonly string[],
 ): Promise<string | null> {

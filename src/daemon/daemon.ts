@@ -163,24 +163,27 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   // On a Mac, reading the resource limits waits for all threads. So they are cached before any
   // starts.
   ownLimits();
-  const { user, login, probe } = await examineAccount(config, log);
+  const { user, login, probe: machineProbe } = await examineAccount(config, log);
 
   const history = new HistoryStore(home.history, () => node.id, log);
   const hostName = ensureHostName(home);
-  const owner = user.own ? null : { uid: user.uid, gid: user.gid };
+  const otherAccount = user.own ? null : { uid: user.uid, gid: user.gid };
+  const restrictedConfig = await withinWish(config, home, log);
+  const { launcher, probe } = openLauncher(config.exec, machineProbe, { home, login, log });
   const node = new LocalNode({
     ...options,
-    config: await withinWish(config, home, log),
+    config: restrictedConfig,
     lists: lists.value,
     log,
     audit,
     login,
-    user: owner && { ...owner, groups: user.groups },
-    ...openLauncher(config.exec, probe, { home, login, log }),
-    directories: new LocalDirectories({ home: login.home, env: login.env, user: owner }),
+    user: otherAccount && { ...otherAccount, groups: user.groups },
+    launcher,
+    probe,
+    directories: new LocalDirectories({ home: login.home, env: login.env, user: otherAccount }),
     identity,
     isNewCopy: isNewCopy(home),
-    name: (config.name || givenName(home)) ?? nodeName(config, hostName),
+    name: chooseName(config, home, hostName),
     random: seededRandom(randomInt(2 ** 32)),
     history,
     newLeaseId: () => base32(randomBytes(16)) as LeaseId,
@@ -194,6 +197,12 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
     audit.close();
     closeLog();
   }
+}
+
+/** The setting comes first, then the `--name` of an earlier start, and last the host's name. */
+function chooseName(config: Config, home: Home, hostName: string): string {
+  if (config.name !== '') return config.name;
+  return givenName(home) ?? nodeName(config, hostName);
 }
 
 /** Finds the account that runs commands, its login environment, and a probe for its tools. */

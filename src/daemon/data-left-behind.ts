@@ -96,19 +96,20 @@ async function whatIsKept(here: DataLeftBehindOptions): Promise<string[]> {
 }
 
 async function removeFromOthers(here: DataLeftBehindOptions, givesUp: boolean): Promise<string[]> {
-  const known = nodesUsed(here);
+  const used = nodesUsed(here);
   const linked = here.mesh().links.peers.map(({ id }) => id);
   // This node may have forgotten that it used another one, so all linked nodes are asked.
-  const asked = [...new Set([...known, ...linked])];
-  const all = await Promise.all(
-    asked.map(async (node) => ({ node, why: await here.jobs.askToForget(node, givesUp) })),
+  const asked = [...new Set([...used, ...linked])];
+  const answers = await Promise.all(
+    asked.map(async (node) => ({ node, whyNot: await here.jobs.askToForget(node, givesUp) })),
   );
 
-  const answers = all.filter(({ node }) => known.includes(node));
-  const done = answers.filter(({ why }) => why === null).map(({ node }) => node);
-  const failures = answers
-    .filter(({ why }) => why !== null)
-    .map(({ node, why }) => `${namesOfNodes(here, [node])} may keep ${OURS}: ${why}`);
+  // The user is not told of nodes that were asked only in case: they have most likely kept nothing.
+  const reported = answers.filter(({ node }) => used.includes(node));
+  const done = reported.filter(({ whyNot }) => whyNot === null).map(({ node }) => node);
+  const failures = reported
+    .filter(({ whyNot }) => whyNot !== null)
+    .map(({ node, whyNot }) => `${namesOfNodes(here, [node])} may keep ${OURS}: ${whyNot}`);
   if (done.length === 0) return failures;
   return [`removed from ${namesOfNodes(here, done)}: ${OURS}`, ...failures];
 }

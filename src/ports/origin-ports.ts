@@ -82,6 +82,7 @@ export class OriginPorts {
   readonly #tunnels: Tunnels;
   readonly #log: Logger;
   readonly #jobs = new Map<JobId, Watched>();
+  /** Ports are opened one at a time, so that two jobs do not try for the same free port. */
   readonly #queue = new KeyedQueue();
   /** The nodes whose last list is still being worked on. They are not asked meanwhile. */
   readonly #busy = new Set<NodeId>();
@@ -262,21 +263,21 @@ export class OriginPorts {
 
     const isWanted = (port: number): boolean =>
       watched.comeHere || port === watched.forward?.port_there;
-    const listening = report?.listens.filter(isWanted) ?? [];
-    closeAllBut(watched, listening);
-    await this.#openMissing(watched, listening);
+    const listeningThere = report?.listens.filter(isWanted) ?? [];
+    closeAllBut(watched, listeningThere);
+    await this.#openMissing(watched, listeningThere);
 
     const withheld = report === undefined ? null : withheldNotice(watched, report);
     if (withheld !== null && watched.withheld === null) watched.notify(withheld);
     watched.withheld = withheld;
   }
 
-  async #openMissing(watched: Watched, listening: readonly number[]): Promise<void> {
+  async #openMissing(watched: Watched, listeningThere: readonly number[]): Promise<void> {
     const { job, opened, closed } = watched;
-    for (const there of listening) {
+    for (const there of listeningThere) {
       if (opened.has(there) || closed.has(there)) continue;
 
-      const here = await this.#queue.run('', () => this.#open(watched, there, listening));
+      const here = await this.#queue.run('', () => this.#open(watched, there, listeningThere));
       const isForgotten = this.#jobs.get(job) !== watched;
       if (isForgotten) return here?.close();
 
@@ -289,14 +290,14 @@ export class OriginPorts {
   async #open(
     { node, job, forward }: Watched,
     there: number,
-    listening: readonly number[],
+    listeningThere: readonly number[],
   ): Promise<OpenPort | null> {
     const onSocket = (socket: Socket): void =>
       this.#tunnels.forward(socket, { node, job, port: there });
 
-    for (const port of portsToTry({ there, forward }, listening)) {
-      const taken = await system.listeningPorts([port]);
-      if (taken.has(port)) continue;
+    for (const port of portsToTry({ there, forward }, listeningThere)) {
+      const takenHere = await system.listeningPorts([port]);
+      if (takenHere.has(port)) continue;
       const close = await listenOnLoopback(port, onSocket, this.#log);
       if (close !== null) return { port, close };
     }
@@ -355,9 +356,9 @@ function openPortsOf({ name: node, opened, backPorts }: Watched): JobPort[] {
   return [...leadingThere, ...leadingHere];
 }
 
-function closeAllBut({ opened }: Watched, listening: readonly number[]): void {
+function closeAllBut({ opened }: Watched, listeningThere: readonly number[]): void {
   for (const [there, here] of opened) {
-    if (listening.includes(there)) continue;
+    if (listeningThere.includes(there)) continue;
     here?.close();
     opened.delete(there);
   }

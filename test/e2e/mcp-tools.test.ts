@@ -41,6 +41,9 @@ afterAll(async () => {
 const bash = (command: string, args: Record<string, unknown> = {}) =>
   session.call('cluster_bash', { command, ...args });
 
+/** A result that is too long to be shown has a notice, which names a file with the whole of it. */
+const fileNamedIn = (notice: string): string => / in (\S+) on this machine/.exec(notice)?.[1] ?? '';
+
 describe('cluster_bash', () => {
   it('cluster_bash runs a shell line here or there, with its own exit code and both outputs', async () => {
     const { document, isError } = await bash(
@@ -158,7 +161,7 @@ describe('cluster_bash', () => {
       const whole = Array.from({ length: 60_000 }, (_, at) => `${at + 1}\n`).join('');
       const notice =
         (long.document['notices'] as string[]).find((line) => line.startsWith(stream)) ?? '';
-      const path = / in (\S+) on this machine/.exec(notice)?.[1] ?? '';
+      const path = fileNamedIn(notice);
       expect(path.startsWith(join(mesh.node('origin').home, 'jobs'))).toBe(true);
       expect(readFileSync(path, 'utf8')).toBe(whole);
     });
@@ -318,9 +321,9 @@ describe('parallel_execute', () => {
 
   it('parallel_execute runs more commands in one call than a result can show', async () => {
     const commandCount = sized(1000, 240);
-    const failed = [59, 119, 179, 239];
+    const failingIndexes = [59, 119, 179, 239];
     const commands = Array.from({ length: commandCount }, (_, at) =>
-      failed.includes(at) ? `echo bad ${at} >&2; exit 1` : `echo ${at}`,
+      failingIndexes.includes(at) ? `echo bad ${at} >&2; exit 1` : `echo ${at}`,
     );
     const { document, text, isError } = await session.call('parallel_execute', {
       commands,
@@ -328,16 +331,19 @@ describe('parallel_execute', () => {
     });
     expect(isError).toBe(false);
     expect(document).toMatchObject({
-      succeeded: commandCount - failed.length,
-      failed: failed.length,
+      succeeded: commandCount - failingIndexes.length,
+      failed: failingIndexes.length,
     });
     expect(text.length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     const results = document['results'] as Record<string, unknown>[];
     const failures = results.filter((entry) => entry['return_code'] === 1);
-    expect(failures.map((entry) => entry['stderr'])).toEqual(failed.map((at) => `bad ${at}\n`));
-    const path =
-      / in (\S+) on this machine/.exec((document['notices'] as string[]).join())?.[1] ?? '';
-    const lines = readFileSync(path, 'utf8').trimEnd().split('\n');
+    expect(failures.map((entry) => entry['stderr'])).toEqual(
+      failingIndexes.map((at) => `bad ${at}\n`),
+    );
+
+    const notices = (document['notices'] as string[]).join();
+    const fileOfAllResults = fileNamedIn(notices);
+    const lines = readFileSync(fileOfAllResults, 'utf8').trimEnd().split('\n');
     expect(lines.map((line) => (JSON.parse(line) as { command: string }).command)).toEqual(
       commands,
     );

@@ -15,7 +15,7 @@ import { commandText } from '../argument-bytes.ts';
 import { keepName } from '../../client/kept-name.ts';
 import {
   noteLateVariables,
-  noteWishOfFailure,
+  noteWishOfFailedCommand,
   noteWishOfUp,
   wishNotices,
 } from '../../client/network-wish.ts';
@@ -40,7 +40,7 @@ const addDaemonFlags = (command: CliCommand): CliCommand =>
       'a label that `--need label:KEY=VALUE` finds; may be repeated',
       collect,
     )
-    .ifItFails(noteWishOfFailure);
+    .ifItFails(noteWishOfFailedCommand);
 
 export function addMeshCommands(program: CliCommand, entryPoints: EntryPoints): void {
   addUpCommand(program, entryPoints);

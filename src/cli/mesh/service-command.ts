@@ -8,7 +8,7 @@ import {
   settingsOfEnv,
 } from '../../client/daemon-control.ts';
 import { linkNotices } from '../../client/link-reports.ts';
-import { noteWishOfFailure, noteWishOfService } from '../../client/network-wish.ts';
+import { noteWishOfFailedCommand, noteWishOfService } from '../../client/network-wish.ts';
 import { stableSearchPath, SystemService } from '../../client/system-service.ts';
 import { quote } from '../argument-bytes.ts';
 import {
@@ -37,7 +37,7 @@ export function addServiceCommand(program: CliCommand): void {
     .subcommand('service', "start this node's daemon with the machine, by systemd or launchd")
     .example('meshwork service install')
     .ifItFails(async (home, words) =>
-      words.includes('install') ? noteWishOfFailure(home, words) : null,
+      words.includes('install') ? noteWishOfFailedCommand(home, words) : null,
     );
   service
     .subcommand('install', 'start the daemon at boot or login; if it runs already, its jobs run on')

@@ -2,7 +2,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
 import {
-  noteWishOfFailure,
+  noteWishOfFailedCommand,
   noteWishOfRestart,
   noteWishOfUp,
 } from '../../../src/client/network-wish.ts';
@@ -37,25 +37,25 @@ it.each([
 ])(
   'the failed `$line` limits the address to $listen.host, and forbids mDNS: $forbidsMdns',
   async ({ line, ...limits }) => {
-    await noteWishOfFailure(home, line.split(' '));
+    await noteWishOfFailedCommand(home, line.split(' '));
     expect(notedLimits(home)).toEqual(limits);
   },
 );
 
 it('a failure without a wish leaves no file', async () => {
   await noteWishOfUp(home, ['--slots', 'many']);
-  await noteWishOfFailure(home, ['up', '--slots', 'many']);
+  await noteWishOfFailedCommand(home, ['up', '--slots', 'many']);
   expect(existsSync(home.path)).toBe(false);
 });
 
 it('a second try that names only another address stays without mDNS', async () => {
-  await noteWishOfFailure(home, QUIET);
+  await noteWishOfFailedCommand(home, QUIET);
   await noteWishOfUp(home, ['--listen', '0.0.0.0:7401']);
   expect(notedLimits(home)).toEqual({ listen: null, forbidsMdns: true });
 });
 
 it('the daemon that a service starts with its earlier flags takes no wish back', async () => {
-  await noteWishOfFailure(home, QUIET);
+  await noteWishOfFailedCommand(home, QUIET);
   const service = { scope: 'user', file: '/none', sum: '', flags: OPEN, env: {}, path: '' };
   writeFileSync(home.service, JSON.stringify(service));
   await noteWishOfUp(home, ['--foreground', ...OPEN]);
@@ -70,5 +70,5 @@ it('a damaged record keeps the node off the network', async () => {
 
 it('the error says so if the wish could not be noted', async () => {
   writeFileSync(home.path, 'a file');
-  expect(await noteWishOfFailure(home, QUIET)).toMatch(/could not be noted.*say that again/);
+  expect(await noteWishOfFailedCommand(home, QUIET)).toMatch(/could not be noted.*say that again/);
 });

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
 import { restartCommand } from '../../../../src/cli/mesh/restart-command.ts';
 import type { UpOptions } from '../../../../src/cli/mesh/up-flags.ts';
-import { noteWishOfFailure, noteWishOfUp } from '../../../../src/client/network-wish.ts';
+import { noteWishOfFailedCommand, noteWishOfUp } from '../../../../src/client/network-wish.ts';
 import { type Home, homeAt } from '../../../../src/settings/home-paths.ts';
 import { notedLimits } from '../../../../src/settings/network-wish.ts';
 import { MeshError } from '../../../../src/util/index.ts';
@@ -23,7 +23,7 @@ async function restartWithoutDaemon(options: UpOptions): Promise<void> {
 
 it.each([
   { earlier: 'an `up` that worked', note: noteWishOfUp },
-  { earlier: 'a command that failed', note: noteWishOfFailure },
+  { earlier: 'a command that failed', note: noteWishOfFailedCommand },
 ])('a `restart` that fails does not take back the wish of $earlier', async ({ note }) => {
   await note(home, QUIET);
   await restartWithoutDaemon({ mdns: true, listen: '0.0.0.0:7400' });

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
 import { upCommand } from '../../../../src/cli/mesh/mesh-commands.ts';
 import type { UpOptions } from '../../../../src/cli/mesh/up-flags.ts';
-import { noteWishOfFailure, noteWishOfUp } from '../../../../src/client/network-wish.ts';
+import { noteWishOfFailedCommand, noteWishOfUp } from '../../../../src/client/network-wish.ts';
 import { type Home, homeAt } from '../../../../src/settings/home-paths.ts';
 import { notedLimits } from '../../../../src/settings/network-wish.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
@@ -24,7 +24,7 @@ function up(options: UpOptions, runDaemon: () => Promise<number> = failToStart) 
 
 it.each([
   { earlier: 'an `up` that worked', note: noteWishOfUp },
-  { earlier: 'a command that failed', note: noteWishOfFailure },
+  { earlier: 'a command that failed', note: noteWishOfFailedCommand },
 ])('an `up` that is refused does not take back the wish of $earlier', async ({ note }) => {
   await note(home, QUIET);
   await expect(up({ ...OPEN, slots: 'many' })).rejects.toThrow('slots');
