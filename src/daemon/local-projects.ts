@@ -343,16 +343,18 @@ export class LocalProjects implements ProjectSync {
   }
 
   /**
-   * Removes an origin's trees.
-   * @returns how many projects remain, because a job uses them or for their only copies
+   * Removes an origin's trees, except those that a job uses.
+   * @param givesUpOnlyCopies without it, a tree that has an only copy stays, too
+   * @returns how many projects are `remaining`, and the only copies for which trees were `kept`
    */
   async forget(
     origin: NodeId,
-    givesUp: boolean,
+    givesUpOnlyCopies: boolean,
   ): Promise<{ remaining: number; kept: readonly OnlyCopies[] }> {
     const { files } = this.#options;
-    const { kept } = await files.forgetOrigin(origin, givesUp);
-    // While its pack exists, a change that an old origin has not fetched counts as an only copy.
+    const { kept } = await files.forgetOrigin(origin, givesUpOnlyCopies);
+    // A change that an old origin has not fetched counts as an only copy just while its pack
+    // exists. Without the packs, a kept tree could lose that protection.
     if (kept.length === 0) this.#oldOrigins.packs.forget(origin);
     await this.#tidyIfIdle();
     const remaining = (await files.list()).workspaces.filter((one) => one.origin === origin).length;

@@ -169,9 +169,11 @@ export class Mesh {
   }
 
   #newTransport(incarnation: number): WebSocketTransport {
-    const { identity, name, home, log } = this.#options;
+    const { name, home, log } = this.#options;
+    const { keyPem, certPem } = this.#options.identity;
     return new WebSocketTransport({
-      ...identity,
+      keyPem,
+      certPem,
       nodeId: this.identity.nodeId,
       nodeIdOf,
       authorize: (peer) => this.#trustIn(peer),

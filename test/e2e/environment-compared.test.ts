@@ -117,10 +117,10 @@ describe.skipIf(!hasVenv)('an environment outside of the project', () => {
     expect(await exitCodeBehindShim(cwd, unequal)).toBe(FAILED_MAKE);
   });
 
-  it('a command stays with the active environment if a script that is not read names Python', async () => {
+  it('a command stays with the active environment if Python is named only in a script whose calls meshwork does not follow', async () => {
     const script = 'process.exit(require("child_process").spawnSync("python3", ["t.py"]).status)';
-    const unread = project('unread', 'node t.cjs', { 't.py': TEST, 't.cjs': script });
-    expect(await run(unread, unequal, '--', 'make test')).toMatchObject({
+    const callsPythonFromNode = project('unread', 'node t.cjs', { 't.py': TEST, 't.cjs': script });
+    expect(await run(callsPythonFromNode, unequal, '--', 'make test')).toMatchObject({
       executed_on: 'desk',
       return_code: FAILED_MAKE,
     });

@@ -74,9 +74,8 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
   let hasFailed = false;
 
   const stage = async (step: Step, bytes: Uint8Array): Promise<void> => {
-    // The receiver copies a piece from its own file, and takes a number of bytes from the body.
-    const parts = step.isReused ? piecesOf(step.source, BATCH_BYTES) : [bytes.length];
-    const call = to.stage(name, step.stagedOffset, parts, bytes);
+    const segments = step.isReused ? fromOwnFile(step.source) : [fromBody(bytes)];
+    const call = to.stage(name, step.stagedOffset, segments, bytes);
     hasher?.update(bytes);
     await writes.add(call, (isStaged) => {
       if (!isStaged) hasFailed = true;
@@ -167,6 +166,15 @@ function* stepsOf(runs: readonly Run[], stagedBytes: number): Generator<Step> {
   }
 }
 
+/** The segment of `Endpoint.stage` for bytes that travel in the call's body is their number. */
+const fromBody = (bytes: Uint8Array): number => bytes.length;
+
+/**
+ * The segments of `Endpoint.stage` for bytes that the receiver has. It refuses a piece that does
+ * not fit its read buffer.
+ */
+const fromOwnFile = (source: Piece): Piece[] => piecesOf(source, BATCH_BYTES);
+
 function piecesOf({ path, offset, size }: Piece, bytesMax: number): Piece[] {
   return Array.from({ length: Math.ceil(size / bytesMax) }, (_, index) => ({
     path,
@@ -239,13 +247,13 @@ interface StageCall {
   /**
    * A number stands for so many bytes of the body, and a piece for those of the receiver's file.
    */
-  readonly parts: (number | Piece)[];
+  readonly segments: (number | Piece)[];
   readonly bodies: Uint8Array[];
   bodyBytes: number;
   reusedBytes: number;
 }
 
-const emptyCall = (): StageCall => ({ parts: [], bodies: [], bodyBytes: 0, reusedBytes: 0 });
+const emptyCall = (): StageCall => ({ segments: [], bodies: [], bodyBytes: 0, reusedBytes: 0 });
 
 /** Fills a staged file at the receiver from its beginning. */
 class StagedFileWriter {
@@ -266,7 +274,7 @@ class StagedFileWriter {
 
   /** The bytes are not copied, and must stay as they are until `send`. */
   addBytes(bytes: Uint8Array): void {
-    this.#nextCall.parts.push(bytes.length);
+    this.#nextCall.segments.push(fromBody(bytes));
     this.#nextCall.bodies.push(bytes);
     this.#nextCall.bodyBytes += bytes.length;
   }
@@ -277,7 +285,7 @@ class StagedFileWriter {
     if (offset === undefined) {
       this.addBytes(Buffer.from(bytes));
     } else {
-      this.#nextCall.parts.push({ path: this.#copy.path, offset, size: bytes.length });
+      this.#nextCall.segments.push({ path: this.#copy.path, offset, size: bytes.length });
       this.#nextCall.reusedBytes += bytes.length;
     }
   };
@@ -290,9 +298,9 @@ class StagedFileWriter {
   /** Sends what was added. It waits only while too many calls are in flight. */
   async send(): Promise<void> {
     const { to, name, onBytes } = this.#copy;
-    const { parts, bodies, bodyBytes, reusedBytes } = this.#nextCall;
+    const { segments, bodies, bodyBytes, reusedBytes } = this.#nextCall;
     const body = bodies.length === 1 ? (bodies[0] ?? NO_BYTES) : Buffer.concat(bodies);
-    const call = to.stage(name, this.#stagedOffset, parts, body);
+    const call = to.stage(name, this.#stagedOffset, segments, body);
 
     this.#nextCall = emptyCall();
     this.#stagedOffset += bodyBytes + reusedBytes;

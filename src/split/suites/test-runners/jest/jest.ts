@@ -31,6 +31,7 @@ import START from './start.program.cjs' with { type: 'text' };
 const OLDEST_MAJOR_VERSION = 29;
 const RUNS_NO_TEST =
   /^(?:-h|-v|--(?:help|version|init|show-?config|list-?tests|clear-?cache)(?:=true)?)$/i;
+const BEGINS_JSON_LIST_OF_PATHS = /^\[["\]]/;
 
 const settingsSchema = z.object({
   version: z.string(),
@@ -139,8 +140,9 @@ async function list(
   const why = whyWhole(settings);
   if (why !== null) throw new CannotSplit(why);
 
-  // The project's settings may print lines of their own.
-  const listing = linesOf(stdout).findLast((one) => /^\[["\]]/.test(one));
+  // start.program.cjs has jest print the list as JSON. The project's settings may print lines of
+  // their own.
+  const listing = linesOf(stdout).findLast((one) => BEGINS_JSON_LIST_OF_PATHS.test(one));
   const paths = z.array(z.string()).parse(JSON.parse(listing ?? ''));
   return { settings, units: paths.map((path) => relative(call.cwd, path)) };
 }
