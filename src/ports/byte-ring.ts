@@ -7,14 +7,14 @@ import { STREAM_CHUNK_BYTES_MAX } from '../protocol/streams/stream-frame.ts';
  * fragment the heap for good.
  */
 export class ByteRing {
-  readonly #bytes: number;
+  readonly #capacityBytes: number;
   #memory: Buffer | null = null;
   #at = 0;
 
   constructor(windowBytes: number) {
     // Room for a window, one chunk before and one after it, and the gap left at the end by a chunk
     // that does not fit.
-    this.#bytes = windowBytes + 3 * STREAM_CHUNK_BYTES_MAX;
+    this.#capacityBytes = windowBytes + 3 * STREAM_CHUNK_BYTES_MAX;
   }
 
   /**
@@ -22,8 +22,10 @@ export class ByteRing {
    * @returns the copy, valid until more than a window of bytes has followed it
    */
   copyOf(piece: Uint8Array): Buffer {
-    this.#memory ??= Buffer.from(new ArrayBuffer(this.#bytes, { maxByteLength: this.#bytes }));
-    const from = this.#at + piece.length > this.#bytes ? 0 : this.#at;
+    this.#memory ??= Buffer.from(
+      new ArrayBuffer(this.#capacityBytes, { maxByteLength: this.#capacityBytes }),
+    );
+    const from = this.#at + piece.length > this.#capacityBytes ? 0 : this.#at;
     this.#memory.set(piece, from);
     this.#at = from + piece.length;
     return this.#memory.subarray(from, this.#at);

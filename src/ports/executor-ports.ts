@@ -60,12 +60,12 @@ export class ExecutorPorts {
   readonly #options: ExecutorPortsOptions;
   readonly #tunnels: Tunnels;
   readonly #listeners: JobListeners;
-  readonly #back = new Map<number, BackPort>();
+  readonly #backPorts = new Map<number, BackPort>();
   /**
    * The jobs whose ports this daemon has tried to open. A port that was taken then is not tried
    * again.
    */
-  readonly #served = new Set<JobId>();
+  readonly #jobsWithTriedPorts = new Set<JobId>();
   /**
    * For each job that the command `ports open` has started, the port that its origin has asked for.
    */
@@ -86,21 +86,21 @@ export class ExecutorPorts {
    * @returns the ports that can't be opened
    */
   openBackPorts(origin: NodeId, job: JobId | null, ports: readonly number[]): Promise<number[]> {
-    if (job !== null) this.#served.add(job);
+    if (job !== null) this.#jobsWithTriedPorts.add(job);
     return this.#queue.run('', async () => {
       if (this.#whyNoForwarding(origin) !== null) return [...ports];
 
-      // A port that is open here now may be closed during the wait, and is then free again.
-      const others = ports.filter((port) => !this.#back.has(port));
-      const taken = others.length === 0 ? new Set() : await system.listeningPorts(others);
+      // A port that this daemon has open must not count as taken: it may be closed during the wait.
+      const notOpenYet = ports.filter((port) => !this.#backPorts.has(port));
+      const taken = notOpenYet.length === 0 ? new Set() : await system.listeningPorts(notOpenYet);
 
       const failed: number[] = [];
       for (const port of ports) {
-        const mustOpen = !this.#back.has(port) && !taken.has(port);
-        const back = mustOpen ? await this.#open(origin, port) : this.#back.get(port);
+        const mustOpen = !this.#backPorts.has(port) && !taken.has(port);
+        const back = mustOpen ? await this.#open(origin, port) : this.#backPorts.get(port);
         if (back?.origin !== origin) failed.push(port);
         // The job may have ended meanwhile.
-        else if (job !== null && this.#served.has(job)) back.jobs.add(job);
+        else if (job !== null && this.#jobsWithTriedPorts.has(job)) back.jobs.add(job);
       }
 
       this.#closeUnused();
@@ -140,34 +140,34 @@ export class ExecutorPorts {
 
   ended(job: JobId): void {
     this.#forwards.delete(job);
-    if (!this.#served.delete(job)) return;
+    if (!this.#jobsWithTriedPorts.delete(job)) return;
 
-    const used = [...this.#back].filter(([, { jobs }]) => jobs.has(job));
+    const used = [...this.#backPorts].filter(([, { jobs }]) => jobs.has(job));
     for (const [, { jobs }] of used) jobs.delete(job);
     this.#closeUnused();
 
     for (const [port, { origin }] of used)
-      if (!this.#back.has(port)) this.#resetConnectionsLater(origin, port);
+      if (!this.#backPorts.has(port)) this.#resetConnectionsLater(origin, port);
   }
 
   /** The connections of a closed port get time for their last bytes, and stay if it opens again. */
   #resetConnectionsLater(origin: NodeId, port: number): void {
     setTimeout(() => {
-      const isOpenAgain = this.#back.get(port)?.origin === origin;
-      if (!isOpenAgain) this.#tunnels.resetPort(origin, port, true);
+      const isOpenAgain = this.#backPorts.get(port)?.origin === origin;
+      if (!isOpenAgain) this.#tunnels.resetPort(origin, port, { wereOffered: true });
     }, LAST_BYTES_MS).unref();
   }
 
   /** The ports that lead back from here to origins, each with the first of its jobs. */
   held(nameOf: (node: NodeId) => string): HeldPort[] {
-    return [...this.#back].flatMap(([port, { origin, jobs }]) =>
+    return [...this.#backPorts].flatMap(([port, { origin, jobs }]) =>
       [...jobs].slice(0, 1).map((job) => ({ port, job, leadsTo: nameOf(origin), isOwn: false })),
     );
   }
 
   /** The jobs for which a port leads back from here to their origin. */
   jobsLedBackAt(port: number): JobId[] {
-    return [...(this.#back.get(port)?.jobs ?? [])];
+    return [...(this.#backPorts.get(port)?.jobs ?? [])];
   }
 
   /**
@@ -201,7 +201,7 @@ export class ExecutorPorts {
 
         const wanted = isRefused ? [] : one.back;
         // An earlier daemon has started this job, and its ports were closed with that daemon.
-        if (wanted.length > 0 && !this.#served.has(job))
+        if (wanted.length > 0 && !this.#jobsWithTriedPorts.has(job))
           await this.openBackPorts(origin, job, wanted);
         const back = this.#keepOnlyBackPorts(job, wanted);
 
@@ -222,8 +222,8 @@ export class ExecutorPorts {
    * @returns those of the wanted ones that are open for it
    */
   #keepOnlyBackPorts(job: JobId, wanted: readonly number[]): number[] {
-    for (const [port, { jobs }] of this.#back) if (!wanted.includes(port)) jobs.delete(job);
-    return wanted.filter((port) => this.#back.get(port)?.jobs.has(job) === true);
+    for (const [port, { jobs }] of this.#backPorts) if (!wanted.includes(port)) jobs.delete(job);
+    return wanted.filter((port) => this.#backPorts.get(port)?.jobs.has(job) === true);
   }
 
   /** The one port that a job of `ports open` forwards, or else those on which the job listens. */
@@ -235,7 +235,7 @@ export class ExecutorPorts {
   stop(): void {
     this.#isStopped = true;
     clearTimeout(this.#nextScan);
-    for (const job of this.#served) this.ended(job);
+    for (const job of this.#jobsWithTriedPorts) this.ended(job);
   }
 
   /**
@@ -270,7 +270,7 @@ export class ExecutorPorts {
     const close = await listenOnLoopback(port, onSocket, this.#options.log);
     if (close === null) return null;
     const back = { origin, jobs, close };
-    this.#back.set(port, back);
+    this.#backPorts.set(port, back);
     return back;
   }
 
@@ -300,10 +300,10 @@ export class ExecutorPorts {
   }
 
   #closeUnused(): void {
-    for (const [port, { jobs, close }] of this.#back) {
+    for (const [port, { jobs, close }] of this.#backPorts) {
       if (jobs.size > 0) continue;
       close();
-      this.#back.delete(port);
+      this.#backPorts.delete(port);
     }
   }
 }

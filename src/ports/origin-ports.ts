@@ -69,7 +69,7 @@ interface Watched extends RemoteJob {
   /**
    * The ports that the executor forwards to this machine for the job, according to its last report.
    */
-  backPorts: readonly number[];
+  confirmedBack: readonly number[];
   /** The notice about ports that the executor does not forward; null while there are none. */
   withheld: string | null;
 }
@@ -109,7 +109,7 @@ export class OriginPorts {
       opened: new Map(),
       closed: new Set(),
       notified: new Map(),
-      backPorts: [],
+      confirmedBack: [],
       withheld: null,
     });
     if (this.#timer === null) this.#timer = setTimeout(this.#poll, POLL_MS_MIN).unref();
@@ -132,7 +132,8 @@ export class OriginPorts {
    */
   #resetBackTunnels({ node, back }: RemoteJob): void {
     for (const port of back)
-      if (this.admit({ node, port }) === null) this.#tunnels.resetPort(node, port, false);
+      if (this.admit({ node, port }) === null)
+        this.#tunnels.resetPort(node, port, { wereOffered: false });
   }
 
   stop(): void {
@@ -159,8 +160,8 @@ export class OriginPorts {
   }
 
   /**
-   * Whether a job on `node` finds its server at this port without a way back: it runs there, or
-   * that is this machine.
+   * Whether a job on `node` finds its server at this port without a way back: the server runs on
+   * `node`, or `node` is this machine.
    */
   isServedAt(node: NodeId, job: JobId, port: number): boolean {
     const isOwn = this.#jobs.get(job)?.opened.has(port) === true;
@@ -178,8 +179,8 @@ export class OriginPorts {
 
   /** The ports that another node leads back here. */
   heldThere(node: NodeId): HeldPort[] {
-    return this.#jobsOn(node).flatMap(({ job, backPorts }) =>
-      backPorts.map((port) => ({ port, job, leadsTo: 'this machine', isOwn: true })),
+    return this.#jobsOn(node).flatMap(({ job, confirmedBack }) =>
+      confirmedBack.map((port) => ({ port, job, leadsTo: 'this machine', isOwn: true })),
     );
   }
 
@@ -187,11 +188,11 @@ export class OriginPorts {
    * Answers the request `ports`.
    * @throws MeshError `bad_argument` if the port to close is not open
    */
-  report(close: number | undefined, commandOf: (job: JobId) => string): ApiResults['ports'] {
-    if (close === undefined) return { ports: this.#list(commandOf) };
+  report(portToClose: number | undefined, commandOf: (job: JobId) => string): ApiResults['ports'] {
+    if (portToClose === undefined) return { ports: this.#list(commandOf) };
 
-    const closed = this.#list(commandOf).filter(({ port }) => port === close);
-    this.#close(close, closed);
+    const closed = this.#list(commandOf).filter(({ port }) => port === portToClose);
+    this.#close(portToClose, closed);
     return { ports: this.#list(commandOf), closed };
   }
 
@@ -222,10 +223,10 @@ export class OriginPorts {
       const watched = this.#jobs.get(job);
       if (watched === undefined) continue;
       watched.closed.add(there);
-      watched.backPorts = watched.backPorts.filter((one) => one !== there);
+      watched.confirmedBack = watched.confirmedBack.filter((one) => one !== there);
       watched.opened.get(there)?.close();
       watched.opened.delete(there);
-      this.#tunnels.resetPort(watched.node, there, leads === 'there');
+      this.#tunnels.resetPort(watched.node, there, { wereOffered: leads === 'there' });
     }
   }
 
@@ -259,7 +260,9 @@ export class OriginPorts {
   }
 
   async #applyReport(watched: Watched, report: ReportOfJob | undefined): Promise<void> {
-    watched.backPorts = wantedBackPortsOf(watched).filter((port) => report?.back.includes(port));
+    watched.confirmedBack = wantedBackPortsOf(watched).filter((port) =>
+      report?.back.includes(port),
+    );
 
     const isWanted = (port: number): boolean =>
       watched.comeHere || port === watched.forward?.port_there;
@@ -343,11 +346,11 @@ const pollPauseMsFor = ({ sinceMs }: Watched): number =>
 const wantedBackPortsOf = ({ back, closed }: Watched): number[] =>
   back.filter((port) => !closed.has(port));
 
-function openPortsOf({ name: node, opened, backPorts }: Watched): JobPort[] {
+function openPortsOf({ name: node, opened, confirmedBack }: Watched): JobPort[] {
   const leadingThere = [...opened].flatMap(([there, here]): JobPort[] =>
     here === null ? [] : [{ port: here.port, port_there: there, node, leads: 'there' }],
   );
-  const leadingHere = backPorts.map((port): JobPort => ({
+  const leadingHere = confirmedBack.map((port): JobPort => ({
     port,
     port_there: port,
     node,

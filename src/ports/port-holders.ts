@@ -55,7 +55,7 @@ export class PortHolders {
     const mayBeOfJob = hadJobs || running().length > 0;
 
     const holders = new Map<number, Holder>();
-    const unknown = new Map<number, string>();
+    const socketsToSearch = new Map<number, string>();
     for (const port of ports) {
       const socket = sockets.get(port);
       if (socket === undefined) {
@@ -63,13 +63,13 @@ export class PortHolders {
         continue;
       }
       const tunnel = tunnelAt(port) ?? tunnelsBefore.get(port);
-      const known = tunnel ?? (mayBeOfJob ? this.#remembered(port, socket) : holderOf([]));
-      if (known === null) unknown.set(port, socket);
-      else holders.set(port, known);
+      const holder = tunnel ?? (mayBeOfJob ? this.#remembered(port, socket) : holderOf([]));
+      if (holder === null) socketsToSearch.set(port, socket);
+      else holders.set(port, holder);
     }
-    if (unknown.size === 0) return holders;
+    if (socketsToSearch.size === 0) return holders;
 
-    const found = await this.#find(unknown);
+    const found = await this.#find(socketsToSearch);
     return new Map([...holders, ...found]);
   }
 

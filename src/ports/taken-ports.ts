@@ -117,6 +117,7 @@ export class TakenPorts {
 
 /** Whether a command has the port's number, other than in an address to connect to. */
 function mayListenOn(command: string, port: number): boolean {
-  const isClient = localPortsInWords('', [command], false).some((named) => named.port === port);
+  const connectedTo = localPortsInWords('', [command], false);
+  const isClient = connectedTo.some((named) => named.port === port);
   return !isClient && new RegExp(String.raw`(?<![\w.])${port}(?![\w.])`).test(command);
 }

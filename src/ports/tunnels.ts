@@ -89,16 +89,16 @@ export class Tunnels {
   }
 
   receive(node: NodeId, message: TunnelMessageOf<'port.connect' | 'port.done'>): void {
-    const known = this.#byNode.get(node)?.get(message.id);
-    if (message.t === 'port.done') return known?.tunnel.onDone(message.is_whole);
+    const existing = this.#byNode.get(node)?.get(message.id);
+    if (message.t === 'port.done') return existing?.tunnel.onDone(message.is_whole);
 
     const link = this.linkTo(node);
     if (link === null) return;
 
     const { id, forth, back, received } = message;
     const canOpenStreams = link.mux.canOpen([forth, back]);
-    const isNew = known === undefined && received === null;
-    const entry = isNew && canOpenStreams ? this.#connectIfAdmitted(node, message) : known;
+    const isNew = existing === undefined && received === null;
+    const entry = isNew && canOpenStreams ? this.#connectIfAdmitted(node, message) : existing;
 
     if (entry === undefined) link.send({ t: 'port.done', id, is_whole: false });
     else if (canOpenStreams) entry.tunnel.answer(link.mux, back, forth, received ?? 0);
@@ -129,7 +129,7 @@ export class Tunnels {
    * @param wereOffered true for those that were accepted here, whose server is there; false for the
    *   opposite
    */
-  resetPort(node: NodeId, port: number, wereOffered: boolean): void {
+  resetPort(node: NodeId, port: number, { wereOffered }: { wereOffered: boolean }): void {
     for (const entry of this.#byNode.get(node)?.values() ?? [])
       if (entry.port === port && (entry.offeredFor !== null) === wereOffered) entry.tunnel.reset();
   }

@@ -60,25 +60,25 @@ export class UsersServers {
     if (holder.jobs.some((job) => ancestors.includes(job))) return true;
     if (holder.kind === 'way back') return false;
 
-    const serves = await Promise.all(holder.jobs.map((job) => this.#serves(job, asking)));
-    return serves.includes(true);
+    const verdicts = await Promise.all(holder.jobs.map((job) => this.#offersServers(job, asking)));
+    return verdicts.includes(true);
   }
 
-  async #serves(job: JobId, { spec }: AskingJob): Promise<boolean> {
+  async #offersServers(job: JobId, { spec }: AskingJob): Promise<boolean> {
     const { lists, knownJob, shownCommand } = this.#options;
-    const known = knownJob(job);
-    if (known === null) return false;
+    const holdingJob = knownJob(job);
+    if (holdingJob === null) return false;
 
     const reader = new SmallFileReader();
-    const scripts = new Map(Object.entries(await readScripts(known.cwd, reader)));
+    const scripts = new Map(Object.entries(await readScripts(holdingJob.cwd, reader)));
     const classified = classify(
-      { kind: 'line', line: known.command },
+      { kind: 'line', line: holdingJob.command },
       { lists, scripts: (name) => scripts.get(name) ?? null },
     );
     const isTwin =
-      known.command === shownCommand(spec.command) &&
-      (await placeOf(known.cwd, reader)) === (await placeOf(spec.cwd, reader));
-    return !hasPrivatePorts({ ...known, classified, isTwin });
+      holdingJob.command === shownCommand(spec.command) &&
+      (await placeOf(holdingJob.cwd, reader)) === (await placeOf(spec.cwd, reader));
+    return !hasPrivatePorts({ ...holdingJob, classified, isTwin });
   }
 }
 

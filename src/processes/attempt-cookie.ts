@@ -31,5 +31,6 @@ export function carriesCookie(environment: string, { job, attempt }: AttemptKey)
   // In a group (batch items that travel as one job), each item has its own id in the cookie.
   const [, id = ''] = JOB_ENTRY.exec(environment) ?? [];
   const isOfJob = id === job || (isJobId(id) && groupIdOf(id) === job);
-  return isOfJob && !environment.includes(`\0${ATTEMPT_VARIABLE}=${job}.`);
+  const signOfLaterAttempt = `\0${ATTEMPT_VARIABLE}=${job}.`;
+  return isOfJob && !environment.includes(signOfLaterAttempt);
 }

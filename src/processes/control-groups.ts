@@ -202,7 +202,7 @@ export function leaveJobGroup(log: Logger): void {
 }
 
 const HASH_CHARS = 12;
-/** A path through a base cgroup into an attempt's. Its group is the cgroup above the base. */
+/** A path through a base cgroup into an attempt's. It captures the cgroup above the base. */
 const OF_A_JOB = /^(.*?)\/meshwork-[0-9a-f]{12}\/[^/]+(?:\/|$)/;
 
 /**
@@ -227,18 +227,18 @@ export const ownGroup = (): string | null =>
  * Finds a process's cgroup v2 folder, given its /proc files `mountinfo` (proc(5)) and `cgroup`
  * (cgroups(7)).
  */
-export function groupFolder(mountinfo: string, groups: string): string | null {
-  const own = /^0::(.*)$/m.exec(groups)?.[1];
+export function groupFolder(mountinfo: string, cgroupText: string): string | null {
+  const groupPath = /^0::(.*)$/m.exec(cgroupText)?.[1];
   // The path begins with `/..` if the group lies outside of this cgroup namespace.
-  if (own === undefined || own.split('/').includes('..')) return null;
+  if (groupPath === undefined || groupPath.split('/').includes('..')) return null;
   for (const line of mountinfo.split('\n')) {
     const [mountFields = '', fileSystem = ''] = line.split(' - ');
-    const [, , , root = '', mount = ''] = mountFields.split(' ').map(unescaped);
-    if (!fileSystem.startsWith('cgroup2 ') || mount === '') continue;
+    const [, , , mountedPart = '', mountPoint = ''] = mountFields.split(' ').map(unescaped);
+    if (!fileSystem.startsWith('cgroup2 ') || mountPoint === '') continue;
     // In a container that shares the host's cgroup namespace, only a part of the tree is mounted.
-    const prefix = root === '/' ? '' : root;
-    if (own === prefix || own.startsWith(`${prefix}/`))
-      return path.join(mount, own.slice(prefix.length));
+    const prefix = mountedPart === '/' ? '' : mountedPart;
+    if (groupPath === prefix || groupPath.startsWith(`${prefix}/`))
+      return path.join(mountPoint, groupPath.slice(prefix.length));
   }
   return null;
 }

@@ -12,6 +12,9 @@ import {
 } from '../protocol/streams/framing.ts';
 import { StreamMux } from '../protocol/streams/stream-mux.ts';
 
+/** The byte that names a frame's channel counts towards FRAME_BYTES_MAX. */
+const CHANNEL_BYTES = 1;
+
 export interface FrameSocketHandlers {
   /**
    * Gets one control message, not parsed yet. If it returns a text, that is an error, and the
@@ -59,7 +62,7 @@ export class FrameSocket {
   /** Sends a control message. Returns false only if the message is too large. */
   sendControl(message: unknown): boolean {
     const body = Buffer.from(JSON.stringify(message), 'utf8');
-    if (body.byteLength + 1 > FRAME_BYTES_MAX) return false;
+    if (body.byteLength + CHANNEL_BYTES > FRAME_BYTES_MAX) return false;
     this.#write(CHANNEL_CONTROL, [body]);
     return true;
   }

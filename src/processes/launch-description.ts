@@ -112,11 +112,11 @@ function behindShell(program: Program, first: readonly string[], env: RunnerRun[
  * synchronous.
  */
 function withUmask<T>(umask: number, fork: () => T): T {
-  const own = process.umask(umask);
+  const umaskBefore = process.umask(umask);
   try {
     return fork();
   } finally {
-    process.umask(own);
+    process.umask(umaskBefore);
   }
 }
 
@@ -149,8 +149,9 @@ async function asUser(
   mode: StartMode,
 ): Promise<Executable | NotStarted> {
   const ownUid = process.geteuid?.() ?? 0;
-  if (user === null || (user.uid === ownUid && ownUid !== 0)) return { ...program, env, ids: null };
-  if (ownUid !== 0) {
+  const isRoot = ownUid === 0;
+  if (user === null || (user.uid === ownUid && !isRoot)) return { ...program, env, ids: null };
+  if (!isRoot) {
     return failed(
       `this daemon is not root, so it cannot run commands as user ${user.uid}. Nothing was run.`,
     );
@@ -204,9 +205,13 @@ async function throughSetpriv(
  * `name`.
  */
 async function envCallFor(env: RunnerRun['env'], name: string): Promise<readonly string[] | null> {
-  const settings = Object.entries(env).filter(([variable]) => LOADER_VARIABLE.test(variable));
-  if (settings.length === 0) return [];
-  const setter = await lookUpCommand('env', process.env['PATH'], '/');
-  if (setter.kind !== 'found' || name.includes('=')) return null;
-  return [setter.file, '--', ...settings.map(([variable, value]) => `${variable}=${value}`)];
+  const loaderEntries = Object.entries(env).filter(([variable]) => LOADER_VARIABLE.test(variable));
+  if (loaderEntries.length === 0) return [];
+  const envProgram = await lookUpCommand('env', process.env['PATH'], '/');
+  if (envProgram.kind !== 'found' || name.includes('=')) return null;
+  return [
+    envProgram.file,
+    '--',
+    ...loaderEntries.map(([variable, value]) => `${variable}=${value}`),
+  ];
 }

@@ -57,7 +57,7 @@ export class PipePool {
    * Index of the entry of RECIPES in use. It is past the end once all have failed, and on systems
    * without /proc.
    */
-  #recipe = system.hasProc ? 0 : RECIPES.length;
+  #recipeIndex = system.hasProc ? 0 : RECIPES.length;
   #failures = 0;
   #making: Promise<void> | null = null;
 
@@ -79,7 +79,7 @@ export class PipePool {
   }
 
   #needsMore(count: number): boolean {
-    return this.#pipes.length < count && this.#recipe < RECIPES.length;
+    return this.#pipes.length < count && this.#recipeIndex < RECIPES.length;
   }
 
   /** All callers wait for one batch. Never rejects. */
@@ -88,7 +88,7 @@ export class PipePool {
   }
 
   async #tryRecipe(): Promise<void> {
-    const recipe = RECIPES[this.#recipe];
+    const recipe = RECIPES[this.#recipeIndex];
     if (recipe === undefined) return;
     try {
       this.#pipes.push(...(await makeBatch(recipe)));
@@ -96,7 +96,7 @@ export class PipePool {
     } catch (error) {
       this.#log.warn('cannot make pipes', { shell: recipe.shell, error: messageOf(error) });
       this.#failures += 1;
-      if (this.#failures % FAILURES_MAX === 0) this.#recipe += 1;
+      if (this.#failures % FAILURES_MAX === 0) this.#recipeIndex += 1;
     }
   }
 }

@@ -71,14 +71,14 @@ export function isServerOfView(pid: number, environment: string): boolean {
 export class ProcessTree {
   readonly #tree: JobTree;
   readonly #log: Logger;
-  readonly #group: ControlGroup | null;
+  readonly #cgroup: ControlGroup | null;
   /** The start tag of each process that a scan has found, by its pid. */
   readonly #known = new Map<number, string>();
   #lastTable: readonly ProcessRow[] = [];
 
-  constructor(tree: JobTree, group: ControlGroup | null, log: Logger) {
+  constructor(tree: JobTree, cgroup: ControlGroup | null, log: Logger) {
     this.#tree = tree;
-    this.#group = group;
+    this.#cgroup = cgroup;
     this.#log = log;
   }
 
@@ -87,7 +87,7 @@ export class ProcessTree {
    * `fromPid` to `toPid`.
    */
   async scan(fromPid?: number, toPid?: number): Promise<ProcessRow[]> {
-    const inCgroup = new Set(this.#group?.pids());
+    const inCgroup = new Set(this.#cgroup?.pids());
     // The process table is read last, so that it is fresh when its processes get signals.
     const [environmentOf, cookieFiles] = await Promise.all([
       system.environments(),
@@ -103,7 +103,7 @@ export class ProcessTree {
     const found = membersOf(this.#lastTable, this.#tree.leaderPid, this.#known, isOurs);
 
     const servers = this.#serversOfViewAmong(found, environmentOf);
-    for (const { pid } of servers) if (inCgroup.has(pid)) this.#group?.moveOut(pid);
+    for (const { pid } of servers) if (inCgroup.has(pid)) this.#cgroup?.moveOut(pid);
 
     const members = found.filter((row) => !servers.has(row));
     for (const row of members) this.#known.set(row.pid, row.startTag);
@@ -143,11 +143,11 @@ export class ProcessTree {
    * @returns the processes that are left
    */
   async waitUntilGone(
-    first: readonly ProcessRow[],
+    scanned: readonly ProcessRow[],
     withinMs: number,
     signals: readonly ('SIGTERM' | 'SIGCONT')[],
   ): Promise<ProcessRow[]> {
-    let members = [...first];
+    let members = [...scanned];
     let pollMs = POLL_MS_MIN;
     let waitedMs = 0;
     for (;;) {
@@ -174,14 +174,14 @@ export class ProcessTree {
    * Sends TERM, and CONT to wake stopped processes; after `graceMs` KILL.
    * @returns number of survivors
    */
-  async end(first: readonly ProcessRow[], graceMs: number): Promise<number> {
-    this.signal(first, 'SIGTERM');
-    this.signal(first, 'SIGCONT');
-    let members = await this.waitUntilGone(first, graceMs, ['SIGTERM', 'SIGCONT']);
+  async end(scanned: readonly ProcessRow[], graceMs: number): Promise<number> {
+    this.signal(scanned, 'SIGTERM');
+    this.signal(scanned, 'SIGCONT');
+    let members = await this.waitUntilGone(scanned, graceMs, ['SIGTERM', 'SIGCONT']);
 
     for (let round = 0; members.length > 0 && round < KILL_ROUNDS_MAX; round++) {
       this.signal(members, 'SIGKILL');
-      this.#group?.kill();
+      this.#cgroup?.kill();
       await pause(KILL_ROUND_MS);
       members = await this.scan();
     }
@@ -204,7 +204,7 @@ export class ProcessTree {
    */
   signalGroup(signal: 'SIGINT' | 'SIGHUP' | 'SIGKILL' | 'SIGSTOP' | 'SIGCONT'): void {
     if (this.#tree.leaderPid !== null) this.#kill(-this.#tree.leaderPid, signal);
-    if (signal === 'SIGKILL') this.#group?.kill();
+    if (signal === 'SIGKILL') this.#cgroup?.kill();
   }
 
   #kill(target: number, signal: NodeJS.Signals): void {

@@ -46,6 +46,7 @@ export class ProgramFinder {
     const lostLink = await whyNotLinked(order.links ?? []);
     if (lostLink !== null) return failed(lostLink);
 
+    // If a program is remembered, an earlier item has checked the directory.
     const badDirectory = this.remembersPrograms ? null : await cwdProblem(order.cwd);
     if (badDirectory !== null) return failed(badDirectory);
 

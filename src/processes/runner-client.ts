@@ -103,7 +103,7 @@ export interface ClientOptions {
 
 /** An attempt whose end has not been reported to a handler yet. */
 interface OpenAttempt {
-  readonly name: AttemptKey;
+  readonly key: AttemptKey;
   /** Null for an attempt of an earlier daemon that was not adopted yet. */
   handlers: RunHandlers | null;
   /** Set if the attempt ended before it was adopted. */
@@ -142,7 +142,7 @@ export class RunnerClient {
   #isReleased = false;
   #state: ConnectionState = 'alive';
   #deathMessage = '';
-  #onDied: ((message: string) => void)[] = [];
+  #deathListeners: ((message: string) => void)[] = [];
   #onIdle: (() => void) | null = null;
 
   /** @param onReady called once, with null or the reason why the runner can't be used */
@@ -176,8 +176,8 @@ export class RunnerClient {
   }
 
   /** Sends the runner the secret from the file `runner.key`. */
-  authenticate(key: string): void {
-    this.#send({ t: 'runner.connect', key });
+  authenticate(secret: string): void {
+    this.#send({ t: 'runner.connect', key: secret });
   }
 
   refuse(message: string): void {
@@ -189,18 +189,18 @@ export class RunnerClient {
    * with none.
    */
   run(request: RunRequest, handlers: RunHandlers): void {
-    const name = attemptKey(request);
+    const key = attemptKey(request);
     const reportNotRun = (message: string): void =>
       endUnstarted(this.mux, request, handlers, message);
     if (this.#state !== 'alive') return reportNotRun(NOT_ALIVE);
-    if (this.#open.has(attemptName(name))) return reportNotRun('this attempt is running already.');
+    if (this.#open.has(attemptName(key))) return reportNotRun('this attempt is running already.');
 
-    this.#open.set(attemptName(name), { name, handlers, result: null, reportNotRun });
+    this.#open.set(attemptName(key), { key, handlers, result: null, reportNotRun });
     const { logBytesMax, contain = true } = this.#options;
     const fits = this.#send({ t: 'runner.run', log_bytes_max: logBytesMax, ...request, contain });
     if (fits) return;
 
-    this.#open.delete(attemptName(name));
+    this.#open.delete(attemptName(key));
     reportNotRun('the command and its environment exceed 1 MiB. Nothing was run.');
   }
 
@@ -208,15 +208,15 @@ export class RunnerClient {
    * Takes over an attempt from the list `kept`. `onEnded` is called at once if the attempt has
    * ended.
    */
-  adopt(name: AttemptKey, handlers: RunHandlers): void {
-    const open = this.#open.get(attemptName(name));
+  adopt(key: AttemptKey, handlers: RunHandlers): void {
+    const open = this.#open.get(attemptName(key));
     const end = (result: RunResult): void => void setImmediate(() => handlers.onEnded(result));
     if (open === undefined || open.handlers !== null)
       return end(emptyResult({ kind: 'unknown', message: 'the runner has no such attempt' }));
 
     open.handlers = handlers;
     if (open.result === null) return;
-    this.#open.delete(attemptName(name));
+    this.#open.delete(attemptName(key));
     end(open.result);
   }
 
@@ -249,16 +249,16 @@ export class RunnerClient {
    * not notice: stdin stays open, and output is kept for the next `read`, with the last 2 ×
    * STREAM_CREDIT_BYTES_MAX bytes sent.
    */
-  park(name: AttemptKey): void {
-    this.#send({ t: 'runner.park', ...attemptKey(name) });
+  park(key: AttemptKey): void {
+    this.#send({ t: 'runner.park', ...attemptKey(key) });
   }
 
   /**
    * Moves the attempt to the background. From now on the command never waits for its
    * output's readers.
    */
-  detach(name: AttemptKey): void {
-    this.#send({ t: 'runner.detach', ...attemptKey(name) });
+  detach(key: AttemptKey): void {
+    this.#send({ t: 'runner.detach', ...attemptKey(key) });
   }
 
   /**
@@ -266,21 +266,21 @@ export class RunnerClient {
    * number of bytes that had arrived, from which the sender goes on; null if stdin is closed, or
    * the attempt has ended or is unknown.
    */
-  resumeStdin(name: AttemptKey, streamId: number, onOffset: (bytes: number | null) => void): void {
+  resumeStdin(key: AttemptKey, streamId: number, onOffset: (bytes: number | null) => void): void {
     if (this.#state !== 'alive') return void setImmediate(() => onOffset(null));
     this.#stdinResumptions.add(streamId, null, this.#unlessReleased(onOffset));
-    this.#send({ t: 'runner.resume_stdin', ...attemptKey(name), stream_id: streamId });
+    this.#send({ t: 'runner.resume_stdin', ...attemptKey(key), stream_id: streamId });
   }
 
-  resize(name: AttemptKey, size: TerminalSize): void {
-    this.#send({ t: 'runner.resize', ...attemptKey(name), size });
+  resize(key: AttemptKey, size: TerminalSize): void {
+    this.#send({ t: 'runner.resize', ...attemptKey(key), size });
   }
 
   /** Does what `attach` or Ctrl-Z ask for. Never rejects. */
-  steer(name: AttemptKey, steering: Steering): Promise<SteerEnd> {
+  steer(key: AttemptKey, steering: Steering): Promise<SteerEnd> {
     if (this.#state !== 'alive') return Promise.resolve('ended');
     const id = ++this.#lastSteerId;
-    this.#send({ t: 'runner.steer', ...attemptKey(name), id, steering });
+    this.#send({ t: 'runner.steer', ...attemptKey(key), id, steering });
     return this.#steers.wait(id, null);
   }
 
@@ -299,15 +299,15 @@ export class RunnerClient {
   /**
    * Lets the runner forget a result that is on the daemon's disk. It keeps the output until `drop`.
    */
-  acknowledge(name: AttemptKey): void {
-    const open = this.#open.get(attemptName(name));
-    if (open !== undefined && open.result !== null) this.#open.delete(attemptName(name));
-    this.#send({ t: 'runner.acknowledge', ...attemptKey(name) });
+  acknowledge(key: AttemptKey): void {
+    const open = this.#open.get(attemptName(key));
+    if (open !== undefined && open.result !== null) this.#open.delete(attemptName(key));
+    this.#send({ t: 'runner.acknowledge', ...attemptKey(key) });
   }
 
   /** Removes the output of an ended attempt, and forgets its result. */
-  drop(name: AttemptKey): void {
-    this.#send({ t: 'runner.drop', ...attemptKey(name) });
+  drop(key: AttemptKey): void {
+    this.#send({ t: 'runner.drop', ...attemptKey(key) });
   }
 
   /**
@@ -316,7 +316,7 @@ export class RunnerClient {
    */
   onDied(callback: (message: string) => void): void {
     if (this.#state === 'dead') callback(this.#deathMessage);
-    else this.#onDied.push(callback);
+    else this.#deathListeners.push(callback);
   }
 
   /**
@@ -402,9 +402,9 @@ export class RunnerClient {
 
     const kept = keptAttemptOf(message);
     this.kept.push(kept);
-    const name = attemptKey(kept);
+    const key = attemptKey(kept);
     const result = kept.kind === 'ended' ? kept.result : null;
-    this.#open.set(attemptName(name), { name, handlers: null, result, reportNotRun: null });
+    this.#open.set(attemptName(key), { key, handlers: null, result, reportNotRun: null });
     return null;
   }
 
@@ -439,8 +439,8 @@ export class RunnerClient {
     }
   }
 
-  #onStarted(name: AttemptKey, pid: number | null): null {
-    const open = this.#open.get(attemptName(name));
+  #onStarted(key: AttemptKey, pid: number | null): null {
+    const open = this.#open.get(attemptName(key));
     if (open === undefined) return null;
     open.reportNotRun = null;
     open.handlers?.onStarted(pid);
@@ -516,7 +516,7 @@ export class RunnerClient {
     await this.#endAttempts(this.#deathMessage);
 
     this.#state = 'dead';
-    for (const callback of this.#onDied.splice(0)) callback(this.#deathMessage);
+    for (const callback of this.#deathListeners.splice(0)) callback(this.#deathMessage);
   }
 
   /**
@@ -528,9 +528,9 @@ export class RunnerClient {
     this.#open.clear();
     this.#settleRequests();
     const { socketPath, log } = this.#options;
-    const names = running.map(({ name }) => name);
+    const keys = running.map(({ key }) => key);
     try {
-      if (names.length > 0) await killTrees(names, leftoverGroups(dirname(socketPath), log), log);
+      if (keys.length > 0) await killTrees(keys, leftoverGroups(dirname(socketPath), log), log);
     } catch (error) {
       log.error('cannot end the trees of a lost runner', { error: messageOf(error) });
     }
@@ -541,11 +541,11 @@ export class RunnerClient {
 }
 
 function keptAttemptOf(message: FromRunnerOf<'runner.kept' | 'runner.ended'>): KeptAttempt {
-  const name = attemptKey(message);
+  const key = attemptKey(message);
   if (message.t === 'runner.ended')
-    return { ...name, kind: 'ended', result: runResultSchema.parse(message) };
+    return { ...key, kind: 'ended', result: runResultSchema.parse(message) };
   const { durable: isBackground, stdin_bytes: stdinBytes } = message;
-  return { ...name, kind: 'running', isBackground, stdinBytes };
+  return { ...key, kind: 'running', isBackground, stdinBytes };
 }
 
 /** Reports an attempt that was not run, and ends its streams. Both happen asynchronously. */

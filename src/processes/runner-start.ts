@@ -139,12 +139,12 @@ async function handshake(
   // The runner writes the key before it opens the socket.
   const key = readFileSync(path.join(path.dirname(options.socketPath), 'runner.key'), 'utf8');
   return new Promise((resolve, reject) => {
-    const late = deadline(
+    const answerTimer = deadline(
       () => client.refuse(`${withinMs / 1000} s passed without an answer`),
       withinMs,
     );
     const client = new RunnerClient(socket, runner, options, (problem) => {
-      clearTimeout(late);
+      clearTimeout(answerTimer);
       if (problem === null) resolve(client);
       else reject(new Error(problem));
     });

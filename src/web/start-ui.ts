@@ -87,7 +87,7 @@ function makeFolderForBrowser(): string {
 }
 
 function openInBrowser(file: string, onFailure: (why: string) => void): void {
-  const program = process.env['BROWSER']?.split(':')[0] || system.opensFiles;
+  const program = process.env['BROWSER']?.split(':')[0] || system.fileOpener;
   spawn(program, [file], { stdio: 'ignore', detached: true })
     .on('error', () => onFailure(`${program} can't be started`))
     .on('exit', (code) => code !== 0 && onFailure(`${program} has failed`))

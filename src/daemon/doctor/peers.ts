@@ -101,7 +101,7 @@ function clockFinding({ clock_ahead_ms: aheadMs }: PeerFindings): Finding {
   if (aheadMs === null) return pass('clock', 'is not told by its release');
   if (Math.abs(aheadMs) <= CLOCK_MS_MAX) return pass('clock', 'agrees with this machine');
   const found = `is ${formatDuration(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} this machine's: builds take old files for new ones. Set the clock of the one that is wrong`;
-  return fault('clock', found, system.setsClock);
+  return fault('clock', found, system.clockSyncCommand);
 }
 
 /** Reports the peer's load. An overloaded peer passes the check, too. */

@@ -15,7 +15,7 @@ const REASON_CHARS_MAX = 500;
 export interface WakeLockOptions {
   readonly log: Logger;
   /** The program, with its arguments, that prevents sleep. By default it is that of this system. */
-  readonly words?: System['keepsAwake'];
+  readonly words?: System['keepAwakeCommand'];
   readonly path?: string | undefined;
   readonly nowMs?: () => number;
 }
@@ -47,7 +47,7 @@ export class WakeLock {
   }
 
   #start(): void {
-    const { words = system.keepsAwake, path = process.env['PATH'] } = this.#options;
+    const { words = system.keepAwakeCommand, path = process.env['PATH'] } = this.#options;
     // `cat` exits when its stdin closes, which also happens if this process dies.
     const [program, ...args] = [...words, 'cat'];
     const child = spawn(program, args, {

@@ -43,12 +43,13 @@ export function stablePath(path: string, realPath = realPathOf): string {
  */
 export function lastingProgramPath(real: string, called: string): string {
   if (managerOf(real) !== PNPM) return real;
-  const [, folder, inside = ''] = PNPM_INSTALL.exec(called) ?? [];
-  if (folder === undefined) return stablePath(real);
-  const entries = ifThere(() => readdirSync(folder, { withFileTypes: true }), NO_ACCESS) ?? [];
+  const [, installsFolder, pathInInstall = ''] = PNPM_INSTALL.exec(called) ?? [];
+  if (installsFolder === undefined) return stablePath(real);
+  const entries =
+    ifThere(() => readdirSync(installsFolder, { withFileTypes: true }), NO_ACCESS) ?? [];
   const links = entries
     .filter((entry) => entry.isSymbolicLink())
-    .map(({ name }) => join(folder, name, inside));
+    .map(({ name }) => join(installsFolder, name, pathInInstall));
   return links.find((link) => realPathOf(link) === real) ?? real;
 }
 

@@ -26,9 +26,9 @@ const BY_SCOPE = {
 
 /** The place for units of administrators, or of the user (systemd.unit(5)). */
 function unitFile(name: string, scope: ServiceScope): string {
-  const own = process.env['XDG_CONFIG_HOME'] || join(homedir(), '.config');
+  const configHome = process.env['XDG_CONFIG_HOME'] || join(homedir(), '.config');
   return join(
-    scope === 'system' ? '/etc/systemd/system' : join(own, 'systemd/user'),
+    scope === 'system' ? '/etc/systemd/system' : join(configHome, 'systemd/user'),
     `${name}.service`,
   );
 }
@@ -134,10 +134,10 @@ export class Systemd implements ServiceHost {
   }
 
   #systemctl(...args: readonly string[]): Promise<ProgramEnd> {
-    const scope = this.#scope === 'user' ? ['--user'] : [];
+    const scopeOption = this.#scope === 'user' ? ['--user'] : [];
     return runManager(
       'systemctl',
-      [...scope, '--no-ask-password', ...args],
+      [...scopeOption, '--no-ask-password', ...args],
       managerEnvironment(this.#scope),
     );
   }
@@ -154,7 +154,7 @@ const quotedForUnit = (text: string): string =>
  * Quotes an argument of ExecStart. `$` is doubled, since in command lines, and only there, it
  * begins a variable.
  */
-const word = (text: string): string => quotedForUnit(text).replaceAll('$', '$$$$');
+const quotedArgument = (text: string): string => quotedForUnit(text).replaceAll('$', '$$$$');
 
 export function systemdUnit(
   { words, env, home }: ServiceCommand,
@@ -177,7 +177,7 @@ export function systemdUnit(
     '',
     '[Service]',
     'Type=exec',
-    `ExecStart=${words.map(word).join(' ')}`,
+    `ExecStart=${words.map(quotedArgument).join(' ')}`,
     ...variables,
     ...serviceLines,
     'WorkingDirectory=/',

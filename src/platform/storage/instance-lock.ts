@@ -16,24 +16,24 @@ export type LockResult =
 export function takeLock(file: string): LockResult {
   const self = system.process(process.pid);
   const content = `${process.pid} ${self?.startTag ?? ''}\n`;
-  const mine = `${file}.${process.pid}`;
+  const draft = `${file}.${process.pid}`;
   const release = (): void =>
     void ifThere(() => readFileSync(file, 'utf8') === content && unlinkSync(file));
-  writeFileSync(mine, content, { mode: 0o600 });
+  writeFileSync(draft, content, { mode: 0o600 });
   try {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       // The file is written under another name and then hard-linked, so it appears with its whole
       // content.
-      if (tryLink(mine, file)) return { ok: true, release };
-      const found = readIfThere(file);
-      if (found === null) continue;
-      const holder = livingHolder(found);
+      if (tryLink(draft, file)) return { ok: true, release };
+      const foundContent = readIfThere(file);
+      if (foundContent === null) continue;
+      const holder = livingHolder(foundContent);
       if (holder !== null) return { ok: false, holder };
-      removeStale(file, `${mine}.stale`, found);
+      removeStale(file, `${draft}.stale`, foundContent);
     }
     throw new Error(`cannot take the lock ${file}`);
   } finally {
-    unlinkSync(mine);
+    unlinkSync(draft);
   }
 }
 

@@ -71,16 +71,18 @@ function decodeLine(line: Buffer): { entries: unknown[]; what: string | null; wh
   let wholeBytes = 0;
   for (let index = 0; index < starts.length; index += 1) {
     const from = starts[index] ?? 0;
+    // A record ends one byte before the next header: there its newline has been damaged.
     const ends = [...starts.slice(index + 1).map((start) => start - 1), line.byteLength];
-    const taken = ends.findIndex((end) => recordOf(line.subarray(from, end)) !== undefined);
-    const end = ends[taken];
+    const endIndex = ends.findIndex((end) => recordOf(line.subarray(from, end)) !== undefined);
+    const end = ends[endIndex];
     if (end === undefined) continue;
     entries.push(recordOf(line.subarray(from, end)));
     wholeBytes = end;
-    index += taken;
+    index += endIndex;
   }
-  const rest = entries.length === 0 ? '' : `; ${entries.length} of the records in it are whole`;
-  return { entries, what: `a record does not match its checksum${rest}`, wholeBytes };
+  const ofWholeRecords =
+    entries.length === 0 ? '' : `; ${entries.length} of the records in it are whole`;
+  return { entries, what: `a record does not match its checksum${ofWholeRecords}`, wholeBytes };
 }
 
 /** Undefined if the line is not exactly one intact record. */

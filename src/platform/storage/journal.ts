@@ -30,7 +30,7 @@ const REWRITE_SLICE_BYTES = MIB;
  * Records appended during a rewrite are copied in further passes. The last pass is synchronous, so
  * none can follow.
  */
-const REWRITE_ROUNDS_MAX = 4;
+const REWRITE_PASSES_MAX = 4;
 /** Command lines may contain secrets, so only the owner may read the file. */
 const FILE_MODE = 0o600;
 
@@ -192,22 +192,22 @@ class FileJournal {
       // In append mode, the record after one that was cut off follows without a gap.
       fd = openSync(temporary, 'ax', FILE_MODE);
       let bytes = await writeEntries(fd, entries);
-      for (let round = 1; this.#rewriteBacklog.length > 0 || round === 1; round += 1) {
+      for (let pass = 1; this.#rewriteBacklog.length > 0 || pass === 1; pass += 1) {
         bytes += writeWhole(fd, Buffer.concat(this.#rewriteBacklog.splice(0)));
-        if (round < REWRITE_ROUNDS_MAX) await forceToDisk(fd);
+        if (pass < REWRITE_PASSES_MAX) await forceToDisk(fd);
         else fsyncSync(fd);
       }
       // Nothing can be appended between the check above and this exchange, since no other code runs
       // in between.
       renameSync(temporary, this.#path);
-      const old = this.#fd;
+      const oldFd = this.#fd;
       this.#fd = fd;
       fd = null;
       this.bytes = bytes;
       this.#hasTornEnd = false;
       this.#synced = this.#appended;
       await Promise.allSettled([this.#syncing]);
-      closeSync(old);
+      closeSync(oldFd);
       flushPath(dirname(this.#path));
     } catch (error) {
       if (fd !== null) {
@@ -231,9 +231,9 @@ class FileJournal {
     const what = `the journal ${this.#path} cannot be written`;
     try {
       this.#cutTornEnd();
-    } catch (second) {
+    } catch (cutError) {
       return ioError(
-        `${what}, and what was written of the record cannot be cut off: ${messageOf(second)}`,
+        `${what}, and what was written of the record cannot be cut off: ${messageOf(cutError)}`,
         error,
       );
     }
@@ -247,11 +247,11 @@ class FileJournal {
  */
 async function writeEntries(fd: number, entries: readonly object[]): Promise<number> {
   let bytes = 0;
-  let pausedAt = 0;
+  let bytesAtPause = 0;
   for (const entry of entries) {
     bytes += writeWhole(fd, encodeEntry(entry));
-    if (bytes - pausedAt < REWRITE_SLICE_BYTES) continue;
-    pausedAt = bytes;
+    if (bytes - bytesAtPause < REWRITE_SLICE_BYTES) continue;
+    bytesAtPause = bytes;
     await nextTurn();
   }
   return bytes;

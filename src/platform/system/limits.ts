@@ -36,8 +36,8 @@ function reportedLimits(): Limits {
   };
   return Object.fromEntries(
     Object.entries(ULIMITS).map(([option, { reported }]) => {
-      const text = Object.entries(userLimits).find(([key]) => key.startsWith(reported))?.[1];
-      return [option, { soft: amountOf(text?.soft), hard: amountOf(text?.hard) }];
+      const limit = Object.entries(userLimits).find(([key]) => key.startsWith(reported))?.[1];
+      return [option, { soft: amountOf(limit?.soft), hard: amountOf(limit?.hard) }];
     }),
   );
 }

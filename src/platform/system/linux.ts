@@ -36,9 +36,9 @@ export class Linux implements System {
   readonly protectsOwnPrograms = false;
   readonly socketPathBytesMax = 107;
   readonly serviceManager = 'systemd';
-  readonly setsClock = 'sudo timedatectl set-ntp true';
-  readonly opensFiles = 'xdg-open';
-  readonly keepsAwake = [
+  readonly clockSyncCommand = 'sudo timedatectl set-ntp true';
+  readonly fileOpener = 'xdg-open';
+  readonly keepAwakeCommand = [
     'systemd-inhibit',
     '--what=sleep:idle',
     '--who=meshwork',

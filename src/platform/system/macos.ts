@@ -86,9 +86,9 @@ export class Macos implements System {
   readonly protectsOwnPrograms = true;
   readonly socketPathBytesMax = 103;
   readonly serviceManager = 'launchd';
-  readonly setsClock = 'sudo sntp -sS time.apple.com';
-  readonly opensFiles = 'open';
-  readonly keepsAwake = ['caffeinate', '-i', '-s'] as const;
+  readonly clockSyncCommand = 'sudo sntp -sS time.apple.com';
+  readonly fileOpener = 'open';
+  readonly keepAwakeCommand = ['caffeinate', '-i', '-s'] as const;
   readonly #pathOf: (program: string) => string;
   #nextTable: Promise<ProcessTable> | null = null;
   #cooldown: Promise<void> = Promise.resolve();
@@ -109,10 +109,10 @@ export class Macos implements System {
   }
 
   isStillRunning(pid: number, startTag: string): boolean {
-    const found = this.process(pid)?.startTag;
-    if (found === undefined || startTag.endsWith(' UTC')) return found === startTag;
+    const presentTag = this.process(pid)?.startTag;
+    if (presentTag === undefined || startTag.endsWith(' UTC')) return presentTag === startTag;
     // Earlier releases wrote the local time, and did not name its zone.
-    const apartMs = Math.abs(Date.parse(`${startTag} UTC`) - Date.parse(found));
+    const apartMs = Math.abs(Date.parse(`${startTag} UTC`) - Date.parse(presentTag));
     return apartMs <= ZONE_MS_MAX && apartMs % ZONE_STEP_MS === 0;
   }
 
@@ -179,8 +179,8 @@ export class Macos implements System {
     if (files.length === 0) return [];
     const paths = files.map(({ path }) => Buffer.from(path, 'latin1').toString());
     // For more paths, one list of all open files is quicker than lsof's search for each of them.
-    const named = paths.length > PATHS_PER_LSOF_MAX ? [] : ['--', ...paths];
-    const inodes = writtenInodesInLsof(this.#runLsof(named), query);
+    const pathArguments = paths.length > PATHS_PER_LSOF_MAX ? [] : ['--', ...paths];
+    const inodes = writtenInodesInLsof(this.#runLsof(pathArguments), query);
     return files.filter(({ stat }) => inodes.has(stat.ino));
   }
 
@@ -277,8 +277,8 @@ export class Macos implements System {
    * lsof ends with 1 whenever a file is not open, and complains of one that is gone. Anything else
    * is a failure.
    */
-  #runLsof(named: readonly string[]): string {
-    const args = [...LSOF_OPTIONS, '-F', 'fai', ...named];
+  #runLsof(pathArguments: readonly string[]): string {
+    const args = [...LSOF_OPTIONS, '-F', 'fai', ...pathArguments];
     const { status, signal, error, stdout, stderr } = spawnSync(
       this.#pathOf(LSOF),
       args,
@@ -288,9 +288,9 @@ export class Macos implements System {
     if (status === 0 || hasMissedFiles) return stdout;
 
     const why = error?.message ?? signal ?? (stderr.split('\n')[0] || `exit code ${status}`);
-    const left =
+    const consequence =
       'so files that a program may be writing were left as they are. Try again once it works';
-    throw new MeshError('io', `${LSOF} has failed (${why}), ${left}`);
+    throw new MeshError('io', `${LSOF} has failed (${why}), ${consequence}`);
   }
 
   /**
@@ -332,12 +332,12 @@ function tableIn(text: string): ProcessTable {
  */
 export function availableIn(vmStat: string, totalBytes: number): number | null {
   const figure = (pattern: RegExp): number => Number(pattern.exec(vmStat)?.[1] ?? Number.NaN);
-  const used =
+  const usedPages =
     figure(/Anonymous pages: +(\d+)/) -
     figure(/Pages purgeable: +(\d+)/) +
     figure(/Pages wired down: +(\d+)/) +
     figure(/Pages occupied by compressor: +(\d+)/);
-  const available = totalBytes - used * figure(/page size of (\d+) bytes/);
+  const available = totalBytes - usedPages * figure(/page size of (\d+) bytes/);
   return Number.isNaN(available) ? null : Math.max(0, available);
 }
 
@@ -362,6 +362,9 @@ function writtenInodesInLsof(text: string, query?: WriterQuery): ReadonlySet<num
   return inodes;
 }
 
+/** The line of lsof for a socket on localhost or on all addresses: its host and its port. */
+const LOCAL_ADDRESS_LINE = /^n(\*|127\.0\.0\.1|\[::1\]|\[::(?:ffff:)?127\.0\.0\.1\]):(\d+)$/;
+
 function listeningFamily(host: string, socketType: string): 'ipv4' | 'ipv6' | 'both' {
   if (host === '[::1]') return 'ipv6';
   return host === '*' && socketType === 'IPv6' ? 'both' : 'ipv4';
@@ -378,8 +381,7 @@ export function listenersInLsof(text: string): Listener[] {
   for (const line of text.split('\n')) {
     if (line.startsWith('p')) pid = Number(line.slice(1));
     else if (line.startsWith('t')) type = line.slice(1);
-    const [, host, port] =
-      /^n(\*|127\.0\.0\.1|\[::1\]|\[::(?:ffff:)?127\.0\.0\.1\]):(\d+)$/.exec(line) ?? [];
+    const [, host, port] = LOCAL_ADDRESS_LINE.exec(line) ?? [];
     if (host === undefined) continue;
     const on = listeningFamily(host, type);
     found.push({ pid, port: Number(port), on });

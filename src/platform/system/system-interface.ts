@@ -84,11 +84,11 @@ export interface System {
   readonly socketPathBytesMax: number;
   readonly serviceManager: 'systemd' | 'launchd';
   /** The command that a user can run to synchronise the clock. */
-  readonly setsClock: string;
+  readonly clockSyncCommand: string;
   /** The program that opens a file as a click on it would. */
-  readonly opensFiles: string;
+  readonly fileOpener: string;
   /** A program that keeps the machine awake while the command after these words runs. */
-  readonly keepsAwake: readonly [string, ...string[]];
+  readonly keepAwakeCommand: readonly [string, ...string[]];
 
   /**
    * Looks up one process; null if it is gone. On macOS this blocks while `ps` runs, so it is for

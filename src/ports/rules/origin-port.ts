@@ -19,15 +19,20 @@ export interface WantedPort {
 
 /**
  * The ports to try here, in order: the same one, and else the next ones.
- * @param listening all ports of the job there, whose own numbers are kept free for them
+ * @param listeningThere all ports of the job there, whose own numbers are kept free for them
  */
-export function portsToTry({ there, forward }: WantedPort, listening: readonly number[]): number[] {
+export function portsToTry(
+  { there, forward }: WantedPort,
+  listeningThere: readonly number[],
+): number[] {
   if (forward?.port !== undefined) return [forward.port];
 
   const isOfRoot = there <= ROOT_PORT_MAX;
   const first = isOfRoot ? there + ROOT_PORT_SHIFT : there + 1;
   const following = Array.from({ length: PORTS_TRIED_MAX }, (_, index) => first + index);
-  const substitutes = following.filter((port) => port <= PORT_MAX && !listening.includes(port));
+  const substitutes = following.filter(
+    (port) => port <= PORT_MAX && !listeningThere.includes(port),
+  );
   return isOfRoot && forward === undefined ? substitutes : [there, ...substitutes];
 }
 

@@ -116,7 +116,7 @@ export class AttemptOutput {
     cutOff(holder);
     const reader = new LogReader(this.log, mux, order, {
       onProgress: () => {
-        holder.offset = reader.sent;
+        holder.offset = reader.sentOffset;
         this.#handlers.onCapacity();
       },
       onEnd: (end, cutBy) => {
@@ -168,13 +168,13 @@ export class AttemptOutput {
    * above 1 it waits.
    */
   #leadOverReaders(stream: OutputStream): number {
-    let ahead = 0;
-    for (const [held, { offset, reader }] of this.#holders) {
-      if (held !== stream && held !== 'merged') continue;
+    let lead = 0;
+    for (const [readersStream, { offset, reader }] of this.#holders) {
+      if (readersStream !== stream && readersStream !== 'merged') continue;
       const bytesMax = reader === null ? FAR_AHEAD_BYTES_MAX : this.#aheadBytesMax;
-      ahead = Math.max(ahead, (offsetIn(this.log.ends, held) - offset) / bytesMax);
+      lead = Math.max(lead, (offsetIn(this.log.ends, readersStream) - offset) / bytesMax);
     }
-    return ahead;
+    return lead;
   }
 
   /**

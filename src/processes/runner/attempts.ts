@@ -44,7 +44,7 @@ export class Attempts {
   readonly #running = new Map<string, { readonly key: AttemptKey; readonly attempt: Attempt }>();
   readonly #ended = new Map<
     string,
-    { readonly key: AttemptKey; readonly result: RunResult; log: OutputLog }
+    { readonly key: AttemptKey; readonly result: RunResult; output: OutputLog }
   >();
   /** Attempts of an earlier runner that was killed. Their process trees are being ended. */
   readonly #lost = new Map<string, AttemptKey>();
@@ -93,24 +93,24 @@ export class Attempts {
 
   /**
    * Loads earlier runners' unacknowledged results. Ends their processes, and those in their
-   * `leftovers` (cgroups).
+   * cgroups.
    */
-  restore(leftovers: ReadonlyMap<string, ControlGroup>): void {
+  restore(leftoverGroups: ReadonlyMap<string, ControlGroup>): void {
     for (const name of readdirSync(this.#journal)) {
       const key = parseAttemptName(name);
       if (key === null) continue;
       const { output, result } = this.#loadOrCreate(name);
       const parsed = parseResult(result ?? '');
       if (parsed === null) this.#lost.set(name, key);
-      else this.#ended.set(name, { key, result: parsed, log: output });
+      else this.#ended.set(name, { key, result: parsed, output });
     }
 
     // A control group may outlast the attempt's result, and may still have processes.
-    const strays = [...leftovers.keys()]
+    const strays = [...leftoverGroups.keys()]
       .filter((name) => !this.#lost.has(name))
       .flatMap((name) => parseAttemptName(name) ?? []);
-    if (strays.length > 0) void this.#endTrees(strays, leftovers);
-    if (this.#lost.size > 0) void this.#endLost([...this.#lost.values()], leftovers);
+    if (strays.length > 0) void this.#endTrees(strays, leftoverGroups);
+    if (this.#lost.size > 0) void this.#endLost([...this.#lost.values()], leftoverGroups);
   }
 
   /**
@@ -164,11 +164,11 @@ export class Attempts {
 
   /**
    * Ends the attempts that this runner started.
-   * @param only `foreground` spares those in the background
+   * @param which `foreground` spares those in the background
    */
-  cancelAll(only: 'foreground' | 'all'): void {
+  cancelAll(which: 'foreground' | 'all'): void {
     for (const { attempt } of this.#running.values()) {
-      if (only === 'all' || !attempt.output.isBackground) attempt.cancel();
+      if (which === 'all' || !attempt.output.isBackground) attempt.cancel();
     }
   }
 
@@ -187,8 +187,9 @@ export class Attempts {
     try {
       const attempt = this.running(order);
       if (attempt !== undefined) return attempt.output.read(mux, order, onEnd);
-      const log = this.#ended.get(attemptName(order))?.log ?? this.#loadEnded(attemptName(order));
-      if (log !== null) return new LogReader(log, mux, order, { onEnd }).start();
+      const output =
+        this.#ended.get(attemptName(order))?.output ?? this.#loadEnded(attemptName(order));
+      if (output !== null) return new LogReader(output, mux, order, { onEnd }).start();
       refuse('unknown', 'no output of this attempt is kept here');
     } catch (error) {
       refuse('io', `the output cannot be read: ${messageOf(error)}`);
@@ -208,7 +209,7 @@ export class Attempts {
     tryOrWarn(this.#options.log, 'cannot strike an attempt off', { name }, () =>
       rmSync(cookieFile, { force: true }),
     );
-    ended.log.trim(() => true);
+    ended.output.trim(() => true);
   }
 
   /** Removes all that is kept of an attempt, unless its processes may still run. */
@@ -227,25 +228,25 @@ export class Attempts {
    * Keeps the result until it is acknowledged, or pushed out by ENDED_MAX others, and tells the
    * daemon.
    */
-  #onEnded(key: AttemptKey, result: RunResult, log: OutputLog): void {
+  #onEnded(key: AttemptKey, result: RunResult, output: OutputLog): void {
     const name = attemptName(key);
     this.#running.delete(name);
     this.#lost.delete(name);
     const oldest = this.#ended.values().next().value;
     if (this.#ended.size >= ENDED_MAX && oldest !== undefined) this.acknowledge(oldest.key);
-    this.#ended.set(name, { key, result, log });
+    this.#ended.set(name, { key, result, output });
     this.#options.tell({ t: 'runner.ended', ...key, ...result });
     if (this.isIdle) this.#options.onIdle();
   }
 
   async #endTrees(
     keys: readonly AttemptKey[],
-    leftovers: ReadonlyMap<string, ControlGroup>,
+    leftoverGroups: ReadonlyMap<string, ControlGroup>,
   ): Promise<void> {
     const { log } = this.#options;
     log.warn('ending what an earlier runner left', { attempts: keys.length });
     try {
-      await killTrees(keys, leftovers, log, this.#options.stopGraceMs);
+      await killTrees(keys, leftoverGroups, log, this.#options.stopGraceMs);
     } catch (error) {
       log.error('cannot look for what an earlier runner left', { error: messageOf(error) });
     }
@@ -253,9 +254,9 @@ export class Attempts {
 
   async #endLost(
     keys: readonly AttemptKey[],
-    leftovers: ReadonlyMap<string, ControlGroup>,
+    leftoverGroups: ReadonlyMap<string, ControlGroup>,
   ): Promise<void> {
-    await this.#endTrees(keys, leftovers);
+    await this.#endTrees(keys, leftoverGroups);
     for (const key of keys) {
       const { output } = this.#loadOrCreate(attemptName(key));
       this.#onEnded(key, endUnknown(output, KILLED), output);

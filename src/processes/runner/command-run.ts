@@ -332,8 +332,11 @@ export class CommandRun {
     const processTree = this.#started?.processTree ?? this.#processTreeOf(null);
     try {
       await processTree.end(await processTree.scan(), stopGraceMs);
-    } catch (second) {
-      log.error('cannot look for the processes of an attempt', { job, error: messageOf(second) });
+    } catch (scanError) {
+      log.error('cannot look for the processes of an attempt', {
+        job,
+        error: messageOf(scanError),
+      });
       processTree.signalGroup('SIGKILL');
     }
     return { outcome: { kind: 'unknown', message } };
@@ -375,8 +378,8 @@ export class CommandRun {
   #writeNotice(text: string): void {
     const lineEnd = this.#order.terminal === null ? '\n' : '\r\n';
     // An unfinished line of stdout counts, too, since a reader may join both streams.
-    const start = this.#pumps.some((pump) => pump.isMidLine) ? lineEnd : '';
-    this.#pumps.at(-1)?.write(TEXT.encode(`${start}meshwork: ${text}${lineEnd}`));
+    const endOfOpenLine = this.#pumps.some((pump) => pump.isMidLine) ? lineEnd : '';
+    this.#pumps.at(-1)?.write(TEXT.encode(`${endOfOpenLine}meshwork: ${text}${lineEnd}`));
   }
 }
 

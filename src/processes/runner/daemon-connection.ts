@@ -56,13 +56,13 @@ export class DaemonConnection {
 
   /**
    * Resolves when the runner has stopped, see `stop`.
-   * @param leftovers the control groups that earlier runners left
+   * @param leftoverGroups the control groups that earlier runners left
    */
-  run(leftovers: ReadonlyMap<string, ControlGroup>): Promise<void> {
+  run(leftoverGroups: ReadonlyMap<string, ControlGroup>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#finish = resolve;
       this.#fail = reject;
-      this.#attempts.restore(leftovers);
+      this.#attempts.restore(leftoverGroups);
       this.#listen();
       this.#limitTimeWithoutDaemon(CONNECT_DEADLINE_MS);
     });
@@ -117,8 +117,8 @@ export class DaemonConnection {
       onControl: (json) => this.#onControl(frames, json),
       onClose: (reason) => this.#onClose(frames, reason),
     });
-    const late = deadline(() => frames.close('it did not show the key'), KEY_DEADLINE_MS);
-    this.#unverified.set(frames, late);
+    const keyTimer = deadline(() => frames.close('it did not show the key'), KEY_DEADLINE_MS);
+    this.#unverified.set(frames, keyTimer);
   }
 
   #removeUnverified(connection: FrameSocket): void {

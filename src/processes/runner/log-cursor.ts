@@ -80,7 +80,8 @@ export class LogCursor {
       if (segment === null) return { kind: 'tail' };
       if (this.#at < SEGMENT_HEADER_BYTES) this.#goToStart(segment);
 
-      const hasMore = this.#at < segment.bytes && !this.#isEmpty(segment) && !this.#isGone(segment);
+      const hasMore =
+        this.#at < segment.bytes && !this.#holdsNoneOfStream(segment) && !this.#isGone(segment);
       const read = hasMore ? this.#readBlock(segment, bytesMax) : this.#leave(segment);
       if (read !== null) return read;
     }
@@ -112,7 +113,7 @@ export class LogCursor {
   }
 
   /** Whether the cursor is at the beginning of a segment that holds no byte of the stream. */
-  #isEmpty(segment: Segment): boolean {
+  #holdsNoneOfStream(segment: Segment): boolean {
     if (this.#at !== SEGMENT_HEADER_BYTES) return false;
     const next = this.#log.segments.find((each) => each.number === segment.number + 1);
     const end = next?.base ?? (this.#log.segments.at(-1) === segment ? this.#log.ends : null);

@@ -82,7 +82,7 @@ export class LogReader implements LogFollower {
   }
 
   /** The offset after the last byte that was handed to the socket. */
-  get sent(): number {
+  get sentOffset(): number {
     return this.#firstOffset + this.#sentBytes;
   }
 
@@ -177,8 +177,8 @@ export class LogReader implements LogFollower {
       return this.#endStream(read.to);
     }
     this.#cursor.closeFile();
-    if (this.#log.isEnded || Number.isFinite(this.#untilOffset))
-      this.#endStream(this.#cursor.offset);
+    const followsNewOutput = !Number.isFinite(this.#untilOffset);
+    if (this.#log.isEnded || !followsNewOutput) this.#endStream(this.#cursor.offset);
     else this.#isCaughtUp = true;
   }
 
@@ -193,9 +193,9 @@ export class LogReader implements LogFollower {
   }
 
   #onStreamEnd(cutBy: CutBy): void {
-    const next = this.#nextOffset ?? this.sent;
+    const next = this.#nextOffset ?? this.sentOffset;
     const ended = this.#log.isEnded && next >= offsetIn(this.#log.ends, this.stream);
-    const nextOffset = cutBy === null ? next : this.sent;
+    const nextOffset = cutBy === null ? next : this.sentOffset;
     this.#reportEnd({ ok: true, from: this.#firstOffset, next_offset: nextOffset, ended }, cutBy);
   }
 

@@ -15,6 +15,9 @@ export const RECORD_STDERR = 2;
 export const RECORD_RESULT = 3;
 
 const MAGIC = Buffer.from('mwlog001', 'latin1');
+/** Where a segment's header has its base offsets, after MAGIC. */
+const STDOUT_BASE_AT = 8;
+const STDERR_BASE_AT = 16;
 const SCAN_BYTES = 256 * 1024;
 
 export interface Offsets {
@@ -43,8 +46,8 @@ export function segmentNumber(name: string): number | null {
 export function encodeSegmentHeader(base: Offsets): Buffer {
   const header = Buffer.alloc(SEGMENT_HEADER_BYTES);
   MAGIC.copy(header);
-  header.writeBigUInt64BE(BigInt(base.stdout), 8);
-  header.writeBigUInt64BE(BigInt(base.stderr), 16);
+  header.writeBigUInt64BE(BigInt(base.stdout), STDOUT_BASE_AT);
+  header.writeBigUInt64BE(BigInt(base.stderr), STDERR_BASE_AT);
   return header;
 }
 
@@ -65,8 +68,8 @@ export function readSegmentHeader(
   const header = closing(openSync(path, 'r'), (fd) => readAt(fd, 0, SEGMENT_HEADER_BYTES));
   if (header.length < SEGMENT_HEADER_BYTES || !header.subarray(0, MAGIC.byteLength).equals(MAGIC))
     return null;
-  const stdout = Number(header.readBigUInt64BE(8));
-  const stderr = Number(header.readBigUInt64BE(16));
+  const stdout = Number(header.readBigUInt64BE(STDOUT_BASE_AT));
+  const stderr = Number(header.readBigUInt64BE(STDERR_BASE_AT));
   if (!Number.isSafeInteger(stdout) || !Number.isSafeInteger(stderr)) return null;
   return { base: { stdout, stderr }, bytes: statSync(path).size };
 }

@@ -43,7 +43,7 @@ const SEGMENTS_MIN = 16;
 const SEGMENTS_MAX = 1024;
 
 /** The first bytes of each log may use the reserve that is otherwise left free on the disk. */
-const UNRESERVED_BYTES = 64 * 1024;
+const FIRST_BYTES_UNCHECKED = 64 * 1024;
 /**
  * How much is written between two checks of the disk's free space; half of the reserve if that is
  * less.
@@ -158,14 +158,14 @@ export class OutputLog {
    * @param mayDrop overrides the constructor's
    */
   trim(mayDrop: MayDrop = this.#mayDrop): void {
-    const head = this.#headCount();
+    const headCount = this.#headCount();
     while (this.#diskBytes > this.#bytesMax) {
-      const oldest = this.segments[head];
-      const following = this.segments[head + 1];
+      const oldest = this.segments[headCount];
+      const following = this.segments[headCount + 1];
       if (oldest === undefined || following === undefined || oldest.memory !== null) return;
       if (!mayDrop(following.base) || !this.#removeFile(oldest.path)) return;
 
-      this.segments.splice(head, 1);
+      this.segments.splice(headCount, 1);
       this.#diskBytes -= oldest.bytes;
     }
   }
@@ -264,7 +264,7 @@ export class OutputLog {
    * first bytes.
    */
   #checkDiskSpace(bytes: number): void {
-    if (this.#diskBytes + bytes <= UNRESERVED_BYTES) return;
+    if (this.#diskBytes + bytes <= FIRST_BYTES_UNCHECKED) return;
     this.#uncheckedBytes += bytes;
     if (this.#uncheckedBytes < this.#checkEveryBytes) return;
     this.#uncheckedBytes = bytes;
@@ -333,12 +333,13 @@ export class OutputLog {
     }
     const last = this.segments.at(-1);
     if (last === undefined) return null;
-    const tail = closing(openSync(last.path, 'r+'), (fd) => repairSegment(fd, last.base));
-    last.bytes = tail.bytes;
-    this.ends = tail.end;
-    // `end` may add a result in a new segment: the log's writer is dead, so nobody else appends.
-    this.isEnded = tail.result !== null;
-    return tail.result;
+    const repaired = closing(openSync(last.path, 'r+'), (fd) => repairSegment(fd, last.base));
+    last.bytes = repaired.bytes;
+    this.ends = repaired.end;
+    // A log without a result stays open, so that `end` can add one in a new segment. Its writer is
+    // dead, so nobody else appends.
+    this.isEnded = repaired.result !== null;
+    return repaired.result;
   }
 }
 

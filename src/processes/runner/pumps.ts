@@ -132,6 +132,7 @@ export class OutputPump {
   #onDrained(totalBytes: number): void {
     this.#drainedBytes = totalBytes;
     if (this.#drainedBytes > DRAIN_BYTES_MAX) this.end();
+    // Leftovers that keep running may never fall silent, so their output does not put off the end.
     else if (!this.#staysOpen) this.#endOnceSilent();
   }
 

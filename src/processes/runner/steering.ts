@@ -42,18 +42,19 @@ export class CommandSteering {
   #isStopped = false;
   #isOver = false;
   /** How often the program had left the alternate screen when Ctrl-Z was last typed. */
-  #screensLeftAtKey = 0;
+  #altScreenExitsAtKey = 0;
 
   constructor(command: SpawnedProcess, processTree: ProcessTree, log: Logger) {
     this.#command = command;
     this.#processTree = processTree;
     this.#log = log;
-    const modes = command.resize === null ? null : new TerminalModes();
+    const hasTerminal = command.resize !== null;
+    const modes = hasTerminal ? new TerminalModes() : null;
     this.#modes = modes;
     if (modes === null) return;
     command.stdout.on('data', (chunk: Buffer) => modes.read(chunk.toString('latin1')));
     command.stdin?.on('typed', (keys: Uint8Array) => {
-      if (keys.includes(CTRL_Z)) this.#screensLeftAtKey = modes.altScreenExits;
+      if (keys.includes(CTRL_Z)) this.#altScreenExitsAtKey = modes.altScreenExits;
     });
     command.stdin?.on('error', (error) =>
       log.warn('cannot type at a terminal', { error: messageOf(error) }),
@@ -160,10 +161,10 @@ export class CommandSteering {
     try {
       for (let checks = 0; checks < REACTIONS_MAX; checks++) {
         await pause(REACTION_MS);
-        const key = await suspendKeyOf(pid, device);
-        if (key !== 'is_read') return key === 'stops';
+        const meaning = await suspendKeyOf(pid, device);
+        if (meaning !== 'is_read') return meaning === 'stops';
         // An editor leaves the alternate screen before it suspends itself.
-        if (this.#modes?.altScreenExits !== this.#screensLeftAtKey) return true;
+        if (this.#modes?.altScreenExits !== this.#altScreenExitsAtKey) return true;
       }
     } catch (error) {
       this.#log.warn('cannot tell what Ctrl-Z means to a command', {

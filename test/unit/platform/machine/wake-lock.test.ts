@@ -26,7 +26,7 @@ function machine(platform: NodeJS.Platform, program: string, ...lines: readonly 
     warn: (_message: string, fields?: object) => void warnings.push(fields ?? {}),
   };
   const clock = { nowMs: 0 };
-  const words = (platform === 'linux' ? new Linux() : new Macos()).keepsAwake;
+  const words = (platform === 'linux' ? new Linux() : new Macos()).keepAwakeCommand;
   const lock = new WakeLock({ log, words, path: `${bin}:/usr/bin:/bin`, nowMs: () => clock.nowMs });
   const seen = (): { pid: number; args: string }[] =>
     readFileSync(started, 'utf8')
