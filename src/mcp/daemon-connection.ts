@@ -20,8 +20,8 @@ export interface Daemon {
 }
 
 /**
- * A daemon that is going down may still accept a connection. So connecting is tried this often, at
- * this interval.
+ * A daemon that is going down may still accept a connection. So connecting is tried this many
+ * times, at this interval.
  */
 const TRIES_MAX = 5;
 const TRY_AGAIN_MS = 200;
@@ -111,12 +111,12 @@ export class DaemonConnection {
    */
   async #restartIfLost(api: DaemonApi): Promise<void> {
     for (;;) {
-      const lost = api.whenClosed;
-      await lost;
+      const watchedClose = api.whenClosed;
+      await watchedClose;
       await delay(this.#startAfterMs, undefined, { ref: false });
       if (this.#ended || api.closed) return;
       // Somebody else has started a daemon, so that one is watched now.
-      if (api.whenClosed !== lost) continue;
+      if (api.whenClosed !== watchedClose) continue;
 
       try {
         // Opening starts the daemon. The calls that wait find it through their own connection.

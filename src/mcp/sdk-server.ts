@@ -88,7 +88,8 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions) 
   });
 
   const calls = new RunningCalls();
-  answerToolRequests(server, tools, calls, watchClient(server, transport, options), options);
+  const introduction = watchClient(server, transport, options);
+  answerToolRequests(server, tools, calls, introduction, options);
   serveResources(server, options.resources);
   if (options.onRoots !== null) askForRoots(server, options.onRoots);
 
@@ -210,15 +211,15 @@ function protocolOf(message: JSONRPCMessage): string | null {
 
 /** Asks the client for its roots. If it does not answer with a list, the earlier ones stay. */
 function askForRoots(server: Server, onRoots: (uris: Promise<readonly string[]>) => void): void {
-  let known: Promise<readonly string[]> = Promise.resolve([]);
+  let latestRoots: Promise<readonly string[]> = Promise.resolve([]);
   const ask = (): void => {
     if (server.getClientCapabilities()?.roots === undefined) return;
-    const before = known;
-    known = requestRoots(server).then(
-      (uris) => uris ?? before,
-      () => before,
+    const earlierRoots = latestRoots;
+    latestRoots = requestRoots(server).then(
+      (uris) => uris ?? earlierRoots,
+      () => earlierRoots,
     );
-    onRoots(known);
+    onRoots(latestRoots);
   };
   Object.assign(server, { oninitialized: ask });
   server.setNotificationHandler(RootsListChangedNotificationSchema, ask);
@@ -326,7 +327,7 @@ async function runWithProgress(
     sendProgress(describe(), sentMs - startedMs);
   }, PROGRESS_MS);
 
-  const progress: CallContext['progress'] = (given) => void (describe = given);
+  const progress: CallContext['progress'] = (describeNow) => void (describe = describeNow);
   const result = await tool.run(args, { ...context, progress }).finally(() => clearInterval(timer));
 
   const sinceSentMs = performance.now() - sentMs;

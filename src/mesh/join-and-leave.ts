@@ -164,17 +164,17 @@ export class JoinAndLeave {
       const { name = this.#options.name, submit_only: submitOnly } = params;
       const token = readToken(params.token);
       const temporary = (params.passing_peers ?? []).map(readPeerOption);
-      const given = [...temporary, ...params.peers.map(readPeerOption)];
+      const peerAddresses = [...temporary, ...params.peers.map(readPeerOption)];
 
       // A node whose membership has ended may join its mesh again with the same key.
       const isMemberThere = token.mesh === this.mesh.id && this.mesh.trust.members.has(this.id);
       if (isMemberThere) return this.#joinAgain(token, submitOnly);
       this.#requireFreeToJoin(token, jobsOpen);
 
-      const request = { name, submitOnly, addresses: given };
+      const request = { name, submitOnly, addresses: peerAddresses };
       const joined = await joinMesh(this.mesh.transport, this.#identity.identity, token, request);
       await this.#moveTo({ meshId: token.mesh, statements: joined.statements, submitOnly });
-      this.#dialNewMembers(token, joined, given);
+      this.#dialNewMembers(token, joined, peerAddresses);
       const outcome = `joined mesh ${token.mesh}`;
       this.#options.audit.append({ event: 'trust', by: token.inviter, outcome });
 
@@ -232,9 +232,9 @@ export class JoinAndLeave {
     await this.#enterMesh(joined, port);
   }
 
-  #dialNewMembers(token: InviteToken, joined: Joined, given: readonly Address[]): void {
+  #dialNewMembers(token: InviteToken, joined: Joined, peerAddresses: readonly Address[]): void {
     const { links } = this.mesh;
-    links.want(token.inviter, [joined.address, ...given, ...token.addresses]);
+    links.want(token.inviter, [joined.address, ...peerAddresses, ...token.addresses]);
     for (const peer of joined.peers) links.wantStatic(peer);
   }
 
@@ -247,7 +247,8 @@ export class JoinAndLeave {
       const { force, purge } = request;
       const old = this.mesh;
       await waitUntil(() => this.#knowsItsPlace(), FIRST_LINK_MS_MAX);
-      if (old.doubles.ownRole !== null) return this.#leaveKeyToDouble(purge);
+      const hasDouble = old.doubles.ownRole !== null;
+      if (hasDouble) return this.#leaveKeyToDouble(purge);
 
       if (!force) this.#requireAnotherAdmin(purge ? 'leave --purge --force' : 'leave --force');
       if (!purge) requireDiskSpace(this.#options.home);
@@ -327,17 +328,17 @@ export class JoinAndLeave {
   async #leaveKeyToDouble(purge: boolean): Promise<LeaveReport> {
     const { home } = this.#options;
     const { id: leftId } = this.mesh;
-    const stays = `the identity of ${this.#options.name} is not revoked: it stays with the other machine that has it`;
-    if (purge) return { left_mesh_id: leftId, mesh_id: leftId, notices: [stays] };
+    const notRevoked = `the identity of ${this.#options.name} is not revoked: it stays with the other machine that has it`;
+    if (purge) return { left_mesh_id: leftId, mesh_id: leftId, notices: [notRevoked] };
 
     requireDiskSpace(home);
-    const kept = keepFormerIdentity(home);
-    // To the others, this daemon of the old identity has stopped.
+    const backupFolder = keepFormerIdentity(home);
+    // With this reason, as after `down`, the others take the old identity's daemon for stopped.
     await this.#beginAlone('asked to');
 
-    const copyBack = `cp -R ${quoteWord(`${kept}/.`)} ${quoteWord(home.path)}`;
+    const copyBack = `cp -R ${quoteWord(`${backupFolder}/.`)} ${quoteWord(home.path)}`;
     const notices = [
-      stays,
+      notRevoked,
       `settings, jobs and files are kept. \`${cliCommand('join --name NAME')}\` with a token of \`meshwork invite\` lets this node in under a name of its own`,
       `to take this back: \`${cliCommand('down')} && ${copyBack}\``,
     ];

@@ -27,7 +27,7 @@ interface Known {
   /** The address at which this node made the last link; null if the other node made it. */
   readonly lastGood: Address | null;
   /** `ownAddresses` at the last link; null before the first one. */
-  readonly linkedFrom: string | null;
+  readonly ownAddressesAtLink: string | null;
   /** The last link came straight from another machine. */
   readonly wasElsewhere: boolean;
 }
@@ -36,7 +36,7 @@ const NONE_KNOWN: Known = {
   candidates: [],
   lastHost: null,
   lastGood: null,
-  linkedFrom: null,
+  ownAddressesAtLink: null,
   wasElsewhere: false,
 };
 
@@ -89,8 +89,8 @@ export class KnownAddresses {
 
   /** Whether this machine's addresses have changed since the last link; null before the first. */
   hasMovedSinceLink(id: NodeId): boolean | null {
-    const { linkedFrom } = this.#of(id);
-    return linkedFrom === null ? null : linkedFrom !== this.#ownAddresses();
+    const { ownAddressesAtLink } = this.#of(id);
+    return ownAddressesAtLink === null ? null : ownAddressesAtLink !== this.#ownAddresses();
   }
 
   addressesOf(id: NodeId): Address[] {
@@ -119,7 +119,13 @@ export class KnownAddresses {
     const lastHost = remote.ok ? remote.value.host : null;
     const lastGood = dialledByUs ? known.lastGood : null;
     const wasElsewhere = lastHost !== null && !isOwnHost(lastHost);
-    this.#put(id, { ...known, lastHost, lastGood, wasElsewhere, linkedFrom: this.#ownAddresses() });
+    this.#put(id, {
+      ...known,
+      lastHost,
+      lastGood,
+      wasElsewhere,
+      ownAddressesAtLink: this.#ownAddresses(),
+    });
   }
 
   /**
@@ -128,9 +134,9 @@ export class KnownAddresses {
    * change, and all before the first link.
    */
   atLastLinkedHost(id: NodeId, addresses: readonly Address[]): readonly Address[] {
-    const { lastHost, lastGood, linkedFrom } = this.#of(id);
-    if (linkedFrom === null) return addresses;
-    if (linkedFrom !== this.#ownAddresses()) return [];
+    const { lastHost, lastGood, ownAddressesAtLink } = this.#of(id);
+    if (ownAddressesAtLink === null) return addresses;
+    if (ownAddressesAtLink !== this.#ownAddresses()) return [];
 
     return addresses.filter((one) => {
       // A way through ssh names no host that could be compared with that of a direct link.
@@ -148,8 +154,8 @@ export class KnownAddresses {
     if (!this.#known.has(id) && this.#known.size >= NODES_MAX) return;
 
     const candidates = withFewKnownGood(known.candidates);
-    const dialled = this.#ordered({ ...known, candidates });
-    const kept = candidates.filter((one) => includesAddress(dialled, one));
+    const toDial = this.#ordered({ ...known, candidates });
+    const kept = candidates.filter((one) => includesAddress(toDial, one));
     this.#known.set(id, { ...known, candidates: kept.slice(0, CANDIDATES_MAX) });
   }
 

@@ -97,7 +97,7 @@ export class LinkObstacles {
   }
 
   keepOnlyMembers({ members }: TrustSet): void {
-    for (const known of [this.#refusedSinceMs, this.#mismatches])
-      for (const id of known.keys()) if (!members.has(id)) known.delete(id);
+    for (const byMember of [this.#refusedSinceMs, this.#mismatches])
+      for (const id of byMember.keys()) if (!members.has(id)) byMember.delete(id);
   }
 }

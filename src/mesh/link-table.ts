@@ -136,8 +136,8 @@ export class LinkTable {
    */
   want(id: NodeId, addresses: readonly Address[]): void {
     if (id === this.#options.self) return;
-    const known = this.#changeAddresses(id, () => this.#knownAddresses.learn(id, addresses));
-    if (known.length > 0) this.#schedule.want(id, known, nowMs());
+    const allAddresses = this.#changeAddresses(id, () => this.#knownAddresses.learn(id, addresses));
+    if (allAddresses.length > 0) this.#schedule.want(id, allAddresses, nowMs());
     if (this.#links.has(id)) this.#schedule.linked(id);
     this.#setDialTimer();
   }
@@ -155,9 +155,9 @@ export class LinkTable {
   #changeAddresses(id: NodeId, change: () => void): readonly Address[] {
     const before = textOf(this.addressesOf(id));
     change();
-    const known = this.addressesOf(id);
-    if (textOf(known) !== before) this.#options.onAddressesChanged();
-    return known;
+    const after = this.addressesOf(id);
+    if (textOf(after) !== before) this.#options.onAddressesChanged();
+    return after;
   }
 
   /** Whether this machine's addresses have changed since the last link; null before the first. */
@@ -373,11 +373,11 @@ export class LinkTable {
    * host of its last link may be silent or pending.
    */
   #isDown(id: NodeId, addresses: readonly Address[], failures: readonly FailedDial[]): boolean {
-    const kinds = this.#knownAddresses
+    const failureKinds = this.#knownAddresses
       .atLastLinkedHost(id, addresses)
       .map((one) => failures.findLast(({ address }) => address === one)?.failure.kind);
-    const areAllAnswered = kinds.every((kind) => kind === 'refused' || kind === 'wrong_key');
-    return areAllAnswered && kinds.includes('refused');
+    const areAllAnswered = failureKinds.every((kind) => kind === 'refused' || kind === 'wrong_key');
+    return areAllAnswered && failureKinds.includes('refused');
   }
 
   /**
@@ -385,7 +385,7 @@ export class LinkTable {
    * the schedule.
    */
   #onDialAnswered(key: string, address: Address, link: PeerLink): void {
-    const given = this.#static.get(key);
+    const staticPeer = this.#static.get(key);
     if (link.peer === this.#options.self) {
       this.#schedule.unwant(key);
       return link.close('this is the same node');
@@ -395,8 +395,8 @@ export class LinkTable {
     this.#options.onAddressesChanged();
     this.accept(link);
 
-    if (given !== undefined) {
-      this.#static.set(key, { address: given.address, owner: link.peer });
+    if (staticPeer !== undefined) {
+      this.#static.set(key, { address: staticPeer.address, owner: link.peer });
       this.#schedule.unwant(key);
       return this.want(link.peer, [address]);
     }

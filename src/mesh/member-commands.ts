@@ -19,12 +19,12 @@ type Nodes = Parameters<typeof lookupNode>[1];
 /**
  * Revokes another member for good. Its jobs here end at once; other nodes learn of the revocation
  * once linked.
- * @param typed the member's name, or the beginning of its id
+ * @param nameOrId the member's name, or the beginning of its id
  * @throws MeshError if that names no other node
  */
-export function revokeMember(here: ActingNode, typed: string, nodes: Nodes): RevokeReport {
+export function revokeMember(here: ActingNode, nameOrId: string, nodes: Nodes): RevokeReport {
   const mesh = here.mesh();
-  const { id: node, name } = nodeNamed(typed, nodes);
+  const { id: node, name } = nodeNamed(nameOrId, nodes);
   if (node === here.self()) {
     const text = `that is this node: \`${cliCommand('leave')}\` takes it out of its mesh; nothing was changed`;
     throw new MeshError('refused', text);
@@ -60,11 +60,11 @@ function keptGrantNotices({ kept = [] }: Revoke): string[] {
 
 /**
  * Makes a member an admin by signing a further grant, which never expires.
- * @param typed as for `revokeMember`
+ * @param nameOrId as for `revokeMember`
  */
-export function promoteMember(here: ActingNode, typed: string, nodes: Nodes): PromoteReport {
+export function promoteMember(here: ActingNode, nameOrId: string, nodes: Nodes): PromoteReport {
   const mesh = here.mesh();
-  const { id: node, name } = nodeNamed(typed, nodes);
+  const { id: node, name } = nodeNamed(nameOrId, nodes);
   requireAdmin(mesh, here.self(), 'promote');
   const member = mesh.trust.members.get(node);
   if (member === undefined)
@@ -130,8 +130,8 @@ export function readPeerOption(text: string): Address {
   throw new MeshError('bad_argument', `--peer ${what}; nothing was changed`);
 }
 
-function nodeNamed(typed: string, nodes: Nodes): Nodes[number] {
-  const found = lookupNode(typed, nodes);
+function nodeNamed(nameOrId: string, nodes: Nodes): Nodes[number] {
+  const found = lookupNode(nameOrId, nodes);
   if (!found.ok)
     throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
   return found.value;

@@ -471,7 +471,7 @@ export class Mesh {
   }
 
   #linkDown(peer: Peer, reason: string, hasPeerViolated: boolean): void {
-    // Builds from before the first release name the same version, but send other messages.
+    // Builds from before the first release also name protocol 1, but send other messages.
     if (peer.protocol === 1 && (hasPeerViolated || this.#options.isRefusalOfMessage(reason))) {
       this.#noteMismatch(peer.id, { text: UNRELEASED_TEXT, instance: peer.instance });
     }

@@ -20,11 +20,11 @@ export class NearbyMachines {
   readonly #seen = new RecentMap<string, Seen>(NEARBY_MAX);
 
   add(hint: PeerHint, nowMs: number): void {
-    const hinted = formatHostPort(hint);
-    const key = hint.claimedId ?? hinted;
+    const hintedAddress = formatHostPort(hint);
+    const key = hint.claimedId ?? hintedAddress;
     // The first hint of a machine has the address that its packet came from, so later addresses do
     // not replace it.
-    const address = this.#seen.get(key)?.address ?? hinted;
+    const address = this.#seen.get(key)?.address ?? hintedAddress;
     // A machine that left a mesh announces itself at the same address with another key.
     for (const [other, seen] of this.#seen) if (seen.address === address) this.#seen.delete(other);
     const name = hint.claimedName ?? hint.claimedId?.slice(0, 8) ?? hint.host;
@@ -37,14 +37,14 @@ export class NearbyMachines {
 
   /**
    * Lists recently announced machines.
-   * @param taken members' addresses, omitted since a member may have a new key
+   * @param memberAddresses machines at these are left out, since a member may have a new key
    */
   list(
     nowMs: number,
-    taken: ReadonlySet<string> = new Set(),
+    memberAddresses: ReadonlySet<string> = new Set(),
   ): { readonly name: string; readonly address: string }[] {
     return [...this.#seen.values()]
-      .filter(({ address, atMs }) => nowMs - atMs <= NEARBY_MS && !taken.has(address))
+      .filter(({ address, atMs }) => nowMs - atMs <= NEARBY_MS && !memberAddresses.has(address))
       .map(({ name, address }) => ({ name, address }));
   }
 }

@@ -51,6 +51,7 @@ export function advertisedAddresses(listenHost: string, port: number): Address[]
     // Link-local IPv6 needs a zone that only this machine knows.
     .filter(({ internal, address }) => !internal && !address.startsWith('fe80:'))
     .filter(({ family }) => family === 'IPv4' || listenHost !== '0.0.0.0')
+    // Physical interfaces come first, and among equals IPv4 comes before IPv6.
     .sort((a, b) => Number(a.isVirtual) - Number(b.isVirtual) || a.family.localeCompare(b.family))
     .map(({ address }) => address);
   return (hosts.length > 0 ? hosts : ['127.0.0.1'])

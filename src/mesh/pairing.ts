@@ -76,8 +76,11 @@ export class Inviter {
     const head = pairHeadSchema.safeParse(raw);
     if (!head.success) return refusal('bad_token', 'this is not a pairing request');
     if (head.data.protocol !== context.protocol) {
-      const speak = `the inviting node speaks protocol ${protocolsText(PROTOCOLS)}, the joining one ${head.data.protocol}`;
-      return refusal('protocol_mismatch', `${speak}: install the newest meshwork on both machines`);
+      const versions = `the inviting node speaks protocol ${protocolsText(PROTOCOLS)}, the joining one ${head.data.protocol}`;
+      return refusal(
+        'protocol_mismatch',
+        `${versions}: install the newest meshwork on both machines`,
+      );
     }
 
     const request = pairRequestSchema.safeParse(raw);
@@ -247,6 +250,7 @@ function inviterUnreachable(failures: readonly string[]): MeshError {
   return new MeshError('node_unreachable', text);
 }
 
+/** Only the message of a dial that was called off does not name its address. */
 const withAddress = ({ message, isCalledOff }: DialFailure, at: string): string =>
   isCalledOff === true ? `${at}: ${message}` : message;
 

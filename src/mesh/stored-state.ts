@@ -98,7 +98,7 @@ export class AddressSaver {
   readonly #byNode: () => ReadonlyMap<NodeId, readonly Address[]>;
   readonly #log: Logger;
   #timer: NodeJS.Timeout | undefined;
-  #hasSavedOne = false;
+  #hasSavedAddress = false;
 
   constructor(path: string, byNode: () => ReadonlyMap<NodeId, readonly Address[]>, log: Logger) {
     this.#path = path;
@@ -111,7 +111,7 @@ export class AddressSaver {
    * just joined.
    */
   changed(): void {
-    this.#timer ??= setTimeout(() => this.#save(), this.#hasSavedOne ? SAVE_AFTER_MS : 0);
+    this.#timer ??= setTimeout(() => this.#save(), this.#hasSavedAddress ? SAVE_AFTER_MS : 0);
   }
 
   flush(): void {
@@ -121,8 +121,8 @@ export class AddressSaver {
   #save(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
-    const known = [...this.#byNode()].filter(([, addresses]) => addresses.length > 0);
-    this.#hasSavedOne = known.length > 0;
-    saveAddresses(this.#path, new Map(known), this.#log);
+    const withAddresses = [...this.#byNode()].filter(([, addresses]) => addresses.length > 0);
+    this.#hasSavedAddress = withAddresses.length > 0;
+    saveAddresses(this.#path, new Map(withAddresses), this.#log);
   }
 }

@@ -72,8 +72,8 @@ export class Callers {
 
   /** @param meta what the client has sent beside the call's arguments */
   callerOf(meta: unknown): Caller {
-    const unknown = { session: this.#ownSession, place: null };
-    return this.#callerInClaude(meta) ?? callerInCodex(meta) ?? unknown;
+    const unannounced = { session: this.#ownSession, place: null };
+    return this.#callerInClaude(meta) ?? callerInCodex(meta) ?? unannounced;
   }
 
   #callerInClaude(meta: unknown): Caller | undefined {
@@ -89,9 +89,9 @@ function callerInCodex(meta: unknown): Caller | undefined {
   if (thread === undefined) return undefined;
 
   const [workTree, ...others] = Object.keys(turn?.workspaces ?? {}).filter(isAbsolute);
-  const isKnown = workTree !== undefined && others.length === 0;
+  const hasOneWorkTree = workTree !== undefined && others.length === 0;
   return {
     session: sessionOfAgent('codex', thread),
-    place: isKnown ? { kind: 'work tree', path: workTree } : null,
+    place: hasOneWorkTree ? { kind: 'work tree', path: workTree } : null,
   };
 }

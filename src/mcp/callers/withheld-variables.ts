@@ -48,26 +48,27 @@ export class WithheldVariables {
     if (withheld === null)
       return `${clientName} does not pass on all of the user's variables, so a command may lack some: ${FOR_ONE_CALL}`;
 
-    const names = withheld.filter((name) => !(name in given));
+    const missing = withheld.filter((name) => !(name in given));
     const isInLines = (name: string): boolean => lines.some((line) => line.includes(name));
     // Few commands need a secret, and a model should not be led to hand one on without need.
     const isWorthNaming = (name: string): boolean => hasFailed || !isNamedLikeSecret(name);
-    const others = names.filter((name) => !isInLines(name) && isWorthNaming(name));
-    const lacking = [...names.filter(isInLines), ...others];
-    if (lacking.length === 0) return null;
+    const others = missing.filter((name) => !isInLines(name) && isWorthNaming(name));
+    const toName = [...missing.filter(isInLines), ...others];
+    if (toName.length === 0) return null;
 
-    const listed = namesOf(lacking, lacking.length, NAMED_MAX);
+    const listed = namesOf(toName, toName.length, NAMED_MAX);
     return `${clientName} does not pass on the user's variables ${listed}, so a command lacks them: ${FOR_ONE_CALL}; ${remedy} for later sessions`;
   }
 
   /**
    * A launcher such as `npx` has no variable that the server lacks. So the client is the first
-   * ancestor that has one, if only one that describes its terminal.
+   * ancestor that has such a variable, even one that merely describes its terminal.
+   * @returns null if the variables of an ancestor can't be read
    */
   async #findNames(): Promise<readonly string[] | null> {
-    for (const entries of await this.#readAncestors()) {
-      if (entries === '') return null;
-      const names = [...entries.matchAll(/\0([^\0=]+)=/g)].map(([, name = '']) => name);
+    for (const environment of await this.#readAncestors()) {
+      if (environment === '') return null;
+      const names = [...environment.matchAll(/\0([^\0=]+)=/g)].map(([, name = '']) => name);
       const lacking = names.filter((name) => !(name in this.#own));
       if (lacking.length > 0) return lacking.filter(mayMatterToCommands);
     }

@@ -45,10 +45,15 @@ export class WorkingDirectory {
   }
 
   /**
-   * Checks the `cwd` of a call, or finds the default one. Commands may run in `roots`, too.
+   * Checks the `cwd` of a call, or finds the default one.
+   * @param configuredRoots the setting `[mcp] roots`
    * @throws MeshError
    */
-  async resolve(cwd: string | undefined, roots: readonly string[], asker: Asker): Promise<string> {
+  async resolve(
+    cwd: string | undefined,
+    configuredRoots: readonly string[],
+    asker: Asker,
+  ): Promise<string> {
     const clientRoots = await this.#clientRoots;
     // With several roots it is unclear which one is the project, so the server's own directory is
     // used.
@@ -64,30 +69,37 @@ export class WorkingDirectory {
     if (real === null)
       throw refusal('cwd_missing', `cwd ${path} is not a directory of this machine`);
 
-    const own = await realFolders([this.#serverDir, ...(callersDir === null ? [] : [callersDir])]);
-    if (own.includes(real)) return path;
-    const allowed = await this.#allowedFolders(own, clientRoots, roots);
+    const ownFolders = await realFolders([
+      this.#serverDir,
+      ...(callersDir === null ? [] : [callersDir]),
+    ]);
+    if (ownFolders.includes(real)) return path;
+    const allowed = await this.#allowedFolders(ownFolders, clientRoots, configuredRoots);
     if (allowed.some((folder) => holdsPath(folder, real))) return path;
     throw outsideProject(path, project, allowed);
   }
 
-  /** Within the caller's work tree, the server's own directory is the one where the user began. */
+  /**
+   * The directory in which the caller works. If only its work tree is known, and the server was
+   * started in that one, it is the server's directory, where the user began.
+   */
   async #directoryAt(place: CallersPlace | null): Promise<string | null> {
     if (place?.kind !== 'work tree') return place?.path ?? null;
 
-    const own = await folderAt(this.#serverDir);
-    const ownWorkTree = own === null ? null : (await repositoryAround(own))?.workTreeRoot;
-    return ownWorkTree === (await folderAt(place.path)) ? this.#serverDir : place.path;
+    const realServerDir = await folderAt(this.#serverDir);
+    const serversWorkTree =
+      realServerDir === null ? null : (await repositoryAround(realServerDir))?.workTreeRoot;
+    return serversWorkTree === (await folderAt(place.path)) ? this.#serverDir : place.path;
   }
 
   async #allowedFolders(
-    own: readonly string[],
+    ownFolders: readonly string[],
     clientRoots: readonly string[],
-    roots: readonly string[],
+    configuredRoots: readonly string[],
   ): Promise<string[]> {
-    const bases = [...own, ...(await realFolders(clientRoots))];
-    const projects = await Promise.all(bases.map((base) => this.#project(base)));
-    const named = await realFolders([...clientRoots, ...roots]);
+    const bases = [...ownFolders, ...(await realFolders(clientRoots))];
+    const projects = await Promise.all(bases.map((base) => this.#projectFoldersOf(base)));
+    const named = await realFolders([...clientRoots, ...configuredRoots]);
     return [...new Set([...projects.flat(), ...named])];
   }
 
@@ -95,7 +107,7 @@ export class WorkingDirectory {
    * The folder and the work trees of its repository, but never the user's home or a folder above
    * it.
    */
-  async #project(base: string): Promise<string[]> {
+  async #projectFoldersOf(base: string): Promise<string[]> {
     const repository = await repositoryAround(base);
     const home = (await folderAt(this.#userHome)) ?? this.#userHome;
     const isProject = (folder: string): boolean => !holdsPath(folder, home);

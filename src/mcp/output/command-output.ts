@@ -17,16 +17,16 @@ export class CommandOutput implements JobOutput {
   job: string | null = null;
   readonly #stdout: Output;
   readonly #stderr: Output;
-  #latest: Output;
+  #lastWritten: Output;
   #doing = 'submitted';
-  #lost: { readonly away: NodeAway; readonly sinceMs: number } | null = null;
+  #outOfReach: { readonly away: NodeAway; readonly sinceMs: number } | null = null;
 
   constructor(keptBytesMax: number, openFile: (name: string) => OutputFile | null) {
     const captureOf = (stream: 'stdout' | 'stderr'): OutputCapture =>
       new OutputCapture(keptBytesMax, () => openFile(`${this.job ?? 'job'}.${stream}`));
     this.#stdout = new CountingOutput(() => captureOf('stdout'));
     this.#stderr = new CountingOutput(() => captureOf('stderr'));
-    this.#latest = this.#stdout;
+    this.#lastWritten = this.#stdout;
   }
 
   get stdout(): OutputCapture {
@@ -43,21 +43,23 @@ export class CommandOutput implements JobOutput {
   readonly onEvent = (event: JobEvent): void => {
     if (event.kind === 'accepted') this.job = event.job;
     else if (event.away === undefined) this.#noteState(event);
-    else if (event.away === null) this.#lost = null;
-    else this.#lost = { away: event.away, sinceMs: performance.now() };
+    else if (event.away === null) this.#outOfReach = null;
+    else this.#outOfReach = { away: event.away, sinceMs: performance.now() };
   };
 
   describe(): string {
-    if (this.#lost !== null)
-      return awayText(awayAfter(this.#lost.away, performance.now() - this.#lost.sinceMs));
-    const line = this.#latest.collected.lastLine();
+    if (this.#outOfReach !== null)
+      return awayText(
+        awayAfter(this.#outOfReach.away, performance.now() - this.#outOfReach.sinceMs),
+      );
+    const line = this.#lastWritten.collected.lastLine();
     return line === '' ? this.#doing : `${this.#doing}: ${line}`;
   }
 
   #noteState({ state, node, detail, starts_over: earlierBytes }: StateEvent): void {
     if (earlierBytes !== undefined) this.#startOver(earlierBytes);
     // A job that waits again is on its way to another node.
-    if (state === 'queued') this.#lost = null;
+    if (state === 'queued') this.#outOfReach = null;
 
     // For a running command, `detail` only says why it runs there. `describe` adds its last line of
     // output.
@@ -74,6 +76,6 @@ export class CommandOutput implements JobOutput {
 
   #pushAsLatest(output: Output, bytes: Uint8Array): void {
     output.push(bytes);
-    this.#latest = output;
+    this.#lastWritten = output;
   }
 }

@@ -130,7 +130,8 @@ async function readOnce(
 
   const io: LogsIo = {
     onBytes: (bytes) => {
-      if (followMs !== null && reading.takenBytes === 0) stopIn(Math.min(GATHER_MS, followMs));
+      const areFirstBytes = reading.takenBytes === 0;
+      if (followMs !== null && areFirstBytes) stopIn(Math.min(GATHER_MS, followMs));
       reading.take(bytes);
       // Reads up to one character beyond the limit, to see where the last character that is shown
       // ends.
@@ -169,10 +170,10 @@ class OutputRead implements Reading {
   /** Where the output goes on after a gap. Bytes from there on are not taken. */
   #behindGap: number | null = null;
 
-  constructor({ offset, bytesMax }: ReadQuery, before: readonly Gap[]) {
+  constructor({ offset, bytesMax }: ReadQuery, earlierGaps: readonly Gap[]) {
     this.offset = offset;
     this.#bytesMax = bytesMax;
-    this.gaps = [...before];
+    this.gaps = [...earlierGaps];
   }
 
   get isAtGap(): boolean {

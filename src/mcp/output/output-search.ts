@@ -17,6 +17,8 @@ const SEARCH_MS_MAX = 10 * MS_PER_SECOND;
 /** Of a longer line, such as minified code, only the part around the match is shown. */
 const LINE_CHARS_MAX = 500;
 const CHARS_BEFORE_MATCH = 100;
+/** The second half of a surrogate pair, which a cut has parted from the first. */
+const HALF_CHARACTER_AT_START = /^[\uDC00-\uDFFF]/;
 
 interface ShownLine {
   readonly offset: number;
@@ -28,7 +30,7 @@ interface Searched extends Pick<Piece, 'job' | 'attempt' | 'hasEnded' | 'gaps'> 
   readonly lines: readonly ShownLine[];
   /** Whether all output so far was searched. */
   readonly isThrough: boolean;
-  /** Where the next search begins. A running job may add to its last line, so in front of that. */
+  /** Where the next search begins: before an unfinished last line, to which the job may yet add. */
   readonly searchedUpTo: number;
   /** The offset after the last byte that was read. */
   readonly readUpTo: number;
@@ -133,8 +135,7 @@ function shownLine(line: FoundLine): ShownLine {
   const whole = textOfLine(line);
   const isLong = whole.length > LINE_CHARS_MAX;
   const from = isLong ? Math.max(0, (line.matchAt ?? 0) - CHARS_BEFORE_MATCH) : 0;
-  // Half of a surrogate pair is no character.
-  const shown = from === 0 ? whole : `…${whole.slice(from).replace(/^[\uDC00-\uDFFF]/, '')}`;
+  const shown = from === 0 ? whole : `…${whole.slice(from).replace(HALF_CHARACTER_AT_START, '')}`;
   return { offset: line.offset, text: `${prefixOf(line)}${clip(shown, LINE_CHARS_MAX)}\n` };
 }
 

@@ -142,13 +142,13 @@ function resultsWithin(
     return { results, isCut: isCut || form !== 'full' };
   }
 
-  const some = someDrafts(entries, charsMax * BARE_SHARE_MAX.compact);
-  const { results } = withOutputs(some, charsMax - charsOf(some));
+  const chosen = draftsThatFit(entries, charsMax * BARE_SHARE_MAX.compact);
+  const { results } = withOutputs(chosen, charsMax - charsOf(chosen));
   return { results, isCut: true };
 }
 
 /** As many entries as fit, failures first. Each has its index, since others are missing. */
-function someDrafts(entries: readonly BatchEntry[], charsMax: number): Draft[] {
+function draftsThatFit(entries: readonly BatchEntry[], charsMax: number): Draft[] {
   const failuresFirst = [...entries.filter(isFailure), ...entries.filter((one) => !isFailure(one))];
 
   const chosen: Draft[] = [];
@@ -178,7 +178,7 @@ interface Output {
 /** How many characters each output gets. An empty output has no share. */
 type Shares = ReadonlyMap<OutputCapture, number>;
 
-/** The outputs of these entries that are not empty. Of two equal ones, stderr is served first. */
+/** The outputs of these entries that are not empty. stderr comes first, to win a tie for space. */
 function outputsOf(drafts: readonly Draft[]): Output[] {
   const outputs: Output[] = [];
   for (const { entry, withoutOutput } of drafts) {
@@ -310,7 +310,7 @@ export function bareEntry(
   return { command, ...compactRun(run), ...unusual };
 }
 
-/** The fields that only a command has which has not simply exited. */
+/** The fields for a command that has not simply exited; empty for one that has. */
 function unusualFacts(run: RunReport, errorCharsMax: number): JsonDocument {
   const { state, reason, signal, job_id } = run;
   const isFinished = state === 'finished';

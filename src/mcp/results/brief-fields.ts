@@ -39,16 +39,16 @@ export const briefPath = (text: string): string =>
  * further entries.
  */
 export function briefChanges(changes: Changes, listedMax = LISTED_MAX): Changes {
-  const some = (names: readonly string[]): string[] => names.slice(0, listedMax).map(briefPath);
-  const left = changes.left_there
+  const firstOf = (names: readonly string[]): string[] => names.slice(0, listedMax).map(briefPath);
+  const leftThere = changes.left_there
     .slice(0, Math.min(listedMax, LEFT_LISTED_MAX))
     .map((one): LeftThere => ({ ...one, path: briefPath(one.path) }));
   const listed = {
-    returned: some(changes.returned),
-    deleted: some(changes.deleted),
-    conflicts: some(changes.conflicts),
-    held_back: some(changes.held_back),
-    left_there: left,
+    returned: firstOf(changes.returned),
+    deleted: firstOf(changes.deleted),
+    conflicts: firstOf(changes.conflicts),
+    held_back: firstOf(changes.held_back),
+    left_there: leftThere,
   };
 
   const counts = changeCounts(changes);
@@ -57,7 +57,7 @@ export function briefChanges(changes: Changes, listedMax = LISTED_MAX): Changes 
     deleted: counts.deleted - listed.deleted.length,
     conflicts: counts.conflicts - listed.conflicts.length,
     held_back: counts.heldBack - listed.held_back.length,
-    left_there: counts.leftThere - left.length,
+    left_there: counts.leftThere - leftThere.length,
   };
   return Object.values(more).some((count) => count > 0) ? { ...listed, more } : listed;
 }

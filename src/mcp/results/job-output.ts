@@ -96,8 +96,10 @@ async function waitAndRead(api: DaemonApi, query: OutputQuery): Promise<AwaitedR
   const readUntilMs = performance.now() + (query.isUntilEnd ? 0 : query.waitMs);
   const withWaitLeft = () => ({ ...query, waitMs: Math.max(0, readUntilMs - performance.now()) });
 
-  const needsVerdict = query.stream !== 'stderr' && query.offset === 0;
-  const undecided = needsVerdict ? await waitForVerdict(api, query.job, withWaitLeft()) : null;
+  const readsStdoutFromStart = query.stream !== 'stderr' && query.offset === 0;
+  const undecided = readsStdoutFromStart
+    ? await waitForVerdict(api, query.job, withWaitLeft())
+    : null;
   if (undecided !== null) return { reading: nothingRead(undecided), undecided };
 
   return { reading: await read(api, withWaitLeft()), undecided: null };
@@ -110,16 +112,16 @@ function recordAfter(api: DaemonApi, { job, hasEnded }: Reading): Promise<JobRec
 async function read(api: DaemonApi, query: OutputQuery): Promise<Reading> {
   const { tail, search } = query;
   // No character is shorter in a result than a byte, so more than this could not be shown.
-  const shown = { ...query, bytesMax: Math.min(query.bytesMax, query.charsMax) };
-  if (search === null) return tail === null ? readOutput(api, query) : readTail(api, shown, tail);
+  const capped = { ...query, bytesMax: Math.min(query.bytesMax, query.charsMax) };
+  if (search === null) return tail === null ? readOutput(api, query) : readTail(api, capped, tail);
 
   const offset = tail === null ? query.offset : await startOfTail(api, query, tail);
-  return searchOutput(api, { ...shown, offset }, search);
+  return searchOutput(api, { ...capped, offset }, search);
 }
 
 /**
- * Whoever waits for a job's end wants to know how its output ended, even if `output` has to stay an
- * earlier piece, for a program that reads on from it.
+ * Whoever waits for a job's end wants to know how its output ended. If `output` is an earlier
+ * piece, from which a program reads on, the end comes in `last_lines`.
  */
 async function lastLinesAfter(
   api: DaemonApi,
@@ -129,8 +131,8 @@ async function lastLinesAfter(
   const isPaging = query.tail === null && query.search === null;
   if (!query.isUntilEnd || !isPaging || !isCut) return {};
 
-  const ofRest = { ...query, offset, bytesMax: LAST_LINES_BYTES_MAX, waitMs: 0 };
-  const { text } = (await readTail(api, ofRest, USUAL_TAIL_LINES)).piece(LAST_LINES_BYTES_MAX);
+  const tailQuery = { ...query, offset, bytesMax: LAST_LINES_BYTES_MAX, waitMs: 0 };
+  const { text } = (await readTail(api, tailQuery, USUAL_TAIL_LINES)).piece(LAST_LINES_BYTES_MAX);
   return text === '' ? {} : { last_lines: escaped(text) };
 }
 

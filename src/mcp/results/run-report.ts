@@ -75,7 +75,7 @@ export function boundedRun(run: RunReport): RunReport {
   return {
     // The lists of changes may have megabytes, so they are cut before they are escaped.
     ...escapeDeep({ ...shownRun(run), changes: NO_CHANGES }),
-    notices: briefNotices([...run.notices, ...leftNotice(run)]),
+    notices: briefNotices([...run.notices, ...leftThereNotices(run)]),
     cwd: run.cwd === null ? null : brief(run.cwd, PATH_CHARS_MAX),
     tools: escapeDeep(Object.fromEntries(Object.entries(run.tools).slice(0, TOOLS_MAX))),
     route: brief(withToolArgs(run.route), LINE_CHARS_MAX),
@@ -181,18 +181,22 @@ const LEFT_NAMED_MAX = 3;
  * Names what stayed on the executor and is in no other notice: a model may try to run one of them
  * here next.
  */
-function leftNotice({ changes, notice_facts: facts, executed_on: node }: RunReport): string[] {
+function leftThereNotices({
+  changes,
+  notice_facts: facts,
+  executed_on: node,
+}: RunReport): string[] {
   const explained = facts?.explained_paths ?? [];
   const unexplained = changes.left_there.filter(({ path }) => !explained.includes(path));
   const count = unexplained.length + (changes.more?.left_there ?? 0);
   if (count === 0) return [];
 
-  const named = unexplained.slice(0, LEFT_NAMED_MAX).map(leftText);
+  const named = unexplained.slice(0, LEFT_NAMED_MAX).map(leftThereText);
   const more = count > named.length ? ` and ${count - named.length} more` : '';
   return [
     `git-ignored products stayed on ${node ?? 'that machine'}: ${named.join(', ')}${more}; outputs brings them`,
   ];
 }
 
-const leftText = ({ path, files, bytes }: LeftThere): string =>
+const leftThereText = ({ path, files, bytes }: LeftThere): string =>
   `${briefPath(path)} (${countOf(files, 'file')}, ${formatSize(bytes)})`;

@@ -11,7 +11,7 @@ const LONG_JOB_ID = /(?<=job_id ")[0-9A-Z]{26}(?=")/g;
 const SHOWN_MS_MIN = 1000;
 
 const always = (): boolean => true;
-const isShort = (value: unknown): boolean => Number(value) < SHOWN_MS_MIN;
+const isShortTime = (value: unknown): boolean => Number(value) < SHOWN_MS_MIN;
 
 const OMITTED_IN_TEXT: Omissions = {
   mesh_id: always,
@@ -23,9 +23,9 @@ const OMITTED_IN_TEXT: Omissions = {
   auto_routed: always,
   stdout_bytes: always,
   stderr_bytes: always,
-  queue_ms: isShort,
-  dispatch_ms: isShort,
-  sync_ms: isShort,
+  queue_ms: isShortTime,
+  dispatch_ms: isShortTime,
+  sync_ms: isShortTime,
   attempts: (count) => count === 1,
   truncated: (isCut) => isCut === false,
 };
@@ -39,11 +39,11 @@ const OMITTED_FOR_MODELS: Omissions = {
   reason: (reason) => reason === 'exited',
   // A command that exits with 0 is no success if some of its output or changes were lost.
   success: (success, run) => success === (run['return_code'] === 0),
-  duration_ms: isShort,
+  duration_ms: isShortTime,
   memory_peak_bytes: hasPassed,
   cwd: hasPassed,
   // The route of a longer command may say how it could have reached an idle node.
-  route: (_, run) => run['success'] === true && isShort(run['duration_ms']),
+  route: (_, run) => run['success'] === true && isShortTime(run['duration_ms']),
   stream: (stream) => stream === 'merged',
 };
 

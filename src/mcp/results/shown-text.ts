@@ -155,8 +155,9 @@ export function bytesOfText(bytes: Uint8Array, chars: number): number {
 }
 
 /**
- * Decodes up to `bytesMax` bytes, or a longer first character. An incomplete one becomes U+FFFD
- * only at the end.
+ * Decodes up to `bytesMax` bytes, or a longer first character.
+ * @param isEnd no bytes will follow, so an incomplete last character is not left out, but becomes
+ *   U+FFFD
  */
 export function textSlice(
   bytes: Uint8Array,

@@ -167,7 +167,8 @@ class CallRun {
 
     clearTimeout(this.#waitTimer);
     // A call that waits at all gives its first command a moment, so that its first output is shown.
-    if (leftMs > 0 || (waitMs > 0 && this.#begun === 1))
+    const getsMoment = waitMs > 0 && this.#begun === 1;
+    if (leftMs > 0 || getsMoment)
       this.#waitTimer = setTimeout(() => this.#leaveInBackground(), leftMs);
     else this.#leaveInBackground();
   }
@@ -186,7 +187,8 @@ class CallRun {
 
   #newOutput(): CommandOutput {
     const { commands, daemon } = this.#plan;
-    const shareBytes = Math.floor(BATCH_KEPT_BYTES_MAX / (2 * commands.length));
+    const streams = 2 * commands.length;
+    const shareBytes = Math.floor(BATCH_KEPT_BYTES_MAX / streams);
     const openFile = (name: string): OutputFile | null => {
       this.#streamFiles += 1;
       if (this.#streamFiles > STREAM_FILES_MAX) return null;
@@ -217,9 +219,9 @@ function entryOf(
 ): BatchEntry {
   // The daemon reports sizes only for finished commands, but job_output needs them to continue.
   const sizes = { stdout_bytes: stdout.totalBytes, stderr_bytes: stderr.totalBytes };
-  const isWhole = run.state === 'finished' && run.job_id !== null;
+  const hasIdAndSizes = run.state === 'finished' && run.job_id !== null;
   const outcome = {
-    run: isWhole ? run : { ...run, job_id: run.job_id ?? job, ...sizes },
+    run: hasIdAndSizes ? run : { ...run, job_id: run.job_id ?? job, ...sizes },
     stdout,
     stderr,
   };
@@ -230,10 +232,10 @@ function entryOf(
   };
 }
 
-function progressText(latest: string, all: number, { finished, failed }: Progress): string {
-  if (all === 1) return latest;
+function progressText(latest: string, total: number, { finished, failed }: Progress): string {
+  if (total === 1) return latest;
 
   const failures = failed === 0 ? '' : `, ${failed} failed`;
-  const counts = `${finished} of ${all} done${failures}`;
+  const counts = `${finished} of ${total} done${failures}`;
   return latest === '' ? counts : `${counts}; ${latest}`;
 }

@@ -108,16 +108,17 @@ function outputQueryOf(
   // The last lines are there at once, so whoever asks for them and waits, waits for the end.
   const waitsForTail = args.tail !== undefined && search === null && args.wait_s !== undefined;
   const isUntilEnd = (args.until ?? (waitsForTail ? 'end' : 'output')) === 'end';
-  const wait = isUntilEnd ? args : { wait_s: args.wait_s ?? 0 };
-  const { waitMs, usualS } = waitOf(wait, settings, client);
-  // A model that waits for the end wants the end. A program may read on from piece to piece.
-  const wantsEnd = isUntilEnd && search === null && client.showsResultsToModel;
+  const waitArguments = isUntilEnd ? args : { wait_s: args.wait_s ?? 0 };
+  const { waitMs, usualS } = waitOf(waitArguments, settings, client);
+  // A model that waits for the job's end wants the last lines. A program may read on from piece to
+  // piece.
+  const defaultsToTail = isUntilEnd && search === null && client.showsResultsToModel;
 
   return {
     job: jobNameOf(args.job_id),
     stream: args.stream,
     offset: args.offset,
-    tail: args.tail ?? (wantsEnd ? USUAL_TAIL_LINES : null),
+    tail: args.tail ?? (defaultsToTail ? USUAL_TAIL_LINES : null),
     search,
     bytesMax: args.max_bytes,
     charsMax: client.resultCharsMax,
@@ -140,7 +141,8 @@ async function jobsOfBatch(
   const items = jobs.filter(
     ({ batch }) => name !== '' && batch?.startsWith(name.toUpperCase()) === true,
   );
-  if (new Set(items.map(({ batch }) => batch)).size !== 1) return null;
+  const matchingBatches = new Set(items.map(({ batch }) => batch));
+  if (matchingBatches.size !== 1) return null;
 
   const state = items.every((item) => item.state === 'finished') ? 'finished' : 'running';
   const notices = [
@@ -215,14 +217,14 @@ export const jobList = defineTool({
     }),
 });
 
-const ownFlag = ({ session }: JobRecord, own: string): JsonDocument =>
-  session === own ? { own: true } : {};
+const ownFlag = ({ session }: JobRecord, ownSession: string): JsonDocument =>
+  session === ownSession ? { own: true } : {};
 
 /** The caller's jobs come first, then those of the other agents of its session. */
-function withOwnFirst(jobs: readonly JobRecord[], own: string): JobRecord[] {
+function withOwnFirst(jobs: readonly JobRecord[], ownSession: string): JobRecord[] {
   const rank = ({ session = '' }: JobRecord): number => {
-    if (session === own) return 0;
-    return withoutSubagent(session) === withoutSubagent(own) ? 1 : 2;
+    if (session === ownSession) return 0;
+    return withoutSubagent(session) === withoutSubagent(ownSession) ? 1 : 2;
   };
   return jobs.toSorted((a, b) => rank(a) - rank(b));
 }

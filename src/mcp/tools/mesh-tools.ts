@@ -124,25 +124,25 @@ function withoutRepeats(document: JsonDocument): JsonDocument {
 
 /** What every node has whose capabilities are known. */
 function commonCapabilities(nodes: readonly Partial<NodeReport>[]): Set<string> {
-  const known = nodes
+  const setsOfNodes = nodes
     .map(({ capabilities }) => new Set(capabilities))
     .filter(({ size }) => size > 0);
-  const [first = []] = known;
-  return new Set([...first].filter((name) => known.every((ofNode) => ofNode.has(name))));
+  const [first = []] = setsOfNodes;
+  return new Set([...first].filter((name) => setsOfNodes.every((ofNode) => ofNode.has(name))));
 }
 
 function without(node: NodeReport, keys: readonly (keyof NodeReport)[]): Partial<NodeReport> {
   return Object.fromEntries(
-    Object.entries(node).filter(([key]) => !keys.some((left) => left === key)),
+    Object.entries(node).filter(([key]) => !keys.some((omitted) => omitted === key)),
   );
 }
 
 /** The result of `explain_route`: every reason of every node, or of as many nodes as fit. */
 export function explainDocument(report: ExplainReport, charsMax: number): JsonDocument {
   const { candidates, rejected, error, notices, kept_here_by: _keptHereBy, ...rest } = report;
-  return asManyAsFit([...candidates, ...rejected], charsMax, ({ length }) => {
-    const candidatesShown = candidates.slice(0, length);
-    const rejectedShown = rejected.slice(0, length - candidatesShown.length);
+  return asManyAsFit([...candidates, ...rejected], charsMax, ({ length: shownCount }) => {
+    const candidatesShown = candidates.slice(0, shownCount);
+    const rejectedShown = rejected.slice(0, shownCount - candidatesShown.length);
     return {
       notices: briefNotices(notices),
       ...(escapeDeep(rest) as JsonDocument),

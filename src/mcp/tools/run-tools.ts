@@ -100,18 +100,18 @@ async function resultOfOne(
 ): Promise<ToolResult> {
   const reported = await job.finish(entry.outcome.run);
   const notices = [
-    ...placeOfFailure(reported, plan.daemon.ownName),
-    ...missingDirectory(reported, plan.template),
+    ...failedElsewhereNotices(reported, plan.daemon.ownName),
+    ...missingDirectoryNotices(reported, plan.template),
     ...reported.notices,
-    ...(await lackingVariables([entry], plan, call)),
+    ...(await lackingVariableNotices([entry], plan, call)),
   ];
 
   const run = { ...reported, notices };
-  const unfinished = run.state === 'finished' ? null : run.job_id;
+  const unfinishedJob = run.state === 'finished' ? null : run.job_id;
   return {
     document: runDocument({ ...entry.outcome, run }, plan.terms),
     isError: meshworkFailed(run),
-    ...(unfinished !== null && { job: unfinished }),
+    ...(unfinishedJob !== null && { job: unfinishedJob }),
   };
 }
 
@@ -131,7 +131,7 @@ async function runBatch(
   );
   try {
     const haltNotices = keepHalting(plan.daemon.api, halt, ran, call);
-    const variableNotices = await lackingVariables(ran.entries, plan, call);
+    const variableNotices = await lackingVariableNotices(ran.entries, plan, call);
     return resultOfBatch(ran.entries, [...haltNotices, ...variableNotices], plan, call);
   } finally {
     ran.closeOutputs();
@@ -182,8 +182,8 @@ function specOf(command: unknown, { template, daemon }: CallPlan): JobSpec {
 }
 
 /**
- * Only ports that lead `back` here are tunnelled: another job of the batch may run here and need
- * the others.
+ * Only ports that lead `back` here are tunnelled. A port that led there would be taken on this
+ * machine, where another job of the batch may run and need it.
  */
 function specAmongOthers(command: unknown, plan: CallPlan): JobSpec {
   return { ...specOf(command, plan), ports: 'back' };
@@ -191,7 +191,7 @@ function specAmongOthers(command: unknown, plan: CallPlan): JobSpec {
 
 /**
  * Goes on watching the commands that are left in the background, to halt them.
- * @returns the notices of that
+ * @returns a notice that says so; none if there is nothing to watch
  */
 function keepHalting(
   api: DaemonApi,
@@ -207,7 +207,7 @@ function keepHalting(
 }
 
 /** A machine that meshwork has chosen may be the cause of a failure. */
-function placeOfFailure(run: RunReport, ownName: string): string[] {
+function failedElsewhereNotices(run: RunReport, ownName: string): string[] {
   const { auto_routed: isRouted, executed_on: node, reason, return_code: code } = run;
   const hasFailed = (reason === 'exited' || reason === 'signaled') && code !== 0;
   // Each failure of a split suite names its own node.
@@ -215,7 +215,7 @@ function placeOfFailure(run: RunReport, ownName: string): string[] {
   return [`this failed on ${node}, not on this machine; auto_route false runs it here`];
 }
 
-function missingDirectory({ error }: RunReport, { sync, target }: JobTemplate): string[] {
+function missingDirectoryNotices({ error }: RunReport, { sync, target }: JobTemplate): string[] {
   const isMissingThere = error?.code === 'cwd_missing' && sync === null && target.kind === 'node';
   return isMissingThere ? ['cwd "~" runs it in the home folder of that machine'] : [];
 }
@@ -226,7 +226,7 @@ const READS_VARIABLES = /\$|env\b/;
 const CLASSIFIED_MAX = 20;
 
 /** A notice if the client has kept variables from the server that the commands may have needed. */
-async function lackingVariables(
+async function lackingVariableNotices(
   entries: readonly BatchEntry[],
   plan: CallPlan,
   { client, withheld }: ToolCall,
@@ -283,9 +283,10 @@ async function splitOrWhole(
   const isWanted = split ?? (await askSplitOffer(api, spec, null)).auto;
   if (!isWanted) return whole();
 
-  const job = await splitJobOf(api, spec, program);
-  if (typeof job === 'string') return whole(job);
+  const jobOrWhyWhole = await splitJobOf(api, spec, program);
+  if (typeof jobOrWhyWhole === 'string') return whole(jobOrWhyWhole);
 
+  const job = jobOrWhyWhole;
   const finish: SingleJob['finish'] = async (run) => {
     const facts =
       run.state === 'finished'

@@ -79,10 +79,10 @@ export const jobUndo = defineTool({
     const asked = await jobInProject(args, daemon, call);
     const { job, changes, notices } = await daemon.api.call('undo', asked);
 
-    const failed =
+    const conflictNotices =
       changes.conflicts.length === 0 ? [] : ['not all could be taken back: see changes.conflicts'];
     const document = {
-      notices: briefNotices([...failed, ...notices]),
+      notices: briefNotices([...conflictNotices, ...notices]),
       job_id: job,
       changes: briefChanges(changes),
     };

@@ -34,42 +34,43 @@ export function explainBreaks(
   lines: readonly { at: LinePosition; hash: string }[],
 ): Fault[] {
   const indexes = new Map(lines.map(({ at, hash }) => [hash, at.index]));
-  const explained: Fault[] = [];
+  const faults: Fault[] = [];
   /**
    * Indexes of lines that a fault names, and of their neighbours. A break at one of them needs no
    * fault of its own.
    */
-  const known = new Set<number>();
+  const accountedFor = new Set<number>();
   /** For each line at a break, the index of the line that was written before it, if that exists. */
-  const writtenAfter = new Map(breaks.map(({ at, prev }) => [at.index, indexes.get(prev)]));
+  const predecessorOf = new Map(breaks.map(({ at, prev }) => [at.index, indexes.get(prev)]));
 
   for (const { at, isBeforeSound } of breaks) {
     const { index } = at;
-    const predecessor = writtenAfter.get(index);
-    if (known.has(index) || (predecessor !== undefined && known.has(predecessor))) continue;
+    const predecessor = predecessorOf.get(index);
+    if (accountedFor.has(index) || (predecessor !== undefined && accountedFor.has(predecessor)))
+      continue;
 
-    if (writtenAfter.get(index + 1) === index - 1) {
+    if (predecessorOf.get(index + 1) === index - 1) {
       // The next line continues the one before this one, so this one does not belong here.
-      known.add(index).add(index + 1);
-      explained.push(misplacedLine(at, predecessor !== undefined));
+      accountedFor.add(index).add(index + 1);
+      faults.push(misplacedLine(at, predecessor === undefined ? 'inserted' : 'moved'));
     } else if (predecessor === undefined) {
       const what = isBeforeSound
         ? 'does not follow the line before it: lines between them are missing'
         : 'does not follow the line before it: that one was changed, or lines between them are missing';
-      explained.push({ at, kind: 'missing', what });
+      faults.push({ at, kind: 'missing', what });
     } else if (predecessor > index) {
-      known.add(predecessor);
-      explained.push(misplacedLine(at, true));
-    } else if (!known.has(index - 1)) {
+      accountedFor.add(predecessor);
+      faults.push(misplacedLine(at, 'moved'));
+    } else if (!accountedFor.has(index - 1)) {
       // This line was written right after its predecessor, so whatever stands between them was
       // inserted.
-      explained.push(misplacedLine(lines[predecessor + 1]?.at ?? at, false));
+      faults.push(misplacedLine(lines[predecessor + 1]?.at ?? at, 'inserted'));
     }
   }
-  return explained;
+  return faults;
 }
 
-const misplacedLine = (at: LinePosition, isMoved: boolean): Fault =>
-  isMoved
+const misplacedLine = (at: LinePosition, kind: 'moved' | 'inserted'): Fault =>
+  kind === 'moved'
     ? { at, kind: 'moved', what: 'was written at another place: lines were put into another order' }
     : { at, kind: 'inserted', what: 'was not written there: it was inserted' };

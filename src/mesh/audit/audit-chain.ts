@@ -109,9 +109,10 @@ export function checkAudit(
 ): AuditCheck {
   const all = openSegments(path);
   try {
-    const filled = all.filter(({ fd }) => fstatSync(fd).size > 0);
-    const read = newestOnly ? filled.slice(-1) : filled;
-    return { segments: all.length, ...checkChain(read, all.length === 1, written) };
+    const nonEmpty = all.filter(({ fd }) => fstatSync(fd).size > 0);
+    const toCheck = newestOnly ? nonEmpty.slice(-1) : nonEmpty;
+    const hasFirstLine = all.length === 1;
+    return { segments: all.length, ...checkChain(toCheck, hasFirstLine, written) };
   } finally {
     closeSegments(all);
   }
@@ -121,13 +122,13 @@ interface Line {
   readonly at: LinePosition;
   readonly hash: string;
   readonly prev: string | null;
-  /** Kept only of an `unread` line. */
+  /** Kept only of an `unparsed` line. */
   readonly text: string;
   /**
-   * `sound`: its `sum` is right. `unproven`: it has no `sum`. `unread`: it does not end as LINE_END
-   * expects.
+   * `sound`: its `sum` is right. `unproven`: it has no `sum`. `unparsed`: it does not end as
+   * LINE_END expects.
    */
-  readonly state: 'sound' | 'unproven' | 'changed' | 'unread';
+  readonly state: 'sound' | 'unproven' | 'changed' | 'unparsed';
   readonly gap?: AuditGap | undefined;
 }
 
@@ -154,14 +155,14 @@ interface Findings {
 /**
  * @param hasFirstLine no older segment was rotated away, so the first line must be the first that
  *   was ever written
- * @param written as in `CheckOptions`
+ * @param lastWrittenHash `written` of `CheckOptions`
  */
 function checkChain(
   segments: readonly Segment[],
   hasFirstLine: boolean,
-  written: string | null,
+  lastWrittenHash: string | null,
 ): Omit<AuditCheck, 'segments'> {
-  const found = walkChain(segments, hasFirstLine, written);
+  const found = walkChain(segments, hasFirstLine, lastWrittenHash);
   const { breaks, cut, gaps, last } = found;
 
   // Only a damaged log is read a second time.
@@ -187,7 +188,7 @@ function checkChain(
 function walkChain(
   segments: readonly Segment[],
   hasFirstLine: boolean,
-  written: string | null,
+  lastWrittenHash: string | null,
 ): Findings {
   const faults: Fault[] = [];
   const breaks: ChainBreak[] = [];
@@ -195,15 +196,15 @@ function walkChain(
   const gaps: AuditGap[] = [];
   let before: Line | undefined;
   let last: Line | undefined;
-  let hasLastWritten = written === null;
+  let hasLastWritten = lastWrittenHash === null;
 
   for (const line of parsedLines(segments)) {
     before = last;
     last = line;
-    hasLastWritten ||= line.hash === written;
+    hasLastWritten ||= line.hash === lastWrittenHash;
     if (line.gap !== undefined) gaps.push(line.gap);
 
-    if (before?.state === 'unread') {
+    if (before?.state === 'unparsed') {
       // A daemon that starts after a crash continues the chain behind half a line.
       if (line.prev === before.hash) cut.push(before.at);
       else faults.push({ at: before.at, ...CHANGED });
@@ -233,7 +234,7 @@ function breakBetween(before: Line, line: Line): ChainBreak | null {
 
 /** If the line before has a `sum`, the last line was written with one, too. */
 const hasLostItsEnd = (last: Line, before: Line | undefined): boolean =>
-  last.state === 'unread' || (last.state === 'unproven' && before?.state === 'sound');
+  last.state === 'unparsed' || (last.state === 'unproven' && before?.state === 'sound');
 
 function auditFaultOf({ at, kind, what }: Fault): AuditFault {
   return { segment: at.segment, line: at.line, kind, found: `${placeText(at)} ${what}` };
@@ -248,12 +249,15 @@ function parseLine(at: LinePosition, bytes: Buffer): Line {
 
   const [end, sumField = '', sum, prev] = LINE_END.exec(text.slice(-LINE_END_BYTES)) ?? [];
   if (end === undefined || prev === undefined)
-    return { at, hash, prev: null, text, state: 'unread' };
+    return { at, hash, prev: null, text, state: 'unparsed' };
   if (sum === undefined) return { at, hash, prev, text: '', state: 'unproven' };
 
-  const start = text.length - end.length;
-  const rest = Buffer.concat([whole.subarray(0, start), whole.subarray(start + sumField.length)]);
-  if (sumOf(rest) !== sum) return { at, hash, prev, text: '', state: 'changed' };
+  const sumAt = text.length - end.length;
+  const withoutSum = Buffer.concat([
+    whole.subarray(0, sumAt),
+    whole.subarray(sumAt + sumField.length),
+  ]);
+  if (sumOf(withoutSum) !== sum) return { at, hash, prev, text: '', state: 'changed' };
   return { at, hash, prev, text: '', state: 'sound', gap: gapReportedIn(text, at) };
 }
 
@@ -265,7 +269,7 @@ function gapReportedIn(text: string, { segment, line }: LinePosition): AuditGap 
 
 /** Whether the line is incomplete, as a crash, a full disk or a power failure leaves it. */
 function isCutOff({ state, text }: Line): boolean {
-  if (state !== 'unread') return false;
+  if (state !== 'unparsed') return false;
   return text.length <= LINE_BYTES_MAX && !text.trimEnd().endsWith('}') && !PREV.test(text);
 }
 

@@ -79,9 +79,9 @@ export class ChainedLog {
   readonly #file: RotatingFile;
   #lastHash: string;
   /** The lost entries that no line reports yet. */
-  #gap: Gap | null = null;
+  #unreportedGap: Gap | null = null;
   /** All entries that could not be written since the log was opened. */
-  #lost: Gap | null = null;
+  #allLost: Gap | null = null;
   /** Why the last write has failed. */
   #cause = '';
 
@@ -108,8 +108,8 @@ export class ChainedLog {
       entries: (gap?.entries ?? 0) + 1,
       since: gap?.since ?? at,
     });
-    this.#gap = oneMore(this.#gap);
-    this.#lost = oneMore(this.#lost);
+    this.#unreportedGap = oneMore(this.#unreportedGap);
+    this.#allLost = oneMore(this.#allLost);
   }
 
   /**
@@ -118,10 +118,10 @@ export class ChainedLog {
    */
   lossNotice(): string | null {
     this.#writeGap();
-    if (this.#lost === null) return null;
-    const { entries, since } = this.#lost;
+    if (this.#allLost === null) return null;
+    const { entries, since } = this.#allLost;
     const missing = `lacks ${countOf(entries, 'entry', 'entries')} since ${since}`;
-    if (this.#gap !== null)
+    if (this.#unreportedGap !== null)
       return `cannot be written, and ${missing}: ${this.#cause}. Commands run on`;
     return `${missing}: it could not be written then, and can be again. \`${cliCommand('restart')}\` ends this notice, and \`${cliCommand('audit verify')}\` names the gap`;
   }
@@ -136,7 +136,7 @@ export class ChainedLog {
   }
 
   #writeGap(): void {
-    if (this.#gap !== null) this.#write(new Date().toISOString(), []);
+    if (this.#unreportedGap !== null) this.#write(new Date().toISOString(), []);
   }
 
   /**
@@ -144,7 +144,8 @@ export class ChainedLog {
    * @returns false if nothing was written
    */
   #write(at: string, entries: readonly { readonly at: string }[]): boolean {
-    const bodies = this.#gap === null ? entries : [gapEntry(at, this.#gap), ...entries];
+    const bodies =
+      this.#unreportedGap === null ? entries : [gapEntry(at, this.#unreportedGap), ...entries];
     const lines: Buffer[] = [];
     let last = this.#lastHash;
     for (const body of bodies) {
@@ -158,7 +159,7 @@ export class ChainedLog {
     } catch (error) {
       this.#cause = fileFault(error, this.#path)?.message ?? messageOf(error);
       // One error in daemon.log is enough for a gap.
-      if (this.#gap === null)
+      if (this.#unreportedGap === null)
         this.#log.error('the audit log cannot be written', {
           path: this.#path,
           error: this.#cause,
@@ -167,7 +168,7 @@ export class ChainedLog {
     }
 
     this.#lastHash = last;
-    this.#gap = null;
+    this.#unreportedGap = null;
     return true;
   }
 }

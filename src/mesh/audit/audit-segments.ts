@@ -14,7 +14,7 @@ const READ_BYTES = 64 * KIB;
 export const LINE_BYTES_MAX = MIB;
 /** The error codes for a home that does not exist, or that is a file. */
 const MISSING = ['ENOENT', 'ENOTDIR'];
-/** How often the segments are opened again because the daemon moved them meanwhile. */
+/** How many times the segments are opened again because the daemon moved them meanwhile. */
 const OPEN_TRIES_MAX = 10;
 
 export interface Segment {
@@ -32,9 +32,9 @@ export function openSegments(path: string): readonly Segment[] {
       const fd = openForReading(join(dirname(path), name));
       return fd === null ? [] : [{ name, fd }];
     });
-    const isSame = ({ name, fd }: Segment): boolean =>
+    const isStillAtItsName = ({ name, fd }: Segment): boolean =>
       ifThere(() => statSync(join(dirname(path), name)).ino) === fstatSync(fd).ino;
-    if (opened.length > 0 && opened.every(isSame)) return opened;
+    if (opened.length > 0 && opened.every(isStillAtItsName)) return opened;
     closeSegments(opened);
   }
 

@@ -90,7 +90,7 @@ export class Discovery {
     try {
       thread = newThread(this.#workerUrl, this.#started.settings);
     } catch (error) {
-      return this.#restartAfter(messageOf(error));
+      return this.#scheduleRestart(messageOf(error));
     }
 
     this.#thread = thread;
@@ -168,10 +168,10 @@ export class Discovery {
     thread
       .terminate()
       .catch((error: unknown) => this.#log.debug('mdns: terminate', { error: messageOf(error) }));
-    this.#restartAfter(reason);
+    this.#scheduleRestart(reason);
   }
 
-  #restartAfter(reason: string): void {
+  #scheduleRestart(reason: string): void {
     const delayMs = this.#restarts.next(performance.now(), Math.random());
     this.#log.debug('mdns: will be started again', { restart_ms: Math.round(delayMs) });
     this.#setState({ kind: 'failed', message: reason.slice(0, MESSAGE_CHARS_MAX) });
@@ -218,7 +218,7 @@ const DELAY_MS_MAX = 60 * MS_PER_SECOND;
  */
 export class RestartBudget {
   readonly #firstDelayMs: number;
-  #restartsMs: number[] = [];
+  #restartTimesMs: number[] = [];
 
   constructor(firstDelayMs: number) {
     this.#firstDelayMs = firstDelayMs;
@@ -229,14 +229,15 @@ export class RestartBudget {
    * @returns the delay in milliseconds; a restart at that time is counted
    */
   next(nowMs: number, random: number): number {
-    this.#restartsMs = this.#restartsMs.filter((atMs) => nowMs - atMs < HOUR_MS);
-    const recent = this.#restartsMs.length;
-    const backoffMs = Math.min(this.#firstDelayMs * 2 ** recent, DELAY_MS_MAX) * (0.5 + random);
+    this.#restartTimesMs = this.#restartTimesMs.filter((atMs) => nowMs - atMs < HOUR_MS);
+    const recentCount = this.#restartTimesMs.length;
+    const backoffMs =
+      Math.min(this.#firstDelayMs * 2 ** recentCount, DELAY_MS_MAX) * (0.5 + random);
 
-    const oldest = this.#restartsMs[recent - RESTARTS_PER_HOUR_MAX];
+    const oldest = this.#restartTimesMs[recentCount - RESTARTS_PER_HOUR_MAX];
     const untilAllowedMs = oldest === undefined ? 0 : oldest + HOUR_MS - nowMs;
     const delayMs = Math.max(backoffMs, untilAllowedMs);
-    this.#restartsMs.push(nowMs + delayMs);
+    this.#restartTimesMs.push(nowMs + delayMs);
     return delayMs;
   }
 }

@@ -110,7 +110,9 @@ function dialableHostsOf({ source, addresses }: MdnsAnswer): string[] {
  * a scope.
  */
 function isDialable(host: string): boolean {
+  // Global IPv6 addresses begin with 2 or 3, private ones with fc or fd, link-local ones with fe,
+  // and multicast ones with ff.
   if (isIP(host) === 6) return /^[23fF]/.test(host) && !/^f[ef]/i.test(host);
-  const first = Number(host.split('.')[0]);
-  return isIP(host) === 4 && first !== 0 && first !== 127 && first < 224;
+  const firstByte = Number(host.split('.')[0]);
+  return isIP(host) === 4 && firstByte !== 0 && firstByte !== 127 && firstByte < 224;
 }

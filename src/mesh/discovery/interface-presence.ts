@@ -31,6 +31,7 @@ const KNOWN_ANSWERS_AT = 6;
  * blocked.
  */
 const UNECHOED_QUERIES_MAX = 3;
+/** For this long after its start, a socket that hears nothing does not count as blocked. */
 const SETTLE_MS = 5 * MS_PER_SECOND;
 const GOODBYE_MS_MAX = 500;
 
@@ -95,7 +96,7 @@ export class InterfacePresence {
   #isReady = false;
   #isClosed = false;
   #isSettled = false;
-  #fatal: string | null = null;
+  #fatalError: string | null = null;
   #warning: string | null = null;
   #sendError: string | null = null;
   /** The last packet could not be sent, with EHOSTUNREACH. */
@@ -132,7 +133,7 @@ export class InterfacePresence {
       kind: 'failed',
       message: `${this.#options.lan.name}: ${why}`,
     });
-    if (this.#fatal !== null) return failed(this.#fatal);
+    if (this.#fatalError !== null) return failed(this.#fatalError);
     if (this.#sendError !== null) return failed(`cannot send multicast (${this.#sendError})`);
 
     const hearsNothing = !this.#hasReceived || this.#unechoedQueries > UNECHOED_QUERIES_MAX;
@@ -150,7 +151,7 @@ export class InterfacePresence {
   isStale(): boolean {
     if (this.state().kind !== 'failed') return false;
     return (
-      this.#fatal !== null ||
+      this.#fatalError !== null ||
       this.#sendError !== null ||
       this.#options.schedule.isDue(performance.now())
     );
@@ -173,7 +174,7 @@ export class InterfacePresence {
   async close(goodbye: boolean): Promise<void> {
     if (this.#isClosed) return;
     for (const timer of this.#timers) clearTimeout(timer);
-    if (goodbye && this.#isReady && this.#fatal === null) {
+    if (goodbye && this.#isReady && this.#fatalError === null) {
       await new Promise<void>((resolve) => {
         setTimeout(resolve, GOODBYE_MS_MAX).unref();
         this.#bonjour.unpublishAll(() => resolve());
@@ -256,8 +257,8 @@ export class InterfacePresence {
     const { kind } = gate.check(datagram, source, performance.now());
     if (kind === 'excess') this.#options.onExcess();
     const isForeignQuery = kind === 'query' && !lan.addresses.includes(source);
-    if (isForeignQuery && datagram.readUInt16BE(KNOWN_ANSWERS_AT) === 0)
-      this.#foreignQueryMs = performance.now();
+    const asksForAllAnswers = isForeignQuery && datagram.readUInt16BE(KNOWN_ANSWERS_AT) === 0;
+    if (asksForAllAnswers) this.#foreignQueryMs = performance.now();
     return kind === 'query' || kind === 'response';
   }
 
@@ -329,13 +330,17 @@ export class InterfacePresence {
    */
   #withoutForeignRecords(packet: DnsPacket): DnsPacket {
     const { advertised } = this.#options;
-    const isOurs = (record: DnsRecord): boolean => {
+    const maySend = (record: DnsRecord): boolean => {
       if (record.type === 'A' || record.type === 'AAAA')
         return advertised.some((address) => address === record.data);
       return record.ttl > 0 || !record.name.startsWith('_services.');
     };
     const { answers = [], additionals = [] } = packet;
-    return { ...packet, answers: answers.filter(isOurs), additionals: additionals.filter(isOurs) };
+    return {
+      ...packet,
+      answers: answers.filter(maySend),
+      additionals: additionals.filter(maySend),
+    };
   }
 
   #onSent(error: unknown): void {
@@ -347,8 +352,8 @@ export class InterfacePresence {
   }
 
   #fail(error: unknown): void {
-    if (this.#fatal !== null || this.#isClosed) return;
-    this.#fatal =
+    if (this.#fatalError !== null || this.#isClosed) return;
+    this.#fatalError =
       systemCodeOf(error) === 'EADDRINUSE'
         ? 'UDP port 5353 is held by another program that does not share it'
         : messageOf(error);

@@ -39,7 +39,7 @@ let checkTimer: NodeJS.Timeout | undefined;
 let refreshTimer: NodeJS.Timeout | undefined;
 let reportedState = '';
 let droppedPackets = 0;
-let noticeMs = Number.NEGATIVE_INFINITY;
+let lastNoticeMs = Number.NEGATIVE_INFINITY;
 
 /**
  * Reopens all sockets after a short delay, once for several calls: an interface may change and yet
@@ -146,8 +146,8 @@ function reportState(): void {
 }
 
 function reportDropped(): void {
-  if (droppedPackets === 0 || performance.now() - noticeMs < NOTICE_EVERY_MS) return;
-  noticeMs = performance.now();
+  if (droppedPackets === 0 || performance.now() - lastNoticeMs < NOTICE_EVERY_MS) return;
+  lastNoticeMs = performance.now();
   post({ t: 'notice', text: `too many or too large mDNS packets: ${droppedPackets} dropped` });
   droppedPackets = 0;
 }

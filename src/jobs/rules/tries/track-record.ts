@@ -131,6 +131,7 @@ function areUnchanged(before: Circumstances, now: Circumstances | null): boolean
   // A node that has just started lists its tools before it knows their versions.
   return toolsBefore.every(([tool, version]) => {
     const versionNow = now.tools[tool];
-    return versionNow !== undefined && (version === versionNow || !version || !versionNow);
+    const isVersionUnknown = !version || !versionNow;
+    return versionNow !== undefined && (version === versionNow || isVersionUnknown);
   });
 }
