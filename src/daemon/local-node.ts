@@ -169,9 +169,9 @@ export class LocalNode {
     return {
       invite: (params) => joinAndLeave.invite(params),
       join: (params) => joinAndLeave.join(params, this.#jobsOpen),
-      leave: async ({ force = false, purge = false, gives_up: givesUp = false }) => {
+      leave: async ({ force = false, purge = false, gives_up: givesUpOnlyCopies = false }) => {
         if (purge && !force) await refuseToLoseOnlyCopies(services);
-        return joinAndLeave.leave({ force, purge, givesUp });
+        return joinAndLeave.leave({ force, purge, givesUpOnlyCopies });
       },
       leave_as_copy: async ({ force, purge }) => {
         if (purge && !force) await refuseToLoseOnlyCopies(services);

@@ -56,7 +56,7 @@ interface LeaveRequest {
   /** The daemon is about to end, so it gets no new key or mesh; data left behind is removed. */
   readonly purge: boolean;
   /** Other nodes also remove the trees that hold only copies. */
-  readonly givesUp?: boolean;
+  readonly givesUpOnlyCopies?: boolean;
 }
 
 export interface JoinAndLeaveOptions extends ThisNode {
@@ -65,7 +65,10 @@ export interface JoinAndLeaveOptions extends ThisNode {
   /**
    * Reports, or with `purge` removes, the data that this node and the others store for each other.
    */
-  readonly settleDataLeftBehind: (purge: boolean, givesUp: boolean) => Promise<readonly string[]>;
+  readonly settleDataLeftBehind: (
+    purge: boolean,
+    givesUpOnlyCopies: boolean,
+  ) => Promise<readonly string[]>;
 }
 
 /**
@@ -277,7 +280,7 @@ export class JoinAndLeave {
    * Tells the other members that this node leaves, and revokes its key.
    * @returns notices for the user
    */
-  async #takeLeaveOfOthers({ purge, givesUp = false }: LeaveRequest): Promise<string[]> {
+  async #takeLeaveOfOthers({ purge, givesUpOnlyCopies = false }: LeaveRequest): Promise<string[]> {
     const { mesh } = this;
     const notices: string[] = [];
     if (mesh.links.peers.length === 0)
@@ -287,7 +290,7 @@ export class JoinAndLeave {
     // A revocation can void every grant that is known here. Then nobody is left to be told.
     if (mesh.trust.members.size === 0) return notices;
 
-    notices.push(...(await this.#options.settleDataLeftBehind(purge, givesUp)));
+    notices.push(...(await this.#options.settleDataLeftBehind(purge, givesUpOnlyCopies)));
     const revocation = signRevocationOf(this.id, mesh);
     await mesh.sayGoodbye();
     mesh.roster.add(revocation);
