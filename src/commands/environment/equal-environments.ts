@@ -34,7 +34,7 @@ export async function matchEnvironments(
   return { variables, unmatched: neededOf(wanted.filter((_, at) => folders[at] === null)) };
 }
 
-/** Adds the equal environments to the account's PATH that the origin has in its own. */
+/** The account's PATH, with an equal environment for each one that is in the origin's PATH. */
 async function pathWithEqualOnes(
   wanted: readonly OutsideEnvironment[],
   env: Variables,
@@ -71,10 +71,10 @@ async function withFolderAhead(
 ): Promise<string> {
   const entries = path.split(':').filter((entry) => entry !== bin);
   const names = programs.filter((program) => !program.includes('/'));
-  const provides = await Promise.all(
+  const providesAny = await Promise.all(
     entries.map(async (entry) => (await missingPrograms(names, entry)).length < names.length),
   );
-  const at = provides.includes(true) ? provides.indexOf(true) : entries.length;
+  const at = providesAny.includes(true) ? providesAny.indexOf(true) : entries.length;
   return entries.toSpliced(at, 0, bin).join(':');
 }
 

@@ -29,7 +29,7 @@ type Identity = NonNullable<JobContext['identity']>;
 
 const SYSTEM_FILES = ['/etc/gitconfig', '/opt/homebrew/etc/gitconfig', '/usr/local/etc/gitconfig'];
 const INCLUDE_KEY = /^include(?:if\..*)?\.path$/s;
-const FILES_MAX = 100;
+const INCLUDES_MAX = 100;
 const ANSWERS_MAX = 256;
 const GIT_MS_MAX = 10_000;
 /** Identity files that no job has used for this long are removed. */
@@ -64,7 +64,7 @@ async function readGitSettings(
   reader: SmallFileReader,
 ): Promise<GitSetting[]> {
   const settings: GitSetting[] = [];
-  let includesLeft = FILES_MAX;
+  let includesLeft = INCLUDES_MAX;
 
   const read = async (paths: readonly string[]): Promise<void> => {
     const texts = await Promise.all(paths.map(async (path) => reader.text(path)));
@@ -178,7 +178,7 @@ interface IdentityUser {
 export class IdentityFiles {
   readonly #folder: string;
   readonly #isForOtherAccount: boolean;
-  readonly #ofJobs = new Set<JobId>();
+  readonly #jobsWithOwnFile = new Set<JobId>();
   /** When each shared file was written last, in wall-clock ms. */
   readonly #written = new RecentMap<string, number>(ANSWERS_MAX);
   #sweptMs = 0;
@@ -196,10 +196,9 @@ export class IdentityFiles {
     if (env['GIT_CONFIG_GLOBAL'] !== undefined) return {};
 
     const settings = await readGitSettings(globalFiles(env), env['HOME'] ?? '', reader);
-    const own = identityIn(settings);
-    const isOwn =
-      own?.name === identity.name && own?.email === identity.email && !isConditional(settings);
-    if (isOwn) return {};
+    const ofAccount = identityIn(settings);
+    const isSame = ofAccount?.name === identity.name && ofAccount?.email === identity.email;
+    if (isSame && !isConditional(settings)) return {};
 
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     this.#sweepDaily();
@@ -208,27 +207,27 @@ export class IdentityFiles {
 
     // The system config ranks lowest. That suffices if the account has no identity, and its global
     // config stays in use.
-    const user = userSection(identity);
-    if (keepsGlobal || (own === undefined && !env['GIT_CONFIG_NOSYSTEM']))
-      return { GIT_CONFIG_SYSTEM: this.#sharedFile(including(systemFiles(env)) + user) };
-    return { GIT_CONFIG_GLOBAL: await this.#writeGlobalFile(job, user, env) };
+    const section = userSection(identity);
+    if (keepsGlobal || (ofAccount === undefined && !env['GIT_CONFIG_NOSYSTEM']))
+      return { GIT_CONFIG_SYSTEM: this.#sharedFile(including(systemFiles(env)) + section) };
+    return { GIT_CONFIG_GLOBAL: await this.#writeGlobalFile(job, section, env) };
   }
 
   ended(job: JobId): void {
-    if (this.#ofJobs.delete(job)) rmSync(join(this.#folder, job), { force: true });
+    if (this.#jobsWithOwnFile.delete(job)) rmSync(join(this.#folder, job), { force: true });
   }
 
   /** `git config --global` writes into this file, so no two jobs share one. */
-  async #writeGlobalFile(job: JobId, user: string, env: Variables): Promise<string> {
+  async #writeGlobalFile(job: JobId, section: string, env: Variables): Promise<string> {
     // Every path begins at `~`, so a test that sets its own HOME finds no identity, just as it
     // would at the origin.
     const realHome = await userFiles.realpath(env['HOME'] ?? '');
-    const fromHome = relative(realHome, realpathSync(this.#sharedFile(user)));
+    const fromHome = relative(realHome, realpathSync(this.#sharedFile(section)));
     const viaHome = `~/../${basename(realHome)}/${fromHome}`;
 
     const file = join(this.#folder, job);
     this.#write(file, including([...globalFiles({ ...env, HOME: '~' }), viaHome]));
-    this.#ofJobs.add(job);
+    this.#jobsWithOwnFile.add(job);
     return file;
   }
 

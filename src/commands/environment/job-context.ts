@@ -160,9 +160,9 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
       if (openBackPorts === undefined) return {};
       const failed = await openBackPorts(back);
       if (required && failed.length > 0) return { refusals: [notLedBack(failed)] };
-      const led = back.filter((port) => !failed.includes(port));
+      const opened = back.filter((port) => !failed.includes(port));
       const tunnelPhrase =
-        led.length === 0 ? undefined : `leads its ${onLocalhost(led)} ${LED_BACK}`;
+        opened.length === 0 ? undefined : `leads its ${onLocalhost(opened)} ${LED_BACK}`;
       const notices = tunnelPhrase === undefined ? [] : [tunnelPhrase];
       if (failed.length > 0) notices.push(`${notLedBack(failed)}: the command misses your server`);
       return { notices, tunnelPhrase };
@@ -283,7 +283,8 @@ export function lostContextPhrases(
   command: Command,
   link: { readonly protocol?: number },
 ): string[] {
-  const missing = itemsIn(context, false)
+  const isHere = false;
+  const missing = itemsIn(context, isHere)
     .filter(([{ since = CONTEXT_PROTOCOL }]) => (link.protocol ?? since) < since)
     .flatMap(([item, value]) => item.lacking?.(value, command) ?? []);
   if (missing.length === 0) return [];

@@ -20,8 +20,8 @@ export function functionsToSend(
   ofLogin: Functions,
 ): Functions | undefined {
   const sent = new Map(Object.entries(namedFunctions(command, all)));
-  let left = FUNCTIONS_CHARS_MAX - [...sent].flat().join('').length;
-  if (left < 0) {
+  let charsLeft = FUNCTIONS_CHARS_MAX - [...sent].flat().join('').length;
+  if (charsLeft < 0) {
     const fault = `the exported functions that the command calls (${namesOf([...sent.keys()])}) have more than ${FUNCTIONS_CHARS_MAX} characters`;
     throw new MeshError(
       'refused',
@@ -30,9 +30,9 @@ export function functionsToSend(
   }
 
   for (const [name, body] of Object.entries(all)) {
-    if (sent.has(name) || ofLogin[name] === body || name.length + body.length > left) continue;
+    if (sent.has(name) || ofLogin[name] === body || name.length + body.length > charsLeft) continue;
     sent.set(name, body);
-    left -= name.length + body.length;
+    charsLeft -= name.length + body.length;
   }
   return sent.size === 0 ? undefined : Object.fromEntries(sent);
 }

@@ -39,17 +39,19 @@ export async function zoneOf(
   tz: string | undefined,
   reader: SmallFileReader,
 ): Promise<Zone | undefined> {
-  const named = tz?.replace(/^:/, '') ?? SYSTEM_ZONE;
-  if (!named.startsWith('/')) {
-    const rule = await ruleOfZone(named, reader);
-    return rule === null ? undefined : { name: named, rule };
+  const nameOrPath = tz?.replace(/^:/, '') ?? SYSTEM_ZONE;
+  if (!nameOrPath.startsWith('/')) {
+    const rule = await ruleOfZone(nameOrPath, reader);
+    return rule === null ? undefined : { name: nameOrPath, rule };
   }
 
   const [rule, target] = await Promise.all([
-    ruleIn(named, reader),
-    whenThere(userFiles.readlink(named), UNREADABLE),
+    ruleIn(nameOrPath, reader),
+    whenThere(userFiles.readlink(nameOrPath), UNREADABLE),
   ]);
-  return rule === null ? UTC : { name: await nameOfZoneFile(target ?? named, rule, reader), rule };
+  return rule === null
+    ? UTC
+    : { name: await nameOfZoneFile(target ?? nameOrPath, rule, reader), rule };
 }
 
 async function nameOfZoneFile(

@@ -36,7 +36,7 @@ export function destructionOf(line: string, place: Place): Destruction | null {
   const { invocations, otherWords } = walkCommand({ kind: 'line', line }, { scripts: () => null });
   const ofCommands = invocations.flatMap((invocation) => {
     const locate: Locate = (word) => {
-      const asInShell = withoutEmptyStart(withRealHome(word, otherWords), line, place);
+      const asInShell = withoutEmptyVariable(withRealHome(word, otherWords), line, place);
       return absolutePaths(asInShell, invocation, place);
     };
     return [...removalsBy(invocation, locate, place), ...diskWritesBy(invocation, locate)];
@@ -87,11 +87,13 @@ function argsOf({ args, pathsFromInput: input }: Invocation): Argv {
 const HOME_FOLDER =
   /^(?:\/System\/Volumes\/Data)?(?:(?:\/var)?\/home|\/Users)(?:\/[^/]+)?$|^(?:(?:\/private)?\/var)?\/root$/;
 
+const FINAL_STARS = /(?:\/\*+)+$/;
+
 function removalsBy(invocation: Invocation, locate: Locate, { home }: Place): Destruction[] {
   const program = invocation.name;
   return treesRemovedBy(canonicalName(program), argsOf(invocation))
     .flatMap(locate)
-    .map((path) => path.replace(/(?:\/\*+)+$/, '') || '/')
+    .map((path) => path.replace(FINAL_STARS, '') || '/')
     .flatMap((folder): Destruction[] => {
       if (folder === '/') return [{ kind: 'removes root', program }];
       const holdsHome = HOME_FOLDER.test(folder) || holdsPath(folder, normalised(home));
@@ -124,17 +126,17 @@ const TOPMOST_ENTRIES = /^ -maxdepth \d+$/;
 /** Whether find removes what it meets, with no test such as `-name` before that. */
 function findRemovesAll(args: Argv): boolean {
   const words = args.map(({ text }) => text);
-  const action = words.findIndex((word) => /^-(?:delete|exec|execdir)$/.test(word));
-  if (action < 0) return false;
+  const actionAt = words.findIndex((word) => /^-(?:delete|exec|execdir)$/.test(word));
+  if (actionAt < 0) return false;
 
-  const expression = words.findIndex((word) => /^(?:-[a-z]{2}|[(!])/.test(word));
-  const before = ['', ...words.slice(expression, action)].join(' ');
-  const tests = before.replaceAll(SPARES_NO_FILE, '');
-  if (words[action] === '-delete') return tests === '';
+  const expressionAt = words.findIndex((word) => /^(?:-[a-z]{2}|[(!])/.test(word));
+  const beforeAction = ['', ...words.slice(expressionAt, actionAt)].join(' ');
+  const tests = beforeAction.replaceAll(SPARES_NO_FILE, '');
+  if (words[actionAt] === '-delete') return tests === '';
 
-  const program = baseName(words[action + 1] ?? '');
+  const program = baseName(words[actionAt + 1] ?? '');
   // With `-type f`, the program gets no folders.
-  const isRecursive = removesTrees(program, args.slice(action + 2)) && !words.includes('-type');
+  const isRecursive = removesTrees(program, args.slice(actionAt + 2)) && !words.includes('-type');
   if (!words.includes('{}')) return false;
   if (tests === '') return program === 'rm' || isRecursive;
   return isRecursive && TOPMOST_ENTRIES.test(tests);
@@ -155,12 +157,13 @@ function absolutePaths(
         .replaceAll(PLACEHOLDER.start, () => cwd)
         .replaceAll(PLACEHOLDER.home, () => home)
         .replaceAll(PLACEHOLDER.names, anyName)
-        .replaceAll(/\0./g, ELLIPSIS),
+        .replaceAll(ANY_PLACEHOLDER, ELLIPSIS),
     )
     .filter((path) => path.startsWith('/'))
     .map(normalised);
 }
 
+const ANY_PLACEHOLDER = /\0./g;
 const ALL_NAMES = /(?:^|\/)\*+(?:\/|$)/;
 /** Stands in a path for a part that only the shell knows. */
 const ELLIPSIS = '…';
@@ -194,7 +197,7 @@ const BEGINS_WITH_VARIABLE = /^\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)\})(\/\**)$/;
 const OF_SHELL = wordSet('HOME PWD OLDPWD');
 
 /** `rm -r "$BUILD"/*` removes all that is in / if nothing has set the variable. */
-function withoutEmptyStart(word: CommandArg, line: string, { variables }: Place): CommandArg {
+function withoutEmptyVariable(word: CommandArg, line: string, { variables }: Place): CommandArg {
   const [, plain, inBraces, rest] = BEGINS_WITH_VARIABLE.exec(word.text) ?? [];
   const name = plain ?? inBraces;
   if (name === undefined || rest === undefined || OF_SHELL.has(name)) return word;

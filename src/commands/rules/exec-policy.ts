@@ -43,7 +43,7 @@ export interface ExecPolicy {
 
 const REASON_TEXT_CHARS_MAX = 300;
 const STDIN = /^\/(?:dev\/stdin|(?:dev|proc\/self)\/fd\/0)$/;
-const PIPED_SHELL =
+const PIPED_SHELL_REFUSAL =
   'commands that a shell reads from a pipe cannot be held against exec.deny: put them into the line';
 
 export function checkExecPolicy(command: Command, policy: ExecPolicy): Result<null, Reason> {
@@ -67,7 +67,7 @@ export function whyNoInput(command: Command, deny: readonly string[]): string | 
   if (deny.length === 0) return null;
 
   const { invocations } = walkCommand(command, { scripts: () => null });
-  return invocations.some(mayRunItsInput) ? PIPED_SHELL : null;
+  return invocations.some(mayRunItsInput) ? PIPED_SHELL_REFUSAL : null;
 }
 
 /** Whether this is a shell that takes commands from stdin. */
@@ -101,7 +101,7 @@ function whyDenied(walk: Walk, deny: readonly string[]): string | null {
     if (found !== undefined) return `\`${found.source}\` is on exec.deny of this node`;
   }
 
-  if (walk.invocations.some(isShellWithUnseenProgram)) return PIPED_SHELL;
+  if (walk.invocations.some(isShellWithUnseenProgram)) return PIPED_SHELL_REFUSAL;
   // The parser may have stopped before the end of such a line, so a denied command could follow.
   if (walk.hasSyntaxError)
     return 'a shell would refuse the line, so it cannot be held against exec.deny';

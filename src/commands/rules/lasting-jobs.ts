@@ -29,7 +29,8 @@ export function isSlotless(
   if (batch !== undefined || requires.cpus !== null || requires.memory_bytes !== null) return false;
 
   const { invocations } = classified;
-  if (terminal !== null && invocations.some((one) => isInteractiveShell(one, true))) return true;
+  const hasTerminal = terminal !== null;
+  if (hasTerminal && invocations.some((one) => isInteractiveShell(one, hasTerminal))) return true;
 
   const text = command.kind === 'line' ? command.line : command.argv.join(' ');
   // A line that starts a server in the background also does foreground work, such as tests, which
@@ -61,6 +62,9 @@ export function isLive(
   );
 }
 
+const ENDS_WITHOUT_PROMPT = /^-[A-Za-z]*c|^--(?:version|help)$/;
+const INTERACTIVE_OPTION = /^-[A-Za-z]*i/;
+
 /**
  * A shell that gets a line, a script or a here-document only runs others; one that reads a pipe
  * has a `classByArguments`.
@@ -70,6 +74,6 @@ function isInteractiveShell(
   hasTerminal: boolean,
 ): boolean {
   if (!SHELLS.has(canonicalName(name)) || onlyRunsOthers || classByArguments !== null) return false;
-  if (args.some(({ text }) => /^-[A-Za-z]*c|^--(?:version|help)$/.test(text))) return false;
-  return hasTerminal || args.some(({ text }) => /^-[A-Za-z]*i/.test(text));
+  if (args.some(({ text }) => ENDS_WITHOUT_PROMPT.test(text))) return false;
+  return hasTerminal || args.some(({ text }) => INTERACTIVE_OPTION.test(text));
 }

@@ -90,30 +90,30 @@ const CHANGES_FILES =
   /write|append|dump|save|unlink|remove|\brm|mkdir|makedirs|touch|rename|copy|move|system|exec|[^=-]> ?["'/]|["'][wax]b?\+?["']/i;
 
 /** A path as a word gives it: maybe relative, and with the markers of PLACEHOLDER. */
-type WrittenPath = Pick<NamedFile, 'path' | 'access'>;
+type PathInWord = Pick<NamedFile, 'path' | 'access'>;
 
 /** The files that a word may name. What the line has made with `mktemp` is left out. */
 function filesIn({ word, role, folders }: Use): NamedFile[] {
   if (role === 'text' || role === 'folder' || word.text === '-') return [];
 
-  const written =
+  const inWord =
     role === 'code'
       ? pathsInCode(word.text)
       : pathsOf(word).flatMap((value) => pathsInValue(value, role));
-  return written.flatMap(({ path, access }) =>
+  return inWord.flatMap(({ path, access }) =>
     resolvePaths(folders, [path])
       .filter((place) => !place.startsWith(PLACEHOLDER.temporary) || access === 'owner')
       .map((place) => ({ path: displayPath(place), access, word: word.text })),
   );
 }
 
-function pathsInCode(code: string): WrittenPath[] {
+function pathsInCode(code: string): PathInWord[] {
   const access = CHANGES_FILES.test(code) ? 'name' : 'search';
   const paths = code.match(QUOTED_PATH) ?? [];
   return paths.map((path) => ({ path: path.replace(/^~/, PLACEHOLDER.home), access }));
 }
 
-function pathsInValue(marked: string, access: Access): WrittenPath[] {
+function pathsInValue(marked: string, access: Access): PathInWord[] {
   const value = marked.replaceAll(PLACEHOLDER.ofCaller, '');
   if (value === '') return [];
   if (!isReadOrUnknown(access)) return [{ path: value, access }];
@@ -123,7 +123,8 @@ function pathsInValue(marked: string, access: Access): WrittenPath[] {
 
   // Each node has its own value of variables such as JAVA_HOME. If a variable is not sent, a notice
   // says so.
-  const isReadByVariable = value !== marked && access !== 'name';
+  const hasVariableOfCaller = value !== marked;
+  const isReadByVariable = hasVariableOfCaller && access !== 'name';
   if (isReadByVariable || URL.test(value) || value.startsWith(PLACEHOLDER.unknown)) return [];
 
   const pieces = value.replace(BEFORE_PATH, '').split(/[:,]/);

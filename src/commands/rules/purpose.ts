@@ -27,9 +27,9 @@ const COMPILERS =
 const GOAL_BUILDERS = new Set(['make', 'ninja', 'samu', 'scons', 'waf', 'b2', 'just', 'task']);
 /** These tools count as a build, unless their subcommand is a check. */
 const BUILDERS = new Set(['meson', 'bazel', 'bazelisk', 'buck', 'buck2', 'xmake', 'xcodebuild']);
-/** These tools count as a build if their subcommand is one of BUILDING. */
+/** These tools count as a build if their subcommand is one of BUILD_SUBCOMMANDS. */
 const TOOLCHAINS = wordSet('cargo cross go swift zig stack cabal dune dotnet crystal odin tauri');
-const BUILDING = wordSet(
+const BUILD_SUBCOMMANDS = wordSet(
   'build b rustc zigbuild clean build-exe build-lib cc c++ v2-build publish',
 );
 const BUILD_SCRIPT = /^(?:build|compile|make|bootstrap|autogen)(?:$|[-_.])/;
@@ -58,7 +58,7 @@ function purposeOf(command: WorkingCommand): Purpose {
 
   const { operands } = operandsOf(tool, args);
   if (GOAL_BUILDERS.has(tool)) return purposeOfGoals(operands);
-  if (TOOLCHAINS.has(tool) && BUILDING.has(operands[0] ?? ''))
+  if (TOOLCHAINS.has(tool) && BUILD_SUBCOMMANDS.has(operands[0] ?? ''))
     return tool === 'zig' && operands[1] === 'test' ? 'check' : 'build';
 
   if (looksLikeCheck(command)) return 'check';

@@ -12,10 +12,10 @@ const ENV_FILE = /^\.env(?:rc)?(?:[._-].+)?$|^[^/]+\.env$/;
 const TEMPLATE = /[._-](?:examples?|sample|template|tmpl|dist|defaults?|schema)$/;
 const ACCOUNT_FILE =
   /^(?:(?:client[_-]?secrets?|service[_-]?account|credentials?|secrets?|serviceaccountkey)(?:[._-][^/]*)?|[^/]*[_-](?:credentials?|service[_-]?account)(?:[._-][^/]*)?)\.(?:json|ya?ml|toml|ini)$/;
-const NAMES =
+const SECRET_NAMES =
   wordSet(`.netrc _netrc .pypirc .pgpass .my.cnf .git-credentials .htpasswd .dockercfg .vault-token
   .terraformrc terraform.tfvars terraform.tfstate kubeconfig master.key`);
-const LONG_NAME =
+const SECRET_IN_TOOL_FOLDER =
   /(?:^|\/)\.(?:docker\/config\.json|aws\/credentials|kube\/config|cargo\/credentials(?:\.toml)?)$/i;
 /** Keys and certificates share this ending, so the content decides. */
 const MAYBE_KEY = /\.pem$/;
@@ -53,7 +53,7 @@ type Secrecy =
 export function classifySecret(path: string, isIgnored: boolean): Secrecy {
   const name = nameOf(path).toLowerCase();
   if (MAYBE_SECRET.has(name)) return 'content';
-  if (NAMES.has(name) || SSH_KEY.test(name)) return 'secret';
+  if (SECRET_NAMES.has(name) || SSH_KEY.test(name)) return 'secret';
   if (TEMPLATE.test(name)) return 'plain';
   if (ENV_FILE.test(name)) return 'secret';
   if (KEY_FILE.test(name) || MAYBE_KEY.test(name)) {
@@ -61,7 +61,7 @@ export function classifySecret(path: string, isIgnored: boolean): Secrecy {
     return MAYBE_KEY.test(name) ? 'content' : 'secret';
   }
   if (ACCOUNT_FILE.test(name) && !TEMPLATE.test(name.replace(/\.\w+$/, ''))) return 'secret';
-  return LONG_NAME.test(path) ? 'secret' : 'plain';
+  return SECRET_IN_TOOL_FOLDER.test(path) ? 'secret' : 'plain';
 }
 
 /**

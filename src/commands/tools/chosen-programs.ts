@@ -94,8 +94,8 @@ async function programsOfCall(
 function programsIn(value: string): string[] {
   const argv = value.match(/[^\s;]+/g) ?? [];
   const { invocations } = walkCommand({ kind: 'argv', argv }, { scripts: () => null });
-  const paths = invocations
+  const absolutePaths = invocations
     .map((one) => one.argv[0]?.text ?? '')
     .filter((path) => /^\/[^\0]*$/.test(path));
-  return [...toolsOf(invocations), ...paths];
+  return [...toolsOf(invocations), ...absolutePaths];
 }

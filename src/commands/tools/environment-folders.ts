@@ -100,13 +100,15 @@ async function behindPyenvShim(
   return null;
 }
 
+const NO_OPTION_OR_ASSIGNMENT = /^[^-=][^=]*$/;
+
 /** The program that a script's `#!` line names, also by way of `env`. */
 async function interpreterOf(file: string): Promise<string | null> {
   const start = await whenThere(userFiles.readStart(file, FIRST_LINE_BYTES_MAX), UNREADABLE);
   const [first, ...rest] =
     /^#!\s*(\/.*)/.exec(start?.bytes.toString() ?? '')?.[1]?.split(/\s+/) ?? [];
   if (first === undefined || basename(first) !== 'env') return first ?? null;
-  return rest.find((word) => /^[^-=][^=]*$/.test(word)) ?? null;
+  return rest.find((word) => NO_OPTION_OR_ASSIGNMENT.test(word)) ?? null;
 }
 
 interface EnvironmentContents {
@@ -142,11 +144,13 @@ export async function contentsOf(
   const evidence = JSON.stringify([pythons, ofConda, packages])
     .replaceAll(realFolder, '')
     .replaceAll(folder, '');
-  const named = packages
+  const pathsInLinks = packages
     .flat()
     .filter(({ name }) => LINKS_FOLDERS.test(name))
     .flatMap(({ text }) => text?.match(/(?<=^|['"])\/[^'"\n]+/gm) ?? []);
-  const linked = await Promise.all(named.filter((path) => !isSystemPath(path)).map(realPathOf));
+  const linked = await Promise.all(
+    pathsInLinks.filter((path) => !isSystemPath(path)).map(realPathOf),
+  );
   return {
     hash: createHash('sha256').update(evidence).digest('hex').slice(0, ENVIRONMENT_HASH_CHARS),
     linkedFolders: linked.filter((path) => !holdsPath(realFolder, path)),
@@ -157,13 +161,13 @@ export async function contentsOf(
 async function sitesOf(folder: string, python: string, reader: SmallFileReader): Promise<string[]> {
   const own = join(folder, 'lib', python, 'site-packages');
   const settings = (await reader.text(join(folder, 'pyvenv.cfg'))) ?? '';
-  const home = /^home *= *(\/.*)$/m.exec(settings)?.[1];
-  if (home === undefined || !/^include-system-site-packages *= *true/im.test(settings))
+  const binOfBasePython = /^home *= *(\/.*)$/m.exec(settings)?.[1];
+  if (binOfBasePython === undefined || !/^include-system-site-packages *= *true/im.test(settings))
     return [own];
 
   const ofDebian = ['lib/python3/dist-packages', `local/lib/${python}/dist-packages`];
   const shared = [`lib/${python}/site-packages`, `lib64/${python}/site-packages`, ...ofDebian];
-  return [own, ...shared.map((site) => join(dirname(home), site))];
+  return [own, ...shared.map((site) => join(dirname(binOfBasePython), site))];
 }
 
 /** The names of the installers' records, such as `six-1.16.0.dist-info`, have the versions. */

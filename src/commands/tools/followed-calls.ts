@@ -154,8 +154,8 @@ async function follow(
   const mentioned = Object.fromEntries(Object.entries(env).filter(([name]) => text.includes(name)));
 
   const inputs = text + JSON.stringify([scripts, mentioned]);
-  const known = walkCache.get(key);
-  if (known?.inputs === inputs) return known.followed;
+  const cached = walkCache.get(key);
+  if (cached?.inputs === inputs) return cached.followed;
 
   const followed = walkSource(source, scripts, mentioned);
   walkCache.set(key, { inputs, followed });

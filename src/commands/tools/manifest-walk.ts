@@ -81,12 +81,12 @@ export class ManifestWalk {
       .map((folder) => ({ folder, name, form: ofTool[name] ?? from.form }));
 
     const files = from.form.namesFiles ? withExtensions(place, from.name) : [];
-    const named = files.map((file) => ({
+    const asFiles = files.map((file) => ({
       folder: dirname(file),
       name: basename(file),
       form: from.form,
     }));
-    return Promise.all([...inFolders, ...named].map((one) => this.#check(one, ofTool)));
+    return Promise.all([...inFolders, ...asFiles].map((one) => this.#check(one, ofTool)));
   }
 
   async #entriesOf(folder: string): Promise<string[]> {

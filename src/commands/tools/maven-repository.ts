@@ -46,8 +46,8 @@ export async function mavenArtefacts(
   const builtPoms = await Promise.all(built.map((file) => readXml(file, reader)));
   const namesInProject = new Set(builtPoms.map(ownNameIn));
 
-  // The loop also reaches the parents that it adds.
   const poms: string[] = [];
+  // The loop also reaches the parents that it adds.
   for (const file of files) {
     const pom = await readXml(file, reader);
     poms.push(pom);

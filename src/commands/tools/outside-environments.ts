@@ -65,8 +65,8 @@ export async function findOutsideEnvironments(
   const chooser = await callThatChooses(job, caller);
   if (chooser !== null) return staying(`\`${chooser}\` uses an environment outside the project`);
 
-  const { seen, hasOwn } = await waysOutside(job, caller);
-  const active = hasOwn ? null : await wayIntoActiveEnvironment(job, caller);
+  const { seen, usesProjectEnvironment } = await waysOutside(job, caller);
+  const active = usesProjectEnvironment ? null : await wayIntoActiveEnvironment(job, caller);
   const ways = active === null ? seen : [...seen, active];
 
   const folders = [...new Set(ways.map(({ folder }) => folder))];
@@ -107,10 +107,10 @@ async function callThatChooses(job: JobFolders, { calls, reader }: Caller): Prom
     if (CHOOSES_ENVIRONMENT.test(start)) return start;
     if (start !== 'pipenv run') continue;
 
-    const own = [job.cwd, ...job.roots].map((folder) =>
+    const hasVenv = [job.cwd, ...job.roots].map((folder) =>
       isVirtualenv(join(folder, '.venv'), reader),
     );
-    if (!(await Promise.all(own)).includes(true)) return start;
+    if (!(await Promise.all(hasVenv)).includes(true)) return start;
   }
   return null;
 }
@@ -119,7 +119,7 @@ interface WaysOutside {
   /** The ways by which the command's calls lead into environments outside of the project. */
   readonly seen: readonly WayIntoEnvironment[];
   /** The command also uses an environment of the project. */
-  readonly hasOwn: boolean;
+  readonly usesProjectEnvironment: boolean;
 }
 
 async function waysOutside(job: JobFolders, caller: Caller): Promise<WaysOutside> {
@@ -135,12 +135,16 @@ async function waysOutside(job: JobFolders, caller: Caller): Promise<WaysOutside
   const found = (await Promise.all(followed)).flat();
 
   // In `poetry run pytest` and `.venv/bin/python -m pytest`, the PATH's pytest is not meant.
-  const hasOwn = caller.calls.some(makesEnvironment) || found.some(({ isOwn }) => isOwn);
+  const usesProjectEnvironment =
+    caller.calls.some(makesEnvironment) || found.some(({ isOwn }) => isOwn);
   const seen = found
     .filter(({ isOwn }) => !isOwn)
-    .filter(({ call }) => !hasOwn || call.invocation.onPath || isCalledByPath(call.invocation))
+    .filter(
+      ({ call }) =>
+        !usesProjectEnvironment || call.invocation.onPath || isCalledByPath(call.invocation),
+    )
     .map(({ way }) => way);
-  return { seen, hasOwn };
+  return { seen, usesProjectEnvironment };
 }
 
 /**
@@ -215,10 +219,12 @@ async function describeEnvironment(
     home !== '/' && holdsPath(home, folder) ? join('~', relative(home, folder)) : folder;
 
   // The project's scripts and links go along, so the node is asked for what they lead to.
-  const entries = ways.map(({ steps }) => steps.find(({ file }) => !isInProject(job, file)));
+  const firstStepsOutside = ways.map(({ steps }) =>
+    steps.find(({ file }) => !isInProject(job, file)),
+  );
   const isFoundAnywhere = (program: string): boolean =>
     !program.includes('/') || isSystemPath(program);
-  const programs = [...new Set(entries.map((step) => step?.program ?? folder))];
+  const programs = [...new Set(firstStepsOutside.map((step) => step?.program ?? folder))];
   if (!programs.every(isFoundAnywhere) || programs.length > ENVIRONMENT_PROGRAMS_MAX)
     return staying(`it runs programs of the environment ${shown}, outside the project`);
 

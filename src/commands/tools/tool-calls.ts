@@ -78,7 +78,7 @@ export function callOf(invocation: Invocation, start: LineStart, home: string): 
 
   const inWords = ACCEPTS_VARIABLES.has(program) ? variablesAmong(args) : {};
   const own = withoutPlaceholders({ ...assigned, ...inWords }, start.cwd, home);
-  const namingProgram = /^\$\{?(\w+)/.exec(argv[0]?.written ?? '')?.slice(1) ?? [];
+  const variableOfProgram = /^\$\{?(\w+)/.exec(argv[0]?.written ?? '')?.slice(1) ?? [];
 
   return {
     name,
@@ -88,7 +88,7 @@ export function callOf(invocation: Invocation, start: LineStart, home: string): 
     folder: folderOf(program, words, directoryOf(invocation, start.cwd)),
     invocation,
     variables: { ...start.inherited, ...own },
-    usedVariables: new Set([...Object.keys(inWords), ...namingProgram]),
+    usedVariables: new Set([...Object.keys(inWords), ...variableOfProgram]),
   };
 }
 
@@ -101,13 +101,13 @@ function variablesAmong(args: Argv): Variables {
 }
 
 function withoutPlaceholders(variables: Variables, cwd: string, home: string): Variables {
-  const known: Variables = {
+  const replacements: Variables = {
     [PLACEHOLDER.home]: home,
     [PLACEHOLDER.start]: cwd,
     [PLACEHOLDER.ofCaller]: '',
   };
   const filled = (value: string): string =>
-    value.replaceAll(/\0./g, (placeholder) => known[placeholder] ?? '${UNKNOWN}');
+    value.replaceAll(/\0./g, (placeholder) => replacements[placeholder] ?? '${UNKNOWN}');
   return Object.fromEntries(
     Object.entries(variables).map(([name, value]) => [name, filled(value)]),
   );

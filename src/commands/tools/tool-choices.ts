@@ -94,14 +94,14 @@ async function inFiles(
     typeof finds === 'function' ? finds(text, words) : valuesIn([finds], text);
   const files = new SettingsFiles(choice, findValues, context.reader);
 
-  const given = fileOption?.exec(words)?.[1];
-  if (given !== undefined) return files.valuesAt(resolve(call.folder, given));
+  const namedFile = fileOption?.exec(words)?.[1];
+  if (namedFile !== undefined) return files.valuesAt(resolve(call.folder, namedFile));
   if (userSettings === undefined)
     return files.valuesOfNearest(projectFoldersFrom(call.folder, context));
   return files.firstValues(call.folder, settingsPaths(userSettings, context.env));
 }
 
-/** Reads the settings files that can choose a tool, and the files that they name, each once. */
+/** Reads the settings files of one `ToolChoice`, and the files that they name, each once. */
 class SettingsFiles {
   readonly #choice: ToolChoice;
   readonly #names: readonly string[];

@@ -116,7 +116,7 @@ async function fileAbove(upward: Search, call: ToolCall, search: NeedSearch): Ch
   if (unless !== undefined && env[unless]) return null;
 
   // The user's own settings may lie above the project too, but both nodes compare those.
-  const userSettings = like === undefined ? [] : settingsPaths(like, env);
+  const userFiles = like === undefined ? [] : settingsPaths(like, env);
   const canChangeResult = (text: string): boolean =>
     like === undefined ||
     settingsIn(like, text, { env, machine, words: wordsThatChoose([call]) }).size > 0;
@@ -126,7 +126,7 @@ async function fileAbove(upward: Search, call: ToolCall, search: NeedSearch): Ch
     for (const { path, text } of await readFilesIn(folder, finds, reader)) {
       if (isInProject(job, path)) {
         textsInProject.add(text);
-      } else if (!userSettings.includes(path)) {
+      } else if (!userFiles.includes(path)) {
         const matters = canChangeResult(text) && !textsInProject.has(text);
         if (matters || (await reader.isTruncated(path)))
           return { kind: 'file above', tool: call.name, path };

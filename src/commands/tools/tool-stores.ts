@@ -78,7 +78,8 @@ async function modulesWithoutProxy({ reader, env }: NeedSearch): Promise<string[
   const goSettings = (await reader.text(`${env['HOME']}/.config/go/env`)) ?? '';
   const valueOf = (name: string): string =>
     env[name] ?? new RegExp(`^${name}=(.*)`, 'm').exec(goSettings)?.[1] ?? '';
-  if (valueOf('GOPROXY').startsWith('direct')) return [''];
+  const startOfAnyModule = '';
+  if (valueOf('GOPROXY').startsWith('direct')) return [startOfAnyModule];
 
   const patterns = (valueOf('GONOPROXY') || valueOf('GOPRIVATE')).match(/[^,]+/g) ?? [];
   return patterns.map((pattern) => pattern.replace(/\*.*/, ''));

@@ -43,13 +43,15 @@ function changesThatLeadOut({ folder, changes = [] }: ToolCall, cwd: string): Na
   // A temporary file is the script's own if its name is computed, or if the script removes it.
   const isScratch = (path: string): boolean =>
     TEMPORARY.test(path) && (/[*…]/.test(path) || removed.some((one) => holdsPath(one, path)));
-  const known = changes.filter(
+  const counted = changes.filter(
     ({ path, access }) => access === 'owner' || (LEADS_OUT.test(path) && !isScratch(path)),
   );
 
   const isRelative = ({ path }: NamedFile): boolean => !/^[~/…]/.test(path);
   const from = relative(cwd, folder);
-  return known.map((file) => (isRelative(file) ? { ...file, path: join(from, file.path) } : file));
+  return counted.map((file) =>
+    isRelative(file) ? { ...file, path: join(from, file.path) } : file,
+  );
 }
 
 /** A place to which a tool writes its products. */

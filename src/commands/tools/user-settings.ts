@@ -34,7 +34,7 @@ export interface Subject {
  * Adds the machine's own Rust target to the words, since its settings count although no command
  * names it.
  */
-function withTarget({ words, machine }: Subject): string[] {
+function withRustTarget({ words, machine }: Subject): string[] {
   const processor = machine.arch === 'arm64' ? 'aarch64' : 'x86_64';
   const platform = machine.os === 'darwin' ? 'apple-darwin' : 'unknown-linux-gnu';
   return [...words, `${processor}-${platform}`];
@@ -64,7 +64,7 @@ export function settingsIn(
   text: string,
   whose: Subject,
 ): Map<string, string> {
-  const words = withTarget(whose);
+  const words = withRustTarget(whose);
   const settings = form === 'toml' ? tomlEntries(text) : form(text);
 
   const hashes = new Map<string, string>();
@@ -214,6 +214,6 @@ async function differingKeys(
   const subject = { ...account, words };
   const { hashes: ours } = await readSettings(settings, subject, reader);
   const differs = (key: string): boolean =>
-    ours[key] !== theirs[key] && settings.counts(key, withTarget(subject));
+    ours[key] !== theirs[key] && settings.counts(key, withRustTarget(subject));
   return Object.keys({ ...theirs, ...ours }).filter((key) => key === UNREAD || differs(key));
 }

@@ -36,11 +36,13 @@ function checksOrBuilds({ invocation, pattern }: WorkingCommand): boolean {
   return isListed || isInKnownScript(scripts);
 }
 
+const APPEND_OPTION = /^-\w*a|^--append$/;
+
 /** Whether a light command leaves the same behind if it runs twice. */
 function isHarmless(invocation: Invocation, walk: Walk): boolean {
   const { name, args, scripts } = invocation;
   if (isInKnownScript(scripts) || name === 'mkdir' || name === 'touch') return true;
-  if (name === 'tee') return !args.some(({ text }) => /^-\w*a|^--append$/.test(text));
+  if (name === 'tee') return !args.some(({ text }) => APPEND_OPTION.test(text));
 
   const { files } = needsOf({ ...walk, invocations: [invocation], otherWords: [] });
   return !files.some(isChange);

@@ -52,11 +52,11 @@ const CLASS_PATTERNS_MAX = 1000;
 
 function compilePatterns(patterns: Partial<ClassPatterns>): Result<PatternTable, string> {
   const table = new Map<string, ClassedPattern[]>();
-  for (const name of CLASS_ORDER) {
-    for (const source of patterns[name] ?? []) {
+  for (const className of CLASS_ORDER) {
+    for (const source of patterns[className] ?? []) {
       const pattern = parsePattern(source);
       if (!pattern.ok) return pattern;
-      append(table, pattern.value.name, { pattern: pattern.value, class: name });
+      append(table, pattern.value.name, { pattern: pattern.value, class: className });
     }
   }
   return ok(table);

@@ -16,21 +16,23 @@ export interface HeavyWords {
   readonly goals: ReadonlySet<string>;
 }
 
+/** The weight of a pattern that is only a program's name. */
+const WEIGHT_OF_NAME_ALONE = 1;
+
 export function heavyWords(): HeavyWords {
   const patterns = defaultClassPatterns.heavy
     .map(parsePattern)
     .flatMap((pattern) => (pattern.ok ? [pattern.value] : []));
 
-  // A pattern of weight 1 is a program's name alone.
   const programs = new Set([
     ...GOAL_TOOLS.keys(),
     ...programsThatRunScripts(),
     ...programsThatRunTasks(),
-    ...patterns.filter(({ weight }) => weight === 1).map(({ name }) => name),
+    ...patterns.filter(({ weight }) => weight === WEIGHT_OF_NAME_ALONE).map(({ name }) => name),
   ]);
 
-  // `node --run SCRIPT` is in none of the lists.
   const withGoal = patterns.filter(({ name }) => !programs.has(name));
+  // `node` and `--run` are added by hand, since `node --run SCRIPT` is in none of the lists.
   const tools = new Set(['node', ...withGoal.map(({ name }) => name)]);
   const goals = withGoal.map(({ operands, options }) => operands[0] ?? options[0] ?? '');
 

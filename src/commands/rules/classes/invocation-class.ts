@@ -18,7 +18,7 @@ export function classifyInvocation(
   return (
     classBySettings(invocation, lists) ??
     invocation.classByArguments ??
-    classOfQuestion(invocation) ??
+    classOfHelpOrVersion(invocation) ??
     classByBuiltInLists(invocation, lists, isAttended)
   );
 }
@@ -29,7 +29,7 @@ function classBySettings({ name, args }: Invocation, lists: ClassLists): ClassWi
   return { class: match.class, reason: `\`${match.pattern}\` is ${match.class} by settings` };
 }
 
-function classOfQuestion({ name, args }: Invocation): ClassWithReason | null {
+function classOfHelpOrVersion({ name, args }: Invocation): ClassWithReason | null {
   if (!asksForHelpOrVersion(args)) return null;
   return { class: 'light', reason: `\`${name} ${args[0]?.text ?? ''}\` is light` };
 }

@@ -15,6 +15,7 @@ import { classOfScriptName } from './script-names.ts';
 type TaskReader = (tool: string, args: readonly CommandArg[]) => readonly string[] | null;
 
 const JOBS_OPTION = /^(?:-[A-Za-z]*[jl]|--jobs|--load-average)$/;
+const ASSIGNMENT_OR_NUMBER = /^[\w.]+[+:?]?=|^[\d.]+$/;
 
 /** The operands, without assignments such as `CC=gcc` and the number in `-j $(nproc)`. */
 const allOperands = (tool: string, args: readonly CommandArg[]): readonly string[] => {
@@ -22,7 +23,7 @@ const allOperands = (tool: string, args: readonly CommandArg[]): readonly string
     dynamic && JOBS_OPTION.test(args[at - 1]?.text ?? '');
   const counts = new Set(args.filter(isCount).map(({ text }) => text));
   return operandsOf(tool, args).operands.filter(
-    (word) => !/^[\w.]+[+:?]?=|^[\d.]+$/.test(word) && !counts.has(word),
+    (word) => !ASSIGNMENT_OR_NUMBER.test(word) && !counts.has(word),
   );
 };
 
@@ -30,12 +31,15 @@ const allOperands = (tool: string, args: readonly CommandArg[]): readonly string
 const beforeDashes = (args: readonly CommandArg[]): readonly CommandArg[] =>
   itemsBefore(args, ({ text }) => text === '--');
 
-/** Tasks that take arguments. After the first task, a path or an option's value is one of these. */
+/**
+ * For tools whose tasks take arguments. After the first task, a path or an option's value counts as
+ * an argument.
+ */
 function tasksAmongArguments(tool: string, args: readonly CommandArg[]): readonly string[] {
   const own = beforeDashes(args);
-  const values = own.filter((_, at) => /^-[^=]+$/.test(own[at - 1]?.text ?? ''));
+  const optionValues = own.filter((_, at) => /^-[^=]+$/.test(own[at - 1]?.text ?? ''));
   const isArgument = (word: string): boolean =>
-    /[./]/.test(word) || values.some(({ text }) => text === word);
+    /[./]/.test(word) || optionValues.some(({ text }) => text === word);
   return allOperands(tool, own).filter((word, at) => at === 0 || !isArgument(word));
 }
 
@@ -62,6 +66,7 @@ function valuesOf(option: RegExp, args: readonly CommandArg[]): string[] {
 
 const CMAKE_TARGET = /^(?:--target(?:=|$)|-t)/;
 const NX_TARGET = /^(?:--targets?(?:=|$)|-t)/;
+const FIRST_WORD_OF_SBT_COMMAND = /(?<=(?:^|;)\s*)[^\s;]+/g;
 const SESSION = /^(?:--(?:sessions?|tags|keywords)(?:=|$)|-[rRvx]*[esmftk])/;
 
 const TASK_READERS: ReadonlyMap<string, TaskReader> = byNames<TaskReader>({
@@ -71,7 +76,7 @@ const TASK_READERS: ReadonlyMap<string, TaskReader> = byNames<TaskReader>({
   'poe mill earthly bazel bazelisk buck buck2 pants': firstOperand,
   'tox nox': (_, args) => valuesOf(SESSION, args),
   sbt: (tool, args) =>
-    allOperands(tool, args).flatMap((line) => line.match(/(?<=(?:^|;)\s*)[^\s;]+/g) ?? []),
+    allOperands(tool, args).flatMap((line) => line.match(FIRST_WORD_OF_SBT_COMMAND) ?? []),
   cmake: (_, args) =>
     args.some(({ text }) => text === '--build') ? valuesOf(CMAKE_TARGET, args) : null,
   turbo: (tool, args) => tasksAmongArguments(tool, args[0]?.text === 'run' ? args.slice(1) : args),
@@ -121,16 +126,18 @@ const wordsOf = (name: string): string[] =>
 
 /** Whether the name of a task or of a package script says that it checks or builds, and no more. */
 export function namesCheckOrBuild(name: string): boolean {
-  if (/[$`]/.test(name)) return false;
+  const isComputed = /[$`]/.test(name);
+  if (isComputed) return false;
+
   // Gradle puts a project before the task, as in `:app:jar`.
   const task = name.replace(/^:(?:.*:)?/, '');
   const isChecker = isListedAmong('checks', task);
   if (isChecker || WHOLE_NAMES.has(task) || PYTHON_VERSION.test(task)) return true;
 
   const words = wordsOf(task);
-  const acts = (word: string, at: number): boolean =>
+  const isBoundWord = (word: string, at: number): boolean =>
     classOfScriptName(word) === 'bound' && (at === 0 || !VARIANTS.has(word));
-  if (words.some(acts)) return false;
+  if (words.some(isBoundWord)) return false;
 
   const steps = words.join(' ').split(' and ');
   return steps

@@ -25,7 +25,7 @@ const LOCALHOST = String.raw`(?:localhost|127(?:\.\d{1,3}){3}|0\.0\.0\.0|\[::1?\
  */
 const BEFORE_PORT = String.raw`(?::| (?:-p ?)?|["',; -]{1,4}port["' =:]{1,4})`;
 const WITH_PORT = new RegExp(String.raw`(?<![\w-])${LOCALHOST}${BEFORE_PORT}(\d{1,5})(?!\d)`, 'gi');
-const MENTION = new RegExp(`${LOCALHOST}|::1`, 'i');
+const MENTIONS_LOCALHOST = new RegExp(`${LOCALHOST}|::1`, 'i');
 /**
  * Each part of this pattern has a length limit, because matching a long value would otherwise take
  * quadratic time.
@@ -120,12 +120,12 @@ export const settingLinesOf = (text: string): string[] =>
  * set next to it.
  */
 export function localPortsInFile(file: string, text: string): NamedPort[] {
-  if (!MENTION.test(text)) return [];
+  if (!MENTIONS_LOCALHOST.test(text)) return [];
   const lines = settingLinesOf(text);
   const settings = lines.map(settingIn);
 
   const found = lines.flatMap((line, at) => {
-    if (!MENTION.test(line)) return [];
+    if (!MENTIONS_LOCALHOST.test(line)) return [];
     const [name, value] = settingIn(line);
     const isHostAlone = ONLY_HOST.test(value) && localPortsIn(line).length === 0;
     if (!isHostAlone) return localPortsNamedBy({ [name]: line });
@@ -160,10 +160,10 @@ function localPortsIn(value: string): number[] {
 function portOfHost(variable: string, variables: ClientEnvironment): number[] {
   if (!/host$/i.test(variable)) return [];
 
-  const ofPort = variable
+  const portVariable = variable
     .replace(/HOST$/, 'PORT')
     .replace(/host$/, 'port')
     .replace(/Host$/, 'Port');
-  const given = variables[ofPort];
-  return given !== undefined && /^\d{1,5}$/.test(given) ? [Number(given)] : defaultPort(variable);
+  const port = variables[portVariable];
+  return port !== undefined && /^\d{1,5}$/.test(port) ? [Number(port)] : defaultPort(variable);
 }

@@ -12,8 +12,9 @@ export interface NamedSocket {
   readonly onlyIfThere?: string;
 }
 
+// The schemes that mean a socket if the URL has no host. The clients of others take localhost, or
+// mean a file as `sqlite:` does.
 const POSTGRES = /^(?:postgres(?:ql)?|postgis|pgsql)$/i;
-/** Without a host, the clients of other schemes take localhost, or mean a file as `sqlite:` does. */
 const MYSQL = /^(?:mysql2?|mariadb|trilogy)$/i;
 /** Each part has a length limit, because a long value would otherwise take quadratic time. */
 const URL_PARTS =
@@ -37,7 +38,9 @@ export function socketsNamedBy(variables: Variables, around: Variables = {}): Na
   const all = { ...around, ...variables };
   return Object.entries(variables)
     .filter(([name]) => !describesMachine(name))
-    .filter(([name, value]) => isSocketSetting(name, value, all) || hasAddress(name, value, all))
+    .filter(
+      ([name, value]) => isSocketSetting(name, value, all) || hasSocketAddress(name, value, all),
+    )
     .map(([by]) => ({ by }));
 }
 
@@ -45,7 +48,8 @@ export const socketsInWords = (
   program: string,
   words: readonly string[],
   around: Variables,
-): NamedSocket[] => (words.some((word) => hasAddress('', word, around)) ? [{ by: program }] : []);
+): NamedSocket[] =>
+  words.some((word) => hasSocketAddress('', word, around)) ? [{ by: program }] : [];
 
 const MAY_NAME_SOCKET = /:\/\/|sock|host|dbname|PGDATABASE|unix/i;
 
@@ -59,7 +63,7 @@ export function socketsInFile(file: string, text: string): NamedSocket[] {
   const all = Object.fromEntries(settings);
   return lines.flatMap((line, at): NamedSocket[] => {
     const [name = '', value = ''] = settings[at] ?? [];
-    if (!isSocketSetting(name, value, all) && !hasAddress(name, line, all)) return [];
+    if (!isSocketSetting(name, value, all) && !hasSocketAddress(name, line, all)) return [];
     const path = /(?<![\w+])unix:\/\/(\/[^\s"'?,]+)/.exec(line)?.[1];
     return [path === undefined ? { by: file } : { by: file, onlyIfThere: path }];
   });
@@ -73,7 +77,7 @@ function isSocketSetting(name: string, value: string, all: Variables): boolean {
   return NAMES_SOCKET.test(name) && value.startsWith('/') && !OF_CONTAINERS.test(value);
 }
 
-function hasAddress(name: string, text: string, all: Variables): boolean {
+function hasSocketAddress(name: string, text: string, all: Variables): boolean {
   if (OF_CONTAINERS.test(name) || OF_CONTAINERS.test(text)) return false;
   if (SOCKET_OPTION.test(text)) return true;
   if (DATABASE_KEYWORD.test(text) && !HOST_KEYWORD.test(text) && !hasPostgresHost(all)) return true;

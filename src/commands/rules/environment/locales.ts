@@ -3,6 +3,7 @@ import type { Variables } from '../../../util/index.ts';
 
 const LOCALE_VARIABLE =
   /^(?:LANG|LC_(?:ALL|CTYPE|COLLATE|MESSAGES|MONETARY|NUMERIC|TIME|ADDRESS|IDENTIFICATION|MEASUREMENT|NAME|PAPER|TELEPHONE))$/;
+const CHARACTER_SET = /\.[^@]*/;
 const UTF8 = /(?:^|\.)utf-?8(?:@|$)/i;
 /** Fallbacks for a missing UTF-8 locale, the best first. macOS 13 has only the second. */
 const USUAL_UTF8 = ['C.UTF-8', 'en_US.UTF-8'];
@@ -14,7 +15,7 @@ export const isLocaleVariable = (name: string): boolean => LOCALE_VARIABLE.test(
  * character set.
  */
 const asGlibcLists = (locale: string): string =>
-  locale.replace(/\.[^@]*/, (set) => set.toLowerCase().replaceAll('-', ''));
+  locale.replace(CHARACTER_SET, (set) => set.toLowerCase().replaceAll('-', ''));
 
 /**
  * Returns `wanted` if the machine has that locale. Otherwise returns an installed one, with UTF-8
@@ -26,7 +27,7 @@ export function usableLocale(wanted: string, present: readonly string[]): string
     present.includes(locale) || present.includes(asGlibcLists(locale));
   if (present.length === 0 || ['', 'C', 'POSIX'].includes(wanted) || has(wanted)) return wanted;
   if (!UTF8.test(wanted)) return 'C';
-  const respelled = wanted.replace(/\.[^@]*/, '.UTF-8');
+  const respelled = wanted.replace(CHARACTER_SET, '.UTF-8');
   return [respelled, ...USUAL_UTF8].find(has) ?? present.find((locale) => UTF8.test(locale)) ?? 'C';
 }
 

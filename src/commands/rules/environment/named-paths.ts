@@ -49,11 +49,11 @@ const hasDotDot = (path: string): boolean => /\/\.\.(?:\/|$)/.test(path);
 
 /** Replaces the project's root by that of its tree, wherever a path in a value begins with it. */
 export function translatePaths(value: string, roots: readonly string[], tree: string): string {
-  const names = roots
+  const patterns = roots
     .filter((root) => root !== tree)
     .map((root) => root.replaceAll(/[\\^$.*+?()[\]{}|/]/g, String.raw`\$&`));
-  if (names.length === 0) return value;
+  if (patterns.length === 0) return value;
   // The longer root comes first, because the shorter one may contain it.
-  const found = names.toSorted((one, other) => other.length - one.length).join('|');
-  return value.replaceAll(new RegExp(`${PATH_BEGINS}(?:${found})${PATH_ENDS}`, 'g'), () => tree);
+  const anyRoot = patterns.toSorted((one, other) => other.length - one.length).join('|');
+  return value.replaceAll(new RegExp(`${PATH_BEGINS}(?:${anyRoot})${PATH_ENDS}`, 'g'), () => tree);
 }

@@ -120,8 +120,10 @@ export function filterEnv(given: Submitter): PassedOn {
   const submitter = { ...given, variables: withoutServers(given.variables) };
   const { named, roots } = submitter;
 
-  const wished = variablesToJudge(submitter).map((variable) => verdictOn(variable, submitter));
-  const verdicts = withinLimits(wished, ENV_NAMES_MAX - Object.keys(named).length);
+  const beforeLimits = variablesToJudge(submitter).map((variable) =>
+    verdictOn(variable, submitter),
+  );
+  const verdicts = withinLimits(beforeLimits, ENV_NAMES_MAX - Object.keys(named).length);
 
   const withFate = (fate: Verdict['fate']) => verdicts.filter((verdict) => verdict.fate === fate);
   const sentAs = (fate: SentAs): Variables =>
@@ -297,7 +299,8 @@ function pathFirst(submitter: Submitter): string[] {
 
 function isEntryInProject(entry: string, context: PathContext): boolean {
   if (entry.startsWith('/')) return findOutsidePath(entry, context).isInProject;
-  return !/^(?:\.\.|~)(?:\/|$)/.test(entry);
+  const leadsOut = /^(?:\.\.|~)(?:\/|$)/.test(entry);
+  return !leadsOut;
 }
 
 /**
@@ -308,9 +311,9 @@ export function variablesThere(
   { roots, everywhere, inProject, ifFound, path }: PassedOn,
   tree: string | null,
 ): Pick<AttemptSpec, 'env' | 'odd_env' | 'env_if_found' | 'path_first'> {
-  const there = (value: string): string =>
+  const translated = (value: string): string =>
     tree === null ? value : translatePaths(value, roots, tree);
-  const moved = Object.entries(inProject).map(([name, value]) => [name, there(value)]);
+  const moved = Object.entries(inProject).map(([name, value]) => [name, translated(value)]);
   const all: [string, string][] = Object.entries({ ...everywhere, ...Object.fromEntries(moved) });
 
   // Names such as `a.b` have a field of their own.
@@ -319,6 +322,6 @@ export function variablesThere(
     env: Object.fromEntries(all.filter(([name]) => ENV_NAME.test(name))),
     ...(odd.length > 0 && { odd_env: Object.fromEntries(odd) }),
     ...(Object.keys(ifFound).length > 0 && { env_if_found: ifFound }),
-    ...(path.length > 0 && { path_first: path.map(there) }),
+    ...(path.length > 0 && { path_first: path.map(translated) }),
   };
 }

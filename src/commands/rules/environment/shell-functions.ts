@@ -8,6 +8,7 @@ export function namedFunctions(command: Command, functions: Functions): Function
   if (Object.keys(functions).length === 0) return functions;
   const named = new Map<string, string>();
   const texts = [command.kind === 'line' ? command.line : command.argv.join(' ')];
+  // The loop also reaches the bodies that it adds.
   for (const text of texts) {
     for (const word of text.split(/[\s;&|()<>"'`]+/)) {
       const body = Object.hasOwn(functions, word) ? functions[word] : undefined;

@@ -214,18 +214,19 @@ export function valueOfAssignment(assignment: CommandArg): WordWithRole {
  * Spreads roles such as `read* write` over the operands. The role with `*` gets the operands that
  * are left over.
  */
-function withRoles(given: Argv, roles: readonly string[]): WordWithRole[] {
+function withRoles(words: Argv, roles: readonly string[]): WordWithRole[] {
   // One word may become all operands, as in `cp a{,.old}`.
-  const standsForAll = given.length === 1 && given.flatMap(pathsOf).length > 1 && roles.length > 1;
-  const operands = standsForAll ? [...given, ...given] : given;
+  const standsForAll = words.length === 1 && words.flatMap(pathsOf).length > 1 && roles.length > 1;
+  const operands = standsForAll ? [...words, ...words] : words;
 
-  // If further roles follow the one with `*`, that gets an operand before they do.
   const starAt = roles.findIndex((role) => role.endsWith('*'));
   const leftOver = operands.length - (roles.length - 1);
-  const starCount = Math.max(leftOver, starAt === roles.length - 1 ? 0 : 1);
+  const isStarLast = starAt === roles.length - 1;
+  // If further roles follow the one with `*`, that gets an operand before they do.
+  const operandsOfStar = Math.max(leftOver, isStarLast ? 0 : 1);
 
   return operands.map((word, at) => {
-    const roleAt = at < starAt ? at : Math.max(starAt, at - starCount + 1);
+    const roleAt = at < starAt ? at : Math.max(starAt, at - operandsOfStar + 1);
     const role = roles[roleAt] ?? 'text';
     return { word, role: role.replace('*', '') as Role };
   });

@@ -134,9 +134,11 @@ function usesOfArguments(name: string, args: Argv, invocation: Invocation): Use[
   return usesOfTool(TOOLS.get(name) ?? UNLISTED_TOOL, args, invocation);
 }
 
+const OUTPUT_OPTION_OF_FIND = /^-f(?:print[0f]?|ls)$/;
+
 function usesOfFind(args: Argv, folders: Paths): Use[] {
   const role = args.some(({ text }) => text === '-delete') ? 'remove' : 'search';
-  const written = args.filter((_, at) => /^-f(?:print[0f]?|ls)$/.test(args[at - 1]?.text ?? ''));
+  const written = args.filter((_, at) => OUTPUT_OPTION_OF_FIND.test(args[at - 1]?.text ?? ''));
   return [
     ...startsOfFind(args).map((word): Use => ({ word, role, folders })),
     ...written.map((word): Use => ({ word, role: 'write', folders })),

@@ -14,7 +14,8 @@ export function makefileOfJustfile(text: string): string {
 }
 
 function lineOfMakefile(line: string): string {
-  if (/^\s+\S/.test(line)) return `\t${withVariablesOfMake(line.trim())}`;
+  const isInRecipe = /^\s+\S/.test(line);
+  if (isInRecipe) return `\t${withVariablesOfMake(line.trim())}`;
 
   const [, variable, , value] = VARIABLE.exec(line) ?? [];
   if (variable !== undefined) return `${variable} := ${value}`;

@@ -73,11 +73,11 @@ export class MakeVariables {
   /** @param budget is reduced by the characters that are filled in, so several calls may share one */
   expand(line: string, budget = { chars: ADDED_CHARS_MAX.line }): Expansion {
     const ofEnvironment: string[] = [];
-    const fill = (reference: string, written: string): string => {
-      const name = written.replace(OF_ENVIRONMENT, '');
-      if (!this.values.has(written)) ofEnvironment.push(name);
+    const fill = (reference: string, maybePrefixed: string): string => {
+      const name = maybePrefixed.replace(OF_ENVIRONMENT, '');
+      if (!this.values.has(maybePrefixed)) ofEnvironment.push(name);
 
-      const value = this.values.get(written) ?? this.#inherited(name);
+      const value = this.values.get(maybePrefixed) ?? this.#inherited(name);
       if (value === undefined || value.length > budget.chars) return reference;
       budget.chars -= value.length;
       return value;

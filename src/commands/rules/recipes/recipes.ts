@@ -15,7 +15,7 @@ const LINES_MAX = 256;
  * Targets that make may build by a built-in rule: objects, programs without an extension, and
  * computed names.
  */
-const BY_OWN_RULE = /\.o$|\$|^[^.]+$/;
+const BY_BUILT_IN_RULE = /\.o$|\$|^[^.]+$/;
 const OUTSIDE_PATH = /^[~/]/;
 const SOURCE = /\.(?:[co]|cc|cpp|cxx)$/;
 
@@ -129,8 +129,8 @@ function makesFile({ prerequisites, lines }: Rule, goal: string): boolean {
   if (lines.length === 0) return prerequisites.some((one) => SOURCE.test(one));
   if (!EXTENSION.test(goal) && !goal.includes('/')) return false;
 
-  const source = goal.replace(EXTENSION, '.');
-  const hasSource = prerequisites.some((one) => one.startsWith(source) || one.includes('%.'));
+  const stem = goal.replace(EXTENSION, '.');
+  const hasSource = prerequisites.some((one) => one.startsWith(stem) || one.includes('%.'));
   return hasSource || lines.some((line) => line.includes('$@') || line.includes(goal));
 }
 
@@ -142,10 +142,10 @@ const startOf = (target: string): string => target.replace(/[%$].*/, '');
  * `target` may be any file of the project, but one outside only if it names that folder:
  * `all: $(OBJECTS)` does not need `/usr/local/bin/%`.
  */
-function mayMake(rule: string, target: string): boolean {
-  if (OUTSIDE_PATH.test(rule))
-    return target.split(/[,=]/).some((piece) => piece.startsWith(startOf(rule)));
-  return target.startsWith(startOf(rule)) || target.startsWith('$');
+function mayMake(pattern: string, target: string): boolean {
+  if (OUTSIDE_PATH.test(pattern))
+    return target.split(/[,=]/).some((piece) => piece.startsWith(startOf(pattern)));
+  return target.startsWith(startOf(pattern)) || target.startsWith('$');
 }
 
 /** A glob for the files of a pattern rule, or null unless they may lie outside the project. */
@@ -192,7 +192,7 @@ function isLeftToBuiltInRule(
   rules: readonly Rule[],
   unfollowed: readonly Rule[],
 ): boolean {
-  if (rules.length === 0) return BY_OWN_RULE.test(target);
+  if (rules.length === 0) return BY_BUILT_IN_RULE.test(target);
   if (rules.some(({ lines }) => lines.length > 0)) return false;
   return unfollowed.some(({ prerequisites }) => prerequisites.some((one) => SOURCE.test(one)));
 }

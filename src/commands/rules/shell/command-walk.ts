@@ -189,7 +189,7 @@ class Walker implements Walk {
   readonly otherWords: OtherWord[] = [];
   hasSyntaxError = false;
   hasHitLimit = false;
-  private level = 0;
+  private treeLevel = 0;
   private functionCallsLeft = FUNCTION_CALLS_MAX;
   private scriptsLeft = SCRIPTS_MAX;
   private readonly context: WalkContext;
@@ -214,10 +214,10 @@ class Walker implements Walk {
    * command around them.
    */
   private followNode(node: SyntaxNode, scope: Scope): void {
-    this.level += 1;
-    if (this.level > TREE_LEVELS_MAX) this.hasHitLimit = true;
+    this.treeLevel += 1;
+    if (this.treeLevel > TREE_LEVELS_MAX) this.hasHitLimit = true;
     else this.followByType(node, scope);
-    this.level -= 1;
+    this.treeLevel -= 1;
   }
 
   private followByType(node: SyntaxNode, scope: Scope): void {
@@ -281,11 +281,11 @@ class Walker implements Walk {
   }
 
   private followPipeline(commands: readonly SyntaxNode[], scope: Scope): void {
-    let own = scope;
+    let ofCommand = scope;
     for (const [at, command] of commands.entries()) {
-      this.followNode(command, own);
+      this.followNode(command, ofCommand);
       if (at < commands.length - 1)
-        own = { ...scope, isPiped: true, stdinLines: printedBy(command, own) };
+        ofCommand = { ...scope, isPiped: true, stdinLines: printedBy(command, ofCommand) };
     }
   }
 
@@ -343,9 +343,12 @@ class Walker implements Walk {
       if (word.type === 'Assignment') addValue(scope, word.name, assignedPaths(word, scope));
     }
 
-    const losesPath = setsPath(assignments) && !scope.isPathUnknown;
-    const own = withInput(losesPath ? { ...scope, isPathUnknown: true } : scope, node.redirects);
-    this.followArgv(argv, own, { isPiped: scope.isPiped, hereDoc: hereDocOf(node) });
+    const makesPathUnknown = setsPath(assignments) && !scope.isPathUnknown;
+    const ofCommand = withInput(
+      makesPathUnknown ? { ...scope, isPathUnknown: true } : scope,
+      node.redirects,
+    );
+    this.followArgv(argv, ofCommand, { isPiped: scope.isPiped, hereDoc: hereDocOf(node) });
 
     if (assignments.length > 0) scope.assigned = assignedBefore;
   }

@@ -131,11 +131,12 @@ function unwrapListedWrapper(name: string, args: readonly CommandArg[]): InnerCo
  * that fails.
  */
 function classOfTask(wrapper: string, word: string): ClassWithReason | null {
+  // Nix puts a flake before the task, as in `nix run .#serve`.
   const task = word.replace(/^.*#/, '');
   const isFile = /\.\w+$/.test(task);
-  const found = classOfScriptName(task);
-  if (isFile || found === 'other') return null;
-  return { class: found, reason: `\`${wrapper} ${task}\` is ${found}, by its name` };
+  const byName = classOfScriptName(task);
+  if (isFile || byName === 'other') return null;
+  return { class: byName, reason: `\`${wrapper} ${task}\` is ${byName}, by its name` };
 }
 
 const REMOTE_OPTION = /^(?:-S|--sshlogin|--slf|--sshloginfile|--onall|--nonall)/;

@@ -40,7 +40,7 @@ export class LineTemplate {
    * The line with these values filled in. It must not be run if `faultOf` reports a fault for them.
    */
   filledWith(values: readonly string[]): string {
-    let variables = '';
+    let assignments = '';
     const line = this.#joined((before, place, at) => {
       const value = values[at] ?? '';
       if (!needsQuotes(place, value, before, textBefore(this.#pieces, at + 1)))
@@ -50,10 +50,10 @@ export class LineTemplate {
 
       // In nested contexts, pass the value in a variable: the shell never reads a variable's value
       // as code.
-      variables += `mw_arg_${at}=${quoteArgument(value)}; `;
+      assignments += `mw_arg_${at}=${quoteArgument(value)}; `;
       return appended(before, place, expansionOf(`mw_arg_${at}`));
     });
-    return variables + line;
+    return assignments + line;
   }
 
   /**
@@ -140,8 +140,8 @@ function faultAt(
   if (document === undefined) return null;
 
   // `<<-` strips the tabs from the beginning of each line.
-  const isChanged = isNested ? !isPlain(value) : /^\t/m.test(value);
-  if (!isChanged && !wouldEndDocument(document, values)) return null;
+  const mayBeAltered = isNested ? !isPlain(value) : /^\t/m.test(value);
+  if (!mayBeAltered && !wouldEndDocument(document, values)) return null;
   return 'a here-document with a quoted delimiter cannot hold it: take the quotes from the delimiter';
 }
 
@@ -179,7 +179,9 @@ function needsQuotes(
  * after it.
  */
 function appended(before: string, { within }: Quoting, word: string): string {
+  // In a here-document, the quotes around the word would be text.
   if (within === 'document') return before + word.slice(1, -1);
+
   // A backslash would escape the quote that follows. Outside of quotes it has only escaped the
   // placeholder's brace.
   const isEscaping = within !== "'" && /(?<!\\)(?:\\\\)*\\$/.test(before);

@@ -150,6 +150,6 @@ function argsAfter(script: string, args: readonly CommandArg[]): readonly Comman
 }
 
 function withoutDashes(rest: readonly CommandArg[]): readonly CommandArg[] {
-  const dashes = rest.findIndex((arg) => arg.text === '--');
-  return dashes < 0 ? rest : [...rest.slice(0, dashes), ...rest.slice(dashes + 1)];
+  const dashesAt = rest.findIndex((arg) => arg.text === '--');
+  return dashesAt < 0 ? rest : [...rest.slice(0, dashesAt), ...rest.slice(dashesAt + 1)];
 }

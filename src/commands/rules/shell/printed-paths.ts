@@ -28,19 +28,26 @@ const listed: Printer = (args) => [
   ...operandPaths(args).filter((path) => !staysBelow(path)),
 ];
 
+const LISTS_FILES = /^-[A-Za-z]*[lL]|^--files/;
+const ONLY_MATCHING_OR_RECURSIVE = /^-\w*[or]/;
+
 /** What grep prints: the names of files, or else some lines of its input, if it reads no file. */
 const searched: Printer = (args, shell) => {
   const hasOption = (option: RegExp): boolean => args.some(({ text }) => option.test(text));
-  if (hasOption(/^-[A-Za-z]*[lL]|^--files/)) return listed(args, shell);
+  if (hasOption(LISTS_FILES)) return listed(args, shell);
 
-  const onlyFiltersInput = operandPaths(args).length === 1 && !hasOption(/^-\w*[or]/);
+  const onlyFiltersInput =
+    operandPaths(args).length === 1 && !hasOption(ONLY_MATCHING_OR_RECURSIVE);
   return onlyFiltersInput ? shell.stdinLines : UNKNOWN;
 };
 
+const OPTION_OF_FIND = /^-[HLPEXsx]$/;
+const BEGINS_EXPRESSION = /^[-(!]/;
+
 /** The folders in which find begins: the words between its own options and its expression. */
 export function startsOfFind(args: readonly CommandArg[]): readonly CommandArg[] {
-  const words = args.filter(({ text }) => !/^-[HLPEXsx]$/.test(text));
-  const starts = itemsBefore(words, ({ text }) => /^[-(!]/.test(text));
+  const words = args.filter(({ text }) => !OPTION_OF_FIND.test(text));
+  const starts = itemsBefore(words, ({ text }) => BEGINS_EXPRESSION.test(text));
   return starts.length === 0 ? [literal('.')] : starts;
 }
 
@@ -112,8 +119,8 @@ export function pathsFromInputOf(
       return { token: '{}', paths: printedByProgram(name, args, shell) };
     case 'fd':
     case 'fdfind': {
-      const search = itemsBefore(args, ({ text }) => /^-[xX]$|^--exec/.test(text));
-      return { token: bracesAmong(args), paths: listed(search, shell) };
+      const beforeExec = itemsBefore(args, ({ text }) => /^-[xX]$|^--exec/.test(text));
+      return { token: bracesAmong(args), paths: listed(beforeExec, shell) };
     }
     case 'xargs':
     case 'parallel':

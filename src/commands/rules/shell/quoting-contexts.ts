@@ -120,6 +120,9 @@ function isOperand(word: SyntaxNode, parent: SyntaxNode): boolean {
   return parent.type === 'Redirect' || parent.type === 'Assignment' || parent.type === 'For';
 }
 
+const EVALUATING_TEST = /^-(eq|ne|[lg][te]|v)$/;
+const MARKER_IN_INDEX = /^\[[^\]]*[\uE000-\uF8FF]/;
+
 /**
  * Whether bash evaluates the node once more after it has removed the quotes, and so runs a `$(…)`
  * in them.
@@ -127,9 +130,8 @@ function isOperand(word: SyntaxNode, parent: SyntaxNode): boolean {
 function isEvaluated(node: SyntaxNode, parent: SyntaxNode): boolean {
   if (node.type.startsWith('Arithmetic')) return node.type !== 'ArithmeticFor';
   if (parent.type === 'TestBinary' || parent.type === 'TestUnary')
-    return /^-(eq|ne|[lg][te]|v)$/.test(parent.operator);
+    return EVALUATING_TEST.test(parent.operator);
   if (parent.type === 'Redirect') return parent.operator === '>&';
-  if (parent.type === 'ArrayValue')
-    return 'text' in node && /^\[[^\]]*[\uE000-\uF8FF]/.test(node.text);
+  if (parent.type === 'ArrayValue') return 'text' in node && MARKER_IN_INDEX.test(node.text);
   return parent.type === 'Slice' || ('index' in parent && parent.index === node);
 }

@@ -24,6 +24,7 @@ import {
 } from './word-paths.ts';
 
 const ASSIGNED_MAX = 64;
+const ASSIGNMENT = /^([A-Za-z_]\w*)=([^]*)/;
 
 /** A `~` that a shell replaces by a home directory: `~/x`, `prefix=~/x`, `~ada/x`. */
 const TILDE = /^((?:[A-Za-z_]\w*=)?)~([\w.+-]*)(?=\/|$)/;
@@ -42,13 +43,15 @@ export function assignedPaths({ name, value, append }: Assignment, shell: ShellS
     return capPaths(value.elements.flatMap((element) => wordPaths(element, shell)));
 
   const earlier = append === true ? valueOf(name, shell) : undefined;
-  return concatenated([earlier ?? [''], wordPaths(value, shell, true)]);
+  // A shell does not split the value of an assignment into words.
+  const isQuoted = true;
+  return concatenated([earlier ?? [''], wordPaths(value, shell, isQuoted)]);
 }
 
 /** Adds the assignments among these words to the variables of a command. */
 export function withAssigned(before: Variables, words: readonly CommandArg[]): Variables {
   const found = words.flatMap((word) => {
-    const [, name, value = ''] = /^([A-Za-z_]\w*)=([^]*)/.exec(pathsOf(word).at(-1) ?? '') ?? [];
+    const [, name, value = ''] = ASSIGNMENT.exec(pathsOf(word).at(-1) ?? '') ?? [];
     return name === undefined ? [] : [[name, value] as const];
   });
   if (found.length === 0) return before;
@@ -117,14 +120,14 @@ const SET_TO_NAMES =
 function valueOf(name: string, shell: ShellState): Paths | undefined {
   if (name === 'PWD') return shell.folders;
 
-  const own = shell.possibleValues.get(name === '*' ? '@' : name);
-  if (SET_TO_NAMES.test(name)) return own ?? LOCAL_NAMES;
-  if (name === 'HOME') return own ?? [PLACEHOLDER.home];
-  if (name === 'OLDPWD') return own ?? UNKNOWN;
+  const ofLine = shell.possibleValues.get(name === '*' ? '@' : name);
+  if (SET_TO_NAMES.test(name)) return ofLine ?? LOCAL_NAMES;
+  if (name === 'HOME') return ofLine ?? [PLACEHOLDER.home];
+  if (name === 'OLDPWD') return ofLine ?? UNKNOWN;
 
   const ofCaller = shell.callerEnv(name);
-  if (ofCaller === undefined) return own;
-  return capPaths([...(own ?? []), ofCaller + PLACEHOLDER.ofCaller]);
+  if (ofCaller === undefined) return ofLine;
+  return capPaths([...(ofLine ?? []), ofCaller + PLACEHOLDER.ofCaller]);
 }
 
 /** What `${…}` may become. */
@@ -136,10 +139,10 @@ function parameterPaths(
 
   const value = valueOf(parameter, shell);
   if (operation?.type === 'Default' && !operation.operator.endsWith('?')) {
-    const other = wordPaths(operation.operand, shell);
-    if (!operation.operator.endsWith('+')) return withDefault(value, other);
+    const alternative = wordPaths(operation.operand, shell);
+    if (!operation.operator.endsWith('+')) return withDefault(value, alternative);
     // `${A:+x}` is x if the variable is set, and empty otherwise.
-    return value === undefined ? [''] : other;
+    return value === undefined ? [''] : alternative;
   }
 
   const paths = value ?? UNKNOWN;

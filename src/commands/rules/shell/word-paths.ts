@@ -46,8 +46,10 @@ export const pathsOf = ({ text, paths }: CommandArg): Paths => paths ?? [text];
 
 /** Whether a path does not begin at the working directory, or nobody knows where it begins. */
 const isAnchored = (path: string): boolean => /^(?:\/|\0[~.t?])/.test(path);
-export const staysBelow = (path: string): boolean =>
-  !isAnchored(path) && !/(?:^|[/\s])\.\.|\s\//.test(path);
+
+/** Matches a `..`, or a further word that is an absolute path. */
+const MAY_LEAD_OUT = /(?:^|[/\s])\.\.|\s\//;
+export const staysBelow = (path: string): boolean => !isAnchored(path) && !MAY_LEAD_OUT.test(path);
 
 /**
  * Bounds a list of paths. If it is too long, those below the directory become LOCAL_NAMES, or else

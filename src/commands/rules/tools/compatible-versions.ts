@@ -84,7 +84,7 @@ export function projectPins(files: readonly PinFile[]): Record<string, string> {
 function pinnedPrefixOf(tool: string, version: string): Pin[1] {
   if (tool === 'node') return nodePrefix(version);
   if (tool === 'java') return javaPrefix(version);
-  return prefix(version);
+  return numericPrefix(version);
 }
 
 function pinsOf(tool: string, version: string): Pin[] {
@@ -116,7 +116,8 @@ const firstLine = (text: string): string =>
     .map((line) => line.replace(/#.*/, '').trim())
     .find((line) => line !== '') ?? '';
 
-const prefix = (version: string): string | null => /^v?(\d+(?:\.\d+)*)/.exec(version)?.[1] ?? null;
+const numericPrefix = (version: string): string | null =>
+  /^v?(\d+(?:\.\d+)*)/.exec(version)?.[1] ?? null;
 
 /** Names of Node.js long-term releases: nodejs.org/en/about/previous-releases. */
 const NODE_LTS: ReadonlyMap<string, string> = lookupTable({

@@ -60,6 +60,8 @@ function presetsByName(text: string): Map<string, string> {
 export const OWN_FOLDER =
   /^(?:\$[({]?(?:CMAKE_(?:CURRENT_)?SOURCE_DIR|CURDIR|sourceDir|(?:project\.|rootProject\.)?(?:basedir|rootDir|projectDir))\b[)}]?|\$\(MSBuildThisFileDirectory\)|\{workspace-root\})\/?/;
 
+const QUOTED_STRING = /(["'])[^"'\n]*\1/g;
+
 /**
  * Returns what the first groups of these patterns capture. A list of quoted strings is split into
  * its items.
@@ -69,7 +71,7 @@ export function valuesIn(patterns: readonly RegExp[], text: string): string[] {
     [...text.matchAll(pattern)].map(([, group = '']) => group),
   );
   return groups.flatMap(
-    (group) => group.match(/(["'])[^"'\n]*\1/g)?.map((one) => one.slice(1, -1)) ?? group.trim(),
+    (group) => group.match(QUOTED_STRING)?.map((one) => one.slice(1, -1)) ?? group.trim(),
   );
 }
 

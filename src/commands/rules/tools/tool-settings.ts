@@ -115,6 +115,7 @@ export const GRADLE_SETTINGS: UserSettings = {
   form: assignments,
   olderKeys: /^(?!org\.gradle|kotlin\.daemon)[\w.-]+$/,
   // The arguments of a daemon's JVM mostly give it memory, but may set properties.
+  // A value that is not known counts as setting one.
   counts: (key, _, value = '-D') =>
     key.endsWith('.jvmargs')
       ? /-D(?!file\.encoding=UTF-8)/.test(value)
