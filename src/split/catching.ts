@@ -34,7 +34,7 @@ export const isCatcher = (path: string): boolean => path.includes(`/${CATCHERS}/
  */
 export function installTestRunnerCatchers(
   home: Home,
-  given: Variables,
+  commandEnv: Variables,
   session: string,
   cliPath: string,
 ): string[] {
@@ -50,7 +50,7 @@ export function installTestRunnerCatchers(
 
   // A script that looks for a program must not find a catcher in the place of one that is not
   // installed.
-  const env = withoutCatchers(given);
+  const env = withoutCatchers(commandEnv);
   const installed = CAUGHT_IN_PATH.filter((name) => findInPath(name, env) !== null);
   if (installed.includes('node'))
     writeFileSync(join(session, NODE_FOLDER_NOTE), join(folder, 'node'));
@@ -65,12 +65,12 @@ const nodeCatcherOf = (cliPath: string): string =>
  * @param catchers these folders come first in the PATH
  */
 export function catchingVariables(
-  given: Variables,
+  commandEnv: Variables,
   session: string,
   cliPath: string,
   catchers: readonly string[],
 ): Record<string, string> {
-  const env = withoutCatchers(given);
+  const env = withoutCatchers(commandEnv);
   const loadCatcher = `--require="${nodeCatcherOf(cliPath)}"`;
   const ownOptions = env['NODE_OPTIONS'];
   return {

@@ -53,10 +53,10 @@ export function presetWithParents(
   return add(chosen) ? [...found] : null;
 }
 
-function presetsIn(kind: Kind, first: readonly string[]): Map<string, Preset> {
+function presetsIn(kind: Kind, firstFiles: readonly string[]): Map<string, Preset> {
   const presets = new Map<string, Preset>();
   // The loop also visits the files that it adds.
-  const files = new Set(first);
+  const files = new Set(firstFiles);
   for (const file of files) {
     const text = ifThere(() => readFileSync(file, 'utf8'), UNREADABLE) ?? '';
     const content = fileSchema.safeParse(parseJson(text.trimStart())).data;

@@ -118,7 +118,9 @@ async function runToEnd(
   const isCancelled = (): boolean => stoppedBy() !== null;
   const spread = new SpreadBuild(home, spec, orders.root, session.folder);
 
-  const exitCode = await host.runAsChild(withCatchers(command, session, orders, spread.path));
+  const exitCode = await host.runAsChild(
+    withCatchers(command, session, orders, spread.pathFolders),
+  );
   const tookMs = performance.now() - beganMs;
   await waitForSharedSignal({ exitCode }, isCancelled);
 
@@ -173,7 +175,9 @@ function withCatchers(
 /** Hands a command that the lines of `[split]` stand for to meshwork, as a catcher would. */
 function asCustomCall(command: Command, session: Session): Command {
   const words = command.kind === 'line' ? wordsOfLine(command.line, process.env) : command.argv;
-  return { kind: 'argv', argv: [session.callScript, CUSTOM_TEST_RUNNER, '1', ...words] };
+  const programWordCount = '1';
+  const argv = [session.callScript, CUSTOM_TEST_RUNNER, programWordCount, ...words];
+  return { kind: 'argv', argv };
 }
 
 function factsOf(command: HostedCommand, settings: SplitSettings, end: CommandEnd): SplitFacts {

@@ -43,35 +43,35 @@ interface Sharing {
 export function offerFor(
   spec: JobSpec,
   tookMs: number | null,
-  known: OfferContext,
+  context: OfferContext,
 ): Promise<SplitOffer> {
-  return tookMs === null ? offerBeforeRun(spec, known) : offerAfterRun(spec, tookMs, known);
+  return tookMs === null ? offerBeforeRun(spec, context) : offerAfterRun(spec, tookMs, context);
 }
 
-async function offerBeforeRun(spec: JobSpec, known: OfferContext): Promise<SplitOffer> {
-  const history = await commandHistory(known.home, spec.cwd, lineOf(spec.command)).read();
-  if (Math.max(known.lastMs, aloneMsIn(history)) <= LONG_SUITE_MS) return NO_OFFER;
+async function offerBeforeRun(spec: JobSpec, context: OfferContext): Promise<SplitOffer> {
+  const history = await commandHistory(context.home, spec.cwd, lineOf(spec.command)).read();
+  if (Math.max(context.lastMs, aloneMsIn(history)) <= LONG_SUITE_MS) return NO_OFFER;
 
   const settings = await validSettingsOf(spec);
   if (settings === null || !settings.auto) return NO_OFFER;
 
-  const sharing = await sharingOf(spec, settings, history, known);
+  const sharing = await sharingOf(spec, settings, history, context);
   return sharing === null ? NO_OFFER : { auto: true, hint: null };
 }
 
 async function offerAfterRun(
   spec: JobSpec,
   tookMs: number,
-  known: OfferContext,
+  context: OfferContext,
 ): Promise<SplitOffer> {
-  const file = commandHistory(known.home, spec.cwd, lineOf(spec.command));
+  const file = commandHistory(context.home, spec.cwd, lineOf(spec.command));
   const history = await file.read();
   if (tookMs <= LONG_SUITE_MS || history.was_hinted) return NO_OFFER;
 
   const settings = await validSettingsOf(spec);
   if (settings === null || settings.auto) return NO_OFFER;
 
-  const sharing = await sharingOf(spec, settings, history, known);
+  const sharing = await sharingOf(spec, settings, history, context);
   if (sharing === null) return NO_OFFER;
 
   await file.write({ ...history, was_hinted: true });
@@ -93,19 +93,23 @@ async function sharingOf(
   spec: JobSpec,
   settings: SplitSettings,
   history: CommandHistory,
-  known: OfferContext,
+  context: OfferContext,
 ): Promise<Sharing | null> {
-  const { names_runner: namesTestRunner, names_build: namesBuild, serves } = await known.classify();
-  if (serves === true) return null;
+  const {
+    names_runner: namesTestRunner,
+    names_build: namesBuild,
+    serves: isServer,
+  } = await context.classify();
+  if (isServer === true) return null;
 
   const isSuite =
     namesTestRunner === true || aloneMsIn(history) > 0 || standsFor(settings, spec.command);
-  const forSuite = isSuite ? (await known.explain()).candidates.length : 0;
-  const forBuild = namesBuild === true ? countCompilingNodes(known.nodes) : 0;
+  const nodesForSuite = isSuite ? (await context.explain()).candidates.length : 0;
+  const nodesForBuild = namesBuild === true ? countCompilingNodes(context.nodes) : 0;
 
-  const nodes = Math.max(forSuite, forBuild);
+  const nodes = Math.max(nodesForSuite, nodesForBuild);
   if (nodes < 2) return null;
-  return { what: forSuite < forBuild ? 'build' : 'suite', nodes };
+  return { what: nodesForSuite < nodesForBuild ? 'build' : 'suite', nodes };
 }
 
 /** A node compiles without the project, so it need not be one that could run the command. */

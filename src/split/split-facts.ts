@@ -82,6 +82,6 @@ export function withSplitFacts<R extends RunReport>(
   const { notices, error, lastLines: _lastLines, ...rest } = facts;
   const joined = { ...run, ...rest, notices: [...run.notices, ...notices] };
 
-  const isLost = error !== undefined && run.error === undefined && run.reason === 'exited';
-  return isLost ? { ...joined, error, success: false } : joined;
+  const failsTheRun = error !== undefined && run.error === undefined && run.reason === 'exited';
+  return failsTheRun ? { ...joined, error, success: false } : joined;
 }

@@ -38,7 +38,7 @@ export class BuildAdvice {
   }
 
   withNodes({ refusals, freeSlots }: BuildNodes): string[] {
-    if (this.#fileCount > 0) return [...refusals, ...this.#onJobCount(freeSlots)];
+    if (this.#fileCount > 0) return [...refusals, ...this.#adviceOnJobCount(freeSlots)];
     return this.#remedy === null ? [] : [`${CALLED_BY_PATHS}. To spread it, ${this.#remedy}`];
   }
 
@@ -47,7 +47,7 @@ export class BuildAdvice {
     return this.#fileCount > 0 || this.#remedy !== null;
   }
 
-  #onJobCount(freeSlots: number): string[] {
+  #adviceOnJobCount(freeSlots: number): string[] {
     if (this.#hadFilesAtOnce) return [];
 
     const wasPlainMake = this.#builds.has('serial') && !this.#builds.has('parallel');

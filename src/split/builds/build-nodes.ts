@@ -70,7 +70,7 @@ export class BuildNodes {
     if (status !== null) this.#latest = status.nodes.filter(({ reachable }) => reachable);
     for (const node of this.others) {
       const latest = this.#latest.find(({ id }) => id === node.id) ?? node;
-      this.#fewestTaken.set(node.id, Math.min(this.#takenAtLeast(node), takenSlotsOf(latest)));
+      this.#fewestTaken.set(node.id, Math.min(this.#fewestTakenOn(node), takenSlotsOf(latest)));
     }
   }
 
@@ -85,10 +85,10 @@ export class BuildNodes {
   }
 
   #freeSlotsOf(node: NodeReport): number {
-    return Math.max(0, (node.slots ?? 0) - this.#takenAtLeast(node));
+    return Math.max(0, (node.slots ?? 0) - this.#fewestTakenOn(node));
   }
 
-  #takenAtLeast(node: NodeReport): number {
+  #fewestTakenOn(node: NodeReport): number {
     return this.#fewestTaken.get(node.id) ?? takenSlotsOf(node);
   }
 

@@ -191,14 +191,15 @@ export class CompileQueue {
    */
   #nextForHere(): [CaughtProgram, Stage] | undefined {
     const files = [...this.#files];
-    const isOwed = ({ proof }: Returned): boolean => this.#countComparing(proof) < proof.owedFiles;
-    const isAwaited = ({ nodes }: Sending): boolean =>
+    const isDueForComparison = ({ proof }: Returned): boolean =>
+      this.#countComparing(proof) < proof.owedFiles;
+    const hasStartingSlot = ({ nodes }: Sending): boolean =>
       this.#pool.usable(nodes).some(({ state }) => state === 'starting');
     return (
-      files.find(([, stage]) => stage.name === 'returned' && isOwed(stage.returned)) ??
+      files.find(([, stage]) => stage.name === 'returned' && isDueForComparison(stage.returned)) ??
       files.find(([, { name }]) => name === 'waiting for here') ??
       files.find(([, { name }]) => name === 'waiting') ??
-      files.find(([, stage]) => stage.name === 'ready' && !isAwaited(stage.sending))
+      files.find(([, stage]) => stage.name === 'ready' && !hasStartingSlot(stage.sending))
     );
   }
 
@@ -249,12 +250,12 @@ export class CompileQueue {
     slot: CompileSlot,
   ): Promise<void> {
     const { node } = slot;
-    const there = nodes.get(node);
-    if (there === undefined) return this.#keepHere(file, null);
+    const compilerThere = nodes.get(node);
+    if (compilerThere === undefined) return this.#keepHere(file, null);
 
-    const outcome = await compileThere(slot, there.path, parcel);
+    const outcome = await compileThere(slot, compilerThere.path, parcel);
     if (outcome.kind === 'object') {
-      const returned = { compilation, node, proof: there.proof, object: outcome.object };
+      const returned = { compilation, node, proof: compilerThere.proof, object: outcome.object };
       return void this.#files.set(file, { name: 'returned', returned });
     }
     this.#keepHere(file, outcome.kind === 'kept' ? outcome.cause : null);
@@ -269,11 +270,12 @@ export class CompileQueue {
     if (code === null) return;
     if (code > SIGNAL_CODES_ABOVE) return file.exit(code);
 
-    const own = code === 0 ? readFileSync(pathFrom(compilation.cwd, compilation.object)) : null;
+    const ownObject =
+      code === 0 ? readFileSync(pathFrom(compilation.cwd, compilation.object)) : null;
     file.exit(code);
 
     const { log, nodes } = this.#options;
-    const isSame = own?.equals(object) === true;
+    const isSame = ownObject?.equals(object) === true;
     if (code === 0) log.countCompiled(isSame ? node : nodes.here);
     if (!isSame) this.#refute(returned);
     else if (!this.#pool.isLeftOut(node)) proof.countSame(performance.now() - beganMs);

@@ -93,7 +93,7 @@ export class SpreadBuild {
   }
 
   /** What comes first in the command's PATH. A CMake that is not caught would note the catchers. */
-  get path(): string[] {
+  get pathFolders(): string[] {
     const { compilers, tools, launcher, which } = this.#catchers;
     const line = lineOf(this.#run.command);
     if (CMAKE_BY_PATH.test(line)) return [which, launcher];

@@ -141,11 +141,13 @@ export class CaughtCall {
   }
 
   /**
+   * Starts a job that does nothing on each node that lacks many files, so that they travel now.
    * Such a job may end while a part runs in the same tree. It leaves out `ownFiles` as parts do, or
    * it would bring home files whose removal no part brings after them.
    */
   #sendFilesEarly(jobs: PartJobs, ownFiles: readonly string[]): void {
-    if (this.#options.spec.locks !== undefined) return;
+    const holdsLock = this.#options.spec.locks !== undefined;
+    if (holdsLock) return;
 
     for (const { id, sync_bytes: bytes } of this.#nodes.explained.candidates) {
       if ((bytes ?? 0) <= EARLY_SYNC_BYTES_MIN) continue;
@@ -377,8 +379,11 @@ export class CaughtCall {
   /** Covers the test runner's settings, and those of the project that may allow a split. */
   #settingsHashOf({ settings }: Suite): string {
     const { root, isIndependent } = this.#options;
-    const ignored = ifThere(() => readFileSync(join(root, '.meshworkignore'), 'utf8'), UNREADABLE);
-    return hash('sha256', JSON.stringify([settings, isIndependent, ignored]), 'hex');
+    const ignoreRules = ifThere(
+      () => readFileSync(join(root, '.meshworkignore'), 'utf8'),
+      UNREADABLE,
+    );
+    return hash('sha256', JSON.stringify([settings, isIndependent, ignoreRules]), 'hex');
   }
 
   async #store(history: CallHistory): Promise<void> {

@@ -24,10 +24,11 @@ export interface Inheritance {
 export const INHERITS_NOTHING: Inheritance = { ignoredSignals: [], descriptors: [], limits: {} };
 
 export function readInheritance(env: Variables): Inheritance {
-  const [signals = '', open = '', openFiles = ''] = env[TOLD_INHERITANCE]?.split(':') ?? [];
+  const [signals = '', openDescriptors = '', openFilesLimit = ''] =
+    env[TOLD_INHERITANCE]?.split(':') ?? [];
   const ofJobServer = jobServerDescriptors(env);
-  const descriptors = (open.match(/\d+/g) ?? []).map(Number);
-  const soft = Number.parseInt(openFiles, 10);
+  const descriptors = (openDescriptors.match(/\d+/g) ?? []).map(Number);
+  const soft = Number.parseInt(openFilesLimit, 10);
   const hasNodeRaisedLimit = soft < (ownLimits()['n']?.soft ?? 0);
 
   return {
@@ -63,8 +64,10 @@ export const linesForChild = (inheritance: Inheritance): string[] => [
 export function whyNoPartsInherit({ descriptors: [fd] }: Inheritance): string | null {
   if (fd !== undefined)
     return `its runner has the descriptor ${fd} open, which parts can't share. If it needs none, add \`${fd}>&-\``;
-  // Linux does not tell whether a pipe holds data, unless that is taken out.
-  if (fstatSync(0).size > 0)
+
+  // This misses input in a pipe on Linux, which shows such data only to whoever takes it out.
+  const hasInput = fstatSync(0).size > 0;
+  if (hasInput)
     return "its runner was given input, which parts can't share. If it needs none, add `</dev/null`";
   return null;
 }

@@ -27,6 +27,11 @@ const CODE_POINT_MAX = 0x10_ff_ff;
 const COLOUR = new RegExp(String.raw`(?:\x1B|&#0*27;|&#x0*1[Bb];)\[[\d;]*m`, 'g');
 const DECLARED_ENCODING = /^\s*<\?xml[^>]*\sencoding\s*=\s*["']([^"']+)/;
 const DECLARATION_BYTES_MAX = 200;
+const BYTE_ORDER_MARKS = {
+  utf16le: '\u00FF\u00FE',
+  utf16be: '\u00FE\u00FF',
+  utf8: '\u00EF\u00BB\u00BF',
+} as const;
 
 /**
  * @param report bytes may be in any usual encoding
@@ -47,9 +52,9 @@ const decodeXml = (bytes: Buffer): string => new TextDecoder(encodingOf(bytes)).
  */
 function encodingOf(bytes: Buffer): string {
   const start = bytes.toString('latin1', 0, DECLARATION_BYTES_MAX);
-  if (start.startsWith('\u00FF\u00FE') || start[1] === '\0') return 'utf-16le';
-  if (start.startsWith('\u00FE\u00FF') || start[0] === '\0') return 'utf-16be';
-  if (start.startsWith('\u00EF\u00BB\u00BF') || isUtf8(bytes)) return 'utf8';
+  if (start.startsWith(BYTE_ORDER_MARKS.utf16le) || start[1] === '\0') return 'utf-16le';
+  if (start.startsWith(BYTE_ORDER_MARKS.utf16be) || start[0] === '\0') return 'utf-16be';
+  if (start.startsWith(BYTE_ORDER_MARKS.utf8) || isUtf8(bytes)) return 'utf8';
   const declared = DECLARED_ENCODING.exec(start)?.[1] ?? 'latin1';
   return /^utf/i.test(declared) ? 'utf8' : declared;
 }
@@ -126,9 +131,9 @@ function caseXml({ name, file, ms, status, message }: JudgedCase): string {
 export function junitOf(cases: readonly JudgedCase[]): string {
   const byUnit = new Map<string, JudgedCase[]>();
   for (const one of cases) append(byUnit, one.unit, one);
-  const suites = [...byUnit].flatMap(([unit, own]) => [
-    `  <testsuite name="${escaped(unit)}" hostname="${escaped(own[0]?.node ?? '')}" ${totalsOf(own)}>`,
-    ...own.map(caseXml),
+  const suites = [...byUnit].flatMap(([unit, unitCases]) => [
+    `  <testsuite name="${escaped(unit)}" hostname="${escaped(unitCases[0]?.node ?? '')}" ${totalsOf(unitCases)}>`,
+    ...unitCases.map(caseXml),
     '  </testsuite>',
   ]);
   const lines = [

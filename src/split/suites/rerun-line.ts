@@ -23,15 +23,15 @@ export function lineMakerOf(
   call: TestRunnerCall,
   orders: SessionOrders,
 ): (words: readonly string[]) => string {
-  const atStart = new Set(orders.variableDigests);
+  const digestsAtStart = new Set(orders.variableDigests);
   const assignments = Object.entries(call.env).flatMap(([name, value]) => {
-    if (value === undefined || atStart.has(variableDigest(name, value))) return [];
+    if (value === undefined || digestsAtStart.has(variableDigest(name, value))) return [];
     const isWanted =
       VARIABLE_NAME.test(name) && !SET_BY_TOOLS.test(name) && !looksSecret(name, value);
     return isWanted ? [`${name}=${quoteWord(value)} `] : [];
   });
 
   const folder = relative(orders.spec.cwd, call.cwd);
-  const change = folder === '' ? '' : `cd ${quoteWord(folder)} && `;
-  return (words) => `${change}${assignments.join('')}${shellWords(words)}`;
+  const cdPrefix = folder === '' ? '' : `cd ${quoteWord(folder)} && `;
+  return (words) => `${cdPrefix}${assignments.join('')}${shellWords(words)}`;
 }

@@ -55,26 +55,31 @@ export function readHandover(words: readonly string[]): Handover | null {
   const testRunner = TEST_RUNNERS.get(name) ?? customTestRunner(orders.split);
   if (testRunner === undefined) return null;
 
-  const given = {
+  const callersEnv = {
     ...process.env,
     NODE_OPTIONS: nodeOptions,
     NODE_V8_COVERAGE: v8Coverage || undefined,
     [TOLD_INHERITANCE]: undefined,
   };
-  const programWords = Number(count);
-  const call = callOf(argv.slice(0, programWords), argv.slice(programWords), given, orders);
+  const programWordCount = Number(count);
+  const call = callOf(
+    argv.slice(0, programWordCount),
+    argv.slice(programWordCount),
+    callersEnv,
+    orders,
+  );
   return { session, orders, testRunner, call };
 }
 
 function callOf(
   [first = '', ...rest]: readonly string[],
   args: readonly string[],
-  given: Variables,
+  callersEnv: Variables,
   orders: SessionOrders,
 ): TestRunnerCall {
   // Tools such as turbo drop the job's id, by which the daemon knows that the parts are nested in
   // that job.
-  const withJob = { ...given, MESHWORK_JOB_ID: orders.job ?? undefined };
+  const withJob = { ...callersEnv, MESHWORK_JOB_ID: orders.job ?? undefined };
   const env = withoutJobServer(withoutCatchers(withJob), availableParallelism);
 
   const portable = byNameInPath(first, env, orders.root);

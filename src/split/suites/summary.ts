@@ -35,7 +35,7 @@ export function summaryOf(calls: readonly NotedCall[], cwd: string, tookMs: numb
   const hasCounts = results.some((result) => result.cases !== null);
   const tests = hasCounts ? testsOf(cases) : undefined;
   const error = results.find((result) => result.error !== undefined)?.error;
-  const explained = results.flatMap(({ explainedPaths = [] }) => explainedPaths);
+  const allExplainedPaths = results.flatMap(({ explainedPaths = [] }) => explainedPaths);
 
   const facts: SplitFacts = {
     notices: [...notices],
@@ -44,7 +44,9 @@ export function summaryOf(calls: readonly NotedCall[], cwd: string, tookMs: numb
     route: verdictLineOf(calls, places, tests, tookMs),
     auto_routed: true,
     ...(error === undefined ? {} : { error }),
-    ...(explained.length === 0 ? {} : { notice_facts: { explained_paths: explained } }),
+    ...(allExplainedPaths.length === 0
+      ? {}
+      : { notice_facts: { explained_paths: allExplainedPaths } }),
     ...(tests === undefined ? {} : { tests }),
     parts: results.flatMap(({ parts }) => parts),
   };
@@ -83,12 +85,12 @@ const noticesOf = ({ result }: NotedCall, folder: string): string[] =>
 function casesOf({ result, line }: NotedCall, folder: string): ReportedCase[] {
   if (result === null) return [{ ...failureOf(line, '', 'it was cut short'), rerun: line }];
 
-  const below = (path: string): string =>
+  const withFolder = (path: string): string =>
     path === '' || result.noun !== 'file' ? path : join(folder, path);
   const cases = (result.cases ?? []).map((one) => ({
     ...one,
-    unit: below(one.unit),
-    file: below(one.file),
+    unit: withFolder(one.unit),
+    file: withFolder(one.file),
   }));
 
   const isExplained = result.isCancelled === true || result.ranNoTest === true || hasFailure(cases);
@@ -174,9 +176,9 @@ function testCountsText(tests: Tests, results: readonly CallResult[]): string {
 
 function unitsText(results: readonly CallResult[]): string {
   const withCounts = results.filter(({ cases }) => cases !== null);
-  const [noun = 'unit', other] = new Set(withCounts.map((result) => result.noun));
+  const [noun = 'unit', otherNoun] = new Set(withCounts.map((result) => result.noun));
   const count = withCounts.reduce((sum, { units }) => sum + units, 0);
-  return groupedCountOf(count, other === undefined ? noun : 'unit');
+  return groupedCountOf(count, otherNoun === undefined ? noun : 'unit');
 }
 
 /** Calls may have run at once, so the time on one node is told only for a single call. */

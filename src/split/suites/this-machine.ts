@@ -113,14 +113,14 @@ export class ChildPrograms implements ThisMachine {
 
   #run(
     argv: readonly string[],
-    { env: own, cwd = this.#call.cwd }: ProgramOptions,
+    { env: addedEnv, cwd = this.#call.cwd }: ProgramOptions,
     stdio: StdioOptions,
     onStart?: (child: ChildProcess) => void,
   ): Promise<ProgramEnd> {
     if (this.#stoppedBy !== null)
       return Promise.resolve({ exitCode: signalExitCode(this.#stoppedBy), fault: null });
 
-    const env = { ...this.#call.env, ...own };
+    const env = { ...this.#call.env, ...addedEnv };
     const [program = '', ...args] = wordsThatInherit(argv, env, this.inheritance);
 
     return new Promise((resolve) => {

@@ -99,10 +99,10 @@ function compilerFoldersIn(env: Variables): CompilerFolder[] {
     const compilers = names.filter((name) => COMPILER_NAME.test(name) && isFoundHere(name));
     if (compilers.length === 0) return [];
 
-    const targets = compilers.map((name) => [name, dirname(realpathSync(join(path, name)))]);
+    const targetFolders = compilers.map((name) => [name, dirname(realpathSync(join(path, name)))]);
     return {
       path: realpathSync(path),
-      compilers: Object.fromEntries(targets) as Record<string, string>,
+      compilers: Object.fromEntries(targetFolders) as Record<string, string>,
       toolchain: names.filter((name) => isOfToolchain(name) && isFoundHere(name)),
     };
   });
@@ -117,14 +117,15 @@ const compilersShadow = (root: string, { path }: CompilerFolder, at: number): st
   shadowIn(root, `compilers-${at}`, path);
 const toolchainShadow = (root: string, { path }: CompilerFolder, at: number): string =>
   shadowIn(root, `toolchain-${at}`, path);
-const resolvedShadow = (root: string, compiler: string, target: string): string =>
-  shadowIn(root, `resolved-${compiler}`, target);
+const resolvedShadow = (root: string, compiler: string, targetFolder: string): string =>
+  shadowIn(root, `resolved-${compiler}`, targetFolder);
 
 const shadowIn = (root: string, top: string, real: string): string =>
   join(root, top, isPlainPath(real) ? basename(real) || 'bin' : 'bin');
 
 function makeShadowWithLinks(shadow: string, real: string, links: readonly string[]): void {
-  makeShadow(shadow, real, 1);
+  const parentCount = 1;
+  makeShadow(shadow, real, parentCount);
   addLinks(shadow, real, links);
 }
 
@@ -135,12 +136,12 @@ function addCompilers(draft: string, final: string, folder: CompilerFolder, at: 
   makeShadowWithLinks(compilers, folder.path, notedByName);
   makeShadowWithLinks(toolchain, folder.path, folder.toolchain);
 
-  for (const [name, target] of Object.entries(folder.compilers)) {
-    const resolved = resolvedShadow(draft, name, target);
-    makeShadowWithLinks(resolved, target, namesIn(target).filter(isOfToolchain));
+  for (const [name, targetFolder] of Object.entries(folder.compilers)) {
+    const resolved = resolvedShadow(draft, name, targetFolder);
+    makeShadowWithLinks(resolved, targetFolder, namesIn(targetFolder).filter(isOfToolchain));
     writeIfChanged(join(resolved, LINKED_FILE), starterOf(final, 'compiler', name));
 
-    const linked = join(resolvedShadow(final, name, target), LINKED_FILE);
+    const linked = join(resolvedShadow(final, name, targetFolder), LINKED_FILE);
     for (const shadow of [compilers, toolchain]) symlinkSync(linked, join(shadow, name));
   }
 }

@@ -89,7 +89,7 @@ export class CaughtProgram {
   readonly call: ProgramCall;
   /** The paths of its files begin with this. */
   readonly #path: string;
-  #onCode: ((code: number | null) => void) | null = null;
+  #resolveRun: ((code: number | null) => void) | null = null;
   #isOver = false;
 
   constructor(path: string) {
@@ -182,15 +182,15 @@ export class CaughtProgram {
   }
 
   onCode(code: number | null): void {
-    this.#onCode?.(code);
-    this.#onCode = null;
+    this.#resolveRun?.(code);
+    this.#resolveRun = null;
   }
 
   #run(line: string): Promise<number | null> {
     if (!isAnswerable(line)) this.runUncaught();
     if (this.#isOver) return Promise.resolve(null);
     return new Promise((done) => {
-      this.#onCode = done;
+      this.#resolveRun = done;
       if (!writeAnswer(`${this.#path}.answer`, line)) this.#end();
     });
   }

@@ -47,25 +47,29 @@ export class ProgramLookups {
     // A blank may be in the real path, but it is not meshwork's to add one.
     if (!isPlainPath(root)) return program;
 
-    const found = emptyShadow(join(root, 'found'), folder);
+    const shadow = emptyShadow(join(root, 'found'), folder);
     if (dirname(target) !== folder) {
-      const resolved = emptyShadow(join(root, 'resolved'), dirname(target));
-      writeIfChanged(join(resolved, basename(target)), catcherFor(program, env));
-      addLinks(resolved, dirname(target), namesIn(dirname(target)));
-      ifThere(() => symlinkSync(join(resolved, basename(target)), join(found, name)), ['EEXIST']);
+      const targetShadow = emptyShadow(join(root, 'resolved'), dirname(target));
+      writeIfChanged(join(targetShadow, basename(target)), catcherFor(program, env));
+      addLinks(targetShadow, dirname(target), namesIn(dirname(target)));
+      ifThere(
+        () => symlinkSync(join(targetShadow, basename(target)), join(shadow, name)),
+        ['EEXIST'],
+      );
     }
 
     const names = namesIn(folder);
     for (const caught of names.filter((one) => needsCatcher(one) && catcherOf(one, env) !== null))
-      writeIfChanged(join(found, caught), catcherFor(join(dirname(program), caught), env));
-    addLinks(found, folder, names);
-    return join(found, name);
+      writeIfChanged(join(shadow, caught), catcherFor(join(dirname(program), caught), env));
+    addLinks(shadow, folder, names);
+    return join(shadow, name);
   }
 }
 
 function emptyShadow(root: string, real: string): string {
   const shadow = join(root, real);
-  makeShadow(shadow, real, real.split('/').length - 1);
+  const parentCount = real.split('/').length - 1;
+  makeShadow(shadow, real, parentCount);
   return shadow;
 }
 

@@ -12,6 +12,10 @@ const SOURCE_ENDINGS = wordSet('.c .cc .cp .cpp .cxx .c++ .C');
 const OBJECT_ENDINGS = wordSet('.o .obj .lo .os');
 const LANGUAGES = wordSet('c c++');
 
+const QUOTE_OR_ESCAPE = /['"\\]/;
+const PLAINLY_QUOTED = /"[^'"\\\n]+"/g;
+const WORD_IN_FILE = /(?:[^ \t\r\n"]|"[^"]+")+/g;
+
 /** What an option is about. `code` stands for all that shapes the object and names no file. */
 type OptionRole =
   | 'output'
@@ -57,6 +61,9 @@ const WITH_VALUE: ReadonlyMap<string, OptionRole> = new Map([
   ['-x', 'code'],
   ['-isysroot', 'code'],
 ]);
+
+/** `-I-` and `-include-pch` are other options, and `-I=dir` is a path in the system's root. */
+const PLAIN_VALUE = /^(?!$|[-=@]|\$SYSROOT)/;
 
 /** The value of these options is always the next argument. */
 const BEFORE_VALUE = new Set(['--sysroot', '-arch', '-target', '--param']);
@@ -198,9 +205,9 @@ export function readCompilation(call: CompilerCall): Result<Compilation, KeptCau
   if (!OBJECT_ENDINGS.has(extname(object))) return err({ kind: 'no object' });
 
   // The compiler has something to say of such an option without -MD or -MMD.
-  const [ofDependencies] = withRole(options, 'dependency file');
-  if (ofDependencies !== undefined && named(options, '-MD', '-MMD').length === 0)
-    return err({ kind: 'option', subject: ofDependencies.name });
+  const [dependencyOption] = withRole(options, 'dependency file');
+  if (dependencyOption !== undefined && named(options, '-MD', '-MMD').length === 0)
+    return err({ kind: 'option', subject: dependencyOption.name });
 
   const others = options.filter(({ role }) => role !== 'output');
   return ok({ program, cwd, source, object, options: others });
@@ -210,8 +217,8 @@ export function readCompilation(call: CompilerCall): Result<Compilation, KeptCau
 function argumentsInFile(word: string, cwd: string): string[] | null {
   if (!word.startsWith('@')) return null;
   const text = ifThere(() => readFileSync(pathFrom(cwd, word.slice(1)), 'utf8'), UNREADABLE);
-  if (text === null || /['"\\]/.test(text.replaceAll(/"[^'"\\\n]+"/g, ''))) return null;
-  return (text.match(/(?:[^ \t\r\n"]|"[^"]+")+/g) ?? []).map((one) => one.replaceAll('"', ''));
+  if (text === null || QUOTE_OR_ESCAPE.test(text.replaceAll(PLAINLY_QUOTED, ''))) return null;
+  return (text.match(WORD_IN_FILE) ?? []).map((one) => one.replaceAll('"', ''));
 }
 
 function sortArguments(
@@ -229,8 +236,8 @@ function sortArguments(
 
     const option = readOption(word, () => words.next().value ?? '');
     // A language counts only for the sources behind it.
-    const isLate = option?.name === '-x' && inputs.length > 0;
-    if (option === null || isLate) return err({ kind: 'option', subject: word });
+    const isLateLanguage = option?.name === '-x' && inputs.length > 0;
+    if (option === null || isLateLanguage) return err({ kind: 'option', subject: word });
     options.push(option);
   }
   return ok({ inputs, options });
@@ -244,8 +251,7 @@ function readOption(word: string, takeNext: () => string): Option | null {
   for (const [name, role] of WITH_VALUE) {
     if (!word.startsWith(name)) continue;
     const value = word.slice(name.length) || takeNext();
-    // `-I-` and `-include-pch` are other options, and `-I=dir` is a path in the system's root.
-    const isKnown = name === '-x' ? LANGUAGES.has(value) : /^(?!$|[-=@]|\$SYSROOT)/.test(value);
+    const isKnown = name === '-x' ? LANGUAGES.has(value) : PLAIN_VALUE.test(value);
     return isKnown ? { role, name, value } : null;
   }
 

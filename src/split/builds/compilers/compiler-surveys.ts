@@ -15,7 +15,7 @@ import { identifyInCall, type OwnCompiler, useOf } from './own-compiler.ts';
 const SURVEY_MS_MAX = 5 * MS_PER_SECOND;
 const SURVEYS_MAX = 1000;
 /** Shells and make change these from folder to folder, and they say nothing of a compiler. */
-const PASSING_VARIABLE =
+const TRANSIENT_VARIABLE =
   /^(?:export|declare -x) (?:_|(?:OLD)?PWD|SHLVL|MAKELEVEL|M(?:AKE)?FLAGS)=.*\n/gm;
 
 interface CompilerThere {
@@ -79,7 +79,7 @@ export class CompilerSurveys {
     const variables = await file.readVariables();
     if (variables === null) return null;
     const use = useOf(compilation);
-    const key = hash('sha256', JSON.stringify(use) + variables.replaceAll(PASSING_VARIABLE, ''));
+    const key = hash('sha256', JSON.stringify(use) + variables.replaceAll(TRANSIENT_VARIABLE, ''));
 
     return this.#compilers.getOrCreate(key, async () => {
       const compiler = await identifyInCall(file, use);
@@ -114,8 +114,10 @@ export class CompilerSurveys {
     if (found.kind === 'same')
       return { path: found.compiler.path, proof: await proofs.of(node, ours, found.compiler) };
 
-    const lack = `lacks distcc: run \`${installCommandFor(node.os)}\` there`;
-    log.note(`${node.name} was left out, since it ${found.kind === 'unfit' ? found.text : lack}`);
+    const lacksDistcc = `lacks distcc: run \`${installCommandFor(node.os)}\` there`;
+    log.note(
+      `${node.name} was left out, since it ${found.kind === 'unfit' ? found.text : lacksDistcc}`,
+    );
     return null;
   }
 }

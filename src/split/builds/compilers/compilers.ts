@@ -139,7 +139,8 @@ export async function compareCompiler(
   ours: Compiler,
 ): Promise<Comparison> {
   const name = basename(ours.path);
-  const program = findInPath(name, process.env) === ours.path ? name : ours.path;
+  const isFoundByName = findInPath(name, process.env) === ours.path;
+  const program = isFoundByName ? name : ours.path;
   const spec = compileJobOf(node, terms, identifyWords('there', { ...ours.use, program }));
 
   let description = '';

@@ -51,13 +51,13 @@ export async function identifyInCall(
   const description = ran?.output ?? '';
   const compiler = compilerOf(use, description);
   const searched = answersIn(description, 'searches');
-  const read = readMakeRule(answersIn(description, 'reads').join('\n'));
-  if (compiler === null || read === null || !searched.includes(FIRST_OF_SYSTEM)) return null;
+  const rule = readMakeRule(answersIn(description, 'reads').join('\n'));
+  if (compiler === null || rule === null || !searched.includes(FIRST_OF_SYSTEM)) return null;
 
   return {
     ...compiler,
     headerFolders: headerFoldersOf(searched),
-    implicitFiles: read.files
+    implicitFiles: rule.files
       .map((path) => basename(path))
       .filter((name) => name !== `sample${use.ending}`),
     furtherFiles: answersIn(description, 'writes'),

@@ -45,7 +45,7 @@ export class CompileSlot {
   /** When the current file began, or the last one ended. */
   #changedMs = performance.now();
   #copies: FileCopies | null = null;
-  #openLine = '';
+  #unfinishedLine = '';
   #lastMessage = '';
 
   /** @param run the user's job, with its batch */
@@ -138,8 +138,8 @@ export class CompileSlot {
   }
 
   #onStderr(bytes: Uint8Array): void {
-    const lines = (this.#openLine + Buffer.from(bytes).toString()).split('\n');
-    this.#openLine = lines.pop()?.slice(0, LINE_CHARS_MAX) ?? '';
+    const lines = (this.#unfinishedLine + Buffer.from(bytes).toString()).split('\n');
+    this.#unfinishedLine = lines.pop()?.slice(0, LINE_CHARS_MAX) ?? '';
     for (const line of lines) {
       if (line === 'ready') this.#onReady();
       else if (line.startsWith(FOLDER_LINE))

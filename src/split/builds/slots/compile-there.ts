@@ -52,7 +52,8 @@ export async function compileThere(
   if (answer === null) return { kind: 'slot lost' };
 
   const wasKilled = (answer.status & SIGNAL_BITS) !== 0;
-  if (wasKilled || NOT_STARTED_CODES.includes(answer.status >> 8)) {
+  const exitCode = answer.status >> 8;
+  if (wasKilled || NOT_STARTED_CODES.includes(exitCode)) {
     const message = shortened(answer.output.trim(), MESSAGE_CHARS_MAX);
     return { kind: 'slot broken', message: message || 'its compiler was ended' };
   }
@@ -103,29 +104,30 @@ function isPassedOn({ role, name }: Option, compiler: OwnCompiler): boolean {
 
 /** Of the maps that fit a path, a compiler takes the last or the longest. Here, both are the same. */
 function prefixMaps({ options }: Compilation, compiler: OwnCompiler, root: string): string[] {
-  const given = wordsOf(withRole(options, 'prefix map'));
-  const own = [
+  const usersMaps = wordsOf(withRole(options, 'prefix map'));
+  const mapsOfRoot = [
     `-fdebug-prefix-map=${root}=/`,
     `-fdebug-prefix-map=${root}/=/`,
     `-fmacro-prefix-map=${root}/=/`,
   ];
-  const ofAbsolutePaths = given.filter((map) => /^[^=]*=\//.test(map));
-  const moved = ofAbsolutePaths.map((map) => map.replace('=', () => `=${root}`));
+  const ofAbsolutePaths = usersMaps.filter((map) => /^[^=]*=\//.test(map));
+  const movedBelowRoot = ofAbsolutePaths.map((map) => map.replace('=', () => `=${root}`));
 
   // A map for macros has a newer clang tidy `__FILE__`, which only a map of the user's may cause.
-  const hasMapForMacros = given.some((map) => !map.startsWith('-fdebug-'));
+  const hasMapForMacros = usersMaps.some((map) => !map.startsWith('-fdebug-'));
   const againstTidying =
     compiler.tidiesMappedPaths && !hasMapForMacros ? ['-fno-file-reproducible'] : [];
 
   // The user's maps still count for the paths that a `#line` gives.
-  return [...given, ...own, ...moved, ...againstTidying];
+  return [...usersMaps, ...mapsOfRoot, ...movedBelowRoot, ...againstTidying];
 }
 
 function judge({ status, output, object }: CompileAnswer, parcel: Parcel, root: string): Outcome {
   if (status !== 0) return kept({ kind: 'failure there', subject: firstErrorIn(output, root) });
 
   const rule = output.startsWith(`${LIST_TARGET}:`) ? readMakeRule(output) : null;
-  if (rule?.rest !== '' || object.length === 0) return kept({ kind: 'messages' });
+  const hasPrintedOnlyRule = rule?.rest === '';
+  if (!hasPrintedOnlyRule || object.length === 0) return kept({ kind: 'messages' });
 
   const stray = strayFileAmong(rule.files, parcel, root);
   if (stray !== undefined) return kept({ kind: 'other header there', subject: basename(stray) });
@@ -145,9 +147,9 @@ function strayFileAmong(
   root: string,
 ): string | undefined {
   // clang lists the settings of its SDK, which the comparison of the compilers has covered.
-  const counts = (path: string): boolean =>
+  const isCompared = (path: string): boolean =>
     !isClang(compiler) || !compiler.implicitFiles.includes(basename(path));
-  const expected = new Set(listed.filter(counts).map((path) => belowRoot(root, path)));
-  const found = new Set(readThere.filter(counts));
+  const expected = new Set(listed.filter(isCompared).map((path) => belowRoot(root, path)));
+  const found = new Set(readThere.filter(isCompared));
   return [...found, ...expected].find((path) => !found.has(path) || !expected.has(path));
 }

@@ -32,18 +32,18 @@ export class FileCopies {
     entries: readonly Entry[],
     commandFor: (root: string) => string,
   ): { archive: Buffer; root: string } {
-    const isUsable =
+    const keepsRoot =
       this.#copies.size < ENTRIES_MAX && entries.every((entry) => this.#hasRoomFor(entry));
-    const copies = isUsable ? this.#copies : new Map<string, Entry>();
-    const rootCount = isUsable ? this.#rootCount : this.#rootCount + 1;
+    const copies = keepsRoot ? this.#copies : new Map<string, Entry>();
+    const rootCount = keepsRoot ? this.#rootCount : this.#rootCount + 1;
     const rootName = `root-${rootCount}`;
     const root = `${this.folder}/${rootName}`;
 
     const lacking = entries.filter(
       (entry) => entry.kind !== 'absent' && !isCopyOf(copies.get(nameOnAnyDisk(entry)), entry),
     );
-    const cleaning = isUsable ? '' : `rm -rf root-${this.#rootCount}\n`;
-    const command = Buffer.from(`${cleaning}${commandFor(root)}\n`);
+    const removeOldRoot = keepsRoot ? '' : `rm -rf root-${this.#rootCount}\n`;
+    const command = Buffer.from(`${removeOldRoot}${commandFor(root)}\n`);
     const archive = tarArchiveOf([
       { kind: 'file', name: COMMAND, content: command, modifiedS: 0 },
       ...lacking.map((entry) => memberOf(entry, rootName + entry.path)),

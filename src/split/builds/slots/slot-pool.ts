@@ -20,7 +20,7 @@ export class SlotPool {
   readonly #onChange: () => void;
   readonly #slots = new Set<CompileSlot>();
   readonly #yielded = new WeakSet<CompileSlot>();
-  readonly #dropped = new Set<NodeReport>();
+  readonly #leftOut = new Set<NodeReport>();
 
   /** @param run the user's job, with its batch */
   constructor(api: ApiClient, run: JobSpec, log: BuildLog, onChange: () => void) {
@@ -41,7 +41,7 @@ export class SlotPool {
   grow(nodes: CapableNodes): void {
     const shareOf = (node: NodeReport): number => this.#slotsOf(node).length / (node.slots ?? 1);
     const [node] = [...nodes.keys()]
-      .filter((one) => !this.#dropped.has(one) && shareOf(one) < 1)
+      .filter((one) => !this.#leftOut.has(one) && shareOf(one) < 1)
       .filter((one) => this.#slotsOf(one).every(({ state }) => state !== 'queued'))
       .toSorted((a, b) => shareOf(a) - shareOf(b));
     if (node !== undefined) this.#takeSlot(node);
@@ -63,18 +63,18 @@ export class SlotPool {
 
   /** Leaves out a node that has failed, and says so. */
   drop(node: NodeReport, why: string): void {
-    if (this.#dropped.has(node)) return;
+    if (this.#leftOut.has(node)) return;
     this.#log.note(`${node.name} dropped out, and its files compiled here: ${why}`);
     this.leaveOut(node);
   }
 
   isLeftOut(node: NodeReport): boolean {
-    return this.#dropped.has(node);
+    return this.#leftOut.has(node);
   }
 
   /** The node gets no more files of this build. */
   leaveOut(node: NodeReport): void {
-    this.#dropped.add(node);
+    this.#leftOut.add(node);
     for (const slot of this.#slotsOf(node)) {
       slot.abandon();
       this.#slots.delete(slot);

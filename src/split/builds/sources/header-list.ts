@@ -49,8 +49,8 @@ export async function listFiles(
 export async function readsClock(place: CallPlace, compilation: Compilation): Promise<boolean> {
   const { program, source } = compilation;
   // A macro that stands for itself stays in the preprocessed text wherever it is used.
-  const kept = CLOCK_MACROS.map((name) => `-D${name}=${name}`);
-  const words = [program, ...kept, ...preprocessingOptions(compilation), source];
+  const selfDefinitions = CLOCK_MACROS.map((name) => `-D${name}=${name}`);
+  const words = [program, ...selfDefinitions, ...preprocessingOptions(compilation), source];
 
   const ran = await place.runAside([...words, '-o', place.scratchFile]);
   return ran?.code !== 0 || namesClock(readFileSync(place.scratchFile, 'latin1'));

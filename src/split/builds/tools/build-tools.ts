@@ -48,7 +48,7 @@ export function planTool(call: ProgramCall, context: ToolContext): ToolPlan {
       return planCmake(call, context);
     case 'meson':
       // Meson builds by starting ninja, which is caught in its turn.
-      return { env: MESON_BUILDS.includes(call.args[0] ?? '') ? {} : uncaught(call) };
+      return { env: MESON_BUILDS.includes(call.args[0] ?? '') ? {} : pathWithoutCatchers(call) };
     case 'ninja':
       return planNinja(call, context);
     case 'ccache':
@@ -63,7 +63,7 @@ export const planCcache = (call: ProgramCall, catchers: BuildCatchers): StartCha
   env: withOnlyLauncher(call, catchers),
 });
 
-const uncaught = ({ env }: ProgramCall): StartChanges['env'] => ({
+const pathWithoutCatchers = ({ env }: ProgramCall): StartChanges['env'] => ({
   PATH: withoutCatchers(env)['PATH'] ?? '',
 });
 
@@ -106,46 +106,55 @@ function planCmake(call: ProgramCall, context: ToolContext): ToolPlan {
 
 function planCmakeBuild(call: ProgramCall, { catchers, commandFolder }: ToolContext): ToolPlan {
   const plan = { env: withOnlyLauncher(call, catchers), builds: 'parallel' } as const;
-  const { tree, hasJobs } = cmakeBuildOf(call);
+  const { tree, presetMaySetJobs } = cmakeBuildOf(call);
   if (tree === null) return plan;
 
   const remedy = cmakeRemedy(tree, commandFolder);
   if (remedy !== null) return { ...plan, remedy };
 
-  const hasChosenJobs = hasJobs || hasJobCount(call) || call.env.CMAKE_BUILD_PARALLEL_LEVEL !== '';
+  const hasChosenJobs =
+    presetMaySetJobs || hasJobCount(call) || call.env.CMAKE_BUILD_PARALLEL_LEVEL !== '';
   if (hasChosenJobs) return plan;
   return { ...plan, builder: builderOfCmake(call, tree, textOf(tree, CMAKE_CACHE)) };
 }
 
 /** The tree of `cmake --build` if it can be told, and whether a preset may set the jobs. */
-function cmakeBuildOf({ args, cwd }: ProgramCall): { tree: string | null; hasJobs: boolean } {
+function cmakeBuildOf({ args, cwd }: ProgramCall): {
+  tree: string | null;
+  presetMaySetJobs: boolean;
+} {
   const [name] = valuesOf(args, '--preset');
-  if (name === undefined) return { tree: resolve(cwd, args[1] ?? ''), hasJobs: false };
+  if (name === undefined) return { tree: resolve(cwd, args[1] ?? ''), presetMaySetJobs: false };
   const presets = presetWithParents('buildPresets', name, cwd) ?? [];
-  const [configuring = ''] = presets.flatMap(({ configurePreset }) => configurePreset ?? []);
-  const hasJobs = presets.some((preset) => (preset.jobs ?? preset.nativeToolOptions) !== undefined);
-  return { tree: treeOfPreset(configuring, cwd), hasJobs };
+  const [configurePresetName = ''] = presets.flatMap(
+    ({ configurePreset }) => configurePreset ?? [],
+  );
+  const presetMaySetJobs = presets.some(
+    (preset) => (preset.jobs ?? preset.nativeToolOptions) !== undefined,
+  );
+  return { tree: treeOfPreset(configurePresetName, cwd), presetMaySetJobs };
 }
 
 function planConfiguring(call: ProgramCall, { canSpread }: ToolContext): ToolPlan {
-  if (!canSpread || !configuresNewTree(call)) return { env: uncaught(call) };
+  if (!canSpread || !configuresNewTree(call)) return { env: pathWithoutCatchers(call) };
   const launchers = CMAKE_LAUNCHERS.map((name) => [name, call.env[name] || LAUNCHER]);
-  return { env: { ...uncaught(call), ...Object.fromEntries(launchers) } };
+  return { env: { ...pathWithoutCatchers(call), ...Object.fromEntries(launchers) } };
 }
 
 /** Without -B or a preset, the tree is the current folder or one that an argument names. */
 function configuresNewTree({ args, cwd }: ProgramCall): boolean {
   const isNew = (tree: string | null): boolean =>
     tree !== null && !tree.endsWith(CMAKE_CACHE) && !existsSync(resolve(cwd, tree, CMAKE_CACHE));
-  const named = valuesOf(args, '-B');
-  if (named.length > 0) return named.every(isNew);
+  const namedTrees = valuesOf(args, '-B');
+  if (namedTrees.length > 0) return namedTrees.every(isNew);
   const [preset] = valuesOf(args, '--preset');
   if (preset === undefined) return ['.', ...args].every(isNew);
   return isNew(treeOfPreset(preset, resolve(cwd, ...valuesOf(args, '-S'))));
 }
 
 function planNinja(call: ProgramCall, { catchers, commandFolder }: ToolContext): ToolPlan {
-  if (call.args.some((word) => NINJA_BUILDS_NOTHING.test(word))) return { env: uncaught(call) };
+  if (call.args.some((word) => NINJA_BUILDS_NOTHING.test(word)))
+    return { env: pathWithoutCatchers(call) };
 
   const tree = treeOf(call);
   const isOfCmake = isCmakeTree(tree);
@@ -153,7 +162,8 @@ function planNinja(call: ProgramCall, { catchers, commandFolder }: ToolContext):
   const remedy = isOfCmake ? cmakeRemedy(tree, commandFolder) : mesonRemedy(tree, commandFolder);
 
   const mayGetJobs = remedy === null && !hasJobCount(call);
-  const builder = mayGetJobs ? builderOfNinja(call, !isOfCmake) : null;
+  const catchesByName = !isOfCmake;
+  const builder = mayGetJobs ? builderOfNinja(call, catchesByName) : null;
   return { env, builds: 'parallel', remedy, builder };
 }
 

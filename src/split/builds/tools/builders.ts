@@ -44,18 +44,21 @@ function readNinjaOptions(args: readonly string[]): { tree?: string; manifest?: 
 }
 
 export function builderOfNinja(call: ProgramCall, catchesByName: boolean): Builder | null {
-  const given = readNinjaOptions(call.args);
-  if (given === null) return null;
+  const ninjaOptions = readNinjaOptions(call.args);
+  if (ninjaOptions === null) return null;
   return {
     kind: 'ninja',
     program: call.program,
     // `resolve` would take `..` by its letters, where ninja follows links.
-    tree: given.tree?.startsWith('/') === true ? given.tree : `${call.cwd}/${given.tree ?? '.'}`,
-    manifest: given.manifest ?? MANIFEST,
+    tree:
+      ninjaOptions.tree?.startsWith('/') === true
+        ? ninjaOptions.tree
+        : `${call.cwd}/${ninjaOptions.tree ?? '.'}`,
+    manifest: ninjaOptions.manifest ?? MANIFEST,
     catchesByName,
     // The last -f counts.
     place: (options) =>
-      given.manifest === undefined ? { firstArgs: options } : { lastArgs: options },
+      ninjaOptions.manifest === undefined ? { firstArgs: options } : { lastArgs: options },
   };
 }
 
@@ -72,8 +75,9 @@ export function builderOfCmake({ args }: ProgramCall, tree: string, cache: strin
   if (generator === 'Unix Makefiles')
     return nativeArgs.some((word) => word.startsWith('SHELL=')) ? null : { kind: 'make', place };
 
-  const given = readNinjaOptions(nativeArgs);
-  if (generator !== 'Ninja' || given === null || Object.keys(given).length > 0) return null;
+  const ninjaOptions = readNinjaOptions(nativeArgs);
+  if (generator !== 'Ninja' || ninjaOptions === null || Object.keys(ninjaOptions).length > 0)
+    return null;
   const program = settingOf('CMAKE_MAKE_PROGRAM');
   return { kind: 'ninja', program, tree, manifest: MANIFEST, catchesByName: false, place };
 }

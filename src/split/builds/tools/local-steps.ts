@@ -60,14 +60,16 @@ export class LocalSteps {
   /** Runs a line that make has given to its shell, once its turn has come. */
   async run(step: CaughtProgram): Promise<void> {
     const { args, env } = step.call;
-    if (kindOfStep(args.at(-1) ?? '', false) !== 'work') return step.startStep();
+    const line = args.at(-1) ?? '';
+    const catchesByName = false;
+    if (kindOfStep(line, catchesByName) !== 'work') return step.startStep();
 
     if (this.#runningCount < this.#runningMax) this.#runningCount += 1;
     else await new Promise<void>((begin) => this.#waiting.push(begin));
     try {
       await step.runStep({
-        MAKEFLAGS: this.#withoutOptions(env.MAKEFLAGS),
-        MFLAGS: this.#withoutOptions(env.MFLAGS),
+        MAKEFLAGS: this.#withoutAddedOptions(env.MAKEFLAGS),
+        MFLAGS: this.#withoutAddedOptions(env.MFLAGS),
       });
     } finally {
       this.#passTurnOn();
@@ -81,7 +83,7 @@ export class LocalSteps {
   }
 
   /** A step may start the make of another project, which has its own shell and may be serial. */
-  #withoutOptions(flags: string): string {
+  #withoutAddedOptions(flags: string): string {
     return withoutJobServer({ MAKEFLAGS: flags }, () => 1)
       .MAKEFLAGS.replace(/(?:^| )-j\d*(?= |$)/, '')
       .replace(` SHELL=${this.#stepShell}`, '')

@@ -12,6 +12,8 @@ const BYTES = 'latin1';
 
 /** A comment, or a line with its continuations. */
 const LINE = / *#[^\n]*\n?|[^$\n]*(?:\$(?:\r\n|[^])?[^$\n]*)*\n?/g;
+const COMMENT = /^ *#/;
+const INDENTED = /^ +\S/;
 const BINDING = /^ *([\w.-]+) *= *([^]*?)\r?\n?$/;
 const DECLARATION = /^(build|rule|pool|include|subninja)(?![\w.-]) *([^]*?)\s*$/;
 const RULE_OF_STEP = /^[^$:]*(?:\$[^][^$:]*)*:(?:\s|\$\r?\n)*([\w.-]+)/;
@@ -98,35 +100,35 @@ class ManifestCopier {
     }
   }
 
-  #needsPool(paths: string, own: Bindings, scope: Scope): boolean {
+  #needsPool(paths: string, stepBindings: Bindings, scope: Scope): boolean {
     // `phony` is the one rule that no file declares, and it runs nothing.
     const rule = scope.rules.get(RULE_OF_STEP.exec(paths)?.[1] ?? '');
     if (rule === undefined) return false;
 
     const inScope = (name: string): string | undefined => scope.variables.get(name);
-    const ofStep = (name: string): string => {
-      const value = own.get(name);
+    const valueInStep = (name: string): string => {
+      const value = stepBindings.get(name);
       return value === undefined ? (inScope(name) ?? '') : expand(value, inScope);
     };
     const settingOf = (name: string): string =>
-      own.has(name) ? ofStep(name) : expand(rule.get(name) ?? '', ofStep);
+      stepBindings.has(name) ? valueInStep(name) : expand(rule.get(name) ?? '', valueInStep);
 
     if (this.#terms.isSpread(settingOf('command'))) {
       this.hasSpreadStep = true;
       return false;
     }
     // A depth of 0 is no limit.
-    const ownDepth = this.#poolDepths.get(settingOf('pool')) ?? 0;
-    return ownDepth === 0 || ownDepth > this.#terms.depth;
+    const depthOfItsPool = this.#poolDepths.get(settingOf('pool')) ?? 0;
+    return depthOfItsPool === 0 || depthOfItsPool > this.#terms.depth;
   }
 }
 
 function statementsOf(text: string): Statement[] {
   const statements: Statement[] = [];
   for (const [line] of text.matchAll(LINE)) {
-    if (/^ *#/.test(line)) continue;
+    if (COMMENT.test(line)) continue;
     const last = statements.at(-1);
-    if (last !== undefined && /^ +\S/.test(line)) last.bindings.push(line);
+    if (last !== undefined && INDENTED.test(line)) last.bindings.push(line);
     else statements.push({ head: line, bindings: [] });
   }
   return statements;

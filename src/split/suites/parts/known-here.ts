@@ -56,12 +56,16 @@ export class KnownHere {
       .filter(({ decision }) => decision !== 'send')
       .map(({ name }) => name);
 
-    const variables = Object.keys(call.env).filter((name) => call.env[name]);
-    const files = (secrets?.files ?? []).map(({ path }) => [
+    const setVariableNames = Object.keys(call.env).filter((name) => call.env[name]);
+    const secretStamps = (secrets?.files ?? []).map(({ path }) => [
       path,
       stampOf(resolve(secrets?.root ?? '', path)),
     ]);
-    this.#surroundings = JSON.stringify([suite.settings, variables.toSorted(), files]);
+    this.#surroundings = JSON.stringify([
+      suite.settings,
+      setVariableNames.toSorted(),
+      secretStamps,
+    ]);
   }
 
   /**
@@ -92,8 +96,8 @@ export class KnownHere {
     if (cases.some(({ status, name }) => status === 'failed' && name === ''))
       return 'could not run them';
 
-    const known = new Set([...(unit.skips ?? []), ...(this.#stillValid(unit)?.skips ?? [])]);
-    if (skipsIn(cases).some((name) => !known.has(name))) return 'skipped tests';
+    const knownSkips = new Set([...(unit.skips ?? []), ...(this.#stillValid(unit)?.skips ?? [])]);
+    if (skipsIn(cases).some((name) => !knownSkips.has(name))) return 'skipped tests';
 
     if (unit.makeup !== undefined && makeup !== undefined && makeup !== unit.makeup)
       return 'found other tests';

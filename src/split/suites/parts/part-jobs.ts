@@ -70,7 +70,7 @@ export class PartJobs {
     });
   }
 
-  start({ what, text, live, spec: own }: PartRequest): StartedPart {
+  start({ what, text, live, spec: overrides }: PartRequest): StartedPart {
     const output = new PartOutput(live);
     if (this.#isOver) return { output, ended: Promise.resolve(this.#unsent()) };
 
@@ -79,7 +79,7 @@ export class PartJobs {
     const command = { kind: 'line', line: `${title}\n${body}` } as const;
     // The ports of a part are not opened here, since the part that runs here may listen on the same
     // ones.
-    const spec: JobSpec = { ports: 'back', ...this.#spec, ...own, command };
+    const spec: JobSpec = { ports: 'back', ...this.#spec, ...overrides, command };
 
     const ended = new Promise<RunReport>((resolve) => {
       const end = (run: RunReport): void => {

@@ -135,10 +135,10 @@ export class Parts {
     const pieces = this.#lanes.nextPart(node, this.#pending);
     if (pieces.length === 0) return;
 
-    const units = this.#countOfUnits(pieces);
+    const unitsText = this.#unitsTextOf(pieces);
     const text = shellLineOf(suite, node, pieces);
     if (text.length > PART_LINE_CHARS_MAX) {
-      const why = `${units} can't run apart, and their names fit into no command`;
+      const why = `${unitsText} can't run apart, and their names fit into no command`;
       return this.#endEarly({ kind: 'no verdict', why });
     }
 
@@ -148,7 +148,7 @@ export class Parts {
     // Output is shown at once only if no other part has any, and a failure in it would count.
     const isLive = this.#isWholeSuite(pieces) && !this.#doubts.hasFirstTries(node, pieces);
     const started = jobs.start({
-      what: `part ${++this.#startedParts}, ${units}`,
+      what: `part ${++this.#startedParts}, ${unitsText}`,
       text,
       live: isLive ? streams.write : null,
       spec: specOn(node),
@@ -233,7 +233,7 @@ export class Parts {
   ): Dependence | undefined {
     if (this.#options.isIndependent || this.#isWholeSuite(part.pieces)) return undefined;
 
-    // A unit that runs here again may not be skipped then.
+    // A skip by a plugin does not count yet if its unit runs here again, where it may not recur.
     const repeated = idsOf(superseded);
     return report.dependences?.find(
       (one) => one.kind !== 'skip by plugin' || !repeated.includes(one.unit),
@@ -261,8 +261,8 @@ export class Parts {
       return this.#endEarly({ kind: 'no node left', why: `${node.name} dropped out: ${why}` });
 
     this.#requeue(pieces);
-    const units = this.#countOfUnits(pieces);
-    this.#notices.add(`${node.name} dropped out, so its ${units} ran elsewhere: ${why}`);
+    const unitsText = this.#unitsTextOf(pieces);
+    this.#notices.add(`${node.name} dropped out, so its ${unitsText} ran elsewhere: ${why}`);
   }
 
   #checkFiles(): Promise<void> {
@@ -288,7 +288,7 @@ export class Parts {
   }
 
   /** Such as `14 files`. */
-  #countOfUnits(pieces: readonly Piece[]): string {
+  #unitsTextOf(pieces: readonly Piece[]): string {
     return countOf(unitsOf(pieces).length, this.#options.suite.noun);
   }
 }

@@ -50,17 +50,17 @@ export class UnitTries {
   }
 
   noteHere({ unit: { id }, cases, isCutShort }: UnitResult): void {
-    const node = this.#failedOn.get(id);
+    const failedOn = this.#failedOn.get(id);
     if (hasFailure(cases)) {
-      if (node !== undefined) this.#record.noteFailureHere(id);
+      if (failedOn !== undefined) this.#record.noteFailureHere(id);
       return;
     }
     if (isCutShort) return;
 
     this.#record.notePassHere(id);
-    const circumstances = node === undefined ? undefined : this.#circumstances?.[node];
-    if (node !== undefined && circumstances !== undefined)
-      this.#record.noteWrongFailure(id, node, circumstances);
+    const circumstances = failedOn === undefined ? undefined : this.#circumstances?.[failedOn];
+    if (failedOn !== undefined && circumstances !== undefined)
+      this.#record.noteWrongFailure(id, failedOn, circumstances);
   }
 
   snapshot(): TrackSnapshot {

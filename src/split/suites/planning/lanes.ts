@@ -75,9 +75,9 @@ export class Lanes {
     const lanes = nodes.map((node) => this.laneOf(node));
     const shares = divide(pending, lanes, this.startMs);
 
-    const ofShares = shares.map(({ pieces, endMs }) => (pieces.length === 0 ? 0 : endMs));
-    const busy = lanes.filter((_, at) => nodes[at]?.part !== null);
-    return Math.max(...ofShares, ...busy.map(({ freeInMs }) => freeInMs));
+    const shareEndsMs = shares.map(({ pieces, endMs }) => (pieces.length === 0 ? 0 : endMs));
+    const busyLanes = lanes.filter((_, at) => nodes[at]?.part !== null);
+    return Math.max(...shareEndsMs, ...busyLanes.map(({ freeInMs }) => freeInMs));
   }
 
   nextPart(node: SuiteNode, pending: readonly Piece[]): Piece[] {
@@ -145,10 +145,10 @@ function divideWork(
   reportedMs: ReadonlyMap<string, number>,
   width: number,
 ): Map<string, number> {
-  const units = reportedMs.size;
+  const unitCount = reportedMs.size;
   const allReportedMs = sumOf([...reportedMs.values()], (ms) => ms);
-  const loadMs = Math.max(0, workMs * Math.min(width, units) - allReportedMs) / units;
+  const loadMs = Math.max(0, workMs * Math.min(width, unitCount) - allReportedMs) / unitCount;
 
-  const allMs = allReportedMs + loadMs * units;
+  const allMs = allReportedMs + loadMs * unitCount;
   return new Map([...reportedMs].map(([id, ms]) => [id, ((ms + loadMs) * workMs) / allMs]));
 }

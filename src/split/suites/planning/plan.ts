@@ -60,7 +60,8 @@ function measuredCostsOf({ units }: Suite, history: CallHistory): Map<string, nu
     const costMs = stored.get(id);
     if (costMs !== undefined) measured.set(id, costMs);
   }
-  return 2 * measured.size > units.length ? measured : null;
+  const areMostMeasured = 2 * measured.size > units.length;
+  return areMostMeasured ? measured : null;
 }
 
 /**
@@ -126,7 +127,7 @@ function whyIndivisible(
   return pieces.length === 1 ? `its ${suite.noun}s can't run apart` : null;
 }
 
-/** @returns null if all nodes together would be enough faster than this one alone */
+/** @returns null if all nodes together would be enough faster than `node` alone */
 function whyNoGain(
   inputs: PlanInputs,
   lanes: Lanes,

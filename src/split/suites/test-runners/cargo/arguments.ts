@@ -54,13 +54,13 @@ export function cargoArgumentsOf(args: readonly string[]): CargoArguments | null
   const end = args.includes('--') ? args.indexOf('--') : args.length;
   const all = optionsOf(args.slice(toolchain.length, end));
 
-  const first = all.find(({ name }) => name === FILTER);
-  const command = first?.words[0];
+  const commandOption = all.find(({ name }) => name === FILTER);
+  const command = commandOption?.words[0];
   if (command !== 'test' && command !== 't') return null;
   return {
     toolchain,
     command,
-    options: all.filter((option) => option !== first),
+    options: all.filter((option) => option !== commandOption),
     forTests: args.slice(end + 1),
   };
 }

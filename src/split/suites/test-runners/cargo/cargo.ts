@@ -117,12 +117,12 @@ function argumentsOf({ args }: TestRunnerCall): CargoArguments {
 function lineWithStandIn(
   { program }: TestRunnerCall,
   typed: CargoArguments,
-  more: readonly string[],
+  moreOptions: readonly string[],
 ): string {
   return line(
     writeFile('stand-in', fillScript(STAND_IN, { marker: END_MARKER })),
     'chmod +x "$mw/stand-in" &&',
-    shellWords([...program, ...typed.toolchain, 'test', '--quiet', ...more]),
+    shellWords([...program, ...typed.toolchain, 'test', '--quiet', ...moreOptions]),
     `--config "target.'${EVERY_TARGET}'.runner=['$mw/stand-in', 'program']"`,
     `--config "build.rustdoc='$mw/stand-in'"`,
     shellWords([...wordsWithout(typed, VERBOSITY_OPTIONS), '--', ...typed.forTests, END_MARKER]),
@@ -174,20 +174,21 @@ function casesOf(
   typed: CargoArguments,
 ): TestCase[] {
   const outcomes = outcomesIn(output);
-  if (outcomes === null && kind === 'program' && exitCode <= OWN_EXIT_CODE_MAX)
+  const isPlainProgram = outcomes === null && kind === 'program';
+  if (isPlainProgram && exitCode <= OWN_EXIT_CODE_MAX)
     return [caseOfPlainProgram(unit, exitCode, output, typed)];
 
   const hasFailedTest = outcomes?.some(({ status }) => status === 'failed');
   if (outcomes === null || hasFailedTest !== (exitCode !== 0))
     throw new Error(`${unit.id} ended with exit ${exitCode}, which its output does not explain`);
 
-  const withIgnored = typed.forTests.filter(
+  const ignoredFlags = typed.forTests.filter(
     (word) => word === '--ignored' || word === '--include-ignored',
   );
   return outcomes.map((outcome) => {
     const filter =
       kind === 'doctests' ? [doctestFilterOf(outcome.name)] : ['--exact', outcome.name];
-    const selector = [...unit.targetWords, '--', ...filter, ...withIgnored];
+    const selector = [...unit.targetWords, '--', ...filter, ...ignoredFlags];
     return { unit: unit.id, file: unit.id, ms: 0, ...outcome, selector };
   });
 }

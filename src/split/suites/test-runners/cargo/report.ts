@@ -53,8 +53,8 @@ const listedIn = (listing: string): string[] =>
 function runOf(printed: string, end: string): Started['run'] {
   const output = stripVTControlCharacters(printed);
   const [exitCode = NaN, wholeSeconds = 0] = end.trim().split(' ').map(Number);
-  const seconds = Number(/; finished in ([\d.]+)s/.exec(output)?.[1] ?? 0);
-  return { output, exitCode, ms: Math.max(seconds, wholeSeconds - 1) * MS_PER_SECOND };
+  const reportedSeconds = Number(/; finished in ([\d.]+)s/.exec(output)?.[1] ?? 0);
+  return { output, exitCode, ms: Math.max(reportedSeconds, wholeSeconds - 1) * MS_PER_SECOND };
 }
 
 /**
@@ -85,11 +85,14 @@ function outcomesOfOneRun(
   const detailsAt = lines.indexOf('failures:');
   const namesAt = lines.lastIndexOf('failures:');
 
-  const results = lines
+  const resultMatches = lines
     .slice(0, detailsAt < 0 ? undefined : detailsAt)
     .map((line) => RESULT.exec(line));
-  const namesWith = (word: string): string[] =>
-    results.flatMap((one) => (one?.[2] === word ? (one[1] ?? []) : []));
+  const namesWith = (wanted: string): string[] =>
+    resultMatches.flatMap((match) => {
+      const [, name, result] = match ?? [];
+      return result === wanted ? (name ?? []) : [];
+    });
   const failedNames =
     namesAt < 0 ? [] : linesOf(lines.slice(namesAt + 1).join('\n')).map((line) => line.trim());
   const messages = messagesIn(lines.slice(detailsAt + 1, namesAt).join('\n'));

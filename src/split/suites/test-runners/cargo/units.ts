@@ -75,14 +75,14 @@ function programOf(
   cwd: string,
 ): Omit<CargoUnit, 'number' | 'identity'> {
   const { target, executable } = artifact;
-  const kind = target.kind.find((name) => NAMED_KINDS.includes(name));
+  const namedKind = target.kind.find((name) => NAMED_KINDS.includes(name));
   const source = relative(dirname(artifact.manifest_path), target.src_path);
-  const what = kind === 'test' || kind === 'bench' ? source : `unittests ${source}`;
+  const what = namedKind === 'test' || namedKind === 'bench' ? source : `unittests ${source}`;
   const makeup = makeupOf(one);
   return {
     id: `${one.package} ${source}`,
     heading: `     Running ${what} (${relative(cwd, executable)})`,
-    targetWords: kind === undefined ? ['--lib'] : [`--${kind}`, target.name],
+    targetWords: namedKind === undefined ? ['--lib'] : [`--${namedKind}`, target.name],
     sources: sourcesOf(artifact),
     ...(makeup === undefined ? {} : { makeup, tests: one.tests?.length ?? 0, skips: one.ignored }),
   };
@@ -99,5 +99,6 @@ function sourcesOf({ executable, target }: Artifact): string[] {
   );
   const [first] = files;
   if (first === undefined || !target.src_path.endsWith(first)) return [target.src_path];
-  return files.map((file) => resolve(target.src_path.slice(0, -first.length), file));
+  const baseFolder = target.src_path.slice(0, -first.length);
+  return files.map((file) => resolve(baseFolder, file));
 }

@@ -17,42 +17,44 @@ const FOR_WHOLE_RUN =
 
 export class CtestArguments {
   readonly #program: readonly string[];
-  readonly #own: readonly string[];
+  readonly #forCtest: readonly string[];
   /** From `--` on, the words are for the tests. */
   readonly #forTests: readonly string[];
 
   constructor({ program, args }: Pick<TestRunnerCall, 'program' | 'args'>) {
     const end = args.includes('--') ? args.indexOf('--') : args.length;
     this.#program = program;
-    this.#own = args.slice(0, end);
+    this.#forCtest = args.slice(0, end);
     this.#forTests = args.slice(end);
   }
 
   get runsTests(): boolean {
-    return !this.#own.some((word) => RUNS_NO_TESTS.test(word));
+    return !this.#forCtest.some((word) => RUNS_NO_TESTS.test(word));
   }
 
   get otherMode(): string | undefined {
-    return this.#own.find((word) => OTHER_MODES.test(word));
+    return this.#forCtest.find((word) => OTHER_MODES.test(word));
   }
 
   get optionForWholeRun(): string | undefined {
-    return this.otherMode ?? this.#own.find((word) => FOR_WHOLE_RUN.test(word));
+    return this.otherMode ?? this.#forCtest.find((word) => FOR_WHOLE_RUN.test(word));
   }
 
   get isParallel(): boolean {
-    return this.#own.some((word) => /^(?:-j|--parallel)/.test(word));
+    return this.#forCtest.some((word) => /^(?:-j|--parallel)/.test(word));
   }
 
   has(flag: string): boolean {
-    return this.#own.includes(flag);
+    return this.#forCtest.includes(flag);
   }
 
   /** The last value of a long option. */
   valueOf(option: string): string | undefined {
-    const at = this.#own.findLastIndex((word) => word === option || word.startsWith(`${option}=`));
-    const word = this.#own[at];
-    return word === option ? this.#own[at + 1] : word?.slice(option.length + 1);
+    const at = this.#forCtest.findLastIndex(
+      (word) => word === option || word.startsWith(`${option}=`),
+    );
+    const word = this.#forCtest[at];
+    return word === option ? this.#forCtest[at + 1] : word?.slice(option.length + 1);
   }
 
   without({
@@ -62,18 +64,22 @@ export class CtestArguments {
     const isDropped = (word: string, at: number): boolean =>
       flags.includes(word) ||
       valued.includes(word.split('=')[0] ?? '') ||
-      valued.includes(this.#own[at - 1] ?? '');
-    const args = [...this.#own.filter((word, at) => !isDropped(word, at)), ...this.#forTests];
+      valued.includes(this.#forCtest[at - 1] ?? '');
+    const args = [...this.#forCtest.filter((word, at) => !isDropped(word, at)), ...this.#forTests];
     return new CtestArguments({ program: this.#program, args });
   }
 
   /** The words of the call, with further options of ctest. */
   with(...options: readonly string[]): string[] {
-    return [...this.#program, ...this.#own, ...options, ...this.#forTests];
+    return [...this.#program, ...this.#forCtest, ...options, ...this.#forTests];
   }
 
   /** The call as a shell line, with further options that are shell text. */
   lineWith(options: string): string {
-    return line(shellWords([...this.#program, ...this.#own]), options, shellWords(this.#forTests));
+    return line(
+      shellWords([...this.#program, ...this.#forCtest]),
+      options,
+      shellWords(this.#forTests),
+    );
   }
 }

@@ -101,24 +101,27 @@ function partLineOf(
 function reportOfPart(text: string, ids: readonly string[], args: CtestArguments): Report {
   const report = reportOfCases(casesIn(text));
   // A preset may ask to stop, too. That shows in the tests that are missing.
-  const stops = args.has('--stop-on-failure') || report.ran.size < ids.length;
-  return { ...report, hasStoppedEarly: stops && hasFailure(report.cases) };
+  const stopsOnFailure = args.has('--stop-on-failure') || report.ran.size < ids.length;
+  return { ...report, hasStoppedEarly: stopsOnFailure && hasFailure(report.cases) };
 }
 
 async function runWhole(call: TestRunnerCall, here: ThisMachine): Promise<WholeRun> {
   const args = new CtestArguments(call);
-  const own = args.valueOf(JUNIT);
-  if (args.otherMode !== undefined || (own === undefined && presetMayWriteFiles(args, call.cwd)))
+  const usersReport = args.valueOf(JUNIT);
+  if (
+    args.otherMode !== undefined ||
+    (usersReport === undefined && presetMayWriteFiles(args, call.cwd))
+  )
     return { exitCode: await here.show(args.with()), report: null };
 
-  if (own === undefined) {
+  if (usersReport === undefined) {
     const file = join(here.scratch, 'report');
     return runAndReadReport(here, args.with(JUNIT, file), file);
   }
   return runAndReadReport(
     here,
     args.with(),
-    resolve(call.cwd, args.valueOf('--test-dir') ?? '', own),
+    resolve(call.cwd, args.valueOf('--test-dir') ?? '', usersReport),
   );
 }
 

@@ -40,7 +40,8 @@ export async function listTests(args: CtestArguments, here: ThisMachine): Promis
 
   // `-I` counts the tests that the filters on names and labels leave, before any is added for a
   // fixture.
-  const numbers = numbersOf(await askForTests(args, here, ['-I', '1,,1', '-FA', '.*']));
+  const allWithoutFixtures = ['-I', '1,,1', '-FA', '.*'];
+  const numbers = numbersOf(await askForTests(args, here, allWithoutFixtures));
   const units = unitsOf(tests);
   const partlyChosen = units.find(
     ({ id, tests: count = 0 }) => (numbers.get(id)?.length ?? 0) > count,
@@ -110,12 +111,12 @@ const valuesOf = ({ properties }: ListedTest, property: string): unknown[] =>
  * part's ctest still does that.
  */
 function unitsOf(tests: readonly ListedTest[]): Unit[] {
-  const byName = numbersOf(tests);
+  const numbersByName = numbersOf(tests);
   const groups = new Groups();
   for (const test of tests)
-    for (const key of connectionsOf(test, byName)) groups.join(`test ${test.name}`, key);
+    for (const key of connectionsOf(test, numbersByName)) groups.join(`test ${test.name}`, key);
 
-  return [...byName].map(([id, { length }]) => ({
+  return [...numbersByName].map(([id, { length }]) => ({
     id,
     tests: length,
     tie: groups.nameOf(`test ${id}`),

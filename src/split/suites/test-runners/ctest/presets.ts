@@ -11,12 +11,12 @@ import type { CtestArguments } from './arguments.ts';
 export function presetMayWriteFiles(args: CtestArguments, cwd: string): boolean {
   const chosen = args.valueOf('--preset');
   if (chosen === undefined) return false;
-  const own = args.valueOf('--presets-file');
+  const presetsFile = args.valueOf('--presets-file');
   const presets = presetWithParents(
     'testPresets',
     chosen,
     cwd,
-    own === undefined ? undefined : [own],
+    presetsFile === undefined ? undefined : [presetsFile],
   );
   return presets?.some(({ output }) => output?.outputJUnitFile || output?.outputLogFile) ?? true;
 }

@@ -30,6 +30,7 @@ export function installCustomCatchers(
   if (calls.length === 0) return [];
 
   const folder = join(session, 'own-runner');
+  // The catcher spells its own call in this way, and compares the two texts.
   const spelled = calls.map((words) => quoted([...words, '.'].join('\n'))).join(' ');
   const values = { root: quoted(root), calls: spelled, runner: CUSTOM_TEST_RUNNER };
   const script = passThroughScript(fillScript(CATCHER, values));

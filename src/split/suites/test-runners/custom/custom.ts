@@ -62,10 +62,10 @@ async function resolve(
 ): Promise<Suite> {
   const line = new RunLine(run);
   const ids = await listUnits(list, here, env);
-  const changed = line.findUnitThatIsReadAgain(ids);
-  if (changed !== undefined)
+  const unsafeUnit = line.findUnitThatIsReadAgain(ids);
+  if (unsafeUnit !== undefined)
     throw new CannotSplit(
-      `a second shell in \`run\` of [split] would take the unit ${quoted(changed)} apart. Pass it as an argument, as in bash -c 'cd "$1" && make' _ {}`,
+      `a second shell in \`run\` of [split] would take the unit ${quoted(unsafeUnit)} apart. Pass it as an argument, as in bash -c 'cd "$1" && make' _ {}`,
     );
 
   const way = junit === null ? byExitCodes(line) : byReports(line, new ReportPattern(cwd, junit));
@@ -99,10 +99,10 @@ function byExitCodes(line: RunLine): WayToRun {
  * passed over unnoticed.
  */
 function byReports(line: RunLine, pattern: ReportPattern): WayToRun {
-  const forSeveral = line.forArguments();
-  const script = scriptOf(forSeveral ?? line.forVariable(UNIT_VARIABLE), pattern);
+  const lineForSeveral = line.forArguments();
+  const script = scriptOf(lineForSeveral ?? line.forVariable(UNIT_VARIABLE), pattern);
   const way: WayToRun = {
-    partLine: (ids) => (forSeveral === null ? oneByOne(script, ids) : allAtOnce(script, ids)),
+    partLine: (ids) => (lineForSeveral === null ? oneByOne(script, ids) : allAtOnce(script, ids)),
     read: (files) => reportOfCases(junitFilesOf(files).flatMap(({ cases }) => cases)),
   };
   if (pattern.onlyFile !== null) return { ...way, junit: pattern.onlyFile };

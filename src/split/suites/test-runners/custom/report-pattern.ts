@@ -14,6 +14,7 @@ import type { JunitFile } from './results.ts';
 
 /** The user's own globs need room, too. */
 const OWN_GLOBS_MAX = SYNC_GLOBS_MAX / 2;
+const JUNIT_ELEMENT = /<test(?:suite|case)/;
 
 export const mergedJunitOf = (cases: readonly TestCase[]): string =>
   junitOf(cases.map((test) => ({ ...test, node: '' })));
@@ -79,10 +80,11 @@ export class ReportPattern {
    */
   #mayWrite(path: string): boolean {
     const fitting = new RegExp(`^${this.#pattern.split('*').map(literalPattern).join('[^/]*')}$`);
-    const existing = withParents(join(this.#root, path)).find((one) => existsSync(one)) ?? '/';
+    const nearestExisting =
+      withParents(join(this.#root, path)).find((one) => existsSync(one)) ?? '/';
     return (
       fitting.test(path) &&
-      holdsPath(this.#root, realpathSync(existing)) &&
+      holdsPath(this.#root, realpathSync(nearestExisting)) &&
       this.#isFreeForReport(path)
     );
   }
@@ -91,6 +93,6 @@ export class ReportPattern {
     const file = join(this.#root, path);
     if (!existsSync(file)) return true;
     const text = ifThere(() => readFileSync(file, 'latin1'), [...UNREADABLE, 'EISDIR']) ?? '';
-    return /<test(?:suite|case)/.test(text.replaceAll('\0', ''));
+    return JUNIT_ELEMENT.test(text.replaceAll('\0', ''));
   }
 }

@@ -89,6 +89,8 @@ function runsIn(files: ResultFiles): LineRun[] {
   return runs;
 }
 
+const LAST_PART_OF_NAME = /(?:^|[.:]+)[^.:]*$/;
+
 const stemOf = (path: string): string => path.replace(/\.\w+$/, '');
 
 /** The ways in which a report may name the unit `spec/a.rb`, the most exact last. */
@@ -110,14 +112,14 @@ function unitFinder(
 ): (test: JunitCase) => string {
   const [only] = ids;
   if (only !== undefined && ids.length === 1) return () => only;
-  const units = new Map(
+  const unitBySpelling = new Map(
     SPELLINGS.flatMap((spell) => ids.map((id) => [spell(relative(id)), id] as const)),
   );
   return ({ places, name: title }) => {
     for (const place of places) {
       // A class may lie within a module, as `tests.test_a.Case` does in `tests/test_a.py`.
-      for (let name = relative(place); name !== ''; name = name.replace(/(?:^|[.:]+)[^.:]*$/, '')) {
-        const unit = units.get(name);
+      for (let name = relative(place); name !== ''; name = name.replace(LAST_PART_OF_NAME, '')) {
+        const unit = unitBySpelling.get(name);
         if (unit !== undefined) return unit;
       }
     }

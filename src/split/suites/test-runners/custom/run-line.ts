@@ -11,6 +11,7 @@ import { shellWords } from '../../../shell-lines.ts';
  * it.
  */
 export const ANY_UNIT = 'meshwork-unit';
+const ONLY_PLACEHOLDER = /^(['"]?)\{\}\1$/;
 const AS_WHOLE_WORD = /'\{\}'|"\{\}"|\{\}/g;
 
 /**
@@ -48,7 +49,7 @@ export class RunLine {
   }
 
   forUnit(unit: string): string {
-    return this.#template.filledWith(Array.from({ length: this.#placeholders }, () => unit));
+    return this.#template.filledWith(Array.from({ length: this.#placeholderCount }, () => unit));
   }
 
   /**
@@ -73,8 +74,8 @@ export class RunLine {
       .flatMap(({ node }) =>
         node.type === 'Command' && node.name?.value !== 'cd' ? node.args : [],
       )
-      .filter(({ text }) => /^(['"]?)\{\}\1$/.test(text));
-    return wholeWords.length === this.#placeholders
+      .filter(({ text }) => ONLY_PLACEHOLDER.test(text));
+    return wholeWords.length === this.#placeholderCount
       ? this.#text.replaceAll(AS_WHOLE_WORD, () => '"$@"')
       : null;
   }
@@ -95,7 +96,7 @@ export class RunLine {
     return units.find((unit) => shellWords([unit]) !== unit && (isUnquoted || isChanged(unit)));
   }
 
-  get #placeholders(): number {
+  get #placeholderCount(): number {
     return this.#text.split('{}').length - 1;
   }
 }

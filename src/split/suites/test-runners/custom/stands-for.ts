@@ -9,6 +9,8 @@ import type { SplitSettings } from '../../../project-split.ts';
 import { lineOf } from '../../../shell-lines.ts';
 import { ANY_UNIT, commandsIn, withAnyUnit, wordsOf } from './run-line.ts';
 
+const OPTION_WITHOUT_VALUE = /^-+[^-=][^=]*$/;
+
 /** Whether the lines stand for this command, if it is typed in the project's root. */
 export function standsFor({ run, command: named }: SplitSettings, command: Command): boolean {
   if (run === null) return false;
@@ -21,8 +23,8 @@ export function standsFor({ run, command: named }: SplitSettings, command: Comma
 
   const inRun = commandsIn(withAnyUnit(run));
   const isKept = (wrapper: Invocation): boolean =>
-    isBareLauncher(wrapper) || inRun.some((own) => fits(wrapper, own));
-  const isTestRunner = testRunnersAmong(inRun).some((own) => fits(innermost, own));
+    isBareLauncher(wrapper) || inRun.some((ofRunLine) => fits(wrapper, ofRunLine));
+  const isTestRunner = testRunnersAmong(inRun).some((ofRunLine) => fits(innermost, ofRunLine));
   return isTestRunner && typed.slice(0, -1).every(isKept);
 }
 
@@ -71,10 +73,10 @@ function testRunnersAmong(commands: readonly Invocation[]): Invocation[] {
   const isProgram = ({ onlyRunsOthers, name }: Invocation): boolean =>
     !onlyRunsOthers && !isBuiltin(name);
   const namesUnit = (command: Invocation): boolean => wordsOf(command).some(hasUnit);
-  const given = commands.filter(isProgram).filter(namesUnit);
-  if (given.length > 0) return given;
-  const entered = commands.findIndex((command) => !command.onlyRunsOthers && namesUnit(command));
-  return commands.slice(Math.max(entered, 0)).filter(isProgram);
+  const programsWithUnit = commands.filter(isProgram).filter(namesUnit);
+  if (programsWithUnit.length > 0) return programsWithUnit;
+  const firstUseAt = commands.findIndex((command) => !command.onlyRunsOthers && namesUnit(command));
+  return commands.slice(Math.max(firstUseAt, 0)).filter(isProgram);
 }
 
 /**
@@ -96,7 +98,7 @@ function isBareLauncher({ name, args }: Invocation): boolean {
 function mayBeMissing(words: readonly string[], at: number): boolean {
   const isOptionOrUnit = (word: string): boolean => isOption(word) || hasUnit(word);
   if (isOptionOrUnit(words[at] ?? '')) return true;
-  return /^-+[^-=][^=]*$/.test(words[at - 1] ?? '') && isOptionOrUnit(words[at + 1] ?? '');
+  return OPTION_WITHOUT_VALUE.test(words[at - 1] ?? '') && isOptionOrUnit(words[at + 1] ?? '');
 }
 
 const neededWordsOf = (command: Invocation): string[] =>
@@ -106,12 +108,12 @@ const neededWordsOf = (command: Invocation): string[] =>
  * Whether a command of the `run` line has all typed words in their order, and no other word that
  * matters.
  */
-function fits(typed: Invocation, own: Invocation): boolean {
-  const awaited = wordsOf(typed);
-  const words = wordsOf(own);
+function fits(typed: Invocation, ofRunLine: Invocation): boolean {
+  const unmatched = wordsOf(typed);
+  const words = wordsOf(ofRunLine);
   for (const [at, word] of words.entries()) {
-    if (word === awaited[0]) awaited.shift();
+    if (word === unmatched[0]) unmatched.shift();
     else if (at === 0 || !mayBeMissing(words, at)) return false;
   }
-  return awaited.length === 0;
+  return unmatched.length === 0;
 }

@@ -100,10 +100,10 @@ export interface GoArguments {
  */
 export function goArgumentsOf(args: readonly string[]): GoArguments | null {
   const leading = flagAt(args, 0);
-  const folderFirst = leading?.name === 'C' ? leading.words : [];
-  if (args[folderFirst.length] !== 'test') return null;
+  const wordsBeforeCommand = leading?.name === 'C' ? leading.words : [];
+  if (args[wordsBeforeCommand.length] !== 'test') return null;
 
-  const { packages, flags } = packagesAndFlagsOf(args.toSpliced(folderFirst.length, 1));
+  const { packages, flags } = packagesAndFlagsOf(args.toSpliced(wordsBeforeCommand.length, 1));
   const [first, ...others] = flags;
   if (first?.name !== 'C') return { folderWords: [], folder: '.', packages, flags };
   return { folderWords: first.words, folder: first.value, packages, flags: others };
@@ -149,7 +149,7 @@ function flagAt(words: readonly string[], at: number): Flag | null {
 /** The flags in the value of GOFLAGS, where each is one word, which may be quoted as a whole. */
 export function defaultFlagsOf(goflags: string): Flag[] {
   const words = [...goflags.matchAll(/"([^"]*)"|'([^']*)'|\S+/g)].map(
-    ([all, one, other]) => one ?? other ?? all,
+    ([word, doubleQuoted, singleQuoted]) => doubleQuoted ?? singleQuoted ?? word,
   );
   return words.flatMap((word) => flagAt([word], 0) ?? []);
 }

@@ -119,28 +119,31 @@ function unendedCaseOf(run: PackageRun, name: string, { output, isPaused }: Runn
   if (!run.hasFailed) return caseOf(run, name, 'passed');
   if (isPaused) return { ...caseOf(run, name, 'skipped'), isSkippedEverywhere: true };
 
-  const message = messageOf([...output, ...ownOutputOf(run)]) || 'its program ended within it';
+  const message = messageOf([...output, ...packageOutputOf(run)]) || 'its program ended within it';
   return caseOf(run, name, 'failed', message);
 }
 
 function casesOfWholePackage(run: PackageRun, tests: readonly TestCase[]): TestCase[] {
-  const own = ownOutputOf(run);
+  const packageOutput = packageOutputOf(run);
   if (run.hasFailed) {
     if (tests.some(({ status }) => status === 'failed')) return [];
-    const build = run.failedBuild
+    const buildOutput = run.failedBuild
       .map(({ Output }) => Output)
       .filter((text) => !text.startsWith('# '));
-    return [caseOf(run, '', 'failed', messageOf([...build, ...own]) || own.join(''))];
+    const message = messageOf([...buildOutput, ...packageOutput]) || packageOutput.join('');
+    return [caseOf(run, '', 'failed', message)];
   }
 
   // A `TestMain` that ends without running the tests, as when a key is missing, has skipped them
   // all.
   const hasRunNothing =
-    tests.length === 0 && own.at(-1)?.startsWith('ok') === true && !own.includes('PASS\n');
+    tests.length === 0 &&
+    packageOutput.at(-1)?.startsWith('ok') === true &&
+    !packageOutput.includes('PASS\n');
   return hasRunNothing ? [caseOf(run, '', 'skipped')] : [];
 }
 
-const ownOutputOf = ({ events }: PackageRun): string[] =>
+const packageOutputOf = ({ events }: PackageRun): string[] =>
   events
     .filter(({ Test, Action }) => Test === '' && Action === 'output')
     .map(({ Output }) => Output);

@@ -189,7 +189,8 @@ function partLineOf(
   { call, typed, flags, packages }: ResolvedCall,
   ids: readonly string[],
 ): string {
-  const named = ids.length === packages.length ? typed.packages : ids;
+  const hasAllPackages = ids.length === packages.length;
+  const named = hasAllPackages ? typed.packages : ids;
   const listing = `${shellWords(listingWords(call, typed, named))} >"$mw/out/packages" 2>/dev/null;`;
   // Flags that go does not know belong to the tests, and must follow the packages.
   return line(
@@ -226,12 +227,13 @@ function mergeOf({ call, typed, flags }: ResolvedCall, here: ThisMachine): Merge
   return {
     name: 'coverage',
     async run(parts, exitCode) {
-      const counting = parts.filter(({ counted }) => counted.length > 0);
+      const countedParts = parts.filter(({ counted }) => counted.length > 0);
       if (profile !== '')
-        writeFileSync(resolve(call.cwd, typed.folder, profile), mergedProfileOf(counting));
+        writeFileSync(resolve(call.cwd, typed.folder, profile), mergedProfileOf(countedParts));
       // A program such as gotestsum reads these, so they are printed once it is known which of them
       // count.
-      if (printsEvents) await here.write('stdout', counting.flatMap(countedEventLinesOf).join(''));
+      if (printsEvents)
+        await here.write('stdout', countedParts.flatMap(countedEventLinesOf).join(''));
       return exitCode;
     },
   };

@@ -16,9 +16,11 @@ export function plainTextOf(
   runs: readonly PackageRun[],
   options: TextOptions,
 ): string {
-  const build = all.filter(({ Action }) => Action === 'build-output').map(({ Output }) => Output);
-  const last = options.namesPackages && runs.some(({ hasFailed }) => hasFailed) ? 'FAIL\n' : '';
-  return [...build, ...runs.map((run) => textOfPackage(run, options)), last].join('');
+  const buildOutput = all
+    .filter(({ Action }) => Action === 'build-output')
+    .map(({ Output }) => Output);
+  const lastLine = options.namesPackages && runs.some(({ hasFailed }) => hasFailed) ? 'FAIL\n' : '';
+  return [...buildOutput, ...runs.map((run) => textOfPackage(run, options)), lastLine].join('');
 }
 
 function textOfPackage(

@@ -73,8 +73,10 @@ export const jest: TestRunner = {
 };
 
 /** npx would lose the options that Node.js was given. */
-const starterOf = (call: TestRunnerCall): string[] =>
-  call.program.length > 2 ? typedScriptOf(call, 'jest') : ['npx', 'jest'];
+function starterOf(call: TestRunnerCall): string[] {
+  const hasNodeOptions = call.program.length > 2;
+  return hasNodeOptions ? typedScriptOf(call, 'jest') : ['npx', 'jest'];
+}
 
 function wordsToRunAlone(call: TestRunnerCall, { unit, name, selector = [] }: TestCase): string[] {
   const filter = name === '' ? [] : ['-t', `^${literalPattern(name)}$`];
@@ -91,7 +93,8 @@ async function runWhole(call: TestRunnerCall, here: ThisMachine): Promise<WholeR
   const task = prepareTask(call, here, { task: 'observe' });
   const exitCode = await here.show([...task.program, ...call.args]);
   const report = task.result('report');
-  return { exitCode, report: report === null ? null : readJestReport(report, 0) };
+  const noBail = 0;
+  return { exitCode, report: report === null ? null : readJestReport(report, noBail) };
 }
 
 async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> {
