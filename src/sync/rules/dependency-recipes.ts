@@ -127,7 +127,7 @@ export const POETRY = {
   run: 'POETRY_VIRTUALENVS_IN_PROJECT=true poetry install --no-interaction',
   installs: ['install', 'sync'],
 } as const;
-const PIP_LISTS =
+const PIP_LISTS_TO_INSTALL =
   /^(?:requirements|(?:(?:dev|test|tests)[-_])requirements|requirements[-_](?:dev|test|tests))\.txt$/;
 const PIP_FILES = /^(?:[\w.-]+[-_])?(?:requirements|constraints)(?:[-_][\w.-]+)?\.(?:txt|in)$/;
 
@@ -219,7 +219,7 @@ export const RECIPES: readonly DependencyRecipe[] = [
     // there.
     run: (name, beside) => {
       const lists = beside
-        .filter((file) => PIP_LISTS.test(file))
+        .filter((file) => PIP_LISTS_TO_INSTALL.test(file))
         .map((file) => `-r ${quoteWord(file)}`);
       return `python3 -m venv --clear ${name} && ${name}/bin/python -m pip install --disable-pip-version-check ${lists.join(' ')}`;
     },
@@ -338,8 +338,8 @@ export function isOnlyNamedLikeDependencies(path: string, has: (file: string) =>
   const isRuledOut = (recipe: DependencyRecipe): boolean => {
     if (recipe.hasEverydayName !== true) return false;
     const suffix = matchedSuffix(recipe, path) ?? '';
-    const above = path.slice(0, -suffix.length);
-    return !recipe.inputs.some((name) => typeof name === 'string' && has(above + name));
+    const parentPrefix = path.slice(0, -suffix.length);
+    return !recipe.inputs.some((name) => typeof name === 'string' && has(parentPrefix + name));
   };
   const recipes = recipesFor(path);
   return recipes.length > 0 && recipes.every(isRuledOut);
@@ -372,12 +372,13 @@ export function recipeOf({
   tool,
   makes,
 }: Pick<PrepareStep, 'tool' | 'makes'>): DependencyRecipe | undefined {
-  const own = RECIPES.filter((recipe) => recipe.tool === tool);
+  const recipesOfTool = RECIPES.filter((recipe) => recipe.tool === tool);
   // Recipes whose result works at one path only come later in the table, and one of them decides
   // for the whole step.
   return (
-    own.findLast((recipe) => makes.some((path) => matchedSuffix(recipe, path) !== undefined)) ??
-    own[0]
+    recipesOfTool.findLast((recipe) =>
+      makes.some((path) => matchedSuffix(recipe, path) !== undefined),
+    ) ?? recipesOfTool[0]
   );
 }
 

@@ -101,14 +101,14 @@ export function outdatesDelta(read: GitState, now: GitState, delta: GitDelta): b
   const changed = deltaOf(read, now);
   if (changed.length === 0) return false;
 
-  const needed = new Set([
+  const keysThatCount = new Set([
     ...delta.map(([key]) => key),
     branchOf(read),
     branchOf(withDelta(read, delta)),
   ]);
-  const isOfOthers = (key: string): boolean =>
-    (isRef(key) || key.startsWith(CONFIG)) && !needed.has(key);
-  return changed.some(([key]) => key !== 'stash' && !isOfOthers(key));
+  const isUnrelated = (key: string): boolean =>
+    (isRef(key) || key.startsWith(CONFIG)) && !keysThatCount.has(key);
+  return changed.some(([key]) => key !== 'stash' && !isUnrelated(key));
 }
 
 /**
@@ -120,10 +120,13 @@ export function withAppliedDelta(
   delta: GitDelta,
   afterwards: GitState,
 ): GitState {
-  const isAsAsked = (key: string): boolean => key === 'stash' || isRef(key);
+  const takesValueFromDelta = (key: string): boolean => key === 'stash' || isRef(key);
   return withDelta(
     before,
-    delta.map(([key, value]) => [key, isAsAsked(key) ? value : (afterwards.get(key) ?? null)]),
+    delta.map(([key, value]) => [
+      key,
+      takesValueFromDelta(key) ? value : (afterwards.get(key) ?? null),
+    ]),
   );
 }
 
@@ -155,6 +158,8 @@ export function changesRemote(here: GitState, key: string, value: string | null)
 }
 
 const STAGE = /^1(?:00644|00755|20000|60000) \S+ [0-3] a?s?i?$/;
+const MERGED_OR_CONFLICT_STAGES = /^(?:0|1?2?3?)$/;
+const NONZERO_HEX = /^0*[1-9a-f][0-9a-f]*$/;
 const STASH_LINE = /^\S+ [^<>\0]*<[^<>\0]*> \d+ [+-]\d{4}(?:\t[^\0]*)?$/;
 
 /**
@@ -173,7 +178,7 @@ export function isAcceptable(key: string, value: string | null, digits: number):
 }
 
 const isObjectId = (word: string, digits: number): boolean =>
-  word.length === digits && /^0*[1-9a-f][0-9a-f]*$/.test(word);
+  word.length === digits && NONZERO_HEX.test(word);
 
 /** Whether a value names an object, or another ref in this folder. */
 function isRefValue(value: string, folder: string, digits: number): boolean {
@@ -191,7 +196,7 @@ function isAcceptableIndexEntry(path: string, value: string | null, digits: numb
   const stages = stagesOf(value);
   const isWellFormed = (value?.split(',') ?? []).every((text) => STAGE.test(text));
   const namesObjects = stages.every(({ id }) => isObjectId(id, digits));
-  const isInOrder = /^(?:0|1?2?3?)$/.test(stages.map(({ stage }) => stage).join(''));
+  const isInOrder = MERGED_OR_CONFLICT_STAGES.test(stages.map(({ stage }) => stage).join(''));
   return isWellFormed && namesObjects && isInOrder && filePathProblem(path) === null;
 }
 

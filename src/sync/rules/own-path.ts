@@ -24,15 +24,15 @@ const SHARED = new Set([
 const SYSTEM_OF_VAR = /^\/var\/(?:(?:cache|lib|lock|log|mail|run|spool)(?:\/|$)|tmp\/?$)/;
 
 /**
- * Returns why this node can't show a project at `path`, or null if it can. The `kept` folders must
- * stay visible.
+ * Returns why this node can't show a project at `path`, or null if it can.
+ * @param visible folders that the project must not hide
  */
-export function whyNotShown(path: string, kept: readonly string[]): string | null {
+export function whyNotShown(path: string, visible: readonly string[]): string | null {
   const hasDots = path.split('/').some((name) => name === '.' || name === '..');
   if (!path.startsWith('/') || path.includes('\0') || hasDots) return 'its path is not absolute';
   if (SHARED.has(path) || SYSTEM.test(path) || SYSTEM_OF_VAR.test(path))
     return `${path} belongs to the system`;
-  const hidden = kept.find((folder) => folder === path || folder.startsWith(`${path}/`));
+  const hidden = visible.find((folder) => folder === path || folder.startsWith(`${path}/`));
   return hidden === undefined ? null : `${hidden} lies there on this node`;
 }
 

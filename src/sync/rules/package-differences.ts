@@ -62,8 +62,11 @@ export function differencesOf(
   for (const [name, one] of onlyThere)
     if (!one.is_optional) found.push({ name, here: undefined, there: one });
 
-  const rankOf = (one: Difference): number => Number((one.here ?? one.there)?.kind === undefined);
-  return found.sort((one, other) => rankOf(one) - rankOf(other));
+  const isOfPlainPackage = (one: Difference): boolean =>
+    (one.here ?? one.there)?.kind === undefined;
+  return found.sort(
+    (one, other) => Number(isOfPlainPackage(one)) - Number(isOfPlainPackage(other)),
+  );
 }
 
 function stateOf(one: InstalledPackage | undefined): string {
@@ -75,8 +78,10 @@ function stateOf(one: InstalledPackage | undefined): string {
 
 function textOf({ name, here, there }: Difference): string {
   const one = here ?? there;
-  // The side that lacks this version may have another one, which both sides have.
-  if ((here === undefined || there === undefined) && one?.kind === undefined && one?.version)
+  const isOnOneSide = here === undefined || there === undefined;
+  const isPlainPackage = one?.kind === undefined;
+  // The text names the version, since the side that lacks it may have another one.
+  if (isOnOneSide && isPlainPackage && one?.version)
     return `${name} ${one.version} is missing ${here === undefined ? 'here' : 'there'}`;
   if (stateOf(here) !== stateOf(there))
     return `${name} is ${stateOf(here)} here and ${stateOf(there)} there`;
@@ -107,8 +112,8 @@ export function fixUpCommand(
   if (names === '') return null;
   if (tool === 'npm')
     return `npm rebuild --ignore-scripts=false --dangerously-allow-all-scripts ${names}`;
-  const allowed = '--config.ignore-scripts=false --config.dangerously-allow-all-builds=true';
-  return tool === 'pnpm' ? `pnpm rebuild ${allowed} ${names}` : null;
+  const allowScripts = '--config.ignore-scripts=false --config.dangerously-allow-all-builds=true';
+  return tool === 'pnpm' ? `pnpm rebuild ${allowScripts} ${names}` : null;
 }
 
 /**

@@ -78,12 +78,12 @@ function stepsByLockfiles(
 
     const key = `${found.folder}\0${found.run}`;
     // The inputs from the settings come first, because the list is cut at its limit.
-    const known = steps.get(key) ?? {
+    const step = steps.get(key) ?? {
       ...found,
       inputs: bounded([...settings.inputs, ...found.inputs]),
     };
     // The install of the root also makes the node_modules of its packages.
-    steps.set(key, { ...known, makes: bounded([...known.makes, folder]) });
+    steps.set(key, { ...step, makes: bounded([...step.makes, folder]) });
   }
 
   if (withoutLockfile.length > 0) return refuseFoldersWithoutLock(withoutLockfile);
@@ -103,11 +103,11 @@ export function withoutTypedInstall(
 ): readonly PrepareStep[] {
   if (first === undefined || !first.onPath) return steps;
   const subcommand = first.args.find(({ text }) => !text.startsWith('-'))?.text ?? '';
-  const isInstalled = (step: PrepareStep): boolean =>
+  const isDoneByCommand = (step: PrepareStep): boolean =>
     step.folder === folder &&
     step.tool === first.name &&
     recipeOf(step)?.installs?.includes(subcommand) === true;
-  return steps.filter((step) => !isInstalled(step));
+  return steps.filter((step) => !isDoneByCommand(step));
 }
 
 /**
@@ -151,9 +151,9 @@ export function stepsCalledFor(
   const called = calls
     .filter(({ operands }) => operands[0] === 'run')
     .flatMap(({ program, folder }) => {
-      const serves = (step: PrepareStep): boolean =>
+      const servesCall = (step: PrepareStep): boolean =>
         step.tool === program && holdsPath(`/${step.folder}`, `/${folder}`);
-      return innerFirst.find(serves) ?? [];
+      return innerFirst.find(servesCall) ?? [];
     });
   return [...new Set(called)];
 }
@@ -184,11 +184,11 @@ function stepFor(
   const suffix = makers[0] && matchedSuffix(makers[0], folder);
   if (suffix === undefined) return null;
 
-  const beside = folder.slice(0, -suffix.length - 1);
-  for (let lockFolder = beside; ; lockFolder = folderOf(lockFolder)) {
+  const parent = folder.slice(0, -suffix.length - 1);
+  for (let lockFolder = parent; ; lockFolder = folderOf(lockFolder)) {
     const names = files.get(lockFolder);
-    const near = makers.filter(({ isForAllBelow }) => lockFolder === beside || isForAllBelow);
-    const withLockfile = near.filter(({ locks }) =>
+    const inReach = makers.filter(({ isForAllBelow }) => lockFolder === parent || isForAllBelow);
+    const withLockfile = inReach.filter(({ locks }) =>
       locks.some((lock) => names?.has(lock) === true),
     );
     if (names !== undefined && withLockfile.length > 0) {
@@ -237,13 +237,13 @@ function stepOf(
 
   // The list is not sent. Its hash becomes part of an input's name, so executors of any release
   // notice a change.
-  const listed =
+  const listAsInput =
     listHash === undefined ? [] : [`${childPath(folder, installedListFile)}#${listHash}`];
   return {
     folder: lockFolder,
     run: typeof run === 'string' ? run : run(nameOf(folder), names),
     tool,
-    inputs: [...decisive.map((name) => childPath(lockFolder, name)), ...listed],
+    inputs: [...decisive.map((name) => childPath(lockFolder, name)), ...listAsInput],
     makes: [folder],
   };
 }

@@ -143,9 +143,8 @@ function storeDisplaced(
   const { here, nodeName } = inputs;
   if (displaced.length === 0 && ![...newValues.keys()].some(isRef)) return;
 
-  const clashes = clashesWith(
-    [...here.keys()].filter((key) => isRef(key) && newValues.get(key) !== null),
-  );
+  const isDeleted = (key: string): boolean => newValues.get(key) === null;
+  const clashes = clashesWith([...here.keys()].filter((key) => isRef(key) && !isDeleted(key)));
   const clashing = takeOutClashingRefs(newValues, clashes);
 
   for (const { ref, value } of [...displaced, ...clashing]) {
@@ -177,6 +176,7 @@ function freeNameFor(
   newValues: NewValues,
   clashes: Clashes,
 ): string {
+  // Git allows no ref that ends in `.lock`.
   const suffix = nodeName.replaceAll(/[^\w-]|^lock$/g, '_');
   const folder = REF_THAT_COMES_HOME.exec(ref)?.[0] ?? '';
   const flattened = folder + ref.slice(folder.length).replaceAll('/', '-');

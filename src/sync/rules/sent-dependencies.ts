@@ -76,7 +76,7 @@ export function sendingPlanOf(
   lockfiles: readonly string[],
   receiver: Receiver | null,
 ): SendingPlan {
-  const all = folders.filter((folder) => !isBuildFolder(folder));
+  const dependencies = folders.filter((folder) => !isBuildFolder(folder));
   if (receiver === null) return { names: [], staying: folders, reasons: [] };
 
   const checked = installed.map((one) => ({ folder: one.folder, why: whyUnfit(receiver, one) }));
@@ -87,13 +87,15 @@ export function sendingPlanOf(
 
   const locks = new Set(lockfiles);
   const installsThere = new Set(
-    all.filter((folder) => !working.has(folder)).map((folder) => installKeyOf(folder, locks)),
+    dependencies
+      .filter((folder) => !working.has(folder))
+      .map((folder) => installKeyOf(folder, locks)),
   );
-  const staying = all.filter((folder) => installsThere.has(installKeyOf(folder, locks)));
-  const sent = all.filter((folder) => !staying.includes(folder));
-  const future = NAMES.filter((name) => mayTravelOnceMade(name, receiver, staying));
+  const staying = dependencies.filter((folder) => installsThere.has(installKeyOf(folder, locks)));
+  const sent = dependencies.filter((folder) => !staying.includes(folder));
+  const namesOnceMade = NAMES.filter((name) => mayTravelOnceMade(name, receiver, staying));
 
-  const names = new Set([...sent, ...future].map(nameOf));
+  const names = new Set([...sent, ...namesOnceMade].map(nameOf));
   return { names: [...names].sort(), staying, reasons };
 }
 
@@ -118,10 +120,10 @@ function whyUnfit(
     return 'works at its own path only, and that node shows the project at another';
   if (interpreter !== null && programs !== null && programs[interpreter.path] !== interpreter.name)
     return `runs on ${escapeControls(interpreter.path)}, which that node lacks, or has in another version`;
-  const other = hasMachineCode ? differingRuntime(receiver, folder) : undefined;
-  return other === undefined
+  const runtime = hasMachineCode ? differingRuntime(receiver, folder) : undefined;
+  return runtime === undefined
     ? null
-    : `holds machine code, and that node has another version of ${other}`;
+    : `holds machine code, and that node has another version of ${runtime}`;
 }
 
 /**

@@ -118,9 +118,11 @@ function unseenLossAmong(changed: readonly ChangedFile[], entries: Entries): Wri
   const deleted = changed.filter(isDeletedByPart);
   if (deleted.length === 0) return null;
 
-  const sources = new Set(filesOf(entries, entries.keys()).map(({ entry }) => keptByCopy(entry)));
+  const signaturesNow = new Set(
+    filesOf(entries, entries.keys()).map(({ entry }) => signatureOf(entry)),
+  );
   const leavesNoTrace = (entry: MaybeEntry): boolean =>
-    entry?.kind === 'link' || (entry?.kind === 'file' && sources.has(keptByCopy(entry)));
+    entry?.kind === 'link' || (entry?.kind === 'file' && signaturesNow.has(signatureOf(entry)));
   const doubtful = deleted.find(({ history }) => leavesNoTrace(history.original));
   return doubtful === undefined ? null : { kind: 'deleted older', path: doubtful.path };
 }
@@ -130,5 +132,5 @@ function isDeletedByPart({ turns }: ChangedFile): boolean {
   return last?.part != null && last.entry === undefined;
 }
 
-/** Node.js rounds the time of a copy to milliseconds. */
-const keptByCopy = ({ size, timeUs }: FileEntry): string => `${size} ${Math.round(timeUs / 1000)}`;
+/** What a copy shares with its source. Node.js rounds the time of a copy to milliseconds. */
+const signatureOf = ({ size, timeUs }: FileEntry): string => `${size} ${Math.round(timeUs / 1000)}`;

@@ -103,11 +103,11 @@ export function probeIgnoresCase(folder: string): boolean {
     if (exists(name)) return isFound && !names.includes(swapped);
   }
 
-  const made = ifThere(
+  const probeWritten = ifThere(
     () => writeFileSync(probeFile, '', { flag: 'wx' }),
     [...UNREADABLE, 'EROFS', 'ENOSPC', 'EDQUOT'],
   );
-  if (made === null) return system.foldsNames;
+  if (probeWritten === null) return system.foldsNames;
   const isFound = exists(swapCase(probe));
   rmSync(probeFile, { force: true });
   return isFound;

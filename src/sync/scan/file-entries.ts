@@ -349,7 +349,7 @@ export class FileEntries {
     const isStillBuilt =
       marked !== undefined &&
       files.has(marked) &&
-      (isBuildState(marked.path) || this.#isMachineCode(marked));
+      (isBuildState(marked.path) || this.#hasUnportableContent(marked));
     if (!isStillBuilt) {
       // A file that lies in another ignored root by now may be the marked one of that root.
       if (ignoredRootOfEntry(marked?.entry) === ignoredRoot)
@@ -372,13 +372,13 @@ export class FileEntries {
     for (const file of files) {
       if (this.#cachedIfUnchanged(file.path, file)?.isCode === false) continue;
       if (slice.isOver()) await slice.pause();
-      if (this.#isMachineCode(file)) return file;
+      if (this.#hasUnportableContent(file)) return file;
     }
     return undefined;
   }
 
   /** Reads the file's first bytes unless the answer is cached, and caches it for a settled file. */
-  #isMachineCode(scanned: ScannedPath): boolean {
+  #hasUnportableContent(scanned: ScannedPath): boolean {
     const { path, entry } = scanned;
     if (entry?.kind !== 'file' || entry.size === 0) return false;
     const cached = this.#cachedIfUnchanged(path, scanned);

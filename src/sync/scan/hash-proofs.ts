@@ -53,10 +53,10 @@ export class HashProofs {
     if (canReadAllAgain) return;
 
     const askedMs = Date.now();
-    const written = this.#askWhichMayBeWritten(files);
+    const maybeWritten = this.#askWhichMayBeWritten(files);
     this.#ctimesWhenClosed.clear();
     for (const { path, ctimeMs } of files)
-      if (!written.has(path) && !mayHaveChangedSince(ctimeMs, askedMs))
+      if (!maybeWritten.has(path) && !mayHaveChangedSince(ctimeMs, askedMs))
         this.#ctimesWhenClosed.set(path, ctimeMs);
   }
 

@@ -26,7 +26,7 @@ export class FoldersLockedByRounds {
 
   /** Once the user has unlocked a folder, a later lock is the user's own. */
   forgetIfUnlocked(path: string, stat: Stats): void {
-    if (!isLocked(stat, OWNER_READS_FOLDER) && !isUnlockedForNow(stat))
-      this.noteMode(path, OWNER_READS_FOLDER);
+    const isUnlockedByUser = !isLocked(stat, OWNER_READS_FOLDER) && !isUnlockedForNow(stat);
+    if (isUnlockedByUser) this.noteMode(path, OWNER_READS_FOLDER);
   }
 }

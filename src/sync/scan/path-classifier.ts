@@ -360,8 +360,8 @@ export class PathClassifier {
     const find = (folder: string): Scope => {
       let scope = walkedScopes.get(folder) ?? found.get(folder);
       if (scope !== undefined) return scope;
-      const above = folder === '' ? this.outermost : find(folderOf(folder));
-      scope = this.enter(above, folder, this.folder(above, folder)).inner;
+      const outerScope = folder === '' ? this.outermost : find(folderOf(folder));
+      scope = this.enter(outerScope, folder, this.folder(outerScope, folder)).inner;
       found.set(folder, scope);
       return scope;
     };

@@ -131,7 +131,7 @@ export class RepositoryReader {
    */
   async read(isProjectFolder: boolean): Promise<Repository | null> {
     const workTree = findWorkTree(this.#absolute, isProjectFolder);
-    if (workTree === null) return isProjectFolder ? this.#reuseIfSame({}) : null;
+    if (workTree === null) return isProjectFolder ? this.#reuseIfSame(NO_GIT) : null;
 
     if (this.#settings === null || !areCurrent(this.#settings, workTree)) {
       this.#inputs = null;
@@ -158,8 +158,11 @@ export class RepositoryReader {
 
     const tracked = await readTrackedPaths(settings, inputs);
     const paths = tracked.ok ? tracked.value : [];
-    if (paths.length === 0 && isIgnoredByOuterFiles(workTree, ignoreFiles))
-      return this.#unusableRepository('its folder is ignored by the repository around it', '');
+    if (paths.length === 0 && isIgnoredByOuterFiles(workTree, ignoreFiles)) {
+      const noExcludes = '';
+      const why = 'its folder is ignored by the repository around it';
+      return this.#unusableRepository(why, noExcludes);
+    }
 
     const isSubfolder = workTree.names.length > 0;
     const syncsGit = !isSubfolder && tracked.ok;
@@ -171,9 +174,9 @@ export class RepositoryReader {
       notices: this.#notices(settings, tracked, syncsGit),
       recurringNotices: isSubfolder ? [noticeOfSubfolder(workTree.root)] : filterNotices,
     };
-    const fromRoot =
+    const trackedFromRoot =
       this.#folder === '' ? paths : paths.map((path) => childPath(this.#folder, path));
-    return this.#reuseIfSame(found, fromRoot);
+    return this.#reuseIfSame(found, trackedFromRoot);
   }
 
   #unusableRepository(why: string, excludes: string): Repository {
@@ -217,15 +220,18 @@ export class RepositoryReader {
    * Reuses the previous object if nothing differs. Git often rewrites its index without changing
    * any path in it.
    */
-  #reuseIfSame(found: Partial<Repository>, paths: readonly string[] = []): Repository {
+  #reuseIfSame(found: Partial<Repository>, trackedPaths: readonly string[] = []): Repository {
     const next = { ...NO_GIT, folder: this.#folder, ...found };
     const last = this.#last;
     const isSame =
       last !== null &&
-      isDeepStrictEqual({ ...last, tracked: last.tracked.paths }, { ...next, tracked: paths });
+      isDeepStrictEqual(
+        { ...last, tracked: last.tracked.paths },
+        { ...next, tracked: trackedPaths },
+      );
     if (isSame) return last;
 
-    this.#last = { ...next, tracked: new PathSet(paths, next.foldsCase) };
+    this.#last = { ...next, tracked: new PathSet(trackedPaths, next.foldsCase) };
     return this.#last;
   }
 }
@@ -310,9 +316,9 @@ function readOuterIgnoreFiles(
   return ignoreFiles;
 }
 
-function isIgnoredByOuterFiles({ names }: WorkTree, rules: readonly OuterIgnoreFile[]): boolean {
+function isIgnoredByOuterFiles({ names }: WorkTree, files: readonly OuterIgnoreFile[]): boolean {
   const patterns = new Patterns();
-  for (const [depth, text] of rules) patterns.add(names.slice(0, depth).join('/'), text);
+  for (const [depth, text] of files) patterns.add(names.slice(0, depth).join('/'), text);
   return names.length > 0 && patterns.match(names.join('/'), AS_FOLDER);
 }
 

@@ -44,8 +44,8 @@ const DEPENDENCIES_TRUSTED_MS = 10 * 60_000;
 const CHECK_AHEAD_AFTER_MS = DEPENDENCIES_TRUSTED_MS - 30_000;
 /** After this time without a scan, the timer no longer checks the dependencies. */
 const CHECKS_AHEAD_END_AFTER_MS = HOUR_MS;
-/** The first scan after a pause of this length checks the dependencies that have hard links. */
-const PAUSE_MS_MIN = 60_000;
+/** The first scan after so long without one checks the dependencies that have hard links. */
+const IDLE_MS_MIN = 60_000;
 /** Scans and checks of dependencies share one key, so that none overlaps another. */
 const ONLY_QUEUE_KEY = '';
 
@@ -215,8 +215,8 @@ export class Scanner<Rules, Finished extends Scan> {
     const reported = identity === this.#identity ? changes : new Set(['']);
     this.#identity = identity;
 
-    const followsPause = this.#lastScan !== null && beganMs - this.#lastScan.atMs >= PAUSE_MS_MIN;
-    if (followsPause) this.#walker.recheckHardLinkedDependencies();
+    const followsIdleTime = this.#lastScan !== null && beganMs - this.#lastScan.atMs >= IDLE_MS_MIN;
+    if (followsIdleTime) this.#walker.recheckHardLinkedDependencies();
 
     const mayLackReports = watch === null || hasWatchPaused || reported.has('');
     const trusted = mayLackReports ? NO_TRUST : this.#trustAt(beganMs, depth);

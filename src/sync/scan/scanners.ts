@@ -181,10 +181,11 @@ function classifierHere(
 }
 
 export function scannerThere(options: ScannerOptions): Scanner<RulesThere, Scan> {
+  const finishUnchanged = ok<Scan>;
   return new Scanner(
     options,
     (rules: RulesThere) => scanRulesThere(bytesOfText(options.root), rules),
-    ok<Scan>,
+    finishUnchanged,
   );
 }
 

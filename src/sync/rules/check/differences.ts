@@ -104,8 +104,9 @@ export function summaryOf(
   const sums = new Map<string, ReportedDifference>();
   for (const one of withoutMereContainers(all)) {
     const reason = one.explanation?.reason ?? null;
+    const folderOfReason = (one.explanation ?? one.disproved)?.folder;
     const path =
-      (one.explanation ?? one.disproved)?.folder ??
+      folderOfReason ??
       foldersAbove(one.path).findLast((at) => foldersOfOneSide.has(at)) ??
       one.path;
     const key = `${reason}\0${path}`;

@@ -118,7 +118,10 @@ function comparablePart(state: GitState): GitState {
   return part;
 }
 
-/** In a sparse checkout, git shows the flags of the index according to the files that it finds. */
+/**
+ * Drops the flags of index entries: in a sparse checkout, git shows them according to the files
+ * that it finds. Of stashes, only the commits are compared.
+ */
 function comparableValue(key: string, value: string): string {
   if (key === 'stash') return stashIdsOf(value).join('\n');
   if (!isIndex(key)) return value;

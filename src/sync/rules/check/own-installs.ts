@@ -23,12 +23,12 @@ export function isInstalledByNode(
   { here, there }: BothDisks,
   { prepared, recorded, dueInRecord, isSentAsFiles, isForThisPlatform }: InstallEvidence,
 ): boolean {
-  const around = [path, ...foldersAbove(path)];
-  if (around.some((at) => recorded.has(at))) return true;
-  if (around.some((at) => dueInRecord.has(at))) return false;
+  const pathAndAbove = [path, ...foldersAbove(path)];
+  if (pathAndAbove.some((at) => recorded.has(at))) return true;
+  if (pathAndAbove.some((at) => dueInRecord.has(at))) return false;
 
   // Nothing lies there yet, or a job is making it. The node installs it before a command needs it.
-  if (around.some((at) => prepared.has(at)) || isForThisPlatform(path)) return true;
+  if (pathAndAbove.some((at) => prepared.has(at)) || isForThisPlatform(path)) return true;
 
   // A command may have linked to dependencies that lie elsewhere on its node.
   const isOnlyLinkedThere = there.get(path)?.kind === 'link' && !here.has(path);
@@ -38,7 +38,7 @@ export function isInstalledByNode(
     MADE_FOLDER_MARKS.some(
       (mark) => here.has(`${folder}/${mark}`) || there.has(`${folder}/${mark}`),
     );
-  return around.some((at) => recipesFor(at).length > 0 || hasMark(at));
+  return pathAndAbove.some((at) => recipesFor(at).length > 0 || hasMark(at));
 }
 
 const REASONS = {

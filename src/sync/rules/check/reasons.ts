@@ -75,7 +75,7 @@ export function judgeOf(
     if (proved !== undefined) return { explanation: proved };
     if (claims[0] !== undefined) return { explanation: null, disproved: claims[0] };
 
-    return { explanation: passingReasonOf(account, difference, passedOver) };
+    return { explanation: transientReasonOf(account, difference, passedOver) };
   };
 }
 
@@ -86,7 +86,7 @@ function judgeSecretLeftThere({ secretsSentSinceStart }: RoundsAccount, path: st
     : { explanation: null, disproved: { reason: 'secret' } };
 }
 
-function passingReasonOf(
+function transientReasonOf(
   account: RoundsAccount,
   difference: Difference,
   passedOver: ReadonlySet<string>,
@@ -118,8 +118,9 @@ function claimFinder(account: RoundsAccount): (difference: Difference) => Claim[
     claimFor('other_place', unportableBuildAround(scope, path));
     claimFor('over_budget', overBudget.get(path));
     claimFor('same_name', rootAmong(path, collidingNames));
-    const isForeignState = !account.isSamePlace && path.endsWith(PNPM_STATE);
-    if (isForeignState || scope.records.staysBehind(path)) claims.push({ reason: 'tool_record' });
+    const isPnpmStateOfOtherPlace = !account.isSamePlace && path.endsWith(PNPM_STATE);
+    if (isPnpmStateOfOtherPlace || scope.records.staysBehind(path))
+      claims.push({ reason: 'tool_record' });
     if (claims.length > 0) return claims;
 
     const isLeftOut = here === undefined && account.leavesOut(path, there?.kind === 'folder');

@@ -332,12 +332,12 @@ function differingPaths(
   unportable: ReadonlySet<string>,
 ): string[] {
   // An unportable folder may be large and always differs, so its new paths are dropped at once.
-  const counts = (path: string): boolean => {
+  const isRelevant = (path: string): boolean => {
     if (unportable.size === 0 || agreed.has(path)) return true;
     return !unportable.has(ignoredRootOfEntry(here.get(path) ?? there.get(path)) ?? '');
   };
-  const changedHere = differencesBetween(agreed, here).filter(counts);
-  const changedThere = differencesBetween(agreed, there).filter(counts);
+  const changedHere = differencesBetween(agreed, here).filter(isRelevant);
+  const changedThere = differencesBetween(agreed, there).filter(isRelevant);
   return changedThere.length === 0 ? changedHere : [...new Set([...changedHere, ...changedThere])];
 }
 
@@ -357,10 +357,9 @@ export function ignoredFileSetsOf(
     const old = agreed.get(path);
     const entryHere = here.get(path);
     const entryThere = there.get(path);
-    const name =
-      ignoredRoot === path && (entryHere ?? entryThere ?? old)?.kind !== 'folder'
-        ? ''
-        : ignoredRoot;
+    const liesAmongSources =
+      ignoredRoot === path && (entryHere ?? entryThere ?? old)?.kind !== 'folder';
+    const name = liesAmongSources ? '' : ignoredRoot;
 
     const fileSet = fileSets.get(name) ?? { name, paths: [], bytes: 0 };
     fileSets.set(name, fileSet);
@@ -470,14 +469,14 @@ export function newestUnsyncedProduct(
   const { unportable, unportableRootOf, overBudget } = scope;
   const entries = scope[side];
   let newest = 0;
-  const count = (path: string, entry: Entry | undefined): void => {
+  const consider = (path: string, entry: Entry | undefined): void => {
     if (entry?.kind === 'file' && entry.timeUs > newest && entry.timeUs < limitUs && !isLog(path))
       newest = entry.timeUs;
   };
   if (unportable.size > 0)
     for (const [path, entry] of entries)
-      if (unportableRootOf(path, entry) !== undefined) count(path, entry);
-  for (const { paths } of overBudget) for (const path of paths) count(path, entries.get(path));
+      if (unportableRootOf(path, entry) !== undefined) consider(path, entry);
+  for (const { paths } of overBudget) for (const path of paths) consider(path, entries.get(path));
   return newest;
 }
 

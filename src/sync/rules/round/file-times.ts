@@ -151,8 +151,8 @@ function raiseSourcesFrom(
 ): void {
   const { plan, rules, incoming, times } = raising;
   const sources = incoming.filter((file) => file.side === side && file.isSource);
-  const madeWithout = incoming.filter((file) => file.side !== side || side === 'both');
-  const products = madeWithout.filter(({ isSource }) => !isSource);
+  const fromOtherSides = incoming.filter((file) => file.side !== side || side === 'both');
+  const products = fromOtherSides.filter(({ isSource }) => !isSource);
   const newestProductUs = Math.max(
     newestPlannedUs(raising, pathsOf(products)),
     side === 'here' ? 0 : rules.newestUnsyncedUs.here,
@@ -272,12 +272,8 @@ export function raisePastCaches(
 ): void {
   const times = new SourceTimes(states, plan);
   for (const side of ['here', 'there'] as const) {
-    const pathsBySecond = mistakableFiles(
-      states[side],
-      plan,
-      rules,
-      cacheCheck(rules.excluded[side]),
-    );
+    const isNearCache = cacheCheck(rules.excluded[side]);
+    const pathsBySecond = mistakableFiles(states[side], plan, rules, isNearCache);
     const earliestFirst = [...pathsBySecond].sort(([one], [other]) => one - other);
     for (const [endUs, paths] of earliestFirst) times.raise(paths, endUs);
   }
@@ -297,7 +293,7 @@ function mistakableFiles(
   entries: Entries,
   plan: Plan,
   rules: CacheRules,
-  isCached: (path: string) => boolean,
+  isNearCache: (path: string) => boolean,
 ): Map<number, string[]> {
   const pathsBySecond = new Map<number, string[]>();
   for (const [path, planned] of plan) {
@@ -310,7 +306,8 @@ function mistakableFiles(
     const isHeld = rules.held.has(path);
     const startUs = startOfSecond(isHeld ? Math.min(old.timeUs, rules.jobsSinceUs) : old.timeUs);
     if (planned.timeUs < startUs) continue;
-    if (isHeld || (planned.size === old.size && isCached(path))) append(pathsBySecond, endUs, path);
+    if (isHeld || (planned.size === old.size && isNearCache(path)))
+      append(pathsBySecond, endUs, path);
   }
   return pathsBySecond;
 }
@@ -369,11 +366,15 @@ function ignoredSources(
   incoming: readonly IncomingFile[],
 ): string[] {
   const edits = pathsOf(incoming.filter(({ isLocalEdit, isWritten }) => isLocalEdit && isWritten));
-  const written = edits.filter((path) => ignoredRootOf(path) === path);
-  const kinds = new Set(
-    written.length === 0 ? [] : pathsWhere(here, (entry) => !isProductEntry(entry)).map(siblingKey),
+  const ignoredEdits = edits.filter((path) => ignoredRootOf(path) === path);
+  const keysOfSources = new Set(
+    ignoredEdits.length === 0
+      ? []
+      : pathsWhere(here, (entry) => !isProductEntry(entry)).map(siblingKey),
   );
-  return written.filter((path) => siblingKey(path) !== null && kinds.has(siblingKey(path)));
+  return ignoredEdits.filter(
+    (path) => siblingKey(path) !== null && keysOfSources.has(siblingKey(path)),
+  );
 }
 
 const pathsOf = (files: readonly IncomingFile[]): string[] => files.map(({ path }) => path);
@@ -478,14 +479,14 @@ export class SourceTimes {
    * forces a relink.
    */
   siblings(gone: readonly string[]): string[] {
-    const kinds = new Set(gone.map(siblingKey).filter((kind) => kind !== null));
-    const newest = new Map<string, readonly [string, number]>();
-    for (const [path, { timeUs }] of kinds.size === 0 ? [] : this.#all()) {
-      const kind = siblingKey(path) ?? '';
-      if (kinds.has(kind) && timeUs >= (newest.get(kind)?.[1] ?? 0))
-        newest.set(kind, [path, timeUs]);
+    const keys = new Set(gone.map(siblingKey).filter((key) => key !== null));
+    const newest = new Map<string, { readonly path: string; readonly timeUs: number }>();
+    for (const [path, { timeUs }] of keys.size === 0 ? [] : this.#all()) {
+      const key = siblingKey(path) ?? '';
+      if (keys.has(key) && timeUs >= (newest.get(key)?.timeUs ?? 0))
+        newest.set(key, { path, timeUs });
     }
-    return [...newest.values()].map(([path]) => path);
+    return [...newest.values()].map(({ path }) => path);
   }
 
   #all(): (readonly [path: string, entry: FileEntry])[] {

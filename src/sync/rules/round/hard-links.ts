@@ -99,24 +99,25 @@ export function isLinkHalfPlaced({ agreed, here, there }: States, path: string):
   const twin = fileOf(agreed.get(path))?.twin;
   if (twin === undefined) return false;
 
-  const [whole, parted] = fileOf(here.get(path))?.twin === twin ? [here, there] : [there, here];
-  if (fileOf(whole.get(path))?.twin !== twin || isFurtherName(parted.get(path))) return false;
+  const [linkedSide, cutSide] =
+    fileOf(here.get(path))?.twin === twin ? [here, there] : [there, here];
+  if (fileOf(linkedSide.get(path))?.twin !== twin || isFurtherName(cutSide.get(path))) return false;
 
   const isUnedited = (name: string): boolean =>
-    [agreed, whole].some((other) => hasSameContent(parted.get(name), other.get(name)));
-  return !hasSameContent(parted.get(path), parted.get(twin)) && [path, twin].every(isUnedited);
+    [agreed, linkedSide].some((other) => hasSameContent(cutSide.get(name), other.get(name)));
+  return !hasSameContent(cutSide.get(path), cutSide.get(twin)) && [path, twin].every(isUnedited);
 }
 
 /** A file has one time. If the plan has raised that of one name, its other names get it, too. */
 export function shareRaisedTimes({ here, there }: States, plan: Map<string, MaybeEntry>): void {
   if (plan.size === 0) return;
   const planned = (path: string): MaybeEntry => entryAfter(plan, here, path);
-  const mayBePlanned = (path: string): boolean =>
+  const isPlannedOrInSync = (path: string): boolean =>
     plan.has(path) || isSame(here.get(path), there.get(path));
   const furtherNames = new Set([...furtherNamesIn(here), ...pathsWhere(plan, isFurtherName)]);
 
   for (const names of groupByTwin(furtherNames, planned)) {
-    const entries = new Map(names.filter(mayBePlanned).map((path) => [path, planned(path)]));
+    const entries = new Map(names.filter(isPlannedOrInSync).map((path) => [path, planned(path)]));
     const files = filesOf(entries, entries.keys());
     const alike = files.filter(({ entry }) => entry.hash === files[0]?.entry.hash);
 

@@ -102,13 +102,9 @@ export interface HeldChanges {
 export function changedThere({ agreed, here, there, changed }: States): string[] {
   return [...changed].filter((path) => {
     const entry = there.get(path);
+    const isFolderOnBothSides = entry?.kind === 'folder' && here.get(path)?.kind === 'folder';
     // A folder that both sides have made gets the mode that it has here.
-    if (
-      entry?.kind === 'folder' &&
-      here.get(path)?.kind === 'folder' &&
-      modeOf(agreed.get(path)) === undefined
-    )
-      return false;
+    if (isFolderOnBothSides && modeOf(agreed.get(path)) === undefined) return false;
     return !isEquivalent(entry, agreed.get(path)) && !isEquivalent(entry, here.get(path));
   });
 }

@@ -85,15 +85,16 @@ export function countOfEqualLines(
   writing: Writing,
 ): 'once' | 'twice' | 'in doubt' {
   if (writing.there === 'overwritten') return 'once';
-  const twice = mergeKindOf(states, path, writing) === null ? 'in doubt' : 'twice';
-  if (writing.there === 'appended') return twice;
+  const twiceIfMergeable = mergeKindOf(states, path, writing) === null ? 'in doubt' : 'twice';
+  if (writing.there === 'appended') return twiceIfMergeable;
 
   const isFileOfLines = MADE_OF_LINES.test(path) && roleOf(states, path) !== 'product';
   if (!states.agreed.has(path)) return isFileOfLines && writing.isFromJob ? 'in doubt' : 'once';
 
   const isInPlaceHere = writing.isFromJob || fileOf(states.here.get(path))?.isRewritten === true;
-  if (!isInPlaceHere || fileOf(states.there.get(path))?.isRewritten !== true) return 'once';
-  if (isFileOfLines) return twice;
+  const isInPlaceThere = fileOf(states.there.get(path))?.isRewritten === true;
+  if (!isInPlaceHere || !isInPlaceThere) return 'once';
+  if (isFileOfLines) return twiceIfMergeable;
   return writing.isFromJob && roleOf(states, path) === 'source' ? 'in doubt' : 'once';
 }
 
@@ -158,14 +159,14 @@ export function commonLinesLength(one: Uint8Array, other: Uint8Array): number {
 
 /** Whether a text has all lines of another one in their order, with any others between them. */
 export function hasLinesOf(text: Uint8Array, base: Uint8Array): boolean {
-  let found = 0;
-  for (let at = 0; at < text.length && found < base.length;) {
+  let matchedBytes = 0;
+  for (let at = 0; at < text.length && matchedBytes < base.length;) {
     const line = text.subarray(at, text.indexOf(NEWLINE, at) + 1 || text.length);
-    const from = found;
-    if (line.every((byte, index) => byte === base[from + index])) found += line.length;
+    const baseAt = matchedBytes;
+    if (line.every((byte, index) => byte === base[baseAt + index])) matchedBytes += line.length;
     at += line.length;
   }
-  return found === base.length;
+  return matchedBytes === base.length;
 }
 
 /**

@@ -53,7 +53,8 @@ function withPathsAboveAndBelow(
   const blocking = new Set<string>();
   for (const path of postponed) {
     const sides = [states.here.get(path), states.there.get(path)];
-    if (sides.some((entry) => entry?.kind !== 'folder')) blocking.add(path);
+    const isFolderOnBothSides = sides.every((entry) => entry?.kind === 'folder');
+    if (!isFolderOnBothSides) blocking.add(path);
     if (sides.every((entry) => entry === undefined)) continue;
     for (const folder of foldersAbove(path))
       if (plan.has(folder) && plan.get(folder)?.kind !== 'folder') postponed.add(folder);
@@ -83,7 +84,8 @@ function withWaitingMembers(
   stuck: readonly string[],
   openThere: readonly string[],
 ): string[] {
-  const isAsThere = (path: string): boolean => isSame(plan.get(path), states.there.get(path));
+  const isPlannedAsThere = (path: string): boolean =>
+    isSame(plan.get(path), states.there.get(path));
   const isUnchangedHere = (path: string): boolean =>
     isSame(states.here.get(path), states.agreed.get(path));
 
@@ -93,14 +95,14 @@ function withWaitingMembers(
   for (const path of stuck) {
     const unit = units.get(path);
     if (unit === undefined) continue;
-    if (needsWholeUnit(path, unit) || !isAsThere(path) || !isUnchangedHere(path))
+    if (needsWholeUnit(path, unit) || !isPlannedAsThere(path) || !isUnchangedHere(path))
       waitingWhole.add(unit);
     else if (!inUse.has(path)) waitingToComeHome.add(unit);
   }
   return [
     ...stuck,
     ...[...waitingWhole].flatMap(({ members }) => members),
-    ...[...waitingToComeHome].flatMap(({ members }) => members.filter(isAsThere)),
+    ...[...waitingToComeHome].flatMap(({ members }) => members.filter(isPlannedAsThere)),
   ];
 }
 
@@ -136,10 +138,10 @@ export function blockedWhileOpen(
 ): string[] {
   const isReplaced = (side: EndpointName, path: string): boolean =>
     !isSame(plan.get(path), states[side].get(path));
-  const mayCome = (path: string): boolean =>
+  const mayComeHomeOpen = (path: string): boolean =>
     hasGrown(path) && roleOf(states, path) !== 'product' && !units.has(path);
   const isStuckThere = (path: string): boolean =>
-    isReplaced('there', path) || (isReplaced('here', path) && !mayCome(path));
+    isReplaced('there', path) || (isReplaced('here', path) && !mayComeHomeOpen(path));
   return [
     ...[...filesInUse(open.here, units)].filter((path) => isReplaced('here', path)),
     ...[...filesInUse(open.there, units)].filter(isStuckThere),

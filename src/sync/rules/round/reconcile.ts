@@ -111,7 +111,7 @@ export function reconcile(states: States, rules: ReconcileRules): Reconciled {
   return { plan, losers };
 }
 
-/** Plans the units that one side wins whole. The other's is kept if it has content of its own. */
+/** Plans the units that one side wins whole. The other's is shelved if it has its own content. */
 function decideClashingUnits(states: States, rules: ReconcileRules): Draft {
   const plan = new Map<string, MaybeEntry>();
   const losers: Loser[] = [];
@@ -124,9 +124,9 @@ function decideClashingUnits(states: States, rules: ReconcileRules): Draft {
     const changedMembers = members.filter((path) => states.changed.has(path));
     for (const path of changedMembers) plan.set(path, states[winner].get(path));
 
-    const side = otherEndpoint(winner);
-    if (!changedMembers.some((path) => hasOwnContent(states, side, path))) continue;
-    for (const path of members) losers.push({ path, entry: states[side].get(path), side });
+    const loser = otherEndpoint(winner);
+    if (!changedMembers.some((path) => hasOwnContent(states, loser, path))) continue;
+    for (const path of members) losers.push({ path, entry: states[loser].get(path), side: loser });
   }
   return { plan, losers };
 }
@@ -224,15 +224,15 @@ function buildsClash(
 
   const foldersWithBuildState = (paths: readonly string[]): string[] =>
     paths.filter((path) => isBuildState(path) && differs(path)).map((path) => `${folderOf(path)}/`);
-  const others = foldersWithBuildState(changesThere);
+  const foldersThere = foldersWithBuildState(changesThere);
   return foldersWithBuildState(changesHere).some((one) =>
-    others.some((other) => one.startsWith(other) || other.startsWith(one)),
+    foldersThere.some((other) => one.startsWith(other) || other.startsWith(one)),
   );
 }
 
 /**
- * The side that wins a whole unit; null unless both changed it and clash. Its paths are then
- * decided one by one.
+ * The side that wins a whole unit. It is null unless both changed the unit and clash, and with null
+ * its paths are decided one by one.
  */
 function winnerOfUnit(
   states: States,
@@ -322,21 +322,21 @@ function keepFoldersAbove(
  */
 export function inPlacingOrder(
   plan: ReadonlyMap<string, MaybeEntry>,
-  files: 'by time' | 'by path' = 'by time',
+  fileOrder: 'by time' | 'by path' = 'by time',
 ): string[] {
   const gone: string[] = [];
   const folders: string[] = [];
-  const others: string[] = [];
+  const filesAndLinks: string[] = [];
   const furtherNames: string[] = [];
   for (const [path, entry] of plan) {
     if (entry === undefined) gone.push(path);
     else if (entry.kind === 'folder') folders.push(path);
     else if (isFurtherName(entry)) furtherNames.push(path);
-    else others.push(path);
+    else filesAndLinks.push(path);
   }
 
-  others.sort();
-  if (files === 'by time')
-    others.sort((one, other) => timeOf(plan.get(one)) - timeOf(plan.get(other)));
-  return [...gone.sort().toReversed(), ...folders.sort(), ...others, ...furtherNames.sort()];
+  filesAndLinks.sort();
+  if (fileOrder === 'by time')
+    filesAndLinks.sort((one, other) => timeOf(plan.get(one)) - timeOf(plan.get(other)));
+  return [...gone.sort().toReversed(), ...folders.sort(), ...filesAndLinks, ...furtherNames.sort()];
 }

@@ -45,9 +45,8 @@ export function movedBy<V>(
   const byOldName = new Map(renames.map((rename) => [rename.from, rename]));
   const moved: Moved<V>[] = [];
   for (const [from, value] of renames.length === 0 ? [] : map) {
-    const rename = byOldName.get(
-      [from, ...foldersAbove(from)].find((one) => byOldName.has(one)) ?? '',
-    );
+    const oldName = [from, ...foldersAbove(from)].find((one) => byOldName.has(one));
+    const rename = byOldName.get(oldName ?? '');
     if (rename !== undefined) moved.push({ from, to: renamedPath(from, rename), value, rename });
   }
   return moved;
@@ -82,8 +81,9 @@ export const reversed = ({ from, to }: Rename): Rename => ({ from: to, to: from 
 export function composed(renames: readonly Rename[]): Rename[] {
   const lastPaths = new Map<string, string>();
   for (const [at, { from }] of renames.entries()) {
-    const first = renames.slice(0, at).map(reversed).reduceRight(renamedPath, from);
-    lastPaths.set(first, renames.reduce(renamedPath, first));
+    const earlierUndone = renames.slice(0, at).map(reversed);
+    const firstPath = earlierUndone.reduceRight(renamedPath, from);
+    lastPaths.set(firstPath, renames.reduce(renamedPath, firstPath));
   }
   return [...lastPaths].map(([from, to]) => ({ from, to })).filter(({ from, to }) => from !== to);
 }
@@ -240,11 +240,11 @@ function outermost(renames: readonly Rename[]): Rename[] {
 export function renamedFiles(
   states: States,
   plan: ReadonlyMap<string, MaybeEntry>,
-  on: EndpointName,
+  follower: EndpointName,
 ): Rename[] {
   const { agreed } = states;
-  const own = states[on];
-  const other = states[otherEndpoint(on)];
+  const own = states[follower];
+  const other = states[otherEndpoint(follower)];
   const isFileWithOneName = (entry: MaybeEntry): boolean =>
     entry?.kind === 'file' && entry.twin === undefined;
   const gone = pathsWhere(
@@ -255,16 +255,16 @@ export function renamedFiles(
 
   const fingerprintOf = (entry: MaybeEntry): string => `${stampOf(entry)} ${fileOf(entry)?.hash}`;
   const untouched = gone.filter((path) => isSame(own.get(path), agreed.get(path)));
-  const sources = groupBy(untouched, (path) => fingerprintOf(agreed.get(path)));
+  const goneByFingerprint = groupBy(untouched, (path) => fingerprintOf(agreed.get(path)));
 
   const made = pathsWhere(
     plan,
     (entry, path) => isFileWithOneName(entry) && !own.has(path) && !agreed.has(path),
   );
-  const targets = groupBy(made, (path) => fingerprintOf(other.get(path)));
+  const madeByFingerprint = groupBy(made, (path) => fingerprintOf(other.get(path)));
 
-  return [...targets].flatMap(([fingerprint, newPaths]) => {
-    const from = soleOf(sources.get(fingerprint) ?? []);
+  return [...madeByFingerprint].flatMap(([fingerprint, newPaths]) => {
+    const from = soleOf(goneByFingerprint.get(fingerprint) ?? []);
     const to = soleOf(newPaths);
     return from === null || to === null ? [] : [{ from, to }];
   });

@@ -98,7 +98,8 @@ export function targetsOfProtectedLinks(here: Entries, root: string): Set<string
 
   const targets = pathsWhere(here, isProtectedLink).flatMap((link) => {
     const { passed, end } = followLink(link, root, (path) => here.get(path));
-    return [...passed.slice(1), end];
+    const furtherLinks = passed.slice(1);
+    return [...furtherLinks, end];
   });
   return new Set(targets.filter((target) => target !== '' && !isProtected(target)));
 }
@@ -115,6 +116,7 @@ const BARE_PARTS: ReadonlySet<string> = new Set([
   'config',
   'hooks',
 ]);
+const HAS_BARE_PART = /(?:^|\/)(?:head|objects|refs|commondir|config|hooks)(?:\/|$)/;
 
 /** If the project's root itself would be a bare repository, only git's own names in it count. */
 function isPartOfRepository(path: string, repositories: ReadonlySet<string>): boolean {
@@ -130,8 +132,7 @@ function isPartOfRepository(path: string, repositories: ReadonlySet<string>): bo
 function bareRepositories(coming: readonly string[], afterwards: EntryAt): Set<string> {
   const touched = new Map<string, Set<string>>();
   for (const path of coming) {
-    if (!/(?:^|\/)(?:head|objects|refs|commondir|config|hooks)(?:\/|$)/.test(foldedPath(path)))
-      continue;
+    if (!HAS_BARE_PART.test(foldedPath(path))) continue;
     for (const one of [path, ...foldersAbove(path)]) {
       const name = foldedPath(nameOf(one));
       if (!BARE_PARTS.has(name) || afterwards(one) === undefined) continue;

@@ -103,9 +103,10 @@ export function outdatedRecords(
     records.staysBehind(path) &&
     (records.clashing.has(recordOf(path) ?? '') ||
       aboveReplaced.has(folderOf(ignoredRootOf(path) ?? '')));
+  const mayHaveOutdated = aboveReplaced.size > 0 || records.clashing.size > 0;
   return {
     replaced,
-    files: aboveReplaced.size + records.clashing.size === 0 ? [] : pathsWhere(entries, isOutdated),
+    files: mayHaveOutdated ? pathsWhere(entries, isOutdated) : [],
     folders: dependencies
       .filter((folder) => aboveReplaced.has(folderOf(folder)))
       .flatMap(recordFoldersIn),
