@@ -87,8 +87,9 @@ export function dependenciesTo(
 ): SendingPlan & { readonly prepare: JobProject['installPlan'] } {
   // It is unknown what a custom `prepare.run` installs. So no dependencies are sent then, and it
   // must install all.
-  const getsNone = receiver === null || sync.clean || Array.isArray(settings.prepare.run);
-  const receiverWithTools = getsNone
+  const hasOwnCommand = Array.isArray(settings.prepare.run);
+  const sendsNoDependencies = receiver === null || sync.clean || hasOwnCommand;
+  const receiverWithTools = sendsNoDependencies
     ? null
     : { ...receiver, toolsHere: { ...receiver.toolsHere, ...Object.fromEntries(toolVersions) } };
 
@@ -96,7 +97,7 @@ export function dependenciesTo(
   const lockfiles = survey.lockfiles.map(bytesOfText);
   const sending = sendingPlanOf(folders, survey.installed, lockfiles, receiverWithTools);
   const { staying, reasons } = sending;
-  if (getsNone) return { ...sending, prepare: installPlan };
+  if (sendsNoDependencies) return { ...sending, prepare: installPlan };
 
   if (!installPlan.ok && staying.length > 0) {
     const message = [...reasons.slice(0, 1), installPlan.error.message].join('. ');
@@ -112,10 +113,10 @@ export function dependenciesTo(
 /** The steps that a node runs before this job's command, given those that `dependenciesTo` tells. */
 export function stepsBeforeCommand(
   { waitsForInstall, stepsOnDemand, calls, typed, folder }: JobProject,
-  needed: readonly PrepareStep[],
+  neededSteps: readonly PrepareStep[],
 ): readonly PrepareStep[] {
-  const called = withoutTypedInstall(stepsCalledFor(stepsOnDemand, calls), typed, folder);
-  const steps = [...needed, ...called].slice(0, PREPARE_STEPS_MAX);
+  const calledSteps = withoutTypedInstall(stepsCalledFor(stepsOnDemand, calls), typed, folder);
+  const steps = [...neededSteps, ...calledSteps].slice(0, PREPARE_STEPS_MAX);
   return waitsForInstall(steps) ? steps : [];
 }
 

@@ -31,16 +31,16 @@ export async function settingsOf(project: Project): Promise<ProjectSettings> {
   if (folder === '') return settings;
 
   const { outputs, prepare, ship } = settings;
-  const pattern = (glob: string): string => patternOf(project, glob);
+  const fromRoot = (glob: string): string => patternOf(project, glob);
   return {
     ...settings,
     outputs: outputs.map((glob) => outputBelow(folder, glob)),
     prepare: prepareBelow(folder, prepare),
     ship: {
       ...ship,
-      ignored: ship.ignored.map(pattern),
-      include: ship.include.map(pattern),
-      exclude: ship.exclude.map(pattern),
+      ignored: ship.ignored.map(fromRoot),
+      include: ship.include.map(fromRoot),
+      exclude: ship.exclude.map(fromRoot),
     },
   };
 }
@@ -67,10 +67,10 @@ export function patternOf(project: Project, pattern: string): string {
   if (folder === '') return pattern;
 
   const isNegated = pattern.startsWith('!');
-  const given = isNegated ? pattern.slice(1) : pattern;
-  // A pattern without a slash matches at any depth.
-  const isAnchored = given.slice(0, -1).includes('/');
-  const belowFolder = isAnchored ? given.replace(/^\//, '') : `**/${given}`;
+  const withoutNegation = isNegated ? pattern.slice(1) : pattern;
+  // A pattern without a slash, or with one at the end only, matches at any depth.
+  const isAnchored = withoutNegation.slice(0, -1).includes('/');
+  const belowFolder = isAnchored ? withoutNegation.replace(/^\//, '') : `**/${withoutNegation}`;
   return `${isNegated ? '!' : ''}/${literalGlob(folder)}/${belowFolder}`;
 }
 

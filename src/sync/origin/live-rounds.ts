@@ -157,8 +157,8 @@ export class LiveRounds {
     if (wasIdle)
       schedule.durationsMs = [...schedule.durationsMs, nowMs() - beganMs].slice(-DURATIONS_KEPT);
 
-    // A round that has sent a source may have waited a second for its time to come. That counts for
-    // up to half of the pause, so that the next edit is not late.
+    // A round may date a sent source to the next whole second, and wait until then. So a round that
+    // has sent files counts for up to half of the pause, or the next edit would be late.
     const pauseMs = pauseMsAfter(schedule.durationsMs);
     const waitedMs = sent.files === 0 ? 0 : Math.min(nowMs() - beganMs, pauseMs / 2);
     schedule.dueAtMs = nowMs() + pauseMs - waitedMs;

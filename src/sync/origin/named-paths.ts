@@ -94,12 +94,12 @@ export function withheldFrom(
   { undecided, withheldInside }: Pick<ProjectFacts, 'undecided' | 'withheldInside'>,
   typed: TypedCommands,
   root: string,
-  folder: string,
+  folderBytes: string,
 ): readonly string[] {
   if (withheldInside.length === 0) return undecided;
-  const named = new Set<string>(pathsInWords(typed, root, folder).touched);
-  const missed = withheldInside.filter((path) => named.has(path));
-  return [...missed.map((path) => escapeControls(textOfBytes(path))), ...undecided];
+  const named = new Set<string>(pathsInWords(typed, root, folderBytes).touched);
+  const namedSecrets = withheldInside.filter((path) => named.has(path));
+  return [...namedSecrets.map((path) => escapeControls(textOfBytes(path))), ...undecided];
 }
 
 interface PathsInWords {
@@ -112,9 +112,9 @@ interface PathsInWords {
 function pathsInWords(
   { invocations, otherWords }: TypedCommands,
   root: string,
-  folder: string,
+  folderBytes: string,
 ): PathsInWords {
-  const cwd = resolve(root, textOfBytes(folder));
+  const cwd = resolve(root, textOfBytes(folderBytes));
   const pathIfInProject = (directory: string | null, name: string): TreePath[] => {
     const absolute = resolve(cwd, directoryAt(directory, name));
     const path = parseChangedPath(bytesOfText(relative(root, absolute)));

@@ -51,7 +51,10 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
   const checksRunAnywhere = settings.route.os === 'any';
 
   return {
-    staysHere: whyStaysHere(survey, project) ?? whyUnsynced(scanned) ?? whyTooLargeForAll(facts),
+    staysHere:
+      whySecretsOrLinksKeepHere(survey, project) ??
+      whyUnsynced(scanned) ??
+      whyTooLargeForAll(facts),
     needsOwnPath: whyNeedsOwnPath(survey, scanned.typed, rootsOf(project)),
     refused: null,
     refusedBy: (node) => refusalOfDependencies(facts, node),
@@ -78,7 +81,7 @@ export function cannotBeSent({ code, message }: Refusal): WorkspaceTerms {
   return { ...NEUTRAL_TERMS, staysHere: reason, refused: reason };
 }
 
-/** What sending costs for this node's own tree, or else for any node without a tree. */
+/** What it costs to send the project to that node. All nodes without a tree cost the same. */
 function costsOf({ survey, nodesWithTree }: JobProject, node: NodeId): SendCosts {
   const { costsWithTree: withTree, costsWithoutTree: withoutTree } = survey;
   return withTree[nodesWithTree.indexOf(node)] ?? withoutTree;
@@ -147,7 +150,7 @@ function whyTooLargeForAll(facts: PlacementFacts): StaysHere | null {
  * Reports undecided secrets, or links out of the project. Either keeps the job here unless the user
  * named a node.
  */
-function whyStaysHere(
+function whySecretsOrLinksKeepHere(
   { undecided: secrets, outward, dependencies }: Survey,
   project: Project,
 ): StaysHere | null {

@@ -223,11 +223,11 @@ export class ProjectService {
   async rescanIfOld(job: JobId, spec: JobSpec): Promise<Result<JobProject, ScanRefusal> | null> {
     const lastScanned = this.#jobs.get(job);
     if (lastScanned === undefined) return null;
-    const afterMs = this.#outdatedUntilMs(lastScanned);
-    if (lastScanned.scannedAtMs > afterMs) return ok(lastScanned);
+    const outdatedUntilMs = this.#outdatedUntilMs(lastScanned);
+    if (lastScanned.scannedAtMs > outdatedUntilMs) return ok(lastScanned);
 
     const settings = await settingsOf(lastScanned.project);
-    const scanned = await this.#scanProject({ ...lastScanned, settings }, spec, afterMs);
+    const scanned = await this.#scanProject({ ...lastScanned, settings }, spec, outdatedUntilMs);
     if (scanned.ok) {
       this.#jobs.set(job, scanned.value);
       return scanned;
@@ -285,7 +285,8 @@ export class ProjectService {
 
     const { prepare } = dependenciesTo(this.#options.receiverOf(node), scanned);
     const steps = prepare.ok ? stepsBeforeCommand(scanned, prepare.value) : [];
-    const announced = this.installNotices(scanned, node, report.would_run_on ?? node, steps);
+    const nodeName = report.would_run_on ?? node;
+    const announced = this.installNotices(scanned, node, nodeName, steps);
     return { ...report, notices: [...report.notices, ...unsyncedNotices(scanned), ...announced] };
   }
 
@@ -413,10 +414,10 @@ export class ProjectService {
    * Builds a scan request from the settings and the globs that the user typed.
    * @throws MeshError `bad_config`
    */
-  scanRequest(project: Project, { ship }: ProjectSettings, typed?: SyncSpec): ScanRequest {
+  scanRequest(project: Project, { ship }: ProjectSettings, sync?: SyncSpec): ScanRequest {
     const { files_max: filesMax, project_bytes_max: bytesMax } = this.#options.config.workspaces;
-    const typedInclude = typed?.include.map((glob) => patternOf(project, glob)) ?? [];
-    const typedExclude = typed?.exclude.map((glob) => patternOf(project, glob)) ?? [];
+    const typedInclude = sync?.include.map((glob) => patternOf(project, glob)) ?? [];
+    const typedExclude = sync?.exclude.map((glob) => patternOf(project, glob)) ?? [];
     const shipWithTyped = {
       ...ship,
       include: ship.include.concat(typedInclude),
@@ -424,7 +425,7 @@ export class ProjectService {
     };
 
     const secrets = decisionsOf(project, this.#options.secrets);
-    const handedOver = typed?.handed_over?.map((glob) => patternOf(project, glob)) ?? [];
+    const handedOver = sync?.handed_over?.map((glob) => patternOf(project, glob)) ?? [];
     return {
       project,
       ship: shipWithTyped,

@@ -76,13 +76,14 @@ export async function lookFor(workTree: SoughtWorkTree): Promise<Finding> {
  * still the same one, or git no longer lists it.
  */
 async function wasDeleted({ root, repository, place: lastSeen }: SoughtWorkTree): Promise<boolean> {
-  let above = dirname(root);
-  while (above !== '/' && !(await userFiles.exists(above))) above = dirname(above);
-  const nearest = await statOf(above);
-  const isDiskMounted = nearest !== null && nearest.dev === lastSeen?.device;
+  let nearestFolder = dirname(root);
+  while (nearestFolder !== '/' && !(await userFiles.exists(nearestFolder)))
+    nearestFolder = dirname(nearestFolder);
+  const nearestStat = await statOf(nearestFolder);
+  const isDiskMounted = nearestStat !== null && nearestStat.dev === lastSeen?.device;
   if (!isDiskMounted || !(await userFiles.exists(repository))) return false;
 
-  const hasSameParent = above === dirname(root) && nearest.ino === lastSeen.parent;
+  const hasSameParent = nearestFolder === dirname(root) && nearestStat.ino === lastSeen.parent;
   return hasSameParent || !(await isListedByGit(root, repository));
 }
 

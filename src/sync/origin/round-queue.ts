@@ -94,13 +94,13 @@ export class RoundQueue {
   #enqueue(demand: Demand): Promise<RoundOutcome> {
     const { terms, lingersMs = 0 } = demand;
     return new Promise((resolve) => {
-      const waiting = { ...demand, resolve, isLingering: lingersMs > 0 };
+      const queued = { ...demand, resolve, isLingering: lingersMs > 0 };
       const stopLingering = (): void => {
-        waiting.isLingering = false;
+        queued.isLingering = false;
         void this.#drainQueue(terms.scan.project);
       };
-      if (waiting.isLingering) setTimeout(stopLingering, lingersMs).unref();
-      this.#waiting.add(waiting);
+      if (queued.isLingering) setTimeout(stopLingering, lingersMs).unref();
+      this.#waiting.add(queued);
       void this.#drainQueue(terms.scan.project);
     });
   }
@@ -173,10 +173,10 @@ export class RoundQueue {
     // A batch submits a new item only when one returns, so ended items must not linger if its queue
     // would run dry.
     const mayLinger = this.#jobCounts(project).waiting > needingRound.length;
-    const first = needingRound.find(({ isLingering }) => !isLingering || !mayLinger);
-    if (first === undefined) return [];
+    const firstDue = needingRound.find(({ isLingering }) => !isLingering || !mayLinger);
+    if (firstDue === undefined) return [];
 
-    const due = needingRound.filter(({ terms }) => treeIdOf(terms) === treeIdOf(first.terms));
+    const due = needingRound.filter(({ terms }) => treeIdOf(terms) === treeIdOf(firstDue.terms));
     for (const demand of due) this.#waiting.delete(demand);
     return due;
   }

@@ -85,8 +85,10 @@ export class RoundRecords {
 
     const runningJobs = jobs.filter((job) => ranDuring(job, outcome));
     for (const job of runningJobs) {
-      const news = outcome.notices.filter((text) => hasConflicts || !job.notices.includes(text));
-      for (const notice of [...pauseNews, ...news]) this.#options.tell(job.job, notice);
+      const newNotices = outcome.notices.filter(
+        (text) => hasConflicts || !job.notices.includes(text),
+      );
+      for (const notice of [...pauseNews, ...newNotices]) this.#options.tell(job.job, notice);
     }
   }
 
@@ -119,9 +121,9 @@ export class RoundRecords {
       // A job that ended during the round needs another round.
       const isFinalRound = hasSettledTree(round) && !ranDuring(job, outcome);
       if (isFinalRound) {
-        const change = afterFinalRound(job, outcome, news);
-        if (hasNews || outcome.hasPending) jobs.update(job, change);
-        else jobs.updateInMemory(job, change);
+        const jobUpdate = afterFinalRound(job, outcome, news);
+        if (hasNews || outcome.hasPending) jobs.update(job, jobUpdate);
+        else jobs.updateInMemory(job, jobUpdate);
       } else if (hasNews) {
         const changes = { ...news.changes, left_there: [] };
         jobs.update(job, withNews(job, { ...news, changes }));
@@ -139,7 +141,10 @@ export class RoundRecords {
   /** Automatic routing sends later jobs to the node with products too large to come home. */
   #noteProductsLeftThere({ terms, request, outcome }: FinishedRound): void {
     if (request.kind !== 'full' || request.budget === null || terms.tree !== SHARED_TREE) return;
-    if (request.jobs.length > 0 && request.jobs.every(({ isFailedTry }) => isFailedTry)) return;
+    const hasOnlyFailedTries =
+      request.jobs.length > 0 && request.jobs.every(({ isFailedTry }) => isFailedTry);
+    if (hasOnlyFailedTries) return;
+
     const products = outcome.overBudget.filter(pinsProject).map(({ path }) => path);
     this.#options.registry.noteProducts(terms, products);
   }

@@ -156,15 +156,15 @@ function batchOf({ jobs, demands }: DueRound): TreeTerms['batch'] {
  */
 function joinedProductTerms(
   terms: TreeTerms,
-  all: readonly TreeTerms[],
+  allTerms: readonly TreeTerms[],
 ): Pick<TreeTerms, 'budget' | 'prepared' | 'installed'> {
-  const largestFirst = all
+  const largestFirst = allTerms
     .flatMap(({ budget }) => budget ?? [])
     .sort((one, other) => other.bytesMax - one.bytesMax);
-  const sentByAny = new Set(all.flatMap(({ installed }) => installed ?? []));
+  const sentByAny = new Set(allTerms.flatMap(({ installed }) => installed ?? []));
   return {
     budget: largestFirst[0] ?? null,
-    prepared: [...new Set(all.flatMap(({ prepared }) => prepared))],
+    prepared: [...new Set(allTerms.flatMap(({ prepared }) => prepared))],
     installed: terms.installed && [...sentByAny].toSorted(),
   };
 }
@@ -173,13 +173,13 @@ function joinedProductTerms(
  * Merges the scan requests of jobs that share a tree: it gets what any includes, and omits what all
  * exclude. It also omits what any of them hands over as a result: that is no file of the project.
  */
-function joinedScan(scan: ScanRequest, all: readonly TreeTerms[]): ScanRequest {
-  const scans = all.map((terms) => terms.scan);
+function joinedScan(scan: ScanRequest, allTerms: readonly TreeTerms[]): ScanRequest {
+  const scans = allTerms.map((terms) => terms.scan);
   const typedInclude = [...new Set(scans.flatMap((request) => request.typedInclude ?? []))];
   const isWantedByAnother = (glob: string): boolean =>
     hasTypedExclude(scan, glob) && scans.some((request) => !hasTypedExclude(request, glob));
   const handedOver = [...new Set(scans.flatMap((request) => request.handedOver ?? []))];
-  const stillExcluded = (globs: readonly string[] = []): string[] => [
+  const joinedExclude = (globs: readonly string[] = []): string[] => [
     ...globs.filter((glob) => !isWantedByAnother(glob) && !handedOver.includes(glob)),
     ...handedOver,
   ];
@@ -188,14 +188,14 @@ function joinedScan(scan: ScanRequest, all: readonly TreeTerms[]): ScanRequest {
   const ship = {
     ...scan.ship,
     include: [...scan.ship.include, ...addedInclude],
-    exclude: stillExcluded(scan.ship.exclude),
+    exclude: joinedExclude(scan.ship.exclude),
   };
   return {
     ...scan,
     ship,
     typedInclude,
     handedOver,
-    typedExclude: stillExcluded(scan.typedExclude),
+    typedExclude: joinedExclude(scan.typedExclude),
   };
 }
 

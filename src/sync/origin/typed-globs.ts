@@ -45,7 +45,8 @@ function globBelow(place: JobPlace, glob: string): string {
   const isNegated = glob.startsWith('!');
   const joined = relativeToRoot(place, isNegated ? glob.slice(1) : glob);
   // No pattern can match the root itself, so all of its files are meant.
-  const path = /^\.\/?$/.test(joined) ? '**' : joined;
+  const isRoot = /^\.\/?$/.test(joined);
+  const path = isRoot ? '**' : joined;
   const leadsOut = path === '..' || path.startsWith('../') || /^\/+$/.test(path);
   if (leadsOut) {
     throw new MeshError(
@@ -54,12 +55,12 @@ function globBelow(place: JobPlace, glob: string): string {
     );
   }
 
-  const whole = `${isNegated ? '!' : ''}${path}`;
-  if (whole.length > GLOB_CHARS_MAX) {
-    const size = `has ${whole.length} characters from the project's root on, more than ${GLOB_CHARS_MAX}`;
+  const fromRoot = `${isNegated ? '!' : ''}${path}`;
+  if (fromRoot.length > GLOB_CHARS_MAX) {
+    const size = `has ${fromRoot.length} characters from the project's root on, more than ${GLOB_CHARS_MAX}`;
     throw new MeshError('bad_argument', `the output ${glob} ${size}; nothing was run`);
   }
-  return whole;
+  return fromRoot;
 }
 
 /** An absolute prefix is stripped as plain text, since it may contain special glob characters. */

@@ -29,9 +29,9 @@ export function whyUnsynced({ project, survey, folder, files }: UnsyncedQuery): 
     return { code: 'sync', text: `${text} (start it in that work tree instead)` };
   }
 
-  const keepsItsMode = (place: string): boolean =>
+  const hasUnsyncedMode = (place: string): boolean =>
     rootsOf(project).some((root) => place === root || holdsPath(join(root, '.git'), place));
-  const changed = files.find((file) => file.access === 'mode' && keepsItsMode(placeOf(file)));
+  const changed = files.find((file) => file.access === 'mode' && hasUnsyncedMode(placeOf(file)));
   if (changed === undefined) return null;
   const rule = "the modes of the project's own folder and of .git do not travel";
   return {

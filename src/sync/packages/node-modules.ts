@@ -144,17 +144,19 @@ export class NodeModules {
     kind: FolderEntry['kind'],
   ): Promise<ScannedPackage> {
     const place = `${this.#context.root}/${path}`;
-    const known = this.#before.get(path);
+    const lastScanned = this.#before.get(path);
     const changedMs = lstatOrNull(place)?.ctimeMs ?? 0;
-    const seemsUnchanged = known?.changedMs === changedMs && isOrdinaryPackage(known.found);
-    if (seemsUnchanged && this.#checkedFiles > CHECKED_FILES_MAX) return known;
+    const seemsUnchanged =
+      lastScanned?.changedMs === changedMs && isOrdinaryPackage(lastScanned.found);
+    if (seemsUnchanged && this.#checkedFiles > CHECKED_FILES_MAX) return lastScanned;
 
-    const files = kind === 'folder' ? filesIn(place, '').sort() : [''];
+    const placeItself = '';
+    const files = kind === 'folder' ? filesIn(place, placeItself).sort() : [placeItself];
     this.#checkedFiles += files.length;
     const hashOfFileTimes = fingerprintOf(
       files.map((file) => [file, lstatOrNull(place + file)?.ctimeMs]),
     );
-    if (known?.hashOfFileTimes === hashOfFileTimes) return { ...known, changedMs };
+    if (lastScanned?.hashOfFileTimes === hashOfFileTimes) return { ...lastScanned, changedMs };
 
     const contents = await contentsOf(place, files, this.#slice);
     const isPackage = files.includes('/package.json') && !name.startsWith('.');
@@ -194,13 +196,13 @@ export class NodeModules {
     const top = posix.join(this.#context.root, folder);
     const ofProject = Object.keys(readManifest(`${top}/package.json`)?.optionalDependencies ?? {});
     const ofPackages = [...this.memory.values()].flatMap((one) => one.optionalDependencies);
-    const needed = new Set([...ofProject, ...ofPackages]);
+    const optionalDependencies = new Set([...ofProject, ...ofPackages]);
 
     const recordedByNpm = readManifest(`${top}/node_modules/.package-lock.json`)?.packages ?? {};
     return Object.entries(recordedByNpm)
       .filter(([, entry]) => ['optional', 'devOptional'].some((flag) => flag in Object(entry)))
       .map(([path]) => path.split('node_modules/').at(-1) ?? '')
-      .filter((name) => !needed.has(name));
+      .filter((name) => !optionalDependencies.has(name));
   }
 }
 
@@ -274,7 +276,8 @@ function describePackage(
  */
 function filesIn(place: string, folder: string): string[] {
   return (listFolder(place + folder) ?? []).flatMap(({ name, kind }) => {
-    if (isCacheName(name) || name === 'node_modules' || name.startsWith('._')) return [];
+    const isMacMetadata = name.startsWith('._');
+    if (isCacheName(name) || name === 'node_modules' || isMacMetadata) return [];
     if (kind === 'folder') return filesIn(place, `${folder}/${name}`);
     return kind === 'file' ? [`${folder}/${name}`] : [];
   });

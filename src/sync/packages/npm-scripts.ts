@@ -44,8 +44,8 @@ export class NpmScripts {
     if (this.#setting('ignore-scripts') === 'true') return withoutScripts;
     if (!packages.some(({ script }) => script === 'is skipped')) return run;
 
-    const built = packages.filter(({ script, kind }) => script === 'runs' || kind === 'link');
-    const names = [...new Set(built.map(({ name }) => name))].filter((name) =>
+    const toRebuild = packages.filter(({ script, kind }) => script === 'runs' || kind === 'link');
+    const names = [...new Set(toRebuild.map(({ name }) => name))].filter((name) =>
       PACKAGE_NAME.test(name),
     );
     const rebuild = names.length === 0 ? [] : [`npm rebuild ${names.join(' ')}`];

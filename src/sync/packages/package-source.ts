@@ -43,6 +43,7 @@ export function withAllNeeded(
   const all = new Set(names);
   // Iterating a Set also visits what is added meanwhile.
   for (const name of all)
-    for (const [own, needed] of needs) if (own === name) needed.forEach((one) => all.add(one));
+    for (const [dependent, needed] of needs)
+      if (dependent === name) needed.forEach((one) => all.add(one));
   return all;
 }

@@ -50,8 +50,8 @@ function distInfosOf(environment: string, { root }: PackageContext): string[] {
 
 type PackageId = Pick<InstalledPackage, 'name' | 'version'>;
 
-function idOf(info: string): PackageId {
-  const [, name = '', version = ''] = /^(.*)-(.*)\.dist-info$/.exec(posix.basename(info)) ?? [];
+function idOf(distInfo: string): PackageId {
+  const [, name = '', version = ''] = /^(.*)-(.*)\.dist-info$/.exec(posix.basename(distInfo)) ?? [];
   return { name: normalName(name), version };
 }
 
@@ -64,9 +64,9 @@ export function pythonPackages(
   inputs: readonly string[],
   context: PackageContext,
 ): InstalledPackage[] {
-  const installed = distInfosOf(venv, context).map((info) => ({
-    found: packageOf(info, context),
-    requirements: requirementsOf(info),
+  const installed = distInfosOf(venv, context).map((distInfo) => ({
+    found: packageOf(distInfo, context),
+    requirements: requirementsOf(distInfo),
   }));
   const inputLines = inputs.flatMap((input) => textOf(`${context.root}/${input}`).split('\n'));
 
@@ -91,8 +91,8 @@ export function pythonPackages(
  * The lines that say what a package requires. Those for its extras (optional features) are skipped:
  * they don't tell why a package is installed.
  */
-function requirementsOf(info: string): string[] {
-  const lines = textOf(`${info}/METADATA`).match(/^Requires-Dist: .*/gm) ?? [];
+function requirementsOf(distInfo: string): string[] {
+  const lines = textOf(`${distInfo}/METADATA`).match(/^Requires-Dist: .*/gm) ?? [];
   return lines.filter((line) => !/\bextra\s*==/.test(line));
 }
 
@@ -111,20 +111,20 @@ function pinnedToSeveralVersions(markedLines: readonly string[]): Set<string> {
   return names;
 }
 
-function packageOf(info: string, context: PackageContext): InstalledPackage {
+function packageOf(distInfo: string, context: PackageContext): InstalledPackage {
   // What follows a `+` names the build, as in `2.1.0+cpu`.
-  const { name, version: whole } = idOf(info);
+  const { name, version: whole } = idOf(distInfo);
   const version = whole.replace(/\+.*/, '');
 
   // Only a package installed from a path or URL has this file (PEP 610). Its version says little
   // about its content.
-  const source = textOf(`${info}/direct_url.json`);
-  if (source === '') return { name, version, hash: '' };
-  const path = editableFolderOf(source);
+  const directUrl = textOf(`${distInfo}/direct_url.json`);
+  if (directUrl === '') return { name, version, hash: '' };
+  const path = editableFolderOf(directUrl);
   if (path !== undefined) return linkedPackage(name, path, context);
 
-  const modules = textOf(`${info}/RECORD`).match(/^[^.].*\.py,.*/gm) ?? [];
-  return { name, version, hash: fingerprintOf(modules.sort()) };
+  const hashLinesOfModules = textOf(`${distInfo}/RECORD`).match(/^[^.].*\.py,.*/gm) ?? [];
+  return { name, version, hash: fingerprintOf(hashLinesOfModules.sort()) };
 }
 
 const needSchema = z.object({

@@ -7,6 +7,7 @@ const LITERAL_START = /^[^\\*?[]*/;
 /** The literal end of a pattern. Comparing it rules out most names quickly. */
 const LITERAL_END = /[\w.-]*$/;
 const LITERAL_END_CHARS_MAX = 16;
+const BYTE_ORDER_MARK = /^\xef\xbb\xbf/;
 
 interface FolderRules {
   readonly isIgnored: boolean;
@@ -171,7 +172,8 @@ class RuleFile {
     // The path is split only once a rule needs that.
     let namesBelow: readonly string[] | undefined;
     for (const rule of this.#wildcardRules) {
-      if (rule.order < (literal?.order ?? 0)) break;
+      const doesLiteralWin = rule.order < (literal?.order ?? 0);
+      if (doesLiteralWin) break;
       if (rule.foldersOnly && !isFolder) continue;
       const subject = rule.isAnchored ? below : name;
       if (!name.endsWith(rule.literalEnd) || !subject.startsWith(rule.literalStart)) continue;
@@ -215,12 +217,12 @@ export function ignoreChange(
  */
 export function onlyIgnoresMore(before: string, after: string): boolean {
   const old = patternLines(before);
-  let found = 0;
+  let keptCount = 0;
   for (const line of patternLines(after)) {
-    if (line === old[found]) found += 1;
+    if (line === old[keptCount]) keptCount += 1;
     else if (line.startsWith('!')) return false;
   }
-  return found === old.length;
+  return keptCount === old.length;
 }
 
 const lastOf = (one: Rule | undefined, other: Rule | undefined): Rule | undefined =>
@@ -248,7 +250,7 @@ function gitPatterns(text: string, textBeforeWildcard: string): readonly string[
  */
 export function patternLines(text: string): string[] {
   return text
-    .replace(/^\xef\xbb\xbf/, '')
+    .replace(BYTE_ORDER_MARK, '')
     .split('\n')
     .filter((line) => !line.startsWith('#'))
     .map((line) => withoutUnescapedTrailingSpaces(line.endsWith('\r') ? line.slice(0, -1) : line))
@@ -297,7 +299,8 @@ function startsOfRest(segments: readonly string[], names: readonly string[]): nu
     // The loop also visits the places that it adds: a `**` may stand for no folder at all.
     for (const place of places) {
       const segment = segments[place] ?? '';
-      if (/^\*\*+$/.test(segment)) {
+      const isAnyDepth = /^\*\*+$/.test(segment);
+      if (isAnyDepth) {
         next.add(place);
         places.add(place + 1);
       } else if (matchesPath(pathPattern(segment), [name])) next.add(place + 1);

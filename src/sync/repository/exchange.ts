@@ -174,7 +174,7 @@ export class Exchange {
   }
 
   /** Returns the state there, with its objects brought here, or null if it is not known. */
-  async fetched(): Promise<GitState | null> {
+  async fetchStateThere(): Promise<GitState | null> {
     const sides = this.#sides;
     if (sides === null || sides.here.format !== sides.there.format) return null;
     if (!this.#isSettled) await this.#fetchObjects(sides);
@@ -290,7 +290,8 @@ export class Exchange {
     if (this.#destination === 'other branch' && this.#canComeHome(sides))
       return this.#bringHome(sides);
     // A stash holds edits that are about to be taken out of the files here.
-    if (this.#context.scanned.here?.busy === null) await this.#bringNewStashes(sides);
+    const isIdleHere = this.#context.scanned.here?.busy === null;
+    if (isIdleHere) await this.#bringNewStashes(sides);
   }
 
   async #hold(sides: Sides): Promise<void> {
@@ -304,7 +305,8 @@ export class Exchange {
     if (brought === null) return;
     this.#here = brought.here;
     this.#hasMovedHere = true;
-    if (sides.agreed.size > 0) this.#agreeOnPartOf(sides.there, brought.agreed);
+    const hasAgreedState = sides.agreed.size > 0;
+    if (hasAgreedState) this.#agreeOnPartOf(sides.there, brought.agreed);
   }
 
   // These are the steps of `afterPlacing`.
@@ -312,7 +314,8 @@ export class Exchange {
   /** Makes a repository here for one that a job has made, or leaves that one on the node. */
   async #makeMissingHere(): Promise<void> {
     const { scanned, mode } = this.#context;
-    if (this.#isSettled || mode !== 'full' || scanned.there?.busy !== null) return;
+    const existsIdleThere = scanned.there?.busy === null;
+    if (this.#isSettled || mode !== 'full' || !existsIdleThere) return;
     if (!mayMakeHere(this.#context, this.#destination)) return this.#leaveOnNode();
 
     const there = await this.#compareThere();

@@ -175,9 +175,9 @@ export class GitEndpoint {
     requestFile: string,
     answerFile: string,
   ): Promise<unknown> {
-    const json = (): unknown => JSON.parse(readFileSync(requestFile, 'utf8'));
+    const requestBody = (): unknown => JSON.parse(readFileSync(requestFile, 'utf8'));
     if (request.kind === 'make')
-      return this.#make(request.repository, request.format, gitDeltaSchema.parse(json()));
+      return this.#make(request.repository, request.format, gitDeltaSchema.parse(requestBody()));
     if (request.kind === 'remove') return this.repositories.remove(request.repository);
 
     const repository = this.repositories.get(request.repository);
@@ -188,13 +188,13 @@ export class GitEndpoint {
         return [...(await listAfresh(repository))];
       case 'move':
         if (request.endsRebase) endRebase(repository);
-        return this.#move(repository, request.from, gitDeltaSchema.parse(json()));
+        return this.#move(repository, request.from, gitDeltaSchema.parse(requestBody()));
       case 'has': {
-        const present = await repository.typesOf(objectIdsSchema.parse(json()));
+        const present = await repository.typesOf(objectIdsSchema.parse(requestBody()));
         return [...present.keys()];
       }
       case 'pack':
-        return writePack(repository, packOrderSchema.parse(json()), answerFile);
+        return writePack(repository, packOrderSchema.parse(requestBody()), answerFile);
       case 'unpack':
         return readPack(repository, requestFile);
       case 'store':
@@ -217,12 +217,12 @@ export class GitEndpoint {
     return true;
   }
 
-  /** @param known the fingerprint of a state that the origin has, to which the answer may refer */
-  async #read(repository: Repository, known: string | null): Promise<ReadAnswer> {
+  /** @param knownFingerprint of a state that the origin has, to which the answer may refer */
+  async #read(repository: Repository, knownFingerprint: string | null): Promise<ReadAnswer> {
     const { own, shared } = repository.gitDirs;
     const identity = ensureIdentity(repository);
 
-    const base = this.#states.get(repository)?.get(known ?? '');
+    const base = this.#states.get(repository)?.get(knownFingerprint ?? '');
     // The agreed state must not be pushed out by the newer ones.
     if (base !== undefined) this.#remember(repository, base);
     const now = await repository.read();
@@ -301,11 +301,11 @@ function answerToMove(from: Snapshot, changes: GitDelta, moved: Snapshot): MoveA
 
   // Git either updates a ref or fails. So if a ref or the set of stashes differs now, a job has
   // changed it since.
-  const isOfJob = (key: string, value: string | null): boolean =>
+  const isChangedByJob = (key: string, value: string | null): boolean =>
     key === 'stash'
       ? stashIdsOf(value).join() !== stashIdsOf(wanted.get(key)).join()
       : isRef(key) || key === 'HEAD';
-  const missed = unlike.filter(([key, value]) => asked.has(key) && !isOfJob(key, value));
+  const missed = unlike.filter(([key, value]) => asked.has(key) && !isChangedByJob(key, value));
 
   const hasJobChangedAny = missed.length < unlike.length;
   return { mark: hasJobChangedAny ? '' : moved.fingerprint, missed };

@@ -131,7 +131,7 @@ export class GitFiles {
   lock(path: string, content: string): (() => void) | null {
     const lock = `${path}.lock`;
     const draft = `${path}.meshwork-${randomUUID()}.lock`;
-    const forget = noteLeftovers([
+    const forgetLeftovers = noteLeftovers([
       { path: lock, sha1: digestOf(Buffer.from(content, 'latin1')) },
       { path: draft },
     ]);
@@ -141,11 +141,11 @@ export class GitFiles {
       const link = (): void => linkSync(bufferOf(draft), bufferOf(lock));
       const isLinked = ifThere(link, ['EEXIST', ...NO_HARD_LINKS]) !== null;
       // On a disk without hard links, the lock is made first and filled afterwards.
-      if (isLinked || this.create(lock, content)) return forget;
+      if (isLinked || this.create(lock, content)) return forgetLeftovers;
     } finally {
       this.remove(draft);
     }
-    forget();
+    forgetLeftovers();
     return null;
   }
 
@@ -158,11 +158,12 @@ export class GitFiles {
 
   /**
    * Like `write`, for a file that others change, too.
-   * @throws GitFailure unless it still holds `read`
+   * @throws GitFailure unless it still holds `expected`
    */
-  replace(path: string, read: string, content: string | null): void {
-    const isAsRead = (): boolean => (this.read(path, Infinity)?.toString('latin1') ?? '') === read;
-    if (!this.writeIf(path, content, isAsRead))
+  replace(path: string, expected: string, content: string | null): void {
+    const isAsExpected = (): boolean =>
+      (this.read(path, Infinity)?.toString('latin1') ?? '') === expected;
+    if (!this.writeIf(path, content, isAsExpected))
       throw new GitFailure(`${shownPath(path)} is locked, or has changed`);
   }
 
@@ -171,8 +172,11 @@ export class GitFiles {
    * @returns false if it does not, or if the lock is taken already
    */
   writeIf(path: string, content: string | null, mayWrite: () => boolean): boolean {
-    const forget = this.lock(path, content ?? `meshwork removes this file (${randomUUID()})\n`);
-    if (forget === null) return false;
+    const forgetLeftovers = this.lock(
+      path,
+      content ?? `meshwork removes this file (${randomUUID()})\n`,
+    );
+    if (forgetLeftovers === null) return false;
 
     let hasLockBecomeFile = false;
     try {
@@ -186,7 +190,7 @@ export class GitFiles {
       return true;
     } finally {
       if (!hasLockBecomeFile) this.remove(`${path}.lock`);
-      forget();
+      forgetLeftovers();
     }
   }
 
@@ -219,12 +223,12 @@ export class GitFiles {
    */
   async withTemporary<T>(folder: string, use: (path: string) => T | Promise<T>): Promise<T> {
     const path = `${folder}/meshwork-${randomUUID()}`;
-    const forget = noteLeftovers([{ path }, { path: `${path}.lock` }]);
+    const forgetLeftovers = noteLeftovers([{ path }, { path: `${path}.lock` }]);
     try {
       return await use(path);
     } finally {
       this.remove(path);
-      forget();
+      forgetLeftovers();
     }
   }
 }

@@ -53,12 +53,12 @@ export class GitLink {
     this.#packBytesLeft = packBytesMax;
   }
 
-  async ask<V>(request: GitRequest, sent: unknown, answer: z.ZodType<V>): Promise<V> {
+  async ask<V>(request: GitRequest, sent: unknown, answerSchema: z.ZodType<V>): Promise<V> {
     const pieces: Uint8Array[] = [];
     await this.#exchange(request, bodyOf(sent), JSON_BYTES_MAX, (piece) =>
       pieces.push(Buffer.from(piece)),
     );
-    return this.#parse(answer, parseJson(Buffer.concat(pieces).toString('utf8')));
+    return this.#parse(answerSchema, parseJson(Buffer.concat(pieces).toString('utf8')));
   }
 
   /**
@@ -79,21 +79,21 @@ export class GitLink {
   }
 
   /**
-   * Sends a body with the request, and waits until at most `openMax` calls lack their answers.
+   * Sends a body with the request, and waits until at most `unansweredMax` calls are unanswered.
    * @param body bytes, or the descriptor of an open file
    * @returns the answer inside an object, so that awaiting this method does not wait for it
    */
   async #send(
     request: GitRequest,
     body: Buffer | number,
-    openMax: number,
+    unansweredMax: number,
   ): Promise<{ answer: Promise<Answer> }> {
     const size = typeof body === 'number' ? fstatSync(body).size : body.length;
     for (let at = 0; ; at += GIT_PIECE_BYTES) {
       const isLast = size - at <= GIT_PIECE_BYTES;
       const piece = pieceOf(body, at, size);
       const answer = this.#callWithoutWaiting(isLast ? request : { kind: 'put' }, at, piece);
-      await this.#waitForAllBut(isLast ? openMax : UNANSWERED_MAX);
+      await this.#waitForAllBut(isLast ? unansweredMax : UNANSWERED_MAX);
       if (isLast) return { answer };
     }
   }
@@ -112,9 +112,9 @@ export class GitLink {
   }
 
   async #waitForAllBut(count: number): Promise<void> {
-    const openMax = this.isPipelined ? count : 0;
+    const unansweredMax = this.isPipelined ? count : 0;
     try {
-      while (this.#unanswered.length > openMax) await this.#unanswered.shift()?.answer;
+      while (this.#unanswered.length > unansweredMax) await this.#unanswered.shift()?.answer;
     } catch (error) {
       await Promise.allSettled(this.#unanswered.splice(0).map(({ answer }) => answer));
       throw error;
@@ -128,7 +128,8 @@ export class GitLink {
     bytesMax: number,
     take: (piece: Uint8Array) => void,
   ): Promise<void> {
-    const { answer } = await this.#send(request, body, 0);
+    const unansweredMax = 0;
+    const { answer } = await this.#send(request, body, unansweredMax);
     const first = await answer;
     const { bytes } = first;
     if (bytes > bytesMax)

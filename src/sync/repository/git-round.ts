@@ -248,7 +248,7 @@ export class GitRound {
       this.#exchanges.map(({ folder }) => [folder, null]),
     );
     await this.#forEachRunning(async (exchange) => {
-      states.set(exchange.folder, await exchange.fetched());
+      states.set(exchange.folder, await exchange.fetchStateThere());
     });
     return states;
   }

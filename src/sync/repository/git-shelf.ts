@@ -122,15 +122,15 @@ async function planChange(
     );
   }
   const now = await repository.read();
-  const wrongBranch = whyBranchIsWrong(change, now.state);
-  if (wrongBranch !== null) return err(wrongBranch);
+  const branchRefusal = whyBranchIsWrong(change, now.state);
+  if (branchRefusal !== null) return err(branchRefusal);
 
   const isUndo = direction === 'undo';
   const from = isUndo ? afterOf(change) : beforeOf(change);
   const to = isUndo ? beforeOf(change) : afterOf(change);
   await checkObjects(repository, to);
-  const commitStays = isUndo ? await whyCommitStays(repository, change, now.state) : null;
-  if (commitStays !== null) return err(commitStays);
+  const undoRefusal = isUndo ? await whyCommitStays(repository, change, now.state) : null;
+  if (undoRefusal !== null) return err(undoRefusal);
 
   const states = {
     agreed: withDelta(now.state, from),
@@ -180,8 +180,15 @@ async function whyCommitStays(
   now: GitState,
 ): Promise<string | null> {
   const reaches = async (tip: string, commit: string): Promise<boolean> => {
-    const unreached = ['rev-list', '--max-count=1', '--ignore-missing', commit, `^${tip}`, '--'];
-    return (await repository.run(unreached)) === '';
+    const listUnreached = [
+      'rev-list',
+      '--max-count=1',
+      '--ignore-missing',
+      commit,
+      `^${tip}`,
+      '--',
+    ];
+    return (await repository.run(listUnreached)) === '';
   };
 
   for (const [key, before, after] of keys) {

@@ -87,7 +87,8 @@ export class IncomingChanges {
   /** Puts all changes on the shelf instead of applying them here. */
   async hold(sides: Sides): Promise<void> {
     const { agreed, here, there } = statesOf(sides);
-    const before = agreed.size > 0 ? agreed : checkoutOf(here);
+    const hasAgreedState = agreed.size > 0;
+    const before = hasAgreedState ? agreed : checkoutOf(here);
     // Values that are already the same here need not be held. That happens after a round whose last
     // answer was lost.
     const alike = deltaOf(before, there).filter(
@@ -207,7 +208,8 @@ export class IncomingChanges {
 
     const done = changeOf(folder, beforeRound, withAppliedDelta(here.state, delta, moved.state));
     const hasMovedHere = isWorthKeeping(done);
-    if (hasUndo && hasMovedHere) shelve(done, null);
+    const whyHeld = null;
+    if (hasUndo && hasMovedHere) shelve(done, whyHeld);
     return { here: moved, hasMovedHere };
   }
 

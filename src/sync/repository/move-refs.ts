@@ -68,7 +68,7 @@ export async function applyDelta(
   delta: GitDelta,
   who: string,
 ): Promise<Snapshot | null> {
-  const entries = delta.filter(([key]) => isIndex(key));
+  const indexEntries = delta.filter(([key]) => isIndex(key));
   const settings = delta.filter(([key]) => key.startsWith(CONFIG));
   const to = withDelta(from.state, delta);
   const symbolicRefs = delta.filter(([key, value]) => isRef(key) && isSymbolic(value));
@@ -76,7 +76,8 @@ export async function applyDelta(
     throw new GitFailure(`more than ${SINGLE_CHANGES_MAX} settings and symbolic refs have changed`);
 
   return repository.files.withTemporary(repository.gitDirs.own, async (newIndex) => {
-    if (entries.length > 0) await buildIndex(repository, entries, nullIdOf(from), newIndex);
+    if (indexEntries.length > 0)
+      await buildIndex(repository, indexEntries, nullIdOf(from), newIndex);
 
     const move = async (): Promise<Snapshot | null> => {
       const { fingerprint, busy } = repository.scan();
@@ -286,7 +287,8 @@ async function updateDirectRefs(
 function tryWritePackedRefs(repository: Repository, from: Snapshot, refs: GitDelta): boolean {
   const { files, gitDirs, hasReftables, isHere } = repository;
   if (isHere || hasReftables || refs.length <= LOOSE_REFS_MAX) return false;
-  if ([...from.state.keys()].some(isRef)) return false;
+  const hasRefsAlready = [...from.state.keys()].some(isRef);
+  if (hasRefsAlready) return false;
 
   const lines = refs.map(([ref, id]) => `${id} ${ref}\n`);
   return files.create(`${gitDirs.shared}/packed-refs`, lines.join(''));

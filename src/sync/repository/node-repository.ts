@@ -135,8 +135,8 @@ export class NodeRepository {
   async fetch(into: Repository, { agreed, here, there }: GitStates): Promise<string[]> {
     const needs = needsOf(here, there, deltaOf(agreed, there));
     const needed = [...needs.tips, ...needs.blobs];
-    if (needed.length === 0 || needs.known.length === 0)
-      return this.#fetchPack(into, { wanted: needed, known: [] }, needs);
+    const canSpareNothing = needed.length === 0 || needs.known.length === 0;
+    if (canSpareNothing) return this.#fetchPack(into, { wanted: needed, known: [] }, needs);
 
     // The node has the agreed commits, even if the branches here have moved since.
     const present = await into.typesOf([...needed, ...tipsOf(agreed)]);

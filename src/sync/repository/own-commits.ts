@@ -109,8 +109,8 @@ async function basesOf(
   beforeJobs: GitState,
   there: GitState,
 ): Promise<string[]> {
-  const merged = objectsOf('file:MERGE_HEAD', there.get('file:MERGE_HEAD'));
-  const starts = [...objectsOf('HEAD', commitOf(there)), ...merged].slice(0, BASE_COMMITS_MAX);
+  const beingMerged = objectsOf('file:MERGE_HEAD', there.get('file:MERGE_HEAD'));
+  const starts = [...objectsOf('HEAD', commitOf(there)), ...beingMerged].slice(0, BASE_COMMITS_MAX);
   const notBeforeJobs = tipsOf(beforeJobs).map((id) => `^${id}`);
 
   const bases: string[] = [];

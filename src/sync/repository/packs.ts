@@ -140,15 +140,15 @@ function objectFolders(repository: Repository): string[] {
 
 /** Packs all objects that are in no pack yet. Returns false if there are none. */
 export async function packLooseObjects(repository: Repository, file: string): Promise<boolean> {
-  const input = objectFolders(repository).flatMap((objects) =>
+  const looseIds = objectFolders(repository).flatMap((objects) =>
     listNames(objects)
       .filter((name) => /^[0-9a-f]{2}$/.test(name))
       .flatMap((start) => listNames(`${objects}/${start}`).map((name) => start + name))
       .filter((id) => /^[0-9a-f]{40,64}$/.test(id)),
   );
-  if (input.length === 0) return false;
+  if (looseIds.length === 0) return false;
   await withFile(file, 'w', (output) =>
-    repository.run(PACK, { input, output, timeoutMs: PACK_TIMEOUT_MS }),
+    repository.run(PACK, { input: looseIds, output, timeoutMs: PACK_TIMEOUT_MS }),
   );
   return true;
 }
@@ -249,8 +249,9 @@ async function stillShallow(
   commits: readonly string[],
   { shallow: { current: shallowHere, wanted: shallowThere }, known }: Needs,
 ): Promise<string[]> {
+  const mayBeDeepened = known.length === 0;
   const staysShallow = (id: string): boolean =>
-    shallowHere.has(id) && (shallowThere.has(id) || known.length > 0);
+    shallowHere.has(id) && (shallowThere.has(id) || !mayBeDeepened);
   const doubtful = commits.filter((id) => !staysShallow(id));
   const withoutParents = await withMissingParents(repository, doubtful);
   return commits.filter((id) => staysShallow(id) || withoutParents.has(id));

@@ -26,21 +26,23 @@ export async function readThere(context: ExchangeContext): Promise<Finding> {
   const { scanned, node, mode } = context;
   if (needsRepair(scanned)) await repairThere(context);
 
-  const known = agreedSnapshot(context);
+  const lastAgreed = agreedSnapshot(context);
   const isAsAgreed =
-    known !== null && known.fingerprint !== '' && known.fingerprint === fingerprintThere(scanned);
+    lastAgreed !== null &&
+    lastAgreed.fingerprint !== '' &&
+    lastAgreed.fingerprint === fingerprintThere(scanned);
   if (isAsAgreed)
     return {
       kind: 'as agreed',
-      there: { ...known, isLinked: false, refused: [] },
-      agreed: known.state,
+      there: { ...lastAgreed, isLinked: false, refused: [] },
+      agreed: lastAgreed.state,
     };
 
-  const there = await node.read(known, { acceptsAll: mode === 'overwrite' });
-  if (known === null) return { kind: 'new', there, agreed: NO_STATE };
-  if (known.identity !== there.identity || known.format !== there.format)
+  const there = await node.read(lastAgreed, { acceptsAll: mode === 'overwrite' });
+  if (lastAgreed === null) return { kind: 'new', there, agreed: NO_STATE };
+  if (lastAgreed.identity !== there.identity || lastAgreed.format !== there.format)
     return { kind: 'replaced', there, agreed: NO_STATE };
-  return { kind: 'changed', there, agreed: known.state };
+  return { kind: 'changed', there, agreed: lastAgreed.state };
 }
 
 /** The fingerprint that the scan found there, as it is after a repair if one is needed. */

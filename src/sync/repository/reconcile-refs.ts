@@ -25,6 +25,8 @@ const REPLAYED_COMMITS_MAX = 100;
 /** `rev-list` then prints, oldest first, a mark of each commit's side, its id and its parents. */
 const LIST_BOTH_SIDES = ['--reverse', '--topo-order', '--left-right', '--parents'];
 const ON_RIGHT_SIDE = '>';
+const LS_TREE_ENTRY = /(\d+) \w+ (\w+)\t([^\0]+)\0/g;
+const DIFF_TREE_ENTRY = /:(\d+) (\d+) (\w+) (\w+) \w+\0([^\0]+)\0/g;
 
 /**
  * Decides what changes here, and which notices to show. The repository must have the objects of all
@@ -38,14 +40,14 @@ export async function reconcile(
 ): Promise<{ delta: GitDelta; notices: string[] }> {
   const notices: string[] = [];
   const replays: Replays = { repository, notices, newIds: new Map() };
-  const taken = new Set(await repository.branchesOfOthers());
-  if (isOnOtherBranch) taken.add(branchOf(states.here) ?? '');
+  const takenBranches = new Set(await repository.branchesOfOthers());
+  if (isOnOtherBranch) takenBranches.add(branchOf(states.here) ?? '');
 
   const delta = await reconcileGit({
     ...states,
     nodeName,
     isOnOtherBranch,
-    taken,
+    taken: takenBranches,
     replay: (agreed, here, there) => replay(replays, agreed, here, there),
     merge: (agreed, here, there) => mergeEntries(repository, [agreed, here, there]),
     notify: (notice) => notices.push(notice),
@@ -56,7 +58,7 @@ export async function reconcile(
 /** Lists the files of a commit, as the keys and values of an index. */
 export async function entriesOf(repository: Repository, commit: string | null): Promise<GitState> {
   const listed = commit === null ? '' : await repository.run(['ls-tree', '-r', '-z', commit]);
-  const found = listed.matchAll(/(\d+) \w+ (\w+)\t([^\0]+)\0/g);
+  const found = listed.matchAll(LS_TREE_ENTRY);
   return new Map(
     Array.from(found, ([, mode = '', id = '', path = '']) => [INDEX + path, plainEntry(mode, id)]),
   );
@@ -317,7 +319,7 @@ async function differences(
   to: string,
 ): Promise<Map<string, Difference>> {
   const args = ['diff-tree', '-r', '-z', '--no-renames', '--ignore-submodules=none', from, to];
-  const found = (await repository.run(args)).matchAll(/:(\d+) (\d+) (\w+) (\w+) \w+\0([^\0]+)\0/g);
+  const found = (await repository.run(args)).matchAll(DIFF_TREE_ENTRY);
   const entryOf = (mode = '', id = ''): string | null =>
     Number(mode) === 0 ? null : plainEntry(mode, id);
 

@@ -94,7 +94,8 @@ export function noteNewIndexEntries(
   const withheldFiles = added
     .filter((path) => isWithin(foldedPath(childPath(folder, path)), withheldRoots))
     .filter((path) => lstatOrNull(`${workTree}/${path}`) !== null);
-  const secrets = added.filter((path) => classifySecret(path, true) !== 'plain');
+  const isIgnored = true;
+  const secrets = added.filter((path) => classifySecret(path, isIgnored) !== 'plain');
   noteNodeEntries(gitDirs, [...withheldFiles, ...secrets]);
 
   if (withheldFiles.length === 0) return;

@@ -83,9 +83,10 @@ export class Repositories {
 
   /** The repositories in the folders above the root. */
   enclosing(): Repository[] {
+    const isHere = true;
     return foldersAbove(this.root ?? '').flatMap((workTree) => {
       const gitDirs = gitDirsOf(workTree);
-      return gitDirs === null ? [] : [new Repository(workTree, gitDirs, this.#options.env, true)];
+      return gitDirs === null ? [] : [new Repository(workTree, gitDirs, this.#options.env, isHere)];
     });
   }
 

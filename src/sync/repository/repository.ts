@@ -37,7 +37,7 @@ import { SettingsFiles } from './settings-files.ts';
 import { isRefThatTravels, type Scan, StateReader } from './state-reader.ts';
 
 /** The settings that are fixed when a repository is made. */
-const FORMAT: ReadonlySet<string> = new Set([
+const FORMAT_SETTINGS: ReadonlySet<string> = new Set([
   'core.bare',
   'core.repositoryformatversion',
   'extensions.objectformat',
@@ -47,6 +47,7 @@ const SET_BY_GIT =
   /^(?:core\.(?:logallrefupdates|worktree)|extensions\..*|submodule\.active|index\.sparse|lfs\..*)$/;
 const MAKES_PARTIAL = /^(?:extensions\.partialclone|remote\..*\.promisor)$/s;
 const BRANCH_NAME_FILES = ['HEAD', 'rebase-merge/head-name', 'rebase-apply/head-name'];
+const FILTER_IN_KEY = /^(filter\..*)\.[^.]*$/s;
 const FILTER_OFF = ['clean=', 'smudge=', 'process=', 'required=false'];
 /**
  * With these options, `rev-list --objects` names just those of the given objects that the
@@ -156,7 +157,8 @@ export class Repository {
     const state = await this.#readState(scan);
 
     // While git was asked, the state may have changed. Then the snapshot gets no fingerprint.
-    const mayHaveAskedGit = scan.index?.value === null || this.isHere || this.hasReftables;
+    const wasIndexConverted = scan.index?.value === null;
+    const mayHaveAskedGit = wasIndexConverted || this.isHere || this.hasReftables;
     if (mayHaveAskedGit && this.scan().fingerprint !== fingerprint)
       return { fingerprint: '', state, format };
 
@@ -207,8 +209,8 @@ export class Repository {
     if (ids.length === 0) return new Map();
     const all = [...new Set(ids)];
     // In a partial clone, `cat-file` ends at the first object that it may not fetch.
-    const list = ['rev-list', '--objects', ...ONLY_PRESENT, '--stdin'];
-    const input = this.isPartial ? await this.run(list, { input: all }) : all;
+    const listPresent = ['rev-list', '--objects', ...ONLY_PRESENT, '--stdin'];
+    const input = this.isPartial ? await this.run(listPresent, { input: all }) : all;
     const output = await this.run(
       ['cat-file', '--buffer', '--batch-check=%(objectname) %(objecttype)'],
       { input },
@@ -272,7 +274,8 @@ export class Repository {
       ? await this.#listSettings(scan, state.get('HEAD') ?? '')
       : scan.settings.value;
     for (const [key, values] of allowedValues(settings))
-      if (!FORMAT.has(key) && !isDiskSetting(key)) state.set(CONFIG + key, values.join('\0'));
+      if (!FORMAT_SETTINGS.has(key) && !isDiskSetting(key))
+        state.set(CONFIG + key, values.join('\0'));
 
     if (this.isHere) {
       const globalIgnoreFile = this.settingsFiles.excludesFiles(settings).at(-1) ?? '';
@@ -304,9 +307,7 @@ export class Repository {
     const settings = this.isHere
       ? [...this.settingsFiles.all().value, ...(this.#listedSettings?.value ?? [])]
       : [];
-    const filters = new Set(
-      settings.flatMap(({ key }) => /^(filter\..*)\.[^.]*$/s.exec(key)?.[1] ?? []),
-    );
+    const filters = new Set(settings.flatMap(({ key }) => FILTER_IN_KEY.exec(key)?.[1] ?? []));
     const filtersOff = [...filters].flatMap((name) => {
       if (name.includes('=')) throw new GitFailure(`${shownPath(name)} can't be switched off`);
       return FILTER_OFF.map((value) => `${name}.${value}`);

@@ -83,7 +83,7 @@ export class SettingsFiles {
 
   /** Reads the repository's own files, without those that they include. */
   own(): ParsedSettings {
-    return this.#read(this.#ownFiles(), false);
+    return this.#read(this.#ownFiles(), { followsIncludes: false });
   }
 
   ownValue(wanted: string): string | undefined {
@@ -93,7 +93,7 @@ export class SettingsFiles {
   /** Reads the system's, the user's and the repository's files, and all that they include. */
   all(): ParsedSettings {
     const ofUser = [`${this.#userFolder}/config`, `${this.#home}/.gitconfig`];
-    return this.#read([...SYSTEM_FILES, ...ofUser, ...this.#ownFiles()], true);
+    return this.#read([...SYSTEM_FILES, ...ofUser, ...this.#ownFiles()], { followsIncludes: true });
   }
 
   /** Reads one file, without those that it includes; null if it is missing. */
@@ -129,7 +129,7 @@ export class SettingsFiles {
     const commands = valuesOf(NAMES_PROGRAM).filter((value) => !BOOLEAN.test(value));
     const programs = commands.flatMap(possiblePathsIn).map(fromTop);
 
-    return [own, shared, ...files, ...hooks, ...programs].flatMap((path) => withTargets(path, 0));
+    return [own, shared, ...files, ...hooks, ...programs].flatMap((path) => withTargets(path));
   }
 
   /** A folder stands for all its hooks. Links are listed, too, since they may lead out of it. */
@@ -145,8 +145,11 @@ export class SettingsFiles {
     return [`${this.#gitDirs.shared}/config`, `${this.#gitDirs.own}/config.worktree`];
   }
 
-  #read(first: readonly string[], followsIncludes: boolean): ParsedSettings {
-    const files = new Set(first);
+  #read(
+    topFiles: readonly string[],
+    { followsIncludes }: { readonly followsIncludes: boolean },
+  ): ParsedSettings {
+    const files = new Set(topFiles);
     const settings: GitSetting[] = [];
     let digests = '';
     // The loop also visits the included files, which it adds as it goes.
@@ -178,13 +181,13 @@ function possiblePathsIn(command: string): string[] {
  * Lists the path as given and with its folder resolved, and likewise each link target. The last may
  * be missing.
  */
-function withTargets(path: string, depth: number): string[] {
+function withTargets(path: string, linksFollowed = 0): string[] {
   const real = `${realFolder(folderOf(path))}/${nameOf(path)}`;
   const target = ifThere(() => readlinkSync(bufferOf(real), 'latin1'), UNREADABLE);
-  if (target === null || depth >= LINKS_IN_A_ROW_MAX) return [path, real];
+  if (target === null || linksFollowed >= LINKS_IN_A_ROW_MAX) return [path, real];
 
   const next = posix.resolve(folderOf(real), target);
-  return [path, real, ...withTargets(next, depth + 1)];
+  return [path, real, ...withTargets(next, linksFollowed + 1)];
 }
 
 /** Resolves the links of as much of a folder's path as exists. */

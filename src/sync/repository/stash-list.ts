@@ -42,7 +42,7 @@ export async function changeStashes(
   throw new GitFailure(`its list of stashes is locked (${STASH_REF}.lock), or keeps changing`);
 }
 
-/** The lines that the list gets if it is `now` by now. */
+/** The lines of the list after the change, where `now` is the list as it is at this moment. */
 const joined = ({ read, wanted }: StashChange, now: string | null): string[] =>
   linesOf(mergedStashes(read, wanted, now));
 
@@ -125,13 +125,13 @@ async function tryInReftables(
   for (const line of toPush) await push(repository, line);
   if (toDrop.length === 0) return true;
 
-  const longer = linesOf(await readList());
-  const haveOthersDropped = toDrop.some((at) => longer[at] !== old[at]);
+  const afterPushes = linesOf(await readList());
+  const haveOthersDropped = toDrop.some((at) => afterPushes[at] !== old[at]);
   if (haveOthersDropped) return false;
 
   // Git counts from the newest, so dropping the oldest first leaves the numbers of the others as
   // they are.
-  const names = toDrop.map((at) => `${STASH_REF}@{${longer.length - 1 - at}}`);
+  const names = toDrop.map((at) => `${STASH_REF}@{${afterPushes.length - 1 - at}}`);
   await repository.run(['reflog', 'delete', '--updateref', '--rewrite', ...names]);
   return true;
 }
@@ -155,13 +155,13 @@ function stepsBetween(
 }
 
 async function push(repository: Repository, line: string): Promise<void> {
-  const [, id = '', name = '', email = '', date = '', why = ''] =
+  const [, id = '', name = '', email = '', date = '', ownMessage = ''] =
     /^(\S+) ([^<]*)<([^>]*)> (\d+ \S+)\t?(.*)$/s.exec(line) ?? [];
   const env = {
     GIT_COMMITTER_NAME: name.trim() || '?',
     GIT_COMMITTER_EMAIL: email,
     GIT_COMMITTER_DATE: `@${date}`,
   };
-  const message = isUtf8(why) && why !== '' ? why : 'WIP';
+  const message = isUtf8(ownMessage) && ownMessage !== '' ? ownMessage : 'WIP';
   await repository.run(['update-ref', '--create-reflog', '-m', message, STASH_REF, id], { env });
 }

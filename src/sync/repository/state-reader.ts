@@ -100,8 +100,8 @@ export class StateReader {
 
     // Loose refs are read first, since `git pack-refs` writes the packed ones before it deletes
     // them.
-    const folders = this.#refsBelow('refs');
-    const looseRefs = folders.map(({ value }) => value);
+    const refFolders = this.#refsBelow('refs');
+    const looseRefs = refFolders.map(({ value }) => value);
     const packed = this.text(`${shared}/packed-refs`, GIT_INDEX_BYTES_MAX);
 
     const index = this.#indexes.of(`${own}/index`, () => this.#index(format));
@@ -113,7 +113,7 @@ export class StateReader {
       ? [own, shared].map((folder) => this.text(`${folder}/${TABLES_LIST}`))
       : [];
 
-    const others = [settings, stash, packed, index, ...tables, ...folders, ...excludes];
+    const others = [settings, stash, packed, index, ...tables, ...refFolders, ...excludes];
     const commit = this.#isHere ? null : commitOfHead(head, packed?.value ?? '', looseRefs);
     const isDamaged = commit !== null && this.#isMissing(commit);
     return {
@@ -220,10 +220,10 @@ export class StateReader {
   }
 
   #mayBeInPack(packFolder: string, id: string): boolean {
-    const mayList = (index: string): boolean => {
-      const hasPack = lstatOrNull(index.replace(/idx$/, 'pack')) !== null;
+    const mayList = (packIndex: string): boolean => {
+      const hasPack = lstatOrNull(packIndex.replace(/idx$/, 'pack')) !== null;
       if (!hasPack) return false;
-      const content = this.#files.read(index, SEARCHED_BYTES_MAX);
+      const content = this.#files.read(packIndex, SEARCHED_BYTES_MAX);
       return content === null || content.includes(id, 'hex');
     };
     const indexes = listNames(packFolder).filter((name) => name.endsWith('.idx'));

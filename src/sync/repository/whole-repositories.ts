@@ -83,8 +83,9 @@ export function followDeletionThere(
     folder !== '' &&
     gitDirs.own === gitDirs.shared &&
     lstatOrNull(`${workTree}/.git`)?.isFile() === true;
+  const hasOnlyDotGit = (): boolean => listNames(workTree).length === 1;
 
-  if (isSubmodule && destination !== 'shelf' && listNames(workTree).length === 1) {
+  if (isSubmodule && destination !== 'shelf' && hasOnlyDotGit()) {
     files.remove(`${workTree}/.git`);
     notify(
       `the submodule ${shownPath(folder)} was removed on ${nodeName}. Its commits stay here, and "git submodule update --init" checks it out again`,

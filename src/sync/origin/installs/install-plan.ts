@@ -27,6 +27,7 @@ const SHORT_HASH_CHARS = 16;
 const MARKED_FOLDERS_MAX = 256;
 const STEPS_NAMED_MAX = 3;
 const STEP_CHARS_MAX = 200;
+const WORD_SEPARATORS = /[\s/'"<>=;|&()]+/;
 const PYTHON_PROGRAM = /^(?:python|pip)[\d.]*$/;
 /**
  * For each kind of dependency folder, its programs that have commands of class `light`, such as
@@ -80,12 +81,12 @@ export function needsDependencyInstall(
   if (jobClass !== 'light') return true;
 
   const text = command.kind === 'line' ? command.line : command.argv.join(' ');
-  const names = new Set(bytesOfText(text).split(/[\s/'"<>=;|&()]+/));
+  const words = new Set(bytesOfText(text).split(WORD_SEPARATORS));
   const isUsed = (made: string): boolean =>
-    names.has(made) || invocations.some(({ name }) => LIGHT_PROGRAMS.get(made)?.test(name));
-  const isNamed = ({ makes, tool }: PrepareStep): boolean =>
+    words.has(made) || invocations.some(({ name }) => LIGHT_PROGRAMS.get(made)?.test(name));
+  const isNeeded = ({ makes, tool }: PrepareStep): boolean =>
     makes.map(nameOf).some(isUsed) || invocations.some(({ name }) => name === tool);
-  return invocations.some(({ hasOwnSearchPath }) => hasOwnSearchPath) || steps.some(isNamed);
+  return invocations.some(({ hasOwnSearchPath }) => hasOwnSearchPath) || steps.some(isNeeded);
 }
 
 /** A hash of a node and its install commands. If the commands change, they are announced again. */
@@ -124,12 +125,12 @@ export function unpreparedNotice(nodeName: string, steps: readonly PrepareStep[]
  * of them for the jobs that run there.
  */
 export function keptInstallNotices(
-  { nodeName, prepared, installed = [] }: TreeTerms,
+  { nodeName, prepared, installed: namesThatTravel = [] }: TreeTerms,
   others: readonly { readonly terms: TreeTerms }[],
 ): string[] {
   const keptForOthers = new Set(others.flatMap(({ terms }) => terms.prepared));
   const unsent = [...keptForOthers].filter(
-    (folder) => installed.includes(nameOf(folder)) && !prepared.includes(folder),
+    (folder) => namesThatTravel.includes(nameOf(folder)) && !prepared.includes(folder),
   );
   if (unsent.length === 0) return [];
 

@@ -76,9 +76,9 @@ export class Installs {
 
     const installs = await this.#read(project, planned, env);
     const hasOwnCommand = settings.prepare.run !== null;
-    const steps = installs.map(({ step, run }) => ({
+    const steps = installs.map(({ step, run: adaptedRun }) => ({
       ...step,
-      run: hasOwnCommand ? step.run : run,
+      run: hasOwnCommand ? step.run : adaptedRun,
     }));
 
     const noteAnswer = (difference: string | null): void => {

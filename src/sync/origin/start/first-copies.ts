@@ -164,7 +164,8 @@ export class FirstCopies {
     const giveUp = (): Result<TreeGrant, string> => err('it has not answered');
     const grant = this.#grants.wait(key.job, node, { waitMs: SYNC_SILENCE_MS, signal, giveUp });
 
-    link.send(treeMessageOf(leased, scanned, (_job, path) => path));
+    const pathAsItIs = (_job: JobId, path: string): string => path;
+    link.send(treeMessageOf(leased, scanned, pathAsItIs));
     return grant;
   }
 

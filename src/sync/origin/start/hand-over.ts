@@ -57,11 +57,12 @@ export function noticesOfRound(
   outcome: RoundOutcome,
   otherJobs: readonly TreeJob[],
 ): string[] {
+  const isAloneInTree = otherJobs.length === 0;
   return [
     ...olderFilesNotices(terms, outcome),
     ...outcome.startNotices,
     ...keptInstallNotices(terms, otherJobs),
-    ...(otherJobs.length === 0 ? outcome.notices : []),
+    ...(isAloneInTree ? outcome.notices : []),
   ];
 }
 

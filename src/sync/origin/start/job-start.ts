@@ -192,14 +192,14 @@ export class JobStart {
   async #fetchFromOtherTrees(scanned: JobProject): Promise<JobProject | null> {
     const { key, spec, node } = this.job;
     const isShared = !needsPrivateTree(spec, scanned);
-    const own = { projectKey: scanned.project.key, node, isShared };
-    const notices = await syncOtherTrees(this.#options, own, scanned.item);
+    const ownTree = { projectKey: scanned.project.key, node, isShared };
+    const notices = await syncOtherTrees(this.#options, ownTree, scanned.item);
     if (notices === null) return scanned;
 
     this.#noticesOfOtherTrees = notices;
-    const now = (await this.#options.projects.rescanIfOld(key.job, spec)) ?? ok(scanned);
-    if (!now.ok) this.#fail(now.error);
-    return now.ok && !this.#abort.signal.aborted ? now.value : null;
+    const rescanned = (await this.#options.projects.rescanIfOld(key.job, spec)) ?? ok(scanned);
+    if (!rescanned.ok) this.#fail(rescanned.error);
+    return rescanned.ok && !this.#abort.signal.aborted ? rescanned.value : null;
   }
 
   /** Waits a while for the grant. If it is as guessed, the round under way fills the job's tree. */
@@ -242,8 +242,8 @@ export class JobStart {
     this.#adoptPlan(scanned, plan.value);
     const terms = termsForOldExecutor(this.job, plan.value.terms);
 
-    const own = { projectKey: scanned.project.key, node: terms.node, isShared: true };
-    this.#noticesOfOtherTrees = (await syncOtherTrees(this.#options, own, scanned.item)) ?? [];
+    const ownTree = { projectKey: scanned.project.key, node: terms.node, isShared: true };
+    this.#noticesOfOtherTrees = (await syncOtherTrees(this.#options, ownTree, scanned.item)) ?? [];
     if (signal.aborted) return;
 
     await old.send({
@@ -411,18 +411,18 @@ export class JobStart {
   #finish(ready: Pick<TreeMessageOf<'ws.ready'>, 'cwd' | 'notices' | 'package_notices'>): void {
     if (this.#stage.name !== 'awaiting ready') return;
     const { scanned } = this.#stage;
-    const { cwd, notices, package_notices: onPackages } = ready;
+    const { cwd, notices, package_notices: packageNotices } = ready;
     const { key, node, grantedAtMs } = this.job;
     const { log, notify, post, registry } = this.#options;
 
     this.#shared.starts.delete(key.job);
     log.info('project sent', { job: key.job, node, ms: Math.round(nowMs() - grantedAtMs) });
-    const own = [
+    const ownNotices = [
       ...takeNoticesOfProject(this.#shared.recurringNotices, this.job, scanned),
       ...this.#noticesOfOtherTrees,
       ...this.#notices,
     ];
-    notify(key.job, [...own, ...notices], this.#sent, onPackages);
+    notify(key.job, [...ownNotices, ...notices], this.#sent, packageNotices);
     this.#comparison?.noteAccepted();
     post({ kind: 'synced', ...key, cwd });
 

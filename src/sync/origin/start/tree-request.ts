@@ -133,7 +133,8 @@ export function treeTermsOf(
 ): TreeTerms {
   const { node, nodeName, spec, link } = job;
   const withholdsIgnored = isOtherPlatform && scan.ship.ignored.length > 0;
-  const unsentDependencies = sending.names.length === 0 ? [] : sending.staying;
+  const sendsDependencies = sending.names.length > 0;
+  const unsentDependencies = sendsDependencies ? sending.staying : [];
   return {
     node,
     tree: grant.tree,
