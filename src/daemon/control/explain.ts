@@ -100,13 +100,13 @@ export class ExplainService {
     const isFinal = (placement: Placement): boolean =>
       placement.kind === 'candidates' || !this.#origin.mayChangeWithLinks(placement, nowMs());
 
-    const first = decide(new Map(submission.leftOut));
-    if (!isFinal(first)) return null;
+    const beforeAsking = decide(new Map(submission.leftOut));
+    if (!isFinal(beforeAsking)) return null;
 
-    const refusals = await this.#askNodes(submission, first);
-    if (refusals.size === 0) return first;
-    const last = decide(refusals);
-    return isFinal(last) ? last : null;
+    const refusals = await this.#askNodes(submission, beforeAsking);
+    if (refusals.size === 0) return beforeAsking;
+    const afterAsking = decide(refusals);
+    return isFinal(afterAsking) ? afterAsking : null;
   }
 
   /** @returns the reasons against each node: those of the submission, and those that it answers */
@@ -207,12 +207,12 @@ function reportOf(
   const found = placement.kind === 'candidates' ? placement : null;
   const ordered = found?.ordered ?? [];
   const [chosen] = ordered;
-  const able = ordered.map(({ id }) => id);
-  const keeper = chosen?.isKeptHere === true ? whatKeepsHere(submission.placement) : null;
+  const candidateIds = ordered.map(({ id }) => id);
+  const whyKept = chosen?.isKeptHere === true ? whatKeepsHere(submission.placement) : null;
   return {
     notices: [
       ...(submission.notices ?? []),
-      ...clusterNotices(nodes.filter(({ id }) => able.includes(id))),
+      ...clusterNotices(nodes.filter(({ id }) => candidateIds.includes(id))),
     ],
     class: jobClass,
     class_reason: classReason,
@@ -221,7 +221,7 @@ function reportOf(
     would_run_on: chosen?.name ?? null,
     would_run_on_id: chosen?.id ?? null,
     route: found?.route ?? '',
-    ...(keeper === null ? {} : { kept_here_by: reasonOf(keeper.code, keeper.text).text }),
+    ...(whyKept === null ? {} : { kept_here_by: reasonOf(whyKept.code, whyKept.text).text }),
     candidates: ordered.map((one) => candidateOf(one, one === chosen, nodes)),
     expected: found && expectedOf(found.expected),
     rejected: placement.rejected.map(({ id, name, reasons }) => ({

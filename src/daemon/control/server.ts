@@ -142,7 +142,7 @@ export async function serveControl(
 async function listenPrivately(server: Server, socketPath: string): Promise<void> {
   // This process holds the daemon's lock, so a socket file that exists belongs to a dead daemon.
   rmSync(socketPath, { force: true });
-  const umask = process.umask(0o177);
+  const earlierUmask = process.umask(0o177);
   try {
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);
@@ -156,7 +156,7 @@ async function listenPrivately(server: Server, socketPath: string): Promise<void
       error,
     );
   } finally {
-    process.umask(umask);
+    process.umask(earlierUmask);
   }
 }
 
@@ -178,7 +178,7 @@ class ControlSession {
   readonly #disconnected = new AbortController();
   readonly #helloTimer: NodeJS.Timeout;
   #requestsOpen = 0;
-  #lastRequest = 0;
+  #lastRequestId = 0;
   #hasSaidBye = false;
   #hello: ApiHello | null = null;
   /**
@@ -218,7 +218,7 @@ class ControlSession {
   /** Says goodbye, and closes the connection after GOODBYE_MS_MAX at the latest. */
   end(reason: string, comesBack = false): void {
     this.#hasSaidBye = true;
-    this.#send({ t: 'bye', comes_back: comesBack, last_request: this.#lastRequest });
+    this.#send({ t: 'bye', comes_back: comesBack, last_request: this.#lastRequestId });
     this.#channel.end();
     // A client that never closes its side must not keep the daemon from ending.
     setTimeout(() => this.#channel.close(reason), GOODBYE_MS_MAX).unref();
@@ -253,7 +253,7 @@ class ControlSession {
     // `bye` has told the client that later requests have no effect, so it may repeat them at the
     // next daemon.
     if (this.#hasSaidBye) return;
-    this.#lastRequest = Math.max(this.#lastRequest, message.id);
+    this.#lastRequestId = Math.max(this.#lastRequestId, message.id);
 
     const refusal = this.#refusal(message);
     if (refusal !== null) return this.#answerError(message.id, refusal);

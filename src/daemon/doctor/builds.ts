@@ -42,6 +42,7 @@ async function findingOf(
   const compare = async (compiler: Compiler): Promise<Comparison> => {
     const asked = compareCompiler(api, node, { submitter: 'doctor' }, compiler);
     await waitUpTo(asked, ANSWER_MS_MAX);
+    // Of two settled values the first wins, so this is the answer if it has come by now.
     return Promise.race<Comparison>([asked, { kind: 'unfit', text: 'has not answered in time' }]);
   };
   const answers = await Promise.all(compilers.map(compare));

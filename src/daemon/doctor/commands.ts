@@ -31,9 +31,9 @@ const GIT_MS_MAX = 10_000;
  */
 const USERNS_SETTINGS: readonly (readonly [
   key: string,
-  value: string,
-  allowed: string,
-  by: string,
+  forbiddingValue: string,
+  allowingValue: string,
+  forbiddenBy: string,
 ])[] = [
   ['kernel.apparmor_restrict_unprivileged_userns', '1', '0', 'AppArmor'],
   ['kernel.unprivileged_userns_clone', '0', '1', 'The kernel'],
@@ -79,10 +79,10 @@ export async function noViewsFinding(
       found,
       MISSING_PROGRAMS.test(problem) ? await installCommand('util-linux', '') : null,
     );
-  const [key, , allowed, by] = forbidding;
-  const why = `${by} forbids user namespaces to ordinary accounts. The remedy allows them to all accounts, also after a reboot`;
-  const lasting = `echo ${key}=${allowed} | sudo tee -a ${SETTINGS_FILE} && sudo sysctl -p ${SETTINGS_FILE}`;
-  return fault(name, `${found}. ${why}`, `${lasting} && ${cliCommand('restart')}`);
+  const [key, , allowingValue, forbiddenBy] = forbidding;
+  const why = `${forbiddenBy} forbids user namespaces to ordinary accounts. The remedy allows them to all accounts, also after a reboot`;
+  const allowForGood = `echo ${key}=${allowingValue} | sudo tee -a ${SETTINGS_FILE} && sudo sysctl -p ${SETTINGS_FILE}`;
+  return fault(name, `${found}. ${why}`, `${allowForGood} && ${cliCommand('restart')}`);
 }
 
 async function whyNoOwnPaths(home: Home): Promise<string | null> {
@@ -153,13 +153,13 @@ const INSTALLERS = ['apt-get install', 'dnf install', 'pacman -S', 'zypper insta
  * The command that installs a package on this machine; null if none is known. On a Mac, only git is
  * ever asked for.
  */
-async function installCommand(name: string, path: string): Promise<string | null> {
+async function installCommand(name: string, searchPath: string): Promise<string | null> {
   for (const command of [
     'xcode-select --install',
     ...INSTALLERS.map((words) => `sudo ${words} ${name}`),
   ]) {
     const [program = ''] = command.replace('sudo ', '').split(' ');
-    if ((await findExecutable(program, `${path}:/usr/sbin:/usr/bin:/sbin:/bin`)) !== null)
+    if ((await findExecutable(program, `${searchPath}:/usr/sbin:/usr/bin:/sbin:/bin`)) !== null)
       return command;
   }
   return null;
@@ -178,7 +178,7 @@ async function gitFinding(env: LoginEnvironment['env']): Promise<Finding> {
   return fault('git', found, await installCommand('git', path));
 }
 
-const NAME = 'cluster';
+const CLUSTER = 'cluster';
 const PROBE_WAIT_S = 10;
 /** What srun prints if Slurm accepted a job, but no machine became free in time. */
 const BUSY = /nodes are busy/;
@@ -195,25 +195,26 @@ export async function clusterFinding(home: Home, exec: Config['exec']): Promise<
   if (launcher !== 'slurm') {
     const found = await lookUpCommand(launcher[0] ?? '', env['PATH'], '/');
     return found.kind === 'found'
-      ? pass(NAME, `${found.file} starts commands`)
-      : fault(NAME, found.message);
+      ? pass(CLUSTER, `${found.file} starts commands`)
+      : fault(CLUSTER, found.message);
   }
   return slurmFinding(new SlurmClient(env, options), home.path);
 }
 
 export async function slurmFinding(slurm: SlurmClient, home: string): Promise<Finding> {
   const machines = await slurm.machines();
-  if (!machines.ok) return fault(NAME, machines.error);
-  const seen = await slurm.probe(await realpath(home), PROBE_WAIT_S);
-  if (!seen.ok && BUSY.test(seen.error)) {
+  if (!machines.ok) return fault(CLUSTER, machines.error);
+  const survey = await slurm.probe(await realpath(home), PROBE_WAIT_S);
+  if (!survey.ok && BUSY.test(survey.error)) {
     const found = `Slurm takes jobs, but had no free machine within ${PROBE_WAIT_S} s, so the shared disk was not checked`;
-    return advice(NAME, found, 'run this check again when the cluster has room');
+    return advice(CLUSTER, found, 'run this check again when the cluster has room');
   }
-  if (!seen.ok) return fault(NAME, `a tiny job did not run: ${seen.error}`);
-  if (!seen.value.isSeen) return fault(NAME, notSharedText(home), commandIn(notSharedText(home)));
+  if (!survey.ok) return fault(CLUSTER, `a tiny job did not run: ${survey.error}`);
+  if (!survey.value.seesFolder)
+    return fault(CLUSTER, notSharedText(home), commandIn(notSharedText(home)));
   const cpus = machines.value.reduce((sum, machine) => sum + machine.cpus, 0);
-  const { whyNoViews } = seen.value;
+  const { whyNoViews } = survey.value;
   const paths =
     whyNoViews === null ? 'projects at their own paths' : `projects at other paths (${whyNoViews})`;
-  return pass(NAME, `Slurm offers ${cpus} CPUs, and a job there sees ${home}, and ${paths}`);
+  return pass(CLUSTER, `Slurm offers ${cpus} CPUs, and a job there sees ${home}, and ${paths}`);
 }

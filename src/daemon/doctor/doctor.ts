@@ -37,12 +37,12 @@ import { reportAfterDials } from '../../client/link-reports.ts';
 
 /**
  * Runs `meshwork doctor`: checks this machine, its agents and each peer, and changes nothing.
- * @param agents checks what `meshwork setup` set up
+ * @param checkAgents checks what `meshwork setup` set up
  * @param trial if given, a tiny project is run on each node until this signal aborts
  */
 export async function examine(
   home: Home,
-  agents: () => Promise<readonly Finding[]>,
+  checkAgents: () => Promise<readonly Finding[]>,
   trial: AbortSignal | null,
 ): Promise<readonly Check[]> {
   const daemon = await checkDaemon(home).catch((error: unknown): DaemonReport => ({
@@ -55,7 +55,7 @@ export async function examine(
     const config = settings.config ?? configSchema.parse({});
     const node = daemon.report?.name ?? nameWithoutDaemon(home, config);
 
-    const ofMachine = await machineFindings(home, config, daemon, agents);
+    const ofMachine = await machineFindings(home, config, daemon, checkAgents);
     const own = [nodeVersionFinding(), daemon.finding, ...settings.findings, ...ofMachine];
     const ofMesh = await meshChecks(daemon, node);
     const tried = trial === null ? [] : await tryNodes(daemon, node, config, trial);
@@ -76,7 +76,7 @@ async function machineFindings(
   home: Home,
   config: Config,
   { api, report }: DaemonReport,
-  agents: () => Promise<readonly Finding[]>,
+  checkAgents: () => Promise<readonly Finding[]>,
 ): Promise<Finding[]> {
   const steps: readonly [name: string, run: () => Findings][] = [
     ['disk', () => diskFindings(home)],
@@ -95,7 +95,7 @@ async function machineFindings(
     ['audit log', () => auditFinding(home, report)],
     ['admins', () => report && adminFinding(report)],
     ['Claude Code', () => claudeFinding(process.env['HOME'] ?? '', process.env['PATH'] ?? '')],
-    ['agents', agents],
+    ['agents', checkAgents],
   ];
   const found = await Promise.all(steps.map(([name, run]) => findingsOrFault(name, run)));
   return found.flat();
@@ -210,14 +210,14 @@ async function checkDaemon(home: Home): Promise<DaemonReport> {
 
   try {
     const report = await reportAfterDials(api);
-    return { finding: buildFinding(api, report), api, report };
+    return { finding: sameBuildFinding(api, report), api, report };
   } catch (error) {
     return { finding: noReportFinding(api, error), api, report: null };
   }
 }
 
 /** Whether the daemon runs the same build as this program. */
-function buildFinding({ daemon: { pid, version } }: ApiClient, report: DoctorReport): Finding {
+function sameBuildFinding({ daemon: { pid, version } }: ApiClient, report: DoctorReport): Finding {
   if (version === VERSION && report.program === programHash())
     return pass(DAEMON, `runs, version ${version}, pid ${pid}`);
 

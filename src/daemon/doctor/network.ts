@@ -29,9 +29,11 @@ export async function portFinding({
     const found = `nobody answers at ${target}:${port}, where the daemon listens: a firewall of this machine may be in the way`;
     return fault('port', found, cliCommand('restart'));
   }
-  const names = peers.flatMap(({ elsewhere, name }) => (elsewhere ? [name] : [])).join(', ');
-  if (LOOPBACK.test(host) && names !== '') {
-    const found = `the daemon listens at ${at}, which only this machine reaches: ${names} cannot link to it`;
+  const namesElsewhere = peers
+    .flatMap(({ elsewhere, name }) => (elsewhere ? [name] : []))
+    .join(', ');
+  if (LOOPBACK.test(host) && namesElsewhere !== '') {
+    const found = `the daemon listens at ${at}, which only this machine reaches: ${namesElsewhere} cannot link to it`;
     return fault(
       'port',
       found,
@@ -72,8 +74,8 @@ function networkFaultFinding({ network }: DoctorReport): Finding | null {
   if (kind === 'denied') return fault(MULTICAST, 'mDNS does not work without the local network');
 
   const { text, remedy } = explainNetworkFault(kind, network);
-  const isMended = kind === 'only IPv6' && remedy === null;
-  return isMended ? pass(MULTICAST, text) : fault(MULTICAST, text, remedy);
+  const needsNoRemedy = kind === 'only IPv6' && remedy === null;
+  return needsNoRemedy ? pass(MULTICAST, text) : fault(MULTICAST, text, remedy);
 }
 
 function failedMdnsFinding({ mdns, peers }: DoctorReport): Finding {

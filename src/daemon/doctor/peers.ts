@@ -67,11 +67,11 @@ function linkFinding(peer: PeerFindings, network: OwnNetwork | undefined): Findi
 function absenceText({ state, stopped, restarting, dials, dialling }: PeerFindings): string {
   if (restarting === true) return 'it is restarting its daemon';
 
-  const heard =
+  const silence =
     state === null ? 'nothing was heard of it since the daemon started' : 'it is unreachable';
   const answers = dials.slice(-ANSWERS_SHOWN_MAX).map(({ message }) => message);
-  const untried = `no address of it ${dialling === true ? 'has answered yet' : 'is known'}`;
-  return `${stopped === true ? 'it is stopped' : heard}: ${answers.join('; ') || untried}`;
+  const whyNoAnswers = `no address of it ${dialling === true ? 'has answered yet' : 'is known'}`;
+  return `${stopped === true ? 'it is stopped' : silence}: ${answers.join('; ') || whyNoAnswers}`;
 }
 
 /** A Mac that is denied the local network still accepts links, but can't make any. */

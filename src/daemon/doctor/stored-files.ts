@@ -39,9 +39,9 @@ export async function settingsFindings(
     const problems = [...warnings.map((warning) => fault('settings', warning)), ...ofProject];
     return { config, findings: problems.length > 0 ? problems : [pass('settings', 'are valid')] };
   } catch (error) {
-    const unread = fileFault(error, home.config)?.message ?? null;
-    const found = `${unread ?? messageOf(error)}. A daemon that runs keeps its settings, and none can start with these`;
-    const remedy = unread === null ? null : commandIn(unread);
+    const whyUnreadable = fileFault(error, home.config)?.message ?? null;
+    const found = `${whyUnreadable ?? messageOf(error)}. A daemon that runs keeps its settings, and none can start with these`;
+    const remedy = whyUnreadable === null ? null : commandIn(whyUnreadable);
     return { config: null, findings: [fault('settings', found, remedy), ...ofProject] };
   }
 }
@@ -126,8 +126,8 @@ const PROCESSES_MIN = 512;
  */
 export function diskFindings({ path, trees }: Home): Finding[] {
   const places = [path, trees].map(nearestExisting);
-  const isOther = statSync(places[0] ?? '/').dev !== statSync(places[1] ?? '/').dev;
-  return places.slice(0, isOther ? 2 : 1).map(diskFinding);
+  const areOnTwoDisks = statSync(places[0] ?? '/').dev !== statSync(places[1] ?? '/').dev;
+  return places.slice(0, areOnTwoDisks ? 2 : 1).map(diskFinding);
 }
 
 function nearestExisting(path: string): string {

@@ -67,10 +67,10 @@ const FILES: Step = {
     'mkdir made && cat sent.bin > made/copy.bin && echo there >> changed.txt && rm deleted.txt',
   hasWorked: ({ result, root }) => {
     const read = (name: string): Buffer | null => ifThere(() => readFileSync(join(root, name)));
-    const areHome =
+    const cameBack =
       read('made/copy.bin')?.equals(BYTES) === true &&
       String(read('changed.txt')) === 'here\nthere\n';
-    return result.success === true && areHome && !existsSync(join(root, 'deleted.txt'));
+    return result.success === true && cameBack && !existsSync(join(root, 'deleted.txt'));
   },
   worked: 'a command found its project, and what it made, changed and deleted is here',
   failed: 'files did not go there and back',
@@ -127,7 +127,7 @@ const STEP_MS_MAX = 45_000;
  * How often to check whether a job that has not started waits for a busy node, which could take
  * hours.
  */
-const QUEUE_MS = 3000;
+const BUSY_CHECK_MS = 3000;
 const CANCEL_MS_MAX = 10_000;
 const OUTPUT_CHARS_SHOWN = 160;
 
@@ -168,8 +168,9 @@ async function tryNode(
   execUser: string,
 ): Promise<Finding[]> {
   if (!reachable) return [fault(TRIAL, 'nothing was tried, since it has no link')];
+  const isFirstRelease = protocol === 1;
   try {
-    return await (protocol === 1 ? tryAll(trial) : tryInProject(trial, execUser));
+    return await (isFirstRelease ? tryAll(trial) : tryInProject(trial, execUser));
   } catch (error) {
     return [fault(TRIAL, `could not be made: ${messageOf(error)}`, commandIn(messageOf(error)))];
   }
@@ -180,13 +181,13 @@ async function tryInProject(trial: Trial, execUser: string): Promise<Finding[]> 
   const { api, node } = trial;
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-try-')));
   const remove = (): void => rmSync(root, { recursive: true, force: true });
-  // A second Ctrl-C ends this process at once. Nodes remove a `passing_project` then, or once it
-  // `is_over`.
+  // A second Ctrl-C ends this process at once. The node removes its tree of a `passing_project`
+  // when this client is gone, or has said that the project `is_over`.
   process.once('exit', remove);
   try {
     writeProject(root);
-    const { own, uid, gid } = await resolveExecUser(execUser, process.env);
-    if (!own)
+    const { own: isOwnAccount, uid, gid } = await resolveExecUser(execUser, process.env);
+    if (!isOwnAccount)
       for (const path of [root, join(root, 'changed.txt'), join(root, 'sent.bin')])
         chownSync(path, uid, gid);
     await api.call('passing_project', { root, node, is_over: false });
@@ -227,7 +228,8 @@ async function tryStep(trial: Trial, step: Step): Promise<Finding> {
     return cutShort ?? (await judgeStep(trial, step, await ended));
   } finally {
     trial.interrupted.removeEventListener('abort', stop);
-    if (!over.signal.aborted || trial.interrupted.aborted) job.cancel();
+    const mayStillRun = !over.signal.aborted || trial.interrupted.aborted;
+    if (mayStillRun) job.cancel();
     await waitUpTo(settled, CANCEL_MS_MAX);
   }
 }
@@ -248,9 +250,10 @@ async function awaitStep(
       const why = `the job for "${step.name}" took more than ${formatDuration(STEP_MS_MAX)}`;
       return fault(TRIAL, notTried(step, why));
     }
-    await pause(QUEUE_MS, over);
-    const busy = over.aborted || hasStarted() ? null : await whyBusy(trial, specOf(trial, step));
-    if (busy !== null && !hasStarted()) return pass(TRIAL, notTried(step, busy));
+    await pause(BUSY_CHECK_MS, over);
+    const busyText =
+      over.aborted || hasStarted() ? null : await whyBusy(trial, specOf(trial, step));
+    if (busyText !== null && !hasStarted()) return pass(TRIAL, notTried(step, busyText));
   }
   return trial.interrupted.aborted ? fault(TRIAL, notTried(step, 'it was interrupted')) : null;
 }
@@ -259,8 +262,8 @@ async function judgeStep(trial: Trial, step: Step, end: StepEnd): Promise<Findin
   if (step.hasWorked(end)) return pass(step.name, step.worked);
 
   const { reason } = end.result;
-  const busy = reason === 'refused' ? await whyBusy(trial, specOf(trial, step)) : null;
-  if (busy !== null) return pass(TRIAL, notTried(step, busy));
+  const busyText = reason === 'refused' ? await whyBusy(trial, specOf(trial, step)) : null;
+  if (busyText !== null) return pass(TRIAL, notTried(step, busyText));
 
   const what = whatHappened(end);
   if (reason === 'lost' || reason === 'unknown') return fault(TRIAL, notTried(step, what));

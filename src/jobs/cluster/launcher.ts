@@ -42,8 +42,8 @@ export const openLaunches = (home: Pick<Home, 'path'>): Promise<string[]> =>
 export function removeOldLaunches(home: Pick<Home, 'path'>): void {
   mkdirSync(launchesFolder(home), { recursive: true, mode: 0o700 });
   const found = readdirSync(launchesFolder(home)).filter(isAttemptName);
-  const open = ifThere(() => readdirSync(join(home.path, 'runner-jobs'))) ?? [];
-  for (const name of found.filter((one) => !open.includes(one)))
+  const inRunner = ifThere(() => readdirSync(join(home.path, 'runner-jobs'))) ?? [];
+  for (const name of found.filter((one) => !inRunner.includes(one)))
     rmSync(join(launchesFolder(home), name), { recursive: true, force: true });
 }
 

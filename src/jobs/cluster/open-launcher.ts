@@ -19,7 +19,7 @@ const WITH_USER =
  * @throws `bad_config`
  */
 export function openLauncher(
-  { launcher: named, launcher_options: options, user }: Config['exec'],
+  { launcher: configured, launcher_options: options, user }: Config['exec'],
   probe: NodeProbe,
   {
     home,
@@ -29,17 +29,17 @@ export function openLauncher(
 ): { readonly launcher: Launcher; readonly probe: NodeProbe } {
   const refusal = (fault: string): MeshError =>
     new MeshError('bad_config', `${home.config}: ${fault}; nothing was started`);
-  if (named === '' && options.length > 0) throw refusal(OPTIONS_ALONE);
-  if (named === '') return { launcher: LOCAL_LAUNCHER, probe };
+  if (configured === '' && options.length > 0) throw refusal(OPTIONS_ALONE);
+  if (configured === '') return { launcher: LOCAL_LAUNCHER, probe };
   if (user !== '') throw refusal(WITH_USER);
   // The home may be a link to the shared disk, and the other machines may not have that link.
-  const real = { path: realpathSync(home.path) };
-  removeOldLaunches(real);
-  if (named !== 'slurm')
+  const realHome = { path: realpathSync(home.path) };
+  removeOldLaunches(realHome);
+  if (configured !== 'slurm')
     return {
-      launcher: genericLauncher([...named, ...options], real, login.env),
+      launcher: genericLauncher([...configured, ...options], realHome, login.env),
       probe: withoutOwnLoad(probe),
     };
-  const slurm = new Slurm({ home: real, login: login.env, options, log });
+  const slurm = new Slurm({ home: realHome, login: login.env, options, log });
   return { launcher: slurm, probe: slurm.wrapProbe(probe) };
 }

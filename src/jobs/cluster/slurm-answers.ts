@@ -8,6 +8,11 @@ import { MIB } from '../../util/index.ts';
 export const SINFO_WORDS = ['--noheader', '--all', '--Node', '--format=%N|%P|%C|%m|%G|%f|%l'];
 export const SQUEUE_WORDS = ['--noheader', '--all', '--me', '--states=PENDING', '--format=%j|%r'];
 
+/** sinfo's `%C`: the CPUs that are taken, idle and in another state, and their total. */
+const CPU_COUNTS = /^(\d+)\/(\d+)\/\d+\/(\d+)$/;
+/** sinfo puts a star after the name of the default partition. */
+const DEFAULT_MARK = /\*$/;
+
 export interface Machine {
   readonly cpus: number;
   /** How many CPUs are taken by jobs, and how many are idle. The rest are down or drained. */
@@ -50,9 +55,10 @@ export function machinesOf(sinfo: string, partitions: readonly string[] | null):
       features = '',
       limit = '',
     ] = fields;
-    const counts = /^(\d+)\/(\d+)\/\d+\/(\d+)$/.exec(cpus);
-    const isUsed = partitions?.includes(partition.replace(/\*$/, '')) ?? partition.endsWith('*');
-    if (counts === null || !isUsed) continue;
+    const counts = CPU_COUNTS.exec(cpus);
+    const isInUsedPartition =
+      partitions?.includes(partition.replace(DEFAULT_MARK, '')) ?? partition.endsWith('*');
+    if (counts === null || !isInUsedPartition) continue;
     machines.set(name, {
       taken: Number(counts[1]),
       idle: Number(counts[2]),

@@ -24,7 +24,7 @@ export const ONE_TASK = ['--nodes=1', '--ntasks=1', '--chdir=/'];
 
 export interface MachineSurvey {
   /** The job could write to the folder that it was given. */
-  readonly isSeen: boolean;
+  readonly seesFolder: boolean;
   /** The first line that the attempt to make a view printed, if that failed; else null. */
   readonly whyNoViews: string | null;
 }
@@ -83,8 +83,14 @@ export class SlurmClient {
    */
   async probe(folder: string, waitS: number | null): Promise<Result<MachineSurvey, string>> {
     const patience = waitS === null ? [] : [`--immediate=${waitS}`];
-    const own = [...ONE_TASK, '--job-name=meshwork-look', ...patience, '--time=1', '--quiet'];
-    const probe = [
+    const ownOptions = [
+      ...ONE_TASK,
+      '--job-name=meshwork-look',
+      ...patience,
+      '--time=1',
+      '--quiet',
+    ];
+    const command = [
       '/bin/sh',
       '-c',
       PROBE_SCRIPT,
@@ -92,16 +98,16 @@ export class SlurmClient {
       ...viewTrialWords(process.geteuid?.() === 0),
     ];
     const waitMs = waitS === null ? QUEUED_MS_MAX : ANSWER_MS_MAX + waitS * MS_PER_SECOND;
-    const answer = await this.#ask('srun', [...this.options, ...own, ...probe], waitMs);
+    const answer = await this.#ask('srun', [...this.options, ...ownOptions, ...command], waitMs);
     if (!answer.ok) return answer;
     const lines = answer.value.split('\n');
-    const output = escapeControls(lines.find((line) => line !== 'seen') ?? '').slice(
+    const viewError = escapeControls(lines.find((line) => line !== 'seen') ?? '').slice(
       0,
       OUTPUT_CHARS_MAX,
     );
     return ok({
-      isSeen: lines.includes('seen'),
-      whyNoViews: lines.includes('passed') ? null : output,
+      seesFolder: lines.includes('seen'),
+      whyNoViews: lines.includes('passed') ? null : viewError,
     });
   }
 
@@ -112,8 +118,8 @@ export class SlurmClient {
   ): Promise<Result<string, string>> {
     // `scancel` is never aborted: many jobs may be cancelled at once, even while the daemon shuts
     // down.
-    const stops = file === 'scancel' ? {} : { signal: this.#stopped.signal };
-    const bounds = { timeoutMs, outputBytesMax: ANSWER_BYTES_MAX, ...stops };
+    const abortOnStop = file === 'scancel' ? {} : { signal: this.#stopped.signal };
+    const bounds = { timeoutMs, outputBytesMax: ANSWER_BYTES_MAX, ...abortOnStop };
     const clusters = file === 'srun' ? null : optionIn(this.options, '--clusters', '-M');
     const words = clusters === null ? args : [`--clusters=${clusters}`, ...args];
     const end = await runProgram({ file, args: words, env: this.#env, isUrgent: true, ...bounds });

@@ -40,7 +40,7 @@ export class SlurmTrial {
   /** Why no command can run on the cluster; null if nothing speaks against it so far. */
   get problem(): string | null {
     if (this.#rejection !== null) return this.#rejection;
-    return this.#survey?.isSeen === false ? notSharedText(this.#access.home.path) : null;
+    return this.#survey?.seesFolder === false ? notSharedText(this.#access.home.path) : null;
   }
 
   get whyNoViews(): string | null {
@@ -56,7 +56,7 @@ export class SlurmTrial {
 
   /** The trial is repeated every REPEAT_MS until a job has seen the folder. */
   beginIfDue(): void {
-    const hasPassed = this.#survey?.isSeen === true;
+    const hasPassed = this.#survey?.seesFolder === true;
     if (!hasPassed && nowMs() - this.#endedAtMs >= REPEAT_MS) this.#running ??= this.#run();
   }
 
@@ -67,9 +67,10 @@ export class SlurmTrial {
   async #run(): Promise<void> {
     const { client, home, log } = this.#access;
     const startMs = nowMs();
-    const onceAccepted = setTimeout(() => (this.#rejection = null), ACCEPTED_AFTER_MS).unref();
+    // The job may wait long for a machine. An earlier rejection ends as soon as it is accepted.
+    const acceptance = setTimeout(() => (this.#rejection = null), ACCEPTED_AFTER_MS).unref();
     const answer = await client.probe(launchesFolder(home), null);
-    clearTimeout(onceAccepted);
+    clearTimeout(acceptance);
 
     this.#endedAtMs = nowMs();
     this.#running = null;

@@ -133,7 +133,8 @@ export class Slurm implements Launcher {
    */
   ended(attempt: AttemptKey, outcome: Outcome): void {
     this.#watch.onEnded(attempt);
-    if (['cancelled', 'timeout', 'spawn_failed'].includes(outcome.kind)) void this.#cancel(attempt);
+    const mayBeLeftQueued = ['cancelled', 'timeout', 'spawn_failed'].includes(outcome.kind);
+    if (mayBeLeftQueued) void this.#cancel(attempt);
   }
 
   async #start(own: NodeProbe, onFacts: (facts: DetectedFacts) => void): Promise<DetectedFacts> {

@@ -30,6 +30,7 @@ export const withLoginOptions = (
 /**
  * The value of the last option of srun that has one of these names, as in `--partition=a`, `-p a`
  * or `-pa`.
+ * @param short for an option without a short name, the default only repeats the long one
  */
 export function optionIn(
   options: readonly string[],

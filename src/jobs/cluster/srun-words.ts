@@ -63,7 +63,7 @@ export function srunWords(
   const { cpus, memoryBytes, needsGpu, features } = needs;
   const { job, timeout_ms: timeoutMs, terminal } = request;
   const constraint = [optionIn(options, '--constraint', '-C') ?? [], features].flat().join('&');
-  const hasTime = optionIn(options, '--time', '-t') !== null;
+  const siteSetsTime = optionIn(options, '--time', '-t') !== null;
   // With a longer limit than its partition allows, or than the settings name, the job would wait
   // for ever.
   const minutesFor = (ms: number): number =>
@@ -80,6 +80,6 @@ export function srunWords(
     ...(memoryBytes === null ? [] : [`--mem=${Math.ceil(memoryBytes / MIB)}M`]),
     ...(needsGpu ? gpuWords(options) : []),
     ...(features.length === 0 ? [] : [`--constraint=${constraint}`]),
-    ...(timeoutMs === null || hasTime ? [] : [`--time=${minutesFor(timeoutMs)}`]),
+    ...(timeoutMs === null || siteSetsTime ? [] : [`--time=${minutesFor(timeoutMs)}`]),
   ];
 }

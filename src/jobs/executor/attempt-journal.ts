@@ -44,8 +44,8 @@ export class AttemptJournal {
     });
 
     const { skippedCount } = this.#journal;
-    this.notice =
-      typeof opened === 'string' ? unopenedNotice(path) : damageNotice(path, skippedCount);
+    const hasFailedToOpen = typeof opened === 'string';
+    this.notice = hasFailedToOpen ? unopenedNotice(path) : damageNotice(path, skippedCount);
     if (skippedCount > 0) this.#journal.rewrite();
   }
 

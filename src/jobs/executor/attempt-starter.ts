@@ -89,8 +89,8 @@ export class AttemptStarter {
   }
 
   /**
-   * Call this before the journal closes. The next daemon would end an attempt that only the runner
-   * knows, but tells the origin to place one again that nobody knows.
+   * Call this before the journal closes, so that no attempt starts without an entry: the next
+   * daemon would end it. An attempt that never reached the runner is placed again instead.
    */
   stop(): void {
     this.#isStopped = true;
@@ -145,7 +145,8 @@ export class AttemptStarter {
   #reportNotRun({ start, runsInTree }: RunEffect, reason: Reason): void {
     const { contexts, post } = this.#collaborators;
     contexts.ended(start.job);
-    if (runsInTree) this.#options.workspaces?.release(attemptKey(start), true);
+    const isUnused = true;
+    if (runsInTree) this.#options.workspaces?.release(attemptKey(start), isUnused);
     post({ kind: 'not_run', ...attemptKey(start), reason });
   }
 

@@ -26,6 +26,8 @@ import type { RunEffect } from './run-request.ts';
 type Variables = ContextTarget['env'];
 export const NOTHING_APPLIED: Required<Applied> = { variables: {}, lines: [] };
 
+const failToOpenAny: NonNullable<ContextTarget['openBackPorts']> = async (wanted) => wanted;
+
 export class CallerContexts {
   readonly #options: ExecutorServiceOptions;
   readonly #identities: IdentityFiles;
@@ -118,7 +120,7 @@ export class CallerContexts {
     if (from === self()) return undefined;
 
     // A command that runs on a cluster's machine has a different localhost than this daemon.
-    if (ports === undefined || launcher.elsewhere !== null) return async (wanted) => wanted;
+    if (ports === undefined || launcher.elsewhere !== null) return failToOpenAny;
     return (wanted) => ports.executor.openBackPorts(from, job, wanted);
   }
 }

@@ -43,6 +43,8 @@ const RETENTION_MS = 600_000;
 const FORGET_MS_MAX = 15_000;
 /** How often a wait for the ends of attempts looks at their records. */
 const ENDS_CHECK_MS = 50;
+/** The prefix that all ids have. */
+const ANY_JOB = '';
 
 /** An origin may send these before the job's tree is ready. They then wait for it. */
 const needsTree = (message: JobMessage) =>
@@ -184,7 +186,9 @@ export class ExecutorService implements ExecutorJobs {
     for (const { job } of records.running.filter(isOfOrigin)) this.post({ kind: 'cancel', job });
     await waitWhile(() => records.running.some(isOfOrigin), FORGET_MS_MAX);
 
-    const ended = records.find('').filter((attempt) => isOfOrigin(attempt) && attempt.end !== null);
+    const ended = records
+      .find(ANY_JOB)
+      .filter((attempt) => isOfOrigin(attempt) && attempt.end !== null);
     for (const attempt of ended) this.#retention.drop(attempt);
   }
 
@@ -214,7 +218,7 @@ export class ExecutorService implements ExecutorJobs {
     const { attempts, jobLinks } = this.#options;
     const isOpen = ({ from, end }: AttemptFacts): boolean =>
       end === null || (!end.acked && jobLinks.origin(from) !== null);
-    await waitWhile(() => attempts.records.find('').some(isOpen), waitMsMax);
+    await waitWhile(() => attempts.records.find(ANY_JOB).some(isOpen), waitMsMax);
   }
 
   /**

@@ -107,6 +107,7 @@ export class GroupItems {
     if (ends === undefined) return null;
 
     const index = itemIndexOf(job);
+    // While the group runs, its last item is not among the ends.
     const lastIndex = group.end === null ? ends.length : ends.length - 1;
     if (index > lastIndex) return null;
     return { group, earlier: ends.slice(0, index), end: ends[index], isLast: index === lastIndex };

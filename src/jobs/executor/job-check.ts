@@ -53,13 +53,13 @@ async function checkOwnJob(
   request: SlotRequest,
   link: OriginLink,
 ): Promise<CheckResult> {
-  const cannotLaunch = launchReasons(node, request);
+  const againstLaunch = launchReasons(node, request);
   const toolsFound = await toolsHere(node.probe, wantedTools(request));
   if (!request.dry_run) node.probe.managers.choose(request.job, []);
   const settings = await compareSettings(node, request, link);
   const directory = await findDirectory(node, request, { mayBeOther: false });
 
-  const reasons = [...cannotLaunch, ...settings.reasons];
+  const reasons = [...againstLaunch, ...settings.reasons];
   return resultOf(reasons, directory, { toolsFound, differs: settings.differs });
 }
 
@@ -73,14 +73,14 @@ async function checkJobOfPeer(
   const refusal = whyPeerIsTurnedAway(node, peer);
   if (refusal !== null) return { ok: false, reasons: [refusal] };
 
-  const forbidden = policyReasons(node, request);
-  const cannotLaunch = launchReasons(node, request);
+  const againstPolicy = policyReasons(node, request);
+  const againstLaunch = launchReasons(node, request);
   const toolsFound = await findToolsForPeer(node, request);
   const settings = await compareSettings(node, request, link);
   const directory = await findDirectoryForPeer(node, request);
 
   const missingTools = missingToolReasons(request, toolsFound);
-  const reasons = [...forbidden, ...cannotLaunch, ...missingTools, ...settings.reasons];
+  const reasons = [...againstPolicy, ...againstLaunch, ...missingTools, ...settings.reasons];
   return resultOf(reasons, directory, { toolsFound, differs: settings.differs });
 }
 

@@ -90,10 +90,10 @@ export class MemoryWatch {
   }
 
   async #scanAndPlanNext(): Promise<void> {
-    const startMs = performance.now();
-    const isOldEnough = ({ startedMs }: Watched): boolean => startMs - startedMs >= AGE_MS_MIN;
+    const scanBeganMs = performance.now();
+    const isOldEnough = ({ startedMs }: Watched): boolean => scanBeganMs - startedMs >= AGE_MS_MIN;
     if ([...this.#watched.values()].some(isOldEnough)) await this.#scan();
-    const costMs = performance.now() - startMs;
+    const costMs = performance.now() - scanBeganMs;
 
     this.#isScanPlanned = false;
     if (this.#watched.size > 0) this.#planScan(Math.max(SCAN_MS_MIN, costMs * SCAN_COST_FACTOR));
@@ -116,7 +116,9 @@ function measure(watched: Watched, table: ProcessTable): void {
   watched.leaderPid ??= findLeader(watched, table);
   if (watched.leaderPid === null) return;
 
-  const members = membersOf(table.rows, watched.leaderPid, new Map(), () => false);
+  const noneKnownFromEarlier = new Map<number, string>();
+  const recogniseNone = (): boolean => false;
+  const members = membersOf(table.rows, watched.leaderPid, noneKnownFromEarlier, recogniseNone);
   watched.currentBytes = members.reduce((sum, { pid }) => sum + table.bytesOf(pid), 0);
   if (watched.isWatchedFromStart)
     watched.peakBytes = Math.max(watched.peakBytes ?? 0, watched.currentBytes);

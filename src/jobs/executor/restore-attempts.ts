@@ -96,10 +96,10 @@ async function collectChangesOfEnded(
 ): Promise<readonly KeptAttempt[]> {
   const byName = new Map(inRunner.map((attempt) => [attemptName(attempt), attempt]));
   for (const key of inTrees.map(attemptKey)) {
-    const known = byName.get(attemptName(key));
-    if (known?.kind === 'running') continue;
+    const ofRunner = byName.get(attemptName(key));
+    if (ofRunner?.kind === 'running') continue;
 
-    const result = known?.result ?? unknownResult('the runner that ran it is gone');
+    const result = ofRunner?.result ?? unknownResult('the runner that ran it is gone');
     const changes = await trees.collect(key, result.outcome);
     byName.set(attemptName(key), { kind: 'ended', ...key, result: { ...result, changes } });
   }

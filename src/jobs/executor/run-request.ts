@@ -37,14 +37,14 @@ export function runRequestOf(
     if (place !== null) return place.enter(inShell(), shownCwd, Object.keys(spec.env));
     return needsShellWithoutPlace(command, applied.lines, env) ? inShell() : command;
   };
-  const commands =
+  const commandAndItems =
     spec.group === undefined ? { command: wrap(spec.command) } : groupRequest(spec.group, wrap);
 
   return {
     job,
     attempt,
     ...executionOf(spec),
-    ...commands,
+    ...commandAndItems,
     env,
     cwd: effect.cwd,
     ...limitsOf(node, spec),

@@ -30,13 +30,13 @@ export function closeJob(
     keepAttemptUnresolved(shared, active, record.attempt, result.place);
   shared.store.note({ e: 'finished', record });
 
-  const ranAt = result.kind === 'ended' ? result.place : null;
-  shared.projects?.finished(job, ranAt?.node ?? null);
+  const placeOfRun = result.kind === 'ended' ? result.place : null;
+  shared.projects?.finished(job, placeOfRun?.node ?? null);
   if (result.kind === 'ended') acknowledge(shared, active, result);
 
   streams?.finish();
   client?.resolve(answerOf(shared, active, record, result));
-  onRecorded(shared, active, record, ranAt?.loadFactor);
+  onRecorded(shared, active, record, placeOfRun?.loadFactor);
 }
 
 /** Writes the records of a group's items, and tells the client. An item keeps its first record. */

@@ -166,6 +166,7 @@ export function eventsOfEnded(job: JobId, finished: ReadonlyMap<JobId, JobRecord
   // The count lets the client submit the other items again, so it is told only if no record of a
   // started item is missing.
   const hasNoGaps = items.every((item, index) => itemIndexOf(item.job) === index);
-  const isCountCertain = !isListed(group) && items.length > 0 && hasNoGaps;
+  const areOutcomesKnown = !isListed(group);
+  const isCountCertain = areOutcomesKnown && items.length > 0 && hasNoGaps;
   return isCountCertain ? [begunEvent(items.length, items), ...itemEvents] : itemEvents;
 }

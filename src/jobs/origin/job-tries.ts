@@ -128,7 +128,9 @@ export async function takeBackFirstTry(
   const takenBack = cameHome.length === 0 ? [] : ((await projects?.takeBack(job, endedMs)) ?? []);
   const kept = cameHome.filter((path) => !takenBack.includes(path));
   const keptNames = bounded(namesOf(kept, kept.length, KEPT_NAMES_MAX), KEPT_CHARS_MAX);
-  if (kept.length > 0 && (await projects?.outdateUntilEnd(job, spec, kept)) !== true) return null;
+  const mayMisleadBuilds =
+    kept.length > 0 && (await projects?.outdateUntilEnd(job, spec, kept)) !== true;
+  if (mayMisleadBuilds) return null;
 
   return {
     attempt: ended.attempt,
@@ -146,19 +148,20 @@ export function queueSecondTry(shared: SharedState, active: ActiveJob, failed: F
   endFirstTry(active);
   streams?.dropAttempt();
 
-  const shown = streams?.passedOnOfAllAttempts ?? NO_OUTPUT;
-  const before = { stdout_before: shown.stdout, stderr_before: shown.stderr };
+  const passedOn = streams?.passedOnOfAllAttempts ?? NO_OUTPUT;
+  const before = { stdout_before: passedOn.stdout, stderr_before: passedOn.stderr };
   shared.store.note({ e: 'tried', job, failed_try: failed, ...before });
   shared.acks.sendOnceJournalIsOnDisk(failed.node, { job, attempt: failed.attempt });
 
   const line = betweenTriesText(failed);
+  const wasStdoutShown = passedOn.stdout > 0 || active.spec.terminal !== null;
   active.client?.onEvent({
     kind: 'state',
     state: 'queued',
     node: null,
     detail: line,
-    starts_over: shown,
-    ...((shown.stdout > 0 || active.spec.terminal !== null) && { notice: line }),
+    starts_over: passedOn,
+    ...(wasStdoutShown && { notice: line }),
   });
 
   const entry = shared.store.open.get(job);

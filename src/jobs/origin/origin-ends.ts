@@ -157,6 +157,7 @@ export class OriginEnds {
     drafts: DraftRecords,
     returns: Returns,
   ): void {
+    // This is read first, since the next line replaces the stage that has it.
     const sentEnvironment = scheduledStageOf(active)?.sentEnvironment ?? null;
     enterReturningStage(active, drafts.job, result.place.name);
     endFirstTry(active);
@@ -176,7 +177,8 @@ export class OriginEnds {
 
   /**
    * Follows a failed first try with a second one. If the job is cancelled before that, or its
-   * files can't be set aside, the first one's result stands. If this daemon is ending, the next one learns of the failure anew.
+   * files can't be set aside, the first one's result stands. If this daemon is ending, the next
+   * daemon learns of the failure anew.
    */
   async #takeBackAndRunHere(
     active: ActiveJob,
@@ -186,7 +188,7 @@ export class OriginEnds {
   ): Promise<void> {
     const endedMs = Date.now();
     enterReturningStage(active, draft, result.place.name);
-    active.streams?.awaitNextAttempt();
+    active.streams?.abortExecutorStreams();
     endPortAdvice(active);
 
     const returned = (await returns?.bringBack({ ...result.ended, isFailedTry: true })) ?? null;

@@ -267,7 +267,7 @@ export class OriginStreams {
   }
 
   /** Aborts the streams of an attempt that has ended, while those of the client stay open. */
-  awaitNextAttempt(): void {
+  abortExecutorStreams(): void {
     this.#dropAttemptStreams('abort');
   }
 
@@ -322,9 +322,9 @@ function release(output: Output): void {
 
 /** Lets the executor send as much again as the client has taken of the present stream. */
 function returnCredit(output: Output, sentBytes: number): void {
-  const earlierBytes = Math.min(sentBytes, output.queuedBytesWithoutCredit);
-  output.queuedBytesWithoutCredit -= earlierBytes;
-  output.fromExecutor?.consumed(sentBytes - earlierBytes);
+  const bytesWithoutCredit = Math.min(sentBytes, output.queuedBytesWithoutCredit);
+  output.queuedBytesWithoutCredit -= bytesWithoutCredit;
+  output.fromExecutor?.consumed(sentBytes - bytesWithoutCredit);
 }
 
 function stdinSourceOf(client: ClientStreams, { stdinBytes }: EarlierProgress): StdinSource | null {

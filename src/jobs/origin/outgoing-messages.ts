@@ -55,14 +55,17 @@ function adaptedToRelease(
   const unsendableFunctions = knowsContext(link)
     ? []
     : Object.keys(namedFunctions(command, context?.functions ?? {}));
-  // Nor does it look for an equal environment, so its own PATH must have that one's programs.
-  const unmatchedPrograms =
-    (link.protocol ?? ENVIRONMENTS_PROTOCOL) < ENVIRONMENTS_PROTOCOL
-      ? neededOf(context?.environments?.used).flatMap(({ programs }) => programs)
-      : [];
+  // An older node does not look for an environment equal to the caller's, so the programs of that
+  // environment must be in its own PATH.
+  const ignoresEnvironments = (link.protocol ?? ENVIRONMENTS_PROTOCOL) < ENVIRONMENTS_PROTOCOL;
+  const environmentPrograms = ignoresEnvironments
+    ? neededOf(context?.environments?.used).flatMap(({ programs }) => programs)
+    : [];
   const tools = [
     ...reserve.tools,
-    ...[...unsendableFunctions, ...unmatchedPrograms].map((name) => name.slice(0, TOOL_CHARS_MAX)),
+    ...[...unsendableFunctions, ...environmentPrograms].map((name) =>
+      name.slice(0, TOOL_CHARS_MAX),
+    ),
   ];
 
   return {

@@ -173,8 +173,8 @@ export class OriginRestore {
   }
 
   #endForLackOfClient(entry: OpenEntry): void {
-    const unsent = entry.failed_try === undefined ? 'nothing was run' : 'it was not run here';
-    const consequence = wasSent(entry) ? 'it ran in part and was ended' : unsent;
+    const ifUnsent = entry.failed_try === undefined ? 'nothing was run' : 'it was not run here';
+    const consequence = wasSent(entry) ? 'it ran in part and was ended' : ifUnsent;
     const reason = `its client did not come back after the daemon of this node had started again: ${consequence}`;
     this.#endJob(entry, { kind: 'lost', reason });
   }

@@ -177,8 +177,8 @@ export class EnvironmentFilter {
         if (names.length === 0) return;
 
         // All successful commands share a search. A failed one shares it only within its batch.
-        const asker = hasFailed ? (batch ?? job) : ANY_SUCCESSFUL_JOB;
-        const found = await this.#sharedSearch([asker, root, ...names], (searchPath) =>
+        const sharedBy = hasFailed ? (batch ?? job) : ANY_SUCCESSFUL_JOB;
+        const found = await this.#sharedSearch([sharedBy, root, ...names], (searchPath) =>
           namesInProject(root, names, searchPath),
         );
         mentions.read(Buffer.from(`\n${found}`));
@@ -211,7 +211,7 @@ export class EnvironmentFilter {
     return found !== '';
   }
 
-  /** False only if a recent search has shown that no unread source names one of these programs. */
+  /** False only if a recent search by `programsInProject` has found none of these programs. */
   async mayStart(root: string, programs: readonly string[]): Promise<boolean> {
     const found = await this.#sharedSearch(['programs', root, ...programs], async (searchPath) =>
       (await programsInProject(root, programs, searchPath)) ? 'found' : '',

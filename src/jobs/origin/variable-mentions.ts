@@ -99,7 +99,7 @@ export async function mayBeInProject(
  * Prose and lockfiles start nothing. Python's files start nothing unless Python runs, and what
  * makefiles and package scripts start is known from reading them.
  */
-const STARTING_NOTHING_UNSEEN = [
+const SKIPPED_FOR_PROGRAMS = [
   '*.md',
   '*.rst',
   '*.txt',
@@ -113,14 +113,17 @@ const STARTING_NOTHING_UNSEEN = [
   'package.json',
 ].map((files) => `:(exclude,glob)**/${files}`);
 
-/** Whether other sources name one of these programs. True also if git is missing or too slow. */
+/**
+ * Whether a project's sources, except SKIPPED_FOR_PROGRAMS, name one of these programs. True also
+ * if git is missing or too slow.
+ */
 export async function programsInProject(
   root: string,
   programs: readonly string[],
   searchPath = '',
 ): Promise<boolean> {
   const options = ['-qw', ...programs.flatMap((program) => ['-e', program])];
-  const end = await runProgram(searchOfSources(root, options, STARTING_NOTHING_UNSEEN, searchPath));
+  const end = await runProgram(searchOfSources(root, options, SKIPPED_FOR_PROGRAMS, searchPath));
   return end.kind !== 'exited' || end.code !== NOTHING_FOUND;
 }
 

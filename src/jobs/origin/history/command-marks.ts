@@ -133,8 +133,8 @@ export class CommandMarks {
    * Marks a command that left processes running on another node.
    * @returns the notice for the user
    */
-  onLeftRunning(spec: JobSpec, node: string): string[] {
-    const why = `it leaves processes running, which end on ${node}`;
+  onLeftRunning(spec: JobSpec, nodeName: string): string[] {
+    const why = `it leaves processes running, which end on ${nodeName}`;
     this.#marks.set(this.#options.history.idOf(spec), why);
     this.#writeOrWarn(() =>
       writeJsonFile(this.#path, Object.fromEntries(this.#marks), { makesFolder: true }),

@@ -124,7 +124,7 @@ export class TrackStore {
       node === this.#options.self()
         ? this.#record.notePassHere(id)
         : this.#record.notePassThere(id, node);
-    if (isNews) this.#writeSoon();
+    if (isNews) this.#writeThrottled();
   }
 
   /** @param lockfiles their hash at the time of the failure */
@@ -166,14 +166,14 @@ export class TrackStore {
     return facts === null ? null : { tools: facts.tools, lockfiles };
   }
 
-  #writeSoon(): void {
+  #writeThrottled(): void {
     this.#hasUnwrittenNews = true;
     if (this.#writeTimer !== null) return;
 
     this.#write();
     this.#writeTimer = setTimeout(() => {
       this.#writeTimer = null;
-      if (this.#hasUnwrittenNews) this.#writeSoon();
+      if (this.#hasUnwrittenNews) this.#writeThrottled();
     }, WRITE_INTERVAL_MS).unref();
   }
 
