@@ -89,12 +89,13 @@ interface BashInput {
   readonly run_in_background?: boolean;
 }
 
-function bashInput(given: unknown): BashInput | null {
-  if (typeof given === 'string') return given.startsWith('{') ? bashInput(JSON.parse(given)) : null;
-  const { command, timeout } = (given ?? {}) as Readonly<Record<string, unknown>>;
-  const isKnown =
+function bashInput(toolInput: unknown): BashInput | null {
+  if (typeof toolInput === 'string')
+    return toolInput.startsWith('{') ? bashInput(JSON.parse(toolInput)) : null;
+  const { command, timeout } = (toolInput ?? {}) as Readonly<Record<string, unknown>>;
+  const hasKnownForm =
     typeof command === 'string' && (timeout === undefined || typeof timeout === 'number');
-  return isKnown ? (given as BashInput) : null;
+  return hasKnownForm ? (toolInput as BashInput) : null;
 }
 
 /** Adds the time to wait for a slot, up to Claude Code's own limit for timeouts. */

@@ -89,8 +89,9 @@ function isFilter({ name, args }: PlainCommand): boolean {
   const filter = FILTERS.get(name);
   if (filter === undefined) return false;
 
-  const words = args.filter((word) => !/^\d+$/.test(word) && !filter.options.test(word));
-  return words.length <= filter.words && !words.some((word) => word.startsWith('-'));
+  const isNumber = (word: string): boolean => /^\d+$/.test(word);
+  const otherWords = args.filter((word) => !isNumber(word) && !filter.options.test(word));
+  return otherWords.length <= filter.words && !otherWords.some((word) => word.startsWith('-'));
 }
 
 const BASH_RULE = /^Bash(?:\((.*)\))?$/s;
@@ -136,15 +137,15 @@ function mayForbid(rule: string, line: string, cwd: string, isPlain: boolean): b
 
 /** Searches for the pattern's start anywhere in the line, not only where a command begins. */
 function mayMatchCommand(pattern: string, line: string): boolean {
-  const core = pattern.replace(/:?[\s*]*$/, '').replace(/^\*\s*/, '');
+  const withoutOuterStars = pattern.replace(/:?[\s*]*$/, '').replace(/^\*\s*/, '');
   const wordStart = pattern.startsWith('*') ? '' : String.raw`(?<![\w.-])`;
-  const search = new RegExp(wordStart + globRegExpSource(core), 's');
+  const search = new RegExp(wordStart + globRegExpSource(withoutOuterStars), 's');
   return search.test(line) || search.test(withoutQuotes(line));
 }
 
 /** For a pattern such as `./secrets/**`, searches folder and line for its longest name, `secrets`. */
 function mayMatchFile(pattern: string, line: string, cwd: string): boolean {
-  const names = pattern.split(/[*/{},[\]?!~]+/).filter((name) => !/^\.{0,2}$/.test(name));
+  const names = pattern.split(/[*/{},[\]?!~]+/).filter((name) => !['', '.', '..'].includes(name));
   const [longest] = names.toSorted((a, b) => b.length - a.length);
   return longest === undefined || `${cwd}/ ${withoutQuotes(line)}`.includes(longest);
 }

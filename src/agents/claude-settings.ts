@@ -56,13 +56,13 @@ interface AllSettings {
  */
 export function readClaudeRules(paths: ClaudePaths): ClaudeRules | null {
   try {
-    const files = readAllSettings(paths);
-    if (files === null) return null;
+    const settings = readAllSettings(paths);
+    if (settings === null) return null;
 
-    const all = [...files.ofUser, ...files.ofProject, ...files.ofOrganization];
+    const all = [...settings.ofUser, ...settings.ofProject, ...settings.ofOrganization];
     if (all.some(({ sandbox }) => sandbox?.enabled === true)) return null;
 
-    const allowing = settingsThatMayAllow(files, paths);
+    const allowing = settingsThatMayAllow(settings, paths);
     return {
       allow: allowing.flatMap(({ permissions }) => permissions?.allow ?? []),
       stop: all.flatMap(({ permissions }) => [
@@ -145,6 +145,9 @@ function trustsAnyOf(stateFile: string, folders: readonly string[]): boolean {
   return folders.some((folder) => projects?.[folder]?.hasTrustDialogAccepted === true);
 }
 
+/** The text of the file `.git` in a linked work tree. */
+const LINK_TO_MAIN = /^gitdir: (.*)\/\.git\/worktrees\/[^/]+\s*$/;
+
 /**
  * The top of the repository's main work tree, also for a linked one; `folder` itself outside of a
  * repository.
@@ -154,6 +157,6 @@ function mainCheckout(folder: string): string {
   if (workTreeRoot === undefined) return folder;
   const git = join(workTreeRoot, '.git');
   if (statSync(git).isDirectory()) return workTreeRoot;
-  const linked = /^gitdir: (.*)\/\.git\/worktrees\/[^/]+\s*$/.exec(readFileSync(git, 'utf8'))?.[1];
-  return linked === undefined ? workTreeRoot : resolve(workTreeRoot, linked);
+  const mainRoot = LINK_TO_MAIN.exec(readFileSync(git, 'utf8'))?.[1];
+  return mainRoot === undefined ? workTreeRoot : resolve(workTreeRoot, mainRoot);
 }

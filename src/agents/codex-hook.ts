@@ -41,20 +41,20 @@ export function answerCodex(
   const home = codexHome(env);
   const offPrefix =
     command.startsWith(OFF) && hasFailedThere(command.slice(OFF.length), env) ? OFF : '';
-  const line = rewriteLine(command.slice(offPrefix.length), cwd, () =>
+  const rewritten = rewriteLine(command.slice(offPrefix.length), cwd, () =>
     readSessionShell(join(home, 'shell_snapshots'), env['SHELL'] ?? ''),
   );
-  if (line === null) return '';
+  if (rewritten === null) return '';
 
   const settingsFolders = [home, ...withParents(cwd).map((folder) => join(folder, '.codex'))];
-  if (hasUserRule(line.call.names, settingsFolders)) return '';
+  if (hasUserRule(rewritten.call.names, settingsFolders)) return '';
 
   // Some sessions have no transcript file. Then it is unknown whether there is a sandbox, so
   // nothing is rewritten.
   if (typeof transcript !== 'string') return '';
   const isUnsandboxed = hasFullAccess(transcript);
   if (isUnsandboxed === null) onUnknown('transcript_path');
-  return isUnsandboxed === true ? allowChanged({ command: offPrefix + line.command }) : '';
+  return isUnsandboxed === true ? allowChanged({ command: offPrefix + rewritten.command }) : '';
 }
 
 /**
@@ -67,6 +67,7 @@ export const answerCodexHook = (): Promise<number> => hookCommand('codex', answe
  * Whether the daemon waits to learn if this line, which has failed on another node, passes here.
  */
 function hasFailedThere(line: string, env: NodeJS.ProcessEnv): boolean {
+  // Each line of that file has a folder, a blank and a command.
   return textOrEmpty(join(resolveHome(undefined, env).shims, 'failed')).includes(` ${line}\n`);
 }
 
@@ -75,8 +76,8 @@ function hasFailedThere(line: string, env: NodeJS.ProcessEnv): boolean {
  * command.
  */
 function hasUserRule(names: readonly string[], folders: readonly string[]): boolean {
-  const filesIn = (rules: string): string[] =>
-    (ifThere(() => readdirSync(rules), NO_ACCESS) ?? []).map((name) => join(rules, name));
+  const filesIn = (folder: string): string[] =>
+    (ifThere(() => readdirSync(folder), NO_ACCESS) ?? []).map((name) => join(folder, name));
   const texts = folders.flatMap((folder) => filesIn(join(folder, 'rules'))).map(textOrEmpty);
   return names.some((name) => texts.some((text) => text.includes(`"${name}"`)));
 }

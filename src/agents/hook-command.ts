@@ -59,8 +59,8 @@ export const noteUnknown =
   (field: string): void => {
     const line = `${agent} gives its hook \`${field}\` in a shape that this version of meshwork does not know. Such commands stay as they were typed`;
     const note = (): void => {
-      const known = ifThere(() => readFileSync(file, 'utf8')) ?? '';
-      if (known.includes(line) || known.length > LOG_BYTES_MAX) return;
+      const logged = ifThere(() => readFileSync(file, 'utf8')) ?? '';
+      if (logged.includes(line) || logged.length > LOG_BYTES_MAX) return;
       appendFileSync(file, `${new Date().toISOString()} ${line}\n`, { mode: 0o600 });
     };
     // Errors in writing the log are ignored: the agent needs its answer even if no node is set up.

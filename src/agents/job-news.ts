@@ -45,8 +45,8 @@ export async function reportEndedJobs(env: NodeJS.ProcessEnv): Promise<number> {
     return 1;
   }
 
-  // `claude -p` blocks on PostToolUse hooks and exits after the model's turn, so only there the
-  // Stop hook waits.
+  // `claude -p` blocks on PostToolUse hooks and exits after the model's turn, so there only the
+  // Stop hook waits. In any other session only the PostToolUse hook does.
   const isStop = event['hook_event_name'] === 'Stop';
   const isPrintMode = env['CLAUDE_CODE_ENTRYPOINT'] === 'sdk-cli';
   if (isStop !== isPrintMode) return 0;
@@ -102,7 +102,8 @@ async function waitForNews(api: ApiClient, home: Home, watch: Watch): Promise<Jo
   const untilMs = performance.now() + READING_MS_MAX;
   while (performance.now() < untilMs && ended.some(isBeingRead)) await pause(POLL_MS);
 
-  return ended.filter((record) => endsSeenBy(home, record).mark(record.job));
+  const claimReport = (record: JobRecord): boolean => endsSeenBy(home, record).mark(record.job);
+  return ended.filter(claimReport);
 }
 
 /** The background jobs that will end, or have ended unseen, in one list for each tool call. */
@@ -172,8 +173,8 @@ async function firstToEnd(
   calls: readonly JobRecord[][],
   untilMs: number,
 ): Promise<JobRecord[]> {
-  const parent = process.ppid;
-  const isOver = new AbortController();
+  const parentAtStart = process.ppid;
+  const polling = new AbortController();
 
   const endOf = async (records: readonly JobRecord[]): Promise<JobRecord[]> => {
     const ends: JobRecord[] = [];
@@ -183,14 +184,14 @@ async function firstToEnd(
   const giveUp = async (): Promise<JobRecord[]> => {
     while (
       calls.length > 0 &&
-      !isOver.signal.aborted &&
-      process.ppid === parent &&
+      !polling.signal.aborted &&
+      process.ppid === parentAtStart &&
       performance.now() < untilMs
     )
-      await pause(POLL_MS, isOver.signal);
+      await pause(POLL_MS, polling.signal);
     return [];
   };
 
-  const ended = await Promise.race([...calls.map(endOf), giveUp()]).finally(() => isOver.abort());
+  const ended = await Promise.race([...calls.map(endOf), giveUp()]).finally(() => polling.abort());
   return ended.filter(({ state }) => state === 'finished');
 }

@@ -52,7 +52,7 @@ type SimpleCommand = Extract<Element, { type: 'Command' }>;
  */
 const HARMLESS_VARIABLE = /^(?:CI|NODE_ENV)=\w*$/;
 const CD_COMMANDS = new Set(['cd', 'pushd', 'popd']);
-const OWN_CALL = /(?:^|[\s;&|('"/])(?:meshwork|mw)(?=\s|$)|\bMESHWORK=/;
+const MENTIONS_MESHWORK = /(?:^|[\s;&|('"/])(?:meshwork|mw)(?=\s|$)|\bMESHWORK=/;
 /**
  * Unquoted, these mean something else in zsh than in bash: zsh splits no variables, and its `**` is
  * recursive.
@@ -69,21 +69,21 @@ export function readShellCall(text: string, isZsh: boolean): ShellCall | null {
   const first = script?.commands[0]?.command;
   if (script === null || first === undefined) return null;
 
-  const lead = leadingFolder(first);
-  const leadEnd = lead?.end ?? 0;
+  const leadingCd = leadingFolder(first);
+  const leadEnd = leadingCd?.end ?? 0;
   const line = text.slice(leadEnd).trim();
   const nodes = nodesOf(script).filter(
-    ({ node }) => lead === null || !('pos' in node) || node.pos >= leadEnd,
+    ({ node }) => leadingCd === null || !('pos' in node) || node.pos >= leadEnd,
   );
 
-  if (OWN_CALL.test(line) || nodes.some(needsAgentShell)) return null;
+  if (MENTIONS_MESHWORK.test(line) || nodes.some(needsAgentShell)) return null;
   if (isZsh && nodes.some(differsInZsh)) return null;
 
   const names = nodes.flatMap(({ node }) =>
     node.type === 'Command' && node.name !== undefined ? node.name.value : [],
   );
   return {
-    directory: lead?.directory ?? null,
+    directory: leadingCd?.directory ?? null,
     lead: text.slice(0, leadEnd).trimStart(),
     line,
     commands: plainCommands(script, leadEnd),
@@ -107,11 +107,11 @@ function leadingFolder(
   first: Element,
 ): { readonly directory: string; readonly end: number } | null {
   if (first.type !== 'AndOr' || first.operators[0] !== '&&') return null;
-  const [move, next] = first.commands;
-  if (move?.type !== 'Command' || next === undefined || move.name?.text !== 'cd') return null;
+  const [cd, next] = first.commands;
+  if (cd?.type !== 'Command' || next === undefined || cd.name?.text !== 'cd') return null;
 
-  const [folder] = move.args;
-  const isBare = move.args.length === 1 && move.prefix.length === 0 && move.redirects.length === 0;
+  const [folder] = cd.args;
+  const isBare = cd.args.length === 1 && cd.prefix.length === 0 && cd.redirects.length === 0;
   if (folder === undefined || !isBare) return null;
 
   const word = readWord(folder);

@@ -11,17 +11,17 @@ export { quote };
  * does not show these bytes.
  */
 export function wordsAsTyped(words: readonly string[]): readonly string[] {
-  const unclear = words.find((word) => word.includes('\uFFFD'));
-  if (unclear === undefined) return words;
+  const garbled = words.find((word) => word.includes('\uFFFD'));
+  if (garbled === undefined) return words;
 
-  const typed = ifThere(() => readFileSync('/proc/self/cmdline', 'latin1'));
-  if (typed === null) {
-    const text = `${unclear} is not UTF-8, and this system does not show its original bytes; nothing was run`;
+  const commandLine = ifThere(() => readFileSync('/proc/self/cmdline', 'latin1'));
+  if (commandLine === null) {
+    const text = `${garbled} is not UTF-8, and this system does not show its original bytes; nothing was run`;
     throw new MeshError('bad_argument', text);
   }
 
   // Each argument ends with a null byte, so nothing follows the last one.
-  const allArguments = typed.split('\0').slice(0, -1);
+  const allArguments = commandLine.split('\0').slice(0, -1);
   return allArguments.slice(-words.length).map(losslessText);
 }
 

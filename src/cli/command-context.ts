@@ -181,7 +181,8 @@ async function reportStart(api: ApiClient, isTemporary: boolean): Promise<void> 
 }
 
 async function endStartedDaemon(api: ApiClient, home: Home): Promise<void> {
-  await bringDown(api, false);
+  const drain = false;
+  await bringDown(api, drain);
   await stopService(home);
   process.stderr.write('the daemon that was started for this has ended again\n');
 }

@@ -41,7 +41,7 @@ export function separateWords(program: Command, argv: readonly string[]): Separa
     if (word === '--') return separateAtDashes(command, own, argv.slice(at + 1));
 
     if (isOption(word)) {
-      const option = optionOf(program, command, word);
+      const option = optionAwaitingValue(program, command, word);
       const values = option === undefined ? [] : valuesOf(option, argv.slice(at + 1));
       for (const one of wordsForParser(word, values, option?.variadic === true)) own.push(one);
       at += values.length;
@@ -83,7 +83,7 @@ const isOption = (word: string): boolean => word.startsWith('-') && word !== '-'
  * The option whose value is the next word. Undefined if the word contains its value, takes none, or
  * is unknown.
  */
-export function optionOf(
+export function optionAwaitingValue(
   program: Command,
   command: Command | undefined,
   word: string,

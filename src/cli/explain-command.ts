@@ -49,8 +49,8 @@ async function explainWithOpenFiles(
   spec: JobSpec,
   openFds: readonly number[],
 ): Promise<ExplainReport> {
-  const ownSpec: JobSpec = { ...spec, target: { kind: 'local' } };
-  const report = await askDaemon(connect, 'explain', { spec: ownSpec });
+  const localSpec: JobSpec = { ...spec, target: { kind: 'local' } };
+  const report = await askDaemon(connect, 'explain', { spec: localSpec });
   return { ...report, route: `here: ${openFilesText(openFds)}`, slotless: true };
 }
 

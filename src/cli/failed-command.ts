@@ -36,9 +36,9 @@ async function afterFailure(
   if (wasHelpAsked || !(command instanceof CliCommand)) return null;
   try {
     return (await command.afterFailure?.(context().home, own)) ?? null;
-  } catch (second) {
+  } catch (secondError) {
     // A MESHWORK_HOME that can't be used is mostly the reason of the first error, too.
-    return messageOf(second) === messageOf(error) ? null : messageOf(second);
+    return messageOf(secondError) === messageOf(error) ? null : messageOf(secondError);
   }
 }
 

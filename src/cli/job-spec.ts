@@ -23,8 +23,8 @@ import { syncSpecOf } from './sync-options.ts';
 import type { JobOptions } from './job-options.ts';
 
 /**
- * Makes a job of the options and the user's command. A `durable` job goes on without its client and
- * its origin.
+ * Makes a job of the options and the user's command.
+ * @param stdin whether the client will send stdin; otherwise the command reads an empty one
  */
 export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: boolean): JobSpec {
   const variables = (options.env ?? []).map(wellFormed);
@@ -42,6 +42,7 @@ export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: 
       timeout_ms: timeoutMsOf(options.timeout),
       stdin,
       merge: options.merge === true,
+      // Such a job goes on without its client and its origin.
       durable: options.background === true,
       retries: wholeNumber('--retry', options.retry, 0, RETRIES_MAX),
       idempotent: options.idempotent === true,
@@ -78,11 +79,11 @@ export const helperJobSpec = (
  */
 export function jobCommandOf(words: readonly string[], options: JobOptions): Command {
   // JSON can't carry bytes that are not UTF-8, so the shell line sets such variables.
-  const exported = (options.env ?? []).filter((item) => !isUtf8(item));
+  const nonUtf8Variables = (options.env ?? []).filter((item) => !isUtf8(item));
   const command = commandOf(words, options);
-  if (exported.length === 0 && words.every(isUtf8)) return command;
+  if (nonUtf8Variables.length === 0 && words.every(isUtf8)) return command;
 
-  const exports = exported
+  const exports = nonUtf8Variables
     .map(splitAtEquals)
     .map(([name, value = '']) => `export ${name}=${quote(value)}`);
   return { kind: 'line', line: [...exports, commandText(words)].join('; ') };
@@ -111,6 +112,8 @@ const SHELL_BUILTINS: ReadonlySet<string> = new Set([
   'unset',
 ]);
 
+const ASSIGNMENT = /^[A-Za-z_]\w*=/;
+
 /**
  * One word is a line for the shell. Several are a program, or an exported function, with its
  * arguments.
@@ -125,7 +128,7 @@ function commandOf(words: readonly string[], options: JobOptions): Command {
   }
 
   const remedy = 'put the whole command in quotes';
-  if (/^[A-Za-z_]\w*=/.test(first))
+  if (ASSIGNMENT.test(first))
     throw badCommand(`${first} sets a variable only in a shell line: use --env, or ${remedy}`);
 
   const isFunction = options.shim !== true && Object.hasOwn(exportedFunctions(process.env), first);

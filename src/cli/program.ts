@@ -110,7 +110,7 @@ async function misplacedWord(
   const connect = async (): Promise<ApiClient> => context().connect();
   if (hasFailed) return misplacedOption(typed) ?? misplacedNode(typed, connect);
 
-  // These end well although the program is missing.
+  // These exit with 0 even if the program is missing, since they don't see it run.
   const isEndUnseen = typed.command?.name() === 'explain' || typed.own.includes('--background');
   return isEndUnseen ? misplacedNode(typed, connect) : null;
 }

@@ -87,7 +87,8 @@ async function setUp(
   hasAgreed: boolean,
 ): Promise<void> {
   const { describeSandbox, testHook } = await loadSetup();
-  const { changes, notices } = client.plan(false);
+  const isRemoval = false;
+  const { changes, notices } = client.plan(isRemoval);
   const effect = `${client.name} then runs builds, tests and other heavy commands through meshwork, where they wait for a free slot.`;
   await changeWithConsent(context, changes, { effect, hasAgreed });
 
@@ -112,7 +113,8 @@ async function removeSetup(
   client: AgentClient,
   hasAgreed: boolean,
 ): Promise<void> {
-  const { changes, notices } = client.plan(true);
+  const isRemoval = true;
+  const { changes, notices } = client.plan(isRemoval);
   const effect = `${client.name} then runs all commands without meshwork.`;
   await changeWithConsent(context, changes, { effect, hasAgreed });
 
@@ -172,6 +174,7 @@ function recordingFolders(
 ): void {
   const missing = files.flatMap(({ path }) => missingFolders(dirname(path)));
   if (missing.length > 0) {
+    // The record lies in MESHWORK_HOME, which may have to be made, too.
     missing.push(...missingFolders(home.path));
     ensureHome(home);
   }
@@ -189,10 +192,10 @@ function recordingFolders(
  * @throws MeshError `refused` if the environment then leads to another node
  */
 function requireHomeOfHooks({ home }: CliContext, name: string, agent: Agent): void {
-  const plain = resolveHome(undefined, process.env);
-  if (plain.path === home.path) return;
+  const homeOfHooks = resolveHome(undefined, process.env);
+  if (homeOfHooks.path === home.path) return;
 
-  const text = `${name} calls \`meshwork\` without --home, so it would use the node at ${plain.path}; nothing was changed`;
+  const text = `${name} calls \`meshwork\` without --home, so it would use the node at ${homeOfHooks.path}; nothing was changed`;
   const remedy = `Set MESHWORK_HOME=${home.path} in your login environment, then call \`meshwork setup ${agent}\``;
   throw new MeshError('refused', `${text}. ${remedy}`);
 }

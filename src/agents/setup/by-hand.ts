@@ -44,8 +44,8 @@ export function startLine(shell: string | undefined): {
   const name = basename(shell ?? '');
   if (name === 'fish')
     return { line: 'meshwork shims fish | source', file: '~/.config/fish/config.fish' };
-  const known = name === 'zsh' ? name : 'bash';
-  return { line: `eval "$(meshwork shims ${known})"`, file: `~/.${known}rc` };
+  const bashOrZsh = name === 'zsh' ? name : 'bash';
+  return { line: `eval "$(meshwork shims ${bashOrZsh})"`, file: `~/.${bashOrZsh}rc` };
 }
 
 interface StepsOptions {

@@ -26,7 +26,7 @@ export async function hitsShim(
   command: string,
   plugin: string,
   config: string,
-  given: NodeJS.ProcessEnv,
+  userEnv: NodeJS.ProcessEnv,
 ): Promise<boolean> {
   const hook = sessionStartHook(plugin);
   const folder = mkdtempSync(join(config, 'meshwork-trial-'));
@@ -37,8 +37,8 @@ export async function hitsShim(
     writeFileSync(standIn, `#!/bin/sh\n${PRINT_ENV}\n`, { mode: 0o700 });
 
     const env = {
-      ...given,
-      PATH: `${folder}:${given['PATH']}`,
+      ...userEnv,
+      PATH: `${folder}:${userEnv['PATH']}`,
       MESHWORK_HOME: folder,
       MESHWORK_JOB_ID: undefined,
       CLAUDE_PLUGIN_ROOT: plugin,
@@ -46,7 +46,7 @@ export async function hitsShim(
     };
     await runHook(hook, env, folder);
 
-    const shell = shellOfClaude(given);
+    const shell = shellOfClaude(userEnv);
     const script = sessionScript(shell, command, { folder, envFile });
     const options = { ...TRIAL, env, cwd: folder, stdin: 'ignore' } as const;
     const { stdout = '' } = await execa(shell, ['-lc', script], options);

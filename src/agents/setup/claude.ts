@@ -74,10 +74,12 @@ interface ClaudeFiles {
 
 function planSetup(files: ClaudeFiles, plugin: string, wantsStatusLine: boolean): Plan {
   const { link, settings } = files;
-  const before = targetOf(link);
-  const isFree =
-    before === null ? lstatSync(link, { throwIfNoEntry: false }) === undefined : isPlugin(before);
-  if (!isFree) {
+  const oldTarget = targetOf(link);
+  const mayTakeLink =
+    oldTarget === null
+      ? lstatSync(link, { throwIfNoEntry: false }) === undefined
+      : isPlugin(oldTarget);
+  if (!mayTakeLink) {
     const text = `${link} is there already, and setup did not make it; nothing was changed`;
     const remedy = 'Move it away if it is another copy of this plugin, and try again';
     throw new MeshError('refused', `${text}. ${remedy}`);
@@ -86,18 +88,18 @@ function planSetup(files: ClaudeFiles, plugin: string, wantsStatusLine: boolean)
   const read = readObject(textOf(settings));
   if (!read.ok) throw new MeshError('bad_config', unreadable(settings, read.error));
 
-  const isLinked = before !== null && realFolder(before) === realFolder(plugin);
+  const isLinked = oldTarget !== null && realFolder(oldTarget) === realFolder(plugin);
   const changes = [
-    isLinked ? null : planLink(link, before, plugin),
+    isLinked ? null : planLink(link, oldTarget, plugin),
     wantsStatusLine ? fileChange(settings, statusLineEntry, false) : null,
   ].filter((change) => change !== null);
   return { changes, notices: conflictNotices(files, wantsStatusLine) };
 }
 
 function planRemoval({ link, settings }: ClaudeFiles): Plan {
-  const before = targetOf(link);
+  const oldTarget = targetOf(link);
   const changes = [
-    isPlugin(before) ? planLink(link, before, null) : null,
+    isPlugin(oldTarget) ? planLink(link, oldTarget, null) : null,
     fileChange(settings, statusLineEntry, true),
   ].filter((change) => change !== null);
   return { changes, notices: [] };
@@ -158,12 +160,12 @@ function planLink(link: string, before: string | null, after: string | null): Ch
 
 function conflictNotices({ settings, state }: ClaudeFiles, wantsStatusLine: boolean): string[] {
   const { statusLine } = settingsIn(settings);
-  const added = ifThere(() => readJson(state), NO_ACCESS) as {
+  const claudeState = ifThere(() => readJson(state), NO_ACCESS) as {
     mcpServers?: { meshwork?: object };
   } | null;
 
   const notices: string[] = [];
-  if (added?.mcpServers?.meshwork !== undefined)
+  if (claudeState?.mcpServers?.meshwork !== undefined)
     notices.push(
       'the plugin brings the MCP server meshwork: `claude mcp remove meshwork` takes out the one that is there',
     );

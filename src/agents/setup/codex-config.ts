@@ -14,6 +14,8 @@ const EXPORTED_LINE = new RegExp(String.raw`^ *"\w+", ${EXPORTED}\r?\n`, 'gm');
 const LIST_START = /^([ \t]*env_vars[ \t]*=[ \t]*\[)(?:\r?\n)?/m;
 const ARGS_LINE = /^args = .*\]\r?\n/m;
 const EMPTY_LIST = /^env_vars = \[\r?\n\]\r?\n/m;
+const TABLE_HEADER = /^\s*\[+\s*([^\]]+?)\s*\]/;
+const COMMENT_OR_BLANK = /^\s*(?:#|$)/;
 
 interface HookState {
   readonly trusted_hash?: string;
@@ -68,10 +70,11 @@ export function serverEntry(args: readonly string[], variables: readonly string[
       if (!text.includes(NOTE)) return ok(text);
 
       const rest = withoutTable(text);
-      const left = readToml(rest);
-      const isExact =
-        left.ok && isDeepStrictEqual(withoutOurServer(left.value), withoutOurServer(read.value));
-      return isExact
+      const reread = readToml(rest);
+      const keepsAllElse =
+        reread.ok &&
+        isDeepStrictEqual(withoutOurServer(reread.value), withoutOurServer(read.value));
+      return keepsAllElse
         ? ok(rest)
         : err(`has [${TABLE}] in a form that can't be taken out without harm to the rest`);
     },
@@ -106,8 +109,8 @@ function editingKeys(text: string, edit: (keys: string) => string): string {
   if (!text.includes(header)) return text;
 
   const start = text.indexOf(header) + header.length;
-  const length = text.slice(start).search(/^[ \t]*\[/m);
-  const end = length === -1 ? text.length : start + length;
+  const toNextTable = text.slice(start).search(/^[ \t]*\[/m);
+  const end = toNextTable === -1 ? text.length : start + toNextTable;
   return text.slice(0, start) + edit(text.slice(start, end)) + text.slice(end);
 }
 
@@ -122,13 +125,13 @@ function withExported(text: string, names: readonly string[]): string {
     .join('');
   if (lines === '') return text;
 
-  const listed = editingKeys(text, (keys) =>
+  const edited = editingKeys(text, (keys) =>
     LIST_START.test(keys)
       ? keys.replace(LIST_START, `$1${eol}${lines}`)
       : keys.replace(ARGS_LINE, `$&env_vars = [${eol}${lines}]${eol}`),
   );
   // A list in another form stays as it is. Setup then tells the user which names it lacks.
-  return readToml(listed).ok ? listed : text;
+  return readToml(edited).ok ? edited : text;
 }
 
 function readToml(text: string): Result<CodexSettings, string> {
@@ -157,7 +160,7 @@ function withoutTable(text: string): string {
   let trailingComments: string[] = [];
 
   for (const line of text.split('\n')) {
-    const header = /^\s*\[+\s*([^\]]+?)\s*\]/.exec(line)?.[1];
+    const header = TABLE_HEADER.exec(line)?.[1];
     if (line.trim() === NOTE) {
       // The empty line above was added together with the table.
       if (kept.at(-1)?.trim() === '') kept.pop();
@@ -172,7 +175,7 @@ function withoutTable(text: string): string {
     }
 
     if (!isInside) kept.push(line);
-    else if (/^\s*(?:#|$)/.test(line)) trailingComments.push(line);
+    else if (COMMENT_OR_BLANK.test(line)) trailingComments.push(line);
     else trailingComments = [];
   }
   return [...kept, ...trailingComments].join('\n');

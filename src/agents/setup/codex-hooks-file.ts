@@ -70,8 +70,8 @@ export interface OwnHook extends Handler {
 }
 
 export function ownHook(text: string, isOurs: IsOurs): OwnHook | null {
-  const handlers = groupsIn(text).flatMap(({ hooks = [], matcher }, group) =>
-    hooks.map((handler, at) => ({ command: '', ...handler, matcher, place: [group, at] })),
+  const handlers = groupsIn(text).flatMap(({ hooks = [], matcher }, groupIndex) =>
+    hooks.map((handler, at) => ({ command: '', ...handler, matcher, place: [groupIndex, at] })),
   );
   return handlers.find(({ command }) => isOurs(command)) ?? null;
 }
@@ -118,11 +118,11 @@ function groupsIn(text: string): readonly Group[] {
  */
 function placeToRemove(file: HooksFile, isOurs: IsOurs): JSONPath | null {
   const groups = file.hooks?.PreToolUse ?? [];
-  for (const [at, { hooks = [] }] of groups.entries()) {
-    const handler = hooks.findIndex(({ command = '' }) => isOurs(command));
-    if (handler === -1) continue;
-    if (hooks.length > 1) return [...HOOKS_PATH, at, 'hooks', handler];
-    if (groups.length > 1) return [...HOOKS_PATH, at];
+  for (const [groupIndex, { hooks = [] }] of groups.entries()) {
+    const handlerIndex = hooks.findIndex(({ command = '' }) => isOurs(command));
+    if (handlerIndex === -1) continue;
+    if (hooks.length > 1) return [...HOOKS_PATH, groupIndex, 'hooks', handlerIndex];
+    if (groups.length > 1) return [...HOOKS_PATH, groupIndex];
     return Object.keys(file.hooks ?? {}).length > 1 ? [...HOOKS_PATH] : ['hooks'];
   }
   return null;

@@ -50,11 +50,13 @@ export function codexClient(
     ].filter((change) => change !== null);
     if (isRemoval) return { changes, notices: [] };
 
-    const planned = server.add(withoutBom(textOrEmpty(configFile)));
+    const plannedConfig = server.add(withoutBom(textOrEmpty(configFile)));
     const notices = [
       ...(hasSandbox(settings()) ? [HOOK_IN_SANDBOX] : []),
       ...otherHookNotices(hooksFile, textOrEmpty(hooksFile), isOwnProgram),
-      ...(planned.ok ? serverNotices(codexSettings(planned.value), variables, configFile) : []),
+      ...(plannedConfig.ok
+        ? serverNotices(codexSettings(plannedConfig.value), variables, configFile)
+        : []),
     ];
     return { changes, notices };
   }
@@ -115,8 +117,8 @@ const approvalAdvice = (configFile: string): string =>
   `To let it run any command outside of the sandbox unasked, add \`default_tools_approval_mode = "approve"\` to [${TABLE}] in ${configFile}`;
 
 function isApproved({ mcp_servers: servers }: CodexSettings): boolean {
-  const { tools, default_tools_approval_mode: usual } = servers?.['meshwork'] ?? {};
-  return (tools?.['cluster_bash']?.approval_mode ?? usual) === 'approve';
+  const { tools, default_tools_approval_mode: defaultMode } = servers?.['meshwork'] ?? {};
+  return (tools?.['cluster_bash']?.approval_mode ?? defaultMode) === 'approve';
 }
 
 /** What keeps a session in the sandbox from calling cluster_bash; null if nothing does. */
@@ -158,10 +160,10 @@ function whyNotRun(
   settings: CodexSettings,
 ): string | null {
   const key = [hooksFile, 'pre_tool_use', ...(hook?.place ?? [])].join(':');
-  const { trusted_hash: trusted, enabled } = settings.hooks?.state?.[key] ?? {};
-  if (hook === null || trusted === undefined)
+  const { trusted_hash: trustedHash, enabled } = settings.hooks?.state?.[key] ?? {};
+  if (hook === null || trustedHash === undefined)
     return 'Codex runs a new hook only once you trust it: type `/hooks` there';
-  if (trusted !== hashOf(hook))
+  if (trustedHash !== hashOf(hook))
     return 'Codex runs a changed hook only once you trust it again: type `/hooks` there';
   return enabled === false
     ? 'the hook is switched off in Codex: type `/hooks` there to switch it on'

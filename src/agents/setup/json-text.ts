@@ -49,16 +49,16 @@ export function whyIgnored(file: string, text: string, agent: string): string | 
  * @param path ends with -1 to append to an array
  */
 export function withValue(text: string, path: JSONPath, value: object): string {
-  const start = text.trim() === '' ? '{}\n' : text;
-  const indent = /^([ \t]+)\S/m.exec(start)?.[1] ?? '  ';
+  const document = text.trim() === '' ? '{}\n' : text;
+  const indent = /^([ \t]+)\S/m.exec(document)?.[1] ?? '  ';
   const formattingOptions = {
     insertSpaces: !indent.startsWith('\t'),
     tabSize: indent.length,
-    eol: start.includes('\r\n') ? '\r\n' : '\n',
+    eol: document.includes('\r\n') ? '\r\n' : '\n',
   };
   return applyEdits(
-    start,
-    modify(start, path, value, { formattingOptions, isArrayInsertion: path.at(-1) === -1 }),
+    document,
+    modify(document, path, value, { formattingOptions, isArrayInsertion: path.at(-1) === -1 }),
   );
 }
 
@@ -73,12 +73,12 @@ export function withoutValue(text: string, path: JSONPath): string {
   if (node === undefined) return text;
 
   const siblings = node.parent?.children ?? [];
-  const earlier = siblings[siblings.indexOf(node) - 1];
+  const previous = siblings[siblings.indexOf(node) - 1];
   const comma =
-    commaAfter(text, node) ?? (earlier === undefined ? null : commaAfter(text, earlier));
-  const lineStart = /\r?\n?[ \t]*$/.exec(text.slice(0, node.offset))?.index ?? node.offset;
+    commaAfter(text, node) ?? (previous === undefined ? null : commaAfter(text, previous));
+  const blanksStart = /\r?\n?[ \t]*$/.exec(text.slice(0, node.offset))?.index ?? node.offset;
 
-  const cuts = [{ from: lineStart, to: node.offset + node.length }];
+  const cuts = [{ from: blanksStart, to: node.offset + node.length }];
   if (comma !== null) cuts.push({ from: comma, to: comma + 1 });
   // The later cut comes first, so that the other's offsets stay right.
   return cuts
@@ -87,7 +87,8 @@ export function withoutValue(text: string, path: JSONPath): string {
 }
 
 function commaAfter(text: string, { offset, length }: Node): number | null {
-  const scanner = createScanner(text, true);
+  const skipsBlanksAndComments = true;
+  const scanner = createScanner(text, skipsBlanksAndComments);
   scanner.setPosition(offset + length);
   scanner.scan();
   return text.charAt(scanner.getTokenOffset()) === ',' ? scanner.getTokenOffset() : null;

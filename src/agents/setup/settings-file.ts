@@ -64,10 +64,10 @@ export function fileChange(
   const entry = { add: keepingBom(add), remove: keepingBom(remove), withoutRenewed };
   const before = textOf(file);
   const original = originalOf(file, before, entry);
-  const isRestored = isRemoval && original !== null;
+  const restoresOriginal = isRemoval && original !== null;
 
   const edit = isRemoval ? entry.remove : entry.add;
-  const changed = isRestored ? ok(original) : edit(before);
+  const changed = restoresOriginal ? ok(original) : edit(before);
   if (!changed.ok) throw new MeshError('bad_config', unreadable(file, changed.error));
   const after = changed.value;
   if (after === before) return null;
@@ -83,7 +83,7 @@ export function fileChange(
       mkdirSync(dirname(file), { recursive: true });
       if (original === null && before !== '') copyFileSync(file, backupOf(file));
       writeOrDelete(file, after);
-      if (isRestored) rmSync(backupOf(file), { force: true });
+      if (restoresOriginal) rmSync(backupOf(file), { force: true });
     },
     undo: () => writeOrDelete(file, before),
   };
@@ -94,7 +94,9 @@ export function fileChange(
  */
 function originalOf(file: string, text: string, entry: Required<Entry>): string | null {
   const { add, remove, withoutRenewed } = entry;
-  const original = [textOf(backupOf(file)), ''].find((earlier) => {
+  // A file that was missing or empty has no backup.
+  const candidates = [textOf(backupOf(file)), ''];
+  const original = candidates.find((earlier) => {
     const added = add(earlier);
     const removed = remove(earlier);
     const leadsToText = added.ok && withoutRenewed(added.value) === withoutRenewed(text);

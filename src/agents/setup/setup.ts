@@ -46,14 +46,14 @@ export async function agentClients(options: SetupOptions) {
 
 /** The program `meshwork` as a shell finds it. Agents start it by that name. */
 async function pathOfProgram(env: SetupOptions['env']): Promise<string | null> {
-  const given = Object.entries(env).filter(
+  const variables = Object.entries(env).filter(
     (entry): entry is [string, string] => entry[1] !== undefined,
   );
   const args = ['-c', 'command -v meshwork'];
   const found = await outputOf({
     file: 'sh',
     args,
-    env: Object.fromEntries(given),
+    env: Object.fromEntries(variables),
     timeoutMs: LOOKUP_MS_MAX,
   });
   return found?.trim() || null;
@@ -65,9 +65,10 @@ async function pathOfProgram(env: SetupOptions['env']): Promise<string | null> {
  */
 function stablePath(program: string, packageFolder: string): string {
   const target = ifThere(() => readlinkSync(program), ['ENOENT', 'EINVAL']);
-  const folder = target === null ? null : dirname(dirname(resolve(dirname(program), target)));
-  return folder !== null && realFolder(folder) === realFolder(packageFolder)
-    ? folder
+  const linkedPackage =
+    target === null ? null : dirname(dirname(resolve(dirname(program), target)));
+  return linkedPackage !== null && realFolder(linkedPackage) === realFolder(packageFolder)
+    ? linkedPackage
     : packageFolder;
 }
 
@@ -82,9 +83,10 @@ export function makeChanges(changes: readonly Change[]): void {
       change.make();
       made.push(change);
     } catch (error) {
-      const left = made.toReversed().flatMap(tryUndo);
+      const undoFailures = made.toReversed().flatMap(tryUndo);
       const rest = 'All else is as it was. Correct this and call the same command again';
-      const state = left.length === 0 ? 'Nothing was changed' : [...left, rest].join('. ');
+      const state =
+        undoFailures.length === 0 ? 'Nothing was changed' : [...undoFailures, rest].join('. ');
       throw new MeshError(
         'io',
         `${change.path} can't be written: ${messageOf(error)}. ${state}`,

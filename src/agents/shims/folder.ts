@@ -63,8 +63,8 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
   const names = programsInPath(env, rules);
   const paths = programsCalledByPath(locked, rules);
 
-  const ruledNames = new Set([...names, ...paths.map((path) => basename(path)), 'bash']);
-  for (const name of ruledNames) {
+  const namesWithRule = new Set([...names, ...paths.map((path) => basename(path)), 'bash']);
+  for (const name of namesWithRule) {
     const rule = rules.get(canonicalName(name)) ?? built.shellRule;
     writeIfChanged(join(home.shims, 'rules', name), `${rule}\n`);
   }
@@ -85,11 +85,13 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
  */
 type Rules = ReadonlyMap<string, string>;
 
+const NEVER_HEAVY = 'false';
+
 /** @param locked the programs to which the project gives locks, which need a shim even if light */
 function rulesFor(built: BuiltShims, locked: readonly string[], env: NodeJS.ProcessEnv): Rules {
   const rules = new Map(Object.entries(built.rules));
   for (const name of locked.map((path) => canonicalName(basename(path))))
-    if (!rules.has(name)) rules.set(name, 'false');
+    if (!rules.has(name)) rules.set(name, NEVER_HEAVY);
 
   // nvm finds the current version with `which node`, and would mistake a shim for the system's
   // Node.js.
@@ -137,17 +139,17 @@ function scriptOfNode(template: string, home: Home, cliPath: string): string {
  * that a shim can tell a link to any other shim of its name.
  */
 function makeFolderOfShims(parent: string, script: string, names: readonly string[]): string {
-  const folderFor = (text: string): string =>
+  const folderNameFor = (text: string): string =>
     SHIM_FOLDER_PREFIX + createHash('sha256').update(text).digest('hex').slice(0, HASH_CHARS);
   writeIfChanged(join(parent, PROGRAM), script);
 
   const starter = starterScript({ script: quoted(join(parent, PROGRAM)) });
-  const starters = folderFor(starter);
-  for (const name of names.filter((one) => !existsSync(join(parent, starters, one))))
-    writeIfChanged(join(parent, starters, name), starter);
+  const startersName = folderNameFor(starter);
+  for (const name of names.filter((one) => !existsSync(join(parent, startersName, one))))
+    writeIfChanged(join(parent, startersName, name), starter);
 
-  const folder = join(parent, folderFor([starters, ...names].join('/')));
-  const targetOf = (name: string): string => join('..', name === PROGRAM ? '' : starters, name);
+  const folder = join(parent, folderNameFor([startersName, ...names].join('/')));
+  const targetOf = (name: string): string => join('..', name === PROGRAM ? '' : startersName, name);
   mkdirSync(folder, { recursive: true, mode: PRIVATE_MODE });
   for (const name of [...names, PROGRAM].filter((one) => !existsSync(join(folder, one))))
     ifThere(() => symlinkSync(targetOf(name), join(folder, name)), ['EEXIST']);

@@ -51,15 +51,16 @@ const LAUNCHER_RULE = 'mw_names_one "$@"';
  * around each word.
  */
 function prefixPattern({ source, ends }: CommandPattern): string {
-  const words = source.split(' ').slice(1, ends ? -1 : undefined);
-  const spaced = ['', ...words, ''].join(' ');
+  // If the pattern `ends`, its last word is `$`.
+  const afterName = source.split(' ').slice(1, ends ? -1 : undefined);
+  const spaced = ['', ...afterName, ''].join(' ');
   const start = `'${spaced.replaceAll('*', "'*'")}'`;
   return ends ? start : `${start}*`;
 }
 
 /**
- * Makes a `case` pattern for calls that have the class pattern's first word anywhere, since options
- * may precede it.
+ * Makes a `case` pattern for calls that have the class pattern's first operand or option anywhere,
+ * since other options may precede it.
  */
 const anywhere = ({ operands, options }: CommandPattern): string =>
   `*' ${operands[0] ?? options[0]}'[' =']*`;
@@ -124,6 +125,7 @@ export function builtShims(template: string): BuiltShims {
 
   const lists: Readonly<Record<string, string>> = {
     prefix: SHIM_FOLDER_PREFIX,
+    // Their shims leave the PATH unchanged; shim.sh says why.
     keepers: ['node', TIMEOUT].flatMap(spellings).join(' | '),
     versioned: VERSIONED.map((name) => `${name}[0-9]* | ${name}-[0-9]*`).join(' | '),
     names: names.flatMap(spellings).join(' '),

@@ -26,14 +26,14 @@ const quotedForFish = (text: string): string => `'${text.replaceAll(/['\\]/g, St
  */
 function forBashAndZsh({ folder, program, paths, command }: Shims): string {
   const shim = quoted(program);
-  const call = (name: string, when: string): string =>
+  const functionFor = (name: string, when: string): string =>
     `function ${name} { if [[ ${when} && -x ${shim} ]]; then ${shim} ${name} "$@"; else command ${name} "$@"; fi; }`;
 
   const isLogin =
     '( ${1-} == -lc || ${1-} == -cl || ${2-} == -c && ( $1 == -l || $1 == --login ) )';
   const functions = [
-    ...paths.map((path) => call(path, `-x ${path}`)),
-    `typeset -f bash >/dev/null || ${call('bash', isLogin)}`,
+    ...paths.map((path) => functionFor(path, `-x ${path}`)),
+    `typeset -f bash >/dev/null || ${functionFor('bash', isLogin)}`,
     `typeset -f hash >/dev/null || ${hashFunction(shim, command)}`,
   ];
 

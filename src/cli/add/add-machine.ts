@@ -107,12 +107,12 @@ async function undoAfter(
   // Ctrl-C also kills each ssh process, which may fail the step first. Report the interruption, not
   // that failure.
   const error: unknown = stop.aborted ? stop.reason : fault;
-  const left = await undo.run();
+  const notUndone = await undo.run();
   if (!(error instanceof MeshError) || (undo.isEmpty && !stop.aborted)) return error;
 
   const state =
-    left.length === 0
+    notUndone.length === 0
       ? `${host} is as it was`
-      : `at ${host} this could not be undone: ${left.join(', ')}`;
+      : `at ${host} this could not be undone: ${notUndone.join(', ')}`;
   return new MeshError(error.code, `${error.message.replace(/\.$/, '')}. ${state}`, error);
 }

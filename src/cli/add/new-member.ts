@@ -63,22 +63,23 @@ async function startNode(
   const { host, options, before, say, undo } = addition;
   const { name } = options;
 
-  const running = hasHome ? await remote.status().catch(nullIfDown) : null;
-  if (running === null) {
-    const words = hasHome ? ['down'] : ['leave', '--purge', '--force'];
-    undo.add('its node', () => remote.command(words));
+  const runningStatus = hasHome ? await remote.status().catch(nullIfDown) : null;
+  if (runningStatus === null) {
+    const undoWords = hasHome ? ['down'] : ['leave', '--purge', '--force'];
+    undo.add('its node', () => remote.command(undoWords));
     await remote.command(['up', ...(name === undefined ? [] : ['--name', name])]);
   } else {
-    // The earlier version has to be restored before this. The node gets its new name when it joins.
-    undo.addAsLast('its node', () => remote.restartOld(ownNameIn(running)));
+    // This is undone last, since the earlier version must be back in place for the restart.
+    undo.addAsLast('its node', () => remote.restartOld(ownNameIn(runningStatus)));
+    // The node gets its new name when it joins.
     await remote.command(['restart']);
   }
 
   const status = await remote.status();
-  const own = name ?? ownNameIn(status) ?? host;
-  requireFreeName(own, before, host);
-  say(`started its node, ${own}`);
-  return { id: status.local_node, name: own };
+  const nodeName = name ?? ownNameIn(status) ?? host;
+  requireFreeName(nodeName, before, host);
+  say(`started its node, ${nodeName}`);
+  return { id: status.local_node, name: nodeName };
 }
 
 /**

@@ -92,8 +92,8 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
     async restartOld(name: string | undefined): Promise<void> {
       const restart = 'env PATH="$HOME/.local/bin:$PATH" meshwork restart';
       // A daemon that something else started, such as systemd, refuses `--name`.
-      const words = name === undefined ? restart : `${restart} --name ${name} || ${restart}`;
-      await ssh.mustRun('restarting its node', `exec "\${SHELL:-sh}" -lc ${quote(words)}`);
+      const line = name === undefined ? restart : `${restart} --name ${name} || ${restart}`;
+      await ssh.mustRun('restarting its node', `exec "\${SHELL:-sh}" -lc ${quote(line)}`);
     },
   };
 }

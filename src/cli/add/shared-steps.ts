@@ -163,7 +163,8 @@ export async function allowLinkKey({ ssh, sshKey, say, undo, stop }: Addition): 
 
   // If an earlier `add` installed the key, register no undo step: a failure of this `add` must not
   // remove it.
-  if ((await ssh.run(`grep -qF ${quote(key)} ${file}`)).code === 0) return;
+  const isAllowedAlready = (await ssh.run(`grep -qF ${quote(key)} ${file}`)).code === 0;
+  if (isAllowedAlready) return;
   undo.add(`the key in ${file}`, () => ssh.mustRun('removing the key', withoutKey(key, file)));
 
   // If the last line has no newline, the new key would become a part of it.

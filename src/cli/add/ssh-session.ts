@@ -42,8 +42,8 @@ export async function linksWithoutAgent(
   key: string,
   stop: AbortSignal,
 ): Promise<boolean> {
-  const own = [...keyWords(key), ...sshOptions('IdentityAgent=none')];
-  const words = [...UNATTENDED_OPTIONS, ...own, ...destinationWords(to), REMOTE_LINK];
+  const withoutAgent = [...keyWords(key), ...sshOptions('IdentityAgent=none')];
+  const words = [...UNATTENDED_OPTIONS, ...withoutAgent, ...destinationWords(to), REMOTE_LINK];
   const ran = await execa('ssh', words, { input: '', reject: false });
   await throwIfInterrupted(ran, stop);
   return ran.exitCode === 0;
@@ -78,6 +78,7 @@ export class SshSession {
   /** Temporary folder of this machine. It is removed when the session ends. */
   readonly folder: string;
   readonly #host: string;
+  /** The arguments by which a call of ssh uses the shared connection. */
   readonly #words: readonly string[];
   /** A file that exists on the other machine while a script runs there. */
   readonly #runningFile: string;
@@ -257,7 +258,8 @@ function whyLoginFailed(
       const isMissing = systemCodeOf(error) === 'ENOENT';
       settle(isMissing ? 'this machine has no ssh: install openssh-client' : error.message);
     });
-    // The ssh in the background may keep stderr open.
+    // Success is taken from `exit`: the ssh in the background may keep stderr open, so that `close`
+    // does not come.
     ssh.once('exit', (code) => code === 0 && settle(null));
     ssh.once('close', (code) => {
       const text = plain(errorOutput) || `ssh ended with ${code}`;

@@ -30,9 +30,9 @@ export class UndoSteps {
    * @returns what could not be undone, each with the reason
    */
   async run(): Promise<string[]> {
-    const left: string[] = [];
+    const notUndone: string[] = [];
     for (const { what, act } of this.#steps)
-      await act().catch((why: unknown) => left.push(`${what} (${messageOf(why)})`));
-    return left;
+      await act().catch((why: unknown) => notUndone.push(`${what} (${messageOf(why)})`));
+    return notUndone;
   }
 }

@@ -77,7 +77,7 @@ async function replaceBuild(
   addition: Addition,
 ): Promise<void> {
   const { undo, say } = addition;
-  // The earlier version has to be restored before this.
+  // This is undone last, since the earlier version must be back in place for the restart.
   if (running !== null) undo.addAsLast('its node', () => remote.restartOld(ownNameIn(running)));
 
   await install(survey, addition);
@@ -103,7 +103,8 @@ function checkInstalled({ installed }: MachineSurvey, version: string, host: str
     throw new MeshError('already_in_mesh', text);
   }
 
-  if (installed.version.localeCompare(version, 'en', { numeric: true }) <= 0) return;
+  const isNewerThere = installed.version.localeCompare(version, 'en', { numeric: true }) > 0;
+  if (!isNewerThere) return;
   const text = `${host} has meshwork ${installed.version}, which is newer than this machine's ${version}; nothing was changed`;
   throw new MeshError('refused', `${text}. Install that version here`);
 }

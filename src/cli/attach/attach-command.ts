@@ -61,13 +61,13 @@ async function attachCommand(
     }
 
     const record = await waitForStart(api, found);
-    const seen = await inspectJob(api, job);
+    const commandState = await inspectJob(api, job);
     // A user who has waited for the job to start wants all of its output.
     const showsAll = fromStart || found.state !== 'running';
-    const offset = showsAll ? 0 : (seen?.offset ?? null);
+    const offset = showsAll ? 0 : (commandState?.offset ?? null);
 
     try {
-      const hasLeft = offset !== null && (await followJob(api, record, seen, offset));
+      const hasLeft = offset !== null && (await followJob(api, record, commandState, offset));
       if (hasLeft) return reportDetached(job);
     } catch (error) {
       return outputExitCode(error);
@@ -98,10 +98,8 @@ async function lastJob(api: ApiClient): Promise<JobRecord> {
     one.command === SHELL_COMMAND && (one.background || own.length === 0);
   // A job whose files are still being sent counts as running, since the user has probably just
   // submitted it.
-  const last =
-    candidates.find(isLeftShell) ??
-    candidates.find(({ queue_position: position }) => position === null) ??
-    candidates[0];
+  const isOutOfQueue = (one: JobRecord): boolean => one.queue_position === null;
+  const last = candidates.find(isLeftShell) ?? candidates.find(isOutOfQueue) ?? candidates[0];
   if (last !== undefined) return last;
 
   const remedy = `\`${cliCommand('jobs')}\` lists those that have ended`;

@@ -38,27 +38,28 @@ const TRANSIENT_CODES: readonly ErrorCode[] = [
 
 /**
  * Shows the output from `offset` on, and forwards keys if the job accepts them.
- * @param seen how the command stands; null if it has ended
+ * @param commandState null if the command has ended
  * @returns whether the user has left
  */
 export async function followJob(
   api: ApiClient,
   record: JobRecord,
-  seen: Steered | null,
+  commandState: Steered | null,
   offset: number,
 ): Promise<boolean> {
   const { job } = record;
-  const modes = seen?.modes ?? [];
-  const { terminal, keys } = openKeyboard(seen);
-  if (seen !== null) printError(greetingOf(record, seen, terminal !== null));
+  const modes = commandState?.modes ?? [];
+  const { terminal, keys } = openKeyboard(commandState);
+  if (commandState !== null) printError(greetingOf(record, commandState, terminal !== null));
   if (terminal !== null && new TerminalModes(modes).isFullScreen) await pause(GREETING_MS);
 
   const stop = new AbortController();
   const steerOnce: Steer = (steering) => api.call('steer', { job, steering });
   const steer: Steer = (steering) => steerWithRetry(steerOnce, steering, stop.signal);
   // Output that is shown from its start sets the modes by itself.
-  const left = terminal === null ? null : lend(terminal, steer, offset === 0 ? [] : modes);
-  const typed = keys === null ? Promise.resolve() : forwardKeys(keys, steer, stop.signal);
+  const whenLeft =
+    terminal === null ? null : lendTerminal(terminal, steer, offset === 0 ? [] : modes);
+  const whenKeysSent = keys === null ? Promise.resolve() : forwardKeys(keys, steer, stop.signal);
 
   let hasLeft = false;
   const io = { ...outputPrinter(terminal, steer, () => hasLeft), signal: stop.signal };
@@ -66,12 +67,12 @@ export async function followJob(
 
   try {
     const ended = read.then(() => 'ended' as const);
-    const first = left === null ? ended : Promise.race([ended, left]);
-    hasLeft = (await withLiveNotices(api, job, first)) === 'left';
+    const endedOrLeft = whenLeft === null ? ended : Promise.race([ended, whenLeft]);
+    hasLeft = (await withLiveNotices(api, job, endedOrLeft)) === 'left';
 
     terminal?.release();
     if (hasLeft)
-      await waitUpTo(Promise.allSettled([typed, steerOnce({ act: 'leave' })]), LEAVE_MS_MAX);
+      await waitUpTo(Promise.allSettled([whenKeysSent, steerOnce({ act: 'leave' })]), LEAVE_MS_MAX);
     return hasLeft;
   } finally {
     terminal?.release();
@@ -86,8 +87,9 @@ interface Keyboard {
   readonly keys: Readable | null;
 }
 
-function openKeyboard(seen: Steered | null): Keyboard {
-  const acceptsKeys = seen !== null && seen.modes !== null && seen.barred === undefined;
+function openKeyboard(commandState: Steered | null): Keyboard {
+  const hasTerminal = commandState !== null && commandState.modes !== null;
+  const acceptsKeys = hasTerminal && commandState.barred === undefined;
   if (!acceptsKeys) return { terminal: null, keys: null };
   if (!process.stdin.isTTY) return { terminal: null, keys: process.stdin };
 
@@ -97,14 +99,14 @@ function openKeyboard(seen: Steered | null): Keyboard {
 
 function greetingOf(
   { job, command, executed_on: node }: JobRecord,
-  seen: Steered,
+  commandState: Steered,
   hasKeys: boolean,
 ): string {
   const start = cutToWidth(command, COMMAND_CELLS_MAX, 'start');
   const what = `attached to ${job} on ${node} (${start}${start === command ? '' : '…'})`;
   if (hasKeys) return `${what}; ${LEAVE_KEYS} leaves it running`;
 
-  const why = seen.modes === null ? 'it has no terminal' : seen.barred;
+  const why = commandState.modes === null ? 'it has no terminal' : commandState.barred;
   return `${what}${why === undefined ? '' : `, without your keys: ${why}`}; Ctrl-C leaves it running`;
 }
 
@@ -129,7 +131,11 @@ function outputPrinter(terminal: JobTerminal | null, steer: Steer, hasLeft: () =
  * Connects the terminal to the job and has its program redraw the screen. Resolves when the user
  * leaves.
  */
-function lend(terminal: JobTerminal, steer: Steer, modes: readonly string[]): Promise<'left'> {
+function lendTerminal(
+  terminal: JobTerminal,
+  steer: Steer,
+  modes: readonly string[],
+): Promise<'left'> {
   return new Promise((resolve) => {
     const resize = (size: TerminalSize): void =>
       void steerOrWarn(

@@ -14,16 +14,20 @@ type KeyHandler = (keys: Uint8Array) => void;
 /**
  * Watches typed keys for Ctrl-P Ctrl-Q, by which the user leaves a job running, and passes all
  * others on.
- * @param holds whether to delay Ctrl-P by HOLD_MS; false if it is in constant use, as in a shell,
- *   and must not lag
+ * @param holdsCtrlP whether to delay Ctrl-P by HOLD_MS; false if it is in constant use, as in a
+ *   shell, and must not lag
  */
-export function watchLeaveKeys(pass: KeyHandler, leave: () => void, holds: boolean): KeyHandler {
+export function watchLeaveKeys(
+  pass: KeyHandler,
+  leave: () => void,
+  holdsCtrlP: boolean,
+): KeyHandler {
   let sawCtrlP = false;
-  let holding: NodeJS.Timeout | null = null;
-  const release = (isForProgram: boolean): void => {
-    if (holding === null) return;
-    clearTimeout(holding);
-    holding = null;
+  let holdTimer: NodeJS.Timeout | null = null;
+  const releaseCtrlP = (isForProgram: boolean): void => {
+    if (holdTimer === null) return;
+    clearTimeout(holdTimer);
+    holdTimer = null;
     if (isForProgram) pass(Uint8Array.of(CTRL_P));
   };
 
@@ -31,7 +35,7 @@ export function watchLeaveKeys(pass: KeyHandler, leave: () => void, holds: boole
     const followsCtrlP = (at: number): boolean => (at === 0 ? sawCtrlP : keys[at - 1] === CTRL_P);
     const ctrlQAt = keys.findIndex((key, at) => key === CTRL_Q && followsCtrlP(at));
     // A Ctrl-P that is held was meant for the program, unless Ctrl-Q comes right after it.
-    release(ctrlQAt !== 0);
+    releaseCtrlP(ctrlQAt !== 0);
 
     if (ctrlQAt >= 0) {
       if (ctrlQAt > 1) pass(keys.subarray(0, ctrlQAt - 1));
@@ -39,8 +43,8 @@ export function watchLeaveKeys(pass: KeyHandler, leave: () => void, holds: boole
     }
 
     sawCtrlP = keys.at(-1) === CTRL_P;
-    const isHeld = sawCtrlP && holds;
-    if (isHeld) holding = setTimeout(() => release(true), HOLD_MS).unref();
+    const isHeld = sawCtrlP && holdsCtrlP;
+    if (isHeld) holdTimer = setTimeout(() => releaseCtrlP(true), HOLD_MS).unref();
     const forProgram = isHeld ? keys.subarray(0, -1) : keys;
     if (forProgram.length > 0) pass(forProgram);
   };

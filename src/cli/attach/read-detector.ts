@@ -30,8 +30,8 @@ const PERMANENT_CODES: readonly string[] = ['protocol_mismatch', 'not_permitted'
 export class ReadDetector {
   readonly #steer: Steer;
   readonly #onRead: () => void;
-  readonly #prompts = new TokenBucket(POLLS_PER_S, POLL_BURST, performance.now());
-  readonly #polls = new TokenBucket(POLLS_PER_S, POLL_BURST, performance.now());
+  readonly #checksAtPrompts = new TokenBucket(POLLS_PER_S, POLL_BURST, performance.now());
+  readonly #checksByPolling = new TokenBucket(POLLS_PER_S, POLL_BURST, performance.now());
   readonly #abort = new AbortController();
   #outputAtMs = -Infinity;
   #isStarted = false;
@@ -56,14 +56,14 @@ export class ReadDetector {
     const nowMs = performance.now();
     const mayBePrompt = !text.endsWith('\n') || nowMs - this.#outputAtMs > QUIET_MS;
     this.#outputAtMs = nowMs;
-    if (mayBePrompt && this.#prompts.take(nowMs))
+    if (mayBePrompt && this.#checksAtPrompts.take(nowMs))
       await waitUpTo(this.#checkReading(), PROMPT_MS_MAX);
   }
 
   async #poll(): Promise<void> {
     const { signal } = this.#abort;
     for (await pause(POLL_MS, signal); !signal.aborted; await pause(POLL_MS, signal)) {
-      if (this.#polls.take(performance.now())) await this.#checkReading();
+      if (this.#checksByPolling.take(performance.now())) await this.#checkReading();
     }
   }
 

@@ -56,20 +56,24 @@ export function addShellCommand(program: CliCommand): void {
 async function shellCommand(
   context: CliContext,
   node: string | undefined,
-  given: JobOptions,
+  typedOptions: JobOptions,
 ): Promise<number> {
   if (node === '')
     throw new MeshError('bad_argument', 'the name of the node is empty; no shell was opened');
 
   const words = ['sh', '-c', shellLine(process.env['SHELL'])];
-  const options = { ...given, isShell: true, ...(given.sync === false ? { cwd: homedir() } : {}) };
+  const options = {
+    ...typedOptions,
+    isShell: true,
+    ...(typedOptions.sync === false ? { cwd: homedir() } : {}),
+  };
   const { id: on, name } =
     node !== undefined
       ? { id: node, name: node }
       : await withApi(context.connect, (api) => bestOtherNode(api, words, options));
 
   const recorded =
-    given.record === false
+    typedOptions.record === false
       ? ''
       : '; it is recorded, and every node can read that (see --no-record)';
   if (node === undefined || process.stderr.isTTY)
@@ -83,8 +87,10 @@ async function shellCommand(
  */
 function shellLine(shellHere = ''): string {
   const name = basename(shellHere);
-  const same = SHELL_NAME.test(name) ? `s=$(command -v ${name}) && export SHELL="$s"; ` : '';
-  return `${same}exec "\${SHELL:-sh}"`;
+  const useSameShell = SHELL_NAME.test(name)
+    ? `s=$(command -v ${name}) && export SHELL="$s"; `
+    : '';
+  return `${useSameShell}exec "\${SHELL:-sh}"`;
 }
 
 /** Names the best other node that would run the shell. */

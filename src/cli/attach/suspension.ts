@@ -78,9 +78,10 @@ export class Suspension {
   }
 
   /**
+   * Stops `target` until `fg` or `bg`, and then lets the job's command go on.
    * @param target what to stop here: the id of a process, OWN_GROUP, or null for nothing
    */
-  #finish(target: number | null, mayBeStopped: boolean): void {
+  #finish(target: number | null, commandMayBeStopped: boolean): void {
     if (this.#state === 'closed') return;
     if (target !== null) {
       this.#lender?.onStop();
@@ -92,7 +93,7 @@ export class Suspension {
     }
 
     this.#state = 'running';
-    if (mayBeStopped)
+    if (commandMayBeStopped)
       void steerOrWarn(this.#steer, { act: 'continue' }, 'the command was not told to go on');
     if (target !== null) this.#lender?.onContinue();
   }

@@ -4,7 +4,7 @@ import type { Command, Argument } from 'commander';
 import { MeshError, VERSION } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
-import { optionOf, separateWords, takesCommand } from '../command-words.ts';
+import { optionAwaitingValue, separateWords, takesCommand } from '../command-words.ts';
 import fish from './complete.fish' with { type: 'text' };
 import bash from './complete.sh' with { type: 'text' };
 import zsh from './complete.zsh' with { type: 'text' };
@@ -82,7 +82,7 @@ async function completionOf(
   const previous = before.at(-1) ?? '';
   const typed = separateWords(program, before);
 
-  const option = optionOf(program, typed.command, previous);
+  const option = optionAwaitingValue(program, typed.command, previous);
   if (option !== undefined) return valuesOf(option.flags, connect);
 
   const isOwnOption = last.startsWith('-') && typed.words.length === 0 && previous !== '--';
@@ -147,11 +147,11 @@ function completionText(completion: Completion, last: string): string {
   if (completion.kind === 'command') return `:command ${completion.at}\n`;
   if (completion.kind !== 'words') return `:${completion.kind}\n`;
 
-  const inOneLine = (about: string): string =>
+  const asAsciiLine = (about: string): string =>
     about.replaceAll(/[^ -~]+/g, ' ').slice(0, ABOUT_CHARS_MAX);
   return completion.words
     .filter(({ word }) => word.startsWith(last))
-    .map(({ word, about }) => `${word}\t${inOneLine(about)}\n`)
+    .map(({ word, about }) => `${word}\t${asAsciiLine(about)}\n`)
     .join('');
 }
 

@@ -147,12 +147,12 @@ function excessWordsText(command: Command): string | null {
 
 /** Replaces the suggestions in a message of commander by harmless or better ones. */
 function withOwnSuggestions(message: string): string {
-  const [, fault = message, similar] =
+  const [, fault = message, suggestions] =
     /^([^]*)\n\(Did you mean (?:one of )?(.*)\?\)$/.exec(message) ?? [];
   const unknownCommand = /unknown command '(.*)'/.exec(fault)?.[1] ?? '';
 
   const equivalent = EQUIVALENTS.get(unknownCommand);
-  const harmless = similar?.split(', ').filter(isHarmless) ?? [];
+  const harmless = suggestions?.split(', ').filter(isHarmless) ?? [];
   const meant = equivalent === undefined ? harmless : [`\`meshwork ${equivalent}\``];
 
   const text = fault.replaceAll(/^error: |\.$/g, '');

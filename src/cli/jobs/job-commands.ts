@@ -58,8 +58,8 @@ function jobAsJson({ job, ...fields }: ListedJob): object {
  * Lists the jobs that run, ran or wait on a node. Fetches all jobs, since the short list may lack
  * its ended ones.
  */
-async function jobsOn(api: ApiClient, typed: string, all: boolean): Promise<JobsReport> {
-  const { id } = requireNode(typed, await api.call('status', {}));
+async function jobsOn(api: ApiClient, nodeName: string, all: boolean): Promise<JobsReport> {
+  const { id } = requireNode(nodeName, await api.call('status', {}));
   const report = await api.call('jobs', { all: true });
   const jobs = report.jobs.filter(
     (job) => job.executed_on_id === id || job.waits_at?.some((node) => node === id),
@@ -88,13 +88,15 @@ export async function waitCommand({ connect, json }: CliContext, job: string): P
 }
 
 function reportWaitedJob(result: RunObject): void {
-  reportEnd(result, false);
+  const wasEndedHere = false;
+  reportEnd(result, wasEndedHere);
   const totals = addChanges(EMPTY_TOTALS, result.changes, result.executed_on);
   printChanges(totals, shownFolder(), null);
 }
 
 async function withLogs(api: ApiClient, result: RunObject): Promise<RunObject> {
-  if (result.attempts === 0) return result;
+  const hasNeverStarted = result.attempts === 0;
+  if (hasNeverStarted) return result;
 
   const stdout = new JsonOutput();
   const stderr = new JsonOutput();

@@ -43,6 +43,7 @@ const HEADERS = ['JOB', 'STATE', 'NODE', 'AGE', 'TOOK', 'FROM', 'PROJECT', 'SESS
 const OWNER_COLUMNS = ['SESSION', 'PROJECT'];
 /** The columns that are dropped in a narrow terminal, in this order. */
 const OPTIONAL_COLUMNS = ['AGE', 'TOOK', 'FROM'];
+const RIGHT_ALIGNED = ['AGE', 'TOOK'];
 const PORTS_SHOWN_MAX = 2;
 const LATE_SHOWN_MAX = 5;
 const LATE_SHOWN_MS = HOUR_MS;
@@ -76,7 +77,7 @@ function tableLines(
   paint: Paint,
 ): string[] {
   const idChars = idCharsOf(jobs.map(({ job }) => job));
-  const header = headerOf(HEADERS, ['AGE', 'TOOK']);
+  const header = headerOf(HEADERS, RIGHT_ALIGNED);
   const rows = [header, ...jobs.map((job) => cellsOf(job, idChars, nowMs))];
 
   const showsOwners = jobs.some(({ waits_for: waitsFor = [] }) => waitsFor.length > 0);
@@ -123,7 +124,8 @@ function needsLateNotice(job: JobRecord, nowMs: number): boolean {
  */
 export function ageText(job: JobRecord, nowMs: number): string {
   if (job.state === 'queued') return formatDuration(job.queue_ms);
-  if (job.state !== 'finished' && job.attempts === 0) return '-';
+  const isYetToStart = job.state !== 'finished' && job.attempts === 0;
+  if (isYetToStart) return '-';
   if (job.state === 'running' && job.duration_ms > 0) return formatDuration(job.duration_ms);
 
   const beganMs = job.submitted_ms + job.queue_ms + job.sync_ms + job.dispatch_ms;

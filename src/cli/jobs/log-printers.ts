@@ -36,7 +36,7 @@ export function plainOutput(stream: LogStream): LogPrinter {
 export function jsonLines(stream: LogStream, from: number): LogPrinter {
   let offset = from;
   /** The first bytes of a UTF-8 character whose other bytes have not arrived yet. */
-  let rest: Uint8Array = new Uint8Array(0);
+  let partialChar: Uint8Array = new Uint8Array(0);
 
   const print = (bytes: Uint8Array): void => {
     if (bytes.byteLength === 0) return;
@@ -44,30 +44,30 @@ export function jsonLines(stream: LogStream, from: number): LogPrinter {
     printJsonLine({ stream, offset, bytes: bytes.byteLength, text });
     offset += bytes.byteLength;
   };
-  const printRest = (): void => {
-    print(rest);
-    rest = new Uint8Array(0);
+  const printPartialChar = (): void => {
+    print(partialChar);
+    partialChar = new Uint8Array(0);
   };
 
   return {
     onBytes: (bytes: Uint8Array): void => {
-      const all = Buffer.concat([rest, bytes]);
-      const whole = wholeCharsBytes(all);
-      rest = all.subarray(whole);
-      print(all.subarray(0, whole));
+      const all = Buffer.concat([partialChar, bytes]);
+      const completeBytes = wholeCharsBytes(all);
+      partialChar = all.subarray(completeBytes);
+      print(all.subarray(0, completeBytes));
     },
     onGap: (gapFrom: number, to: number): void => {
-      printRest();
+      printPartialChar();
       printJson({ stream, gap: { from: gapFrom, to } }, 0);
       offset = to;
     },
     onAttempt: (attempt: number): void => {
-      printRest();
+      printPartialChar();
       printJson({ stream, attempt }, 0);
       offset = 0;
     },
     end: ({ job, attempt, next_offset, ended }: ApiResults['logs']): number => {
-      printRest();
+      printPartialChar();
       printJson({ job_id: job, attempt, stream, next_offset, ended }, 0);
       return 0;
     },
@@ -79,13 +79,13 @@ export function foundLines(
   terms: SearchTerms,
   { stream, offset, json }: { stream: LogStream; offset: number; json: boolean },
 ): LogPrinter {
-  const whole = json ? jsonLines(stream, offset) : plainOutput(stream);
+  const unfiltered = json ? jsonLines(stream, offset) : plainOutput(stream);
   const search = new LogSearch(terms, offset);
   let hasMatched = false;
   const print = (lines: readonly FoundLine[]): void | Promise<void> => {
     if (lines.length === 0) return;
     hasMatched = true;
-    if (!json) return whole.onBytes(Buffer.concat(lines.flatMap(asGrepPrints)));
+    if (!json) return unfiltered.onBytes(Buffer.concat(lines.flatMap(asGrepPrints)));
     for (const line of lines) printJsonLine({ stream, ...foundAsJson(line) });
   };
 
@@ -93,15 +93,15 @@ export function foundLines(
     onBytes: (bytes) => print(search.take(bytes)),
     onGap: (from, to) => {
       void print(search.skipTo(to));
-      whole.onGap(from, to);
+      unfiltered.onGap(from, to);
     },
     onAttempt: (attempt) => {
       void print(search.skipTo(0));
-      whole.onAttempt(attempt);
+      unfiltered.onAttempt(attempt);
     },
     end: (read) => {
       void print(search.finish());
-      whole.end(read);
+      unfiltered.end(read);
       return hasMatched ? 0 : EXIT_NO_MATCH;
     },
   };

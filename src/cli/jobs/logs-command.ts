@@ -32,7 +32,7 @@ export interface LogsOptions {
  */
 export async function logsCommand(
   { connect, json }: CliContext,
-  typed: string | undefined,
+  typedId: string | undefined,
   options: LogsOptions,
 ): Promise<number> {
   const stream = streamOf(options.stream);
@@ -42,18 +42,20 @@ export async function logsCommand(
   const follow = options.follow === true;
 
   return withApi(connect, async (api) => {
-    const job = typed ?? (await lastJob(api));
+    const job = typedId ?? (await lastJob(api));
     if (!json && process.stderr.isTTY) await printWaitReason(api, job);
 
     const showsEveryTry = (process.stdout.isTTY && !json) || stream === 'stderr' || since > 0;
-    const waiting = showsEveryTry ? null : await recordIfStdoutWaits(api, job, { follow, json });
+    const jobAwaitingVerdict = showsEveryTry
+      ? null
+      : await recordIfStdoutWaits(api, job, { follow, json });
 
-    const needsTail = tail !== null && waiting === null;
+    const needsTail = tail !== null && jobAwaitingVerdict === null;
     const offset = needsTail ? await offsetOfTail(api, { job, stream }, tail) : since;
     const printer = printerFor(search, { stream, offset, json });
 
     try {
-      if (waiting !== null) return printNothingYet(waiting, printer);
+      if (jobAwaitingVerdict !== null) return printNothingYet(jobAwaitingVerdict, printer);
       const reading = api.logs({ job, stream, offset, follow }, printer);
       const read = await (follow ? withNotices(api, job, reading, json) : reading);
       return printer.end(read);
@@ -75,7 +77,10 @@ function printerFor(
 const withNotices = <T>(api: ApiClient, job: string, waited: Promise<T>, json: boolean) =>
   withLiveNotices(api, job, waited, json ? 'notices' : undefined);
 
-/** With `follow`, waits until the stdout of a first try may be shown, and so returns null. */
+/**
+ * The job's record if it is a first try whose stdout may not be shown yet; else null. With
+ * `follow`, waits until it may be shown.
+ */
 async function recordIfStdoutWaits(
   api: ApiClient,
   job: string,

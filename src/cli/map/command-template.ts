@@ -70,10 +70,11 @@ export class CommandTemplate {
   /** @throws MeshError if a placeholder stands where no value can be put */
   constructor(command: readonly string[]) {
     const line = command.length === 1 ? command[0] : undefined;
-    const isAdded = !command.some((word) => PLACEHOLDER.test(word));
-    const words = isAdded ? withPlaceholder(command, line) : command;
+    const lacksPlaceholder = !command.some((word) => PLACEHOLDER.test(word));
+    const words = lacksPlaceholder ? withPlaceholder(command, line) : command;
     this.#words = words.map((word) => word.split(PLACEHOLDER));
-    this.#line = line === undefined ? null : new LineTemplate(this.#words[0] ?? [], isAdded);
+    this.#line =
+      line === undefined ? null : new LineTemplate(this.#words[0] ?? [], lacksPlaceholder);
 
     this.hasSlot = this.#words.some((pieces) => pieces.includes('{%}'));
     this.unsupported = unsupportedIn(command, line);

@@ -111,14 +111,14 @@ async function nodesMissingCwd(
   spec: JobSpec,
   nodes: readonly NodeReport[],
 ): Promise<NodeReport[]> {
-  const asked = nodes.map(async (node) => {
+  const answers = nodes.map(async (node) => {
     if (!node.reachable) return [];
     const { rejected } = await api.call('explain', { spec: specOn(node, spec) });
     const reasons = rejected.find(({ id }) => id === node.id)?.reasons ?? [];
     return reasons.some(({ code }) => code === 'cwd_missing') ? [node] : [];
   });
   // A job reports any other fault itself, under the name of its node.
-  return (await Promise.allSettled(asked)).flatMap((one) =>
+  return (await Promise.allSettled(answers)).flatMap((one) =>
     one.status === 'fulfilled' ? one.value : [],
   );
 }
@@ -239,19 +239,19 @@ async function withJsonOutput({
  */
 async function printOutput(
   { item, output, ended }: BatchJob<NodeReport, SpooledJob>,
-  onGone: () => void,
+  onReaderGone: () => void,
 ): Promise<RunReport> {
-  const inMidLine = new Set<OutStream>();
+  const withOpenLine = new Set<OutStream>();
   const writerTo = (stream: OutStream) => async (bytes: Uint8Array) => {
-    if (bytes.at(-1) === NEWLINE) inMidLine.delete(stream);
-    else inMidLine.add(stream);
-    await writeTo(stream, bytes.slice()).catch(onGone);
+    if (bytes.at(-1) === NEWLINE) withOpenLine.delete(stream);
+    else withOpenLine.add(stream);
+    await writeTo(stream, bytes.slice()).catch(onReaderGone);
   };
 
-  if (!printLine(`== ${escapeControls(item.name)} ==`)) onGone();
+  if (!printLine(`== ${escapeControls(item.name)} ==`)) onReaderGone();
   await output.stdout.drain(writerTo(process.stdout));
   await output.stderr.drain(writerTo(process.stderr));
   const run = await ended;
-  for (const stream of inMidLine) await writerTo(stream)(Uint8Array.of(NEWLINE));
+  for (const stream of withOpenLine) await writerTo(stream)(Uint8Array.of(NEWLINE));
   return run;
 }

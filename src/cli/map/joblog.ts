@@ -66,9 +66,11 @@ export function joblogEnd(result: RunReport): {
 } {
   if (result.reason === 'cancelled') return { exitCode: 0, signal: constants.signals.SIGTERM };
 
-  const numbers: Readonly<Record<string, number>> = constants.signals;
+  const signalNumbers: Readonly<Record<string, number>> = constants.signals;
   const signal =
-    result.reason === 'signaled' && result.signal !== null ? (numbers[result.signal] ?? 0) : 0;
+    result.reason === 'signaled' && result.signal !== null
+      ? (signalNumbers[result.signal] ?? 0)
+      : 0;
   return signal > 0 ? { exitCode: 0, signal } : { exitCode: exitCodeOf(result), signal: 0 };
 }
 
@@ -140,8 +142,8 @@ export class Joblog {
       const text = readJoblog(fd, path);
       const { jobs, incompleteLine } = parseJoblog(text, path);
 
-      // An incomplete last line, left by a killed writer, goes, or the next line would be joined to
-      // it.
+      // A killed writer may have left an incomplete last line. It is removed, since the next line
+      // would be joined to it.
       const kept = resume ? text.slice(0, text.length - incompleteLine.length) : '';
       if (kept !== text) ftruncateSync(fd, Buffer.byteLength(kept));
       if (kept === '') writeSync(fd, `${HEADER}\n`);

@@ -40,6 +40,7 @@ async function* argumentsInLines(chunks: AsyncIterable<Buffer>): Arguments {
     rest = bounded(lines.pop() ?? '');
     yield* lines.flatMap(argumentsOfLine);
   }
+  // If `lineEnd` is still unknown, the input has no LF.
   if (rest !== '') yield* rest.split(lineEnd ?? '\r').flatMap(argumentsOfLine);
 }
 
@@ -80,6 +81,7 @@ const UTF16 = {
 
 /** Converts UTF-16, which PowerShell writes, to UTF-8. Other input stays as it is. */
 async function* asUtf8(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
+  // It is undefined before the first chunk, and null if that is not UTF-16.
   let decoder: TextDecoder | null | undefined;
   for await (const chunk of stream) {
     if (decoder === undefined) decoder = utf16DecoderFor(bytesOf(chunk));

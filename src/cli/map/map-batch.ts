@@ -58,7 +58,7 @@ export class MapBatch {
   readonly #notices = new MapNotices();
   readonly #linkReporter = new LinkReporter(printDimError);
   #hasStarted = false;
-  #isEmpty = true;
+  #hasNoArguments = true;
   /** How many jobs were cancelled before they began. */
   #cancelledUnbegun = 0;
   readonly #takenSlots = new Set<number>();
@@ -100,7 +100,7 @@ export class MapBatch {
    */
   async run(): Promise<number> {
     const timer = setInterval(() => {
-      this.#showProgress(false);
+      this.#showProgress({ isLast: false });
       // The job to print next may be back in the queue. Then wake the blocked outputs, since it may
       // need their slots.
       if (this.#spool.mustOverflow()) this.#spool.wake();
@@ -110,7 +110,7 @@ export class MapBatch {
       await this.#batch.run();
     } finally {
       clearInterval(timer);
-      this.#showProgress(true);
+      this.#showProgress({ isLast: true });
       this.#spool.close();
       this.#notices.printRepeats();
       if (this.#signal === null) this.#reportUnstarted();
@@ -123,7 +123,7 @@ export class MapBatch {
   #reportUnstarted(): void {
     const unstarted = this.#batch.unstarted + this.#cancelledUnbegun;
     if (unstarted > 0) printError(`${unstarted} of the arguments read were not started`);
-    if (this.#isEmpty) printError('there were no arguments: nothing was run');
+    if (this.#hasNoArguments) printError('there were no arguments: nothing was run');
   }
 
   /**
@@ -140,7 +140,7 @@ export class MapBatch {
     let seq = 0;
     for await (const arg of this.#plan.arguments) {
       seq += 1;
-      this.#isEmpty = false;
+      this.#hasNoArguments = false;
 
       const item = { seq, arg, slot: 1 };
       const earlier = this.#plan.joblog?.earlier.get(seq);
@@ -152,11 +152,11 @@ export class MapBatch {
   /** @throws MeshError unless the joblog's command is that of the item, with any number for `{%}` */
   #requireSameCommand(item: Argument, logged: string): void {
     const { command } = this.#plan;
-    const lineIn = (slot: number): string => commandText(command.wordsFor({ ...item, slot }));
+    const lineWithSlot = (slot: number): string => commandText(command.wordsFor({ ...item, slot }));
     const slotsMax = command.hasSlot ? PARALLEL_MAX : 1;
-    for (let slot = 1; slot <= slotsMax; slot++) if (lineIn(slot) === logged) return;
+    for (let slot = 1; slot <= slotsMax; slot++) if (lineWithSlot(slot) === logged) return;
 
-    const what = `job ${item.seq} was \`${logged}\`, and would now be \`${lineIn(1)}\``;
+    const what = `job ${item.seq} was \`${logged}\`, and would now be \`${lineWithSlot(1)}\``;
     const state = this.#hasStarted ? 'no more jobs are started' : 'nothing was run';
     const remedy = 'Give the same command and arguments, or another --joblog';
     const text = `the joblog is of another batch: ${what}; ${state}. ${remedy}`;
@@ -263,7 +263,7 @@ export class MapBatch {
     };
   }
 
-  #showProgress(isLast: boolean): void {
+  #showProgress({ isLast }: { readonly isLast: boolean }): void {
     const { bar } = this.#plan;
     if (bar === null) return;
     const { progress } = this.#batch;

@@ -38,12 +38,12 @@ const PARALLEL_DEFAULT = 64;
  * is an argument.
  */
 export async function mapCommand(context: CliContext, options: MapOptions): Promise<number> {
-  const { command, given } = commandAndArguments(context.words);
+  const { command, listedArgs } = commandAndArguments(context.words);
   const { width, halt } = checkedBatchOptions(options);
   // Reports a wrong option or an empty command before anything is read or run.
   const sharedSpec = jobSpecOf(command, options, false);
-  requireUsableWords(command, given);
-  const template = checkedCommand(command, given ?? []);
+  requireUsableWords(command, listedArgs);
+  const template = checkedCommand(command, listedArgs ?? []);
 
   const api = await context.connect();
   let joblog: Joblog | null = null;
@@ -55,7 +55,7 @@ export async function mapCommand(context: CliContext, options: MapOptions): Prom
     const exitCode = await runUntilSignal(api, {
       command: template,
       specOf: (filled) => ({ ...sharedSpec, command: jobCommandOf(filled, options) }),
-      arguments: given ?? argumentsIn(process.stdin, options.null === true ? '\0' : '\n'),
+      arguments: listedArgs ?? argumentsIn(process.stdin, options.null === true ? '\0' : '\n'),
       width,
       groups: true,
       halt,
@@ -73,15 +73,15 @@ export async function mapCommand(context: CliContext, options: MapOptions): Prom
     joblog?.close();
     api.close();
     // An open stdin would keep this process alive.
-    if (given === null) process.stdin.destroy();
+    if (listedArgs === null) process.stdin.destroy();
   }
 }
 
-/** `given` has the arguments behind `:::`, and is null without that. */
+/** `listedArgs` has the arguments behind `:::`, and is null without that. */
 function commandAndArguments(words: readonly string[]) {
   const separator = words.indexOf(':::');
-  if (separator < 0) return { command: words, given: null };
-  return { command: words.slice(0, separator), given: words.slice(separator + 1) };
+  if (separator < 0) return { command: words, listedArgs: null };
+  return { command: words.slice(0, separator), listedArgs: words.slice(separator + 1) };
 }
 
 function checkedBatchOptions(options: MapOptions): Pick<MapPlan, 'width' | 'halt'> {
@@ -99,11 +99,14 @@ function checkedBatchOptions(options: MapOptions): Pick<MapPlan, 'width' | 'halt
 /** The separators by which GNU parallel combines several lists of arguments. */
 const FURTHER_SEPARATOR = /^:::+\+?$/;
 
-function requireUsableWords(command: readonly string[], given: readonly string[] | null): void {
-  const words = [...command, ...(given ?? [])];
+function requireUsableWords(
+  command: readonly string[],
+  listedArgs: readonly string[] | null,
+): void {
+  const words = [...command, ...(listedArgs ?? [])];
   if (words.some((word) => FURTHER_SEPARATOR.test(word)))
     throw badArgument('arguments are given once, behind `:::`, or on stdin');
-  if (given === null && process.stdin.isTTY)
+  if (listedArgs === null && process.stdin.isTTY)
     throw badArgument('no arguments: give them after `:::` or as lines on stdin');
 
   const openFds = referencedFds(words);
@@ -120,10 +123,10 @@ function runUntilSignal(api: BatchApi, plan: MapPlan): Promise<number> {
   return batch.run();
 }
 
-/** @throws MeshError if one of the `given` arguments can't be inserted into it safely */
-function checkedCommand(words: readonly string[], given: readonly string[]): CommandTemplate {
+/** @throws MeshError if one of `listedArgs` can't be inserted into the command safely */
+function checkedCommand(words: readonly string[], listedArgs: readonly string[]): CommandTemplate {
   const command = new CommandTemplate(words);
-  for (const [at, arg] of given.entries()) {
+  for (const [at, arg] of listedArgs.entries()) {
     const fault = command.faultOf({ arg, seq: at + 1, slot: 1 });
     if (fault !== null) throw badArgument(`argument ${at + 1}: ${fault}`);
   }

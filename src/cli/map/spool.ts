@@ -20,6 +20,7 @@ const LIMITS: SpoolLimits = { memoryBytesMax: 16 * MIB, fileBytesMax: 2 * GIB };
  */
 const OVERFLOW_FACTOR = 32;
 const BLOCK_BYTES = 64 * KIB;
+const DISK_FULL_CODES = ['ENOSPC', 'EDQUOT', 'EFBIG'];
 
 type Piece =
   | { readonly kind: 'memory'; readonly bytes: Uint8Array }
@@ -44,7 +45,7 @@ export class Spool {
   #blocks = 0;
   readonly #freeBlocks: number[] = [];
   /** How many blocks fit on the disk; known once the disk has been full. */
-  #blocksMax = Number.POSITIVE_INFINITY;
+  #blocksOnFullDisk = Number.POSITIVE_INFINITY;
   #waiting: (() => void)[] = [];
   #onFull: () => void = () => undefined;
 
@@ -68,19 +69,20 @@ export class Spool {
   keep(bytes: Uint8Array): Piece | null {
     const { memoryBytesMax, fileBytesMax } = this.#limits;
     const piece =
-      this.#inMemory(bytes, memoryBytesMax) ?? this.#inFile(bytes, fileBytesMax / BLOCK_BYTES);
+      this.#keepInMemory(bytes, memoryBytesMax) ??
+      this.#keepInFile(bytes, fileBytesMax / BLOCK_BYTES);
     if (piece !== null) return piece;
 
     this.full = true;
     this.#onFull();
     if (!this.mustOverflow()) return null;
     return (
-      this.#inFile(bytes, this.#blocksMax) ??
-      this.#inMemory(bytes, OVERFLOW_FACTOR * memoryBytesMax)
+      this.#keepInFile(bytes, this.#blocksOnFullDisk) ??
+      this.#keepInMemory(bytes, OVERFLOW_FACTOR * memoryBytesMax)
     );
   }
 
-  #inMemory(bytes: Uint8Array, bytesMax: number): Piece | null {
+  #keepInMemory(bytes: Uint8Array, bytesMax: number): Piece | null {
     if (this.#memoryBytes + bytes.byteLength > bytesMax) return null;
     this.#memoryBytes += bytes.byteLength;
     return { kind: 'memory', bytes };
@@ -93,8 +95,8 @@ export class Spool {
     this.wake();
   }
 
-  #inFile(bytes: Uint8Array, blocksMax: number): Piece | null {
-    const mayGrow = this.#blocks < Math.min(blocksMax, this.#blocksMax);
+  #keepInFile(bytes: Uint8Array, blocksMax: number): Piece | null {
+    const mayGrow = this.#blocks < Math.min(blocksMax, this.#blocksOnFullDisk);
     const block = this.#freeBlocks.pop() ?? (mayGrow ? this.#blocks : null);
     if (block === null) return null;
 
@@ -102,9 +104,10 @@ export class Spool {
       this.#file ??= openFile();
       writeWhole(this.#file.fd, bytes, block * BLOCK_BYTES);
     } catch (error) {
-      if (block < this.#blocks) this.#freeBlocks.push(block);
-      if (!['ENOSPC', 'EDQUOT', 'EFBIG'].includes(systemCodeOf(error))) throw error;
-      this.#blocksMax = this.#blocks;
+      const wasReused = block < this.#blocks;
+      if (wasReused) this.#freeBlocks.push(block);
+      if (!DISK_FULL_CODES.includes(systemCodeOf(error))) throw error;
+      this.#blocksOnFullDisk = this.#blocks;
       return null;
     }
 
@@ -182,15 +185,15 @@ export class SpooledOutput {
   }
 
   #keepOrWriteLater(bytes: Uint8Array): Promise<void> {
-    const waited = this.#keepOrWriteAfter(this.#blocked, bytes);
+    const handled = this.#keepOrWriteAfter(this.#blocked, bytes);
 
-    const settled = (): void => {
+    const unblock = (): void => {
       if (this.#blocked === blocked) this.#blocked = null;
     };
     // A failure is reported to the sender of these bytes, and not to later ones.
-    const blocked = waited.then(settled, settled);
+    const blocked = handled.then(unblock, unblock);
     this.#blocked = blocked;
-    return waited;
+    return handled;
   }
 
   async #keepOrWriteAfter(earlier: Promise<void> | null, bytes: Uint8Array): Promise<void> {

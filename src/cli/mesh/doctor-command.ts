@@ -30,12 +30,12 @@ export function addDoctorCommand(program: CliCommand, examine: Examine): void {
 async function doctorCommand(
   { home, json }: CliContext,
   examine: Examine,
-  tries: boolean,
+  wantsTrial: boolean,
 ): Promise<number> {
-  const trial = tries ? new AbortController() : null;
-  const interrupted = trial === null ? null : onSignal(() => trial.abort());
+  const trial = wantsTrial ? new AbortController() : null;
+  const firstSignal = trial === null ? null : onSignal(() => trial.abort());
   const checks = await examine(home, trial?.signal ?? null);
-  const signal = interrupted?.() ?? null;
+  const signal = firstSignal?.() ?? null;
   if (signal !== null) return signalExitCode(signal);
 
   const ok = checks.every((check) => check.ok);
@@ -56,9 +56,9 @@ function closingLineOf(checks: readonly Check[]): string {
  * unless null.
  */
 export function doctorView(checks: readonly Check[], columns: number | null, paint: Paint): string {
-  const width = Math.max(...checks.map(({ name }) => displayWidth(name)));
-  const indent = ' '.repeat(width + FAULT_SIGN.length + GAP.length);
-  const widthLeft = columns === null ? null : columns - indent.length;
+  const nameWidth = Math.max(...checks.map(({ name }) => displayWidth(name)));
+  const indent = ' '.repeat(nameWidth + FAULT_SIGN.length + GAP.length);
+  const textWidth = columns === null ? null : columns - indent.length;
 
   const lines: string[] = [];
   for (const [at, { name, node, ok, found, remedy }] of checks.entries()) {
@@ -67,8 +67,8 @@ export function doctorView(checks: readonly Check[], columns: number | null, pai
       lines.push(paint('bold', escapeControls(node)));
     }
 
-    const label = `${ok ? '  ' : FAULT_SIGN}${name}${' '.repeat(width - displayWidth(name))}`;
-    const text = wrapped(escapeControls(found), widthLeft).replaceAll('\n', `\n${indent}`);
+    const label = `${ok ? '  ' : FAULT_SIGN}${name}${' '.repeat(nameWidth - displayWidth(name))}`;
+    const text = wrapped(escapeControls(found), textWidth).replaceAll('\n', `\n${indent}`);
     lines.push(`${ok ? label : paint('red', label)}${GAP}${text}`);
     // A remedy is never wrapped, since users copy it.
     if (remedy !== null) lines.push(`${indent}${paint('green', `→ ${escapeControls(remedy)}`)}`);

@@ -86,9 +86,9 @@ async function installPackage(context: CliContext, packed: Buffer, report: Repor
 
 /** Copies the old package's permissions, so that accounts such as `exec.user` can read the new one. */
 function unpackWithModesOf(root: string, packed: Buffer, folder: string): void {
-  const umask = process.umask(~statSync(root).mode & 0o777);
+  const earlierUmask = process.umask(~statSync(root).mode & 0o777);
   unpackProgram(packed, folder);
-  process.umask(umask);
+  process.umask(earlierUmask);
 }
 
 /**
@@ -123,6 +123,7 @@ function exchange(root: string, next: string, aside: string): void {
 }
 
 /**
+ * Waits until the socket refuses connections, or a daemon answers on it.
  * The socket of a killed daemon takes connections until the last of its threads has gone, and then
  * cuts them off.
  */
@@ -151,16 +152,16 @@ async function switchOver(
   // Swap the packages before the daemon stops, so that a daemon that some client starts meanwhile
   // is a new one, too.
   exchange(root, fresh, old);
-  const released = await withApi(connect, handOver).catch((error: unknown) => {
+  const handedOver = await withApi(connect, handOver).catch((error: unknown) => {
     exchange(root, old, fresh);
     throw error;
   });
 
-  const start = { cliPath, flags: released.flags, env: released.env };
+  const start = { cliPath, flags: handedOver.flags, env: handedOver.env };
   try {
     const version = await startOnProbation(home, start);
     const jobs =
-      released.jobs_running === 0 ? '' : `; ${countOf(released.jobs_running, 'job')} ran on`;
+      handedOver.jobs_running === 0 ? '' : `; ${countOf(handedOver.jobs_running, 'job')} ran on`;
     // The new daemon answers this only after its build has proved itself, and with an error if that
     // fails.
     await report({

@@ -27,15 +27,15 @@ export async function leaveCommand(context: CliContext, options: LeaveOptions): 
   const { purge = false, force = false } = options;
   if (purge && !existsSync(context.home.identity)) return purgeWithoutNode(context, force);
 
-  const left = await leaveMesh(context, options);
-  const wasAlone = 'already' in left;
+  const report = await leaveMesh(context, options);
+  const wasAlone = 'already' in report;
   const renewed = wasAlone
     ? 'it has a new key now'
     : 'this node is a mesh of one again, with a new key';
-  const after = purge ? await removeNode(context) : renewed;
+  const stateAfter = purge ? await removeNode(context) : renewed;
 
-  const lines = [...(wasAlone ? [] : ['left the mesh']), ...left.notices, after];
-  printAnswer(context, { ...left, purged: purge }, lines);
+  const lines = [...(wasAlone ? [] : ['left the mesh']), ...report.notices, stateAfter];
+  printAnswer(context, { ...report, purged: purge }, lines);
 }
 
 /** Removes what is left in a MESHWORK_HOME that has no key. */
@@ -107,7 +107,8 @@ const isDaemonRunning = (context: CliContext): Promise<boolean> =>
  */
 export async function removeNode(context: CliContext): Promise<string> {
   const { home } = context;
-  if (await isDaemonRunning(context)) await bringDown(await context.connect(), false);
+  const drain = false;
+  if (await isDaemonRunning(context)) await bringDown(await context.connect(), drain);
 
   const service = await installedService(home);
   await service?.host.stop();

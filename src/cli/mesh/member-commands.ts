@@ -29,7 +29,7 @@ import { flagWords, NAME_RULE } from './up-flags.ts';
 import { requireYes } from '../output/questions.ts';
 
 export function addMemberCommands(program: CliCommand): void {
-  const which = 'its name, or the start of its id';
+  const nodeHelp = 'its name, or the start of its id';
   program
     .subcommand('rename', 'give this node another name, for good; jobs run on meanwhile')
     .argument('<name>', NAME_RULE)
@@ -40,7 +40,7 @@ export function addMemberCommands(program: CliCommand): void {
       'promote',
       'make another node an admin, for good: it may then invite and revoke, too',
     )
-    .argument('<node>', which)
+    .argument('<node>', nodeHelp)
     .example('meshwork promote laptop')
     .runs(promoteCommand);
   program
@@ -48,7 +48,7 @@ export function addMemberCommands(program: CliCommand): void {
       'revoke',
       'exclude another node for good: for a machine that was lost, stolen or given away',
     )
-    .argument('<node>', which)
+    .argument('<node>', nodeHelp)
     .option('-y, --yes', 'do not ask at a terminal')
     .example('meshwork revoke laptop')
     .runs(revokeCommand);
@@ -66,26 +66,26 @@ async function renameCommand(context: CliContext, name: string): Promise<void> {
       `"${name}" is no name: give ${NAME_RULE}; nothing was changed`,
     );
 
-  const before = await withApi(context.connect, (api) => nameBeforeRename(api, name)).catch(
+  const oldName = await withApi(context.connect, (api) => nameBeforeRename(api, name)).catch(
     nullIfDown,
   );
-  if (before === null && !existsSync(home.identity)) {
+  if (oldName === null && !existsSync(home.identity)) {
     const text = `there is no node in ${home.path}; nothing was changed. \`${cliCommand('up --name NAME')}\` makes one`;
     throw new MeshError('daemon_not_running', text);
   }
   await checkSettings(home, { name });
 
-  await putNameIntoFlags(context, name, before);
+  await putNameIntoFlags(context, name, oldName);
   await saveName(home.config, name);
-  printAnswer(context, { name, name_before: before }, [renamedText(before, name)]);
+  printAnswer(context, { name, name_before: oldName }, [renamedText(oldName, name)]);
 }
 
-/** @param before the name of the daemon; null if it is down */
-async function putNameIntoFlags(context: CliContext, name: string, before: string | null) {
+/** @param oldName the name of the daemon; null if it is down */
+async function putNameIntoFlags(context: CliContext, name: string, oldName: string | null) {
   const service = await installedService(context.home);
   service?.requireOwnFile();
 
-  if (before !== null && before !== name) {
+  if (oldName !== null && oldName !== name) {
     const { api } = await restartDaemon(context, { name });
     api.close();
   } else if (service !== null) {
@@ -94,9 +94,9 @@ async function putNameIntoFlags(context: CliContext, name: string, before: strin
   }
 }
 
-function renamedText(before: string | null, name: string): string {
-  if (before === null) return `this node is called ${name} from its next start on`;
-  return before === name ? `this node is called ${name} already` : `renamed ${before} to ${name}`;
+function renamedText(oldName: string | null, name: string): string {
+  if (oldName === null) return `this node is called ${name} from its next start on`;
+  return oldName === name ? `this node is called ${name} already` : `renamed ${oldName} to ${name}`;
 }
 
 /**
@@ -160,18 +160,18 @@ async function confirmRevoke(context: CliContext, typed: string): Promise<string
 }
 
 export function addDrainCommands(program: CliCommand): void {
-  const which = 'its name, or the start of its id; without it: this node';
+  const nodeHelp = 'its name, or the start of its id; without it: this node';
   program
     .subcommand(
       'drain',
       'run no new jobs of other nodes until `undrain`, even after restarts; jobs that run there continue',
     )
-    .argument('[node]', which)
+    .argument('[node]', nodeHelp)
     .example('meshwork drain && meshwork status --watch')
     .runs((context, node?: string) => drainCommand(context, node, true));
   program
     .subcommand('undrain', 'run jobs of other nodes again')
-    .argument('[node]', which)
+    .argument('[node]', nodeHelp)
     .example('meshwork undrain laptop')
     .runs((context, node?: string) => drainCommand(context, node, false));
 }

@@ -138,12 +138,12 @@ export async function upCommand(
   entryPoints: Pick<EntryPoints, 'runDaemon'>,
 ): Promise<number | void> {
   const words = [...modeWords(options), ...flagWords(options)];
-  const closeAgain = await noteWishOfUp(context.home, words);
+  const closeNetworkAgain = await noteWishOfUp(context.home, words);
   try {
     if (options.foreground === true) return await entryPoints.runDaemon(context.home, options);
     return await startInBackground(context, options);
   } catch (error) {
-    closeAgain();
+    closeNetworkAgain();
     throw error;
   }
 }

@@ -38,7 +38,8 @@ export async function inviteCommand(context: CliContext, options: InviteOptions)
   const invite = await withDaemon(context, (api) =>
     api.call('invite', { ttl_ms: ttlMs, admin: options.admin === true, term_ms: termMs }),
   );
-  if (invite.term_ms !== termMs) {
+  const hasIgnoredTerm = invite.term_ms !== termMs;
+  if (hasIgnoredTerm) {
     const text = `this node's daemon is of an earlier release, which knows no --for: run \`${cliCommand('restart')}\``;
     throw new MeshError(
       'refused',

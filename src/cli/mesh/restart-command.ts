@@ -23,10 +23,10 @@ const RECHECK_MS = 100;
  * runner meanwhile.
  */
 export async function restartCommand(context: CliContext, options: UpOptions): Promise<void> {
-  const closeAgain = await noteWishOfRestart(context.home, flagWords(options));
-  const { api, jobs } = await restartDaemon(context, options, closeAgain).catch(
+  const closeNetworkAgain = await noteWishOfRestart(context.home, flagWords(options));
+  const { api, jobs } = await restartDaemon(context, options, closeNetworkAgain).catch(
     (error: unknown) => {
-      closeAgain();
+      closeNetworkAgain();
       throw error;
     },
   );
@@ -50,10 +50,10 @@ export type HandOver = ApiResults['restart'];
 
 /** Ends the daemon so that another one can take over. Its jobs run on. */
 export async function handOver(api: ApiClient): Promise<HandOver> {
-  const released = await api.call('restart', {});
+  const handedOver = await api.call('restart', {});
   await api.whenClosed;
   await waitForExit(api.daemon.pid);
-  return released;
+  return handedOver;
 }
 
 /**
@@ -68,24 +68,24 @@ export async function restartDaemon(
   checkUpFlags(options);
   const service = await installedService(context.home);
 
-  const { released, isSupervised } = await withApi(context.connect, async (before) => {
+  const { handedOver, isSupervised } = await withApi(context.connect, async (oldApi) => {
     await checkSettings(context.home, daemonFlagsOf(options));
-    const isOfService = service !== null && (await service.host.state()).pid === before.daemon.pid;
+    const isOfService = service !== null && (await service.host.state()).pid === oldApi.daemon.pid;
     const hasNewFlags = flagWords(options).length > 0;
     if (isOfService) {
       if (hasNewFlags) service.requireOwnFile();
       service.requireDiskSpace();
-    } else if (hasNewFlags) await refuseIfInForeground(before);
+    } else if (hasNewFlags) await refuseIfInForeground(oldApi);
 
     // A daemon that neither `up` nor our service has started is restarted by whatever started it.
-    const handedOver = await handOver(before);
-    return { released: handedOver, isSupervised: !handedOver.detached && !isOfService };
+    const answer = await handOver(oldApi);
+    return { handedOver: answer, isSupervised: !answer.detached && !isOfService };
   });
 
   const api = isSupervised
     ? await waitForSupervisor(context)
-    : await startAgain(context, released, options, beforeFallback);
-  return { api, jobs: released.jobs_running };
+    : await startAgain(context, handedOver, options, beforeFallback);
+  return { api, jobs: handedOver.jobs_running };
 }
 
 async function refuseIfInForeground(api: ApiClient): Promise<void> {

@@ -91,11 +91,11 @@ async function installCommand(
     return finishInstall(context, service, summary, { changed: false, jobs: 0 });
   }
 
-  const released = startedBy === null ? null : await withApi(context.connect, handOver);
-  await writeAndStart(context, service, released, wasInstalled);
+  const handedOver = startedBy === null ? null : await withApi(context.connect, handOver);
+  await writeAndStart(context, service, handedOver, wasInstalled);
 
   const summary = `${wasInstalled ? 'renewed' : 'installed'} the service ${service.file}`;
-  const jobs = released?.jobs_running ?? 0;
+  const jobs = handedOver?.jobs_running ?? 0;
   await finishInstall(context, service, summary, { changed: true, jobs });
 }
 
@@ -104,35 +104,35 @@ const searchPath = (): string => process.env['PATH'] ?? '';
 /**
  * Writes the service and has it start the daemon. If that fails, the service is removed or restored,
  * and the earlier daemon is started again.
- * @param released what the earlier daemon has handed over; null if none ran
+ * @param handedOver what the earlier daemon has handed over; null if none ran
  */
 async function writeAndStart(
   context: CliContext,
   service: SystemService,
-  released: HandOver | null,
+  handedOver: HandOver | null,
   wasInstalled: boolean,
 ): Promise<void> {
   const restore = wasInstalled ? service.snapshot() : null;
   try {
-    await service.write({ ...startOf(context, service, released), path: searchPath() });
+    await service.write({ ...startOf(context, service, handedOver), path: searchPath() });
     await startDaemon(context, service);
   } catch (error) {
     await service.host.stop();
     await (restore === null ? service.remove() : restore());
-    if (released !== null) await startDaemon(context, released);
+    if (handedOver !== null) await startDaemon(context, handedOver);
 
     const code = error instanceof MeshError ? error.code : 'io';
     const state = wasInstalled ? 'The service is as it was' : 'No service was installed';
-    const after = released === null ? '' : ', and the daemon runs again';
+    const after = handedOver === null ? '' : ', and the daemon runs again';
     throw new MeshError(code, `${messageOf(error).replace(/\.$/, '')}. ${state}${after}`, error);
   }
 }
 
 /** How the service starts the daemon: as the earlier daemon was started, if one ran. */
-const startOf = ({ cliPath }: CliContext, service: SystemService, released: HandOver | null) =>
-  released === null
+const startOf = ({ cliPath }: CliContext, service: SystemService, handedOver: HandOver | null) =>
+  handedOver === null
     ? { cliPath, env: { ...service.env, ...settingsOfEnv(process.env) } }
-    : { cliPath, flags: released.flags, env: released.env };
+    : { cliPath, flags: handedOver.flags, env: handedOver.env };
 
 /**
  * Checks that the service can be installed as asked.
@@ -199,15 +199,15 @@ async function finishInstall(
   summary: string,
   { changed, jobs }: Installed,
 ): Promise<void> {
-  const refusal = await service.host.requestStartAtBoot();
+  const bootRefusal = await service.host.requestStartAtBoot();
   const startsAt = await service.startsAt();
 
-  const unlinked = await withApi(context.connect, linkNotices).catch((error: unknown) => [
+  const ofLinks = await withApi(context.connect, linkNotices).catch((error: unknown) => [
     `the links could not be checked: ${messageOf(error)}`,
   ]);
-  const noLingering = `without lingering the daemon starts when you log in and ends when you log out, with its jobs: \`sudo loginctl enable-linger $USER\` lets it start at boot (${refusal})`;
-  const notices = unlinked.concat(
-    refusal === null ? [] : noLingering,
+  const noLingering = `without lingering the daemon starts when you log in and ends when you log out, with its jobs: \`sudo loginctl enable-linger $USER\` lets it start at boot (${bootRefusal})`;
+  const notices = ofLinks.concat(
+    bootRefusal === null ? [] : noLingering,
     service.upgradeWarning ?? [],
   );
 
@@ -255,7 +255,7 @@ async function uninstallCommand(
 
   const { file } = service;
   const startedBy = await whoStartedDaemon(context, service);
-  const released = startedBy === 'the service' ? await withApi(context.connect, handOver) : null;
+  const handedOver = startedBy === 'the service' ? await withApi(context.connect, handOver) : null;
   const lingers =
     service.scope === 'user' &&
     service.host.manager === 'systemd' &&
@@ -263,7 +263,7 @@ async function uninstallCommand(
 
   await service.host.stop();
   await service.remove();
-  const pid = released === null ? null : await startDaemon(context, released);
+  const pid = handedOver === null ? null : await startDaemon(context, handedOver);
 
   const after = daemonAfterRemoval(pid, startedBy !== null);
   const lines = [`removed the service ${file}: ${after}`];
@@ -280,8 +280,8 @@ async function statusCommand(context: CliContext): Promise<void> {
     ? await service.host.state()
     : { enabled: false, pid: null };
   const startsAt = enabled ? await service.startsAt() : null;
-  const isKnown = service.isInstalled && !service.hasForeignFile;
-  const runsThis = isKnown ? service.isCurrent({ cliPath: context.cliPath }) : null;
+  const hasOwnFile = service.isInstalled && !service.hasForeignFile;
+  const runsThisProgram = hasOwnFile ? service.isCurrent({ cliPath: context.cliPath }) : null;
 
   const document = {
     ...serviceFacts(service),
@@ -290,7 +290,7 @@ async function statusCommand(context: CliContext): Promise<void> {
     daemon_pid: pid,
     starts_at: startsAt,
     changed_by_hand: service.hasForeignFile,
-    runs_this_program: runsThis,
+    runs_this_program: runsThisProgram,
   };
 
   const install = `\`${cliCommand('service install')}\``;
@@ -308,7 +308,7 @@ async function statusCommand(context: CliContext): Promise<void> {
       : `not enabled: ${install} has it start again`,
     pid === null ? `not running: ${renew} starts it` : `running: pid ${pid}`,
   ];
-  if (runsThis === false)
+  if (runsThisProgram === false)
     lines.push(`! it starts another program than this one: ${renew} changes that`);
   printAnswer(context, document, lines);
 }

@@ -43,7 +43,7 @@ async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string>
     text = `${text}${String(chunk)}`.trimStart();
     // At a terminal nothing more comes after an empty line.
     if (stdin.isTTY === true && text === '') break;
-    if (readChars > TOKEN_CHARS_MAX || tokenIn(text, isIncomplete).isOver) break;
+    if (readChars > TOKEN_CHARS_MAX || tokenIn(text, isIncomplete).hasEnded) break;
   }
   return tokenIn(text, isIncomplete).token;
 }
@@ -55,14 +55,14 @@ async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string>
 function tokenIn(
   text: string,
   isIncomplete: (token: string) => boolean,
-): { token: string; isOver: boolean } {
+): { token: string; hasEnded: boolean } {
   const lines = text.split('\n').map((line) => line.replaceAll(/\s/g, ''));
   const unfinished = lines.pop() ?? '';
 
   let token = '';
   for (const line of lines) {
     token += line;
-    if (line === '' || !isIncomplete(token)) return { token, isOver: true };
+    if (line === '' || !isIncomplete(token)) return { token, hasEnded: true };
   }
-  return { token: token + unfinished, isOver: false };
+  return { token: token + unfinished, hasEnded: false };
 }

@@ -48,6 +48,7 @@ function labelsOf(labels: readonly string[]): Record<string, string> {
  * @throws `bad_argument`
  */
 export function checkUpFlags(options: UpOptions): void {
+  // This throws for a malformed label.
   labelsOf(options.label ?? []);
   if (options.slots !== undefined && !/^\d+$/.test(options.slots))
     throw new MeshError(

@@ -76,37 +76,37 @@ export function addUpgradeCommand(program: CliCommand): void {
 }
 
 /**
- * Upgrades the nodes that the user named in `typed`, or all others.
+ * Upgrades the nodes that the user has named, or all others.
  * @returns 1 if a node still has an older program
  */
-function upgradeCommand(context: CliContext, typed: readonly string[]): Promise<number> {
+function upgradeCommand(context: CliContext, names: readonly string[]): Promise<number> {
   return withApi(context.connect, async (api) => {
     const status = await api.call('status', {});
-    const targets = nodesToUpgrade(typed, status);
+    const targets = nodesToUpgrade(names, status);
     const ownPackage = ownPackageOf(context.cliPath);
 
-    const nodes = [];
+    const results = [];
     for (const node of targets) {
       const send: Send = (step) => api.call('upgrade', { node: node.id as NodeId, step });
       const result = await upgradeNode(node, ownPackage, send).catch((error: unknown) =>
         unchangedBy(error, status),
       );
       const ok = UP_TO_DATE.includes(result.outcome);
-      nodes.push({ node: node.id, name: node.name, ok, ...result });
+      results.push({ node: node.id, name: node.name, ok, ...result });
       if (!context.json) printAnswer(context, result, [`${node.name} ${result.message}`]);
     }
 
-    const lines = nodes.length === 0 ? ['this mesh has no other node'] : [];
-    printAnswer(context, { version: VERSION, nodes }, lines);
-    return nodes.every(({ ok }) => ok) ? 0 : 1;
+    const lines = results.length === 0 ? ['this mesh has no other node'] : [];
+    printAnswer(context, { version: VERSION, nodes: results }, lines);
+    return results.every(({ ok }) => ok) ? 0 : 1;
   });
 }
 
-function nodesToUpgrade(typed: readonly string[], status: StatusReport): NodeReport[] {
-  if (typed.length === 0)
+function nodesToUpgrade(names: readonly string[], status: StatusReport): NodeReport[] {
+  if (names.length === 0)
     return status.nodes.filter(({ id, state }) => id !== status.local_node && state !== 'left');
 
-  const named = typed.map((name) => {
+  const named = names.map((name) => {
     const node = requireNode(name, status);
     if (node.id !== status.local_node) return node;
     const text = `${name} is this node; nothing was changed. \`${cliCommand('restart')}\` gives its daemon this program`;

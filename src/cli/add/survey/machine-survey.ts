@@ -27,9 +27,11 @@ export interface MachineSurvey {
   readonly missingFolders: readonly string[];
   /** The id of the mesh that the machine's node belongs to; '' if the machine has no node. */
   readonly meshId: string;
+  /** How many nodes that mesh has, with this one. */
   readonly members: number;
   /** The build that an earlier `add` installed; null if none did. */
   readonly installed: Build | null;
+  /** Whether ~/.local/bin is in the PATH of a login shell. */
   readonly findsLocalBin: boolean;
 }
 
