@@ -53,7 +53,7 @@ export class ApiClient {
   readonly #open: () => Promise<ApiConnection>;
   #connection: ApiConnection;
   #reconnecting: Promise<ApiConnection> | null = null;
-  #ended = false;
+  #isClosedForGood = false;
 
   /** @internal use connectDaemon */
   constructor(connection: ApiConnection, open: () => Promise<ApiConnection>) {
@@ -109,7 +109,7 @@ export class ApiClient {
 
   /** Closes the connection for good, which also ends this client's foreground jobs. */
   close(): void {
-    this.#ended = true;
+    this.#isClosedForGood = true;
     this.#connection.close();
   }
 
@@ -135,11 +135,15 @@ export class ApiClient {
   async #reconnect(): Promise<ApiConnection> {
     const reason = await this.#connection.whenClosed;
     const deadlineMs = performance.now() + RECONNECT_MS;
-    while (!this.#ended && this.#connection.canReconnect && performance.now() < deadlineMs) {
+    while (
+      !this.#isClosedForGood &&
+      this.#connection.canReconnect &&
+      performance.now() < deadlineMs
+    ) {
       try {
         const connection = await this.#open();
         this.#connection = connection;
-        if (this.#ended) connection.close();
+        if (this.#isClosedForGood) connection.close();
         return connection;
       } catch (error) {
         if (hasCode(error, 'protocol_mismatch')) throw error;
@@ -164,7 +168,7 @@ export async function connectNextDaemon(
       const isRestarting = hasFreshMarker(home.restarting);
       if (isLastTry && !isRestarting) throw error;
       // The next daemon removes the restart marker once it listens, which may have been after this
-      // try.
+      // try. So one more try follows when the marker is gone.
       isLastTry = !isRestarting;
     }
     if (!isLastTry) await pause(RECONNECT_POLL_MS);

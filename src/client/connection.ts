@@ -262,13 +262,15 @@ function needsLockSupport(method: ApiMethod, params: unknown): boolean {
  */
 function withoutNewFields(params: unknown): unknown {
   const { spec } = params as Partial<ApiParams<'explain'>>;
-  const later = {
+  const newFieldsUnset = {
     context: undefined,
     typed: undefined,
     keeps_leftovers: undefined,
     in_home: undefined,
   };
-  return spec === undefined ? params : { ...(params as object), spec: { ...spec, ...later } };
+  return spec === undefined
+    ? params
+    : { ...(params as object), spec: { ...spec, ...newFieldsUnset } };
 }
 
 function withNoticeOfLostLimits(result: unknown): ApiResults['submit'] {

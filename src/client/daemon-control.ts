@@ -90,7 +90,8 @@ export function otherNodeHome(home: Home): string | null {
     const environment = environmentOf(pid);
     // In tests and containers several home directories may share one account; only a daemon with
     // the same HOME counts.
-    if (environment === '' || environment.includes(`\0HOME=${homedir()}\0`)) return path;
+    const mayHaveSameHome = environment === '' || environment.includes(`\0HOME=${homedir()}\0`);
+    if (mayHaveSameHome) return path;
   }
   return null;
 }
@@ -199,7 +200,7 @@ async function start(home: Home, options: LaunchOptions): Promise<Starting> {
   if (service === null) return startDetached(home, options);
 
   const launch = withStoredSettings(options, service);
-  const before = { cliPath: options.cliPath, flags: service.flags, env: service.env };
+  const earlierLaunch = { cliPath: options.cliPath, flags: service.flags, env: service.env };
   if ((await service.host.whyUnusable()) !== null) return startDetached(home, launch);
 
   const hasNewFlags = options.env === undefined && options.flags.length > 0;
@@ -214,7 +215,7 @@ async function start(home: Home, options: LaunchOptions): Promise<Starting> {
     giveUp: async () => {
       await service.host.stop();
       // The next start must not use the flags that failed.
-      await service.renew(before);
+      await service.renew(earlierLaunch);
     },
   };
 }
@@ -233,16 +234,16 @@ function withStoredSettings(
 }
 
 function startDetached(home: Home, options: LaunchOptions): Starting {
-  const report = openSync(home.startReport, 'w', 0o600);
+  const reportFd = openSync(home.startReport, 'w', 0o600);
   const words = daemonArguments(options.cliPath, home, ['--detached-child', ...options.flags]);
-  const stdio: StdioOptions = ['ignore', 'ignore', report];
+  const stdio: StdioOptions = ['ignore', 'ignore', reportFd];
   const child = spawn(process.execPath, words, {
     detached: true,
     stdio,
     cwd: '/',
     env: daemonEnvironment(options),
   });
-  closeSync(report);
+  closeSync(reportFd);
 
   let end: string | null = null;
   child.once('error', (error) => (end = messageOf(error)));

@@ -59,7 +59,7 @@ export class JobSession {
   readonly #cancelled = new AbortController();
   #stdin: InputFeed | null = null;
   #id: JobId | null = null;
-  #accepted: (job: string) => void = () => undefined;
+  #resolveAccepted: (job: string) => void = () => undefined;
   #size: TerminalSize | null = null;
   #stopSignal: StopSignal = 'SIGTERM';
   #wasContinued = false;
@@ -71,7 +71,7 @@ export class JobSession {
     this.#stdout = new OutputReader(io.onStdout, () => this.cancel());
     this.#stderr = new OutputReader(io.onStderr, () => this.cancel());
 
-    const accepted = new Promise<string>((resolve) => (this.#accepted = resolve));
+    const accepted = new Promise<string>((resolve) => (this.#resolveAccepted = resolve));
     this.result = this.#run();
     // A caller may await only `result`, which rejects too.
     this.job = Promise.race([accepted, this.result.then(({ job_id: job }) => job)]);
@@ -160,8 +160,8 @@ export class JobSession {
    */
   async #submitAndWait(): Promise<RunObject> {
     // An open connection is not awaited, so that the job is sent before the caller's next request.
-    const present = this.#link.connection();
-    let connection = present instanceof Promise ? await present : present;
+    const openOrComing = this.#link.connection();
+    let connection = openOrComing instanceof Promise ? await openOrComing : openOrComing;
 
     let answer = this.#submit(connection);
     for (let restarts = 0; ; restarts++) {
@@ -288,7 +288,7 @@ export class JobSession {
     if (this.#wasContinued) ignoreFailure(this.steer({ act: 'continue' }));
 
     if (!isFirstDaemon) return;
-    this.#accepted(job);
+    this.#resolveAccepted(job);
     this.#io.onEvent?.({ kind: 'accepted', job });
   }
 

@@ -89,19 +89,21 @@ export function environmentOf(
     new MeshError('bad_argument', `${option}: ${fault}; nothing was run`);
 
   const env = inheritedVariables(here);
-  const alsoInherited = new Set<string>();
-  for (const [name, given] of entries) {
+  const namedAndInherited = new Set<string>();
+  for (const [name, givenValue] of entries) {
     const nameFault = variableNameFault(name);
     if (nameFault !== null) throw refusal(nameFault);
-    const value = given ?? here[name];
+    const value = givenValue ?? here[name];
     if (value === undefined) throw refusal(`${name} is not set here; give ${name}=VALUE`);
 
     env[name] = value;
-    if (isInheritedVariable(name)) alsoInherited.add(name);
+    if (isInheritedVariable(name)) namedAndInherited.add(name);
   }
 
   const sent = withoutJobServer(withoutShims(env), availableParallelism);
-  return alsoInherited.size === 0 ? { env: sent } : { env: sent, named_env: [...alsoInherited] };
+  return namedAndInherited.size === 0
+    ? { env: sent }
+    : { env: sent, named_env: [...namedAndInherited] };
 }
 
 /**

@@ -28,7 +28,7 @@ export async function reportAfterDials(
  * @returns notices about the unreachable ones, and about a Mac that is denied the local network
  */
 export async function linkNotices(api: ApiClient): Promise<string[]> {
-  const isUntried = ({ state, reachable, dials }: PeerFindings): boolean =>
+  const mayYetLink = ({ state, reachable, dials }: PeerFindings): boolean =>
     state !== 'left' &&
     !reachable &&
     (dials.length === 0 || dials.some(({ kind }) => kind === 'linked'));
@@ -36,7 +36,7 @@ export async function linkNotices(api: ApiClient): Promise<string[]> {
     network?.os === 'darwin' && (network.isTrying || network.mdns === 'starting');
   const report = await reportAfterDials(
     api,
-    (soFar) => soFar.peers.some(isUntried) || isMacTrying(soFar),
+    (soFar) => soFar.peers.some(mayYetLink) || isMacTrying(soFar),
   );
 
   const peers = report.peers.filter(({ state }) => state !== 'left');

@@ -89,9 +89,9 @@ export class LogSearch {
   /** The beginning of a line whose end has not come yet. */
   #unfinished: Line;
   /** The last lines that were not given out, in case the next one matches. */
-  #before: Line[] = [];
+  #contextBefore: Line[] = [];
   /** How many of the next lines are context of the last match. */
-  #afterLeft = 0;
+  #contextAfterLeft = 0;
   /** The offset after the last line that was given out. */
   #foundUpTo: number | null = null;
 
@@ -134,8 +134,8 @@ export class LogSearch {
   skipTo(offset: number): FoundLine[] {
     const found = this.finish();
     this.#unfinished = { offset, bytes: Buffer.alloc(0) };
-    this.#before = [];
-    this.#afterLeft = 0;
+    this.#contextBefore = [];
+    this.#contextAfterLeft = 0;
     return found;
   }
 
@@ -145,15 +145,15 @@ export class LogSearch {
     for (const line of lines) {
       const matchAt = matchesAt.get(line);
       if (matchAt !== undefined) {
-        found.push(...this.#before.splice(0).map((before) => this.#giveOut(before, null)));
+        found.push(...this.#contextBefore.splice(0).map((before) => this.#giveOut(before, null)));
         found.push(this.#giveOut(line, matchAt));
-        this.#afterLeft = this.#contextLines;
-      } else if (this.#afterLeft > 0) {
+        this.#contextAfterLeft = this.#contextLines;
+      } else if (this.#contextAfterLeft > 0) {
         found.push(this.#giveOut(line, null));
-        this.#afterLeft -= 1;
+        this.#contextAfterLeft -= 1;
       } else {
-        this.#before.push(line);
-        if (this.#before.length > this.#contextLines) this.#before.shift();
+        this.#contextBefore.push(line);
+        if (this.#contextBefore.length > this.#contextLines) this.#contextBefore.shift();
       }
     }
     return found;

@@ -26,24 +26,24 @@ export async function offsetOfTail(
   const size = await sizeOf(api, log);
   if (lines === 0) return size;
 
-  const earliest = Math.max(0, size - bytesMax);
-  let firstStart: number | undefined;
+  const lowestOffset = Math.max(0, size - bytesMax);
+  let firstLineStart: number | undefined;
   let linesWanted = lines;
   // A newline that is the last byte begins no further line.
   let to = size - 1;
-  for (let pieceBytes = FIRST_PIECE_BYTES; to > earliest; pieceBytes *= 2) {
-    const from = Math.max(earliest, to - pieceBytes);
+  for (let pieceBytes = FIRST_PIECE_BYTES; to > lowestOffset; pieceBytes *= 2) {
+    const from = Math.max(lowestOffset, to - pieceBytes);
     const starts = await lineStarts(api, log, from, to, linesWanted);
     const start = starts.at(-linesWanted);
     if (start !== undefined) return start;
 
-    firstStart = starts[0] ?? firstStart;
+    firstLineStart = starts[0] ?? firstLineStart;
     linesWanted -= starts.length;
     to = from;
   }
 
   // There are fewer lines than were asked for, or they are longer than `bytesMax`.
-  return earliest === 0 ? 0 : (firstStart ?? earliest);
+  return lowestOffset === 0 ? 0 : (firstLineStart ?? lowestOffset);
 }
 
 /**

@@ -35,13 +35,13 @@ export async function noteWishOfService(home: Home): Promise<void> {
 }
 
 /** Notes the variables of an `up` that has found a daemon running, if that opens more than they say. */
-export async function noteLateVariables(home: Home, has: SettingsReport): Promise<void> {
+export async function noteLateVariables(home: Home, running: SettingsReport): Promise<void> {
   const { addressOf, allowsAddress, limitsOf, noteUnmet, requestIn, without } = await loadWishes();
-  const request = without(requestIn([], process.env), requestIn(has.flags ?? []));
+  const request = without(requestIn([], process.env), requestIn(running.flags ?? []));
   const limits = limitsOf(request);
 
   const opensMore =
-    !allowsAddress(limits, addressOf(has.listen)) || (limits.forbidsMdns && has.mdns);
+    !allowsAddress(limits, addressOf(running.listen)) || (limits.forbidsMdns && running.mdns);
   if (opensMore) noteUnmet(home, request);
 }
 

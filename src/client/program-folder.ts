@@ -73,7 +73,7 @@ function filesAt(root: string, path: string): PackedFile[] {
   const stats = statSync(place, { throwIfNoEntry: false });
   if (stats === undefined) return [];
   if (!stats.isDirectory())
-    return [[path, (stats.mode & 0o100) !== 0, readFileSync(place, 'base64')]];
+    return [[path, (stats.mode & constants.S_IXUSR) !== 0, readFileSync(place, 'base64')]];
   return readdirSync(place)
     .sort()
     .flatMap((name) => filesAt(root, join(path, name)));

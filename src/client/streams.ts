@@ -76,13 +76,13 @@ export class OutputReader {
   #deliver(bytes: Uint8Array): void | Promise<void> {
     if (this.#fault !== null) return;
     try {
-      return this.#handler(bytes)?.catch((error: unknown) => this.#failed(error));
+      return this.#handler(bytes)?.catch((error: unknown) => this.#noteFault(error));
     } catch (error) {
-      this.#failed(error);
+      this.#noteFault(error);
     }
   }
 
-  #failed(error: unknown): void {
+  #noteFault(error: unknown): void {
     if (this.#fault !== null) return;
     this.#fault = { error };
     this.#onFault();

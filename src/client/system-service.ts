@@ -36,7 +36,7 @@ const UNIT_BYTES_MAX = 16 * KIB;
  * a service.
  */
 const TRANSIENT_FOLDER = /\/fnm_multishells\/|\/node_modules\/\.bin$|^(?!\/)/;
-const CONTROL = /\p{Cc}/u;
+const CONTROL_CHARACTER = /\p{Cc}/u;
 
 /** `service.json` in MESHWORK_HOME: how the service was installed. */
 interface ServiceRecord {
@@ -66,11 +66,11 @@ const serviceNameOf = (home: Home): string =>
 /** Turns a shell's PATH into one for a daemon that starts with the machine. */
 export function stableSearchPath(path: string): string {
   const node = stablePath(process.execPath);
-  const given = path
+  const lasting = path
     .split(delimiter)
     .filter((folder) => !TRANSIENT_FOLDER.test(folder) && !isShimFolder(folder));
   // Jobs must find the Node.js that runs the daemon, even if a version manager has moved it since.
-  const folders = given.includes(dirname(node)) ? given : [dirname(node), ...given];
+  const folders = lasting.includes(dirname(node)) ? lasting : [dirname(node), ...lasting];
   return [...new Set(folders)].join(delimiter);
 }
 
@@ -143,9 +143,10 @@ export class SystemService {
   requireOwnFile(remedy = `\`${cliCommand('service install --force')}\` replaces it`): void {
     if (!this.hasForeignFile) return;
     const { editCommand } = this.host;
-    const apart = editCommand === null ? '' : `; \`${editCommand}\` keeps changes apart from it`;
+    const editAdvice =
+      editCommand === null ? '' : `; \`${editCommand}\` keeps changes apart from it`;
     const text = `${this.file} was changed by hand, or made by something else, so it stays as it is, and nothing was changed`;
-    throw new MeshError('refused', `${text}. ${remedy}${apart}`);
+    throw new MeshError('refused', `${text}. ${remedy}${editAdvice}`);
   }
 
   /**
@@ -279,7 +280,9 @@ export class SystemService {
       ...env,
     };
 
-    const odd = [...words, ...Object.values(variables)].find((text) => CONTROL.test(text));
+    const odd = [...words, ...Object.values(variables)].find((text) =>
+      CONTROL_CHARACTER.test(text),
+    );
     if (odd !== undefined) {
       const text = `${JSON.stringify(odd)} has a control character, which no file of ${this.host.manager} can hold`;
       throw new MeshError('bad_argument', `${text}; nothing was installed`);

@@ -64,15 +64,15 @@ export async function gitReasonToStay(
   roots: readonly string[] | null,
   inherited: GitCaller['env'] | null,
 ): Promise<StaysHere | null> {
-  const valueOf = (name: string): string =>
+  const inheritedValue = (name: string): string =>
     caller.env[name] === inherited?.[name] ? (caller.env[name] ?? '') : '';
-  const set = Object.entries(GIT_VARIABLES)
-    .map(([name, variable]) => ({ ...variable, name, value: valueOf(name) }))
+  const setVariables = Object.entries(GIT_VARIABLES)
+    .map(([name, variable]) => ({ ...variable, name, value: inheritedValue(name) }))
     .filter(({ value }) => value !== '');
 
   const text =
-    (await whyHookStays(set, caller, roots)) ??
-    (await whySettingsStay(valueOf('GIT_CONFIG_PARAMETERS'), caller, roots));
+    (await whyHookStays(setVariables, caller, roots)) ??
+    (await whySettingsStay(inheritedValue('GIT_CONFIG_PARAMETERS'), caller, roots));
   return text === null ? null : { code: 'files', text, bindsNamed: true };
 }
 
@@ -82,17 +82,17 @@ interface SetVariable extends GitVariable {
 }
 
 async function whyHookStays(
-  set: readonly SetVariable[],
+  variables: readonly SetVariable[],
   { cwd, reader, calls }: GitCaller,
   roots: readonly string[] | null,
 ): Promise<string | null> {
-  if (set.length === 0) return null;
+  if (variables.length === 0) return null;
 
   const repository = await repositoryAt(cwd, reader);
-  const travels =
+  const repositoryTravels =
     repository !== null && (roots === null || isInProject({ roots }, repository.workTreeRoot));
-  for (const variable of set) {
-    if (travels && (await namesUsualPath(variable, repository, cwd))) continue;
+  for (const variable of variables) {
+    if (repositoryTravels && (await namesUsualPath(variable, repository, cwd))) continue;
     const { name, value, what } = variable;
     return `${name} names ${namesOf([value])}, and only git on this machine has that ${what}`;
   }

@@ -38,6 +38,8 @@ const addressCache = new WeakMap<object, Addresses>();
 /** Larger files hold data, not addresses that a command connects to. */
 const FILE_BYTES_MAX = 64 * KIB;
 const NAMED_FILES_MAX = 16;
+const FILE_EXTENSION = /\.\w+$/;
+const OPTION_PREFIX = /^-[\w-]+=/;
 
 interface OutgoingJob {
   readonly job: JobId;
@@ -85,13 +87,13 @@ interface ServerNeeds {
    * Why the command should stay on this machine, if no tunnel leads to a server that it needs; else
    * null.
    */
-  readonly served: StaysHere | null;
+  readonly unreachableServer: StaysHere | null;
   readonly ports: JobContext['ports'];
   /** The named ports on which nothing listens yet. */
   readonly silentPorts: readonly NamedPort[];
 }
 
-export const NO_SERVERS = { served: null, ports: undefined, silentPorts: [] } as const;
+export const NO_SERVERS = { unreachableServer: null, ports: undefined, silentPorts: [] } as const;
 
 const listenerText = ({ by, port }: NamedPort): string =>
   `${escapeControls(by)} names port ${port} of localhost, where something listens`;
@@ -114,8 +116,8 @@ async function addressesInFiles({ calls, sent }: OutgoingJob): Promise<Addresses
 function filesNamedBy(calls: readonly ToolCall[], root: string): string[] {
   const paths = calls.flatMap(({ invocation, folder }) =>
     invocation.argv
-      .filter(({ text }) => /\.\w+$/.test(text))
-      .map(({ text }) => resolve(folder, text.replace(/^-[\w-]+=/, ''))),
+      .filter(({ text }) => FILE_EXTENSION.test(text))
+      .map(({ text }) => resolve(folder, text.replace(OPTION_PREFIX, ''))),
   );
   // A secret file that is sent is already listed among the settings files.
   return [...new Set(paths)]
@@ -222,10 +224,10 @@ export async function findLocalServers(
   const ofSocket = await stayForSocket(outgoing, inFiles);
   if (ofSocket === null) return ofPorts;
 
-  const { workspace, served } = ofPorts;
+  const { workspace, unreachableServer } = ofPorts;
   return {
     ...ofPorts,
-    served: served ?? ofSocket,
+    unreachableServer: unreachableServer ?? ofSocket,
     workspace: workspace && { ...workspace, staysHere: workspace.staysHere ?? ofSocket },
   };
 }
@@ -246,21 +248,21 @@ async function findListeners(
     (await access?.serversAmong(numbers, outgoing)) ?? (await system.listeningPorts(numbers));
   const needed = named.filter(({ port }) => listening.has(port));
   const silentPorts = named.filter(({ port }) => !listening.has(port));
-  const [first] = needed;
-  if (first === undefined) return { ...NO_SERVERS, workspace: terms, silentPorts };
+  const [firstNeeded] = needed;
+  if (firstNeeded === undefined) return { ...NO_SERVERS, workspace: terms, silentPorts };
 
-  const { back, served } =
+  const { back, unreachableServer } =
     access !== undefined && mayLeadBack(outgoing)
       ? chooseTunnels(needed, [...localPortsNamedBy(access.sent(outgoing)), ...ofCommand])
-      : { back: [], served: stayForListener(first) };
+      : { back: [], unreachableServer: stayForListener(firstNeeded) };
   return {
-    served,
+    unreachableServer,
     silentPorts,
     ports: back.length === 0 ? undefined : { back, required: !isNamed },
     workspace: terms && {
       ...terms,
-      staysHere: terms.staysHere ?? served,
-      whyAvoided: (node) => terms.whyAvoided(node) ?? whyTooOld(node, first, access),
+      staysHere: terms.staysHere ?? unreachableServer,
+      whyAvoided: (node) => terms.whyAvoided(node) ?? whyTooOld(node, firstNeeded, access),
     },
   };
 }
@@ -293,18 +295,18 @@ const mayLeadBack = ({ spec, terms, isNamed }: OutgoingJob): boolean =>
 function chooseTunnels(
   needed: readonly NamedPort[],
   knownThere: readonly NamedPort[],
-): { readonly back: number[]; readonly served: StaysHere | null } {
+): { readonly back: number[]; readonly unreachableServer: StaysHere | null } {
   const usable = knownThere.filter(
     ({ port, isUsual }) => isUsual && needed.some((one) => one.port === port),
   );
   const back = [...new Set(usable.map(({ port }) => port))].slice(0, PORTS_MAX);
 
   const leftOut = needed.find(({ port }) => !back.includes(port));
-  if (leftOut === undefined) return { back, served: null };
+  if (leftOut === undefined) return { back, unreachableServer: null };
 
   const isSent = knownThere.some(({ port }) => port === leftOut.port);
   const remedy = isSent ? '' : `, and it may not go along (\`--env ${leftOut.by}\` sends it)`;
-  return { back, served: stayForListener(leftOut, remedy) };
+  return { back, unreachableServer: stayForListener(leftOut, remedy) };
 }
 
 const stayForListener = (listener: NamedPort, remedy = ''): StaysHere => ({

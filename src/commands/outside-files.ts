@@ -20,6 +20,7 @@ const LINKS_MAX = 8;
 const WORD_CHARS_MAX = 80;
 /** In `NamedFile.path`, this stands for an end that nobody knows before the command runs. */
 const UNKNOWN = '…';
+const FROM_ROOT_OR_HOME = /^[~/]/;
 
 /**
  * Where a job runs: its directory, and the real paths of the synced folders, beginning with its
@@ -65,7 +66,7 @@ export async function filesOutside(
     const real = checks > CHECKS_MAX ? place : await placeOnDisk(place, file);
     if (real === null || isHarmlessOnDisk(job, file, place, real)) continue;
 
-    const shown = /^[~/]/.test(file.path) ? file.path : relative(realCwd, place);
+    const shown = FROM_ROOT_OR_HOME.test(file.path) ? file.path : relative(realCwd, place);
     found.add(isInProject(job, place) ? `${shown} (${real})` : shown);
     if (found.size >= FOUND_MAX) break;
   }
@@ -77,7 +78,7 @@ const isOnlyRead = ({ access }: NamedFile): boolean => access === 'read' || acce
 /** A link in the project may lead to the system, which matters only if the file may be changed. */
 function mayLieOutside(file: NamedFile): boolean {
   if (file.path.startsWith(UNKNOWN) || file.path === '.') return false;
-  return !isOnlyRead(file) || /^[~/]|\.\./.test(file.path);
+  return !isOnlyRead(file) || FROM_ROOT_OR_HOME.test(file.path) || file.path.includes('..');
 }
 
 /** Every node has the files of the system, so reading one is no reason to stay. */
@@ -108,7 +109,7 @@ function isHarmlessOnDisk(job: JobFolders, file: NamedFile, place: string, real:
 async function placeOnDisk(place: string, file: NamedFile): Promise<string | null> {
   // Removing a link does not affect its target.
   const meansLinkItself = file.access === 'remove' && !file.path.endsWith('/');
-  const { real, missing } = await nearest(meansLinkItself ? dirname(place) : place);
+  const { real, missing } = await nearestExisting(meansLinkItself ? dirname(place) : place);
   const whole = join(real, ...missing, meansLinkItself ? basename(place) : '');
   if (isChange(file)) return whole;
   if (missing.length > 0) return isMeantAsPath(file, real, missing) ? whole : null;
@@ -133,18 +134,18 @@ function isMeantAsPath(
 }
 
 /** The real path of as much of a path as exists, and the names that follow. */
-async function nearest(
+async function nearestExisting(
   path: string,
   links = 0,
 ): Promise<{ readonly real: string; readonly missing: string[] }> {
   const real = path === '/' ? path : await whenThere(userFiles.realpath(path), UNREADABLE);
   if (real !== null) return { real, missing: [] };
 
-  const above = await nearest(dirname(path), links);
+  const above = await nearestExisting(dirname(path), links);
   // Writing to a dangling link makes the file at the link's target.
   const mayBeLink = above.missing.length === 0 && links < LINKS_MAX;
   const target = mayBeLink ? await whenThere(userFiles.readlink(path), UNREADABLE) : null;
-  if (target !== null) return nearest(resolve(above.real, target), links + 1);
+  if (target !== null) return nearestExisting(resolve(above.real, target), links + 1);
   return { real: above.real, missing: [...above.missing, basename(path)] };
 }
 
@@ -240,10 +241,12 @@ export function whatItSurelyChanges(
   { roots, cwd }: JobFolders,
   files: readonly NamedFile[],
 ): Promise<ReasonToStay | null> {
-  const known = files.filter(({ path, access }) => access === 'owner' || /^[~/]/.test(path));
+  const certain = files.filter(
+    ({ path, access }) => access === 'owner' || FROM_ROOT_OR_HOME.test(path),
+  );
   return whatItChanges(
     { cwd, roots: [...roots, '/tmp', '/private/tmp', tmpdir()] },
-    { files: known, doubt: null },
+    { files: certain, doubt: null },
   );
 }
 
@@ -255,15 +258,15 @@ export const stayForMissing = (reason: StaysHere | null): ReasonToStay | null =>
  * The warnings for a user who has named a node for a command that would otherwise have stayed here.
  */
 export function noticesThere(
-  tied: ReasonToStay | null,
+  toStay: ReasonToStay | null,
   needs: Pick<LineNeeds, 'installer'>,
   node: string,
 ): string[] {
   const { installer } = needs;
-  const reported = tied?.warningFor ? [`${tied.reason.text}: ${tied.warningFor(node)}`] : [];
-  if (installer === null || tied?.warnsOfChanges === true) return reported;
+  const warnings = toStay?.warningFor ? [`${toStay.reason.text}: ${toStay.warningFor(node)}`] : [];
+  if (installer === null || toStay?.warnsOfChanges === true) return warnings;
   return [
-    ...reported,
+    ...warnings,
     `what ${escapeControls(installer)} installs outside the project stays there: ${changesThere(node)}`,
   ];
 }

@@ -74,42 +74,47 @@ async function examineCall(
   around: Surroundings,
   lists: ClassLists,
 ): Promise<TaskFindings> {
-  const [own, ...inner] = await seenToRun(invocation, around);
+  const [taskCall, ...inner] = await seenToRun(invocation, around);
   const label = (tasks: readonly string[]): string =>
     asShortLine([invocation.name, ...tasks].join(' '));
 
-  const reason = whyBound(inner, lists);
-  const isHeldHere = reason !== undefined && !isClassedBySetting;
-  const call = label(tasksOf(invocation) ?? []);
+  const boundReason = whyBound(inner, lists);
+  const isHeldHere = boundReason !== undefined && !isClassedBySetting;
+  const shownCall = label(tasksOf(invocation) ?? []);
 
   const areFiles = await Promise.all(
-    unknownTasks.map(async (task) => own !== undefined && makesFile(own, task, around.reader)),
+    unknownTasks.map(
+      async (task) => taskCall !== undefined && makesFile(taskCall, task, around.reader),
+    ),
   );
   const stillUnknown = unknownTasks.filter((_, at) => areFiles[at] !== true);
   const unlisted = stillUnknown.find((task) => !listedTasks.includes(task));
 
   return {
-    bound: isHeldHere ? { call, reason: asShortLine(reason) } : null,
+    bound: isHeldHere ? { call: shownCall, reason: asShortLine(boundReason) } : null,
     unknown: unlisted === undefined ? null : label([unlisted]),
-    isCheckOrBuild: reason === undefined && stillUnknown.length === 0,
+    isCheckOrBuild: boundReason === undefined && stillUnknown.length === 0,
   };
 }
 
-/** A shell script is read as it is behind a recipe. Any other program is seen to run nothing. */
+/**
+ * Looks into a shell script just as if a recipe called it. Other programs are seen to run
+ * nothing.
+ */
 async function examineScript(
   invocation: Invocation,
   around: Surroundings,
   lists: ClassLists,
 ): Promise<TaskFindings> {
   const [, ...inner] = await seenToRun(invocation, around);
-  const reason = whyBound(inner, lists);
+  const boundReason = whyBound(inner, lists);
 
   const { name, args } = invocation;
-  const mayGo = reason === undefined || matchClass(lists.settings, name, args) !== null;
+  const mayGo = boundReason === undefined || matchClass(lists.settings, name, args) !== null;
   return {
-    bound: mayGo ? null : { call: asShortLine(name), reason: asShortLine(reason) },
+    bound: mayGo ? null : { call: asShortLine(name), reason: asShortLine(boundReason) },
     unknown: null,
-    isCheckOrBuild: reason === undefined,
+    isCheckOrBuild: boundReason === undefined,
   };
 }
 
@@ -137,11 +142,11 @@ async function seenToRun(invocation: Invocation, around: Surroundings): Promise<
 const JUSTFILES = ['justfile', 'Justfile', '.justfile'];
 
 async function callsOfJustfile(call: ToolCall, { reader, env }: Surroundings): Promise<ToolCall[]> {
-  const named = valueAfter(call, '-f', '--justfile');
+  const namedFile = valueAfter(call, '-f', '--justfile');
   const paths =
-    named === undefined
+    namedFile === undefined
       ? withParents(call.folder).flatMap((folder) => JUSTFILES.map((name) => join(folder, name)))
-      : [resolve(call.folder, named)];
+      : [resolve(call.folder, namedFile)];
 
   for (const path of paths) {
     const text = await reader.text(path);

@@ -17,7 +17,9 @@ const UNFINISHED = new RegExp(`${ESC}(?:\\[[0-?]*[ -/]*|\\][^\u0007${ESC}]*|[ -/
 const UNFINISHED_CHARS_MAX = 1024;
 /** No terminal has more rows, so the cursor can't move up further. */
 const ROWS_MAX = 200;
-const OTHER_SCREEN = /^\?(?:47|1047|1049)$/;
+const ALTERNATE_SCREEN = /^\?(?:47|1047|1049)$/;
+const REVERSE_LINE_FEED = `${ESC}M`;
+const RESTORE_CURSOR = `${ESC}8`;
 
 interface Position {
   /**
@@ -56,7 +58,9 @@ export class CursorRow {
     const finished = text.slice(0, text.length - this.#unfinished.length);
     for (const [token, parameters = '', letter] of finished.matchAll(TOKEN)) {
       this.#at =
-        letter === undefined ? this.#afterText(token) : this.#afterSequence(letter, parameters);
+        letter === undefined
+          ? this.#afterOtherToken(token)
+          : this.#afterControlSequence(letter, parameters);
     }
   }
 
@@ -85,7 +89,7 @@ export class CursorRow {
     return columns === null ? newRow : `${' '.repeat(columns)}\r${ESC}[K`;
   }
 
-  #afterText(token: string): Position {
+  #afterOtherToken(token: string): Position {
     const at = this.#at;
     if (token === '\r') return { ...at, isInFirstColumn: true };
     if (token === '\n') {
@@ -96,15 +100,14 @@ export class CursorRow {
         rowsBelow: Math.max(0, at.rowsBelow - 1),
       };
     }
-    if (token === `${ESC}M`) return movedUp(at, 1);
-    const restoresCursor = token === `${ESC}8`;
-    return token.startsWith(ESC) && !restoresCursor
+    if (token === REVERSE_LINE_FEED) return movedUp(at, 1);
+    return token.startsWith(ESC) && token !== RESTORE_CURSOR
       ? at
       : { ...at, row: 'text', isInFirstColumn: false };
   }
 
   /** The letters are those of ECMA-48. */
-  #afterSequence(letter: string, parameters: string): Position {
+  #afterControlSequence(letter: string, parameters: string): Position {
     const at = this.#at;
     const count = Number.parseInt(parameters, 10) || 1;
     const clearsRow = parameters === '2' || (at.isInFirstColumn && Number(parameters) === 0);
@@ -140,11 +143,11 @@ export class CursorRow {
           : { ...at, row: clearsRow ? 'nothing' : at.row, rowsBelow: 0 };
       // Sets a mode.
       case 'h':
-        if (OTHER_SCREEN.test(parameters)) this.#onMainScreen = at;
+        if (ALTERNATE_SCREEN.test(parameters)) this.#onMainScreen = at;
         return at;
       // Resets a mode.
       case 'l':
-        return OTHER_SCREEN.test(parameters) ? this.#onMainScreen : at;
+        return ALTERNATE_SCREEN.test(parameters) ? this.#onMainScreen : at;
       default:
         return at;
     }

@@ -6,7 +6,7 @@ import { asOwnLines, fittedToRow, showProgress } from './screen.ts';
 
 const REDRAW_MS = 200;
 const NO_TTY_EVERY_MS = 30 * MS_PER_SECOND;
-const NO_TTY_STEP = 0.1;
+const NO_TTY_EVERY_SHARE = 0.1;
 /**
  * How often it is checked that this process is in the foreground. On macOS, that starts a program.
  */
@@ -19,8 +19,8 @@ const FOREGROUND_CHECK_MS = MS_PER_SECOND;
 export class ProgressBar {
   readonly #stream: NodeJS.WriteStream;
   #foreground = { isSo: true, checkedAtMs: -Infinity };
-  #lastMs = -Infinity;
-  #lastShare = 0;
+  #shownAtMs = -Infinity;
+  #shownShare = 0;
 
   constructor(stream: NodeJS.WriteStream) {
     this.#stream = stream;
@@ -37,11 +37,11 @@ export class ProgressBar {
 
   #showOnTerminal(line: () => string, isLast: boolean): void {
     const nowMs = performance.now();
-    if (!isLast && nowMs - this.#lastMs < REDRAW_MS) return;
+    if (!isLast && nowMs - this.#shownAtMs < REDRAW_MS) return;
 
     if (isLast) this.#print(fittedToRow(this.#stream, line()));
     else if (this.#isInForeground(nowMs)) showProgress(this.#stream, line());
-    this.#lastMs = nowMs;
+    this.#shownAtMs = nowMs;
   }
 
   #showInLog(line: () => string, share: number | null, isLast: boolean): void {
@@ -49,16 +49,16 @@ export class ProgressBar {
     if (!isLast && !this.#isLogLineDue(share, nowMs)) return;
 
     this.#print(line());
-    this.#lastShare = share ?? 0;
-    this.#lastMs = nowMs;
+    this.#shownShare = share ?? 0;
+    this.#shownAtMs = nowMs;
   }
 
-  /** A line is due at first, and then after NO_TTY_EVERY_MS or NO_TTY_STEP of the work. */
+  /** A line is due at first, and then after NO_TTY_EVERY_MS or NO_TTY_EVERY_SHARE of the work. */
   #isLogLineDue(share: number | null, nowMs: number): boolean {
     // The end is shown only once, by the last call.
     if (share === 1) return false;
-    const hasAdvanced = share !== null && share - this.#lastShare >= NO_TTY_STEP;
-    return hasAdvanced || nowMs - this.#lastMs >= NO_TTY_EVERY_MS;
+    const hasAdvanced = share !== null && share - this.#shownShare >= NO_TTY_EVERY_SHARE;
+    return hasAdvanced || nowMs - this.#shownAtMs >= NO_TTY_EVERY_MS;
   }
 
   #print(line: string): void {
@@ -89,20 +89,20 @@ export function progressLine(progress: Progress, hidesTimeLeft = false): string 
   return facts.join(', ');
 }
 
-function doneText({ finished, complete, arguments: total }: Progress): string {
-  if (!complete) return `${finished} of at least ${total}`;
+function doneText({ finished, complete: isTotalKnown, arguments: total }: Progress): string {
+  if (!isTotalKnown) return `${finished} of at least ${total}`;
   const share = total === 0 ? 0 : finished / total;
   const bar = '#'.repeat(Math.floor(share * BAR_CELLS)).padEnd(BAR_CELLS);
   return `[${bar}] ${Math.floor(share * 100)}% ${finished}/${total}`;
 }
 
 function timeLeftTexts({
-  remainingMs: left,
-  complete,
+  remainingMs,
+  complete: isTotalKnown,
   finished,
   arguments: total,
 }: Progress): string[] {
-  if (complete && finished >= total) return [];
-  if (left === null) return ['time left not known yet'];
-  return [`${complete ? 'about' : 'at least'} ${formatDuration(left)} left`];
+  if (isTotalKnown && finished >= total) return [];
+  if (remainingMs === null) return ['time left not known yet'];
+  return [`${isTotalKnown ? 'about' : 'at least'} ${formatDuration(remainingMs)} left`];
 }

@@ -20,6 +20,8 @@ const READER_MS = 50;
  * terminal.
  */
 const OWN_LINE_START = 'meshwork: ';
+/** Stands for output that may be on the cursor's row. It is never written. */
+const SOME_TEXT = '?';
 
 export type OutStream = NodeJS.WriteStream & { readonly fd: number };
 type StdoutKind = 'stderr' | 'pipe' | 'file';
@@ -76,7 +78,7 @@ function beforePipedOutput(bytes: Uint8Array): void {
   if (!cursor.hasText) cursor.forget();
   // After a carriage return, the cursor may stand in front of the row's text.
   const lastLine = bytes.subarray(bytes.lastIndexOf(NEWLINE) + 1);
-  if (lastLine.includes(CARRIAGE_RETURN)) cursor.read('?');
+  if (lastLine.includes(CARRIAGE_RETURN)) cursor.read(SOME_TEXT);
 }
 
 /**

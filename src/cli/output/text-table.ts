@@ -61,8 +61,8 @@ export function fitted(
 
 export function cutCell(cell: Cell, width: number, kept: 'start' | 'end'): Cell {
   if (displayWidth(cell.text) <= width) return cell;
-  const left = cutToWidth(cell.text, width - 1, kept);
-  return { ...cell, text: kept === 'start' ? `${left}…` : `…${left}` };
+  const keptText = cutToWidth(cell.text, width - 1, kept);
+  return { ...cell, text: kept === 'start' ? `${keptText}…` : `…${keptText}` };
 }
 
 /**
@@ -116,8 +116,8 @@ export function widthOf(rows: readonly Row[]): number {
 }
 
 function widthsOf(rows: readonly Row[]): number[] {
-  const columns = Math.max(0, ...rows.map((row) => row.length));
-  return Array.from({ length: columns }, (_, column) =>
+  const columnCount = Math.max(0, ...rows.map((row) => row.length));
+  return Array.from({ length: columnCount }, (_, column) =>
     Math.max(...rows.map((row) => displayWidth(row[column]?.text ?? ''))),
   );
 }

@@ -131,11 +131,12 @@ export async function removeWorkspacesCommand(
 export async function secretsCommand(
   context: CliContext,
   decision: Decision,
-  files: string[],
+  names: string[],
 ): Promise<void> {
-  refuseEmptyNameOrTooMany(files, 'secret');
-  const ask = (api: ApiClient) => api.call('secrets', { cwd: currentFolder(), decision, files });
-  printReport(context, await withApi(context.connect, ask), secretsView);
+  refuseEmptyNameOrTooMany(names, 'secret');
+  const decideAndList = (api: ApiClient) =>
+    api.call('secrets', { cwd: currentFolder(), decision, files: names });
+  printReport(context, await withApi(context.connect, decideAndList), secretsView);
 }
 
 async function unmarkCommand(context: CliContext, id: string): Promise<void> {

@@ -20,11 +20,11 @@ export function undoView({ job, changes, notices }: ApplyReport): string {
 }
 
 /** One line for each file, as git and rsync print them. */
-function fileLines(changes: Changes, placed: string, removed: string): string[] {
+function fileLines(changes: Changes, placedWord: string, removedWord: string): string[] {
   const { returned, deleted, conflicts, held_back: held, left_there: left, more } = changes;
   return [
-    ...linesWithWord(placed, returned, more?.returned),
-    ...linesWithWord(removed, deleted, more?.deleted),
+    ...linesWithWord(placedWord, returned, more?.returned),
+    ...linesWithWord(removedWord, deleted, more?.deleted),
     ...linesWithWord('conflict', conflicts, more?.conflicts),
     ...linesWithWord('held back', held, more?.held_back),
     ...linesWithWord('left there', left.map(leftText), more?.left_there),

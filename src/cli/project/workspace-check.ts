@@ -72,11 +72,11 @@ export async function checkWorkspacesCommand(
 
 function checkView(
   { root, trees, unchecked }: CheckReport,
-  named: string | undefined,
+  namedNode: string | undefined,
   paint: Paint,
 ): string {
   if (trees.length + unchecked.length === 0) {
-    const who = named === undefined ? 'no node has a' : `${named} has no`;
+    const who = namedNode === undefined ? 'no node has a' : `${namedNode} has no`;
     return escapeControls(`${who} tree of ${root}, so there is nothing to check`);
   }
 
@@ -122,9 +122,9 @@ function differencesTextOf({ differences, more, unexplained }: CheckedTree): str
 }
 
 function rowOf({ path, side, files, bytes, reason, disproved }: ReportedDifference): Cell[] {
-  const sum = files > 1 ? ` (${countOf(files, 'file')}, ${formatSize(bytes)})` : '';
-  const fault = disproved === undefined ? '' : `: wrongly taken for "${REASONS[disproved]}"`;
+  const extent = files > 1 ? ` (${countOf(files, 'file')}, ${formatSize(bytes)})` : '';
+  const mistake = disproved === undefined ? '' : `: wrongly taken for "${REASONS[disproved]}"`;
   const why: Cell =
-    reason === null ? { text: `NO REASON${fault}`, colour: 'red' } : { text: REASONS[reason] };
-  return [{ text: SIDES[side] }, { text: escapeControls(path) + sum }, why];
+    reason === null ? { text: `NO REASON${mistake}`, colour: 'red' } : { text: REASONS[reason] };
+  return [{ text: SIDES[side] }, { text: escapeControls(path) + extent }, why];
 }

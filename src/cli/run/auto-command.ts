@@ -114,11 +114,12 @@ export async function runWithoutJob(
   const spec = jobSpecOf(words, options, false);
   const tellDaemon = (exitCode: number | null) =>
     askDaemon(connect, 'run_in_place', { spec, exit_code: exitCode }).catch(nullIfRefused);
+  const tellOfStart = () => tellDaemon(null);
 
-  const isWatched = isSwitchedOff() && (await tellDaemon(null)) !== null;
+  const daemonKnowsOfStart = isSwitchedOff() && (await tellOfStart()) !== null;
   const exitCode = await runInPlace(spec, options, why);
 
-  const answer = isWatched ? await tellDaemon(exitCode) : null;
+  const answer = daemonKnowsOfStart ? await tellDaemon(exitCode) : null;
   for (const notice of answer?.notices ?? []) printError(notice);
   return exitCode;
 }

@@ -77,12 +77,12 @@ export function addChanges(
 }
 
 /** A file that several jobs have changed counts once, as far as its name is known. */
-function withFiles(known: SomeFiles, names: readonly string[], count: number): SomeFiles {
-  const fresh = names.filter((name) => !known.names.includes(name));
+function withFiles(soFar: SomeFiles, names: readonly string[], count: number): SomeFiles {
+  const fresh = names.filter((name) => !soFar.names.includes(name));
   const repeated = names.length - fresh.length;
   return {
-    count: known.count + count - repeated,
-    names: [...known.names, ...fresh].slice(0, NAMES_KEPT_MAX),
+    count: soFar.count + count - repeated,
+    names: [...soFar.names, ...fresh].slice(0, NAMES_KEPT_MAX),
   };
 }
 
@@ -151,10 +151,10 @@ export function leftText(left: LeftThere): string {
 /** The pattern that names these files in `--out`, quoted for a shell. */
 function patternOf(left: LeftThere, folder: string): string {
   const { path } = left;
-  const here = literalGlob(relative(join('/', folder), join('/', path)));
-  // `here` is empty if what stayed on the other node is the working directory itself.
-  if (here === '') return quoted('**');
-  const pattern = isFolder(left) ? `${here}/**` : here;
+  const glob = literalGlob(relative(join('/', folder), join('/', path)));
+  // `glob` is empty if what stayed on the other node is the working directory itself.
+  if (glob === '') return quoted('**');
+  const pattern = isFolder(left) ? `${glob}/**` : glob;
   return quoted(escapeControls(pattern));
 }
 

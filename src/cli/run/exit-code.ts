@@ -11,7 +11,7 @@ import { signalExitCode, STOP_SIGNALS } from '../../platform/shared-signals.ts';
 export const EXIT_MESHWORK = 125;
 const EXIT_TIMEOUT = 124;
 const EXIT_CANCELLED = 130;
-const FAILURES_SHOWN_MAX = 100;
+const FAILURES_COUNTED_MAX = 100;
 
 export function exitCodeOf({ reason, return_code: code, signal, error }: RunReport): number {
   // An error after an exit means that a part of its output or changes did not arrive.
@@ -28,7 +28,7 @@ export function exitCodeAfterSignal(run: RunReport, signal: StopSignal | null): 
 
 /** Exit code of `map`: 0, else the number of failed jobs up to 100, 101 above. */
 export function mapExitCode(failed: number): number {
-  return Math.min(failed, FAILURES_SHOWN_MAX + 1);
+  return Math.min(failed, FAILURES_COUNTED_MAX + 1);
 }
 
 /**

@@ -74,10 +74,10 @@ interface Loss {
   timer: NodeJS.Timeout | null;
 }
 
-function isSameNews(known: Loss, away: NodeAway, fateAtMs: number): boolean {
-  if (known.away.restarting === true || away.restarting === true)
-    return known.away.restarting === away.restarting;
-  return known.away.fate === away.fate && Math.abs(known.fateAtMs - fateAtMs) < SAME_TIME_MS;
+function isSameNews(earlier: Loss, away: NodeAway, fateAtMs: number): boolean {
+  if (earlier.away.restarting === true || away.restarting === true)
+    return earlier.away.restarting === away.restarting;
+  return earlier.away.fate === away.fate && Math.abs(earlier.fateAtMs - fateAtMs) < SAME_TIME_MS;
 }
 
 /**
@@ -124,8 +124,8 @@ export class LinkReporter {
   #noteAway(node: string, away: NodeAway): void {
     const sinceMs = performance.now();
     const fateAtMs = sinceMs + (away.in_ms ?? 0);
-    const known = this.#losses.get(node);
-    if (known !== undefined && isSameNews(known, away, fateAtMs)) return;
+    const earlier = this.#losses.get(node);
+    if (earlier !== undefined && isSameNews(earlier, away, fateAtMs)) return;
 
     const { wasReported } = this.#forget(node);
     const loss: Loss = { away, fateAtMs, timer: null };
@@ -140,10 +140,10 @@ export class LinkReporter {
   }
 
   #forget(node: string): { readonly wasReported: boolean } {
-    const known = this.#losses.get(node);
-    clearTimeout(known?.timer ?? undefined);
+    const loss = this.#losses.get(node);
+    clearTimeout(loss?.timer ?? undefined);
     this.#losses.delete(node);
-    return { wasReported: known?.timer === null };
+    return { wasReported: loss?.timer === null };
   }
 }
 

@@ -16,25 +16,25 @@ const COMMAND_CHARS_MAX = 200;
 export const isTerse = (options: JobOptions): boolean =>
   options.auto === true && options.trace !== true && !process.stderr.isTTY;
 
-/**
- * Joins remarks to a short line. If they don't fit, it ends with `whereAll`, which says where to
- * read them.
- */
+/** Joins remarks to a short line. If they don't fit, it ends with `whereToReadAll`. */
 export function inOneLine(
   remarks: readonly string[],
-  whereAll: string,
+  whereToReadAll: string,
   charsMax = LINE_CHARS_MAX,
 ): string {
   const line = escapeControls(remarks.join('; ').replaceAll(/\s+/g, ' '));
   const chars = Array.from(line);
   if (chars.length <= charsMax) return line;
 
-  const ending = `… ${whereAll}`;
+  const ending = `… ${whereToReadAll}`;
   const fitting = chars.slice(0, charsMax - ending.length).join('');
   return `${wholeClauses(line, fitting.length)}${ending}`;
 }
 
-/** Clauses that fill less of a line, such as "ran here", only lead up to what the reader needs. */
+/**
+ * A line is not cut after clauses that fill less than this share of it. Those, such as "ran here",
+ * only lead up to what the reader needs.
+ */
 const CLAUSES_SHARE_MIN = 0.2;
 
 /**
@@ -67,9 +67,9 @@ export function failedThereText(
   const { prefix, words } =
     locks === undefined ? { prefix: 'MESHWORK=off', words: line } : withLocks(command, locks);
 
-  const fits =
+  const canBeShown =
     line.length <= COMMAND_CHARS_MAX && escapeControls(line) === line && !line.includes('`');
-  const remedy = fits ? `\`${prefix} ${words}\`` : `\`${prefix}\` before the command`;
+  const remedy = canBeShown ? `\`${prefix} ${words}\`` : `\`${prefix}\` before the command`;
   return `this failed on ${escapeControls(node)}, not on this machine; ${remedy} runs it here`;
 }
 
@@ -87,11 +87,11 @@ function withLocks(command: JobSpec['command'], locks: readonly string[]) {
  * never cut off.
  */
 export function endLine(result: RunObject, remarks: readonly string[]): string | null {
-  const whereAll = `\`meshwork wait ${result.job_id}\` says more`;
+  const whereToReadAll = `\`meshwork wait ${result.job_id}\` says more`;
   const unapplied = unappliedText(result.changes);
-  if (unapplied === null) return remarks.length === 0 ? null : inOneLine(remarks, whereAll);
+  if (unapplied === null) return remarks.length === 0 ? null : inOneLine(remarks, whereToReadAll);
 
-  const ending = `: ${whereAll}`;
+  const ending = `: ${whereToReadAll}`;
   const fitting = inOneLine([unapplied], '', LINE_CHARS_MAX - ending.length);
   return `${fitting.trimEnd()}${ending}`;
 }

@@ -8,7 +8,7 @@ import { resolveNode } from '../../client/nodes.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 
 /** The ways to name a descriptor: `/dev/fd/3`, `/proc/self/fd/3`, `<&3`, `>&3` and `read -u 3`. */
-const NAMED =
+const NAMED_FD =
   /(?:\/dev\/fd\/|\/proc\/self\/fd\/|[<>]&\s*|\bread\s+(?:-\w+\s+)*-\w*u\s*)(\d{1,4})(?![\w.])/g;
 
 /**
@@ -34,7 +34,7 @@ const NEEDING_JOB = {
  */
 export function referencedFds(words: readonly string[]): number[] {
   const text = words.join(' ');
-  const named = new Set(Array.from(text.matchAll(NAMED), ([, fd]) => Number(fd)));
+  const named = new Set(Array.from(text.matchAll(NAMED_FD), ([, fd]) => Number(fd)));
   const isOpenedByLine = (fd: number): boolean =>
     new RegExp(`(?:^|[\\s;&|(])${fd}(?:<|>)(?!&${fd}\\b)`).test(text);
   return [...named].filter((fd) => fd > 2 && !isOpenedByLine(fd) && isInherited(fd));
@@ -67,18 +67,18 @@ export const openFilesText = ([fd]: readonly number[]): string =>
  * @param what names the thing that can't have the descriptors, such as a node or a job with some
  *   option
  */
-export function openFilesRefusal(open: readonly number[], what: string): MeshError {
+export function openFilesRefusal(openFds: readonly number[], what: string): MeshError {
   const remedy =
     "Put the whole line in quotes, as in 'cat <(echo one)', or use a file of the project";
   return new MeshError(
     'refused',
-    `${openFilesText(open)}, and ${what} cannot have it; nothing was run. ${remedy}`,
+    `${openFilesText(openFds)}, and ${what} cannot have it; nothing was run. ${remedy}`,
   );
 }
 
 /** @throws MeshError `refused` if the options name another node, or need a job */
 export async function checkRunsHere(
-  open: readonly number[],
+  openFds: readonly number[],
   options: JobOptions,
   connect: Connect,
 ): Promise<void> {
@@ -86,12 +86,13 @@ export async function checkRunsHere(
   if (on !== undefined) {
     const status = await askDaemon(connect, 'status', {});
     const named = resolveNode(on, status);
-    if (!named.ok || named.value.id !== status.local_node) throw openFilesRefusal(open, on);
+    const namesThisNode = named.ok && named.value.id === status.local_node;
+    if (!namesThisNode) throw openFilesRefusal(openFds, on);
   }
 
   for (const [name, flag] of Object.entries(NEEDING_JOB)) {
     const value = options[name as keyof JobOptions];
     const isGiven = name === 'return' ? value === false : value !== undefined && value !== 'any';
-    if (isGiven) throw openFilesRefusal(open, `a job with ${flag}`);
+    if (isGiven) throw openFilesRefusal(openFds, `a job with ${flag}`);
   }
 }

@@ -45,10 +45,12 @@ export async function planSplitRun(
 ): Promise<PlannedJob> {
   const { junit } = call.options;
   const junitFlags = junit === undefined ? [] : [`--junit=${resolve(junit)}`];
-  const job = await splitJobOf(api, asked, call, [...splitFlags, ...junitFlags]);
-  if (typeof job !== 'string') return { asked, spec: job, splitId: job.batch, notices: [] };
+  const specOrWhyNot = await splitJobOf(api, asked, call, [...splitFlags, ...junitFlags]);
+  if (typeof specOrWhyNot !== 'string')
+    return { asked, spec: specOrWhyNot, splitId: specOrWhyNot.batch, notices: [] };
 
-  const whyWhole = junit === undefined ? job : `${job}, and ${junit} is not written`;
+  const whyWhole =
+    junit === undefined ? specOrWhyNot : `${specOrWhyNot}, and ${junit} is not written`;
   return planWhole(asked, [whyWhole]);
 }
 

@@ -81,11 +81,12 @@ async function runWithOpenFiles(
 
 async function runInForeground(call: JobCall): Promise<number> {
   const { options, json } = call;
-  const why = mayRunInPlace(options) && !json ? await whyInPlace(call) : null;
-  const terminal = why === null && getsTerminal(options, json) ? JobTerminal.open(options) : null;
+  const whyNoJob = mayRunInPlace(options) && !json ? await whyInPlace(call) : null;
+  const terminal =
+    whyNoJob === null && getsTerminal(options, json) ? JobTerminal.open(options) : null;
 
   let exitCode: number;
-  if (why !== null) exitCode = await runWithoutJob(call, why);
+  if (whyNoJob !== null) exitCode = await runWithoutJob(call, whyNoJob);
   else if (json) exitCode = await runJobForJson(call);
   else exitCode = await runJob(call, terminal);
 
@@ -116,7 +117,8 @@ const isAccepted = ({ error }: RunObject): boolean => error === undefined;
 
 function printSubmission(result: RunObject): void {
   if (isAccepted(result)) printLine(result.job_id);
-  reportEnd(result, true);
+  const omitsCancellation = true;
+  reportEnd(result, omitsCancellation);
 
   const hint = `\`${cliCommand('attach')}\` joins it; \`${cliCommand('ports')}\` lists the ports that it opens`;
   if (isAccepted(result) && process.stdout.isTTY && process.stderr.isTTY) printDimError(hint);

@@ -100,17 +100,19 @@ const LONE_PROGRAM = /^[\w./+-]+$/;
  */
 function startWords({ command, env }: JobSpec, { nohup, shim }: JobOptions): readonly string[] {
   const words = command.kind === 'line' ? [command.line] : command.argv;
-  const isOfShim = shim === true && (command.kind !== 'line' || LONE_PROGRAM.test(command.line));
+  const isShimmedProgram =
+    shim === true && (command.kind !== 'line' || LONE_PROGRAM.test(command.line));
   // Node.js has raised the limit of open files for itself, and a child would inherit that.
   const { lines: limitLines } = fitLimits(callersLimits(), ownLimits());
 
-  if (isOfShim && limitLines.length === 0) {
+  if (isShimmedProgram && limitLines.length === 0) {
     if (nohup !== true) return words;
     // nohup would take a terminal away from the command.
-    if (![0, 1, 2].some(isatty)) return ['nohup', ...words];
+    const hasTerminal = [0, 1, 2].some(isatty);
+    if (!hasTerminal) return ['nohup', ...words];
   }
 
-  return wrapInShell(isOfShim ? { kind: 'argv', argv: [...words] } : command, {
+  return wrapInShell(isShimmedProgram ? { kind: 'argv', argv: [...words] } : command, {
     first: nohup === true ? ["trap '' HUP"] : [],
     last: limitLines,
     carried: droppedByShell({ ...inheritedEnvironment(), ...env }),

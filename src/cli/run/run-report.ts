@@ -130,10 +130,10 @@ async function reportInOneLine(
   { spec, wasEndedHere }: ReportContext,
 ): Promise<void> {
   const mishaps = mishapsOf(result, wasEndedHere);
-  const left = leftLines(totalsOf(result), folderInProject(spec.cwd, spec.sync?.root ?? null));
-  const remarks = endLine(result, [...mishaps, ...otherNotices(result), ...left]);
+  const leftThere = leftLines(totalsOf(result), folderInProject(spec.cwd, spec.sync?.root ?? null));
+  const remarks = endLine(result, [...mishaps, ...otherNotices(result), ...leftThere]);
 
-  // The words on a failure name the node themselves.
+  // The hint and the text of a mishap name the node themselves.
   const isNodeNamed = hint !== null || mishaps.length > 0;
   const place = isNodeNamed ? null : await ranThereText(api, result);
 

@@ -89,8 +89,8 @@ export class JobTerminal {
   /** Whether keys are left unread until the command wants some. */
   readonly #defersInput: boolean;
   /** Watches for the command's first read of its terminal; null once this process reads keys. */
-  #detector: ReadDetector | null = null;
-  readonly #output = new KeyedQueue();
+  #readDetector: ReadDetector | null = null;
+  readonly #outputQueue = new KeyedQueue();
   #isRunning = false;
   #lastShownChar = '';
   #job: JobControls | null = null;
@@ -103,7 +103,7 @@ export class JobTerminal {
   #isRaw = false;
   /** Whether the user's shell has the terminal, since this process is stopped or in the background. */
   #isGivenBack = false;
-  #pollAgain: NodeJS.Timeout | undefined;
+  #foregroundPoll: NodeJS.Timeout | undefined;
   /** When the user last pressed Ctrl-C, up to CANCEL_PRESSES times. */
   #interruptsMs: readonly number[] = [];
 
@@ -118,17 +118,17 @@ export class JobTerminal {
 
   /** @throws MeshError `bad_argument` if stdin or stdout is no terminal */
   static open(options: JobOptions): JobTerminal {
-    const missing = (['stdin', 'stdout'] as const).filter((name) => !process[name].isTTY);
-    if (missing.length === 0) return new JobTerminal(options);
+    const withoutTerminal = (['stdin', 'stdout'] as const).filter((name) => !process[name].isTTY);
+    if (withoutTerminal.length === 0) return new JobTerminal(options);
 
-    const areNone = missing.length === 1 ? 'is none' : 'are none';
-    const text = `--tty needs a terminal, and ${missing.join(' and ')} here ${areNone}; nothing was run: leave --tty out`;
+    const areNone = withoutTerminal.length === 1 ? 'is none' : 'are none';
+    const text = `--tty needs a terminal, and ${withoutTerminal.join(' and ')} here ${areNone}; nothing was run: leave --tty out`;
     throw new MeshError('bad_argument', text);
   }
 
   /** Whether Ctrl-C went to the command as a key, so that no process here got a SIGINT. */
   get hasForwardedCtrlC(): boolean {
-    return this.#detector === null && this.#interruptsMs.length > 0;
+    return this.#readDetector === null && this.#interruptsMs.length > 0;
   }
 
   /**
@@ -143,8 +143,8 @@ export class JobTerminal {
     this.keys.on('drain', this.#resumeInput);
 
     if (this.#defersInput && job.leave === null)
-      this.#detector = new ReadDetector(job.steer, () => this.#startInput());
-    if (this.#detector !== null) process.stdin.pause();
+      this.#readDetector = new ReadDetector(job.steer, () => this.#startInput());
+    if (this.#readDetector !== null) process.stdin.pause();
 
     process.stdin.on('data', this.#onTyped).on('end', this.#onClosed).on('error', this.#onClosed);
     process.on('SIGQUIT', this.#onQuit);
@@ -191,21 +191,21 @@ export class JobTerminal {
     this.#setRunning(true);
     // Output that may be a prompt is delayed (see `ReadDetector`), and the queue keeps later output
     // from overtaking it.
-    return this.#output.run('', () => this.#showNext(text, write));
+    return this.#outputQueue.run('', () => this.#showNext(text, write));
   }
 
   async #showNext(text: string, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
     // Only a raw terminal can show a line feed without a carriage return.
-    if (this.#detector !== null && BARE_LINE_FEED.test(this.#lastShownChar + text))
+    if (this.#readDetector !== null && BARE_LINE_FEED.test(this.#lastShownChar + text))
       this.#startInput();
     this.#lastShownChar = text.slice(-1);
-    if (this.#detector !== null) await this.#detector.beforeOutput(text);
+    if (this.#readDetector !== null) await this.#readDetector.beforeOutput(text);
 
     // Nothing is awaited between noting the modes and writing them, or Ctrl-Z would reset modes
     // that are not set.
     this.#modes.read(text);
     // Unless it is raw, this terminal adds the carriage returns again.
-    const shown = this.#detector === null ? text : text.replaceAll('\r\n', '\n');
+    const shown = this.#readDetector === null ? text : text.replaceAll('\r\n', '\n');
     await write(Buffer.from(shown, 'latin1'));
   }
 
@@ -221,7 +221,7 @@ export class JobTerminal {
    * Takes the terminal again in the foreground. This polls, since `fg` after `bg` sends no signal.
    */
   readonly onContinue = (): void => {
-    clearTimeout(this.#pollAgain);
+    clearTimeout(this.#foregroundPoll);
     if (this.#job === null) return;
 
     if (system.isInForeground()) this.#takeTerminalAgain();
@@ -231,7 +231,7 @@ export class JobTerminal {
   #waitForForeground(): void {
     this.#isGivenBack = true;
     process.stdin.pause();
-    this.#pollAgain = setTimeout(this.onContinue, FOREGROUND_POLL_MS).unref();
+    this.#foregroundPoll = setTimeout(this.onContinue, FOREGROUND_POLL_MS).unref();
   }
 
   #takeTerminalAgain(): void {
@@ -261,10 +261,10 @@ export class JobTerminal {
 
     this.#job = null;
     this.#suspension?.close();
-    this.#detector?.stop();
+    this.#readDetector?.stop();
 
     process.off('SIGQUIT', this.#onQuit);
-    clearTimeout(this.#pollAgain);
+    clearTimeout(this.#foregroundPoll);
     process.stdin
       .off('data', this.#onTyped)
       .off('end', this.#onClosed)
@@ -278,13 +278,13 @@ export class JobTerminal {
 
   #setRunning(isRunning: boolean): void {
     this.#isRunning = isRunning;
-    if (isRunning) this.#detector?.start();
+    if (isRunning) this.#readDetector?.start();
     this.#setRaw(isRunning);
   }
 
   #startInput(): void {
-    this.#detector?.stop();
-    this.#detector = null;
+    this.#readDetector?.stop();
+    this.#readDetector = null;
     this.#setRaw(this.#isRunning);
     this.#resumeInput();
   }
@@ -294,7 +294,7 @@ export class JobTerminal {
    * @returns false if no key was sent
    */
   #typeSignalKey(key: number): boolean {
-    if (this.#detector === null || this.#job === null || !this.#isRunning || this.hasEndedJob)
+    if (this.#readDetector === null || this.#job === null || !this.#isRunning || this.hasEndedJob)
       return false;
 
     // The job's terminal echoes the key, too. Its echo overwrites the one here.
@@ -316,7 +316,7 @@ export class JobTerminal {
   }
 
   #setRaw(raw: boolean): void {
-    this.#wantsRaw = raw && this.#job !== null && this.#detector === null && !this.hasEndedJob;
+    this.#wantsRaw = raw && this.#job !== null && this.#readDetector === null && !this.hasEndedJob;
     this.#switchMode(this.#wantsRaw && !this.#isGivenBack);
   }
 
@@ -367,7 +367,8 @@ export class JobTerminal {
    * the background.
    */
   readonly #resumeInput = (): void => {
-    if (this.#job !== null && this.#detector === null && !this.#isGivenBack) process.stdin.resume();
+    if (this.#job !== null && this.#readDetector === null && !this.#isGivenBack)
+      process.stdin.resume();
   };
 
   /**
@@ -419,8 +420,8 @@ export function controlJob(
     });
 
   // In a shell, people press Ctrl-C again and again to end its command, not the shell.
-  const ends =
+  const waysOut =
     isShell === true ? { cancel: null, leave } : { cancel: () => job.cancel(), leave: null };
-  terminal.attachTo({ steer, resize: (size) => job.resize(size), ...ends });
+  terminal.attachTo({ steer, resize: (size) => job.resize(size), ...waysOut });
   return () => terminal.release();
 }

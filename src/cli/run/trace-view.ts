@@ -22,8 +22,8 @@ export async function printTrace(api: ApiClient, result: RunObject): Promise<voi
   const wholeMs = performance.now();
   const trace = await traceOf(api, result);
 
-  const unknown = `how long each step took is not known: this machine's daemon started anew meanwhile, or is older than this program (\`${cliCommand('restart')}\` mends that)`;
-  printRemarks(trace === undefined ? [unknown] : traceView(trace, result, wholeMs).split('\n'));
+  const whyNoTrace = `how long each step took is not known: this machine's daemon started anew meanwhile, or is older than this program (\`${cliCommand('restart')}\` mends that)`;
+  printRemarks(trace === undefined ? [whyNoTrace] : traceView(trace, result, wholeMs).split('\n'));
 }
 
 /** Fetches the trace of a finished job; undefined if the daemon does not have it. */
@@ -37,7 +37,7 @@ export async function traceOf(
 
 /** A table of each step that took place, with its duration and details. */
 export function traceView(trace: JobTrace, result: RunObject, wholeMs: number): string {
-  // The daemon's own count runs from when it receives the job until it has recorded the end.
+  // The daemon's steps cover the time from when it receives the job until it has recorded the end.
   const inDaemon = stepsInDaemon(trace, result);
   const inDaemonMs = inDaemon.reduce((sum, { ms = 0 }) => sum + ms, 0);
   const steps: readonly Step[] = [

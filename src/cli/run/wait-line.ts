@@ -8,7 +8,7 @@ import { ProgressBar } from '../output/progress-bar.ts';
 const DELAY_MS = 300;
 const NO_TTY_DELAY_MS = 10 * MS_PER_SECOND;
 const QUEUED_DELAY_MS = 3 * MS_PER_SECOND;
-const SYNC_REDRAW_MS = 250;
+const REDRAW_MS = 250;
 
 /**
  * Shows why a job does not run yet: in a line that is redrawn, or without a terminal in one that is
@@ -17,7 +17,7 @@ const SYNC_REDRAW_MS = 250;
 export class WaitLine {
   readonly #bar: ProgressBar | null;
   readonly #print: (line: string) => void;
-  readonly #reach = new LinkReporter();
+  readonly #linkReporter = new LinkReporter();
   #text = '';
   #hasReportedWait = false;
   #preparingSinceMs: number | null = null;
@@ -37,7 +37,7 @@ export class WaitLine {
     // `away` is set when the node goes out of reach, and null when it is back. Nothing is
     // transferred meanwhile.
     if (event.away != null) this.clear();
-    if (event.away !== undefined) return this.#reach.onEvent(event);
+    if (event.away !== undefined) return this.#linkReporter.onEvent(event);
     if (event.state === 'running') return this.clear();
     this.#text = waitText(event);
     this.#preparingSinceMs =
@@ -74,7 +74,7 @@ export class WaitLine {
     const line = `${this.#text}${took}`;
     if (this.#bar === null) return this.#print(line);
     this.#bar.show(() => line, null, false);
-    this.#timer = setTimeout(this.#draw, SYNC_REDRAW_MS).unref();
+    this.#timer = setTimeout(this.#draw, REDRAW_MS).unref();
   };
 }
 

@@ -82,7 +82,8 @@ async function watchStatus({ connect, json }: CliContext, node?: string): Promis
         if (!hasReader) return;
       } catch (error) {
         if (!hasCode(error, 'lost', 'daemon_not_running')) throw error;
-        if (api !== null)
+        const wasConnected = api !== null;
+        if (wasConnected)
           printError(
             `the daemon has ended; waiting for the next one (\`${cliCommand('up')}\` starts it)`,
           );

@@ -64,9 +64,9 @@ async function copyCommand({ connect, json }: CliContext, paths: readonly string
       else for (const line of lines) printError(line);
     }
 
-    const rest =
+    const aboutOthers =
       faults.length < sources.length ? ['the other sources were copied', ...notices] : [];
-    if (faults.length > 0) throw new MeshError('io', [...faults, ...rest].join('; '));
+    if (faults.length > 0) throw new MeshError('io', [...faults, ...aboutOthers].join('; '));
     if (json) printJson({ notices, copied: sources.map(({ typed }) => typed), to: target.typed });
   });
 }
@@ -89,14 +89,14 @@ function placeOf(word: string, status: StatusReport): Place {
   if (word === '') throw badArgument('a path is empty');
   const typed = wellFormed(word);
 
-  const [, name, there = ''] = /^([^/:]+):(.*)$/s.exec(word) ?? [];
-  if (name === undefined)
+  const [, nodeName, pathThere = ''] = /^([^/:]+):(.*)$/s.exec(word) ?? [];
+  if (nodeName === undefined)
     return { node: null, path: withSlash(word), typed, mayBeInProject: false };
 
   // A job of `cp` runs in the node's home.
-  const fromHome = there.replace(/^~(?:\/+|$)/, '') || '.';
-  const namesHome = there === '' || there === '~' || there.startsWith('~/');
-  const node = requireNode(name, status);
+  const fromHome = pathThere.replace(/^~(?:\/+|$)/, '') || '.';
+  const namesHome = pathThere === '' || pathThere === '~' || pathThere.startsWith('~/');
+  const node = requireNode(nodeName, status);
   return { node, path: withSlash(fromHome), typed, mayBeInProject: !namesHome };
 }
 
@@ -115,9 +115,9 @@ async function pathInTree(
   const roots = answer?.roots ?? null;
 
   // The project is known by its real path, but `$PWD/build` may lead there through a link.
-  const shown = directoryAsShown(process.env['PWD'], cwd);
-  const isBelowShown = isAbsolute(path) && holdsPath(shown, path);
-  const here = resolvePath(cwd, isBelowShown ? relative(shown, path) : path);
+  const shellCwd = directoryAsShown(process.env['PWD'], cwd);
+  const isBelowShellCwd = isAbsolute(path) && holdsPath(shellCwd, path);
+  const here = resolvePath(cwd, isBelowShellCwd ? relative(shellCwd, path) : path);
 
   if (roots === null || !holdsPath(roots.here, here)) return null;
   return join(roots.there, relative(roots.here, here));
@@ -139,26 +139,26 @@ async function copy(api: ApiClient, from: Place, to: Place): Promise<CopyOutcome
     canLeaveUnrecorded(api, from),
     pathInTree(api, from),
   ]);
-  const send = inTree === null ? ['send', from.path] : ['send', from.path, inTree];
+  const sendWords = inTree === null ? ['send', from.path] : ['send', from.path, inTree];
   const sender = startCopyProcess(api, from.node, {
     serves,
-    words: send,
+    words: sendWords,
     stdin: null,
     write,
     unrecorded,
   });
 
   // A source that is missing starts no receiver, whose job would fail as well.
-  const early = await Promise.race([once(archive, 'readable').then(() => null), sender.done]);
-  if (early?.ok === false) return early;
+  const earlyEnd = await Promise.race([once(archive, 'readable').then(() => null), sender.done]);
+  if (earlyEnd?.ok === false) return earlyEnd;
 
   // The receiver places files only if the token follows the archive: tar takes some cut archives
   // for whole ones.
   const token = randomUUID();
-  const receive = ['receive', to.path, nameInTarget(from), token];
+  const receiveWords = ['receive', to.path, nameInTarget(from), token];
   const receiver = startCopyProcess(api, to.node, {
     serves,
-    words: receive,
+    words: receiveWords,
     stdin: archive,
     write,
   });

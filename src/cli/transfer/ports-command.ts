@@ -18,6 +18,8 @@ import { cutToWidth, headerOf, painter, textTable, widthOf } from '../output/tex
 import { helperJobSpec } from '../job-spec.ts';
 
 const COMMAND_CELLS_MIN = 12;
+/** What `textTable` leaves between two columns. */
+const GAP_CELLS = 2;
 const OPEN_MS_MAX = 30_000;
 const POLL_MS = 100;
 
@@ -77,25 +79,25 @@ async function openPort(
   remote: string,
   local: string | undefined,
 ): Promise<void> {
-  const [, typed, there] = /^([^:]+):(.+)$/.exec(remote) ?? [];
-  if (typed === undefined || there === undefined)
+  const [, typedNode, typedPort] = /^([^:]+):(.+)$/.exec(remote) ?? [];
+  if (typedNode === undefined || typedPort === undefined)
     throw new MeshError(
       'bad_argument',
       `${remote}: give NODE:PORT, such as tower:5432; nothing was opened`,
     );
   const forward = {
-    port_there: portOf(there, 'opened'),
+    port_there: portOf(typedPort, 'opened'),
     port: local === undefined ? undefined : portOf(local, 'opened'),
   };
 
   return withApi(context.connect, async (api) => {
     const status = await api.call('status', {});
-    const { id, name } = requireNode(typed, status);
+    const { id, name } = requireNode(typedNode, status);
     if (id === status.local_node)
       throw new MeshError('bad_argument', `${name} is this node; nothing was opened`);
 
     const spec = {
-      ...helperJobSpec(`ports open ${name}:${there}`, id, SLEEP_ARGV, false),
+      ...helperJobSpec(`ports open ${name}:${typedPort}`, id, SLEEP_ARGV, false),
       durable: true,
       forward,
     };
@@ -113,15 +115,15 @@ async function openPort(
  */
 async function whenOpen(api: ApiClient, job: string): Promise<string> {
   for (let waitedMs = 0; ; waitedMs += POLL_MS) {
-    const { state, ports = [], port_notice: line, error } = await api.call('job', { job });
-    if (ports.length > 0 && line !== undefined) return line;
+    const { state, ports = [], port_notice: notice, error } = await api.call('job', { job });
+    if (ports.length > 0 && notice !== undefined) return notice;
 
     if (state === 'finished')
       throw new MeshError('refused', error?.message ?? 'its job has ended; nothing was opened');
-    if (line !== undefined || waitedMs >= OPEN_MS_MAX) {
+    if (notice !== undefined || waitedMs >= OPEN_MS_MAX) {
       await api.call('cancel', { job });
       const why =
-        line ?? 'that node has not offered the port in time: it may run an earlier release';
+        notice ?? 'that node has not offered the port in time: it may run an earlier release';
       throw new MeshError('refused', `${why}; nothing was opened`);
     }
     await pause(POLL_MS);
@@ -129,9 +131,9 @@ async function whenOpen(api: ApiClient, job: string): Promise<string> {
 }
 
 async function closePort(context: CliContext, typed: string): Promise<void> {
-  const close = portOf(typed, 'closed');
+  const port = portOf(typed, 'closed');
   const report = await withApi(context.connect, async (api) => {
-    const answer = await api.call('ports', { close });
+    const answer = await api.call('ports', { close: port });
     for (const { job, by_hand: byHand } of answer.closed ?? [])
       if (byHand === true) await api.call('cancel', { job });
     return answer;
@@ -160,7 +162,7 @@ function portsView(ports: readonly ListedPort[]): string {
 
   const widthLeft = Math.max(
     COMMAND_CELLS_MIN,
-    (terminalColumns() ?? Infinity) - widthOf(firstCells) - 2,
+    (terminalColumns() ?? Infinity) - widthOf(firstCells) - GAP_CELLS,
   );
 
   const commands = ports.map(({ command }) => ({

@@ -29,17 +29,17 @@ export interface NodeFindings {
 
 /**
  * The findings from the node's files alone, without its daemon.
- * @param running jobs that the caller reports itself
+ * @param unfinished jobs that the caller reports itself
  */
 export async function storedFindings(
   home: Home,
-  running: readonly string[] = [],
+  unfinished: readonly string[] = [],
 ): Promise<NodeFindings> {
   const { projectRecords } = await import('../../client/project-records.ts');
   const { projects, pending } = projectRecords(home);
 
   const changes = pending
-    .filter(({ job }) => !running.includes(job))
+    .filter(({ job }) => !unfinished.includes(job))
     .map(
       ({ job, terms }) =>
         `changes of job ${job} are still on ${terms.nodeName}: ${advice('apply', job)} brings them`,
@@ -66,14 +66,14 @@ const advice = (command: string, words: string): string =>
 
 export async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
   const status = await api.call('status', {});
-  const known = await api.call('jobs', { all: false });
+  const { jobs: listedJobs } = await api.call('jobs', { all: false });
   const kept = await api.call('workspaces', { proves: true });
 
   const self = status.local_node;
-  const running = known.jobs.filter(
+  const unfinished = listedJobs.filter(
     (job) => job.state !== 'finished' && (job.origin_id === self || job.executed_on_id === self),
   );
-  const jobs = running.map(({ job }) => job);
+  const jobs = unfinished.map(({ job }) => job);
   const stored = await storedFindings(home, jobs);
 
   const { projects = [], unfetched = [], losses = [] } = kept;
@@ -82,7 +82,7 @@ export async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFind
     roots: [...stored.roots, ...projects.map(({ root }) => root)],
     removes: [...removedInMesh(status), ...removedCopiesAndShelves(kept)],
     losses: [
-      ...running.map(unfinishedJobText),
+      ...unfinished.map(unfinishedJobText),
       ...projects.flatMap(heldChangesTexts),
       ...unfetched.map(unfetchedResultText),
       ...stored.losses,

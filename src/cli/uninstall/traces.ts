@@ -31,10 +31,11 @@ const LINK_KEY = /^restrict,command="~\/\.local\/bin\/meshwork link" .*\n?/gm;
  */
 export async function settingsTraces(packageFolder: string): Promise<Trace[]> {
   const { clients } = await agentClients({ env: process.env, packageFolder });
-  const keys = join(homedir(), '.ssh/authorized_keys');
+  const keysFile = join(homedir(), '.ssh/authorized_keys');
   const keyEntry: Entry = { add: ok, remove: (text) => ok(text.replace(LINK_KEY, '')) };
-  const keyChange = fileChange(keys, keyEntry, true);
-  const changes = Object.values(clients).flatMap((client) => client.plan(true).changes);
+  const isRemoval = true;
+  const keyChange = fileChange(keysFile, keyEntry, isRemoval);
+  const changes = Object.values(clients).flatMap((client) => client.plan(isRemoval).changes);
 
   return changes.concat(keyChange ?? []).map(({ path, make }) => ({
     what: `the entries of meshwork in ${path}`,
@@ -190,14 +191,18 @@ function npmLine(packageFolder: string): string | null {
     dirname(dirname(dirname(packageFolder))),
     dirname(dirname(process.argv[1] ?? '/')),
   ];
-  const isAt = (path: string): boolean =>
+  const leadsToPackage = (path: string): boolean =>
     ifThere(() => realpathSync(path), UNREADABLE) === packageFolder;
 
-  const global = prefixes.find((prefix) => isAt(join(prefix, 'lib/node_modules/meshwork')));
-  if (global !== undefined) return `npm uninstall -g --prefix ${quoteWord(global)} meshwork`;
+  const globalPrefix = prefixes.find((prefix) =>
+    leadsToPackage(join(prefix, 'lib/node_modules/meshwork')),
+  );
+  if (globalPrefix !== undefined)
+    return `npm uninstall -g --prefix ${quoteWord(globalPrefix)} meshwork`;
 
   const project = dirname(dirname(packageFolder));
   const isLocal =
-    isAt(join(project, 'node_modules/meshwork')) && existsSync(join(project, 'package.json'));
+    leadsToPackage(join(project, 'node_modules/meshwork')) &&
+    existsSync(join(project, 'package.json'));
   return isLocal ? `npm uninstall --prefix ${quoteWord(project)} meshwork` : null;
 }

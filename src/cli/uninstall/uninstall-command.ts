@@ -89,10 +89,11 @@ async function uninstallCommand(context: CliContext, options: UninstallOptions):
   // A daemon that is started only for this should accept no links. But an installed service would
   // keep the flags that say so for all later starts, so then none are given.
   const flags = (await installedService(home)) === null ? NO_LISTEN_FLAGS : [];
-  const daemon = await ensureDaemon(home, 'cli', { cliPath, flags }).catch(messageOf);
-  if (typeof daemon === 'string') return uninstallWith(await nodeThatFails(home, daemon));
+  const daemonOrFault = await ensureDaemon(home, 'cli', { cliPath, flags }).catch(messageOf);
+  if (typeof daemonOrFault === 'string')
+    return uninstallWith(await nodeThatFails(home, daemonOrFault));
 
-  const { api, started } = daemon;
+  const { api, started } = daemonOrFault;
   try {
     // The notices don't matter here, but this waits until the links stand.
     if (started) await linkNotices(api);
@@ -121,13 +122,13 @@ async function nodeThatFails(home: Home, why: string): Promise<LeavingNode> {
   return { api: null, find: async () => ({ ...stored, losses: [...stored.losses, loss] }) };
 }
 
-async function endStartedDaemon(api: ApiClient, home: Home, flags: readonly string[]) {
+async function endStartedDaemon(api: ApiClient, home: Home, noListenFlags: readonly string[]) {
   // Jobs outlive a daemon that crashed, and `down` would end them.
   const { jobs } = await nodeFindings(api, home);
   if (jobs.length === 0) {
     await bringDown(api, false);
     await stopService(home);
-  } else if (flags.length > 0) await handOver(api);
+  } else if (noListenFlags.length > 0) await handOver(api);
 }
 
 async function uninstall(
@@ -137,31 +138,31 @@ async function uninstall(
   interrupt: AbortSignal,
 ): Promise<number> {
   // Ctrl-C also ends the programs that this one runs, such as git, which is no fault of theirs.
-  const ifInterrupted = (error: unknown): null => {
+  const nullIfInterrupted = (error: unknown): null => {
     if (interrupt.aborted) return null;
     throw error;
   };
 
   const found = await find();
-  const onMachine = await tracesOf(context, found.roots, interrupt).catch(ifInterrupted);
+  const onMachine = await tracesOf(context, found.roots, interrupt).catch(nullIfInterrupted);
   if (onMachine === null || interrupt.aborted) return interrupted('nothing was changed');
 
   const plan = planOf(found, onMachine);
   if (!context.json) printPlan(plan);
   if (dryRun) return reportDryRun(context, plan);
 
-  if (!force) refuseLosses(found, context.json);
+  if (!force) refuseLosses(found, { namesThem: context.json });
   if (!yes && plan.removes.length > 0) {
     await requireConsent(context.json, 'Remove all this?');
     // Check again, since a job may have started while the user was being asked.
-    if (!force) refuseLosses(await find(), true);
+    if (!force) refuseLosses(await find(), { namesThem: true });
   }
   if (interrupt.aborted) return interrupted('nothing was changed');
 
   const meshNotices = api === null ? [] : await leaveMesh(api, found.jobs, force);
   // Stop the service, or it would restart a daemon that failed during shutdown, which would
   // recreate its files.
-  await stopService(context.home).catch(ifInterrupted);
+  await stopService(context.home).catch(nullIfInterrupted);
   const removal = await removeTraces(onMachine.traces, context.home, interrupt);
 
   const done = [...meshNotices, ...removal.messages];
@@ -250,7 +251,10 @@ const listed = (title: string, items: readonly string[]): string[] =>
  * Throws if uninstalling would lose work.
  * @param namesThem lists the losses, if the user has not seen them yet
  */
-function refuseLosses({ losses }: NodeFindings, namesThem: boolean): void {
+function refuseLosses(
+  { losses }: NodeFindings,
+  { namesThem }: { readonly namesThem: boolean },
+): void {
   if (losses.length === 0) return;
   const remedy = `Save it first, or give it up by \`${cliCommand('uninstall --force')}\``;
   const which = namesThem ? ` (${losses.join('; ')})` : '';
@@ -269,17 +273,21 @@ async function tracesOf(
   const { ownLineNotices, programTraces, removalLine, repositoryTraces, settingsTraces } =
     await import('./traces.ts');
   const ofNode = await nodeTraces(context);
-  const own = [...(await repositoryTraces(roots, interrupt)), ...ofNode];
+  const ofThisHome = [...(await repositoryTraces(roots, interrupt)), ...ofNode];
 
-  const usual = resolveHome(undefined, process.env);
-  if (usual.path !== context.home.path && existsSync(usual.identity)) {
-    const notices = [`the program and agents' settings stay for the node in ${usual.path}`];
-    return { traces: own, npm: null, notices };
+  const defaultHome = resolveHome(undefined, process.env);
+  if (defaultHome.path !== context.home.path && existsSync(defaultHome.identity)) {
+    const notices = [`the program and agents' settings stay for the node in ${defaultHome.path}`];
+    return { traces: ofThisHome, npm: null, notices };
   }
 
-  const folder = dirname(dirname(context.cliPath));
-  const traces = [...(await settingsTraces(folder)), ...own, ...programTraces(folder)];
-  return { traces, npm: removalLine(folder), notices: ownLineNotices() };
+  const packageFolder = dirname(dirname(context.cliPath));
+  const traces = [
+    ...(await settingsTraces(packageFolder)),
+    ...ofThisHome,
+    ...programTraces(packageFolder),
+  ];
+  return { traces, npm: removalLine(packageFolder), notices: ownLineNotices() };
 }
 
 /** The node and its service as one trace; none if neither is there. */
@@ -300,7 +308,7 @@ async function nodeTraces(context: CliContext): Promise<Trace[]> {
 async function leaveMesh(
   api: ApiClient,
   jobs: readonly string[],
-  givesUp: boolean,
+  givesUpOnlyCopies: boolean,
 ): Promise<string[]> {
   for (const job of jobs)
     await api
@@ -314,7 +322,7 @@ async function leaveMesh(
       .call('wait', { job, wait_ms: Math.max(0, Math.ceil(deadlineMs - performance.now())) })
       .catch(nullOn('job_unreachable'));
 
-  const left = await api.call('leave', { force: true, purge: true, gives_up: givesUp });
+  const left = await api.call('leave', { force: true, purge: true, gives_up: givesUpOnlyCopies });
   await bringDown(api, false);
   // `already` means that the node was alone in its mesh.
   return 'already' in left ? [] : [...left.notices];

@@ -62,7 +62,10 @@ export class BatchJob<T, O extends JobOutput> {
   readonly #copies: Copy<O>[] = [];
   readonly #notices: string[] = [];
   #spec: JobSpec | null = null;
-  /** It is `asked` for only once, and becomes `no` when the job is cancelled or has a result. */
+  /**
+   * Whether a second copy may be started. It becomes `asked` only once, and `no` when the job is
+   * cancelled or has a result.
+   */
   #secondCopy: 'no' | 'allowed' | 'asked' = 'no';
   #end: (run: RunReport) => void = () => undefined;
 

@@ -89,10 +89,10 @@ export class Batch<T, O extends JobOutput> {
   readonly #chosenAsLongest = new Set<BatchJob<T, O>>();
   #readCount = 0;
   #hasReadAll = false;
-  #started = 0;
+  #startedCount = 0;
   #nextToPrint = 1;
-  #finished = 0;
-  #failed = 0;
+  #finishedCount = 0;
+  #failedCount = 0;
   #isStopped = false;
   #fault: { readonly error: unknown } | null = null;
   #wakers: (() => void)[] = [];
@@ -147,7 +147,7 @@ export class Batch<T, O extends JobOutput> {
   }
 
   get unstarted(): number {
-    return this.#readCount - this.#started;
+    return this.#readCount - this.#startedCount;
   }
 
   get progress(): Progress {
@@ -158,8 +158,8 @@ export class Batch<T, O extends JobOutput> {
       estimateMs,
     }));
     return {
-      finished: this.#finished,
-      failed: this.#failed,
+      finished: this.#finishedCount,
+      failed: this.#failedCount,
       running: [...this.#running].filter(({ runningSinceMs }) => runningSinceMs !== null).length,
       arguments: this.#readCount,
       complete: this.#hasReadAll,
@@ -189,7 +189,7 @@ export class Batch<T, O extends JobOutput> {
       this.#fail(error);
     }
     this.#hasReadAll = true;
-    this.#wakeWaiting();
+    this.#signalChange();
   }
 
   /**
@@ -203,15 +203,15 @@ export class Batch<T, O extends JobOutput> {
     await nextTurn();
 
     while (this.#unqueued.length > 0) {
-      const asked = this.#unqueued;
+      const newItems = this.#unqueued;
       this.#unqueued = [];
-      const commands = asked.flatMap(({ item }) => this.#plan.commandOf?.(item) ?? []);
+      const commands = newItems.flatMap(({ item }) => this.#plan.commandOf?.(item) ?? []);
       const seconds = await estimates(this.#api, this.#plan.cwd, commands);
-      for (const [at, one] of asked.entries())
+      for (const [at, one] of newItems.entries())
         this.#waiting.add({ ...one, estimateS: seconds[at] ?? null });
 
       this.#startMore();
-      this.#wakeWaiting();
+      this.#signalChange();
     }
     this.#isEstimating = false;
   }
@@ -219,10 +219,10 @@ export class Batch<T, O extends JobOutput> {
   #startMore(): void {
     const { width, isFull } = this.#plan;
     while (!this.#isStopped && (this.#running.size < width || this.#dispatch.wantsMore)) {
-      const onlyNext = isFull?.() === true;
-      if (onlyNext && this.#unprintedBySeq.has(this.#nextToPrint)) break;
+      const isBufferFull = isFull?.() === true;
+      if (isBufferFull && this.#unprintedBySeq.has(this.#nextToPrint)) break;
 
-      const inOrder = onlyNext || this.#chosenAsLongest.size >= width - 1;
+      const inOrder = isBufferFull || this.#chosenAsLongest.size >= width - 1;
       const waiting = inOrder ? this.#waiting.takeFirst() : this.#waiting.takeLongest();
       if (waiting === null) break;
 
@@ -233,7 +233,7 @@ export class Batch<T, O extends JobOutput> {
   }
 
   #start(waiting: WaitingItem<T>): BatchJob<T, O> {
-    this.#started += 1;
+    this.#startedCount += 1;
     const job = new BatchJob(this.#api, this.#dispatch, this.#plan, waiting);
     this.#unprintedBySeq.set(waiting.seq, job);
     this.#running.add(job);
@@ -254,7 +254,7 @@ export class Batch<T, O extends JobOutput> {
     if (isDaemonGone) this.#startNoMore();
 
     this.#startMore();
-    this.#wakeWaiting();
+    this.#signalChange();
   }
 
   #recordEnd(job: BatchJob<T, O>, run: RunReport): void {
@@ -264,17 +264,17 @@ export class Batch<T, O extends JobOutput> {
 
     const wasCancelledByStop = this.#isStopped && run.reason === 'cancelled';
     if (wasCancelledByStop) return;
-    this.#finished += 1;
-    if (run.success === false) this.#failed += 1;
+    this.#finishedCount += 1;
+    if (run.success === false) this.#failedCount += 1;
   }
 
   #haltIfReached(): void {
     const { halt = null } = this.#plan;
     if (this.#isStopped || halt === null) return;
-    if (!haltReached(halt, this.#failed, this.#finished)) return;
+    if (!haltReached(halt, this.#failedCount, this.#finishedCount)) return;
 
     const isOverAnyway = this.#hasStartedAll && this.#running.size === 0;
-    if (!isOverAnyway) this.#plan.onHalt?.(this.#failed, this.#finished);
+    if (!isOverAnyway) this.#plan.onHalt?.(this.#failedCount, this.#finishedCount);
 
     if (halt.when === 'now') this.stop();
     else this.#startNoMore();
@@ -284,7 +284,7 @@ export class Batch<T, O extends JobOutput> {
   #startNoMore(): void {
     this.#isStopped = true;
     this.#dispatch.stop();
-    this.#wakeWaiting();
+    this.#signalChange();
   }
 
   /** Makes `run` throw the first such error, after the running jobs have ended by themselves. */
@@ -307,7 +307,7 @@ export class Batch<T, O extends JobOutput> {
       this.#nextToPrint += 1;
 
       this.#startMore();
-      this.#wakeWaiting();
+      this.#signalChange();
     }
   }
 
@@ -335,7 +335,7 @@ export class Batch<T, O extends JobOutput> {
     return new Promise((resolve) => this.#wakers.push(resolve));
   }
 
-  #wakeWaiting(): void {
+  #signalChange(): void {
     for (const wake of this.#wakers.splice(0)) wake();
   }
 }

@@ -200,12 +200,12 @@ export class Dispatch {
 
   /** How many items from the front of the queue go into the next job. */
   #nextCount(): number {
-    const wanted = this.#queue.slice(0, this.#sizes.next(this.#queue.length));
+    const candidates = this.#queue.slice(0, this.#sizes.next(this.#queue.length));
     const { shortMs } = this.#sizes;
 
     let count = 0;
     let chars = 0;
-    for (const { isAlone, estimateMs, spec } of wanted) {
+    for (const { isAlone, estimateMs, spec } of candidates) {
       if (isAlone || estimateMs > shortMs) break;
       chars += charsOf(spec);
       if (chars > GROUP_CHARS_MAX) break;
@@ -300,7 +300,7 @@ export class Dispatch {
   }
 
   #onGroupEnd(sent: SentJob, follower: GroupFollower<Item>, run: RunReport): void {
-    // This gives all items back, which then get their own refusals one by one.
+    // With a count of 0 the follower gives all items back, which then get their own refusals.
     if (isRejected(run) && !follower.isCountKnown)
       return follower.onGroupEvent({ kind: 'begun', count: 0, sizes: [] });
 

@@ -15,7 +15,7 @@ class OutputSplitter {
   readonly #onDelivered: () => void;
   #buffered: Uint8Array[] = [];
   /** How many bytes each item but the last still gets; null until that is known. */
-  #pending: number[] | null = null;
+  #bytesDue: number[] | null = null;
   /** The item that gets the next bytes. */
   #index = 0;
 
@@ -25,7 +25,7 @@ class OutputSplitter {
   }
 
   hasDeliveredAll(index: number): boolean {
-    return this.#pending?.[index] === 0;
+    return this.#bytesDue?.[index] === 0;
   }
 
   /**
@@ -33,22 +33,22 @@ class OutputSplitter {
    * pressure.
    */
   setSizes(sizes: readonly number[]): void {
-    this.#pending ??= [...sizes];
+    this.#bytesDue ??= [...sizes];
     for (const bytes of this.#buffered.splice(0)) void this.write(bytes);
   }
 
   readonly write: Handler = (bytes) => {
-    const pending = this.#pending;
-    if (pending === null) return void this.#buffered.push(Buffer.from(bytes));
+    const bytesDue = this.#bytesDue;
+    if (bytesDue === null) return void this.#buffered.push(Buffer.from(bytes));
 
     const waits: Promise<void>[] = [];
     let rest = bytes;
     while (rest.byteLength > 0) {
-      while (pending[this.#index] === 0) this.#index += 1;
+      while (bytesDue[this.#index] === 0) this.#index += 1;
       // The last item has no count, and gets all the rest.
-      const dueBytes = pending[this.#index];
-      const piece = rest.subarray(0, dueBytes);
-      if (dueBytes !== undefined) pending[this.#index] = dueBytes - piece.byteLength;
+      const dueToItem = bytesDue[this.#index];
+      const piece = rest.subarray(0, dueToItem);
+      if (dueToItem !== undefined) bytesDue[this.#index] = dueToItem - piece.byteLength;
       rest = rest.subarray(piece.byteLength);
 
       const handled = this.#handlers[this.#index]?.(piece);
@@ -100,11 +100,11 @@ export class GroupFollower<M extends GroupMember> {
     this.#members = [...members];
     this.#giveBack = giveBack;
 
-    const endComplete = (): void => this.#endComplete();
+    const onDelivered = (): void => this.#endCompleteMembers();
     const stdout = members.map(({ io }) => io.onStdout);
     const stderr = members.map(({ io }) => io.onStderr);
-    this.#stdout = new OutputSplitter(stdout, endComplete);
-    this.#stderr = new OutputSplitter(stderr, endComplete);
+    this.#stdout = new OutputSplitter(stdout, onDelivered);
+    this.#stderr = new OutputSplitter(stderr, onDelivered);
   }
 
   /** The members that have begun, or all of them until that is known. */
@@ -136,7 +136,7 @@ export class GroupFollower<M extends GroupMember> {
   onGroupEvent(event: GroupEvent): void {
     if (event.kind === 'item') this.#runs.set(event.index, event.run);
     else this.#onBegun(event);
-    this.#endComplete();
+    this.#endCompleteMembers();
   }
 
   /**
@@ -148,11 +148,11 @@ export class GroupFollower<M extends GroupMember> {
     this.#stderr.setSizes([]);
 
     const lost = new MeshError('lost', "this machine's daemon has no record of how it ended");
-    const otherwise = ranToEnd(whole) ? refusalReport(lost, whole.cwd) : whole;
+    const fallbackRun = ranToEnd(whole) ? refusalReport(lost, whole.cwd) : whole;
     for (; this.#nextToEnd < this.#members.length; this.#nextToEnd++) {
       const run = this.#runs.get(this.#nextToEnd);
       const member = this.#members[this.#nextToEnd];
-      if (run === undefined) member?.end(otherwise);
+      if (run === undefined) member?.end(fallbackRun);
       else member?.end(this.#hasAllOutput(this.#nextToEnd) ? run : withLossOf(whole, run));
     }
   }
@@ -177,7 +177,7 @@ export class GroupFollower<M extends GroupMember> {
    * Ends the members that have their result and all their output. The last one's output ends with
    * the group.
    */
-  #endComplete(): void {
+  #endCompleteMembers(): void {
     for (;;) {
       const index = this.#nextToEnd;
       const run = this.#runs.get(index);

@@ -24,8 +24,8 @@ export class WaitingItems<T> {
   /** Sorted only when needed, the longest last. Items that `takeFirst` took may still be in it. */
   #byDuration: WaitingItem<T>[] = [];
   #isSorted = true;
-  #knownS = 0;
-  #knownCount = 0;
+  #estimatesSumS = 0;
+  #estimatesCount = 0;
 
   get size(): number {
     return this.#inOrder.size;
@@ -52,8 +52,8 @@ export class WaitingItems<T> {
       this.#byDuration = this.#byDuration.filter(({ seq }) => this.#inOrder.has(seq));
 
     if (waiting.estimateS === null) return;
-    this.#knownS += waiting.estimateS;
-    this.#knownCount += 1;
+    this.#estimatesSumS += waiting.estimateS;
+    this.#estimatesCount += 1;
   }
 
   takeFirst(): WaitingItem<T> | null {
@@ -78,7 +78,7 @@ export class WaitingItems<T> {
   }
 
   #sortByDuration(): void {
-    const meanS = this.#knownS / Math.max(1, this.#knownCount);
+    const meanS = this.#estimatesSumS / Math.max(1, this.#estimatesCount);
     const lengthOf = ({ estimateS }: WaitingItem<T>): number => estimateS ?? meanS;
     this.#byDuration.sort((a, b) => lengthOf(a) - lengthOf(b) || b.seq - a.seq);
     this.#isSorted = true;

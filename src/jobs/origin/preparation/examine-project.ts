@@ -81,7 +81,7 @@ export async function examineProject(
     syncTerms: servers.workspace,
     hasNodeToGoTo,
     files,
-    unreachableServer: servers.served,
+    unreachableServer: servers.unreachableServer,
     tunnelledPorts: servers.ports,
     silentPorts: servers.silentPorts,
   };
