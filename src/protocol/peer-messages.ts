@@ -26,6 +26,7 @@ export type PeerMessage = {
 const isFamily = (name: string): name is Family => Object.hasOwn(FAMILIES, name);
 
 const ISSUE_CHARS_MAX = 200;
+const SHOWN_TYPE_CHARS_MAX = 40;
 
 /**
  * Parses any control message between two linked nodes. After an error the link should be closed.
@@ -44,7 +45,7 @@ export function parsePeerMessage(json: string): Result<PeerMessage, string> {
   const type =
     typeof raw === 'object' && raw !== null && 't' in raw && typeof raw.t === 'string' ? raw.t : '';
   const family = type.slice(0, type.indexOf('.'));
-  if (!isFamily(family)) return err(`an unknown message "${type.slice(0, 40)}"`);
+  if (!isFamily(family)) return err(`an unknown message "${type.slice(0, SHOWN_TYPE_CHARS_MAX)}"`);
   const result = FAMILIES[family].safeParse(raw);
   if (result.success) return ok({ family, message: result.data } as PeerMessage);
   const issue = result.error.issues[0];

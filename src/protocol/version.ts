@@ -171,10 +171,10 @@ export function messageFor(
 ): object {
   if (protocol >= PROTOCOLS.newest) return message;
   const type = 't' in message ? String(message.t) : '';
-  const unknown = Object.entries(later).flatMap(([version, fields]) =>
+  const unknownFields = Object.entries(later).flatMap(([version, fields]) =>
     Number(version) > protocol ? (fields[type] ?? []) : [],
   );
-  return unknown.reduce((known, field) => withoutField(known, field.split('.')), message);
+  return unknownFields.reduce((trimmed, field) => withoutField(trimmed, field.split('.')), message);
 }
 
 function withoutField(value: object, path: readonly string[]): object {

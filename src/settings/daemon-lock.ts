@@ -174,8 +174,8 @@ const folderInodeOf = (path: string): string | undefined =>
   ifThere(() => statSync(dirname(path), { bigint: true }), UNREADABLE)?.ino.toString();
 
 /** Whether the lock file has come in a copy of its folder. A shared disk may renumber its folders. */
-const isOfOtherFolder = (holder: Holder, folder: string | undefined): boolean =>
-  holder.is_shared === false && holder.folder !== undefined && holder.folder !== folder;
+const isOfOtherFolder = (holder: Holder, folderInode: string | undefined): boolean =>
+  holder.is_shared === false && holder.folder !== undefined && holder.folder !== folderInode;
 
 function mayBeShared(path: string): boolean {
   const type = ifThere(() => statfsSync(dirname(path)).type, [...UNREADABLE, 'ENOSYS']);

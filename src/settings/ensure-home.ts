@@ -25,7 +25,7 @@ export function ensureHome(home: Home): void {
     makeFolder(home.path);
 
     requireOwnFolder(home);
-    // config.toml is not among them. It may belong to somebody else, for example where an
+    // These names leave out config.toml. It may belong to somebody else, for example where an
     // administrator provides it.
     for (const name of topNamesInUse(home.path)) requireAccess(join(home.path, name));
     requireDiskSpace(home);
@@ -64,13 +64,14 @@ const FREE_BYTES_MIN = 128 * KIB;
 /** @throws MeshError `io` if the disk is too full to change anything */
 export function requireDiskSpace({ path }: Home): void {
   const { bavail, bsize, blocks } = statfsSync(path);
-  if (blocks === 0 || bavail * bsize >= FREE_BYTES_MIN) return;
+  const reportsNoSize = blocks === 0;
+  if (reportsNoSize || bavail * bsize >= FREE_BYTES_MIN) return;
   throw new MeshError('io', `${path}: its disk is full: make room there. Nothing was changed`);
 }
 
 /**
- * Call this before a daemon writes to its home. A key that is there already has to load before
- * that, too.
+ * Call this before a daemon writes to its home. A home with a key passes unchecked, so the caller
+ * must also load that key before it writes.
  * @throws MeshError `home_not_writable` if a new node would overwrite files, or take them for its
  *   own
  */

@@ -196,7 +196,7 @@ export function writtenPaths(home: string, isOfNode: boolean): string[] {
   const written = isOfNode
     ? writtenInHomeOfNode(home, entries)
     : entries.filter((path) => isWrittenByClient(path, entries));
-  return written.toSorted((one, other) => turnOf(one) - turnOf(other));
+  return written.toSorted((one, other) => removalRankOf(one) - removalRankOf(other));
 }
 
 /** The user may have files of these names, so they count only beside the shim itself. */
@@ -228,7 +228,7 @@ const holdsOnlyAName = (file: string): boolean =>
   lstatSync(file).isFile() &&
   ONLY_A_NAME.test(ifThere(() => readFileSync(file, 'utf8'), ['EACCES']) ?? '');
 
-function turnOf(path: string): number {
+function removalRankOf(path: string): number {
   if (path.startsWith('identity')) return 0;
   return JOURNALS.includes(path) ? 2 : 1;
 }

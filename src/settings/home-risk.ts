@@ -13,8 +13,8 @@ const ROOT_UID = 0;
  */
 const UNMAPPED_UID = 65_534;
 const STICKY = 0o1000;
-const BY_GROUP = 0o020;
-const BY_ALL = 0o002;
+const WRITABLE_BY_GROUP = 0o020;
+const WRITABLE_BY_ALL = 0o002;
 
 /** A folder through which another account could replace MESHWORK_HOME. */
 interface HomeRisk {
@@ -69,9 +69,9 @@ function riskOfMode(folder: string, stats: Stats, uid: number, isHome: boolean):
   if (hasBit(STICKY) && !isHome) return null;
 
   const chmod = stats.uid === uid ? 'chmod' : 'sudo chmod';
-  if (hasBit(BY_ALL))
+  if (hasBit(WRITABLE_BY_ALL))
     return { what: `every account may write to ${folder}`, remedy: `${chmod} o-w '${folder}'` };
-  if (hasBit(BY_GROUP) && isSharedGroup(stats.gid, uid))
+  if (hasBit(WRITABLE_BY_GROUP) && isSharedGroup(stats.gid, uid))
     return {
       what: `group ${stats.gid} may write to ${folder}`,
       remedy: `${chmod} g-w '${folder}'`,
@@ -95,7 +95,11 @@ function isSharedGroup(gid: number, uid: number): boolean {
   // macOS keeps its accounts elsewhere, and has them all in one group.
   if (!system.hasAccountFiles) return true;
 
-  const accounts = fieldsOfLines('/etc/passwd').map(([name, , id, group]) => ({ name, id, group }));
+  const accounts = fieldsOfLines('/etc/passwd').map(([name, , id, primaryGid]) => ({
+    name,
+    id,
+    primaryGid,
+  }));
   const groups = fieldsOfLines('/etc/group').map(([, , id, members = '']) => ({ id, members }));
   const group = groups.find(({ id }) => id === String(gid));
   // The group may come from a directory service such as LDAP. There, a user's private group has the
@@ -106,7 +110,9 @@ function isSharedGroup(gid: number, uid: number): boolean {
     accounts.filter(({ id }) => [uid, ROOT_UID].includes(Number(id))).map(({ name }) => name),
   );
   const listed = group.members.split(',').filter((name) => name !== '');
-  const byPrimaryGroup = accounts.filter((one) => one.group === group.id).map(({ name }) => name);
+  const byPrimaryGroup = accounts
+    .filter((one) => one.primaryGid === group.id)
+    .map(({ name }) => name);
   return [...listed, ...byPrimaryGroup].some((name) => !trusted.has(name));
 }
 

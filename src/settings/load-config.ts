@@ -66,10 +66,10 @@ export function loadConfig(file: string, env: NodeJS.ProcessEnv, flags: ConfigFl
  */
 export function nodeName(config: Config, host: string): string {
   if (config.name !== '') return config.name;
-  const fit = (host.split('.')[0] ?? '')
+  const cleanedHost = (host.split('.')[0] ?? '')
     .replace(/[^A-Za-z0-9._-]+/g, '-')
     .slice(0, NODE_NAME_CHARS_MAX);
-  return isNodeName(fit) && /[A-Za-z0-9]/.test(fit) ? fit : 'node';
+  return isNodeName(cleanedHost) && /[A-Za-z0-9]/.test(cleanedHost) ? cleanedHost : 'node';
 }
 
 export function slotCount(config: Config, cores: number): number {
@@ -79,7 +79,7 @@ export function slotCount(config: Config, cores: number): number {
   return config.exec.launcher === '' ? slots : Math.min(slots, CLUSTER_SLOTS_MAX);
 }
 
-const KNOWN: KnownSettings = {
+const KNOWN_SETTINGS: KnownSettings = {
   accepts: new Map([...SETTINGS].map(([name, { accepts }]) => [name, accepts])),
   sections: SECTION_NAMES,
   kind: 'a setting',
@@ -166,7 +166,7 @@ function mergeFlags(values: Table, flags: ConfigFlags): Table {
 function check(values: Table, placeOf: (key: string) => string): Config {
   const parsed = configSchema.safeParse(values);
   if (parsed.success) return parsed.data;
-  throw badConfig(describeFault(parsed.error.issues, values, KNOWN, placeOf));
+  throw badConfig(describeFault(parsed.error.issues, values, KNOWN_SETTINGS, placeOf));
 }
 
 function badConfig(what: string): MeshError {

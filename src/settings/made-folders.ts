@@ -13,7 +13,7 @@ type WithRecord = {
   readonly madeFolders: string;
 };
 
-const STAYS = [...UNREADABLE, 'ENOTEMPTY', 'EEXIST', 'EBUSY', 'EROFS'];
+const FOLDER_STAYS = [...UNREADABLE, 'ENOTEMPTY', 'EEXIST', 'EBUSY', 'EROFS'];
 
 const textOf = (folders: readonly string[]): string =>
   folders.map((folder) => `${folder}\n`).join('');
@@ -39,22 +39,24 @@ export function readMadeFolders({ madeFolders }: WithRecord): string[] {
  */
 export function removeEmptyFolders(folders: readonly string[]): string[] {
   for (const folder of folders.toSorted((a, b) => b.length - a.length))
-    ifThere(() => rmdirSync(folder), STAYS);
+    ifThere(() => rmdirSync(folder), FOLDER_STAYS);
   return folders.filter((folder) => existsSync(folder));
 }
 
 /**
- * Removes the recorded folders that are empty. The record goes, too, once it alone keeps the last
- * of them in use.
+ * Removes the recorded folders that are empty. If the others stay only because the record lies in
+ * them, the record is removed, and then they are.
  */
 export function tidyMadeFolders(home: WithRecord): void {
   const made = readMadeFolders(home);
   if (made.length === 0) return;
-  const left = removeEmptyFolders(made);
-  const folder = dirname(home.madeFolders);
-  const isOnlyForRecord =
-    readdirSync(folder).length === 1 && left.every((one) => holdsPath(one, folder));
-  if (left.length > 0 && !isOnlyForRecord) return replaceFile(home.madeFolders, textOf(left));
+  const remaining = removeEmptyFolders(made);
+  const folderOfRecord = dirname(home.madeFolders);
+  const holdOnlyRecord =
+    readdirSync(folderOfRecord).length === 1 &&
+    remaining.every((one) => holdsPath(one, folderOfRecord));
+  if (remaining.length > 0 && !holdOnlyRecord)
+    return replaceFile(home.madeFolders, textOf(remaining));
   rmSync(home.madeFolders);
-  removeEmptyFolders(left);
+  removeEmptyFolders(remaining);
 }

@@ -20,9 +20,15 @@ const requestSchema = z.object({ listen: z.string().optional(), mdns: z.boolean(
 export type NetworkRequest = z.infer<typeof requestSchema>;
 
 const wishSchema = z.object({
-  /** Of the last start by `up`, and of the commands since. The next such start replaces it. */
+  /**
+   * What the last start by `up`, and the commands since, have asked for. The next such start
+   * replaces it.
+   */
   last: requestSchema,
-  /** Of commands that have failed. Each setting holds until `up` or `restart` names it again. */
+  /**
+   * What commands that have failed asked for. Each setting holds until `up` or `restart` names it
+   * again.
+   */
   unmet: requestSchema,
 });
 type Wish = z.infer<typeof wishSchema>;

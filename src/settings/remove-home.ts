@@ -53,11 +53,11 @@ function removeContents(home: Home): MeshError[] {
 
   const wasOfNode = isOfNode(home);
   if (wasOfNode) attempt(() => dropCopiedLink(home.trees));
-  // A link that is left may lead to the trees of another home.
+  // If that failed, the link is still there, and may lead to the trees of another home.
   const mayRemoveTrees = faults.length === 0;
   // A link whose folder is gone would count as a file of the user's.
   if (wasOfNode) attempt(() => restorePlainPath(home.trees));
-  // Its record lies in the home, so it goes first.
+  // The record that names this folder lies in the home, so the folder goes first.
   attempt(() => removeFolderForPath(home));
 
   const paths = nodeOwnedPaths(home).filter((path) => mayRemoveTrees || !isTreeOrShelf(path));

@@ -114,13 +114,14 @@ const TYPOGRAPHIC_QUOTES = /^[“”„‟«»‘’‚‹›]+|[“”„‟«�
  * otherwise ''.
  */
 function quotesRemedy(line: string): string {
-  const [, key, value] = BARE_VALUE.exec(line) ?? [];
-  if (key === undefined || value === undefined) return '';
-  return `. A text needs quotes: ${key.trim()} "${value.replace(TYPOGRAPHIC_QUOTES, '')}"`;
+  const [, keyAndEquals, value] = BARE_VALUE.exec(line) ?? [];
+  if (keyAndEquals === undefined || value === undefined) return '';
+  return `. A text needs quotes: ${keyAndEquals.trim()} "${value.replace(TYPOGRAPHIC_QUOTES, '')}"`;
 }
 
 /** A value without quotes, as other formats allow. */
 const BARE_VALUE = /^(\s*[\w.-]+\s*=\s*)([^\s"'[\]{}#,=][^"'[\]{}#,=]*?)\s*(?:#.*)?$/;
+const NUMBER_WITH_UNIT = /^\d.*[a-z]/i;
 /** How many lines `parseLines` corrects. After each one the whole file is parsed again. */
 const FIXED_LINES_MAX = 50;
 
@@ -142,9 +143,9 @@ function parseLines(lines: readonly string[], fixedCount = 0): Table {
 
 /** Corrects a line whose value is a flag in another case, or a number with a unit; else null. */
 function asValidToml(line: string): string | null {
-  const [, key, value = ''] = BARE_VALUE.exec(line) ?? [];
-  if (/^(true|false)$/i.test(value)) return `${key}${value.toLowerCase()}`;
-  return /^\d.*[a-z]/i.test(value) ? `${key}"${value}"` : null;
+  const [, keyAndEquals, value = ''] = BARE_VALUE.exec(line) ?? [];
+  if (/^(true|false)$/i.test(value)) return `${keyAndEquals}${value.toLowerCase()}`;
+  return NUMBER_WITH_UNIT.test(value) ? `${keyAndEquals}"${value}"` : null;
 }
 
 export const tableOf = (value: unknown): Table => (isTable(value) ? { ...value } : {});

@@ -128,8 +128,8 @@ export class HeldView implements PathView {
  * output.
  */
 export async function tryToEnter(view: PathView, user: ViewUser): Promise<void> {
-  const entered = view.enter({ kind: 'argv', argv: ['true'] }, '/');
-  const [file = '', ...args] = entered.kind === 'argv' ? entered.argv : [];
+  const trial = view.enter({ kind: 'argv', argv: ['true'] }, '/');
+  const [file = '', ...args] = trial.kind === 'argv' ? trial.argv : [];
   const env = { PATH: systemPath(), LC_ALL: 'C' };
   const end = await runProgram({ file, args, env, user, timeoutMs: READY_MS_MAX, isUrgent: true });
   if (end.kind === 'exited' && end.code === 0) return;
@@ -159,11 +159,11 @@ function whenReady(holder: ChildProcess, onMade: (path: string) => void): Promis
 
   return new Promise((resolve, reject) => {
     const fail = (why: string): void => {
-      clearTimeout(late);
+      clearTimeout(readyTimer);
       stdin?.destroy();
       reject(new Error(why));
     };
-    const late = deadline(
+    const readyTimer = deadline(
       () => fail(`it was not made within ${READY_MS_MAX / 1000} s`),
       READY_MS_MAX,
     );
@@ -174,7 +174,7 @@ function whenReady(holder: ChildProcess, onMade: (path: string) => void): Promis
     createInterface(stdout).on('line', (line) => {
       if (line.startsWith(MADE)) onMade(line.slice(MADE.length));
       if (line !== 'ready') return;
-      clearTimeout(late);
+      clearTimeout(readyTimer);
       holder.unref();
       resolve();
     });

@@ -28,8 +28,8 @@ export class MadePaths {
   readonly #listFile: string;
   /** Serializes the work on each path, since two commands may ask for the same symlink at once. */
   readonly #queue = new KeyedQueue();
-  /** A command has asked for a path since `tidy` began, which therefore stops. */
-  #isWanted = false;
+  /** Set if a command has asked for a path since `tidy` began. */
+  #isTidyingStopped = false;
 
   /**
    * @param list a file beside the folder of the trees, with a line for each `MadePath` and tabs
@@ -41,8 +41,8 @@ export class MadePaths {
 
   record({ topmostMade, path, target }: MadePath & { readonly target: string }): void {
     const line = `${topmostMade}\t${path}\t${target}`;
-    this.#isWanted = true;
-    if (!this.#read().includes(line)) appendFileSync(this.#listFile, `${line}\n`);
+    this.#isTidyingStopped = true;
+    if (!this.#readLines().includes(line)) appendFileSync(this.#listFile, `${line}\n`);
   }
 
   /**
@@ -50,7 +50,7 @@ export class MadePaths {
    * @returns true if the path leads to the tree now
    */
   link(tree: string, path: string): Promise<boolean> {
-    this.#isWanted = true;
+    this.#isTidyingStopped = true;
     return this.#queue.run(path, () => this.#link(tree, path));
   }
 
@@ -81,10 +81,11 @@ export class MadePaths {
     const target = await whenThere(userFiles.readlink(path), UNREADABLE);
     if (target === null) return false;
 
-    const all = this.#read().map(parseLine);
-    const recorded = all.filter((made) => made.path === path).map((made) => made.target);
-    if (recorded.includes(target)) return true;
-    return recorded.includes(undefined) && this.#fitsEarlierRelease(target, all);
+    const all = this.#readLines().map(parseLine);
+    const recordedTargets = all.filter((made) => made.path === path).map((made) => made.target);
+    if (recordedTargets.includes(target)) return true;
+    const isRecordedByEarlierRelease = recordedTargets.includes(undefined);
+    return isRecordedByEarlierRelease && this.#fitsEarlierRelease(target, all);
   }
 
   /** The links of earlier releases lead to a tree, or to another path that they made. */
@@ -96,16 +97,16 @@ export class MadePaths {
   }
 
   get isEmpty(): boolean {
-    return this.#read().length === 0;
+    return this.#readLines().length === 0;
   }
 
   /**
-   * Removes the symlinks and empty folders. Call it only while no command runs. A new one of them
-   * stops it early.
+   * Removes the symlinks and empty folders. Call it only while no command runs. It stops early if a
+   * new command asks for a path.
    */
   async tidy(): Promise<void> {
-    this.#isWanted = false;
-    const lines = this.#read();
+    this.#isTidyingStopped = false;
+    const lines = this.#readLines();
     const paths = new Set(lines.map(parseLine).flatMap(pathsOf));
     // Projects share folders such as ~/src, which only the first of them has made, so the deepest
     // path goes first.
@@ -113,12 +114,12 @@ export class MadePaths {
 
     const busy: string[] = [];
     for (const path of deepestFirst) {
-      if (this.#isWanted) return;
+      if (this.#isTidyingStopped) return;
       await this.#queue.run(path, async () => {
         if (!(await tryRemove(path, await this.#isOwnLink(path)))) busy.push(path);
       });
     }
-    if (this.#isWanted) return;
+    if (this.#isTidyingStopped) return;
 
     const hasBusyPath = (line: string): boolean =>
       busy.some((path) => holdsPath(parseLine(line).topmostMade, path));
@@ -126,13 +127,13 @@ export class MadePaths {
   }
 
   #removeLines(removed: ReadonlySet<string>): void {
-    const kept = this.#read().filter((line) => !removed.has(line));
+    const kept = this.#readLines().filter((line) => !removed.has(line));
     replaceFile(this.#listFile, kept.map((line) => `${line}\n`).join(''));
   }
 
-  #read(): string[] {
-    const lines = ifThere(() => readFileSync(this.#listFile, 'utf8')) ?? '';
-    return lines.split('\n').filter((line) => line !== '');
+  #readLines(): string[] {
+    const text = ifThere(() => readFileSync(this.#listFile, 'utf8')) ?? '';
+    return text.split('\n').filter((line) => line !== '');
   }
 }
 

@@ -65,16 +65,18 @@ export function trialPlan(isRoot: boolean): ViewPlan {
  * real path.
  */
 export function ownPathOf(path: string, shown: readonly ShownFolder[]): string {
-  const typed = shown.findLast((one) => holdsPath(one.path, path));
-  if (typed === undefined) return path;
-  const inTree = join('/', typed.folder, path.slice(typed.path.length));
-  const own = shown.find(({ folder }) => holdsPath(join('/', folder), inTree));
-  return own === undefined ? path : join(own.path, relative(join('/', own.folder), inTree));
+  const typedPlace = shown.findLast((one) => holdsPath(one.path, path));
+  if (typedPlace === undefined) return path;
+  const pathInTree = join('/', typedPlace.folder, path.slice(typedPlace.path.length));
+  const ownPlace = shown.find(({ folder }) => holdsPath(join('/', folder), pathInTree));
+  return ownPlace === undefined
+    ? path
+    : join(ownPlace.path, relative(join('/', ownPlace.folder), pathInTree));
 }
 
 function unshareOptions({ isRoot }: ViewPlan): string[] {
-  const user = isRoot ? [] : ['--user', '--map-current-user', '--keep-caps'];
-  return [...user, '--mount', '--propagation', 'private'];
+  const userNamespace = isRoot ? [] : ['--user', '--map-current-user', '--keep-caps'];
+  return [...userNamespace, '--mount', '--propagation', 'private'];
 }
 
 /** The folder that the view covers with one of its own, for its scripts and its servers' sockets. */
@@ -134,8 +136,8 @@ export function wordsInView(
   shown: readonly ShownFolder[],
   variables: readonly string[],
 ): string[] {
-  const directory = `mw_cwd=${quoted(ownPathOf(cwd, shown))} mw_typed=${quoted(cwd)}`;
-  const shell = wrapInShell(command, { first: [directory, `. "$${VIEW_VARIABLE}/enter"`] });
+  const setCwdVariables = `mw_cwd=${quoted(ownPathOf(cwd, shown))} mw_typed=${quoted(cwd)}`;
+  const shell = wrapInShell(command, { first: [setCwdVariables, `. "$${VIEW_VARIABLE}/enter"`] });
   return variables.length === 0 ? shell : ['/usr/bin/env', ...variables, ...shell];
 }
 
@@ -152,7 +154,8 @@ export function wordsWithOwnView(
   cwd: string,
   named: readonly string[],
 ): string[] {
-  const make = ['/bin/sh', '-c', fillScript(MAKE_VIEW), 'sh', ...argumentsOfMake(plan)];
+  const makeWords = ['/bin/sh', '-c', fillScript(MAKE_VIEW), 'sh', ...argumentsOfMake(plan)];
+  const asShellParameters = makeWords.map((_, at) => `"\${${at + 1}}"`);
   // These stand in values that are in single quotes, so each closes the quotes and opens them again.
   const places = {
     own: `'"$${VIEW_VARIABLE}"'`,
@@ -162,8 +165,8 @@ export function wordsWithOwnView(
   const script = fillScript(OWN_VIEW, {
     path: quoted(systemPath()),
     options: unshareOptions(plan).join(' '),
-    make: make.map((_, at) => `"\${${at + 1}}"`).join(' '),
-    makeCount: make.length,
+    make: asShellParameters.join(' '),
+    makeCount: makeWords.length,
     dropRights: dropRights(plan),
     own: quoted(privateFolderOf(plan)),
     ignoreSignals: IGNORE_SIGNALS,
@@ -174,7 +177,7 @@ export function wordsWithOwnView(
 
   // The script gets its own text as $0, then its first step, and a PATH that it fills in itself.
   const firstStep = ['/bin/sh', '-c', script, script, 'unshare', ''];
-  return [...firstStep, ...make, ...wordsInView(command, cwd, plan.shown, [])];
+  return [...firstStep, ...makeWords, ...wordsInView(command, cwd, plan.shown, [])];
 }
 
 /**

@@ -116,6 +116,7 @@ function wrapperScript(layout: ViewLayout): string {
     swaps: swaps.join('; '),
     servers: servers.join('\n'),
     containers: CONTAINER_CLIENTS.join('|'),
+    // A pattern of `case` can't be empty. No program's name fits `''`.
     needAccounts: programsNeedingAccounts(layout).join('|') || "''",
   });
 }

@@ -81,5 +81,6 @@ export const isListed = (record: {
   if (record.command.startsWith(COMPILE_JOB_TITLE)) return false;
   if (record.state !== 'finished') return true;
   if (record.session === 'doctor' || TRIAL_COMMAND.test(record.command)) return false;
-  return record.group !== record.job || record.reason === 'unknown' || record.reason === 'lost';
+  const isGroup = record.group === record.job;
+  return !isGroup || record.reason === 'unknown' || record.reason === 'lost';
 };

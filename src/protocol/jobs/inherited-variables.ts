@@ -74,6 +74,7 @@ export function exportedFunctions(variables: Variables): Functions {
 
 const MAKE_VARIABLES = ['MAKEFLAGS', 'MFLAGS', 'GNUMAKEFLAGS', 'CARGO_MAKEFLAGS'];
 const JOB_SERVER = /(?:^| )--jobserver-(?:auth|fds|style)=(?:\\.|[^ ])*/g;
+const JOBS_FLAG_WITHOUT_NUMBER = /(?<=^| )-j(?= [^\d]|$)/;
 
 /** The descriptors of the pipe that a calling make has named as its job server. */
 export const jobServerDescriptors = (variables: Variables): number[] =>
@@ -92,14 +93,10 @@ export function withoutJobServer<T extends Variables>(variables: T, cpus: () => 
   const changed = MAKE_VARIABLES.flatMap((name) => {
     // What follows ` -- ` are variables of the command line.
     const [flags = '', ...assigned] = variables[name]?.split(' -- ') ?? [];
-    const rest = flags.replaceAll(JOB_SERVER, '');
-    if (rest === flags) return [];
-    return [
-      [
-        name,
-        [rest.replace(/(?<=^| )-j(?= [^\d]|$)/, () => `-j${cpus()}`), ...assigned].join(' -- '),
-      ],
-    ];
+    const otherFlags = flags.replaceAll(JOB_SERVER, '');
+    if (otherFlags === flags) return [];
+    const limitedFlags = otherFlags.replace(JOBS_FLAG_WITHOUT_NUMBER, () => `-j${cpus()}`);
+    return [[name, [limitedFlags, ...assigned].join(' -- ')]];
   });
   return changed.length === 0 ? variables : { ...variables, ...Object.fromEntries(changed) };
 }

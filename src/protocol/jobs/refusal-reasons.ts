@@ -27,14 +27,14 @@ export function boundedReasons(reasons: readonly Reason[]): Reason[] {
 
 /**
  * Why a drained node refuses a job.
- * @param undrain the node's name if the user may undrain it, else null
+ * @param nameToUndrain the node's name if the user may undrain it, else null
  */
-export function drainedReason(undrain: string | null): Reason {
-  const end =
-    undrain === null
+export function drainedReason(nameToUndrain: string | null): Reason {
+  const remedy =
+    nameToUndrain === null
       ? 'its owner or an admin undrains it'
-      : `\`${cliCommand(`undrain ${undrain}`)}\``;
-  return reasonOf('draining', `is drained: it takes no new jobs of others until ${end}`);
+      : `\`${cliCommand(`undrain ${nameToUndrain}`)}\``;
+  return reasonOf('draining', `is drained: it takes no new jobs of others until ${remedy}`);
 }
 
 /**
@@ -47,9 +47,7 @@ export const isKnownReason = ({ code, text }: Reason, known: readonly Reason[]):
 export const reasonsText = (reasons: readonly Reason[]): string =>
   reasons.map((reason) => reason.text).join('; ');
 
-/**
- * A node that refuses for a permanent reason is not asked again for that job. These codes are
- * temporary.
- */
-export const isPermanent = ({ code }: Reason): boolean =>
-  !['state', 'unreachable', 'memory', 'full', 'locked', 'other'].includes(code);
+const TEMPORARY_CODES = ['state', 'unreachable', 'memory', 'full', 'locked', 'other'];
+
+/** A node that refuses for a permanent reason is not asked again for that job. */
+export const isPermanent = ({ code }: Reason): boolean => !TEMPORARY_CODES.includes(code);

@@ -57,9 +57,9 @@ const loadValues = {
 const loadShape = Object.fromEntries(
   LOAD_NAMES.map((name) => {
     const field = LOAD_FIELDS[name];
-    const value = loadValues[field.kind];
-    const known = 'nullable' in field ? value.nullable() : value;
-    return [name, 'later' in field ? known.optional() : known];
+    const schemaOfKind = loadValues[field.kind];
+    const schema = 'nullable' in field ? schemaOfKind.nullable() : schemaOfKind;
+    return [name, 'later' in field ? schema.optional() : schema];
   }),
 );
 export const loadSchema = z.object(

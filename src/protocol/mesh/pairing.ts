@@ -59,7 +59,7 @@ export function encodeToken(token: InviteToken): string {
     .slice(0, TOKEN_ADDRESSES_MAX);
   const bytes = [TOKEN_VERSION];
   for (const id of [token.mesh, token.inviter, token.invite]) {
-    const raw = decodeBits(id, BASE32, 5);
+    const raw = decodeBits(id, BASE32, BASE32_CHAR_BITS);
     assert(raw !== null, `${id} is not base32 of whole bytes`);
     bytes.push(...raw);
   }
@@ -86,15 +86,15 @@ export function decodeToken(text: string): Result<InviteToken, TokenError> {
   const version = /^mw(\d)/.exec(compact)?.[1];
   if (version === undefined) return garbled(`it does not begin with ${TOKEN_PREFIX}`);
   if (version !== String(TOKEN_VERSION)) return otherVersion(version);
-  const bytes = decodeBits(compact.slice(TOKEN_PREFIX.length), BASE64URL, 6);
+  const bytes = decodeBits(compact.slice(TOKEN_PREFIX.length), BASE64URL, BASE64_CHAR_BITS);
   if (bytes === null)
     return garbled('it holds a character that no token has, or part of it is missing');
-  const bodyBytes = bytes.length - CHECKSUM_BYTES;
-  if (bodyBytes < 1 || crc32(bytes.subarray(0, bodyBytes)) !== readU32(bytes, bodyBytes)) {
+  const checksumAt = bytes.length - CHECKSUM_BYTES;
+  if (checksumAt < 1 || crc32(bytes.subarray(0, checksumAt)) !== readU32(bytes, checksumAt)) {
     return garbled('its checksum is wrong: part of it is missing or mistyped');
   }
   if (bytes[0] !== TOKEN_VERSION) return otherVersion(String(bytes[0]));
-  return decodeBody(bytes.subarray(1, bodyBytes));
+  return decodeBody(bytes.subarray(1, checksumAt));
 }
 
 function decodeBody(body: Uint8Array): Result<InviteToken, TokenError> {
@@ -107,15 +107,18 @@ function decodeBody(body: Uint8Array): Result<InviteToken, TokenError> {
   const inviter = base32(take(HASH_BYTES));
   const invite = base32(take(INVITE_ID_BYTES));
   const secret = take(INVITE_SECRET_BYTES).slice();
-  const count = take(1)[0] ?? 0;
+  const addressCount = take(1)[0] ?? 0;
   const addresses: MemberAddress[] = [];
-  for (let i = 0; i < count && i < TOKEN_ADDRESSES_MAX; i++) {
-    const host = String.fromCharCode(...take(take(1)[0] ?? 0));
+  for (let i = 0; i < addressCount && i < TOKEN_ADDRESSES_MAX; i++) {
+    const hostLength = take(1)[0] ?? 0;
+    const host = String.fromCharCode(...take(hostLength));
     const [high = 0, low = 0] = take(2);
-    if (!isHost(host) || high + low === 0) return garbled('it holds an address that is none');
-    addresses.push({ host, port: high * 256 + low });
+    const port = high * 256 + low;
+    if (!isHost(host) || port === 0) return garbled('it holds an address that is none');
+    addresses.push({ host, port });
   }
-  if (at !== body.length || count > TOKEN_ADDRESSES_MAX) return garbled('its length is wrong');
+  if (at !== body.length || addressCount > TOKEN_ADDRESSES_MAX)
+    return garbled('its length is wrong');
   if (!isMeshId(mesh) || !isNodeId(inviter) || !isInviteId(invite))
     return garbled('its length is wrong');
   return ok({ mesh, inviter, invite, secret, addresses });
@@ -201,6 +204,8 @@ export function rolesGranted(offered: readonly Role[], wants: readonly Role[]): 
 
 const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 const BASE32 = 'abcdefghijklmnopqrstuvwxyz234567';
+const BASE64_CHAR_BITS = 6;
+const BASE32_CHAR_BITS = 5;
 
 function toBase64Url(bytes: readonly number[]): string {
   let text = '';
@@ -216,20 +221,21 @@ function toBase64Url(bytes: readonly number[]): string {
 function decodeBits(text: string, alphabet: string, bitsPerChar: number): Uint8Array | null {
   const bytes = new Uint8Array(Math.floor((text.length * bitsPerChar) / 8));
   let at = 0;
-  let bits = 0;
-  let value = 0;
+  let pendingBits = 0;
+  let pendingValue = 0;
   for (const char of text) {
     const digit = alphabet.indexOf(char);
     if (digit < 0) return null;
-    value = (value << bitsPerChar) | digit;
-    bits += bitsPerChar;
-    if (bits >= 8) {
-      bits -= 8;
-      bytes[at++] = value >>> bits;
-      value &= (1 << bits) - 1;
+    pendingValue = (pendingValue << bitsPerChar) | digit;
+    pendingBits += bitsPerChar;
+    if (pendingBits >= 8) {
+      pendingBits -= 8;
+      bytes[at++] = pendingValue >>> pendingBits;
+      pendingValue &= (1 << pendingBits) - 1;
     }
   }
-  return bits < bitsPerChar && value === 0 ? bytes : null;
+  const isOnlyPaddingLeft = pendingBits < bitsPerChar && pendingValue === 0;
+  return isOnlyPaddingLeft ? bytes : null;
 }
 
 const readU32 = (bytes: Uint8Array, at: number): number =>

@@ -42,38 +42,39 @@ export interface FrameFormat<Head> {
  */
 export class FrameReader<Head> {
   readonly #format: FrameFormat<Head>;
-  readonly #head: Uint8Array;
-  #open: { readonly head: Head; readonly body: Uint8Array } | null = null;
+  readonly #headBuffer: Uint8Array;
+  /** The frame whose body is being read; null while a head is. */
+  #begunFrame: { readonly head: Head; readonly body: Uint8Array } | null = null;
   /** How much of the head, or of the current frame's body, has arrived. */
-  #filled = 0;
+  #filledBytes = 0;
 
   constructor(format: FrameFormat<Head>) {
     this.#format = format;
-    this.#head = new Uint8Array(format.headBytes);
+    this.#headBuffer = new Uint8Array(format.headBytes);
   }
 
   /** @returns what is malformed, or null. After a malformed head the stream must be closed. */
   push(chunk: Uint8Array, onFrame: (head: Head, body: Uint8Array) => void): string | null {
     for (let at = 0; ;) {
-      const open = this.#open;
-      const into = open?.body ?? this.#head;
-      const piece = chunk.subarray(at, at + into.length - this.#filled);
-      into.set(piece, this.#filled);
+      const begunFrame = this.#begunFrame;
+      const buffer = begunFrame?.body ?? this.#headBuffer;
+      const piece = chunk.subarray(at, at + buffer.length - this.#filledBytes);
+      buffer.set(piece, this.#filledBytes);
       at += piece.length;
-      this.#filled += piece.length;
-      if (this.#filled < into.length) return null;
-      this.#open = null;
-      this.#filled = 0;
-      if (open !== null) {
-        onFrame(open.head, open.body);
+      this.#filledBytes += piece.length;
+      if (this.#filledBytes < buffer.length) return null;
+      this.#begunFrame = null;
+      this.#filledBytes = 0;
+      if (begunFrame !== null) {
+        onFrame(begunFrame.head, begunFrame.body);
         continue;
       }
-      const head = this.#format.readHead(new DataView(this.#head.buffer));
+      const head = this.#format.readHead(new DataView(this.#headBuffer.buffer));
       if (typeof head === 'string') return head;
       if (this.#format.mayShareChunk === true && chunk.length - at >= head.bodyBytes) {
         onFrame(head, chunk.subarray(at, at + head.bodyBytes));
         at += head.bodyBytes;
-      } else this.#open = { head, body: new Uint8Array(head.bodyBytes) };
+      } else this.#begunFrame = { head, body: new Uint8Array(head.bodyBytes) };
     }
   }
 }

@@ -93,7 +93,7 @@ abstract class StreamEnd<Handlers extends { readonly onAbort?: () => void }> {
   }
 
   /** @internal the other end ended the stream early, or the link was lost */
-  aborted(): void {
+  noteAborted(): void {
     if (this.#closed) return;
     this.close();
     this.handlers.onAbort?.();
@@ -145,7 +145,8 @@ export class OutgoingStream extends StreamEnd<OutgoingHandlers> {
    */
   addCredit(bytes: number): boolean {
     if (this.credit + bytes > STREAM_CREDIT_BYTES_MAX) return false;
-    if (bytes === 0) this.chunkBytesMax = STREAM_LARGE_CHUNK_BYTES_MAX;
+    const allowsLargeFrames = bytes === 0;
+    if (allowsLargeFrames) this.chunkBytesMax = STREAM_LARGE_CHUNK_BYTES_MAX;
     this.credit += bytes;
     this.#flush();
     return true;
@@ -154,23 +155,23 @@ export class OutgoingStream extends StreamEnd<OutgoingHandlers> {
   #flush(): void {
     let sent = 0;
     while (this.credit > 0) {
-      const head = this.#queue[0];
-      if (head === undefined) break;
-      const size = Math.min(head.byteLength, this.credit, this.chunkBytesMax);
-      if (size === head.byteLength) this.#queue.shift();
-      else this.#queue[0] = head.subarray(size);
+      const chunk = this.#queue[0];
+      if (chunk === undefined) break;
+      const size = Math.min(chunk.byteLength, this.credit, this.chunkBytesMax);
+      if (size === chunk.byteLength) this.#queue.shift();
+      else this.#queue[0] = chunk.subarray(size);
       this.credit -= size;
       this.#queuedBytes -= size;
       sent += size;
-      this.send(FRAME_DATA, head.subarray(0, size));
+      this.send(FRAME_DATA, chunk.subarray(0, size));
     }
-    const ended = this.#ending && this.#queue.length === 0 && !this.closed;
-    if (ended) {
+    const endsNow = this.#ending && this.#queue.length === 0 && !this.closed;
+    if (endsNow) {
       this.send(FRAME_END);
       this.close();
     }
     if (sent > 0) this.handlers.onSent?.(sent);
-    if (ended) this.handlers.onEnded?.();
+    if (endsNow) this.handlers.onEnded?.();
   }
 
   protected override close(): void {
@@ -193,7 +194,9 @@ export class IncomingStream extends StreamEnd<IncomingHandlers> {
     this.#unreadBytes -= bytes;
     this.#bytesUntilWide -= bytes;
     if (this.#bytesUntilWide <= 0) this.#widen();
-    if (this.#ungrantedBytes < this.#stepBytes && this.credit >= CREDIT_STEP_BYTES) return;
+    const hasWholeStep = this.#ungrantedBytes >= this.#stepBytes;
+    const isSenderLow = this.credit < CREDIT_STEP_BYTES;
+    if (!hasWholeStep && !isSenderLow) return;
     // Small grants to a sender that is far ahead would cut its frames ever smaller (silly window
     // syndrome, RFC 813).
     if (this.#ungrantedBytes < CREDIT_STEP_BYTES && this.#unreadBytes >= CREDIT_STEP_BYTES) return;
@@ -220,7 +223,7 @@ export class IncomingStream extends StreamEnd<IncomingHandlers> {
   }
 
   /** @internal the sender ended the stream after its last byte */
-  ended(): void {
+  noteEnded(): void {
     this.close();
     this.handlers.onEnd();
   }
@@ -286,7 +289,7 @@ export class StreamMux {
       this.#outgoing.delete(id),
     );
     this.#outgoing.set(id, stream);
-    if (this.#dead) stream.aborted();
+    if (this.#dead) stream.noteAborted();
     return stream;
   }
 
@@ -297,7 +300,7 @@ export class StreamMux {
       this.#incoming.delete(id),
     );
     this.#incoming.set(id, stream);
-    if (this.#dead) stream.aborted();
+    if (this.#dead) stream.noteAborted();
     return stream;
   }
 
@@ -325,17 +328,17 @@ export class StreamMux {
         return null;
       }
       case FRAME_END:
-        this.#incoming.get(streamId)?.ended();
+        this.#incoming.get(streamId)?.noteEnded();
         return null;
       case FRAME_CREDIT: {
-        const granted = this.#outgoing.get(streamId)?.addCredit(creditOf(payload)) ?? true;
-        return granted
+        const isWithinLimit = this.#outgoing.get(streamId)?.addCredit(creditOf(payload)) ?? true;
+        return isWithinLimit
           ? null
           : `stream ${streamId} was granted more than ${STREAM_CREDIT_BYTES_MAX} bytes`;
       }
       case FRAME_ABORT:
-        this.#incoming.get(streamId)?.aborted();
-        this.#outgoing.get(streamId)?.aborted();
+        this.#incoming.get(streamId)?.noteAborted();
+        this.#outgoing.get(streamId)?.noteAborted();
         return null;
     }
   }
@@ -345,8 +348,8 @@ export class StreamMux {
    */
   close(): void {
     this.#dead = true;
-    for (const stream of this.#outgoing.values()) stream.aborted();
-    for (const stream of this.#incoming.values()) stream.aborted();
+    for (const stream of this.#outgoing.values()) stream.noteAborted();
+    for (const stream of this.#incoming.values()) stream.noteAborted();
   }
 
   #assertFree(id: number): void {
@@ -389,6 +392,7 @@ export function joinStreams(
     onClosed(how);
   };
   const incoming = from.mux.openIncoming(from.id, from.grantedBytes, {
+    // A job's output widens. Its stdin, which begins without credit, does not.
     widens: from.grantedBytes > 0,
     onData: (data) => sink?.write(data),
     onEnd: () => sink?.end(),

@@ -132,16 +132,16 @@ export function cappedChanges(all: Changes): Changes {
     items: readonly T[],
     itemsMax: number,
   ): T[] => {
-    let chars = 0;
+    let charsSoFar = 0;
     const shown = items
       .slice(0, itemsMax)
-      .filter((item) => (chars += pathOf(item).length) <= CHANGES_SHOWN_CHARS_MAX);
+      .filter((item) => (charsSoFar += pathOf(item).length) <= CHANGES_SHOWN_CHARS_MAX);
     more[list] += items.length - shown.length;
     return shown;
   };
   const lists = { ...NO_CHANGES, left_there: capped('left_there', all.left_there, LEFT_THERE_MAX) };
   for (const list of PATH_LISTS) lists[list] = capped(list, all[list], CHANGES_SHOWN_MAX);
-  return Object.values(more).some((rest) => rest > 0) ? { ...lists, more } : lists;
+  return Object.values(more).some((omitted) => omitted > 0) ? { ...lists, more } : lists;
 }
 
 /**
@@ -149,10 +149,10 @@ export function cappedChanges(all: Changes): Changes {
  */
 export function joinedChanges(earlier: Changes, later: Changes): Changes {
   if (isUnchanged(earlier)) return later;
-  const moved = new Set([...later.returned, ...later.deleted]);
+  const placedLater = new Set([...later.returned, ...later.deleted]);
   const joined = { ...later, more: { ...NONE_OMITTED, ...later.more } };
   for (const list of PATH_LISTS) {
-    const kept = earlier[list].filter((path) => list === 'conflicts' || !moved.has(path));
+    const kept = earlier[list].filter((path) => list === 'conflicts' || !placedLater.has(path));
     joined[list] = [...new Set([...kept, ...later[list]])];
     joined.more[list] += earlier.more?.[list] ?? 0;
   }

@@ -4,7 +4,7 @@ import type { NodeId } from '../../util/index.ts';
 import { contentHashSchema, type ExclusionReason } from './file-entry.ts';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 
-/** Nodes answer the call of a check, which is named `audit` on the wire, since this version of the protocol. */
+/** Since this version, nodes answer the call of a check, which is named `audit` on the wire. */
 export const CHECK_PROTOCOL = 5;
 /** Since this version, they also have git list a repository afresh. */
 export const GIT_LISTING_PROTOCOL = 6;

@@ -79,7 +79,7 @@ export function allowedValues(settings: readonly GitSetting[]): Map<string, stri
     const value = allowedValue(setting);
     const earlier = LIST_KEY.test(setting.key) ? (kept.get(setting.key) ?? []) : [];
     if (value !== null)
-      kept.set(setting.key, [...earlier.filter((known) => known !== value), value]);
+      kept.set(setting.key, [...earlier.filter((other) => other !== value), value]);
   }
   return kept;
 }
@@ -88,19 +88,25 @@ export const refusedKeys = (settings: readonly GitSetting[]): string[] => [
   ...new Set(settings.filter((setting) => allowedValue(setting) === null).map(({ key }) => key)),
 ];
 
+// oxlint-disable-next-line no-control-regex -- that is what must not be there
+const CONTROL = /[\0-\x1f\x7f]/;
+// oxlint-disable-next-line no-control-regex -- that is what must not be there
+const CONTROL_BUT_TAB_OR_NEWLINE = /[\0-\x08\x0b-\x1f\x7f]/;
+const ADDRESS_KEY = /\.(?:url|remote)$/;
+
 /** Returns null if the setting must not be sent. Passwords in addresses are removed. */
 function allowedValue({ key, value }: GitSetting): string | null {
-  if (
-    value.length > VALUE_CHARS_MAX ||
-    // oxlint-disable-next-line no-control-regex -- that is what must not be there
-    /[\0-\x08\x0b-\x1f\x7f]/.test(value) ||
-    // oxlint-disable-next-line no-control-regex -- that is what must not be there
-    /[\0-\x1f\x7f]/.test(key)
-  )
+  if (value.length > VALUE_CHARS_MAX || CONTROL_BUT_TAB_OR_NEWLINE.test(value) || CONTROL.test(key))
     return null;
   if (!PLAIN_KEYS.has(key) && !NAMED_KEY.test(key)) return null;
-  return /\.(?:url|remote)$/.test(key) ? withoutPassword(value) : value;
+  return ADDRESS_KEY.test(key) ? withoutPassword(value) : value;
 }
+
+const SCHEME = /^([A-Za-z][A-Za-z0-9+.-]*):\/\//;
+const REMOTE_HELPER = /^[A-Za-z0-9+.-]*::/;
+const SCHEME_AND_LOGIN = /^([^/]+:\/\/)[^/?#]*@/;
+const QUERY_OR_FRAGMENT = /[?#].*$/s;
+const SCHEME_USER_AND_PASSWORD = /^([^/]+:\/\/[^/:@]*):[^/]*@/;
 
 /**
  * Returns null if git would start a program for the address (`ext::sh -c …`) or take it as an
@@ -108,12 +114,12 @@ function allowedValue({ key, value }: GitSetting): string | null {
  */
 function withoutPassword(url: string): string | null {
   if (url.startsWith('-')) return null;
-  const scheme = /^([A-Za-z][A-Za-z0-9+.-]*):\/\//.exec(url)?.[1]?.toLowerCase();
-  if (scheme === undefined) return /^[A-Za-z0-9+.-]*::/.test(url) ? null : url;
+  const scheme = SCHEME.exec(url)?.[1]?.toLowerCase();
+  if (scheme === undefined) return REMOTE_HELPER.test(url) ? null : url;
   if (/^(?:https?|ftps?)$/.test(scheme))
-    return url.replace(/^([^/]+:\/\/)[^/?#]*@/, '$1').replace(/[?#].*$/s, '');
+    return url.replace(SCHEME_AND_LOGIN, '$1').replace(QUERY_OR_FRAGMENT, '');
   if (/^(?:ssh|git|git\+ssh|ssh\+git)$/.test(scheme))
-    return url.replace(/^([^/]+:\/\/[^/:@]*):[^/]*@/, '$1@');
+    return url.replace(SCHEME_USER_AND_PASSWORD, '$1@');
   return scheme === 'file' ? url : null;
 }
 
@@ -127,13 +133,14 @@ export function writeGitConfig(settings: readonly GitSetting[]): string {
     kept.set('core.repositoryformatversion', ['0']);
   const sections = new Map<string, string>(FIRST_SECTIONS.map((section) => [section, '']));
   for (const key of [...kept.keys()].toSorted()) {
-    const first = key.indexOf('.');
-    const last = key.lastIndexOf('.');
+    const firstDot = key.indexOf('.');
+    const lastDot = key.lastIndexOf('.');
     const section =
-      key.slice(0, first) +
-      (first === last ? '' : ` ${quotedForConfig(key.slice(first + 1, last))}`);
+      key.slice(0, firstDot) +
+      (firstDot === lastDot ? '' : ` ${quotedForConfig(key.slice(firstDot + 1, lastDot))}`);
     const lines =
-      kept.get(key)?.map((value) => `\t${key.slice(last + 1)} = ${quotedForConfig(value)}\n`) ?? [];
+      kept.get(key)?.map((value) => `\t${key.slice(lastDot + 1)} = ${quotedForConfig(value)}\n`) ??
+      [];
     sections.set(section, (sections.get(section) ?? '') + lines.join(''));
   }
   return [...FIRST_SECTIONS, ...[...sections.keys()].slice(FIRST_SECTIONS.length).toSorted()]
@@ -156,11 +163,11 @@ export const sanitiseGitConfig = (text: string): string => writeGitConfig(parseG
 export function parseGitConfigList(list: string): GitSetting[] {
   return list.split('\0').flatMap((entry) => {
     if (entry === '') return [];
-    const end = entry.indexOf('\n');
+    const keyEnd = entry.indexOf('\n');
     return [
-      end === -1
+      keyEnd === -1
         ? { key: entry, value: 'true' }
-        : { key: entry.slice(0, end), value: entry.slice(end + 1) },
+        : { key: entry.slice(0, keyEnd), value: entry.slice(keyEnd + 1) },
     ];
   });
 }
@@ -175,6 +182,7 @@ const SETTING = String.raw`([A-Za-z][A-Za-z0-9-]*)[ \t]*(?:=(${VALUE}))?(?=[\n#;
  */
 const TOKEN = new RegExp(`${BLANK_OR_COMMENT}|${HEADER}|${SETTING}`, 'gy');
 const BLANKS_AROUND = /^(?:[ \t]|""|\\\n)+|(?<![ \t])[ \t]+$/g;
+const ESCAPE_OR_QUOTE = /\\(.)|"/gs;
 const ESCAPED: Readonly<Record<string, string>> = { n: '\n', t: '\t', b: '\b', '\n': '' };
 
 /**
@@ -194,7 +202,7 @@ export function parseGitConfig(bytes: string): GitSetting[] {
     if (section === '' || settings.length > SETTINGS_MAX) break;
     const value = written
       .replaceAll(BLANKS_AROUND, '')
-      .replaceAll(/\\(.)|"/gs, (_, char = '') => ESCAPED[char] ?? char);
+      .replaceAll(ESCAPE_OR_QUOTE, (_, char = '') => ESCAPED[char] ?? char);
     settings.push({ key: `${section}.${name.toLowerCase()}`, value });
   }
   return settings;

@@ -5,6 +5,7 @@ import { TREE_PATH_BYTES_MAX, type TreePath } from './manifest.ts';
 
 const SHOWN_BYTES_MAX = 200;
 const NUL_OR_NO_BYTE = /[\0\u0100-\uffff]/;
+const ONLY_ASCII = /^[\0-\x7f]*$/;
 /** Code points that HFS+ ignores when it compares names (CVE-2014-9390). */
 const INVISIBLE = /[\u200c-\u200f\u202a-\u202e\u206a-\u206f\ufeff]/g;
 /**
@@ -92,8 +93,8 @@ export function filePathProblem(bytes: string): string | null {
  * files.
  */
 export function treePathProblem(bytes: string): string | null {
-  const plain = partsProblem(bytes);
-  if (plain !== null) return plain;
+  const problemOfParts = partsProblem(bytes);
+  if (problemOfParts !== null) return problemOfParts;
   const inside = insideGit(bytes);
   return inside === null || isSentInGit(inside)
     ? null
@@ -127,7 +128,7 @@ export function isProtected(path: string, namedByCommand = NONE_NAMED): boolean 
  * ext4 casefold).
  */
 export function foldedPath(path: string): string {
-  if (/^[\0-\x7f]*$/.test(path)) return path.toLowerCase();
+  if (ONLY_ASCII.test(path)) return path.toLowerCase();
   if (!isUtf8(path)) return `\0${path}`;
   // Upper case and back comes close to full case folding: ß and SS, the Kelvin sign and k.
   return textOfBytes(path).normalize('NFD').toUpperCase().toLowerCase().normalize('NFC');
@@ -172,8 +173,8 @@ function partsProblem(bytes: string): string | null {
   for (const name of bytes.split('/')) {
     if (name === '') return 'has an empty part';
     if (name === '.' || name === '..') return `has '${name}' as a part`;
-    const odd = NUL_OR_NO_BYTE.exec(name)?.[0];
-    if (odd !== undefined) return odd === '\0' ? 'has a NUL byte' : 'is not made of bytes';
+    const badChar = NUL_OR_NO_BYTE.exec(name)?.[0];
+    if (badChar !== undefined) return badChar === '\0' ? 'has a NUL byte' : 'is not made of bytes';
     if (name !== '.git' && MAY_BE_GIT.test(name) && GIT_ALIAS.test(foldedName(name))) {
       return `has '${shownPath(name)}' as a part, which some file systems take for .git`;
     }

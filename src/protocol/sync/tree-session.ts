@@ -12,7 +12,8 @@ import { envSchema, PATH_CHARS_MAX } from '../jobs/job-spec.ts';
 
 /**
  * Messages by which a job gets a tree (`ws`: workspace) at its executor. Files travel by calls of
- * `tree-calls.ts`. ```
+ * `tree-calls.ts`.
+ * ```
  * origin                                executor
  *   ws.tree (lease, project)           →   a tree is taken
  *   ← ws.taken
@@ -21,7 +22,8 @@ import { envSchema, PATH_CHARS_MAX } from '../jobs/job-spec.ts';
  *   job.start …
  * ```
  * Nodes that speak version 1 or 2 of the protocol carry files for each job, as frames of
- * `workspace-frame.ts`: ```
+ * `workspace-frame.ts`:
+ * ```
  * origin                                executor
  *   ws.open (lease, project, manifest) →   a slot's folder is taken
  *   ← ws.base (what it has)

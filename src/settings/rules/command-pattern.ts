@@ -335,8 +335,12 @@ export function baseName(path: string): string {
  * `git.exe` `git`.
  */
 export function canonicalName(name: string): string {
-  if (!/[\d.-]/.test(name)) return ALIASES.get(name) ?? name;
-  const bare = name.replace(/\.(?:exe|cmd|bat)$/i, '');
-  const known = WITH_VERSION.exec(bare)?.[1] ?? WITH_MACHINE.exec(bare)?.[1] ?? bare;
-  return ALIASES.get(known) ?? known;
+  const mayHaveAffix = /[\d.-]/.test(name);
+  if (!mayHaveAffix) return ALIASES.get(name) ?? name;
+  const withoutExtension = name.replace(/\.(?:exe|cmd|bat)$/i, '');
+  const program =
+    WITH_VERSION.exec(withoutExtension)?.[1] ??
+    WITH_MACHINE.exec(withoutExtension)?.[1] ??
+    withoutExtension;
+  return ALIASES.get(program) ?? program;
 }

@@ -24,9 +24,9 @@ const NAMES = { begun: BEGUN, signalPrefix: SIGNAL_PREFIX, ignoreSignals: IGNORE
  */
 export function jobScript(
   order: RunnerRun,
-  { folder, command, env: given }: NonNullable<RunnerRun['launch']>,
+  { folder, command, env: commandEnv }: NonNullable<RunnerRun['launch']>,
 ): string {
-  const env = { ...given, ...cookieOf(order) };
+  const env = { ...commandEnv, ...cookieOf(order) };
   const words = wrapInShell(command, { carried: droppedByShell(env) });
   return [
     fillScript(BEGIN, { folder: quoted(folder), cwd: quoted(order.cwd), ...NAMES }),
@@ -49,6 +49,7 @@ function linesToReplaceEnvironment(
   );
   const wanted = Object.entries(ofCommand).filter(([name]) => isShellName(name));
   return [
+    // The `cd` of begin.sh has set OLDPWD.
     ...['OLDPWD', ...unwanted].map((name) => `command unset ${name} 2>/dev/null`),
     ...wanted.map(([name, value]) => `command export ${name}=${quoted(value)} 2>/dev/null`),
   ];
