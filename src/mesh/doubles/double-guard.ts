@@ -73,7 +73,7 @@ export class DoubleGuard {
       ownDoubles().filter((daemon) => this.#doubles.isLinkedWith(daemon));
     this.search = new DoubleSearch({
       suspected: () => [...this.#own.addressesOfOriginal, ...addressesOf(ownDoubles())],
-      known: () => addressesOf([this.self, ...linkedDoubles()]),
+      skipped: () => addressesOf([this.self, ...linkedDoubles()]),
       dial: async (address) => this.screenDialled(await options.dialOwnKey(address), address),
       onFirstRoundOver: options.onChanged,
     });

@@ -12,7 +12,7 @@ export interface DoubleSearchOptions {
   /** Where a double is expected. */
   readonly suspected: () => readonly Address[];
   /** The addresses of this daemon, and of the doubles that it is linked with. */
-  readonly known: () => readonly Address[];
+  readonly skipped: () => readonly Address[];
   /** Dials for this node's own key, and settles when a link that comes of it has been judged. */
   readonly dial: (address: Address) => Promise<unknown>;
   readonly onFirstRoundOver: () => void;
@@ -39,10 +39,10 @@ export class DoubleSearch {
 
   async start(): Promise<void> {
     this.#stopRounds = every(ROUND_MS, () => void this.#dialAll());
-    const wasAwaited = this.isInFirstRound;
+    const wasInFirstRound = this.isInFirstRound;
     await this.#dialAll();
     this.#isFirstRoundOver = true;
-    if (wasAwaited) this.#options.onFirstRoundOver();
+    if (wasInFirstRound) this.#options.onFirstRoundOver();
   }
 
   stop(): void {
@@ -51,7 +51,7 @@ export class DoubleSearch {
 
   async lookAt(address: Address): Promise<void> {
     const key = formatHostPort(address);
-    if (this.#isKnown(address) || this.#dialling.has(key) || this.#dialling.size >= DIALS_MAX)
+    if (this.#isSkipped(address) || this.#dialling.has(key) || this.#dialling.size >= DIALS_MAX)
       return;
 
     this.#dialling.add(key);
@@ -63,10 +63,10 @@ export class DoubleSearch {
   }
 
   #targets(): Address[] {
-    return this.#options.suspected().filter((address) => !this.#isKnown(address));
+    return this.#options.suspected().filter((address) => !this.#isSkipped(address));
   }
 
-  #isKnown(address: Address): boolean {
-    return this.#options.known().map(formatHostPort).includes(formatHostPort(address));
+  #isSkipped(address: Address): boolean {
+    return this.#options.skipped().map(formatHostPort).includes(formatHostPort(address));
   }
 }

@@ -18,20 +18,24 @@ export const BARRED_TEXTS = {
 export function describeDoubled(doubled: DoubledNode, name: string, self: Daemon): DoubleFinding {
   const { daemons, original } = doubled;
   const copies = daemons.filter((daemon) => daemon !== original);
-  const isHere = copies.some((copy) => isSameRun(copy, self));
-  const command = isHere ? cliCommand(LEAVE_WORDS) : `meshwork ${LEAVE_WORDS}`;
-  const places = copies.map((copy) => placeOf(copy, self)).join(' and on ');
+  const isCopyHere = copies.some((copy) => isSameRun(copy, self));
+  const command = isCopyHere ? cliCommand(LEAVE_WORDS) : `meshwork ${LEAVE_WORDS}`;
+  const placesOfCopies = copies.map((copy) => placeOf(copy, self)).join(' and on ');
 
   const subject = `${name} is one identity on ${daemons.length === 2 ? 'two' : daemons.length} machines`;
   const cure = `On the copy, \`${command}\` gives it its own identity, with which it can join again`;
   if (original === null) {
-    const found = `${subject}: it runs on ${places}. It is not known which has the copy of MESHWORK_HOME, so neither takes or sends jobs. ${cure}`;
+    const found = `${subject}: it runs on ${placesOfCopies}. It is not known which has the copy of MESHWORK_HOME, so neither takes or sends jobs. ${cure}`;
     return { name, found, remedy: `on the copy: ${command}` };
   }
 
   const takeOver = 'If the copy is to replace the original, stop both and start only the copy';
-  const found = `${subject}: the original runs on ${placeOf(original, self)}, and a copy of its MESHWORK_HOME on ${places}. Only the original takes and sends jobs. ${cure}. ${takeOver}`;
-  return { name, found, remedy: isHere ? command : `on the copy, ${places}: ${command}` };
+  const found = `${subject}: the original runs on ${placeOf(original, self)}, and a copy of its MESHWORK_HOME on ${placesOfCopies}. Only the original takes and sends jobs. ${cure}. ${takeOver}`;
+  return {
+    name,
+    found,
+    remedy: isCopyHere ? command : `on the copy, ${placesOfCopies}: ${command}`,
+  };
 }
 
 /** Two machines may have one host name, and two homes one machine. So all three are named. */

@@ -122,7 +122,8 @@ async function createIdentity(
     flushPath(dirname(directory));
   } catch (error) {
     if (existsSync(temporary)) rmSync(temporary, { recursive: true, force: true });
-    if (isWritten && ['ENOTEMPTY', 'EEXIST'].includes(systemCodeOf(error))) return null;
+    const wasAnotherFaster = isWritten && ['ENOTEMPTY', 'EEXIST'].includes(systemCodeOf(error));
+    if (wasAnotherFaster) return null;
     throw notWritable(directory, error);
   }
   return { identity, keyPem, certPem, created: true };
@@ -249,6 +250,7 @@ async function selfSignedCertificate(identity: Identity, nowWallMs: number): Pro
       publicKey: Buffer.from(identity.spki),
       signingKey: { algorithm } as unknown as webcrypto.CryptoKey,
       signingAlgorithm: algorithm,
+      // Says, as a critical extension, that this is no certificate authority.
       extensions: [new BasicConstraintsExtension(false, undefined, true)],
     },
     { subtle } as unknown as webcrypto.Crypto,

@@ -42,9 +42,9 @@ export function loadRoster(path: string): Roster | null {
   if (roster === null) return null;
 
   const statements = verifySet(roster.statements);
-  const invalid = roster.statements.length - statements.length;
-  if (invalid > 0)
-    throw corrupt(path, `holds ${invalid} statements that are not signed as they say`);
+  const invalidCount = roster.statements.length - statements.length;
+  if (invalidCount > 0)
+    throw corrupt(path, `holds ${invalidCount} statements that are not signed as they say`);
   if (!statements.some(({ hash }) => hash === roster.mesh_id))
     throw corrupt(path, 'lacks the first statement of its mesh');
 
@@ -64,8 +64,8 @@ export function saveRoster(
   try {
     // The field is written only if true: the first release rejects a file that has it, and the user
     // may downgrade.
-    const later = submitOnly ? { submit_only: true } : {};
-    const roster = { version: 1, mesh_id: meshId, ...later, statements };
+    const submitOnlyField = submitOnly ? { submit_only: true } : {};
+    const roster = { version: 1, mesh_id: meshId, ...submitOnlyField, statements };
     writeJsonFile(path, roster, { indent: 1, flush: true });
   } catch (error) {
     const what = `cannot write ${path} (${messageOf(error)})`;

@@ -68,7 +68,7 @@ export class MissingLinks {
 
   get ownNetwork(): OwnNetwork {
     const { discovery, listening, links } = this.#mesh;
-    const isRefused = discovery.kind === 'failed' && discovery.isNoRoute === true;
+    const hasMdnsNoRoute = discovery.kind === 'failed' && discovery.isNoRoute === true;
     // Without a link no trial can be made, and the last one says nothing of the present.
     const canTry = links.peers.length > 0;
     return {
@@ -76,7 +76,7 @@ export class MissingLinks {
       program: process.execPath,
       listen: listening,
       addresses: ownAddresses(),
-      mdns: isRefused ? 'no route' : discovery.kind,
+      mdns: hasMdnsNoRoute ? 'no route' : discovery.kind,
       trialDial: canTry ? this.#trial.result : 'unknown',
       isTrying: canTry && this.#trial.isPending,
     };
@@ -89,8 +89,8 @@ export class MissingLinks {
 
   /** Whether a linked member has yet to say if it sees this missing one. */
   awaitsTestimony(id: NodeId): boolean {
-    const witnesses = this.#witnesses.filter(({ protocol }) => protocol >= SIGHTINGS_PROTOCOL);
-    return this.#askedFor.includes(id) && this.#testimoniesOn(id).length < witnesses.length;
+    const ableWitnesses = this.#witnesses.filter(({ protocol }) => protocol >= SIGHTINGS_PROTOCOL);
+    return this.#askedFor.includes(id) && this.#testimoniesOn(id).length < ableWitnesses.length;
   }
 
   /** What a linked member says of its own permission; `trying` also before its first heartbeat. */
@@ -142,11 +142,11 @@ export class MissingLinks {
 
   /** What the next heartbeat tells each peer, as a function of that peer. */
   nextReports(): (peer: NodeId) => LinkReport {
-    const own = this.#ownReport();
+    const ownReport = this.#ownReport();
     return (peer) => {
-      const asked = this.#reports.get(peer)?.missing;
-      if (asked === undefined) return own;
-      return { ...own, sightings: asked.map(({ id }) => this.#sightingFor(peer, id)) };
+      const missedByPeer = this.#reports.get(peer)?.missing;
+      if (missedByPeer === undefined) return ownReport;
+      return { ...ownReport, sightings: missedByPeer.map(({ id }) => this.#sightingFor(peer, id)) };
     };
   }
 
@@ -156,9 +156,9 @@ export class MissingLinks {
 
     const own = this.ownNetwork;
     const missing = askedFor.map((id) => ({ id, dial: dialOutcomeOf(own, this.#evidenceOf(id)) }));
-    const ofLinks = missing.length === 0 ? {} : { missing };
-    if (isDenied(own)) return { ...ofLinks, local_network: 'denied' };
-    return own.isTrying ? { ...ofLinks, local_network: 'trying' } : ofLinks;
+    const ofMissing = missing.length === 0 ? {} : { missing };
+    if (isDenied(own)) return { ...ofMissing, local_network: 'denied' };
+    return own.isTrying ? { ...ofMissing, local_network: 'trying' } : ofMissing;
   }
 
   #sightingFor(asker: NodeId, id: NodeId): NonNullable<LinkReport['sightings']>[number] {
@@ -169,14 +169,14 @@ export class MissingLinks {
 
   #evidenceOf(id: NodeId): LinkEvidence {
     const { links, diagnostics } = this.#mesh;
-    const known = links.addressesOf(id);
+    const allAddresses = links.addressesOf(id);
     // Many machines have the same address for their containers, so a dial may lead back here.
-    const remote = known.filter(({ host, ssh }) => ssh === true || !isOwnHost(host));
-    const dialled = remote.length > 0 ? remote : known;
+    const remote = allAddresses.filter(({ host, ssh }) => ssh === true || !isOwnHost(host));
+    const dialled = remote.length > 0 ? remote : allAddresses;
 
     const stopped = diagnostics.hasStopped(id) ? 'stopped' : null;
     return {
-      isOnThisMachine: known.length > 0 && remote.length === 0,
+      isOnThisMachine: allAddresses.length > 0 && remote.length === 0,
       farewell: this.#mesh.obstacles.isRestarting(id) ? 'restarting' : stopped,
       isDialled: links.isDialling(id),
       dials: failedDials(dialled, diagnostics.answersOf(id), this.#mesh.member(id)),

@@ -57,8 +57,8 @@ function nodesMeantBy<T extends Named>(typed: string, nodes: readonly T[]): T[] 
   const byWholeId = nodes.find(({ id }) => id === typed);
   if (byWholeId !== undefined) return [byWholeId];
 
-  const isIdPrefix = typed.length >= NODE_ID_PREFIX_CHARS_MIN;
-  const byId = isIdPrefix ? nodes.filter(({ id }) => id.startsWith(typed)) : [];
+  const mayBeIdPrefix = typed.length >= NODE_ID_PREFIX_CHARS_MIN;
+  const byId = mayBeIdPrefix ? nodes.filter(({ id }) => id.startsWith(typed)) : [];
   const byName = nodes.filter(({ name }) => name === typed);
   if (byId.length > 0 || byName.length > 0) return [...new Set([...presentOrAll(byName), ...byId])];
 

@@ -48,7 +48,7 @@ interface Pending {
 interface AddressEntry {
   readonly failures: TokenBucket;
   readonly pending: Set<Pending>;
-  readonly members: TokenBucket;
+  readonly memberAdmissions: TokenBucket;
   readonly memberPending: Set<Pending>;
 }
 
@@ -97,7 +97,7 @@ export class AdmissionGate {
     if (entry === null) return null;
     if (!makeSpace(entry.memberPending, MEMBER_PENDING_PER_ADDRESS_MAX, nowMs)) return null;
     if (!makeSpace(this.#memberPending, MEMBER_PENDING_MAX, nowMs)) return null;
-    if (!entry.members.take(nowMs)) return null;
+    if (!entry.memberAdmissions.take(nowMs)) return null;
 
     const connection = { sinceMs: nowMs, evict };
     return countPending(entry, [entry.memberPending, this.#memberPending], connection);
@@ -114,7 +114,11 @@ export class AdmissionGate {
     const entry: AddressEntry = known ?? {
       failures: new TokenBucket(FAILURES_PER_ADDRESS_PER_S, FAILURES_PER_ADDRESS_BURST, nowMs),
       pending: new Set(),
-      members: new TokenBucket(MEMBERS_PER_ADDRESS_PER_S, MEMBERS_PER_ADDRESS_BURST, nowMs),
+      memberAdmissions: new TokenBucket(
+        MEMBERS_PER_ADDRESS_PER_S,
+        MEMBERS_PER_ADDRESS_BURST,
+        nowMs,
+      ),
       memberPending: new Set(),
     };
     this.#addresses.set(group, entry);
@@ -130,7 +134,7 @@ export class AdmissionGate {
     let checked = 0;
     for (const [group, entry] of this.#addresses) {
       if (entry.pending.size > 0 || entry.memberPending.size > 0) continue;
-      if (entry.failures.isFull(nowMs) && entry.members.isFull(nowMs))
+      if (entry.failures.isFull(nowMs) && entry.memberAdmissions.isFull(nowMs))
         return this.#addresses.delete(group);
       fallback ??= group;
       if (++checked >= FORGET_CHECKS_MAX) break;
@@ -150,13 +154,13 @@ function countPending(
   sets: readonly Set<Pending>[],
   connection: Omit<Pending, 'fail'>,
 ): Ticket {
-  const end = (): boolean => sets.every((set) => set.delete(pending));
+  const stopCounting = (): boolean => sets.every((set) => set.delete(pending));
   const fail = (atMs: number): void => {
-    if (end()) entry.failures.charge(atMs);
+    if (stopCounting()) entry.failures.charge(atMs);
   };
   const pending = { ...connection, fail };
   for (const set of sets) set.add(pending);
-  return { failed: fail, trusted: () => void end() };
+  return { failed: fail, trusted: () => void stopCounting() };
 }
 
 /**

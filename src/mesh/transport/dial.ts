@@ -258,8 +258,8 @@ async function linkThroughSsh(
 
   if (!first.ok) return fail(first.error);
   if (!second.ok) return fail(second.error);
-  const otherKey = keyCheckForKey(dial, first.value.key.peer)(second.value.key);
-  if (otherKey !== null) return fail(otherKey);
+  const keyMismatch = keyCheckForKey(dial, first.value.key.peer)(second.value.key);
+  if (keyMismatch !== null) return fail(keyMismatch);
 
   const link = await linkOver(dial, linkState, first.value, () => Promise.resolve(second));
   return link.ok ? link : fail(link.error);
@@ -322,7 +322,7 @@ export async function openSocket(
 ): Promise<Dialled<OpenedSocket>> {
   return new Promise((resolve) => {
     const socket = requestUpgrade(connection, subprotocol, bulk?.linkId);
-    let theirs: ProtocolRange = protocolsOf(undefined);
+    let theirProtocols: ProtocolRange = protocolsOf(undefined);
     let settled = false;
     const settle = (outcome: Dialled<OpenedSocket>): void => {
       if (settled) return;
@@ -345,12 +345,12 @@ export async function openSocket(
     });
     socket.once(
       'upgrade',
-      (response) => (theirs = protocolsOf(response.headers[PROTOCOLS_HEADER])),
+      (response) => (theirProtocols = protocolsOf(response.headers[PROTOCOLS_HEADER])),
     );
     socket.once('open', () => {
       if (settled) return;
-      const protocol = commonProtocol(theirs);
-      if (protocol === null) return settle(err(failureOfProtocol(theirs, dial.at)));
+      const protocol = commonProtocol(theirProtocols);
+      if (protocol === null) return settle(err(failureOfProtocol(theirProtocols, dial.at)));
       bulk?.onOpen(socket);
       settle(ok({ socket, protocol }));
     });

@@ -31,25 +31,27 @@ export class KnockWaiters {
    */
   listen(raw: Socket, knock: string, onDone: (knocked: boolean) => void): void {
     const [oldest] = this.#waiting;
-    if (oldest !== undefined && this.#waiting.size >= KNOCKS_MAX)
-      this.#waiting.delete(oldest.resetAndDestroy());
+    if (oldest !== undefined && this.#waiting.size >= KNOCKS_MAX) {
+      oldest.resetAndDestroy();
+      this.#waiting.delete(oldest);
+    }
     this.#waiting.add(raw);
     const timer = setTimeout(() => raw.resetAndDestroy(), KNOCK_MS);
-    const leave = (): void => {
+    const stopWaiting = (): void => {
       clearTimeout(timer);
       this.#waiting.delete(raw);
       raw.off('readable', onReadable);
-      raw.off('close', leave);
+      raw.off('close', stopWaiting);
     };
     const onReadable = (): void => {
       const bytes: unknown = raw.read();
       if (!Buffer.isBuffer(bytes)) return;
-      leave();
+      stopWaiting();
       raw.unshift(bytes);
       onDone(bytes.includes(knock, 0, 'latin1'));
     };
     raw.on('readable', onReadable);
-    raw.once('close', leave);
+    raw.once('close', stopWaiting);
   }
 
   close(): void {

@@ -26,6 +26,7 @@ import { checkUpgrade, type Upgrade } from './upgrade-check.ts';
 import { SOCKET_OPTIONS } from './web-socket.ts';
 
 const UPGRADE_HEADER_BYTES_MAX = 8 * KIB;
+const NO_HEADER_COUNT_LIMIT = 0;
 
 const SERVER_OPTIONS = { ...SOCKET_OPTIONS, noServer: true, clientTracking: false };
 
@@ -84,7 +85,7 @@ export class LinkListener {
       );
     }
 
-    this.#http.maxHeadersCount = 0;
+    this.#http.maxHeadersCount = NO_HEADER_COUNT_LIMIT;
     this.#http.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head));
     this.#http.on('request', (request, response) => {
       const isLinkPath = request.url === LINK_PATH;

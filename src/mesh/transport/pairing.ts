@@ -25,12 +25,17 @@ import {
 import { deadline } from '../../platform/pause.ts';
 
 export const PAIR_MS = 10_000;
+const NO_KNOCK = '';
 
 /**
  * The joining side of a pairing: checks the inviter's key, sends one request and gets one reply.
  */
 export async function pairWith(dial: Dial, options: PairOptions): Promise<Dialled<unknown>> {
-  const connection = await connectSecure(dial, '', keyCheckForKey(dial, options.expectedPeer));
+  const connection = await connectSecure(
+    dial,
+    NO_KNOCK,
+    keyCheckForKey(dial, options.expectedPeer),
+  );
   if (!connection.ok) return connection;
 
   const { socket, key } = connection.value;

@@ -93,17 +93,17 @@ export class PeerSocketLink implements PeerLink {
   #inUseBytes = 0;
   readonly #meter = new LinkMeter();
   #sentBytes = 0;
-  #meteredBytes = 0;
+  #sentBytesAtBulkPing = 0;
   #handlers: PeerLinkHandlers | null = null;
-  readonly #waiting: LinkMessage[] = [];
-  #waitingBytes = 0;
+  readonly #undelivered: LinkMessage[] = [];
+  #undeliveredBytes = 0;
   endReason: string | null = null;
   #settleEnded: (reason: string) => void = () => undefined;
   readonly ended = new Promise<string>((resolve) => (this.#settleEnded = resolve));
   readonly #awaitedAnswers = new Set<{ readonly askedAtMs: number; onAnswer(): void }>();
-  readonly #heardAtMs = new Map<WebSocket, number>();
+  readonly #heardAtMsBySocket = new Map<WebSocket, number>();
   #lastHeardAtMs = performance.now();
-  #tickedAtMs = performance.now();
+  #checkedAtMs = performance.now();
   readonly #stopChecking: () => void;
 
   constructor(control: WebSocket, facts: LinkFacts) {
@@ -198,10 +198,11 @@ export class PeerSocketLink implements PeerLink {
     if (bulk === null) return;
 
     for (let frame = this.#takeFrame(); frame !== null; frame = this.#takeFrame()) {
-      const end = this.#inUseBytes;
+      const frameEnd = this.#inUseBytes;
       // Also called if the frame could not be sent. The socket's own events report its end.
       bulk.send(frame, () => {
-        if (this.#inUseBytes === end) this.#inUseBytes = 0;
+        const wasLastInBuffer = this.#inUseBytes === frameEnd;
+        if (wasLastInBuffer) this.#inUseBytes = 0;
         this.#writeBulk();
       });
       this.#countSent(bulk, frame.byteLength);
@@ -216,7 +217,8 @@ export class PeerSocketLink implements PeerLink {
     const bytes = header.byteLength + payload.byteLength;
     const start = this.#inUseBytes;
     const fits = start + bytes <= SEND_BUFFER_BYTES;
-    if (!fits && start > 0 && this.endReason === null) return null;
+    const isBufferInUse = start > 0;
+    if (!fits && isBufferInUse && this.endReason === null) return null;
 
     const frame = fits ? this.#sendBuffer.subarray(start, start + bytes) : Buffer.alloc(bytes);
     frame.set(header);
@@ -231,8 +233,8 @@ export class PeerSocketLink implements PeerLink {
   /** Pings after every METERED_BYTES, so that the pongs show the throughput. */
   #countSent(bulk: WebSocket, bytes: number): void {
     this.#sentBytes += bytes;
-    if (this.#sentBytes - this.#meteredBytes < METERED_BYTES) return;
-    this.#meteredBytes = this.#sentBytes;
+    if (this.#sentBytes - this.#sentBytesAtBulkPing < METERED_BYTES) return;
+    this.#sentBytesAtBulkPing = this.#sentBytes;
     this.ping(bulk);
   }
 
@@ -240,14 +242,14 @@ export class PeerSocketLink implements PeerLink {
   attach(handlers: PeerLinkHandlers): void {
     assert(this.#handlers === null, 'a link is attached once');
     this.#handlers = handlers;
-    const reason = this.endReason;
-    for (const message of this.#waiting.splice(0)) {
+    const earlierEndReason = this.endReason;
+    for (const message of this.#undelivered.splice(0)) {
       // Messages that came before the end of the link are still delivered, unless a handler has
       // closed it.
-      if (this.endReason !== reason) return;
+      if (this.endReason !== earlierEndReason) return;
       deliver(handlers, message);
     }
-    if (reason !== null) queueMicrotask(() => handlers.onClose(reason));
+    if (earlierEndReason !== null) queueMicrotask(() => handlers.onClose(earlierEndReason));
   }
 
   close(reason: string): void {
@@ -255,10 +257,10 @@ export class PeerSocketLink implements PeerLink {
   }
 
   #listenTo(socket: WebSocket, kind: 'control' | 'bulk'): void {
-    this.#heardAtMs.set(socket, performance.now());
+    this.#heardAtMsBySocket.set(socket, performance.now());
     const noteReceived = (): void => {
       this.#lastHeardAtMs = performance.now();
-      this.#heardAtMs.set(socket, this.#lastHeardAtMs);
+      this.#heardAtMsBySocket.set(socket, this.#lastHeardAtMs);
     };
     socket.on('message', (data, isBinary) => {
       noteReceived();
@@ -287,21 +289,22 @@ export class PeerSocketLink implements PeerLink {
     const message = isBinary ? bytes : bytes.toString('utf8');
     if (this.#handlers !== null) return deliver(this.#handlers, message);
 
-    this.#waiting.push(message);
-    this.#waitingBytes += bytes.byteLength;
+    this.#undelivered.push(message);
+    this.#undeliveredBytes += bytes.byteLength;
     const isTooMuch =
-      this.#waiting.length > UNATTACHED_MESSAGES_MAX || this.#waitingBytes > UNATTACHED_BYTES_MAX;
+      this.#undelivered.length > UNATTACHED_MESSAGES_MAX ||
+      this.#undeliveredBytes > UNATTACHED_BYTES_MAX;
     if (isTooMuch) this.#end(CLOSE_OVERFLOW, 'too much sent before the link was taken up');
   }
 
   #checkSilence(): void {
     const nowMs = performance.now();
     const { pingMs, silenceMs } = this.#facts.linkState.keepalive;
-    const wasFrozen = nowMs - this.#tickedAtMs > 2 * pingMs;
-    this.#tickedAtMs = nowMs;
+    const wasFrozen = nowMs - this.#checkedAtMs > 2 * pingMs;
+    this.#checkedAtMs = nowMs;
     if (wasFrozen) return this.#countSilenceAnew(nowMs);
 
-    for (const [socket, heardAtMs] of this.#heardAtMs) {
+    for (const [socket, heardAtMs] of this.#heardAtMsBySocket) {
       const silentMs = nowMs - heardAtMs;
       if (silentMs >= silenceMs)
         return this.#end(CLOSE_SILENT, `nothing heard for ${Math.round(silenceMs / 1000)} s`);
@@ -312,8 +315,8 @@ export class PeerSocketLink implements PeerLink {
 
   /** After a freeze of this process, messages of the peer may be waiting unread. */
   #countSilenceAnew(nowMs: number): void {
-    for (const socket of this.#heardAtMs.keys()) {
-      this.#heardAtMs.set(socket, nowMs);
+    for (const socket of this.#heardAtMsBySocket.keys()) {
+      this.#heardAtMsBySocket.set(socket, nowMs);
       this.ping(socket);
     }
   }

@@ -156,8 +156,8 @@ export class WebSocketTransport {
       isCalledOff: true,
     };
     const cancel = (): void => givenUp.abort(calledOff);
-    const sources = [this.#closing.signal, signal].filter((source) => source !== undefined);
-    for (const source of sources) {
+    const cancelSignals = [this.#closing.signal, signal].filter((source) => source !== undefined);
+    for (const source of cancelSignals) {
       if (source.aborted) cancel();
       source.addEventListener('abort', cancel, { once: true });
     }
@@ -166,13 +166,14 @@ export class WebSocketTransport {
       return await run({ ...options, local: this.#local, at, givenUp: givenUp.signal });
     } finally {
       clearTimeout(timer);
-      for (const source of sources) source.removeEventListener('abort', cancel);
+      for (const source of cancelSignals) source.removeEventListener('abort', cancel);
     }
   }
 }
 
 /** Adds the route that a failed dial has taken, which may show why it failed. */
 async function withRoute(failure: DialFailure, to: DialOptions): Promise<DialFailure> {
-  const hasRoute = to.ssh !== true && isIP(to.host) !== 0 && to.port > 0 && !isOwnHost(to.host);
-  return hasRoute ? { ...failure, route: await routeTo(to.host, to.port) } : failure;
+  const isOtherMachinesIp =
+    to.ssh !== true && isIP(to.host) !== 0 && to.port > 0 && !isOwnHost(to.host);
+  return isOtherMachinesIp ? { ...failure, route: await routeTo(to.host, to.port) } : failure;
 }

@@ -15,18 +15,25 @@ export const remoteAddressOf = ({
 }: Pick<Socket, 'remoteAddress' | 'remotePort'>): string =>
   formatHostPort({ host: normaliseHost(remoteAddress), port: remotePort });
 
+const LINK_LOCAL = /^fe[89ab]/i;
+const IPV6_GROUPS = 8;
+const PREFIX_GROUPS = 4;
+
 /**
  * Limits count the /64 of an IPv6 address as one, since one machine may own it; link-local
  * addresses count singly.
  */
 export function addressGroup(host: string): string {
   const normal = normaliseHost(host);
-  if (isIP(normal) !== 6 || /^fe[89ab]/i.test(normal)) return normal;
+  if (isIP(normal) !== 6 || LINK_LOCAL.test(normal)) return normal;
 
   const [head = '', tail = ''] = (normal.split('%')[0] ?? '').split('::');
   const left = head === '' ? [] : head.split(':');
   const right = tail === '' ? [] : tail.split(':');
-  const zeros = Array.from({ length: Math.max(0, 8 - left.length - right.length) }, () => '0');
-  const groups = [...left, ...zeros, ...right].slice(0, 4);
+  const zeros = Array.from(
+    { length: Math.max(0, IPV6_GROUPS - left.length - right.length) },
+    () => '0',
+  );
+  const groups = [...left, ...zeros, ...right].slice(0, PREFIX_GROUPS);
   return `${groups.map((group) => group.toLowerCase()).join(':')}::/64`;
 }

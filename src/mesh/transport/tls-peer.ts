@@ -54,7 +54,7 @@ export interface PeerKey {
 /**
  * Certificates are self-signed and only carry a key, which is checked by its hash, so
  * `rejectUnauthorized` is off. OpenSSL still checks that the other side owns the key (RFC 8446
- * §4.4.3). Resumed sessions skip that check.
+ * §4.4.3). A resumed session would skip that check, so `SSL_OP_NO_TICKET` prevents resuming.
  */
 export const tlsOptionsOf = (local: LocalPeer) =>
   ({

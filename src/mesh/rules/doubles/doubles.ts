@@ -83,11 +83,11 @@ export class Doubles {
     this.#nextDeadlineMs = this.#sightings.nextForgetMs;
 
     // A peer gets the report before its link is closed or used, so that it knows the reason.
-    const settled = [...this.#links.values()].filter(
+    const confirmedLinks = [...this.#links.values()].filter(
       ({ state, daemon }) => state !== 'closing' && this.#sightings.isSeenFirstHand(daemon),
     );
-    this.#sendReports(settled);
-    this.#applyVerdicts(settled);
+    this.#sendReports(confirmedLinks);
+    this.#applyVerdicts(confirmedLinks);
     this.#noteChanges();
     return this.#effects.splice(0);
   }
@@ -121,10 +121,10 @@ export class Doubles {
   }
 
   #seeFirstHand(daemon: Daemon): void {
-    const known = this.#sightings.firstHandOf(daemon);
-    if (known === null) return this.#sight(daemon, daemon);
-    known.daemon = daemon;
-    known.forgetAtMs = null;
+    const sighting = this.#sightings.firstHandOf(daemon);
+    if (sighting === null) return this.#sight(daemon, daemon);
+    sighting.daemon = daemon;
+    sighting.forgetAtMs = null;
   }
 
   #told(witness: Daemon, daemons: readonly Daemon[]): void {

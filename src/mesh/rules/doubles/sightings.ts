@@ -59,10 +59,10 @@ export class Sightings {
    */
   daemonsOf(node: NodeId): Daemon[] {
     const counted = this.#of(node).filter(counts);
-    const fromSameHome = counted.filter(({ daemon, witness }) => isSameHome(daemon, witness));
+    const seenByOwnHome = counted.filter(({ daemon, witness }) => isSameHome(daemon, witness));
 
     const daemons: Daemon[] = [];
-    for (const { daemon } of [...counted.filter(isFirstHand), ...fromSameHome])
+    for (const { daemon } of [...counted.filter(isFirstHand), ...seenByOwnHome])
       if (!daemons.some((known) => isSameRun(known, daemon))) daemons.push(daemon);
     for (const { daemon } of counted)
       if (!daemons.some((known) => isSameHome(known, daemon))) daemons.push(daemon);
@@ -100,9 +100,12 @@ export class Sightings {
    * @returns the daemons that are new in its report
    */
   replaceReport(witness: Daemon, daemons: readonly Daemon[]): Daemon[] {
-    const isTold = (one: Sighting): boolean => isSameRun(one.witness, witness) && !isFirstHand(one);
-    this.#remove((one) => isTold(one) && !daemons.some((daemon) => isSameRun(daemon, one.daemon)));
-    const repeated = this.#all.filter(isTold);
+    const isToldByWitness = (one: Sighting): boolean =>
+      isSameRun(one.witness, witness) && !isFirstHand(one);
+    this.#remove(
+      (one) => isToldByWitness(one) && !daemons.some((daemon) => isSameRun(daemon, one.daemon)),
+    );
+    const repeated = this.#all.filter(isToldByWitness);
     for (const sighting of repeated) sighting.forgetAtMs = null;
 
     const known = [witness, ...repeated.map(({ daemon }) => daemon)];
@@ -111,10 +114,10 @@ export class Sightings {
     return daemons.filter(isNew);
   }
 
-  /** @param only the sighting for which the link was pinged; null if the link has ended */
-  stopAwaiting(link: number, only: number | null): void {
+  /** @param onlySighting the sighting for which the link was pinged; null if the link has ended */
+  stopAwaiting(link: number, onlySighting: number | null): void {
     for (const sighting of this.#all) {
-      if (only !== null && only !== sighting.number) continue;
+      if (onlySighting !== null && onlySighting !== sighting.number) continue;
       if (sighting.awaitedLinks.delete(link)) this.#forgetPredecessors(sighting);
     }
   }
@@ -122,9 +125,9 @@ export class Sightings {
   /** The last link to the witness has ended. What it has shown of doubles is kept for a while. */
   witnessLeft(witness: Daemon, end: LinkEnd, nowMs: number): void {
     const all = this.#all;
-    const shown = all.filter((one) => isSameRun(one.witness, witness) && !isLingering(one));
+    const witnessed = all.filter((one) => isSameRun(one.witness, witness) && !isLingering(one));
     const hasRoom = all.length <= SIGHTINGS_MAX;
-    for (const sighting of shown)
+    for (const sighting of witnessed)
       sighting.forgetAtMs = nowMs + (hasRoom ? this.#keptMs(sighting, end) : 0);
     this.forgetOutdated(nowMs);
   }

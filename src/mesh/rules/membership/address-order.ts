@@ -25,9 +25,9 @@ export interface LocalSubnet {
  */
 export function orderAddresses(
   candidates: readonly AddressCandidate[],
-  local: readonly LocalSubnet[],
+  localSubnets: readonly LocalSubnet[],
 ): DialAddress[] {
-  const byRank = candidates.toSorted((a, b) => rankOf(a, local) - rankOf(b, local));
+  const byRank = candidates.toSorted((a, b) => rankOf(a, localSubnets) - rankOf(b, localSubnets));
   const ordered = new Map<string, DialAddress>();
   for (const { source: _, ...address } of byRank) {
     const key = `${address.host} ${address.port} ${address.ssh}`;
@@ -42,10 +42,10 @@ export function orderAddresses(
  * Sort key: if there are too many addresses, low ranks are kept. ssh addresses have rank 0, but are
  * dialled last.
  */
-function rankOf(candidate: AddressCandidate, local: readonly LocalSubnet[]): number {
+function rankOf(candidate: AddressCandidate, localSubnets: readonly LocalSubnet[]): number {
   if (candidate.ssh === true) return 0;
   if (candidate.source !== 'hint') return ADDRESS_SOURCES.indexOf(candidate.source);
-  return local.some((subnet) => inSubnet(candidate.host, subnet)) ? 2 : 3;
+  return localSubnets.some((subnet) => inSubnet(candidate.host, subnet)) ? 2 : 3;
 }
 
 /**

@@ -108,8 +108,8 @@ export class Contacts {
    * @returns those that still had a link, for the caller to close
    */
   keepOnly(trusted: ReadonlySet<NodeId>): NodeId[] {
-    const closed = this.linkedPeers().filter((peer) => !trusted.has(peer));
+    const stillLinked = this.linkedPeers().filter((peer) => !trusted.has(peer));
     for (const peer of this.#contacts.keys()) if (!trusted.has(peer)) this.#contacts.delete(peer);
-    return closed;
+    return stillLinked;
   }
 }

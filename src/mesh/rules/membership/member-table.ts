@@ -12,6 +12,9 @@ import type { ChangeCause, Member, MembershipEffect } from './membership-types.t
 import { mergeClaim, type VersionedState } from './merge-claims.ts';
 import { ageForWire, digestEntry, isNewer, type SignedRecord } from './record.ts';
 
+/** This node is a member, too, but has no row in the table. */
+const ROWS_MAX = MEMBERS_MAX - 1;
+
 interface MemberStatus {
   readonly state: MemberState;
   readonly sinceMs: number;
@@ -206,14 +209,14 @@ export class MemberTable {
     if (isTombstone(status.state)) return status.sinceMs + TOMBSTONE_MS;
     if (!canAccuse) return Number.POSITIVE_INFINITY;
 
-    const quietMs = Math.max(
+    const quietSinceMs = Math.max(
       view.learnedMs,
       this.#contacts.get(id)?.heardMs ?? view.learnedMs,
       this.#silenceStartMs,
     );
-    if (status.state === 'alive') return quietMs + MEMBER_SILENCE_MS;
+    if (status.state === 'alive') return quietSinceMs + MEMBER_SILENCE_MS;
     // Every node has its own link to each member, so accusations by others do not shorten the time.
-    return Math.max(status.sinceMs, quietMs) + SUSPICION_MS;
+    return Math.max(status.sinceMs, quietSinceMs) + SUSPICION_MS;
   }
 
   #setStatus(id: NodeId, view: MemberView, status: MemberStatus, cause: ChangeCause): void {
@@ -232,7 +235,7 @@ export class MemberTable {
    * @returns false if full
    */
   #makeSpace(status: MemberStatus): boolean {
-    if (this.#views.size < MEMBERS_MAX - 1) return true;
+    if (this.#views.size < ROWS_MAX) return true;
     if (status.state !== 'alive') return false;
 
     const tombstones = [...this.#views].filter(([, view]) => isTombstone(view.status.state));

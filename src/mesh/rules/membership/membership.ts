@@ -138,7 +138,7 @@ export class Membership {
       this.#syncAtMs,
       graceEndMs,
       heartbeatMs,
-      this.#table.nextDeadlineMs(this.#grace.kind === 'none'),
+      this.#table.nextDeadlineMs(this.#canAccuse),
     );
   }
 
@@ -159,6 +159,10 @@ export class Membership {
     return this.#self.announced;
   }
 
+  get #canAccuse(): boolean {
+    return this.#grace.kind === 'none';
+  }
+
   #handle(input: MembershipInput): void {
     switch (input.kind) {
       case 'link_up':
@@ -168,7 +172,7 @@ export class Membership {
           this.#table.linkChanged(input.peer, 'unlinked');
         return;
       case 'dial_refused':
-        if (this.#grace.kind === 'none') this.#table.refused(input.peer, this.#nowMs);
+        if (this.#canAccuse) this.#table.refused(input.peer, this.#nowMs);
         return;
       case 'message':
         return this.#onMessage(input.from, input.msg);
@@ -203,7 +207,7 @@ export class Membership {
       return this.#emit({ kind: 'close_link', peer, reason: 'not trusted' });
     }
     this.#contacts.linkUp(peer, link, instance, this.#nowMs);
-    this.#send(peer, this.#digestMessage(false));
+    this.#send(peer, this.#digestMessage({ reply: false }));
     const heartbeat = this.#nextHeartbeat();
     if (heartbeat !== null) this.#send(peer, heartbeat);
     this.#table.linkChanged(peer, 'linked');
@@ -214,13 +218,13 @@ export class Membership {
    * exchange.
    */
   #trustChanged(trusted: ReadonlySet<NodeId>): void {
-    const added = [...trusted].some((id) => !this.#trusted.has(id));
+    const hasNewlyTrusted = [...trusted].some((id) => !this.#trusted.has(id));
     this.#trusted = new Set(trusted);
     for (const peer of this.#contacts.keepOnly(trusted)) {
       this.#emit({ kind: 'close_link', peer, reason: 'no longer trusted' });
     }
     this.#table.keepOnly(trusted);
-    if (added) this.#syncAtMs = this.#nowMs;
+    if (hasNewlyTrusted) this.#syncAtMs = this.#nowMs;
   }
 
   /**
@@ -331,7 +335,7 @@ export class Membership {
       // The peer's newest record is missing here, or the peer does not know the records of its own
       // earlier run.
       if (this.#contacts.takeTurnTo('ask', from, ASK_MIN_MS, this.#nowMs))
-        this.#send(from, this.#digestMessage(true));
+        this.#send(from, this.#digestMessage({ reply: true }));
       return;
     }
     const { incarnation, state } = known;
@@ -348,15 +352,15 @@ export class Membership {
       if (entry.id === this.#options.self) this.#onAccused(entry.incarnation, entry.state);
       else this.#table.mergeHearsay(entry, this.#nowMs);
     }
-    if (msg.reply) this.#send(from, this.#digestMessage(false));
+    if (msg.reply) this.#send(from, this.#digestMessage({ reply: false }));
     this.#sendMissingRecords(from, theirs);
   }
 
   #sendMissingRecords(to: NodeId, theirs: ReadonlyMap<NodeId, DigestEntry>): void {
     const items = this.#table.missingFrom(theirs, this.#nowMs);
     const own = this.#self.announced;
-    const known = theirs.get(this.#options.self);
-    if (own !== null && (known === undefined || isNewer(own.record, known)))
+    const theirEntryOfSelf = theirs.get(this.#options.self);
+    if (own !== null && (theirEntryOfSelf === undefined || isNewer(own.record, theirEntryOfSelf)))
       items.unshift(selfItem(own));
     if (items.length === 0 || !this.#contacts.takeTurnTo('push', to, PUSH_MIN_MS, this.#nowMs))
       return;
@@ -390,11 +394,14 @@ export class Membership {
 
   #askToVerify(item: RecordItem, from: NodeId): void {
     const { record, sig } = item;
-    const open = [...this.#verifying.values()];
-    const isOpen = open.some((one) => one.item.sig === sig && one.item.record.id === record.id);
-    const ofPeer = open.filter((one) => one.from === from);
-    const hasRoom = open.length < VERIFICATIONS_MAX && ofPeer.length < VERIFICATIONS_PER_PEER_MAX;
-    if (isOpen || !hasRoom || !recordFits(record)) return;
+    const underWay = [...this.#verifying.values()];
+    const isUnderWay = underWay.some(
+      (one) => one.item.sig === sig && one.item.record.id === record.id,
+    );
+    const ofPeer = underWay.filter((one) => one.from === from);
+    const hasRoom =
+      underWay.length < VERIFICATIONS_MAX && ofPeer.length < VERIFICATIONS_PER_PEER_MAX;
+    if (isUnderWay || !hasRoom || !recordFits(record)) return;
 
     const token = ++this.#lastToken;
     this.#verifying.set(token, { item, from });
@@ -421,7 +428,7 @@ export class Membership {
     if (this.#grace.kind !== 'none' && hasCome(this.#grace.untilMs)) this.#endGrace();
     if (hasCome(this.#heartbeatAtMs)) this.#broadcastHeartbeat();
     if (hasCome(this.#syncAtMs)) this.#exchangeDigests();
-    this.#table.applyDeadlines(this.#nowMs, this.#grace.kind === 'none');
+    this.#table.applyDeadlines(this.#nowMs, this.#canAccuse);
   }
 
   #endGrace(): void {
@@ -440,7 +447,7 @@ export class Membership {
   #exchangeDigests(): void {
     this.#syncAtMs = this.#nowMs + this.#syncDelayMs();
     const peer = pick(this.#options.random, this.#contacts.linkedPeers());
-    if (peer !== undefined) this.#send(peer, this.#digestMessage(true));
+    if (peer !== undefined) this.#send(peer, this.#digestMessage({ reply: true }));
   }
 
   #syncDelayMs(): number {
@@ -465,7 +472,7 @@ export class Membership {
   }
 
   /** `reply`: the receiver is to send its own digest, too. */
-  #digestMessage(reply: boolean): MemberMessage {
+  #digestMessage({ reply }: { readonly reply: boolean }): MemberMessage {
     const own = this.#self.announced;
     const entries = this.#table.digest(this.#nowMs);
     if (own !== null) entries.unshift(digestEntry(own.record, stateOf(own), 0));

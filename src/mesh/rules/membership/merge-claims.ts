@@ -64,12 +64,12 @@ function mergeWithinIncarnation(
   claim: Claim,
   firstHand: boolean,
 ): Merged | null {
-  const takesRecord =
-    claim.version > view.version && (view.state !== 'left' || claim.record === 'left');
+  const wouldUndoLeaving = view.state === 'left' && claim.record !== 'left';
+  const takesRecord = claim.version > view.version && !wouldUndoLeaving;
   // A member that leaves announces it in a new version of its record, so an equal or older version
   // is no news.
-  const afterLeaving = takesRecord ? 'left' : view.state;
-  const claimed = claim.record === 'left' ? afterLeaving : hearsayState(claim.state, firstHand);
+  const stateIfLeaving = takesRecord ? 'left' : view.state;
+  const claimed = claim.record === 'left' ? stateIfLeaving : hearsayState(claim.state, firstHand);
   const state = higher(view.state, claimed);
   return takesRecord || state !== view.state ? { state, takesRecord } : null;
 }

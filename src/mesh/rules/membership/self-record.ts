@@ -24,11 +24,11 @@ export class SelfRecord {
   #incarnation: number;
   #version = 0;
   #claim: 'here' | 'left' = 'here';
-  #wanted: Pick<MemberRecord, 'facts' | 'addresses'> | null = null;
+  #content: Pick<MemberRecord, 'facts' | 'addresses'> | null = null;
   /** The record that is being signed. Its version is the token of that effect. */
   #signing: MemberRecord | null = null;
   #changedSinceSigning = false;
-  #persisting: number | null = null;
+  #incarnationBeingStored: number | null = null;
   #announced: SignedRecord | null = null;
 
   constructor(mesh: MeshId, id: NodeId, incarnation: number) {
@@ -58,12 +58,12 @@ export class SelfRecord {
    * @throws MeshError `limit`, with nothing changed, if they are too large
    */
   change(facts: Facts, addresses: readonly MemberAddress[]): MembershipEffect[] {
-    const wanted = { facts, addresses: [...addresses] };
-    if (!recordFits(this.#buildRecord(wanted))) {
+    const content = { facts, addresses: [...addresses] };
+    if (!recordFits(this.#buildRecord(content))) {
       const what = `this node's facts exceed ${RECORD_BYTES_MAX} bytes and were not announced`;
       throw new MeshError('limit', `${what}: give it fewer or shorter labels`);
     }
-    this.#wanted = wanted;
+    this.#content = content;
     return this.#sign();
   }
 
@@ -71,27 +71,27 @@ export class SelfRecord {
   raiseAbove(incarnation: number): MembershipEffect[] {
     const next = Math.max(incarnation, this.#incarnation) + 1;
     if (next > INCARNATION_MAX || this.#claim === 'left') return [];
-    if (this.#persisting !== null && this.#persisting >= next) return [];
-    this.#persisting = next;
+    if (this.#incarnationBeingStored !== null && this.#incarnationBeingStored >= next) return [];
+    this.#incarnationBeingStored = next;
     return [{ kind: 'persist_incarnation', incarnation: next }];
   }
 
   persisted(incarnation: number): MembershipEffect[] {
-    if (incarnation === this.#persisting) this.#persisting = null;
+    if (incarnation === this.#incarnationBeingStored) this.#incarnationBeingStored = null;
     if (incarnation <= this.#incarnation) return [];
     this.#incarnation = incarnation;
     return this.#sign();
   }
 
   persistFailed(incarnation: number): void {
-    if (incarnation === this.#persisting) this.#persisting = null;
+    if (incarnation === this.#incarnationBeingStored) this.#incarnationBeingStored = null;
   }
 
   leave(): MembershipEffect[] {
     if (this.#claim === 'left') return [];
     this.#claim = 'left';
     // This node was never announced, so nobody needs to be told.
-    if (this.#wanted === null) return [{ kind: 'left_announced' }];
+    if (this.#content === null) return [{ kind: 'left_announced' }];
     return this.#sign();
   }
 
@@ -109,11 +109,11 @@ export class SelfRecord {
   }
 
   #sign(): MembershipEffect[] {
-    if (this.#wanted === null) return [];
+    if (this.#content === null) return [];
     this.#changedSinceSigning = this.#signing !== null;
     if (this.#changedSinceSigning) return [];
     this.#version += 1;
-    this.#signing = this.#buildRecord(this.#wanted);
+    this.#signing = this.#buildRecord(this.#content);
     return [{ kind: 'sign', token: this.#version, text: recordText(this.#signing) }];
   }
 

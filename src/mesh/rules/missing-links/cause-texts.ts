@@ -28,9 +28,9 @@ export function explainCause(cause: LinkCause, name: string, own: OwnNetwork): E
     case 'diverted':
       return explainDiversion(cause, own);
     case 'denied':
-      return withSentence(explainOwnDenial(own), unseenText(cause.unseenBy));
+      return withFirstSentence(explainOwnDenial(own), unseenText(cause.unseenBy));
     case 'denied there':
-      return withSentence(explainDenialOf(name, own), awakeText(cause.witness));
+      return withFirstSentence(explainDenialOf(name, own), awakeText(cause.witness));
     case 'diverted there':
       return {
         text: `${awakeText(cause.witness)}. A VPN on ${name} takes the route to this machine; \`meshwork doctor\` there has the remedy`,
@@ -195,21 +195,21 @@ const unseenText = (unseenBy: readonly string[]): string =>
   unseenBy.length === 0 ? '' : `It may be asleep, since ${namesOf(unseenBy)} can't reach it either`;
 
 /** Puts a sentence, unless it is empty, before an explanation. */
-const withSentence = ({ text, remedy }: Explanation, sentence: string): Explanation => ({
+const withFirstSentence = ({ text, remedy }: Explanation, sentence: string): Explanation => ({
   text: sentence === '' ? text : `${sentence}. ${text}`,
   remedy,
 });
 
 function explainOnlyIpv6(name: string, own: OwnNetwork): Explanation {
   const host = own.addresses.find((one) => !one.isVirtual && isIpv6(one.host))?.host ?? '';
-  const there = `meshwork restart --peer ${addressWord(host, own.listen.port)}`;
+  const commandThere = `meshwork restart --peer ${addressWord(host, own.listen.port)}`;
   if (listensOnIpv6(own))
     return {
       text: `${ONLY_IPV6}. If ${name} is awake on it, it needs this machine's address`,
       remedy: tellAddress(name, own, host),
     };
   return {
-    text: `${ONLY_IPV6}. ${LISTENS_ON_IPV4}. Mend that, and then run \`${there}\` on ${name}`,
+    text: `${ONLY_IPV6}. ${LISTENS_ON_IPV4}. Mend that, and then run \`${commandThere}\` on ${name}`,
     remedy: listenOnIpv6(own),
   };
 }
@@ -264,8 +264,8 @@ function tellAddress(name: string, own: OwnNetwork, preferred?: string): string 
   const { host: bound, port } = own.listen;
   const ipv4 = own.addresses.find(({ host, isVirtual }) => !isVirtual && !isIpv6(host))?.host;
   const listensEverywhere = bound === '0.0.0.0' || bound === '::';
-  const literal = own.addresses.find(({ host }) => host === bound)?.host;
-  const host = listensEverywhere ? (preferred ?? ipv4) : literal;
+  const boundAddress = own.addresses.find(({ host }) => host === bound)?.host;
+  const host = listensEverywhere ? (preferred ?? ipv4) : boundAddress;
   return host === undefined
     ? null
     : `on ${name}: meshwork restart --peer ${addressWord(host, port)}`;

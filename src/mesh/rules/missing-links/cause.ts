@@ -102,8 +102,9 @@ function causeInBetween(member: LinkEvidence): LinkCause | null {
   // A member that has just woken reaches one node a moment before the other.
   if (dialBack === 'pending' || (isDialled && dials.length === 0)) return { kind: 'dialling' };
 
-  const isNextDoor = isOnThisMachine || dials.some((dial) => dial.isAnnounced && isOnLan(dial));
-  return isNextDoor
+  const isOnSameNetwork =
+    isOnThisMachine || dials.some((dial) => dial.isAnnounced && isOnLan(dial));
+  return isOnSameNetwork
     ? { kind: 'firewall', witness, bothWays: dialBack === 'failed' }
     : { kind: 'other network', witness };
 }
@@ -115,7 +116,7 @@ function causeThere(own: OwnNetwork, member: LinkEvidence): LinkCause {
 
   // After a move, another machine may have the member's address, and refuse in its place.
   const sign = signOfLostAddresses(own, member);
-  if (sign !== 'moved' && refusesItself(dials)) return { kind: 'down' };
+  if (sign !== 'moved' && hasItsMachineRefused(dials)) return { kind: 'down' };
   if (sign !== null) return { kind: 'not found', sign };
 
   const isPermissionUnknown =
@@ -128,7 +129,7 @@ function causeThere(own: OwnNetwork, member: LinkEvidence): LinkCause {
  * Whether a refusal has come from the member's own machine. If the member has announced an address
  * on this LAN, another machine may have got its earlier ones.
  */
-function refusesItself(dials: readonly FailedDial[]): boolean {
+function hasItsMachineRefused(dials: readonly FailedDial[]): boolean {
   const isAnnouncedOnLan = dials.some((dial) => dial.isAnnounced && isOnLan(dial));
   const isOutdated = (dial: FailedDial): boolean =>
     isAnnouncedOnLan && !dial.isAnnounced && isOnLan(dial);
@@ -157,8 +158,10 @@ function isOffline({ addresses }: OwnNetwork, dials: readonly FailedDial[]): boo
 const SELF_ASSIGNED = /^(169\.254|192\.0\.0)\./;
 
 function hasOnlyIpv6({ addresses }: OwnNetwork): boolean {
-  const given = addresses.filter(({ host, isVirtual }) => !isVirtual && !SELF_ASSIGNED.test(host));
-  return given.length > 0 && given.every(({ host }) => isIpv6(host));
+  const handedOut = addresses.filter(
+    ({ host, isVirtual }) => !isVirtual && !SELF_ASSIGNED.test(host),
+  );
+  return handedOut.length > 0 && handedOut.every(({ host }) => isIpv6(host));
 }
 
 const IPV4 = /^\d+(\.\d+){3}$/;

@@ -85,14 +85,15 @@ export function evaluateStatements(
     const level = frontier.toSorted(compareRank);
     for (const authority of level) authorities.set(authority.node, authority);
     for (const authority of level) {
-      const signed = revokesBy.get(authority.node)?.values() ?? [];
+      const itsRevocations = revokesBy.get(authority.node)?.values() ?? [];
       const revoker = revokers.get(authority.node);
-      for (const revoke of signed) {
+      for (const revoke of itsRevocations) {
         if (!mayRevoke(revoke.statement, revoker, authorities)) continue;
         const { node } = revoke.statement;
         append(revocationsInForce, node, revoke);
-        const best = revokers.get(node);
-        if (best === undefined || compareRank(authority, best) < 0) revokers.set(node, authority);
+        const highestRevoker = revokers.get(node);
+        if (highestRevoker === undefined || compareRank(authority, highestRevoker) < 0)
+          revokers.set(node, authority);
       }
     }
     frontier = nextAuthorities(level, { authorities, grantsBy, isVoid });
@@ -209,11 +210,11 @@ export function relevantStatements(rulings: Rulings): VerifiedStatement[] {
     grants.map((grant) => [grant.hash, grant]),
   );
 
-  const named = new Set<NodeId>(grants.map(({ statement }) => statement.node));
+  const granted = new Set<NodeId>(grants.map(({ statement }) => statement.node));
   for (const [signer, revokes] of rulings.revokesBy) {
     const isAuthority = rulings.authorities.has(signer);
     for (const [node, revoke] of revokes) {
-      if (named.has(node) && (isAuthority || node === signer)) ordered.set(revoke.hash, revoke);
+      if (granted.has(node) && (isAuthority || node === signer)) ordered.set(revoke.hash, revoke);
     }
   }
   return [...ordered.values()];

@@ -62,7 +62,7 @@ export class StatementStore {
   readonly #lastExpiries = new Map<NodeId, number>();
   /** The hash of the stored revocation for each pair of signer and revoked node. */
   readonly #revokes = new Map<string, StatementHash>();
-  #grants = 0;
+  #grantCount = 0;
   #keptHashCount = 0;
   #evaluation: Evaluation = { rulings: null, relevant: [] };
 
@@ -109,9 +109,9 @@ export class StatementStore {
   }
 
   removeSuperseded(nowWallMs: number): void {
-    const outlived = this.all.filter(({ statement }) => this.isSuperseded(statement, nowWallMs));
-    if (outlived.length === 0) return;
-    for (const { hash } of outlived) this.#remove(hash);
+    const superseded = this.all.filter(({ statement }) => this.isSuperseded(statement, nowWallMs));
+    if (superseded.length === 0) return;
+    for (const { hash } of superseded) this.#remove(hash);
     this.#evaluation = this.#evaluate(this.all);
   }
 
@@ -128,13 +128,14 @@ export class StatementStore {
     const fresh = candidates.filter(({ hash }) => !this.#entries.has(hash));
     if (fresh.length === 0) return { stored: [], irrelevant: 0, refused: 0 };
     const tentative = this.#evaluate([...this.all, ...fresh]);
-    const wanted = new Set(tentative.relevant.map(({ hash }) => hash));
+    const relevantHashes = new Set(tentative.relevant.map(({ hash }) => hash));
 
     const stored: VerifiedStatement[] = [];
     let refused = 0;
     let irrelevant = 0;
+    // A statement that is among the candidates twice is stored once.
     for (const entry of fresh) {
-      if (!wanted.has(entry.hash)) irrelevant += 1;
+      if (!relevantHashes.has(entry.hash)) irrelevant += 1;
       else if (this.#entries.has(entry.hash)) continue;
       else if (this.#insert(entry)) stored.push(entry);
       else refused += 1;
@@ -159,9 +160,9 @@ export class StatementStore {
 
   #indexGrant({ by, node, spki, expires = Infinity }: Grant): boolean {
     const issued = this.#grantsByIssuer.get(by) ?? 0;
-    if (this.#grants >= GRANTS_MAX || issued >= GRANTS_PER_ISSUER_MAX) return false;
+    if (this.#grantCount >= GRANTS_MAX || issued >= GRANTS_PER_ISSUER_MAX) return false;
 
-    this.#grants += 1;
+    this.#grantCount += 1;
     this.#grantsByIssuer.set(by, issued + 1);
     this.#keys.set(node, spki);
     this.#lastExpiries.set(node, Math.max(expires, this.#lastExpiries.get(node) ?? 0));
@@ -171,15 +172,16 @@ export class StatementStore {
   /** A revocation replaces one of larger hash that its signer made of the same node. */
   #indexRevoke(revoke: Revoke, hash: StatementHash): boolean {
     const signerAndNode = `${revoke.by} ${revoke.node}`;
-    const known = this.#revokes.get(signerAndNode);
-    if (known === undefined && this.#revokes.size >= REVOKES_MAX) return false;
+    const replacedHash = this.#revokes.get(signerAndNode);
+    if (replacedHash === undefined && this.#revokes.size >= REVOKES_MAX) return false;
 
-    const kept = keptGrantCount(revoke);
-    const replaced = known === undefined ? undefined : this.#entries.get(known)?.statement;
-    if (this.#keptHashCount + kept - keptGrantCount(replaced) > KEPT_TOTAL_MAX) return false;
+    const keptCount = keptGrantCount(revoke);
+    const replaced =
+      replacedHash === undefined ? undefined : this.#entries.get(replacedHash)?.statement;
+    if (this.#keptHashCount + keptCount - keptGrantCount(replaced) > KEPT_TOTAL_MAX) return false;
 
-    this.#keptHashCount += kept;
-    if (known !== undefined) this.#remove(known);
+    this.#keptHashCount += keptCount;
+    if (replacedHash !== undefined) this.#remove(replacedHash);
     this.#revokes.set(signerAndNode, hash);
     return true;
   }
@@ -191,7 +193,7 @@ export class StatementStore {
     this.#signatures.delete(statement.sig);
     this.#keptHashCount -= keptGrantCount(statement);
     if (statement.kind === 'revoke') return;
-    this.#grants -= 1;
+    this.#grantCount -= 1;
     this.#grantsByIssuer.set(statement.by, (this.#grantsByIssuer.get(statement.by) ?? 1) - 1);
   }
 }

@@ -170,7 +170,7 @@ export class TrustMachine {
       case 'add':
         return this.#accept([input.entry], null, clock);
       case 'sync':
-        return this.#peers.has(input.peer) ? [this.#digest(input.peer, true)] : [];
+        return this.#peers.has(input.peer) ? [this.#digest(input.peer, { exchange: true })] : [];
       case 'persisted':
         return this.#persisted();
       case 'tick':
@@ -213,7 +213,7 @@ export class TrustMachine {
       clock.nowMs,
     );
     this.#peers.set(peer, { verifying: 0, digests });
-    return [this.#digest(peer, false)];
+    return [this.#digest(peer, { exchange: false })];
   }
 
   #onMessage(from: NodeId, message: TrustMessage, clock: TrustClock): TrustEffect[] {
@@ -236,7 +236,8 @@ export class TrustMachine {
 
     if (message.exchange) {
       for (const { hash } of this.#store.all) theirs.delete(hash.slice(0, DIGEST_CHARS));
-      if (theirs.size > 0) effects.push(this.#digest(from, false));
+      const lacksSomeOfTheirs = theirs.size > 0;
+      if (lacksSomeOfTheirs) effects.push(this.#digest(from, { exchange: false }));
     }
     return effects;
   }
@@ -263,11 +264,11 @@ export class TrustMachine {
 
   /** A signer's key is stored, or comes in an earlier grant. Without one, nothing is checked. */
   #withKeysOfSigners(statements: readonly Statement[]): VerifyItem[] {
-    const claimed = new Map<NodeId, string>();
+    const claimedKeys = new Map<NodeId, string>();
     const items: VerifyItem[] = [];
     for (const statement of statements) {
-      if (statement.kind === 'grant') claimed.set(statement.node, statement.spki);
-      const signerSpki = this.#store.keyOf(statement.by) ?? claimed.get(statement.by);
+      if (statement.kind === 'grant') claimedKeys.set(statement.node, statement.spki);
+      const signerSpki = this.#store.keyOf(statement.by) ?? claimedKeys.get(statement.by);
       if (signerSpki !== undefined) items.push({ statement, signerSpki });
     }
     return items;
@@ -304,12 +305,13 @@ export class TrustMachine {
       effects.push(...this.#reevaluate(clock), ...this.#persist());
     }
 
-    const who = from ?? this.#self;
+    const sender = from ?? this.#self;
     if (irrelevant > 0)
       effects.push(
-        misbehaved(who, `sent ${irrelevant} statements that count for nothing in this mesh`),
+        misbehaved(sender, `sent ${irrelevant} statements that count for nothing in this mesh`),
       );
-    if (refused > 0) effects.push(misbehaved(who, `sent ${refused} statements more than are kept`));
+    if (refused > 0)
+      effects.push(misbehaved(sender, `sent ${refused} statements more than are kept`));
     return effects;
   }
 
@@ -352,7 +354,7 @@ export class TrustMachine {
    * `exchange`: the peer is to answer with its own digest if this one lists statements that the
    * peer lacks.
    */
-  #digest(peer: NodeId, exchange: boolean): TrustEffect {
+  #digest(peer: NodeId, { exchange }: { readonly exchange: boolean }): TrustEffect {
     const have = this.#store.relevant.map(({ hash }) => hash.slice(0, DIGEST_CHARS));
     return {
       kind: 'send',

@@ -67,8 +67,10 @@ export function trustSetOf(rulings: Rulings | null, meshId: MeshId, nowWallMs: n
   const ends = [...valid.values()].flat().flatMap(({ statement }) => statement.expires ?? []);
   const nextExpiryWallMs = ends.length === 0 ? null : Math.min(...ends) + EXPIRY_TOLERANCE_MS;
 
-  const named = grantedNodes(rulings);
-  const revoked = new Set([...rulings.revocationsInForce.keys()].filter((node) => named.has(node)));
+  const granted = grantedNodes(rulings);
+  const revoked = new Set(
+    [...rulings.revocationsInForce.keys()].filter((node) => granted.has(node)),
+  );
   return { meshId, members, revoked, nextExpiryWallMs };
 }
 
@@ -99,7 +101,7 @@ function validGrants(rulings: Rulings, nowWallMs: number): Map<NodeId, VerifiedS
 }
 
 function trustedNodeOf(node: NodeId, grants: readonly VerifiedStatement<Grant>[]): TrustedNode {
-  const newest = grants.toSorted(
+  const newestFirst = grants.toSorted(
     (a, b) => b.statement.at - a.statement.at || compareTexts(a.hash, b.hash),
   );
   const roles = ROLES.filter((role) =>
@@ -107,8 +109,9 @@ function trustedNodeOf(node: NodeId, grants: readonly VerifiedStatement<Grant>[]
   );
   const lastEndMs = Math.max(0, ...grants.map(({ statement }) => statement.expires ?? Infinity));
   const expiresWallMs = lastEndMs === Infinity ? null : lastEndMs;
-  const name = newest.find(({ statement }) => statement.name !== undefined)?.statement.name ?? null;
-  return { node, spki: newest[0]?.statement.spki ?? '', name, roles, expiresWallMs };
+  const name =
+    newestFirst.find(({ statement }) => statement.name !== undefined)?.statement.name ?? null;
+  return { node, spki: newestFirst[0]?.statement.spki ?? '', name, roles, expiresWallMs };
 }
 
 /**
