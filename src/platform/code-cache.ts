@@ -87,12 +87,12 @@ export function loadBundle<T>(bundle: string, use = ''): T {
   const hasUsedCache = script.cachedDataRejected === false;
   if (folder !== null && !hasUsedCache) saveLater(script, folder, name);
 
-  const file = { exports: {} as T };
+  const bundleModule = { exports: {} as T };
   // `require` is slow to find the built-in modules of Node.js, and a bundle asks for them a hundred
   // times.
-  const load = (id: string): unknown => process.getBuiltinModule(id) ?? require(id);
-  script.runInThisContext()(load, file, filename);
-  return file.exports;
+  const requireFast = (id: string): unknown => process.getBuiltinModule(id) ?? require(id);
+  script.runInThisContext()(requireFast, bundleModule, filename);
+  return bundleModule.exports;
 }
 
 function cacheNameOf(bundle: string, source: Buffer, use: string): string {

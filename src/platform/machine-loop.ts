@@ -114,13 +114,13 @@ export class MachineLoop {
   }
 
   #setTimer(): void {
-    const next = Math.min(...Array.from(this.#machines, (machine) => machine.deadlineMs()));
-    if (this.#stopped || next === this.#timerAtMs) return;
+    const deadlineMs = Math.min(...Array.from(this.#machines, (machine) => machine.deadlineMs()));
+    if (this.#stopped || deadlineMs === this.#timerAtMs) return;
     clearTimeout(this.#timer);
-    this.#timerAtMs = next;
-    if (next === Infinity) return;
+    this.#timerAtMs = deadlineMs;
+    if (deadlineMs === Infinity) return;
     const now = nowMs();
-    const wakeAtMs = Math.max(next, this.#catchUpUntilMs);
+    const wakeAtMs = Math.max(deadlineMs, this.#catchUpUntilMs);
     const waitMs = Math.min(TIMER_MS_MAX, Math.max(0, Math.ceil(wakeAtMs - now)));
     this.#timer = setTimeout(() => this.#onTimeout(now + waitMs), waitMs);
   }
@@ -133,12 +133,14 @@ export class MachineLoop {
     this.#timerAtMs = Infinity;
     const now = nowMs();
     const hasStalled = now - dueMs > LATE_MS;
-    if (hasStalled && now - this.#catchUpUntilMs > CATCH_UPS_APART_MS) {
+    const mayCatchUpAgain = now - this.#catchUpUntilMs > CATCH_UPS_APART_MS;
+    if (hasStalled && mayCatchUpAgain) {
       this.#catchUpUntilMs = now + CATCH_UP_MS;
       return this.#setTimer();
     }
     const due = [...this.#machines].filter((machine) => machine.deadlineMs() <= now);
     for (const machine of due) machine.onTimer();
+    // If a machine got an input, `#runInTurn` has set the timer.
     if (due.length === 0) this.#setTimer();
   }
 }

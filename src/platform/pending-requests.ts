@@ -39,10 +39,10 @@ export class Pending<Key, Answer, About = null> {
     this.#open.set(key, { about, resolve });
   }
 
-  wait(key: Key, about: About, patience?: WaitOptions<Answer>): Promise<Answer> {
+  wait(key: Key, about: About, options?: WaitOptions<Answer>): Promise<Answer> {
     return new Promise((resolve) => {
-      if (patience === undefined) return this.add(key, about, resolve);
-      const { waitMs, signal, giveUp } = patience;
+      if (options === undefined) return this.add(key, about, resolve);
+      const { waitMs, signal, giveUp } = options;
       const timer =
         waitMs === null ? undefined : deadline(() => this.settle(key, giveUp('timeout')), waitMs);
       const onAbort = (): void => this.settle(key, giveUp('abort'));

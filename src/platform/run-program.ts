@@ -62,6 +62,7 @@ export async function runProgram(program: Program): Promise<ProgramEnd> {
   } catch (error) {
     return { kind: 'not_started', message: messageOf(error) };
   }
+
   const { pid, stdout, stderr } = child;
   if (pid === undefined) {
     const [error]: unknown[] = await once(child, 'error');
@@ -77,38 +78,44 @@ export async function runProgram(program: Program): Promise<ProgramEnd> {
     stdout.destroy();
     stderr.destroy();
   };
+
   let limitHit = null as 'timeout' | 'too_much_output' | null;
   let onEnded = (): void => undefined;
   const ended = new Promise<void>((resolve) => (onEnded = resolve));
   const stop = (why: 'timeout' | 'too_much_output'): void => {
-    if (limitHit !== null || child.exitCode !== null || child.signalCode !== null) return;
+    const hasExited = child.exitCode !== null || child.signalCode !== null;
+    if (limitHit !== null || hasExited) return;
     limitHit = why;
     clearTimeout(timer);
     signalGroup(pid, 'SIGTERM');
     timer = setTimeout(onEnded, TERM_GRACE_MS);
   };
-  const giveUp = (): void => stop('timeout');
-  let timer = deadline(giveUp, program.timeoutMs);
+  const stopAsTimeout = (): void => stop('timeout');
+  // First the time limit; later the grace after SIGTERM, or the wait for the pipes after an exit.
+  let timer = deadline(stopAsTimeout, program.timeoutMs);
   child.on('close', () => onEnded());
   child.on('exit', () => {
     if (limitHit !== null) return;
     clearTimeout(timer);
     timer = deadline(closePipes, DRAIN_MS);
   });
+
   const bytesMax = program.outputBytesMax ?? OUTPUT_BYTES_MAX;
   const outputs = [stdout, stderr].map((pipe) =>
     collectOutput(pipe, bytesMax, () => stop('too_much_output')),
   );
-  program.signal?.addEventListener('abort', giveUp);
+  program.signal?.addEventListener('abort', stopAsTimeout);
+
   await ended;
-  program.signal?.removeEventListener('abort', giveUp);
+  program.signal?.removeEventListener('abort', stopAsTimeout);
   clearTimeout(timer);
   signalGroup(pid, 'SIGKILL');
   closePipes();
+
   if (limitHit !== null) return { kind: limitHit };
-  const [out = null, error = null] = outputs.map((bytes) => bytes());
-  if (out === null || error === null) return { kind: 'too_much_output' };
-  return { kind: 'exited', code: child.exitCode, stdout: out, stderr: error };
+  const [stdoutBytes = null, stderrBytes = null] = outputs.map((getBytes) => getBytes());
+  if (stdoutBytes === null || stderrBytes === null) return { kind: 'too_much_output' };
+  return { kind: 'exited', code: child.exitCode, stdout: stdoutBytes, stderr: stderrBytes };
 }
 
 /**

@@ -27,10 +27,10 @@ const ACCESS_MODE = 0o3;
  */
 export function keepFlagsOfSharedStreams(mayWait: boolean): void {
   for (const [fd, name] of (['stdin', 'stdout', 'stderr'] as const).entries()) {
-    const ofNode = Object.getOwnPropertyDescriptor(process, name);
-    const openByNode = () => ofNode?.get?.call(process) as Readable | Writable;
+    const originalProperty = Object.getOwnPropertyDescriptor(process, name);
+    const openOriginal = () => originalProperty?.get?.call(process) as Readable | Writable;
     const open = (): Readable | Writable => {
-      const stream = isPipeOrSocket(fd) ? sharedStreamOf(fd, mayWait) : openByNode();
+      const stream = isPipeOrSocket(fd) ? sharedStreamOf(fd, mayWait) : openOriginal();
       // Without a listener, a write error would end the process. The caller of `write` still gets
       // the error.
       if (fd !== STDIN_FD) stream.on('error', () => undefined);
@@ -38,7 +38,7 @@ export function keepFlagsOfSharedStreams(mayWait: boolean): void {
     };
 
     let opened: Readable | Writable | undefined;
-    Object.defineProperty(process, name, { ...ofNode, get: () => (opened ??= open()) });
+    Object.defineProperty(process, name, { ...originalProperty, get: () => (opened ??= open()) });
   }
 }
 
@@ -48,7 +48,8 @@ function isPipeOrSocket(fd: number): boolean {
 }
 
 function sharedStreamOf(fd: number, mayWait: boolean): Readable | Writable {
-  const stream = fd === STDIN_FD ? inputOf(fd) : outputOf(fd, mayWait && fd === STDERR_FD);
+  const isTextSync = mayWait && fd === STDERR_FD;
+  const stream = fd === STDIN_FD ? inputOf(fd) : outputOf(fd, isTextSync);
   return Object.assign(stream, { fd });
 }
 
@@ -120,15 +121,16 @@ function readWhenReady(fd: number): Readable {
     input.push(bytes);
   });
 
+  const hasReader = (): boolean => !input.isPaused() || input.listenerCount('readable') > 0;
   // Within the callback of a read, Node.js would read again without asking whether there is more.
-  const goOn = (): void =>
+  const resumeSoon = (): void =>
     void setImmediate(() => {
-      if (isWanted && (!input.isPaused() || input.listenerCount('readable') > 0)) socket.resume();
+      if (isWanted && hasReader()) socket.resume();
     });
   const input = new (streams().Readable)({
     read: () => {
       isWanted = true;
-      goOn();
+      resumeSoon();
     },
     destroy: (error, done) => {
       socket.destroy();
@@ -137,13 +139,13 @@ function readWhenReady(fd: number): Readable {
   });
   socket.on('end', () => input.push(null)).on('error', (error) => input.destroy(error));
   // A paused stdin does not keep the process alive.
-  return input.on('pause', () => socket.pause()).on('resume', goOn);
+  return input.on('pause', () => socket.pause()).on('resume', resumeSoon);
 }
 
 /** A socket that pauses after each read, and leaves the flags of `fd` as they are. */
 function socketThatReadsOnce(fd: number, onBytes: (bytes: Buffer) => void): Net.Socket {
-  const own = openAgain(fd, fs.constants.O_RDONLY);
-  const mustBlock = own === null && (flagsOf(fd) & fs.constants.O_NONBLOCK) === 0;
+  const ownFd = openAgain(fd, fs.constants.O_RDONLY);
+  const mustStayBlocking = ownFd === null && (flagsOf(fd) & fs.constants.O_NONBLOCK) === 0;
 
   const buffer = Buffer.allocUnsafe(READ_BYTES_MAX);
   const callback = (count: number): boolean => {
@@ -151,7 +153,7 @@ function socketThatReadsOnce(fd: number, onBytes: (bytes: Buffer) => void): Net.
     return false;
   };
   const options = {
-    fd: own ?? fd,
+    fd: ownFd ?? fd,
     readable: true,
     writable: false,
     manualStart: true,
@@ -163,7 +165,7 @@ function socketThatReadsOnce(fd: number, onBytes: (bytes: Buffer) => void): Net.
 
   // Node.js makes every descriptor that it watches non-blocking, so that flag is cleared again at
   // once.
-  if (mustBlock) socket['_handle'].setBlocking(true);
+  if (mustStayBlocking) socket['_handle'].setBlocking(true);
   return socket;
 }
 
@@ -174,11 +176,11 @@ function socketThatReadsOnce(fd: number, onBytes: (bytes: Buffer) => void): Net.
  *   call returns. That keeps them in order with the messages that go straight to the descriptor
  */
 function outputOf(fd: number, isTextSync: boolean): Writable {
-  const own = openAgain(fd, fs.constants.O_WRONLY);
+  const ownFd = openAgain(fd, fs.constants.O_WRONLY);
   const stream =
-    own === null
+    ownFd === null
       ? writtenByThread(fd, isTextSync)
-      : new (net().Socket)({ fd: own, readable: false });
+      : new (net().Socket)({ fd: ownFd, readable: false });
   // As with the stdout of Node.js, a failed write does not close the stream: each later write fails
   // by itself.
   const lasting = stream as Writable & { _undestroy(): void };

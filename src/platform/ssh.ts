@@ -44,10 +44,10 @@ export function parseSshDestination(text: string): Result<SshDestination, string
 }
 
 export function formatSshUrl({ host, port }: SshDestination): string {
-  const at = host.lastIndexOf('@') + 1;
-  const name = host.slice(at);
+  const nameStart = host.lastIndexOf('@') + 1;
+  const name = host.slice(nameStart);
   const place = name.includes(':') ? `[${name}]` : name;
-  return `${SCHEME}${host.slice(0, at)}${place}${port === 0 ? '' : `:${port}`}`;
+  return `${SCHEME}${host.slice(0, nameStart)}${place}${port === 0 ? '' : `:${port}`}`;
 }
 
 export const destinationWords = ({ host, port }: SshDestination): string[] =>

@@ -1,6 +1,8 @@
 /** Longer paths are cut. */
 const PATH_BYTES_MAX = 1024;
 const HEAD_BYTES = 2 * Float64Array.BYTES_PER_ELEMENT;
+const SINCE_MS_INDEX = 0;
+const LENGTH_INDEX = 1;
 
 /**
  * Shared memory where a thread notes the path that it is accessing, so that another can tell where
@@ -28,19 +30,19 @@ class ThreadPosition {
    * @param path a byte string (latin1)
    */
   touching<T>(path: string, call: () => T): T {
-    this.#head[0] = Date.now();
-    this.#head[1] = this.#path.write(path, 'latin1');
+    this.#head[SINCE_MS_INDEX] = Date.now();
+    this.#head[LENGTH_INDEX] = this.#path.write(path, 'latin1');
     try {
       return call();
     } finally {
-      this.#head[1] = 0;
+      this.#head[LENGTH_INDEX] = 0;
     }
   }
 
   /** The path, if the call on it has been waiting for `ms` or longer. */
   blockedFor(ms: number): string[] {
-    const length = this.#head[1] ?? 0;
-    const sinceMs = this.#head[0] ?? 0;
+    const length = this.#head[LENGTH_INDEX] ?? 0;
+    const sinceMs = this.#head[SINCE_MS_INDEX] ?? 0;
     return length > 0 && Date.now() - sinceMs >= ms ? [this.#path.toString('utf8', 0, length)] : [];
   }
 }

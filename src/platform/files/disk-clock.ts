@@ -24,7 +24,8 @@ const COARSE_TICK_MS = 2100;
  * disk's resolution.
  */
 export function mayHaveChangedSince(changedMs: number, momentMs: number): boolean {
-  return changedMs >= momentMs - (changedMs % 1000 === 0 ? COARSE_TICK_MS : TICK_MS);
+  const isWholeSecond = changedMs % 1000 === 0;
+  return changedMs >= momentMs - (isWholeSecond ? COARSE_TICK_MS : TICK_MS);
 }
 
 /**

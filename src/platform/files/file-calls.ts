@@ -67,11 +67,11 @@ interface SpareAnswer {
 class SpareProcess {
   readonly #calls = new Pending<number, Result<unknown, Error>>();
   #child: ChildProcess | null = null;
-  #idle: NodeJS.Timeout | undefined;
+  #idleTimer: NodeJS.Timeout | undefined;
   #lastId = 0;
 
   submit(call: Call): void {
-    clearTimeout(this.#idle);
+    clearTimeout(this.#idleTimer);
     const id = (this.#lastId += 1);
     this.#calls.add(id, null, (answer) => {
       if (!answer.ok) return call.reject(answer.error);
@@ -109,7 +109,7 @@ class SpareProcess {
 
     if (this.#calls.size > 0) return;
     this.#child?.channel?.unref();
-    this.#idle = setTimeout(() => this.#end('it was idle'), SPARE_IDLE_MS).unref();
+    this.#idleTimer = setTimeout(() => this.#end('it was idle'), SPARE_IDLE_MS).unref();
   }
 
   #end(why: string): void {

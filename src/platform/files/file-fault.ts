@@ -46,13 +46,13 @@ export function fileFault(error: unknown, place: string): MeshError | null {
   if (ofSandbox !== null) return new MeshError('io', `${ofSandbox} (${code})`, error);
   const path = 'path' in error && typeof error.path === 'string' ? error.path : place;
 
-  const closed = code === 'EACCES' ? pathDeniedToOwner(path) : null;
-  const advice = closed === null ? remedy : remedyForOwner(closed);
+  const deniedPath = code === 'EACCES' ? pathDeniedToOwner(path) : null;
+  const advice = deniedPath === null ? remedy : remedyForOwner(deniedPath);
   return new MeshError('io', `${path}: ${advice} (${code})`, error);
 }
 
-function remedyForOwner(closedPath: string): string {
-  return `a file mode keeps this account out of what it owns: \`chmod u+rwX '${closedPath}'\` lets it in`;
+function remedyForOwner(deniedPath: string): string {
+  return `a file mode keeps this account out of what it owns: \`chmod u+rwX '${deniedPath}'\` lets it in`;
 }
 
 export function explainingFaults<T>(place: string, act: () => T): T {

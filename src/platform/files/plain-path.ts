@@ -46,7 +46,7 @@ function moveIfAwkward(folder: string, home: string): void {
   // A rename can't move trees to another file system, so they stay.
   const mustStay =
     found !== undefined && ifThere(() => renameSync(folder, plain), ['EXDEV']) === null;
-  if (mustStay) removeWithFolder(plain);
+  if (mustStay) removeWithEmptyParent(plain);
   else symlinkSync(plain, folder);
 }
 
@@ -82,7 +82,8 @@ export function dropCopiedLink(folder: string): void {
   if (plain === null || basename(plain) === usualNameOf(folder)) return;
 
   const owner = ownerOf(plain);
-  if (owner === null || ifThere(() => targetOf(owner), NO_ACCESS) !== plain) return;
+  const hasNoOriginal = owner === null || ifThere(() => targetOf(owner), NO_ACCESS) !== plain;
+  if (hasNoOriginal) return;
   if (!isSameFolder(dirname(owner), dirname(folder))) unlinkSync(folder);
 }
 
@@ -108,7 +109,7 @@ export function restorePlainPath(folder: string): void {
 export function removePlainPath(folder: string): void {
   const plain = plainPathOf(folder);
   if (plain === null) return;
-  removeWithFolder(plain);
+  removeWithEmptyParent(plain);
   unlinkSync(folder);
 }
 
@@ -122,7 +123,7 @@ function plainPathOf(folder: string): string | null {
 const targetOf = (folder: string): string | null =>
   ifThere(() => readlinkSync(folder), ['ENOENT', 'ENOTDIR', 'EINVAL']);
 
-function removeWithFolder(plain: string): void {
+function removeWithEmptyParent(plain: string): void {
   rmSync(plain, { recursive: true, force: true });
   rmSync(ownerFileOf(plain), { force: true });
   // Another node of this account may have its trees there.

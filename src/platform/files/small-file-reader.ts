@@ -14,7 +14,7 @@ const FOLDERS_KEPT_MAX = 1024;
  * Per folder, the names known to be absent until its `stamp` changes. Jobs ask for dozens of files;
  * few exist.
  */
-const missing = new RecentMap<string, { readonly stamp: string; readonly names: Set<string> }>(
+const absentCache = new RecentMap<string, { readonly stamp: string; readonly names: Set<string> }>(
   FOLDERS_KEPT_MAX,
 );
 const textCache = new RecentMap<string, { readonly stamp: string; readonly text: string }>(
@@ -26,7 +26,7 @@ const textCache = new RecentMap<string, { readonly stamp: string; readonly text:
  * once.
  */
 export class SmallFileReader {
-  readonly #folders = new Map<string, Promise<Set<string> | null>>();
+  readonly #absentByFolder = new Map<string, Promise<Set<string> | null>>();
   readonly #texts = new Map<string, Promise<string | null>>();
 
   /**
@@ -58,8 +58,8 @@ export class SmallFileReader {
   async #read(path: string, bytesMax: number): Promise<string | null> {
     const found = await this.#stat(path);
     if (found?.isFile !== true || found.size > bytesMax) return null;
-    const known = textCache.get(path);
-    if (known?.stamp === found.stamp) return known.text;
+    const cached = textCache.get(path);
+    if (cached?.stamp === found.stamp) return cached.text;
     const file = await whenThere(userFiles.readStart(path, FILE_BYTES_MAX), UNREADABLE);
     if (file === null) return null;
 
@@ -72,9 +72,9 @@ export class SmallFileReader {
   async #stat(path: string): ReturnType<typeof stampOf> {
     const folder = dirname(path);
     const name = basename(path);
-    const asked = this.#folders.get(folder) ?? missingIn(folder);
-    this.#folders.set(folder, asked);
-    const absent = await asked;
+    const pendingAbsent = this.#absentByFolder.get(folder) ?? absentNamesIn(folder);
+    this.#absentByFolder.set(folder, pendingAbsent);
+    const absent = await pendingAbsent;
     if (absent === null || absent.has(name)) return null;
     const found = await stampOf(path);
     // A dangling symlink is not cached as absent, since its target may appear without a change to
@@ -96,12 +96,12 @@ export async function realPathOf(path: string): Promise<string> {
 }
 
 /** The names that a folder is known to lack; null if there is no such folder. */
-async function missingIn(folder: string): Promise<Set<string> | null> {
+async function absentNamesIn(folder: string): Promise<Set<string> | null> {
   const found = await stampOf(folder);
   if (found === null) return null;
-  const known = missing.get(folder);
-  const names = known?.stamp === found.stamp ? known.names : new Set<string>();
-  if (found.isSettled) missing.set(folder, { stamp: found.stamp, names });
+  const cached = absentCache.get(folder);
+  const names = cached?.stamp === found.stamp ? cached.names : new Set<string>();
+  if (found.isSettled) absentCache.set(folder, { stamp: found.stamp, names });
   return names;
 }
 

@@ -124,14 +124,14 @@ const watched = new Set<{ readonly near: string }>();
  */
 function blockerOf(near: string, startMs: number, afterMs: number): string | undefined {
   const paths = blockedPaths(afterMs);
-  const isAlong = (path: string, folder: string): boolean =>
+  const isAboveOrBelow = (path: string, folder: string): boolean =>
     holdsPath(folder, path) || holdsPath(path, folder);
   // The work may also touch programs and paths that a command names, which may lie anywhere.
   const mayHaveAsked = (path: string): boolean =>
     (lastAsked.get(path) ?? -1) >= startMs &&
-    [...watched].every((other) => !isAlong(path, other.near));
+    [...watched].every((other) => !isAboveOrBelow(path, other.near));
   return (
-    paths.find((path) => isAlong(path, near)) ??
+    paths.find((path) => isAboveOrBelow(path, near)) ??
     paths.find(mayHaveAsked) ??
     syncThreadPosition.blockedFor(afterMs)[0]
   );

@@ -21,6 +21,8 @@ export interface CgroupLimits {
 }
 /** cgroup v1 shows "no limit" as the largest page-aligned 63-bit number. */
 const V1_UNLIMITED_BYTES = 2 ** 62;
+/** In /proc/self/cgroup, the line of v2 names no controller. */
+const V2_CONTROLLER = '';
 
 /**
  * Reads the lowest limits of this process's cgroup (v1, v2) and its ancestors.
@@ -28,7 +30,7 @@ const V1_UNLIMITED_BYTES = 2 ** 62;
  */
 export function findCgroupLimits(root: string): CgroupLimits {
   const groupsOf = (controller: string): string[] => groupDirectories(root, controller);
-  const v2 = groupsOf('');
+  const v2 = groupsOf(V2_CONTROLLER);
   const accounting = groupsOf('cpuacct');
   const cpuV1 = groupsOf('cpu').map((dir, depth) => cpuLimitV1(dir, accounting[depth]));
   const memory = [
@@ -79,10 +81,10 @@ function groupDirectories(root: string, controller: string): string[] {
   const mount = mountOf(readText(root, 'proc/self/mountinfo'), controller);
   // Each line reads `id:controllers:path`.
   const lines = [...readText(root, 'proc/self/cgroup').matchAll(/^\d+:([^:\n]*):(.*)$/gm)];
-  const [, , own] =
+  const [, , ownGroup] =
     lines.find(([, controllers = '']) => controllers.split(',').includes(controller)) ?? [];
-  if (mount === null || own === undefined) return [];
-  const below = relative(mount.root, own);
+  if (mount === null || ownGroup === undefined) return [];
+  const below = relative(mount.root, ownGroup);
   // In a container without its own cgroup namespace, the path lies outside of the mount. Then the
   // mounted group counts.
   return withParents(below.startsWith('..') ? '/' : `/${below}`).map((group) =>
@@ -100,7 +102,7 @@ function mountOf(
     const [type, , options = ''] = superBlock.split(' ');
     const [, , , root, point] = mount.split(' ');
     const hasController =
-      controller === ''
+      controller === V2_CONTROLLER
         ? type === 'cgroup2'
         : type === 'cgroup' && options.split(',').includes(controller);
     if (hasController && root !== undefined && point !== undefined) return { point, root };

@@ -82,8 +82,8 @@ export class LocalDirectories {
     if (found.ok)
       return { ok: true, cwd, isOtherDirectory: !this.#isSameDirectory(evidence, found) };
 
-    const from = cwd === path ? '' : ` (for "${path}" at the origin)`;
-    const why = `the directory "${cwd}"${from} ${found.error} on that node`;
+    const originNote = cwd === path ? '' : ` (for "${path}" at the origin)`;
+    const why = `the directory "${cwd}"${originNote} ${found.error} on that node`;
     return refuse('cwd_missing', `${why}. ${SYNC_HINT}`);
   }
 

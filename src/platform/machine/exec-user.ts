@@ -47,7 +47,7 @@ export function currentUser(env: Readonly<Record<string, string | undefined>>): 
 export async function resolveExecUser(
   name: string,
   env: NodeJS.ProcessEnv,
-  runId = runLookup,
+  runIdProgram = runLookup,
 ): Promise<ExecUser> {
   const own = currentUser(env);
   if (name === '' || name === own.name) return own;
@@ -58,7 +58,7 @@ export async function resolveExecUser(
   const entry = system.hasAccountFiles ? await passwdEntry(name) : await darwinEntry(name);
   if (entry === null) throw badUser(name, 'names no account of this machine');
 
-  const listedGroups = (await runId('/usr/bin/id', ['-G', name])) ?? '';
+  const listedGroups = (await runIdProgram('/usr/bin/id', ['-G', name])) ?? '';
   const groups = listedGroups.split(/\s+/).filter(Boolean).map(Number);
   const needsSetpriv = groups.some((group) => group !== entry.gid);
   if (needsSetpriv && (await findExecutable('setpriv', env['PATH'] ?? '')) === null) {

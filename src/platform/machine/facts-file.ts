@@ -111,10 +111,10 @@ function readFacts(path: string): FactsOverrides {
 function faultIn(error: z.ZodError, json: unknown): string {
   const issue = error.issues[0];
   if (issue === undefined) return 'is not valid';
-  const keys = `keys are ${Object.keys(overridesSchema.shape).join(', ')}`;
+  const keysHint = `keys are ${Object.keys(overridesSchema.shape).join(', ')}`;
   if (issue.code === 'unrecognized_keys' && issue.path.length === 0)
-    return `has the unknown key "${issue.keys[0] ?? ''}"; ${keys}`;
+    return `has the unknown key "${issue.keys[0] ?? ''}"; ${keysHint}`;
   if (issue.path.length === 0)
-    return `holds ${Array.isArray(json) ? 'a list' : typeof json}, not an object; ${keys}`;
+    return `holds ${Array.isArray(json) ? 'a list' : typeof json}, not an object; ${keysHint}`;
   return `has a bad value at "${issue.path.join('.')}": ${issue.message}`;
 }

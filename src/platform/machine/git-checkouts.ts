@@ -132,6 +132,9 @@ async function inspectWorkTree(workTreeRoot: string, options: GitOptions): Promi
   return workTreeStateOf(status.stdout.toString('utf8'), files.stdout.toString('utf8'));
 }
 
+/** `git ls-files -v` puts a letter and a space before each path. */
+const TAG_CHARS = 2;
+
 function workTreeStateOf(gitStatus: string, gitLsFiles: string): WorkTreeState {
   const commit = /(?:^|\0)# branch\.oid ([0-9a-f]{40,64})\0/.exec(gitStatus)?.[1];
   if (commit === undefined) return { commit: null, why: 'it has no commit yet' };
@@ -145,9 +148,12 @@ function workTreeStateOf(gitStatus: string, gitLsFiles: string): WorkTreeState {
   // change in such files.
   const hidden = tracked.find((entry) => !entry.startsWith('H '));
   if (hidden !== undefined)
-    return { commit: null, why: `git does not watch all of its files (${hidden.slice(2)})` };
+    return {
+      commit: null,
+      why: `git does not watch all of its files (${hidden.slice(TAG_CHARS)})`,
+    };
   const holdsTracked = (prefix: string): boolean =>
-    prefix === '' || tracked.some((entry) => entry.startsWith(`${prefix}/`, 2));
+    prefix === '' || tracked.some((entry) => entry.startsWith(`${prefix}/`, TAG_CHARS));
   return { commit, holdsTracked };
 }
 

@@ -193,15 +193,16 @@ export class InstalledVersions {
 
   /** Null if the folder has no such program, or if its version can't be learnt. */
   async #installedIn({ tool, folder, name }: VersionFolder): Promise<Installed | null> {
-    const path = PROGRAM_FOLDERS.map((below) => join(folder, below)).join(':');
+    const searchPath = PROGRAM_FOLDERS.map((below) => join(folder, below)).join(':');
     for (const program of MANAGED_TOOLS.get(tool) ?? [tool]) {
-      const file = await findExecutable(program, path);
+      const file = await findExecutable(program, searchPath);
       if (file === null) continue;
       const version = WHOLE_VERSION.exec(name)?.[1] ?? (await this.#askVersion(program, file));
       if (version === '' || version.length > VERSION_CHARS_MAX) return null;
+      const isRustupToolchain = dirname(folder).endsWith('/toolchains');
       // Select the toolchain by variable: a `cargo` ahead of rustup's in the PATH would reject
       // `cargo +nightly`.
-      if (dirname(folder).endsWith('/toolchains') && (await this.#hasRustupFirst()))
+      if (isRustupToolchain && (await this.#isCargoOfRustup()))
         return { version, programs: null, variables: { RUSTUP_TOOLCHAIN: name } };
       return {
         version,
@@ -212,12 +213,15 @@ export class InstalledVersions {
     return null;
   }
 
-  async #hasRustupFirst(): Promise<boolean> {
+  async #isCargoOfRustup(): Promise<boolean> {
     const cargo = await findExecutable('cargo', this.#env['PATH'] ?? '');
     if (cargo === null) return false;
     const statOf = (file: string) => whenThere(userFiles.stat(file), UNREADABLE);
-    const [one, other] = await Promise.all([statOf(cargo), statOf(join(dirname(cargo), 'rustup'))]);
-    return one !== null && one.ino === other?.ino;
+    const [cargoStats, rustupStats] = await Promise.all([
+      statOf(cargo),
+      statOf(join(dirname(cargo), 'rustup')),
+    ]);
+    return cargoStats !== null && cargoStats.ino === rustupStats?.ino;
   }
 }
 

@@ -22,6 +22,9 @@ export interface LoadSamplerOptions {
  * again.
  */
 const INTERVAL_MS_MIN = 200;
+const STAT_LINES_MAX = 4096;
+const FIELDS_BEFORE_GUESTS = 8;
+const CORE_NUMBER_MAX = 65_536;
 
 /** Counters of processor time, in ticks or milliseconds. Only their ratio is used. */
 interface BusyTime {
@@ -56,7 +59,7 @@ function countersOfProc(root: string): Counters {
   const read = (name: string): string => readText(join(root, 'proc'), name);
   return {
     capacity: () => ({
-      machineCores: countCores(read('stat')) || coresByNode(),
+      machineCores: countCores(read('stat')) || coresByNodeJs(),
       machineBytes: memoryIn(read('meminfo')).total,
       allowedCores: allowedCoresIn(read('self/status')),
       limits: findCgroupLimits(root),
@@ -68,9 +71,9 @@ function countersOfProc(root: string): Counters {
   };
 }
 
-const COUNTERS_OF_NODE: Counters = {
+const COUNTERS_OF_NODE_JS: Counters = {
   capacity: () => ({
-    machineCores: coresByNode(),
+    machineCores: coresByNodeJs(),
     machineBytes: totalmem(),
     allowedCores: null,
     limits: {},
@@ -81,7 +84,7 @@ const COUNTERS_OF_NODE: Counters = {
   cpuPressure: () => null,
 };
 
-const coresByNode = (): number => Math.max(1, cpus().length);
+const coresByNodeJs = (): number => Math.max(1, cpus().length);
 
 /** Measures the use of processor and memory, for which cgroup limits count, and CPU pressure. */
 export class LoadSampler {
@@ -93,7 +96,7 @@ export class LoadSampler {
 
   constructor(options: LoadSamplerOptions) {
     this.#options = options;
-    this.#counters = options.hasProc ? countersOfProc(options.root) : COUNTERS_OF_NODE;
+    this.#counters = options.hasProc ? countersOfProc(options.root) : COUNTERS_OF_NODE_JS;
     this.#capacity = this.#counters.capacity();
     this.#lastTimes = this.#readTimes();
   }
@@ -192,10 +195,10 @@ function measureMemory(
 ) {
   let available = Math.min(machine.total, measuredAvailable ?? machine.available);
   let percent = machine.total > 0 ? (1 - available / machine.total) * 100 : 0;
-  const used = group === undefined || group.limit >= machine.total ? null : group.used();
-  if (group !== undefined && used !== null) {
-    available = Math.min(available, Math.max(0, group.limit - used));
-    percent = Math.max(percent, (used / group.limit) * 100);
+  const usedByGroup = group === undefined || group.limit >= machine.total ? null : group.used();
+  if (group !== undefined && usedByGroup !== null) {
+    available = Math.min(available, Math.max(0, group.limit - usedByGroup));
+    percent = Math.max(percent, (usedByGroup / group.limit) * 100);
   }
   return { percent: Math.min(100, Math.max(0, percent)), availableBytes: available };
 }
@@ -219,15 +222,15 @@ function procTimes(stat: string, allowed: ReadonlySet<number> | null): BusyTime 
   let busy = 0;
   let total = 0;
   const wholeMachine = allowed === null || allowed.size >= countCores(stat);
-  for (const line of stat.split('\n', 4096)) {
+  for (const line of stat.split('\n', STAT_LINES_MAX)) {
     if (!line.startsWith('cpu')) break;
     const [label = '', ...fields] = line.split(/\s+/);
     const wanted = wholeMachine
       ? label === 'cpu'
-      : label !== 'cpu' && allowed.has(Number(label.slice(3)));
+      : label !== 'cpu' && allowed.has(Number(label.slice('cpu'.length)));
     if (!wanted) continue;
 
-    const ticks = fields.slice(0, 8).map(Number);
+    const ticks = fields.slice(0, FIELDS_BEFORE_GUESTS).map(Number);
     const [, , , idle = 0, waitingForDisk = 0] = ticks;
     const sum = ticks.reduce((a, b) => a + b, 0);
     total += sum;
@@ -260,7 +263,8 @@ function allowedCoresIn(status: string): ReadonlySet<number> | null {
   const cores = new Set<number>();
   for (const range of list.split(',')) {
     const [first, last = first] = range.split('-').map(Number);
-    if (first === undefined || last === undefined || !(last >= first) || last > 65_536) return null;
+    if (first === undefined || last === undefined || !(last >= first) || last > CORE_NUMBER_MAX)
+      return null;
     for (let core = first; core <= last; core++) cores.add(core);
   }
   return cores;

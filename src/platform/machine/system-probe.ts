@@ -105,7 +105,7 @@ export class MachineProbe {
     this.managers = new InstalledVersions(options.env, options.home, askVersion, completePath);
   }
 
-  get #path(): string {
+  get #searchPath(): string {
     return this.#laterFolders.appendedTo(this.#options.env['PATH'] ?? '');
   }
 
@@ -148,7 +148,7 @@ export class MachineProbe {
    */
   async refreshManagers(): Promise<void> {
     if (performance.now() - this.#managersSeenMs >= MANAGERS_AGE_MS_MAX)
-      await this.#logFailure(() => this.#detectInstalled());
+      await this.#logFailure(() => this.#detectManagedVersions());
   }
 
   /**
@@ -164,7 +164,7 @@ export class MachineProbe {
     const missed = [...this.#missed];
     this.#missed.clear();
     if (missed.length > 0) await this.#laterFolders.addFoldersOf(missed);
-    await Promise.all([this.#detectInstalled(), this.#detectTools()]);
+    await Promise.all([this.#detectManagedVersions(), this.#detectTools()]);
     this.#reportChangedFacts();
   });
 
@@ -173,11 +173,14 @@ export class MachineProbe {
    * searched in PATH.
    */
   async hasTool(name: string): Promise<boolean> {
-    const overridden = this.#factsFile?.current().tools;
-    if (Object.hasOwn(overridden ?? this.#tools, name) || Object.hasOwn(this.managers.tools, name))
+    const toolsOfFactsFile = this.#factsFile?.current().tools;
+    if (
+      Object.hasOwn(toolsOfFactsFile ?? this.#tools, name) ||
+      Object.hasOwn(this.managers.tools, name)
+    )
       return true;
-    if (overridden !== undefined && KNOWN_TOOLS.has(name)) return false;
-    return (await findExecutable(name, this.#path)) !== null;
+    if (toolsOfFactsFile !== undefined && KNOWN_TOOLS.has(name)) return false;
+    return (await findExecutable(name, this.#searchPath)) !== null;
   }
 
   /**
@@ -204,16 +207,16 @@ export class MachineProbe {
     caller: ToolCaller,
     facts: DetectedFacts,
   ): Promise<CalledTool | null> {
-    const nodesPath = await findExecutable(name, this.#path);
+    const pathInLogin = await findExecutable(name, this.#searchPath);
     // If jobs run as another user, they get that user's login environment, whatever the caller's
     // PATH is.
     const path =
       this.#options.user === null
-        ? await findExecutable(name, caller.env['PATH'] ?? this.#path)
-        : nodesPath;
+        ? await findExecutable(name, caller.env['PATH'] ?? this.#searchPath)
+        : pathInLogin;
 
     const dependsOnCaller = path !== null && isShim(path) && !facts.overridden;
-    const factsApply = (await isSameFile(path, nodesPath)) && !dependsOnCaller;
+    const factsApply = (await isSameFile(path, pathInLogin)) && !dependsOnCaller;
     if (factsApply) return this.#toolByFacts(name, path, caller, facts);
     if (path === null) return null;
     return { path, version: await this.#versions.versionFor(name, path, caller) };
@@ -245,7 +248,8 @@ export class MachineProbe {
   async #pollFactsFile(): Promise<void> {
     if (this.#factsFile?.poll() !== true) return;
     this.#reportChangedFacts();
-    if (this.#factsFile.current().tools !== undefined || this.#pathStamp !== null) return;
+    const hasScanned = this.#pathStamp !== null;
+    if (this.#factsFile.current().tools !== undefined || hasScanned) return;
     await this.#detectTools();
     this.#reportChangedFacts();
   }
@@ -274,15 +278,15 @@ export class MachineProbe {
     if (this.#isProbing) return;
     this.#isProbing = true;
     try {
-      const full = this.#probeCount % FULL_PROBE_EVERY === 0;
+      const isFullProbe = this.#probeCount % FULL_PROBE_EVERY === 0;
       this.#probeCount += 1;
-      if (full) this.#forgetTools();
+      if (isFullProbe) this.#forgetTools();
       this.#sampler.refreshLimits();
       this.managers.forget();
       await Promise.all([
-        this.#logFailure(() => this.#detectInstalled()),
+        this.#logFailure(() => this.#detectManagedVersions()),
         this.#logFailure(() => this.#detectTools()),
-        this.#logFailure(() => this.#detectBatteryAndGpus(full)),
+        this.#logFailure(() => this.#detectBatteryAndGpus(isFullProbe)),
         this.#logFailure(() => this.#readMemory()),
       ]);
       this.#reportChangedFacts();
@@ -304,14 +308,14 @@ export class MachineProbe {
    * last scan.
    */
   async #scanPath(): Promise<void> {
-    const stamp = await pathStamp(this.#path);
+    const stamp = await pathStamp(this.#searchPath);
     // Tools from a facts file replace the real ones. Nodes in tests start faster without running 20
     // programs.
     if (this.#factsFile?.current().tools !== undefined) return;
     if (stamp === this.#pathStamp) return;
 
     const stubs = await system.stubs();
-    const scanned = await scanTools(this.#path);
+    const scanned = await scanTools(this.#searchPath);
     const found = new Map([...scanned].filter(([, path]) => !stubs.has(path)));
 
     const tools: Record<string, string> = {};
@@ -329,7 +333,7 @@ export class MachineProbe {
     if (!complete && this.#incompleteScans <= RETRIES_MAX) this.#pathStamp = '';
   }
 
-  async #detectInstalled(): Promise<void> {
+  async #detectManagedVersions(): Promise<void> {
     this.#managersSeenMs = performance.now();
     if (await this.managers.probe()) this.#reportChangedFacts();
   }
@@ -337,7 +341,7 @@ export class MachineProbe {
   async #detectBatteryAndGpus(withGpus: boolean): Promise<void> {
     this.#onBattery = await system.isOnBattery();
     if (!withGpus) return;
-    const nvidiaSmi = await findExecutable('nvidia-smi', this.#path);
+    const nvidiaSmi = await findExecutable('nvidia-smi', this.#searchPath);
     this.#gpus = await detectGpus({ root: '/', nvidiaSmi, env: this.#options.env });
   }
 
