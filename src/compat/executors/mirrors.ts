@@ -81,7 +81,7 @@ export function requestOf(
     conflicts,
     scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },
     tree: mayHaveRealTree ? SPARE_MIRROR : SHARED_TREE,
-    isFar: false,
+    mayCompress: false,
     foldersNewerThere: registry.productsOn(scan.project, node).map(bytesOfText),
     bytesMax: config.workspaces.quota_bytes,
     shelfBytesMax: config.workspaces.shelf_bytes_max,

@@ -9,7 +9,7 @@ const HEAD_BYTES = 5;
 /** What follows the head is compressed (RFC 1951). */
 const IS_COMPRESSED = 1;
 /** The link is slow, so the answer is worth compressing. */
-const IS_FAR = 2;
+const MAY_COMPRESS = 2;
 const COMPRESSED_BYTES_MIN = 4 * KIB;
 /**
  * A frame is compressed only if a fifth of it is zeros, or a sample of this size from its middle
@@ -22,18 +22,18 @@ export const NO_BYTES = new Uint8Array(0);
 export interface CallFrame {
   readonly value: unknown;
   readonly body: Uint8Array;
-  readonly isFar: boolean;
+  readonly mayCompress: boolean;
 }
 
-export function encodeCallFrame({ value, body, isFar }: CallFrame): Uint8Array {
+export function encodeCallFrame({ value, body, mayCompress }: CallFrame): Uint8Array {
   const json = JSON.stringify(value);
   const jsonBytes = Buffer.byteLength(json);
   const frame = Buffer.allocUnsafeSlow(HEAD_BYTES + jsonBytes + body.length);
   frame.write(json, HEAD_BYTES);
   frame.set(body, HEAD_BYTES + jsonBytes);
 
-  const compressed = isFar ? compressIfItPays(frame) : null;
-  frame[0] = (compressed === null ? 0 : IS_COMPRESSED) | (isFar ? IS_FAR : 0);
+  const compressed = mayCompress ? compressIfItPays(frame) : null;
+  frame[0] = (compressed === null ? 0 : IS_COMPRESSED) | (mayCompress ? MAY_COMPRESS : 0);
   frame.writeUInt32BE(jsonBytes, 1);
   if (compressed === null) return frame;
 
@@ -68,7 +68,7 @@ export function decodeCallFrame(bytes: Uint8Array): CallFrame {
     const rest = frame.subarray(HEAD_BYTES);
     const plain = isCompressed ? inflateRawSync(rest, { maxOutputLength: CALL_BYTES_MAX }) : rest;
     const value: unknown = JSON.parse(plain.toString('utf8', 0, jsonBytes));
-    return { value, body: plain.subarray(jsonBytes), isFar: (flags & IS_FAR) !== 0 };
+    return { value, body: plain.subarray(jsonBytes), mayCompress: (flags & MAY_COMPRESS) !== 0 };
   } catch (error) {
     throw new MeshError('io', `a message about files is damaged (${messageOf(error)})`, error);
   }

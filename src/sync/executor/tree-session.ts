@@ -205,11 +205,11 @@ export class TreeSession {
     const leased = this.#leased;
     if (leased !== null && scanRequest !== undefined) {
       const { files } = this.#options;
-      const isFar = isWorthCompressing(this.#link);
+      const mayCompress = isWorthCompressing(this.#link);
       leased.sendScanAhead = () =>
         channel?.answerAhead(
           scanRequest.call,
-          files.scanAhead(leased.openedTree.id, scanRequest, isFar),
+          files.scanAhead(leased.openedTree.id, scanRequest, mayCompress),
         );
     }
 

@@ -115,7 +115,7 @@ export class RoundQueue {
     const request: CheckRequest = {
       ...terms,
       protocol: link.protocol,
-      isFar: isWorthCompressing(link),
+      mayCompress: isWorthCompressing(link),
       jobs: this.jobsIn(terms).map(roundJobOf),
       shelfBytesMax: config.workspaces.shelf_bytes_max,
       conflicts: home.conflicts,

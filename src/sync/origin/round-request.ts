@@ -97,7 +97,7 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
     ...terms,
     ...joinedProductTerms(terms, allTerms),
     scan: { ...joinedScan(scan, allTerms), secrets: decisionsOf(scan.project, secrets) },
-    isFar: isWorthCompressing(link),
+    mayCompress: isWorthCompressing(link),
     protocol: link.protocol,
     kind,
     isPeriodic: isPeriodic(due),

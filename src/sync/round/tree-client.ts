@@ -364,12 +364,12 @@ export class TreeClient implements Endpoint {
   ): Promise<{ value: unknown; body: Uint8Array }> => this.#call({ op: 'git', args }, body);
 
   async #call<C extends TreeCall>(call: C, body: Uint8Array = NO_BYTES): Promise<Answer<C['op']>> {
-    const { scan, tree, isFar } = this.#request;
+    const { scan, tree, mayCompress } = this.#request;
     if (this.#cache.list !== null) this.#cache.list.calls += 1;
     if (CALLS_THAT_OUTDATE_CONTENTS.has(call.op)) this.#contentsFromScan.clear();
 
     const value = { project: scan.project.key, tree, call };
-    const answer = await this.#exchange(encodeCallFrame({ value, body, isFar }));
+    const answer = await this.#exchange(encodeCallFrame({ value, body, mayCompress }));
     if (answer.fault !== undefined) throw new RoundError(answer.fault.code, answer.fault.message);
 
     const parsed = TREE_ANSWERS[call.op].safeParse(answer.value);

@@ -153,10 +153,10 @@ export class ExecutorOperations {
    */
   async serve(origin: NodeId, frame: Uint8Array): Promise<Uint8Array> {
     // A frame that can't be decoded is answered without compression.
-    let isFar = false;
+    let mayCompress = false;
     const answer = async (): Promise<Answer> => {
       const decoded = decodeCallFrame(frame);
-      isFar = decoded.isFar;
+      mayCompress = decoded.mayCompress;
       const { data, error } = addressedCallSchema.safeParse(decoded.value);
       if (data === undefined) {
         const message = `a call is not understood there: ${error.issues[0]?.message ?? ''}`;
@@ -166,16 +166,20 @@ export class ExecutorOperations {
       const treeId = `${origin}/${data.project}/${data.tree}`;
       return this.#enqueue(treeId, (server) => server.serve(data.call, decoded.body));
     };
-    return frameOf(await answer().catch(faultOf), isFar);
+    return frameOf(await answer().catch(faultOf), mayCompress);
   }
 
   /**
    * Scans a tree right after its command ended, which saves the origin a call (`last_look`).
    * @param id from `open`
    */
-  async scanAhead(id: string, request: ScanAheadRequest, isFar: boolean): Promise<Uint8Array> {
+  async scanAhead(
+    id: string,
+    request: ScanAheadRequest,
+    mayCompress: boolean,
+  ): Promise<Uint8Array> {
     const scanned = this.#enqueue(treeIdOf(id), (server) => server.scanAhead(request));
-    return frameOf(await scanned.catch(faultOf), isFar);
+    return frameOf(await scanned.catch(faultOf), mayCompress);
   }
 
   /**
@@ -486,14 +490,14 @@ type Answer = Result<Served, TreeFault>;
 const faultOf = (error: unknown): Answer =>
   err(isDiskFull(error) ? DISK_FULL : { code: 'io', message: messageOf(error) });
 
-function frameOf(answer: Answer, isFar: boolean): Uint8Array {
+function frameOf(answer: Answer, mayCompress: boolean): Uint8Array {
   if (answer.ok) {
     const { value, body } = answer.value;
-    return encodeCallFrame({ value: { value }, body, isFar });
+    return encodeCallFrame({ value: { value }, body, mayCompress });
   }
 
   const fault = { ...answer.error, message: answer.error.message.slice(0, FAULT_CHARS_MAX) };
-  return encodeCallFrame({ value: { fault }, body: NO_BYTES, isFar });
+  return encodeCallFrame({ value: { fault }, body: NO_BYTES, mayCompress });
 }
 
 /** The id of an opened tree is that of the tree, a slash, and the name of the attempt. */

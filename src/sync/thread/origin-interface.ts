@@ -186,7 +186,7 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
    */
   readonly protocol?: number;
   /** The link is slower than compression, so that is worth its cost. */
-  readonly isFar: boolean;
+  readonly mayCompress: boolean;
   /**
    * `full` syncs both ways, `outward` brings only logs home, and `overwrite` makes a private tree a
    * copy of here.
@@ -224,7 +224,7 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
 
 /** Names the tree that `workspaces check` is to compare with its project. */
 export type CheckRequest = ShelfTerms &
-  Pick<RoundRequest, 'scan' | 'node' | 'nodeName' | 'tree' | 'protocol' | 'isFar' | 'jobs'>;
+  Pick<RoundRequest, 'scan' | 'node' | 'nodeName' | 'tree' | 'protocol' | 'mayCompress' | 'jobs'>;
 
 export interface RoundFault {
   /**

@@ -77,7 +77,7 @@ it('the sync thread finds a project, surveys it, and fills a tree that the same 
       node,
       nodeName: 'there',
       tree: opened.value.name,
-      isFar: true,
+      mayCompress: true,
       isSamePlace: true,
       kind: 'full',
       isPeriodic: false,

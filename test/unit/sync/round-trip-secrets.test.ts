@@ -30,7 +30,7 @@ async function afterSkip(): Promise<{ mesh: RoundTrips; root: string; home: stri
 const refusingToPlace: RoundTrips['link'] = async (call, serve) => {
   const { op } = addressedCallSchema.parse(decodeCallFrame(call).value).call;
   if (op !== 'place') return serve(call);
-  return encodeCallFrame({ value: { value: ['EPERM'] }, body: NO_BYTES, isFar: false });
+  return encodeCallFrame({ value: { value: ['EPERM'] }, body: NO_BYTES, mayCompress: false });
 };
 
 describe.runIf(thorough)('a skipped secret', () => {

@@ -144,7 +144,11 @@ export class Mirror {
     if (!served.ok) return faultFrameOf(served.error);
 
     const answer = served.value;
-    return encodeCallFrame({ value: { value: answer.value }, body: answer.body, isFar: false });
+    return encodeCallFrame({
+      value: { value: answer.value },
+      body: answer.body,
+      mayCompress: false,
+    });
   }
 
   /**
@@ -170,7 +174,7 @@ export class Mirror {
 function faultFrameOf(cause: TreeFault): Uint8Array {
   const message = `its copy of the project on this machine failed: ${cause.message}`;
   const fault = { ...cause, message: message.slice(0, FAULT_CHARS_MAX) };
-  return encodeCallFrame({ value: { fault }, body: NO_BYTES, isFar: false });
+  return encodeCallFrame({ value: { fault }, body: NO_BYTES, mayCompress: false });
 }
 
 export const safeConfig = (content: Buffer): Buffer =>

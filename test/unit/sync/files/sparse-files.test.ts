@@ -42,5 +42,7 @@ it.each([
 
 it('zeros are compressed for the link, also around data that does not shrink', () => {
   const body = Buffer.concat([ZEROS, drawBytes(50_000), ZEROS]);
-  expect(encodeCallFrame({ value: null, body, isFar: true }).length).toBeLessThan(ROOM_BYTES_MAX);
+  expect(encodeCallFrame({ value: null, body, mayCompress: true }).length).toBeLessThan(
+    ROOM_BYTES_MAX,
+  );
 });

@@ -37,7 +37,7 @@ const LOOK: TreeAnswer<'look'> = {
 const ask: CallTree = async (frame) => {
   const { call } = decodeCallFrame(frame).value as { call: TreeCall };
   const answer = (value: unknown, body: string) =>
-    encodeCallFrame({ value: { value }, body: Buffer.from(body), isFar: false });
+    encodeCallFrame({ value: { value }, body: Buffer.from(body), mayCompress: false });
   if (call.op === 'look') return answer(LOOK, 'AAAA');
   if (call.op === 'read') return answer([true, true], 'BBx');
   return answer([{ hash: REWRITTEN, prefixHash: REWRITTEN, isSteady: false }], '');
@@ -48,7 +48,7 @@ it('a round checks an end that was read from the node against the file there, no
     scan: { project: { key: 'key' } },
     tree: '1',
     nodeName: 'b',
-    isFar: false,
+    mayCompress: false,
   } as RoundRequest;
   const tree = new TreeClient(ask, request, { list: null, agreed: { all: new Map() } });
   const hashOfLog = async () =>
@@ -81,7 +81,7 @@ async function scanAfterRestart(inTree: Entries, agreed = AGREED) {
     const { call } = decodeCallFrame(frame).value as { call: TreeCallOf<'look'> };
     const value = { ...LOOK, ahead: undefined, ...withoutKnownSections(inTree, call.sections) };
     listed = value.entries.length;
-    return encodeCallFrame({ value: { value }, body: Buffer.alloc(0), isFar: false });
+    return encodeCallFrame({ value: { value }, body: Buffer.alloc(0), mayCompress: false });
   };
   const request = { scan: { project: { key: 'key' } }, tree: '1', nodeName: 'b' } as RoundRequest;
   const tree = new TreeClient(answer, request, { list: null, agreed: { all: agreed } });
