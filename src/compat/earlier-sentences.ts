@@ -19,7 +19,7 @@ import type { JobMessage, Reason } from '../protocol/jobs/jobs.ts';
 import type { TreeMessage } from '../protocol/sync/tree-session.ts';
 import { namesOf } from '../util/index.ts';
 
-const KINDS_PROTOCOL = 6;
+const FIRST_PROTOCOL_WITH_KINDS = 6;
 
 const ORIGIN_DOWN =
   'the daemon of this node went down: what had been started of the command was ended';
@@ -88,7 +88,7 @@ function withNoticeFacts<Result extends JobRecord | RunObject>(
 const runWithKinds = (run: RunObject): RunObject => withNoticeFacts(run, run.job_id);
 
 export function queryMessageWithKinds(message: QueryMessage, protocol: number): QueryMessage {
-  if (protocol >= KINDS_PROTOCOL || message.t !== 'query.answer') return message;
+  if (protocol >= FIRST_PROTOCOL_WITH_KINDS || message.t !== 'query.answer') return message;
 
   const { answer } = message;
   if (answer.kind === 'error') return { ...message, answer: { ...answer, ...logSizeIn(answer) } };
@@ -137,15 +137,17 @@ function withPortNotice(record: JobRecord): JobRecord {
   return notice === undefined ? record : { ...record, port_notice: notice };
 }
 
-/** A route has only the first sentence of the reason in one piece. */
+/** Finds the reason that the route quotes by its first sentence: other words may follow that. */
 function withWhatKeepsHere(report: ExplainReport): ExplainReport {
   const reasons = report.rejected.flatMap((node) => node.reasons);
-  const named = reasons.find(({ text }) => report.route.includes(STAYS_HERE + text.split('. ')[0]));
-  return named === undefined ? report : { ...report, kept_here_by: named.text };
+  const quoted = reasons.find(({ text }) =>
+    report.route.includes(STAYS_HERE + text.split('. ')[0]),
+  );
+  return quoted === undefined ? report : { ...report, kept_here_by: quoted.text };
 }
 
 export function jobMessageWithKinds(message: JobMessage, protocol: number): JobMessage {
-  if (protocol >= KINDS_PROTOCOL) return message;
+  if (protocol >= FIRST_PROTOCOL_WITH_KINDS) return message;
   if (message.t === 'job.refused')
     return { ...message, reasons: message.reasons.map(reasonWithKinds) };
   if (message.t === 'job.not_started')
@@ -168,7 +170,7 @@ export const isRefusalOfMessage = (closeReason: string): boolean =>
   closeReason.startsWith(VIOLATION);
 
 export function treeMessageWithKinds(message: TreeMessage, protocol: number): TreeMessage {
-  if (protocol >= KINDS_PROTOCOL || message.t !== 'ws.ready') return message;
+  if (protocol >= FIRST_PROTOCOL_WITH_KINDS || message.t !== 'ws.ready') return message;
 
   const onPackages = message.notices.filter((text) => text.startsWith(DIFFERING_PACKAGES_START));
   return { ...message, package_notices: onPackages };

@@ -61,7 +61,7 @@ export class ChangeFetch {
    * Handles `ws.failed`: an executor has refused a fetch, so the read in progress, if any, ends
    * with that failure.
    */
-  failed(from: NodeId, message: Failed): void {
+  onFailed(from: NodeId, message: Failed): void {
     const reading = this.#readings.get(attemptName(message));
     if (reading?.node === from) reading.fail(message);
   }
@@ -80,15 +80,16 @@ export class ChangeFetch {
 
     let receivedAtMs = performance.now();
     let emptyReads = 0;
-    for (let before = sizeOf(partial); before !== bytes; before = sizeOf(partial)) {
+    for (let bytesBefore = sizeOf(partial); bytesBefore !== bytes; bytesBefore = sizeOf(partial)) {
       if (signal.aborted) return { code: 'away', message: 'it was given up' };
 
       const link = this.#link(node);
       const end = link === null ? 'cut_off' : await this.#readOnce(request, link, partial);
-      if (typeof end === 'object' && end.code !== 'busy')
+      const isRefusedForGood = typeof end === 'object' && end.code !== 'busy';
+      if (isRefusedForGood)
         return { code: end.code === 'expired' ? 'gone' : 'bad', message: end.message };
 
-      if (sizeOf(partial) > before) {
+      if (sizeOf(partial) > bytesBefore) {
         emptyReads = 0;
         receivedAtMs = performance.now();
         continue;
@@ -115,10 +116,10 @@ export class ChangeFetch {
     const readEnded = new AbortController();
 
     return new Promise<ReadEnd>((resolve, reject) => {
-      const giveUp = (): void => resolve('cut_off');
+      const onCutOff = (): void => resolve('cut_off');
       const onEnd = (): void => resolve('ended');
       // A connected executor that sends nothing must not hold up the job for ever.
-      const silence = setTimeout(giveUp, request.patienceMs);
+      const silence = setTimeout(onCutOff, request.patienceMs);
       const onData = (data: Uint8Array): void => {
         silence.refresh();
         try {
@@ -134,7 +135,7 @@ export class ChangeFetch {
       };
       // If the link is still there a moment later, the executor itself has ended the stream.
       const onAbort = (): unknown =>
-        setImmediate(() => (this.#link(node)?.mux === link.mux ? onEnd() : giveUp()));
+        setImmediate(() => (this.#link(node)?.mux === link.mux ? onEnd() : onCutOff()));
 
       const stream = link.mux.nextId();
       const incoming = link.mux.openIncoming(stream, STREAM_WINDOW_BYTES, {
@@ -144,7 +145,7 @@ export class ChangeFetch {
       });
 
       this.#readings.set(attemptName(request), { node, fail: resolve });
-      signal.addEventListener('abort', giveUp, { signal: readEnded.signal });
+      signal.addEventListener('abort', onCutOff, { signal: readEnded.signal });
       readEnded.signal.addEventListener('abort', () => {
         this.#readings.delete(attemptName(request));
         clearTimeout(silence);
@@ -153,7 +154,7 @@ export class ChangeFetch {
 
       const range = { offset, stream, window_bytes: STREAM_WINDOW_BYTES };
       const isAsked = link.send({ t: 'ws.fetch', job, attempt, ...range });
-      if (!isAsked) giveUp();
+      if (!isAsked) onCutOff();
     }).finally(() => readEnded.abort());
   }
 }

@@ -32,6 +32,7 @@ export interface Mirrors {
   readonly registry: ProjectRegistry;
   readonly secrets: SecretDecisions;
   readonly config: Pick<Config, 'workspaces' | 'jobs'>;
+  /** The folder for copies of files that lose a conflict. */
   readonly conflicts: string;
   readonly log: Logger;
   readonly link: (node: NodeId) => TreeLink | null;
@@ -51,10 +52,10 @@ export const withMirrorLock = <T>(
  * Finds a job whose changes are still in a tree of that node, from before the node was downgraded.
  */
 export function strandedJob({ jobs }: Mirrors, { scan, node }: TreeTerms): JobId | null {
-  const own = jobs.all.filter(
+  const jobsThere = jobs.all.filter(
     ({ terms }) => terms.scan.project.key === scan.project.key && terms.node === node,
   );
-  return own.find(({ returns, stage }) => returns && stage !== 'returned')?.job ?? null;
+  return jobsThere.find(({ returns, stage }) => returns && stage !== 'returned')?.job ?? null;
 }
 
 /** The request for a round between a project and its mirror. */

@@ -108,7 +108,7 @@ export class AllJobEnds extends JobEnds {
   }
 
   receive(from: NodeId, message: TreeMessage): void {
-    if (message.t === 'ws.failed') this.#fetch.failed(from, message);
+    if (message.t === 'ws.failed') this.#fetch.onFailed(from, message);
   }
 
   /**
@@ -119,8 +119,9 @@ export class AllJobEnds extends JobEnds {
     for (const shipped of this.#shipped.all) {
       const isInReach =
         existsSync(this.#shipped.packOf(shipped)) || this.#options.link(shipped.node) !== null;
-      const isDue = shipped.held !== null && shipped.why_cut !== null && shipped.home === undefined;
-      if (isDue && isInReach && !this.#options.isOpen(shipped.job))
+      const isToBeShelved =
+        shipped.held !== null && shipped.why_cut !== null && shipped.home === undefined;
+      if (isToBeShelved && isInReach && !this.#options.isOpen(shipped.job))
         void this.#bringLate(shipped, CHANGES_WAIT_MS);
     }
   }
@@ -178,7 +179,7 @@ export class AllJobEnds extends JobEnds {
 
     const home = resultOf(shipped, pack, brought, notices);
     if (brought === null || isAllHome(brought))
-      this.#shipped.save({ ...(waiting ?? shipped), home }, false);
+      this.#shipped.save({ ...(waiting ?? shipped), home }, { durably: false });
     return home;
   }
 
@@ -235,7 +236,7 @@ export class AllJobEnds extends JobEnds {
     super.sweep(beforeMs);
     for (const shipped of this.#shipped.all)
       if (shipped.at_ms < beforeMs && !this.#options.isOpen(shipped.job)) this.#forget(shipped);
-    this.#sweepFiles(beforeMs);
+    this.#sweepFiles({ mirrorsBeforeMs: beforeMs });
   }
 
   #isEndAwaited(job: JobId): boolean {
@@ -261,7 +262,7 @@ export class AllJobEnds extends JobEnds {
     const held = { pack_bytes: pack.pack_bytes, pack_sha256: pack.pack_sha256 };
     return this.#shipped.save(
       { ...shipped, held, base: pack.base, why_cut: why, at_ms: Date.now() },
-      true,
+      { durably: true },
     );
   }
 
@@ -282,8 +283,8 @@ export class AllJobEnds extends JobEnds {
   /** Fetches and applies a pack, or joins the call that is doing so. Never rejects. */
   #bring(shipped: ShippedJob, how: Omit<Bringing, 'signal'>): Promise<PackOutcome> {
     const { job } = shipped;
-    const known = this.#bringing.get(job);
-    if (known !== undefined) return known.brought;
+    const underWay = this.#bringing.get(job);
+    if (underWay !== undefined) return underWay.brought;
 
     const control = new AbortController();
     const work = async (): Promise<PackOutcome> => {
@@ -367,7 +368,10 @@ export class AllJobEnds extends JobEnds {
     if (this.#shipped.of(shipped) === null) return;
     this.#letExecutorDelete(shipped);
     this.#shipped.forget(shipped);
-    if (shipped.terms === undefined || nowMs() - this.#sweptMs > SENT_KEPT_MS) this.#sweepFiles(0);
+
+    const isOfEarlierRelease = shipped.terms === undefined;
+    if (isOfEarlierRelease || nowMs() - this.#sweptMs > SENT_KEPT_MS)
+      this.#sweepFiles({ mirrorsBeforeMs: 0 });
   }
 
   /**
@@ -386,18 +390,18 @@ export class AllJobEnds extends JobEnds {
    * Deletes old mirrors and manifests. A job may need any manifest sent after its own; a job that
    * an earlier release sent may need older ones, too.
    */
-  #sweepFiles(mirrorsMs: number): void {
+  #sweepFiles({ mirrorsBeforeMs }: { readonly mirrorsBeforeMs: number }): void {
     const { files, log } = this.#options;
     const neededSinceMs = this.#shipped.all.map(({ terms, scanned_ms }) =>
       terms === undefined ? 0 : scanned_ms,
     );
-    const sentMs = this.#shipped.hasDamaged
+    const sentBeforeMs = this.#shipped.hasDamagedRecords
       ? 0
       : Math.min(Date.now(), ...neededSinceMs) - SENT_KEPT_MS;
 
     this.#sweptMs = nowMs();
     files
-      .sweepMirrors({ mirrorsMs, sentMs })
+      .sweepMirrors({ mirrorsBeforeMs, sentBeforeMs })
       .catch((error: unknown) =>
         log.warn('mirrors could not be looked through', { error: messageOf(error) }),
       );

@@ -121,7 +121,7 @@ export class OldStarts implements OldStarter {
       ...consentedPaths(scanned.typed, project.root, folder),
       asked: outputs.slice(settings.outputs.length),
     };
-    this.#mirrors.shipped.save(record, spec.durable);
+    this.#mirrors.shipped.save(record, { durably: spec.durable });
   }
 
   async #transfer(

@@ -73,7 +73,7 @@ export class ShippedJobs {
   readonly #folder: string;
   readonly #jobs = new Map<JobId, ShippedJob>();
   /** If a record can't be read, any stored manifest may still be needed, so none is deleted. */
-  hasDamaged = false;
+  hasDamagedRecords = false;
 
   constructor(folder: string, log: Logger) {
     this.#folder = folder;
@@ -86,7 +86,7 @@ export class ShippedJobs {
         const shipped = shippedJobSchema.parse(JSON.parse(readFileSync(path, 'utf8')));
         this.#jobs.set(shipped.job, shipped);
       } catch (error) {
-        this.hasDamaged = true;
+        this.hasDamagedRecords = true;
         log.error('what is known of a job that was sent cannot be read', {
           path,
           error: messageOf(error),
@@ -112,7 +112,7 @@ export class ShippedJobs {
   }
 
   /** @throws the system's error */
-  save(shipped: ShippedJob, durably: boolean): ShippedJob {
+  save(shipped: ShippedJob, { durably }: { readonly durably: boolean }): ShippedJob {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     replaceFile(join(this.#folder, `${shipped.job}.json`), JSON.stringify(shipped), {
       flush: durably,

@@ -64,7 +64,7 @@ export class FrameInbox {
    * last reset both.
    */
   #waitedMs = 0;
-  #waitedBytes = 0;
+  #receivedBytes = 0;
   #wake: () => void = () => undefined;
 
   /** Opens the stream without credit; the sender starts after `begin`. */
@@ -98,8 +98,9 @@ export class FrameInbox {
     }
 
     const payload = this.#frames.shift() ?? null;
+    const isManifest = this.#usedBytes === null;
     // After the manifest, only the time spent waiting for packs counts.
-    if (this.#usedBytes === null) {
+    if (isManifest) {
       this.#usedBytes = 0;
       this.#waitedMs = 0;
     } else this.#usedBytes = FRAME_HEAD_BYTES + (payload?.length ?? 0);
@@ -133,15 +134,16 @@ export class FrameInbox {
 
     this.#waitedMs = Math.min(this.#waitedMs + performance.now() - sinceMs, SLOW_MS_MAX);
     // A period in which enough has come is over, and the next one begins.
-    if (this.#waitedMs >= SLOW_MS_MAX && this.#waitedBytes >= SLOW_BYTES_MIN) {
+    if (this.#waitedMs >= SLOW_MS_MAX && this.#receivedBytes >= SLOW_BYTES_MIN) {
       this.#waitedMs = 0;
-      this.#waitedBytes = 0;
+      this.#receivedBytes = 0;
     }
   }
 
   #endIfSlow(): void {
-    if (this.#waitedBytes >= SLOW_BYTES_MIN) return this.#wake();
-    const what = this.#waitedBytes === 0 ? 'nothing' : `no more than ${this.#waitedBytes} bytes`;
+    if (this.#receivedBytes >= SLOW_BYTES_MIN) return this.#wake();
+    const what =
+      this.#receivedBytes === 0 ? 'nothing' : `no more than ${this.#receivedBytes} bytes`;
     this.#abort({
       code: 'expired',
       message: `${what} came within ${SLOW_MS_MAX / 1000} s; nothing has run`,
@@ -152,7 +154,7 @@ export class FrameInbox {
     // After a failure the stream is aborted already, except after `finish`.
     if (this.failure !== null) return this.#stream.abort();
 
-    this.#waitedBytes += bytes.byteLength;
+    this.#receivedBytes += bytes.byteLength;
     // A manifest may be larger than the stream's window, so its credit returns as it arrives.
     if (!this.#hasManifest) this.#stream.consumed(bytes.byteLength);
 
@@ -173,9 +175,12 @@ export class FrameInbox {
   #reserve(bytes: number): string | null {
     const all = [...this.#arriving.values()];
     const own = all.filter(({ origin }) => origin === this.#origin);
-    const withThis = (others: typeof all): number =>
+    const bytesWithThis = (others: typeof all): number =>
       others.reduce((sum, other) => sum + other.bytes, bytes);
-    if (withThis(own) <= MANIFESTS_OF_ORIGIN_BYTES_MAX && withThis(all) <= MANIFESTS_BYTES_MAX) {
+    if (
+      bytesWithThis(own) <= MANIFESTS_OF_ORIGIN_BYTES_MAX &&
+      bytesWithThis(all) <= MANIFESTS_BYTES_MAX
+    ) {
       this.#arriving.set(this, { origin: this.#origin, bytes });
       return null;
     }

@@ -63,9 +63,9 @@ export function objectsOf(entries: readonly ManifestEntry[]): Chunk[] {
  * Encodes `ws.want`: a bit for each of `objectsOf`, from the lowest of the first byte on. Unused
  * bits are 0.
  */
-export function encodeWant(objects: number, isMissing: (index: number) => boolean): Uint8Array {
-  const want = new Uint8Array(Math.ceil(objects / 8));
-  for (let index = 0; index < objects; index++) {
+export function encodeWant(objectCount: number, isMissing: (index: number) => boolean): Uint8Array {
+  const want = new Uint8Array(Math.ceil(objectCount / 8));
+  for (let index = 0; index < objectCount; index++) {
     if (isMissing(index)) want[index >> 3] = (want[index >> 3] ?? 0) | (1 << (index & 7));
   }
   return want;

@@ -14,7 +14,8 @@ const BYTES_MAX = { manifest: MANIFEST_BYTES_MAX, pack: PACK_BYTES_MAX, end: 0 }
 export type FrameKind = (typeof KINDS)[number];
 
 export function encodeFrameHeader(kind: FrameKind, payloadBytes: number): Uint8Array {
-  const header = Buffer.alloc(FRAME_HEAD_BYTES, KINDS.indexOf(kind) + 1);
+  const kindNumber = KINDS.indexOf(kind) + 1;
+  const header = Buffer.alloc(FRAME_HEAD_BYTES, kindNumber);
   header.writeUInt32BE(payloadBytes, 1);
   return header;
 }

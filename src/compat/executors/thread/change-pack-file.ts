@@ -106,8 +106,8 @@ export class ChangePackFile {
   }
 
   #blockAt(offset: number): ReadonlyMap<string, Uint8Array> {
-    const known = this.#blocks.get(offset);
-    if (known !== undefined) return known;
+    const cached = this.#blocks.get(offset);
+    if (cached !== undefined) return cached;
 
     const block = valueOf(decodePack(readAt(this.#fd, offset, this.#lengthAt(offset))));
     const objects = new Map(block.map(({ hash, bytes }) => [hash, bytes]));

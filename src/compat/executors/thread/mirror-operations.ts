@@ -100,8 +100,8 @@ export class MirrorOperations {
       const { identities } = store.syncState(request.node, request.tree).facts;
       const hasAgreedState = identities?.there === mirror.identity;
       if (!hasAgreedState || !mirror.hasObjectsOf(base)) {
-        const first = await roundOf(context, { jobs: [] });
-        if (first.fault !== null) return first;
+        const firstRound = await roundOf(context, { jobs: [] });
+        if (firstRound.fault !== null) return firstRound;
       }
 
       // The job's base commits may no longer be on any branch here, and then no round copies them
@@ -115,24 +115,25 @@ export class MirrorOperations {
   }
 
   /**
-   * Deletes mirrors unused since `mirrorsMs`, and spare mirrors and stored manifests unused since
-   * `sentMs`.
+   * Deletes mirrors last used before `mirrorsBeforeMs`, and spare mirrors and stored manifests last
+   * used before `sentBeforeMs`.
    */
   async sweepMirrors({
-    mirrorsMs,
-    sentMs,
+    mirrorsBeforeMs,
+    sentBeforeMs,
   }: {
-    readonly mirrorsMs: number;
-    readonly sentMs: number;
+    readonly mirrorsBeforeMs: number;
+    readonly sentBeforeMs: number;
   }): Promise<void> {
     const { folder } = this.#settings;
     removeOlder(mirrorsIn(folder), (name) =>
-      name.endsWith(`.${SPARE_MIRROR}`) ? sentMs : mirrorsMs,
+      name.endsWith(`.${SPARE_MIRROR}`) ? sentBeforeMs : mirrorsBeforeMs,
     );
-    for (const store of [this.#manifests, this.#gitStates]) removeOlder(store.folder, () => sentMs);
+    for (const store of [this.#manifests, this.#gitStates])
+      removeOlder(store.folder, () => sentBeforeMs);
 
     // Earlier releases cached file hashes in the folder `scan`.
-    if (sentMs > 0) rmSync(join(folder, 'scan'), { recursive: true, force: true });
+    if (sentBeforeMs > 0) rmSync(join(folder, 'scan'), { recursive: true, force: true });
   }
 
   /** The manifest that the pack's changes are relative to. */
@@ -142,17 +143,17 @@ export class MirrorOperations {
     return stored ?? { entries: [] };
   }
 
-  #withMirror<T>(given: RoundRequest, work: (context: MirrorContext) => Promise<T>): Promise<T> {
-    const { project, secrets } = given.scan;
+  #withMirror<T>(request: RoundRequest, work: (context: MirrorContext) => Promise<T>): Promise<T> {
+    const { project, secrets } = request.scan;
     const scan = {
-      ...given.scan,
+      ...request.scan,
       secrets: { ...sentSecrets(this.#settings.folder, project.root), ...secrets },
     };
 
     return this.#enqueue(project, async (store) => {
-      const mirror = new Mirror(this.#settings, given);
+      const mirror = new Mirror(this.#settings, request);
       const stores = { manifests: this.#manifests, gitStates: this.#gitStates };
-      const context = { request: { ...given, scan }, store, mirror, ...stores };
+      const context = { request: { ...request, scan }, store, mirror, ...stores };
       return work(context).finally(() => mirror.close());
     });
   }
@@ -178,7 +179,7 @@ async function unpack(
 
 async function roundOf(
   context: MirrorContext,
-  change: Partial<RoundRequest>,
+  overrides: Partial<RoundRequest>,
   onProgress?: OnProgress,
 ): Promise<RoundOutcome> {
   const { request, store, mirror } = context;
@@ -187,7 +188,12 @@ async function roundOf(
     return mirror.answer(call);
   };
 
-  const ofMirror: RoundRequest = { ...request, isMirror: true, foldersNewerThere: [], ...change };
+  const ofMirror: RoundRequest = {
+    ...request,
+    isMirror: true,
+    foldersNewerThere: [],
+    ...overrides,
+  };
   const outcome = await runRound(store, ofMirror, ask);
   return keepWithinLimit(store, request, outcome);
 }
@@ -210,7 +216,7 @@ function* wantedOf(mirror: Mirror, entry: FileEntry, wanted: Set<string>): Gener
   const objects = entry.chunks ?? [entry];
   if (!objects.some(({ hash }) => wanted.has(hash))) return;
 
-  const state = isGitState(entry.path) ? mirror.gitState(entry.path) : null;
+  const gitState = isGitState(entry.path) ? mirror.gitState(entry.path) : null;
   const fd = openRegular(bufferOf(`${mirror.rootBytes}/${entry.path}`))?.fd ?? null;
   try {
     let offset = 0;
@@ -218,7 +224,8 @@ function* wantedOf(mirror: Mirror, entry: FileEntry, wanted: Set<string>): Gener
       const from = offset;
       offset += size;
       if (!wanted.delete(hash)) continue;
-      const bytes = state?.subarray(from, offset) ?? (fd === null ? null : readAt(fd, from, size));
+      const bytes =
+        gitState?.subarray(from, offset) ?? (fd === null ? null : readAt(fd, from, size));
       if (bytes === null || hashOf(bytes) !== hash)
         throw new MeshError('io', `${shownPath(entry.path)} changed while it was sent`);
       yield { hash, bytes };

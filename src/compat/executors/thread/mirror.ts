@@ -59,7 +59,7 @@ export class Mirror {
   /** The same path, with one character per byte. */
   readonly rootBytes: string;
   readonly meta: string;
-  readonly served: TreeServer;
+  readonly server: TreeServer;
   readonly git: GitEndpoint;
 
   constructor(settings: MirrorSettings, { scan, node, tree: name }: MirrorKey) {
@@ -87,7 +87,7 @@ export class Mirror {
     const earlier = { newerIn: () => Promise.resolve([]), forget: () => undefined };
     const spare = new SpareTrees(trees, { env, contentsOfOldOrigin: () => null });
     const room = new TreeQuota(trees, spare, Number.POSITIVE_INFINITY);
-    this.served = new TreeServer(tree, { earlier, trees, room, env });
+    this.server = new TreeServer(tree, { earlier, trees, room, env });
     this.git = new GitEndpoint({
       root: tree.root,
       scratch: join(tree.meta, 'git'),
@@ -103,11 +103,11 @@ export class Mirror {
 
   /** Whether the mirror has every file of `.git/objects` that this manifest lists. */
   hasObjectsOf({ entries }: Manifest): boolean {
-    const isObjects = (path: string): boolean =>
+    const isGitObject = (path: string): boolean =>
       splitAtGit(path)?.inside.startsWith('objects/') === true;
     return entries.every(
       ({ kind, path }) =>
-        kind !== 'file' || !isObjects(path) || lstatOrNull(`${this.rootBytes}/${path}`),
+        kind !== 'file' || !isGitObject(path) || lstatOrNull(`${this.rootBytes}/${path}`),
     );
   }
 
@@ -116,10 +116,11 @@ export class Mirror {
    * reports that.
    */
   async copyObjects({ repositories }: GitEndpoint, folders: readonly string[]): Promise<void> {
+    const packBytesMax = 0;
     const link = new GitLink(
       (args, body = NO_BYTES) => this.git.serve(args, body),
       'this machine',
-      0,
+      packBytesMax,
     );
     for (const folder of folders) {
       const from = repositories.find(folder);
@@ -138,7 +139,7 @@ export class Mirror {
     // Refreshing an index would read the files through the system's filters, and no command here
     // gains by it.
     const withoutRefresh = call.op === 'finish' ? { ...call, repositories: [] } : call;
-    const served = await this.served
+    const served = await this.server
       .serve(withoutRefresh, body)
       .catch((error: unknown) => err<TreeFault>({ code: 'io', message: messageOf(error) }));
     if (!served.ok) return faultFrameOf(served.error);
@@ -165,9 +166,9 @@ export class Mirror {
   }
 
   async close(): Promise<void> {
-    this.served.scanner.stopWatching();
-    await this.served.endpoint.finish();
-    this.served.scanner.flush();
+    this.server.scanner.stopWatching();
+    await this.server.endpoint.finish();
+    this.server.scanner.flush();
   }
 }
 

@@ -71,8 +71,13 @@ export async function offerOf(context: MirrorContext, protocol: number): Promise
   if (!projectScan.ok) throw new MeshError('io', projectScan.error.message);
 
   const { treeRules: rules } = projectScan.value;
-  const asked = { rules, outputs: [], prepared: request.prepared, filesMax: MANIFEST_ENTRIES_MAX };
-  const mirrorScan = await mirror.served.scanner.scan(asked, 'thorough');
+  const scanRequest = {
+    rules,
+    outputs: [],
+    prepared: request.prepared,
+    filesMax: MANIFEST_ENTRIES_MAX,
+  };
+  const mirrorScan = await mirror.server.scanner.scan(scanRequest, 'thorough');
   if (!mirrorScan.ok) throw new MeshError('io', mirrorScan.error.message);
 
   const agreed = store.syncState(request.node, request.tree).agreed.all;
@@ -155,28 +160,28 @@ function ignoreRulesOf(rules: TreeRules, scan: Scan, mirror: Mirror): IgnoreRule
 
 /** The rules that are not git's: the defaults without git, `.meshworkignore`, and the settings. */
 function rulesOfProject(rules: TreeRules, scan: Scan, { rootBytes }: Mirror): IgnoreRules {
-  const own = (folder: string, text: string): IgnoreRules[number] => ({
+  const ruleIn = (folder: string, text: string): IgnoreRules[number] => ({
     folder,
     text,
     source: 'project',
   });
 
   const paths = [...scan.entries.keys()];
-  const isPlain = (path: string): boolean =>
+  const isInNoRepository = (path: string): boolean =>
     !rules.repositories.some(({ folder }) => folder === '' || path.startsWith(`${folder}/`));
   const plainParts = rules.parts.filter(({ kind }) => kind === 'plain');
   const besideRecipes = paths.filter(
-    (path) => excludesBeside(nameOf(path)) !== undefined && isPlain(path),
+    (path) => excludesBeside(nameOf(path)) !== undefined && isInNoRepository(path),
   );
   const ignoreFiles = paths.filter((path) => nameOf(path) === IGNORE_FILE);
 
   return [
-    ...plainParts.map(({ folder }) => own(folder, PLAIN_IGNORED + PLAIN_EXCLUDES)),
-    ...besideRecipes.map((path) => own(folderOf(path), excludesBeside(nameOf(path)) ?? '')),
+    ...plainParts.map(({ folder }) => ruleIn(folder, PLAIN_IGNORED + PLAIN_EXCLUDES)),
+    ...besideRecipes.map((path) => ruleIn(folderOf(path), excludesBeside(nameOf(path)) ?? '')),
     ...ignoreFiles.map((path) =>
-      own(folderOf(path), normalisedText(readIgnoreFile(`${rootBytes}/${path}`))),
+      ruleIn(folderOf(path), normalisedText(readIgnoreFile(`${rootBytes}/${path}`))),
     ),
-    own('', rules.exclude.join('\n')),
+    ruleIn('', rules.exclude.join('\n')),
   ];
 }
 
@@ -230,8 +235,8 @@ class ManifestBuilder {
    * empty folders.
    */
   finish(): ManifestEntry[] {
-    const filled = new Set(this.#entries.flatMap(({ path }) => foldersAbove(path)));
-    const entries = sortEntries(this.#entries.filter(({ path }) => !filled.has(path)));
+    const foldersWithContent = new Set(this.#entries.flatMap(({ path }) => foldersAbove(path)));
+    const entries = sortEntries(this.#entries.filter(({ path }) => !foldersWithContent.has(path)));
 
     const takesStashLog = this.#protocol > 1;
     return entries.filter(({ path }) => takesStashLog || !isStashLog(path));
@@ -255,11 +260,11 @@ class ManifestBuilder {
       return;
     }
 
-    const open = openRegular(bufferOf(where));
-    if (open === null) throw goneError(path);
-    const chunker = open.stat.size > WHOLE_FILE_BYTES_MAX ? new Chunker() : null;
-    const content = await closingAsync(open, () =>
-      this.#slice.runInSlices(hashSteps(open.fd, chunker?.add)),
+    const opened = openRegular(bufferOf(where));
+    if (opened === null) throw goneError(path);
+    const chunker = opened.stat.size > WHOLE_FILE_BYTES_MAX ? new Chunker() : null;
+    const content = await closingAsync(opened, () =>
+      this.#slice.runInSlices(hashSteps(opened.fd, chunker?.add)),
     );
     this.#entries.push({ ...file, ...content, chunks: chunker?.finish() ?? null });
   }

@@ -29,11 +29,14 @@ import type { TreeWriter } from './tree-writer.ts';
  * Accepted upper-case names in `.git`. Any other could be `config` or `commondir` on a disk that
  * ignores case.
  */
-const IN_CAPITALS = /^(?:(?:[A-Z_]+_)?HEAD|MERGE_(?:MSG|MODE)|SQUASH_MSG)$/;
+const ACCEPTED_IN_CAPITALS = /^(?:(?:[A-Z_]+_)?HEAD|MERGE_(?:MSG|MODE)|SQUASH_MSG)$/;
+const ACCEPTED_IN_LOWER_CASE =
+  /^(?:packed-refs|shallow|index|config|(?:refs|objects|info|logs)\/.+)$/s;
 /** Files of `.git` that are dropped without a notice. */
 const GIT_NOISE =
   /^(?:[A-Z_]+|logs\/.*|objects\/.*|description|hooks\/.*\.sample|info\/refs|rr-cache\/.*)$/;
 const STASH_REF = 'refs/stash';
+const KEY_SET_BY_GIT = 'core.logallrefupdates';
 
 interface GitApplierOptions extends Pick<MirrorContext, 'mirror' | 'gitStates'> {
   readonly syncState: SyncState;
@@ -119,32 +122,32 @@ export class GitApplier {
     for (const folder of ['objects', 'refs']) writer.makeFolder(`${dotGit}/${folder}`);
 
     const changedPaths = [...gone, ...states.map(({ path }) => path)];
-    const { resets, unknown } = this.#planResets([`${dotGit}/HEAD`, ...changedPaths]);
-    const lost = [...unknown].filter((path) => changedPaths.includes(path));
-    if (lost.length > 0)
-      this.#notices.push(`${namesOfPaths(lost)} changed here since, and stayed as it is`);
+    const { resets, unresettable } = this.#planResets([`${dotGit}/HEAD`, ...changedPaths]);
+    const notApplied = [...unresettable].filter((path) => changedPaths.includes(path));
+    if (notApplied.length > 0)
+      this.#notices.push(`${namesOfPaths(notApplied)} changed here since, and stayed as it is`);
     await this.#reset(repository, resets);
 
     for (const path of gone)
-      if (insideOf(path) !== STASH_REF || this.#hasStashLog(dotGit)) writer.remove(path);
-    for (const file of states) if (!unknown.has(file.path)) this.#applyState(file, dotGit);
+      if (insideOf(path) !== STASH_REF || this.#exchangesStashLog(dotGit)) writer.remove(path);
+    for (const file of states) if (!unresettable.has(file.path)) this.#applyState(file, dotGit);
   }
 
   /**
-   * Finds the state files that are no longer what the job was sent. Those in `unknown` can't be
-   * reset, so that the job's change to them can't be told from one made here.
+   * Finds the state files that are no longer what the job was sent. In those that are
+   * `unresettable`, the job's change can't be told from one made here.
    */
-  #planResets(paths: readonly string[]): { resets: Reset[]; unknown: Set<string> } {
+  #planResets(paths: readonly string[]): { resets: Reset[]; unresettable: Set<string> } {
     const { mirror, gitStates, base, writer } = this.#options;
     const resets: Reset[] = [];
-    const unknown = new Set<string>();
+    const unresettable = new Set<string>();
 
     for (const path of new Set(paths)) {
-      const now = writer.statAt(path)?.isFile() === true ? mirror.gitState(path) : null;
+      const inMirror = writer.statAt(path)?.isFile() === true ? mirror.gitState(path) : null;
       const sent = base.get(path);
-      const hash = now && hashOf(now);
+      const mirrorHash = inMirror && hashOf(inMirror);
       const sentHash = sent?.kind === 'file' ? sent.hash : null;
-      if (hash === sentHash) continue;
+      if (mirrorHash === sentHash) continue;
 
       const content = sentHash === null ? null : gitStates.read(sentHash);
       const inside = insideOf(path);
@@ -153,9 +156,9 @@ export class GitApplier {
       const mayBeRemoved = !['HEAD', 'index', 'config', STASH_REF].includes(inside);
       const isNewIndex = sentHash === null && inside === 'index';
       if (content !== null || mayBeRemoved || isNewIndex) resets.push({ path, content });
-      else if (sentHash !== null && inside !== STASH_REF) unknown.add(path);
+      else if (sentHash !== null && inside !== STASH_REF) unresettable.add(path);
     }
-    return { resets, unknown };
+    return { resets, unresettable };
   }
 
   /** Resets state files in the mirror, and makes the same change to git's agreed state. */
@@ -199,12 +202,13 @@ export class GitApplier {
     if (inside === 'config') return this.#applyConfig(path, content);
 
     this.#write(path, [content]);
-    if (!this.#hasStashLog(dotGit)) this.#listStash(dotGit, content.toString('latin1').trim());
+    if (!this.#exchangesStashLog(dotGit))
+      this.#listStash(dotGit, content.toString('latin1').trim());
   }
 
   #applyConfig(path: string, content: Buffer): void {
     const settings = parseGitConfig(content.toString('latin1'));
-    const keys = refusedKeys(settings).filter((key) => key !== 'core.logallrefupdates');
+    const keys = refusedKeys(settings).filter((key) => key !== KEY_SET_BY_GIT);
     const rule = 'only harmless settings of git come back: if you need it, change this';
     if (keys.length > 0) this.#notices.push(`${rule} in ${shownPath(path)}: ${namesOfPaths(keys)}`);
 
@@ -224,7 +228,7 @@ export class GitApplier {
   }
 
   /** Nodes of the first release neither get nor send the list of stashes, only the newest one. */
-  #hasStashLog(dotGit: string): boolean {
+  #exchangesStashLog(dotGit: string): boolean {
     const { base, pack } = this.#options;
     const log = `${dotGit}/${STASH_LOG}`;
     return base.has(log) || pack.list.changed.some(({ path }) => path === log);
@@ -242,8 +246,5 @@ const insideOf = (path: string): string => splitAtGit(path)?.inside ?? '';
 function isAccepted(path: string): boolean {
   const inside = insideOf(path);
   if (treePathProblem(path) !== null || inside.split('/').includes('.git')) return false;
-  return (
-    IN_CAPITALS.test(inside) ||
-    /^(?:packed-refs|shallow|index|config|(?:refs|objects|info|logs)\/.+)$/s.test(inside)
-  );
+  return ACCEPTED_IN_CAPITALS.test(inside) || ACCEPTED_IN_LOWER_CASE.test(inside);
 }

@@ -54,9 +54,9 @@ export class PackApplier {
   async run(): Promise<readonly string[]> {
     const { list } = this.#pack;
     const skipped = new Set<string>(this.#fetched.skipsIgnored ? list.ignored : []);
-    const isDue = (path: string): boolean => !isWithin(path, skipped) || isProtected(path);
-    const changed = list.changed.filter(({ path }) => isDue(path));
-    const deleted = list.deleted.filter(isDue);
+    const isToBeApplied = (path: string): boolean => !isWithin(path, skipped) || isProtected(path);
+    const changed = list.changed.filter(({ path }) => isToBeApplied(path));
+    const deleted = list.deleted.filter(isToBeApplied);
 
     return closingAsync(this.#writer, async (writer) => {
       this.#removeOldOutputs();
@@ -167,18 +167,18 @@ export class PackApplier {
   /** Sets the agreed state of a path to what the job was sent. */
   #resetAgreed(path: string): void {
     const { agreed } = this.#syncState;
-    const now = agreed.get(path);
+    const agreedNow = agreed.get(path);
     const sent = this.#base.get(path);
     const isAsSent =
       sent?.kind === 'file' &&
-      now?.kind === 'file' &&
-      sent.hash === now.hash &&
-      sent.mode === now.mode;
+      agreedNow?.kind === 'file' &&
+      sent.hash === agreedNow.hash &&
+      sent.mode === agreedNow.mode;
     if (isAsSent) return;
 
     const sentFolder: Entry | null = this.#baseFolders.has(path) ? { kind: 'folder' } : null;
     const atStart = sent === undefined ? sentFolder : entryOf(sent);
-    const ignoredRoot = now?.top === undefined ? {} : { top: now.top };
+    const ignoredRoot = agreedNow?.top === undefined ? {} : { top: agreedNow.top };
     agreed.set(path, atStart && { ...atStart, ...ignoredRoot });
   }
 
@@ -188,11 +188,13 @@ export class PackApplier {
    * places an older manifest.
    */
   #reportedAt(path: string): AgreedFile | null {
-    const now = fileOf(this.#syncState.agreed.get(path));
+    const agreedNow = fileOf(this.#syncState.agreed.get(path));
     const sent = this.#base.get(path);
     const isReported =
-      this.#fetched.isShared && now !== undefined && this.#reported.get(path) === now.hash;
-    return isReported && (sent?.kind !== 'file' || sent.hash !== now.hash) ? now : null;
+      this.#fetched.isShared &&
+      agreedNow !== undefined &&
+      this.#reported.get(path) === agreedNow.hash;
+    return isReported && (sent?.kind !== 'file' || sent.hash !== agreedNow.hash) ? agreedNow : null;
   }
 
   /**

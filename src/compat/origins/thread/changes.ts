@@ -12,6 +12,7 @@ import {
   FOLDER,
   DELETED,
   type Ledger,
+  mtimeMsIn,
   type Row,
   type Stamp,
   stampOf,
@@ -100,12 +101,12 @@ export class TreeChanges {
 
   async #walkTree(): Promise<Walked> {
     const { rows } = this.#ledger;
-    const known = foldersAboveAll(Array.from(rows.all.keys(), (path) => `${path}/`));
+    const foldersInLedger = foldersAboveAll(Array.from(rows.all.keys(), (path) => `${path}/`));
 
     const skipped: string[] = [];
     const found = await this.#walk('', (folder) => {
       const isSkipped =
-        !known.has(folder) &&
+        !foldersInLedger.has(folder) &&
         this.#isNeverSent(folder, true) &&
         !this.#outputs.mayMatchBelow(folder);
       if (isSkipped) skipped.push(folder);
@@ -121,26 +122,25 @@ export class TreeChanges {
     });
   }
 
-  /**
-   * Whether this attempt wrote the ledger row. Such rows are ignored when it is collected again
-   * after a restart.
-   */
-  #isOwn(row: Row): boolean {
+  /** An attempt's own rows are ignored when it is collected again after a restart. */
+  #isByThisAttempt(row: Row): boolean {
     return row.by === this.#attempt;
   }
 
   /** The paths of the ledger that are gone, or that have become a folder or ceased to be one. */
   #deletedPaths({ found, skipped }: Walked): string[] {
     if (this.#unreadable.has('')) return [];
-    const isFolder = new Map(found.map(({ path, stat }) => [path, stat.isDirectory()]));
+    const isFolderNow = new Map(found.map(({ path, stat }) => [path, stat.isDirectory()]));
     const skippedFolders = new Set(skipped);
 
     const deleted: string[] = [];
     for (const [path, row] of this.#ledger.rows.all) {
       const isUnseen = isWithin(path, this.#unreadable) || skippedFolders.has(path);
-      const isReportedAlready = row.content === DELETED && !this.#isOwn(row);
+      const isReportedAlready = row.content === DELETED && !this.#isByThisAttempt(row);
       if (isUnseen || isReportedAlready) continue;
-      if (isFolder.get(path) !== (row.content === FOLDER)) deleted.push(path);
+
+      const wasFolder = row.content === FOLDER;
+      if (isFolderNow.get(path) !== wasFolder) deleted.push(path);
     }
     return deleted;
   }
@@ -175,10 +175,10 @@ export class TreeChanges {
   }
 
   /** If a file had to be read and is unchanged, its row gets the new stamp. */
-  async #differs({ path, stat, isEmpty }: Found): Promise<boolean> {
+  async #differs({ path, stat, isEmptyFolder }: Found): Promise<boolean> {
     const { rows } = this.#ledger;
     const row = rows.get(path);
-    const isFilledFolder = stat.isDirectory() && !isEmpty;
+    const isFilledFolder = stat.isDirectory() && !isEmptyFolder;
     if (isFilledFolder || isGitNoise(path)) return false;
 
     const isSpecial = !stat.isDirectory() && !stat.isFile() && !stat.isSymbolicLink();
@@ -188,14 +188,14 @@ export class TreeChanges {
       return false;
     }
 
-    if (row === undefined || row.content === DELETED || this.#isOwn(row)) return true;
+    if (row === undefined || row.content === DELETED || this.#isByThisAttempt(row)) return true;
     if (stat.isFile() && fitsStamp(row.stamp, stat)) return false;
     if ((await this.#reader.contentAt(path, stat, row)) !== row.content) return true;
     if (!stat.isFile()) return false;
 
     const mode = stat.mode & 0o777;
     const hasNewMode = (row.mode ?? mode) !== mode;
-    const hasNewTime = (row.stamp?.[1] ?? stat.mtimeMs) !== stat.mtimeMs;
+    const hasNewTime = (mtimeMsIn(row.stamp) ?? stat.mtimeMs) !== stat.mtimeMs;
     const isTouched = this.#job.bring !== null && hasNewTime;
     if (!isInGit(path) && (isTouched || hasNewMode)) return true;
 
@@ -219,17 +219,17 @@ export class TreeChanges {
    * needs budget.
    */
   #classify(one: Found, isMoved: boolean, products: Products): void {
-    const { path, stat, isEmpty } = one;
-    const ignoredRoot = this.#reader.ignoredRootOf(path, isEmpty);
-    const isSent = (this.#ledger.rows.get(path)?.content ?? DELETED) !== DELETED;
+    const { path, stat, isEmptyFolder } = one;
+    const ignoredRoot = this.#reader.ignoredRootOf(path, isEmptyFolder);
+    const isAtOrigin = (this.#ledger.rows.get(path)?.content ?? DELETED) !== DELETED;
     const isNews =
-      isSent || isMoved || mayHaveChangedSince(stat.ctimeMs, this.#ledger.facts.sinceMs);
-    const isOutput = !isEmpty && this.#outputs.matches(path);
+      isAtOrigin || isMoved || mayHaveChangedSince(stat.ctimeMs, this.#ledger.facts.sinceMs);
+    const isOutput = !isEmptyFolder && this.#outputs.matches(path);
 
-    if (ignoredRoot === null || isOutput || (isSent && this.#job.bring === null)) {
+    if (ignoredRoot === null || isOutput || (isAtOrigin && this.#job.bring === null)) {
       this.changed.push(one);
       if (ignoredRoot !== null && !isNews) this.earlier.add(path);
-    } else if (isNews && (isSent || !this.#isNeverSent(path, isEmpty))) {
+    } else if (isNews && (isAtOrigin || !this.#isNeverSent(path, isEmptyFolder))) {
       append(products, ignoredRoot, one);
     }
   }
@@ -262,15 +262,15 @@ export class TreeChanges {
 
       const going = new Set(fits ? sendable : []);
       for (const one of going) this.changed.push(one);
-      const staying = all.filter((one) => !going.has(one) && !one.isEmpty);
+      const staying = all.filter((one) => !going.has(one) && !one.isEmptyFolder);
       this.#noteLeft(ignoredRoot, staying);
     }
   }
 
   /** Dependencies, and what the project's rules leave out, go home only if the ledger has them. */
-  #mayGoHome({ path, isEmpty }: Found, ignoredRoot: string): boolean {
+  #mayGoHome({ path, isEmptyFolder }: Found, ignoredRoot: string): boolean {
     if (this.#ledger.rows.all.has(path)) return true;
-    return !isDependency(ignoredRoot) && !this.#reader.matcher.isLeftOut(path, isEmpty);
+    return !isDependency(ignoredRoot) && !this.#reader.matcher.isLeftOut(path, isEmptyFolder);
   }
 
   /** An ignored folder is named as a whole, and ignored files outside of one by themselves. */
@@ -311,25 +311,28 @@ export class TreeChanges {
    * `.git` changed.
    */
   #dropHousekeeping(): void {
-    const made = new Set(
+    const newPaths = new Set(
       this.changed.flatMap(({ path }) => (this.#ledger.rows.all.has(path) ? [] : [path])),
     );
     // Git takes a folder for a repository only if it has `objects` and `refs`, which are empty in a
     // new one.
-    const news = this.changed.filter(
-      ({ path, isEmpty }) => !isEmpty || !isInGit(path) || made.has(`${dotGitOf(path)}HEAD`),
+    const worthSending = this.changed.filter(
+      ({ path, isEmptyFolder }) =>
+        !isEmptyFolder || !isInGit(path) || newPaths.has(`${dotGitOf(path)}HEAD`),
     );
     this.deleted = this.deleted.filter((path) => !isGitObject(path));
 
-    const paths = [...news.map(({ path }) => path), ...this.deleted];
-    const touched = new Set(
+    const paths = [...worthSending.map(({ path }) => path), ...this.deleted];
+    const changedDotGits = new Set(
       paths.filter((path) => isInGit(path) && !isGitObject(path)).map(dotGitOf),
     );
-    this.changed = news.filter(({ path }) => !isGitObject(path) || touched.has(dotGitOf(path)));
+    this.changed = worthSending.filter(
+      ({ path }) => !isGitObject(path) || changedDotGits.has(dotGitOf(path)),
+    );
   }
 }
 
 function sizeOf(found: readonly Found[]): { readonly files: number; readonly bytes: number } {
-  const files = found.filter(({ isEmpty }) => !isEmpty);
+  const files = found.filter(({ isEmptyFolder }) => !isEmptyFolder);
   return { files: files.length, bytes: files.reduce((sum, { stat }) => sum + stat.size, 0) };
 }

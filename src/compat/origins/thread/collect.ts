@@ -18,7 +18,7 @@ import { parseChangedPath, shownPath, kindProblem } from '../../../protocol/sync
 import { isSettled } from '../../../platform/files/disk-clock.ts';
 import { isDiskFull } from '../../../sync/files/file-content.ts';
 import { TreeChanges } from './changes.ts';
-import { fitsStamp, DELETED, type Ledger, type Row } from './tree-state.ts';
+import { fitsStamp, DELETED, type Ledger, mtimeMsIn, type Row } from './tree-state.ts';
 import { rowOf } from './plan.ts';
 import { type Found, isInGit, TreeReader } from './tree-reader.ts';
 import { closingAsync } from '../../../platform/files/descriptors.ts';
@@ -157,8 +157,8 @@ class Collector {
       path: `${root}/${found.path}`,
       stat: found.stat,
     }));
-    const open = new Set(system.filesBeingWritten(files).map(({ found }) => found));
-    return changed.filter((found) => !open.has(found));
+    const beingWritten = new Set(system.filesBeingWritten(files).map(({ found }) => found));
+    return changed.filter((found) => !beingWritten.has(found));
   }
 
   /** Adds a path to the pack, or else notes why it stays in the tree. */
@@ -204,22 +204,24 @@ class Collector {
    */
   async #addRaisedSources(): Promise<TreePath[]> {
     const { ledger, job } = this.#collecting;
-    const madeMs = this.#entries.flatMap((entry) => (entry.kind === 'file' ? [entry.mtimeMs] : []));
-    if (job.bring === null || madeMs.length === 0) return [];
+    const packedTimesMs = this.#entries.flatMap((entry) =>
+      entry.kind === 'file' ? [entry.mtimeMs] : [],
+    );
+    if (job.bring === null || packedTimesMs.length === 0) return [];
 
     const touched: TreePath[] = [];
-    for (const entry of ledger.placed()?.entries ?? []) {
+    for (const entry of ledger.placedManifest()?.entries ?? []) {
       const row = ledger.rows.get(entry.path);
-      const hereMs = Math.floor(row?.stamp?.[1] ?? 0);
+      const treeMs = Math.floor(mtimeMsIn(row?.stamp) ?? 0);
       if (entry.kind !== 'file' || isInGit(entry.path)) continue;
-      const isRaised = hereMs > entry.mtimeMs && row?.by === undefined;
+      const isRaised = treeMs > entry.mtimeMs && row?.by === undefined;
       if (!isRaised) continue;
 
-      const isNewerThanProduct = madeMs.some((ms) => ms >= entry.mtimeMs && ms < hereMs);
+      const isNewerThanProduct = packedTimesMs.some((ms) => ms >= entry.mtimeMs && ms < treeMs);
       const stat = isNewerThanProduct ? this.#reader.statAt(entry.path) : undefined;
       if (stat === undefined || !fitsStamp(row?.stamp, stat)) continue;
 
-      await this.#add({ path: entry.path, stat, isEmpty: false });
+      await this.#add({ path: entry.path, stat, isEmptyFolder: false });
       if (this.#reported.has(entry.path)) touched.push(entry.path);
     }
     return touched;
@@ -238,12 +240,12 @@ class Collector {
     };
 
     const hasDeletedSources = deleted.some((path) => ignoredRootOf(path).length === 0);
-    const known = hasDeletedSources ? [...ledger.rows.all.keys()] : deleted;
+    const otherPaths = hasDeletedSources ? [...ledger.rows.all.keys()] : deleted;
     const ofChanged = this.#entries.flatMap(({ path, kind }) =>
       ignoredRootOf(path, kind === 'folder'),
     );
-    const ofKnown = known.flatMap((path) => ignoredRootOf(path));
-    return [...new Set([...ofChanged, ...ofKnown])].toSorted() as TreePath[];
+    const ofOthers = otherPaths.flatMap((path) => ignoredRootOf(path));
+    return [...new Set([...ofChanged, ...ofOthers])].toSorted() as TreePath[];
   }
 }
 

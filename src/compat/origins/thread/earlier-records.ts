@@ -30,8 +30,9 @@ const STATE = {
   rowBytes: 40,
   fieldBytes: 8,
 } as const;
+const COLUMN = { size: 0, mtime: 1, ctime: 2, inode: 3 } as const;
 
-const slotSchema = z.object({
+const treeRecordSchema = z.object({
   manifest: manifestHashSchema,
   rules: ignoreRulesSchema,
   isGit: z.boolean(),
@@ -57,7 +58,8 @@ const sessionSchema = z.object({
   asked: z.unknown().default(null),
 });
 
-export const hasEarlierRecords = (tree: Tree): boolean => slotSchema.safeParse(tree.record).success;
+export const hasEarlierRecords = (tree: Tree): boolean =>
+  treeRecordSchema.safeParse(tree.record).success;
 
 /**
  * Builds the note that this release would have stored for the tree's last job; null if the old
@@ -66,17 +68,17 @@ export const hasEarlierRecords = (tree: Tree): boolean => slotSchema.safeParse(t
 export function earlierNoteOf(
   tree: Tree,
 ): { readonly asked: unknown; readonly old: OldJob } | null {
-  const slot = slotSchema.safeParse(tree.record).data;
+  const treeRecord = treeRecordSchema.safeParse(tree.record).data;
   const session = sessionSchema.safeParse(JSON.parse(tree.readNote('session') ?? 'null')).data;
-  if (slot === undefined || session === undefined) return null;
+  if (treeRecord === undefined || session === undefined) return null;
   const { asked, ...job } = session;
-  return { asked, old: { ...job, rules: slot.rules, isGit: slot.isGit } };
+  return { asked, old: { ...job, rules: treeRecord.rules, isGit: treeRecord.isGit } };
 }
 
 /** Imports the record files of an earlier release, if the tree has any, into a new `Ledger`. */
 export function takeOverEarlierRecords(ledger: Ledger): void {
   const { tree, rows } = ledger;
-  const hash = slotSchema.safeParse(tree.record).data?.manifest ?? null;
+  const hash = treeRecordSchema.safeParse(tree.record).data?.manifest ?? null;
   const manifest = readManifest(join(tree.meta, `manifest-${hash}`), hash);
   if (manifest === null) return;
 
@@ -87,13 +89,18 @@ export function takeOverEarlierRecords(ledger: Ledger): void {
   }
 
   const reported = readRecord(join(tree.meta, 'told'), reportedSchema);
-  const before = (path: string): string[] => [rows.get(path)?.content ?? DELETED];
+  const contentBefore = (path: string): string[] => [rows.get(path)?.content ?? DELETED];
   for (const { path, hash: content, stamp, by, earlier } of reported?.files ?? []) {
-    const bare = path.replace(/\/$/, '');
-    rows.set(bare, { content, stamp, by, earlier: [...earlier, ...before(bare)] });
+    const withoutSlash = path.replace(/\/$/, '');
+    rows.set(withoutSlash, {
+      content,
+      stamp,
+      by,
+      earlier: [...earlier, ...contentBefore(withoutSlash)],
+    });
   }
   for (const [path, by] of Object.entries(reported?.deletedBy ?? {}))
-    rows.set(path, { content: DELETED, by, earlier: before(path) });
+    rows.set(path, { content: DELETED, by, earlier: contentBefore(path) });
 
   ledger.notePlaced(manifest);
   ledger.save({
@@ -122,6 +129,7 @@ function stateOf({ meta }: Tree, { hash, entries }: HashedManifest): Buffer | nu
 function stampIn(state: Buffer | null, row: number): Stamp | undefined {
   const field = (at: number): number =>
     state?.readDoubleLE(STATE.headBytes + row * STATE.rowBytes + at * STATE.fieldBytes) ?? 0;
-  const ctimeMs = field(2);
-  return ctimeMs === 0 ? undefined : [field(0), field(1), ctimeMs, field(3)];
+  const ctimeMs = field(COLUMN.ctime);
+  if (ctimeMs === 0) return undefined;
+  return [field(COLUMN.size), field(COLUMN.mtime), ctimeMs, field(COLUMN.inode)];
 }

@@ -44,7 +44,10 @@ const writtenBy = ({ steps }: Plan): FileEntry[] =>
  */
 export async function fillTree(filling: FillContext): Promise<FillResult<null>> {
   const { inTurn } = filling;
-  const { tree, base } = await inTurn((ledger) => ({ tree: ledger.tree, base: ledger.placed() }));
+  const { tree, base } = await inTurn((ledger) => ({
+    tree: ledger.tree,
+    base: ledger.placedManifest(),
+  }));
   const manifest = await receiveManifest(filling, tree);
   if (!manifest.ok) return manifest;
 
@@ -130,7 +133,9 @@ function missingObjectsOf(plan: Plan, manifest: HashedManifest): MissingObjects 
   const isWanted = all.map(({ hash }) => hashes.has(hash));
 
   const objects = all.filter((_, at) => isWanted[at]);
-  const want = encodeWant(objects.length === 0 ? 0 : all.length, (at) => isWanted[at] === true);
+  // `ws.want` has no bits at all if nothing is missing.
+  const bitCount = objects.length === 0 ? 0 : all.length;
+  const want = encodeWant(bitCount, (at) => isWanted[at] === true);
   return { objects, want };
 }
 
@@ -222,9 +227,9 @@ async function refreshIndexes(
 function noteFilled({ open, ledger, manifest, mayHaveUnpackedChanges }: PlanContext): void {
   ledger.notePlaced(manifest);
 
-  const use = mayHaveUnpackedChanges
+  const factsOfFill = mayHaveUnpackedChanges
     ? { filledOnlyFor: undefined }
     : { filledOnlyFor: attemptName(open), sinceMs: Date.now() };
-  ledger.save({ mayHaveUnpackedChanges: true, ...use });
+  ledger.save({ mayHaveUnpackedChanges: true, ...factsOfFill });
   ledger.tree.save();
 }

@@ -52,13 +52,13 @@ export function foldsNames(folder: string): boolean {
  * are none.
  */
 export function collisionIn(entries: readonly ManifestEntry[]): string | null {
-  const names = new Map<string, string>();
+  const spellings = new Map<string, string>();
   for (const entry of entries) {
     for (let path: string = entry.path; path !== ''; path = folderOf(path)) {
-      const known = names.get(foldedPath(path));
-      if (known === path) break;
-      if (known !== undefined) return `${shownPath(known)} and ${shownPath(path)}`;
-      names.set(foldedPath(path), path);
+      const firstSpelling = spellings.get(foldedPath(path));
+      if (firstSpelling === path) break;
+      if (firstSpelling !== undefined) return `${shownPath(firstSpelling)} and ${shownPath(path)}`;
+      spellings.set(foldedPath(path), path);
     }
   }
   return null;

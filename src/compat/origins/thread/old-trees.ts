@@ -220,8 +220,9 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     if (facts === null || facts.mayHaveUnpackedChanges) return;
     if (tree.running.some((attempt) => attempt !== ending)) return;
 
-    const packs = new Set(this.#packNamesOf(tree));
-    if (facts.awaitedPacks.some((attempt) => packs.has(packFileOf('', attempt)))) return;
+    const packNames = new Set(this.#packNamesOf(tree));
+    const isUnfetched = (attempt: string): boolean => packNames.has(packFileOf('', attempt));
+    if (facts.awaitedPacks.some(isUnfetched)) return;
 
     writeFacts(tree, { ...facts, awaitedPacks: [] });
     tree.settle();
@@ -234,6 +235,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
   #ledgerOf(tree: Tree): Ledger {
     const ledger = new Ledger(tree, this.#packsOf(tree));
     if (ledger.facts.manifest === null) takeOverEarlierRecords(ledger);
+    // This is no `else`: records that were just taken over have given the ledger its manifest.
     if (ledger.facts.manifest !== null) removeEarlierRecords(tree);
     return ledger;
   }

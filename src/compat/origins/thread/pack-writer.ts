@@ -49,24 +49,24 @@ export class PackWriter {
    * returns null.
    */
   async add(reader: TreeReader, path: TreePath, stat: Stats): Promise<FileEntry | null> {
-    const index = reader.indexAt(path, stat);
+    const gitIndex = reader.indexAt(path, stat);
     const where = reader.folders.find(path);
-    const open = where === null ? null : withReadable(where, stat.mode, () => openRegular(where));
-    if (open === null) return null;
+    const opened = where === null ? null : withReadable(where, stat.mode, () => openRegular(where));
+    if (opened === null) return null;
 
     const bytesBefore = this.#bufferedBytes;
     const added: string[] = [];
     let entry: FileEntry | null = null;
     try {
-      const size = index?.length ?? stat.size;
+      const size = gitIndex?.length ?? stat.size;
       const chunkBytes = size > WHOLE_FILE_BYTES_MAX ? CHUNK_BYTES_MAX : size;
       const sum = createHash('sha256');
       const chunks: Chunk[] = [];
       // Even an empty file has one object.
       for (let at = 0; at < size || chunks.length === 0; at += chunkBytes) {
         const bytes =
-          index?.subarray(at, at + chunkBytes) ??
-          readAt(open.fd, at, Math.min(chunkBytes, size - at));
+          gitIndex?.subarray(at, at + chunkBytes) ??
+          readAt(opened.fd, at, Math.min(chunkBytes, size - at));
         const hash = hashOf(bytes);
         sum.update(bytes);
         chunks.push({ hash, size: bytes.length });
@@ -74,19 +74,24 @@ export class PackWriter {
         if (reader.timeSlice.isOver()) await reader.timeSlice.pause();
       }
 
-      const now = fstatSync(open.fd);
-      if (now.size !== stat.size || now.mtimeMs !== stat.mtimeMs || now.ino !== stat.ino)
+      const statAfter = fstatSync(opened.fd);
+      if (
+        statAfter.size !== stat.size ||
+        statAfter.mtimeMs !== stat.mtimeMs ||
+        statAfter.ino !== stat.ino
+      )
         return null;
 
       const mtimeMs = Math.min(Math.max(0, Math.floor(stat.mtimeMs)), MTIME_MS_MAX);
+      const isOneObject = chunkBytes === size;
       const content = {
         hash: sum.digest('hex') as ObjectHash,
-        chunks: chunkBytes === size ? null : chunks,
+        chunks: isOneObject ? null : chunks,
       };
       entry = { kind: 'file', path, size, mode: stat.mode & 0o777, mtimeMs, ...content };
       return entry;
     } finally {
-      closeSync(open.fd);
+      closeSync(opened.fd);
       if (entry === null) this.#takeBack(added, bytesBefore);
     }
   }

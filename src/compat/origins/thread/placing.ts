@@ -84,12 +84,12 @@ export class PlanPlacer {
   ): Promise<void> {
     const { ledger, manifest, reader, mayHaveUnpackedChanges } = this.#planning;
     const timeOf = timesOf(steps, this.#planning);
-    const folders = foldersAboveAll(
+    const wantedFolders = foldersAboveAll(
       manifest.entries.map(({ path, kind }) => (kind === 'folder' ? `${path}/` : path)),
     );
 
-    if (!mayHaveUnpackedChanges) await reader.unlockForGood(folders);
-    await this.#delete(deletions, folders);
+    if (!mayHaveUnpackedChanges) await reader.unlockForGood(wantedFolders);
+    await this.#delete(deletions, wantedFolders);
     for (const [path, row] of rows) ledger.rows.set(path, row);
 
     await this.#makeFoldersAbove(steps);
@@ -100,7 +100,7 @@ export class PlanPlacer {
       await onPlaced(done);
     }
 
-    if (!mayHaveUnpackedChanges) await this.#removeExtras(folders);
+    if (!mayHaveUnpackedChanges) await this.#removeExtras(wantedFolders);
     await this.#endpoint.finish();
 
     // Wait until the file system's clock has advanced, so that any later write changes a file's
@@ -148,11 +148,11 @@ export class PlanPlacer {
   async #clearWay(path: string, overwritesChangeOfJob: boolean): Promise<void> {
     const { reader } = this.#planning;
     const ignoredRoot = reader.ignoredRootOf(path, false);
-    const isRemade = ignoredRoot !== null && (isDependency(ignoredRoot) || COMPILED.test(path));
-    const isKept = isInGit(path) ? insideGit(path).startsWith('refs/') : !isRemade;
+    const isRemakeable = ignoredRoot !== null && (isDependency(ignoredRoot) || COMPILED.test(path));
+    const isWorthKeeping = isInGit(path) ? insideGit(path).startsWith('refs/') : !isRemakeable;
 
     if (!overwritesChangeOfJob) return clearOn(this.#endpoint, [path], byOrigin);
-    if (!isKept) return clearOn(this.#endpoint, [path], () => 'remakeable');
+    if (!isWorthKeeping) return clearOn(this.#endpoint, [path], () => 'remakeable');
     this.#moveAside(path);
   }
 
@@ -176,10 +176,10 @@ export class PlanPlacer {
         this.#planning.ledger.rows.set(entry.path, rowOf(entry, this.#stats.get(entry.path)));
     }
 
-    const failed = results.findIndex((result) => result !== true);
-    if (failed < 0) return;
-    const why = String(results[failed] || 'a job is changing it');
-    throw notPlaced(placings[failed]?.path ?? '', why);
+    const failedAt = results.findIndex((result) => result !== true);
+    if (failedAt < 0) return;
+    const why = String(results[failedAt] || 'a job is changing it');
+    throw notPlaced(placings[failedAt]?.path ?? '', why);
   }
 
   async #clearWays(steps: readonly Step[]): Promise<void> {
@@ -310,9 +310,9 @@ function notInManifest(
 
     // If the file system ignores case, an existing folder may be spelled differently than in the
     // manifest.
-    const isSpelling = (one: string): boolean =>
+    const isOtherSpelling = (one: string): boolean =>
       folderOf(one) !== folderOf(path) && foldedPath(one) === foldedPath(path);
-    const other = folded.has(foldedPath(path)) ? [...wanted].find(isSpelling) : undefined;
+    const other = folded.has(foldedPath(path)) ? [...wanted].find(isOtherSpelling) : undefined;
     return other !== undefined && reader.statAt(other)?.ino === stat.ino;
   };
   return found.filter((one) => !isWanted(one));

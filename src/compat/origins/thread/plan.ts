@@ -80,8 +80,8 @@ export async function planOf(planning: PlanContext): Promise<Plan> {
     if (mayHaveUnpackedChanges && !isNews) continue;
 
     const stat = reader.statAt(path);
-    const size = entry.kind === 'file' ? entry.size : -1;
-    const content = await reader.contentAt(path, stat, row, size);
+    const expectedSize = entry.kind === 'file' ? entry.size : -1;
+    const content = await reader.contentAt(path, stat, row, expectedSize);
     const isChangedOnlyByJob = content !== contentOf(entry) && row?.content === contentOf(entry);
     if (mayHaveUnpackedChanges && isChangedOnlyByJob) continue;
 
@@ -105,10 +105,12 @@ function isNewsOfOrigin(
 ): boolean {
   if (row === undefined) return true;
 
-  const was = before.get(entry.path);
+  const sentBefore = before.get(entry.path);
   const isOvertaken = ledger.isPending(row.by) && row.earlier?.includes(contentOf(entry)) === true;
   const isUnchanged =
-    was !== undefined && isSameContent(was, entry) && mtimeOf(was) === mtimeOf(entry);
+    sentBefore !== undefined &&
+    isSameContent(sentBefore, entry) &&
+    mtimeOf(sentBefore) === mtimeOf(entry);
   return !isOvertaken && !isUnchanged;
 }
 
@@ -131,9 +133,9 @@ function stepFor(
   const differs = content !== contentOf(entry);
   const isWritten = differs || isRespelled;
   const keepsTime = !isWritten && (entry.kind !== 'file' || canKeepTime(entry, stat, planning));
-  const hasMode =
+  const hasRightMode =
     entry.kind !== 'file' || isInGit(entry.path) || ((stat?.mode ?? 0) & 0o7777) === entry.mode;
-  if (keepsTime && hasMode) return null;
+  if (keepsTime && hasRightMode) return null;
 
   const isChangedByJob = content !== DELETED && content !== row?.content;
   const overwritesChangeOfJob = planning.mayHaveUnpackedChanges && differs && isChangedByJob;
@@ -149,11 +151,13 @@ function canKeepTime(
   stat: Stats | undefined,
   planning: PlanContext,
 ): boolean {
-  const was = planning.before.get(path);
+  const sentBefore = planning.before.get(path);
   const row = planning.ledger.rows.get(path);
   if (isInGit(path) || Math.floor(stat?.mtimeMs ?? -1) === mtimeMs) return true;
-  if (planning.open.ignored === undefined && row?.by !== undefined) return true;
-  return was?.kind === 'file' && was.hash === hash && was.mtimeMs === mtimeMs;
+
+  const wasReturnedWithoutTime = planning.open.ignored === undefined && row?.by !== undefined;
+  if (wasReturnedWithoutTime) return true;
+  return sentBefore?.kind === 'file' && sentBefore.hash === hash && sentBefore.mtimeMs === mtimeMs;
 }
 
 /**
@@ -171,16 +175,18 @@ async function deletionsOf(
   const forgotten: string[] = [];
   for (const [path, row] of ledger.rows.all) {
     if (wanted.has(path)) continue;
+
+    const isMadeByJob = row.by !== undefined;
     // The origin lacks such a path only because its change pack is not fetched yet, or waits there
     // for `apply`.
     const isAhead =
-      ledger.isPending(row.by) || (row.by !== undefined && !before.has(path) && isProtected(path));
+      ledger.isPending(row.by) || (isMadeByJob && !before.has(path) && isProtected(path));
     if (mayHaveUnpackedChanges && isAhead) continue;
     forgotten.push(path);
 
     const ignoredRoot = reader.ignoredRootOf(path, false);
     const isOwnProduct =
-      ignoredRoot !== null && row.by !== undefined && (open.ignored === undefined || isAhead);
+      ignoredRoot !== null && isMadeByJob && (open.ignored === undefined || isAhead);
     const isKeptApart = isWithin(path, keptByTree) || (ignoredRoot === '' && keptByTree.has(''));
     if (isOwnProduct || isKeptApart) continue;
 
@@ -213,11 +219,11 @@ export function timesOf(
     hasUnseenProducts ||
     originMs <= Math.max(ledger.facts.newestUnsentProductMs, treeMs) ||
     isInFuture(originMs);
-  const firstMs = sources
+  const oldestToRaiseMs = sources
     .filter(mustBeRaised)
     .reduce((least, { originMs }) => Math.min(least, originMs), Infinity);
 
-  const toRaise = sources.filter(({ originMs }) => originMs >= firstMs);
+  const toRaise = sources.filter(({ originMs }) => originMs >= oldestToRaiseMs);
   const raised = timesInOrderFrom(nowMs, toRaise);
   return ({ path, mtimeMs }) => raised.get(path) ?? (isInFuture(mtimeMs) ? nowMs : mtimeMs);
 }

@@ -19,7 +19,7 @@ import { pathIn, entriesIn, TreeFolders } from '../../../sync/files/tree-folders
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../../../sync/git/index-file.ts';
 import { patternLines, Patterns } from '../../../sync/patterns/ignore-matcher.ts';
-import { fitsStamp, FOLDER, DELETED, type Row } from './tree-state.ts';
+import { fitsStamp, FOLDER, DELETED, type Row, sizeIn } from './tree-state.ts';
 import type { IgnoreRules } from '../../../protocol/sync/tree-session.ts';
 
 /**
@@ -49,8 +49,7 @@ export const isDependency = (path: string): boolean =>
 export interface Found {
   readonly path: string;
   readonly stat: Stats;
-  /** A folder with nothing in it. */
-  readonly isEmpty: boolean;
+  readonly isEmptyFolder: boolean;
 }
 
 /**
@@ -77,14 +76,14 @@ export class TreeReader {
 
   /**
    * The hash of a file, or a marker for anything else. A file is read only if its metadata has
-   * changed since `row` was made, and its size is the recorded one or `size`; any other size shows
-   * by itself that it differs.
+   * changed since `row` was made, and its size is the recorded one or `expectedSize`; any other
+   * size shows by itself that it differs.
    */
   async contentAt(
     path: string,
     stat: Stats | undefined,
     row: Row | undefined,
-    size = -1,
+    expectedSize = -1,
   ): Promise<string> {
     if (stat?.isFile() === true && row !== undefined && fitsStamp(row.stamp, stat))
       return row.content;
@@ -94,11 +93,11 @@ export class TreeReader {
     if (stat.isDirectory()) return FOLDER;
     if (stat.isSymbolicLink()) return `link ${readlinkSync(where, 'latin1')}`;
 
-    const index = this.indexAt(path, stat);
-    if (index !== null) return hashOf(index);
+    const gitIndex = this.indexAt(path, stat);
+    if (gitIndex !== null) return hashOf(gitIndex);
 
-    const hasRecordedSize = row !== undefined && stat.size === (row.stamp?.[0] ?? stat.size);
-    const mayBeKnown = stat.size === size || hasRecordedSize;
+    const hasRecordedSize = row !== undefined && stat.size === (sizeIn(row.stamp) ?? stat.size);
+    const mayBeKnown = stat.size === expectedSize || hasRecordedSize;
     if (!stat.isFile() || !mayBeKnown) return OTHER;
     return (await hashFileInSlices(where, stat.mode, this.timeSlice)) ?? OTHER;
   }
@@ -151,7 +150,7 @@ export class TreeReader {
           throwIfNoEntry: false,
         });
         if (path.length > TREE_PATH_BYTES_MAX) onFault(path, 'has too long a path');
-        else if (stat?.isDirectory() === false) found.push({ path, stat, isEmpty: false });
+        else if (stat?.isDirectory() === false) found.push({ path, stat, isEmptyFolder: false });
         else if (stat !== undefined && enters(path)) waiting.push({ path, stat });
       }
       return names.length;
@@ -171,9 +170,9 @@ export class TreeReader {
     listSafely(startFolder);
     for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
       if (this.timeSlice.isOver()) await this.timeSlice.pause();
-      const ownIndex = found.push({ ...folder, isEmpty: false }) - 1;
-      const isEmpty = listSafely(folder.path) === 0;
-      if (isEmpty) found[ownIndex] = { ...folder, isEmpty };
+      const ownIndex = found.push({ ...folder, isEmptyFolder: false }) - 1;
+      const isEmptyFolder = listSafely(folder.path) === 0;
+      if (isEmptyFolder) found[ownIndex] = { ...folder, isEmptyFolder };
     }
     return found;
   }
@@ -199,16 +198,16 @@ export class TreeReader {
   }
 
   #ignoredRootOfFolder(folder: string): string | null {
-    const known = this.#ignoredRoots.get(folder);
-    if (known !== undefined) return known;
+    const cached = this.#ignoredRoots.get(folder);
+    if (cached !== undefined) return cached;
 
     let ignoredRoot = folder === '' ? null : this.#ignoredRootOfFolder(folderOf(folder));
     if (ignoredRoot === null && folder !== '' && this.matcher.isIgnored(folder, true))
       ignoredRoot = folder;
 
-    const text = ignoredRoot === null ? this.#gitignoreIn(folder) : '';
-    if (text !== '') this.matcher.learnGitignore(folder, text);
-    if (folder !== '' && ignoresEverything(text)) ignoredRoot = folder;
+    const gitignore = ignoredRoot === null ? this.#gitignoreIn(folder) : '';
+    if (gitignore !== '') this.matcher.learnGitignore(folder, gitignore);
+    if (folder !== '' && ignoresEverything(gitignore)) ignoredRoot = folder;
 
     this.#ignoredRoots.set(folder, ignoredRoot);
     return ignoredRoot;

@@ -24,6 +24,8 @@ export const stampOf = ({ size, mtimeMs, ctimeMs, ino }: Stats): Stamp => [
   ctimeMs,
   ino,
 ];
+export const sizeIn = (stamp: Stamp | undefined): number | undefined => stamp?.[0];
+export const mtimeMsIn = (stamp: Stamp | undefined): number | undefined => stamp?.[1];
 export const fitsStamp = (stamp: Stamp | undefined, stat: Stats): boolean =>
   stamp !== undefined && stampOf(stat).every((value, at) => value === stamp[at]);
 
@@ -132,7 +134,7 @@ export class Ledger {
   readonly rows: StoredMap<Row>;
   facts: Facts;
   readonly #packs: string;
-  readonly #isPending = new Map<string, boolean>();
+  readonly #pendingByAttempt = new Map<string, boolean>();
 
   /**
    * A ledger is valid only within one task of the tree's queue.
@@ -158,12 +160,13 @@ export class Ledger {
    */
   isPending(attempt: string | undefined): boolean {
     if (attempt === undefined) return false;
-    const isPending = this.#isPending.get(attempt) ?? existsSync(packFileOf(this.#packs, attempt));
-    this.#isPending.set(attempt, isPending);
+    const isPending =
+      this.#pendingByAttempt.get(attempt) ?? existsSync(packFileOf(this.#packs, attempt));
+    this.#pendingByAttempt.set(attempt, isPending);
     return isPending;
   }
 
-  placed(): HashedManifest | null {
+  placedManifest(): HashedManifest | null {
     return readManifest(this.#manifestFile, this.facts.manifest);
   }
 
