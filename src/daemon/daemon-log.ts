@@ -30,17 +30,17 @@ export function openDaemonLog(options: DaemonLogOptions): { readonly log: Logger
   // The stderr of a detached daemon is a file, too. Without a listener, a full disk would end the
   // daemon.
   process.stderr.on('error', ignoreFailure);
-  let broken = false;
-  let closed = false;
+  let hasLastWriteFailed = false;
+  let isClosed = false;
   const write = (line: string): void => {
-    if (closed) return;
+    if (isClosed) return;
     try {
       file.append(Buffer.from(line));
-      broken = false;
+      hasLastWriteFailed = false;
     } catch (error) {
-      if (!broken)
+      if (!hasLastWriteFailed)
         process.stderr.write(`meshwork: ${options.path} can't be written: ${String(error)}\n`);
-      broken = true;
+      hasLastWriteFailed = true;
     }
     if (options.alsoStderr) process.stderr.write(line);
   };
@@ -48,13 +48,13 @@ export function openDaemonLog(options: DaemonLogOptions): { readonly log: Logger
     { level: options.level, base: null, timestamp: pino.stdTimeFunctions.isoTime },
     { write },
   );
-  const all = loggerOf((level, message, fields = {}) => logger[level](fields, message));
-  const { log, flush } = limitLog(all, () => performance.now());
+  const unlimited = loggerOf((level, message, fields = {}) => logger[level](fields, message));
+  const { log, flush } = limitLog(unlimited, () => performance.now());
   return {
     log,
     close: () => {
       flush();
-      closed = true;
+      isClosed = true;
       process.stderr.off('error', ignoreFailure);
       file.close();
     },

@@ -135,11 +135,11 @@ async function isAnotherAnswering(home: Home): Promise<boolean> {
 async function runInLockedHome(options: DaemonOptions): Promise<number> {
   const { home, flags } = options;
   const { config, warnings } = loadConfig(home.config, process.env, flags);
-  const lists = classListsWith(config.classes);
-  if (!lists.ok)
+  const classLists = classListsWith(config.classes);
+  if (!classLists.ok)
     throw new MeshError(
       'bad_config',
-      `${home.config}: classes: ${lists.error}; nothing was started`,
+      `${home.config}: classes: ${classLists.error}; nothing was started`,
     );
 
   // The folder may be one of the user's, named by mistake. So no log is opened in it until its
@@ -173,7 +173,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   const node = new LocalNode({
     ...options,
     config: restrictedConfig,
-    lists: lists.value,
+    lists: classLists.value,
     log,
     audit,
     login,

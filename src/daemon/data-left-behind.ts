@@ -32,7 +32,7 @@ interface Shelves {
   readonly files: Pick<ProjectFiles, 'listStores'>;
 }
 
-const OURS = "files of this node's projects and output of its commands";
+const OUR_DATA = "files of this node's projects and output of its commands";
 
 const namesOfNodes = ({ nameIfKnown }: ThisNode, nodes: readonly NodeId[]): string =>
   namesOf(nodes.map((node) => nameIfKnown(node) || node.slice(0, 8)));
@@ -70,16 +70,16 @@ export async function refuseToLoseOnlyCopies(here: OnlyCopiesOptions & Shelves):
  * Call this before leaving the mesh. Never rejects, since a broken disk must not keep a node from
  * leaving.
  * @param purge asks other nodes to delete their data of this node
- * @param givesUp that includes trees with only copies
+ * @param givesUpOnlyCopies they delete trees with only copies, too
  * @returns lines for the user about what is kept
  */
 export async function settleDataLeftBehind(
   here: DataLeftBehindOptions,
   purge: boolean,
-  givesUp = false,
+  givesUpOnlyCopies = false,
 ): Promise<string[]> {
   try {
-    return await (purge ? removeFromOthers(here, givesUp) : whatIsKept(here));
+    return await (purge ? removeFromOthers(here, givesUpOnlyCopies) : whatIsKept(here));
   } catch (error) {
     return [`what stays behind here and elsewhere could not be found out (${messageOf(error)})`];
   }
@@ -92,26 +92,32 @@ async function whatIsKept(here: DataLeftBehindOptions): Promise<string[]> {
 
   const remedy =
     'there `meshwork workspaces rm` removes the files; the output goes by itself (jobs.keep_days)';
-  return [...kept, `${namesOfNodes(here, elsewhere)} may keep ${OURS}: ${remedy}`];
+  return [...kept, `${namesOfNodes(here, elsewhere)} may keep ${OUR_DATA}: ${remedy}`];
 }
 
-async function removeFromOthers(here: DataLeftBehindOptions, givesUp: boolean): Promise<string[]> {
+async function removeFromOthers(
+  here: DataLeftBehindOptions,
+  givesUpOnlyCopies: boolean,
+): Promise<string[]> {
   const used = nodesUsed(here);
   const linked = here.mesh().links.peers.map(({ id }) => id);
   // This node may have forgotten that it used another one, so all linked nodes are asked.
   const asked = [...new Set([...used, ...linked])];
   const answers = await Promise.all(
-    asked.map(async (node) => ({ node, whyNot: await here.jobs.askToForget(node, givesUp) })),
+    asked.map(async (node) => ({
+      node,
+      whyNot: await here.jobs.askToForget(node, givesUpOnlyCopies),
+    })),
   );
 
   // The user is not told of nodes that were asked only in case: they have most likely kept nothing.
   const reported = answers.filter(({ node }) => used.includes(node));
-  const done = reported.filter(({ whyNot }) => whyNot === null).map(({ node }) => node);
+  const removedFrom = reported.filter(({ whyNot }) => whyNot === null).map(({ node }) => node);
   const failures = reported
     .filter(({ whyNot }) => whyNot !== null)
-    .map(({ node, whyNot }) => `${namesOfNodes(here, [node])} may keep ${OURS}: ${whyNot}`);
-  if (done.length === 0) return failures;
-  return [`removed from ${namesOfNodes(here, done)}: ${OURS}`, ...failures];
+    .map(({ node, whyNot }) => `${namesOfNodes(here, [node])} may keep ${OUR_DATA}: ${whyNot}`);
+  if (removedFrom.length === 0) return failures;
+  return [`removed from ${namesOfNodes(here, removedFrom)}: ${OUR_DATA}`, ...failures];
 }
 
 /** Other members on which jobs of this node ran, or to which its projects were sent. */

@@ -11,7 +11,7 @@ import type { Config } from '../settings/config-schema.ts';
 import type { NodeServices } from './node-services.ts';
 
 /** The hash is taken when the daemon starts, because an upgrade may replace the program later. */
-const program = programHash();
+const STARTED_PROGRAM = programHash();
 
 /**
  * What this node knows of itself and its peers, for `doctor`. Null in `own_paths` or `runner` means
@@ -27,7 +27,7 @@ export function doctorReportOf(services: NodeServices): DoctorReport {
   return {
     id: self,
     name: ownName,
-    program,
+    program: STARTED_PROGRAM,
     listen: mesh.listening,
     mdns: { state: discovery.kind, message: discovery.kind === 'failed' ? discovery.message : '' },
     own_paths: views.problem,

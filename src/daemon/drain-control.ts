@@ -72,8 +72,9 @@ export class DrainControl {
     const { origin, mesh } = this.#options;
     if (question.kind === 'stranded')
       return { kind: 'stranded', jobs: origin.countStrandedBy(question.node, nowMs()) };
-    if (mesh().trust.members.get(from)?.roles.includes('admin') !== true)
-      return errorAnswer('not_permitted', 'it does not know this node as an admin');
+
+    const isAdmin = mesh().trust.members.get(from)?.roles.includes('admin') === true;
+    if (!isAdmin) return errorAnswer('not_permitted', 'it does not know this node as an admin');
     return { kind: 'drain', changed: this.#setDrained(question.drain, from) };
   }
 
@@ -113,7 +114,9 @@ export class DrainControl {
 
     const answer = await jobs.questions.ask(id, { kind: 'drain', drain }, REQUEST_MS_MAX);
     if (answer.kind === 'drain') return answer.changed;
-    if (answer.kind === 'error' && answer.code !== 'job_unreachable') {
+
+    const isRefusal = answer.kind === 'error' && answer.code !== 'job_unreachable';
+    if (isRefusal) {
       throw new MeshError(
         errorOf(answer).code,
         `${name} refused: ${answer.message}; nothing was changed`,

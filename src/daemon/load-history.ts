@@ -26,7 +26,7 @@ export class LoadHistory {
   readonly #path: string;
   readonly #log: Logger;
   readonly #ring = Buffer.alloc(LOAD_SAMPLES_MAX * SAMPLE_BYTES);
-  #unwritten: number[] = [];
+  #unwrittenOffsets: number[] = [];
   #current = { atS: 0, count: 0, cpu: 0, memory: 0, slots: 0 };
 
   constructor(path: string, log: Logger) {
@@ -46,22 +46,22 @@ export class LoadHistory {
     const atS = Math.floor(wallMs / MS_PER_SECOND / LOAD_SAMPLE_S) * LOAD_SAMPLE_S;
     const offset = offsetOf(atS);
     if (atS !== this.#current.atS) {
-      if (this.#unwritten.length >= UNWRITTEN_MAX) this.write();
+      if (this.#unwrittenOffsets.length >= UNWRITTEN_MAX) this.write();
       this.#current = { atS, count: 0, cpu: 0, memory: 0, slots: 0 };
-      this.#unwritten.push(offset);
+      this.#unwrittenOffsets.push(offset);
     }
 
-    const open = this.#current;
-    open.count += 1;
-    open.cpu += load.cpu_percent;
-    open.memory += load.memory_percent;
+    const sample = this.#current;
+    sample.count += 1;
+    sample.cpu += load.cpu_percent;
+    sample.memory += load.memory_percent;
     const slotsInUse = load.jobs_running - (load.jobs_slotless ?? 0);
-    open.slots = Math.min(SLOTS_MAX, Math.max(open.slots, slotsInUse));
+    sample.slots = Math.min(SLOTS_MAX, Math.max(sample.slots, slotsInUse));
 
     this.#ring.writeUInt32BE(atS, offset);
-    this.#ring.writeUInt8(Math.round(open.cpu / open.count), offset + 4);
-    this.#ring.writeUInt8(Math.round(open.memory / open.count), offset + 5);
-    this.#ring.writeUInt16BE(open.slots, offset + 6);
+    this.#ring.writeUInt8(Math.round(sample.cpu / sample.count), offset + 4);
+    this.#ring.writeUInt8(Math.round(sample.memory / sample.count), offset + 5);
+    this.#ring.writeUInt16BE(sample.slots, offset + 6);
   }
 
   /**
@@ -72,20 +72,20 @@ export class LoadHistory {
     const backMax = Math.min(LOAD_SAMPLES_MAX - 1, Math.ceil(seconds / LOAD_SAMPLE_S));
     for (let back = backMax; back >= 0; back--) {
       const atS = this.#current.atS - back * LOAD_SAMPLE_S;
-      const at = offsetOf(atS);
-      if (atS <= 0 || this.#ring.readUInt32BE(at) !== atS) continue;
+      const offset = offsetOf(atS);
+      if (atS <= 0 || this.#ring.readUInt32BE(offset) !== atS) continue;
       samples.push([
         atS,
-        this.#ring.readUInt8(at + 4),
-        this.#ring.readUInt8(at + 5),
-        this.#ring.readUInt16BE(at + 6),
+        this.#ring.readUInt8(offset + 4),
+        this.#ring.readUInt8(offset + 5),
+        this.#ring.readUInt16BE(offset + 6),
       ]);
     }
     return samples;
   }
 
   write(): void {
-    const offsets = this.#unwritten.splice(0);
+    const offsets = this.#unwrittenOffsets.splice(0);
     if (offsets.length === 0) return;
     const writeAll = (fd: number): void => {
       for (const offset of offsets) writeSync(fd, this.#ring, offset, SAMPLE_BYTES, offset);

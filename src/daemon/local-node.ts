@@ -34,10 +34,10 @@ export interface Ending {
 /** Starts and stops this node's services in order, and answers clients. */
 export class LocalNode {
   readonly #services: NodeServices;
-  #settleDown: (ending: Ending) => void = () => undefined;
-  readonly whenDown = new Promise<Ending>((resolve) => (this.#settleDown = resolve));
+  #resolveDown: (ending: Ending) => void = () => undefined;
+  readonly whenDown = new Promise<Ending>((resolve) => (this.#resolveDown = resolve));
   isGoingDown = false;
-  #restarting = false;
+  #isRestarting = false;
 
   constructor(setup: NodeSetup) {
     this.#services = buildServices(setup, this);
@@ -168,7 +168,7 @@ export class LocalNode {
     const { joinAndLeave, drain, mesh } = services;
     return {
       invite: (params) => joinAndLeave.invite(params),
-      join: (params) => joinAndLeave.join(params, this.#jobsOpen),
+      join: (params) => joinAndLeave.join(params, this.#openJobCount),
       leave: async ({ force = false, purge = false, gives_up: givesUpOnlyCopies = false }) => {
         if (purge && !force) await refuseToLoseOnlyCopies(services);
         return joinAndLeave.leave({ force, purge, givesUpOnlyCopies });
@@ -189,9 +189,9 @@ export class LocalNode {
     const { origin, history } = this.#services;
     return {
       explain: ({ spec }, _signal, environment, parent) =>
-        this.#explainPlacement(this.#cwdHere(parent, spec), environment),
+        this.#explainPlacement(this.#withCwdHere(parent, spec), environment),
       split_offer: ({ spec, took_ms: tookMs }, _signal, environment, parent) =>
-        this.#offerSplit(this.#cwdHere(parent, spec), tookMs, environment),
+        this.#offerSplit(this.#withCwdHere(parent, spec), tookMs, environment),
       classify: ({ spec }, _signal, environment) => {
         const self = origin.candidates().find(({ isSelf }) => isSelf);
         return classOf(spec, this.#services, environment, self?.load?.overloaded === true);
@@ -205,8 +205,8 @@ export class LocalNode {
     return {
       submit: ({ spec }, streams, onEvent, parent, environment) => {
         this.#requireRoomForJob();
-        const here = this.#cwdHere(parent?.job ?? null, spec);
-        return originJobs.submit(here, streams, onEvent, parent, environment);
+        const specHere = this.#withCwdHere(parent?.job ?? null, spec);
+        return originJobs.submit(specHere, streams, onEvent, parent, environment);
       },
       attach: (params, streams, onEvent, environment) => {
         const offsets = { stdout: params.stdout_offset, stderr: params.stderr_offset };
@@ -216,7 +216,7 @@ export class LocalNode {
       clientGone: (job) => {
         // During a restart the job is not cancelled, since its client reconnects to the next
         // daemon.
-        if (!this.#restarting) originJobs.clientGone(job);
+        if (!this.#isRestarting) originJobs.clientGone(job);
       },
 
       cancel: (params, signal) => jobs.cancel(params, signal),
@@ -236,7 +236,7 @@ export class LocalNode {
 
   /** @throws MeshError if this node takes no job now */
   #requireRoomForJob(): void {
-    if (this.#restarting) throw daemonRestarting();
+    if (this.#isRestarting) throw daemonRestarting();
     if (this.isGoingDown)
       throw new MeshError('refused', 'this node is going down; nothing was run');
 
@@ -277,7 +277,7 @@ export class LocalNode {
    * Translates `spec.cwd` to the path here: the job `parent`, which submits `spec`, may see its
    * project elsewhere.
    */
-  #cwdHere(parent: string | null, spec: JobSpec): JobSpec {
+  #withCwdHere(parent: string | null, spec: JobSpec): JobSpec {
     const place =
       parent !== null && isJobId(parent) ? this.#services.projects.placeIn(parent) : null;
     return place === null ? spec : { ...spec, cwd: place.toTree(spec.cwd) };
@@ -332,7 +332,7 @@ export class LocalNode {
     return [...own, ...originJobs.notices, ...unknownEndNotices(originJobs.records(), Date.now())];
   }
 
-  get #jobsOpen(): number {
+  get #openJobCount(): number {
     const { originJobs, executorJobs } = this.#services;
     return new Set([...originJobs.openJobs, ...executorJobs.runningJobs]).size;
   }
@@ -340,10 +340,10 @@ export class LocalNode {
   async #goDown(waitsForJobs: boolean) {
     const { originJobs, executorJobs } = this.#services;
     this.isGoingDown = true;
-    const jobs = this.#jobsOpen;
+    const jobs = this.#openJobCount;
     if (waitsForJobs) await Promise.all([originJobs.whenIdle(), executorJobs.whenIdle()]);
     // The answer goes out before the node goes down.
-    setImmediate(() => this.#settleDown({ why: 'asked to', comesBack: false }));
+    setImmediate(() => this.#resolveDown({ why: 'asked to', comesBack: false }));
     return { jobs_ended: waitsForJobs ? 0 : jobs };
   }
 
@@ -360,10 +360,10 @@ export class LocalNode {
   /** @returns how to start the next daemon, which takes over the jobs */
   #goDownForRestart() {
     this.isGoingDown = true;
-    this.#restarting = true;
-    setImmediate(() => this.#settleDown({ why: 'restart', comesBack: true }));
+    this.#isRestarting = true;
+    setImmediate(() => this.#resolveDown({ why: 'restart', comesBack: true }));
     return {
-      jobs_running: this.#jobsOpen,
+      jobs_running: this.#openJobCount,
       ...this.#services.startedWith,
       env: settingsOfEnv(process.env),
     };

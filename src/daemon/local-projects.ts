@@ -83,14 +83,14 @@ export class LocalProjects implements ProjectSync {
   /** Sends files to executors whose release has no rounds, by way of a stand-in tree here. */
   readonly #oldStarts: OldStarts;
   readonly #options: LocalProjectsOptions;
-  /** For each job whose second try runs beside files that were dated back for it. */
+  /** By job: restores the times of the files that were dated back for its second try. */
   readonly #timeRestorers = new Map<JobId, () => Promise<void>>();
   readonly #registry: ProjectRegistry;
   readonly #jobs: TreeJobs;
   readonly #liveRounds: LiveRounds;
   readonly #oldOrigins: OldOrigins;
   #sweepTimer: NodeJS.Timeout | undefined;
-  #removedTimer: NodeJS.Timeout | undefined;
+  #removedCheckTimer: NodeJS.Timeout | undefined;
 
   constructor(options: LocalProjectsOptions) {
     const { home, log, login } = options;
@@ -162,8 +162,8 @@ export class LocalProjects implements ProjectSync {
   }
 
   /**
-   * What decides which installed dependencies a node may be sent. Null if none: another platform or
-   * an old node.
+   * The facts that decide which installed dependencies a node may be sent. Null if it may be sent
+   * none, since it has another platform or is an old node.
    */
   #receiverOf(node: NodeId): Receiver | null {
     const { link, factsOf, probe, hasThisPlatform } = this.#options;
@@ -217,7 +217,7 @@ export class LocalProjects implements ProjectSync {
       this.#sweepTimer = setTimeout(sweep, SWEEP_MS).unref();
     };
     this.#sweepTimer = setTimeout(sweep, FIRST_SWEEP_MS).unref();
-    this.#removedTimer = setInterval(
+    this.#removedCheckTimer = setInterval(
       () => void reportRemoved(this.#registry, this.#options),
       REMOVED_CHECK_MS,
     ).unref();
@@ -225,7 +225,7 @@ export class LocalProjects implements ProjectSync {
 
   stop(): void {
     this.#liveRounds.stop();
-    clearInterval(this.#removedTimer);
+    clearInterval(this.#removedCheckTimer);
     clearTimeout(this.#sweepTimer);
   }
 

@@ -224,7 +224,8 @@ function newJoinAndLeave(services: NodeServices): JoinAndLeave {
   return new JoinAndLeave({
     ...services,
     startMesh: meshStarter(services),
-    settleDataLeftBehind: (purge, givesUp) => settleDataLeftBehind(services, purge, givesUp),
+    settleDataLeftBehind: (purge, givesUpOnlyCopies) =>
+      settleDataLeftBehind(services, purge, givesUpOnlyCopies),
   });
 }
 
@@ -358,7 +359,7 @@ function receiveJobMessage(
  * non-members.
  */
 function meshStarter(services: NodeServices): (seed: MeshSeed) => Promise<Mesh> {
-  let selfBefore: NodeId | null = null;
+  let previousId: NodeId | null = null;
   return async (seed) => {
     const { self, loadReporter, originJobs } = services;
     const mesh = await Mesh.start(
@@ -370,8 +371,8 @@ function meshStarter(services: NodeServices): (seed: MeshSeed) => Promise<Mesh> 
     // Jobs may be left from an earlier mesh, or from a node that was revoked while this daemon did
     // not run.
     cutOffNonMembers(services, mesh);
-    if (selfBefore !== null && selfBefore !== self()) originJobs.linkDown(selfBefore);
-    selfBefore = self();
+    if (previousId !== null && previousId !== self()) originJobs.linkDown(previousId);
+    previousId = self();
     return mesh;
   };
 }

@@ -73,8 +73,8 @@ export function nodeViews(
  * forgotten.
  */
 export function unseenMembers(mesh: Mesh, self: NodeId): UnseenMember[] {
-  const known = new Set<NodeId>([self, ...mesh.members.map(({ id }) => id)]);
-  const unseen = [...mesh.trust.members.values()].filter(({ node }) => !known.has(node));
+  const heardOf = new Set<NodeId>([self, ...mesh.members.map(({ id }) => id)]);
+  const unseen = [...mesh.trust.members.values()].filter(({ node }) => !heardOf.has(node));
   return unseen.map(({ node: id, name }) => ({
     id,
     name: name ?? id.slice(0, ID_CHARS_SHOWN),

@@ -27,8 +27,8 @@ const SAMPLE_MS = 1000;
  * A batch asks for the load several times for each of its jobs, and reading it takes half a
  * millisecond.
  */
-const MEASURED_MS_MAX = 100;
-const ADDRESS_CHECK_SAMPLES = 5;
+const MEASUREMENT_AGE_MS_MAX = 100;
+const SAMPLES_PER_ADDRESS_CHECK = 5;
 /** A clock that jumps by more than this between two samples means that the machine slept. */
 const SLEPT_MS = 10_000;
 
@@ -49,8 +49,8 @@ export class OwnLoad {
   #detected: DetectedFacts | null = null;
   #facts: Facts | null = null;
   #stopSampling: (() => void) | null = null;
-  #wallMs = Date.now();
-  #monotonicMs = nowMs();
+  #lastWallMs = Date.now();
+  #lastMonotonicMs = nowMs();
   #samples = 0;
   #measured: Measured | null = null;
 
@@ -105,7 +105,7 @@ export class OwnLoad {
   }
 
   #measureLoadAndDiskSpace(): Measured {
-    if (this.#measured === null || nowMs() - this.#measured.atMs >= MEASURED_MS_MAX)
+    if (this.#measured === null || nowMs() - this.#measured.atMs >= MEASUREMENT_AGE_MS_MAX)
       this.#measured = {
         atMs: nowMs(),
         machine: this.#options.probe.sampleLoad(),
@@ -187,9 +187,10 @@ export class OwnLoad {
     const monotonicMs = nowMs();
     // The monotonic clock of some systems stands still during sleep, that of others does not: a gap
     // in either counts.
-    const gapMs = Math.max(wallMs - this.#wallMs, monotonicMs - this.#monotonicMs) - SAMPLE_MS;
-    this.#wallMs = wallMs;
-    this.#monotonicMs = monotonicMs;
+    const gapMs =
+      Math.max(wallMs - this.#lastWallMs, monotonicMs - this.#lastMonotonicMs) - SAMPLE_MS;
+    this.#lastWallMs = wallMs;
+    this.#lastMonotonicMs = monotonicMs;
     if (gapMs > SLEPT_MS) mesh().woke(gapMs);
 
     this.reportLoad();
@@ -197,6 +198,6 @@ export class OwnLoad {
     this.#wakeLock.keepAwake(config.share.keep_awake && executor.worksForOthers);
 
     this.#samples += 1;
-    if (this.#samples % ADDRESS_CHECK_SAMPLES === 0) mesh().checkAddresses();
+    if (this.#samples % SAMPLES_PER_ADDRESS_CHECK === 0) mesh().checkAddresses();
   }
 }

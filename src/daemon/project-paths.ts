@@ -28,10 +28,14 @@ export async function pathInProject(
   { job, project: { root } }: ShelvedJob,
   path: string,
 ): Promise<string> {
-  const real = async (one: string): Promise<string> =>
+  const realPathOf = async (one: string): Promise<string> =>
     (await whenThere(userFiles.realpath(one), UNREADABLE)) ??
-    join(await real(dirname(one)), basename(one));
-  const spellings = [path, join(await real(dirname(path)), basename(path)), await real(path)];
+    join(await realPathOf(dirname(one)), basename(one));
+  const spellings = [
+    path,
+    join(await realPathOf(dirname(path)), basename(path)),
+    await realPathOf(path),
+  ];
 
   const inside = spellings
     .map((one) => relative(root, one))

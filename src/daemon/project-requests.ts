@@ -65,11 +65,11 @@ async function listWorkspaces(
   { proves }: ApiParams<'workspaces'>,
 ): Promise<ApiResults['workspaces']> {
   const { files, nameIfKnown } = options;
-  const proved = proves === true ? { losses: await onlyCopiesAtStake(options) } : {};
+  const lossesIfAsked = proves === true ? { losses: await onlyCopiesAtStake(options) } : {};
 
   const { workspaces: trees } = await files.list();
-  const workspaces = trees.map(({ origin, inUse, usedMs, onlyCopies, ...same }) => ({
-    ...same,
+  const workspaces = trees.map(({ origin, inUse, usedMs, onlyCopies, ...otherFields }) => ({
+    ...otherFields,
     origin: nameIfKnown(origin),
     origin_id: origin,
     in_use: inUse,
@@ -86,7 +86,7 @@ async function listWorkspaces(
     projects,
     unfetched: unfetchedJobsOf(origins, options),
     store_bytes: projects.reduce((sum, one) => sum + one.bytes, 0),
-    ...proved,
+    ...lossesIfAsked,
   };
 }
 
@@ -112,9 +112,9 @@ async function removeWorkspaces(
   { names }: ApiParams<'workspaces_rm'>,
 ): Promise<ApiResults['workspaces_rm']> {
   const { files, projects } = options;
-  const meant = names.length === 0 ? null : names;
-  const trees = await files.remove(meant);
-  const stores = await files.freeStores(meant, projects.shelfTerms.conflicts);
+  const namesOrAll = names.length === 0 ? null : names;
+  const trees = await files.remove(namesOrAll);
+  const stores = await files.freeStores(namesOrAll, projects.shelfTerms.conflicts);
   const removed = [...trees.removed, ...stores.removed];
 
   const kept = names.filter((name) => !removed.includes(name));

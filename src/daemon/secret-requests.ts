@@ -69,10 +69,10 @@ export async function answerSecrets(
 
 /** Sorts what the user has typed into paths, as bytes below the root, and variables. */
 async function readNames(project: Project, cwd: string, names: readonly string[]) {
-  const meant = await Promise.all(names.map((name) => variableNamed(project, cwd, name)));
-  const files = names.filter((_, at) => meant[at] === null);
+  const variableOfEach = await Promise.all(names.map((name) => variableNamed(project, cwd, name)));
+  const files = names.filter((_, at) => variableOfEach[at] === null);
   const paths = await Promise.all(files.map((file) => pathBelow(project, cwd, file)));
-  return { paths, variables: meant.filter((variable) => variable !== null) };
+  return { paths, variables: variableOfEach.filter((variable) => variable !== null) };
 }
 
 /**
@@ -81,7 +81,9 @@ async function readNames(project: Project, cwd: string, names: readonly string[]
  */
 async function variableNamed({ root }: Project, cwd: string, name: string): Promise<string | null> {
   const variable = name.startsWith('$') ? name.slice(1) : name;
-  if (!ENV_NAME.test(variable) || (variable === name && name !== name.toUpperCase())) return null;
+  const isSpelledAsVariable = variable !== name || name === name.toUpperCase();
+  if (!ENV_NAME.test(variable) || !isSpelledAsVariable) return null;
+
   const isFile =
     (await userFiles.exists(resolve(cwd, name))) || (await userFiles.exists(resolve(root, name)));
   return isFile ? null : variable;
@@ -126,8 +128,8 @@ async function noticesOf(
   paths: readonly string[],
   scan: SecretsScan,
 ): Promise<string[]> {
-  const areThere = await Promise.all(paths.map((path) => existsIn(project, path)));
-  const missing = paths.filter((_, at) => areThere[at] === false).map((path) => textOfBytes(path));
+  const doExist = await Promise.all(paths.map((path) => existsIn(project, path)));
+  const missing = paths.filter((_, at) => doExist[at] === false).map((path) => textOfBytes(path));
 
   const notices = [...scan.notices];
   if (missing.length > 0) notices.push(`not there now: ${missing.join(', ')}`);

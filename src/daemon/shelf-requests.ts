@@ -53,8 +53,8 @@ export class ShelfRequests {
 
     // A round for a job that still runs would bring its half-written files.
     const isRunning = this.#isUnfinished(job);
-    const late = isRunning ? null : await this.#catchUp(job, signal);
-    const ofRound = { ...(late?.changes ?? NO_CHANGES), left_there: [] };
+    const lateRound = isRunning ? null : await this.#catchUp(job, signal);
+    const ofRound = { ...(lateRound?.changes ?? NO_CHANGES), left_there: [] };
     const followsRound = ofRound.returned.length + ofRound.deleted.length > 0;
 
     // Dangerous changes that this very round held stay held unless paths are named: the user has
@@ -62,7 +62,7 @@ export class ShelfRequests {
     const unwarnedSinceMs = paths === undefined ? askedMs : undefined;
     const request = { job, direction: 'apply', unwarnedSinceMs, followsRound } as const;
     const taken = await this.#applyOrUndo(request, paths, cwd);
-    if (late === null && taken === null && this.#lacksChanges(job))
+    if (lateRound === null && taken === null && this.#lacksChanges(job))
       throw unchangedError('nothing_to_apply', `what job ${job} changed is not kept any more`);
 
     // Changes that the round above held have just been applied, or are reported as conflicts, so
@@ -71,10 +71,11 @@ export class ShelfRequests {
       taken === null ? ofRound : joinedChanges({ ...ofRound, held_back: [] }, taken.changes);
     if (paths === undefined && changeCounts(changes).heldBack === 0) originJobs.noteApplied(job);
 
-    const roundNotices = paths === undefined ? withoutAdvice(late) : (late?.notices ?? []);
-    const isNews = followsRound || ofRound.held_back.length > 0;
-    const idle = isNews ? [] : [nothingWaitsText(job, isRunning)];
-    return { job, changes, notices: [...roundNotices, ...(taken?.notices ?? idle)] };
+    const roundNotices =
+      paths === undefined ? withoutAdvice(lateRound) : (lateRound?.notices ?? []);
+    const hasRoundBroughtNews = followsRound || ofRound.held_back.length > 0;
+    const noticesIfNoneTaken = hasRoundBroughtNews ? [] : [nothingWaitsText(job, isRunning)];
+    return { job, changes, notices: [...roundNotices, ...(taken?.notices ?? noticesIfNoneTaken)] };
   }
 
   /** Brings what is still on the job's node, and gives that up if the client goes away. */
@@ -112,7 +113,7 @@ export class ShelfRequests {
     // `diff` must not change the project, so it runs a round only if that round would hold the
     // job's changes back.
     const pendingNotice = projects.returns.pendingNotice(job);
-    const late =
+    const lateRoundOrWhyNot =
       offset > 0 || !isFinished
         ? null
         : (pendingNotice ?? (await projects.returns.catchUp(job).catch(messageOf)));
@@ -122,7 +123,10 @@ export class ShelfRequests {
       shelved === undefined
         ? { job, notices: [this.#whyNotShelved(job)], git: [], files: [], more: 0 }
         : await files.diff(shelved, offset);
-    const notices = [...(typeof late === 'string' ? [late] : []), ...report.notices];
+    const notices = [
+      ...(typeof lateRoundOrWhyNot === 'string' ? [lateRoundOrWhyNot] : []),
+      ...report.notices,
+    ];
     return { ...report, job: this.#loneJobOf(report.job), notices };
   }
 
@@ -156,13 +160,13 @@ export class ShelfRequests {
       return await this.#applyOrUndoAt(shelved, request, named);
     } catch (error) {
       if (named === undefined || cwd === undefined || !isNoMatch(error)) throw error;
-      const from = await userFiles.realpath(cwd);
-      const fromRoot = named.map((path) => join(shelved.project.root, relative(from, path)));
+      const realCwd = await userFiles.realpath(cwd);
+      const fromRoot = named.map((path) => join(shelved.project.root, relative(realCwd, path)));
       // If a path exists, such as `.` or this folder's README.md, the user means it and not its
       // namesake at the root.
       for (const path of named) if (await userFiles.exists(path)) throw error;
-      return this.#applyOrUndoAt(shelved, request, fromRoot).catch((second: unknown) => {
-        throw isNoMatch(second) ? error : second;
+      return this.#applyOrUndoAt(shelved, request, fromRoot).catch((secondError: unknown) => {
+        throw isNoMatch(secondError) ? error : secondError;
       });
     }
   }

@@ -27,6 +27,7 @@ import { limitsOn } from './upgrade-limits.ts';
 /** The protocol version since which nodes take upgrades. */
 const UPGRADE_PROTOCOL = 4;
 const STEP_MS_MAX = 30_000;
+const TRANSFER_STALL_MS_MAX = 2 * STEP_MS_MAX;
 const PROOF_CLEANUP_MS_MAX = 30_000;
 const STARTED_PROGRAM = programHash();
 const PENDING: UpgradeResult = { outcome: 'pending', message: '' };
@@ -54,15 +55,15 @@ interface Transfer {
  */
 export class UpgradeControl {
   readonly #node: UpgradeControlOptions;
-  readonly #root: string;
+  readonly #programFolder: string;
   readonly #refusals: AuditedRefusals;
   #transfer: Transfer | null = null;
   #isInstalling = false;
-  #last: UpgradeEnd | null = null;
+  #lastEnd: UpgradeEnd | null = null;
 
   constructor(node: UpgradeControlOptions) {
     this.#node = node;
-    this.#root = dirname(dirname(node.runnerPath));
+    this.#programFolder = dirname(dirname(node.runnerPath));
     this.#refusals = new AuditedRefusals(node.audit, nowMs);
   }
 
@@ -89,16 +90,16 @@ export class UpgradeControl {
   }
 
   answer(by: NodeId, step: UpgradeStep): JobAnswer {
-    const record = (outcome: string): void =>
+    const auditRefusal = (outcome: string): void =>
       this.#refusals.append(by, { event: 'upgrade', by, outcome });
     try {
       requireAdmin(this.#node.mesh(), by, 'upgrade other nodes');
     } catch (error) {
-      record('refused: it is no admin');
+      auditRefusal('refused: it is no admin');
       return errorAnswer('not_permitted', messageOf(error));
     }
     const { outcome, message } = this.#handleStep(by, step);
-    if (outcome === 'refused') record(`refused: ${message}`);
+    if (outcome === 'refused') auditRefusal(`refused: ${message}`);
     return { kind: 'upgrade', outcome, message: message.slice(0, UPGRADE_MESSAGE_CHARS_MAX) };
   }
 
@@ -112,7 +113,7 @@ export class UpgradeControl {
     if (end.outcome === 'upgraded') {
       // The installer of 1.0.0 writes into the store of a package manager, and going back restores
       // that.
-      const managed = program.whyManaged(this.#root, VERSION);
+      const managed = program.whyManaged(this.#programFolder, VERSION);
       if (managed !== null) throw new MeshError('daemon_start_failed', `it ${managed}`);
       await this.#requireProof();
     }
@@ -142,7 +143,7 @@ export class UpgradeControl {
   }
 
   #record(end: UpgradeEnd): void {
-    this.#last = end;
+    this.#lastEnd = end;
     this.#node.audit.append({
       event: 'upgrade',
       by: end.by,
@@ -155,7 +156,7 @@ export class UpgradeControl {
    * the same folder.
    */
   get #isBusy(): boolean {
-    return this.#isInstalling || holderOf(program.upgradePaths(this.#root).lock) !== null;
+    return this.#isInstalling || holderOf(program.upgradePaths(this.#programFolder).lock) !== null;
   }
 
   #handleStep(by: NodeId, step: UpgradeStep): UpgradeResult {
@@ -173,7 +174,7 @@ export class UpgradeControl {
     if (this.#isBusy) return PENDING;
     const message =
       'does not know how the upgrade ended: `meshwork status` shows its version. Try again';
-    return this.#last?.id === id ? this.#last : { outcome: 'failed', message };
+    return this.#lastEnd?.id === id ? this.#lastEnd : { outcome: 'failed', message };
   }
 
   #addChunk({ chunks, expiry }: Transfer, chunk: Buffer): UpgradeResult {
@@ -197,15 +198,18 @@ export class UpgradeControl {
     if (this.#isBusy) return refused('is being upgraded already. Try again in a minute');
 
     // The folder may have been installed anew since this daemon started.
-    const newer = [VERSION, program.manifestOf(this.#root).version].find((own) =>
+    const newer = [VERSION, program.manifestOf(this.#programFolder).version].find((own) =>
       isOlderVersion(version, own),
     );
     if (newer !== undefined)
       return { outcome: 'newer', message: `has the newer version ${newer}, and is left alone` };
-    if (program.buildHashOf(this.#root) === build && programHash(this.#cliPath) === STARTED_PROGRAM)
-      return { outcome: 'same', message: 'has this build already' };
 
-    const obstacle = this.#whyRefused(by) ?? program.whyIrreplaceable(this.#root, version);
+    const runsThisBuild =
+      program.buildHashOf(this.#programFolder) === build &&
+      programHash(this.#cliPath) === STARTED_PROGRAM;
+    if (runsThisBuild) return { outcome: 'same', message: 'has this build already' };
+
+    const obstacle = this.#whyRefused(by) ?? program.whyIrreplaceable(this.#programFolder, version);
     if (obstacle !== null) return refused(obstacle);
 
     this.#dropTransfer();
@@ -213,7 +217,7 @@ export class UpgradeControl {
       id,
       by,
       chunks: [],
-      expiry: setTimeout(() => this.#dropTransfer(), 2 * STEP_MS_MAX).unref(),
+      expiry: setTimeout(() => this.#dropTransfer(), TRANSFER_STALL_MS_MAX).unref(),
     };
     return PENDING;
   }
@@ -231,7 +235,7 @@ export class UpgradeControl {
   }
 
   get #cliPath(): string {
-    return join(this.#root, 'dist/cli.js');
+    return join(this.#programFolder, 'dist/cli.js');
   }
 
   #install({ id, by, chunks }: Transfer, sha256: string): UpgradeResult {
@@ -261,7 +265,7 @@ export class UpgradeControl {
     const onGone = (how: unknown): void => {
       this.#isInstalling = false;
       const message = `could not install it: the process for that ended (${messageOf(how)})`;
-      if (this.#last?.id !== id) this.#record({ id, by, outcome: 'failed', message });
+      if (this.#lastEnd?.id !== id) this.#record({ id, by, outcome: 'failed', message });
     };
     installer
       .once('error', onGone)

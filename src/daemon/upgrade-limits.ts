@@ -9,8 +9,8 @@ import type { ThisNode } from '../mesh/index.ts';
 type ExecSetting = keyof Config['exec'];
 
 /**
- * These limit nothing, or only together with another one. Any other setting of `[exec]` counts,
- * also a later one.
+ * These limit nothing, or only together with another one. Any other setting of `[exec]` counts as a
+ * limit, also one that is added in future.
  */
 const NO_LIMITS: readonly ExecSetting[] = ['allow', 'launcher_options', 'stop_grace_s', 'contain'];
 
