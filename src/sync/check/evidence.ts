@@ -120,7 +120,9 @@ async function boundBuildsOn(
   const folderByWitness = new Map([
     ...builtFilesIn(scope[side]).map((path) => [path, scope.ignoredRootOf(path) ?? ''] as const),
     // By this file a build is known even in a folder that git does not ignore.
-    ...[...scope.unportable].map((one) => [childPath(one, 'CMakeCache.txt'), one] as const),
+    ...[...scope.unportable].map(
+      (folder) => [childPath(folder, 'CMakeCache.txt'), folder] as const,
+    ),
   ]);
   const pieces = filesOf(scope[side], folderByWitness.keys())
     .filter(({ path }) => scope.unportable.has(folderByWitness.get(path) ?? ''))
@@ -171,12 +173,12 @@ function exceedsBudget(budget: Budget | null, scope: RoundScope, disks: BothDisk
  */
 function secretsLeftThere(syncState: SyncState, findings: Findings): Set<string> {
   const { scans, disks, hasUnfinishedJobs } = findings;
-  const { ever = [], madeThere = [] } = syncState.facts.secretsForAudit ?? {};
+  const { ever: everSent = [], madeThere = [] } = syncState.facts.secretsForAudit ?? {};
 
   const isLeftThere = (path: string): boolean => {
     const state = disks.there.get(path);
     if (state?.kind !== 'file') return false;
-    if (ever.includes(path) && state.mode === SECRET_MODE) return true;
+    if (everSent.includes(path) && state.mode === SECRET_MODE) return true;
     return !hasUnfinishedJobs && !madeThere.includes(path) && !syncState.agreed.all.has(path);
   };
   return new Set(
@@ -190,12 +192,12 @@ async function installEvidenceOf(
 ): Promise<InstallEvidence> {
   const { prepared, installed: sentNames = [] } = round.request;
   const ofThisPlatform = patternsOf(here.treeRules.ofThisPlatform ?? []);
-  const recorded =
-    there.recordedDependencies === undefined
-      ? installedThere(round.request, round.syncState, there).map(
-          (folder) => [folder, 'up to date'] as const,
-        )
-      : await round.tree.installStates();
+  const treeKeepsNoRecord = there.recordedDependencies === undefined;
+  const recorded = treeKeepsNoRecord
+    ? installedThere(round.request, round.syncState, there).map(
+        (folder) => [folder, 'up to date'] as const,
+      )
+    : await round.tree.installStates();
 
   return {
     prepared: new Set(prepared),

@@ -98,8 +98,8 @@ async function listBothSides(
     return { here: (await repository.read()).state, there: withDelta(NO_STATE, delta) };
   }
 
-  const there = await link.ask({ kind: 'list', repository: folder }, null, gitDeltaSchema);
-  return { here: await listAfresh(repository), there: withDelta(NO_STATE, there) };
+  const deltaThere = await link.ask({ kind: 'list', repository: folder }, null, gitDeltaSchema);
+  return { here: await listAfresh(repository), there: withDelta(NO_STATE, deltaThere) };
 }
 
 async function accountOfRepository(
@@ -112,7 +112,7 @@ async function accountOfRepository(
   const agreedStates = new AgreedStates(syncState.git);
   const agreement = account.hasAgreedState ? agreedStates.all.get(folder) : undefined;
   const { fingerprint, format, state } = await repository.read();
-  const waiting = store.shelf.all
+  const heldChanges = store.shelf.all
     .flatMap(([, set]) => set.git)
     .filter(({ change, isApplied }) => !isApplied && change.repository === folder);
 
@@ -124,7 +124,7 @@ async function accountOfRepository(
     digits: 2 * OBJECT_BYTES[format],
     isSentNext: fingerprint !== agreement?.here,
     onlyIntended: onlyIntendedIn(state),
-    held: waiting.flatMap(({ change }) => afterOf(change)),
+    held: heldChanges.flatMap(({ change }) => afterOf(change)),
     whyNotHome: whyNotHome({ ...account, isPostponed, isRebasing }),
   };
 }

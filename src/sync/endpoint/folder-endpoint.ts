@@ -216,8 +216,8 @@ export class FolderEndpoint implements Endpoint {
     if (stat.isDirectory()) return { kind: 'folder', mode: stat.mode & FOLDER_MODE_BITS };
     if (stat.isSymbolicLink()) return { kind: 'link', target: readlinkSync(diskPath, 'latin1') };
 
-    const known = this.#options.scanCache.entryIfUnchanged(path, stat);
-    if (known !== null) return known;
+    const cached = this.#options.scanCache.entryIfUnchanged(path, stat);
+    if (cached !== null) return cached;
     const timeUs = timeUsOf(diskPath, stat);
     return { kind: 'file', size: stat.size, mode: stat.mode & 0o777, hash: null, timeUs };
   }
@@ -247,9 +247,9 @@ export class FolderEndpoint implements Endpoint {
     file: OpenFile,
   ): Generator<void, Hashed | null> {
     const { scanCache } = this.#options;
-    const known = scanCache.entryIfUnchanged(path, file.stat);
+    const cached = scanCache.entryIfUnchanged(path, file.stat);
     const presentTimeUs =
-      known?.kind === 'file' ? known.timeUs : timeUsOf(file.diskPath, file.stat);
+      cached?.kind === 'file' ? cached.timeUs : timeUsOf(file.diskPath, file.stat);
 
     // The prefix is read first, and then the rest, so that one reading gives both hashes.
     const sum = createHash('sha256');
@@ -356,10 +356,10 @@ export class FolderEndpoint implements Endpoint {
   /** Lists those files of `countWritten` that may be new at their path, up to a limit. */
   async listWritten(paths: readonly string[], sinceMs: number): Promise<[string, Entry][]> {
     const written: string[] = [];
-    const note = (path: string): void => {
+    const addToList = (path: string): void => {
       if (written.length < LISTED_FILES_MAX && filePathProblem(path) === null) written.push(path);
     };
-    await this.#withFolders((folders) => countWritten(folders, paths, sinceMs, note));
+    await this.#withFolders((folders) => countWritten(folders, paths, sinceMs, addToList));
     return [...(await this.entriesAt(written))];
   }
 
@@ -519,9 +519,9 @@ export class FolderEndpoint implements Endpoint {
 
     const names = ifThere(() => readdirSync(this.#staging)) ?? [];
     const paths = names.map((name) => join(this.#staging, name));
-    const going = wasRoundCompleted ? paths : paths.filter((path) => !isWorthResuming(path));
-    for (const path of going) rmSync(path, { force: true });
-    this.#isStagingInUse = going.length < paths.length;
+    const toRemove = wasRoundCompleted ? paths : paths.filter((path) => !isWorthResuming(path));
+    for (const path of toRemove) rmSync(path, { force: true });
+    this.#isStagingInUse = toRemove.length < paths.length;
   }
 
   /** @param isAlone see `TreeFolders` */

@@ -83,8 +83,8 @@ export class InPlaceWriter {
       const newSize = staged.offset + fstatSync(fds.fresh).size;
       const blocks = keepChangingBlocks(fds, staged.offset, stat.size);
       const timeUs = timeUsOf(diskPath, stat);
-      const note = { ...staged, ino: stat.ino, size: stat.size, timeUs, blocks };
-      this.#journal.set(path, note);
+      const entry = { ...staged, ino: stat.ino, size: stat.size, timeUs, blocks };
+      this.#journal.set(path, entry);
 
       let hasBegunWriting = false;
       try {
@@ -93,25 +93,25 @@ export class InPlaceWriter {
         // Keeping the blocks took time, in which somebody may have written to the file.
         if (hooks.isAsSeen(fstatSync(file))) {
           hasBegunWriting = true;
-          overwrite(fds, appending, note, newSize);
+          overwrite(fds, appending, entry, newSize);
         }
       } catch (error) {
-        if (hasBegunWriting) rollBack(diskPath, note);
-        this.#forget(path, note);
+        if (hasBegunWriting) rollBack(diskPath, entry);
+        this.#forget(path, entry);
         throw error;
       }
 
-      this.#forget(path, note);
+      this.#forget(path, entry);
       if (hasBegunWriting) hooks.afterWrite(file);
       return hasBegunWriting;
     });
   }
 
   rollBackAll(folders: TreeFolders): void {
-    for (const [path, note] of this.#journal.all) {
+    for (const [path, entry] of this.#journal.all) {
       const diskPath = ifThere(() => folders.find(path), NO_ACCESS);
-      if (diskPath !== null) ifThere(() => rollBack(diskPath, note), [...NO_ACCESS, 'EISDIR']);
-      this.#forget(path, note);
+      if (diskPath !== null) ifThere(() => rollBack(diskPath, entry), [...NO_ACCESS, 'EISDIR']);
+      this.#forget(path, entry);
     }
   }
 
@@ -139,77 +139,77 @@ function keepChangingBlocks(fds: OpenFiles, offset: number, oldSize: number): nu
 }
 
 /** Reads the new content that belongs at this offset of the file. */
-const newBytesAt = (fds: OpenFiles, note: JournalEntry, at: number, bytes = BLOCK_BYTES): Buffer =>
-  readAt(fds.fresh, at - note.offset, bytes);
+const newBytesAt = (fds: OpenFiles, entry: JournalEntry, at: number, bytes = BLOCK_BYTES): Buffer =>
+  readAt(fds.fresh, at - entry.offset, bytes);
 
 /** Reads the old content of one of the journal entry's `blocks`. */
-const oldBlockAt = (fds: OpenFiles, note: JournalEntry, at: number): Buffer =>
-  readAt(fds.kept, at, Math.min(BLOCK_BYTES, note.size - at));
+const oldBlockAt = (fds: OpenFiles, entry: JournalEntry, at: number): Buffer =>
+  readAt(fds.kept, at, Math.min(BLOCK_BYTES, entry.size - at));
 
 /**
  * Gives the file its new length, and then overwrites the blocks that change.
  * @param appending the file, opened for appending, so that a line which another process appends
  *   now is not lost
  */
-function overwrite(fds: OpenFiles, appending: number, note: JournalEntry, newSize: number): void {
+function overwrite(fds: OpenFiles, appending: number, entry: JournalEntry, newSize: number): void {
   const { file } = fds;
-  if (newSize < note.size) ftruncateSync(file, newSize);
-  for (const at of blockOffsetsIn(note.size, newSize)) {
-    const bytes = newBytesAt(fds, note, at);
+  if (newSize < entry.size) ftruncateSync(file, newSize);
+  for (const at of blockOffsetsIn(entry.size, newSize)) {
+    const bytes = newBytesAt(fds, entry, at);
     const isHole = zeroBytesIn(bytes) === bytes.length;
     if (isHole) ftruncateSync(file, fstatSync(file).size + bytes.length);
     else writeWhole(appending, bytes);
   }
 
-  for (const at of note.blocks) {
-    const bytes = newBytesAt(fds, note, at, Math.min(BLOCK_BYTES, note.size - at));
+  for (const at of entry.blocks) {
+    const bytes = newBytesAt(fds, entry, at, Math.min(BLOCK_BYTES, entry.size - at));
     writeWhole(file, bytes, at);
   }
 
-  const hasForeignLines = note.blocks.length > 0 && fstatSync(file).size !== newSize;
-  if (hasForeignLines) moveForeignLinesToEnd(fds, note);
+  const hasForeignLines = entry.blocks.length > 0 && fstatSync(file).size !== newSize;
+  if (hasForeignLines) moveForeignLinesToEnd(fds, entry);
 }
 
 /** What another process has appended during the write may lie in the middle of the new content. */
-function moveForeignLinesToEnd(fds: OpenFiles, note: JournalEntry): void {
-  const own = newBytesAt(fds, note, note.size);
-  const tail = readAt(fds.file, note.size, 2 * BLOCK_BYTES);
+function moveForeignLinesToEnd(fds: OpenFiles, entry: JournalEntry): void {
+  const own = newBytesAt(fds, entry, entry.size);
+  const tail = readAt(fds.file, entry.size, 2 * BLOCK_BYTES);
   const foreign = tail.subarray(0, Math.max(0, tail.indexOf(own)));
-  writeWhole(fds.file, Buffer.concat([own, foreign]), note.size);
+  writeWhole(fds.file, Buffer.concat([own, foreign]), entry.size);
 }
 
 /** Rolls a write back, unless somebody has edited the file since. */
-function rollBack(diskPath: Buffer, note: JournalEntry): void {
+function rollBack(diskPath: Buffer, entry: JournalEntry): void {
   withOpen((open) => {
     const file = open(diskPath, WRITE);
-    const fds = { file, fresh: open(note.fresh, 'r'), kept: open(note.kept, 'r') };
+    const fds = { file, fresh: open(entry.fresh, 'r'), kept: open(entry.kept, 'r') };
     const stat = fstatSync(file);
-    if (!isAsWriteLeftIt(fds, note, stat)) return;
+    if (!isAsWriteLeftIt(fds, entry, stat)) return;
 
-    if (stat.size > note.size) ftruncateSync(file, note.size);
-    for (const at of note.blocks) {
-      const old = oldBlockAt(fds, note, at);
+    if (stat.size > entry.size) ftruncateSync(file, entry.size);
+    for (const at of entry.blocks) {
+      const old = oldBlockAt(fds, entry, at);
       if (!old.equals(readAt(file, at, BLOCK_BYTES))) writeWhole(file, old, at);
     }
-    const seconds = secondsToSet(note.timeUs);
+    const seconds = secondsToSet(entry.timeUs);
     futimesSync(file, seconds, seconds);
   });
 }
 
 /** Whether each byte that the interrupted write was to change is either the old or the new one. */
-function isAsWriteLeftIt(fds: OpenFiles, note: JournalEntry, { ino, size }: Stats): boolean {
-  if (ino !== note.ino) return false;
-  const wasCutByOthers = size < note.size && size !== note.offset + fstatSync(fds.fresh).size;
+function isAsWriteLeftIt(fds: OpenFiles, entry: JournalEntry, { ino, size }: Stats): boolean {
+  if (ino !== entry.ino) return false;
+  const wasCutByOthers = size < entry.size && size !== entry.offset + fstatSync(fds.fresh).size;
   if (wasCutByOthers) return false;
 
   const isOldOrNew = (at: number, end: number, old?: Buffer): boolean => {
-    const wanted = newBytesAt(fds, note, at);
+    const wanted = newBytesAt(fds, entry, at);
     const present = readAt(fds.file, at, Math.min(BLOCK_BYTES, end - at));
     return present.every((byte, index) => byte === wanted[index] || byte === old?.[index]);
   };
   return (
-    note.blocks.every((at) => isOldOrNew(at, note.size, oldBlockAt(fds, note, at))) &&
-    blockOffsetsIn(note.size, size).every((at) => isOldOrNew(at, size))
+    entry.blocks.every((at) => isOldOrNew(at, entry.size, oldBlockAt(fds, entry, at))) &&
+    blockOffsetsIn(entry.size, size).every((at) => isOldOrNew(at, size))
   );
 }
 

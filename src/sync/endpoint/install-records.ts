@@ -13,7 +13,7 @@ import { nativePath, readByteText } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import type { FolderEndpoint } from './folder-endpoint.ts';
-import { clearOn, placeOn } from './only-copy.ts';
+import { clearOn, nothingIsExpendable, placeOn } from './only-copy.ts';
 import { closing } from '../../platform/files/descriptors.ts';
 
 const NS_PER_SECOND = 1_000_000_000n;
@@ -110,8 +110,8 @@ export async function writeUvRecords(
     const old = (await endpoint.entriesAt([path])).get(path);
     const hasPnpmWrittenSince = ofPnpm !== undefined && timeOf(old) > ofPnpm.timeUs;
     if (hasPnpmWrittenSince) continue;
-    const isAsLong = old?.kind === 'file' && old.size === bytes.length;
-    if (isAsLong && (await beginsWith(endpoint, path, bytes))) continue;
+    const hasSameSize = old?.kind === 'file' && old.size === bytes.length;
+    if (hasSameSize && (await beginsWith(endpoint, path, bytes))) continue;
 
     await replaceRecord(endpoint, path, bytes, ofPnpm?.timeUs ?? Date.now() * 1000);
   }
@@ -133,5 +133,5 @@ async function replaceRecord(
   const placings = [{ path, entry, content: size }];
 
   await clearOn(endpoint, [path], () => 'remakeable');
-  await placeOn(endpoint, { placings, body: bytes, areClocksApart: false }, () => null);
+  await placeOn(endpoint, { placings, body: bytes, areClocksApart: false }, nothingIsExpendable);
 }

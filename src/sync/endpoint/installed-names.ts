@@ -28,7 +28,8 @@ export class InstalledNames {
   ): Promise<Set<number>> {
     const installSet = new Set(installs);
     const isInstalled = (path: string): boolean => isWithin(path, installSet);
-    // Otherwise a file of a package would be found itself, and stand for its name in a store.
+    // A file that lies in a package is left out. The search would find its own name, and count that
+    // in place of its name in a store.
     const files = [...candidates].flatMap(([path, stat]) => (isInstalled(path) ? [] : stat));
 
     const isAccountedFor = (file: Stats): boolean => {

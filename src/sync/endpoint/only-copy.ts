@@ -27,6 +27,8 @@ export type Expendable =
  */
 export type WhyExpendable = (path: string, seen?: Entry) => Expendable | null;
 
+export const nothingIsExpendable: WhyExpendable = () => null;
+
 /** The result of a refused placing, in place of a system error code. */
 const ONLY_COPY = 'it would destroy an only copy';
 
@@ -99,7 +101,7 @@ export async function removeIfEmpty(endpoint: Endpoint, folders: readonly string
   await placeOn(
     endpoint,
     { placings: placings.toReversed(), body: NO_BYTES, areClocksApart: false },
-    () => null,
+    nothingIsExpendable,
   );
 }
 

@@ -164,8 +164,8 @@ export class Placer {
   #place(placing: Placing, bytes: Uint8Array | null, unlocksFolder: boolean): PlacingResult {
     const { folders, isQuiet } = this.#options;
     const { path, seen, entry } = placing;
-    // This enters the folder of the file's other name, so it comes before the path's is entered.
     const isFileWithoutContent = entry?.kind === 'file' && placing.content === undefined;
+    // This enters the folder of the file's other name, so it comes before the path's is entered.
     const stagedLink = isFileWithoutContent ? this.#stageHardLink(path, entry) : null;
 
     const prefix = folders.enter(folderOf(path));
@@ -234,8 +234,8 @@ export class Placer {
       return stat.isSymbolicLink() && readlinkSync(diskPath, 'latin1') === seen.target;
     if (!stat.isFile() || stat.size !== seen.size) return false;
 
-    const known = this.#options.scanCache.entryIfUnchanged(path, stat);
-    if (known?.kind === 'file' && known.timeUs === seen.timeUs) return true;
+    const cached = this.#options.scanCache.entryIfUnchanged(path, stat);
+    if (cached?.kind === 'file' && cached.timeUs === seen.timeUs) return true;
 
     // Placing another name of a hard link has changed the ctime of this one, and maybe its time.
     const timeUs = timeUsOf(diskPath, stat);
@@ -375,11 +375,11 @@ export class Placer {
     const stagedStat = this.#completeAndClose(fd, dest, entry, bytes);
     if (stagedStat.size !== entry.size) return false;
 
-    const written = this.#moveIn(stagedFile, dest, entry, stagedStat);
-    if (written === null) return false;
+    const writtenStat = this.#moveIn(stagedFile, dest, entry, stagedStat);
+    if (writtenStat === null) return false;
 
     const stat = lstatSync(dest.diskPath);
-    const isUntouched = stat.size === written.size && stat.mtimeMs === written.mtimeMs;
+    const isUntouched = stat.size === writtenStat.size && stat.mtimeMs === writtenStat.mtimeMs;
     if (isUntouched) this.#cacheHash(dest.path, entry, stat, proof);
     return true;
   }
@@ -535,8 +535,8 @@ export class Placer {
 
   /** Only a file's owner, or root, can set its modification time. */
   #canSetTime({ uid }: Stats): boolean {
-    const own = this.#options.owner?.uid ?? process.geteuid?.();
-    return own === uid || own === 0;
+    const ownUid = this.#options.owner?.uid ?? process.geteuid?.();
+    return ownUid === uid || ownUid === 0;
   }
 
   #isLinkedTo({ stat }: Destination, twin: string | undefined): boolean {

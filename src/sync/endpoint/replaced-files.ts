@@ -80,9 +80,15 @@ export class ReplacedFiles {
     diskPath: Buffer,
     stat: Stats,
     hash: string | null,
-    isReplaced: boolean,
+    awaitsReplacement: boolean,
   ): () => void {
-    const note = { path, size: stat.size, mtimeMs: stat.mtimeMs, hash, isUnreplaced: isReplaced };
+    const note = {
+      path,
+      size: stat.size,
+      mtimeMs: stat.mtimeMs,
+      hash,
+      isUnreplaced: awaitsReplacement,
+    };
     const aside = this.#putAside(path, diskPath, note, (to) => {
       this.#notes.flush();
       renameSync(diskPath, to);

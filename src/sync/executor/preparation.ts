@@ -70,9 +70,10 @@ interface WaitingCommand {
 interface EarlierRun {
   /** The step's stamp now. */
   readonly stamp: string;
-  readonly known: NoteEntry | undefined;
+  /** What the step left when it last succeeded. */
+  readonly noted: NoteEntry | undefined;
   /** The step has run with this stamp, and its result is outdated all the same. */
-  readonly isMade: boolean;
+  readonly wasMadeWithStamp: boolean;
   readonly wasCutOff: boolean;
 }
 
@@ -118,12 +119,12 @@ export class Preparation {
     const notices: string[] = [];
     const noticesOnPackages: string[] = [];
     for (const step of steps) {
-      const made = await this.#installStep(step, cutOff?.key === keyOf(step));
-      if (!made.ok) return err(refusalOfStep(step, made.error));
+      const outcome = await this.#installStep(step, cutOff?.key === keyOf(step));
+      if (!outcome.ok) return err(refusalOfStep(step, outcome.error));
 
       const compared = this.#packages.compareWithOrigin(step);
       if (!compared.ok) return compared;
-      notices.push(...made.value, ...compared.value);
+      notices.push(...outcome.value, ...compared.value);
       noticesOnPackages.push(...compared.value);
     }
 
@@ -150,52 +151,67 @@ export class Preparation {
     // The stamp is taken before the step runs, so that inputs that change meanwhile make it run
     // again.
     const digests = await files.digest(openedTree.id, step.inputs);
-    const installed = probe.managers?.chosenFor(job) ?? [];
+    const managedTools = probe.managers?.chosenFor(job) ?? [];
     const path = env['PATH'] ?? '';
-    const stamp = await stampOf(step, { root: shownRoot, path, digests, probe, installed });
+    const stamp = await stampOf(step, {
+      root: shownRoot,
+      path,
+      digests,
+      probe,
+      installed: managedTools,
+    });
 
-    const known = this.#note.entryOf(step);
-    const isMade = known?.stamp === stamp && known.made.every(this.#exists);
-    if (isMade && !(await this.#isOutdated(step, known))) return ok([]);
+    const noted = this.#note.entryOf(step);
+    const wasMadeWithStamp = noted?.stamp === stamp && noted.made.every(this.#exists);
+    if (wasMadeWithStamp && !(await this.#isOutdated(step, noted))) return ok([]);
 
-    const obstacle = await this.#whyNotRunHere(step, installed);
+    const obstacle = await this.#whyNotRunHere(step, managedTools);
     if (obstacle !== null) return err({ code: 'needs_prepare', message: obstacle });
 
-    return this.#makeKeepingWrittenFiles(step, digests, { stamp, known, isMade, wasCutOff });
+    return this.#makeKeepingWrittenFiles(step, digests, {
+      stamp,
+      noted,
+      wasMadeWithStamp,
+      wasCutOff,
+    });
   }
 
   /**
    * Whether to run a step again although its inputs are the same. That helps if the origin has
    * installed since, as with another patch, or if a command has changed packages that must match.
    */
-  async #isOutdated(step: PrepareStep, known: NoteEntry): Promise<boolean> {
+  async #isOutdated(step: PrepareStep, noted: NoteEntry): Promise<boolean> {
     const { here } = step;
-    const there = await this.#packages.read(step);
+    const packagesThere = await this.#packages.read(step);
     if (here === undefined) return false;
 
-    const isOriginAsBefore = known.print === here.print;
+    const isOriginAsBefore = noted.print === here.print;
     if (isOriginAsBefore) {
-      const mayHaveGoneWrong = here.must_match && known.left !== packagesHash(there);
-      return mayHaveGoneWrong && differencesOf(here.packages, there).length > 0;
+      const mayHaveGoneWrong = here.must_match && noted.left !== packagesHash(packagesThere);
+      return mayHaveGoneWrong && differencesOf(here.packages, packagesThere).length > 0;
     }
-    if (differencesOf(here.packages, there, isIdentical).length > 0) return true;
+    if (differencesOf(here.packages, packagesThere, isIdentical).length > 0) return true;
 
     // The origin's new install has the same packages as the tree, so the note is brought up to
     // date.
-    await this.#note.replace(known, { ...known, print: here.print, left: packagesHash(there) });
+    await this.#note.replace(noted, {
+      ...noted,
+      print: here.print,
+      left: packagesHash(packagesThere),
+    });
     return false;
   }
 
-  /** @param installed the tools that version managers give to the job */
+  /** @param managedTools the tools that version managers give to the job */
   async #whyNotRunHere(
     { run, tool }: PrepareStep,
-    installed: readonly string[],
+    managedTools: readonly string[],
   ): Promise<string | null> {
     const { exec, probe } = this.#node;
     const checked = checkExecPolicy({ kind: 'line', line: run }, exec);
     if (!checked.ok) return `is not run here: ${checked.error.text}`;
 
-    const hasTool = tool === '' || isProvidedBy(installed, tool) || (await probe.hasTool(tool));
+    const hasTool = tool === '' || isProvidedBy(managedTools, tool) || (await probe.hasTool(tool));
     return hasTool ? null : `needs ${tool}, which this node has not`;
   }
 
@@ -212,36 +228,36 @@ export class Preparation {
     const { id } = this.#command.openedTree;
 
     const copies = await files.beforeInstall(id, step.makes);
-    const made = await this.#make(step, earlier);
+    const outcome = await this.#make(step, earlier);
     const inputs = step.inputs.map((input, at) => [input, digests[at] ?? null] as const);
-    const install = { folders: step.makes, inputs: made.ok ? inputs : null, copies };
+    const install = { folders: step.makes, inputs: outcome.ok ? inputs : null, copies };
     const kept = await files.afterInstall(id, install);
 
-    if (kept === null) return made;
+    if (kept === null) return outcome;
     const notice = keptText(kept, this.#tree);
-    if (made.ok) return ok([...made.value, notice]);
-    return err({ ...made.error, message: `${made.error.message}\n${notice}` });
+    if (outcome.ok) return ok([...outcome.value, notice]);
+    return err({ ...outcome.error, message: `${outcome.error.message}\n${notice}` });
   }
 
   /** Copies what a step would make from another tree, or else runs it. */
   async #make(
     step: PrepareStep,
-    { stamp, known, isMade, wasCutOff }: EarlierRun,
+    { stamp, noted, wasMadeWithStamp, wasCutOff }: EarlierRun,
   ): Prepared<Notices> {
-    if (isMade) {
+    if (wasMadeWithStamp) {
       // Package managers skip a package of the right version, even if its files differ.
-      const outdated = known?.made.filter((path) => recipesFor(path).length > 0) ?? [];
+      const outdated = noted?.made.filter((path) => recipesFor(path).length > 0) ?? [];
       return this.#removeAndRun(outdated, step, stamp);
     }
 
     if (recipeOf(step)?.copy !== 'works') {
-      const wasMadeAtThisPath = known?.tree === this.#command.shownRoot;
+      const wasMadeAtThisPath = noted?.tree === this.#command.shownRoot;
       return this.#removeAndRun(wasMadeAtThisPath ? [] : this.#boundToTheirPath(step), step, stamp);
     }
 
     const source = await this.#findCopySource(step, stamp);
-    const copied = source && (await this.#copy(step, stamp, source));
-    if (copied !== null) return ok([copied]);
+    const copyNotice = source && (await this.#copy(step, stamp, source));
+    if (copyNotice !== null) return ok([copyNotice]);
 
     // Some package managers would take half a copy for a whole one.
     const halfCopied = wasCutOff ? step.makes : (source?.made ?? []);
@@ -268,8 +284,8 @@ export class Preparation {
     else await this.#noteEndWithoutResult();
     if (!ran.ok) return err({ code: 'prepare_failed', message: ran.error });
 
-    const prepared = `prepared there: ${labelOf(step)} (${formatDuration(ran.value)})`;
-    return ok([prepared, ...amended, ...unmadeNotices(step, made)]);
+    const notice = `prepared there: ${labelOf(step)} (${formatDuration(ran.value)})`;
+    return ok([notice, ...amended, ...unmadeNotices(step, made)]);
   }
 
   /** Runs a command that completes a fresh install. If it fails, the comparison says what differs. */
@@ -317,8 +333,8 @@ export class Preparation {
   }
 
   async #hasPackagesOfOrigin(step: PrepareStep): Promise<boolean> {
-    const there = await this.#packages.read(step);
-    return differencesOf(step.here?.packages ?? [], there).length === 0;
+    const packagesThere = await this.#packages.read(step);
+    return differencesOf(step.here?.packages ?? [], packagesThere).length === 0;
   }
 
   /**

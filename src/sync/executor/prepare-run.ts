@@ -25,8 +25,10 @@ const LINE_CHARS_MAX = 150;
 const PROGRESS_MS = 300;
 const PROGRESS_CHARS_MAX = 200;
 
+/** Each run of a step is a job of its own, with this one attempt. */
+const ATTEMPT = 1;
 const STEP_RUN_OPTIONS = {
-  attempt: 1,
+  attempt: ATTEMPT,
   stdin_stream: null,
   stderr_stream: null,
   window_bytes: STREAM_WINDOW_BYTES,
@@ -69,19 +71,19 @@ export async function runPreparation(
     runner.run(request, { onStarted: () => undefined, onEnded }),
   );
 
-  const cancel = (): void => runner.cancel(job, 1);
+  const cancel = (): void => runner.cancel(job, ATTEMPT);
   signal.addEventListener('abort', cancel, { once: true });
   if (signal.aborted) cancel();
 
   try {
     const [result, output] = await Promise.all([ended, printed]);
-    const isGood = result.outcome.kind === 'exited' && result.outcome.code === 0;
-    if (isGood) return { result, failure: null };
+    const hasSucceeded = result.outcome.kind === 'exited' && result.outcome.code === 0;
+    if (hasSucceeded) return { result, failure: null };
     return { result, failure: [failureText(result, timeoutMs), ...shownLines(output)].join('\n') };
   } finally {
     signal.removeEventListener('abort', cancel);
-    runner.acknowledge({ job, attempt: 1 });
-    runner.drop({ job, attempt: 1 });
+    runner.acknowledge({ job, attempt: ATTEMPT });
+    runner.drop({ job, attempt: ATTEMPT });
   }
 }
 

@@ -214,10 +214,10 @@ function placeAtRealPath(origin: PathsAtOrigin, tree: string): ProjectPlace {
 }
 
 /** The `cwd` that `placeOf` will give, judging by the place of the project's root. */
-export function cwdExpected(asked: PlaceRequest, tree: string, ofRoot: ProjectPlace): string {
+export function cwdExpected(asked: PlaceRequest, tree: string, placeOfRoot: ProjectPlace): string {
   const { root, folder, typed, keepsBuilds } = asked;
   const below = textOfBytes(folder);
-  const isShown = ofRoot.isOwnPath || (ofRoot.root === root && keepsBuilds !== true);
+  const isShown = placeOfRoot.isOwnPath || (placeOfRoot.root === root && keepsBuilds !== true);
   if (!isShown) return join(realPathOf(tree), below);
   return typed ?? join(root, below);
 }
@@ -233,10 +233,11 @@ const SCRIPT_BYTES_MAX = 1024;
 export async function viewBlockerOf(
   wish: ViewNeeds & Pick<TreeRequest, 'build_tree'>,
 ): Promise<string | null> {
-  const { without_view: asked, containers, build_tree: buildTree } = wish;
+  const { without_view: blocker, containers, build_tree: buildTree } = wish;
   // A configured build folder surely needs its original path. That outweighs a script that may
   // never reach its sudo.
-  if (asked !== undefined && (asked.is_certain || buildTree === undefined)) return asked.program;
+  if (blocker !== undefined && (blocker.is_certain || buildTree === undefined))
+    return blocker.program;
 
   if (containers !== true) return null;
   const docker = await whenThere(userFiles.readStart(SYSTEM_DOCKER, SCRIPT_BYTES_MAX), UNREADABLE);

@@ -42,6 +42,8 @@ const RENEW_MS = 4 * SYNC_PROGRESS_MS;
 /** How long an origin may take from `ws.ready` to `job.start`. */
 const READY_MS = 10_000;
 const SYSTEM_PYTHON = /^(?:\/usr(?:\/local)?)?\/bin\/python[\d.]*$/;
+/** The value for `isUnused` of `releaseTree`. */
+const UNUSED = true;
 
 export type Progress = Omit<TreeMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
 export type SessionRequest = TreeMessageOf<'ws.tree' | 'ws.open'>;
@@ -174,7 +176,7 @@ export class TreeSession {
 
     const hasFailed = refusal !== null && !this.#isClosed;
     this.close('the session failed');
-    if (this.#leased !== null) await releaseTree(this.#leased, true, this.#options);
+    if (this.#leased !== null) await releaseTree(this.#leased, UNUSED, this.#options);
     if (hasFailed) this.#announceFailure(refusal);
   }
 
@@ -231,7 +233,7 @@ export class TreeSession {
   close(why: string): void {
     if (this.#isClosed) return;
     this.#options.log.info('workspace given up', { ...attemptKey(this.key), why });
-    if (this.ready !== null) void releaseTree(this.ready, true, this.#options);
+    if (this.ready !== null) void releaseTree(this.ready, UNUSED, this.#options);
     this.#closed.abort();
     this.#endWaitForRound();
     this.#filler?.close(why);
@@ -317,8 +319,8 @@ export class TreeSession {
     const { files, preparer, user } = this.#options;
     const { openedTree, old } = leased;
     const wish = this.#wish;
-    const cwd = ensureFolder(openedTree.tree, wish.folder, user);
-    if (!cwd.ok) return { code: 'refused', message: cwd.error };
+    const cwdInTree = ensureFolder(openedTree.tree, wish.folder, user);
+    if (!cwdInTree.ok) return { code: 'refused', message: cwdInTree.error };
 
     // An origin of protocol 1 or 2 runs no round to fetch changes from a private tree, so the tree
     // need not be kept.
@@ -346,11 +348,13 @@ export class TreeSession {
     if (this.#isClosed) return null;
 
     const { changesSince, notices, noticesOnPackages = [], ms, hasRun } = prepared.value;
-    const hasMoved = viewBlocker !== null && earlyPlace.isOwnPath;
+    const hasLostOwnPath = viewBlocker !== null && earlyPlace.isOwnPath;
     leased.changesSince = changesSince;
-    this.#announceReady(cwd.value, {
+    this.#announceReady(cwdInTree.value, {
       cwd: place.cwd,
-      notices: hasMoved ? [movedNotice(viewBlocker, wish.root, place), ...notices] : [...notices],
+      notices: hasLostOwnPath
+        ? [movedNotice(viewBlocker, wish.root, place), ...notices]
+        : [...notices],
       ...(noticesOnPackages.length > 0 && { package_notices: boundedNotices(noticesOnPackages) }),
       prepare_ms: ms,
       has_run: hasRun,
@@ -374,13 +378,13 @@ export class TreeSession {
 
   /** Shows the project at its own path, and tells the origin if access to that path hangs here. */
   async #placeOf(asked: PlaceRequest, tree: string): Promise<ProjectPlace> {
-    const before = this.#progress;
+    const progressBefore = this.#progress;
     const place = await reportIfBlocked(
       () => placeOf(asked, tree, this.#options),
       asked.root,
       (line) => this.#notePreparing(line.slice(0, LINE_CHARS_MAX)),
     );
-    this.#progress = before;
+    this.#progress = progressBefore;
     return place;
   }
 

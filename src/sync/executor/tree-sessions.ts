@@ -47,7 +47,7 @@ interface SessionRefusal {
   /**
    * The refusal does not end the request's lease, which is over already or serves another session.
    */
-  readonly leavesLease?: boolean;
+  readonly leavesLeaseAlone?: boolean;
 }
 
 /** What the executor's service needs of the trees that its attempts run in. */
@@ -321,21 +321,21 @@ export class TreeSessions {
     // another slot.
     if (!this.#options.holdsLease(from, { job, attempt, lease })) {
       const message = 'the slot was not used in time and went back';
-      return { code: 'expired', message, leavesLease: true };
+      return { code: 'expired', message, leavesLeaseAlone: true };
     }
 
     const earlierLease = this.#sessions.get(attemptName(wish))?.key.lease;
     if (earlierLease !== undefined) {
       // The same lease means that the request came twice: the earlier session goes on with it.
       const message = 'an earlier session of that attempt is not over yet';
-      return { code: 'busy', message, leavesLease: earlierLease === lease };
+      return { code: 'busy', message, leavesLeaseAlone: earlierLease === lease };
     }
     if (this.#sessions.size >= SESSIONS_MAX)
       return { code: 'busy', message: `${SESSIONS_MAX} sessions are open` };
 
-    const outside = stepPathProblem(wish);
-    if (outside !== null)
-      return { code: 'refused', message: `a preparation names what it must not: ${outside}` };
+    const pathProblem = stepPathProblem(wish);
+    if (pathProblem !== null)
+      return { code: 'refused', message: `a preparation names what it must not: ${pathProblem}` };
     if (wish.t === 'ws.open' && !link.mux.canOpen([wish.up]))
       return { code: 'refused', message: 'the stream of the request is in use' };
     return null;
@@ -344,11 +344,12 @@ export class TreeSessions {
   #refuse(
     { job, attempt, lease }: LeaseKey,
     link: TreeLink,
-    { code, message, leavesLease }: SessionRefusal,
+    { code, message, leavesLeaseAlone }: SessionRefusal,
   ): void {
     // A wasted lease counts against the origin.
     const wasted = code === 'refused';
-    if (leavesLease !== true) this.#options.post({ kind: 'unlease', job, attempt, lease, wasted });
+    if (leavesLeaseAlone !== true)
+      this.#options.post({ kind: 'unlease', job, attempt, lease, wasted });
     link.send({ t: 'ws.failed', job, attempt, code, message });
   }
 

@@ -80,17 +80,22 @@ function modeOf(version: Version): string {
   return (version.mode & 0o100) === 0 ? '100644' : '100755';
 }
 
-function bodyOf(from: string, to: string, before: Version | null, after: Version | null): string {
+function bodyOf(
+  oldName: string,
+  newName: string,
+  before: Version | null,
+  after: Version | null,
+): string {
   const old = bytesOf(before);
   const now = bytesOf(after);
   if (old !== null && now !== null && old.equals(now)) return '';
 
-  const differ = `Binary files ${from} and ${to} differ\n`;
-  if (!isText(old) || !isText(now)) return differ;
+  const lineForBinary = `Binary files ${oldName} and ${newName} differ\n`;
+  if (!isText(old) || !isText(now)) return lineForBinary;
 
   const hunks = hunksOf(old.toString(), now.toString());
-  if (Buffer.byteLength(JSON.stringify(hunks)) > HUNKS_BYTES_MAX) return differ;
-  return `--- ${from}\n+++ ${to}\n${hunks}`;
+  if (Buffer.byteLength(JSON.stringify(hunks)) > HUNKS_BYTES_MAX) return lineForBinary;
+  return `--- ${oldName}\n+++ ${newName}\n${hunks}`;
 }
 
 function bytesOf(version: Version | null): Buffer | null {

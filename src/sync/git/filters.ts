@@ -8,6 +8,7 @@ import { Patterns } from '../patterns/ignore-matcher.ts';
 const ATTRIBUTES_FILE = '.gitattributes';
 const FILES_READ_MAX = 64;
 const NAMES_SHOWN_MAX = 3;
+const NOT_A_FOLDER = false;
 const FILTER_SETTING = /^filter\.(.+)\.(?:clean|process)$/;
 const FILTER_ATTRIBUTE = /\sfilter=(\S+)/;
 
@@ -61,7 +62,7 @@ export function lfsMatcher(root: string): (path: string) => boolean {
   return (path) => {
     const unread = ['', ...foldersAbove(path)].filter((folder) => !foldersRead.has(folder));
     for (const folder of unread) readAttributesIn(folder);
-    return patterns.match(path, false);
+    return patterns.match(path, NOT_A_FOLDER);
   };
 }
 

@@ -124,9 +124,9 @@ const typeOf = (bytes: Buffer, { at }: Entry): number => bytes.readUInt32BE(at +
 
 /** Lists each tracked path once, also one in conflict. Submodules end with a slash. */
 export function pathsInIndex({ bytes, entries }: GitIndex): string[] {
-  const endOf = (entry: Entry): string => (typeOf(bytes, entry) === TYPE.submodule ? '/' : '');
+  const suffixOf = (entry: Entry): string => (typeOf(bytes, entry) === TYPE.submodule ? '/' : '');
   return entries
-    .map((one) => bytes.toString('latin1', one.pathAt, one.pathEnd) + endOf(one))
+    .map((one) => bytes.toString('latin1', one.pathAt, one.pathEnd) + suffixOf(one))
     .filter((path, at, paths) => path !== paths[at - 1]);
 }
 
@@ -152,22 +152,22 @@ const flagLetters = (bits: number, extendedBits: number): string =>
   (extendedBits & BIT.intended ? 'i' : '');
 
 /**
- * Reads the index in the git folder `own`. Git converts a copy of one that `parseGitIndex` does not
- * understand.
+ * Reads the index in a work tree's own git folder. Git converts a copy of one that `parseGitIndex`
+ * does not understand.
  */
 export async function readGitIndex(
-  own: string,
+  gitFolder: string,
   git: Pick<Git, 'run'>,
   format: ObjectFormat,
 ): Promise<Result<GitIndex, string>> {
-  if (statOrNull(`${own}/index`) === null) return ok({ bytes: Buffer.alloc(0), entries: [] });
-  const source = readBytes(`${own}/index`, GIT_INDEX_BYTES_MAX);
+  if (statOrNull(`${gitFolder}/index`) === null) return ok({ bytes: Buffer.alloc(0), entries: [] });
+  const source = readBytes(`${gitFolder}/index`, GIT_INDEX_BYTES_MAX);
   if (source === null) return err("its index can't be read");
 
   const read = parseGitIndex(source, format);
   if (read.ok) return read;
   if (read.error === 'damaged') return err('its index is damaged');
-  return convertAndParse(source, own, git, format);
+  return convertAndParse(source, gitFolder, git, format);
 }
 
 async function convertAndParse(

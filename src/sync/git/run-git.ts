@@ -33,6 +33,9 @@ const NO_HOOKS = ['-c', 'core.fsmonitor=false', '-c', 'core.hooksPath=/dev/null'
 /** The git commands in use that write refs or an index, and therefore run hooks. */
 const HOOKED_COMMAND =
   /^(?:init|update-ref|symbolic-ref|reflog|update-index|read-tree|write-tree)$/;
+const HOOK_SETTING = /^(hook\..*)\.event$/s;
+/** `git -c` ends a name at `=`, and U+FFFD stands for bytes that were not UTF-8. */
+const UNFIT_FOR_OPTION = /[=\uFFFD]/;
 
 export type GitResult = Result<{ readonly stdout: Buffer }, string> & {
   readonly isGitMissing?: true;
@@ -92,9 +95,9 @@ export function createGit(workTree: string, env: Variables): Git {
  * name by name.
  */
 function hooksOff(keys: readonly string[]): Result<string[], string> {
-  const hooks = new Set(keys.flatMap((key) => /^(hook\..*)\.event$/s.exec(key)?.[1] ?? []));
-  const odd = [...hooks].find((hook) => /[=\uFFFD]/.test(hook));
-  if (odd !== undefined) return err(`${escapeControls(odd)} can't be switched off`);
+  const hooks = new Set(keys.flatMap((key) => HOOK_SETTING.exec(key)?.[1] ?? []));
+  const unnameable = [...hooks].find((hook) => UNFIT_FOR_OPTION.test(hook));
+  if (unnameable !== undefined) return err(`${escapeControls(unnameable)} can't be switched off`);
   return ok([...hooks].flatMap((hook) => ['-c', `${hook}.enabled=false`]));
 }
 

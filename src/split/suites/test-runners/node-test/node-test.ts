@@ -61,14 +61,16 @@ export const nodeTest: TestRunner = {
 };
 
 function wordsToRunAlone({ program }: TestRunnerCall, { unit, selector = [] }: TestCase): string[] {
-  const options = withoutOptions(program, FOR_WHOLE_SUITE).filter(
+  const programWords = withoutOptions(program, FOR_WHOLE_SUITE).filter(
     (word) => word !== '--experimental-test-coverage',
   );
   const filter = selector.map((name) => `--test-name-pattern=^${literalPattern(name)}$`);
 
   // Only some versions take the operands of --test for globs. Without that option, all of them run
   // the file as it is named.
-  const words = GLOB_CHARACTER.test(unit) ? options.filter((word) => word !== '--test') : options;
+  const words = GLOB_CHARACTER.test(unit)
+    ? programWords.filter((word) => word !== '--test')
+    : programWords;
   return [...words, ...filter, asOperand(unit)];
 }
 

@@ -73,10 +73,10 @@ export function valueOf(args: readonly string[], ...names: readonly string[]): s
   const { own } = divideArguments(args);
   const values = own.flatMap((word, at) => {
     if (names.includes(word)) return own[at + 1] ?? [];
-    const start = names
+    const prefix = names
       .map((name) => (name.startsWith('--') ? `${name}=` : name))
       .find((one) => word.startsWith(one));
-    return start === undefined ? [] : word.slice(start.length);
+    return prefix === undefined ? [] : word.slice(prefix.length);
   });
   return values.at(-1);
 }

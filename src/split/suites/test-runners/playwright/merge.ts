@@ -39,6 +39,7 @@ interface Part {
 
 /** Where `merge-reports` unpacks attachments. */
 const RESOURCES = 'resources';
+const BLOB_OR_EVENTS_FILE = /^(?:part-\d+\.zip|report(?:-\d+)?\.jsonl)$/;
 
 /** @returns the exit code of the call */
 export async function mergeParts(
@@ -47,7 +48,7 @@ export async function mergeParts(
 ): Promise<number> {
   const { settings, outputDir } = inputs;
   const parts = ended.map(partOf).filter(({ counted }) => counted.length > 0);
-  const ownNames = await gatherOutput(inputs, parts);
+  const namesBeforeMerge = await gatherOutput(inputs, parts);
 
   try {
     writeBlobs(parts, outputDir, settings.rootDir);
@@ -55,7 +56,7 @@ export async function mergeParts(
     noteLastRun(outputDir, status, parts);
     return status === 'passed' ? 0 : 1;
   } finally {
-    removeTracesOfMerge(outputDir, ownNames);
+    removeTracesOfMerge(outputDir, namesBeforeMerge);
   }
 }
 
@@ -95,8 +96,8 @@ function removeOlderThan(sinceMs: number, path: string): void {
 
 function partOf({ files, superseded }: EndedPart): Part {
   const report = parseReport(files.report());
-  const again = new Set(superseded);
-  const ranAgain = ({ file }: ReportedTest): boolean => again.has(file);
+  const supersededFiles = new Set(superseded);
+  const ranAgain = ({ file }: ReportedTest): boolean => supersededFiles.has(file);
   return {
     files,
     report,
@@ -145,14 +146,14 @@ async function replay({ call, here, settings, outputDir }: MergeInputs): Promise
     return here.show(argv, { env: { PW_TEST_REPORTER: reporter.path } });
   };
 
-  const named = valueOf(call.args, '--reporter');
+  const reporterOption = valueOf(call.args, '--reporter');
   const reporters =
-    named?.split(',').map((name) => ({ name, hasFile: false })) ?? settings.reporters;
+    reporterOption?.split(',').map((name) => ({ name, hasFile: false })) ?? settings.reporters;
   // A run adds this reporter by itself if no other prints, but a merge does not.
   if (reporters.length > 0 && reporters.every((one) => printsNothing(one, call)))
     await mergeWith(call.env['CI'] ? 'dot' : 'line');
 
-  const exitCode = await mergeWith(named);
+  const exitCode = await mergeWith(reporterOption);
   const status = reporter.result('status');
   if (status === null)
     throw new CannotSplit(`\`playwright merge-reports\` ended with exit ${exitCode}`);
@@ -171,9 +172,11 @@ function printsNothing(
 
 /** `--last-failed` reads this file. */
 function noteLastRun(outputDir: string, status: string, parts: readonly Part[]): void {
-  const isDue = ({ outcome, isMeantToSkip }: ReportedTest): boolean =>
+  const countsAsFailed = ({ outcome, isMeantToSkip }: ReportedTest): boolean =>
     outcome === 'unexpected' || (outcome === 'skipped' && !isMeantToSkip);
-  const failedTests = parts.flatMap(({ counted }) => counted.filter(isDue).map(({ id }) => id));
+  const failedTests = parts.flatMap(({ counted }) =>
+    counted.filter(countsAsFailed).map(({ id }) => id),
+  );
   writeFileSync(
     join(outputDir, '.last-run.json'),
     JSON.stringify({ status, failedTests }, undefined, 2),
@@ -184,11 +187,10 @@ function noteLastRun(outputDir: string, status: string, parts: readonly Part[]):
  * The user's reporters may have written into this folder, too, so only the blobs and their contents
  * are removed.
  */
-function removeTracesOfMerge(outputDir: string, ownNames: ReadonlySet<string>): void {
+function removeTracesOfMerge(outputDir: string, namesBeforeMerge: ReadonlySet<string>): void {
   if (!existsSync(outputDir)) return;
   const isOfMerge = (name: string): boolean =>
-    !ownNames.has(name) &&
-    (name === RESOURCES || /^(?:part-\d+\.zip|report(?:-\d+)?\.jsonl)$/.test(name));
+    !namesBeforeMerge.has(name) && (name === RESOURCES || BLOB_OR_EVENTS_FILE.test(name));
   for (const name of readdirSync(outputDir).filter(isOfMerge))
     rmSync(join(outputDir, name), { recursive: true });
 }

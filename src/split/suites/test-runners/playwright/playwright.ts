@@ -53,8 +53,8 @@ const VARIABLES_OF_WHOLE_RUN = [
 export const playwright: TestRunner = {
   runsTests: ({ args }) => args[0] === 'test' && !args.some((word) => RUNS_NO_TEST.has(word)),
   typedAs: (call) => [...typedScriptOf(call, 'playwright'), ...call.args],
-  // `playwright test` stays here since another node may lack the browser. A part finds that out for
-  // itself.
+  // Routing would keep the words `playwright test` here, since another node may lack the browser.
+  // But a part finds that out for itself.
   lineForRouting: 'npx playwright',
   wordsToRunAlone,
   resolve,
@@ -75,14 +75,14 @@ async function runWhole(
 
 function wordsToRunAlone(call: TestRunnerCall, { unit, selector = [] }: TestCase): string[] {
   const [lineNumber, project = '', title = ''] = selector;
-  const given = {
+  const optionValues = {
     config: valueOf(call.args, '--config', '-c'),
     tsconfig: valueOf(call.args, '--tsconfig'),
     browser: valueOf(call.args, '--browser'),
     project,
     grep: literalPattern(title),
   };
-  const options = Object.entries(given).flatMap(([name, value]) =>
+  const options = Object.entries(optionValues).flatMap(([name, value]) =>
     value ? `--${name}=${value}` : [],
   );
 
@@ -138,8 +138,8 @@ async function list(
   const reporter = placeReporter(here, 'list');
   const { own, rest } = divideArguments(call.args);
   // A listing ignores `test.only`, which in a run keeps the tests of all other files from running.
-  const listing = ['--list', '--forbid-only', `--reporter=${reporter.path}`];
-  const { exitCode } = await here.ask([...call.program, ...own, ...listing, ...rest]);
+  const listOptions = ['--list', '--forbid-only', `--reporter=${reporter.path}`];
+  const { exitCode } = await here.ask([...call.program, ...own, ...listOptions, ...rest]);
 
   const text = reporter.result('report');
   if (text === null) throw new CannotSplit(`Playwright does not list its tests (exit ${exitCode})`);
@@ -165,10 +165,10 @@ function whyWhole(settings: Settings, { tests }: PlaywrightReport): string | nul
     return 'it updates snapshots, which have to show the pages as this machine does';
   if (settings.outputDirs.length > 1) return 'its projects have different output folders';
 
-  const declared = tests.find(({ isDeclaredElsewhere }) => isDeclaredElsewhere);
-  return declared === undefined
+  const declaredElsewhere = tests.find(({ isDeclaredElsewhere }) => isDeclaredElsewhere);
+  return declaredElsewhere === undefined
     ? null
-    : `${declared.file} takes tests from another file, so it can't be chosen alone`;
+    : `${declaredElsewhere.file} takes tests from another file, so it can't be chosen alone`;
 }
 
 /**

@@ -47,26 +47,26 @@ export const hasFailed = ({ outcome }: ReportedTest, { failsOnFlaky }: Playwrigh
 export function unitsOf({ tests }: PlaywrightReport): Unit[] {
   const testsByFile = new Map<string, ReportedTest[]>();
   for (const test of tests) append(testsByFile, test.file, test);
-  return [...testsByFile].map(([id, own]) => ({
+  return [...testsByFile].map(([id, testsOfFile]) => ({
     id,
-    tests: own.length,
-    skips: own.filter(({ isMeantToSkip }) => isMeantToSkip).map(nameOf),
+    tests: testsOfFile.length,
+    skips: testsOfFile.filter(({ isMeantToSkip }) => isMeantToSkip).map(nameOf),
     // Playwright keeps tests with one lock from running at once, but only within one call.
-    ...(own.some(({ hasLocks }) => hasLocks) && { tie: 'locks' }),
+    ...(testsOfFile.some(({ hasLocks }) => hasLocks) && { tie: 'locks' }),
   }));
 }
 
 /** A case's selector is its line, its project and its own title. */
 function caseOf(test: ReportedTest, report: PlaywrightReport): TestCase {
   const { file, ms, line, project, titles } = test;
-  const known = { unit: file, file, name: nameOf(test), ms, message: '' };
+  const common = { unit: file, file, name: nameOf(test), ms, message: '' };
   if (test.outcome === 'skipped')
-    return { ...known, status: 'skipped', isSkippedEverywhere: !test.isMeantToSkip };
-  if (!hasFailed(test, report)) return { ...known, status: 'passed' };
+    return { ...common, status: 'skipped', isSkippedEverywhere: !test.isMeantToSkip };
+  if (!hasFailed(test, report)) return { ...common, status: 'passed' };
   const message =
     stripVTControlCharacters(test.message) || 'it has passed, but was expected to fail';
   return {
-    ...known,
+    ...common,
     status: 'failed',
     message,
     selector: [String(line), project, titles.at(-1) ?? ''],

@@ -111,7 +111,7 @@ function crashedCaseOf(
   ];
 }
 
-export function reportOf(notes: readonly Note[], hasFailed: boolean): Report {
+export function reportOf(notes: readonly Note[], { hasFailed }: { hasFailed: boolean }): Report {
   const results = notesOf('result', notes);
   const options = notesOf('began', notes)[0]?.options ?? [];
   const [ended] = notesOf('ended', notes);
@@ -134,13 +134,13 @@ export function partReportOf(notes: readonly Note[], ids: readonly string[]): Re
   if (notesOf('ended', notes).length === 0)
     throw new Error('pytest did not reach the end of its session');
 
-  const given = new Set(ids);
-  const own = notes.filter(
-    (note) => note.kind !== 'result' || note.phase !== 'collect' || given.has(note.unit),
+  const unitsOfPart = new Set(ids);
+  const ownNotes = notes.filter(
+    (note) => note.kind !== 'result' || note.phase !== 'collect' || unitsOfPart.has(note.unit),
   );
   const functions = new Map(notesOf('collected', notes)[0]?.functions);
   return {
-    ...reportOf(own, false),
+    ...reportOf(ownNotes, { hasFailed: false }),
     dependences: [...notesOf('shared memory', notes), ...notesOf('skip by plugin', notes)],
     makeups: new Map(ids.map((id) => [id, makeupOf(functions.get(id) ?? [])])),
   };

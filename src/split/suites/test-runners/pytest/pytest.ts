@@ -61,7 +61,8 @@ async function runWhole(call: TestRunnerCall, here: ThisMachine): Promise<WholeR
   const hasResults = notesOf('result', notes).length > 0;
   const ranNoTest = [EXIT_USAGE_ERROR, EXIT_NO_TESTS].includes(exitCode) && !hasResults;
   if (ranNoTest) return { exitCode, report: reportOfCases([]), ranNoTest };
-  return { exitCode, report: notes.length === 0 ? null : reportOf(notes, exitCode !== 0) };
+  const hasFailed = exitCode !== 0;
+  return { exitCode, report: notes.length === 0 ? null : reportOf(notes, { hasFailed }) };
 }
 
 /** @throws CannotSplit */

@@ -28,9 +28,9 @@ function withoutFiles(blob: string, paths: ReadonlySet<string>): string {
   const entryAt = (reference: unknown): unknown => entries[Number(reference)];
   const pathOf = (file: unknown): string =>
     z.string().parse(entryAt(fileEntry.parse(entryAt(file)).filepath));
-  const files = references.parse(entries[0])[FILES_AT];
-  entries[Number(files)] = references
-    .parse(entryAt(files))
+  const filesReference = references.parse(entries[0])[FILES_AT];
+  entries[Number(filesReference)] = references
+    .parse(entryAt(filesReference))
     .filter((file) => !paths.has(pathOf(file)));
   return JSON.stringify(entries);
 }
@@ -39,11 +39,11 @@ function withoutFiles(blob: string, paths: ReadonlySet<string>): string {
  * Makes the paths in a JSON text those of this machine, if the part's node has the project
  * somewhere else.
  */
-function withFolderReplaced(json: string, there: string, here: string): string {
+function withFolderReplaced(json: string, folderThere: string, folderHere: string): string {
   const inJson = (folder: string): string => JSON.stringify(join(folder, sep)).slice(1, -1);
-  return there === here || there === sep
+  return folderThere === folderHere || folderThere === sep
     ? json
-    : json.replaceAll(inJson(there), () => inJson(here));
+    : json.replaceAll(inJson(folderThere), () => inJson(folderHere));
 }
 
 /**
