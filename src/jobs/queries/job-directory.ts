@@ -92,26 +92,24 @@ export class JobDirectory {
    * silent members.
    */
   async jobs(all: boolean, signal: AbortSignal): Promise<JobsReport> {
-    const { reported, more, silent } = await this.#askAll(
-      { kind: 'list', all },
-      signal,
-      () => false,
-    );
+    const question = { kind: 'list', all } as const;
+    const isNeverEnough = (): boolean => false;
+    const { reported, more, silent } = await this.#askAll(question, signal, isNeverEnough);
     // After the wait for a silent node, the times in this node's own records are out of date.
     const self = this.#options.self();
-    const own = silent.length === 0 ? [] : await this.#askOne(self, { kind: 'list', all }, signal);
-    const merged = mergeReported([...own, ...reported]).map(({ record }) => record);
+    const freshOwn = silent.length === 0 ? [] : await this.#askOne(self, question, signal);
+    const merged = mergeReported([...freshOwn, ...reported]).map(({ record }) => record);
     const listed = listRecords(merged.filter(isListed), all);
     const fitting = withinBytes(listed.records);
-    const claims = [...contestedJobs(reported, self)].map(([job, by]) =>
+    const contestedNotices = [...contestedJobs(reported, self)].map(([job, by]) =>
       this.#contestedText(job, by),
     );
-    const shown = [
-      ...claims.slice(0, MATCHES_SHOWN_MAX),
+    const notices = [
+      ...contestedNotices.slice(0, MATCHES_SHOWN_MAX),
       ...silent.map((line) => `${line}: jobs of that node may be missing here`),
     ];
     return {
-      notices: shown,
+      notices,
       jobs: withWaits(fitting.records),
       more: more + listed.more + fitting.more,
     };
@@ -134,19 +132,20 @@ export class JobDirectory {
       );
     }
     const question = { kind: 'find', prefix } as const;
-    const reportedByOrigin = (reported: readonly ReportedRecord[]): boolean =>
+    const hasOriginReported = (reported: readonly ReportedRecord[]): boolean =>
       isJobId(prefix) && reported.some(({ record, by }) => record.origin_id === by);
-    const known = isJobId(prefix) ? this.#origins.get(prefix) : undefined;
-    const first = known === undefined ? [] : await this.#askOne(known, question, signal);
-    const answers = reportedByOrigin(first)
-      ? { reported: first, more: 0, dropped: null, silent: [] }
-      : await this.#askAll(question, signal, reportedByOrigin);
+    const cachedOrigin = isJobId(prefix) ? this.#origins.get(prefix) : undefined;
+    const fromCachedOrigin =
+      cachedOrigin === undefined ? [] : await this.#askOne(cachedOrigin, question, signal);
+    const answers = hasOriginReported(fromCachedOrigin)
+      ? { reported: fromCachedOrigin, more: 0, dropped: null, silent: [] }
+      : await this.#askAll(question, signal, hasOriginReported);
     const [found, ...others] = mergeReported(answers.reported);
     if (found === undefined) throw notFound(prefix, answers);
     if (others.length > 0) throw ambiguous(prefix, [found, ...others], answers.more);
-    const claims = contestedJobs(answers.reported, this.#options.self()).get(found.record.job);
-    if (claims !== undefined)
-      throw new MeshError('job_ambiguous', this.#contestedText(found.record.job, claims));
+    const claimants = contestedJobs(answers.reported, this.#options.self()).get(found.record.job);
+    if (claimants !== undefined)
+      throw new MeshError('job_ambiguous', this.#contestedText(found.record.job, claimants));
     this.#origins.set(found.record.job, found.record.origin_id);
     return found;
   }
@@ -294,28 +293,28 @@ export class JobDirectory {
       enough(reported) || (question.kind === 'find' && mergeReported(reported).length > 1);
     addAnswer(self, 'this node', await this.ask(self, question, waitMs, signal));
     if (!enough(reported)) {
-      const others = new AbortController();
-      const stop = (): void => others.abort();
+      const asking = new AbortController();
+      const stop = (): void => asking.abort();
       signal.addEventListener('abort', stop);
       // Each question adds a listener, and Node.js warns above ten.
-      setMaxListeners(members.length, others.signal);
-      let claims: NodeJS.Timeout | undefined;
+      setMaxListeners(members.length, asking.signal);
+      let claimsTimer: NodeJS.Timeout | undefined;
       await new Promise<void>((resolve) => {
-        let open = members.length;
-        const check = (): void => {
-          if (open === 0) resolve();
-          else if (isSettled()) claims ??= setTimeout(resolve, CLAIMS_MS);
+        let unansweredCount = members.length;
+        const resolveIfDone = (): void => {
+          if (unansweredCount === 0) resolve();
+          else if (isSettled()) claimsTimer ??= setTimeout(resolve, CLAIMS_MS);
         };
         const askMember = async (id: NodeId, name: string): Promise<void> => {
-          const answer = await this.ask(id, question, waitMs, others.signal);
-          if (!others.signal.aborted) addAnswer(id, name, answer);
-          open -= 1;
-          check();
+          const answer = await this.ask(id, question, waitMs, asking.signal);
+          if (!asking.signal.aborted) addAnswer(id, name, answer);
+          unansweredCount -= 1;
+          resolveIfDone();
         };
-        check();
+        resolveIfDone();
         for (const { id, name } of members) void askMember(id, name);
       });
-      clearTimeout(claims);
+      clearTimeout(claimsTimer);
       signal.removeEventListener('abort', stop);
       stop();
     }

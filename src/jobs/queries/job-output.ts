@@ -91,7 +91,7 @@ export class JobOutput {
     }
   }
 
-  /** Reads the next piece, if there is one. Null if the request is not answered with that. */
+  /** Reads the next piece, if there is one. Null if the request needs further pieces. */
   async #readOn(reading: Reading): Promise<LogsResult | null> {
     const { params, signal } = reading;
     const { offset, follow } = params;
@@ -147,7 +147,8 @@ export class JobOutput {
   #throwUnlessWorthRetrying(reading: Reading, { answer, wasLinked }: Piece): void {
     if (answer.kind === 'error') {
       const isAway = answer.code === 'job_unreachable';
-      if (!isAway || !(wasLinked || this.#waitsForNode(reading))) throw errorOf(answer);
+      const mayComeBack = isAway && (wasLinked || this.#waitsForNode(reading));
+      if (!mayComeBack) throw errorOf(answer);
     }
     if (hasFailedTooLong(reading)) throw unreachableError(reading);
   }

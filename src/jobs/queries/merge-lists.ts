@@ -22,6 +22,7 @@ import {
 const RECORDS_BYTES_MAX = 640 * 1024;
 const ENDED_LISTED = 20;
 
+/** How long `status` mentions a job whose outcome is unknown. */
 const UNKNOWN_REPORTED_MS = DAY_MS;
 
 interface RecordList {
@@ -46,11 +47,13 @@ export function mergeReported(reported: readonly ReportedRecord[]): ReportedReco
   const isOrigin = ({ record, by }: ReportedRecord): boolean => record.origin_id === by;
   const best = new Map<JobId, ReportedRecord>();
   for (const one of reported) {
-    const known = best.get(one.record.job);
-    const better =
-      known === undefined || isOrigin(one) || one.record.attempt > known.record.attempt;
-    if (better && (known === undefined || !isOrigin(known))) best.set(one.record.job, one);
+    const kept = best.get(one.record.job);
+    const isBetter =
+      kept === undefined || isOrigin(one) || one.record.attempt > kept.record.attempt;
+    const hasRecordOfOrigin = kept !== undefined && isOrigin(kept);
+    if (isBetter && !hasRecordOfOrigin) best.set(one.record.job, one);
   }
+
   for (const { record, by } of reported) {
     const kept = best.get(record.job);
     const isExecutor = kept?.record.executed_on_id === by && kept.record.attempt === record.attempt;
@@ -89,13 +92,13 @@ export function validRecords(
   question: PlainQuestion,
   records: readonly JobRecord[],
 ): JobRecord[] {
-  const wanted = (job: JobId): boolean => {
+  const wasAskedFor = (job: JobId): boolean => {
     if (question.kind === 'list' || question.kind === 'watch') return true;
     return question.kind === 'find' ? job.startsWith(question.prefix) : job === question.job;
   };
-  const isOwn = ({ origin_id, executed_on_id }: JobRecord): boolean =>
+  const isOfSender = ({ origin_id, executed_on_id }: JobRecord): boolean =>
     origin_id === by || executed_on_id === by;
-  return records.filter((record) => wanted(record.job) && isOwn(record));
+  return records.filter((record) => wasAskedFor(record.job) && isOfSender(record));
 }
 
 /**
@@ -180,19 +183,19 @@ const WAITS_FOR_MAX = 16;
  */
 export function withWaits(records: readonly JobRecord[]): ListedJob[] {
   const oldestFirst = records.toSorted((a, b) => (a.job < b.job ? -1 : 1));
-  const holding = oldestFirst.filter(
+  const slotHolders = oldestFirst.filter(
     ({ state, slotless }) => state !== 'queued' && state !== 'finished' && slotless !== true,
   );
   return records.map((record) => {
     const { queue_position: position, origin_id: origin, waits_at: nodes = [] } = record;
     if (position === null) return record;
-    const before = records.find(
+    const jobBefore = records.find(
       (other) => other.origin_id === origin && other.queue_position === position - 1,
     );
-    const there = holding.filter(
+    const holdersAtItsNodes = slotHolders.filter(
       ({ executed_on_id: node }) => node !== null && nodes.includes(node),
     );
-    const waitsFor = before === undefined ? there : [before];
+    const waitsFor = jobBefore === undefined ? holdersAtItsNodes : [jobBefore];
     return { ...record, waits_for: waitsFor.slice(0, WAITS_FOR_MAX).map(({ job }) => job) };
   });
 }
@@ -208,7 +211,7 @@ export function watchedPage(
   const isWanted = ({ job, finished_ms: atMs }: JobRecord): boolean =>
     (atMs === null || atMs >= sinceMs) &&
     (before === undefined || job < before) &&
-    (only ?? job) === job;
+    (only === undefined || job === only);
   const wanted = records.filter(isWanted).sort((a, b) => (a.job < b.job ? 1 : -1));
   const page = withinBytes(wanted.slice(0, JOBS_LISTED_MAX), PAGE_BYTES_MAX).records;
   return { records: page, more: wanted.length - page.length };

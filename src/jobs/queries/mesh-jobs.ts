@@ -49,19 +49,15 @@ export class MeshJobs {
       localSteering: this.#localSteering,
       output: new RunnerOutput(options.runner),
     };
-    this.#answers = new PeerAnswers({
-      ...parts,
-      own: new LocalJobs({ ...parts, only: () => options.mesh().id }),
-    });
+    const jobsOfThisMesh = new LocalJobs({ ...parts, only: () => options.mesh().id });
+    this.#answers = new PeerAnswers({ ...parts, own: jobsOfThisMesh });
+
     this.questions = new PeerQuestions(options);
-    const asking = {
-      ...parts,
-      own: new LocalJobs({ ...parts, only: () => null }),
-      questions: this.questions,
-    };
-    this.directory = new JobDirectory(asking);
-    this.steering = new JobSteering({ ...asking, directory: this.directory });
-    this.#output = new JobOutput({ ...asking, directory: this.directory });
+    const jobsOfAllMeshes = new LocalJobs({ ...parts, only: () => null });
+    const forClients = { ...parts, own: jobsOfAllMeshes, questions: this.questions };
+    this.directory = new JobDirectory(forClients);
+    this.steering = new JobSteering({ ...forClients, directory: this.directory });
+    this.#output = new JobOutput({ ...forClients, directory: this.directory });
   }
 
   async cancel({ job }: ApiParams<'cancel'>, signal: AbortSignal): Promise<ApiResults['cancel']> {
@@ -80,7 +76,7 @@ export class MeshJobs {
   ): Promise<ApiResults['watch']> {
     const { link, self } = this.#options;
     // Without a link the node's release is unknown, and an older node would close its next link
-    // over `watch`.
+    // if it got the question `watch`.
     const isOlder = node !== self() && (link(node as NodeId)?.protocol ?? 1) < WATCH_PROTOCOL;
     const question: PlainQuestion = isOlder
       ? { kind: 'list', all: asked.since_ms === 0 }
@@ -104,20 +100,20 @@ export class MeshJobs {
   ): Promise<ApiResults['logs']> {
     // AbortSignal.any would keep a listener for each link that was tried, and a client may follow a
     // log for days.
-    const gone = new AbortController();
-    const leave = (): void => gone.abort();
-    signal.addEventListener('abort', leave);
-    if (signal.aborted) leave();
-    const sink = new OutputSink(to, leave);
+    const reading = new AbortController();
+    const stopReading = (): void => reading.abort();
+    signal.addEventListener('abort', stopReading);
+    if (signal.aborted) stopReading();
+    const sink = new OutputSink(to, stopReading);
     try {
-      const read = await this.#output.read(request, sink, gone.signal);
+      const read = await this.#output.read(request, sink, reading.signal);
       sink.end();
       return read;
     } catch (error) {
       sink.abort();
       throw error;
     } finally {
-      signal.removeEventListener('abort', leave);
+      signal.removeEventListener('abort', stopReading);
     }
   }
 
@@ -125,11 +121,11 @@ export class MeshJobs {
    * Asks a member to end this node's commands and remove its projects and output.
    * @returns null, or why it did not
    */
-  async askToForget(node: NodeId, givesUp: boolean): Promise<string | null> {
+  async askToForget(node: NodeId, givesUpOnlyCopies: boolean): Promise<string | null> {
     if (this.#options.link(node)?.protocol === 1) return 'its release cannot be asked';
     const answer = await this.questions.ask(
       node,
-      { kind: 'forget', gives_up: givesUp },
+      { kind: 'forget', gives_up: givesUpOnlyCopies },
       FORGET_MS_MAX,
     );
     return answer.kind === 'error' ? answer.message : null;

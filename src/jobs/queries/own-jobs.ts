@@ -29,6 +29,9 @@ import type { OriginJobs } from '../origin/origin-interfaces.ts';
 import { isListed } from '../../protocol/jobs/groups.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
+/** The id of every job begins with this. */
+const ANY_PREFIX = '';
+
 export interface LocalJobsOptions extends ThisNode {
   readonly originJobs: OriginJobs;
   readonly executorJobs: ExecutorJobs;
@@ -58,7 +61,7 @@ export class LocalJobs {
     switch (question.kind) {
       case 'list':
         return recordsAnswer(
-          listRecords(this.#merged(origin.records(), '').filter(isListed), question.all),
+          listRecords(this.#merged(origin.records(), ANY_PREFIX).filter(isListed), question.all),
         );
       case 'watch': {
         const { since_ms: sinceMs, samples_s: seconds } = question;
@@ -66,8 +69,8 @@ export class LocalJobs {
           seconds === undefined ? undefined : await this.#options.loadReporter?.loadOfDay(seconds);
         // `list` hides ended groups (`isListed`), but a watcher must also learn that a group has
         // ended.
-        const changed = origin.records(({ finished_ms: atMs }) => (atMs ?? sinceMs) >= sinceMs);
-        const page = watchedPage(this.#merged(changed, '', sinceMs), question);
+        const changed = origin.records(({ finished_ms: atMs }) => atMs === null || atMs >= sinceMs);
+        const page = watchedPage(this.#merged(changed, ANY_PREFIX, sinceMs), question);
         return { kind: 'records', ...page, dropped_ms: null, now_ms: Date.now(), load };
       }
       case 'find': {
@@ -75,9 +78,10 @@ export class LocalJobs {
           this.#merged(origin.find(question.prefix), question.prefix),
           true,
         );
-        const only = this.#options.only();
+        const onlyMesh = this.#options.only();
         const droppedMs =
-          origin.droppedAt(question.prefix, only) ?? executor.droppedAt(question.prefix, only);
+          origin.droppedAt(question.prefix, onlyMesh) ??
+          executor.droppedAt(question.prefix, onlyMesh);
         return { ...recordsAnswer(found), dropped_ms: found.records.length > 0 ? null : droppedMs };
       }
       case 'wait': {
@@ -104,29 +108,31 @@ export class LocalJobs {
     const soleReader = this.#options.executorJobs.soleReaderOf?.({ job, attempt }) ?? null;
     // An unrecorded job can be read only as `attach` does it: the origin follows the output from
     // its current end.
-    if (soleReader !== null && (reader !== soleReader || !follow || offset === 0)) {
+    const readsAsAttachDoes = reader === soleReader && follow && offset !== 0;
+    if (soleReader !== null && !readsAsAttachDoes) {
       const text = `job ${job} was opened with --no-record: no output is kept, and only its origin can attach to it`;
       return errorAnswer('not_permitted', text);
     }
     // An item of a group has no log of its own: its output is a byte range of the group's log.
-    const whole = { job, from: 0, until: undefined };
-    const { from, ...part } = this.#options.executorJobs.items?.outputOf(job, stream) ?? whole;
+    const wholeLog = { job, from: 0, until: undefined };
+    const { from, ...part } = this.#options.executorJobs.items?.outputOf(job, stream) ?? wholeLog;
     const until = part.until ?? Number.POSITIVE_INFINITY;
     if (from + offset > until)
       return this.#readFailure(
         { ok: false, kind: 'past_end', end: until - from, message: '' },
         question,
       );
-    const end = await this.#options.output.read(
+    const read = await this.#options.output.read(
       { ...part, attempt, stream, offset: from + offset, follow },
       sink,
     );
-    if (!end.ok) return this.#readFailure({ ...end, end: Math.max(0, end.end - from) }, question);
+    if (!read.ok)
+      return this.#readFailure({ ...read, end: Math.max(0, read.end - from) }, question);
     const inItem = (inGroup: number): number => Math.min(inGroup, until) - from;
-    const ended = end.ended || end.next_offset >= until;
+    const ended = read.ended || read.next_offset >= until;
     return {
       kind: 'read',
-      read: { from: inItem(end.from), next_offset: inItem(end.next_offset), ended },
+      read: { from: inItem(read.from), next_offset: inItem(read.next_offset), ended },
     };
   }
 
@@ -145,21 +151,21 @@ export class LocalJobs {
   }
 
   #readFailure(
-    end: Extract<ReadEnd, { ok: false }>,
+    failure: Extract<ReadEnd, { ok: false }>,
     { job, attempt, stream, offset }: OutputRequest,
   ): JobAnswer {
     const what = stream === 'merged' ? 'the output' : stream;
-    switch (end.kind) {
+    switch (failure.kind) {
       case 'past_end': {
         // Clients of release 1.1.0 read the size from "has N bytes;", so these words must stay.
-        const size = `${what} of job ${job} has ${countOf(end.end, 'byte')}`;
+        const size = `${what} of job ${job} has ${countOf(failure.end, 'byte')}`;
         const message = `offset ${offset} is past the end: ${size}; nothing was read`;
-        return { kind: 'error', code: 'offset_out_of_range', message, log_bytes: end.end };
+        return { kind: 'error', code: 'offset_out_of_range', message, log_bytes: failure.end };
       }
       case 'io':
         return errorAnswer(
           'io',
-          `${what} of job ${job} can't be read at ${this.#options.name}: ${end.message}`,
+          `${what} of job ${job} can't be read at ${this.#options.name}: ${failure.message}`,
         );
       case 'unknown':
         return errorAnswer(
@@ -180,9 +186,9 @@ export class LocalJobs {
         ? { ...one, stopped: true }
         : one;
     const asExecutor = executorJobs.records(prefix, sinceMs).map(withStop);
-    const only = this.#options.only();
+    const onlyMesh = this.#options.only();
     const reported = [...asOrigin, ...asExecutor].filter(
-      ({ mesh }) => only === null || mesh === only,
+      ({ mesh }) => onlyMesh === null || mesh === onlyMesh,
     );
     return mergeReported(reportedBy(this.#options.self(), reported)).map(({ record }) => record);
   }
@@ -242,12 +248,12 @@ export class RunnerOutput {
     const streamId = mux.nextId();
     const transfer = sink.switchTo(mux, streamId);
     return new Promise((resolve) => {
-      const sourceClosed = async (): Promise<void> => {
+      const failIfCutOff = async (): Promise<void> => {
         const how = await transfer.done;
         if (how === 'gone') resolve(failed('its reader is gone'));
         if (how === 'lost' && mux.isDead) resolve(failed('the runner died while its log was read'));
       };
-      void sourceClosed();
+      void failIfCutOff();
       runner.read(
         { ...request, holds: false, stream_id: streamId, window_bytes: STREAM_WINDOW_BYTES },
         (end) => {

@@ -54,7 +54,7 @@ export interface JobAnswersOptions extends ThisNode {
      */
     forget(
       node: NodeId,
-      givesUp: boolean,
+      givesUpOnlyCopies: boolean,
     ): Promise<{ remaining: number; kept: readonly OnlyCopies[] }>;
     onlyCopiesOf(node: NodeId): Promise<readonly OnlyCopies[]>;
     treeRootOf(node: NodeId, project: string): Promise<string | null>;
@@ -77,7 +77,7 @@ export class PeerAnswers {
    * Rate limits for lists, by member. They outlive links, so reconnecting resets none. Only members
    * get an entry.
    */
-  readonly #lists = new Map<NodeId, TokenBucket>();
+  readonly #listLimits = new Map<NodeId, TokenBucket>();
 
   constructor(options: JobAnswersOptions) {
     this.#options = options;
@@ -122,13 +122,14 @@ export class PeerAnswers {
     if (question.kind === 'read' && (this.#reads.get(from) ?? 0) >= READS_PER_PEER_MAX) {
       return errorAnswer('limit', `one node reads at most ${READS_PER_PEER_MAX} outputs at once`);
     }
-    const isList =
+    const isRateLimited =
       ['list', 'watch', 'stranded', 'tools', 'only_copies'].includes(question.kind) ||
       (question.kind === 'find' && !isJobId(question.prefix));
-    if (!isList) return null;
-    const lists = this.#lists.get(from) ?? new TokenBucket(LISTS_PER_S, LISTS_BURST, nowMs());
-    this.#lists.set(from, lists);
-    if (lists.take(nowMs())) return null;
+    if (!isRateLimited) return null;
+    const rateLimit =
+      this.#listLimits.get(from) ?? new TokenBucket(LISTS_PER_S, LISTS_BURST, nowMs());
+    this.#listLimits.set(from, rateLimit);
+    if (rateLimit.take(nowMs())) return null;
     return errorAnswer(
       'limit',
       `one node asks for at most ${LISTS_PER_S} lists of jobs a second; ask again`,
@@ -183,9 +184,9 @@ export class PeerAnswers {
     }
   }
 
-  async #forget(from: NodeId, givesUp: boolean): Promise<JobAnswer> {
+  async #forget(from: NodeId, givesUpOnlyCopies: boolean): Promise<JobAnswer> {
     await this.#options.executorJobs.forget(from);
-    const { remaining, kept } = await this.#options.projects.forget(from, givesUp);
+    const { remaining, kept } = await this.#options.projects.forget(from, givesUpOnlyCopies);
     if (remaining === 0) return { kind: 'records', records: [], more: 0, dropped_ms: null };
     if (kept.length > 0) {
       const names = namesOf(kept.flatMap(({ paths }) => paths.map(({ path }) => path)));

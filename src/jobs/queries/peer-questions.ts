@@ -72,10 +72,8 @@ export class PeerQuestions {
       return unreachable(why === 'timeout' ? late : 'nobody waits for the answer');
     };
     const answer = this.#open.wait(id, { node, question }, { waitMs, signal, giveUp });
-    if (
-      link(node)?.send({ t: 'query.ask', id, question }) !== true &&
-      !this.#mayWait({ node, question })
-    )
+    const isSent = link(node)?.send({ t: 'query.ask', id, question }) === true;
+    if (!isSent && !this.#mayWaitForLink({ node, question }))
       this.#open.settle(id, unreachable(`${mesh().nameOf(node)} is not reachable`));
     return answer;
   }
@@ -104,16 +102,16 @@ export class PeerQuestions {
     this.#awaitLink(node, text);
     this.#open.settleAll(
       unreachable(text),
-      (asked) => asked.node === node && !this.#mayWait(asked),
+      (asked) => asked.node === node && !this.#mayWaitForLink(asked),
     );
   }
 
   /** Called when a member is linked again: sends it the questions that it has not answered yet. */
   linkUp(node: NodeId): void {
     this.#stopAwaitingLink(node);
-    for (const [id, { node: of, question }] of this.#open.entries()) {
+    for (const [id, { node: askedNode, question }] of this.#open.entries()) {
       // If this link is gone again already, `linkDown` follows and settles the question.
-      if (of === node) this.#node.link(node)?.send({ t: 'query.ask', id, question });
+      if (askedNode === node) this.#node.link(node)?.send({ t: 'query.ask', id, question });
     }
   }
 
@@ -131,7 +129,7 @@ export class PeerQuestions {
     this.#awaitedLinks.set(node, setTimeout(giveUp, this.#relinkMs).unref());
   }
 
-  #mayWait({ node, question }: Asked): boolean {
+  #mayWaitForLink({ node, question }: Asked): boolean {
     // The next link may be one of an earlier release, which must not get `steer` or `upgrade`.
     return !['read', 'steer', 'upgrade'].includes(question.kind) && this.#awaitedLinks.has(node);
   }

@@ -48,8 +48,8 @@ export class JobSteering {
   async steer({ job, steering }: ApiParams<'steer'>, signal: AbortSignal): Promise<Steered> {
     if (steering.act === 'stop' || steering.act === 'continue')
       return this.#sendWithRetry(job, steering, signal);
-    const known = steering.act === 'look' ? undefined : this.#places.get(job);
-    return this.#ask(known ?? (await this.#find(job, signal)), steering, signal);
+    const cachedPlace = steering.act === 'look' ? undefined : this.#places.get(job);
+    return this.#ask(cachedPlace ?? (await this.#find(job, signal)), steering, signal);
   }
 
   /**

@@ -100,7 +100,7 @@ export class JobStore {
     this.#loadVariables();
     // Jobs with retries left may start again in any case, because their submitters allowed that.
     this.#mayHaveLostStart = new Set(
-      this.#journal.hasLostEntries ? this.#jobsWithoutRetries() : [],
+      this.#journal.hasLostEntries ? this.#jobsWithNoRetryLeft() : [],
     );
 
     this.dropOld();
@@ -128,7 +128,7 @@ export class JobStore {
     }
   }
 
-  #jobsWithoutRetries(): JobId[] {
+  #jobsWithNoRetryLeft(): JobId[] {
     return [...this.#state.open.values()]
       .filter(({ reruns, spec }) => reruns.length >= spec.retries)
       .map(({ job }) => job);
@@ -144,12 +144,12 @@ export class JobStore {
 
   get notices(): readonly string[] {
     const { skippedCount, writeError } = this.#journal;
-    const damage = `${countOf(skippedCount, 'entry', 'entries')} of the journal of jobs could not be read at the start (see daemon.log): what was submitted here before may be missing or be told wrong`;
-    const forgets = `jobs are not written to this node's disk, a restart forgets them: ${writeError}`;
+    const damageNotice = `${countOf(skippedCount, 'entry', 'entries')} of the journal of jobs could not be read at the start (see daemon.log): what was submitted here before may be missing or be told wrong`;
+    const writeNotice = `jobs are not written to this node's disk, a restart forgets them: ${writeError}`;
 
     const notices: string[] = [];
-    if (skippedCount !== 0) notices.push(damage);
-    if (writeError !== null) notices.push(forgets);
+    if (skippedCount !== 0) notices.push(damageNotice);
+    if (writeError !== null) notices.push(writeNotice);
     return notices;
   }
 

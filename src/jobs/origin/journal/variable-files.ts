@@ -41,6 +41,8 @@ export interface SplitEntry {
 }
 
 const IN_VARIABLE_FILE = { values_apart: true } as const;
+/** All from the first dot on, since a temporary file has more than one extension. */
+const EXTENSIONS = /\..*$/;
 
 export const hasVariableFile = (entry: OpenEntry): boolean => entry.values_apart === true;
 
@@ -145,7 +147,7 @@ export class VariableFiles {
 
   jobs(): readonly JobId[] {
     const names = ifThere(() => readdirSync(this.#folder), UNREADABLE) ?? [];
-    return names.map((name) => name.replace(/\..*$/, '')).filter(isJobId);
+    return names.map((name) => name.replace(EXTENSIONS, '')).filter(isJobId);
   }
 
   #pathOf(job: JobId): string {

@@ -52,8 +52,10 @@ export function withEnvironments(
     ...request,
     tools: tools.filter(isStillNeeded),
     ...(innerTools && { innerTools: innerTools.filter(isStillNeeded) }),
-    // The releases that lack any other feature lack this one, too.
-    ...(!command.routing.isPlacedByUser && { needsNewer: releaseThatCompares(used, context) }),
+    // This may replace another need: the releases that lack any other feature lack this one, too.
+    ...(!command.routing.isPlacedByUser && {
+      needsNewer: needToCompareEnvironments(used, context),
+    }),
     ...(workspace && {
       workspace: { ...workspace, needsOwnPath: workspace.needsOwnPath ?? needsOwnPath },
     }),
@@ -61,8 +63,8 @@ export function withEnvironments(
 }
 
 /**
- * A node's facts list only the tools that its login finds. For the others, the node compares the
- * environment.
+ * The tools that come with these environments, and so need not be in a node's facts. Those list
+ * only the tools that its login finds. For the others, the node compares the environment.
  */
 function toolsBroughtBy(
   used: EnvironmentNeeds['used'],
@@ -83,7 +85,7 @@ function toolsBroughtBy(
   return tools.filter((tool) => !MANAGED_TOOLS.has(familyOf(tool)));
 }
 
-function releaseThatCompares(used: EnvironmentNeeds['used'], { link }: PreparationContext) {
+function needToCompareEnvironments(used: EnvironmentNeeds['used'], { link }: PreparationContext) {
   return {
     isOlder: (node: NodeId): boolean =>
       (link?.(node)?.protocol ?? ENVIRONMENTS_PROTOCOL) < ENVIRONMENTS_PROTOCOL,

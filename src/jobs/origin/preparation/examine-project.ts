@@ -95,8 +95,8 @@ async function scanProject(
   let files: FileFindings = { scope: { kind: 'not examined' }, reasonToStay: null };
   if (routing.isTooShortToSend || projects === null) return { terms: null, files };
 
-  // `projects.terms` may call this once it has found the project, so that it need not scan one that
-  // stays. If it does not, `files` remains 'not examined'.
+  // `scanForPlacement` may call this once it has found the project, so that it need not scan for a
+  // job that stays. If it does not, `files` remains 'not examined'.
   const whyStay = async (roots: readonly string[]): Promise<StaysHere | null> => {
     files = await examineFiles(command, { kind: 'synced', roots });
     return files.reasonToStay?.reason ?? null;

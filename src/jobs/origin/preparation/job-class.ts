@@ -121,7 +121,7 @@ export async function classOf(
     jobClass === 'light' || (jobClass === 'other' && !isOverloaded && !mayBeHeavy(classified));
   const belongsHere =
     jobClass === 'bound' ? mustLeave === undefined : isLight && !hasRequirements(spec.requires);
-  // Only a job can hold a lock, or tell of a fault.
+  // Only a job can hold a lock, or tell of a fault in the project's settings.
   const needsJob = locks.length > 0 || settingsFault !== null;
 
   return {

@@ -55,10 +55,11 @@ export class ToolSearch {
     if (names.length === 0) return;
 
     const placement = place(request, { nodes: origin.candidates(), rules: this.#rules, random });
+    const mayCapabilityBeTool = required.length > 0;
     const isAboutTools = ({ code }: Reason): boolean =>
       code === 'tool_missing' ||
       code === 'tool_version' ||
-      (code === 'capability' && required.length > 0);
+      (code === 'capability' && mayCapabilityBeTool);
     const searches = placement.rejected
       .filter(({ id, reasons }) => reasons.every(isAboutTools) && this.#canBeAsked(id))
       .map(({ id }) => this.#searchOncePerBatch(id, names.slice(0, TOOLS_WANTED_MAX), batch));

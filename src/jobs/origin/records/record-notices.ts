@@ -124,8 +124,8 @@ const asRecorded = (notice: string): string => bounded(notice, NOTICE_CHARS_MAX)
 /** Shortens long notices. If there are too many, the last line says how many are left out. */
 export function withNotices(record: JobRecord, added: readonly string[]): JobRecord {
   const omittedBefore = record.notice_facts?.omitted ?? 0;
-  const listed = omittedBefore === 0 ? record.notices : record.notices.slice(0, -1);
-  const all = [...listed, ...added.map(asRecorded)];
+  const withoutCountLine = omittedBefore === 0 ? record.notices : record.notices.slice(0, -1);
+  const all = [...withoutCountLine, ...added.map(asRecorded)];
   if (omittedBefore === 0 && all.length <= NOTICES_MAX) return { ...record, notices: all };
 
   const shown = all.slice(0, NOTICES_MAX - 1);
@@ -143,18 +143,18 @@ export function withNoticesOfRounds(
   record: JobRecord,
   { notices, noticeFacts = [] }: Pick<ReturnResult, 'notices' | 'noticeFacts'>,
 ): JobRecord {
-  const told = withNotices(record, notices);
-  const facts = noticeFacts.filter(({ notice }) => told.notices.includes(asRecorded(notice)));
+  const extended = withNotices(record, notices);
+  const facts = noticeFacts.filter(({ notice }) => extended.notices.includes(asRecorded(notice)));
 
   const remedies = facts.filter(({ remedyFor }) => remedyFor === record.job);
   const withRemediesKnown = withKnownRemedies(
-    told,
+    extended,
     remedies.map(({ notice }) => notice),
   );
 
-  const named = facts.flatMap(({ explainedPaths = [] }) => explainedPaths);
+  const pathsInNotices = facts.flatMap(({ explainedPaths = [] }) => explainedPaths);
   const leftPaths = record.changes?.left_there.map(({ path }) => path) ?? [];
-  const explained = leftPaths.filter((path) => named.includes(path));
+  const explained = leftPaths.filter((path) => pathsInNotices.includes(path));
   if (explained.length === 0) return withRemediesKnown;
   return withFacts(withRemediesKnown, { explained_paths: explained });
 }
@@ -162,8 +162,9 @@ export function withNoticesOfRounds(
 /** Notes that these notices are remedies, as far as the record had room for them. */
 function withKnownRemedies(record: JobRecord, added: readonly string[]): JobRecord {
   if (added.length === 0) return record;
-  const known = [...(record.notice_facts?.remedies ?? []), ...added.map(asRecorded)];
-  return withFacts(record, { remedies: record.notices.filter((one) => known.includes(one)) });
+  const allRemedies = [...(record.notice_facts?.remedies ?? []), ...added.map(asRecorded)];
+  const remedies = record.notices.filter((notice) => allRemedies.includes(notice));
+  return withFacts(record, { remedies });
 }
 
 const withFacts = (record: JobRecord, facts: NoticeFacts): JobRecord => ({

@@ -133,6 +133,7 @@ export class Admission {
       return { kind: 'impossible', reasons: [...checkResult.reasons, ...reasons] };
     if (reasons.length > 0) return { kind: 'impossible', reasons };
     if (!this.runnerAnswers) return refuseAsFull(RUNNER_SILENT, 'slot');
+
     const self = this.#options.self();
     const wasted = this.#wastedAtMs.get(from)?.filter((atMs) => atMs > nowMs - WASTED_FOR_MS) ?? [];
     if (from !== self && wasted.length >= WASTED_LEASES_MAX && this.#reservations.hasLease(from)) {
@@ -141,6 +142,7 @@ export class Admission {
         'resources',
       );
     }
+
     const hasSlot = this.slotsFreeFor(from, nowMs) - slotsPromisedToOthers > 0;
     const shortage =
       this.#reservations.shortage(reserve, null, facts) ?? this.#memoryShortage(reserve);
@@ -148,15 +150,18 @@ export class Admission {
     if (isSlotless && shortage === null)
       return this.#admit({ ...grantOf(reserve, null), slotless: true });
     if (hasSlot && shortage === null) return this.#admit(grantOf(reserve, null));
+
     const lender = this.#reservations.lenderFor(reserve, from, self);
     if (lender !== null && lender !== 'lent') {
-      const stillShort = this.#reservations.shortage(reserve, lender, facts);
-      return stillShort === null
+      const shortageAfterLoan = this.#reservations.shortage(reserve, lender, facts);
+      return shortageAfterLoan === null
         ? this.#admit(grantOf(reserve, lender))
-        : refuseAsFull(stillShort, 'resources');
+        : refuseAsFull(shortageAfterLoan, 'resources');
     }
+
     if (hasSlot || isSlotless) return refuseAsFull(shortage ?? '', 'resources');
-    return refuseAsFull(this.#whyNoSlot(from, nowMs), lender ?? 'slot');
+    const waitsFor = lender === 'lent' ? 'lent' : 'slot';
+    return refuseAsFull(this.#whyNoSlot(from, nowMs), waitsFor);
   }
 
   /**
@@ -223,10 +228,10 @@ export class Admission {
   #whyNoSlot(from: NodeId, nowMs: number): string {
     const taken = `${this.#reservations.slotsTaken} of ${this.slots} taken`;
     if (this.slotsFree === 0 || from === this.#options.self()) return `has no free slot: ${taken}`;
-    const left = this.#slotsForOthers(nowMs);
-    if (left === this.slots)
+    const slotsForOthers = this.#slotsForOthers(nowMs);
+    if (slotsForOthers === this.slots)
       return `has no free slot that is not promised to another node: ${taken}`;
-    return `is busy with work outside of meshwork, so it gives other nodes only ${left} of its ${this.slots} slots (share.yield_to_owner)`;
+    return `is busy with work outside of meshwork, so it gives other nodes only ${slotsForOthers} of its ${this.slots} slots (share.yield_to_owner)`;
   }
 
   /** How many slots other nodes may have in all, counting those that they have now. */
@@ -295,10 +300,10 @@ export class OwnerShare {
     if (load.psi_cpu_some_avg10 !== null && load.psi_cpu_some_avg10 < OWNER_PSI_PERCENT_MIN)
       return slots;
     this.#ends = this.#ends.filter(({ atMs }) => atMs > nowMs - ENDED_SHOWS_MS);
-    const ended = this.#ends.reduce((sum, end) => sum + end.cores, 0);
+    const coresOfEndedJobs = this.#ends.reduce((sum, end) => sum + end.cores, 0);
     const busyCores = Math.min((load.cpu_percent / 100) * cores, load.load_1m);
-    const ownersCores = Math.max(0, busyCores - coresInUse - ended);
-    const yielded = Math.floor((ownersCores / cores) * slots);
-    return Math.min(slots, Math.max(OTHERS_SLOTS_MIN, slots - yielded));
+    const ownersCores = Math.max(0, busyCores - coresInUse - coresOfEndedJobs);
+    const ownersSlots = Math.floor((ownersCores / cores) * slots);
+    return Math.min(slots, Math.max(OTHERS_SLOTS_MIN, slots - ownersSlots));
   }
 }

@@ -65,15 +65,15 @@ export interface Restored extends EarlierAttempts {
  * they never start again.
  */
 export class AttemptRecords {
-  readonly #bounds: RetentionLimits;
+  readonly #limits: RetentionLimits;
   readonly #running = new Map<string, AttemptFacts>();
   /** In the order of their ends. */
   readonly #ended = new Map<string, AttemptFacts>();
   readonly #dropped = new RecentMap<JobId, EntryOf<'dropped'>>(DROPPED_MAX);
   #keptBytes = 0;
 
-  constructor(bounds: RetentionLimits) {
-    this.#bounds = bounds;
+  constructor(limits: RetentionLimits) {
+    this.#limits = limits;
   }
 
   get(key: AttemptKey): AttemptFacts | undefined {
@@ -91,6 +91,7 @@ export class AttemptRecords {
   apply(entry: AttemptEntry): void {
     const name = attemptName(entry);
     const known = this.get(entry);
+    const isRunning = known?.end === null;
     switch (entry.e) {
       case 'started':
         if (known === undefined) this.#running.set(name, factsOf(entry));
@@ -99,7 +100,7 @@ export class AttemptRecords {
         if (known !== undefined) this.#put({ ...known, isBackground: true });
         return;
       case 'ended':
-        if (known?.end !== null) return;
+        if (!isRunning) return;
         this.#running.delete(name);
         this.#put({
           ...known,
@@ -111,7 +112,7 @@ export class AttemptRecords {
         if (known?.end) this.#put({ ...known, end: { ...known.end, acked: true } });
         return;
       case 'dropped':
-        if (known?.end === null) return;
+        if (isRunning) return;
         this.#ended.delete(name);
         this.#keptBytes -= this.#bytesOnDisk(known);
         this.#dropped.set(entry.job, entry);
@@ -150,8 +151,8 @@ export class AttemptRecords {
     let bytes = this.#keptBytes;
     let count = this.#ended.size;
     for (const attempt of this.#ended.values()) {
-      const isOld = nowWallMs - (attempt.end?.atMs ?? nowWallMs) > this.#bounds.ageMsMax;
-      if (!isOld && bytes <= this.#bounds.bytesMax && count <= this.#bounds.attemptsMax) break;
+      const isOld = nowWallMs - (attempt.end?.atMs ?? nowWallMs) > this.#limits.ageMsMax;
+      if (!isOld && bytes <= this.#limits.bytesMax && count <= this.#limits.attemptsMax) break;
       due.push(attempt);
       bytes -= this.#bytesOnDisk(attempt);
       count -= 1;
@@ -171,20 +172,21 @@ export class AttemptRecords {
   }
 
   /**
-   * Records ends that came while no daemon ran, `unknown` if the runner lost one. The caller
-   * journals `entries`.
+   * Records the ends that came while no daemon ran. An attempt that the runner no longer has ends
+   * as `unknown`. The caller journals `entries`.
    */
-  restore(runner: readonly KeptAttempt[], nowWallMs: number): Restored {
-    const has = new Map(runner.map((attempt) => [attemptName(attempt), attempt]));
+  restore(keptByRunner: readonly KeptAttempt[], nowWallMs: number): Restored {
+    const keptByName = new Map(keptByRunner.map((attempt) => [attemptName(attempt), attempt]));
     const message = 'the runner that ran it is gone';
     const entries = [...this.#running.values()].flatMap((attempt): AttemptEntry[] => {
-      const kept = has.get(attemptName(attempt));
+      const kept = keptByName.get(attemptName(attempt));
       if (kept?.kind === 'running') return [];
       const result = kept === undefined ? emptyResult({ kind: 'unknown', message }) : kept.result;
       return [endedEntry(attempt, result, nowWallMs)];
     });
-    const unjournaled = runner.filter((attempt) => this.get(attempt) === undefined);
+    const unjournaled = keptByRunner.filter((attempt) => this.get(attempt) === undefined);
     for (const entry of entries) this.apply(entry);
+
     const attempts: RestoredAttempt[] = this.running.map((facts) => ({
       ...givenAttemptOf(facts),
       kind: 'running',
@@ -222,7 +224,7 @@ export class AttemptRecords {
     const result = attempt?.end?.result;
     return result === undefined || attempt?.unrecorded === true
       ? 0
-      : Math.min(result.stdout_bytes + result.stderr_bytes, this.#bounds.logBytesMax);
+      : Math.min(result.stdout_bytes + result.stderr_bytes, this.#limits.logBytesMax);
   }
 }
 

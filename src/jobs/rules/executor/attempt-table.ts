@@ -86,19 +86,19 @@ export class AttemptTable {
   #knowsAll = true;
 
   get(key: AttemptKey): Attempt | undefined {
-    const text = attemptName(key);
-    return this.#live.get(text) ?? this.#ended.get(text);
+    const name = attemptName(key);
+    return this.#live.get(name) ?? this.#ended.get(name);
   }
 
   put(attempt: Attempt): void {
-    const text = attemptName(attempt);
+    const name = attemptName(attempt);
     if (attempt.kind !== 'ended') {
-      this.#live.set(text, attempt);
-      if (attempt.kind === 'running') this.#neverGivenToRunner.delete(text);
+      this.#live.set(name, attempt);
+      if (attempt.kind === 'running') this.#neverGivenToRunner.delete(name);
       return;
     }
-    this.#live.delete(text);
-    this.#ended.set(text, attempt);
+    this.#live.delete(name);
+    this.#ended.set(name, attempt);
     const [oldest] = this.#ended.values();
     if (this.#ended.size > ENDED_ATTEMPTS_MAX && oldest !== undefined) this.forgetEnded(oldest);
   }

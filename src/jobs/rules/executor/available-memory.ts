@@ -21,10 +21,11 @@ const NOTED_SHARE = 1 / 8;
  * to matter.
  */
 export function usableMemory(availableBytes: number, others: readonly MemoryUse[]): number | null {
-  const most = others.map(({ nowBytes, peakBytes }) => Math.max(nowBytes, peakBytes));
-  const all = most.reduce((sum, bytes) => sum + bytes, 0);
-  if (most.every((bytes) => bytes < MEMORY_NOTED_BYTES_MIN) || all < availableBytes * NOTED_SHARE)
-    return null;
+  const peaks = others.map(({ nowBytes, peakBytes }) => Math.max(nowBytes, peakBytes));
+  const totalBytes = peaks.reduce((sum, bytes) => sum + bytes, 0);
+  const areAllSmall = peaks.every((bytes) => bytes < MEMORY_NOTED_BYTES_MIN);
+  if (areAllSmall || totalBytes < availableBytes * NOTED_SHARE) return null;
+
   const yetToCome = others.reduce(
     (sum, { nowBytes, peakBytes }) => sum + Math.max(0, peakBytes - nowBytes),
     0,

@@ -55,15 +55,16 @@ export function startRefusal(
   attempts: AttemptTable,
 ): Reason | null {
   const { reserve, isReady } = leased;
-  if (attempts.all('running').some(({ job, from }) => job === start.job && from !== leased.from)) {
-    return reasonOf('denied', 'runs that job for another node');
-  }
-  if (
-    JSON.stringify([start.spec.command, start.spec.group]) !==
-    JSON.stringify([reserve.command, reserve.group])
-  ) {
-    return reasonOf('denied', 'was asked for a slot for another command');
-  }
+  const runsForOtherOrigin = attempts
+    .all('running')
+    .some(({ job, from }) => job === start.job && from !== leased.from);
+  if (runsForOtherOrigin) return reasonOf('denied', 'runs that job for another node');
+
+  const isReservedCommand =
+    JSON.stringify([start.spec.command, start.spec.group]) ===
+    JSON.stringify([reserve.command, reserve.group]);
+  if (!isReservedCommand) return reasonOf('denied', 'was asked for a slot for another command');
+
   return isReady
     ? null
     : predicateOf('sync', "was told to start before the project's files were in place");

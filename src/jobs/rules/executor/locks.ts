@@ -82,21 +82,26 @@ export class Locks {
     if (request.locks === undefined) return null;
     for (const [place, { askedAtMs }] of this.#queue)
       if (nowMs - askedAtMs > PLACE_KEPT_MS) this.#queue.delete(place);
+
     const place = placeOf(origin, request);
-    const known = this.#queue.get(place);
-    const asked = { request, askedAtMs: nowMs, keptUntilMs: nowMs + KEPT_AFTER_ASKING_MS };
+    const queued = this.#queue.get(place);
+    const thisRequest = { request, askedAtMs: nowMs, keptUntilMs: nowMs + KEPT_AFTER_ASKING_MS };
     const waiter = {
       origin,
       sinceMs: nowMs,
       wasCalled: false,
       lacksOnlyRoom: false,
-      ...known,
-      ...asked,
+      ...queued,
+      ...thisRequest,
     };
+
     const obstacle = this.#obstacleOf(waiter, nowMs);
     if (request.dry_run) return obstacle;
-    if (obstacle === null && hasRoom) this.#queue.delete(place);
-    else if (known !== undefined || (obstacle !== null && this.#queue.size < WAITERS_MAX))
+
+    const getsLease = obstacle === null && hasRoom;
+    const mayJoinQueue = obstacle !== null && this.#queue.size < WAITERS_MAX;
+    if (getsLease) this.#queue.delete(place);
+    else if (queued !== undefined || mayJoinQueue)
       this.#queue.set(place, { ...waiter, lacksOnlyRoom: obstacle === null });
     return obstacle;
   }
@@ -151,7 +156,8 @@ export class Locks {
       if (waiter.keptUntilMs <= nowMs) continue;
       const { job, locks = [] } = waiter.request;
       const mayWaitForSlot = waiter.lacksOnlyRoom && ancestors.length > 0;
-      if (mayWaitForSlot || locks.some((name) => stuckLocks.has(name))) {
+      const mayWaitForAncestor = mayWaitForSlot || locks.some((name) => stuckLocks.has(name));
+      if (mayWaitForAncestor) {
         for (const name of locks) stuckLocks.add(name);
         continue;
       }

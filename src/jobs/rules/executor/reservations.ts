@@ -64,9 +64,9 @@ export class Reservations {
   get reserved(): Resources {
     const total = { cpus: 0, memoryBytes: 0 };
     for (const { grant } of this.#table.grantHolders()) {
-      const cover = this.#borrowableFrom(grant.lender);
-      total.cpus += Math.max(0, grant.cpus - cover.cpus);
-      total.memoryBytes += Math.max(0, grant.memoryBytes - cover.memoryBytes);
+      const borrowed = this.#borrowableFrom(grant.lender);
+      total.cpus += Math.max(0, grant.cpus - borrowed.cpus);
+      total.memoryBytes += Math.max(0, grant.memoryBytes - borrowed.memoryBytes);
     }
     return total;
   }
@@ -97,12 +97,12 @@ export class Reservations {
   shortage(reserve: Reserve, lender: AttemptKey | null, facts: Facts): string | null {
     const { cpus, memory_bytes: memoryBytes } = reserve.requires;
     const { reserved } = this;
-    const cover = this.#borrowableFrom(lender);
-    const extraCpus = Math.max(0, (cpus ?? 0) - cover.cpus);
+    const borrowed = this.#borrowableFrom(lender);
+    const extraCpus = Math.max(0, (cpus ?? 0) - borrowed.cpus);
     if (extraCpus > 0 && reserved.cpus + extraCpus > facts.cores) {
       return `has ${facts.cores} cores, of which ${reserved.cpus} are reserved for other jobs; ${cpus} are required`;
     }
-    const extraBytes = Math.max(0, (memoryBytes ?? 0) - cover.memoryBytes);
+    const extraBytes = Math.max(0, (memoryBytes ?? 0) - borrowed.memoryBytes);
     if (extraBytes > 0 && reserved.memoryBytes + extraBytes > facts.memory_bytes) {
       const all = formatSize(facts.memory_bytes);
       const taken = formatSize(reserved.memoryBytes);

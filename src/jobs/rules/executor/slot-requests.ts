@@ -91,8 +91,9 @@ export class SlotRequests {
       return answers.refusedForGood(request, decision.reasons, nowMs);
 
     const hasRoom = decision.kind === 'admitted';
-    const locked = this.#whyLocked(request, hasRoom, nowMs);
-    if (locked !== null) return answers.refusedForNow(request, [reasonOf('locked', locked)], nowMs);
+    const whyLocked = this.#whyLocked(request, hasRoom, nowMs);
+    if (whyLocked !== null)
+      return answers.refusedForNow(request, [reasonOf('locked', whyLocked)], nowMs);
 
     if (decision.kind === 'full') {
       this.#noteWaiting(request, decision.waitsFor);

@@ -27,12 +27,12 @@ export class WaitingOrigins {
   /**
    * Origins that wait for reserved cpus or memory, so that a free slot alone does not help them.
    */
-  readonly #stalled = new Set<NodeId>();
+  readonly #waitingForResources = new Set<NodeId>();
   /**
    * Origins of nested jobs whose parents have lent their slots. `#waiting` has them, too: a free
    * slot also helps.
    */
-  readonly #lent = new Set<NodeId>();
+  readonly #waitingForLentSlot = new Set<NodeId>();
   /** Until when a free slot is kept for each origin that was notified. */
   readonly #notifiedUntilMs = new Map<NodeId, number>();
 
@@ -42,10 +42,10 @@ export class WaitingOrigins {
 
   /** Notes what an origin that was refused waits for. Ignored if WAITERS_MAX wait already. */
   add(origin: NodeId, waitsFor: WaitsFor): void {
-    if (this.#waiting.size + this.#stalled.size >= WAITERS_MAX) return;
+    if (this.#waiting.size + this.#waitingForResources.size >= WAITERS_MAX) return;
     if (waitsFor !== 'resources') this.#waiting.add(origin);
-    else if (!this.#waiting.has(origin)) this.#stalled.add(origin);
-    if (waitsFor === 'lent') this.#lent.add(origin);
+    else if (!this.#waiting.has(origin)) this.#waitingForResources.add(origin);
+    if (waitsFor === 'lent') this.#waitingForLentSlot.add(origin);
   }
 
   /**
@@ -53,8 +53,8 @@ export class WaitingOrigins {
    * waited for them.
    */
   onReleased(): void {
-    for (const origin of this.#stalled) this.#waiting.add(origin);
-    this.#stalled.clear();
+    for (const origin of this.#waitingForResources) this.#waiting.add(origin);
+    this.#waitingForResources.clear();
   }
 
   /**
@@ -62,16 +62,16 @@ export class WaitingOrigins {
    * @returns the origins to notify; they leave the queue
    */
   onReturned(): NodeId[] {
-    const notified = [...this.#lent];
+    const notified = [...this.#waitingForLentSlot];
     for (const origin of notified) this.#waiting.delete(origin);
-    this.#lent.clear();
+    this.#waitingForLentSlot.clear();
     return notified;
   }
 
   drop(origin: NodeId): void {
     this.#waiting.delete(origin);
-    this.#stalled.delete(origin);
-    this.#lent.delete(origin);
+    this.#waitingForResources.delete(origin);
+    this.#waitingForLentSlot.delete(origin);
     this.#notifiedUntilMs.delete(origin);
   }
 
@@ -101,10 +101,12 @@ export class WaitingOrigins {
     const notified: NodeId[] = [];
     for (const origin of this.#waiting) {
       // An origin that was notified before can be notified again once its request has been decided.
-      if (this.#notifiedUntilMs.has(origin) || this.#notifiedUntilMs.size >= slotsFreeFor(origin))
-        continue;
+      if (this.#notifiedUntilMs.has(origin)) continue;
+      const slotsKept = this.#notifiedUntilMs.size;
+      if (slotsKept >= slotsFreeFor(origin)) continue;
+
       this.#waiting.delete(origin);
-      this.#lent.delete(origin);
+      this.#waitingForLentSlot.delete(origin);
       this.#notifiedUntilMs.set(origin, nowMs + HINT_HOLD_MS);
       notified.push(origin);
     }

@@ -31,8 +31,8 @@ const NUMBER = /(?<![A-Za-z_\d.])\d+(?:\.\d+)*(?![A-Za-z_\d])/g;
 export function commandKey(place: ProjectLocation, command: Command): CommandKey {
   const exact = normalised(command, place.root);
   const general = exact.replace(NUMBER, '#');
-  const at = `${place.id}\n${place.prefix}\n`;
-  return { exact: fingerprint(`${at}=${exact}`), general: fingerprint(`${at}~${general}`) };
+  const folder = `${place.id}\n${place.prefix}\n`;
+  return { exact: fingerprint(`${folder}=${exact}`), general: fingerprint(`${folder}~${general}`) };
 }
 
 /** The command without quotes, temporary paths, digests and the project's root. */
@@ -41,8 +41,8 @@ function normalised(command: Command, root: string): string {
     0,
     CHARS_MAX,
   );
-  const here = root === '/' ? text : text.replaceAll(root, '.');
-  return here
+  const withoutRoot = root === '/' ? text : text.replaceAll(root, '.');
+  return withoutRoot
     .replace(/['"\\]/g, '')
     .replace(TEMPORARY, '/tmp/*')
     .replace(UUID, '#')
@@ -78,6 +78,8 @@ export const KEYS_MAX = 6000;
 export const NODES_MAX = 256;
 export const COMPARISONS_MAX = 31;
 const COMPARISONS_MIN = 3;
+/** A comparison is the logarithm of a ratio of times. */
+const AS_FAST_AS_ORDINARY = 0;
 /** Shorter runs are mostly start-up, which does not show how fast a node is. */
 const COMPARED_S_MIN = 0.1;
 /**
@@ -178,14 +180,17 @@ export class DurationHistory {
       (this.#runs.get(name) ?? []).filter((sample) => sample.node !== node);
     const exact = elsewhere(key.exact);
     const samples = exact.length > 0 ? exact : elsewhere(key.general);
-    if (samples.length < (exact.length > 0 ? 1 : GENERAL_SAMPLES_MIN)) return;
-    const expected = median(samples.map((sample) => this.#inOrdinarySeconds(sample)));
-    if (expected < COMPARED_S_MIN || seconds <= 0) return;
-    const ratio = Math.min(SLOWNESS_MAX, Math.max(1 / SLOWNESS_MAX, seconds / expected));
+    const samplesMin = exact.length > 0 ? 1 : GENERAL_SAMPLES_MIN;
+    if (samples.length < samplesMin) return;
+
+    const ordinaryS = median(samples.map((sample) => this.#inOrdinarySeconds(sample)));
+    if (ordinaryS < COMPARED_S_MIN || seconds <= 0) return;
+    const ratio = Math.min(SLOWNESS_MAX, Math.max(1 / SLOWNESS_MAX, seconds / ordinaryS));
     this.#addComparison(node, Math.log2(ratio));
+
     // The other nodes count as ordinary until more is known of them.
     for (const other of new Set(samples.map((sample) => sample.node))) {
-      if (!this.#slowness.has(other)) this.#addComparison(other, 0);
+      if (!this.#slowness.has(other)) this.#addComparison(other, AS_FAST_AS_ORDINARY);
     }
   }
 

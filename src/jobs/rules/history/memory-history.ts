@@ -35,9 +35,9 @@ export class MemoryHistory {
    */
   record(key: CommandKey, bytes: number, hasSucceeded: boolean): void {
     for (const name of [key.exact, key.general]) {
-      const known = this.#peaks.get(name) ?? [];
-      if (!hasSucceeded && bytes <= Math.max(0, ...known)) continue;
-      const peaks = [...known, bytes].slice(-PEAKS_MAX);
+      const earlierPeaks = this.#peaks.get(name) ?? [];
+      if (!hasSucceeded && bytes <= Math.max(0, ...earlierPeaks)) continue;
+      const peaks = [...earlierPeaks, bytes].slice(-PEAKS_MAX);
       this.#peaks.delete(name);
       if (Math.max(...peaks) >= MEMORY_NOTED_BYTES_MIN) this.#peaks.set(name, peaks);
     }

@@ -71,9 +71,9 @@ export class AttemptWatch {
   onRestore(restored: RestoredJob, nowMs: number): void {
     const { submission, attempt, reruns, avoided, lostPlace, place } = restored;
     const submittedAtMs = nowMs - restored.queueMs;
-    const known = { attempt, reruns, avoided, lostPlace, route: place?.route ?? '', submittedAtMs };
+    const past = { attempt, reruns, avoided, lostPlace, route: place?.route ?? '', submittedAtMs };
     const patience = { patientUntilMs: nowMs + this.#shared.timings.restoreMs, wasPlaceable: true };
-    const job = this.#queue.enqueue(submission, { ...known, ...patience }, nowMs);
+    const job = this.#queue.enqueue(submission, { ...past, ...patience }, nowMs);
     if (place === null) {
       if (restored.cancelAsked) this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
       else this.#shared.announceWaiting(submission.job, nowMs);
@@ -141,7 +141,7 @@ export class AttemptWatch {
     this.#shared.replies.noteEnded(from, sent.job.submission.placement.slotless);
     const { place } = sent.state;
     const loss = lossReasonOf(ended, sent.state);
-    if (loss !== null && this.#runAgain(sent, loss, true, nowMs)) return;
+    if (loss !== null && this.#runAgain(sent, loss, { hasEnded: true }, nowMs)) return;
     this.#shared.finish(sent.job, { kind: 'ended', place, ended }, nowMs);
   }
 
@@ -156,10 +156,10 @@ export class AttemptWatch {
     const { place: at, cancelDeadlineMs } = sent.state;
     const startedAtMs = sent.state.startedAtMs ?? nowMs;
     if (cancelDeadlineMs === null) {
-      const away = message.running ? {} : { hasEndedWhileUnreachable: true };
+      const ifEnded = message.running ? {} : { hasEndedWhileUnreachable: true };
       return this.#shared.move(
         sent.job,
-        { kind: 'running', place: at, startedAtMs, ...away },
+        { kind: 'running', place: at, startedAtMs, ...ifEnded },
         `runs on ${at.name}`,
       );
     }
@@ -247,16 +247,19 @@ export class AttemptWatch {
     for (const resumed of this.#unresolved.resumed) {
       const { unresolved, away } = resumed;
       if (away === null) continue;
-      const known = { startedAtMs: null, cancelDeadlineMs: null, isAttachSent: false };
       const endsAtMs = away.sinceMs + this.#shared.timings.reconnectMs;
-      const state = {
+      const asDetached: DetachedState = {
         kind: 'detached',
         place: unresolved.place,
         endsAtMs,
-        ...known,
-        ...away,
-      } as const;
-      if (this.#limits.whyLost(unresolved.job, state, Number.POSITIVE_INFINITY, nowMs) !== null) {
+        startedAtMs: null,
+        cancelDeadlineMs: null,
+        isAttachSent: false,
+        sinceMs: away.sinceMs,
+        deadlineMs: away.deadlineMs,
+      };
+      const overdueAtMs = Number.POSITIVE_INFINITY;
+      if (this.#limits.whyLost(unresolved.job, asDetached, overdueAtMs, nowMs) !== null) {
         this.#unresolved.suspend(unresolved);
         this.#shared.emit({ kind: 'lost_again', unresolved });
       } else if (nowMs >= away.deadlineMs) {
@@ -280,9 +283,10 @@ export class AttemptWatch {
   onCancel(job: OriginJob, state: SentState, nowMs: number): void {
     const { job: id } = job.submission;
     const { place: at } = state;
-    if (cancelDeadlineOf(state) !== null) return;
-    if (state.kind !== 'detached' || state.isAttachSent)
-      this.#sendCancel({ job: id, attempt: job.attempt }, at.node);
+    if (isCancelled(state)) return;
+
+    const isLinked = state.kind !== 'detached' || state.isAttachSent;
+    if (isLinked) this.#sendCancel({ job: id, attempt: job.attempt }, at.node);
     if (state.kind !== 'detached')
       return this.#awaitCancel(
         job,
@@ -357,8 +361,8 @@ export class AttemptWatch {
       this.#silentSinceMs(at.node),
       nowMs,
     );
-    const cancelMs = known.cancelDeadlineMs ?? Number.POSITIVE_INFINITY;
-    const deadlineMs = Math.min(nowMs + this.#shared.timings.refusedMs, cancelMs, endsAtMs);
+    const cancelAtMs = known.cancelDeadlineMs ?? Number.POSITIVE_INFINITY;
+    const deadlineMs = Math.min(nowMs + this.#shared.timings.refusedMs, cancelAtMs, endsAtMs);
     const times = { ...known, sinceMs: nowMs, endsAtMs, deadlineMs };
     const state: DetachedState = { kind: 'detached', place: at, isAttachSent: false, ...times };
     const absence =
@@ -399,11 +403,14 @@ export class AttemptWatch {
     if (job?.state.kind !== 'detached') return;
     const { state } = job;
     const overdueAtMs = this.#limits.overdueAtMs(job, state.startedAtMs ?? state.sinceMs);
-    const lost = this.#limits.whyLost(id, state, overdueAtMs, nowMs);
-    if (lost !== null) return this.#giveUp({ job, state }, lost, nowMs);
+    const whyLost = this.#limits.whyLost(id, state, overdueAtMs, nowMs);
+    if (whyLost !== null) return this.#giveUp({ job, state }, whyLost, nowMs);
     if (nowMs < state.deadlineMs) return;
-    const lastMs = Math.min(state.endsAtMs, state.cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
-    this.#shared.table.put({ ...job, state: { ...state, deadlineMs: lastMs } });
+    const finalDeadlineMs = Math.min(
+      state.endsAtMs,
+      state.cancelDeadlineMs ?? Number.POSITIVE_INFINITY,
+    );
+    this.#shared.table.put({ ...job, state: { ...state, deadlineMs: finalDeadlineMs } });
   }
 
   /**
@@ -412,8 +419,7 @@ export class AttemptWatch {
    */
   #requeueUnstarted({ job, state }: SentOriginJob, reason: Reason, nowMs: number): void {
     const { place: at } = state;
-    if (cancelDeadlineOf(state) !== null)
-      return this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
+    if (isCancelled(state)) return this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
     if (job.attempt >= ATTEMPTS_MAX) {
       const rejected = [
         { id: at.node, name: at.name, reasons: [reason], fitsWithAnyOs: false, isTemporary: false },
@@ -434,10 +440,10 @@ export class AttemptWatch {
   #giveUp(sent: SentOriginJob, message: string, nowMs: number): void {
     const { job, state } = sent;
     const { job: id } = job.submission;
-    const cancelled = cancelDeadlineOf(state) !== null;
-    if (!cancelled && this.#runAgain(sent, message, false, nowMs)) return;
+    const wasCancelled = isCancelled(state);
+    if (!wasCancelled && this.#runAgain(sent, message, { hasEnded: false }, nowMs)) return;
     // This must be read first, because the job's client is forgotten once `finish` was reported.
-    const mustBeEnded = cancelled || this.#shared.options.endsWithClient?.(id) === true;
+    const mustBeEnded = wasCancelled || this.#shared.options.endsWithClient?.(id) === true;
     this.#shared.finish(job, { kind: 'unknown', place: state.place, message }, nowMs);
     this.#addUnresolved({ job: id, attempt: job.attempt, place: state.place, mustBeEnded });
   }
@@ -449,7 +455,7 @@ export class AttemptWatch {
   #runAgain(
     { job, state }: SentOriginJob,
     message: string,
-    hasEnded: boolean,
+    { hasEnded }: { readonly hasEnded: boolean },
     nowMs: number,
   ): boolean {
     const { place: at } = state;
@@ -493,10 +499,9 @@ function lossReasonOf({ outcome }: JobMessageOf<'job.ended'>, state: SentState):
   if (outcome.kind === 'unknown') return `${outcome.message} on ${state.place.name}`;
   // While a link is up, every cancel passes through the origin. So any other cancel means that the
   // node shut down.
-  const isAsked =
-    outcome.kind !== 'cancelled' ||
-    (state.kind === 'running' && state.hasEndedWhileUnreachable === true);
-  return isAsked ? null : `${state.place.name} ended the command as it went down`;
+  const hasEndedWithoutLink = state.kind === 'running' && state.hasEndedWhileUnreachable === true;
+  const wasShutDown = outcome.kind === 'cancelled' && !hasEndedWithoutLink;
+  return wasShutDown ? `${state.place.name} ended the command as it went down` : null;
 }
 
 /** Until when a cancelled job waits for its node; null if it is not cancelled. */
@@ -504,3 +509,5 @@ function cancelDeadlineOf(state: SentState): number | null {
   if (state.kind === 'cancelling') return state.deadlineMs;
   return state.kind === 'detached' ? state.cancelDeadlineMs : null;
 }
+
+const isCancelled = (state: SentState): boolean => cancelDeadlineOf(state) !== null;

@@ -31,21 +31,21 @@ export class AwayLimits {
     const { state } = job;
     if (!wasSent(state) || (state.kind === 'detached' && state.isAttachSent)) return null;
     if (state.kind === 'cancelling') return { fate: 'given_up', atMs: state.deadlineMs };
-    const silentMs = this.#silentSinceMs(state.place.node);
-    if (silentMs === null) return null;
-    const startedAtMs = state.kind === 'starting' ? silentMs : (state.startedAtMs ?? silentMs);
+    const silentSinceMs = this.#silentSinceMs(state.place.node);
+    if (silentSinceMs === null) return null;
+    const startedAtMs =
+      state.kind === 'starting' ? silentSinceMs : (state.startedAtMs ?? silentSinceMs);
     const endsAtMs =
       state.kind === 'detached'
         ? state.endsAtMs
-        : this.endsAtMs(job, startedAtMs, silentMs, silentMs);
+        : this.endsAtMs(job, startedAtMs, silentSinceMs, silentSinceMs);
     const atMs =
       state.kind === 'detached' ? Math.min(endsAtMs, this.#earlierEndMs(state)) : endsAtMs;
     if (this.#shared.options.endsWithClient?.(job.submission.job) !== true)
       return { fate: 'unknown', atMs };
-    return {
-      fate: atMs < endsAtMs || atMs >= this.overdueAtMs(job, startedAtMs) ? 'given_up' : 'ends',
-      atMs,
-    };
+
+    const isGivenUpEarly = atMs < endsAtMs || atMs >= this.overdueAtMs(job, startedAtMs);
+    return { fate: isGivenUpEarly ? 'given_up' : 'ends', atMs };
   }
 
   /**
@@ -55,23 +55,28 @@ export class AwayLimits {
   #earlierEndMs({ place, sinceMs, cancelDeadlineMs }: DetachedState): number {
     const refusedSinceMs =
       this.#shared.nodeView(place.node)?.refusedSinceMs ?? Number.POSITIVE_INFINITY;
-    const downMs = Math.max(
+    const countsAsDownAtMs = Math.max(
       sinceMs + this.#shared.timings.refusedMs,
       refusedSinceMs + SUSPICION_MS,
     );
-    return Math.min(downMs, cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
+    return Math.min(countsAsDownAtMs, cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
   }
 
   /**
-   * When the wait for a node ends. The wait begins at `silentMs` if the link fell silent, else at
-   * `closedMs`.
+   * When the wait for a node ends. The wait begins at `silentSinceMs` if the link fell silent, else
+   * at `closedAtMs`.
    */
-  endsAtMs(job: OriginJob, startedAtMs: number, silentMs: number | null, closedMs: number): number {
+  endsAtMs(
+    job: OriginJob,
+    startedAtMs: number,
+    silentSinceMs: number | null,
+    closedAtMs: number,
+  ): number {
     const reconnectMs =
       this.#shared.options.longWaitMs?.(job.submission.job) ?? this.#shared.timings.reconnectMs;
     const overdueAtMs = this.overdueAtMs(job, startedAtMs);
-    if (silentMs === null) return Math.min(closedMs + reconnectMs, overdueAtMs);
-    return silenceEndsAtMs(silentMs, Math.min(reconnectMs, overdueAtMs - silentMs));
+    if (silentSinceMs === null) return Math.min(closedAtMs + reconnectMs, overdueAtMs);
+    return silenceEndsAtMs(silentSinceMs, Math.min(reconnectMs, overdueAtMs - silentSinceMs));
   }
 
   overdueAtMs(job: OriginJob, startedAtMs: number): number {
@@ -92,7 +97,7 @@ export class AwayLimits {
     const { isMember } = this.#shared.options;
     const view = this.#shared.nodeView(at.node);
     const awayMs = nowMs - state.sinceMs;
-    const what =
+    const howFarItRan =
       state.startedAtMs === null ? 'may have run' : 'had begun, and may have run to its end';
     if (isMember?.(at.node) === false || view?.state === 'left') {
       return `${at.name} left the mesh after the command was sent there: it may have run`;
@@ -104,20 +109,20 @@ export class AwayLimits {
       if (nowMs < state.deadlineMs) return null;
       return `${at.name} does not say what became of the command: it may have run`;
     }
-    const isRefused =
+    const refusesConnections =
       view?.state === 'dead' && (view.refusedSinceMs ?? Number.POSITIVE_INFINITY) <= nowMs;
-    if (isRefused && awayMs >= this.#shared.timings.refusedMs) {
-      return `${at.name} went down after the command was sent there: it ${what}`;
+    if (refusesConnections && awayMs >= this.#shared.timings.refusedMs) {
+      return `${at.name} went down after the command was sent there: it ${howFarItRan}`;
     }
     if (nowMs < state.endsAtMs) return null;
     if (nowMs >= overdueAtMs)
-      return `${at.name} is unreachable, and the command's time is over: it ${what}`;
+      return `${at.name} is unreachable, and the command's time is over: it ${howFarItRan}`;
     const { endsWithClient, longWaitMs } = this.#shared.options;
     const advice = limitAdvice(longWaitMs?.(job) !== undefined);
-    const then =
+    const outlook =
       endsWithClient?.(job) === true
         ? `if it still runs, that node ends it. ${advice}`
         : 'it may run still';
-    return `${at.name} has stayed unreachable: the command ${what}; ${then}`;
+    return `${at.name} has stayed unreachable: the command ${howFarItRan}; ${outlook}`;
   }
 }

@@ -139,11 +139,11 @@ function chooseForContainers(
   );
   if (largest === undefined || nodes.length === 1)
     return { nodes, explanation, othersStayOut: null };
-  const text = `container commands of a project keep to one node, ${largest.name}`;
+  const rule = `container commands of a project keep to one node, ${largest.name}`;
   const lack =
     request.mustLeave === 'containers' ? 'lacks its tool' : 'does not meet what is required';
-  const why = `${request.classReason}, but this node ${lack}, and ${text}`;
-  return chosenByRule([largest], why, text);
+  const why = `${request.classReason}, but this node ${lack}, and ${rule}`;
+  return chosenByRule([largest], why, rule);
 }
 
 /**
@@ -158,12 +158,12 @@ function chooseCapable(
 ): Pick<Choice, 'nodes' | 'explanation'> {
   const capable = assessed.filter((item) => reasonsOf(item).length === 0).map((item) => item.node);
   const staysHere = isUserPlaced(request) ? null : whatKeepsHere(request);
-  const staying = (although: string): Explanation | null =>
+  const explainIfKeptHere = (although: string): Explanation | null =>
     staysHere === null
       ? null
       : { kind: 'kept here', why: staysText(request.classReason, staysHere, although) };
   if (capable.length > 0)
-    return { nodes: capable, explanation: staying(note) ?? { kind: 'capable', note } };
+    return { nodes: capable, explanation: explainIfKeptHere(note) ?? { kind: 'capable', note } };
   const here = assessed.find((item) => item.node.isSelf);
   // A container command is not run here: "command not found" would hide why it can't go to the node
   // with its tool.
@@ -172,7 +172,7 @@ function chooseCapable(
   const lack = objectionText('this node', here.missingTools);
   return {
     nodes: [self],
-    explanation: staying(`, although ${lack}`) ?? { kind: 'last resort', lack, note },
+    explanation: explainIfKeptHere(`, although ${lack}`) ?? { kind: 'last resort', lack, note },
   };
 }
 
@@ -186,10 +186,10 @@ function followProducts(
 ): { readonly choice?: Choice; readonly note?: string } {
   const products = workspace?.productsAt ?? null;
   if (products === null || jobClass === 'light') return {};
-  const named = `the project's newest products (${products.what})`;
+  const productsText = `the project's newest products (${products.what})`;
   const there = assessed.find(({ node }) => node.id === products.node);
   if (there === undefined)
-    return { note: `, although ${named} are on a node that is not known here any more` };
+    return { note: `, although ${productsText} are on a node that is not known here any more` };
   if (there.node.isSelf) return {};
   const reasons = reasonsOf(there);
   const { name } = there.node;
@@ -197,10 +197,10 @@ function followProducts(
     // The route text already says what keeps the command here, so that reason is not repeated.
     const ofNode = reasons.filter(({ code }) => code !== workspace?.staysHere?.code);
     const why = ofNode.length === 0 ? '' : relativeObjectionText(ofNode);
-    return { note: `, although ${named} are on ${name}${why}` };
+    return { note: `, although ${productsText} are on ${name}${why}` };
   }
-  const othersStayOut = reasonOf('products', `${named} are on ${name}`);
-  const explanation = byRule(`${classReason}, and goes where ${named} are`);
+  const othersStayOut = reasonOf('products', `${productsText} are on ${name}`);
+  const explanation = byRule(`${classReason}, and goes where ${productsText} are`);
   return { choice: { nodes: [there.node], explanation, othersStayOut } };
 }
 

@@ -74,7 +74,8 @@ export class JobQueue {
     this.#lines.set(waiting.submitter, line);
     const turnBefore = this.#taken.get(waiting.job);
     if (turnBefore !== undefined) {
-      if (line.turn === this.#turn) this.#turn -= 1;
+      const hadLatestTurn = line.turn === this.#turn;
+      if (hadLatestTurn) this.#turn -= 1;
       line.turn = Math.min(line.turn, turnBefore);
       this.#turns.set(waiting.submitter, line.turn);
       this.#taken.delete(waiting.job);
@@ -119,12 +120,15 @@ export class JobQueue {
   }
 
   inOrder(nowMs: number, countMax: number): readonly QueueEntry[] {
-    const [only] = this.#lines.values();
-    const [alone] = only?.lanes.values() ?? [];
-    if (this.#lines.size === 1 && only?.lanes.size === 1 && alone !== undefined)
-      return alone.slice(0, countMax);
-    const known = this.#computed;
-    if (known?.nowMs === nowMs && known.countMax >= countMax) return known.order.slice(0, countMax);
+    const [firstLine] = this.#lines.values();
+    const [firstLane] = firstLine?.lanes.values() ?? [];
+    const hasOneLane = this.#lines.size === 1 && firstLine?.lanes.size === 1;
+    if (hasOneLane && firstLane !== undefined) return firstLane.slice(0, countMax);
+
+    const cached = this.#computed;
+    if (cached?.nowMs === nowMs && cached.countMax >= countMax)
+      return cached.order.slice(0, countMax);
+
     const order = this.#computeOrder(nowMs, Math.min(countMax, this.#size));
     this.#computed = { nowMs, countMax, order };
     return order;
@@ -133,7 +137,7 @@ export class JobQueue {
   /** Simulates the next `count` turns without changing the queue. */
   #computeOrder(nowMs: number, count: number): QueueEntry[] {
     const lines = [...this.#lines.values()];
-    const highest = Math.max(...lines.flatMap(({ lanes }) => [...lanes.keys()]));
+    const highestPriority = Math.max(...lines.flatMap(({ lanes }) => [...lanes.keys()]));
     const headAt = (
       lane: readonly QueueEntry[],
       index: number,
@@ -141,10 +145,8 @@ export class JobQueue {
     ): Head[] => {
       const waiting = lane[index];
       if (waiting === undefined) return [];
-      const rank = Math.min(
-        highest,
-        waiting.priority + Math.floor(Math.max(0, nowMs - waiting.sinceMs) / AGING_MS),
-      );
+      const raise = Math.floor(Math.max(0, nowMs - waiting.sinceMs) / AGING_MS);
+      const rank = Math.min(highestPriority, waiting.priority + raise);
       return [{ waiting, lane, index, rank, submitter }];
     };
     const heads = lines.flatMap(({ lanes, turn }) => {

@@ -51,41 +51,49 @@ export interface Assessment {
 }
 
 export function assessNode(
-  given: Candidate,
+  candidate: Candidate,
   self: Candidate,
   request: PlacementRequest,
   context: PlacementContext,
 ): Assessment {
-  const node = given.isSelf
-    ? given
-    : { ...given, facts: fitVersions(request, self.facts, given.facts, context.rules).facts };
+  const node = candidate.isSelf
+    ? candidate
+    : {
+        ...candidate,
+        facts: fitVersions(request, self.facts, candidate.facts, context.rules).facts,
+      };
   const hasTool = toolCheck(node, request, context);
-  const stated = [
+  const exclusions = [
     ...barredReasons(node, request),
     ...stateReasons(node),
     ...requirementReasons(request.requires, node.facts, node.load, hasTool),
   ];
   if (isAutomatic(request) && request.avoid?.includes(node.id) === true) {
-    stated.push(reasonOf('other', 'is to be avoided: another copy runs there'));
+    exclusions.push(reasonOf('other', 'is to be avoided: another copy runs there'));
   }
   if (request.needsNewer?.isOlder(node.id) === true) {
-    stated.push(
+    exclusions.push(
       reasonOf('other', `has an earlier release, which ${request.needsNewer.lack}: update it`),
     );
   }
-  stated.push(...filesReasons(node, request), ...imagesReasons(node, request, context));
+  exclusions.push(...filesReasons(node, request), ...imagesReasons(node, request, context));
+
   const spared = optionalTools(request, self.facts, node.facts);
-  const tools = missingToolReasons(request, (tool) => spared.includes(tool) || hasTool(tool));
+  const missingTools = missingToolReasons(
+    request,
+    (tool) => spared.includes(tool) || hasTool(tool),
+  );
+
   // An executor's refusal repeats the reasons that follow from its facts, so duplicates are
   // dropped.
-  const known = [...stated, ...tools];
+  const foundHere = [...exclusions, ...missingTools];
   const refused = (context.refusals?.get(node.id) ?? []).filter(
-    (reason) => !isKnownReason(reason, known),
+    (reason) => !isKnownReason(reason, foundHere),
   );
   return {
-    node: given,
-    exclusions: [...stated, ...refused],
-    missingTools: tools,
+    node: candidate,
+    exclusions: [...exclusions, ...refused],
+    missingTools,
     platformMismatches: node.isSelf ? [] : routingReasons(node, self, request, context.rules),
   };
 }
@@ -101,12 +109,9 @@ function routingReasons(
   rules: ToolRules,
 ): Reason[] {
   const reasons = platformReasons(request, self.facts, node.facts, rules);
-  if (
-    reasons.length > 0 ||
-    request.requires.os === 'any' ||
-    request.workspace?.buildsInVain(node.id) !== true
-  )
-    return reasons;
+  if (reasons.length > 0 || request.requires.os === 'any') return reasons;
+  if (request.workspace?.buildsInVain(node.id) !== true) return [];
+
   const isUnlike = node.facts.os !== self.facts.os || node.facts.arch !== self.facts.arch;
   const why = isUnlike ? 'has another platform' : 'has the project at another path';
   return [reasonOf('other', `${why}, so what it builds could not come home`)];
@@ -153,20 +158,20 @@ function imagesReasons(
   const imagesAt =
     request.mustLeave !== undefined && request.usesContainers ? request.workspace?.imagesAt : null;
   const imageHolder = context.nodes.find(({ id, state }) => id === imagesAt && state !== 'left');
-  const name = (imageHolder ?? context.unseen?.find(({ id }) => id === imagesAt))?.name;
-  if (name === undefined || imagesAt === node.id || node.isSelf) return [];
+  const holderName = (imageHolder ?? context.unseen?.find(({ id }) => id === imagesAt))?.name;
+  if (holderName === undefined || imagesAt === node.id || node.isSelf) return [];
   if (imageHolder !== undefined) {
     const hasTool = toolCheck(imageHolder, request, context);
-    const against = [
+    const againstHolder = [
       ...requirementReasons(request.requires, imageHolder.facts, null, hasTool),
       ...missingToolReasons(request, hasTool),
     ];
-    if (against.length > 0) return [];
+    if (againstHolder.length > 0) return [];
   }
   return [
     predicateOf(
       'products',
-      `lacks the project's images, which are on ${name}: name it to build them there, too`,
+      `lacks the project's images, which are on ${holderName}: name it to build them there, too`,
     ),
   ];
 }
@@ -204,7 +209,7 @@ export const reasonsOf = (item: Assessment): Reason[] => [
 export const isAutomatic = ({ target }: Pick<PlacementRequest, 'target'>): boolean =>
   target.kind === 'bash' || target.kind === 'any';
 
-/** A copy still runs its own commands, unless they name the node, which may mean the original. */
+/** A copied node still runs its own commands, unless they name it: that may mean the original. */
 function barredReasons({ barred, isSelf }: Candidate, { target }: PlacementRequest): Reason[] {
   const staysHere = isSelf && target.kind !== 'node';
   return barred === undefined || staysHere ? [] : [reasonOf('denied', barred)];

@@ -33,15 +33,16 @@ export class NodeReplies {
 
   /** The nodes with their freshest load and our own reservations under way. */
   candidates(views: readonly NodeView[], inFlight: ReadonlyMap<NodeId, number>): Candidate[] {
-    if (this.#loads.size + this.#refusedAtMs.size > views.length) {
-      const known = new Set(views.map((view) => view.id));
+    const mayHaveFormerNodes = this.#loads.size + this.#refusedAtMs.size > views.length;
+    if (mayHaveFormerNodes) {
+      const currentNodes = new Set(views.map((view) => view.id));
       for (const node of [...this.#loads.keys(), ...this.#refusedAtMs.keys()])
-        if (!known.has(node)) this.forget(node);
+        if (!currentNodes.has(node)) this.forget(node);
     }
     return views.map((view) => {
-      const own = this.#loads.get(view.id);
-      const isFresher = own !== undefined && !view.isSelf && own.atMs >= view.loadAtMs;
-      const fresher = isFresher ? { load: own.load, loadAtMs: own.atMs } : {};
+      const replied = this.#loads.get(view.id);
+      const isFresher = replied !== undefined && !view.isSelf && replied.atMs >= view.loadAtMs;
+      const fresher = isFresher ? { load: replied.load, loadAtMs: replied.atMs } : {};
       return { ...view, ...fresher, inFlight: inFlight.get(view.id) ?? 0 };
     });
   }
@@ -56,9 +57,9 @@ export class NodeReplies {
    */
   noteFull(node: NodeId, nowMs: number, why = 'is full'): void {
     this.#whyFull.set(node, why);
-    const known = this.#loads.get(node);
-    if (known !== undefined)
-      this.#loads.set(node, { ...known, load: { ...known.load, slots_free: 0 } });
+    const replied = this.#loads.get(node);
+    if (replied !== undefined)
+      this.#loads.set(node, { ...replied, load: { ...replied.load, slots_free: 0 } });
     this.#refusedAtMs.delete(node);
     this.#refusedAtMs.set(node, nowMs);
   }
@@ -91,15 +92,15 @@ export class NodeReplies {
   noteEnded(node: NodeId, slotless = false): void {
     this.locks.unblock(node);
     this.#fullForSlotless.delete(node);
-    const known = this.#loads.get(node);
-    if (known === undefined) return;
-    const { load } = known;
+    const replied = this.#loads.get(node);
+    if (replied === undefined) return;
+    const { load } = replied;
     const freed =
       slotless && load.jobs_slotless !== undefined
         ? { jobs_slotless: Math.max(0, load.jobs_slotless - 1) }
         : { slots_free: load.slots_free + 1 };
     const running = Math.max(0, load.jobs_running - 1);
-    this.#loads.set(node, { ...known, load: { ...load, jobs_running: running, ...freed } });
+    this.#loads.set(node, { ...replied, load: { ...load, jobs_running: running, ...freed } });
   }
 
   /**

@@ -9,16 +9,17 @@ import type { Candidate, NodeView, Rejection, UnseenMember } from './candidate.t
 import { JobTable, type OriginJob } from './job-table.ts';
 import { isAutomatic } from './node-objections.ts';
 import { NodeReplies } from './node-replies.ts';
-import type {
-  AttemptPlace,
-  JobEnd,
-  JobResult,
-  JobStatus,
-  OriginEffect,
-  OriginJobState,
-  ReportedState,
-  Submission,
-  WatchedJob,
+import {
+  type AttemptPlace,
+  type JobEnd,
+  type JobResult,
+  type JobStatus,
+  type OriginEffect,
+  type OriginJobState,
+  type ReportedState,
+  type Submission,
+  wasSent,
+  type WatchedJob,
 } from './origin-job.ts';
 import type { JobHistory, ToolRules } from '../../../commands/rules/placement-request.ts';
 import { DEFAULT_TIMINGS, SYNC_SILENCE_MS, type Timings } from '../../../protocol/timings.ts';
@@ -86,7 +87,7 @@ export class OriginState {
   readonly table = new JobTable();
   readonly replies = new NodeReplies();
   readonly #effects: OriginEffect[] = [];
-  readonly #reported = new Map<JobId, string>();
+  readonly #reportedDetails = new Map<JobId, string>();
   readonly #waitReasons = new Map<string, WaitReason>();
 
   constructor(options: OriginOptions) {
@@ -121,8 +122,8 @@ export class OriginState {
 
   beginSync(job: OriginJob, at: AttemptPlace, nowMs: number): void {
     const detail = `sends the project's files to ${at.name}`;
-    const since = { place: at, sinceMs: nowMs, deadlineMs: nowMs + SYNC_SILENCE_MS };
-    this.move(job, { kind: 'syncing', ...since, phase: 'syncing', detail }, detail);
+    const transfer = { place: at, sinceMs: nowMs, deadlineMs: nowMs + SYNC_SILENCE_MS };
+    this.move(job, { kind: 'syncing', ...transfer, phase: 'syncing', detail }, detail);
     this.emit({ kind: 'sync', job: job.submission.job, attempt: job.attempt, place: at });
   }
 
@@ -136,7 +137,7 @@ export class OriginState {
   }
 
   announce(job: JobId, state: ReportedState, detail: string): void {
-    this.#reported.set(job, detail);
+    this.#reportedDetails.set(job, detail);
     this.emit({ kind: 'state', job, state, detail });
   }
 
@@ -181,7 +182,7 @@ export class OriginState {
   /** Removes the job and reports its result. Throws if it was finished before. */
   finish(job: OriginJob, end: JobEnd, nowMs: number): void {
     this.table.remove(job);
-    this.#reported.delete(job.submission.job);
+    this.#reportedDetails.delete(job.submission.job);
     this.emit({ kind: 'finish', job: job.submission.job, result: resultOf(job, end, nowMs) });
   }
 
@@ -191,12 +192,12 @@ export class OriginState {
     const { state } = job;
     return {
       state: reportedStateOf(state),
-      detail: this.#reported.get(id) ?? '',
+      detail: this.#reportedDetails.get(id) ?? '',
       queuePosition:
         state.kind === 'queued' ? this.table.positionOf(id, nowMs, POSITIONS_MAX) : null,
       attempt: job.attempt,
       place: 'place' in state ? state.place : null,
-      isSent: 'place' in state && state.kind !== 'syncing',
+      isSent: wasSent(state),
       startedAtMs: 'startedAtMs' in state ? state.startedAtMs : null,
       submittedAtMs: job.submittedAtMs,
       syncMs: syncMsOf(state, nowMs),
@@ -214,8 +215,8 @@ export class OriginState {
     const detail = `waits for a slot: ${where} of ${this.table.queuedCount}${why === undefined ? '' : `; ${why}`}`;
 
     const id = job.submission.job;
-    if (this.#reported.get(id) === detail) return;
-    this.#reported.set(id, detail);
+    if (this.#reportedDetails.get(id) === detail) return;
+    this.#reportedDetails.set(id, detail);
     this.emit({ kind: 'state', job: id, state: 'queued', detail, isWaiting: true });
   }
 }
@@ -229,7 +230,7 @@ function resultOf(job: OriginJob, end: JobEnd, nowMs: number): JobResult {
   const startedAtMs = 'startedAtMs' in state ? state.startedAtMs : null;
   return {
     ...end,
-    attempts: at === null || state.kind === 'syncing' ? job.attempt - 1 : job.attempt,
+    attempts: wasSent(state) ? job.attempt : job.attempt - 1,
     queueMs: Math.max(0, (at === null ? nowMs : at.reservedAtMs) - job.submittedAtMs),
     dispatchMs:
       at === null || startedAtMs === null

@@ -134,7 +134,8 @@ export class Origin {
     if (input.kind === 'submit') this.#shared.announceWaiting(input.submission.job, nowMs);
     this.#search.scheduleRetry(nowMs);
     const effects = this.#shared.takeEffects();
-    if (effects.some(({ kind }) => kind === 'state')) this.#reach.begin(nowMs);
+    const mayDependOnNewNode = effects.some(({ kind }) => kind === 'state');
+    if (mayDependOnNewNode) this.#reach.begin(nowMs);
     return effects;
   }
 

@@ -93,13 +93,13 @@ export function place(request: PlacementRequest, context: PlacementContext): Pla
  * takes no job.
  */
 function placeOnNamed(
-  typed: string,
+  typedName: string,
   self: Candidate,
   request: PlacementRequest,
   context: PlacementContext,
 ): Placement {
   const unseen = (context.unseen ?? []).map((member) => ({ ...member, state: 'dead' as const }));
-  const found = lookupNode<Candidate | (typeof unseen)[number]>(typed, [
+  const found = lookupNode<Candidate | (typeof unseen)[number]>(typedName, [
     ...context.nodes,
     ...unseen,
   ]);
@@ -168,11 +168,11 @@ function placeAutomatically(
   context: PlacementContext,
 ): Placement {
   const strict = context.nodes.map((node) => assessNode(node, self, request, context));
-  // A job that can't run here may go to another platform, but only if no node of this
-  // one can run it.
-  const isAnyPlatform =
+  // A job that can't run here may go to another platform, but only if no node of this platform can
+  // run it.
+  const allowsAnyPlatform =
     request.mustLeave !== undefined && strict.every((item) => reasonsOf(item).length > 0);
-  const assessed = isAnyPlatform
+  const assessed = allowsAnyPlatform
     ? strict.map((item) => (hasCapabilities(item) ? { ...item, platformMismatches: [] } : item))
     : strict;
   const expected = expectedOf(self, request, context);
@@ -189,24 +189,23 @@ function placeAutomatically(
   }
   const scored = rank(request.jobClass, choice.nodes, expected, context.random);
   const slow = context.backlog === undefined ? [] : findPassedOver(scored, context.backlog);
-  const taken = scored.filter(({ node }) => !slow.some((item) => item.node.id === node.id));
-  const missingCopies = findMissingCopies(request, taken, expected);
+  const fastEnough = scored.filter(({ node }) => !slow.some((item) => item.node.id === node.id));
+  const missingCopies = findMissingCopies(request, fastEnough, expected);
   const sentenceFor = routeSentences({
     request,
     choice,
-    ranked: taken,
+    ranked: fastEnough,
     missingCopies,
     rejected,
     nodes: context.nodes,
     expected,
   });
-  const ranked = toRankedCandidates(taken, self, request, context, sentenceFor);
+  const ranked = toRankedCandidates(fastEnough, self, request, context, sentenceFor);
   const ordered = choice.explanation.kind === 'kept here' ? ranked.map(asKeptHere) : ranked;
-  const left = [...rejected, ...slow.map(slowRejection)];
   return {
     kind: 'candidates',
     ordered,
-    rejected: left,
+    rejected: [...rejected, ...slow.map(slowRejection)],
     route: routeOf(ordered),
     expected,
     passedOver: slow,
@@ -284,13 +283,13 @@ function retryFlagsOf(
   node: Candidate,
   reasons: readonly Reason[],
 ): Pick<Rejection, 'isTemporary' | 'drained'> {
-  const isThere = node.state === 'alive' || node.state === 'suspect';
+  const mayBeAlive = node.state === 'alive' || node.state === 'suspect';
   const lasting = reasons.filter(
     ({ code }) => code !== 'state' && code !== 'unreachable' && code !== 'memory',
   );
   const drained =
     node.state !== 'left' && isDrained(node) && lasting.every(({ code }) => code === 'draining');
-  return { isTemporary: isThere && lasting.length === 0, ...(drained ? { drained } : {}) };
+  return { isTemporary: mayBeAlive && lasting.length === 0, ...(drained ? { drained } : {}) };
 }
 
 function toRankedCandidates(
@@ -303,10 +302,11 @@ function toRankedCandidates(
   const versionsAt = ({
     facts,
   }: Candidate): Pick<RankedCandidate, 'tools' | 'installed' | 'differs' | 'spared'> => {
-    const { facts: fitted, ...chosen } = fitVersions(request, self.facts, facts, rules);
+    const { facts: fitted, installed, differs } = fitVersions(request, self.facts, facts, rules);
     const spared = optionalTools(request, self.facts, facts);
     return {
-      ...chosen,
+      installed,
+      differs,
       tools: toolDifferences(request, self.facts, fitted),
       ...(spared.length > 0 ? { spared } : {}),
     };

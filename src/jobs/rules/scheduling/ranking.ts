@@ -38,8 +38,8 @@ export function rank(
  */
 export function tierOf({ node, score }: Scored, { memoryPeakBytes = 0 }: Expectation): 0 | 1 | 2 {
   if (score.slots <= 0) return 2;
-  const isShort = node.load !== null && node.load.memory_available_bytes < memoryPeakBytes;
-  return isShort || node.load?.overloaded === true ? 1 : 0;
+  const isShortOfMemory = node.load !== null && node.load.memory_available_bytes < memoryPeakBytes;
+  return isShortOfMemory || node.load?.overloaded === true ? 1 : 0;
 }
 
 /**
@@ -71,7 +71,8 @@ function order(items: readonly Scored[], random: Random): Scored[] {
   while (rest.length > 0 && ordered.length < TIE_PLACES_MAX) {
     const limitS = (rest[0]?.score.finishS ?? 0) * (1 + TIE_SHARE);
     const tied = rest.filter((item) => item.score.finishS <= limitS);
-    const chosen = pick(random, allWithLeast(allWithLeast(tied, takenShare), bytesToSend));
+    const leastBusy = allWithLeast(tied, takenShare);
+    const chosen = pick(random, allWithLeast(leastBusy, bytesToSend));
     if (chosen === undefined) break;
     ordered.push(chosen);
     rest.splice(rest.indexOf(chosen), 1);
@@ -110,8 +111,9 @@ export function findPassedOver(scored: readonly Scored[], backlog: Backlog): Pas
     const faster = full.filter(({ score }) => score.runS < item.score.runS);
     const [best] = allWithLeast(faster, ({ score }) => score.finishS);
     if (best === undefined) return [];
-    const slots = faster.reduce((sum, { node }) => sum + Math.max(1, node.facts.slots), 0);
-    const fasterS = best.score.finishS + (backlog.jobs * best.score.runS) / slots;
+    const fasterSlots = faster.reduce((sum, { node }) => sum + Math.max(1, node.facts.slots), 0);
+    const backlogS = (backlog.jobs * best.score.runS) / fasterSlots;
+    const fasterS = best.score.finishS + backlogS;
     const thereS = item.score.finishS;
     const gainS = thereS - fasterS;
     const isWorthIt = gainS > 0 && backlog.passedOverMs < gainS * MS_PER_SECOND;

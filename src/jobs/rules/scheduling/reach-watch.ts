@@ -153,14 +153,18 @@ export class ReachWatch {
       contact = { sinceMs: heardAtMs ?? nowMs, heardAtMs, probes: 0, isSilent: false };
       this.#contacts.set(node, contact);
     }
+
+    const wasJustHeard = nowMs - contact.sinceMs < CHECK_MS / 2;
     if (hasStalled && !contact.isSilent) {
       contact.sinceMs = nowMs;
       contact.probes = 0;
-    } else if (nowMs - contact.sinceMs < CHECK_MS / 2) return;
+    } else if (wasJustHeard) return;
+
     contact.isSilent ||= contact.probes >= probesMax;
     contact.probes += 1;
-    // Further pings would only pile up behind those that are under way.
-    const isDue = heardAtMs === null ? contact.probes % CHECKS_PER_DIAL === 0 : !contact.isSilent;
+    const hasLink = heardAtMs !== null;
+    // A silent node gets no further pings: they would only pile up behind those under way.
+    const isDue = hasLink ? !contact.isSilent : contact.probes % CHECKS_PER_DIAL === 0;
     if (isDue) this.#shared.emit({ kind: 'probe', node });
   }
 
@@ -173,9 +177,9 @@ export class ReachWatch {
       if (forecast === null) continue;
       const isRestarting = views.find(({ id }) => id === one.node)?.restarting === true;
       this.#reported.set(one.job, { ...one, ...forecast, isRestarting });
-      const was = before.get(one.job);
-      const isSame = was?.fate === forecast.fate && was.isRestarting === isRestarting;
-      if (isSame && Math.abs(was.atMs - forecast.atMs) <= MOVED_MS_MIN) continue;
+      const told = before.get(one.job);
+      const isSame = told?.fate === forecast.fate && told.isRestarting === isRestarting;
+      if (isSame && Math.abs(told.atMs - forecast.atMs) <= MOVED_MS_MIN) continue;
       this.#shared.emit({
         kind: 'reach',
         job: one.job,

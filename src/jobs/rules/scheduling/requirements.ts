@@ -66,7 +66,8 @@ function capabilityMissing(
     const [key, wanted] = splitAtEquals(capability.slice('label:'.length));
     const value = Object.hasOwn(facts.labels, key) ? facts.labels[key] : undefined;
     if (value === undefined) return `has no label ${key}`;
-    return value === (wanted ?? value)
+    const takesAnyValue = wanted === undefined;
+    return takesAnyValue || value === wanted
       ? null
       : `has label ${key}=${value}, ${key}=${wanted} is required`;
   }

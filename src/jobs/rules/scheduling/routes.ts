@@ -33,7 +33,9 @@ export function routeSentences(findings: Findings): (item: Scored) => string {
   const { request, choice } = findings;
   const { explanation } = choice;
   if (explanation.kind === 'rule' || explanation.kind === 'kept here') return () => explanation.why;
-  const leftOut = whyLeftOut(findings, explanation.note !== '');
+
+  const hasProductsNote = explanation.note !== '';
+  const leftOut = whyLeftOut(findings, hasProductsNote);
   if (explanation.kind === 'last resort') {
     const cause = leftOut === '' ? 'no other node can take it' : leftOut;
     return () =>
@@ -44,7 +46,7 @@ export function routeSentences(findings: Findings): (item: Scored) => string {
     const end = (leftOut === '' ? '' : `, while ${leftOut}`) + explanation.note;
     return (item) => `${start} ${whyPreferred(item, findings)}${end}`;
   }
-  if (leftOut === '' && explanation.note === '') return () => `${start} the mesh has no other node`;
+  if (leftOut === '' && !hasProductsNote) return () => `${start} the mesh has no other node`;
   const end = (leftOut === '' ? '' : `, since ${leftOut}`) + explanation.note;
   return ({ node }) => `${start} only ${calledInRoute(node)} can take it${end}`;
 }
@@ -63,11 +65,11 @@ function whyLeftOut({ request, nodes, rejected }: Findings, hasProductsNote: boo
       ...node,
       name: calledInRoute({ name: node.name, isSelf: node.id === self }),
     }));
-  const setting =
+  const settingHint =
     request.workspace?.checksRunAnywhere === false
       ? ', and so would [route] os = "any" in .meshwork.toml for tests and checks'
       : '';
-  return leftOutText(leftOut, `--os any would allow it${setting}`);
+  return leftOutText(leftOut, `--os any would allow it${settingHint}`);
 }
 
 /**
@@ -85,12 +87,12 @@ function whyPreferred(item: Scored, findings: Findings): string {
     return `runs here since ${withoutCopy.node.name}, which would be faster, has no copy of the project yet`;
   // This node is named even if its estimate is worse, since some commands leave it only because it
   // is overloaded.
-  const rivals = ranked.filter(
+  const handicappedRivals = ranked.filter(
     (other) =>
       tierOf(other, expected) > tierOf(item, expected) &&
       (other.node.isSelf || other.score.finishS < item.score.finishS),
   );
-  const handicaps = rivals
+  const handicaps = handicappedRivals
     .slice(0, RIVALS_NAMED_MAX)
     .map((other) => `${calledInRoute(other.node)} ${handicapOf(other, expected)}`);
   if (handicaps.length > 0) return `runs ${place} since ${listText(handicaps)}`;

@@ -67,6 +67,7 @@ const SATURATED_PERCENT = 90;
  * to this.
  */
 const THREADS_PER_CORE_MAX = 4;
+const NO_OTHER_THREADS = 0;
 
 /**
  * How fast files are read, compressed and written. A link's measured speed is used instead if it is
@@ -83,14 +84,15 @@ const SYNC_SCAN_S = 0.3;
 export function expectationOf(
   jobClass: keyof typeof PROFILES,
   coresHere: number,
-  known: JobHistory,
+  history: JobHistory,
   bytesTo: Expectation['bytesTo'] = null,
   memoryPeakBytes?: number,
 ): Expectation {
   const { durationS, parallelShare } = PROFILES[jobClass];
-  const hereS = known.durationS ?? durationS * timeShare(coresHere, 0, parallelShare);
-  const source = known.durationS === null ? 'class' : 'history';
-  return { hereS, source, coresHere, slownessOf: known.slownessOf, bytesTo, memoryPeakBytes };
+  const hereS =
+    history.durationS ?? durationS * timeShare(coresHere, NO_OTHER_THREADS, parallelShare);
+  const source = history.durationS === null ? 'class' : 'history';
+  return { hereS, source, coresHere, slownessOf: history.slownessOf, bytesTo, memoryPeakBytes };
 }
 
 /**
@@ -106,9 +108,10 @@ export function scoreOf(
 ): ScoreTerms {
   const { coresUsed, parallelShare } = PROFILES[jobClass];
   const { cores } = node.facts;
-  const idleShare = timeShare(cores, 0, parallelShare);
-  const known = expected.slownessOf(node.id);
-  const slowness = known ?? idleShare / timeShare(expected.coresHere, 0, parallelShare);
+  const idleShare = timeShare(cores, NO_OTHER_THREADS, parallelShare);
+  const measuredSlowness = expected.slownessOf(node.id);
+  const slowness =
+    measuredSlowness ?? idleShare / timeShare(expected.coresHere, NO_OTHER_THREADS, parallelShare);
   const busyThreads = busyThreadsOf(node);
   const loadFactor = timeShare(cores, busyThreads, parallelShare) / idleShare;
   // Jobs that we are sending there are not in the node's load yet. They are assumed to be like this
@@ -117,17 +120,21 @@ export function scoreOf(
   const runS =
     (expected.hereS * slowness * timeShare(cores, busyThreads + comingThreads, parallelShare)) /
     idleShare;
+
   const usableMemoryBytes = usableMemoryIfShort(node, expected.memoryPeakBytes);
   const free =
     expected.slotless && hasSlotlessCapacity(node) ? Math.max(1, freeSlots(node)) : freeSlots(node);
   const slots = usableMemoryBytes === null ? free : Math.min(0, free);
-  const queueWaitS = slots > 0 ? 0 : (runS * (1 - slots)) / Math.max(1, node.facts.slots);
+  const slotsLacking = 1 - slots;
+  const queueWaitS = slots > 0 ? 0 : (runS * slotsLacking) / Math.max(1, node.facts.slots);
+
   const syncBytes = node.isSelf || expected.bytesTo === null ? null : expected.bytesTo(node.id);
   const { rttMs = 0, bytesPerS = SYNC_BYTES_PER_S } = node;
   const rttS = (roundTripsFor(syncBytes) * rttMs) / MS_PER_SECOND;
   const syncS =
     syncBytes === null ? 0 : SYNC_SCAN_S + syncBytes / Math.min(bytesPerS, SYNC_BYTES_PER_S);
-  const slownessSource = known === null ? 'cores' : 'history';
+
+  const slownessSource = measuredSlowness === null ? 'cores' : 'history';
   const finishS = queueWaitS + runS + syncS + rttS;
   const terms = {
     queueWaitS,

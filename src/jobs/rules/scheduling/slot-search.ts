@@ -136,8 +136,8 @@ export class SlotSearch {
    * Asks nodes to take one job after the other while any node is worth asking.
    * @returns the nodes, with the slots that have been asked for counted as taken
    */
-  #askInOrder(line: WaitingLine, known: Candidate[], nowMs: number): Candidate[] {
-    let nodes = known;
+  #askInOrder(line: WaitingLine, nodesAtFirst: Candidate[], nowMs: number): Candidate[] {
+    let nodes = nodesAtFirst;
     const isAnyWorthAsking = (): boolean =>
       nodes.some((node) => this.#shared.replies.isWorthAsking(node, line.isSlotless));
     if (!isAnyWorthAsking()) return nodes;
@@ -189,9 +189,9 @@ export class SlotSearch {
   }
 
   /** @returns the nodes, as `#askInOrder` does */
-  #askParentsToLend(known: Candidate[], nowMs: number): Candidate[] {
+  #askParentsToLend(nodesAtFirst: Candidate[], nowMs: number): Candidate[] {
     const { table, replies } = this.#shared;
-    let nodes = known;
+    let nodes = nodesAtFirst;
     for (const job of table.nestedQueued().slice(0, LOOK_AHEAD_JOBS_MAX)) {
       if (!replies.mayAskToLend(job.submission.job, nowMs)) continue;
 

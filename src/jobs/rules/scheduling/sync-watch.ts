@@ -43,14 +43,19 @@ export class SyncWatch {
     const { state } = job;
     switch (input.kind) {
       case 'sync_progress':
-        return this.#progress(job, state, input, nowMs);
+        return this.#onProgress(job, state, input, nowMs);
       case 'synced': {
         const syncMs = Math.max(0, nowMs - state.sinceMs);
         return this.#shared.start(job, { ...state.place, cwd: input.cwd, syncMs }, nowMs);
       }
       case 'sync_failed':
         this.#releaseLease(job, state);
-        return this.#failed(job, state, input.reason, input.final, nowMs);
+        return this.#requeueAfterFailure(
+          job,
+          state,
+          { reason: input.reason, isFinal: input.final },
+          nowMs,
+        );
       default:
         unreachable(input);
     }
@@ -67,7 +72,8 @@ export class SyncWatch {
       return;
     const { state } = job;
     this.#stopAndRelease(job, state);
-    this.#failed(job, state, message.reason, isPermanent(message.reason), nowMs);
+    const { reason } = message;
+    this.#requeueAfterFailure(job, state, { reason, isFinal: isPermanent(reason) }, nowMs);
   }
 
   /**
@@ -88,36 +94,45 @@ export class SyncWatch {
   onDeadline(job: OriginJob, state: SyncingState, nowMs: number): void {
     this.#stopAndRelease(job, state);
     const text = `said nothing for ${SYNC_SILENCE_MS / 1000} s while files were sent there`;
-    this.#failed(job, state, predicateOf('sync', text), false, nowMs);
+    this.#requeueAfterFailure(
+      job,
+      state,
+      { reason: predicateOf('sync', text), isFinal: false },
+      nowMs,
+    );
   }
 
-  #progress(job: OriginJob, state: SyncingState, { phase, detail }: Progress, nowMs: number): void {
+  #onProgress(
+    job: OriginJob,
+    state: SyncingState,
+    { phase, detail }: Progress,
+    nowMs: number,
+  ): void {
     const { name } = state.place;
     this.#shared.table.put({
       ...job,
       state: { ...state, phase, detail, deadlineMs: nowMs + SYNC_SILENCE_MS },
     });
     if (phase === state.phase && detail === state.detail) return;
-    const what =
+    const plainText =
       phase === 'preparing'
         ? `${name}: prepares dependencies`
         : `sends the project's files to ${name}`;
-    const more = phase === 'preparing' ? `${name}: ${detail}` : `${what}: ${detail}`;
-    this.#shared.announce(job.submission.job, phase, detail === '' ? what : more);
+    const detailedText = phase === 'preparing' ? `${name}: ${detail}` : `${plainText}: ${detail}`;
+    this.#shared.announce(job.submission.job, phase, detail === '' ? plainText : detailedText);
   }
 
-  #failed(
+  #requeueAfterFailure(
     job: OriginJob,
     state: SyncingState,
-    reason: Reason,
-    final: boolean,
+    { reason, isFinal }: { readonly reason: Reason; readonly isFinal: boolean },
     nowMs: number,
   ): void {
     const { node, name } = state.place;
     const failures = (job.syncFailures.get(node) ?? 0) + 1;
     const counted = { ...job, syncFailures: new Map(job.syncFailures).set(node, failures) };
-    const isGivenUp = final || failures >= SYNC_FAILURES_MAX;
-    if (!final) this.#shared.replies.noteFull(node, nowMs);
+    const isGivenUp = isFinal || failures >= SYNC_FAILURES_MAX;
+    if (!isFinal) this.#shared.replies.noteFull(node, nowMs);
     const updated = isGivenUp ? withRefusal(counted, node, [reason]) : counted;
     this.#shared.move(
       updated,

@@ -32,7 +32,9 @@ export function whyWaitingText(
     return `${first.name} ${usableBytes === null ? replies.whyFull(first.id) : shortOfMemory(neededBytes, usableBytes)}`;
   }
 
-  const isTight = ordered.some(({ score }) => score.usableMemoryBytes !== null);
-  const memory = isTight ? `, or lack the ${formatSize(neededBytes)} of memory that it needs` : '';
+  const someLackMemory = ordered.some(({ score }) => score.usableMemoryBytes !== null);
+  const memory = someLackMemory
+    ? `, or lack the ${formatSize(neededBytes)} of memory that it needs`
+    : '';
   return `all ${ordered.length} nodes that can run it are full${memory}`;
 }
