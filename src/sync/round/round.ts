@@ -101,7 +101,7 @@ async function* runPasses(round: Round): AsyncGenerator<Conclusion> {
       expectResultsAt(round.syncState, pass, overlooked);
       if (overlooked.length === 0 && !needsAnotherPass(round, pass)) return;
     }
-    if (passes === passesMax) yield giveUp(round, pass, conclusion);
+    if (passes === passesMax) yield withWhatIsLeftUndone(round, pass, conclusion);
   }
 }
 
@@ -130,7 +130,7 @@ function needsAnotherPass({ report }: Round, { decided, placed }: CompletedPass)
  * Adds to the conclusion what even the last pass has left undone, unless another round follows.
  * @throws RoundError if jobs are to start, and the last pass got no further than clearing the tree
  */
-function giveUp(
+function withWhatIsLeftUndone(
   { request, syncState, report }: Round,
   lastPass: CompletedPass | OnlyCleared,
   conclusion: Conclusion,

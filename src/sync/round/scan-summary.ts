@@ -19,16 +19,14 @@ import { pathSearch } from '../rules/related-maps.ts';
  */
 const INTERPRETER_LINKS_MAX = 4;
 
-/**
- * Settings and tests may name local servers, which affects where a job runs. Templates and
- * lockfiles are skipped.
- */
+/** Settings and tests may name local servers, which affects where a job runs. */
 const SETTINGS =
   /(?:^|\/)\.env[^/]*$|\.(?:env|json|ya?ml|toml|ini|cfg|conf|properties)$|(?:config|settings|conftest)\.\w+$/;
 
 const TEST = /(?:^|\/)test_[^/]*$|[._](?:test|spec)\.\w+$/;
 
-const NO_SETTINGS =
+/** Files that only look like settings, such as templates and lockfiles. */
+const NOT_SETTINGS =
   /\.(?:example|sample|template|md)\b|(?:^|\/)(?:package\.json$|\.git|\.vscode\/)|lock\.\w+$/;
 
 /**
@@ -61,7 +59,7 @@ const settingsAndTestsIn = pathSearch<Entry>((entry, path) => {
   const ignoredRoot = ignoredRootOfEntry(entry);
   const isInIgnoredFolder = ignoredRoot !== null && ignoredRoot !== path;
   if (entry.kind === 'folder' || isInIgnoredFolder) return false;
-  return (SETTINGS.test(path) || TEST.test(path)) && !NO_SETTINGS.test(path);
+  return (SETTINGS.test(path) || TEST.test(path)) && !NOT_SETTINGS.test(path);
 });
 
 function summarize(scan: ScanHere, root: string): ScanSummary {

@@ -167,8 +167,8 @@ export class TreeClient implements Endpoint {
     // The daemon answers an empty frame with the scan that it holds.
     const { value, body } = await this.#exchange(new Uint8Array(0));
     const scan = TREE_ANSWERS.look.safeParse(value).data;
-    const question = lastList.requestHashOf(call);
-    if (scan === undefined || scan.question !== question) return null;
+    const hashOfCall = lastList.requestHashOf(call);
+    if (scan === undefined || scan.question !== hashOfCall) return null;
     return this.#applyScan({ value: scan, body }, lastList);
   }
 
@@ -325,9 +325,9 @@ export class TreeClient implements Endpoint {
     const { list } = this.#cache;
     try {
       const { value } = await this.#call({ op: 'place', placings, areClocksApart, id }, body);
-      const placed = this.#requireOneForEach(placings, value);
-      list?.notePlaced(placings, placed);
-      return placed;
+      const results = this.#requireOneForEach(placings, value);
+      list?.notePlaced(placings, results);
+      return results;
     } catch (error) {
       // It is unknown what the node has placed, so the next scan has to send the whole list.
       this.#cache.list = null;

@@ -61,7 +61,7 @@ function knownClones(
   states: RoundScope,
 ): string[] {
   const { clones, repositories } = scans.here;
-  const isIgnored = (folder: string): boolean =>
+  const isIgnoredSubfolder = (folder: string): boolean =>
     folder !== PROJECT_ROOT &&
     !repositories.includes(folder) &&
     states.ignoredRootOf(folder) !== null;
@@ -71,7 +71,7 @@ function knownClones(
     ...clones,
     ...Object.keys(scans.allFingerprintsThere),
   ]);
-  return [...candidates].filter((folder) => clones.includes(folder) || isIgnored(folder));
+  return [...candidates].filter((folder) => clones.includes(folder) || isIgnoredSubfolder(folder));
 }
 
 /** Keeps the clones whose files travel, and whose `.git` the rules here let go along. */
@@ -92,9 +92,14 @@ function clonesThatRulesLetTravel(
     there.excluded.has(folder);
 
   return clones.filter((folder) => {
-    if ([folder, ...foldersAbove(folder)].some(stays) || here.leavesOut(folder, true)) return false;
+    const isFolder = true;
+    const doFilesStay =
+      [folder, ...foldersAbove(folder)].some(stays) || here.leavesOut(folder, isFolder);
+    if (doFilesStay) return false;
+
+    // The scan here lists a clone only if its `.git` may travel.
     if (here.foldersWithGit.includes(folder)) return here.clones.includes(folder);
-    return !here.leavesOut(childPath(folder, '.git'), true);
+    return !here.leavesOut(childPath(folder, '.git'), isFolder);
   });
 }
 

@@ -73,7 +73,7 @@ export async function compareAndMendAgreedState(
   for (const path of changedByInstall(request, syncState, scans, compared)) {
     if (request.followsInstall) {
       // The install has ended. Its version counts as agreed, so the one here is sent like any edit.
-      syncState.agreed.set(path, compared.there.get(path) ?? null);
+      syncState.agreed.set(path, compared.there.get(path) ?? NOT_AGREED);
     } else {
       // The install may still run, so the path is left to the round that follows it.
       changed.delete(path);
@@ -226,7 +226,7 @@ function recheckChangesAndMend(
     // `resetAgreedState` has agreed on the very objects of the tree's scan, which may lack hashes.
     const wasAgreedAsScanned =
       scope.lacksAgreedState && scope.there.get(path) === scope.agreed.get(path);
-    if (wasAgreedAsScanned) syncState.agreed.set(path, entryThere ?? null);
+    if (wasAgreedAsScanned) syncState.agreed.set(path, entryThere ?? NOT_AGREED);
 
     const agreed = syncState.agreed.get(path);
     if (isSame(entryThere, agreed)) {

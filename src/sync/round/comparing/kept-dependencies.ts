@@ -21,10 +21,10 @@ const PNPM_STATE_PROTOCOL = 4;
 
 type Lists = Pick<ScanHere, 'entries' | 'excluded'>;
 
-/** The lists of a scan without some folders, and what they were made from. */
+/** The lists of a scan without some paths, and what they were made from. */
 interface FilteredLists {
   readonly scannedExcluded: ScanHere['excluded'];
-  readonly foldersKey: string;
+  readonly pathsKey: string;
   readonly lists: Lists;
 }
 
@@ -88,7 +88,8 @@ export async function removeInstalls(
   there: ScanThere,
   folders: readonly string[],
 ): Promise<string[]> {
-  if (there.recordedDependencies === undefined) {
+  const treeKeepsNoRecord = there.recordedDependencies === undefined;
+  if (treeKeepsNoRecord) {
     await clearOn(tree, folders, () => 'remakeable');
     return [];
   }
@@ -128,29 +129,29 @@ export function withoutUnsyncedDependencies(
   };
 }
 
-function listsWithout({ entries, excluded }: Lists, folders: readonly string[]): Lists {
-  if (folders.length === 0) return { entries, excluded };
+function listsWithout({ entries, excluded }: Lists, paths: readonly string[]): Lists {
+  if (paths.length === 0) return { entries, excluded };
 
-  const foldersKey = folders.join('\0');
+  const pathsKey = paths.join('\0');
   const cached = listsByScan.get(entries);
-  if (cached?.scannedExcluded === excluded && cached.foldersKey === foldersKey) return cached.lists;
+  if (cached?.scannedExcluded === excluded && cached.pathsKey === pathsKey) return cached.lists;
 
-  const lists = excludeFolders({ entries, excluded }, new Set(folders));
-  listsByScan.set(entries, { scannedExcluded: excluded, foldersKey, lists });
+  const lists = excludePaths({ entries, excluded }, new Set(paths));
+  listsByScan.set(entries, { scannedExcluded: excluded, pathsKey, lists });
   return lists;
 }
 
 /** Lists each of these files and ignored folders as excluded, in place of all that lies in it. */
-function excludeFolders(scan: Lists, folders: ReadonlySet<string>): Lists {
-  const isHidden = (entry: MaybeEntry): boolean => folders.has(ignoredRootOfEntry(entry) ?? '');
+function excludePaths(scan: Lists, toHide: ReadonlySet<string>): Lists {
+  const isHidden = (entry: MaybeEntry): boolean => toHide.has(ignoredRootOfEntry(entry) ?? '');
   const hasHiddenParent = (path: string): boolean => isHidden(scan.entries.get(folderOf(path)));
 
   const entries = new Map<string, Entry>();
   const excluded = new Map([...scan.excluded].filter(([path]) => !hasHiddenParent(path)));
   scan.entries.forEach((entry, path) => {
-    // A listed folder that holds tracked files stays in the list, for the sake of those.
-    const isListedFile = entry.kind === 'file' && folders.has(path);
-    if (!isHidden(entry) && !isListedFile) entries.set(path, entry);
+    // A folder of `toHide` that holds tracked files stays in the list, for the sake of those.
+    const isFileToHide = entry.kind === 'file' && toHide.has(path);
+    if (!isHidden(entry) && !isFileToHide) entries.set(path, entry);
     else if (!hasHiddenParent(path)) excluded.set(path, 'dependency');
   });
   return { entries, excluded };
@@ -198,8 +199,8 @@ export async function clearOtherInstalls(
  * sent, as when an install here has just begun.
  */
 export function lateDependencyNotices(request: RoundRequest, here: ScanHere): string[] {
-  const { installed: sentNames = [], prepared, nodeName } = request;
-  if (sentNames.length === 0) return [];
+  const { installed: syncedNames = [], prepared, nodeName } = request;
+  if (syncedNames.length === 0) return [];
 
   const late = dependencyFoldersOf(here).filter(
     (folder) => !travels(request, folder) && !prepared.includes(folder),

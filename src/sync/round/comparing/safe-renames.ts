@@ -71,10 +71,10 @@ export function safeRenames(
     (rename) => !unsafe.has(rename) && mayFolderMove(situation, on, rename),
   );
 
-  const impossible = renames.filter(
+  const refusedRespellings = renames.filter(
     (rename) => isRespellingOnFoldingDisk(situation, on, rename) && !safe.includes(rename),
   );
-  reportOldSpellings(round.request, round.report, on, impossible);
+  reportOldSpellings(round.request, round.report, on, refusedRespellings);
   return safe;
 }
 
@@ -196,8 +196,9 @@ function staysIgnored(
   for (const folder of movingFolders)
     movingPatterns.add(folder, readIgnoreFile(`${root}/${folder}/.gitignore`));
 
-  if (here.ignoredRootOf(to, true) !== null || leavesOut(here, to)) return true;
-  if (movingPatterns.match(from, true)) return true;
+  const isFolder = true;
+  if (here.ignoredRootOf(to, isFolder) !== null || leavesOut(here, to)) return true;
+  if (movingPatterns.match(from, isFolder)) return true;
 
   const hasOwnIgnoreFile = lstatOrNull(`${root}/${from}/.gitignore`) !== null;
   return hasOwnIgnoreFile;

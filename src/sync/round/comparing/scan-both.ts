@@ -57,6 +57,7 @@ interface ScanAttempt {
 
 async function scanOnce(round: RoundSetup, previous?: Scans): Promise<ScanAttempt> {
   const { request, store } = round;
+  // First roll back any write that a crash has interrupted.
   await store.endpoint.finish();
 
   const scannedMs = Date.now();
@@ -188,9 +189,11 @@ function withoutFolderModesIfMirror<Scan extends { readonly entries: Entries }>(
  */
 function acceptsRepository({ git }: ProjectStore, here: ScanHere, folder: string): boolean {
   if (!here.treeRules.git || git.repositories.hasDotGit(folder)) return false;
-  return (
-    folder === '' || (!here.leavesOut(folder, true) && here.ignoredRootOf(folder, true) === null)
-  );
+  const isProjectRoot = folder === '';
+  if (isProjectRoot) return true;
+
+  const isFolder = true;
+  return !here.leavesOut(folder, isFolder) && here.ignoredRootOf(folder, isFolder) === null;
 }
 
 const isAnyBusy = (fingerprints: GitFingerprints, reason: 'rebase' | 'locked'): boolean =>

@@ -212,7 +212,8 @@ export async function sendLarge(
   const onChunk = canReuse ? writer.addChunk : undefined;
   const chunker = canReuse || keepsChunkList ? new Chunker(receiverChunks, onChunk) : null;
   const hasher = createHash('sha256');
-  const buffer = Buffer.allocUnsafeSlow(pieceBytesAfter(size));
+  const largestPieceBytes = pieceBytesAfter(size);
+  const buffer = Buffer.allocUnsafeSlow(largestPieceBytes);
   const slice = new TimeSlice();
 
   let readBytes = 0;

@@ -120,15 +120,16 @@ async function mergeWithoutAgreedVersion(
   writing: Writing,
 ): Promise<Uint8Array | null> {
   const { path, textHere, textThere } = texts;
-  const moved = findMovedBase(store, states, texts);
-  if (moved !== null) {
-    const isBaseOfBoth = isMadeFrom(textHere, moved.text) && isMadeFrom(textThere, moved.text);
-    return isBaseOfBoth ? mergeOnBase(store, moved.entry, 'lines', texts) : null;
+  const base = findMovedBase(store, states, texts);
+  if (base !== null) {
+    const isBaseOfBoth = isMadeFrom(textHere, base.text) && isMadeFrom(textThere, base.text);
+    return isBaseOfBoth ? mergeOnBase(store, base.entry, 'lines', texts) : null;
   }
 
   const wasAppendedThere = writing.there === 'appended';
   const isAlike = hasSameContent(states.here.get(path), states.there.get(path));
-  if (wasAppendedThere && (writing.isFromJob || isAlike)) return mergeEnds(0, textHere, textThere);
+  const keepsBothWhole = wasAppendedThere && (writing.isFromJob || isAlike);
+  if (keepsBothWhole) return mergeEnds(0, textHere, textThere);
 
   // Similar texts had a base that is lost, but two runs of one program log mostly the same lines.
   if (!isLog(path) && areVersionsOfOneText(textHere, textThere)) return null;

@@ -186,7 +186,7 @@ function exposingLockfiles({ states, scans }: Situation): string[] {
     identifyingLockfiles(folder).map((name) => childPath(folderOf(folder), name)),
   );
 
-  return lockfiles.filter(
-    (path) => states.changed.has(path) && !states.here.has(path) && !states.agreed.has(path),
-  );
+  const isNewThere = (path: string): boolean =>
+    states.changed.has(path) && !states.here.has(path) && !states.agreed.has(path);
+  return lockfiles.filter(isNewThere);
 }

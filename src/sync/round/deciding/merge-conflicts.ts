@@ -64,8 +64,9 @@ export async function reconcileAndMerge(
   };
 
   const unmerged = reconcile(states, rules);
-  if (request.kind === 'outward' || request.isSecondCopy || states.lacksAgreedState)
-    return { ...unmerged, ...NO_MERGES };
+  const mergesNothing =
+    request.kind === 'outward' || request.isSecondCopy || states.lacksAgreedState;
+  if (mergesNothing) return { ...unmerged, ...NO_MERGES };
 
   const merges = await mergeConflicts(round, situation, rules, unmerged.losers, fetcher);
   const { merged } = merges;
@@ -126,25 +127,25 @@ async function mergeConflicts(
  */
 function shareWithOtherNames(
   states: Compared,
-  texts: Merges['merged'],
+  merged: Merges['merged'],
   fetcher: Fetcher,
   mayMerge: (path: string) => boolean,
 ): Merges['merged'] {
-  const merged = new Map(texts);
-  for (const [path, { size, hash, timeUs }] of texts) {
+  const underAllNames = new Map(merged);
+  for (const [path, { size, hash, timeUs }] of merged) {
     const names = otherNamesOnBothSides(states, path).filter(
-      (name) => !merged.has(name) && mayMerge(name),
+      (name) => !underAllNames.has(name) && mayMerge(name),
     );
     const text = names.length === 0 ? null : fetcher.bytesOf(path);
     if (text === null) continue;
 
     for (const other of filesOf(states.here, names)) {
       const entry = { ...other.entry, size, hash, timeUs };
-      merged.set(other.path, entry);
+      underAllNames.set(other.path, entry);
       fetcher.put({ path: other.path, entry }, text);
     }
   }
-  return merged;
+  return underAllNames;
 }
 
 async function fetchAndMerge(

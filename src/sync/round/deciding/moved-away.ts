@@ -40,14 +40,18 @@ export async function findMovedAway(
   const mayHaveArrived = (entry: Entry, path: string): boolean =>
     !states.changed.has(path) && fingerprints.has(keptByMove(entry));
 
-  const listed = pathsWhere(
+  const listedArrivals = pathsWhere(
     states.there,
     (entry, path) => !states.agreed.has(path) && mayHaveArrived(entry, path),
   );
-  const places = [...topmostUnagreed(states, listed), ...scans.there.excluded.keys()].filter(
-    (path) => filePathProblem(path) === null,
+  const placesToSearch = [
+    ...topmostUnagreed(states, listedArrivals),
+    ...scans.there.excluded.keys(),
+  ].filter((path) => filePathProblem(path) === null);
+  const written = await tree.listWritten(
+    placesToSearch,
+    Math.floor(firstStartMs(jobs) + scans.skewMs),
   );
-  const written = await tree.listWritten(places, Math.floor(firstStartMs(jobs) + scans.skewMs));
   const arrived = new Map(written.filter(([path, entry]) => mayHaveArrived(entry, path)));
 
   // Small files that were made at once often have the same size and time.

@@ -105,11 +105,11 @@ export async function findLeft(
   ]);
   // While other jobs run, what is still being written counts as theirs, and is named when the last
   // of them ends.
-  const postponed =
-    ended.length === jobs.length
-      ? postponedWrites(round.syncState, round.report, situation, decided)
-      : [];
-  const excluded = await withPreciseReasons(
+  const haveAllEnded = ended.length === jobs.length;
+  const postponed = haveAllEnded
+    ? postponedWrites(round.syncState, round.report, situation, decided)
+    : [];
+  const passedOver = await withPreciseReasons(
     round.store,
     scans,
     summedUp([...listed, ...unlisted.left]),
@@ -118,7 +118,7 @@ export async function findLeft(
   return {
     left: summedUp([
       ...outputsBelowLinks(scans, outputs),
-      ...excluded,
+      ...passedOver,
       ...inDependencies,
       ...postponed,
     ]),
@@ -137,7 +137,7 @@ function writtenListed(
   return writtenAndPassedOver(states, scans.here, since, isOutput);
 }
 
-/** Puts each output that would lie below a link here down to that link, which kept it away. */
+/** An output that would lie below a link here is counted under that link, which kept it away. */
 function outputsBelowLinks({ there }: Scans, { belowLinks }: Outputs): LeftFiles[] {
   return [...belowLinks].map(([path, link]) => ({
     path: link,
@@ -208,7 +208,7 @@ function postponedWrites(
   { states }: Situation,
   { postponed }: Decided,
 ): LeftFiles[] {
-  const isNewThere = (path: string): boolean => {
+  const isChangedThere = (path: string): boolean => {
     const entry = states.there.get(path);
     return (
       isFileOrLink(entry) &&
@@ -218,7 +218,7 @@ function postponedWrites(
   };
 
   return [...postponed]
-    .filter((path) => !report.held.has(path) && isNewThere(path))
+    .filter((path) => !report.held.has(path) && isChangedThere(path))
     .map((path) => ({
       path: states.ignoredRootOf(path) ?? path,
       why: 'postponed',

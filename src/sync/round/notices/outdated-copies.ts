@@ -75,12 +75,12 @@ function sentAndLeftOut(
     [scans.here, scans.there].flatMap(({ excluded }) => pathsWhere(excluded, isRemadeByTool)),
   );
   const isHandedOver = handedOverMatcher(request);
-  const secrets = new Set(secretsToWithdraw(round));
+  const leavingSecrets = new Set(secretsToWithdraw(round));
 
   for (const path of states.passedOver) {
     const wasSent = isFileOrLink(syncState.agreed.get(path));
     if (!wasSent || isWithin(path, remadeByTools) || isHandedOver(path)) continue;
-    if (secrets.has(path)) continue;
+    if (leavingSecrets.has(path)) continue;
 
     const root = findLeftOutRoot(scans, path);
     if (root !== undefined) leftOutRootByFile.set(path, root);

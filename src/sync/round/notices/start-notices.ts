@@ -18,6 +18,7 @@ import { namesOfPaths, pluralize } from './report.ts';
 
 /** If more files of one ignored folder are missing, a notice names the folder. */
 const NAMED_PER_FOLDER_MAX = 3;
+const OPEN_FILES_NAMED_MAX = 3;
 /** The time of a build that an endpoint does not have. */
 const NEVER_US = -1;
 
@@ -116,7 +117,7 @@ function causeAt(paths: Iterable<string>, text: string): Cause {
 }
 
 function openFilesCause({ open, units }: Decided, side: EndpointName): Cause {
-  const names = namesOfPaths(open[side], NAMED_PER_FOLDER_MAX);
+  const names = namesOfPaths(open[side], OPEN_FILES_NAMED_MAX);
   return causeAt(
     withWholeUnits(open[side], units),
     `a program ${side} is writing to ${names}: run the command again when it is done`,

@@ -106,8 +106,8 @@ export function comesAsHardLink(
   if (entry.twin === undefined) return false;
   const target = entryAfter(plan, entries, entry.twin);
   // A file that has no hash yet gets one when it is read, and hands that on to its further names.
-  const hash = fileOf(target)?.hash;
-  return seemsTheSame(target, entry) && (hash === null || hash === entry.hash);
+  const targetHash = fileOf(target)?.hash;
+  return seemsTheSame(target, entry) && (targetHash === null || targetHash === entry.hash);
 }
 
 /**
@@ -152,7 +152,7 @@ export class Sender {
     this.#store.scanner.expectReads(unhashed.map(({ path }) => path));
 
     this.#tree.progress = this.progress;
-    const copied = await this.#offerNewFiles(this.#inAnyOrder(changes));
+    const copied = await this.#offerNewFiles(this.#placeableEarly(changes));
     await this.#sendContents(changes.filter(({ path }) => !copied.has(path)));
     this.#tree.progress = null;
 
@@ -187,7 +187,8 @@ export class Sender {
       return { kind: 'no content', path, entry, seen };
 
     const isGrownLog = grewHere.has(path) && isLog(path) && hasSameContent(entry, here.get(path));
-    const offset = isGrownLog && hasSameContent(seen, agreed.get(path)) ? sizeOf(seen) : 0;
+    const canAppendThere = isGrownLog && hasSameContent(seen, agreed.get(path));
+    const offset = canAppendThere ? sizeOf(seen) : 0;
     const size = entry.size - offset;
 
     this.progress.filesInAll += 1;
@@ -206,7 +207,7 @@ export class Sender {
    * The changes that may be placed ahead of the others. A running job would see that, a deletion may
    * have to make room first, and a hard link must follow its target.
    */
-  #inAnyOrder(changes: readonly Change[]): Change[] {
+  #placeableEarly(changes: readonly Change[]): Change[] {
     const hasDeletion = changes.some(({ entry }) => entry === undefined);
     if (!this.#options.isTreeIdle || hasDeletion) return [];
     return changes.filter(({ entry }) => fileOf(entry)?.twin === undefined);
@@ -222,9 +223,9 @@ export class Sender {
     const offered = await filesToOffer(this.#request, this.#tree, files);
     if (offered.length === 0) return placed;
 
-    const folders = changes.filter(({ entry, seen }) => entry?.kind === 'folder' && !seen);
+    const newFolders = changes.filter(({ entry, seen }) => entry?.kind === 'folder' && !seen);
     await this.#placeInBatches(
-      this.#batchesOfOffers([...folders, ...offered]),
+      this.#batchesOfOffers([...newFolders, ...offered]),
       (batch, open) => this.#packOffers(batch, open),
       ({ path, entry }, result) => {
         if (result !== true) return;
@@ -275,7 +276,9 @@ export class Sender {
       .map((file) => () => endpoint.withFiles((open) => this.#stage(file, open)));
     if (stagings.length === 0) return place(changes);
 
-    const early = new Set(this.#inAnyOrder(changes).filter(({ kind }) => kind !== 'large file'));
+    const early = new Set(
+      this.#placeableEarly(changes).filter(({ kind }) => kind !== 'large file'),
+    );
     await inLanes([() => place(early), ...stagings], TRANSFERS_AT_ONCE_MAX);
     await place(changes.filter((change) => !early.has(change)));
   }

@@ -70,13 +70,13 @@ async function link(
 function namesLeftBehind(scanned: Entries, { before, placedAt, decided }: Placed): Placing[] {
   return hardLinksIn(scanned).flatMap((names) => {
     const twin = names.find((path) => isNewVersionOfSameFile(placedAt(path), before.get(path)));
-    const file = twin === undefined ? undefined : fileOf(placedAt(twin));
-    if (file === undefined) return [];
+    const newVersion = twin === undefined ? undefined : fileOf(placedAt(twin));
+    if (newVersion === undefined) return [];
 
     const undecided = names.filter((path) => !decided.has(path) && placedAt(path) === undefined);
     return filesOf(scanned, undecided)
       .filter(({ entry }) => isProductEntry(entry))
-      .map(({ path, entry: seen }) => ({ path, seen, entry: asNameOf(file, seen, twin) }));
+      .map(({ path, entry: seen }) => ({ path, seen, entry: asNameOf(newVersion, seen, twin) }));
   });
 }
 

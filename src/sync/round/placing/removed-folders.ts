@@ -56,7 +56,8 @@ function findLeftovers(
   const toKeep: string[] = [];
   for (const [path, why] of excluded) {
     if (!isWithin(folderOf(path), removedFolders)) continue;
-    if ((why === 'cache' && DERIVED_CACHE.test(path)) || mayDelete(path, why)) toDelete.push(path);
+    const isDerivedCache = why === 'cache' && DERIVED_CACHE.test(path);
+    if (isDerivedCache || mayDelete(path, why)) toDelete.push(path);
     else toKeep.push(path);
   }
 
@@ -114,16 +115,16 @@ export async function clearRemovedThere(
   await clearOn(tree, toDelete, () => (isOverwrite ? 'unwanted' : 'remakeable'));
 
   const installed = new Set(installedThere(request, round.syncState, there));
-  const installs = toKeep.filter((path) => installed.has(path));
+  const installsToRemove = toKeep.filter((path) => installed.has(path));
   const staying = [
     ...toKeep.filter((path) => !installed.has(path)),
-    ...(await removeInstalls(tree, there, installs)),
+    ...(await removeInstalls(tree, there, installsToRemove)),
   ];
   noteLeftToInstaller(request, round.syncState, there.excluded);
 
   if (request.starting.length > 0) refuseIfInTheWayOfFile(staying, plan, request.nodeName);
-  const kept = `what had not come from ${request.nodeName} is still there`;
-  report.notifyIfAny(staying, (names) => `a folder is gone here, but ${kept}: ${names}`);
+  const keptText = `what had not come from ${request.nodeName} is still there`;
+  report.notifyIfAny(staying, (names) => `a folder is gone here, but ${keptText}: ${names}`);
 }
 
 function noteLeftToInstaller(

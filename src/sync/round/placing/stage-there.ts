@@ -61,7 +61,7 @@ async function stageAppendedPart(
   upload: Upload,
 ): Promise<Placing | null> {
   const { path, seen, entry } = upload;
-  const copy = describeCopy(store, tree, upload);
+  const copy = largeCopyOf(store, tree, upload);
   const copied = await copyLarge(copy);
   if (copied === null) return null;
 
@@ -78,7 +78,7 @@ async function stageWholeFile(
 ): Promise<Placing | null> {
   const { path, seen, file } = upload;
   const entry = currentEntry(store, upload, file);
-  const copy = describeCopy(
+  const copy = largeCopyOf(
     store,
     tree,
     { ...upload, size: entry.size },
@@ -103,11 +103,11 @@ async function stageWholeFile(
   return staged.isUnchecked ? { ...placing, isUnchecked: true } : placing;
 }
 
-function describeCopy(
+function largeCopyOf(
   store: ProjectStore,
   tree: TreeClient,
   { path, offset, size, file, onBytes }: Upload,
-  similarFileThere: LargeCopy['reusable'] = null,
+  reusable: LargeCopy['reusable'] = null,
 ): LargeCopy {
   const { ino, mtimeMs, ctimeMs } = file.stat;
   const name = resumableName(path, offset, size, ino, mtimeMs, ctimeMs);
@@ -118,7 +118,7 @@ function describeCopy(
     from: store.endpoint,
     to: tree,
     name,
-    reusable: similarFileThere,
+    reusable,
     onBytes,
   };
 }

@@ -40,7 +40,8 @@ export async function diffOf(
   const sets = store.shelf.of(job).map(([, set]) => set);
   const remaining = shownFiles(sets).slice(offset);
   const files = await pageOfPatches(store, remaining);
-  const git = offset > 0 ? [] : await gitLinesOf(store, sets);
+  const isLaterPage = offset > 0;
+  const git = isLaterPage ? [] : await gitLinesOf(store, sets);
 
   const more = remaining.length - files.length;
   return { job, root: store.project.root, notices: noticesOf(job, sets), git, files, more };

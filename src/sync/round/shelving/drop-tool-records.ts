@@ -76,14 +76,14 @@ async function dropFromToolFoldersHere(
   if (builtUs === null || outdated.folders.length === 0) return [];
 
   const inToolFolders = await entriesBelow(store, outdated.folders);
-  const files = pathsWhere(
+  const likelyRecords = pathsWhere(
     inToolFolders,
     (entry) => timeOf(entry) > builtUs - RECORD_EARLIER_US_MAX,
   );
-  await fillInHashes(store.endpoint, inToolFolders, files);
+  await fillInHashes(store.endpoint, inToolFolders, likelyRecords);
 
   // No scan lists these files, so they are shelved as ignored ones that were never agreed.
-  const deletions = new Map(files.map((path) => [path, undefined]));
+  const deletions = new Map(likelyRecords.map((path) => [path, undefined]));
   const states = {
     ...situation.states,
     here: inToolFolders,

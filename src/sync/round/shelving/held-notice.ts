@@ -16,8 +16,8 @@ export function describeHeldChanges(
   const node = request.nodeName;
   const names = namesOfPaths(paths);
   const apply = quotedCommand(`apply ${job}`);
-  const count = pluralize(paths, '1 change is', `${paths.length} changes are`);
-  const areHeld = `${count} held back and not applied here`;
+  const changesAre = pluralize(paths, '1 change is', `${paths.length} changes are`);
+  const areHeld = `${changesAre} held back and not applied here`;
   const remedy = `${apply} applies ${pluralize(paths, 'it', 'them')}`;
   const whyInterrupted = request.jobs[0]?.whyInterrupted ?? 'how it ended is not known';
 

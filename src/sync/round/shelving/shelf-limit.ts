@@ -79,10 +79,11 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
 function dropLargeContentsNotOnShelf({ shelf, contents }: ProjectStore): void {
   // Most stores have no large file, and then the shelf need not be read.
   let shelved: ReadonlySet<string> | undefined;
-  contents.dropLarge((hash) => {
+  const isNeeded = (hash: string): boolean => {
     shelved ??= shelf.hashes();
     return shelved.has(hash);
-  });
+  };
+  contents.dropLarge(isNeeded);
 }
 
 interface EvictionResult {
@@ -128,8 +129,8 @@ class Eviction {
   }
 
   /**
-   * The newest round's sets, and those with unapplied changes, never go without a warning. What a
-   * failed try has made may, since its command has run again.
+   * The newest round's sets, and those with unapplied changes, never go without a warning. The
+   * changes of a failed try are an exception, since its command has run again.
    */
   #isValuable(set: ShelfSet): boolean {
     const [, newest] = this.#newestFirst[0] ?? [];

@@ -78,11 +78,11 @@ function awaitsWarning({ unwarnedSinceMs = Infinity }: UndoRequest, set: ShelfSe
  */
 function dueSets(unshelving: Unshelving): DueSet[] {
   const { store, job, isUndo, onlyOwnBeforeMs } = unshelving;
-  const counts = ({ jobs, atMs }: ShelfSet): boolean =>
+  const isEligible = ({ jobs, atMs }: ShelfSet): boolean =>
     onlyOwnBeforeMs === undefined || (jobs.length === 1 && atMs < onlyOwnBeforeMs);
   const sets = store.shelf
     .of(job)
-    .filter(([, set]) => counts(set))
+    .filter(([, set]) => isEligible(set))
     .map(([id, set]) => ({ id, set, files: dueFiles(unshelving, set) }));
   const ordered = isUndo ? sets.toReversed() : withoutSupersededFiles(sets);
   return ordered.filter(

@@ -93,16 +93,18 @@ function planMoves(
   renames: readonly Rename[],
   stillDue: readonly ShelfFile[],
 ): MovePlan {
-  const listed = movedBy(renames, here.entries).filter(({ from }) => isUnrecorded(recorded, from));
-  const excluded = movedBy(renames, here.excluded).filter(({ from }) =>
+  const listedMoves = movedBy(renames, here.entries).filter(({ from }) =>
+    isUnrecorded(recorded, from),
+  );
+  const excludedMoves = movedBy(renames, here.excluded).filter(({ from }) =>
     isUnrecorded(recorded, from),
   );
   // On a disk that ignores case, both spellings of a folder are the same place.
-  const needed = [...listed, ...excluded].filter(
+  const needed = [...listedMoves, ...excludedMoves].filter(
     (move) => !(here.foldsNames && isRespelling(move)),
   );
 
-  const wouldTravel = excluded
+  const wouldTravel = excludedMoves
     .filter((move) => !staysExcluded(here, scan, move))
     .map(({ from }) => from);
   // A file that conflicts keeps its folder where it is, and so all else in it.

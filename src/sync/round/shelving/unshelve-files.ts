@@ -59,10 +59,10 @@ export async function unshelveFiles(
   const replaced = filesOf(states.here, withNewContent);
 
   const staged = await stageFromShelf(store, filesOf(reconciled.plan, withNewContent));
-  const changedMeanwhile = await backUpHere(store, replaced);
+  const unstored = await backUpHere(store, replaced);
   const inUse = await findAndReportPathsInUse(unshelving, planned, replaced);
 
-  const obstacles = [...conflicting, ...staged.damaged, ...changedMeanwhile, ...inUse];
+  const obstacles = [...conflicting, ...staged.damaged, ...unstored, ...inUse];
   const skipped = postponedPaths(states, reconciled, units, obstacles);
   for (const path of skipped) reconciled.plan.delete(path);
 
@@ -77,7 +77,7 @@ export async function unshelveFiles(
     states,
     notCarriedOut.filter((path) => !failures.has(path)),
   );
-  for (const path of [...inUse, ...changedMeanwhile].filter(isDue)) report.conflicts.add(path);
+  for (const path of [...inUse, ...unstored].filter(isDue)) report.conflicts.add(path);
 }
 
 async function stageFromShelf(

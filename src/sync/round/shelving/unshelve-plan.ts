@@ -225,10 +225,10 @@ export function withNewTimes({
   const timed = new Map(plan);
 
   const changed = pathsWhere(plan, (entry, path) => !isEquivalent(entry, here.get(path)));
-  const deleted = pathsWhere(plan, (entry, path) => entry === undefined && isSource(path));
+  const deletedSources = pathsWhere(plan, (entry, path) => entry === undefined && isSource(path));
   const sourceTimes = new SourceTimes({ ...states, agreed: here, there: here }, timed);
 
-  for (const path of [...changed, ...sourceTimes.siblings(deleted)]) {
+  for (const path of [...changed, ...sourceTimes.siblings(deletedSources)]) {
     const entry = fileOf(entryAfter(plan, here, path));
     if (entry === undefined) continue;
     if (records.get(path)?.unit?.kind === 'build') timed.set(path, { ...entry, timeUs: OLDEST_US });

@@ -40,8 +40,9 @@ interface TreeRecord {
 
 /**
  * A starting job does not wait for a tree's first record if that has more paths. The round after the
- * job tells them. A later update never waits: no round follows a start that fails, and a record that
- * lacks files makes only copies of them, while a tree without one is judged by its cache of hashes.
+ * job tells them. A later update is never put off, since no round follows a start that fails. Files
+ * that a record lacks count as only copies, while a tree without a record is judged by its cache of
+ * hashes.
  */
 const PATHS_BEFORE_START_MAX = 1024;
 
@@ -89,8 +90,8 @@ async function takeNextUpdate(
   const replaced = findReplacedEntries(told.agreed, agreed);
   const isFirstRecord = situation.scans.there.agreedVersion === null;
   // Only this round knows what `--out` has fetched.
-  const mayWait = isFirstRecord && round.request.starting.length > 0 && fetched.length === 0;
-  if (mayWait && replaced.length > PATHS_BEFORE_START_MAX) return undefined;
+  const mayBePutOff = isFirstRecord && round.request.starting.length > 0 && fetched.length === 0;
+  if (mayBePutOff && replaced.length > PATHS_BEFORE_START_MAX) return undefined;
 
   const hasRemakeableChanged = !isDeepStrictEqual(remakeable, told.remakeable);
   const hasGitChanged = syncState.git.revision !== told.gitRevision;
@@ -143,13 +144,17 @@ function remakeableIn(request: RoundRequest, { scans, states }: Situation): stri
  * whole copy of the project behind.
  */
 function productsOfCleanRun(request: RoundRequest, { scans: { there } }: Situation): string[] {
-  if (request.budget !== null || request.tree === SHARED_TREE) return [];
-  const withLeftOut = foldersAboveAll(pathsWhere(there.excluded, (why) => !isRemadeByTool(why)));
-  const listed = pathsWhere(
-    there.entries,
-    (entry, path) => ignoredRootOfEntry(entry) === path && !withLeftOut.has(path),
+  const isCleanRun = request.budget === null && request.tree !== SHARED_TREE;
+  if (!isCleanRun) return [];
+
+  const foldersWithLeftOut = foldersAboveAll(
+    pathsWhere(there.excluded, (why) => !isRemadeByTool(why)),
   );
-  return [...listed, ...dependenciesForRecord(there)];
+  const ignoredRoots = pathsWhere(
+    there.entries,
+    (entry, path) => ignoredRootOfEntry(entry) === path && !foldersWithLeftOut.has(path),
+  );
+  return [...ignoredRoots, ...dependenciesForRecord(there)];
 }
 
 /**

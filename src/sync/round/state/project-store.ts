@@ -106,7 +106,8 @@ export class ProjectStore {
       if (!agreed.has(hash)) this.provenance.delete(path);
     this.provenance.flush();
 
-    this.contents.dropLarge((hash) => shelved.has(hash));
+    const isNeededIfLarge = (hash: string): boolean => shelved.has(hash);
+    this.contents.dropLarge(isNeededIfLarge);
     this.contents.keepOnly((hash) => shelved.has(hash) || agreed.has(hash));
   }
 

@@ -170,6 +170,7 @@ function recordFullRound(
   const deleted = decided.deleted.filter((path) => !decided.postponed.has(path));
   const deletions = [...factsBefore.deletions, { atMs, count: deleted.length }];
   const jobsSinceMs = runningSinceMs(situation);
+  const wasGitToComeHome = reasonToHoldAll === null || factsBefore.hasPendingGitChanges;
 
   syncState.update({
     lastFullScanMs: scans.there.nowMs,
@@ -178,8 +179,7 @@ function recordFullRound(
     // A scan that trusted the file watcher may have missed changes of these jobs.
     mayHaveMissedChanges:
       !request.isThorough && (jobs.length > 0 || factsBefore.mayHaveMissedChanges),
-    hasPendingGitChanges:
-      !isGitSettled && (reasonToHoldAll === null || factsBefore.hasPendingGitChanges),
+    hasPendingGitChanges: !isGitSettled && wasGitToComeHome,
     deletions: deletions.filter((deletion) => deletion.atMs > jobsSinceMs && deletion.count > 0),
   });
 }

@@ -100,7 +100,8 @@ export async function scanSentAhead(
   nowMs: number,
 ): Promise<ScanThere | null> {
   const { count, nextCount } = syncState.facts;
-  if (nextCount !== undefined || syncState.intentions.all.size > 0) return null;
+  const wasRoundInterrupted = nextCount !== undefined || syncState.intentions.all.size > 0;
+  if (wasRoundInterrupted) return null;
 
   const scan = await tree.scanSentAhead(call);
   if (scan === null || scan.identity !== call.identity || scan.count !== count) return null;

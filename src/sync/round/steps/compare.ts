@@ -128,7 +128,8 @@ async function assessSituation(
   }
 
   const edits = editsOnBranchThere(states, jobs, git);
-  const isOnOtherBranch = git.isOnOtherBranch(edits.length > 0);
+  const hasEditsThere = edits.length > 0;
+  const isOnOtherBranch = git.isOnOtherBranch(hasEditsThere);
   if (isOnOtherBranch && round.request.kind === 'outward')
     throw new RoundError('paused', otherBranchText(edits));
 

@@ -105,9 +105,10 @@ export async function finishEndpoints(
   const refreshesIndexHere = !request.isPeriodic && hasChangedSourcesHere(pass);
   const lastCall = await lastCallToTree(round, pass, conclusion);
 
+  const wasRoundCompleted = true;
   await Promise.all([
     lastCall === null ? null : tree.finish(lastCall),
-    store.endpoint.finish(true),
+    store.endpoint.finish(wasRoundCompleted),
     refreshesIndexHere ? store.git.refresh(pass.situation.scans.here.repositories) : null,
   ]);
 }
@@ -129,14 +130,18 @@ async function lastCallToTree(
   if (!hasSent && !isSettled) return null;
 
   const haveAllChangesArrived = conclusion.missing === null;
-  const copies = await takeNewsOfCopies(round, situation, haveAllChangesArrived);
+  const newsOfCopies = await takeNewsOfCopies(round, situation, haveAllChangesArrived);
   const becomesSettled = isSettled && scans.there.isUnsettled;
-  const hasNewsOfAgreedState = copies.agreed !== undefined;
+  const hasNewsOfAgreedState = newsOfCopies.agreed !== undefined;
   if (!hasSent && !becomesSettled && !hasNewsOfAgreedState) return null;
 
   const refreshesIndex =
     isTreeIdle(situation) && placed.sent.some((path) => isSource(states, path));
-  return { isSettled, repositories: refreshesIndex ? scans.here.repositories : [], ...copies };
+  return {
+    isSettled,
+    repositories: refreshesIndex ? scans.here.repositories : [],
+    ...newsOfCopies,
+  };
 }
 
 /** Whether all changes of jobs have come home, and no job is about to make more. */

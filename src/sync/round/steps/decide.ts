@@ -89,6 +89,7 @@ export async function decide(
     situation: { ...situation, states: { ...states, here } },
     decided: {
       ...draft,
+      plan,
       holdReasons,
       postponed,
       unsteady,
@@ -261,8 +262,8 @@ function canAppendHere(
   if (fileHere === undefined || !states.grewThere.has(path)) return false;
   if (fileHere.hash === null || !hasSameContent(fileHere, states.agreed.get(path))) return false;
 
-  const isStream = isLog(path) || (isSource(states, path) && openThere.has(path));
-  if (!isStream) return false;
+  const isLogOrOpenSource = isLog(path) || (isSource(states, path) && openThere.has(path));
+  if (!isLogOrOpenSource) return false;
   // The earlier content of a source must be kept, for `undo`.
   if (isSource(states, path) && !store.contents.has(fileHere.hash)) return false;
 

@@ -155,10 +155,10 @@ function newlyExcluded(round: Round, situation: Situation): Entries {
   );
   if (roots.size === 0) return new Map();
 
-  const isAsSent = (path: string, sent: Entry): boolean =>
+  const isUneditedThere = (path: string, sent: Entry): boolean =>
     !there.has(path) || isSame(there.get(path), sent) || there.get(path)?.kind === 'folder';
   return new Map(
-    [...agreed].filter(([path, sent]) => isWithin(path, roots) && isAsSent(path, sent)),
+    [...agreed].filter(([path, sent]) => isWithin(path, roots) && isUneditedThere(path, sent)),
   );
 }
 
@@ -182,18 +182,19 @@ function refuseIfMissing(
   { unreadable, unplaced }: SendResult,
   node: string,
 ): void {
-  const remedy = 'or leave it out (.meshworkignore, --exclude)';
+  const orLeaveItOut = 'or leave it out (.meshworkignore, --exclude)';
   for (const [path, code] of unreadable) {
-    if (states.ignoredRootOf(path) !== null) continue;
+    const isProduct = states.ignoredRootOf(path) !== null;
+    if (isProduct) continue;
     const problem = `${shownPath(path)} cannot be read here (${code})`;
     throw new RoundError(
       'unreadable_file',
-      `${problem}; nothing was run. Make it readable, ${remedy}.`,
+      `${problem}; nothing was run. Make it readable, ${orLeaveItOut}.`,
     );
   }
   for (const [path, code] of unplaced) {
     if (code === CHANGED_MEANWHILE) continue;
     const problem = `${shownPath(path)} cannot be written on ${node} (${code})`;
-    throw new RoundError('refused', `${problem}; nothing was run. Rename it, ${remedy}.`);
+    throw new RoundError('refused', `${problem}; nothing was run. Rename it, ${orLeaveItOut}.`);
   }
 }

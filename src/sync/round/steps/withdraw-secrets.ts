@@ -35,11 +35,11 @@ export async function withdrawSecrets(round: Round): Promise<string[]> {
   const due = secretsToWithdraw(round);
   const obstacles = new Map<string, Obstacle>();
 
-  let paths = due;
-  for (let tries = 1; tries <= TRIES_MAX && paths.length > 0; tries++) {
-    for (const path of paths) obstacles.delete(path);
-    for (const [path, obstacle] of await tryToRemove(round, paths)) obstacles.set(path, obstacle);
-    paths = pathsWhere(obstacles, ({ kind }) => kind === 'changed');
+  let toTry = due;
+  for (let tries = 1; tries <= TRIES_MAX && toTry.length > 0; tries++) {
+    for (const path of toTry) obstacles.delete(path);
+    for (const [path, obstacle] of await tryToRemove(round, toTry)) obstacles.set(path, obstacle);
+    toTry = pathsWhere(obstacles, ({ kind }) => kind === 'changed');
   }
   if (due.length > 0) await tree.finish({ isSettled: false, repositories: [] });
 
@@ -55,20 +55,20 @@ export async function withdrawSecrets(round: Round): Promise<string[]> {
 /** @returns the paths that are still there. The others are taken out of the record. */
 async function tryToRemove(round: Round, paths: readonly string[]): Promise<Map<string, Obstacle>> {
   const { tree, syncState } = round;
-  const found = await findInTree(round, paths);
+  const toRemove = await findInTree(round, paths);
   const obstacles = new Map<string, Obstacle>();
 
   // What a program wrote to a removed file would be put back, and the secret with it.
   for (const path of await tree.beingWritten(paths)) obstacles.set(path, { kind: 'open' });
-  for (const path of obstacles.keys()) found.delete(path);
+  for (const path of obstacles.keys()) toRemove.delete(path);
 
-  const whyExpendable = await shelveOnlyCopies(round, found);
-  for (const [path, entry] of found) {
+  const whyExpendable = await shelveOnlyCopies(round, toRemove);
+  for (const [path, entry] of toRemove) {
     if (entry === undefined || whyExpendable(path, entry) !== null) continue;
     obstacles.set(path, { kind: round.report.whyNoRoom === null ? 'changed' : 'not shelved' });
-    found.delete(path);
+    toRemove.delete(path);
   }
-  for (const [path, obstacle] of await remove(round, found, whyExpendable))
+  for (const [path, obstacle] of await remove(round, toRemove, whyExpendable))
     obstacles.set(path, obstacle);
 
   for (const path of paths) if (!obstacles.has(path)) syncState.sentSecrets.delete(path);
