@@ -386,7 +386,7 @@ export class LocalProjects implements ProjectSync {
 
   get shelfTerms(): ShelfTerms {
     const { config, home } = this.#options;
-    return { shelfBytesMax: config.workspaces.shelf_bytes_max, conflicts: home.conflicts };
+    return { shelfBytesMax: config.workspaces.shelf_bytes_max, conflictsFolder: home.conflicts };
   }
 
   async #tidyIfIdle(): Promise<void> {

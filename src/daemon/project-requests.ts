@@ -114,7 +114,7 @@ async function removeWorkspaces(
   const { files, projects } = options;
   const namesOrAll = names.length === 0 ? null : names;
   const trees = await files.remove(namesOrAll);
-  const stores = await files.freeStores(namesOrAll, projects.shelfTerms.conflicts);
+  const stores = await files.freeStores(namesOrAll, projects.shelfTerms.conflictsFolder);
   const removed = [...trees.removed, ...stores.removed];
 
   const kept = names.filter((name) => !removed.includes(name));

@@ -79,7 +79,7 @@ export function requestOf(
     kind: 'full',
     isPeriodic: false,
     isThorough: true,
-    conflicts,
+    conflictsFolder: conflicts,
     scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },
     tree: mayHaveRealTree ? SPARE_MIRROR : SHARED_TREE,
     mayCompress: false,

@@ -118,7 +118,7 @@ export class RoundQueue {
       mayCompress: isWorthCompressing(link),
       jobs: this.jobsIn(terms).map(roundJobOf),
       shelfBytesMax: config.workspaces.shelf_bytes_max,
-      conflicts: home.conflicts,
+      conflictsFolder: home.conflicts,
     };
     const channel = this.openChannel(link);
     return files.check(request, (call) => channel.call(call, START_ROUND_TIMEOUT_MS));

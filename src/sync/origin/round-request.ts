@@ -113,7 +113,7 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
     foldersNewerThere: registry.productsOn(scan.project, node).map(bytesOfText),
     bytesMax: config.workspaces.quota_bytes,
     shelfBytesMax: config.workspaces.shelf_bytes_max,
-    conflicts: home.conflicts,
+    conflictsFolder: home.conflicts,
   };
 }
 

@@ -174,7 +174,7 @@ export interface ShelfTerms {
   /** The limit for all contents that are stored for one project. */
   readonly shelfBytesMax: number;
   /** The folder for copies of files that lose a conflict. */
-  readonly conflicts: string;
+  readonly conflictsFolder: string;
 }
 
 export interface RoundRequest extends TreeTerms, ShelfTerms {

@@ -90,7 +90,7 @@ it('the sync thread finds a project, surveys it, and fills a tree that the same 
       foldersNewerThere: [],
       bytesMax: 1e9,
       shelfBytesMax: 1e9,
-      conflicts: temporaryFolder(),
+      conflictsFolder: temporaryFolder(),
     };
     const outcome = await thread.files.round(request, (call) => thread.files.serve(node, call));
     expect(outcome).toMatchObject({ fault: null, sent: { files: 4 } });

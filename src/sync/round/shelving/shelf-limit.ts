@@ -188,7 +188,7 @@ class Eviction {
   #evict(id: string, set: ShelfSet): void {
     const { shelf } = this.#store;
     shelf.evict(id);
-    removeConflictCopies(shelf, set, this.#terms.conflicts);
+    removeConflictCopies(shelf, set, this.#terms.conflictsFolder);
     this.#evicted.push(set);
   }
 

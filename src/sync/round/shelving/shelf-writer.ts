@@ -197,7 +197,7 @@ export class ShelfWriter {
     for (const name of names) this.#report.conflicts.add(name);
 
     const copied = lost.filter(({ unit }) => unit?.kind !== 'build').slice(0, CONFLICT_COPIES_MAX);
-    const folder = join(this.#request.conflicts, job);
+    const folder = join(this.#request.conflictsFolder, job);
     if (copied.length > 0) writeConflictCopies(this.#store, folder, copied);
 
     const where = copied.length === 0 ? 'on the shelf' : `in ${folder}`;
