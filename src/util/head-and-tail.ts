@@ -44,16 +44,21 @@ export class HeadAndTail {
       this.#head.set(bytes.subarray(0, forHead), this.#headBytes);
       this.#headBytes += forHead;
     }
-    const rest = bytes.subarray(Math.max(forHead, bytes.byteLength - this.#tailBytesMax));
-    if (rest.byteLength === 0) return;
-    if (this.#tailBytes + rest.byteLength > 2 * this.#tailBytesMax) {
-      const kept = this.#tailBytesMax - rest.byteLength;
-      this.#tail.copyWithin(0, this.#tailBytes - kept, this.#tailBytes);
-      this.#tailBytes = kept;
+    const forTail = bytes.subarray(Math.max(forHead, bytes.byteLength - this.#tailBytesMax));
+    if (forTail.byteLength === 0) return;
+    if (this.#tailBytes + forTail.byteLength > 2 * this.#tailBytesMax) {
+      const keptBytes = this.#tailBytesMax - forTail.byteLength;
+      this.#tail.copyWithin(0, this.#tailBytes - keptBytes, this.#tailBytes);
+      this.#tailBytes = keptBytes;
     }
-    this.#tail = withCapacity(this.#tail, this.#tailBytes, rest.byteLength, 2 * this.#tailBytesMax);
-    this.#tail.set(rest, this.#tailBytes);
-    this.#tailBytes += rest.byteLength;
+    this.#tail = withCapacity(
+      this.#tail,
+      this.#tailBytes,
+      forTail.byteLength,
+      2 * this.#tailBytesMax,
+    );
+    this.#tail.set(forTail, this.#tailBytes);
+    this.#tailBytes += forTail.byteLength;
   }
 
   /** @returns the kept bytes; if nothing was dropped, `head` has all of them */

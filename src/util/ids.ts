@@ -62,11 +62,13 @@ export const ULID_ALPHABET = '0123456789ABCDEFGHJKMNPQRSTVWXYZ';
 
 /** Ids sort by `wallMs`, milliseconds since 1970. `random` has at least 16 bytes. */
 export function makeJobId(wallMs: number, random: Uint8Array): JobId {
-  const time = [...Math.floor(wallMs).toString(32).padStart(10, '0')].map((digit) =>
+  const timeDigits = [...Math.floor(wallMs).toString(32).padStart(10, '0')].map((digit) =>
     Number.parseInt(digit, 32),
   );
-  const rest = Array.from({ length: 16 }, (_, at) => random[at] ?? 0);
-  return [...time, ...rest].map((value) => ULID_ALPHABET[value % 32]).join('') as JobId;
+  const randomDigits = Array.from({ length: 16 }, (_, at) => random[at] ?? 0);
+  return [...timeDigits, ...randomDigits]
+    .map((value) => ULID_ALPHABET[value % 32])
+    .join('') as JobId;
 }
 
 const BASE32_ALPHABET = 'abcdefghijklmnopqrstuvwxyz234567';

@@ -1,6 +1,9 @@
 // Builds the `meshwork …` commands that messages suggest, with `--home` if this node needs it.
 import { JOB_ID_CHARS } from './ids.ts';
 
+/** Where a last option may go: before ` -- `, or else at the end. */
+const END_OF_OPTIONS = / -- |$/;
+
 let commandHome: string | null = null;
 
 /**
@@ -19,7 +22,7 @@ export const getCommandHome = (): string | null => commandHome;
  * MESHWORK_HOME.
  */
 export const cliCommand = (words: string): string =>
-  `meshwork ${commandHome === null ? words : words.replace(/ -- |$/, (end) => ` --home ${commandHome}${end}`)}`;
+  `meshwork ${commandHome === null ? words : words.replace(END_OF_OPTIONS, (end) => ` --home ${commandHome}${end}`)}`;
 
 /**
  * Shortens the job's id in each suggested command of a text for people. Records and JSON keep whole

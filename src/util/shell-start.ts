@@ -23,6 +23,8 @@ export const droppedByShell = (env: Readonly<Record<string, string | undefined>>
     /^[A-Za-z_]\w*$/.test(name) && !isDyldVariable(name) ? [] : `${name}=${env[name]}`,
   );
 
+const LOOKS_LIKE_OPTION = /^[-+]/;
+
 interface ShellSteps {
   /** Lines that run before the program is searched. */
   readonly first?: readonly string[];
@@ -44,22 +46,23 @@ export function wrapInShell(
     isDyldVariable(one.split('=')[0] ?? '') ? `export ${quoted(one)}; ` : [],
   );
   const words = isLine
-    ? [...(/^[-+]/.test(command.line) ? ['--'] : []), exports.join('') + command.line]
+    ? [...(LOOKS_LIKE_OPTION.test(command.line) ? ['--'] : []), exports.join('') + command.line]
     : command.argv;
-  // env(1) would take a program with `=` in its name for a further variable.
+  // env(1) would take a program with `=` in its name for a further variable, so it starts a
+  // `nice` that changes nothing, which then starts the program.
   const guard = !isLine && words[0]?.includes('=') === true ? 'nice -n 0 ' : '';
   // Each variable is an argument of its own, since one argument may have only 128 KiB.
-  const take = carried.map((_, at) => `mw_${at}=$1; shift`);
-  const setter =
+  const takeCarried = carried.map((_, at) => `mw_${at}=$1; shift`);
+  const envPrefix =
     carried.length === 0
       ? ''
       : `/usr/bin/env -- ${carried.map((_, at) => `"$mw_${at}" `).join('')}${guard}`;
   const script = [
-    ...take,
+    ...takeCarried,
     ...first,
     fillScript(isLine ? FIND_SHELL : FIND_PROGRAM),
     ...last,
-    `exec ${setter}"$@"`,
+    `exec ${envPrefix}"$@"`,
   ];
   return ['/bin/sh', '-c', script.join('\n'), 'sh', ...carried, ...words];
 }

@@ -61,8 +61,8 @@ export class TerminalModes {
    * screen leaves.
    */
   get resetSequence(): string {
-    const plain = this.names.some(isScreen) ? `${ESC}[m${ESC}[r` : '';
-    return plain + this.names.map((name) => MODES.get(name)?.[1]).join('');
+    const afterScreen = this.names.some(isScreen) ? `${ESC}[m${ESC}[r` : '';
+    return afterScreen + this.names.map((name) => MODES.get(name)?.[1]).join('');
   }
 
   /**
@@ -74,8 +74,9 @@ export class TerminalModes {
     for (const [, numbers, letter, keypad] of text.matchAll(SEQUENCE)) {
       if (keypad !== undefined) this.#change('keypad', keypad === '=');
       // The cursor is the one mode that is on unless a program changes it.
+      const turnsOn = letter === 'h';
       for (const name of numbers?.split(';') ?? [])
-        this.#change(name, (letter === 'h') !== (name === CURSOR));
+        this.#change(name, name === CURSOR ? !turnsOn : turnsOn);
     }
     this.#unfinished = UNFINISHED.exec(text.slice(-UNFINISHED_CHARS_MAX))?.[0] ?? '';
   }

@@ -58,17 +58,18 @@ export function limitsToCarry(
 ): CarriedLimits {
   const carried: CarriedLimits = {};
   for (const [option, { soft: ownSoft, hard }] of Object.entries(own)) {
-    const soft = option === 'n' && parent?.['n']?.hard === hard ? parent['n'].soft : ownSoft;
-    const before = session?.[option];
+    const isOpenFiles = option === 'n';
+    const soft = isOpenFiles && parent?.['n']?.hard === hard ? parent['n'].soft : ownSoft;
+    const ofSession = session?.[option];
     const isHardSet =
-      before === undefined ? soft === hard && hard !== UNLIMITED : hard !== before.hard;
+      ofSession === undefined ? soft === hard && hard !== UNLIMITED : hard !== ofSession.hard;
     // Programs such as npm raise the limit of open files as far as they can, as the runner does. No
     // user chose that.
-    const isRaised = option === 'n' && soft === hard;
-    const isSoftSet = before !== undefined && soft !== before.soft && !isRaised;
+    const isRaised = isOpenFiles && soft === hard;
+    const isSoftSet = ofSession !== undefined && soft !== ofSession.soft && !isRaised;
+    const isUnusual = ULIMITS[option]?.usual?.includes(soft) === false;
     if (isHardSet) carried[option] = { soft, hard };
-    else if (isSoftSet || ULIMITS[option]?.usual?.includes(soft) === false)
-      carried[option] = { soft };
+    else if (isSoftSet || isUnusual) carried[option] = { soft };
   }
   return carried;
 }
@@ -86,32 +87,33 @@ export function fitLimits(
   const unmet: string[] = [];
   for (const [option, { name, unit }] of Object.entries(ULIMITS)) {
     const limit = wanted[option];
-    const own = node[option];
-    if (limit === undefined || own === undefined) continue;
-    const text = (amount: number, per = unit): string =>
+    const ofNode = node[option];
+    if (limit === undefined || ofNode === undefined) continue;
+    const inUnits = (amount: number, per = unit): string =>
       amount >= UNLIMITED ? 'unlimited' : String(Math.floor(amount / per));
     // People know the numbers of bash, whose blocks are twice as large as those of sh.
-    const typed = (amount: number): string => text(amount, unit === BLOCK ? KIB : unit);
-    const hard = Math.min(limit.hard ?? UNLIMITED, own.hard);
+    const forPeople = (amount: number): string => inUnits(amount, unit === BLOCK ? KIB : unit);
+    const hard = Math.min(limit.hard ?? UNLIMITED, ofNode.hard);
     const soft = Math.min(limit.soft, hard);
     if (soft < limit.soft) {
       unmet.push(
-        `could not give the command \`ulimit -${option} ${typed(limit.soft)}\` (${name}): it got ${typed(soft)}, the hard limit there`,
+        `could not give the command \`ulimit -${option} ${forPeople(limit.soft)}\` (${name}): it got ${forPeople(soft)}, the hard limit there`,
       );
     }
-    if (soft === own.soft && hard === own.hard) continue;
-    const given = (amount: number): string =>
-      unit === BLOCK && amount < UNLIMITED ? `$((${amount} / mw_block))` : text(amount);
-    const set = (flag: string): string =>
-      hard === own.hard
-        ? `ulimit -S -${flag} ${given(soft)}`
-        : `ulimit -${flag} ${given(hard)}${thenSoft(flag)}`;
+    if (soft === ofNode.soft && hard === ofNode.hard) continue;
+    const forShell = (amount: number): string =>
+      unit === BLOCK && amount < UNLIMITED ? `$((${amount} / mw_block))` : inUnits(amount);
+    const setBy = (flag: string): string =>
+      hard === ofNode.hard
+        ? `ulimit -S -${flag} ${forShell(soft)}`
+        : `ulimit -${flag} ${forShell(hard)}${thenSoft(flag)}`;
     const thenSoft = (flag: string): string =>
-      soft === hard ? '' : ` && ulimit -S -${flag} ${given(soft)}`;
+      soft === hard ? '' : ` && ulimit -S -${flag} ${forShell(soft)}`;
     // In dash the option for processes is -p.
-    const sets = option === 'u' ? `{ ${set('u')}; } 2>/dev/null || { ${set('p')}; }` : set(option);
+    const setLimit =
+      option === 'u' ? `{ ${setBy('u')}; } 2>/dev/null || { ${setBy('p')}; }` : setBy(option);
     lines.push(
-      `${unit === BLOCK ? BLOCK_OF_SHELL : ''}${sets} || echo 'meshwork: the command runs without your ulimit -${option} ${typed(soft)}' >&2`,
+      `${unit === BLOCK ? BLOCK_OF_SHELL : ''}${setLimit} || echo 'meshwork: the command runs without your ulimit -${option} ${forPeople(soft)}' >&2`,
     );
   }
   return { lines, unmet };

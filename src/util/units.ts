@@ -84,8 +84,9 @@ export function formatDuration(ms: number): string {
   const seconds = Math.round(ms / MS_PER_SECOND);
   const hours = Math.floor(seconds / 3600);
   const minutes = Math.floor((seconds % 3600) / 60);
-  const rest = hours > 0 ? [`${hours} h`, minutes, 'min'] : [`${minutes} min`, seconds % 60, 's'];
-  return rest[1] === 0 ? `${rest[0]}` : rest.join(' ');
+  const [largePart, smallCount, smallUnit] =
+    hours > 0 ? [`${hours} h`, minutes, 'min'] : [`${minutes} min`, seconds % 60, 's'];
+  return smallCount === 0 ? largePart : `${largePart} ${smallCount} ${smallUnit}`;
 }
 
 /** `512 B`, `1.5 MiB`. */

@@ -94,13 +94,17 @@ async function invite(api: ApiClient): Promise<Invite> {
   return escapeDeep({ token: made.token, seconds: made.expires_in_s, notices: made.notices });
 }
 
-/** @param asked the offset to read from; without it, only the end of the output is read */
-async function readOutput(api: ApiClient, id: string, asked: number | undefined): Promise<Output> {
-  const known = asked === undefined ? await api.call('job', { job: id }) : null;
+/** @param askedOffset the offset to read from; without it, only the end of the output is read */
+async function readOutput(
+  api: ApiClient,
+  id: string,
+  askedOffset: number | undefined,
+): Promise<Output> {
+  const record = askedOffset === undefined ? await api.call('job', { job: id }) : null;
   // Output of earlier attempts may be counted, too, so only a single attempt is read from near its
   // end.
-  const size = known?.attempts === 1 ? known.stdout_bytes + known.stderr_bytes : 0;
-  const offset = asked ?? Math.max(0, size - OUTPUT_BYTES_MAX);
+  const outputBytes = record?.attempts === 1 ? record.stdout_bytes + record.stderr_bytes : 0;
+  const offset = askedOffset ?? Math.max(0, outputBytes - OUTPUT_BYTES_MAX);
 
   let kept = Buffer.alloc(0);
   const onBytes = (bytes: Uint8Array): void =>
@@ -108,7 +112,7 @@ async function readOutput(api: ApiClient, id: string, asked: number | undefined)
   const read = await api.logs({ job: id, stream: 'merged', offset, follow: false }, { onBytes });
 
   const { attempt, next_offset: nextOffset, ended: hasEnded } = read;
-  const isCut = nextOffset - kept.length > (asked ?? 0);
+  const isCut = nextOffset - kept.length > (askedOffset ?? 0);
   return { base64: kept.toString('base64'), attempt, nextOffset, hasEnded, isCut };
 }
 
@@ -130,11 +134,15 @@ async function act(api: ApiClient, { job: id, action, seen, path }: Act): Promis
   return { job: id, lines: linesOf(applied, 'Applied', 'In conflict') };
 }
 
-function linesOf({ changes, notices }: ApplyReport, done: string, failed: string): string[] {
+function linesOf(
+  { changes, notices }: ApplyReport,
+  doneLabel: string,
+  failedLabel: string,
+): string[] {
   const line = (what: string, paths: readonly string[]): string[] =>
     paths.length === 0 ? [] : [`${what}: ${namesOf(paths, paths.length, PATHS_SHOWN_MAX)}`];
   const changed = [...changes.returned, ...changes.deleted];
-  const lines = [...line(done, changed), ...line(failed, changes.conflicts), ...notices];
+  const lines = [...line(doneLabel, changed), ...line(failedLabel, changes.conflicts), ...notices];
   return lines.length === 0 ? ['No file was changed.'] : lines;
 }
 

@@ -95,10 +95,10 @@ export class Feed {
     this.#api = api;
   }
 
-  async changes(since: number): Promise<MeshUpdate> {
+  async changes(sinceVersion: number): Promise<MeshUpdate> {
     const fault = await this.#refresh();
 
-    const changed = [...this.#rows].filter(([, { version }]) => version > since);
+    const changed = [...this.#rows].filter(([, { version }]) => version > sinceVersion);
     const reported = changed.slice(0, ROWS_PER_ANSWER_MAX);
     const hasMore = reported.length < changed.length;
     const lastReported = reported.at(-1)?.[1].version ?? this.#version;
@@ -106,10 +106,10 @@ export class Feed {
     return {
       version: hasMore ? lastReported : this.#version,
       hasMore,
-      isNew: since < this.#firstVersion,
+      isNew: sinceVersion < this.#firstVersion,
       rows: reported.flatMap(([, { row }]) => row ?? []),
       gone: reported.flatMap(([id, { row }]) => (row === null ? id : [])),
-      samples: this.#samplesSince(since),
+      samples: this.#samplesSince(sinceVersion),
       ...escapeDeep({ ...this.#stateOfMesh(), fault }),
     };
   }
@@ -143,14 +143,14 @@ export class Feed {
    * reason for all.
    */
   #faultNotices(): string[] {
-    const names = new Map<string, string[]>();
+    const namesByReason = new Map<string, string[]>();
     for (const { id, name, reachable } of this.#status?.nodes ?? []) {
       const why = this.#nodes.get(id)?.fault ?? null;
-      if (reachable && why !== null) append(names, why, name);
+      if (reachable && why !== null) append(namesByReason, why, name);
     }
-    return [...names].map(
-      ([why, all]) =>
-        `jobs of ${namesOf(all, all.length, NAMES_SHOWN_MAX)} may be missing here: ${why}`,
+    return [...namesByReason].map(
+      ([why, names]) =>
+        `jobs of ${namesOf(names, names.length, NAMES_SHOWN_MAX)} may be missing here: ${why}`,
     );
   }
 
@@ -191,7 +191,7 @@ export class Feed {
     this.#nodes.delete(id);
     // Nobody will ever report the end of a job whose origin has left.
     const open = [...this.#rows].filter(([, { row }]) => row?.origin === id && row.endMs === null);
-    for (const [job] of open) this.#set(job, null, false);
+    for (const [job] of open) this.#set(job, { row: null, isOfOrigin: false });
   }
 
   /** Asks a node for news, unless it is being asked, or was a moment ago. Never rejects. */
@@ -209,29 +209,29 @@ export class Feed {
   }
 
   async #readAnswers(api: FeedApi, node: string, watched: NodeState): Promise<void> {
-    let before: string | undefined;
-    let firstMs: number | undefined;
+    let lastJob: string | undefined;
+    let firstAnswerMs: number | undefined;
     for (let answers = 0; answers < ANSWERS_MAX; answers++) {
       const areSamplesDue = performance.now() - watched.sampledMs >= SAMPLES_MS;
       const samples = areSamplesDue ? { samples_s: SAMPLED_S } : {};
       const answer = await api.call('watch', {
         node,
         since_ms: watched.sinceMs,
-        before,
+        before: lastJob,
         ...samples,
       });
       // The node may have left meanwhile.
       if (this.#nodes.get(node) !== watched) return;
 
-      firstMs ??= answer.now_ms;
+      firstAnswerMs ??= answer.now_ms;
       for (const record of answer.records) this.#store(record, node, answer.now_ms);
       this.#storeLoad(answer, watched);
 
-      before = answer.records.at(-1)?.job;
-      if (answer.more === 0 || before === undefined) break;
+      lastJob = answer.records.at(-1)?.job;
+      if (answer.more === 0 || lastJob === undefined) break;
     }
 
-    watched.sinceMs = Math.max(1, (firstMs ?? 0) - OVERLAP_MS);
+    watched.sinceMs = Math.max(1, (firstAnswerMs ?? 0) - OVERLAP_MS);
     this.#forgetOldest();
   }
 
@@ -256,7 +256,7 @@ export class Feed {
     // Lists leave out ended jobs of `doctor --try`, and an ended group if the outcomes of its items
     // are known.
     if (!isListed(record)) {
-      if (knownRow !== null) this.#set(record.job, null, isOfOrigin);
+      if (knownRow !== null) this.#set(record.job, { row: null, isOfOrigin });
       return;
     }
 
@@ -268,7 +268,7 @@ export class Feed {
     const row = withSteadyStart(rowOf(record, nowMs), knownRow);
     const isUnchanged =
       known?.isOfOrigin === isOfOrigin && JSON.stringify(row) === JSON.stringify(knownRow);
-    if (!isUnchanged) this.#set(row.id, row, isOfOrigin);
+    if (!isUnchanged) this.#set(row.id, { row, isOfOrigin });
   }
 
   /** Whether this node's record of a job counts, in view of what is known of the job. */
@@ -276,7 +276,8 @@ export class Feed {
     // No member can take over another's job by naming its id. Only this node's own record may
     // change a job's origin.
     const isOwn = by === origin && by === this.#status?.local_node;
-    if (!isOwn && (known?.row?.origin ?? origin) !== origin) return false;
+    const changesOrigin = (known?.row?.origin ?? origin) !== origin;
+    if (changesOrigin && !isOwn) return false;
 
     // The executor's record counts only until the origin reports one, or while that is away.
     if (by === origin || known?.isOfOrigin !== true) return true;
@@ -284,7 +285,7 @@ export class Feed {
     return isOriginAway && known.row?.endMs === null;
   }
 
-  #set(job: string, row: Row | null, isOfOrigin: boolean): void {
+  #set(job: string, { row, isOfOrigin }: Omit<StoredRow, 'version'>): void {
     this.#rows.delete(job);
     this.#rows.set(job, { row, isOfOrigin, version: ++this.#version });
   }

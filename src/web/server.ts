@@ -16,6 +16,7 @@ import { MeshError, messageOf } from '../util/index.ts';
 import type { Handler } from './api-routes.ts';
 
 const HOST = '127.0.0.1';
+const LOCALHOST_WITH_ANY_PORT = /^(?:127\.0\.0\.1|localhost)(?::\d{1,5})?$/;
 const SECRET_BYTES = 24;
 const REQUEST_BYTES_MAX = 4096;
 const CONNECTIONS_MAX = 512;
@@ -48,6 +49,7 @@ const pageWith = (key: string): string => `<!doctype html>
 <meta name="key" content="${key}"><title>meshwork</title><link rel="icon" href="/icon.svg">
 <link rel="stylesheet" href="/page.css"><script type="module" src="/page.js"></script><body></body></html>
 `;
+const PAGE_WITHOUT_KEY = pageWith('');
 
 const newSecret = (): string => randomBytes(SECRET_BYTES).toString('base64url');
 
@@ -66,7 +68,7 @@ export class PageServer {
   /** Resolves once a browser has used the one-time token. */
   readonly whenTokenUsed: Promise<unknown>;
   readonly #server: Server;
-  readonly #answers: ReadonlyMap<string, Handler>;
+  readonly #handlers: ReadonlyMap<string, Handler>;
   readonly #files: ReadonlyMap<string, { readonly type: string; readonly bytes: Buffer }>;
   readonly #cookie = newSecret();
   readonly #key = newSecret();
@@ -74,9 +76,9 @@ export class PageServer {
   #token: string | null = newSecret();
 
   /** @param folder the folder with the built files of the page */
-  constructor(folder: string, answers: Readonly<Record<string, Handler>>) {
-    this.#answers = new Map(
-      Object.entries(answers).map(([name, answer]) => [`/api/${name}`, answer]),
+  constructor(folder: string, handlers: Readonly<Record<string, Handler>>) {
+    this.#handlers = new Map(
+      Object.entries(handlers).map(([name, handler]) => [`/api/${name}`, handler]),
     );
     this.#files = new Map(
       Object.entries(FILES).map(([name, type]) => [
@@ -147,10 +149,11 @@ export class PageServer {
     this.#anonymous.delete(request.socket);
 
     const file = this.#files.get(path);
-    const answer = this.#answers.get(path);
-    if (wantsPage) return send(response, 200, HTML, pageWith(''));
+    const handler = this.#handlers.get(path);
+    if (wantsPage) return send(response, 200, HTML, PAGE_WITHOUT_KEY);
     if (method === 'GET' && file !== undefined) return send(response, 200, file.type, file.bytes);
-    if (method === 'POST' && answer !== undefined) return this.#serveApi(request, response, answer);
+    if (method === 'POST' && handler !== undefined)
+      return this.#serveApi(request, response, handler);
     refuse(response, 404, 'There is no such page.\n');
   }
 
@@ -175,7 +178,7 @@ export class PageServer {
   async #serveApi(
     request: IncomingMessage,
     response: ServerResponse,
-    answer: Handler,
+    handler: Handler,
   ): Promise<void> {
     const { headers } = request;
     if (!isSecret(headers['x-key'], this.#key)) return refuse(response, 403, ACCESS_DENIED);
@@ -185,7 +188,7 @@ export class PageServer {
 
     try {
       const question = await json(request);
-      send(response, 200, 'application/json', JSON.stringify(await answer(question)));
+      send(response, 200, 'application/json', JSON.stringify(await handler(question)));
     } catch (error) {
       const isExpected = error instanceof MeshError || error instanceof SyntaxError;
       refuse(response, isExpected ? 400 : 500, messageOf(error));
@@ -197,8 +200,7 @@ export class PageServer {
 function whyOfAnotherSite({ host = '', origin }: IncomingHttpHeaders): string | null {
   // The host check stops DNS rebinding by other sites. The port is not checked, since `ssh -L` may
   // change it.
-  if (!/^(?:127\.0\.0\.1|localhost)(?::\d{1,5})?$/.test(host))
-    return 'This page is only for localhost.\n';
+  if (!LOCALHOST_WITH_ANY_PORT.test(host)) return 'This page is only for localhost.\n';
   if (origin !== undefined && origin !== `http://${host}`)
     return 'This page answers no other page.\n';
   return null;

@@ -37,11 +37,11 @@ export async function startUi(options: UiOptions) {
   const server = new PageServer(options.folder, createHandlers(daemon.connect, options.examine));
   const address = await server.listen(options.port);
 
-  let folder: string | null = null;
-  const removeFolder = (): void => {
-    if (folder !== null) rmSync(folder, { recursive: true, force: true });
+  let redirectFolder: string | null = null;
+  const removeRedirect = (): void => {
+    if (redirectFolder !== null) rmSync(redirectFolder, { recursive: true, force: true });
   };
-  void server.whenTokenUsed.then(removeFolder);
+  void server.whenTokenUsed.then(removeRedirect);
 
   return {
     address,
@@ -52,15 +52,15 @@ export async function startUi(options: UiOptions) {
     open(onFailure: (why: string) => void): void {
       // Other accounts can read a browser's arguments, so the address goes into a file that only
       // the user can read.
-      folder = makeFolderForBrowser();
-      const file = join(folder, 'open.html');
+      redirectFolder = makeFolderForBrowser();
+      const file = join(redirectFolder, 'open.html');
       const redirect = `<!doctype html><meta http-equiv="refresh" content="0;url=${address}">\n`;
       writeFileSync(file, redirect, { mode: 0o600 });
       openInBrowser(file, onFailure);
     },
     close(): void {
       server.close();
-      removeFolder();
+      removeRedirect();
       daemon.close();
     },
   };

@@ -62,11 +62,11 @@ export class ContentStore {
     this.#index = new StoredMap(join(folder, 'index'));
 
     for (const name of readdirSync(folder)) {
-      const number = Number(PACK.exec(name)?.[1] ?? -1);
-      if (number >= 0) this.#packBytes.set(number, statSync(join(folder, name)).size);
+      const pack = Number(PACK.exec(name)?.[1] ?? -1);
+      if (pack >= 0) this.#packBytes.set(pack, statSync(join(folder, name)).size);
       if (LARGE.test(name)) this.#noteLarge(name);
       if (name === COPY) rmSync(join(folder, name));
-      this.#newestPack = Math.max(this.#newestPack, number);
+      this.#newestPack = Math.max(this.#newestPack, pack);
     }
   }
 
@@ -255,12 +255,15 @@ export class ContentStore {
   keepOnly(isNeeded: (hash: string) => boolean, bytesMax = Number.POSITIVE_INFINITY): void {
     this.flush();
     this.dropLarge(isNeeded);
-    this.#compact(isNeeded, 1 / 2);
-    if (this.bytes > bytesMax) this.#compact(isNeeded, 1);
+    this.#compact(isNeeded, { neededShareMin: 1 / 2 });
+    if (this.bytes > bytesMax) this.#compact(isNeeded, { neededShareMin: 1 });
   }
 
   /** Rewrites the packs of which less than this share is needed. */
-  #compact(isNeeded: (hash: string) => boolean, share: number): void {
+  #compact(
+    isNeeded: (hash: string) => boolean,
+    { neededShareMin }: { neededShareMin: number },
+  ): void {
     const neededBytes = new Map<number, number>();
     for (const [hash, [pack, , size]] of this.#index.all) {
       if (isNeeded(hash)) neededBytes.set(pack, (neededBytes.get(pack) ?? 0) + size);
@@ -268,7 +271,7 @@ export class ContentStore {
     }
 
     const wasteful = [...this.#packBytes].filter(
-      ([pack, bytes]) => (neededBytes.get(pack) ?? 0) < bytes * share,
+      ([pack, bytes]) => (neededBytes.get(pack) ?? 0) < bytes * neededShareMin,
     );
     // The newest pack may be among them, so their contents move to a new one.
     if (wasteful.length > 0) this.#newestPack += 1;
@@ -285,7 +288,8 @@ export class ContentStore {
       else this.#add(hash, bytes);
     }
 
-    this.flush(true);
+    const mustSync = true;
+    this.flush(mustSync);
     this.#index.flush();
     rmSync(this.#pathOf(pack));
     this.#packBytes.delete(pack);

@@ -24,25 +24,25 @@ export async function writeDifference(
   to: string,
 ): Promise<boolean> {
   const offsetsInBase = offsetsOf(base);
-  const from = openSync(whole, 'r');
+  const wholeFd = openSync(whole, 'r');
   const chunker = new Chunker(base);
   const slice = new TimeSlice();
 
-  return closingAsync(from, async () => {
-    await slice.runInSlices(hashSteps(from, chunker.add));
+  return closingAsync(wholeFd, async () => {
+    await slice.runInSlices(hashSteps(wholeFd, chunker.add));
     const chunks = chunker.finish();
     const newChunks = chunks.filter(({ hash }) => !offsetsInBase.has(hash));
     const newBytes = newChunks.reduce((sum, { size }) => sum + size, 0);
-    if (newBytes * 2 > fstatSync(from).size) return false;
+    if (newBytes * 2 > fstatSync(wholeFd).size) return false;
 
-    await closingAsync(openSync(to, 'w', 0o600), async (fd) => {
+    await closingAsync(openSync(to, 'w', 0o600), async (toFd) => {
       let at = 0;
       for (const { hash, size } of chunks) {
-        writeWhole(fd, recordOfChunk(from, at, size, offsetsInBase.get(hash)));
+        writeWhole(toFd, recordOfChunk(wholeFd, at, size, offsetsInBase.get(hash)));
         at += size;
         if (slice.isOver()) await slice.pause();
       }
-      fsyncSync(fd);
+      fsyncSync(toFd);
     });
     return true;
   });
@@ -70,9 +70,9 @@ export async function applyDifference(
   baseFd: number,
   to: string,
 ): Promise<void> {
-  const from = openSync(difference, 'r');
-  return closingAsync(from, () =>
-    closingAsync(openSync(to, 'w', 0o600), (toFd) => applyRecords(from, baseFd, toFd)),
+  const differenceFd = openSync(difference, 'r');
+  return closingAsync(differenceFd, () =>
+    closingAsync(openSync(to, 'w', 0o600), (toFd) => applyRecords(differenceFd, baseFd, toFd)),
   );
 }
 

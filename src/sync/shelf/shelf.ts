@@ -129,9 +129,9 @@ export class Shelf {
     } catch (error) {
       // Undo the change in memory, or a later round would take these files for shelved and remove
       // them from their tree.
-      const hasGrown =
+      const hasMoreToApply =
         set !== null && set.why !== 'came home' && set.files.length > (before?.files.length ?? 0);
-      if (hasGrown) this.#sets.set(id, before ?? null);
+      if (hasMoreToApply) this.#sets.set(id, before ?? null);
       throw error;
     }
     return id;
@@ -220,8 +220,9 @@ function joinedFiles(earlier: ShelfSet, later: ShelfSet): ShelfFile[] | null {
   const files = new Map(earlier.files.map((file) => [file.path, file]));
   for (const file of later.files) {
     const first = files.get(file.path);
-    if (first !== undefined && (!first.isApplied || !hasSameContent(first.after, file.before)))
-      return null;
+    const wasTouchedBetween =
+      first !== undefined && (!first.isApplied || !hasSameContent(first.after, file.before));
+    if (wasTouchedBetween) return null;
     files.set(file.path, first === undefined ? file : { ...file, before: first.before });
   }
   return [...files.values()];

@@ -82,7 +82,7 @@ export class ExecutorOperations {
     forget: () => undefined,
   };
   /** The least recently used comes first. */
-  readonly #served = new Map<Tree, TreeServer>();
+  readonly #servers = new Map<Tree, TreeServer>();
   protected readonly queue = new KeyedQueue();
 
   constructor(settings: ThreadSettings) {
@@ -123,12 +123,12 @@ export class ExecutorOperations {
     }
     if (tree === null) return err(TOO_MANY_TREES);
 
-    const blocked = this.trees.blockedAt(tree);
-    if (blocked === null) return ok(openedTreeOf(tree, attemptName(request)));
+    const blockingFolder = this.trees.blockedAt(tree);
+    if (blockingFolder === null) return ok(openedTreeOf(tree, attemptName(request)));
 
     tree.release(attemptName(request));
     const remedy = 'it needs chmod o+x, or another MESHWORK_HOME';
-    const message = `the user that jobs run as there cannot pass through ${blocked}: ${remedy}`;
+    const message = `the user that jobs run as there cannot pass through ${blockingFolder}: ${remedy}`;
     return err({ code: 'refused', message });
   }
 
@@ -267,11 +267,11 @@ export class ExecutorOperations {
    * Finds the trees of the repository's other work trees, the last used first, each with its note
    * of that name.
    */
-  async siblings(id: string, note: string): Promise<readonly SiblingTree[]> {
+  async siblings(id: string, noteName: string): Promise<readonly SiblingTree[]> {
     const others = this.trees.siblings(this.treeOf(id));
     return others.map((other) => ({
       tree: other.root,
-      note: other.readNote(note),
+      note: other.readNote(noteName),
       isInUse: other.leases.size > 0,
     }));
   }
@@ -312,7 +312,7 @@ export class ExecutorOperations {
       for (const tree of trees) bytes += await this.room.bytesOf(tree);
       const inUse = trees.reduce((sum, { leases }) => sum + leases.size, 0);
       const usedMs = Math.max(...trees.map(({ record }) => record.usedMs));
-      const onlyCopies = trees.flatMap((tree) => keptIn(tree, name, root));
+      const onlyCopies = trees.flatMap((tree) => onlyCopiesNotedIn(tree, name, root));
       workspaces.push({
         name,
         origin,
@@ -334,15 +334,15 @@ export class ExecutorOperations {
 
   /**
    * Proves afresh what the trees here hold that exists nowhere else.
-   * @param of restricts that to one origin's trees
+   * @param ofOrigin restricts that to one origin's trees
    */
-  async onlyCopies(of?: NodeId): Promise<OnlyCopies[]> {
+  async onlyCopies(ofOrigin?: NodeId): Promise<OnlyCopies[]> {
     const found: OnlyCopies[] = [];
     for (const { origin, name, root, trees } of this.#projects()) {
-      if (of !== undefined && of !== origin) continue;
-      await this.#finishCalls(trees);
+      if (ofOrigin !== undefined && ofOrigin !== origin) continue;
+      await this.#waitForCalls(trees);
       for (const tree of trees) await this.spare.prove(tree);
-      found.push(...trees.flatMap((tree) => keptIn(tree, name, root)));
+      found.push(...trees.flatMap((tree) => onlyCopiesNotedIn(tree, name, root)));
     }
     return found;
   }
@@ -359,13 +359,13 @@ export class ExecutorOperations {
   }
 
   /**
-   * Removes the unused trees of an origin that leaves for good; those with only copies only if it
-   * `givesUp` these.
+   * Removes the unused trees of an origin that leaves for good. Those with only copies stay, unless
+   * it gives these up.
    */
-  forgetOrigin(origin: NodeId, givesUp: boolean): Promise<TreeRemoval> {
-    const own = this.#projects().filter((project) => project.origin === origin);
-    return this.#removeEach(own, (tree) =>
-      givesUp ? this.spare.giveUp(tree) : this.spare.removeIfProved(tree),
+  forgetOrigin(origin: NodeId, givesUpOnlyCopies: boolean): Promise<TreeRemoval> {
+    const ofOrigin = this.#projects().filter((project) => project.origin === origin);
+    return this.#removeEach(ofOrigin, (tree) =>
+      givesUpOnlyCopies ? this.spare.giveUp(tree) : this.spare.removeIfProved(tree),
     );
   }
 
@@ -383,20 +383,23 @@ export class ExecutorOperations {
     const kept: OnlyCopies[] = [];
     let bytes = 0;
     for (const { name, root, trees } of projects) {
-      await this.#finishCalls(trees);
+      await this.#waitForCalls(trees);
       if (trees.some(({ leases }) => leases.size > 0)) continue;
       for (const tree of trees) await remove(tree);
 
       const staying = trees.filter((tree) => this.trees.find(tree.id) === tree);
       for (const tree of trees) if (!staying.includes(tree)) bytes += tree.record.bytes;
       if (staying.length === 0) removed.push(name);
-      kept.push(...staying.flatMap((tree) => keptIn(tree, name, root)));
+      kept.push(...staying.flatMap((tree) => onlyCopiesNotedIn(tree, name, root)));
     }
     return { removed, bytes, kept };
   }
 
-  /** A command returns before the last call of its round has been carried out. */
-  async #finishCalls(trees: readonly Tree[]): Promise<void> {
+  /**
+   * Waits for the queued calls of the unused trees, since a command returns before the last call of
+   * its round has been carried out.
+   */
+  async #waitForCalls(trees: readonly Tree[]): Promise<void> {
     for (const tree of trees)
       if (tree.leases.size === 0) await this.queue.run(tree.id, async () => undefined);
   }
@@ -441,7 +444,7 @@ export class ExecutorOperations {
 
   /** The trees whose file lists are in memory. Ask this only while no call is being served. */
   loaded(): LoadedProject[] {
-    return [...this.#served].map(([tree, { scanner }]) => ({
+    return [...this.#servers].map(([tree, { scanner }]) => ({
       lastScan: scanner.lastScan,
       unload: () => this.#closeServer(tree),
     }));
@@ -454,19 +457,19 @@ export class ExecutorOperations {
       env: this.settings.env,
       earlier: this.earlier,
     };
-    const server = this.#served.get(tree) ?? new TreeServer(tree, context);
+    const server = this.#servers.get(tree) ?? new TreeServer(tree, context);
     // Setting it anew moves it to the end, as the most recently used.
-    this.#served.delete(tree);
-    this.#served.set(tree, server);
+    this.#servers.delete(tree);
+    this.#servers.set(tree, server);
 
-    const idle = [...this.#served.keys()].filter(({ leases }) => leases.size === 0);
+    const idle = [...this.#servers.keys()].filter(({ leases }) => leases.size === 0);
     for (const other of idle.slice(0, -IDLE_SERVED_MAX)) this.#closeServer(other);
     return server;
   }
 
   #closeServer(tree: Tree): void {
-    this.#served.get(tree)?.scanner.stopWatching();
-    this.#served.delete(tree);
+    this.#servers.get(tree)?.scanner.stopWatching();
+    this.#servers.delete(tree);
   }
 }
 
@@ -479,7 +482,7 @@ interface ProjectTrees {
 }
 
 /** What the last proof has found in a tree. */
-function keptIn(tree: Tree, name: string, root: string): OnlyCopies[] {
+function onlyCopiesNotedIn(tree: Tree, name: string, root: string): OnlyCopies[] {
   const { kept } = tree.record;
   if (kept === undefined) return [];
   return [{ name, root, tree: tree.root, paths: kept.paths, more: kept.more }];

@@ -95,15 +95,15 @@ export class OriginOperations {
    * Runs one round between a project and a tree. It overlaps with nothing else that changes the
    * project or its store.
    */
-  round(asked: RoundRequest, ask: CallTree): Promise<RoundOutcome> {
-    return this.enqueue(asked.scan.project, async (store) => {
-      const syncState = store.syncState(asked.node, asked.tree);
-      const request = withDependenciesSentSince(asked, syncState.facts.lastTerms);
+  round(original: RoundRequest, ask: CallTree): Promise<RoundOutcome> {
+    return this.enqueue(original.scan.project, async (store) => {
+      const syncState = store.syncState(original.node, original.tree);
+      const request = withDependenciesSentSince(original, syncState.facts.lastTerms);
       if (request.starting.length > 0) store.touch();
       syncState.noteTerms(request);
       if (request.isRetry === true) store.git.lastEventMs.clear();
 
-      const onCounted = (count: string | null): void => this.#confirm(request, count);
+      const onCounted = (count: string | null): void => this.#confirmCount(request, count);
       const scan = this.#withSentSecrets(request.scan);
       const { rewrites, ...outcome } = await runRound(store, { ...request, scan }, ask, onCounted);
 
@@ -126,7 +126,7 @@ export class OriginOperations {
    * Saves the tree's confirmed round counter. If that fails, or the project is gone or renamed, a
    * round recounts.
    */
-  #confirm({ scan: { project }, node, tree }: RoundRequest, count: string | null): void {
+  #confirmCount({ scan: { project }, node, tree }: RoundRequest, count: string | null): void {
     const confirming = this.#stores.enqueueIfOpen(project, (store) =>
       confirmCount(store.syncState(node, tree), count),
     );
@@ -163,11 +163,13 @@ export class OriginOperations {
   }
 
   /** @returns whether any change of these jobs was taken back */
-  async closeWriteLog(id: string, takenBack: readonly string[]): Promise<boolean> {
+  async closeWriteLog(id: string, jobsToTakeBack: readonly string[]): Promise<boolean> {
     const logs = this.#writeLogs;
     try {
-      if (takenBack.length === 0) return false;
-      return await this.enqueue(logs.projectOf(id), (store) => logs.takeBack(store, id, takenBack));
+      if (jobsToTakeBack.length === 0) return false;
+      return await this.enqueue(logs.projectOf(id), (store) =>
+        logs.takeBack(store, id, jobsToTakeBack),
+      );
     } finally {
       logs.close(id);
     }
@@ -196,8 +198,8 @@ export class OriginOperations {
    * keep their key.
    */
   async followRenamed(cwd: string): Promise<readonly Project[]> {
-    const around = foldersUpToRoot(textOfBytes(resolveLinks(bytesOfText(cwd)) ?? '/'));
-    const folderByIdentity = new Map(around.map((folder) => [identityAt(folder), folder]));
+    const cwdAndAbove = foldersUpToRoot(textOfBytes(resolveLinks(bytesOfText(cwd)) ?? '/'));
+    const folderByIdentity = new Map(cwdAndAbove.map((folder) => [identityAt(folder), folder]));
 
     const renamed = this.#stores.projects().flatMap((project) => {
       const identity = certainIdentityIn(this.#stores.folderOf(project));
@@ -235,12 +237,12 @@ export class OriginOperations {
     const stores = [];
     for (const project of this.#stores.projects()) {
       const waitingSets = this.#stores.setsOf(project).filter(isWaiting);
-      const waiting = [...new Set(waitingSets.flatMap(({ jobs }) => jobs))];
+      const waitingJobs = [...new Set(waitingSets.flatMap(({ jobs }) => jobs))];
       stores.push({
         name: nameOf(project),
         root: project.root,
         bytes: await this.#bytesOf(project),
-        waiting,
+        waiting: waitingJobs,
       });
     }
     return stores;
@@ -283,8 +285,8 @@ export class OriginOperations {
   #foldersOf(project: Project): string[] {
     const mirrors = mirrorsIn(this.#settings.folder);
     const names = ifThere(() => readdirSync(mirrors)) ?? [];
-    const own = names.filter((name) => name.startsWith(`${project.key}.`));
-    return [this.#stores.folderOf(project), ...own.map((name) => join(mirrors, name))];
+    const ofProject = names.filter((name) => name.startsWith(`${project.key}.`));
+    return [this.#stores.folderOf(project), ...ofProject.map((name) => join(mirrors, name))];
   }
 
   /** Removes all that is stored about a project, its shelf and its mirrors included. */
@@ -371,7 +373,7 @@ function certainIdentityIn(storeFolder: string): string | null {
   return hasCreationTime && others.length === 0 ? identity : null;
 }
 
-/** To trim a store keeps the changes that wait for `apply`, and the texts for merges. */
+/** A trimmed store keeps the changes that wait for `apply`, and the texts for merges. */
 async function freeStore(
   store: ProjectStore,
   mode: 'trim' | 'empty',

@@ -25,7 +25,8 @@ export function unloadUnused(loaded: readonly LoadedProject[], nowMs: number): n
   for (const { lastScan, unload } of latestFirst(loaded)) {
     const leftMs = lastScan === null ? 0 : lastScan.atMs + IN_USE_MS - nowMs;
     const paths = lastScan?.paths ?? 0;
-    const hasRoom = nextExpiryMs === null || keptPaths + paths <= KEPT_PATHS_MAX;
+    const isNoneKeptYet = nextExpiryMs === null;
+    const hasRoom = isNoneKeptYet || keptPaths + paths <= KEPT_PATHS_MAX;
     if (leftMs > 0 && hasRoom) {
       keptPaths += paths;
       nextExpiryMs = leftMs;

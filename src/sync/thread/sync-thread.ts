@@ -126,10 +126,10 @@ export class SyncThread<MoreFiles = object> {
     const { calls } = running;
     // If the question fails, the thread is ended as if no project were in use. The next call starts
     // a new one.
-    const [asked] = await Promise.allSettled([calls.call('unloadUnused', [])]);
+    const [answer] = await Promise.allSettled([calls.call('unloadUnused', [])]);
     // A call that has come meanwhile sets the timer again when it ends.
     if (running !== this.#running || calls.size > 0) return;
-    const inUseMs = asked.status === 'fulfilled' ? asked.value : null;
+    const inUseMs = answer.status === 'fulfilled' ? answer.value : null;
     if (typeof inUseMs === 'number') this.#endIfUnusedAfter(running, inUseMs);
     else await this.#end('it was idle');
   }
@@ -143,7 +143,8 @@ export class SyncThread<MoreFiles = object> {
       // Only the first event that tells of the thread's end counts, since `exit` follows `error`.
       if (worker !== this.#running?.worker) return;
       log.warn('the workspace thread is lost; the next call starts it again', { reason });
-      void this.#end(reason, 0);
+      const graceMs = 0;
+      void this.#end(reason, graceMs);
     };
     worker.on('message', (message: ThreadMessage) => calls.receive(message));
     worker.on('messageerror', (error) => onLost(messageOf(error)));

@@ -68,13 +68,13 @@ export class ThreadCalls {
    * Calls the other end. A byte array that fills its whole buffer is transferred, so the caller
    * can't use it again.
    */
-  async call(op: string | number, given: readonly unknown[]): Promise<unknown> {
+  async call(op: string | number, args: readonly unknown[]): Promise<unknown> {
     const id = ++this.#lastId;
-    const callback = given.findIndex((arg) => typeof arg === 'function');
+    const callbackAt = args.findIndex((arg) => typeof arg === 'function');
     const transfer: ArrayBuffer[] = [];
-    const args = given.map((arg, at) => (at === callback ? null : detachable(arg, transfer)));
-    this.#post({ t: 'call', id, op, args, callback }, transfer);
-    const answer = await this.#open.wait(id, given[callback]);
+    const sentArgs = args.map((arg, at) => (at === callbackAt ? null : detachable(arg, transfer)));
+    this.#post({ t: 'call', id, op, args: sentArgs, callback: callbackAt }, transfer);
+    const answer = await this.#open.wait(id, args[callbackAt]);
     if (!answer.ok) throw answer.error;
     return answer.value;
   }
@@ -92,11 +92,11 @@ export class ThreadCalls {
   async #answer({
     id,
     op,
-    args: plain,
-    callback,
+    args: sentArgs,
+    callback: callbackAt,
   }: Extract<ThreadMessage, { t: 'call' }>): Promise<void> {
-    const args = plain.map((arg, at) =>
-      at === callback ? (...given: unknown[]) => this.call(id, given) : arg,
+    const args = sentArgs.map((arg, at) =>
+      at === callbackAt ? (...callbackArgs: unknown[]) => this.call(id, callbackArgs) : arg,
     );
     const isCallBack = typeof op === 'number';
     const called = isCallBack ? this.#open.contextOf(op) : this.#run;

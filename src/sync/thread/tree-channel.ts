@@ -55,6 +55,8 @@ export function isWorthCompressing(link: TreeLink): boolean {
 const HEAD_BYTES = 8;
 /** The interval of the executor's keep-alive frames, and of the origin's check for silence. */
 const KEEPALIVE_MS = 400;
+/** The number of a keep-alive frame. No call has it. */
+const KEEPALIVE_NUMBER = 0;
 /** A call fails after this time even if the executor keeps sending signs of life. */
 const CALL_MS_MAX = 10 * 60_000;
 /**
@@ -93,10 +95,12 @@ interface OpenCall {
   readonly patienceMs: number;
   /**
    * The position in the stream at which the call ends: it is fully sent once this many bytes are.
-   * It is 0 for an answer that comes without a call.
    */
   readonly endsAt: number;
 }
+
+/** The `endsAt` of an answer that comes without a call. */
+const NOTHING_SENT = 0;
 
 /** The origin's end of a channel. It lasts as long as its link. */
 export class TreeChannel {
@@ -146,7 +150,7 @@ export class TreeChannel {
   }
 
   get lastOpenCall(): number | undefined {
-    return this.#calls.entries().findLast(([, { endsAt }]) => endsAt > 0)?.[0];
+    return this.#calls.entries().findLast(([, { endsAt }]) => endsAt > NOTHING_SENT)?.[0];
   }
 
   /**
@@ -175,7 +179,7 @@ export class TreeChannel {
     if (expected === undefined) return null;
     this.#expected.delete(name);
     const answered = Promise.resolve(
-      expected.answer ?? this.#answerTo(expected.number, patienceMs, 0),
+      expected.answer ?? this.#answerTo(expected.number, patienceMs, NOTHING_SENT),
     );
     // The round may end without awaiting the answer, so a rejection must not count as unhandled.
     void Promise.allSettled([answered]);
@@ -190,16 +194,13 @@ export class TreeChannel {
     return answer.value;
   }
 
-  /**
-   * Closes the channel if a call is answered before it is fully sent: its buffer, once reused,
-   * could leak data.
-   */
   #onAnswer(number: number, bytes: Uint8Array): void {
     for (const expected of this.#expected.values())
       if (expected.number === number) expected.answer = bytes;
 
-    const endsAt = this.#calls.contextOf(number)?.endsAt ?? 0;
+    const endsAt = this.#calls.contextOf(number)?.endsAt ?? NOTHING_SENT;
     const sentBytes = this.#writtenBytes - this.#up.queuedBytes;
+    // If a call is answered before it is fully sent, its buffer, once reused, could leak data.
     if (endsAt > sentBytes) this.#close();
     else this.#calls.settle(number, ok(bytes));
   }
@@ -280,7 +281,10 @@ export function serveChannel(
     open.calls += 1;
     open.bytes += callBytes;
     if (open.calls === 1)
-      keepAlive = setInterval(() => writeFrame(outgoing, 0, new Uint8Array(0)), KEEPALIVE_MS);
+      keepAlive = setInterval(
+        () => writeFrame(outgoing, KEEPALIVE_NUMBER, new Uint8Array(0)),
+        KEEPALIVE_MS,
+      );
 
     try {
       writeFrame(outgoing, number, await answering);

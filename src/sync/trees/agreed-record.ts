@@ -59,8 +59,9 @@ export class AgreedRecord {
    * sends all anew.
    */
   apply({ from, to, files, fetched, remakeable, repositories }: AgreedUpdate): void {
-    if (from !== null && from !== this.version) return;
-    if (from === null || this.#agreed.all.size > 2 * MANIFEST_ENTRIES_MAX) this.#agreed.clear();
+    const startsAnew = from === null;
+    if (!startsAnew && from !== this.version) return;
+    if (startsAnew || this.#agreed.all.size > 2 * MANIFEST_ENTRIES_MAX) this.#agreed.clear();
     if (this.#fetched.all.size > MANIFEST_ENTRIES_MAX) this.#fetched.clear();
 
     for (const [path, content] of files) this.#agreed.set(path, content);

@@ -8,7 +8,7 @@ import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, parseJson } from '../../util/index.ts';
 import { type Found, type FoundPath, walkAfresh } from '../check/fresh-walk.ts';
-import { NOTE, parseNote } from '../executor/prepare-stamps.ts';
+import { NOTE as INSTALL_STEPS_NOTE, parseNote } from '../executor/prepare-stamps.ts';
 import { nativePath } from '../files/byte-files.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import { rootAmong } from '../rules/round/left-there.ts';
@@ -124,10 +124,10 @@ export class DependencyRecord {
   forget(folders: readonly string[]): void {
     this.#save(folders, [], () => null);
 
-    const steps = parseNote(this.#tree.readNote(NOTE));
+    const steps = parseNote(this.#tree.readNote(INSTALL_STEPS_NOTE));
     if (steps === null || steps.entries.length === 0) return;
     const entries = steps.entries.filter(({ made }) => !made.some((one) => folders.includes(one)));
-    this.#tree.writeNote(NOTE, JSON.stringify({ ...steps, entries }));
+    this.#tree.writeNote(INSTALL_STEPS_NOTE, JSON.stringify({ ...steps, entries }));
   }
 
   async #review(folders: readonly string[], { isFinal }: { isFinal: boolean }) {
@@ -196,8 +196,8 @@ export class DependencyRecord {
     const walked = new Set(folders);
     const present = new Set(found.map(({ path }) => path));
     // A file that `--out` names is listed for one round only.
-    const isGone = (path: string): boolean =>
-      !present.has(path) && !(found.length > 0 && this.#listed.has(path));
+    const isListedForNow = (path: string): boolean => found.length > 0 && this.#listed.has(path);
+    const isGone = (path: string): boolean => !present.has(path) && !isListedForNow(path);
     for (const path of pathsWhere(this.#paths.all, (_, one) => isWithin(one, walked)))
       if (isGone(path)) this.#paths.delete(path);
     this.#paths.flush();
@@ -229,8 +229,9 @@ function readFolders(tree: Tree): Map<string, FolderNote> {
   const text = tree.readNote(FOLDERS_NOTE);
   if (text !== null) return new Map(foldersSchema.safeParse(parseJson(text)).data);
 
-  const madeEarlier = parseNote(tree.readNote(NOTE))?.entries.flatMap(({ made }) => made) ?? [];
-  const untilMs = tree.noteWrittenMs(NOTE);
+  const madeEarlier =
+    parseNote(tree.readNote(INSTALL_STEPS_NOTE))?.entries.flatMap(({ made }) => made) ?? [];
+  const untilMs = tree.noteWrittenMs(INSTALL_STEPS_NOTE);
   return new Map(madeEarlier.map((folder) => [folder, { maker: 'earlier installer', untilMs }]));
 }
 

@@ -74,10 +74,10 @@ export function evidenceOfFiles(
 ): Pick<Evidence, 'isRemakeable' | 'isCopy'> {
   const remakeable = new Set(record.remakeable);
   // Sources may lie in a build folder that git does not ignore.
-  const withAgreed = foldersAboveAll(record.paths.map((path) => `${path}/`));
+  const agreedAndAbove = foldersAboveAll(record.paths.map((path) => `${path}/`));
   return {
     isRemakeable: (found) =>
-      (isWithin(found.path, remakeable) && !withAgreed.has(found.path)) ||
+      (isWithin(found.path, remakeable) && !agreedAndAbove.has(found.path)) ||
       dependencies.isRemakeable(found),
     isCopy: (found) => hasOneOf(record.contentsAt(found.path), found),
   };
@@ -159,7 +159,9 @@ async function wasCachedBefore(
   return cached.hash !== null && hasOneOf([cached.hash], found);
 }
 
-/** Such an origin sends the files of `.git` like any others. */
+const REFLOG_EXCEPT_STASH = /\/logs\/(?!refs\/stash$)/;
+
+/** An origin of protocol 1 or 2 sends the files of `.git` like any others. */
 async function evidenceOfOldOrigin(
   tree: Tree,
   contents: ReadonlyMap<string, string>,
@@ -174,7 +176,7 @@ async function evidenceOfOldOrigin(
     isCopy,
     isCopiedRepository: () => Promise.resolve(true),
     // Reflogs were not sent. Of them, only that of the stashes keeps commits that no ref names.
-    isCopiedRef: async (found) => /\/logs\/(?!refs\/stash$)/.test(found.path) || isCopy(found),
+    isCopiedRef: async (found) => REFLOG_EXCEPT_STASH.test(found.path) || isCopy(found),
   };
 }
 

@@ -70,10 +70,10 @@ function chooseFiles({ entries, difference }: ScanWithDifference, wanted: Wanted
   );
   const mayTravel = (file: ScannedFile): boolean =>
     wanted === 'all' || !builds.has(ignoredRootOfEntry(file));
-  const all = wanted === 'sources' ? sources : changed.filter(mayTravel);
+  const allWanted = wanted === 'sources' ? sources : changed.filter(mayTravel);
 
   return {
-    toSend: [all, sources].find(fitsOneAnswer) ?? [],
+    toSend: [allWanted, sources].find(fitsOneAnswer) ?? [],
     // A build folder counts as open if any of its files is.
     toCheck: [...sources, ...products.filter(mayTravel)].map(({ path }) => path),
   };

@@ -17,11 +17,11 @@ import type { Tree } from './tree.ts';
 /** The walk ends when it has found this many only copies. */
 const FOUND_FILES_MAX = 100_000;
 
-/** Splits a path in a `.git` folder into what follows that folder. */
+/** Captures the part of a path that follows a `.git` folder. */
 const IN_GIT = /(?:^|\/)\.git\/(.+)$/s;
 /**
- * Git's own folders. Any other, such as that of git-lfs, has files that no round carries, and so
- * have hooks.
+ * Git's own folders. The others, such as `hooks` and that of git-lfs, have files that no round
+ * carries.
  */
 const OWN_GIT_FOLDER =
   /^(?:objects|refs|reftable|logs|info|branches|modules|worktrees|rr-cache)(?:\/|$)/;
@@ -44,10 +44,10 @@ export async function onlyCopiesIn(tree: Tree, sources: EvidenceSources): Promis
 
 /** What jobs have written to `..`, or put in the place of the root. It would go with the tree. */
 async function besideRoot({ parentFolder, root }: Tree): Promise<LeftThere[]> {
-  const own = [root, serverFolderOf(root)].map((path) => bytesOfText(basename(path)));
+  const ownFolders = [root, serverFolderOf(root)].map((path) => bytesOfText(basename(path)));
   const proof = new Proof(NO_EVIDENCE);
   await walkAfresh(parentFolder, 'tree', (found) =>
-    found.kind === 'folder' && own.includes(found.path) ? 'skip' : proof.visit(found),
+    found.kind === 'folder' && ownFolders.includes(found.path) ? 'skip' : proof.visit(found),
   );
   return proof.sums().map((sum) => ({ ...sum, path: `../${sum.path}` }));
 }

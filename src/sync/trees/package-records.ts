@@ -46,16 +46,18 @@ function javaScriptPackages(all: readonly FoundPath[], changed: readonly FoundPa
   const records = all.filter(({ path }) => isRecord(path));
   if (records.length === 0) return [];
 
-  const endedMs = largestOf(records.map(({ stat }) => stat.ctimeMs));
-  const byThen = changed.filter(({ stat }) => stat.ctimeMs <= endedMs);
+  const installEndedMs = largestOf(records.map(({ stat }) => stat.ctimeMs));
+  const changedByThen = changed.filter(({ stat }) => stat.ctimeMs <= installEndedMs);
   // A manager replaces a package whole, so one with an old manifest was changed by somebody else.
   const newPackages = new Set(
-    byThen.filter(({ path }) => MANIFEST_OF_PACKAGE.test(path)).map(({ path }) => folderOf(path)),
+    changedByThen
+      .filter(({ path }) => MANIFEST_OF_PACKAGE.test(path))
+      .map(({ path }) => folderOf(path)),
   );
 
   const isOfManager = ({ kind, path }: FoundPath): boolean =>
     kind === 'link' || isWithin(path, newPackages) || isRecord(path) || BESIDE_PACKAGES.test(path);
-  return byThen.filter(isOfManager).map(({ path }) => path);
+  return changedByThen.filter(isOfManager).map(({ path }) => path);
 }
 
 /** pip, uv and poetry end the install of each package with a RECORD, which lists its files. */
@@ -79,8 +81,8 @@ function filesInRecord(folders: TreeFolders, record: string): string[] {
   const bytes = diskPath && ifThere(() => readRegular(diskPath, RECORD_BYTES_MAX), NO_ACCESS);
   const lines = (bytes?.toString('latin1') ?? '').matchAll(/^(?:"(.+?)"|([^,\n]+)),/gm);
 
-  const packages = folderOf(folderOf(record));
-  return [...lines].map(([, quoted, plain]) => posix.join(packages, quoted ?? plain ?? ''));
+  const packagesFolder = folderOf(folderOf(record));
+  return [...lines].map(([, quoted, plain]) => posix.join(packagesFolder, quoted ?? plain ?? ''));
 }
 
 function newEnvironments(changed: readonly FoundPath[]): string[] {

@@ -27,7 +27,7 @@ import { walkBelow } from './dependency-record.ts';
 import type { Tree } from './tree.ts';
 
 const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
-const COPIED_BYTES = MIB;
+const PIECE_BYTES = MIB;
 const PERMISSION_BITS = 0o777;
 
 /** @throws the system's error, as for a full disk. No copy stays then, and no install may run */
@@ -79,11 +79,11 @@ async function copyContent(source: Buffer | null, target: Buffer, owner: TreeOwn
     // owns. Skipping such a file loses nothing, since it still has its first name.
     if (owner !== null && stat.uid !== owner.uid) return;
 
-    await closingAsync(openSync(target, CREATE, stat.mode & PERMISSION_BITS), async (copy) => {
-      if (owner !== null) fchownSync(copy, owner.uid, owner.gid);
+    await closingAsync(openSync(target, CREATE, stat.mode & PERMISSION_BITS), async (copyFd) => {
+      if (owner !== null) fchownSync(copyFd, owner.uid, owner.gid);
       const slice = new TimeSlice();
-      for (let at = 0; at < stat.size; at += COPIED_BYTES) {
-        writeWithHoles(copy, readAt(fd, at, Math.min(COPIED_BYTES, stat.size - at)), at);
+      for (let at = 0; at < stat.size; at += PIECE_BYTES) {
+        writeWithHoles(copyFd, readAt(fd, at, Math.min(PIECE_BYTES, stat.size - at)), at);
         if (slice.isOver()) await slice.pause();
       }
     });

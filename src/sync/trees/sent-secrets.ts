@@ -14,7 +14,8 @@ const NOTE = 'secrets';
 const SECRETS_MAX = 1024;
 
 export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
-  const secrets = paths.filter((path) => classifySecret(path, true) !== 'plain');
+  const asIfIgnored = true;
+  const secrets = paths.filter((path) => classifySecret(path, asIfIgnored) !== 'plain');
   if (secrets.length === 0) return;
 
   const all = [...new Set([...notedIn(tree), ...secrets])];
@@ -30,14 +31,14 @@ export function sentSecrets(workspaces: string, root: string): ScanRequest['secr
   const realTop = ifThere(() => realpathSync(top));
   if (realTop === null || !holdsPath(realTop, root)) return {};
 
-  const inTrees = join(top, relative(realTop, root));
+  const rootBelowTop = join(top, relative(realTop, root));
   const tree = new TreeRegistry(workspaces, null)
     .all()
-    .find((each) => holdsPath(each.root, inTrees));
+    .find((each) => holdsPath(each.root, rootBelowTop));
   if (tree === undefined) return {};
 
-  const below = relative(tree.root, inTrees);
-  const prefix = below === '' ? '' : `${below}/`;
+  const rootInTree = relative(tree.root, rootBelowTop);
+  const prefix = rootInTree === '' ? '' : `${rootInTree}/`;
   const inside = notedIn(tree)
     .map(textOfBytes)
     .filter((path) => path.startsWith(prefix));

@@ -79,8 +79,8 @@ export class SiblingFiles {
     for (const placing of small.placings) {
       const entry = offeredFileOf(placing);
       const isLarge = entry !== undefined && entry.size > PIECE_BYTES;
-      const name = isLarge ? await this.#stage(placing.path, entry, endpoint) : null;
-      placings.push(name === null ? placing : { ...placing, content: name });
+      const stagedName = isLarge ? await this.#stage(placing.path, entry, endpoint) : null;
+      placings.push(stagedName === null ? placing : { ...placing, content: stagedName });
     }
     return { placings, body: small.body };
   }

@@ -10,10 +10,10 @@ import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 
 /**
- * A proof reads the whole tree. So cleanups pass over an unused tree in which one has found only
- * copies this lately.
+ * A proof reads the whole tree. So once it has found only copies in an unused tree, cleanups pass
+ * over that tree for this long.
  */
-const KEPT_UNASKED_MS = DAY_MS;
+const PASSED_OVER_MS = DAY_MS;
 const WHOLE_TREE: LeftThere = { path: '.', files: 0, bytes: 0 };
 
 export class SpareTrees {
@@ -48,7 +48,7 @@ export class SpareTrees {
    * @returns null if it is not
    */
   async ifSpare<T>(tree: Tree, use: () => T | Promise<T>): Promise<T | null> {
-    const wasKeptLately = Date.now() - (tree.record.kept?.atMs ?? 0) < KEPT_UNASKED_MS;
+    const wasKeptLately = Date.now() - (tree.record.kept?.atMs ?? 0) < PASSED_OVER_MS;
     return tree.isIdle && !wasKeptLately ? this.#ifProved(tree, use) : null;
   }
 

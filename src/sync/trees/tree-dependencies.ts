@@ -74,13 +74,15 @@ export class TreeDependencies {
     if (note.inputs === null) return 'outdated';
 
     const paths = note.inputs.map(([path]) => path);
-    const now = await digestsOf(this.#options.tree.root, paths);
-    return note.inputs.every(([, digest], at) => digest === now[at]) ? 'up to date' : 'outdated';
+    const digestsNow = await digestsOf(this.#options.tree.root, paths);
+    return note.inputs.every(([, digest], at) => digest === digestsNow[at])
+      ? 'up to date'
+      : 'outdated';
   }
 
   /**
-   * Lists what commands have written since then, but for installs. A folder with installed files is
-   * never named for that: `--out` of it would replace the user's own install.
+   * Lists what commands have written since then, installs aside, summed up by folders. The list
+   * names no folder with installed files: `--out` of it would replace the user's own install.
    */
   async listWritten(
     folders: readonly string[],

@@ -115,10 +115,10 @@ export class TreeQuota {
   }
 
   /**
-   * Removes spare trees, longest unused first, except `kept`.
+   * Removes spare trees, longest unused first, except `exempt`.
    * @returns the bytes left of `bytesMax`, maybe negative
    */
-  async #shrink(origin: NodeId, bytesMax: number, kept: Tree | null): Promise<number> {
+  async #shrink(origin: NodeId, bytesMax: number, exempt: Tree | null): Promise<number> {
     const bytesLeft = (): number =>
       this.#trees.all([origin]).reduce((left, { record }) => left - record.bytes, bytesMax);
 
@@ -127,7 +127,7 @@ export class TreeQuota {
 
     const oldestFirst = this.#trees.all([origin]).sort((a, b) => a.record.usedMs - b.record.usedMs);
     for (const tree of oldestFirst)
-      if (bytesLeft() < 0 && tree !== kept) await this.#spare.removeIfSpare(tree);
+      if (bytesLeft() < 0 && tree !== exempt) await this.#spare.removeIfSpare(tree);
     return bytesLeft();
   }
 }

@@ -32,7 +32,7 @@ export class TreeRegistry {
   /** Called when a tree is about to be removed. */
   onRemove: (tree: Tree) => void = () => undefined;
   readonly #folders: ProjectFolders;
-  readonly #known = new Map<string, Tree>();
+  readonly #loaded = new Map<string, Tree>();
   /** A project's trash is emptied by one caller at a time. */
   readonly #emptying = new KeyedQueue();
 
@@ -69,9 +69,9 @@ export class TreeRegistry {
   find(id: string): Tree | null {
     const [origin = '', project = '', name = ''] = id.split('/');
     const key = `${origin}/${project}/${name}`;
-    const known = this.#known.get(key);
-    if (known !== undefined && existsSync(known.meta)) return known;
-    if (known !== undefined) this.#forget(known);
+    const loaded = this.#loaded.get(key);
+    if (loaded !== undefined && existsSync(loaded.meta)) return loaded;
+    if (loaded !== undefined) this.#forget(loaded);
 
     const areNamesValid =
       projectKeySchema.safeParse(project).success && treeNameSchema.safeParse(name).success;
@@ -79,7 +79,7 @@ export class TreeRegistry {
 
     const names = { origin, project, name };
     const tree = Tree.read(this.#folders.folderOf(origin, project), names) ?? this.#salvage(names);
-    if (tree !== null) this.#known.set(key, tree);
+    if (tree !== null) this.#loaded.set(key, tree);
     return tree;
   }
 
@@ -92,9 +92,9 @@ export class TreeRegistry {
     if (!namesIn(projectFolder).includes(key.name)) return null;
 
     const label = this.recordOf(key.origin, key.project)?.label ?? '';
-    const folder = rootNameIn(join(projectFolder, key.name), folderNameOf(label));
+    const rootName = rootNameIn(join(projectFolder, key.name), folderNameOf(label));
     const tree = new Tree(projectFolder, key, {
-      folder,
+      folder: rootName,
       usedMs: Date.now(),
       bytes: 0,
       measuredMs: 0,
@@ -146,9 +146,9 @@ export class TreeRegistry {
    * Makes the project's folder and record. If another account runs commands, it does so each time.
    */
   #recordProject({ origin, project, label, root, repository }: OpenRequest): void {
-    const known = this.recordOf(origin, project);
+    const recorded = this.recordOf(origin, project);
     const isUpToDate =
-      known?.label === label && known.root === root && known.repository === repository;
+      recorded?.label === label && recorded.root === root && recorded.repository === repository;
     if (isUpToDate && this.owner === null) return;
 
     this.#folders.make(origin, project);
@@ -158,14 +158,14 @@ export class TreeRegistry {
   }
 
   #make({ origin, project, label }: OpenRequest, name: string): Tree {
-    const folder = this.#folders.folderOf(origin, project);
+    const projectFolder = this.#folders.folderOf(origin, project);
     // Damaged records of a tree that is gone may lie there. The next sweep deletes them.
-    moveToTrash(folder, [name]);
+    moveToTrash(projectFolder, [name]);
     const record = { folder: folderNameOf(label), usedMs: Date.now(), bytes: 0, measuredMs: 0 };
-    const tree = new Tree(folder, { origin, project, name }, record);
+    const tree = new Tree(projectFolder, { origin, project, name }, record);
     tree.isUnscanned = true;
     tree.save();
-    this.#known.set(tree.id, tree);
+    this.#loaded.set(tree.id, tree);
     return tree;
   }
 
@@ -251,7 +251,7 @@ export class TreeRegistry {
 
   #forget(tree: Tree): void {
     this.onRemove(tree);
-    this.#known.delete(tree.id);
+    this.#loaded.delete(tree.id);
   }
 
   /** The shared tree is the first, so private ones are numbered from 2 on. */
@@ -286,7 +286,7 @@ function ensureUsableFolder(folder: string): void {
 }
 
 function moveToTrash(projectFolder: string, names: readonly string[]): void {
-  // The files go first. Without its records, a tree could never be proved to hold only copies.
+  // The files go first. Without its records, a tree could never be proved to be spare.
   const entries = names.flatMap((name) => [name, `${name}.slot`]);
   if (entries.length === 0) return;
 

@@ -164,7 +164,8 @@ export class TreeServer {
   #noteCall({ op }: TreeCall): void {
     if (this.#sentList !== null) this.#sentList.calls += 1;
     if (op === 'stage' || op === 'place') this.#isWriting = true;
-    if (op !== 'look' && op !== 'finish') return;
+    const beginsOrEndsRound = op === 'look' || op === 'finish';
+    if (!beginsOrEndsRound) return;
     this.#isWriting = false;
     this.#siblings = null;
   }
@@ -237,15 +238,15 @@ export class TreeServer {
    * nor the receipts of placed files.
    */
   async scanAhead({ outputs, wanted }: ScanAheadRequest): Promise<Result<Served, TreeFault>> {
-    const last = this.#lastScanCall;
+    const lastCall = this.#lastScanCall;
     const list = this.#sentList;
-    if (last?.counts === undefined || list === null) return withoutBody(null);
+    if (lastCall?.counts === undefined || list === null) return withoutBody(null);
     const mayBeChanging = this.#isWriting || this.#tree.running.length > 0;
     if (mayBeChanging) return withoutBody(null);
 
-    const counts = { last: last.counts.next, next: last.counts.next };
+    const counts = { last: lastCall.counts.next, next: lastCall.counts.next };
     const call = {
-      ...last,
+      ...lastCall,
       outputs,
       wanted,
       counts,
@@ -320,22 +321,24 @@ export class TreeServer {
     const marks = this.#noteAndFingerprintRepositories(call, scanned.value);
     this.#scanned = entries;
 
-    const sentList = this.#sentList?.version === call.version ? this.#sentList : null;
+    const listAtOrigin = this.#sentList?.version === call.version ? this.#sentList : null;
     const version = randomUUID();
     const isAsked = question === undefined;
     if (isAsked) this.#sentList = new TreeList(version, entries, excluded);
-    const difference = sentList?.differenceTo(entries) ?? [];
-    const files = await this.#readFilesAhead(call, { entries, difference }, start);
+    const difference = listAtOrigin?.differenceTo(entries) ?? [];
+    const sentAhead = await this.#readFilesAhead(call, { entries, difference }, start);
 
     const listed =
-      sentList === null ? withoutKnownSections(entries, call.sections) : { entries: difference };
+      listAtOrigin === null
+        ? withoutKnownSections(entries, call.sections)
+        : { entries: difference };
     const isNewToOrigin = isAsked && identity !== call.identity;
     const value: TreeAnswer<'look'> = {
       identity,
       version,
-      isWhole: sentList === null,
+      isWhole: listAtOrigin === null,
       ...listed,
-      out: sentList?.excluded === excluded ? null : [...excluded],
+      out: listAtOrigin?.excluded === excluded ? null : [...excluded],
       repositories,
       foldsNames,
       marks,
@@ -348,10 +351,10 @@ export class TreeServer {
       newer: isNewToOrigin ? await this.#changedSinceSync(entries) : [],
       count: call.counts && countRound(tree.meta, call.counts),
       receipts: isAsked ? this.endpoint.receipts.readAndPrune(call.open ?? []) : [],
-      ahead: files?.ahead,
+      ahead: sentAhead?.ahead,
       question,
     };
-    return ok({ value, body: files?.body ?? NO_BYTES });
+    return ok({ value, body: sentAhead?.body ?? NO_BYTES });
   }
 
   /**
@@ -410,8 +413,8 @@ export class TreeServer {
    * an entry in it was added or removed.
    */
   async #changedSinceSync(entries: Entries): Promise<string[]> {
-    const known = await this.#context.earlier.newerIn(this.#tree, entries);
-    if (known !== null) return known;
+    const byLegacyState = await this.#context.earlier.newerIn(this.#tree, entries);
+    if (byLegacyState !== null) return byLegacyState;
 
     const { settledMs, root } = this.#tree;
     if (settledMs === Number.POSITIVE_INFINITY) return [];
@@ -463,7 +466,8 @@ export class TreeServer {
     agreed,
   }: TreeCallOf<'finish'>): Promise<void> {
     const tree = this.#tree;
-    await this.endpoint.finish(true);
+    const wasRoundCompleted = true;
+    await this.endpoint.finish(wasRoundCompleted);
     await this.#git.refresh(repositories);
     // Otherwise the next round would ask for these hashes, and wait a round trip.
     await this.endpoint.hash(this.#sentTooNew.map((file) => ({ ...file, prefixBytes: 0 })));

@@ -152,10 +152,10 @@ export class Tree {
 
   save(): void {
     mkdirSync(this.meta, { recursive: true, mode: PRIVATE_FOLDER_MODE });
-    const own = Object.entries(this.#record).filter(([, value]) => value !== undefined);
+    const definedFields = Object.entries(this.#record).filter(([, value]) => value !== undefined);
     const record = {
       ...(this.isUnsettled ? NEEDED_BY_EARLIER_RELEASES : {}),
-      ...Object.fromEntries(own),
+      ...Object.fromEntries(definedFields),
     };
     replaceRecord(join(this.meta, 'slot.json'), JSON.stringify(record));
   }
@@ -187,13 +187,13 @@ export class Tree {
   }
 
   /**
-   * Notes that a command may run from now on. If it `returns` its changes, the tree is kept until
-   * they are home.
+   * Notes that a command may run from now on. If its changes go home, the tree is kept until they
+   * have arrived.
    */
-  begin(attempt: string, note: string, returns: boolean): void {
+  begin(attempt: string, note: string, changesGoHome: boolean): void {
     if (!this.isUnsettled) this.#touchSettled();
-    if (returns && !this.isUnsettled) {
-      writeFileSync(this.#unsettled, '');
+    if (changesGoHome && !this.isUnsettled) {
+      writeFileSync(this.#unsettledFile, '');
       this.save();
     }
     writeFileSync(join(this.meta, LEASE + attempt), JSON.stringify({ note }), { mode: 0o600 });
@@ -223,7 +223,7 @@ export class Tree {
 
   /** The tree may hold changes of a job that its origin lacks. */
   get isUnsettled(): boolean {
-    return existsSync(this.#unsettled);
+    return existsSync(this.#unsettledFile);
   }
 
   /**
@@ -237,7 +237,7 @@ export class Tree {
   /** Notes that the origin has all changes that jobs made in the tree. */
   settle(): void {
     this.#touchSettled();
-    rmSync(this.#unsettled, { force: true });
+    rmSync(this.#unsettledFile, { force: true });
   }
 
   /**
@@ -271,7 +271,7 @@ export class Tree {
    * The path of the marker file behind `isUnsettled`. It is empty, so that it can be made even on a
    * full disk.
    */
-  get #unsettled(): string {
+  get #unsettledFile(): string {
     return join(this.meta, 'uncollected');
   }
 

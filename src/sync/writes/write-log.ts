@@ -112,20 +112,25 @@ export class WriteLog {
     { entries }: ScanHere,
     paths: readonly string[],
   ): Promise<Map<string, Version>> {
-    const lastOf = (path: string): MaybeEntry => this.histories.get(path)?.writes.at(-1)?.entry;
+    const lastVersionOf = (path: string): MaybeEntry =>
+      this.histories.get(path)?.writes.at(-1)?.entry;
     const versions = new Map<string, Version>();
     for (const path of paths) {
       const entry = fileOrLink(entries.get(path));
-      versions.set(path, { entry, keepsContent: hasSameContent(lastOf(path), entry) });
+      versions.set(path, { entry, keepsContent: hasSameContent(lastVersionOf(path), entry) });
     }
 
     const files = filesOf(entries, paths);
     const hashed = await endpoint.hash(
-      files.map(({ path, entry }) => ({ ...entry, path, prefixBytes: sizeOf(lastOf(path)) })),
+      files.map(({ path, entry }) => ({
+        ...entry,
+        path,
+        prefixBytes: sizeOf(lastVersionOf(path)),
+      })),
     );
     for (const [at, { path, entry }] of files.entries()) {
       const { hash = null, prefixHash = '' } = hashed[at] ?? {};
-      const keepsContent = prefixHash === fileOf(lastOf(path))?.hash;
+      const keepsContent = prefixHash === fileOf(lastVersionOf(path))?.hash;
       versions.set(path, { entry: { ...entry, hash }, keepsContent });
     }
     return versions;

@@ -125,8 +125,9 @@ function restorableFiles(
     const before = history.original;
     const after = history.writes.at(-1)?.entry;
     const hash = fileOf(before)?.hash;
-    const isStored = hash === undefined || (hash !== null && contents.has(hash));
+    const needsNoContent = hash === undefined;
+    const isRestorable = needsNoContent || (hash !== null && contents.has(hash));
     const isToTakeBack = isChangedOnNode(history, jobs) && !hasSameContent(before, after);
-    return isToTakeBack && isStored ? { path, before, after, isApplied: true } : [];
+    return isToTakeBack && isRestorable ? { path, before, after, isApplied: true } : [];
   });
 }

@@ -7,7 +7,7 @@ import { inPixels, linkTo, SIGNS, tookText } from './elements.tsx';
 
 export const TRACK_PX = 24;
 export const LABEL_PX_MIN = 44;
-const GROUP_LABEL_PX = 120;
+const SHARED_LABEL_PX = 120;
 const MARK_PX = 14;
 
 export interface ViewProps {
@@ -54,13 +54,13 @@ export function AnyBar({ bar, view, zoomTo }: ViewProps & { readonly bar: Bar })
   const [first] = rows;
   const top = track * TRACK_PX;
   const place = { left, top, width: right - left - 1 };
-  const wait = left - waitsFrom >= 2 && (
+  const waitingBar = left - waitsFrom >= 2 && (
     <span class="bar waiting" style={inPixels({ left: waitsFrom, top, width: left - waitsFrom })} />
   );
 
   return (
     <>
-      {wait}
+      {waitingBar}
       {first !== undefined && rows.length === 1 ? (
         <JobBar row={first} view={view} {...place} />
       ) : (
@@ -116,10 +116,10 @@ function SharedBar({ rows, view, zoomTo, left, top, width }: SharedBarProps): JS
 }
 
 /** Moves the label of a bar to the right of the marks that would cover it. */
-function indentPastMarks(places: readonly number[], barLeft: number): number {
+function indentPastMarks(markPlaces: readonly number[], barLeft: number): number {
   let indent = LABEL_INDENT_PX;
-  for (const place of places) {
-    const coversLabel = place * MARK_PX - barLeft < indent + GROUP_LABEL_PX;
+  for (const place of markPlaces) {
+    const coversLabel = place * MARK_PX - barLeft < indent + SHARED_LABEL_PX;
     if (coversLabel) indent = (place + 2) * MARK_PX - barLeft;
   }
   return indent;

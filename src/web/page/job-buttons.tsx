@@ -107,14 +107,14 @@ export function Buttons({
 }: ButtonsProps): JSX.Element {
   // The messages from the last action; null while the server carries one out.
   const [messages, setMessages] = useState<readonly string[] | null>([]);
-  const [isAsking, setAsking] = useState(false);
+  const [isConfirmingRerun, setConfirmingRerun] = useState(false);
 
   const act = async (
     action: Act['action'],
     more: { readonly path?: string } = {},
   ): Promise<void> => {
     setMessages(null);
-    setAsking(false);
+    setConfirmingRerun(false);
 
     const failed = (error: unknown) => ({ job: record.job, lines: [messageOf(error)] });
     const { job, lines } = await callApi('act', {
@@ -130,7 +130,7 @@ export function Buttons({
   };
 
   const choose = (action: Act['action']): unknown =>
-    action === 'again' ? setAsking(!isAsking) : act(action);
+    action === 'again' ? setConfirmingRerun(!isConfirmingRerun) : act(action);
   const isActing = messages === null;
   const losers = new Set(
     diff?.files.flatMap(({ state, path }) => (state === 'conflict' ? [path] : [])),
@@ -161,7 +161,7 @@ export function Buttons({
           <code>{path}</code>
         </p>
       ))}
-      {isAsking && <ConfirmRerun record={record} run={() => act('again')} />}
+      {isConfirmingRerun && <ConfirmRerun record={record} run={() => act('again')} />}
       <div role="status">
         {messages?.map((line) => (
           <Paragraph text={line} />

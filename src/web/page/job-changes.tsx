@@ -50,9 +50,9 @@ export function Changes({
   readonly record: JobRecord;
   readonly diff: DiffReport | null;
 }): JSX.Element {
-  const shown = new Set(diff?.files.map(({ path }) => path));
-  const others = pathsWithoutPatch(record, shown);
-  const hasNoChanges = others.length + shown.size + (diff?.git.length ?? 0) === 0;
+  const withPatch = new Set(diff?.files.map(({ path }) => path));
+  const otherLists = pathsWithoutPatch(record, withPatch);
+  const hasNoChanges = otherLists.length + withPatch.size + (diff?.git.length ?? 0) === 0;
 
   return (
     <>
@@ -68,12 +68,12 @@ export function Changes({
           <code>meshwork diff {record.job}</code> shows {diff.more} more files.
         </p>
       )}
-      {others.map(({ what, paths }) => (
+      {otherLists.map(({ what, paths }) => (
         <p>
           <b>{what}:</b> <code>{paths.join(', ')}</code>
         </p>
       ))}
-      {diff === null && others.length > 0 && (
+      {diff === null && otherLists.length > 0 && (
         <p class="dim">
           The files are at {record.origin}. There, <code>meshwork diff {record.job}</code> shows the
           differences, and <code>undo</code> and <code>apply</code> work.

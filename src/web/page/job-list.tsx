@@ -47,28 +47,28 @@ const KEY_STEPS: Readonly<Record<string, number>> = {
  */
 function useScrolling(rows: readonly Row[]) {
   const ref = useRef<HTMLDivElement>(null);
-  const [first, setFirst] = useState(0);
-  const [wanted, setWanted] = useState<{ readonly link: string } | null>(null);
+  const [firstInSight, setFirstInSight] = useState(0);
+  const [toFocus, setToFocus] = useState<{ readonly link: string } | null>(null);
   useLayoutEffect(
-    () => ref.current?.querySelector<HTMLElement>(`[href="${wanted?.link}"]`)?.focus(),
-    [wanted],
+    () => ref.current?.querySelector<HTMLElement>(`[href="${toFocus?.link}"]`)?.focus(),
+    [toFocus],
   );
 
-  const onScroll = (): void => setFirst(Math.floor((ref.current?.scrollTop ?? 0) / ROW_PX));
+  const onScroll = (): void => setFirstInSight(Math.floor((ref.current?.scrollTop ?? 0) / ROW_PX));
   const onKeyDown = (event: KeyboardEvent): void => {
     const step = KEY_STEPS[event.key];
     const link = (event.target as HTMLElement).getAttribute('href');
-    const at = link === null ? first - 1 : rows.findIndex((row) => linkTo(row) === link);
+    const at = link === null ? firstInSight - 1 : rows.findIndex((row) => linkTo(row) === link);
     const to = Math.max(0, Math.min(rows.length - 1, at + (step ?? 0)));
     if (step === undefined || rows[to] === undefined) return;
 
     event.preventDefault();
-    const shown = Math.max(to - VISIBLE_ROWS + 1, Math.min(first, to));
-    ref.current?.scrollTo(0, shown * ROW_PX);
-    setFirst(shown);
-    setWanted({ link: linkTo(rows[to]) });
+    const newFirst = Math.max(to - VISIBLE_ROWS + 1, Math.min(firstInSight, to));
+    ref.current?.scrollTo(0, newFirst * ROW_PX);
+    setFirstInSight(newFirst);
+    setToFocus({ link: linkTo(rows[to]) });
   };
-  return { first, handlers: { ref, onScroll, onKeyDown } };
+  return { firstInSight, handlers: { ref, onScroll, onKeyDown } };
 }
 
 interface JobRowProps {
@@ -130,8 +130,11 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
   const toggle = (id: string): void =>
     setOpen(new Set(open.has(id) ? [...open].filter((one) => one !== id) : [...open, id]));
 
-  const { first, handlers } = useScrolling(found);
-  const from = Math.max(0, Math.min(first, found.length - VISIBLE_ROWS) - OVERSCAN_ROWS);
+  const { firstInSight, handlers } = useScrolling(found);
+  const firstDrawn = Math.max(
+    0,
+    Math.min(firstInSight, found.length - VISIBLE_ROWS) - OVERSCAN_ROWS,
+  );
   const whyEmpty =
     mesh.rows.length === 0
       ? 'No jobs yet. Try `meshwork run -- make` in a project.'
@@ -166,8 +169,8 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
         {...handlers}
       >
         {found.length === 0 && <Paragraph kind="dim" text={whyEmpty} />}
-        <div style={inPixels({ height: found.length * ROW_PX, paddingTop: from * ROW_PX })}>
-          {found.slice(from, from + VISIBLE_ROWS + 2 * OVERSCAN_ROWS).map((row) => (
+        <div style={inPixels({ height: found.length * ROW_PX, paddingTop: firstDrawn * ROW_PX })}>
+          {found.slice(firstDrawn, firstDrawn + VISIBLE_ROWS + 2 * OVERSCAN_ROWS).map((row) => (
             <JobRow key={row.id} row={row} nowMs={mesh.nowMs} onOpen={() => toggle(row.id)} />
           ))}
         </div>

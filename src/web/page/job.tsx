@@ -19,7 +19,7 @@ function useJob(id: string, self: string) {
   const [info, setInfo] = useState<JobDetails | null>(null);
   const [diff, setDiff] = useState<DiffReport | null>(null);
   const [reloads, setReloads] = useState(0);
-  const diffReason = useRef('');
+  const keyOfLastDiff = useRef('');
 
   const fault = usePolling(async () => {
     const answer = await callApi('job', { job: id });
@@ -28,11 +28,11 @@ function useJob(id: string, self: string) {
     const { state, notices, origin_id: origin, executed_on_id: node } = answer.record;
     // The diff costs too much to fetch at every poll. A new conflict or held change always comes
     // with a notice.
-    const reason = JSON.stringify([reloads, state, notices]);
+    const diffKey = JSON.stringify([reloads, state, notices]);
     const mayHaveDiff = origin === self && node !== null && node !== self;
-    if (mayHaveDiff && reason !== diffReason.current) {
+    if (mayHaveDiff && diffKey !== keyOfLastDiff.current) {
       setDiff(await callApi('diff', { job: id }));
-      diffReason.current = reason;
+      keyOfLastDiff.current = diffKey;
     }
     return state === 'finished' ? null : POLL_MS;
   }, [reloads, self]);

@@ -51,13 +51,13 @@ export function barsOf(rows: readonly Row[], view: View): Bar[] {
 
     const joins = (bar: Bar): boolean => isShort && bar.isShort && left <= bar.right + GAP_PX_MAX;
     // A job takes the first track whose last bar it may join, or that has room for it.
-    const free = tracks.findIndex(
+    const freeTrack = tracks.findIndex(
       ({ bar, endMs }) => joins(bar) || (endMs <= beginOf(row) && left >= bar.right - 1),
     );
-    const track = free >= 0 ? free : Math.min(tracks.length, TRACKS_MAX - 1);
+    const track = freeTrack >= 0 ? freeTrack : Math.min(tracks.length, TRACKS_MAX - 1);
 
     const last = tracks[track];
-    const hasNoFreeTrack = free < 0;
+    const hasNoFreeTrack = freeTrack < 0;
     if (last !== undefined && (hasNoFreeTrack || joins(last.bar))) {
       last.bar.rows.push(row);
       last.bar.right = Math.max(last.bar.right, right);

@@ -141,26 +141,26 @@ export function Health({ changed }: { readonly changed: string }): JSX.Element {
     setChecks((await callApi('health', {})).checks);
     return null;
   }, [reloads, changed]);
-  const again = (): void => {
+  const checkAgain = (): void => {
     setChecks(null);
     setReloads(reloads + 1);
   };
 
-  const faults = checks?.filter(({ ok }) => !ok) ?? [];
+  const failed = checks?.filter(({ ok }) => !ok) ?? [];
   const passed = checks?.filter(({ ok }) => ok) ?? [];
   return (
-    <Section id="health" title="Health" tools={<button onClick={again}>Check again</button>}>
+    <Section id="health" title="Health" tools={<button onClick={checkAgain}>Check again</button>}>
       <div class="box" aria-live="polite">
         {checks === null && (
           <Paragraph kind="dim" text={fault ?? '`meshwork doctor` is looking…'} />
         )}
-        {faults.map((check) => (
+        {failed.map((check) => (
           <Finding check={check} />
         ))}
         {checks !== null && (
           <details>
             <summary>
-              {faults.length === 0 ? 'All is well: ' : ''}
+              {failed.length === 0 ? 'All is well: ' : ''}
               {groupedCountOf(passed.length, 'check')} found nothing wrong.
             </summary>
             {passed.map((check) => (

@@ -44,7 +44,7 @@ function Page(): JSX.Element {
   }, []);
 
   const unfinished = useMemo(() => mesh.rows.filter(({ endMs }) => endMs === null), [mesh.rows]);
-  const list = (wanted: Filter): void => {
+  const showInList = (wanted: Filter): void => {
     setFilter(wanted);
     document.querySelector('#jobs')?.scrollIntoView();
   };
@@ -53,27 +53,27 @@ function Page(): JSX.Element {
     serverFault ??
     (mesh.fault &&
       `The daemon does not answer (${mesh.fault}). This page comes back by itself when it does.`);
-  const reached = mesh.machines.map(({ id, reachable }) => `${id} ${reachable}`).join();
+  const reachability = mesh.machines.map(({ id, reachable }) => `${id} ${reachable}`).join();
   return (
     <>
       <Header />
       <div role="alert">{fault !== null && <Paragraph kind="fault box" text={fault} />}</div>
       {mesh.machines.length > 0 && (
         <main class={fault === null ? '' : 'stale'}>
-          <Summary mesh={mesh} unfinished={unfinished} search={(text) => list({ text })} />
+          <Summary mesh={mesh} unfinished={unfinished} search={(text) => showInList({ text })} />
           {mesh.notices.map((text) => (
             <Paragraph kind="notice" text={text} />
           ))}
           <Now mesh={mesh} unfinished={unfinished} />
           <TimeLine
             mesh={mesh}
-            list={(rows) => list({ text: '', only: new Set(rows.map(({ id }) => id)) })}
+            list={(rows) => showInList({ text: '', only: new Set(rows.map(({ id }) => id)) })}
           />
           <Queue mesh={mesh} unfinished={unfinished} />
           <Jobs mesh={mesh} filter={filter} setFilter={setFilter} />
           <div class="pair">
             <OffloadedTimes rows={mesh.rows} />
-            <Health changed={`${reached} ${fault === null}`} />
+            <Health changed={`${reachability} ${fault === null}`} />
           </div>
         </main>
       )}

@@ -94,10 +94,10 @@ export function failuresOf(rows: readonly Row[], sinceMs: number): Row[] {
     )
     .sort((a, b) => (a.endMs ?? 0) - (b.endMs ?? 0));
 
-  const last = new Map(
+  const lastByCommand = new Map(
     ended.map((row) => [JSON.stringify([row.origin, row.project, row.command]), row]),
   );
-  return [...last.values()]
+  return [...lastByCommand.values()]
     .filter((row) => row.result !== 'ok')
     .sort((a, b) => (b.endMs ?? 0) - (a.endMs ?? 0));
 }
@@ -123,10 +123,10 @@ export function offloadedTimesOf(rows: readonly Row[]): OffloadedTime[] {
     const dayMs = date.setHours(0, 0, 0, 0);
     const key = `${dayMs} ${project}`;
 
-    const known = times.get(key);
-    const day = known?.day ?? date.toLocaleDateString('en', DAY_FORMAT);
-    const jobs = (known?.jobs ?? 0) + 1;
-    const ms = (known?.ms ?? 0) + endMs - startMs;
+    const sumSoFar = times.get(key);
+    const day = sumSoFar?.day ?? date.toLocaleDateString('en', DAY_FORMAT);
+    const jobs = (sumSoFar?.jobs ?? 0) + 1;
+    const ms = (sumSoFar?.ms ?? 0) + endMs - startMs;
     times.set(key, { dayMs, day, project, jobs, ms });
   }
   return [...times.values()].sort((a, b) => b.dayMs - a.dayMs || b.ms - a.ms);

@@ -14,8 +14,8 @@ const POINTS = 120;
 const JOBS_SHOWN_MAX = 4;
 const NO_SAMPLES: readonly LoadSample[] = [];
 
-const slotsTaken = ({ jobs_running: all, jobs_slotless: beside }: Machine): number =>
-  (all ?? 0) - (beside ?? 0);
+const slotsTaken = ({ jobs_running: running, jobs_slotless: slotless }: Machine): number =>
+  (running ?? 0) - (slotless ?? 0);
 
 /**
  * Where a sample has each figure: percent of the processor and of the memory, and slots in use. It
@@ -119,12 +119,13 @@ interface CardProps {
 function Card({ machine, mesh, unfinished }: CardProps): JSX.Element {
   const { id, name, os, arch, cores, slots, cpu_percent: cpu, memory_percent: memory } = machine;
   const jobs = unfinished.filter(({ node }) => node === id);
-  const { kind, text } = stateOf(machine, mesh.nowMs, jobs.filter((row) => !isWork(row)).length);
+  const shells = jobs.filter((row) => !isWork(row)).length;
+  const { kind, text } = stateOf(machine, mesh.nowMs, shells);
   const samples = mesh.samples[id] ?? NO_SAMPLES;
 
   const percent = (value: number | null): string =>
     value === null || kind === 'away' ? '–' : `${Math.round(value)} %`;
-  const taken = kind === 'away' ? '–' : `${slotsTaken(machine)} of ${slots}`;
+  const slotsText = kind === 'away' ? '–' : `${slotsTaken(machine)} of ${slots}`;
   const facts = [
     id === mesh.self && 'this machine',
     os !== null && `${os}/${arch}`,
@@ -148,7 +149,7 @@ function Card({ machine, mesh, unfinished }: CardProps): JSX.Element {
         most={100}
       />
       <Curve label="Memory" value={percent(memory)} samples={samples} field="memory" most={100} />
-      <Curve label="Slots" value={taken} samples={samples} field="slots" most={slots || 1} />
+      <Curve label="Slots" value={slotsText} samples={samples} field="slots" most={slots || 1} />
       {jobs.slice(0, JOBS_SHOWN_MAX).map((row) => (
         <JobLink key={row.id} row={row} note={tookText(row, mesh.nowMs)} />
       ))}
@@ -158,20 +159,21 @@ function Card({ machine, mesh, unfinished }: CardProps): JSX.Element {
 }
 
 function Invitation({ name }: { readonly name: string }): JSX.Element {
-  const [made, setMade] = useState<Invite | string | null>(null);
-  const invite = async (): Promise<void> => setMade(await callApi('invite', {}).catch(messageOf));
+  const [outcome, setOutcome] = useState<Invite | string | null>(null);
+  const invite = async (): Promise<void> =>
+    setOutcome(await callApi('invite', {}).catch(messageOf));
   return (
     <div class="invitation" aria-live="polite">
       <button onClick={invite}>Invite</button>
-      {typeof made === 'string' && <Paragraph kind="fault" text={made} />}
-      {made !== null && typeof made !== 'string' && (
+      {typeof outcome === 'string' && <Paragraph kind="fault" text={outcome} />}
+      {outcome !== null && typeof outcome !== 'string' && (
         <>
           <p>
-            Within {Math.round(made.seconds / 60)} minutes, run <code>meshwork join</code> on {name}{' '}
-            and paste this token. Whoever has it can run commands on your machines.
+            Within {Math.round(outcome.seconds / 60)} minutes, run <code>meshwork join</code> on{' '}
+            {name} and paste this token. Whoever has it can run commands on your machines.
           </p>
-          <Copyable text={made.token} />
-          {made.notices.map((text) => (
+          <Copyable text={outcome.token} />
+          {outcome.notices.map((text) => (
             <Paragraph kind="dim" text={text} />
           ))}
         </>

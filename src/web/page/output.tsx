@@ -62,10 +62,10 @@ function useOutput(job: string) {
     const more = decoder.decode(bytes, { stream: true });
     setShown((before) => {
       const all = read.isCut ? more : before.text + more;
-      const isLonger = all.length > OUTPUT_CHARS_MAX;
+      const isTooLong = all.length > OUTPUT_CHARS_MAX;
       return {
         text: all.slice(-OUTPUT_CHARS_MAX),
-        isCut: before.isCut || read.isCut || isLonger,
+        isCut: before.isCut || read.isCut || isTooLong,
         hasEnded: read.hasEnded,
       };
     });

@@ -52,8 +52,8 @@ export function usePanZoom(
     const { ms } = spanOf(spanMs * factor, toMs, nowMs);
     setSpan(spanOf(ms, toMs + (ms - spanMs) * (1 - at), nowMs));
   };
-  const move = (px: number, from = toMs): void =>
-    setSpan(spanOf(spanMs, from + (px / widthPx) * spanMs, nowMs));
+  const move = (px: number, baseToMs = toMs): void =>
+    setSpan(spanOf(spanMs, baseToMs + (px / widthPx) * spanMs, nowMs));
 
   const keys: Readonly<Record<string, (event: KeyboardEvent) => void>> = {
     ArrowDown: (event) => focusNextBar(event, 1),
@@ -69,15 +69,17 @@ export function usePanZoom(
     onPointerDown: (event: PointerEvent): void =>
       void (drag.current = { x: event.clientX, toMs, hasMoved: false }),
     onPointerMove(event: PointerEvent): void {
-      const from = event.buttons === 0 ? null : drag.current;
-      if (from === null) return;
-      const isStillClick = !from.hasMoved && Math.abs(event.clientX - from.x) < DRAG_PX_MIN;
+      const dragStart = event.buttons === 0 ? null : drag.current;
+      if (dragStart === null) return;
+      const isStillClick =
+        !dragStart.hasMoved && Math.abs(event.clientX - dragStart.x) < DRAG_PX_MIN;
       if (isStillClick) return;
 
       // Capturing the pointer keeps the click at the end of the drag from opening a bar.
-      if (!from.hasMoved) (event.currentTarget as HTMLElement).setPointerCapture(event.pointerId);
-      from.hasMoved = true;
-      move(from.x - event.clientX, from.toMs);
+      if (!dragStart.hasMoved)
+        (event.currentTarget as HTMLElement).setPointerCapture(event.pointerId);
+      dragStart.hasMoved = true;
+      move(dragStart.x - event.clientX, dragStart.toMs);
     },
     onWheel(event: WheelEvent): void {
       const isZoom = event.ctrlKey || event.metaKey;

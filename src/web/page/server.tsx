@@ -14,9 +14,9 @@ const SERVER_GONE =
 
 // Each API request needs a key, which only the first HTML response contains. So it is stored for
 // reloads and other tabs. The one-time token is removed from the URL.
-const given = document.querySelector<HTMLMetaElement>('meta[name=key]')?.content ?? '';
-if (given !== '') {
-  localStorage.setItem(KEY, given);
+const keyInPage = document.querySelector<HTMLMetaElement>('meta[name=key]')?.content ?? '';
+if (keyInPage !== '') {
+  localStorage.setItem(KEY, keyInPage);
   history.replaceState(null, '', `/${location.hash}`);
 }
 
@@ -38,14 +38,14 @@ export async function callApi<Name extends keyof Requests>(
 }
 
 /**
- * Repeats `step` while the component is mounted, and restarts when a value of `again` changes. A
+ * Repeats `step` while the component is mounted, and restarts when a value of `inputs` changes. A
  * hidden tab pauses.
  * @param step resolves with the pause before the next one, or with null if there is none
  * @returns why the last step has failed; null if it has not
  */
 export function usePolling(
   step: () => Promise<number | null>,
-  again: readonly unknown[],
+  inputs: readonly unknown[],
 ): string | null {
   const [fault, setFault] = useState<string | null>(null);
   useEffect(() => {
@@ -67,6 +67,6 @@ export function usePolling(
       isOver = true;
       clearTimeout(timer);
     };
-  }, [...again]);
+  }, [...inputs]);
   return fault;
 }

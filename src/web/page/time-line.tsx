@@ -21,23 +21,23 @@ const LANES_PER_AXIS = 10;
 function autoSpanMs({ rows, nowMs }: Mesh): number {
   const longest = Math.max(...AUTO_SPANS_MS);
   const ages = rows.map(({ submittedMs }) => nowMs - submittedMs).filter((ms) => ms <= longest);
-  const ageMs = ages.reduce((most, ms) => Math.max(most, ms), 0);
-  return AUTO_SPANS_MS.find((ms) => ms > ageMs) ?? longest;
+  const oldestAgeMs = ages.reduce((most, ms) => Math.max(most, ms), 0);
+  return AUTO_SPANS_MS.find((ms) => ms > oldestAgeMs) ?? longest;
 }
 
 function Lane({
   name,
   rows,
-  ...shown
+  ...viewProps
 }: ViewProps & Pick<Mesh, 'rows'> & { readonly name: string }): JSX.Element {
-  const bars = barsOf(rows, shown.view);
+  const bars = barsOf(rows, viewProps.view);
   const height = TRACK_PX * (1 + bars.reduce((most, { track }) => Math.max(most, track), 0));
   return (
     <div class="lane" role="group" aria-label={`Jobs of ${name}`}>
       <span class="lane-name">{name}</span>
       <div class="tracks" style={inPixels({ height })}>
         {bars.map((bar) => (
-          <AnyBar key={bar.rows[0]?.id} bar={bar} {...shown} />
+          <AnyBar key={bar.rows[0]?.id} bar={bar} {...viewProps} />
         ))}
       </div>
     </div>
@@ -137,24 +137,24 @@ export function TimeLine({ mesh, list }: TimeLineProps): JSX.Element {
   const widthPx = useWidth(axis);
   const { rows, machines } = mesh;
 
-  const ms = chosen?.ms ?? autoSpanMs(mesh);
+  const spanMs = chosen?.ms ?? autoSpanMs(mesh);
   // The present time is rounded to whole pixels, so that the lanes are laid out again only when
   // that is visible.
-  const pixelMs = ms / Math.max(1, widthPx);
+  const pixelMs = spanMs / Math.max(1, widthPx);
   const nowMs = Math.ceil(mesh.nowMs / pixelMs) * pixelMs;
   const toMs = chosen?.toMs ?? nowMs;
-  const view = { fromMs: toMs - ms, toMs, widthPx, nowMs };
+  const view = { fromMs: toMs - spanMs, toMs, widthPx, nowMs };
 
   const { zoom, handlers } = usePanZoom(view, setSpan, axis);
-  const zoomTo = (some: readonly Row[]): void => {
-    const fromMs = Math.min(...some.map(beginOf));
-    const endMs = Math.max(...some.map((row) => row.endMs ?? nowMs));
+  const zoomTo = (barRows: readonly Row[]): void => {
+    const fromMs = Math.min(...barRows.map(beginOf));
+    const endMs = Math.max(...barRows.map((row) => row.endMs ?? nowMs));
     // A tenth of the jobs' time stays free on either side.
     const tookMs = endMs - fromMs;
     const span = spanOf(tookMs * 1.2, endMs + tookMs * 0.1, nowMs);
 
     // If zooming in would hardly separate the jobs, they are shown as a list.
-    if (span.ms >= ms * 0.7) return list(some);
+    if (span.ms >= spanMs * 0.7) return list(barRows);
     setSpan(span);
     // The focused bar is about to be removed, so the time line itself takes the focus.
     axis.current?.closest<HTMLElement>('.time-line')?.focus({ preventScroll: true });
