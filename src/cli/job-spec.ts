@@ -196,8 +196,9 @@ const capabilityOf = (need: string): string => (CAPABILITY.test(need) ? need : `
 function memoryBytesOf(text: string | undefined): number | null {
   if (text === undefined) return null;
   const bytes = valueOf('--mem', parseSize(text));
-  if (bytes < MIB) throw badArgument(`--mem ${text} has no unit: give one, such as 512M or 2G`);
-  return bytes;
+  if (bytes >= MIB) return bytes;
+  const fault = /\d$/.test(text) ? 'has no unit: give one' : 'is less than 1M: give more';
+  throw badArgument(`--mem ${text} ${fault}, such as 512M or 2G`);
 }
 
 const timeoutMsOf = (text: string | undefined): number | null =>

@@ -100,6 +100,7 @@ describe("a job's options", () => {
     [{ cpus: '0' }, /--cpus 0/],
     [{ cpus: 'many' }, /--cpus many/],
     [{ mem: 'lots' }, /--mem/],
+    [{ mem: '512K' }, /--mem 512K is less than 1M/],
     [{ timeout: '0' }, /--timeout/],
     [{ local: true, on: 'x' }, /exclude each other/],
     [{ retry: '-1' }, /--retry -1: give a whole number from 0 to 10/],
