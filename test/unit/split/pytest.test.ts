@@ -39,7 +39,7 @@ describe('the notes of pytest', () => {
     ];
     const { cases } = reportOf(
       [...tries, resultOf('call', 'passed'), resultOf('teardown', 'passed'), ENDED],
-      false,
+      { hasFailed: false },
     );
     expect(countsOf(cases)).toEqual({ passed: 1, failed: 0, skipped: 0 });
   });
@@ -47,13 +47,13 @@ describe('the notes of pytest', () => {
   it('the notes of pytest show a skipped subtest, since it may run and fail on another machine', () => {
     const { cases } = reportOf(
       [resultOf('subtest', 'skipped'), resultOf('call', 'passed'), ENDED],
-      false,
+      { hasFailed: false },
     );
     expect(countsOf(cases)).toEqual({ passed: 1, failed: 0, skipped: 1 });
   });
 
   it('the notes of pytest name the test in which a whole run has died', () => {
-    expect(reportOf([resultOf('setup', 'passed')], true).cases).toMatchObject([
+    expect(reportOf([resultOf('setup', 'passed')], { hasFailed: true }).cases).toMatchObject([
       { name: 'test_it', status: 'failed' },
     ]);
   });
