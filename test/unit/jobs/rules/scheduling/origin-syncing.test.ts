@@ -175,7 +175,7 @@ describe('files that are in place', () => {
 });
 
 describe('files that do not get there', () => {
-  const reason = { code: 'sync', text: 'has no room for them' } as const;
+  const reason = { code: 'sync', text: 'has no room for them', grammar: 'predicate' } as const;
 
   test('a job that is cancelled while its files are sent never ran', () => {
     const world = new OriginWorld([slotless, one('beta')]);

@@ -98,7 +98,7 @@ export class OriginWorld {
     load: Partial<Load> = FULL,
     text = `is ${code}`,
   ): void {
-    const reasons = [{ code, text }];
+    const reasons = [{ code, text, grammar: 'predicate' } as const];
     const full = code === 'full';
     this.receive(from, {
       t: 'job.refused',

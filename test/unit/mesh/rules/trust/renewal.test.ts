@@ -56,7 +56,8 @@ describe('an admin', () => {
   });
 
   it('an admin renews no grant of a member that is away', () => {
-    const [away, linked] = [A, B];
+    const away = A;
+    const linked = B;
     const machine = machineOf(FOUNDER, forTerm(away), forTerm(linked));
     expect(machine.renewalsDue([linked], TERM_MS)).toMatchObject([{ node: linked }]);
   });
