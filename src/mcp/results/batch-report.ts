@@ -27,6 +27,8 @@ const BARE_SHARE_MAX: Readonly<Record<BatchForm, number>> = {
   compact: 0.7,
   minimal: 0.95,
 };
+/** The same share once entries are left out anyway. The rest is for the outputs of those shown. */
+const CHOSEN_BARE_SHARE_MAX = 0.7;
 /** An output that has to be cut gets at least this many characters, or is left out. */
 const SHARE_CHARS_MIN = 120;
 const NODES_COUNTED_MAX = 32;
@@ -142,7 +144,7 @@ function resultsWithin(
     return { results, isCut: isCut || form !== 'full' };
   }
 
-  const chosen = draftsThatFit(entries, charsMax * BARE_SHARE_MAX.compact);
+  const chosen = draftsThatFit(entries, charsMax * CHOSEN_BARE_SHARE_MAX);
   const { results } = withOutputs(chosen, charsMax - charsOf(chosen));
   return { results, isCut: true };
 }

@@ -164,7 +164,7 @@ function whySecretsOrLinksKeepHere(
 
 /** Why the job works only if its project is shown at its own path; null if it works anywhere. */
 function whyNeedsOwnPath(
-  { buildTree, isBuildTreeBound, home }: Survey,
+  { buildTree, isBuildTreeInBuildFolder, home }: Survey,
   { invocations, otherWords }: TypedCommands,
   roots: readonly string[],
 ): string | null {
@@ -177,7 +177,9 @@ function whyNeedsOwnPath(
   if (namedRoot !== undefined) return `the command names ${namedRoot}`;
   // A build folder is not sent to a node that has the project at another path. That node makes its
   // own build.
-  return buildTree === null || isBuildTreeBound ? null : `${buildTree} was made for ${roots[0]}`;
+  return buildTree === null || isBuildTreeInBuildFolder
+    ? null
+    : `${buildTree} was made for ${roots[0]}`;
 }
 
 function oversizeText(

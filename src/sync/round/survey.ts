@@ -107,7 +107,8 @@ function surveyOfScan(store: ProjectStore, request: SurveyRequest, scan: ScanHer
     home: homeOf(project.root),
     workTrees: workTreesIn(scan),
     builds: [...summary.builds].map(textOfBytes),
-    isBuildTreeBound: buildTree !== null && isInBuild(scan, summary, bytesOfText(buildTree)),
+    isBuildTreeInBuildFolder:
+      buildTree !== null && isInBuild(scan, summary, bytesOfText(buildTree)),
     costsWithoutTree: cachedCosts(scan, summary, NO_TREE, request.budget),
     costsWithTree: trees.map((tree) => cachedCosts(scan, summary, tree, request.budget)),
   };

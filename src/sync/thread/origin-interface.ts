@@ -73,7 +73,7 @@ export interface Survey extends ProjectFacts {
   /** The dependency folders that can be sent as they are installed here. */
   readonly installed: readonly Installed[];
   /** Whether `buildTree` lies in a build folder, which passes to no node with other paths. */
-  readonly isBuildTreeBound: boolean;
+  readonly isBuildTreeInBuildFolder: boolean;
   readonly costsWithoutTree: SendCosts;
   /** For each of the request's nodes with a tree, in their order. */
   readonly costsWithTree: readonly SendCosts[];

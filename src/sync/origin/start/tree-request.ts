@@ -56,9 +56,8 @@ export function treeRequestOf(
   const builds = buildsToCopy(scanned);
   const repository = repositoryKeyOf(survey);
   const parts = project.parts?.map((part) => bytesOfText(part.folder));
-  // This is a file that works only at the project's own path. One in a build folder does not count:
-  // it can stay here.
-  const buildTree = survey.isBuildTreeBound ? null : survey.buildTree;
+  // A file in a build folder does not count: it can stay here.
+  const fileNeedingOwnPath = survey.isBuildTreeInBuildFolder ? null : survey.buildTree;
 
   return {
     ...key,
@@ -69,7 +68,7 @@ export function treeRequestOf(
     folder,
     typed: pathForSubmitter(key.job, spec.cwd),
     ...(parts !== undefined && { parts }),
-    ...(buildTree !== null && { build_tree: buildTree }),
+    ...(fileNeedingOwnPath !== null && { build_tree: fileNeedingOwnPath }),
     prepare: [...installSteps],
     ...(builds.length > 0 && { builds }),
     env: spec.env,

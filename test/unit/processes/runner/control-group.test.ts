@@ -214,6 +214,7 @@ describe.skipIf('why' in trial)('a command in a control group', () => {
     });
 
     it('the runner is back in its own control group after many commands at once', () => {
+      // The runner enters each command's group to spawn it there. Its own is that of this process.
       const ofRunner = readFileSync(`/proc/${rig.runner.pid}/cgroup`, 'utf8');
       expect(ofRunner).toBe(readFileSync('/proc/self/cgroup', 'utf8'));
     });

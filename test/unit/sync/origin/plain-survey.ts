@@ -27,7 +27,7 @@ export const SURVEY: Survey = {
   ignoredFolders: [],
   builds: [],
   compiles: false,
-  isBuildTreeBound: false,
+  isBuildTreeInBuildFolder: false,
   costsWithoutTree: lacking(3000),
   costsWithTree: [],
 };
