@@ -232,6 +232,7 @@ const VALID_YEARS = 20;
  * `node:crypto` takes its place.
  */
 async function selfSignedCertificate(identity: Identity, nowWallMs: number): Promise<string> {
+  // The X.509 library fails to load without this polyfill.
   await import('reflect-metadata');
   const { X509CertificateGenerator, BasicConstraintsExtension } = await import('@peculiar/x509');
   const subtle = {
@@ -241,6 +242,7 @@ async function selfSignedCertificate(identity: Identity, nowWallMs: number): Pro
   const algorithm = { name: 'Ed25519' };
   const certificate = await X509CertificateGenerator.create(
     {
+      // A serial number must be positive, which the first byte ensures.
       serialNumber: `01${randomBytes(15).toString('hex')}`,
       subject: `CN=${identity.nodeId}`,
       issuer: `CN=${identity.nodeId}`,

@@ -133,6 +133,7 @@ export class SiblingFiles {
  * wait: a locked folder is unlocked meanwhile, and a round of that tree would see the wrong mode.
  */
 function withFilesIn<T>(root: string, use: (open: (path: string) => OpenFile | null) => T): T {
+  // A sibling is opened like a user's project: as `ours`, a locked root would be unlocked for good.
   const folders = ifThere(() => new TreeFolders(root, null, 'theirs'), UNREADABLE);
   if (folders === null) return use(() => null);
 

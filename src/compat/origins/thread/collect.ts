@@ -137,7 +137,7 @@ class Collector {
 
     ledger.save({
       // A job that still waits for its files has a manifest without these changes.
-      mayHaveUnpackedChanges: this.#hasPending || ledger.tree.leases.size > 1,
+      mayHaveUncollectedChanges: this.#hasPending || ledger.tree.leases.size > 1,
       newestUnsentProductMs: Math.max(newestUnsentProductMs, this.#changes.newestUnsentProductMs),
       awaitedPacks: wasInterrupted ? stillAwaited : [...stillAwaited, attempt],
     });

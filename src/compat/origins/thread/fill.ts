@@ -99,10 +99,10 @@ function withPlan<T>(
 
     const reader = new TreeReader(tree.root, { isGit: open.is_git, rules: open.rules });
     return closingAsync(reader, async () => {
-      const mayHaveUnpackedChanges =
+      const mayHaveUncollectedChanges =
         tree.name === SHARED_TREE &&
-        (ledger.facts.mayHaveUnpackedChanges || tree.running.length > 0);
-      const planning = { open, manifest, before, ledger, reader, mayHaveUnpackedChanges };
+        (ledger.facts.mayHaveUncollectedChanges || tree.running.length > 0);
+      const planning = { open, manifest, before, ledger, reader, mayHaveUncollectedChanges };
       return await use(await planOf(planning), planning);
     });
   });
@@ -165,13 +165,15 @@ async function place(
   planning: PlanContext,
   spool: Spool,
 ): Promise<FillResult<null>> {
-  const { ledger, manifest, mayHaveUnpackedChanges } = planning;
+  const { ledger, manifest, mayHaveUncollectedChanges } = planning;
   const written = writtenBy(plan);
   const checked = checkContents(written, spool);
   if (!checked.ok) return checked;
 
   const paths = written.map(({ path }) => path);
   noteSentSecrets(ledger.tree, paths);
+  // At a first fill no facts are stored yet. They mark the tree as an old origin's, even if placing
+  // is interrupted.
   ledger.save();
 
   try {
@@ -180,7 +182,7 @@ async function place(
   } finally {
     ledger.rows.flush();
   }
-  if (!mayHaveUnpackedChanges && plan.steps.length > 0)
+  if (!mayHaveUncollectedChanges && plan.steps.length > 0)
     await refreshIndexes(ledger.tree, manifest, env);
 
   noteFilled(planning);
@@ -224,12 +226,13 @@ async function refreshIndexes(
   await new GitEndpoint({ root: tree.root, scratch, env, side: 'there' }).refresh(repositories);
 }
 
-function noteFilled({ open, ledger, manifest, mayHaveUnpackedChanges }: PlanContext): void {
+function noteFilled({ open, ledger, manifest, mayHaveUncollectedChanges }: PlanContext): void {
   ledger.notePlaced(manifest);
 
-  const factsOfFill = mayHaveUnpackedChanges
+  const factsOfFill = mayHaveUncollectedChanges
     ? { filledOnlyFor: undefined }
     : { filledOnlyFor: attemptName(open), sinceMs: Date.now() };
-  ledger.save({ mayHaveUnpackedChanges: true, ...factsOfFill });
+  // The job for which the tree was filled may change it from now on.
+  ledger.save({ mayHaveUncollectedChanges: true, ...factsOfFill });
   ledger.tree.save();
 }

@@ -119,8 +119,8 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     await this.queue.run(this.treeOf(id).id, async () => {
       const tree = this.treeOf(id);
       const facts = readFacts(tree);
-      if (facts?.mayHaveUnpackedChanges === false)
-        writeFacts(tree, { ...facts, mayHaveUnpackedChanges: true });
+      if (facts?.mayHaveUncollectedChanges === false)
+        writeFacts(tree, { ...facts, mayHaveUncollectedChanges: true });
 
       // For an old origin's private tree `returns` is false even if changes are wanted, since no
       // round fetches them.
@@ -141,7 +141,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     await this.queue.run(tree.id, async () => {
       const facts = readFacts(tree);
       if (facts?.filledOnlyFor !== attemptOf(id)) return;
-      writeFacts(tree, { ...facts, mayHaveUnpackedChanges: false });
+      writeFacts(tree, { ...facts, mayHaveUncollectedChanges: false });
       this.#settle(tree, attemptOf(id));
     });
   }
@@ -155,7 +155,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     const tree = this.trees.all().find(({ leases }) => leases.get(attempt)?.note === null);
     const note = tree === undefined ? null : earlierNoteOf(tree);
     if (tree !== undefined && note !== null) {
-      this.#ledgerOf(tree).save({ mayHaveUnpackedChanges: true });
+      this.#ledgerOf(tree).save({ mayHaveUncollectedChanges: true });
       tree.begin(attempt, JSON.stringify(note), note.old.returns && tree.name === SHARED_TREE);
     }
     return super.reopen(key);
@@ -217,7 +217,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
    */
   #settle(tree: Tree, ending: string | null): void {
     const facts = readFacts(tree);
-    if (facts === null || facts.mayHaveUnpackedChanges) return;
+    if (facts === null || facts.mayHaveUncollectedChanges) return;
     if (tree.running.some((attempt) => attempt !== ending)) return;
 
     const packNames = new Set(this.#packNamesOf(tree));

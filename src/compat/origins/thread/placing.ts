@@ -70,7 +70,7 @@ export class PlanPlacer {
         noteHash: (path, _file, stat) => void this.#stats.set(path, stat),
       },
       owner,
-      isQuiet: () => !planning.mayHaveUnpackedChanges,
+      isQuiet: () => !planning.mayHaveUncollectedChanges,
     });
   }
 
@@ -82,13 +82,13 @@ export class PlanPlacer {
     { steps, deletions, rows }: Plan,
     onPlaced: (files: number) => Promise<unknown>,
   ): Promise<void> {
-    const { ledger, manifest, reader, mayHaveUnpackedChanges } = this.#planning;
+    const { ledger, manifest, reader, mayHaveUncollectedChanges } = this.#planning;
     const timeOf = timesOf(steps, this.#planning);
     const wantedFolders = foldersAboveAll(
       manifest.entries.map(({ path, kind }) => (kind === 'folder' ? `${path}/` : path)),
     );
 
-    if (!mayHaveUnpackedChanges) await reader.unlockForGood(wantedFolders);
+    if (!mayHaveUncollectedChanges) await reader.unlockForGood(wantedFolders);
     await this.#delete(deletions, wantedFolders);
     for (const [path, row] of rows) ledger.rows.set(path, row);
 
@@ -100,7 +100,7 @@ export class PlanPlacer {
       await onPlaced(done);
     }
 
-    if (!mayHaveUnpackedChanges) await this.#removeExtras(wantedFolders);
+    if (!mayHaveUncollectedChanges) await this.#removeExtras(wantedFolders);
     await this.#endpoint.finish();
 
     // Wait until the file system's clock has advanced, so that any later write changes a file's
@@ -113,13 +113,13 @@ export class PlanPlacer {
   }
 
   async #makeFoldersAbove(steps: readonly Step[]): Promise<void> {
-    const { reader, mayHaveUnpackedChanges } = this.#planning;
+    const { reader, mayHaveUncollectedChanges } = this.#planning;
     const outermostFirst = [...foldersAboveAll(steps.map(({ entry }) => entry.path))].toSorted();
 
     for (const path of outermostFirst) {
       const stat = reader.statAt(path);
       if (stat?.isDirectory() === true) continue;
-      if (stat !== undefined) await this.#clearWay(path, mayHaveUnpackedChanges);
+      if (stat !== undefined) await this.#clearWay(path, mayHaveUncollectedChanges);
       await this.#place([{ path, entry: { kind: 'folder' } }], new Uint8Array(0));
     }
   }
@@ -185,7 +185,7 @@ export class PlanPlacer {
   async #clearWays(steps: readonly Step[]): Promise<void> {
     for (const { entry, stat, overwritesChangeOfJob } of steps) {
       const isInTheWay = stat !== undefined && !stat.isFile() && !stat.isSymbolicLink();
-      const isBusyFolder = this.#planning.mayHaveUnpackedChanges && stat?.isDirectory() === true;
+      const isBusyFolder = this.#planning.mayHaveUncollectedChanges && stat?.isDirectory() === true;
       if (overwritesChangeOfJob || isInTheWay)
         await this.#clearWay(entry.path, overwritesChangeOfJob || isBusyFolder);
     }
@@ -228,8 +228,8 @@ export class PlanPlacer {
   }
 
   #hasChangedSincePlan({ entry, stat }: Step): boolean {
-    const { reader, mayHaveUnpackedChanges } = this.#planning;
-    if (!mayHaveUnpackedChanges) return false;
+    const { reader, mayHaveUncollectedChanges } = this.#planning;
+    if (!mayHaveUncollectedChanges) return false;
 
     const now = reader.statAt(entry.path);
     if (now?.isDirectory() === true) return false;

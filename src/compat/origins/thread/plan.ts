@@ -50,7 +50,7 @@ export interface PlanContext {
   readonly before: ReadonlyMap<string, ManifestEntry>;
   readonly ledger: Ledger;
   readonly reader: TreeReader;
-  readonly mayHaveUnpackedChanges: boolean;
+  readonly mayHaveUncollectedChanges: boolean;
 }
 
 export const rowOf = (entry: ManifestEntry, stat: Stats | undefined): Row =>
@@ -65,7 +65,7 @@ export const rowOf = (entry: ManifestEntry, stat: Stats | undefined): Row =>
 const mtimeOf = (entry: ManifestEntry): number => (entry.kind === 'file' ? entry.mtimeMs : 0);
 
 export async function planOf(planning: PlanContext): Promise<Plan> {
-  const { manifest, ledger, reader, mayHaveUnpackedChanges } = planning;
+  const { manifest, ledger, reader, mayHaveUncollectedChanges } = planning;
   const { deletions, forgotten } = await deletionsOf(planning);
   const rows = new Map<string, Row | null>(forgotten.map((path) => [path, null]));
   // A file whose name changes only in case is deleted first, since the file system may ignore case.
@@ -77,13 +77,13 @@ export async function planOf(planning: PlanContext): Promise<Plan> {
     const { path } = entry;
     const row = ledger.rows.get(path);
     const isNews = isNewsOfOrigin(entry, row, planning);
-    if (mayHaveUnpackedChanges && !isNews) continue;
+    if (mayHaveUncollectedChanges && !isNews) continue;
 
     const stat = reader.statAt(path);
     const expectedSize = entry.kind === 'file' ? entry.size : -1;
     const content = await reader.contentAt(path, stat, row, expectedSize);
     const isChangedOnlyByJob = content !== contentOf(entry) && row?.content === contentOf(entry);
-    if (mayHaveUnpackedChanges && isChangedOnlyByJob) continue;
+    if (mayHaveUncollectedChanges && isChangedOnlyByJob) continue;
 
     const isRespelled = respelled.has(foldedPath(path));
     const step = stepFor(entry, { stat, content, row, isRespelled }, planning);
@@ -138,7 +138,7 @@ function stepFor(
   if (keepsTime && hasRightMode) return null;
 
   const isChangedByJob = content !== DELETED && content !== row?.content;
-  const overwritesChangeOfJob = planning.mayHaveUnpackedChanges && differs && isChangedByJob;
+  const overwritesChangeOfJob = planning.mayHaveUncollectedChanges && differs && isChangedByJob;
   return { entry, stat, isWritten, keepsTime, overwritesChangeOfJob };
 }
 
@@ -167,7 +167,7 @@ function canKeepTime(
 async function deletionsOf(
   planning: PlanContext,
 ): Promise<{ readonly deletions: string[]; readonly forgotten: string[] }> {
-  const { open, manifest, before, ledger, reader, mayHaveUnpackedChanges } = planning;
+  const { open, manifest, before, ledger, reader, mayHaveUncollectedChanges } = planning;
   const wanted = new Set<string>(manifest.entries.map(({ path }) => path));
   const keptByTree = new Set(open.ignored?.apart);
 
@@ -181,7 +181,7 @@ async function deletionsOf(
     // for `apply`.
     const isAhead =
       ledger.isPending(row.by) || (isMadeByJob && !before.has(path) && isProtected(path));
-    if (mayHaveUnpackedChanges && isAhead) continue;
+    if (mayHaveUncollectedChanges && isAhead) continue;
     forgotten.push(path);
 
     const ignoredRoot = reader.ignoredRootOf(path, false);
@@ -192,7 +192,7 @@ async function deletionsOf(
 
     const stat = reader.statAt(path);
     if (stat === undefined || (stat.isDirectory() && row.content !== FOLDER)) continue;
-    if (!mayHaveUnpackedChanges || (await reader.contentAt(path, stat, row)) === row.content)
+    if (!mayHaveUncollectedChanges || (await reader.contentAt(path, stat, row)) === row.content)
       deletions.push(path);
   }
   return { deletions, forgotten };
@@ -208,13 +208,13 @@ export function timesOf(
   steps: readonly Step[],
   planning: PlanContext,
 ): (entry: FileEntry) => number {
-  const { open, before, ledger, reader, mayHaveUnpackedChanges } = planning;
+  const { open, before, ledger, reader, mayHaveUncollectedChanges } = planning;
   const nowMs = Date.now() + 1;
   const isInFuture = (timeMs: number): boolean => timeMs > nowMs + CLOCK_SKEW_MS_MAX;
   const sources = sourcesWithNewTime(steps, reader);
 
   const hasUnseenProducts =
-    mayHaveUnpackedChanges || (open.ignored === undefined && before.size > 0);
+    mayHaveUncollectedChanges || (open.ignored === undefined && before.size > 0);
   const mustBeRaised = ({ originMs, treeMs }: Source): boolean =>
     hasUnseenProducts ||
     originMs <= Math.max(ledger.facts.newestUnsentProductMs, treeMs) ||

@@ -55,7 +55,7 @@ export interface Facts {
   /** The manifest that was last placed completely. */
   readonly manifest: ManifestHash | null;
   /** If jobs may have made changes that no pack has yet, only the origin's changes are placed. */
-  readonly mayHaveUnpackedChanges: boolean;
+  readonly mayHaveUncollectedChanges: boolean;
   /**
    * The attempt for which the idle tree was filled: if that never starts, the tree is idle again.
    * It is cleared once the tree is filled for another attempt.
@@ -90,7 +90,7 @@ export function readFacts(tree: Tree): Facts | null {
 
   return {
     manifest: stored.manifest,
-    mayHaveUnpackedChanges: stored.isBusy,
+    mayHaveUncollectedChanges: stored.isBusy,
     filledOnlyFor: stored.soleUser,
     sinceMs: stored.sinceMs,
     newestUnsentProductMs: stored.leftMs,
@@ -101,7 +101,7 @@ export function readFacts(tree: Tree): Facts | null {
 export function writeFacts(tree: Tree, facts: Facts): void {
   const stored: z.infer<typeof storedFactsSchema> = {
     manifest: facts.manifest,
-    isBusy: facts.mayHaveUnpackedChanges,
+    isBusy: facts.mayHaveUncollectedChanges,
     soleUser: facts.filledOnlyFor,
     sinceMs: facts.sinceMs,
     leftMs: facts.newestUnsentProductMs,
@@ -144,10 +144,10 @@ export class Ledger {
     this.tree = tree;
     this.#packs = packs;
     this.rows = new StoredMap(join(ledgerFolderOf(tree), 'rows'));
-    const mayHaveUnpackedChanges = tree.isUnsettled || tree.running.length > 0;
+    const mayHaveUncollectedChanges = tree.isUnsettled || tree.running.length > 0;
     this.facts = readFacts(tree) ?? {
       manifest: null,
-      mayHaveUnpackedChanges,
+      mayHaveUncollectedChanges,
       sinceMs: 0,
       newestUnsentProductMs: 0,
       awaitedPacks: [],

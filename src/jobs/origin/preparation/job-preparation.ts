@@ -177,10 +177,11 @@ async function whyUnsyncedJobStays({
   if (routing.isPlacedByUser) return null;
   if (project.files.reasonToStay !== null) return project.files.reasonToStay.reason;
 
-  // With `--no-sync` the command may still go to a node with the same checkout, where it would miss
-  // the servers that its variables name.
-  const mayMissServers = spec.sync === null || routing.mustLeave !== undefined;
-  return mayMissServers ? project.unreachableServer : null;
+  // In these two cases the command may still go to a node with the same checkout, where it would
+  // miss the servers that its variables name.
+  const isSyncTurnedOff = spec.sync === null;
+  const lacksContainerToolHere = routing.mustLeave === 'containers';
+  return isSyncTurnedOff || lacksContainerToolHere ? project.unreachableServer : null;
 }
 
 /**
