@@ -43,9 +43,10 @@ const isFull = (code: number) =>
   ) as string;
 
 it("a purge empties a home that is a mount point, and leaves the files that are not the node's", async () => {
-  const within = 'mkdir -m 700 "$H/jobs" && mount -t tmpfs -o mode=700,size=5m tmpfs "$H/jobs"';
+  // `jobs` is the node's own. As a mount point, too, it can only be emptied.
+  const mountJobs = 'mkdir -m 700 "$H/jobs" && mount -t tmpfs -o mode=700,size=5m tmpfs "$H/jobs"';
   const steps = [
-    within,
+    mountJobs,
     'm up',
     'echo mine > "$H/notes"',
     'm leave --purge',
@@ -105,12 +106,12 @@ it('a node whose disk is full starts no daemon, and can be removed without one',
 
 it("a file of root's in the home is refused by its name, with a remedy", async () => {
   const other = 'setpriv --reuid 12345 --regid 12345 --clear-groups';
-  const as = `${other} env HOME="$H" '${process.execPath}' '${CLI}' --home "$H" up`;
+  const upAsOther = `${other} env HOME="$H" '${process.execPath}' '${CLI}' --home "$H" up`;
   const steps = [
     'm up',
     'm down',
     'chown -R 12345 "$H"; chown root "$H/jobs"; chmod 711 "$H/.."',
-    as,
+    upAsOther,
     'm leave --purge',
   ];
   const refused = (await said(...steps))[3];
@@ -143,12 +144,12 @@ it.each(['500', '0'])(
   "a home with mode %s is found by `doctor`, which goes on; chmod is the account's remedy",
   async (mode) => {
     const other = 'setpriv --reuid 12345 --regid 12345 --clear-groups';
-    const as = `${other} env HOME="$H" '${process.execPath}' '${CLI}' --home "$H" doctor`;
+    const doctorAsOther = `${other} env HOME="$H" '${process.execPath}' '${CLI}' --home "$H" doctor`;
     const steps = [
       'm up',
       'm down',
       `chown -R 12345 "$H"; chmod 711 "$H/.."; chmod ${mode} "$H"`,
-      as,
+      doctorAsOther,
     ];
     const found = (await said(...steps))[3];
     expect(found).toMatch(new RegExp(`^! home .*\n +→ chmod u\\+rwX '${home()}'$`, 'm'));

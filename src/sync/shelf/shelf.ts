@@ -127,11 +127,11 @@ export class Shelf {
     try {
       this.#sets.flush();
     } catch (error) {
-      // Undo the change in memory, or a later round would take these files for shelved and remove
-      // them from their tree.
-      const hasMoreToApply =
+      // New held or losing versions must not seem shelved, or a later round would remove the only
+      // copy. Any other change stays in memory, and the next flush writes it.
+      const addsHeldOrLosingFiles =
         set !== null && set.why !== 'came home' && set.files.length > (before?.files.length ?? 0);
-      if (hasMoreToApply) this.#sets.set(id, before ?? null);
+      if (addsHeldOrLosingFiles) this.#sets.set(id, before ?? null);
       throw error;
     }
     return id;

@@ -64,7 +64,9 @@ async function tryToRemove(round: Round, paths: readonly string[]): Promise<Map<
 
   const whyExpendable = await shelveOnlyCopies(round, toRemove);
   for (const [path, entry] of toRemove) {
-    if (entry === undefined || whyExpendable(path, entry) !== null) continue;
+    const isStillOnlyCopy = entry !== undefined && whyExpendable(path, entry) === null;
+    if (!isStillOnlyCopy) continue;
+    // Its fetch has failed: for lack of room here, or else because it changed after it was hashed.
     obstacles.set(path, { kind: round.report.whyNoRoom === null ? 'changed' : 'not shelved' });
     toRemove.delete(path);
   }
