@@ -74,9 +74,12 @@ export class LocalNode {
     ]);
     this.#publishFacts(detected);
 
-    // Without views, trees move to a plain path in the user's home. Not for a cluster, which may
-    // not see that home.
-    if (views.problem !== null && user === null && launcher.elsewhere === null)
+    // Without views, trees move to a plain path in the user's home. Not for another account, which
+    // can't enter that private folder, nor for a cluster, which may not see that home.
+    const lacksViews = views.problem !== null;
+    const jobsUseOwnAccount = user === null;
+    const jobsRunOnThisMachine = launcher.elsewhere === null;
+    if (lacksViews && jobsUseOwnAccount && jobsRunOnThisMachine)
       moveToPlainPath(home.trees, login.home);
 
     await executorJobs.restore();

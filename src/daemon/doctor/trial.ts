@@ -218,41 +218,41 @@ async function tryAll(trial: Trial): Promise<Finding[]> {
 /** Runs one step. A finding named TRIAL means that further steps would be useless. */
 async function tryStep(trial: Trial, step: Step): Promise<Finding> {
   const { job, hasStarted, ended } = submit(trial, step, specOf(trial, step));
-  const over = new AbortController();
-  const stop = (): void => over.abort();
-  trial.interrupted.addEventListener('abort', stop);
-  const settled = ended.then(stop, stop);
+  const endedOrInterrupted = new AbortController();
+  const stopWaiting = (): void => endedOrInterrupted.abort();
+  trial.interrupted.addEventListener('abort', stopWaiting);
+  const settled = ended.then(stopWaiting, stopWaiting);
 
   try {
-    const cutShort = await awaitStep(trial, step, hasStarted, over.signal);
+    const cutShort = await awaitStep(trial, step, hasStarted, endedOrInterrupted.signal);
     return cutShort ?? (await judgeStep(trial, step, await ended));
   } finally {
-    trial.interrupted.removeEventListener('abort', stop);
-    const mayStillRun = !over.signal.aborted || trial.interrupted.aborted;
-    if (mayStillRun) job.cancel();
+    trial.interrupted.removeEventListener('abort', stopWaiting);
+    const hasSurelyEnded = endedOrInterrupted.signal.aborted && !trial.interrupted.aborted;
+    if (!hasSurelyEnded) job.cancel();
     await waitUpTo(settled, CANCEL_MS_MAX);
   }
 }
 
 /**
- * Waits until the step's job is `over`.
+ * Waits until the step's job has ended, or the trial is interrupted.
  * @returns the finding if the wait was given up; null if the job has ended
  */
 async function awaitStep(
   trial: Trial,
   step: Step,
   hasStarted: () => boolean,
-  over: AbortSignal,
+  endedOrInterrupted: AbortSignal,
 ): Promise<Finding | null> {
   const untilMs = performance.now() + STEP_MS_MAX;
-  while (!over.aborted) {
+  while (!endedOrInterrupted.aborted) {
     if (performance.now() > untilMs) {
       const why = `the job for "${step.name}" took more than ${formatDuration(STEP_MS_MAX)}`;
       return fault(TRIAL, notTried(step, why));
     }
-    await pause(BUSY_CHECK_MS, over);
+    await pause(BUSY_CHECK_MS, endedOrInterrupted);
     const busyText =
-      over.aborted || hasStarted() ? null : await whyBusy(trial, specOf(trial, step));
+      endedOrInterrupted.aborted || hasStarted() ? null : await whyBusy(trial, specOf(trial, step));
     if (busyText !== null && !hasStarted()) return pass(TRIAL, notTried(step, busyText));
   }
   return trial.interrupted.aborted ? fault(TRIAL, notTried(step, 'it was interrupted')) : null;

@@ -101,12 +101,15 @@ it('a pattern in the syntax of grep that finds nothing gets a hint', async () =>
 
 it('`grep` with `wait_s` waits for a line that matches', async () => {
   const daemon = new FakeDaemon(undefined, { job: () => recordOf() });
+  // A read that gets well over `max_bytes` returns at once, instead of waiting a second for more.
+  const bytesMax = 50;
+  const filler = '.'.repeat(2 * bytesMax);
   let output = 'starting\n';
   daemon.onLogs = (request, io) => {
-    if (request.follow) output = `starting\nready\n${'.'.repeat(100)}`;
+    if (request.follow) output = `starting\nready\n${filler}`;
     return logOf(Buffer.from(output), { ended: false })(request, io);
   };
-  const asked = { job_id: 'J', grep: 'ready', context: 0, wait_s: 600, max_bytes: 50 };
+  const asked = { job_id: 'J', grep: 'ready', context: 0, wait_s: 600, max_bytes: bytesMax };
   expect((await jobOutput(of(daemon)).run(asked, quiet())).document).toMatchObject({
     output: '9:ready\n',
   });

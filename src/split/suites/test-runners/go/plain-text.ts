@@ -7,7 +7,10 @@ const INDENT = '    ';
 
 export interface TextOptions {
   readonly isVerbose: boolean;
-  /** Without any, go also prints the output of a package that passes, and no last line. */
+  /**
+   * Whether the call names packages, as `go test ./...` does. If not, go also prints the output of
+   * a package that passes, and no final `FAIL`.
+   */
   readonly namesPackages: boolean;
 }
 
@@ -19,8 +22,9 @@ export function plainTextOf(
   const buildOutput = all
     .filter(({ Action }) => Action === 'build-output')
     .map(({ Output }) => Output);
-  const lastLine = options.namesPackages && runs.some(({ hasFailed }) => hasFailed) ? 'FAIL\n' : '';
-  return [...buildOutput, ...runs.map((run) => textOfPackage(run, options)), lastLine].join('');
+  const finalFail =
+    options.namesPackages && runs.some(({ hasFailed }) => hasFailed) ? 'FAIL\n' : '';
+  return [...buildOutput, ...runs.map((run) => textOfPackage(run, options)), finalFail].join('');
 }
 
 function textOfPackage(
@@ -28,7 +32,10 @@ function textOfPackage(
   { isVerbose, namesPackages }: TextOptions,
 ): string {
   const outputs = events.filter(({ Action }) => Action === 'output');
-  if (!hasFailed && !isVerbose && namesPackages) return outputs.at(-1)?.Output ?? '';
+  // Go ends a package with a line such as `ok  example.com/app  0.01s`.
+  const summaryLine = outputs.at(-1)?.Output ?? '';
+  const printsOnlySummary = !hasFailed && !isVerbose && namesPackages;
+  if (printsOnlySummary) return summaryLine;
 
   const text = new PackageText(isVerbose);
   for (const event of events) text.take(event);
