@@ -147,11 +147,14 @@ interface StartOptions {
   readonly flags?: readonly string[];
   /** Whether a daemon that this call starts runs on even if `use` fails. */
   readonly staysUp?: boolean;
-  /** Whether a daemon that this call starts is needed only until the command ends. */
+  /** Whether the caller itself ends a daemon that this call starts, once `use` has succeeded. */
   readonly isTemporary?: boolean;
 }
 
-/** Like `withApi`, but starts the daemon if none runs, and reports that on stderr. */
+/**
+ * Like `withApi`, but starts the daemon if none runs, and reports that on stderr. That daemon is
+ * ended here only if `use` fails.
+ */
 export async function withDaemon<T>(
   { home, cliPath }: CliContext,
   use: (api: ApiClient) => Promise<T>,

@@ -23,7 +23,7 @@ import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 const SETTINGS = { MESHWORK_LISTEN: '127.0.0.1:0', MESHWORK_MDNS: 'off', MESHWORK_SLOTS: '2' };
 
 /** A machine that only ssh knows, and a node beside it, for the tests of one group. */
-function machineAndNode(alone: boolean) {
+function machineAndNode({ alone }: { readonly alone: boolean }) {
   const made = {} as { box: SshMachine; desk: TestNode; mesh: TestMesh };
   beforeAll(async () => {
     const folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-box-')));
@@ -47,7 +47,7 @@ function machineAndNode(alone: boolean) {
 }
 
 describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
-  const made = machineAndNode(false);
+  const made = machineAndNode({ alone: false });
 
   it.each(['-oProxyCommand=touch /tmp/x', 'a b', 'ada@-l', '\u001B[2J'])(
     '`add` refuses %j as a host',
@@ -74,9 +74,9 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
   });
 
   it('`add` says why ssh does not let it in', async () => {
-    made.box.configure(['PubkeyAuthentication no']);
+    made.box.configureClient(['PubkeyAuthentication no']);
     const ran = await made.desk.run(['add', 'box']);
-    made.box.configure();
+    made.box.configureClient();
     expect(ran.stderr.toString()).toMatch(
       /Permission denied \([^)]*\)\. `ssh.*ssh-copy-id box`\. Nothing was changed \[node_unreachable\]/s,
     );
@@ -341,7 +341,7 @@ describe.skipIf(lacks('sshd', 'network namespaces'))(
   () => {
     let agent: ChildProcess | null = null;
     afterAll(() => void agent?.kill());
-    const made = machineAndNode(true);
+    const made = machineAndNode({ alone: true });
 
     /** From then on an agent alone has the key. */
     async function giveKeyToAgent(box: SshMachine): Promise<void> {
@@ -353,7 +353,7 @@ describe.skipIf(lacks('sshd', 'network namespaces'))(
       const added = await startProgram('ssh-add', [key], { env: { SSH_AUTH_SOCK: socket } }).done;
       expect(added.code).toBe(0);
       rmSync(key);
-      box.configure([`IdentityAgent ${socket}`]);
+      box.configureClient([`IdentityAgent ${socket}`]);
     }
 
     const step = stepsInOrder();
@@ -420,13 +420,13 @@ describe.skipIf(lacks('sshd', 'network namespaces'))(
 
     const restartedWithoutAgent = step(async () => {
       const { box, desk } = made;
-      box.configure(['IdentityAgent none']);
+      box.configureClient(['IdentityAgent none']);
       await desk.must(['restart']);
       const status = await desk.sees('box through ssh', ({ nodes }) =>
         nodes.some(({ name, reachable }) => name === 'box' && reachable),
       );
       // What ends the machine's node afterwards needs the agent.
-      box.configure([`IdentityAgent ${join(box.folder, 'agent')}`]);
+      box.configureClient([`IdentityAgent ${join(box.folder, 'agent')}`]);
       return status;
     });
 

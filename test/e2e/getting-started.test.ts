@@ -45,7 +45,7 @@ async function follow(leftOut: string): Promise<void> {
   writeTree(home, PROFILE_FOR_OWN_NODE);
   const tower =
     leftOut === BY_SSH ? null : await SshMachine.start(join(folder, 'tower'), { env: SETTINGS });
-  tower?.configure([], 'tower');
+  tower?.configureClient([], 'tower');
   if (tower !== null) writeTree(tower.home, PROFILE_FOR_OWN_NODE);
   const env = {
     ...npmSettings,

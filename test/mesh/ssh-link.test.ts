@@ -74,9 +74,9 @@ describe.skipIf(lacks('sshd', 'network namespaces'))('a node whose port only ssh
     // Only a node that is no member yet can fail to join, so those tries come first.
     const joinWords = ['join', await onBox('invite'), '--peer', 'ssh://box'];
     for (const { fault, settings } of SSH_FAULTS) {
-      box.configure(settings);
+      box.configureClient(settings);
       failedJoins.set(fault, await desk.run(joinWords));
-      box.configure();
+      box.configureClient();
     }
     await desk.must(joinWords);
   });

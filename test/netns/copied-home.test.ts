@@ -170,6 +170,7 @@ describe.runIf(hasCommit(FIFTH_RELEASE))('a copy of a home beside an earlier rel
   it('a copy keeps away from a node of an earlier release, whose jobs go to the original', async () => {
     onTestFinished(() => machines.removeCopy());
     await machines.startCopy();
+    // `tower` knows no doubles. Only the place where its job runs shows who has the link to it.
     await allSeeDouble([machines.desk, machines.copy]);
     expect(await machines.homeOfDesk()).toBe(machines.desk.home);
   });

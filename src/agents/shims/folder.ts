@@ -71,7 +71,7 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
 
   // Shells of release 1.1 have links to this file in their PATH, wherever the newer shims lie.
   const program = join(home.shims, PROGRAM);
-  const script = scriptOfNode(built.script, home, cliPath);
+  const script = shimScriptFor(built.script, home, cliPath);
   writeIfChanged(program, script);
 
   const folder = makeFolderOfShims(homeAt(folderForPath(home, env)).shims, script, names);
@@ -121,8 +121,8 @@ function programsIn(folder: string, rules: Rules): string[] {
   return names.filter((name) => rules.has(canonicalName(name)) && isProgram(join(folder, name)));
 }
 
-/** Fills the paths of this node into shim.sh. */
-function scriptOfNode(template: string, home: Home, cliPath: string): string {
+/** Fills into shim.sh the paths of this MESHWORK_HOME, its socket, Node.js and meshwork. */
+function shimScriptFor(template: string, home: Home, cliPath: string): string {
   const paths: Readonly<Record<string, string>> = {
     home: home.path,
     socket: home.controlSocket,

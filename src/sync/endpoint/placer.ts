@@ -164,12 +164,14 @@ export class Placer {
   #place(placing: Placing, bytes: Uint8Array | null, unlocksFolder: boolean): PlacingResult {
     const { folders, isQuiet } = this.#options;
     const { path, seen, entry } = placing;
-    const isFileWithoutContent = entry?.kind === 'file' && placing.content === undefined;
+    const isFileWithoutSentContent = entry?.kind === 'file' && placing.content === undefined;
     // This enters the folder of the file's other name, so it comes before the path's is entered.
-    const stagedLink = isFileWithoutContent ? this.#stageHardLink(path, entry) : null;
+    const stagedLink = isFileWithoutSentContent ? this.#stageHardLink(path, entry) : null;
 
     const prefix = folders.enter(folderOf(path));
-    if (prefix === null) return entry === undefined;
+    const isDeletion = entry === undefined;
+    // Without its folder the path is gone already, and nothing can be written at it.
+    if (prefix === null) return isDeletion;
     if (unlocksFolder) folders.unlock();
 
     const diskPath = pathIn(prefix, nameOf(path));
@@ -177,7 +179,7 @@ export class Placer {
     const isSurelyNew = isQuiet && seen === undefined && bytes !== null;
     const dest = { path, diskPath, seen, stat: isSurelyNew ? undefined : freshStat(diskPath) };
 
-    if (entry === undefined) return this.#delete(dest);
+    if (isDeletion) return this.#delete(dest);
     if (entry.kind === 'folder') return this.#placeFolder(dest, entry);
     if (!this.#isAsSeen(dest, entry)) return false;
     if (entry.kind === 'link') return this.#placeLink(dest, prefix, entry.target);

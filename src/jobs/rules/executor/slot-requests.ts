@@ -112,12 +112,12 @@ export class SlotRequests {
     const { admission, answers } = this.#collaborators;
     const { grant } = attempt;
     if (attempt.kind === 'running') admission.ended(grant, attempt, nowMs);
-    this.#waiters.onReleased();
+    this.#waiters.onResourcesFreed();
 
     for (const origin of this.#locks.release(grant.locks ?? [], nowMs))
       answers.slotFree(origin, nowMs);
     if (grant.lender === null) return;
-    for (const origin of this.#waiters.onReturned()) answers.slotFree(origin, nowMs);
+    for (const origin of this.#waiters.onLentSlotReturned()) answers.slotFree(origin, nowMs);
   }
 
   onLinkDown(origin: NodeId): void {

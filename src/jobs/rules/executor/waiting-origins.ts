@@ -52,7 +52,7 @@ export class WaitingOrigins {
    * Reserved cpus or memory are free again, so `takeToNotify` may now choose the origins that
    * waited for them.
    */
-  onReleased(): void {
+  onResourcesFreed(): void {
     for (const origin of this.#waitingForResources) this.#waiting.add(origin);
     this.#waitingForResources.clear();
   }
@@ -61,7 +61,7 @@ export class WaitingOrigins {
    * A lent slot is back with its lender and can be lent again.
    * @returns the origins to notify; they leave the queue
    */
-  onReturned(): NodeId[] {
+  onLentSlotReturned(): NodeId[] {
     const notified = [...this.#waitingForLentSlot];
     for (const origin of notified) this.#waiting.delete(origin);
     this.#waitingForLentSlot.clear();

@@ -255,6 +255,7 @@ function winnerOfUnit(
   if (writtenThere.length === 0) return 'here';
   if (writtenHere.length === 0) return 'there';
 
+  // `winnerAt` goes by who made the change here (note 1), so only these paths are asked about.
   const winners = new Set(writtenHere.map(rules.winnerAt));
   if (winners.has('here')) return 'here';
   if (winners.has('there')) return 'there';
