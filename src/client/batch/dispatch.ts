@@ -186,8 +186,9 @@ export class Dispatch {
     const waiting = jobs.filter(({ stage }) => stage === 'waiting');
     if (!this.#sizes.hasEnoughJobs(jobs.length, waiting.length)) return false;
 
-    const hasGroupUnderWay = jobs.some(({ isGroup, stage }) => isGroup && stage !== 'waiting');
-    if (hasGroupUnderWay) return true;
+    // A group runs long although its items are short, so the times below would prove nothing.
+    const hasGroupGotSlot = jobs.some(({ isGroup, stage }) => isGroup && stage !== 'waiting');
+    if (hasGroupGotSlot) return true;
 
     const areAllStuck = waiting.length === jobs.length && waiting.some(isLongInItsStage);
     const hasLongRun = jobs.some((job) => job.stage === 'running' && isLongInItsStage(job));
@@ -316,6 +317,7 @@ export class Dispatch {
   #requeue(items: readonly Item[], ranNothing: boolean): void {
     for (const item of items) {
       item.job = null;
+      // The same group could fail in the same way again. Sent alone, each item gets its own result.
       item.isAlone ||= ranNothing;
       item.isCancelled ||= this.#isStopped;
       // Returned items get a higher priority: output is printed in order, so later items have to

@@ -26,7 +26,7 @@ export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
  * If the project at `root` lies in a tree, returns `send` decisions for the secrets that its origin
  * sent there.
  */
-export function sentSecrets(workspaces: string, root: string): ScanRequest['secrets'] {
+export function inheritedSecretDecisions(workspaces: string, root: string): ScanRequest['secrets'] {
   const { top } = new ProjectFolders(workspaces);
   const realTop = ifThere(() => realpathSync(top));
   if (realTop === null || !holdsPath(realTop, root)) return {};

@@ -11,7 +11,7 @@ import {
 import { dirname, join, relative } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ExecutorOperations } from '../../../src/sync/thread/executor-operations.ts';
-import { noteSentSecrets, sentSecrets } from '../../../src/sync/trees/sent-secrets.ts';
+import { noteSentSecrets, inheritedSecretDecisions } from '../../../src/sync/trees/sent-secrets.ts';
 import { TreeRegistry } from '../../../src/sync/trees/tree-registry.ts';
 import type { JobId, NodeId } from '../../../src/util/ids.ts';
 import type { OpenedTree } from '../../../src/sync/thread/executor-interface.ts';
@@ -132,7 +132,7 @@ describe('the paths of trees', () => {
   async function secretsToSendOn(): Promise<unknown> {
     const root = realpathSync(await treeOf());
     for (const tree of new TreeRegistry(folder, null).all()) noteSentSecrets(tree, ['web/.env']);
-    return sentSecrets(folder, join(root, 'web'));
+    return inheritedSecretDecisions(folder, join(root, 'web'));
   }
 
   it('a command in a new tree may send on the secrets that were sent there', async () => {

@@ -11,7 +11,7 @@ import type { ManifestHash } from '../../../protocol/sync/manifest.ts';
 import type { ProjectStore } from '../../../sync/round/state/project-store.ts';
 import { runRound } from '../../../sync/round/round.ts';
 import { keepWithinLimit } from '../../../sync/round/shelving/shelf-limit.ts';
-import { sentSecrets } from '../../../sync/trees/sent-secrets.ts';
+import { inheritedSecretDecisions } from '../../../sync/trees/sent-secrets.ts';
 import { ChangePackFile, MalformedPack } from './change-pack-file.ts';
 import { PackApplier } from './unpack.ts';
 import { isGitState, Mirror, type MirrorSettings, removeOlder, SentStore } from './mirror.ts';
@@ -145,10 +145,8 @@ export class MirrorOperations {
 
   #withMirror<T>(request: RoundRequest, work: (context: MirrorContext) => Promise<T>): Promise<T> {
     const { project, secrets } = request.scan;
-    const scan = {
-      ...request.scan,
-      secrets: { ...sentSecrets(this.#settings.folder, project.root), ...secrets },
-    };
+    const inherited = inheritedSecretDecisions(this.#settings.folder, project.root);
+    const scan = { ...request.scan, secrets: { ...inherited, ...secrets } };
 
     return this.#enqueue(project, async (store) => {
       const mirror = new Mirror(this.#settings, request);

@@ -158,7 +158,8 @@ describe('a time limit', () => {
     );
     let isOver = false;
     void job.ended.then(() => (isOver = true));
-    // A shell that takes longer to set its trap is over at once; for the cause that is one.
+    // If the limit strikes before the shell has set its trap, the shell ends without saying `told`.
+    // The time limit is the first cause then, too.
     await until('its time limit strikes', () => isOver || output().includes('told'));
     job.cancel();
     writeFileSync(go, '');
