@@ -19,7 +19,7 @@ import { nowMs } from '../platform/machine-loop.ts';
 import { settingsOfEnv } from '../settings/daemon-flags.ts';
 import { homeNotice } from '../settings/home-risk.ts';
 import { buildServices, type NodeServices, type NodeSetup } from './node-services.ts';
-import { promoteMember, reachMember, revokeMember } from '../mesh/index.ts';
+import { promoteMember, reachMember, revokeMember, STOPPED_ON_REQUEST } from '../mesh/index.ts';
 
 /** How long a stopping daemon waits for origins to fetch what their jobs changed in trees here. */
 const COLLECT_MS_MAX = 8000;
@@ -346,7 +346,7 @@ export class LocalNode {
     const jobs = this.#openJobCount;
     if (waitsForJobs) await Promise.all([originJobs.whenIdle(), executorJobs.whenIdle()]);
     // The answer goes out before the node goes down.
-    setImmediate(() => this.#resolveDown({ why: 'asked to', comesBack: false }));
+    setImmediate(() => this.#resolveDown({ why: STOPPED_ON_REQUEST, comesBack: false }));
     return { jobs_ended: waitsForJobs ? 0 : jobs };
   }
 

@@ -29,6 +29,7 @@ export { isOwnHost } from './own-addresses.ts';
 export { type Peer, targetOf } from './link-table.ts';
 export { Mesh, type MeshOptions } from './mesh.ts';
 export { promoteMember, reachMember, revokeMember } from './member-commands.ts';
+export { STOPPED_ON_REQUEST } from './peer-diagnostics.ts';
 export { requireAdmin } from './require-admin.ts';
 export { sameNameNotices } from './same-names.ts';
 export type { ThisNode } from './this-node.ts';

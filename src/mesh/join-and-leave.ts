@@ -21,6 +21,7 @@ import type { Mesh, MeshOptions } from './mesh.ts';
 import { expiryText } from './mesh-notices.ts';
 import { sameNameNotices } from './same-names.ts';
 import { Inviter, type Joined, joinMesh, readToken } from './pairing.ts';
+import { STOPPED_ON_REQUEST } from './peer-diagnostics.ts';
 import { requireDiskSpace } from '../settings/ensure-home.ts';
 import type { ThisNode } from './this-node.ts';
 import { joinNotice } from './join-notice.ts';
@@ -337,7 +338,7 @@ export class JoinAndLeave {
     requireDiskSpace(home);
     const backupFolder = keepFormerIdentity(home);
     // With this reason, as after `down`, the others take the old identity's daemon for stopped.
-    await this.#beginAlone('asked to');
+    await this.#beginAlone(STOPPED_ON_REQUEST);
 
     const copyBack = `cp -R ${quoteWord(`${backupFolder}/.`)} ${quoteWord(home.path)}`;
     const notices = [

@@ -12,10 +12,10 @@ const ADDRESSES_MAX = 16;
  */
 const CLOCK_SAMPLES_MAX = 8;
 
-/**
- * The reasons with which a daemon of any release closes its links after `down`, or a signal to end.
- */
-const STOP_REASONS: readonly string[] = ['asked to', 'SIGTERM', 'SIGINT', 'SIGHUP'];
+/** A daemon of any release closes its links with this reason after `down`, so it never changes. */
+export const STOPPED_ON_REQUEST = 'asked to';
+/** After a signal to end, the reason is that signal's name. */
+const STOP_REASONS: readonly string[] = [STOPPED_ON_REQUEST, 'SIGTERM', 'SIGINT', 'SIGHUP'];
 
 export const isStopReason = (reason: string): boolean => STOP_REASONS.includes(reason);
 
