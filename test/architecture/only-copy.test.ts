@@ -12,7 +12,7 @@ const IN_THREAD = /^(sync\/(?!origin\/|executor\/|rules\/)|compat\/\w+\/thread\/
 /** The files that may remove, replace or write to a file, by what they touch. */
 const MAY_DESTROY: Record<string, string> = {
   "a project's files, for `Endpoint.place` and `Endpoint.clear`":
-    'sync/endpoint/placer sync/endpoint/in-place-writer sync/endpoint/replaced-files sync/endpoint/folder-endpoint sync/files/remover',
+    'sync/endpoint/placer sync/endpoint/twin-links sync/endpoint/in-place-writer sync/endpoint/replaced-files sync/endpoint/folder-endpoint sync/files/remover',
   "a project's files, which they only move to a name that is free":
     'sync/endpoint/renamer compat/origins/thread/placing',
   'what is in `.git`, by the rules of git':

@@ -106,3 +106,6 @@ export const isProductEntry = (entry: Pick<Entry, 'top'> | null | undefined): bo
 
 /** Entries by path. Every folder above an entry has an entry, except the root. */
 export type Entries = ReadonlyMap<string, Entry>;
+
+export const hashOfEntry = (entry: Entry | null | undefined): string | null =>
+  entry?.kind === 'file' ? entry.hash : null;

@@ -14,7 +14,7 @@ import {
   statSync,
 } from 'node:fs';
 import { basename, join } from 'node:path';
-import { bytesOfText, HOUR_MS, MeshError, MIB } from '../../util/index.ts';
+import { bytesOfText, HOUR_MS, MeshError } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { type Entry, FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
@@ -29,10 +29,9 @@ import {
   BODY_BYTES_MAX,
 } from '../../protocol/sync/tree-calls.ts';
 import { filePathProblem, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { Chunker } from '../files/chunker.ts';
 import { waitForDiskClock } from '../../platform/files/disk-clock.ts';
-import { hashSteps, openRegular, withReadable } from '../files/file-content.ts';
-import { closing, closingAsync, readAt } from '../../platform/files/descriptors.ts';
+import { hashSteps, openRegular } from '../files/file-content.ts';
+import { closingAsync, readAt } from '../../platform/files/descriptors.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { Remover } from '../files/remover.ts';
 import { pathIn, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
@@ -44,9 +43,20 @@ import { type ScanCache, Placer } from './placer.ts';
 import { Receipts } from './receipts.ts';
 import { InPlaceWriter } from './in-place-writer.ts';
 import { InstalledNames } from './installed-names.ts';
+import {
+  chunksOf,
+  contentsOf,
+  type FileOpener,
+  isUnchanged,
+  type OpenFile,
+  openInTree,
+  READ_BYTES,
+  readPiece,
+  scratch,
+  type Segment,
+} from './file-reading.ts';
 import { countWritten } from './written-files.ts';
 
-const READ_BYTES = MIB;
 /**
  * Checking the time slice costs as much as a system call, so it is done once for this many files.
  */
@@ -58,13 +68,6 @@ const FILES_PER_SLICE_CHECK = 32;
 const RESUMABLE = 'part-';
 const RESUMABLE_MS_MAX = HOUR_MS;
 const LISTED_FILES_MAX = 20_000;
-/**
- * A shared read buffer. Every user consumes its bytes before yielding, so one buffer serves all.
- */
-const scratch = Buffer.allocUnsafeSlow(READ_BYTES);
-
-/** What is written next into a staged file: so many bytes of a call's body, or a local piece. */
-type Segment = number | Piece;
 
 /** The hash of a staged file's first `size` bytes, to which more can be added. */
 interface RunningHash {
@@ -120,13 +123,6 @@ export interface FolderEndpointOptions {
   /** Whether nothing else touches the folder. For the user's own folder that is never certain. */
   readonly isQuiet: () => boolean;
 }
-
-export interface OpenFile {
-  readonly fd: number;
-  readonly stat: Stats;
-  readonly diskPath: Buffer;
-}
-export type FileOpener = (path: string) => OpenFile | null;
 
 /**
  * The files of a project's folder or of a tree on this machine. Nothing is read or written through
@@ -546,69 +542,7 @@ const isWorthResuming = (stagedFile: string): boolean =>
   basename(stagedFile).startsWith(RESUMABLE) &&
   statSync(stagedFile).mtimeMs > Date.now() - RESUMABLE_MS_MAX;
 
-/** Whether nobody has written to the file since it was opened. */
-export function isUnchanged({ fd, stat }: OpenFile): boolean {
-  const now = fstatSync(fd);
-  return now.size === stat.size && now.mtimeMs === stat.mtimeMs && now.ctimeMs === stat.ctimeMs;
-}
-
-/** Opens a file of a tree, even if a job has made it unreadable. */
-function openInTree(diskPath: Buffer): ReturnType<typeof openRegular> {
-  const readable = ifThere(() => openRegular(diskPath), ['EACCES']);
-  if (readable !== null) return readable;
-
-  const stat = lstatSync(diskPath, { throwIfNoEntry: false });
-  if (stat?.isFile() !== true) return null;
-  const file = withReadable(diskPath, stat.mode, () => openRegular(diskPath));
-  // Taking the permission away again has changed the file's ctime.
-  return file === null ? null : { fd: file.fd, stat: fstatSync(file.fd) };
-}
-
 /** What can't be removed stays, and so does its folder. The round tolerates that. */
 function removeIfPossible(diskPath: Buffer): void {
   ifThere(() => rmSync(diskPath, { recursive: true, force: true }), NO_ACCESS);
-}
-
-async function chunksOf({ fd, stat }: OpenFile): Promise<readonly Chunk[]> {
-  const chunker = new Chunker();
-  const slice = new TimeSlice();
-  for (let done = 0; done < stat.size; done += READ_BYTES) {
-    chunker.add(readAt(fd, done, Math.min(READ_BYTES, stat.size - done), scratch));
-    if (slice.isOver()) await slice.pause();
-  }
-  return chunker.finish();
-}
-
-/**
- * Yields the bytes of each segment, or null if they can't be had. They may lie in `scratch`, so the
- * caller must use them up at once.
- */
-function* contentsOf(
-  segments: readonly Segment[],
-  body: Uint8Array,
-  open: FileOpener,
-): Generator<Uint8Array | null> {
-  let bodyOffset = 0;
-  for (const segment of segments) {
-    if (typeof segment === 'number') {
-      const bytes = body.subarray(bodyOffset, bodyOffset + segment);
-      bodyOffset += segment;
-      yield bytes.length === segment ? bytes : null;
-    } else {
-      yield segment.size > READ_BYTES ? null : readPiece(open, segment, scratch);
-    }
-  }
-}
-
-function readPiece(
-  open: FileOpener,
-  { path, offset, size }: Piece,
-  into?: Buffer,
-): Uint8Array | null {
-  const file = ifThere(() => open(path), NO_ACCESS);
-  if (file === null) return null;
-  return closing(file, () => {
-    const bytes = readAt(file.fd, offset, size, into);
-    return bytes.length === size ? bytes : null;
-  });
 }

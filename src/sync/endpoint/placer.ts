@@ -3,10 +3,7 @@
 // and the old file is kept until nobody has it open.
 import {
   constants,
-  fchmodSync,
   fchownSync,
-  fstatSync,
-  futimesSync,
   lchownSync,
   linkSync,
   lstatSync,
@@ -28,6 +25,7 @@ import {
   type FileEntry,
   FOLDER_MODE_BITS,
   type FolderEntry,
+  hashOfEntry,
   ignoredRootOfEntry,
   isProductEntry,
 } from '../../protocol/sync/file-entry.ts';
@@ -36,25 +34,22 @@ import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { KIB, systemCodeOf } from '../../util/index.ts';
 import { bufferOf, isTemporary } from '../files/byte-files.ts';
 import { hashSteps, isDiskFull, openRegular, withReadable } from '../files/file-content.ts';
-import { AHEAD_WAIT_MS_MAX } from '../../platform/files/disk-clock.ts';
-import { secondsToSet } from '../files/file-time.ts';
 import { freshStat } from '../files/fresh-stat.ts';
 import { copyWithHoles, writeFileWithHoles, writeWithHoles } from '../files/sparse-files.ts';
 import { runAtOnce } from '../files/time-slice.ts';
-import { ownerFor, pathIn, type TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
+import { pathIn, type TreeFolders } from '../files/tree-folders.ts';
 import { isText } from '../rules/round/merge-kinds.ts';
 import { hasDependencyName } from '../rules/sent-dependencies.ts';
 import { timeUsOf } from '../scan/disk-facts.ts';
 import type { HashedFile } from '../scan/file-entries.ts';
 import type { Scanner } from '../scan/scanners.ts';
+import { type AttributeOptions, FileAttributes, SET_GROUP_ID } from './file-attributes.ts';
 import type { InPlaceWriter } from './in-place-writer.ts';
 import type { Receipts } from './receipts.ts';
 import { NO_LINKS, OTHER_DISK, type ReplacedFiles } from './replaced-files.ts';
+import { TwinLinks } from './twin-links.ts';
 
 const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
-const SET_GROUP_ID = 0o2000;
-/** Tells chown(2) to leave an id as it is. */
-const UNCHANGED_ID = -1;
 /** Error codes that mean that somebody changed the path after the scan. */
 const RACED: readonly string[] = ['EEXIST', 'ENOENT', 'ENOTDIR', 'EISDIR', 'ELOOP'];
 /**
@@ -85,25 +80,18 @@ export type ScanCache = Pick<
   | 'noteFolderMode'
 >;
 
-export interface PlacerOptions {
-  readonly side: 'here' | 'there';
+export interface PlacerOptions extends AttributeOptions {
   readonly folders: TreeFolders;
   readonly scanCache: ScanCache;
   readonly replacedFiles: ReplacedFiles;
   readonly receipts: Receipts;
   readonly inPlaceWriter: InPlaceWriter;
-  readonly owner: TreeOwner;
   /** The path of a staged file of that name, or of a new one. */
   readonly stagedPath: (name?: string) => string;
   /** The inode numbers of files whose other names all lie in dependencies that no scan lists. */
   readonly linkedToInstalls: ReadonlySet<number>;
   /** No job runs in the tree, so nobody reads or writes what is placed. */
   readonly isQuiet: boolean;
-  /**
-   * Gives the latest time that a file may get, since a later one comes from a clock that is far
-   * ahead. Null if the clocks agree.
-   */
-  readonly latestUsOf: ((entry: FileEntry) => number) | null;
 }
 
 /**
@@ -124,12 +112,19 @@ interface Destination {
  * scan saw it.
  */
 export class Placer {
-  /** The latest time that a placed file has on the disk, of those that are worth waiting for. */
-  newestMs = 0;
   readonly #options: PlacerOptions;
+  readonly #attributes: FileAttributes;
+  readonly #twins: TwinLinks;
 
   constructor(options: PlacerOptions) {
     this.#options = options;
+    this.#attributes = new FileAttributes(options);
+    this.#twins = new TwinLinks(options);
+  }
+
+  /** The latest time that a placed file has on the disk, of those that are worth waiting for. */
+  get newestMs(): number {
+    return this.#attributes.newestMs;
   }
 
   /**
@@ -166,7 +161,7 @@ export class Placer {
     const { path, seen, entry } = placing;
     const isFileWithoutSentContent = entry?.kind === 'file' && placing.content === undefined;
     // This enters the folder of the file's other name, so it comes before the path's is entered.
-    const stagedLink = isFileWithoutSentContent ? this.#stageHardLink(path, entry) : null;
+    const stagedLink = isFileWithoutSentContent ? this.#twins.stage(path, entry) : null;
 
     const prefix = folders.enter(folderOf(path));
     const isDeletion = entry === undefined;
@@ -265,7 +260,7 @@ export class Placer {
   #placeLink(dest: Destination, prefix: string, target: string): true {
     const noteDone = this.#removeOld(dest, 'replaced');
     symlinkSync(bufferOf(target), dest.diskPath);
-    const owner = this.#ownerIn(prefix);
+    const owner = this.#attributes.ownerIn(prefix);
     if (owner !== null) lchownSync(dest.diskPath, owner.uid, owner.gid);
     noteDone();
     return true;
@@ -350,7 +345,7 @@ export class Placer {
       this.#options.side === 'here' && hasOtherNames && seen.mode !== entry.mode;
     const leavesOtherNames = wouldShareMode
       ? ((dest.stat?.mode ?? 0) & 0o777) !== entry.mode
-      : entry.twin === undefined && this.#isLinkedTo(dest, seen.twin);
+      : entry.twin === undefined && this.#twins.isLinkedTo(dest.stat, seen.twin);
     return leavesOtherNames || this.#mayBeInStore(dest, seen);
   }
 
@@ -403,7 +398,8 @@ export class Placer {
       return false;
 
     const mayChangeOthers = stat.nlink > 1 && !this.#options.linkedToInstalls.has(stat.ino);
-    if (mayChangeOthers || entry.twin !== undefined || !this.#canSetTime(stat)) return false;
+    if (mayChangeOthers || entry.twin !== undefined || !this.#attributes.canSetTime(stat))
+      return false;
 
     const isNewText =
       bytes === null
@@ -430,7 +426,7 @@ export class Placer {
     return isMoved ? stagedStat : this.#moveInFromOtherDisk(stagedFile, dest, entry);
   }
 
-  /** Copies the staged file beside its place, from where it can be swapped in at once. */
+  /** A rename can't cross disks, so the file is first copied into its destination's folder. */
   #moveInFromOtherDisk(stagedFile: string, dest: Destination, entry: FileEntry): Stats | null {
     const copy = this.#options.replacedFiles.temporaryBeside(dest.path, dest.diskPath);
     copyWithHoles(stagedFile, copy, constants.COPYFILE_EXCL);
@@ -502,7 +498,7 @@ export class Placer {
       beforeChange: () => receipts.mark('doubt'),
       afterWrite: (fd) => {
         receipts.mark('placed');
-        const stat = this.#setTimeAndMode(fd, entry);
+        const stat = this.#attributes.setTimeAndMode(fd, entry);
         // Only a verified hash is cached, so that a concurrent write shows as an edit. Appends are
         // not verified.
         const isVerified = appends !== true && runAtOnce(hashSteps(fd)).hash === entry.hash;
@@ -518,7 +514,7 @@ export class Placer {
 
     return closing(file, () => {
       if (!this.#isExpected(file.stat, dest)) return false;
-      const newStat = this.#setTimeAndMode(file.fd, entry);
+      const newStat = this.#attributes.setTimeAndMode(file.fd, entry);
       this.#cacheHash(path, entry, newStat, { before: file.stat });
       return true;
     });
@@ -535,71 +531,6 @@ export class Placer {
     return isUnchanged && (owner === null || now.uid === owner.uid);
   }
 
-  /** Only a file's owner, or root, can set its modification time. */
-  #canSetTime({ uid }: Stats): boolean {
-    const ownUid = this.#options.owner?.uid ?? process.geteuid?.();
-    return ownUid === uid || ownUid === 0;
-  }
-
-  #isLinkedTo({ stat }: Destination, twin: string | undefined): boolean {
-    return twin !== undefined && stat !== undefined && this.#inodeAt(twin) === stat.ino;
-  }
-
-  #inodeAt(path: string): number | undefined {
-    return ifThere(() => this.#options.folders.lstat(path), NO_ACCESS)?.ino;
-  }
-
-  /**
-   * Makes a staged hard link to the entry's twin, which is another name of the same file, or a copy
-   * if that is a file of a package store. Null if there is no twin to link the path to.
-   */
-  #stageHardLink(path: string, entry: FileEntry): string | null {
-    const { folders, scanCache, stagedPath, replacedFiles } = this.#options;
-    const { twin } = entry;
-    if (twin === undefined) return null;
-    const twinStat = this.#statOfLinkableTwin(path, twin, entry);
-    if (twinStat === null) return null;
-
-    const stagedFile = stagedPath();
-    // The root stays open while other folders are entered.
-    const rootPrefix = folders.enter('') ?? '';
-    const isInStore = scanCache.otherNamesOf(twin, twinStat) === 'store';
-    if (!isInStore) {
-      if (this.#tryLink(twin, stagedFile)) return stagedFile;
-      // Staged files may lie on another disk.
-      const inRoot = replacedFiles.temporaryBeside('', pathIn(rootPrefix, ''));
-      if (this.#tryLink(twin, inRoot)) return inRoot.toString();
-    }
-
-    copyWithHoles(folders.find(twin) ?? '', stagedFile);
-    return stagedFile;
-  }
-
-  /**
-   * Null if the path is linked to the twin already, or the twin is missing, another account's, or
-   * not the version that the entry describes.
-   */
-  #statOfLinkableTwin(path: string, twin: string, entry: FileEntry): Stats | null {
-    const { folders, scanCache, owner } = this.#options;
-    const diskPath = folders.find(twin);
-    if (diskPath === null) return null;
-    const stat = lstatSync(diskPath, { throwIfNoEntry: false });
-    if (stat?.isFile() !== true) return null;
-
-    if (stat.ino === this.#inodeAt(path)) return null;
-    if (owner !== null && stat.uid !== owner.uid) return null;
-
-    const isSameVersion =
-      hashOfEntry(scanCache.entryIfUnchanged(twin, stat)) === entry.hash ||
-      timeUsOf(diskPath, stat) === entry.timeUs;
-    return isSameVersion ? stat : null;
-  }
-
-  #tryLink(path: string, newName: string | Buffer): boolean {
-    const link = (): void => linkSync(this.#options.folders.find(path) ?? '', newName);
-    return ifThere(link, [...NO_LINKS, OTHER_DISK, 'EACCES']) !== null;
-  }
-
   /** Writes the content, if any, and sets the file's owner, permissions and time. */
   #completeAndClose(
     fd: number,
@@ -609,58 +540,10 @@ export class Placer {
   ): Stats {
     return closing(fd, () => {
       if (bytes !== null) writeWithHoles(fd, bytes);
-      const owner = this.#ownerOfFile(dest);
+      const owner = this.#attributes.ownerOfFile(dest.diskPath, dest.stat);
       if (owner !== null) ifThere(() => fchownSync(fd, owner.uid, owner.gid), ['EPERM']);
-      return this.#setTimeAndMode(fd, entry);
+      return this.#attributes.setTimeAndMode(fd, entry);
     });
-  }
-
-  #ownerOfFile({ diskPath, stat }: Destination): TreeOwner {
-    if (this.#options.side === 'there') return this.#options.owner;
-    const prefix = diskPath.toString('latin1', 0, diskPath.lastIndexOf('/') + 1);
-    return this.#ownerIn(prefix, stat);
-  }
-
-  /**
-   * The owner that a new file would get if a command made it in that folder; null if that is this
-   * process.
-   */
-  #ownerIn(prefix: string, replaced?: Stats): TreeOwner {
-    if (this.#options.side === 'there') return this.#options.owner;
-
-    const folder = statSync(bufferOf(prefix));
-    const ownerSetByRoot = ownerFor(replaced ?? folder);
-    if (ownerSetByRoot !== null) return ownerSetByRoot;
-
-    const handsDownGroup = (folder.mode & SET_GROUP_ID) !== 0;
-    return handsDownGroup ? { uid: UNCHANGED_ID, gid: folder.gid } : null;
-  }
-
-  #setTimeAndMode(fd: number, entry: FileEntry): Stats {
-    const { mode, timeUs } = entry;
-    const wantedUs = Math.min(timeUs, this.#options.latestUsOf?.(entry) ?? timeUs);
-    const seconds = secondsToSet(wantedUs);
-    futimesSync(fd, seconds, seconds);
-
-    let stat = fstatSync(fd);
-    if ((stat.mode & 0o7777) !== mode) {
-      // Some file systems have no permission bits.
-      ifThere(() => fchmodSync(fd, mode), ['ENOTSUP', 'EOPNOTSUPP', 'ENOSYS']);
-      stat = fstatSync(fd);
-    }
-
-    // On a disk that stores whole seconds, round up: a source must not get the same time as an
-    // older product.
-    const wasRoundedDown = stat.mtimeMs % 1000 === 0 && stat.mtimeMs * 1000 < wantedUs;
-    if (wasRoundedDown && !isProductEntry(entry)) {
-      const nextSecond = Math.floor(seconds) + 1;
-      futimesSync(fd, nextSecond, nextSecond);
-      stat = fstatSync(fd);
-    }
-
-    const isWorthWaitingFor = stat.mtimeMs <= Date.now() + AHEAD_WAIT_MS_MAX;
-    if (isWorthWaitingFor) this.newestMs = Math.max(this.newestMs, stat.mtimeMs);
-    return stat;
   }
 
   #cacheHash(
@@ -690,6 +573,3 @@ function touchFolderOf(diskPath: Buffer): void {
   const now = new Date();
   ifThere(() => utimesSync(folder, now, now), NO_ACCESS);
 }
-
-const hashOfEntry = (entry: Entry | null | undefined): string | null =>
-  entry?.kind === 'file' ? entry.hash : null;

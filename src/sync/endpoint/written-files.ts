@@ -88,7 +88,7 @@ class WrittenCounter {
     }
   }
 
-  /** Adds a changed file to the search's sum, and a folder to those that it has yet to enter. */
+  /** Counts the path if it is a changed file. If it is a folder, the search enters it later. */
   #visit(search: Search, { path, isMoved }: Visit, mayBeNew: boolean): void {
     const stat = ifThere(() => this.#folders.lstat(path), NO_ACCESS);
     if (!stat) return;

@@ -3,7 +3,8 @@
 import { closing, readAt } from '../../../platform/files/descriptors.ts';
 import { ifThere, NO_ACCESS } from '../../../platform/files/if-there.ts';
 import type { Entry } from '../../../protocol/sync/file-entry.ts';
-import { type Endpoint, isUnchanged, type OpenFile } from '../../endpoint/folder-endpoint.ts';
+import { isUnchanged, type OpenFile } from '../../endpoint/file-reading.ts';
+import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
 import { hashOf } from '../../files/file-content.ts';
 import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
 import { type FileAt, filesOf } from '../../rules/round/path-states.ts';

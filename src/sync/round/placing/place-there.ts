@@ -11,7 +11,7 @@ import {
 } from '../../../protocol/sync/tree-calls.ts';
 import { systemCodeOf } from '../../../util/index.ts';
 import { NO_BYTES } from '../../endpoint/call-frame.ts';
-import { type FileOpener, isUnchanged, type OpenFile } from '../../endpoint/folder-endpoint.ts';
+import { type FileOpener, isUnchanged, type OpenFile } from '../../endpoint/file-reading.ts';
 import { placeOn, type WhyExpendable } from '../../endpoint/only-copy.ts';
 import { hashOf } from '../../files/file-content.ts';
 import { asCopy } from '../../rules/round/hard-links.ts';

@@ -7,7 +7,8 @@ import {
 } from '../../../protocol/sync/file-entry.ts';
 import type { Chunk } from '../../../protocol/sync/manifest.ts';
 import type { Placing } from '../../../protocol/sync/tree-calls.ts';
-import { isUnchanged, type OpenFile, resumableName } from '../../endpoint/folder-endpoint.ts';
+import { isUnchanged, type OpenFile } from '../../endpoint/file-reading.ts';
+import { resumableName } from '../../endpoint/folder-endpoint.ts';
 import { fileOf, type MaybeEntry } from '../../rules/round/path-states.ts';
 import { hasDependencyName } from '../../rules/sent-dependencies.ts';
 import { timeUsOf } from '../../scan/disk-facts.ts';

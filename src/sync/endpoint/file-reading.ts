@@ -1,0 +1,88 @@
+// Reads the files of an endpoint: in pieces, in chunks, and also if a job has made them unreadable.
+import { fstatSync, lstatSync, type Stats } from 'node:fs';
+import { closing, readAt } from '../../platform/files/descriptors.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
+import type { Chunk } from '../../protocol/sync/manifest.ts';
+import type { Piece } from '../../protocol/sync/tree-calls.ts';
+import { MIB } from '../../util/index.ts';
+import { Chunker } from '../files/chunker.ts';
+import { openRegular, withReadable } from '../files/file-content.ts';
+import { TimeSlice } from '../files/time-slice.ts';
+
+export const READ_BYTES = MIB;
+/**
+ * A shared read buffer. Every user consumes its bytes before yielding, so one buffer serves all.
+ */
+export const scratch = Buffer.allocUnsafeSlow(READ_BYTES);
+
+/** What is written next into a staged file: so many bytes of a call's body, or a local piece. */
+export type Segment = number | Piece;
+
+export interface OpenFile {
+  readonly fd: number;
+  readonly stat: Stats;
+  readonly diskPath: Buffer;
+}
+export type FileOpener = (path: string) => OpenFile | null;
+
+/** Whether nobody has written to the file since it was opened. */
+export function isUnchanged({ fd, stat }: OpenFile): boolean {
+  const now = fstatSync(fd);
+  return now.size === stat.size && now.mtimeMs === stat.mtimeMs && now.ctimeMs === stat.ctimeMs;
+}
+
+/** Opens a file of a tree, even if a job has made it unreadable. */
+export function openInTree(diskPath: Buffer): ReturnType<typeof openRegular> {
+  const readable = ifThere(() => openRegular(diskPath), ['EACCES']);
+  if (readable !== null) return readable;
+
+  const stat = lstatSync(diskPath, { throwIfNoEntry: false });
+  if (stat?.isFile() !== true) return null;
+  const file = withReadable(diskPath, stat.mode, () => openRegular(diskPath));
+  // Taking the permission away again has changed the file's ctime.
+  return file === null ? null : { fd: file.fd, stat: fstatSync(file.fd) };
+}
+
+export async function chunksOf({ fd, stat }: OpenFile): Promise<readonly Chunk[]> {
+  const chunker = new Chunker();
+  const slice = new TimeSlice();
+  for (let done = 0; done < stat.size; done += READ_BYTES) {
+    chunker.add(readAt(fd, done, Math.min(READ_BYTES, stat.size - done), scratch));
+    if (slice.isOver()) await slice.pause();
+  }
+  return chunker.finish();
+}
+
+/**
+ * Yields the bytes of each segment, or null if they can't be had. They may lie in `scratch`, so the
+ * caller must use them up at once.
+ */
+export function* contentsOf(
+  segments: readonly Segment[],
+  body: Uint8Array,
+  open: FileOpener,
+): Generator<Uint8Array | null> {
+  let bodyOffset = 0;
+  for (const segment of segments) {
+    if (typeof segment === 'number') {
+      const bytes = body.subarray(bodyOffset, bodyOffset + segment);
+      bodyOffset += segment;
+      yield bytes.length === segment ? bytes : null;
+    } else {
+      yield segment.size > READ_BYTES ? null : readPiece(open, segment, scratch);
+    }
+  }
+}
+
+export function readPiece(
+  open: FileOpener,
+  { path, offset, size }: Piece,
+  into?: Buffer,
+): Uint8Array | null {
+  const file = ifThere(() => open(path), NO_ACCESS);
+  if (file === null) return null;
+  return closing(file, () => {
+    const bytes = readAt(file.fd, offset, size, into);
+    return bytes.length === size ? bytes : null;
+  });
+}
