@@ -24,7 +24,7 @@ import type { MirrorFiles } from './thread/mirror-operations.ts';
  * executor.
  */
 export interface Mirrors {
-  /** The queue behind `withMirrorLock`. */
+  /** `withMirrorLock` uses this queue to let one operation at a time work on each mirror. */
   readonly turns: KeyedQueue;
   readonly files: MirrorFiles;
   readonly shipped: ShippedJobs;

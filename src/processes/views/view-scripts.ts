@@ -116,7 +116,7 @@ function wrapperScript(layout: ViewLayout): string {
     swaps: swaps.join('; '),
     servers: servers.join('\n'),
     containers: CONTAINER_CLIENTS.join('|'),
-    // A pattern of `case` can't be empty. No program's name fits `''`.
+    // The shell's `case` needs a pattern, so an empty list becomes `''`, which no program matches.
     needAccounts: programsNeedingAccounts(layout).join('|') || "''",
   });
 }

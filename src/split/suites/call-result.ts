@@ -37,7 +37,7 @@ export interface CallResult extends Verdict {
   readonly notices: readonly string[];
   readonly parts: readonly PartReport[];
   readonly changes: Changes;
-  /** What a whole call has left on its node, as far as a notice says why. */
+  /** The paths that an unsplit call has left on its node, and that a notice explains already. */
   readonly explainedPaths?: readonly string[] | undefined;
   /** How long the call takes on its first node alone; null if that is not known. */
   readonly aloneMs: number | null;

@@ -55,7 +55,7 @@ type Discard = (prefix: string, name: string) => void;
 interface OpenFolder {
   readonly path: string;
   readonly fd: number;
-  /** What to put before a name to reach that entry of the folder. */
+  /** This prefix and the name of one of the folder's entries make a path to that entry. */
   readonly prefix: string;
   /** The path by which the folder was opened. */
   readonly where: Buffer;

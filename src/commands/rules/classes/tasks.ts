@@ -32,8 +32,8 @@ const beforeDashes = (args: readonly CommandArg[]): readonly CommandArg[] =>
   itemsBefore(args, ({ text }) => text === '--');
 
 /**
- * For tools whose tasks take arguments. After the first task, a path or an option's value counts as
- * an argument.
+ * Finds the tasks in the call of a tool whose tasks take arguments. After the first task, a path or
+ * an option's value counts as an argument.
  */
 function tasksAmongArguments(tool: string, args: readonly CommandArg[]): readonly string[] {
   const own = beforeDashes(args);

@@ -61,7 +61,7 @@ export function staysText(
   return `${classReason}, but stays here because ${cause}${although}${text.slice(cause.length)}`;
 }
 
-/** A route has the form `PLACE: SENTENCE`, whatever the sentence says. */
+/** Takes the node's name off a route, which always has the form `PLACE: SENTENCE`. */
 export const sentenceOf = (route: string): string => route.replace(/^[\w.-]+: /, '');
 
 /** The error text that takes the place of a route if no node can take the job. */

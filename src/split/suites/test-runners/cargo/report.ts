@@ -54,7 +54,9 @@ function runOf(printed: string, end: string): Started['run'] {
   const output = stripVTControlCharacters(printed);
   const [exitCode = NaN, wholeSeconds = 0] = end.trim().split(' ').map(Number);
   const reportedSeconds = Number(/; finished in ([\d.]+)s/.exec(output)?.[1] ?? 0);
-  return { output, exitCode, ms: Math.max(reportedSeconds, wholeSeconds - 1) * MS_PER_SECOND };
+  // A difference of two times in whole seconds may be up to one second too large.
+  const seconds = Math.max(reportedSeconds, wholeSeconds - 1);
+  return { output, exitCode, ms: seconds * MS_PER_SECOND };
 }
 
 /**
