@@ -1,6 +1,7 @@
 // Measures `run --split` with the tests that the zod package ships.
 import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { CHECKOUT } from '../loopback-mesh.mjs';
 import { halveSpeed } from './half-speed.mjs';
 import { LINKS } from './network.mjs';
@@ -15,6 +16,8 @@ import { meshwork, runThere, withTestbed } from './testbed.mjs';
 const SUITE_MS_MIN = 60_000;
 const COPIES_MAX = 4;
 const CALM_PERCENT = 15;
+/** Asking for the status loads the node's one core, and shows in its load for this long. */
+const SETTLE_MS = 2200;
 const TARGETS = { first: 0.65, later: 0.56, halfSpeed: 0.74 };
 /** The package ships neither what these tests import nor the files of its repository. */
 const NEEDS_MORE = /from "(?:@|recheck|ts-morph|esbuild|node:(?:fs|path|url|v8|vm)|path)/;
@@ -90,8 +93,11 @@ async function measure({ here, there, path, programs, mesh }, scale) {
     ];
   };
   // A split run plans differently for a node that still reports the load of the run before.
-  const isCalm = async () =>
-    (await mesh.status('here')).nodes.every(({ cpu_percent: percent }) => percent < CALM_PERCENT);
+  const isCalm = async () => {
+    await delay(SETTLE_MS);
+    const { nodes } = await mesh.status('here');
+    return nodes.every(({ cpu_percent: percent }) => percent < CALM_PERCENT);
+  };
   const bySplit = async (title, target) => {
     await until('calm nodes', isCalm);
     const { stdout, code, ms } = await timed(
