@@ -40,11 +40,12 @@ export function productTimesOf({ states, scans }: Situation): ProductTimes {
 /** Counts the tree's postponed products among those that the round does not carry. */
 export function withPostponedProducts(
   { limitUs, newestUnsyncedUs }: ProductTimes,
-  states: Compared,
+  states: Pick<Compared, 'there' | 'ignoredRootOf'>,
   postponed: ReadonlySet<string>,
 ): ProductTimes {
   const products = [...postponed].filter((path) => roleOf(states, path) === 'product');
-  const newestPostponedUs = largestOf(products.map((path) => timeOf(states.there.get(path))));
+  const timesUs = products.map((path) => timeOf(states.there.get(path)));
+  const newestPostponedUs = largestOf(timesUs.filter((timeUs) => timeUs < limitUs));
 
   const newestThereUs = Math.max(newestUnsyncedUs.there, newestPostponedUs);
   return { limitUs, newestUnsyncedUs: { ...newestUnsyncedUs, there: newestThereUs } };
