@@ -86,8 +86,9 @@ export class Remover {
     try {
       renameSync(from, to);
     } catch (error) {
-      if (systemCodeOf(error) !== 'EACCES') throw error;
       // rename(2) needs write permission on a folder that moves to another parent.
+      const mayBeReadOnlyFolder = systemCodeOf(error) === 'EACCES' && lstatSync(from).isDirectory();
+      if (!mayBeReadOnlyFolder) throw error;
       chmodSync(from, OWNER_ALL);
       renameSync(from, to);
     }
