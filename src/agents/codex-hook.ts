@@ -1,6 +1,7 @@
 // The hook that Codex asks before each command of its shell.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { parseJson } from '../util/index.ts';
 import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
 import { withParents } from '../platform/files/with-parents.ts';
 import { resolveHome } from '../client/home-paths.ts';
@@ -82,6 +83,10 @@ function hasUserRule(names: readonly string[], folders: readonly string[]): bool
   return names.some((name) => texts.some((text) => text.includes(`"${name}"`)));
 }
 
+interface TurnContext {
+  readonly payload?: Readonly<Record<string, { readonly type?: string } | null>>;
+}
+
 /** Codex describes its sandbox in two fields. These are their types if there is no sandbox. */
 const NO_SANDBOX = { sandbox_policy: 'danger-full-access', permission_profile: 'disabled' };
 
@@ -89,11 +94,12 @@ const NO_SANDBOX = { sandbox_policy: 'danger-full-access', permission_profile: '
  * Whether the session's transcript shows that its latest turn has no sandbox; null if it does not
  * say.
  */
-function hasFullAccess(transcript: string): boolean | null {
-  const line = lastTurnContext(transcript);
+function hasFullAccess(transcriptPath: string): boolean | null {
+  const line = lastTurnContext(transcriptPath);
   if (line === null) return null;
 
-  const { payload } = JSON.parse(line) as { payload?: Record<string, { type?: string } | null> };
+  // Codex may be writing this line, so it need not be whole.
+  const { payload } = (parseJson(line) ?? {}) as TurnContext;
   const reported = Object.entries(NO_SANDBOX).filter(
     ([field]) => (payload?.[field] ?? null) !== null,
   );
@@ -102,8 +108,8 @@ function hasFullAccess(transcript: string): boolean | null {
 }
 
 /** The last line of a transcript that describes a turn; null if it has none. */
-function lastTurnContext(transcript: string): string | null {
-  const bytes = ifThere(() => readFileSync(transcript), NO_ACCESS) ?? Buffer.alloc(0);
+function lastTurnContext(transcriptPath: string): string | null {
+  const bytes = ifThere(() => readFileSync(transcriptPath), NO_ACCESS) ?? Buffer.alloc(0);
   // Text of the conversation can't match this string, since its quotes are escaped in the JSON.
   const at = bytes.lastIndexOf('"type":"turn_context"');
   if (at === -1) return null;

@@ -111,6 +111,11 @@ it.each<[string, unknown, Call]>([
   expect(ask(command, call)).toEqual({ output: null, unknown: [field] });
 });
 
+it('a command stays as it is while the record of its turn is only half written', () => {
+  const record = FULL_ACCESS + FULL_ACCESS.slice(0, -10);
+  expect(ask('make', { record }).output).toBeNull();
+});
+
 it.each([
   ['./migrate up', true],
   ['cd sub && ./migrate up', true],
