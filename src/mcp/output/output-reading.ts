@@ -60,10 +60,6 @@ export async function readOutput(api: DaemonApi, query: ReadQuery): Promise<Outp
   const leftMs = (): number => Math.max(0, deadlineMs - performance.now());
 
   let reading = await readOnce(api, query, null);
-  // The first read ended at a gap without any bytes. The second one starts after the gap.
-  if (reading.isAtGap)
-    reading = await readOnce(api, { ...query, offset: reading.offset }, null, reading.gaps);
-
   while (!reading.hasUpdate && !query.signal.aborted && leftMs() > 0) {
     reading = await readOnce(api, query, leftMs());
     if (reading.hasUpdate || leftMs() === 0) break;
@@ -121,9 +117,8 @@ async function readOnce(
   api: DaemonApi,
   query: ReadQuery,
   followMs: number | null,
-  earlierGaps: readonly Gap[] = [],
 ): Promise<OutputRead> {
-  const reading = new OutputRead(query, earlierGaps);
+  const reading = new OutputRead(query);
   const stop = new AbortController();
   const stopIn = (ms: number): void => void pause(ms, stop.signal).then(() => stop.abort());
   if (followMs !== null) stopIn(followMs);
@@ -159,7 +154,7 @@ async function readOnce(
 class OutputRead implements Reading {
   offset: number;
   takenBytes = 0;
-  readonly gaps: Gap[];
+  readonly gaps: Gap[] = [];
   runAgain: number | null = null;
   /** The job's whole id. It and the next two fields are known only after the read. */
   job = '';
@@ -170,16 +165,9 @@ class OutputRead implements Reading {
   /** Where the output goes on after a gap. Bytes from there on are not taken. */
   #behindGap: number | null = null;
 
-  constructor({ offset, bytesMax }: ReadQuery, earlierGaps: readonly Gap[]) {
+  constructor({ offset, bytesMax }: ReadQuery) {
     this.offset = offset;
     this.#bytesMax = bytesMax;
-    this.gaps = [...earlierGaps];
-  }
-
-  get isAtGap(): boolean {
-    return (
-      this.takenBytes === 0 && this.gaps.length > 0 && !this.hasEnded && this.runAgain === null
-    );
   }
 
   get hasUpdate(): boolean {

@@ -211,13 +211,11 @@ describe('job_output', () => {
     });
   });
 
-  it('job_output goes on behind what was dropped, where a read ends there', async () => {
+  it('job_output goes on behind dropped output that it learns of before any bytes', async () => {
     const daemon = daemonWith();
     daemon.onLogs = async (request, io) => {
-      if (request.offset >= 6)
-        return logOf(Buffer.from('0123456789'), { ended: true })(request, io);
       io.onGap?.(request.offset, 6);
-      return { job: ID, attempt: 1, run_again: null, from: 6, next_offset: 6, ended: false };
+      return logOf(Buffer.from('0123456789'), { ended: true })({ ...request, offset: 6 }, io);
     };
     expect(
       (await jobOutput(of(daemon)).run({ job_id: ID, offset: 2 }, quiet())).document,
