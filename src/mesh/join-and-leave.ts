@@ -3,6 +3,7 @@ import { keepFormerIdentity } from './identity/former-identity.ts';
 import { loadRoster, saveRoster } from './identity/roster-file.ts';
 import { createGenesis } from './identity/signatures.ts';
 import {
+  countOf,
   MeshError,
   MS_PER_SECOND,
   namesOf,
@@ -214,12 +215,12 @@ export class JoinAndLeave {
   #requireFreeToJoin(token: InviteToken, jobsOpen: number): void {
     const others = this.mesh.trust.members.size - 1;
     if (others > 0 && token.mesh !== this.mesh.id) {
-      const text = `this node is in a mesh with ${others} others already; nothing was changed. Run \`${cliCommand('leave')}\` first`;
+      const text = `this node is in a mesh with ${countOf(others, 'other')} already; nothing was changed. Run \`${cliCommand('leave')}\` first`;
       throw new MeshError('already_in_mesh', text);
     }
     if (jobsOpen > 0)
       throw refused(
-        `${jobsOpen} jobs are under way here; nothing was changed. Wait for them, or end them`,
+        `${countOf(jobsOpen, 'job is', 'jobs are')} under way here; nothing was changed. Wait for them, or end them`,
       );
     requireDiskSpace(this.#options.home);
   }
