@@ -171,7 +171,7 @@ describe('the document of a batch', () => {
     );
   });
 
-  it('the document of a batch says where the results could not be kept', () => {
+  it('the document of a batch says why its results could not be kept in a file', () => {
     const document = batchDocument([passed(0, 'x'.repeat(60_000))], {
       ...TERMS,
       wallMs: 1,

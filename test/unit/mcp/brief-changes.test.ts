@@ -32,6 +32,7 @@ describe('changes for a model', () => {
 
   it('changes for a model count the entries that are not listed', () => {
     const brief = briefChanges(HUGE);
+    // HUGE lists 200 returned files, and counts 1000 more.
     expect(brief.returned.length + (brief.more?.returned ?? 0)).toBe(1200);
     expect(brief.left_there.length + (brief.more?.left_there ?? 0)).toBe(50);
   });

@@ -6,6 +6,7 @@ import { formForModels } from '../../../src/mcp/results/short-forms.ts';
 import { WithheldVariables } from '../../../src/mcp/callers/withheld-variables.ts';
 import { outcomeOf } from './fixtures.ts';
 
+// A call ends 20 s before its client would give it up: Codex after 300 s, Gemini CLI after 600 s.
 it.each([
   { name: 'codex-mcp-client', env: { CODEX_HOME: '/dev/null/never' }, waitS: 280 },
   { name: 'gemini-cli-mcp-client', env: {}, waitS: 580 },
@@ -17,7 +18,7 @@ it.each([
   expect(waitMs).toBe(waitS * 1000);
 });
 
-it('a model reads the cause first', () => {
+it('a model reads the error and the notices of a result first', () => {
   const error = { code: 'lost', message: 'tower has gone' };
   const { run } = outcomeOf({ error, notices: ['it may have run'], reason: 'lost' });
   expect(Object.keys(formForModels({ ...run })).slice(0, 2)).toEqual(['error', 'notices']);
@@ -45,7 +46,8 @@ it('the place of a call of Codex with several workspaces is not known', () => {
 });
 
 const CODEX = { clientName: 'Codex', remedy: 'setup adds them' };
-const noticeOf = (entries: string | string[], hasFailed = false): Promise<string | null> =>
+/** @param entries the variables of the server's parent, or of each ancestor; '' if unreadable */
+const noticeOf = (entries: string | string[], { hasFailed = false } = {}): Promise<string | null> =>
   new WithheldVariables({ PATH: '/bin' }, () => Promise.resolve([entries].flat())).noticeFor(
     CODEX,
     {
@@ -56,7 +58,9 @@ const noticeOf = (entries: string | string[], hasFailed = false): Promise<string
   );
 
 it('a notice names the variables of a client that has started the server through a launcher', async () => {
-  expect(await noticeOf(['\0PATH=/bin\0', '\0APP_MODE=1\0'])).toContain('variables APP_MODE, so');
+  const ofLauncher = '\0PATH=/bin\0';
+  const ofClient = '\0APP_MODE=1\0';
+  expect(await noticeOf([ofLauncher, ofClient])).toContain('variables APP_MODE, so');
 });
 
 it.each([
@@ -69,7 +73,7 @@ it.each([
 });
 
 it("a failed command gets the name of a withheld secret, but not that of the agent's own key", async () => {
-  expect(await noticeOf('\0NPM_TOKEN=abc\0OPENAI_API_KEY=k\0', true)).toContain(
+  expect(await noticeOf('\0NPM_TOKEN=abc\0OPENAI_API_KEY=k\0', { hasFailed: true })).toContain(
     'variables NPM_TOKEN, so',
   );
 });

@@ -61,9 +61,10 @@ describe('the connection to the daemon', () => {
   it('the connection to the daemon starts a daemon each time that one crashes while calls wait', async () => {
     const { api, opened, connection } = rig(started);
     await connection.daemon();
-    for (const times of [2, 3]) {
+    for (const openings of [2, 3]) {
       api.lose();
-      await expect.poll(() => opened.length).toBe(times);
+      await expect.poll(() => opened.length).toBe(openings);
+      // A further client is opened only to start the daemon. The calls stay with the first.
       await expect.poll(() => opened.at(-1)?.closed).toBe(true);
       expect(api.closed).toBe(false);
     }

@@ -174,8 +174,10 @@ export function serverOpening(open: () => Promise<DaemonApi>): ServerContext {
     warn: () => undefined,
   };
 }
+/** The context of a server that talks to this daemon. */
 export const of = (daemon: FakeDaemon): ServerContext =>
   serverOpening(() => Promise.resolve(daemon));
+/** The context of a call by an unknown client, whose reports of progress are dropped. */
 export const quiet = (signal = new AbortController().signal): CallContext => ({
   signal,
   progress: () => undefined,

@@ -62,9 +62,9 @@ describe('job_output', () => {
     },
   );
 
-  it('job_output fits what grows when it is escaped', async () => {
+  it('job_output keeps a result within its bound although escaping lengthens the output', async () => {
     const daemon = daemonWith();
-    daemon.onLogs = logOf(Buffer.alloc(200_000, 27), { ended: false });
+    daemon.onLogs = logOf(Buffer.alloc(200_000, '\u001b'), { ended: false });
     const { document } = await jobOutput(of(daemon)).run(
       { job_id: ID, max_bytes: 100_000 },
       quiet(),
@@ -245,7 +245,7 @@ describe('job_output', () => {
   });
 
   it.each(['job_unknown', 'job_ambiguous', 'job_expired', 'offset_out_of_range'] as const)(
-    'job_output answers %s',
+    "job_output passes on the daemon's error %s",
     async (code) => {
       const daemon = new FakeDaemon(undefined, {
         job: () => Promise.reject(new MeshError('job_unknown', 'no')),
@@ -318,7 +318,7 @@ describe('job_cancel', () => {
     expect(asked).toBe(2);
   });
 
-  it('job_cancel is an error of a job that has finished', async () => {
+  it('job_cancel gives an error for a job that has finished before', async () => {
     const finished = () =>
       Promise.reject(new MeshError('job_finished', 'it exited with 0 a minute ago'));
     const daemon = new FakeDaemon(undefined, { cancel: finished });
@@ -344,8 +344,9 @@ describe('job_list', () => {
   }
 
   it('job_list shows ten jobs by default', async () => {
-    const { document } = await list({});
-    expect(document).toMatchObject({ jobs_left_out: 497 });
+    const { document, shown } = await list({});
+    expect(shown).toHaveLength(10);
+    expect(document).toMatchObject({ jobs_left_out: 507 - 10 });
   });
 
   it('job_list counts the jobs that do not fit into a result', async () => {
@@ -400,7 +401,7 @@ describe('a job as a resource', () => {
     });
   });
 
-  it('a job as a resource has no other addresses', async () => {
+  it('an address that names no job is refused as a resource', async () => {
     const resources = new JobResources(of(daemonWith()));
     await expect(resources.read('file:///etc/passwd')).rejects.toMatchObject({
       code: 'bad_argument',

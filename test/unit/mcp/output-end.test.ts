@@ -46,7 +46,7 @@ it('`tail` begins at a whole character', async () => {
   expect(await read('€€€', { tail: 1, max_bytes: 5 })).toMatchObject({ output: '€', offset: 6 });
 });
 
-it('the advice after one stream of a running job names both streams, from no offset', async () => {
+it('the advice after a read of one stream of a running job names neither a stream nor an offset', async () => {
   const { next } = await read('a\n', { stream: 'stdout' }, { ended: false });
   expect(next).toMatch(/job_id "\w+", until "end", tail 60 and wait_s 45 /);
 });

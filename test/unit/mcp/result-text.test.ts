@@ -41,10 +41,11 @@ describe('the text of a result', () => {
     });
   });
 
-  it('the text of a result says how long a command waited where somebody noticed', () => {
-    expect(told({ queue_ms: 12, sync_ms: 4000, attempts: 2 })).toEqual({
-      sync_ms: 4000,
-      attempts: 2,
-    });
+  it('the text of a result leaves out a short time, but not a long one', () => {
+    expect(told({ queue_ms: 12, sync_ms: 4000 })).toEqual({ sync_ms: 4000 });
+  });
+
+  it('the text of a result says that there was a second attempt', () => {
+    expect(told({ attempts: 2 })).toEqual({ attempts: 2 });
   });
 });

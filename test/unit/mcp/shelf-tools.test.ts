@@ -73,7 +73,7 @@ describe('job_diff', () => {
 });
 
 describe('job_undo', () => {
-  it('job_undo says first that something could not be taken back', async () => {
+  it('job_undo says in a notice that a file in conflict could not be taken back', async () => {
     const changes = { ...NONE, returned: ['a'], conflicts: ['b'] };
     const daemon = new FakeDaemon(undefined, {
       undo: () => ({ job: '01JWHOLE', changes, notices: [] }),

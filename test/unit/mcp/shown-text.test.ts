@@ -57,7 +57,7 @@ describe('what a model reads', () => {
         fc.integer({ min: -5, max: 300 }),
         (head, tail, room) => {
           const { text, cut } = fitText(head, tail, '[cut]', room);
-          expect(jsonChars(text) - 2).toBeLessThanOrEqual(Math.max(0, room));
+          expect(jsonChars(text) - '""'.length).toBeLessThanOrEqual(Math.max(0, room));
           if (!cut) expect(text).toBe(escaped(head));
         },
       ),
@@ -65,7 +65,7 @@ describe('what a model reads', () => {
     );
   });
 
-  it('what a model reads has a longest beginning that fits, and none longer', () => {
+  it('`prefixWithin` gives the longest beginning of a text that fits into its room', () => {
     fc.assert(
       fc.property(anyText, fc.integer({ min: 0, max: 300 }), (text, room) => {
         const kept = prefixWithin(text, room);

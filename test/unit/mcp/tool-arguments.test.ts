@@ -61,6 +61,12 @@ describe('the arguments of a call', () => {
       const shown = jsonSchemaOf(schema, 'input');
       expect(shown).toMatchObject({ type: 'object', additionalProperties: false });
       expect(shown).not.toHaveProperty('$schema');
+    }
+  });
+
+  it('the argument `outputs` is shown as a list of at most 64 entries', () => {
+    for (const schema of [bashArguments, offloadArguments, batchArguments]) {
+      const shown = jsonSchemaOf(schema, 'input');
       expect(shown).toMatchObject({ properties: { outputs: { type: 'array', maxItems: 64 } } });
     }
   });

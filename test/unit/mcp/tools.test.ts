@@ -17,12 +17,16 @@ import type {
 import { ENDED, FakeDaemon, of, serverOpening, quiet } from './fake-daemon.ts';
 import { PLAIN_JOB, SHIPPED } from '../../fixtures/plain-spec.ts';
 
+/** How many commands of a batch the server has under way at once. */
+const UNDER_WAY_MAX = 64;
+
 describe('cluster_bash', () => {
-  it('cluster_bash submits a shell line with the default time limit, without stdin', async () => {
+  it('cluster_bash submits a shell line with the time limit of the settings, without stdin', async () => {
     const daemon = new FakeDaemon((_, io) => {
       void io.onStdout(Buffer.from('out\n'));
       return Promise.resolve(ENDED);
     });
+    daemon.mcpSettings = { timeout_s: 7 };
     const result = await clusterBash(of(daemon)).run({ command: 'make' }, quiet());
     expect(result).toMatchObject({ isError: false, document: { stdout: 'out\n', return_code: 0 } });
     expect(daemon.specs[0]).toMatchObject({
@@ -142,7 +146,7 @@ describe('cluster_bash', () => {
 });
 
 describe('parallel_execute', () => {
-  describe('with 300 commands, of which two are none', () => {
+  describe('with 300 commands, of which one is empty and one is no string', () => {
     const commands: unknown[] = Array.from({ length: 300 }, (_, at) => `echo ${at}`);
     commands[5] = '';
     commands[6] = 6;
@@ -171,7 +175,7 @@ describe('parallel_execute', () => {
     });
 
     it('parallel_execute has at most 64 commands under way', () => {
-      expect(mostUnderWay).toBe(64);
+      expect(mostUnderWay).toBe(UNDER_WAY_MAX);
     });
 
     it('parallel_execute lets a bad command spoil only its own entry', () => {
@@ -215,7 +219,7 @@ describe('parallel_execute', () => {
       { commands: Array(100).fill('true') },
       quiet(),
     );
-    expect(daemon.specs.length).toBeLessThanOrEqual(64);
+    expect(daemon.specs.length).toBeLessThanOrEqual(UNDER_WAY_MAX);
     expect(document).toMatchObject({ failed: 100 });
   });
 });

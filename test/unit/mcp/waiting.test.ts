@@ -8,6 +8,9 @@ import type { JobSpec, RunObject } from '../../../src/client/types.ts';
 import type { JobIo } from '../../../src/client/job-session.ts';
 import { ENDED, FakeDaemon, of, quiet, recordOf, RUNNING } from './fake-daemon.ts';
 
+/** How many commands of a batch the server has under way at once. */
+const UNDER_WAY_MAX = 64;
+
 /**
  * A daemon whose jobs run until they are detached; durable ones are answered at once, unfinished.
  */
@@ -162,7 +165,7 @@ describe('background', () => {
     expect(daemon.specs[0]?.durable).toBe(true);
   });
 
-  it('a call with `background` is the same as to wait for nothing', async () => {
+  it('a call with a `wait_s` of 0 submits a durable job, as one with `background` does', async () => {
     const daemon = slowDaemon();
     await clusterBash(of(daemon)).run({ command: 'make', wait_s: 0 }, quiet());
     expect(daemon.specs[0]?.durable).toBe(true);
@@ -207,10 +210,10 @@ describe('a batch', () => {
       { commands, wait_s: 110 },
       quiet(controller.signal),
     );
-    await expect.poll(() => daemon.specs.length).toBe(64);
+    await expect.poll(() => daemon.specs.length).toBe(UNDER_WAY_MAX);
     controller.abort('SdkError: Request timed out');
-    await expect.poll(() => daemon.detached).toBe(64);
-    for (let job = 1; job <= 64; job++)
+    await expect.poll(() => daemon.detached).toBe(UNDER_WAY_MAX);
+    for (let job = 1; job <= UNDER_WAY_MAX; job++)
       for (const detached of daemon.onDetach) detached(`JOB${job}`);
     await call;
     expect(daemon.specs).toHaveLength(100);
@@ -219,7 +222,7 @@ describe('a batch', () => {
     );
   });
 
-  it('a batch says of a command that could never have run that it is none, also after a halt', async () => {
+  it('a halted batch reports a blank command that it has not reached as bad, and not as cancelled', async () => {
     const daemon = new FakeDaemon(() =>
       Promise.resolve({ ...ENDED, return_code: 1, success: false }),
     );
@@ -250,7 +253,7 @@ describe('a batch', () => {
     const commands = Array.from({ length: 200 }, (_, at) => `sleep ${at}`);
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
     const call = parallelExecute(of(daemon)).run({ commands, wait_s: 2 }, quiet());
-    await expect.poll(() => daemon.specs.length).toBe(10 + 64);
+    await expect.poll(() => daemon.specs.length).toBe(10 + UNDER_WAY_MAX);
     await vi.advanceTimersByTimeAsync(2000);
     vi.useRealTimers();
     const { document, isError } = await call;
@@ -264,8 +267,8 @@ describe('a batch', () => {
       expect(entry).toMatchObject({ state: 'running', return_code: null });
     expect(new Set(results.slice(10).map(({ job_id }) => job_id)).size).toBe(190);
     // What was under way is detached; what had not begun is durable from its start.
-    expect(daemon.specs.filter(({ durable }) => durable)).toHaveLength(200 - 10 - 64);
-    expect(daemon.detached).toBe(64);
+    expect(daemon.specs.filter(({ durable }) => durable)).toHaveLength(200 - 10 - UNDER_WAY_MAX);
+    expect(daemon.detached).toBe(UNDER_WAY_MAX);
   });
 
   it('a batch in the background waits for none', async () => {
@@ -352,7 +355,7 @@ describe('a batch', () => {
     'a batch that is halted by %s starts no more commands',
     async (halt) => {
       const { daemon, document } = await runUntilHalt(halt);
-      expect(daemon.specs.length).toBeLessThanOrEqual(64 + 3);
+      expect(daemon.specs.length).toBeLessThanOrEqual(UNDER_WAY_MAX + 3);
       const last = (document['results'] as Record<string, unknown>[]).at(-1);
       expect(last).toMatchObject({
         return_code: null,
@@ -375,7 +378,7 @@ describe('a batch', () => {
     expect(document['succeeded']).toBe(longCommandsStarted);
   });
 
-  it('a batch says why nothing could be run where the daemon is lost', async () => {
+  it('a batch whose daemon is lost is an error', async () => {
     const daemon = new FakeDaemon(() => Promise.reject(new MeshError('lost', 'gone')));
     expect(await parallelExecute(of(daemon)).run({ commands: ['a'] }, quiet())).toMatchObject({
       isError: true,

@@ -26,7 +26,7 @@ beforeEach(() => {
 function repository(
   top: string,
   linked: Readonly<Record<string, string>>,
-  relativePaths = false,
+  { relativePaths = false } = {},
 ): void {
   writeTree(top, { '.git/HEAD': 'ref: refs/heads/main\n' });
   for (const [name, path] of Object.entries(linked)) {
@@ -123,10 +123,10 @@ describe('the directory of a command', () => {
     expect(await resolved(project, join(project, 'file'))).toBe('cwd_missing');
   });
 
-  it.each(['/', 'home', 'above'])(
-    '%s is no project: what lies in it is not allowed for that',
+  it.each(['/', 'the home', 'a folder above the home'])(
+    'a server that was started in %s allows that folder, but one below it only through the roots of the settings',
     async (which) => {
-      const base = { '/': '/', home, above: root }[which] ?? '';
+      const base = { '/': '/', 'the home': home, 'a folder above the home': root }[which] ?? '';
       expect(await resolved(base, undefined)).toBe(base);
       expect(await resolved(base, base)).toBe(base);
       expect(await resolved(base, project)).toBe('cwd_not_allowed');
@@ -203,7 +203,7 @@ describe('a repository with linked work trees', () => {
   });
 
   it('the search for work trees reads relative paths', async () => {
-    repository(project, { linked: join(home, 'linked') }, true);
+    repository(project, { linked: join(home, 'linked') }, { relativePaths: true });
     expect((await repositoryAround(project))?.worktrees).toEqual([project, join(home, 'linked')]);
   });
 

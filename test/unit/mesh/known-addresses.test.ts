@@ -6,6 +6,8 @@ import { isOwnHost } from '../../../src/mesh/own-addresses.ts';
 import { ADDRESSES_MAX } from '../../../src/protocol/mesh/membership.ts';
 
 const NODE = base32(new Uint8Array(33).fill(1)).slice(0, 52) as NodeId;
+const DIALLED_BY_US = true;
+const DIALLED_BY_PEER = false;
 const at = (host: number, port = 47470) => ({ host: `203.0.113.${host}`, port });
 const many = (from: number, count: number) =>
   Array.from({ length: count }, (_, index) => at(from + index));
@@ -45,7 +47,7 @@ test('at the host where it was last, the port that it says it is at now is tried
   const book = new KnownAddresses();
   book.learn(NODE, [at(1, 1000), at(2)]);
   book.dialWorked(NODE, at(1, 1000));
-  book.linked(NODE, '203.0.113.1:40000', false);
+  book.linked(NODE, '203.0.113.1:40000', DIALLED_BY_PEER);
   expect(book.learn(NODE, [at(1, 2000), at(2)])).toEqual([at(1, 2000), at(1, 1000), at(2)]);
   book.dialWorked(NODE, at(1, 2000));
   expect(book.addressesOf(NODE)).toEqual([at(1, 2000), at(1, 1000), at(2)]);
@@ -58,7 +60,7 @@ test('the end of a tunnel is forgotten once the tunnel is, and all else stays', 
   book.dialWorked(NODE, tunnel);
   book.forget(NODE, tunnel);
   expect(book.addressesOf(NODE)).toEqual([at(1)]);
-  book.linked(NODE, '203.0.113.1:40000', true);
+  book.linked(NODE, '203.0.113.1:40000', DIALLED_BY_US);
   expect(book.atLastLinkedHost(NODE, [tunnel])).toEqual([]);
 });
 
@@ -66,7 +68,7 @@ describe('the addresses where a last link may have stood', () => {
   const home = { host: '192.168.1.20', port: 47470 };
   const all = [at(1, 1000), at(1, 2000), at(2), home];
 
-  test('the addresses where a last link may have stood are all before the first link', () => {
+  test('before any link was noted, the last one may have stood at any address', () => {
     const book = new KnownAddresses();
     book.dialWorked(NODE, home);
     expect(book.atLastLinkedHost(NODE, all)).toEqual(all);
@@ -75,9 +77,9 @@ describe('the addresses where a last link may have stood', () => {
   test('the addresses where a last link may have stood are those at its host, whatever their port', () => {
     const book = new KnownAddresses();
     book.dialWorked(NODE, home);
-    book.linked(NODE, '203.0.113.1:40000', false);
+    book.linked(NODE, '203.0.113.1:40000', DIALLED_BY_PEER);
     expect(book.atLastLinkedHost(NODE, all)).toEqual([at(1, 1000), at(1, 2000)]);
-    book.linked(NODE, '198.51.100.7:40000', false);
+    book.linked(NODE, '198.51.100.7:40000', DIALLED_BY_PEER);
     expect(book.atLastLinkedHost(NODE, all)).toEqual([]);
   });
 
@@ -85,24 +87,24 @@ describe('the addresses where a last link may have stood', () => {
     const book = new KnownAddresses();
     const named = { host: 'laptop.example', port: 5000 };
     book.dialWorked(NODE, named);
-    book.linked(NODE, '203.0.113.1:5000', true);
+    book.linked(NODE, '203.0.113.1:5000', DIALLED_BY_US);
     expect(book.atLastLinkedHost(NODE, [...all, named])).toEqual([at(1, 1000), at(1, 2000), named]);
   });
 
   test('the addresses where a last link may have stood are the way through ssh alone where the link went that way', () => {
     const book = new KnownAddresses();
     const way = { host: '203.0.113.1', port: 0, ssh: true } as const;
-    book.linked(NODE, '203.0.113.1:40000', false);
+    book.linked(NODE, '203.0.113.1:40000', DIALLED_BY_PEER);
     expect(book.atLastLinkedHost(NODE, [...all, way])).toEqual([at(1, 1000), at(1, 2000)]);
     book.dialWorked(NODE, way);
-    book.linked(NODE, 'ssh://203.0.113.1', true);
+    book.linked(NODE, 'ssh://203.0.113.1', DIALLED_BY_US);
     expect(book.atLastLinkedHost(NODE, [...all, way])).toEqual([way]);
   });
 
   test('the addresses where a last link may have stood are none once this machine is in another network, where others have the same addresses', () => {
     let own = '192.168.1.7';
     const book = new KnownAddresses(() => own);
-    book.linked(NODE, '192.168.1.20:40000', false);
+    book.linked(NODE, '192.168.1.20:40000', DIALLED_BY_PEER);
     expect(book.atLastLinkedHost(NODE, all)).toEqual([home]);
     own = '10.0.0.7';
     expect(book.atLastLinkedHost(NODE, all)).toEqual([]);
@@ -138,7 +140,7 @@ describe('the loopback address that a node announces without a network', () => {
   test('loopback is not learned from a node whose link came from another machine', () => {
     const book = new KnownAddresses();
     book.learnAnnounced(NODE, [at(1)]);
-    book.linked(NODE, '203.0.113.1:40000', false);
+    book.linked(NODE, '203.0.113.1:40000', DIALLED_BY_PEER);
     book.learnAnnounced(NODE, [loopback]);
     expect(book.addressesOf(NODE)).toEqual([at(1)]);
   });

@@ -11,6 +11,7 @@ import type {
   PeerLink,
   PeerLinkHandlers,
 } from '../../../src/mesh/transport/link-interface.ts';
+import { ADDRESSES_MAX } from '../../../src/protocol/mesh/membership.ts';
 import { PROTOCOLS } from '../../../src/protocol/version.ts';
 
 const A = 'a'.repeat(52) as NodeId;
@@ -259,12 +260,13 @@ describe('the link table', () => {
       return err(REFUSED);
     });
     const addresses = Array.from({ length: 16 }, (_, at) => ({ host: `10.9.9.${at}`, port: 2 }));
+    const dialCount = 2 * addresses.length;
     for (const node of [B, C]) table.want(node, addresses);
-    await vi.waitFor(() => expect(waiting).toBe(32), POLL);
+    await vi.waitFor(() => expect(waiting).toBe(dialCount), POLL);
     answer();
     await vi.waitFor(() => expect(abortListeners(removed)).toBe(abortListeners(added)), POLL);
-    expect(dials.length).toBeGreaterThanOrEqual(32);
-    expect(abortListeners(added)).toBeGreaterThanOrEqual(34);
+    expect(dials.length).toBeGreaterThanOrEqual(dialCount);
+    expect(abortListeners(added)).toBeGreaterThanOrEqual(dialCount + 2);
     expect(anys).not.toHaveBeenCalled();
     expect(warned.mock.calls).toEqual([]);
     table.stop('test');
@@ -286,17 +288,20 @@ describe('the link table', () => {
     table.stop('test');
   });
 
-  test('the link table says that a linked node refuses once all ports at its last address do, and not where one is only silent', async () => {
+  test('the link table says that a node refuses once it is at no port of the host of its last link, but not while one is silent', async () => {
     const silent: DialFailure = { kind: 'timeout', message: 'no answer' };
-    const other: DialFailure = { kind: 'wrong_key', message: 'another node' };
-    const before = AT_B;
-    const now = { ...AT_B, port: 3 };
-    const elsewhere = AT_B_TOO;
-    const known = (...each: readonly DialFailure[]) =>
-      new Map(
-        [before, now, elsewhere].map(({ host, port }, index) => [`${host}:${port}`, each[index]]),
-      );
-    let failures = known(REFUSED, silent, REFUSED);
+    const wrongKey: DialFailure = { kind: 'wrong_key', message: 'another node' };
+    // A `FakeLink` comes from the host of AT_B.
+    const oldPort = AT_B;
+    const newPort = { ...AT_B, port: 3 };
+    const otherHost = AT_B_TOO;
+    const answers = (at: Record<'oldPort' | 'newPort' | 'otherHost', DialFailure>) =>
+      new Map([
+        [`${oldPort.host}:${oldPort.port}`, at.oldPort],
+        [`${newPort.host}:${newPort.port}`, at.newPort],
+        [`${otherHost.host}:${otherHost.port}`, at.otherHost],
+      ]);
+    let failures = answers({ oldPort: REFUSED, newPort: silent, otherHost: REFUSED });
     const tried: Address[] = [];
     const { table, events } = newTable(A, (address) => {
       tried.push(address);
@@ -306,11 +311,11 @@ describe('the link table', () => {
       vi.waitFor(() => expect(tried.length).toBeGreaterThanOrEqual(3 * count), POLL);
     const link = pairOfLinks(B, A).atListener;
     table.accept(link);
-    table.want(B, [before, now, elsewhere]);
+    table.want(B, [oldPort, newPort, otherHost]);
     link.close('frozen');
     await rounds(2);
     expect(events.filter((event) => event.startsWith('refused'))).toEqual([]);
-    failures = known(other, REFUSED, silent);
+    failures = answers({ oldPort: wrongKey, newPort: REFUSED, otherHost: silent });
     table.dialAllNow();
     await vi.waitFor(() => expect(events).toContain('refused by b'), POLL);
     table.stop('test');
@@ -434,7 +439,7 @@ describe('the address book', () => {
     const good = { host: '192.0.2.1', port: 1 };
     book.dialWorked(B, good);
     for (let n = 0; n < 500; n++) book.learn(B, [{ host: `198.51.100.${n % 250}`, port: n + 1 }]);
-    expect(book.addressesOf(B)).toHaveLength(16);
+    expect(book.addressesOf(B)).toHaveLength(ADDRESSES_MAX);
     expect(book.addressesOf(B)[0]).toEqual(good);
     book.learn(B, [good, good]);
     expect(book.addressesOf(B).filter(({ host }) => host === good.host)).toHaveLength(1);

@@ -20,7 +20,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 
 /** Joins through an inviter that grants these roles, whatever it was asked for. */
-function joined(submitOnly: boolean, roles: Role[]) {
+function joined({ submitOnly, granted: roles }: { submitOnly: boolean; granted: Role[] }) {
   const { meshId, genesis } = createGenesis(inviter, 'desk', 1);
   const spki = Buffer.from(joiner.spki).toString('base64');
   const by = { mesh: meshId, by: inviter.nodeId, at: 2 };
@@ -36,9 +36,13 @@ function joined(submitOnly: boolean, roles: Role[]) {
   return joinMesh(mesh, joiner, token, { name: 'laptop', submitOnly, addresses: [] });
 }
 
-it('a joining node takes what was asked for, or less', async () => {
-  expect(await joined(false, ['submit', 'run'])).toMatchObject({ roles: ['submit', 'run'] });
-  expect(await joined(true, ['submit'])).toMatchObject({ roles: ['submit'] });
+it('a joining node takes the roles that it has asked for', async () => {
+  expect(await joined({ submitOnly: false, granted: ['submit', 'run'] })).toMatchObject({
+    roles: ['submit', 'run'],
+  });
+  expect(await joined({ submitOnly: true, granted: ['submit'] })).toMatchObject({
+    roles: ['submit'],
+  });
 });
 
 it('a joining node refuses a grant of more than was asked for', async () => {
@@ -46,5 +50,7 @@ it('a joining node refuses a grant of more than was asked for', async () => {
     code: 'refused',
     message: expect.stringMatching(/more than .* asked for \(run\): nothing was changed/),
   };
-  await expect(joined(true, ['submit', 'run'])).rejects.toMatchObject(refusal);
+  await expect(joined({ submitOnly: true, granted: ['submit', 'run'] })).rejects.toMatchObject(
+    refusal,
+  );
 });

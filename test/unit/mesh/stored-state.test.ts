@@ -136,19 +136,20 @@ describe('machines nearby', () => {
     expect(nearby.list(1100)).toHaveLength(64);
   });
 
-  test('machines nearby go when they are silent', () => {
+  test('machines nearby go when they have been silent for two and a half hours', () => {
+    const silentMsMax = 2.5 * 3_600_000;
     const nearby = new NearbyMachines();
     nearby.add({ ...hint(1), claimedId: A }, 0);
     nearby.add({ ...hint(2), claimedId: B }, 100_000);
-    expect(nearby.list(9_000_000)).toHaveLength(2);
-    expect(nearby.list(9_000_001)).toEqual([{ name: 'm2', address: '10.0.0.2:47470' }]);
+    expect(nearby.list(silentMsMax)).toHaveLength(2);
+    expect(nearby.list(silentMsMax + 1)).toEqual([{ name: 'm2', address: '10.0.0.2:47470' }]);
   });
 
   test('a machine nearby goes when it is forgotten, as after it has joined', () => {
     const nearby = new NearbyMachines();
     nearby.add({ ...hint(2), claimedId: B }, 100_000);
     nearby.forget(B);
-    expect(nearby.list(9_000_001)).toEqual([]);
+    expect(nearby.list(100_000)).toEqual([]);
   });
 
   test('a machine nearby keeps the address that was seen first', () => {

@@ -237,8 +237,11 @@ test.each<{
   expect(object.truncated).toBe(truncated);
 });
 
+/** The executor counts 7 bytes of stdout in `ended`. */
+const ONE_BYTE_SHORT = { stdout: 6, stderr: 0 };
+
 test('a command whose output was lost in part has no success, whatever its exit code says', () => {
-  const context = { ...CONTEXT, received: { stdout: 6, stderr: 0 } };
+  const context = { ...CONTEXT, received: ONE_BYTE_SHORT };
   expect(runObjectOf(recordOf(ended({ kind: 'exited', code: 0 }), context))).toMatchObject({
     return_code: 0,
     success: false,
@@ -248,28 +251,38 @@ test('a command whose output was lost in part has no success, whatever its exit 
 });
 
 test('output that its reader did not want is not lost', () => {
-  const context = { ...CONTEXT, received: { stdout: 6, stderr: 0 }, unread: ['stdout'] as const };
+  const context = { ...CONTEXT, received: ONE_BYTE_SHORT, unread: ['stdout'] as const };
   expect(recordOf(ended({ kind: 'exited', code: 0 }), context)).toMatchObject({
     error: null,
     truncated: false,
   });
 });
 
-test('a command line that was an argv is shown as words', () => {
+function recordOfBackgroundArgv() {
   const command: RecordContext['spec']['command'] = {
     kind: 'argv',
     argv: ['echo', "it's", 'a b', 'c'],
   };
-  const record = recordOf(ended({ kind: 'exited', code: 0 }), {
+  return recordOf(ended({ kind: 'exited', code: 0 }), {
     ...CONTEXT,
     spec: { command, durable: true },
   });
-  expect(record).toMatchObject({
-    command: `echo 'it'\\''s' 'a b' c`,
+}
+
+test('a command that was given as an argv is shown as quoted words', () => {
+  expect(recordOfBackgroundArgv().command).toBe(`echo 'it'\\''s' 'a b' c`);
+});
+
+test('the record of a durable job says that it ran in the background', () => {
+  expect(recordOfBackgroundArgv()).toMatchObject({
     background: true,
     attempt: 1,
     state: 'finished',
   });
+});
+
+test('the record of a finished job passes its schema unchanged', () => {
+  const record = recordOfBackgroundArgv();
   expect(jobRecordSchema.parse(record)).toEqual(record);
 });
 
@@ -315,7 +328,7 @@ describe('a job whose files are on their way', () => {
   const record = (state: JobStatus['state']) =>
     jobRecordSchema.parse(liveRecordOf({ ...view, state }, { ...CONTEXT, received: null }, 20));
 
-  test('a job whose files are on their way has a node and a time of sending, but no attempt or directory there', () => {
+  test('a job whose files are on their way for a second attempt shows their node, but counts only the first attempt', () => {
     const told = {
       state: 'syncing',
       executed_on: 'desk',
@@ -326,6 +339,9 @@ describe('a job whose files are on their way', () => {
       queue_ms: 5,
     };
     expect(record('syncing')).toMatchObject({ ...told, detail: view.detail, duration_ms: 0 });
+  });
+
+  test('the record of a job whose dependencies are being prepared says so', () => {
     expect(record('preparing').state).toBe('preparing');
   });
 

@@ -8,7 +8,7 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { checkAudit, hashOf, NO_HASH } from '../../../../src/mesh/audit/audit-chain.ts';
@@ -116,7 +116,7 @@ describe('checking the audit log', () => {
     expect(faultsOf(path)).toEqual(faults.map((fault) => ({ segment: 'audit.log', ...fault })));
   });
 
-  test('checking the audit log finds every changed bit of every byte', () => {
+  test('checking the audit log finds a flipped bit in whichever byte', () => {
     const path = written(3);
     const whole = readFileSync(path);
     const unseen = [...whole.keys()].filter((at) => {
@@ -147,6 +147,7 @@ describe('checking the audit log', () => {
     const { path } = continued();
     edit(path, (lines) => lines.with(2, changed(lines[2])));
     expect(checkAudit(path).faults).toMatchObject([
+      // Line 3 has no sum of its own, so its change shows only in the `prev` of line 4.
       { line: 4, found: expect.stringContaining('was changed, or lines') },
     ]);
   });
@@ -196,7 +197,7 @@ describe('checking the audit log', () => {
     ['a line without the end of its hash', (lines: string[]) => (lines[4] ?? '').slice(0, -20)],
     ['zeros, as a power failure leaves', () => '\0'.repeat(100)],
   ])(
-    'checking the audit log tells %s at the end from a change, also after the next start',
+    'checking the audit log takes %s at the end for a cut and not for a fault, also after the next start',
     (_what, left) => {
       const path = written(5);
       edit(path, (lines) => [...lines.slice(0, 4), left(lines)]);
@@ -258,7 +259,7 @@ describe('checking the audit log', () => {
     expect(more).toEqual({ faults: 180, cut: 0, gaps: 0 });
   });
 
-  test('checking the audit log takes no command for a gap', () => {
+  test('checking the audit log does not take a command that looks like the entry of a gap for one', () => {
     const path = join(folder(), 'audit.log');
     const audit = openAuditLog(path, LARGE, silentLogger);
     audit.append({
@@ -289,6 +290,5 @@ describe('checking the audit log', () => {
     const path = written(1);
     renameSync(path, `${path}.old`);
     expect(() => checkAudit(path)).toThrow(`there is no ${path}`);
-    expect(basename(path)).toBe('audit.log');
   });
 });

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { openAuditLog } from '../../../../src/mesh/audit/audit-log.ts';
 
-test('a command cut off in the audit log is told from another of the same beginning', () => {
+test('only a command that is cut in the audit log gets the hash of its whole text', () => {
   const folder = mkdtempSync(join(tmpdir(), 'mw-audit-'));
   const audit = openAuditLog(
     join(folder, 'audit.log'),

@@ -72,7 +72,7 @@ describe('the audit log', () => {
     expect(existsSync(`${path}.1`)).toBe(true);
   });
 
-  test("a new segment of the audit log is the user's own", () => {
+  test('only its user can read a new segment of the audit log', () => {
     expect(statSync(written(12)).mode & 0o777).toBe(0o600);
   });
 
@@ -125,6 +125,7 @@ describe('the audit log', () => {
     again.close();
     const lines = linesOf(path);
     expect(lines).toHaveLength(4);
+    // The half line is a link of the chain, which breaks without it.
     expect(brokenAt(lines.toSpliced(2, 1))).toBe(2);
     expect(JSON.parse(lines[3] ?? '')).toMatchObject({ job: 'job 2' });
   });
@@ -186,7 +187,7 @@ describe("the daemon's log", () => {
     expect(lines.at(-1)).toMatchObject({ msg: 'last', why: 'test' });
   });
 
-  test("the daemon's log is the user's own", () => {
+  test("only its user can read the daemon's log", () => {
     expect(statSync(busyLog()).mode & 0o777).toBe(0o600);
   });
 

@@ -23,7 +23,7 @@ function flooded() {
   return node;
 }
 
-test('a flood of refused requests washes nothing out of the audit log', () => {
+test('a flood of refused requests gets only one burst of lines into the audit log', () => {
   expect(flooded().entries.length).toBe(REFUSALS_BURST_MAX);
 });
 

@@ -64,7 +64,7 @@ describe('DatagramGate', () => {
     expect(gate.check(answer, '10.0.0.66', 60_000).kind).toBe('response');
   });
 
-  it('DatagramGate holds all back when the sources are forged', () => {
+  it('DatagramGate lets only one burst of a flood pass, however many sources it claims', () => {
     const gate = newGate();
     const answer = datagram('response', [PEER, ...TYPE]);
     const verdicts = Array.from(

@@ -106,7 +106,7 @@ describe('Discovery', () => {
     );
   });
 
-  it('Discovery logs what the thread prints, and lets none of it out', async () => {
+  it('Discovery logs what the thread prints to stdout and stderr', async () => {
     const { logged } = run(
       threadOf(`answer(); console.log('name conflict'); console.error('to stderr');`),
     );
@@ -163,7 +163,7 @@ describe('Discovery', () => {
     await vi.waitFor(() => expect(messageOf(states.at(-1))).toContain('nowhere'), POLL);
   });
 
-  it('Discovery keeps a failure that the thread reports, without restarting it', async () => {
+  it('Discovery passes on a failure that the thread reports as its next state', async () => {
     const { states } = run(
       threadOf(`answer(); say({ t: 'failed', message: 'eth0: port 5353 is held' });`),
     );
@@ -173,10 +173,12 @@ describe('Discovery', () => {
 });
 
 describe('RestartBudget', () => {
-  it('RestartBudget backs off with jitter', () => {
-    const budget = new RestartBudget(1000);
-    expect(budget.next(0, 0)).toBe(500);
-    expect(budget.next(1000, 0.5)).toBe(2000);
+  it('RestartBudget doubles its delay, and scales it by 0.5 plus a random share', () => {
+    const firstDelayMs = 1000;
+    const random = { lowest: 0, middle: 0.5 };
+    const budget = new RestartBudget(firstDelayMs);
+    expect(budget.next(0, random.lowest)).toBe(firstDelayMs / 2);
+    expect(budget.next(1000, random.middle)).toBe(2 * firstDelayMs);
   });
 
   it('RestartBudget allows a bounded number of restarts in an hour', () => {

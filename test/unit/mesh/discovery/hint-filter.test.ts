@@ -68,6 +68,7 @@ describe('HintFilter', () => {
     const filter = new HintFilter(0);
     const changed = answer({ addresses: ['10.0.0.3'] });
     filter.offer(answer(), 0);
+    // One hint is for the source of the packet, and one for the address that it announces.
     expect(filter.offer(changed, REPEAT_MS - 1)).toHaveLength(2);
     expect(filter.offer(changed, 2 * REPEAT_MS)).toHaveLength(2);
   });
@@ -92,15 +93,16 @@ describe('HintFilter', () => {
   });
 
   const FLOOD_S = 10;
+  const FLOOD_ANSWERS = 5000;
 
   function floodedFromForgedSources() {
     const filter = new HintFilter(0);
     let passed = 0;
-    for (let n = 0; n < 5000; n++) {
+    for (let n = 0; n < FLOOD_ANSWERS; n++) {
       const source = `10.1.${n >> 8}.${n & 255}`;
       passed += filter.offer(
         answer({ id: idOf(n), source, addresses: [] }),
-        (n * FLOOD_S) / 5,
+        (n * FLOOD_S * 1000) / FLOOD_ANSWERS,
       ).length;
     }
     return { filter, passed };

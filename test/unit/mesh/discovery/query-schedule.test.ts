@@ -23,6 +23,7 @@ describe('QuerySchedule', () => {
 
   it('QuerySchedule does not wait less after a question that was asked too early', () => {
     const schedule = new QuerySchedule();
+    // The waits are 1, 2 and 4 s. The last question comes after 1 ms of those 4 s.
     for (const atMs of [0, 1000, 3000, 3001]) schedule.noteQuery(atMs);
     expect(schedule.waitMs).toBe(8000);
   });

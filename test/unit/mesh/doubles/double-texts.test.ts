@@ -6,6 +6,7 @@ import type { NodeId } from '../../../../src/util/ids.ts';
 
 const DESK = 'd'.repeat(52) as NodeId;
 
+/** @param homes the lineage: the folders through which the key has come, the oldest first */
 function daemonAt(host: string, homes: readonly string[]): Daemon {
   const addresses = [{ host, port: 47_470 }];
   return { node: DESK, run: host, homes: [...homes], host: 'mac', path: '/mw', addresses, sig: '' };
@@ -21,13 +22,18 @@ function described(daemons: readonly Daemon[], self: Daemon) {
 }
 
 test.each([
-  { other: 'its copy', daemon: COPY, original: ORIGINAL },
-  { other: 'a copy of its copy', daemon: daemonAt('x', ['a', 'b', 'c']), original: ORIGINAL },
-  { other: 'a clone of its disk', daemon: daemonAt('x', ['a']), original: null },
-  { other: 'a copy without a lineage', daemon: daemonAt('x', ['b']), original: null },
-  { other: 'a daemon of an earlier release', daemon: untoldDaemon(DESK, 'x'), original: null },
-])('which is the original, of a daemon and $other', ({ daemon, original }) => {
-  expect(doubledNodeOf(DESK, [daemon, ORIGINAL])?.original).toBe(original);
+  { other: 'its copy', daemon: COPY },
+  { other: 'a copy of its copy', daemon: daemonAt('x', ['a', 'b', 'c']) },
+])('a daemon is known as the original beside $other', ({ daemon }) => {
+  expect(doubledNodeOf(DESK, [daemon, ORIGINAL])?.original).toBe(ORIGINAL);
+});
+
+test.each([
+  { other: 'a clone of its disk', daemon: daemonAt('x', ['a']) },
+  { other: 'a copy without a lineage', daemon: daemonAt('x', ['b']) },
+  { other: 'a daemon of an earlier release', daemon: untoldDaemon(DESK, 'x') },
+])('no original can be told between a daemon and $other', ({ daemon }) => {
+  expect(doubledNodeOf(DESK, [daemon, ORIGINAL])?.original).toBeNull();
 });
 
 test('neither of two copies of one home is the original', () => {

@@ -45,7 +45,7 @@ test('a copy that has got a new key has no original', () => {
   expect(lineageOf(other, 'e'.repeat(52) as NodeId).copied).toBeNull();
 });
 
-test('a home whose lineage is damaged is still known to its copies', () => {
+test('a home whose file of the lineage is damaged keeps the id by which its copies know it', () => {
   const { home, before } = usedHome();
   writeFileSync(home.lineage, '{');
   expect(lineageOf(home).homes).toEqual(before.homes);

@@ -65,7 +65,7 @@ describe('identity', () => {
     expect(loaded).toMatchObject({ keyPem: made.keyPem, certPem: made.certPem });
   });
 
-  it('an identity fills an empty folder that is there already, also under a wide umask', async () => {
+  it('an identity is private also if it is made in an empty folder that is open to all, under a wide umask', async () => {
     const umask = process.umask(0);
     try {
       mkdirSync(directory, { mode: 0o777 });

@@ -24,6 +24,8 @@ import { MeshError } from '../../../../src/util/errors.ts';
 import { evaluateTrust } from '../../../../src/mesh/rules/trust/trust-set.ts';
 import { statementSchema, type Statement } from '../../../../src/protocol/mesh/trust.ts';
 
+const IS_SUBMIT_ONLY = false;
+
 let home = '';
 let path = '';
 let founder: Identity;
@@ -107,26 +109,26 @@ describe('the roster file', () => {
 
   it('the roster file is private', () => {
     const { meshId, genesis } = pairOfNodes();
-    saveRoster(path, meshId, [genesis.statement], false);
-    saveRoster(path, meshId, [genesis.statement], false);
+    saveRoster(path, meshId, [genesis.statement], IS_SUBMIT_ONLY);
+    saveRoster(path, meshId, [genesis.statement], IS_SUBMIT_ONLY);
     expect(statSync(path).mode & 0o777).toBe(0o600);
   });
 
   it('the roster comes back as it was saved last', () => {
     const { meshId, genesis, grant } = pairOfNodes();
-    saveRoster(path, meshId, [genesis.statement], false);
-    saveRoster(path, meshId, [genesis.statement, grant.statement], false);
+    saveRoster(path, meshId, [genesis.statement], IS_SUBMIT_ONLY);
+    saveRoster(path, meshId, [genesis.statement, grant.statement], IS_SUBMIT_ONLY);
     expect(readdirSync(home).toSorted()).toEqual(['a', 'b', 'trust.json']);
     expect(loadRoster(path)).toEqual({ meshId, statements: [genesis, grant], submitOnly: null });
   });
 
-  it('the roster file that cannot be written stays as it was', () => {
+  it('a roster that cannot be written gives an error, and leaves no file behind', () => {
     const { meshId, genesis } = pairOfNodes();
     expect(() =>
-      saveRoster(join(home, 'nowhere', 'trust.json'), meshId, [genesis.statement], false),
+      saveRoster(join(home, 'nowhere', 'trust.json'), meshId, [genesis.statement], IS_SUBMIT_ONLY),
     ).toThrow(MeshError);
     mkdirSync(path);
-    expect(() => saveRoster(path, meshId, [genesis.statement], false)).toThrow(
+    expect(() => saveRoster(path, meshId, [genesis.statement], IS_SUBMIT_ONLY)).toThrow(
       /cannot write .*trust\.json.*unchanged/,
     );
     expect(readdirSync(home).toSorted()).toEqual(['a', 'b', 'trust.json']);
@@ -147,10 +149,10 @@ describe('the roster file', () => {
     },
   };
   it.each(Object.keys(damages))(
-    'the roster file with %s is refused by name with a remedy and left alone',
+    'a damaged roster file (%s) is refused by name with a remedy and left alone',
     (name) => {
       const { meshId, genesis, grant } = pairOfNodes();
-      saveRoster(path, meshId, [genesis.statement, grant.statement], false);
+      saveRoster(path, meshId, [genesis.statement, grant.statement], IS_SUBMIT_ONLY);
       const damaged = damages[name]?.(readFileSync(path, 'utf8')) ?? '';
       writeFileSync(path, damaged);
       const attempt = (): unknown => loadRoster(path);

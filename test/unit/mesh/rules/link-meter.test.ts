@@ -10,14 +10,14 @@ function meterWith(rttsMs: readonly number[]): LinkMeter {
 }
 
 test.each([
-  ['none before the third pong', [60, 60], {}],
-  ['the shortest', [900, 61, 60, 200], { rttMs: 60 }],
-  [
-    'that of a link which has become slower',
-    [1, ...Array.from({ length: 15 }, () => 60)],
-    { rttMs: 60 },
-  ],
-])('the round trip of a link is measured: %s', (_, rttsMs, speed) => {
+  { is: 'unknown before the third pong', rttsMs: [60, 60], speed: {} },
+  { is: 'the shortest that was measured', rttsMs: [900, 61, 60, 200], speed: { rttMs: 60 } },
+  {
+    is: 'taken from the last 15 pongs only',
+    rttsMs: [1, ...Array.from({ length: 15 }, () => 60)],
+    speed: { rttMs: 60 },
+  },
+])('the round trip of a link is $is', ({ rttsMs, speed }) => {
   expect(meterWith(rttsMs).speedAt(0)).toEqual(speed);
 });
 
@@ -39,12 +39,29 @@ function afterSending(sendMs: number, linkMs: readonly number[]): LinkMeter {
   return meter;
 }
 
+const PORTION_IN_50_MS = 20 * METERED_BYTES;
+
 test.each([
-  ['that of the link if bytes wait for it', 5, [50, 50, 50, 50], 20 * METERED_BYTES],
-  ['the same although the receiver stalls once', 5, [50, 50, 2000, 0, 50, 50], 20 * METERED_BYTES],
-  ['none if the sender is slower than the link', 55, [50, 50, 50, 50, 50], undefined],
-  ['none after few bytes', 5, [50, 50, 50], undefined],
-])('the rate of a link is measured: %s', (_, sendMs, linkMs, bytesPerS) => {
+  {
+    is: 'measured if bytes wait for it',
+    sendMs: 5,
+    linkMs: [50, 50, 50, 50],
+    bytesPerS: PORTION_IN_50_MS,
+  },
+  {
+    is: 'not lowered by one stall',
+    sendMs: 5,
+    linkMs: [50, 50, 2000, 0, 50, 50],
+    bytesPerS: PORTION_IN_50_MS,
+  },
+  {
+    is: 'unknown if the sender is slower',
+    sendMs: 55,
+    linkMs: [50, 50, 50, 50, 50],
+    bytesPerS: undefined,
+  },
+  { is: 'unknown after few bytes', sendMs: 5, linkMs: [50, 50, 50], bytesPerS: undefined },
+])('the rate of a link is $is', ({ sendMs, linkMs, bytesPerS }) => {
   expect(afterSending(sendMs, linkMs).speedAt(3000).bytesPerS).toBe(bytesPerS);
 });
 

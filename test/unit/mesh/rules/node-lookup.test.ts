@@ -41,12 +41,16 @@ describe('lookup by name and id prefix', () => {
     expect(found.ok ? '' : found.error.message).toMatch(/alpha \(alpha.{3}\), alphb \(alphb.{3}\)/);
   });
 
-  test('of two nodes with one name, the one that is there is found', () => {
-    const gone = { ...candidate('old'), name: 'alpha', state: 'dead' as const };
+  const gone = { ...candidate('old'), name: 'alpha', state: 'dead' as const };
+
+  test('of two nodes with one name, the one that is not dead is found', () => {
     const found = lookupNode('alpha', [gone, ...nodes]);
     expect(found.ok && found.value.state).toBe('alive');
-    const twice = lookupNode('alpha', [{ ...gone, state: 'suspect' }, ...nodes]);
-    expect(twice.ok ? null : twice.error.code).toBe('ambiguous_node');
+  });
+
+  test('the name of two nodes is ambiguous if one of them is only suspect', () => {
+    const found = lookupNode('alpha', [{ ...gone, state: 'suspect' }, ...nodes]);
+    expect(found.ok ? null : found.error.code).toBe('ambiguous_node');
   });
 
   test.each([
@@ -54,18 +58,21 @@ describe('lookup by name and id prefix', () => {
     ['labtop', /"labtop" \(did you mean laptop\?\)/],
     ['LATPOP', /"LATPOP" \(did you mean laptop\?\)/],
     ['table', /"table"; nodes/],
-  ])('%s is no node, and the one that may be meant is named', (typed, message) => {
-    const found = lookupNode(typed, [
-      ...nodes,
-      candidate('pc'),
-      candidate('Pc'),
-      candidate('laptop'),
-    ]);
-    expect(found.ok ? null : found.error).toMatchObject({
-      code: 'unknown_node',
-      message: expect.stringMatching(message),
-    });
-  });
+  ])(
+    'the refusal of the unknown name %s suggests only names that are at most two typos away',
+    (typed, message) => {
+      const found = lookupNode(typed, [
+        ...nodes,
+        candidate('pc'),
+        candidate('Pc'),
+        candidate('laptop'),
+      ]);
+      expect(found.ok ? null : found.error).toMatchObject({
+        code: 'unknown_node',
+        message: expect.stringMatching(message),
+      });
+    },
+  );
 
   test.each([
     'alp',

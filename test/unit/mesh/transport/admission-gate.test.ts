@@ -65,6 +65,7 @@ describe('the admission gate', () => {
       if (ticket !== null) admitted++;
       ticket?.failed(ms);
     }
+    // The rate is 5 a second, for 10 s.
     expect(admitted).toBeGreaterThanOrEqual(FAILURES_PER_ADDRESS_BURST + 45);
     expect(admitted).toBeLessThanOrEqual(FAILURES_PER_ADDRESS_BURST + 51);
   });
@@ -80,7 +81,7 @@ describe('the admission gate', () => {
     expect(gate.pendingCount).toBe(0);
   });
 
-  test('who knocks has a lane of its own, which a flood without a knock does not use up', () => {
+  test('a connection that sends the knock of the mesh is admitted despite a flood from its address', () => {
     const gate = new AdmissionGate();
     for (let ms = 0; ms < 10_000; ms++) {
       gate.admit('10.0.0.1', ms, never)?.failed(ms);
@@ -100,6 +101,7 @@ describe('the admission gate', () => {
       if (ticket !== null) admitted++;
       ticket?.failed(ms);
     }
+    // The rate is 20 a second, for 10 s.
     expect(admitted).toBeLessThanOrEqual(MEMBERS_PER_ADDRESS_BURST + 200);
     expect(gate.admit('10.0.0.1', 10_000, never)).toBeNull();
   });

@@ -148,8 +148,9 @@ describe('a link', () => {
       'all messages',
       () => here.control.length === 50 && there.control.length === 50 && here.bulk.length > 0,
     );
-    expect(here.control[49]).toBe('{"i":49}');
-    expect(there.control[0]).toBe('{"i":0}');
+    const inOrder = Array.from({ length: 50 }, (_, i) => JSON.stringify({ i }));
+    expect(here.control).toEqual(inOrder);
+    expect(there.control).toEqual(inOrder);
     expect([...(here.bulk[0] ?? [])]).toEqual([1, 0, 0, 0, 1, 1, 2, 3]);
     await until('the bulk frame there', () => there.bulk.length === 1);
     expect([...(there.bulk[0] ?? [])]).toEqual([1, 0, 0, 0, 2]);
@@ -185,7 +186,7 @@ describe('a link', () => {
     },
   );
 
-  test('a link gives the reason of a close to both sides, once, and ends both sockets', async () => {
+  test('a link gives the reason of a close to both sides, once', async () => {
     const { ours, theirs } = await linkedPair();
     const here = record(ours);
     const there = record(theirs);
@@ -288,7 +289,7 @@ describe('a dial fails with', () => {
     expect(await dialError(a, b)).toMatchObject({ kind: 'refused' });
   });
 
-  test('a dial fails with wrong_key, before a byte is sent, where another key answers', async () => {
+  test('a dial fails with wrong_key, unnoticed by the other side, where another key answers', async () => {
     const { a, b } = await twoPeers();
     const dialled = await a.transport.dial({
       host: '127.0.0.1',
@@ -342,6 +343,7 @@ describe('a dial fails with', () => {
       port: a.listening.port,
       expectedPeer: null,
     });
+    expect(!dialled.ok && dialled.error.kind).toBe('other');
     expect(!dialled.ok && dialled.error.message).toMatch(/this node itself/);
   });
 
@@ -359,7 +361,7 @@ describe('a dial fails with', () => {
     expect(!dialled.ok && dialled.error.kind).toBe('timeout');
   });
 
-  test('a dial fails with other, at once, where it is called off', async () => {
+  test('a dial fails with other, where it is called off', async () => {
     const { a } = await twoPeers();
     const silent = createServer(() => undefined).listen(0, '127.0.0.1');
     cleanup.add(() => silent.close());
@@ -373,6 +375,7 @@ describe('a dial fails with', () => {
     });
     controller.abort();
     const dialled = await dialling;
+    expect(!dialled.ok && dialled.error.kind).toBe('other');
     expect(!dialled.ok && dialled.error.message).toMatch(/called off/);
   });
 

@@ -95,7 +95,7 @@ async function openWebSocket(
 /** A connection as a node makes it, hello done, but whose bytes the test writes. */
 async function rawLink(
   peer: TestPeer,
-  isPolite = true,
+  { isPolite = true } = {},
 ): Promise<{ control: TLSSocket; bulk: TLSSocket }> {
   const control = await connectTls(peer.listening.port, friend, cleanup);
   control.write(upgradeText('/meshwork', UPGRADE_HEADERS));
@@ -458,7 +458,7 @@ describe('a link is closed, and memory stays flat, on', () => {
   ])('a link is closed, and memory stays flat, on %s', async (_what, which, reason, frames) => {
     const peer = await target();
     const bytes = frames();
-    const link = await rawLink(peer, bytes.length === 1);
+    const link = await rawLink(peer, { isPolite: bytes.length === 1 });
     const reasons: string[] = [];
     let heard = 0;
     peer.links[0]?.attach({
@@ -483,27 +483,24 @@ describe('a link is closed, and memory stays flat, on', () => {
     expect(process.memoryUsage().rss - beforeBytes).toBeLessThan(20 * MIB);
   });
 
-  test.runIf(thorough)(
-    'a link is closed, and memory stays flat, on a message trickled in tiny TLS records',
-    async () => {
-      const peer = await target();
-      const link = await rawLink(peer);
-      const reasons: string[] = [];
-      peer.links[0]?.attach({
-        onControl: () => undefined,
-        onBulk: () => undefined,
-        onClose: (text) => reasons.push(text),
-      });
-      link.bulk.setNoDelay(true);
-      link.bulk.write(frame(0x82, Buffer.alloc(0), 1_000_000));
-      const trickle = setInterval(() => {
-        for (let i = 0; i < 100; i++) link.bulk.write('x');
-      }, 1);
-      cleanup.add(() => clearInterval(trickle));
-      await until('the close', () => reasons.length > 0);
-      expect(reasons).toEqual(['Too many buffered chunks']);
-    },
-  );
+  test.runIf(thorough)('a link is closed on a message trickled in tiny TLS records', async () => {
+    const peer = await target();
+    const link = await rawLink(peer);
+    const reasons: string[] = [];
+    peer.links[0]?.attach({
+      onControl: () => undefined,
+      onBulk: () => undefined,
+      onClose: (text) => reasons.push(text),
+    });
+    link.bulk.setNoDelay(true);
+    link.bulk.write(frame(0x82, Buffer.alloc(0), 1_000_000));
+    const trickle = setInterval(() => {
+      for (let i = 0; i < 100; i++) link.bulk.write('x');
+    }, 1);
+    cleanup.add(() => clearInterval(trickle));
+    await until('the close', () => reasons.length > 0);
+    expect(reasons).toEqual(['Too many buffered chunks']);
+  });
 });
 
 describe('pairing', () => {

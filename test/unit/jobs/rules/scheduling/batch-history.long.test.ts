@@ -98,7 +98,7 @@ describe('a batch on three nodes of which one is secretly five times slower', ()
     { count: 24, timesTheBest: 1.3 },
     { count: 60, timesTheBest: 1.2 },
   ])(
-    'the last of $count jobs do not wait for a node that an earlier batch has shown to be slow',
+    'a history that knows the slow node shortens a batch of $count jobs to under $timesTheBest times the best possible time',
     ({ count, timesTheBest }) => {
       const known: number[] = [];
       const unknown: number[] = [];

@@ -105,8 +105,9 @@ describe('a job that waits for a node that is drained', () => {
     expect(world.asked()).toHaveLength(2);
   });
 
-  test('a job that waits for a node that is drained is refused for good by a node that goes down', () => {
+  test('a job is refused for good if its only node says `draining` because it shuts down', () => {
     const { world, job } = waiting();
+    // Unlike a drained node, one that shuts down has no `draining` in its load.
     world.refuse('beta', job, 'draining');
     expect(world.result(job)).toMatchObject({ kind: 'refused' });
   });

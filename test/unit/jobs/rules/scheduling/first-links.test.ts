@@ -32,7 +32,7 @@ const onNode = (node: string): Partial<PlacementRequest> => ({ target: { kind: '
 describe('a moment after this node has started', () => {
   test.each([
     ['names a member that is not linked yet', onNode('beta')],
-    ['names it by what it is called now', onNode('gamma')],
+    ['names such a member by a new name, not known here yet,', onNode('gamma')],
     ['only such a member could take', { target: { kind: 'any' } as const }],
   ])('just after a start, a job that %s waits for the link', (_, asked) => {
     const young = new YoungWorld();
@@ -83,7 +83,7 @@ describe('a moment after this node has started', () => {
     expect(young.world.result(job)).toMatchObject({ kind: 'refused', code: 'no_capable_node' });
   });
 
-  test('a name that no member can have is refused at once', () => {
+  test('just after a start, an unknown name is refused at once if all members have been heard', () => {
     const young = new YoungWorld();
     young.hear();
     expect(young.world.result(young.submit(1, onNode('nobody')))).toMatchObject({

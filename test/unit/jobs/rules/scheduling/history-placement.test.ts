@@ -60,11 +60,15 @@ describe('a command that is known to be short', () => {
   });
 
   test.each([
-    ['a second or more', { durationS: 1 }, {}],
-    ['nothing is known', {}, {}],
-    ['this node is overloaded', { durationS: 0.3 }, { load: { overloaded: true } }],
-    ['no slot is free here', { durationS: 0.3 }, FULL],
-  ])('a command that is known to be short goes to the best node where %s', (_, known, here) => {
+    ['it is known to take a second', { durationS: 1 }, {}],
+    ['its duration is not known', {}, {}],
+    [
+      'it is short, but this node is overloaded',
+      { durationS: 0.3 },
+      { load: { overloaded: true } },
+    ],
+    ['it is short, but no slot is free here', { durationS: 0.3 }, FULL],
+  ])('a heavy command of cluster_bash goes to the best node if %s', (_, known, here) => {
     const placement = decide(
       { ...HEAVY, target: { kind: 'bash' } },
       [self(here), ...nodes.slice(1)],
@@ -73,7 +77,7 @@ describe('a command that is known to be short', () => {
     expect(names(placement)[0]).toBe('beta');
   });
 
-  test('a command that is known to be short goes to the best node where all are asked for', () => {
+  test('a command that is known to be short leaves a busy node if its target is any node', () => {
     const busy = self({ load: { cpu_percent: 90 } });
     expect(
       names(
@@ -135,7 +139,10 @@ describe('late in a batch', () => {
       'so much waits that the faster ones take longer for it',
       { backlog: { jobs: 200, passedOverMs: 0 } },
     ],
-    ['the promised time has passed', { backlog: { jobs: 0, passedOverMs: 60_000 } }],
+    [
+      'the job has waited for longer than waiting could save',
+      { backlog: { jobs: 0, passedOverMs: 60_000 } },
+    ],
     ['it is not known to be slow', { slowness: { here: 1, quick: 1 } }],
     ['the faster ones are not known to be fast', { slowness: { slow: 5 } }],
     ['it is hardly slower', { slowness: { here: 1, quick: 1, slow: 1.2 } }],
@@ -179,7 +186,7 @@ describe('nodes to avoid', () => {
     ).toEqual(['beta']);
   });
 
-  test('nodes to avoid leave nothing where they are all', () => {
+  test('a job that is to avoid every node is refused', () => {
     const avoid = nodes.map(({ id }) => id);
     expect(names(decide({ ...HEAVY, target: { kind: 'any' }, avoid }, nodes, {}))).toEqual([
       'no_capable_node',

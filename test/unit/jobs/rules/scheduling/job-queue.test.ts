@@ -80,7 +80,7 @@ test('newcomers without end keep nobody waiting for ever', () => {
   expect(turns).toBeGreaterThan(1);
 });
 
-test('a turn in the queue that was in vain does not count', () => {
+test('a newcomer still goes first after many turns whose jobs have come back to the queue', () => {
   const queue = queueOf(waiting('a'), waiting('a'));
   queue.settled(takeNext(queue).job);
   for (let turn = 0; turn < 2 * NEWCOMER_TURNS; turn++) queue.put(takeNext(queue));
@@ -118,9 +118,16 @@ test('age alone does not put one submitter before another of the same priority',
 });
 
 test('jobs leave the queue from any place', () => {
-  const jobs = [waiting('a'), waiting('b'), waiting('a')];
-  const queue = queueOf(...jobs);
-  for (const job of jobs) queue.remove(job);
+  const first = waiting('a');
+  const middle = waiting('a');
+  const last = waiting('a');
+  const ofAnother = waiting('b');
+  const queue = queueOf(first, middle, last, ofAnother);
+
+  queue.remove(middle);
+  expect(queue.inOrder(0, 5)).toEqual([first, ofAnother, last]);
+
+  for (const job of [first, ofAnother, last]) queue.remove(job);
   expect(queue.size).toBe(0);
   expect(queue.inOrder(0, 5)).toEqual([]);
 });

@@ -25,13 +25,17 @@ describe('placement of a command whose earlier runs took 6 GB', () => {
     });
   });
 
-  test('placement of a command whose earlier runs took 6 GB takes a node on which nothing else needs memory, however little it has', () => {
-    const small = { load: { memory_available_bytes: GIB } };
+  const small = { load: { memory_available_bytes: GIB } };
+
+  test('a command whose earlier runs took 6 GB does not wait at a node on which nothing else needs memory, however little it has', () => {
     expect(decide(self(small))).toMatchObject({
       ordered: [{ score: { usableMemoryBytes: null } }],
     });
-    const slow = { load: { cpu_percent: 80 } };
-    expect(decide(self(small), candidate('beta', slow))).toMatchObject({
+  });
+
+  test('a command whose earlier runs took 6 GB prefers a busy node with that much memory to an idle one with 1 GB', () => {
+    const busy = { load: { cpu_percent: 80 } };
+    expect(decide(self(small), candidate('beta', busy))).toMatchObject({
       ordered: [{ name: 'beta' }, { name: 'here' }],
     });
   });
@@ -85,7 +89,7 @@ describe('in the queue', () => {
     expect(world.asked()[0]).toBe('1@beta');
   });
 
-  test('a job that another one waits for does not wait for memory at all', () => {
+  test('a nested job does not wait for memory, which its parent may hold', () => {
     const { world } = waiting({ parent: jobId(9) });
     expect(world.asked()).toEqual(['1@beta']);
   });

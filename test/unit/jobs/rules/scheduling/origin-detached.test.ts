@@ -119,7 +119,7 @@ describe('a job whose executor is unreachable', () => {
     expect(world.result(job)).toMatchObject({ kind: 'ended' });
   });
 
-  test('a job whose executor is unreachable is known to be ended where its executor stood still for some seconds meanwhile', () => {
+  test('a cancelled job still gets its outcome from an executor that takes 11 s to confirm the end', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = world.submit(1);
     world.grant('beta', job);
@@ -383,31 +383,36 @@ describe('jobs of an earlier daemon', () => {
     expect(world.result(jobId(1))).toMatchObject({ kind: 'refused' });
   });
 
-  test('jobs of an earlier daemon that ran are asked after, at once where their node is in reach', () => {
+  test('a job that ran under an earlier daemon is taken up again once its node is linked', () => {
     const world = new OriginWorld([slotless, one('beta', { node: AWAY }), one('gamma')]);
     expect(world.sent(world.step({ kind: 'restore', job: restored({ place: PLACE }) }))).toEqual(
       [],
     );
     expect(world.sent(world.link('beta', 'link_up'))).toEqual(['attach beta #1']);
-    const second = restored({
-      submission: submissionOf(2),
-      attempt: 2,
-      place: { ...PLACE, node: idOf('gamma') },
-    });
-    expect(world.sent(world.step({ kind: 'restore', job: second }))).toEqual(['attach beta #2']);
     world.receive('beta', attached(jobId(1)));
     world.end('beta', jobId(1));
     expect(world.result(jobId(1))).toMatchObject({ kind: 'ended', queueMs: 5 });
   });
 
-  test('jobs of an earlier daemon that were restored after the link came up, and before anything is known of its node, are asked after', () => {
+  test('a job that ran under an earlier daemon is asked after at once if its node is in reach', () => {
+    const world = new OriginWorld([slotless, one('beta')]);
+    const job = restored({ attempt: 2, place: PLACE });
+    expect(world.sent(world.step({ kind: 'restore', job }))).toEqual(['attach beta #2']);
+  });
+
+  test('a restored job is asked after at once over a link to a node of which nothing else is known yet', () => {
     const world = new OriginWorld([slotless]);
     world.link('beta', 'link_up');
     const asked = world.step({ kind: 'restore', job: restored({ place: PLACE }) });
     expect(world.sent(asked)).toEqual(['attach beta #1']);
+  });
+
+  test('a restored job is not asked after over a link that has gone down again', () => {
+    const world = new OriginWorld([slotless]);
+    world.link('beta', 'link_up');
     world.link('beta', 'link_down');
-    const second = restored({ submission: submissionOf(2), place: PLACE });
-    expect(world.sent(world.step({ kind: 'restore', job: second }))).toEqual([]);
+    const asked = world.step({ kind: 'restore', job: restored({ place: PLACE }) });
+    expect(world.sent(asked)).toEqual([]);
   });
 
   test('jobs of an earlier daemon of unknown outcome are asked after too', () => {

@@ -2,7 +2,9 @@ import { describe, expect, test } from 'vitest';
 import type { JobTerms } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
 import { CHECK_MS } from '../../../../../src/jobs/rules/scheduling/reach-watch.ts';
 import {
+  CHANGES_WAIT_MS,
   DEFAULT_TIMEOUTS,
+  LINK_CLOSED_MS_MAX,
   LINK_SILENCE_MS,
   SUSPICION_MS,
   timingsOf,
@@ -152,11 +154,11 @@ test('a job whose changes are on their way home is told how long the wait for th
   expect(world.origin.awayOf(jobId(2), 10_000)).toEqual({
     node: 'beta',
     fate: 'changes_wait',
-    in_ms: 40_000,
+    in_ms: LINK_CLOSED_MS_MAX + CHANGES_WAIT_MS - 10_000,
   });
 });
 
-test('a daemon that was killed is told with the shorter wait for it', () => {
+test('a job whose node refuses connections is told once, with the time at which it is then given up', () => {
   const { world, told, pass, close, endedAtMs } = running();
   close();
   world.set('beta', { reachable: false, state: 'suspect', refusedSinceMs: world.nowMs });

@@ -6,7 +6,11 @@ import type { OriginEffect } from '../../../../../src/jobs/rules/scheduling/orig
 import { NEUTRAL_TERMS } from '../../../../../src/commands/rules/placement-request.ts';
 import { LOAD, self, type request } from './nodes.ts';
 import { LEASE, one, OriginWorld, slotless } from './origin-world.ts';
-import { DEFAULT_TIMINGS, SYNC_SILENCE_MS } from '../../../../../src/protocol/timings.ts';
+import {
+  DEFAULT_TIMINGS,
+  LINK_CLOSED_MS_MAX,
+  SYNC_SILENCE_MS,
+} from '../../../../../src/protocol/timings.ts';
 
 const ANY = { target: { kind: 'any' }, workspace: NEUTRAL_TERMS } as const;
 const BETA = { target: { kind: 'node', node: 'beta' }, workspace: NEUTRAL_TERMS } as const;
@@ -32,7 +36,7 @@ test('a job whose node falls silent while files are sent is told by when it is b
   expect(world.origin.awayOf(job, 5000)).toEqual({
     node: 'beta',
     fate: 'not_begun',
-    in_ms: 15_000,
+    in_ms: LINK_CLOSED_MS_MAX - 5000,
   });
 });
 
@@ -87,6 +91,12 @@ describe('while files are on their way', () => {
     expect(say('syncing', '3 of 9 files')).toEqual([]);
     expect(say('preparing', '')).toEqual(['preparing: beta: prepares dependencies']);
     expect(say('preparing', 'running `npm ci`')).toEqual(['preparing: beta: running `npm ci`']);
+  });
+
+  test('the status of a job whose dependencies are being prepared has its node and the time so far, but no start', () => {
+    const world = new OriginWorld([slotless, one('beta')]);
+    const job = syncing(world);
+    world.step({ kind: 'sync_progress', ...key(job), phase: 'preparing', detail: '' });
     world.nowMs += 500;
     const view = world.origin.statusOf(job, world.nowMs);
     expect(view).toMatchObject({
@@ -113,7 +123,7 @@ describe('while files are on their way', () => {
     );
   });
 
-  test('a sync of another lease says nothing', () => {
+  test('reports of a sync under another lease are ignored', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = syncing(world);
     const other = { job, attempt: 1, lease: 'b'.repeat(26) as LeaseId };
@@ -237,7 +247,7 @@ describe('files that do not get there', () => {
     expect(world.result(job)).toMatchObject({ kind: 'refused', attempts: 0 });
   });
 
-  test('a job whose sync fails for good goes to the next node, and in the end to this one', () => {
+  test('a job whose sync fails for good on the only other node goes to this one, with the reason in its route', () => {
     const world = new OriginWorld([
       self({ facts: { slots: 1 }, load: { slots_free: 1, cpu_percent: 90 } }),
       one('beta'),
@@ -282,7 +292,7 @@ describe('files that do not get there', () => {
     expect(world.origin.statusOf(job, world.nowMs)?.state).toBe('syncing');
   });
 
-  test('a job that waits behind a failing sync is not held up', () => {
+  test('a job that waits behind a sync asks for the slot again once that job is cancelled and the slot is free', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = syncing(world);
     const next = world.submit(2);

@@ -123,7 +123,7 @@ function summary(effects: readonly OriginEffect[]): string {
       case 'start':
         return `start ${names.get(effect.place.node)} #${effect.attempt}`;
       case 'attach':
-        return `attach ${names.get(effect.place.node)} #${effect.attempt}${effect.unresolved ? ' loose' : ''}`;
+        return `attach ${names.get(effect.place.node)} #${effect.attempt}${effect.unresolved ? ' unresolved' : ''}`;
       case 'detached':
       case 'requeued':
         return `${effect.kind} #${effect.attempt}`;
@@ -487,7 +487,7 @@ const TABLE: Record<State, Record<Event, string>> = {
     'gone: not_started': 'given_up #1',
     'gone: not_started, another instance': 'given_up #1',
     'gone: unknown': 'given_up #1',
-    link_up: 'cancel beta, attach beta #1 loose',
+    link_up: 'cancel beta, attach beta #1 unresolved',
     link_down: NOTHING,
     cancel: NOTHING,
     start_not_written: NOTHING,

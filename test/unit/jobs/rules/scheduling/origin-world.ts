@@ -19,7 +19,9 @@ export const FULL: Partial<Load> = { slots_free: 0, jobs_running: 4 };
 export const LEASE = 'a'.repeat(26) as LeaseId;
 export const jobId = (number: number): JobId => makeJobId(number, new Uint8Array(16));
 
+/** This node without a slot, so that each job must go to another. */
 export const slotless = self({ facts: { slots: 0 }, load: { slots_free: 0 } });
+/** Another node with one slot, which is free. */
 export const one = (name: string, overrides: Overrides = {}): Candidate =>
   candidate(name, {
     ...overrides,
@@ -141,6 +143,7 @@ export class OriginWorld {
     this.step({ kind: 'nodes_changed' });
   }
 
+  /** Moves the clock to this time, and fires each timer on the way. */
   waitFor(deadlineMs: number): void {
     for (;;) {
       const nextMs = this.origin.nextDeadlineMs();

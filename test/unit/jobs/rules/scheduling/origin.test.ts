@@ -1,8 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
+import { RESERVE_TIMEOUT_MS } from '../../../../../src/jobs/rules/scheduling/answer-times.ts';
+import { RETRY_MS } from '../../../../../src/jobs/rules/scheduling/slot-search.ts';
 import { QUEUED_JOBS_MAX } from '../../../../../src/jobs/rules/scheduling/queue-watch.ts';
 import { ATTEMPTS_MAX } from '../../../../../src/protocol/jobs/jobs.ts';
-import { jobId, LEASE, one, OriginWorld, slotless } from './origin-world.ts';
+import { FULL, jobId, LEASE, one, OriginWorld, slotless } from './origin-world.ts';
 import { candidate, idOf, LOAD, self } from './nodes.ts';
 import { DEFAULT_TIMINGS } from '../../../../../src/protocol/timings.ts';
 import { thorough } from '../../../../fixtures/soak.ts';
@@ -65,14 +67,14 @@ describe('one job', () => {
       one('gamma'),
     );
     const job = world.submit(1);
-    world.refuse(world.lastAsked(), job, 'files');
-    world.refuse(world.lastAsked(), job, 'files');
+    world.refuse(world.lastAsked(), job, 'files', FULL, 'has other files');
+    world.refuse(world.lastAsked(), job, 'files', FULL, 'has other files');
     expect(world.asked().at(-1)).toBe('1@here');
     world.grant('here', job);
     world.end('here', job);
     const route = world.result(job)?.route ?? '';
-    expect(route).toContain('beta is files');
-    expect(route).toContain('gamma is files');
+    expect(route).toContain('beta has other files');
+    expect(route).toContain('gamma has other files');
   });
 
   test('a job ends if its named node refuses it', () => {
@@ -145,6 +147,7 @@ describe('the queue', () => {
     const names = ['b', 'c', 'd', 'e', 'f', 'g'];
     const world = worldOf(slotless, ...names.map((name) => one(name)));
     const job = world.submit(1);
+    // Four nodes are asked in a row before a job goes back to the queue.
     for (let i = 0; i < 4; i++) world.refuse(world.lastAsked(), job, 'full');
     // Two more have free slots as far as is known: the next round begins with them.
     world.refuse(world.lastAsked(), job, 'full');
@@ -187,7 +190,7 @@ describe('the queue', () => {
   });
 
   test('no more slots are asked for than are free, except for one request that finds out', () => {
-    const world = worldOf(slotless, candidate('beta'));
+    const world = worldOf(slotless, candidate('beta', { load: { slots_free: 4 } }));
     for (let number = 1; number <= 20; number++) world.submit(number);
     expect(world.asked()).toHaveLength(4);
     expect(world.origin.jobsQueued).toBe(16);
@@ -211,19 +214,21 @@ describe('the queue', () => {
     const world = worldOf(slotless, one('beta'));
     const job = world.submit(1);
     world.refuse('beta', job, 'full');
-    world.waitFor(world.nowMs + 1250);
+    // The pause varies by a quarter.
+    world.waitFor(world.nowMs + 1.25 * RETRY_MS);
     expect(world.asked()).toHaveLength(2);
   });
 
   test('a silent node is passed over', () => {
     const world = worldOf(slotless, one('beta'), one('gamma'));
     world.submit(1);
-    world.waitFor(world.nowMs + 2000);
+    world.waitFor(world.nowMs + RESERVE_TIMEOUT_MS);
     expect(new Set(world.asked())).toEqual(new Set(['1@beta', '1@gamma']));
   });
 
   test.runIf(thorough)('the queue is bounded', () => {
     const world = worldOf(slotless, one('beta', { load: { slots_free: 0 } }));
+    // One of these is asking for a slot, so it is kept but not queued.
     for (let number = 0; number <= QUEUED_JOBS_MAX; number++) world.submit(number);
     expect(world.origin.jobsQueued).toBe(QUEUED_JOBS_MAX);
     const job = world.submit(QUEUED_JOBS_MAX + 1);
@@ -266,10 +271,10 @@ describe('what is known of nodes', () => {
     expect(world.origin.candidates()[1]).toMatchObject({ load: { slots_free: 2 } });
   });
 
-  test('an end of our own frees a slot before the node says so', () => {
+  test('the end of a job of this origin counts as a free slot before its node says so', () => {
     const world = worldOf(slotless, one('beta'));
     const job = world.submit(1);
-    world.grant('beta', job);
+    world.grant('beta', job, 1, { slots_free: 0, jobs_running: 4 });
     world.end('beta', job);
     expect(world.origin.candidates()[1]).toMatchObject({
       load: { slots_free: 1, jobs_running: 3 },

@@ -184,7 +184,7 @@ describe('the same platform', () => {
     expect(route(amongUnlikeNodes())).toContain(words);
   });
 
-  test('a node that lacks more than the platform is no case for --os any', () => {
+  test('the route does not advise --os any for a node of another platform that also lacks a tool', () => {
     const placement = decide({}, [
       self(),
       candidate('mac', { facts: { os: 'darwin', tools: {} } }),
@@ -195,7 +195,7 @@ describe('the same platform', () => {
     expect(reasons(placement, 'mac')).toEqual(['tool_missing', 'os']);
   });
 
-  test('a compiler is asked only of the nodes that get the variable which names it', () => {
+  test('a tool that only a variable such as CC names is required only of the nodes of this platform', () => {
     const asked = {
       tools: ['make', 'ccache'],
       platformTools: ['ccache'],
@@ -282,13 +282,17 @@ describe('own tools', () => {
     ).toEqual(['impossible: no_capable_node']);
   });
 
-  test('a tool in no catalogue may be on any node', () => {
-    const nodes = [self(), candidate('beta')];
-    expect(sorted(decide({ tools: ['x-tool'], toolsHere: ['x-tool'] }, nodes))).toEqual([
-      'beta',
-      'here',
+  test('a tool in no catalogue may be on any other node', () => {
+    const placement = decide({ tools: ['x-tool'], toolsHere: ['x-tool'] }, [
+      self(),
+      candidate('beta'),
     ]);
-    expect(sorted(decide({ tools: ['x-tool'] }, nodes))).toEqual(['beta']);
+    expect(sorted(placement)).toEqual(['beta', 'here']);
+  });
+
+  test('a tool in no catalogue that was not found here leaves this node out', () => {
+    const placement = decide({ tools: ['x-tool'], toolsHere: [] }, [self(), candidate('beta')]);
+    expect(sorted(placement)).toEqual(['beta']);
   });
 
   test('a tool in no catalogue is not expected on a node that has said no', () => {
@@ -355,7 +359,7 @@ describe('nodes that are no candidates', () => {
     expect(told('denied')).toEqual(['impossible: refused']);
   });
 
-  test('an unknown name of a node is refused before anything else', () => {
+  test('an unknown name of a node is refused', () => {
     const nodes = [self(), candidate('beta'), candidate('betatwo')];
     expect(names(decide({ target: { kind: 'node', node: 'nobody' } }, nodes))).toEqual([
       'impossible: unknown_node',
@@ -364,6 +368,7 @@ describe('nodes that are no candidates', () => {
 
   test('a node may be named by the beginning of its id', () => {
     const nodes = [self(), candidate('beta'), candidate('betatwo')];
+    // The id of a `candidate` begins with its name.
     expect(names(decide({ target: { kind: 'node', node: 'betat' } }, nodes))).toEqual(['betatwo']);
   });
 

@@ -13,7 +13,7 @@ const order = (nodes: readonly Candidate[], seed = 1): string[] =>
   rank('heavy', nodes, expected('heavy'), seededRandom(seed)).map(({ node }) => node.name);
 
 describe('the score', () => {
-  test('each further job raises the score, whether running, leased or asked for, up to a job for each core', () => {
+  test('each further job on a node, running or asked for, raises its score while no more run than it has cores', () => {
     for (const cores of [1, 2, 8, 64]) {
       let before = 0;
       for (let jobs = 0; jobs <= Math.min(12, 2 * cores); jobs++) {
@@ -36,21 +36,32 @@ describe('the score', () => {
   });
 
   test.each([
-    ['a core is free', { cpu_percent: 60, load_1m: 9 }, 1],
-    ['each core has one thread', { cpu_percent: 100, load_1m: 0.1 }, 1.25],
-    [
-      'those threads are its own jobs',
-      { cpu_percent: 100, load_1m: 4, jobs_running: 4, slots_free: 0 },
-      1.25,
-    ],
-    ['its owner has taken slots back', { cpu_percent: 100, load_1m: 4, slots_free: 1 }, 1.25],
-    ['threads wait', { cpu_percent: 100, load_1m: 11 }, 3],
-    ['the load average is beyond belief', { cpu_percent: 100, load_1m: 400 }, 4.25],
-  ])('the score counts the load of four cores once, where %s', (_, load, factor) => {
-    const { runS, loadFactor } = score('other', candidate('a', { load }));
-    expect(loadFactor).toBe(factor);
-    expect(runS / expected('other').hereS).toBe(factor);
-  });
+    { when: 'a core is free', load: { cpu_percent: 60, load_1m: 9 }, factor: 1 },
+    { when: 'each core has one thread', load: { cpu_percent: 100, load_1m: 0.1 }, factor: 1.25 },
+    {
+      when: 'its four threads are its own jobs',
+      load: { cpu_percent: 100, load_1m: 4, jobs_running: 4, slots_free: 0 },
+      factor: 1.25,
+    },
+    {
+      when: 'its owner has taken slots back',
+      load: { cpu_percent: 100, load_1m: 4, slots_free: 1 },
+      factor: 1.25,
+    },
+    { when: 'threads wait', load: { cpu_percent: 100, load_1m: 11 }, factor: 3 },
+    {
+      when: 'the load average is beyond belief',
+      load: { cpu_percent: 100, load_1m: 400 },
+      factor: 4.25,
+    },
+  ])(
+    'the score expects a job to take $factor times as long on a node of four cores where $when',
+    ({ load, factor }) => {
+      const { runS, loadFactor } = score('other', candidate('a', { load }));
+      expect(loadFactor).toBe(factor);
+      expect(runS / expected('other').hereS).toBe(factor);
+    },
+  );
 
   test('the score is the sum of its named terms', () => {
     const node = candidate('a', {
@@ -142,21 +153,21 @@ describe('the order', () => {
   });
 
   test('nodes that are not overloaded and have a free slot come first', () => {
-    const overloaded = candidate('o', {
+    const overloaded = candidate('overloaded', {
       load: { overloaded: true, cpu_percent: 10 },
       facts: { cores: 64 },
     });
-    const full = candidate('f', { load: { slots_free: 0, jobs_running: 4 } });
-    const slow = candidate('s', { load: { cpu_percent: 90 } });
-    expect(order([overloaded, full, slow])).toEqual(['s', 'o', 'f']);
+    const full = candidate('full', { load: { slots_free: 0, jobs_running: 4 } });
+    const slow = candidate('slow', { load: { cpu_percent: 90 } });
+    expect(order([overloaded, full, slow])).toEqual(['slow', 'overloaded', 'full']);
   });
 
   test('a node whose last slot is being asked for does not come before an overloaded one', () => {
-    const overloaded = candidate('o', {
+    const overloaded = candidate('overloaded', {
       load: { overloaded: true, cpu_percent: 10 },
       facts: { cores: 64 },
     });
-    const asked = candidate('s', { load: { slots_free: 1 }, node: { inFlight: 1 } });
-    expect(order([overloaded, asked])).toEqual(['o', 's']);
+    const asked = candidate('asked', { load: { slots_free: 1 }, node: { inFlight: 1 } });
+    expect(order([overloaded, asked])).toEqual(['overloaded', 'asked']);
   });
 });

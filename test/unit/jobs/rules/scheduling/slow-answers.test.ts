@@ -42,7 +42,7 @@ describe('slow answers to requests for slots', () => {
     expect(timeLeftMs(world)).toBeCloseTo(RESERVE_TIMEOUT_MS);
   });
 
-  test('a slow answer outlasts a quick refusal', () => {
+  test('a node that has answered slowly keeps its longer time for answers after a quick refusal', () => {
     const { world, job } = afterLateGrant();
     world.refuse('beta', job, 'full');
     waitForRequests(world, 3);

@@ -44,7 +44,7 @@ describe('a requirement that this machine does not meet', () => {
     { arch: 'x64' },
     { capabilities: ['tool:docker'] },
   ] satisfies Partial<Requirements>[])(
-    'the requirement %j, which this machine does not meet, sends a bound command as naming a node does',
+    'the requirement %j, which this machine does not meet, sends even a bound command away, despite an undecided secret and missing data',
     (requires) => {
       const asked = { jobClass: 'bound', mustLeave: 'requirement', requires } as const;
       expect(
@@ -93,8 +93,11 @@ describe('a container command whose tool this machine lacks', () => {
     expect(decide(asked, {}, MESH.slice(0, 2)).nodes).toEqual(['here']);
   });
 
-  test('a container command whose tool this machine lacks has one node only, from the first command on', () => {
+  test('a container command whose tool this machine lacks gets only the best of the nodes that have it', () => {
     expect(decide(asked, {}, two).nodes).toEqual(['tower']);
+  });
+
+  test('a container command goes to the node with the images, although another is faster', () => {
     expect(decide(asked, { imagesAt: idOf('builder') }, two).nodes).toEqual(['builder']);
   });
 

@@ -70,6 +70,7 @@ describe('bytes to send', () => {
     expect(here).toMatchObject({ syncS: 0, syncBytes: null });
     expect(beta?.syncBytes).toBe(100 * MB);
     expect(gamma?.syncBytes).toBe(0);
+    // 100 MB at the 25 MB/s that are assumed of a link which is not measured.
     expect((beta?.syncS ?? 0) - (gamma?.syncS ?? 0)).toBeCloseTo(4);
     expect(gamma?.syncS).toBeGreaterThan(0);
     expect(beta?.finishS).toBeCloseTo((beta?.runS ?? 0) + (beta?.syncS ?? 0) + (beta?.rttS ?? 0));
@@ -81,19 +82,26 @@ describe('bytes to send', () => {
     expect(scoreAt(placement, 'beta')).toMatchObject({ syncS: 0, syncBytes: null });
   });
 
-  test.each([1, 2, 3, 4, 5])(
-    'between equals this node is first, then the warm one (seed %i)',
+  /** The order of four equal nodes. Of the three others, only gamma has the project already. */
+  function orderOfEquals(here: Candidate, seed: number): string[] {
+    const terms = to({ beta: 20 * MB, gamma: 0, delta: 20 * MB });
+    const nodes = [candidate('beta'), candidate('delta'), here, candidate('gamma')];
+    return names(decide(terms, nodes, {}, new Map(), seed));
+  }
+  const SEEDS = [1, 2, 3, 4, 5];
+
+  test.each(SEEDS)(
+    'between equals this node is first, then the one that has the project (seed %i)',
     (seed) => {
-      const terms = to({ beta: 20 * MB, gamma: 0, delta: 20 * MB });
-      const nodes = [candidate('beta'), candidate('delta'), self(), candidate('gamma')];
-      expect(names(decide(terms, nodes, {}, new Map(), seed)).slice(0, 2)).toEqual([
-        'here',
-        'gamma',
-      ]);
-      const used = nodes.map((node) =>
-        node.isSelf ? self({ load: { jobs_running: 1, slots_free: 3 } }) : node,
-      );
-      expect(names(decide(terms, used, {}, new Map(), seed))[0]).toBe('gamma');
+      expect(orderOfEquals(self(), seed).slice(0, 2)).toEqual(['here', 'gamma']);
+    },
+  );
+
+  test.each(SEEDS)(
+    'between equals the node that has the project is first once a job runs here (seed %i)',
+    (seed) => {
+      const here = self({ load: { jobs_running: 1, slots_free: 3 } });
+      expect(orderOfEquals(here, seed)[0]).toBe('gamma');
     },
   );
 

@@ -79,7 +79,7 @@ it.each<{ end: string; ended: Partial<EndedTry>; needs: boolean }>([
   { end: 'timed out', ended: { outcome: { kind: 'timeout', ...STOPPED } }, needs: false },
   { end: 'was cancelled', ended: { outcome: { kind: 'cancelled', ...STOPPED } }, needs: false },
   { end: 'was lost', ended: { outcome: { kind: 'unknown', message: '' } }, needs: false },
-  { end: 'failed on its input', ended: { mayHaveTakenInput: true }, needs: false },
+  { end: 'failed, and may have taken input,', ended: { mayHaveTakenInput: true }, needs: false },
   { end: 'failed as it was cancelled', ended: { isGivenUp: true }, needs: false },
   { end: 'is in a damaged journal', ended: { mayHaveHadSecondTry: true }, needs: false },
 ])('a first try that $end needs a second: $needs', ({ ended, needs }) => {

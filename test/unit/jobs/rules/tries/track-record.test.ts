@@ -70,4 +70,8 @@ it('a track record keeps only its newest entries', () => {
     passed: { length: PASSED_KEYS_MAX },
     left_out: { length: LEFT_OUT_MAX },
   });
+  expect(record.hasPassedOn('0', 'tower')).toBe(false);
+  expect(record.hasPassedOn(`${PASSED_KEYS_MAX}`, 'tower')).toBe(true);
+  expect(record.hasWrongFailures('0')).toBe(false);
+  expect(record.hasWrongFailures(`${LEFT_OUT_MAX}`)).toBe(true);
 });

@@ -44,10 +44,11 @@ describe('a target', () => {
     const dials = schedule();
     dials.want('b', at(2), 0);
     dials.takeDue(0);
-    dials.failed('b', 100);
+    const failedAtMs = 100;
+    dials.failed('b', failedAtMs);
     const next = dials.nextDeadlineMs() ?? 0;
-    expect(next).toBeGreaterThanOrEqual(225);
-    expect(next).toBeLessThanOrEqual(350);
+    expect(next).toBeGreaterThanOrEqual(failedAtMs + 125);
+    expect(next).toBeLessThanOrEqual(failedAtMs + 250);
     expect(dials.takeDue(next - 1)).toEqual([]);
     expect(dials.takeDue(next)).toHaveLength(1);
   });
@@ -147,20 +148,22 @@ test('a full schedule takes new addresses, but no new target', () => {
   expect(dials.want('m0', at(2), 0)).toBe(true);
 });
 
+/** For how many milliseconds the existing link has carried nothing. */
+const JUST_HEARD = 0;
 const ours = { peerIncarnation: 1, dialledByUs: true };
 const theirs = { peerIncarnation: 1, dialledByUs: false };
 
 test('a newer run of the peer wins over an older one, whoever dialled', () => {
-  expect(chooseLink(A, B, ours, 0, { ...theirs, peerIncarnation: 2 })).toBe('incoming');
-  expect(chooseLink(A, B, { ...ours, peerIncarnation: 2 }, 0, theirs)).toBe('existing');
+  expect(chooseLink(A, B, ours, JUST_HEARD, { ...theirs, peerIncarnation: 2 })).toBe('incoming');
+  expect(chooseLink(A, B, { ...ours, peerIncarnation: 2 }, JUST_HEARD, theirs)).toBe('existing');
   expect(chooseLink(B, A, { ...ours, peerIncarnation: 2 }, 60_000, theirs)).toBe('existing');
 });
 
 test('of two links of the same runs the one that the smaller id dialled stays', () => {
-  expect(chooseLink(A, B, ours, 0, theirs)).toBe('existing');
-  expect(chooseLink(A, B, theirs, 0, ours)).toBe('incoming');
-  expect(chooseLink(B, A, ours, 0, theirs)).toBe('incoming');
-  expect(chooseLink(B, A, theirs, 0, ours)).toBe('existing');
+  expect(chooseLink(A, B, ours, JUST_HEARD, theirs)).toBe('existing');
+  expect(chooseLink(A, B, theirs, JUST_HEARD, ours)).toBe('incoming');
+  expect(chooseLink(B, A, ours, JUST_HEARD, theirs)).toBe('incoming');
+  expect(chooseLink(B, A, theirs, JUST_HEARD, ours)).toBe('existing');
 });
 
 test.each([
@@ -174,18 +177,18 @@ test.each([
     const { self, peer } = end === 'A' ? { self: A, peer: B } : { self: B, peer: A };
     const existing = { peerIncarnation: 1, dialledByUs: first === end };
     const incoming = { peerIncarnation: 1, dialledByUs: first !== end };
-    expect(chooseLink(self, peer, existing, 0, incoming)).toBe(kept);
+    expect(chooseLink(self, peer, existing, JUST_HEARD, incoming)).toBe(kept);
   },
 );
 
-test('a link that carried nothing for a while gives way', () => {
+test('a link that has carried nothing for over 3 s gives way', () => {
   expect(chooseLink(A, B, ours, 3001, theirs)).toBe('incoming');
   expect(chooseLink(A, B, ours, 2999, theirs)).toBe('existing');
 });
 
 test('a link gives way if its dialler has dialled again', () => {
-  expect(chooseLink(A, B, ours, 0, ours)).toBe('incoming');
-  expect(chooseLink(B, A, theirs, 0, theirs)).toBe('incoming');
+  expect(chooseLink(A, B, ours, JUST_HEARD, ours)).toBe('incoming');
+  expect(chooseLink(B, A, theirs, JUST_HEARD, theirs)).toBe('incoming');
 });
 
 const local = [{ address: '192.168.1.5', prefixBits: 24 }];

@@ -104,7 +104,7 @@ describe('a peer that goes', () => {
 });
 
 describe('load and facts', () => {
-  test('load comes from its subject alone, in order', () => {
+  test('the load in a heartbeat that comes out of order does not replace a newer one', () => {
     const { rig } = linkedRig();
     rig.beat(B, 1, { seq: 5, load: load({ cpu_percent: 50 }) });
     rig.beat(B, 1, { seq: 4, load: load({ cpu_percent: 90 }) });
@@ -316,10 +316,20 @@ describe('what others say', () => {
 });
 
 describe('records', () => {
+  const OF_STRANGER = item(nodeId('x'), 1);
+  const OF_OTHER_MESH = item(C, 1, { mesh: 'n'.repeat(52) as MeshId });
+
   test('records of strangers and of other meshes are not even checked', () => {
     const { rig } = linkedRig();
-    rig.records(B, item(nodeId('x'), 1), item(C, 1, { mesh: 'n'.repeat(52) as MeshId }));
+    // The rig shows only the checks that it does not answer.
+    rig.answers.verify = false;
+    rig.records(B, OF_STRANGER, OF_OTHER_MESH);
     expect(rig.kinds('verify')).toEqual([]);
+  });
+
+  test('records of strangers and of other meshes make no members', () => {
+    const { rig } = linkedRig();
+    rig.records(B, OF_STRANGER, OF_OTHER_MESH);
     expect(rig.core.members().map(({ id }) => id)).toEqual([A, B]);
   });
 
@@ -345,14 +355,20 @@ describe('records', () => {
     expect(rig.state(C)).toBe('unknown');
   });
 
-  test('records waiting for their check are bounded, one signature once', () => {
+  test('a record that comes twice is checked once', () => {
+    const { rig } = linkedRig();
+    rig.answers.verify = false;
+    rig.records(B, item(C, 1), item(C, 1));
+    expect(rig.kinds('verify')).toHaveLength(1);
+  });
+
+  test('the records of one peer that wait for their check are bounded', () => {
     const ids = Array.from({ length: 200 }, (_, i) =>
       `${i}`.padStart(52, 'a').replaceAll(/[0189]/g, 'z'),
     );
     const rig = new Rig([B, ...ids.map((id) => id as typeof B)]);
     rig.link(B);
     rig.answers.verify = false;
-    rig.records(B, item(C, 1), item(C, 1));
     for (const [i, id] of ids.entries())
       rig.records(B, { ...item(id as typeof B, 1), sig: `s${i}` });
     expect(rig.kinds('verify').length).toBe(VERIFICATIONS_PER_PEER_MAX);

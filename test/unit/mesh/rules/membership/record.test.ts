@@ -9,6 +9,7 @@ import {
 import {
   memberRecordSchema,
   MEMBER_MESSAGE_BYTES_MAX,
+  RECORDS_PER_MESSAGE_MAX,
 } from '../../../../../src/protocol/mesh/membership.ts';
 import { B, facts, item, nodeId, record } from './fixtures.ts';
 
@@ -51,7 +52,7 @@ test.each(['', 'abc', 'äöü', '€', '😀', 'a😀ü€'])(
   },
 );
 
-test('large records fill a bounded number of pages by their size', () => {
+test('large records fill at most eight pages, each up to the size of a message', () => {
   const tools = Object.fromEntries(
     Array.from({ length: 250 }, (_, i) => [`tool-${i}`.padEnd(60, 'x'), 'v'.repeat(60)]),
   );
@@ -71,5 +72,7 @@ test('no records make no page', () => {
 });
 
 test('small records fill a page by their number', () => {
-  expect(pageRecords(Array.from({ length: 300 }, () => item(nodeId('d'), 1)))[0]).toHaveLength(256);
+  expect(pageRecords(Array.from({ length: 300 }, () => item(nodeId('d'), 1)))[0]).toHaveLength(
+    RECORDS_PER_MESSAGE_MAX,
+  );
 });

@@ -14,6 +14,8 @@ const inviteId = (n: number): InviteId =>
 const nodeId = (n: number): NodeId => base32(new Uint8Array(32).fill(n)) as NodeId;
 const SECRET = new Uint8Array(16).fill(9);
 const TTL_MS = 10 * 60_000;
+const RIGHT_PROOF = true;
+const WRONG_PROOF = false;
 
 function bookWith(count = 1, ttlMs = TTL_MS): InviteTable {
   const book = new InviteTable();
@@ -32,7 +34,7 @@ const codeOf = (result: ReturnType<InviteTable['redeem']>): string =>
 
 describe('an invitation', () => {
   it('an invitation gives its roles for the first right proof', () => {
-    const first = bookWith().redeem(inviteId(0), nodeId(1), true, 10);
+    const first = bookWith().redeem(inviteId(0), nodeId(1), RIGHT_PROOF, 10);
     expect(first).toEqual({ ok: true, value: { roles: ['submit', 'run'], grant: null } });
   });
 
@@ -40,60 +42,62 @@ describe('an invitation', () => {
 
   function usedBook(): InviteTable {
     const book = bookWith();
-    book.redeem(inviteId(0), nodeId(1), true, 10);
+    book.redeem(inviteId(0), nodeId(1), RIGHT_PROOF, 10);
     book.granted(inviteId(0), grant);
     return book;
   }
 
   it('the node that has used an invitation gets the same grant again, even after its end', () => {
-    const again = usedBook().redeem(inviteId(0), nodeId(1), true, TTL_MS * 2);
+    const again = usedBook().redeem(inviteId(0), nodeId(1), RIGHT_PROOF, TTL_MS * 2);
     expect(again.ok && again.value.grant).toBe(grant);
   });
 
   it('a used invitation refuses other nodes', () => {
-    expect(codeOf(usedBook().redeem(inviteId(0), nodeId(2), true, 20))).toBe('token_used');
+    expect(codeOf(usedBook().redeem(inviteId(0), nodeId(2), RIGHT_PROOF, 20))).toBe('token_used');
   });
 
   it('an invitation keeps no grant of another node', () => {
     const book = bookWith();
-    book.redeem(inviteId(0), nodeId(1), true, 10);
+    book.redeem(inviteId(0), nodeId(1), RIGHT_PROOF, 10);
     book.granted(inviteId(0), { kind: 'grant', node: nodeId(2) } as unknown as Grant);
-    const again = book.redeem(inviteId(0), nodeId(1), true, 11);
+    const again = book.redeem(inviteId(0), nodeId(1), RIGHT_PROOF, 11);
     expect(again.ok && again.value.grant).toBeNull();
   });
 
   it('an invitation expires', () => {
     const book = bookWith();
-    expect(codeOf(book.redeem(inviteId(0), nodeId(1), true, TTL_MS))).toBe('token_expired');
+    expect(codeOf(book.redeem(inviteId(0), nodeId(1), RIGHT_PROOF, TTL_MS))).toBe('token_expired');
     expect(book.openCount(TTL_MS)).toBe(0);
   });
 
   it('five wrong proofs make an invitation void, and no other', () => {
     const book = bookWith(2);
     for (let n = 0; n < INVITE_TRIES_MAX; n++) {
-      expect(codeOf(book.redeem(inviteId(0), nodeId(n + 1), false, 1))).toBe('bad_token');
+      expect(codeOf(book.redeem(inviteId(0), nodeId(n + 1), WRONG_PROOF, 1))).toBe('bad_token');
     }
-    expect(codeOf(book.redeem(inviteId(0), nodeId(1), true, 1))).toBe('token_guesses_exhausted');
-    expect(codeOf(book.redeem(inviteId(1), nodeId(1), true, 1))).toBe('ok');
+    expect(codeOf(book.redeem(inviteId(0), nodeId(1), RIGHT_PROOF, 1))).toBe(
+      'token_guesses_exhausted',
+    );
+    expect(codeOf(book.redeem(inviteId(1), nodeId(1), RIGHT_PROOF, 1))).toBe('ok');
   });
 
   it('an invitation stands four wrong proofs', () => {
     const book = bookWith();
-    for (let n = 1; n < INVITE_TRIES_MAX; n++) book.redeem(inviteId(0), nodeId(n), false, 1);
-    expect(codeOf(book.redeem(inviteId(0), nodeId(1), true, 1))).toBe('ok');
+    for (let n = 1; n < INVITE_TRIES_MAX; n++) book.redeem(inviteId(0), nodeId(n), WRONG_PROOF, 1);
+    expect(codeOf(book.redeem(inviteId(0), nodeId(1), RIGHT_PROOF, 1))).toBe('ok');
   });
 
   it('an invitation answers a wrong proof as an unknown id, in every state', () => {
     const book = bookWith(4);
-    book.redeem(inviteId(1), nodeId(1), true, 1);
-    for (let n = 0; n < INVITE_TRIES_MAX; n++) book.redeem(inviteId(2), nodeId(1), false, 1);
-    const unknown = book.redeem(inviteId(99), nodeId(1), false, 1);
+    book.redeem(inviteId(1), nodeId(1), RIGHT_PROOF, 1);
+    for (let n = 0; n < INVITE_TRIES_MAX; n++) book.redeem(inviteId(2), nodeId(1), WRONG_PROOF, 1);
+    const unknown = book.redeem(inviteId(99), nodeId(1), WRONG_PROOF, 1);
     expect(codeOf(unknown)).toBe('bad_token');
-    expect(book.redeem(inviteId(99), nodeId(1), true, 1)).toEqual(unknown);
-    expect(book.redeem(inviteId(0), nodeId(1), false, 1)).toEqual(unknown);
-    expect(book.redeem(inviteId(1), nodeId(1), false, 1)).toEqual(unknown);
-    expect(book.redeem(inviteId(2), nodeId(1), false, 1)).toEqual(unknown);
-    expect(book.redeem(inviteId(3), nodeId(1), false, TTL_MS + 1)).toEqual(unknown);
+    expect(book.redeem(inviteId(99), nodeId(1), RIGHT_PROOF, 1)).toEqual(unknown);
+    expect(book.redeem(inviteId(0), nodeId(1), WRONG_PROOF, 1)).toEqual(unknown);
+    expect(book.redeem(inviteId(1), nodeId(1), WRONG_PROOF, 1)).toEqual(unknown);
+    expect(book.redeem(inviteId(2), nodeId(1), WRONG_PROOF, 1)).toEqual(unknown);
+    expect(book.redeem(inviteId(3), nodeId(1), WRONG_PROOF, TTL_MS + 1)).toEqual(unknown);
   });
 
   it('only a known invitation has a secret', () => {
@@ -114,7 +118,7 @@ describe('the book of invitations', () => {
     const book = bookWith(INVITES_OPEN_MAX);
     const one = { id: inviteId(900), secret: SECRET, roles: ['submit'] as const, ttlMs: TTL_MS };
     expect(book.create(one, 1)).toMatchObject({ ok: false, error: { code: 'limit' } });
-    book.redeem(inviteId(0), nodeId(1), true, 1);
+    book.redeem(inviteId(0), nodeId(1), RIGHT_PROOF, 1);
     expect(book.create(one, 1).ok).toBe(true);
     expect(book.create({ ...one, id: inviteId(901) }, TTL_MS).ok).toBe(true);
   });
@@ -129,13 +133,13 @@ describe('the book of invitations', () => {
     create(0);
     for (let n = 1; n <= INVITES_CLOSED_MAX + 2; n++) {
       create(n);
-      book.redeem(inviteId(n), nodeId(1), true, 1);
+      book.redeem(inviteId(n), nodeId(1), RIGHT_PROOF, 1);
     }
     create(1000);
-    expect(codeOf(book.redeem(inviteId(1), nodeId(2), true, 1))).toBe('bad_token');
-    expect(codeOf(book.redeem(inviteId(INVITES_CLOSED_MAX), nodeId(2), true, 1))).toBe(
+    expect(codeOf(book.redeem(inviteId(1), nodeId(2), RIGHT_PROOF, 1))).toBe('bad_token');
+    expect(codeOf(book.redeem(inviteId(INVITES_CLOSED_MAX), nodeId(2), RIGHT_PROOF, 1))).toBe(
       'token_used',
     );
-    expect(codeOf(book.redeem(inviteId(0), nodeId(2), true, 1))).toBe('ok');
+    expect(codeOf(book.redeem(inviteId(0), nodeId(2), RIGHT_PROOF, 1))).toBe('ok');
   });
 });

@@ -72,7 +72,7 @@ describe('an admin', () => {
   });
 });
 
-it('a node that missed a revocation trusts the revoked one no longer than its grant lasts', () => {
+it('a node that missed a revocation trusts the revoked one only until a day after the end of its grant', () => {
   const uninformed = machineOf(B, forTerm(A), makeGrant(mesh, FOUNDER, B));
   const tickOnDay = (days: number) =>
     uninformed.step({ kind: 'tick' }, { nowMs: 0, wallMs: days * DAY_MS });

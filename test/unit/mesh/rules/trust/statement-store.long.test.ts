@@ -3,9 +3,10 @@ import { StatementStore } from '../../../../../src/mesh/rules/trust/statement-st
 import { KEPT_MAX } from '../../../../../src/protocol/mesh/trust.ts';
 import { makeGenesis, makeGrant, makeRevoke, nodeAt } from './statements.ts';
 
-it('the store of statements takes the revocation that all nodes keep in place of another one, however full the store is', () => {
+it('a full store of statements still replaces a revocation by one of the same node with a smaller hash', () => {
   const admin = nodeAt(0);
   const { mesh, genesis } = makeGenesis(admin);
+  // 16 revocations that keep KEPT_MAX grants each are all that the store has room for.
   const nodes = Array.from({ length: 16 }, (_, n) => nodeAt(n + 1));
   const grants = nodes.map((node) => makeGrant(mesh, admin, node));
   const kept = Array.from(

@@ -24,6 +24,7 @@ import {
 import { makeGenesis, makeGrant, makeRevoke, nodeAt, verified } from './statements.ts';
 import { thorough } from '../../../../fixtures/soak.ts';
 
+/** The founder, who has signed the genesis. */
 const G = nodeAt(50);
 const A = nodeAt(1);
 const B = nodeAt(2);
@@ -87,7 +88,7 @@ describe('a link', () => {
     ).toEqual([]);
   });
 
-  it('a digest that lists more statements is asked for them once', () => {
+  it('a digest that lists unknown statements is answered with a digest only if it asks for an exchange', () => {
     const machine = machineOf(A, toA);
     machine.step({ kind: 'link_up', peer: G }, CLOCK);
     const asked = { ...digest(genesis, toA, toB), exchange: true } as TrustMessage;
@@ -295,6 +296,7 @@ describe('bounds', () => {
     expect(ofKind(effects, 'misbehaved')).toMatchObject([
       { what: 'sent 50 statements more than are kept' },
     ]);
+    // The other two are the genesis and the grant of the admin.
     expect(machine.statementCount).toBe(GRANTS_PER_ISSUER_MAX + 2);
   });
 

@@ -18,6 +18,7 @@ import { makeGenesis, makeGrant, makeRevoke, nodeAt, type GrantOptions } from '.
 import { thorough } from '../../../../fixtures/soak.ts';
 
 const ADMIN: GrantOptions = { roles: ['submit', 'run', 'admin'] };
+/** The founder, who has signed the genesis. */
 const G = nodeAt(50);
 const A = nodeAt(1);
 const B = nodeAt(2);
@@ -155,7 +156,7 @@ describe('revocations', () => {
     expectMembers([...admins, revoke(B, A), revoke(B, B)], G, C);
   });
 
-  it('a junior admin can revoke a senior one, the founder too, and keep its own place', () => {
+  it('a junior admin can revoke a senior one, the founder too, and stays a member only if it keeps its own grant', () => {
     const toA = grant(G, A, ADMIN);
     expectMembers([toA, revoke(A, G, toA)], A);
     expectMembers([toA, revoke(A, G)]);
