@@ -14,13 +14,15 @@ beforeAll(async () => {
 afterAll(() => machine.stop());
 
 /**
- * Writes the settings that `meshwork setup` prints, beside the user's others.
+ * Writes the settings that `meshwork setup` prints, beside the user's other ones.
  * @returns the PATH of a terminal that has read the printed line
  */
-async function followSteps(agent: string, others: object): Promise<string> {
+async function followSteps(agent: string, otherSettings: object): Promise<string> {
   const steps = (await machine.run(['meshwork', 'setup', agent])).stdout.toString();
   const [, file = '', settings = ''] = /add this to ~\/(\S+):\n(.*)/.exec(steps) ?? [];
-  writeTree(machine.home, { [file]: JSON.stringify({ ...others, ...JSON.parse(settings) }) });
+  writeTree(machine.home, {
+    [file]: JSON.stringify({ ...otherSettings, ...JSON.parse(settings) }),
+  });
 
   const [, line = ''] = /from a new terminal:\n(.*)/.exec(steps) ?? [];
   return (await machine.run(['bash', '-c', `${line}; printf %s "$PATH"`])).stdout.toString();
@@ -30,14 +32,14 @@ const AGENTS = [
   {
     agent: 'gemini',
     session: geminiSession,
-    others: GEMINI_SETTINGS,
+    otherSettings: GEMINI_SETTINGS,
     shell: 'run_shell_command',
     clusterBash: 'mcp_meshwork_cluster_bash',
   },
   {
     agent: 'opencode',
     session: opencodeSession,
-    others: {},
+    otherSettings: {},
     shell: 'bash',
     clusterBash: 'meshwork_cluster_bash',
   },
@@ -45,14 +47,15 @@ const AGENTS = [
 
 it.skipIf(process.platform !== 'linux').each(AGENTS)(
   'after the steps of `setup` for $agent, its shell and cluster_bash reach the idle node (in a namespace of Linux)',
-  async ({ agent, session, others, shell, clusterBash }) => {
-    const PATH = await followSteps(agent, others);
+  async ({ agent, session, otherSettings, shell, clusterBash }) => {
+    const PATH = await followSteps(agent, otherSettings);
     const command = 'make check';
     const calls = [
       { name: shell, input: { command, description: 'As asked' } },
       { name: clusterBash, input: { command } },
     ];
     const { results } = await session(machine, calls, { env: { PATH } });
+    expect(results).toHaveLength(calls.length);
     for (const { text } of results) expect(text).toMatch(/in job \w{26} of tower/);
   },
 );

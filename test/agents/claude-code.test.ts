@@ -5,6 +5,7 @@ import { AgentMachine } from '../fixtures/agent-machine.ts';
 import { CLAUDE, claudeSession } from '../fixtures/agent-sessions.ts';
 import { buildAt, hasCommit, SECOND_RELEASE } from '../fixtures/other-builds.ts';
 import type { ToolCall, ToolResult } from '../fixtures/scripted-model.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { readTree, writeTree } from '../fixtures/temporary-folder.ts';
 
 // The real Claude Code with the plugin, and a model that asks for commands.
@@ -101,6 +102,7 @@ async function call(
 const jobs = (): Promise<string> => machine.mesh.node('desk').must(['jobs', '--all']);
 
 const ALLOWED = { allow: ['Bash(npm test *)', 'Bash(make *)'] };
+// `make check` prints the id of its job, if it has one, and the name of its node. Then it fails.
 const ON_TOWER = /^Exit code 2\nin job \w{26} of tower\n/;
 const HERE = /^Exit code 2\nin job {2}of desk\n/;
 
@@ -189,12 +191,21 @@ it.each(['bypassPermissions', 'auto'])(
   (mode) => expectAllOnTower({ mode }),
 );
 
-it('a failure keeps its exit code, and a switch keeps a command here', async () => {
-  const [failed, off] = await call(['make check', 'MESHWORK=off make check'], {
+const failingChecks = sharedRun(async () => {
+  const [routed, switchedOff] = await call(['make check', 'MESHWORK=off make check'], {
     permissions: { allow: ['Bash'] },
   });
-  expect(failed?.text).toMatch(ON_TOWER);
-  expect(off?.text).toMatch(HERE);
+  return { routed, switchedOff };
+});
+
+it('a failure on the idle node keeps its exit code', async () => {
+  const { routed } = await failingChecks();
+  expect(routed?.text).toMatch(ON_TOWER);
+});
+
+it('MESHWORK=off keeps a command here', async () => {
+  const { switchedOff } = await failingChecks();
+  expect(switchedOff?.text).toMatch(HERE);
 });
 
 it('a failure says what it says without meshwork, and one line of ours at most', async () => {
@@ -291,7 +302,7 @@ it('a subagent reads that its commands are routed, too', async () => {
 });
 
 it.each(['bash', 'zsh'].filter((shell) => existsSync(`/bin/${shell}`)))(
-  'the start file of %s may have the shims, too',
+  'lines run on the idle node also if the start file of %s loads the shims',
   async (shell) => {
     const start = `.${shell}rc`;
     writeTree(machine.home, { [start]: `eval "$(meshwork shims ${shell})"\n` });
@@ -361,7 +372,7 @@ it.each([false, true])(
   },
 );
 
-it('`meshwork setup claude` is all that it takes, and can be undone', async () => {
+it('commands go to the idle node after `meshwork setup claude`, until `--remove`', async () => {
   const check = async () =>
     (await call(['make check'], { permissions: ALLOWED, isPluginGiven: false }))[0]?.text;
   await machine.setup('claude');

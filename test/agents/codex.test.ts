@@ -26,25 +26,29 @@ async function call(cmd: string, flags: readonly string[]): Promise<string | und
   return (await codexSession(machine, [inShell(cmd)], { flags })).results[0]?.text;
 }
 
+// `make check` prints the id of its job, if it has one, and the name of its node.
+const ON_TOWER = /in job \w{26} of tower\n/;
+const HERE_WITHOUT_JOB = /in job {2}of desk/;
+
 const needsLinux = it.skipIf(process.platform !== 'linux');
 
 needsLinux(
-  '`meshwork setup codex` has builds wait for a slot, and can be undone (in a namespace of Linux)',
+  'Codex sends a build to the idle node only with the trusted hook of `setup`, and outside its sandbox (in a namespace of Linux)',
   async () => {
     // As the user says by `/hooks`, for this one session.
     const trusting = [...FULL_ACCESS, '--dangerously-bypass-hook-trust'];
-    expect(await call('make check', trusting)).toMatch(/in job {2}of desk/);
+    expect(await call('make check', trusting)).toMatch(HERE_WITHOUT_JOB);
     await machine.setup('codex');
-    expect(await call('make check', trusting)).toMatch(/in job \w{26} of tower\n/);
-    expect(await call('make check', FULL_ACCESS)).toMatch(/in job {2}of desk/);
+    expect(await call('make check', trusting)).toMatch(ON_TOWER);
+    expect(await call('make check', FULL_ACCESS)).toMatch(HERE_WITHOUT_JOB);
     const sandboxed = ['--sandbox', 'workspace-write', '--dangerously-bypass-hook-trust'];
-    expect(await call('make check', sandboxed)).toMatch(/in job {2}of desk/);
+    expect(await call('make check', sandboxed)).toMatch(HERE_WITHOUT_JOB);
     // This is why: nothing in there reaches the daemon.
     expect(await call("meshwork run --auto -- 'make check'", sandboxed)).toMatch(
       /without waiting for a slot[^]*in job {2}of desk/,
     );
     await machine.setup('codex', '--remove');
-    expect(await call('make check', trusting)).toMatch(/in job {2}of desk/);
+    expect(await call('make check', trusting)).toMatch(HERE_WITHOUT_JOB);
   },
 );
 
@@ -117,5 +121,7 @@ needsLinux("cluster_bash gets the variables that Codex's shell gets, and no othe
     flags: [...FULL_ACCESS, ...WAITING, ...APPROVED],
     env,
   });
-  for (const { text } of results) expect(text).toContain('[mint,]');
+  const [ofShell, ofClusterBash] = results;
+  expect(ofShell?.text).toContain('[mint,]');
+  expect(ofClusterBash?.text).toContain('[mint,]');
 });

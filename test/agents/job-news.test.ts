@@ -43,6 +43,7 @@ job_output has the whole output, the notices and the changed files.`;
 
 /**
  * Starts a session that leaves a server and `ci.sh` running. Once its turn is over, `ci.sh` ends.
+ * @param entry `sdk-cli` is `claude -p` with one prompt; with `sdk-ts` it waits for further ones
  */
 async function session(entry: 'sdk-cli' | 'sdk-ts') {
   const gate = join(machine.home, `gate-${entry}`);

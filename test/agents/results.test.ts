@@ -81,14 +81,17 @@ describe.skipIf(process.platform !== 'linux').each([
   });
 
   it('finds a line in the middle of the output', () => {
-    expect(documentIn(told('search'))).toMatchObject({ output: '138894:warning: unused x\n' });
+    const bytesBeforeLine = 138_894;
+    expect(documentIn(told('search'))).toMatchObject({
+      output: `${bytesBeforeLine}:warning: unused x\n`,
+    });
   });
 
-  it('gets a long result whole', () => {
+  it('gets the result of a long build as whole JSON, whose output meshwork has shortened', () => {
     expect(documentIn(told('long'))).toMatchObject({ stderr: `${CAUSE}\n`, truncated: true });
   });
 
-  it('pays at most 300 characters for a passing echo', () => {
+  it('reads at most 300 characters for a passing echo', () => {
     expect(told('echo')?.text).toMatch(/^(?=[^]*hello)[^]{1,300}$/);
   });
 

@@ -148,6 +148,7 @@ const under = (target: string, ...folders: string[]): boolean =>
 interface Source {
   readonly path: string;
   readonly text: string;
+  /** The text without its comments. */
   readonly code: string;
   readonly imports: readonly {
     readonly specifier: string;
@@ -221,11 +222,11 @@ describe('the subjects', () => {
     expect(importsWhere(bypassesIndex)).toEqual([]);
   });
 
-  it('the subjects of the source have rules that import only pure code', () => {
+  it('pure code imports only pure code', () => {
     expect(importsWhere((from, target) => isPure(from) && !isPure(target))).toEqual([]);
   });
 
-  it('the subjects of the source keep the folders of the sync thread in their order', () => {
+  it('the folders of the sync thread import only downwards', () => {
     const levelOf = (path: string): number =>
       under(path, 'sync') ? SYNC_THREAD.indexOf(path.split('/')[1] ?? '') : -1;
     const isWrong = (from: string, target: string): boolean =>
@@ -233,7 +234,7 @@ describe('the subjects', () => {
     expect(importsWhere(isWrong)).toEqual([]);
   });
 
-  it('the subjects of the source keep split suites and spread builds from importing each other', () => {
+  it('split suites and spread builds do not import each other', () => {
     const crosses = (one: string, other: string): boolean =>
       under(one, 'split/suites') && under(other, 'split/builds');
     expect(importsWhere((from, target) => crosses(from, target) || crosses(target, from))).toEqual(
@@ -241,7 +242,7 @@ describe('the subjects', () => {
     );
   });
 
-  it('the subjects of the source use only their own packages', () => {
+  it('each subject uses only the packages that are listed for it', () => {
     const wrong = sources.flatMap(({ path, imports }) =>
       imports
         .filter(
@@ -254,7 +255,7 @@ describe('the subjects', () => {
     expect(wrong).toEqual([]);
   });
 
-  it("the subjects of the source load little on the CLI's way to the daemon", () => {
+  it("the CLI's way to the daemon loads no packages but commander and env-paths", () => {
     const loaded = new Set(['main.ts', 'cli/program.ts']);
     for (const path of loaded) {
       const source = sources.find((one) => one.path === path);
@@ -297,11 +298,14 @@ describe('the house rules', () => {
     expect(wrong).toEqual([]);
   });
 
+  const fileNames = sources.map((source) => source.path.split('/').at(-1) ?? '');
+
   it('the source gives no file a catch-all name', () => {
-    const wrong = sources
-      .map((source) => source.path.split('/').at(-1) ?? '')
-      .filter((name) => BANNED_NAMES.test(name) || !/^[a-z0-9-]+(\.d)?\.tsx?$/.test(name));
-    expect(wrong).toEqual([]);
+    expect(fileNames.filter((name) => BANNED_NAMES.test(name))).toEqual([]);
+  });
+
+  it('the source names its files with small letters, digits and hyphens', () => {
+    expect(fileNames.filter((name) => !/^[a-z0-9-]+(\.d)?\.tsx?$/.test(name))).toEqual([]);
   });
 
   it.each([
@@ -311,9 +315,13 @@ describe('the house rules', () => {
       what: 'no swallowed error',
       sign: /catch\s*(\([^)]*\))?\s*\{\s*\}|\.catch\(\(\)\s*=>\s*(\{\s*\}|undefined|null)\)/,
     },
-    { what: 'no order that silences the compiler', sign: /@ts-(ignore|expect-error|nocheck)/ },
   ])('the source has $what', ({ sign }) => {
     expect(sources.filter(({ code }) => sign.test(code)).map(({ path }) => path)).toEqual([]);
+  });
+
+  it('the source has no comment that silences the compiler', () => {
+    const order = /@ts-(ignore|expect-error|nocheck)/;
+    expect(sources.filter(({ text }) => order.test(text)).map(({ path }) => path)).toEqual([]);
   });
 
   it('the source has nothing left for later', () => {

@@ -53,12 +53,12 @@ const filesWith = (pattern: RegExp, allowed: Record<string, string>): string[] =
     );
 };
 
-it('the source lets only the listed files remove, replace or write to a file', () => {
+it('in the sync thread, only the listed files remove, replace or write to a file', () => {
   expect(filesWith(DESTROYS, {})).toContain('sync/endpoint/placer.ts');
   expect(filesWith(DESTROYS, MAY_DESTROY)).toEqual([]);
 });
 
-it('the source lets only `placeOn` and `clearOn` ask a side to change its files', () => {
+it('in the sync thread, only only-copy.ts asks an endpoint to change its files', () => {
   expect(filesWith(CALLS_A_SIDE, {})).toContain('sync/endpoint/only-copy.ts');
   expect(filesWith(CALLS_A_SIDE, MAY_CALL)).toEqual([]);
 });

@@ -60,11 +60,14 @@ const filesWith = (pattern: RegExp, except: string): string[] =>
           .some((name) => new RegExp(`^src/${name.replace('*', '.*')}\\.ts$`).test(file)),
     );
 
-it('the source lets the daemon and the runner touch only their own files directly', () => {
+it('on the main threads of daemon and runner, only the listed files use node:fs', () => {
   const usesFiles = /^import (?!type |\{ constants \})[^;]*'node:fs(\/promises)?';/m;
   expect(filesWith(usesFiles, Object.values(MAY_TOUCH).join(' '))).toEqual([]);
 });
 
-it.each(Object.entries(LENT))('the source lets few files call %s', (names, callers) => {
-  expect(filesWith(new RegExp(`import \\{[^}]*\\b(${names})\\b`), callers)).toEqual([]);
-});
+it.each(Object.entries(LENT))(
+  'in daemon and runner, only the listed files import %s',
+  (names, callers) => {
+    expect(filesWith(new RegExp(`import \\{[^}]*\\b(${names})\\b`), callers)).toEqual([]);
+  },
+);

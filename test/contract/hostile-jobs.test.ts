@@ -61,7 +61,7 @@ let gates = 0;
  * A foreground job of an honest node on another one, which has said `1`; it says `2` and ends once
  * `end` is called.
  */
-async function innocent([from, on] = [friend, 'target']) {
+async function startHonestJob({ from = friend, on = 'target' } = {}) {
   gates += 1;
   const gate = join(hostile.root, `gate-${gates}`);
   const job = await submit(
@@ -83,7 +83,7 @@ async function unharmed(): Promise<void> {
 
 describe("another node's attempt", () => {
   it("another node's attempt is neither attached, detached, acknowledged, resized nor cancelled", async () => {
-    const job = await innocent();
+    const job = await startHonestJob();
     const link = await open();
     const key = { job: job.id, attempt: 1 };
     const streams = { stdin: 5, stdout: 1, stderr: 3 };
@@ -108,7 +108,7 @@ describe("another node's attempt", () => {
   });
 
   it("another node's attempt is not shown, read or ended for a member without the role submit", async () => {
-    const job = await innocent();
+    const job = await startHonestJob();
     const made = await makeTestIdentity();
     const admin = await identityOf(target.home);
     const grant = signGrant(admin, {
@@ -152,8 +152,15 @@ describe("another node's attempt", () => {
   });
 });
 
+interface Attaching {
+  /** The ids of the streams. */
+  readonly stdout: number;
+  readonly stderr?: number;
+  readonly offset: number;
+}
+
 describe('its own attempts', () => {
-  it('a member that attaches at impossible offsets or on streams in use is answered, and its slot comes back', async () => {
+  it('a member that attaches at impossible offsets, with clashing streams or very often harms neither node nor link', async () => {
     const link = await open();
     const job = newJob();
     const mark = `77${process.pid}21`;
@@ -161,7 +168,7 @@ describe('its own attempts', () => {
     const lease = await leaseFor(link, job, command);
     link.send(start(job, lease['lease'], command));
     await link.next('job.started');
-    const attach = (stdout: number, offset: number, stderr = stdout + 2): void =>
+    const attach = ({ stdout, stderr = stdout + 2, offset }: Attaching): void =>
       link.send({
         t: 'job.attach',
         job,
@@ -172,12 +179,13 @@ describe('its own attempts', () => {
         stderr_offset: offset,
         window_bytes: 1,
       });
-    attach(101, Number.MAX_SAFE_INTEGER);
+    attach({ stdout: 101, offset: Number.MAX_SAFE_INTEGER });
     expect(await link.next('job.attached')).toMatchObject({ running: true });
-    attach(103, 0, 103);
+    attach({ stdout: 103, stderr: 103, offset: 0 });
     expect(await link.next('job.gone')).toMatchObject({ kind: 'unknown' });
     await staysSmall(target, GROWTH_BYTES_MAX, async () => {
-      for (let index = 0; index < 2000; index++) attach(1001 + 4 * (index % 50), index % 7);
+      for (let index = 0; index < 2000; index++)
+        attach({ stdout: 1001 + 4 * (index % 50), offset: index % 7 });
       await link.settled();
     });
     expect(link.closed).toBe(null);
@@ -188,7 +196,7 @@ describe('its own attempts', () => {
     await unharmed();
   });
 
-  it('attempts that are nested in each other without end hold no more than they may', async () => {
+  it('a member that nests attempts in each other without end is soon told that the node is full', async () => {
     const link = await open();
     const mark = `77${process.pid}22`;
     const command = line(`sleep ${mark}`);
@@ -229,7 +237,7 @@ describe('its own attempts', () => {
 
 describe('questions', () => {
   it(`the daemon stays small and answers others under ${FLOOD} questions of each kind, dropped or never read`, async () => {
-    const job = await innocent([target, 'friend']);
+    const job = await startHonestJob({ from: target, on: 'friend' });
     await staysSmall(target, GROWTH_BYTES_MAX, async () => {
       const link = await open();
       for (let index = 0; index < FLOOD; index++) {
@@ -260,7 +268,7 @@ describe('questions', () => {
   });
 
   it('questions with invalid offsets, attempts or streams end in an error, or end the link', async () => {
-    const job = await innocent();
+    const job = await startHonestJob();
     const link = await open();
     const read = {
       kind: 'read',
@@ -309,8 +317,8 @@ async function waitedHere(
 }
 
 describe('answers', () => {
-  it('answers about jobs of others, with escape sequences or without a valid date count for nothing', async () => {
-    const job = await innocent();
+  it("a member's forged answers about jobs harm no job, no terminal and no list of jobs", async () => {
+    const job = await startHonestJob();
     const link = await open();
     const forged = (): JobRecord =>
       jobRecord({
@@ -354,6 +362,8 @@ describe('answers', () => {
       process.kill(daemonPid(friend), 'SIGCONT');
     }
     expect((await job.end()).out).toBe('1\n2\n');
+
+    // An answer with a time that no date has ends the link, and the list is made without it.
     const asked = link.messages.length;
     const listed = target.call('jobs', { all: false });
     const question = await link.next('query.ask', asked);

@@ -33,11 +33,9 @@ const MIB = 1024 * 1024;
 const GROWTH_BYTES_MAX = 20 * MIB;
 const FLOOD = sized(10_000, 1000);
 const LOG_LINES_MAX = 80;
-/**
- * Of one key at the target, one after the other; up, malformed, down, and what else happens
- * meanwhile.
- */
+/** So many links of one key are opened at the target, one after the other. */
 const LINKS = 40;
+/** The log says that a link is up, malformed and down, and what else happens meanwhile. */
 const LINES_PER_LINK_MAX = 5;
 /**
  * Questions that are answered, one after the other, while a flood is read that costs signatures to
@@ -239,11 +237,12 @@ describe('jobs', () => {
       () => link.messages.some(({ t, job }) => t === 'job.ended' && job === moved),
       WAIT_MS_MAX,
     );
+    // `leaseFor` has asked for /tmp.
     expect(readFileSync(marker('cwd'), 'utf8')).toBe('/tmp\n');
     await unharmed();
   });
 
-  it('crafted commands are commands and nothing else', async () => {
+  it('no shell or other program obeys the words of a crafted argv', async () => {
     const link = await open();
     const argvs = [
       [`-oProxyCommand=touch ${marker('proxy')}`],
@@ -359,7 +358,8 @@ describe('jobs', () => {
       }),
     );
     await greedy.next('job.started');
-    const data = Buffer.concat([Buffer.from([1, 0, 0, 0, 5]), Buffer.alloc(64 * 1024)]);
+    const headOfDataForStdin = Buffer.from([1, 0, 0, 0, 5]);
+    const data = Buffer.concat([headOfDataForStdin, Buffer.alloc(64 * 1024)]);
     for (let sent = 0; sent < 2 * STREAM_CREDIT_BYTES_MAX; sent += data.length)
       greedy.bulk.send(data);
     await greedy.gone();
@@ -380,8 +380,8 @@ describe('jobs', () => {
       deaf.send(start(endless, second['lease'], yes));
       // Before that there is no such stream, and nothing to give it.
       await deaf.next('job.started');
-      const credit = Buffer.from([2, 0, 0, 0, 1, 0xff, 0xff, 0xff, 0xff]);
-      for (let i = 0; i < 100; i++) deaf.bulk.send(credit, () => undefined);
+      const hugeCreditForStdout = Buffer.from([2, 0, 0, 0, 1, 0xff, 0xff, 0xff, 0xff]);
+      for (let i = 0; i < 100; i++) deaf.bulk.send(hugeCreditForStdout, () => undefined);
       await deaf.gone();
       await endedOverNewLink(endless);
       await until(
@@ -477,7 +477,7 @@ describe('a hostile executor', () => {
     await unharmed();
   });
 
-  it('a job ends with an unknown outcome if its executor sends more than it may, or ends in nonsense', async () => {
+  it('a job ends, with an unknown outcome or with output, if its executor sends more than it may', async () => {
     const link = await offer();
     grantAll(link);
     const job = await submit(target, jobSpec('true', 'hostile'));
@@ -612,7 +612,7 @@ describe('membership and trust', () => {
     await unharmed();
   });
 
-  it('statements and records that are genuine and count for nothing leave the daemon time for others', async () => {
+  it('the daemon answers a client while it checks the signatures of a flood of statements or records', async () => {
     const grants = Array.from(
       { length: 512 },
       (_, at) =>
@@ -671,7 +671,7 @@ describe('membership and trust', () => {
     await unharmed();
   });
 
-  it('floods of digests and of free slots cost little', async () => {
+  it('floods of digests and of free slots leave memory and log small', async () => {
     const link = await open();
     const load = {
       cpu_percent: 0,
@@ -748,7 +748,7 @@ describe('roles', () => {
     return { link: opened, grant, made, admin };
   }
 
-  it('a member without the role submit runs nothing, asked or not', async () => {
+  it('a member without the role submit runs nothing, whether it asks for a lease or just starts', async () => {
     const { link } = await granted('run');
     const job = newJob();
     const command = line(`touch ${marker('nosubmit')}`);

@@ -7,8 +7,11 @@ import { type AddressInfo, createServer } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { HostileMesh, leaseFor } from '../fixtures/hostile-mesh.ts';
 import { type HostileLink, newJob, start } from '../fixtures/hostile-peer.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 const hostile = new HostileMesh();
+/** A hostile link speaks protocol 1 by default. This one has ports and steering. */
+const PROTOCOL = 3;
 const WAITS = { kind: 'line', line: 'sleep 600' };
 
 async function runningJob(link: HostileLink): Promise<string> {
@@ -19,14 +22,14 @@ async function runningJob(link: HostileLink): Promise<string> {
   return job;
 }
 
-it('a hostile member reaches no other server of the node, and is told of no job of another', async () => {
+const askedForForeignPort = sharedRun(async () => {
   let connections = 0;
   const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
   server.on('connection', () => (connections += 1));
   onTestFinished(() => void server.close());
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
-  const link = await hostile.open(3);
+  const link = await hostile.open(PROTOCOL);
   const own = await runningJob(link);
   const other = newJob();
 
@@ -34,9 +37,8 @@ it('a hostile member reaches no other server of the node, and is told of no job 
     t: 'port.ask',
     jobs: [own, other].map((job) => ({ job, attempt: 1, back: [port] })),
   });
-  expect((await link.next('port.list'))['jobs']).toEqual([
-    { job: own, attempt: 1, listens: [], back: [] },
-  ]);
+  const listed = (await link.next('port.list'))['jobs'];
+
   link.send({ t: 'port.list', jobs: [{ job: own, attempt: 1, listens: [port], back: [port] }] });
   link.send({ t: 'port.done', id: 'unknown', is_whole: true });
   const odd = [{}, { job: other }, { received: 7 }, { back: 101 }, { forth: 1, back: 3 }];
@@ -53,12 +55,22 @@ it('a hostile member reaches no other server of the node, and is told of no job 
     });
   await link.settled();
   const answers = link.messages.filter(({ t }) => t === 'port.done');
-  expect(answers).toMatchObject(odd.map((_, at) => ({ id: `${at}`, is_whole: false })));
+  return { own, listed, askedIds: odd.map((_, at) => `${at}`), answers, connections };
+});
+
+it('a hostile member that asks for ports is told only of its own job', async () => {
+  const { own, listed } = await askedForForeignPort();
+  expect(listed).toEqual([{ job: own, attempt: 1, listens: [], back: [] }]);
+});
+
+it('a hostile member reaches no server of the node that is not its job', async () => {
+  const { askedIds, answers, connections } = await askedForForeignPort();
+  expect(answers).toMatchObject(askedIds.map((id) => ({ id, is_whole: false })));
   expect(connections).toBe(0);
 });
 
 it('a hostile member gets an answer to every way of steering, whatever the job', async () => {
-  const link = await hostile.open(3);
+  const link = await hostile.open(PROTOCOL);
   const own = await runningJob(link);
   const steerings = [
     ...['look', 'leave', 'suspend', 'stop', 'stop', 'continue'].map((act) => ({ act })),

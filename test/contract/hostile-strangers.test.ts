@@ -100,7 +100,8 @@ describe('who has no place in the mesh is refused before any method', () => {
     await unharmed();
   });
 
-  it("a copy of the node's own key is refused with HTTP 403", async () => {
+  it("a copy of the node's own key is refused with HTTP 403 if its release knows no doubles", async () => {
+    // This request names no protocols, like one of the first release.
     expect(await statusOf(keysOf(target.home), upgradeText())).toBe(403);
   });
 });
@@ -118,6 +119,7 @@ describe('tokens', () => {
     expect((await pairRaw(node.port, other, other, token)).reply).toMatchObject({
       code: 'token_used',
     });
+    // `pairRaw` asks for the role admin, too, which this token does not give.
     const roles = (await node.call('status', {})).nodes.map(({ roles: own }) => own.join());
     expect(roles.filter((own) => own.includes('admin')).length).toBe(1);
   });
@@ -147,6 +149,7 @@ describe('tokens', () => {
     expect((await pairRaw(port, stranger, stranger, otherInviter)).reply).toMatchObject({
       t: 'pair.refused',
     });
+    // The proof that was made for one connection is replayed on another.
     const { mac } = await pairRaw(port, stranger, stranger, good, { name: '$(touch x)' });
     expect((await pairRaw(port, stranger, stranger, good, { mac })).reply).toMatchObject({
       t: 'pair.refused',
@@ -169,8 +172,8 @@ describe('tokens', () => {
 
 describe('malformed and huge', () => {
   const pairing = { ...UPGRADE, 'Sec-WebSocket-Protocol': 'meshwork.pair.1' };
-  /** After the upgrade of a pairing, which an unknown key may have. */
-  async function afterUpgrade(bytes: Buffer): Promise<string> {
+  /** Sends the bytes in a pairing, which any key may open, and waits until that is closed. */
+  async function sendUntilClosed(bytes: Buffer): Promise<string> {
     const socket = await openTls(port, stranger);
     const text = await say(socket, upgradeText(pairing), (sofar) => sofar.includes('\r\n\r\n'));
     expect(text).toContain('101');
@@ -200,8 +203,8 @@ describe('malformed and huge', () => {
     ['5 KiB of JSON', () => frame(0x81, Buffer.from(JSON.stringify({ t: 'x'.repeat(5000) })))],
     ['binary', () => frame(0x82, Buffer.from('{}'))],
     ['deep nesting', () => frame(0x81, Buffer.from('['.repeat(4000)))],
-  ])('a connection that sends malformed or huge data is closed at once: %s', async (_, bytes) => {
-    await afterUpgrade(bytes());
+  ])('a connection that sends malformed or huge data is closed: %s', async (_, bytes) => {
+    await sendUntilClosed(bytes());
     await unharmed();
   });
 
@@ -240,7 +243,7 @@ describe('malformed and huge', () => {
 });
 
 describe('what lies on the disk', () => {
-  it('what a node keeps on the disk is for its owner alone', async () => {
+  it('what a node keeps on the disk is for its owner alone', () => {
     const modeOf = (...path: string[]): string =>
       (statSync(join(target.home, ...path)).mode & 0o777).toString(8);
     expect(modeOf('control.sock')).toBe('600');
@@ -248,6 +251,9 @@ describe('what lies on the disk', () => {
     expect(modeOf('identity', 'key.pem')).toBe('600');
     for (const file of ['daemon.log', 'audit.log', 'trust.json', 'state.json'])
       expect(modeOf(file)).toBe('600');
+  });
+
+  it('the key on the disk is the one from which a node has its id', async () => {
     expect((await identityOf(target.home)).nodeId).toBe(target.id);
   });
 });

@@ -95,7 +95,7 @@ describe('sessions that nobody granted', () => {
     await unharmed();
   });
 
-  it('nothing of other origins is fetched or dropped, nor at offsets that are none', async () => {
+  it('a member can neither fetch nor drop the changes that a node keeps for another origin', async () => {
     const key = { job: newJob(), attempt: 1 };
     const packs = join(target.home, 'workspaces/changes-for', friend.id);
     mkdirSync(packs, { recursive: true });
@@ -163,12 +163,15 @@ describe('projects of any name', () => {
     'link/x',
     'a\0b',
     '.GIT/hooks',
-  ])('projects with a directory %j in it are refused', async (folder) => {
-    const session = await leased();
-    const failed = await session.whole({ ...FILES, link: { link: 'sub' } }, { folder });
-    expect(failed).toMatchObject({ t: 'ws.failed', code: 'refused' });
-    await unharmed();
-  });
+  ])(
+    'a session whose command is to run in the folder %j of its project is refused',
+    async (folder) => {
+      const session = await leased();
+      const failed = await session.whole({ ...FILES, link: { link: 'sub' } }, { folder });
+      expect(failed).toMatchObject({ t: 'ws.failed', code: 'refused' });
+      await unharmed();
+    },
+  );
 
   it.each([{ folder: '../..' }, { inputs: ['/no-such-folder/file'] }, { makes: ['../../.venv'] }])(
     'projects with a preparation of %j are refused',
@@ -238,7 +241,7 @@ describe('manifests', () => {
     expect(failed).toMatchObject({ t: 'ws.failed', code: 'quota' });
   });
 
-  it('manifests get ignored folders back as far as their budget goes, each whole or not at all', async () => {
+  it('an ignored folder comes back if it fits the budget of the session, and otherwise stays whole', async () => {
     const command = {
       kind: 'line',
       line: 'mkdir small large; touch small/a large/a; seq 1000 > large/b',
@@ -273,7 +276,7 @@ describe('calls of a round', () => {
     pieces: [{ path, offset: 0, size }],
   });
 
-  async function taken(name: string) {
+  async function newTree(name: string) {
     const project = sha256(name).slice(0, 32);
     const address = { project, tree: await (await leased()).tree(project) };
     const channel = new HostileChannel(link);
@@ -287,7 +290,7 @@ describe('calls of a round', () => {
   }
 
   it('calls of a round with paths that leave the tree or enter .git are refused', async () => {
-    const { call, root } = await taken('paths');
+    const { call, root } = await newTree('paths');
     const canary = join(hostile.root, 'canary');
     for (const path of [
       relative(root, canary),
@@ -315,7 +318,7 @@ describe('calls of a round', () => {
   });
 
   it('calls of a round read, write and remove nothing through links', async () => {
-    const { call } = await taken('links');
+    const { call } = await newTree('links');
     const canary = join(hostile.root, 'canary');
     const { mode } = statSync(canary);
     const links = Object.entries({ way: hostile.root, last: canary });
@@ -346,7 +349,7 @@ describe('calls of a round', () => {
   });
 
   it('calls of a round reach no tree of another origin', async () => {
-    const { channel } = await taken('others');
+    const { channel } = await newTree('others');
     const project = 'f'.repeat(32);
     const theirs = projectFolderOf(target, friend.id, project);
     for (const folder of ['1/app', '1.slot']) mkdirSync(join(theirs, folder), { recursive: true });
@@ -373,7 +376,7 @@ describe('calls of a round', () => {
   });
 
   it('calls of a round with sizes beyond the quota or a limit, or of no known form, are answered with a fault', async () => {
-    const { call, channel, root } = await taken('sizes');
+    const { call, channel, root } = await newTree('sizes');
     expect((await call(place({ path: 'a', entry: file('x'), content: 1 }), 'x')).value).toEqual([
       true,
     ]);
@@ -397,7 +400,7 @@ describe('calls of a round', () => {
 });
 
 describe('streams of files', () => {
-  it('streams of files of rubbish, out of order, after their end, or of more than was asked for end the session alone', async () => {
+  it('a stream of files that is malformed, out of order or unasked for ends its session, but not the link', async () => {
     type Act = (session: HostileSession, sent: Sent) => void;
     const rubbish: readonly Act[] = [
       (session) => session.raw(Buffer.from([9, 0, 0, 0, 1, 0])),
@@ -433,7 +436,7 @@ describe('streams of files', () => {
     await unharmed();
   });
 
-  it('streams of files beyond their credit end the link or the session alone', async () => {
+  it('a stream of files beyond its credit ends no more than its session or its link', async () => {
     const session = await leased();
     session.open(sentOf(FILES), { project: 'a'.repeat(32) });
     // The stream is open then: what comes for one that isn't is dropped.
@@ -453,7 +456,7 @@ describe('streams of files', () => {
 });
 
 describe('expressions without end', () => {
-  it('endless expressions in rules, ignore files and outputs keep nobody waiting', async () => {
+  it('patterns that invite endless backtracking in rules, ignore files and outputs hang no job', async () => {
     const evil = `${'*a'.repeat(40)}b`;
     const files: Record<string, string> = { '.gitignore': `${evil}\n`, ['a'.repeat(250)]: 'x' };
     const session = await leased();

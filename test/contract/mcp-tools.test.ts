@@ -92,9 +92,17 @@ describe('the MCP server', () => {
       expect(tool.title, tool.name).toMatch(/\w/);
       expect(tool.description?.length, tool.name).toBeGreaterThan(100);
       expect(tool.description?.length, tool.name).toBeLessThan(2000);
-      expect(tool.outputSchema, tool.name).toMatchObject({ type: 'object' });
-      expect(tool.annotations?.readOnlyHint, tool.name).toBe(READ_ONLY.includes(tool.name));
     }
+  });
+
+  it('the MCP server gives a schema for the result of every tool', async () => {
+    for (const tool of (await session.client.listTools()).tools)
+      expect(tool.outputSchema, tool.name).toMatchObject({ type: 'object' });
+  });
+
+  it('the MCP server marks exactly the tools that change nothing as read-only', async () => {
+    for (const tool of (await session.client.listTools()).tools)
+      expect(tool.annotations?.readOnlyHint, tool.name).toBe(READ_ONLY.includes(tool.name));
   });
 
   it('the MCP server takes the arguments of docs/reference/mcp.md, and no unknown ones', async () => {
@@ -116,7 +124,7 @@ describe('the MCP server', () => {
     expect(JSON.stringify(tools)).not.toContain('not-in-a-schema');
   });
 
-  it('the MCP server shows cluster_bash from the start', async () => {
+  it('the MCP server asks Claude Code to load cluster_bash from the start', async () => {
     const { tools } = await session.client.listTools();
     const bash = tools.find(({ name }) => name === 'cluster_bash');
     expect(bash).toMatchObject({ _meta: { 'anthropic/alwaysLoad': true } });
@@ -130,7 +138,7 @@ describe('the MCP server', () => {
     expect((await failedCommand()).isError).toBe(false);
   });
 
-  it('the MCP server answers with the run object in short as text', async () => {
+  it('the text of a result of the MCP server is a short form of the run object', async () => {
     const { document, text } = await failedCommand();
 
     const { job_id, cwd, route, duration_ms, os, arch } = document;

@@ -6,18 +6,18 @@ import { makeTestIdentity } from '../fixtures/test-certificate.ts';
 import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
 describe('a token in hostile hands', () => {
-  it('a token in hostile hands never makes the inviter sign what would keep it from starting again', async () => {
+  it('an inviter refuses a joiner with no permitted role or a key of another kind, and can still start', async () => {
     const mesh = await TestMesh.start(['inviter', 'friend']);
     onTestFinished(() => mesh.stop());
     const inviter = mesh.node('inviter');
     const friend = mesh.node('friend');
     const { port } = inviter;
     const plain = await makeTestIdentity();
-    const curve = await makeTestIdentity('p256');
+    const ofOtherKind = await makeTestIdentity('p256');
     const noRole = await pairRaw(port, plain, plain, await tokenOf(inviter), { wants: ['admin'] });
     expect(noRole.reply).toMatchObject({ t: 'pair.refused', code: 'not_permitted' });
-    const noKey = await pairRaw(port, curve, curve, await tokenOf(inviter));
-    expect(noKey.reply).toMatchObject({ t: 'pair.refused' });
+    const wrongKey = await pairRaw(port, ofOtherKind, ofOtherKind, await tokenOf(inviter));
+    expect(wrongKey.reply).toMatchObject({ t: 'pair.refused' });
     for (const node of [inviter, friend]) {
       await until(
         `${node.name} is linked`,

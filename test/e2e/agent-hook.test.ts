@@ -31,28 +31,42 @@ const event = (command: string) => ({
   tool_input: JSON.stringify({ command }),
 });
 
-it("a hook of the user's own may ask a tool that no model sees", async () => {
-  const tool = 'claude_hook';
-  expect((await session.client.listTools()).tools.map(({ name }) => name)).not.toContain(tool);
-  const ask = async (command: string) =>
-    (await session.client.callTool({ name: tool, arguments: event(command) })).content;
-  expect(await ask('git status')).toEqual([{ type: 'text', text: '' }]);
-  expect(await ask('make')).toEqual([
-    { type: 'text', text: expect.stringContaining("run --auto -- 'make'") },
+const TOOL = 'claude_hook';
+const ROUTED_MAKE = "run --auto -- 'make'";
+
+const askTool = async (command: string) =>
+  (await session.client.callTool({ name: TOOL, arguments: event(command) })).content;
+const askProgram = (input: string) =>
+  run(mesh.node('desk').home, ['hook', 'claude'], { input, env });
+
+it('the tool claude_hook is not in the list that a model sees', async () => {
+  expect((await session.client.listTools()).tools.map(({ name }) => name)).not.toContain(TOOL);
+});
+
+it('the tool claude_hook leaves `git status` as it is', async () => {
+  expect(await askTool('git status')).toEqual([{ type: 'text', text: '' }]);
+});
+
+it('the tool claude_hook hands `make` to meshwork', async () => {
+  expect(await askTool('make')).toEqual([
+    { type: 'text', text: expect.stringContaining(ROUTED_MAKE) },
   ]);
 });
 
-it('`meshwork hook claude` answers the same on stdout, and says what is wrong with its input', async () => {
-  const ask = (input: string, words = ['hook', 'claude']) =>
-    run(mesh.node('desk').home, words, { input, env });
-  expect((await ask(JSON.stringify(event('make')))).stdout.toString()).toContain(
-    "run --auto -- 'make'",
-  );
-  expect(await ask(JSON.stringify(event('ls')))).toMatchObject({
+it('`meshwork hook claude` hands `make` to meshwork', async () => {
+  const { stdout } = await askProgram(JSON.stringify(event('make')));
+  expect(stdout.toString()).toContain(ROUTED_MAKE);
+});
+
+it('`meshwork hook claude` leaves `ls` as it is', async () => {
+  expect(await askProgram(JSON.stringify(event('ls')))).toMatchObject({
     code: 0,
     stdout: Buffer.from(''),
   });
-  const wrong = await ask('{');
+});
+
+it('`meshwork hook claude` says so if its input is no JSON', async () => {
+  const wrong = await askProgram('{');
   expect(wrong.code).toBe(125);
   expect(wrong.stderr.toString()).toMatch(/holds no JSON of a hook .* stays as it was typed/);
 });

@@ -67,7 +67,7 @@ describe('attach', () => {
   });
 
   it.each(['attach', 'cancel', 'wait', 'logs', 'diff', 'apply'])(
-    '`attach` says that the id is empty in `%s ""`',
+    '`%s ""` says that the id of the job is empty',
     async (command) => {
       expect((await mesh.node('sofa').run([command, ''])).stderr.toString()).toContain(
         'the id of the job is empty',
@@ -180,6 +180,7 @@ describe('attach', () => {
   });
 
   it('`attach` gives no keys to a node that may not run commands there, nor to a job', async () => {
+    // `desk` accepts no commands of other nodes.
     const job = await inBackground(['--tty'], 'echo ready; read a; echo got $a', 'desk');
     await hasWritten(job, 'ready');
     const keys = { act: 'type', typist: 'a', count: 1, keys: btoa('x\n') } as const;
@@ -265,7 +266,7 @@ describe('Ctrl-Z', () => {
     },
   );
 
-  it('Ctrl-Z leaves a stopped job to `cancel`', async () => {
+  it('`cancel` ends a job that Ctrl-Z has stopped', async () => {
     const tmux = await terminalAt('desk');
     tmux.enter(
       `./mw run --no-tty --on tower -- 'echo $$ > pid; echo job $MESHWORK_JOB_ID; exec sleep 600'`,
@@ -279,7 +280,7 @@ describe('Ctrl-Z', () => {
     await tmux.shows(/code 130/);
   });
 
-  it('Ctrl-Z lets `cancel` end a job whose last output waits for its stopped client', async () => {
+  it('`cancel` ends a job whose last output waits for its stopped client', async () => {
     // This is more than the daemon here takes for its client, and little enough to have left the
     // runner.
     const line =

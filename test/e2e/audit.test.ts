@@ -15,11 +15,13 @@ beforeAll(async () => {
 });
 afterAll(() => mesh?.stop());
 
+const ITEMS = 40;
+
 const step = stepsInOrder();
 
 const verifiedDuringJobs = step(async () => {
   const jobs = node.run(['map', '--', 'true'], {
-    input: Array.from({ length: 40 }, (_, i) => `${i}\n`).join(''),
+    input: Array.from({ length: ITEMS }, (_, i) => `${i}\n`).join(''),
   });
   const meanwhile: unknown[] = [];
   do {
@@ -46,7 +48,7 @@ test('the audit log has one start and one end for each item of a batch', async (
     (line) => JSON.parse(line) as { event: string; job: string; command?: string },
   );
   const items = entries.filter(({ command }) => /^\W*true\W+\d+\W*$/.test(command ?? ''));
-  expect(items).toHaveLength(40);
+  expect(items).toHaveLength(ITEMS);
   for (const { job } of items)
     expect(entries.filter((one) => one.job === job).map(({ event }) => event)).toEqual([
       'start',

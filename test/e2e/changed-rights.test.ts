@@ -232,7 +232,7 @@ describe('a node that stops taking jobs', () => {
       return answer;
     });
 
-    it(`a node that stops taking jobs closes a port of ports open with ${settings}`, async () => {
+    it(`a node that restarts with ${settings} in [exec] closes a port of \`ports open\``, async () => {
       expect(await answerWithSettings()).not.toBe('hello');
     });
   }
@@ -248,7 +248,7 @@ describe('a node that stops taking jobs', () => {
     return answer;
   });
 
-  it('a node that stops taking jobs closes a port of ports open when the other node is revoked', async () => {
+  it('a node that revokes another closes the port that the other has opened by `ports open`', async () => {
     expect(await answerAfterRevocation()).not.toBe('hello');
   });
 });

@@ -43,6 +43,8 @@ function tree(ofTerm: 'dies' | 'deaf' = 'dies'): Tree {
   return { words, line: `echo up; ${words} & (setsid ${words} &) ; bash -c '${third}' & wait` };
 }
 
+const SLEEPS_OF_TREE = 3;
+
 const living = ({ words }: Tree): number =>
   processesNamed(words).filter(({ args }) => args === words).length;
 
@@ -61,7 +63,7 @@ function startJob(line: string, flags: readonly string[] = [], options: RunOptio
 
 async function startTree(what: Tree, flags: readonly string[] = []): Promise<Running> {
   const running = startJob(what.line, flags);
-  await until('the whole tree runs', () => living(what) === 3);
+  await until('the whole tree runs', () => living(what) === SLEEPS_OF_TREE);
   return running;
 }
 
@@ -74,10 +76,10 @@ describe('a time limit', () => {
     await gone(what);
   });
 
-  it('a time limit ends a tree that fled and ignores TERM', async () => {
+  it('a time limit also ends processes that have left the session or ignore TERM', async () => {
     const what = tree('deaf');
     const running = startJob(what.line, ['--timeout', `${PATIENT_LIMIT_S}s`]);
-    await until('the whole tree runs', () => living(what) === 3);
+    await until('the whole tree runs', () => living(what) === SLEEPS_OF_TREE);
     const ran = await running.done;
     expect(ran.code).toBe(124);
     expect(ran.stdout.toString()).toBe('up\n');
@@ -174,7 +176,7 @@ describe('a node that goes', () => {
     await mesh.linked();
   });
 
-  it('down at the executor ends the job; the origin says that the outcome is unknown', async () => {
+  it('down at the executor ends the job, whose client exits with 125 and names that node', async () => {
     const what = tree();
     const running = await startTree(what);
     await mesh.node('peer').down();
@@ -189,7 +191,7 @@ describe('a node that goes', () => {
     const what = tree('deaf');
     const running = await startTree(what);
     await mesh.node('peer').crash();
-    expect(living(what)).toBe(3);
+    expect(living(what)).toBe(SLEEPS_OF_TREE);
     // The origin waits some seconds for that daemon to be back.
     const ran = await running.done;
     await mesh.node('peer').up();

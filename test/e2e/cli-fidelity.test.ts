@@ -318,7 +318,7 @@ describe('stdin', () => {
     expect(ran.stdout.equals(input)).toBe(true);
   });
 
-  it('stdin goes to whoever reads first, line by line, while it is open', async () => {
+  it('a line of stdin reaches the command while stdin is still open', async () => {
     const running = mesh
       .node('origin')
       .start(['run', '--on', 'peer', '--', 'while read -r l; do echo "<$l>"; done'], {
@@ -331,17 +331,21 @@ describe('stdin', () => {
     expect((await running.done).stdout.toString()).toBe('<one>\n<two>\n');
   });
 
-  const kind = [
+  const PRINT_KIND_OF_STDIN = [
     'if [ /dev/stdin -ef /dev/null ]; then echo null; elif [ ! -c /dev/stdin ]; then echo pipe; fi; cat',
   ];
 
   it('stdin is /dev/null if it is that here', async () => {
     // Without `input`, the client's stdin is /dev/null.
-    expect(seen(await onPeer(kind))).toEqual({ code: 0, stdout: 'null\n', stderr: '' });
+    expect(seen(await onPeer(PRINT_KIND_OF_STDIN))).toEqual({
+      code: 0,
+      stdout: 'null\n',
+      stderr: '',
+    });
   });
 
   it('stdin is a pipe if it is an empty pipe here', async () => {
-    expect(seen(await onPeer(kind, { input: '' }))).toEqual({
+    expect(seen(await onPeer(PRINT_KIND_OF_STDIN, { input: '' }))).toEqual({
       code: 0,
       stdout: 'pipe\n',
       stderr: '',
@@ -470,7 +474,7 @@ describe('much output', () => {
     await until('yes is gone', () => processesNamed(yes).length === 0, TREE_GONE_MS_MAX);
   });
 
-  it('a reader of `map --json` that goes away ends the batch', async () => {
+  it('`map --json` exits with 141, as after SIGPIPE, when its reader goes away', async () => {
     const map = ['map', '--json', '-j', '1', '--local', '--', 'echo {}', ':::', ...'abcdefghijkl'];
     const words = [process.execPath, CLI, '--home', mesh.node('origin').home, ...map];
     const line = '"$@" | head -1 | wc -l; echo "${PIPESTATUS[*]}"';
@@ -548,9 +552,9 @@ describe('a long command', () => {
     expect(seen(ran)).toEqual({ code: 0, stdout: '100000\n', stderr: '' });
   });
 
-  it('a command too long for any shell is refused with its reason', async () => {
+  it('a command of 125 KB is refused, and nothing runs', async () => {
     const home = mesh.node('origin').home;
-    // More than execve takes in one word comes from a file, as no caller could pass it either.
+    // COMMAND_CHARS_MAX of src/protocol/jobs/job-spec.ts is 120,000.
     const script = `const c = 'echo ' + 'x'.repeat(125000); const r = require('child_process').spawnSync(process.execPath, [${JSON.stringify(CLI)}, '--home', ${JSON.stringify(home)}, 'run', '--on', 'peer', '--', c]); console.log(r.status, String(r.stderr))`;
     const ran = await startProgram(process.execPath, ['-e', script], { cwd: folder }).done;
     expect(ran.stdout.toString()).toMatch(/^125 /);

@@ -203,7 +203,7 @@ describe('logs', () => {
     [['logs', '--stream', 'stdin', 'ZZZZ'], 'bad_argument', /--stream stdin/],
     [['logs', '--since-offset', '-1', 'ZZZZ'], 'offset_out_of_range', /count from 0/],
     [['logs', '--since-offset', 'x', 'ZZZZ'], 'bad_argument', /--since-offset x/],
-  ])('`logs` with %j is refused', async (args, code, message) => {
+  ])('the words %j about a job are refused with %s', async (args, code, message) => {
     for (const json of [[], ['--json']]) {
       const ran = await cli('third', [...json, ...args]);
       expect(ran.code).toBe(125);
@@ -227,14 +227,14 @@ describe('logs', () => {
     expect(past.stderr.toString()).toMatch(/99.*past the end.*\[offset_out_of_range\]/);
   });
 
-  it('the beginning of several ids is refused with those ids', async () => {
+  it('a beginning that the ids of several jobs share is refused with those ids', async () => {
     const { first, second } = await twoJobs();
     const both = await cli('third', ['wait', first.slice(0, 4)]);
     expect(both.stderr.toString()).toMatch(/\[job_ambiguous\]/);
     expect(both.stderr.toString()).toContain(second.slice(0, 8));
   });
 
-  it('Ctrl-C of `logs` leaves the job alone', async () => {
+  it('Ctrl-C of `logs` or `wait` leaves the job alone', async () => {
     const id = await background(`echo up; ${waitFile('after-ctrl-c')}; exit 6`, '--on', 'peer');
     const following = mesh.node('third').start(['logs', '-f', id]);
     const waiting = mesh.node('third').start(['wait', id]);
@@ -492,6 +492,7 @@ describe("map's log", () => {
     const { halted, loggedAtHalt } = await haltedAndResumed();
     expect(halted.code).toBe(1);
     expect(halted.stderr.toString()).toMatch(/--halt: 1 of \d+ jobs failed/);
+    // These are the two that passed, the one that failed, and the one that ran beside it.
     expect(loggedAtHalt.length).toBeLessThanOrEqual(4);
   });
 

@@ -53,6 +53,7 @@ it('`meshwork exec` leads to `run --on`', async () => {
 
 it('run --on all runs in the home of a node that lacks the folder, and says so', async () => {
   const { code, out, err } = await said('run', '--on', 'all', '--', 'pwd; echo "$HOME"');
+  // Each node has three lines: its heading, the folder, and the home.
   const [, atDesk, , , atTower, home = ''] = out.split('\n');
   expect({ code, atDesk, atTower }).toEqual({ code: 0, atDesk: cwd, atTower: home });
   expect(err).toContain('is missing on tower: the command runs in the home folder there');
@@ -182,14 +183,14 @@ describe('cp of a folder to another node and back', () => {
     expect(hasSameBytes).toBe(true);
   });
 
-  it('cp keeps a file that it replaces here', async () => {
+  it('cp keeps a backup of a file that it replaces here', async () => {
     expect((await copies()).replacedHere).toEqual({
       err: 'meshwork: what was at ./back/d/big is kept as ./back/d/big.~1~\n',
       left: 'mine\nonly\nd\n',
     });
   });
 
-  it('cp keeps a file that it replaces on the other node', async () => {
+  it('cp keeps a backup of a file that it replaces on the other node', async () => {
     const { there, replacedThere } = await copies();
     expect(replacedThere).toMatchObject({
       err: expect.stringContaining(`on tower: what was at ${there}/big is kept as`),

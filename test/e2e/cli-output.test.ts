@@ -107,6 +107,10 @@ describe('status', () => {
         node.name === 'peer' ? { ...NODE_KEYS, protocol: 'number' } : NODE_KEYS,
       );
     }
+  });
+
+  it('status --json gives the state, load and facts of both nodes', async () => {
+    const status = await peerIsAlive();
     const [self] = status.nodes.filter(({ id }) => id === status.local_node);
     expect(self).toMatchObject({
       name: 'origin',
@@ -161,7 +165,7 @@ describe('status', () => {
     expect(plain).not.toMatch(ESCAPE);
   });
 
-  it('status --watch prints again every second until it is stopped', async () => {
+  it('status --watch prints again and again until it is stopped', async () => {
     const watching = mesh.node('origin').start(['--json', 'status', '--watch']);
     // Whole ones: behind the last line's end is nothing yet.
     const lines = (): string[] => watching.stdoutSoFar().toString().split('\n').slice(0, -1);
@@ -221,36 +225,39 @@ describe('run --json', () => {
   });
 
   it.each([
-    [
-      'a signal',
-      'kill -KILL $$',
-      [],
-      137,
-      { reason: 'signaled', signal: 'SIGKILL', return_code: 137, success: false },
-    ],
-    [
-      'a time limit',
-      'sleep 97531',
-      ['--timeout', '300ms'],
-      124,
-      { reason: 'timeout', return_code: 124, success: false },
-    ],
-    ['success', 'true', [], 0, { reason: 'exited', signal: null, return_code: 0, success: true }],
-    [
-      'bytes that are not UTF-8',
-      "printf 'a\\377b'",
-      [],
-      0,
-      { stdout: 'a\uFFFDb', stdout_bytes: 3 },
-    ],
-  ] as const)(
-    '`run --json` reports how a command ended: %s',
-    async (_, line, flags, code, expected) => {
-      const ran = await origin(['run', '--json', '--on', 'peer', ...flags, '--', line]);
-      expect(ran.code).toBe(code);
-      expect(JSON.parse(ran.stdout.toString())).toMatchObject(expected);
+    {
+      what: 'a signal',
+      line: 'kill -KILL $$',
+      flags: [],
+      code: 137,
+      expected: { reason: 'signaled', signal: 'SIGKILL', return_code: 137, success: false },
     },
-  );
+    {
+      what: 'a time limit',
+      line: 'sleep 97531',
+      flags: ['--timeout', '300ms'],
+      code: 124,
+      expected: { reason: 'timeout', return_code: 124, success: false },
+    },
+    {
+      what: 'success',
+      line: 'true',
+      flags: [],
+      code: 0,
+      expected: { reason: 'exited', signal: null, return_code: 0, success: true },
+    },
+    {
+      what: 'bytes that are not UTF-8',
+      line: "printf 'a\\377b'",
+      flags: [],
+      code: 0,
+      expected: { stdout: 'a\uFFFDb', stdout_bytes: 3 },
+    },
+  ])('`run --json` reports $what', async ({ line, flags, code, expected }) => {
+    const ran = await origin(['run', '--json', '--on', 'peer', ...flags, '--', line]);
+    expect(ran.code).toBe(code);
+    expect(JSON.parse(ran.stdout.toString())).toMatchObject(expected);
+  });
 
   it('a job that never ran has error and no exit code', async () => {
     const ran = await origin(['run', '--json', '--on', 'nobody', '--', 'true']);
@@ -465,7 +472,7 @@ describe('map', () => {
     expect(ran.code).toBe(0);
   });
 
-  it('-j bounds how many run at once', async () => {
+  it('`map -j 1` runs one job at a time', async () => {
     const line = 'mkdir r{}; ls -d r* | wc -l; sleep 0.05; rmdir r{}';
     const ran = await map(['-j', '1'], [line], ['1', '2', '3', '4', '5']);
     expect(ran.stdout.toString().split('\n').filter(Boolean).map(Number)).toEqual([1, 1, 1, 1, 1]);
@@ -523,10 +530,10 @@ describe('where the reader goes away', () => {
     ]).done;
   };
 
-  it.each(someOf([['--help'], ['--version'], ['run', '--help'], ['status']], 2))(
-    '%s %s ends without a trace when its reader goes away',
-    async (...args) => {
-      const ran = await bash('"$@" | true; echo "${PIPESTATUS[0]}"', args.filter(Boolean));
+  it.each(someOf(['--help', '--version', 'run --help', 'status'], 2))(
+    '`meshwork %s` ends without a trace when its reader goes away',
+    async (words) => {
+      const ran = await bash('"$@" | true; echo "${PIPESTATUS[0]}"', words.split(' '));
       expect({ out: ran.stdout.toString(), err: ran.stderr.toString() }).toEqual({
         out: '0\n',
         err: '',

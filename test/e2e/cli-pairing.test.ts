@@ -96,7 +96,7 @@ describe('strangers', () => {
     expect(plain.stderr.toString()).toMatch(/meshwork join/);
   });
 
-  it('`invite --json` gives the invitation with its time', async () => {
+  it('`invite --json` gives the lifetime of the invitation, and a token with the address of the inviter', async () => {
     const json = (await node('admin').json(['invite', '--ttl', '90s'])) as { token: string };
     expect(json).toMatchObject({ expires_in_s: 90 });
     expect(read(json.token).addresses).toEqual([
@@ -141,7 +141,7 @@ describe('strangers', () => {
     expect((await node('admin').status()).nodes).toHaveLength(1);
   });
 
-  it('an invitation of an inviter with another key goes nowhere', async () => {
+  it('an invitation is refused if the node at its address has another key than it names', async () => {
     const parts = read(await tokenOf(node('admin')));
     const { local_node: other } = await node('third').status();
     const forged = encodeToken({ ...parts, inviter: other as InviteToken['inviter'] });
@@ -234,7 +234,7 @@ describe('a mesh that grows', () => {
     );
   });
 
-  it('`join` refuses on a member of a larger mesh, and names `leave`', async () => {
+  it('`join` refuses a node that shares another mesh with others, and names `leave`', async () => {
     const { intoOtherMesh } = (await allJoin()).plain;
     expectRefused(intoOtherMesh, 'already_in_mesh', /meshwork leave/);
   });
@@ -279,7 +279,7 @@ describe('a mesh that grows', () => {
     expect(nodes.find(({ name }) => name === 'third')).toMatchObject({ roles: ['submit'] });
   });
 
-  it('`invite` alone warns of a single admin, until a second one has joined', async () => {
+  it('`invite`, unlike `status`, warns of a single admin until a second one has joined', async () => {
     const { warningBefore, noticesBefore, warningAfter } = (await allJoin()).asAdmin;
     expect(warningBefore).toMatch(/the only admin/);
     expect(noticesBefore).toEqual([]);

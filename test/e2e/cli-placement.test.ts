@@ -129,7 +129,7 @@ async function explain(words: readonly string[], options: RunOptions = {}): Prom
 const SILENT_MS = 2000;
 const wasPassedOver = ({ queue_ms: waitedMs }: RunJson): boolean => waitedMs >= SILENT_MS;
 
-function expectOn(name: string, ran: RunJson): void {
+function expectOnUnlessPassedOver(name: string, ran: RunJson): void {
   if (!wasPassedOver(ran)) expect(ran.executed_on).toBe(name);
 }
 
@@ -212,7 +212,7 @@ describe('load', () => {
 
   it('heavy commands that come one after the other avoid overloaded nodes', async () => {
     await setFacts({ busy: { cpu_percent: 95 }, origin: { cpu_percent: 95 } });
-    for (let n = 0; n < 5; n++) expectOn('calm', await runJson(['--', 'make']));
+    for (let n = 0; n < 5; n++) expectOnUnlessPassedOver('calm', await runJson(['--', 'make']));
   });
 
   it('jobs spread as usual when all nodes are overloaded', async () => {
@@ -230,7 +230,7 @@ describe('load', () => {
 describe('a calm mesh', () => {
   beforeEach(() => setFacts({}));
 
-  it.each([
+  const CLASSES: readonly [line: string, itsClass: string][] = [
     ['git commit -m "fix build"', 'bound'],
     ['docker build .', 'bound'],
     ['npm i -g x', 'bound'],
@@ -245,14 +245,22 @@ describe('a calm mesh', () => {
     ['FOO=1 npm test', 'heavy'],
     ['ls -la', 'light'],
     ['some-program --x', 'other'],
-  ])('in a calm mesh, the command %s is %s', async (line, expected) => {
+  ];
+  const BOUND_LINES = CLASSES.flatMap(([line, itsClass]) => (itsClass === 'bound' ? [line] : []));
+
+  const reportOn = (line: string) => {
     const spec = lineSpec(line, { cwd: folder, sync: SHIPPED });
-    const report = await node('origin').ask((api) => api.call('explain', { spec }));
-    expect(report.class).toBe(expected);
-    if (expected === 'bound') {
-      expect(report.would_run_on).toBe('origin');
-      expect(reasonsAgainst(report, 'calm')).toMatch(/bound commands stay here/);
-    }
+    return node('origin').ask((api) => api.call('explain', { spec }));
+  };
+
+  it.each(CLASSES)('in a calm mesh, the command %s is %s', async (line, itsClass) => {
+    expect((await reportOn(line)).class).toBe(itsClass);
+  });
+
+  it.each(BOUND_LINES)('the command %s would stay here, since it is bound', async (line) => {
+    const report = await reportOn(line);
+    expect(report.would_run_on).toBe('origin');
+    expect(reasonsAgainst(report, 'calm')).toMatch(/bound commands stay here/);
   });
 
   const BOUND = 'git push --dry-run nowhere 2>/dev/null; true';
@@ -298,7 +306,7 @@ describe('the same platform', () => {
 
   it('--os any lets a node of another system in', async () => {
     await onlyIdleNodeHas({ os: 'darwin' });
-    expectOn('calm', await runJson(['--os', 'any', '--', 'make']));
+    expectOnUnlessPassedOver('calm', await runJson(['--os', 'any', '--', 'make']));
   });
 
   it('--os with a system keeps a command on the nodes of that system', async () => {
@@ -326,7 +334,7 @@ describe('the same platform', () => {
 
   it('--os any lets a node with another major Node.js in, and shows both versions', async () => {
     const { relaxed } = await withOlderNode();
-    expectOn('calm', relaxed);
+    expectOnUnlessPassedOver('calm', relaxed);
     if (relaxed.executed_on === 'calm') {
       expect(relaxed.tools).toEqual({ node: { here: TOOLS.node, there: '18.20.4' } });
     }
@@ -334,7 +342,7 @@ describe('the same platform', () => {
 
   it("a node's Node.js does not concern a command that does not use it", async () => {
     const { withoutNode } = await withOlderNode();
-    expectOn('calm', withoutNode);
+    expectOnUnlessPassedOver('calm', withoutNode);
   });
 
   const WITHOUT_MAKE = { tools: { bash: '5.2.15', sh: '', git: '2.39.5' } };
@@ -377,7 +385,6 @@ describe('the same platform', () => {
  * Another machine has other files at the same paths: here, a daemon in a mount namespace of its
  * own.
  */
-
 describe.skipIf(lacks('mount namespaces'))('other files at the same path', () => {
   let base = '';
   let checkout = '';
@@ -429,7 +436,7 @@ describe.skipIf(lacks('mount namespaces'))('other files at the same path', () =>
     }
   }
 
-  it('another directory of that name is not chosen, and route and explain say why', async () => {
+  it('a node that has another directory at that path is not chosen, and route and explain say why', async () => {
     const kept = await from(['run', '--', 'make -n -f /dev/null x; true'], plain);
     expect(kept).toMatchObject({ executed_on: 'near', auto_routed: true });
     if (!wasPassedOver(kept)) expect(kept.route).toMatch(/for far, .*director/);
@@ -481,7 +488,7 @@ describe.skipIf(lacks('mount namespaces'))('other files at the same path', () =>
     });
   });
 
-  it('a directory that is missing there refuses a named node', async () => {
+  it('a named node refuses a command whose directory it lacks', async () => {
     const gone = join(plain, 'only-here');
     mkdirSync(gone);
     const refused = await from(['run', '--on', 'far', '--', 'true'], gone);
@@ -491,12 +498,12 @@ describe.skipIf(lacks('mount namespaces'))('other files at the same path', () =>
 });
 
 describe('the same files', () => {
-  it('a directory that is the same one may be left, and the job runs in it', async () => {
+  it('a command goes to an idle node that sees the very same directory, and runs in that', async () => {
     await setFacts({ origin: { cpu_percent: 95 }, busy: { cpu_percent: 95 } });
     const deep = join(folder, 'a b', 'ü');
     mkdirSync(deep, { recursive: true });
     const ran = await runJson(['--', 'make -f ../../Makefile'], { cwd: deep });
     expect(ran).toMatchObject({ cwd: deep, auto_routed: true });
-    expectOn('calm', ran);
+    expectOnUnlessPassedOver('calm', ran);
   });
 });

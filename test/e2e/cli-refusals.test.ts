@@ -391,16 +391,11 @@ describe('options', () => {
 
   it.each(
     someOf(
-      [
-        ['run', '--', 'true'],
-        ['run', '--cwd', 'x', '--', 'true'],
-        ['map', 'true', ':::', 'x'],
-        ['secrets'],
-        ['--home', 'x', 'status'],
-      ],
+      ['run -- true', 'run --cwd x -- true', 'map true ::: x', 'secrets', '--home x status'],
       2,
     ),
-  )('a command in a directory that was removed is refused: %s %s', async (...args) => {
+  )('`meshwork %s` is refused in a directory that was removed', async (typed) => {
+    const args = typed.split(' ');
     const gone = join(mesh.folder('gone'), 'here');
     mkdirSync(gone);
     const line = 'cd "$1" && rmdir "$1" && shift && exec "$@"';
@@ -448,30 +443,26 @@ describe('tokens', () => {
     expect((await mesh.node('peer').run(['invite'])).code).toBe(125);
   });
 
-  it.each(
-    someOf(
-      [
-        ['garbled', 'mw1-this-is-no-token'],
-        ['empty', ''],
-        ['of another product', 'ghp_0123456789'],
-        ['cut off', 'CUT'],
-        ['with one letter changed', 'CHANGED'],
-        ['huge', 'x'.repeat(5000)],
-        ['with options in it', '$(touch ran)'],
-      ],
-      3,
-    ),
-  )('a bad token is refused: %s', async (_, text) => {
+  function withOneLetterChanged(token: string): string {
+    const half = Math.floor(token.length / 2);
+    const other = token[half] === 'a' ? 'b' : 'a';
+    return token.slice(0, half) + other + token.slice(half + 1);
+  }
+
+  const BAD_TOKENS: Readonly<Record<string, (good: string) => string>> = {
+    garbled: () => 'mw1-this-is-no-token',
+    empty: () => '',
+    'of another product': () => 'ghp_0123456789',
+    'cut off': (good) => good.slice(0, -6),
+    'with one letter changed': withOneLetterChanged,
+    huge: () => 'x'.repeat(5000),
+    'with a shell command in it': () => '$(touch ran)',
+  };
+
+  it.each(someOf(Object.entries(BAD_TOKENS), 3))('a bad token is refused: %s', async (_, spoil) => {
     const good = await tokenOf(mesh.node('origin'));
     expect(good).toMatch(REAL);
-    const half = Math.floor(good.length / 2);
-    const other = good[half] === 'a' ? 'b' : 'a';
-    const damaged = new Map([
-      ['CUT', good.slice(0, -6)],
-      ['CHANGED', good.slice(0, half) + other + good.slice(half + 1)],
-    ]);
-    const given = damaged.get(text) ?? text;
-    await expectRefusal(['join', given], { code: 'bad_token', message: /token/ });
+    await expectRefusal(['join', spoil(good)], { code: 'bad_token', message: /token/ });
   });
 });
 
@@ -557,8 +548,8 @@ describe('a home of its own', () => {
   });
 
   it('a file in the place of the home, or above it, is refused', async () => {
-    const folder2 = newHome();
-    const file = join(folder2, 'file');
+    const parent = newHome();
+    const file = join(parent, 'file');
     writeFileSync(file, 'mine');
     for (const home of [file, join(file, 'below')]) {
       await refuses(home, { code: 'home_not_writable', message: /--home or MESHWORK_HOME/ });
@@ -573,7 +564,7 @@ describe('a home of its own', () => {
     expect(readdirSync(home)).toEqual([]);
   });
 
-  it('a damaged identity is kept as it is', async () => {
+  it('`up` refuses a damaged identity, and keeps it as it is', async () => {
     const home = await homeWithKey();
     const files = readdirSync(join(home, 'identity')).map((name) => join(home, 'identity', name));
     for (const file of files) writeFileSync(file, 'damaged');
@@ -581,7 +572,7 @@ describe('a home of its own', () => {
     for (const file of files) expect(readFileSync(file, 'utf8')).toBe('damaged');
   });
 
-  it('a damaged roster is kept as it is', async () => {
+  it('`up` refuses a damaged roster, and keeps it as it is', async () => {
     const home = await homeWithKey();
     expect((await run(home, ['up', ...FLAGS], { env })).code).toBe(0);
     await run(home, ['down']);

@@ -58,11 +58,11 @@ const shown = (running: Running, text: string): Promise<boolean> =>
   until(`the terminal shows ${text}`, () => running.stdoutSoFar().toString().includes(text));
 
 /** Runs the line between two looks at the terminal's settings, which must be the same. */
-const watched = (line: string): string =>
+const checkingSettings = (line: string): string =>
   `stty -g > before; ${line}; code=$?; stty -g > after; cmp before after && echo "code $code, as before"`;
 
 it('status --watch ends with q, and leaves the terminal as it was', async () => {
-  const running = atTerminal(watched(meshwork('status', '--watch')));
+  const running = atTerminal(checkingSettings(meshwork('status', '--watch')));
   await shown(running, 'origin');
   running.child.stdin?.write('q');
   expect((await running.done).stdout.toString()).toContain('code 0, as before');
@@ -77,7 +77,9 @@ describe('a command that is typed at a terminal', () => {
     "a typed command has a terminal of the same size on %s, and leaves the user's as it was",
     async (node) => {
       const command = `${KINDS}; stty size; echo $TERM; tty < /dev/tty; exit 5`;
-      const ran = await ranAtTerminal(watched(meshwork('run', '--on', node, '--', command)));
+      const ran = await ranAtTerminal(
+        checkingSettings(meshwork('run', '--on', node, '--', command)),
+      );
       const text = ran.stdout.toString();
       expect(text).toMatch(TERMINALS);
       expect(text).toMatch(/33 77\r\nxterm\r\n\/dev\/tty\r\n/);
@@ -85,9 +87,9 @@ describe('a command that is typed at a terminal', () => {
     },
   );
 
-  it('a command at a terminal gets every key as it is, Ctrl-C too, and its own exit code counts', async () => {
+  it('a command at a terminal may catch Ctrl-C, and end with an exit code of its own', async () => {
     const command = 'trap "echo caught; exit 7" INT; echo ready; while :; do sleep 0.05; done';
-    const running = atTerminal(watched(meshwork('run', '--on', 'peer', '--', command)));
+    const running = atTerminal(checkingSettings(meshwork('run', '--on', 'peer', '--', command)));
     await shown(running, 'ready');
     running.child.stdin?.write('\u0003');
     expect((await running.done).stdout.toString()).toMatch(/caught\r\n[^]*code 7, as before/);
@@ -95,7 +97,9 @@ describe('a command that is typed at a terminal', () => {
 
   it('a command at a terminal is ended by three Ctrl-C within a second, whatever it makes of them', async () => {
     const running = atTerminal(
-      watched(meshwork('run', '--on', 'peer', '--', 'stty raw; echo ready; exec sleep 98765')),
+      checkingSettings(
+        meshwork('run', '--on', 'peer', '--', 'stty raw; echo ready; exec sleep 98765'),
+      ),
     );
     await shown(running, 'ready');
     running.child.stdin?.write('\u0003\u0003\u0003');
@@ -104,7 +108,7 @@ describe('a command that is typed at a terminal', () => {
     expect(text).not.toContain('the job was cancelled');
   });
 
-  it('a command at a terminal ends with its terminal, and so does run, without a fault of its own', async () => {
+  it('`run` exits by itself, and dies of no signal, when its terminal is closed', async () => {
     const args = [
       '--home',
       mesh.node('origin').home,
@@ -133,7 +137,7 @@ describe('a command that is typed at a terminal', () => {
     expect(ran.stdout.toString()).toContain('44 99\r\n');
   });
 
-  it('a command at a terminal says what it wants to the terminal: no LF becomes CR LF on the way', async () => {
+  it('a bare LF of a command at a terminal does not become CR LF on the way', async () => {
     const ran = await ranAtTerminal(
       meshwork('run', '--on', 'peer', '--', 'stty -opost; printf "a\\nb"; sleep 0.1'),
     );
@@ -142,7 +146,7 @@ describe('a command that is typed at a terminal', () => {
 
   it('a command at a terminal goes on, and reads what is typed, while the daemon here starts again', async () => {
     const command = 'echo ready; read -r line; echo "got $line"; exit 4';
-    const running = atTerminal(watched(meshwork('run', '--on', 'peer', '--', command)));
+    const running = atTerminal(checkingSettings(meshwork('run', '--on', 'peer', '--', command)));
     await shown(running, 'ready');
     await mesh.node('origin').must(['restart']);
     await mesh.linked();
@@ -160,7 +164,7 @@ describe('a command that is typed at a terminal', () => {
 
   it('a command at a terminal gives the terminal back where the daemon is gone for good', async () => {
     const running = atTerminal(
-      watched(meshwork('run', '--on', 'peer', '--', 'stty raw; echo ready; sleep 98765')),
+      checkingSettings(meshwork('run', '--on', 'peer', '--', 'stty raw; echo ready; sleep 98765')),
     );
     await shown(running, 'ready');
     await mesh.node('origin').down();

@@ -83,6 +83,7 @@ describe('a mesh that stays as it is', () => {
 
   it('`stop` cancels a job', async () => {
     const { job, stopped } = await listedAndStopped();
+    expect(stopped.out).toMatch(/^cancelled /);
     expect(stopped.out).toContain(job);
   });
 
@@ -100,11 +101,14 @@ describe('a mesh that stays as it is', () => {
     expect((await said(desk, 'complete', '--', 'p')).out).toMatch(/^ps\t/m);
   });
 
-  it.each(['--help', 'manual'])('`meshwork %s` names ls, ps and stop', async (page) => {
-    const { out } = await said(desk, page);
-    expect(out).toMatch(/`ls`[^]*`ps`[^]*`stop`/);
-    expect(out).not.toMatch(/status\||jobs\||cancel\|/);
-  });
+  it.each(['--help', 'manual'])(
+    '`meshwork %s` names ls, ps and stop in words, not as `status|ls`',
+    async (page) => {
+      const { out } = await said(desk, page);
+      expect(out).toMatch(/`ls`[^]*`ps`[^]*`stop`/);
+      expect(out).not.toMatch(/status\||jobs\||cancel\|/);
+    },
+  );
 
   it.each([
     'revok',
@@ -234,7 +238,7 @@ describe('a mesh that stays as it is', () => {
       expect(err).toContain('desk (timed out), laptop (timed out), tower (timed out)');
     });
 
-    it('`all` means each node to `run` alone', async () => {
+    it('`drain all` says that only `run --on all` means each node', async () => {
       expect((await said(desk, 'drain', 'all')).err).toContain(
         'only `meshwork run --on all` means each node',
       );
@@ -281,11 +285,11 @@ describe('a mesh that stays as it is', () => {
     });
   });
 
-  it('explain gives a reason to stay once', async () => {
+  it('`explain` names the path that keeps a command here only once', async () => {
     const { out } = await said(desk, 'explain', '--json', '--', 'gcc -o /opt/meshwork-none/a a.c');
     const { route } = JSON.parse(out) as { route: string };
     expect(route).toContain('stays here because');
-    expect(route.split('/opt/meshwork-none')).toHaveLength(2);
+    expect(route.match(/\/opt\/meshwork-none/g)).toHaveLength(1);
   });
 
   it.each([

@@ -59,7 +59,7 @@ const cli = (args: readonly string[], cwd = root): Promise<Ran> =>
 const onPeer = (line: string, ...flags: readonly string[]): Promise<Ran> =>
   cli(['run', '--on', 'peer', ...flags, '--', line]);
 /** The run object, whatever its exit code. */
-async function object(line: string, ...flags: readonly string[]): Promise<RunObject> {
+async function runObject(line: string, ...flags: readonly string[]): Promise<RunObject> {
   const ran = await onPeer(line, '--json', ...flags);
   return JSON.parse(ran.stdout.toString()) as RunObject;
 }
@@ -91,7 +91,7 @@ describe('a command on another node', () => {
   it('a command on another node brings back what it changes, also where it fails', async () => {
     chmodSync(at('src/b.txt'), 0o644);
     symlinkSync('src/b.txt', at('link'));
-    const run = await object(
+    const run = await runObject(
       "echo more >> src/a.txt; rm new.txt; chmod +x src/b.txt; printf x > $'odd\\nname'; mkdir -p build; echo o > build/o; exit 3",
     );
     expect(run).toMatchObject({ return_code: 3, executed_on: 'peer', reason: 'exited' });
@@ -143,7 +143,7 @@ describe('a command on another node', () => {
   });
 
   it('a command on another node leaves all there with --no-return', async () => {
-    expect(await object('echo x > src/a.txt', '--no-return')).toMatchObject({
+    expect(await runObject('echo x > src/a.txt', '--no-return')).toMatchObject({
       changes: { returned: [] },
     });
     expect(text('src/a.txt')).toBe('edited\n');
@@ -154,7 +154,7 @@ describe('a command on another node', () => {
     expect(ran.stdout.toString()).toBe(`${root}\n`);
   });
 
-  it('a command on another node leaves out and takes along what it is told to', async () => {
+  it('a command on another node gets the files that --exclude and --include choose', async () => {
     write('build/o', 'o\n');
     const ran = await onPeer('ls; ls src build', '--exclude', 'src/b.txt', '--include', 'build/o');
     expect(ran.stdout.toString()).toBe('build\nnew.txt\nsrc\nbuild:\no\n\nsrc:\na.txt\n');
@@ -186,7 +186,7 @@ describe('a command on another node', () => {
 
 describe('apply', () => {
   const heldAndApplied = sharedRun(async () => {
-    const run = await object(
+    const run = await runObject(
       'echo "{}" > .mcp.json; mkdir .vscode; echo 1 > .vscode/tasks.json; echo x > src/b.txt',
     );
     const before = { hasSettings: existsSync(at('.mcp.json')), source: text('src/b.txt') };
@@ -240,14 +240,14 @@ describe('apply', () => {
     expect(text('src/b.txt')).toBe('late\n');
   });
 
-  it('`apply` knows no job of another name', async () => {
+  it('`apply` refuses an id that no job has', async () => {
     const ran = await cli(['apply', '01ARZ3NDEKZZZZZZZZZZZZZZZZ']);
     expect(ran.code).toBe(125);
     expect(ran.stderr.toString()).toMatch(/\[(job_unknown|nothing_to_apply)\]/);
   });
 });
 
-it('a folder whose tracked files were all deleted is there, and goes and comes back with its files', async () => {
+it('a folder whose tracked files were all deleted is the same on both nodes, as commands refill and remove it', async () => {
   rmSync(at('src/a.txt'));
   rmSync(at('src/b.txt'));
   const ran = await onPeer('ls -dF *; git status --short');
@@ -270,7 +270,7 @@ describe('secrets', () => {
       listed: await printed(['secrets', '--json']),
       explained: await printed(['explain', '--json', '--', 'make']),
       routed: JSON.parse(await printed(['run', '--json', '--', 'make --version'])) as RunObject,
-      named: await object('true'),
+      named: await runObject('true'),
     };
 
     const sent = {
@@ -320,7 +320,7 @@ describe('secrets', () => {
     expect(saidBelowRoot).toMatch(/not sent +src\/deep\/\.env/);
   });
 
-  it('`secrets skip` takes a secret that was sent from the node', async () => {
+  it('`secrets skip` removes from the other node a secret that was sent before', async () => {
     const { filesThere } = (await undecidedSentAndSkipped()).skipped;
     expect(filesThere).not.toContain('.env\n');
   });
@@ -333,20 +333,20 @@ describe('secrets', () => {
 
   it('secrets in an ignored folder are named to a command that misses them', async () => {
     write('build/.env', 'TOKEN=1\n');
-    const { notices } = await object('cat build/.env');
+    const { notices } = await runObject('cat build/.env');
     expect(notices).toEqual([
       expect.stringMatching(
         /^the command failed, and build\/\.env was not sent: `meshwork secrets send build\/\.env.*secrets skip build\/\.env/,
       ),
     ]);
-    expect((await object('false')).notices).toEqual([]);
+    expect((await runObject('false')).notices).toEqual([]);
     await cli(['secrets', 'skip', 'build/.env']);
-    expect((await object('cat build/.env')).notices).toEqual([]);
+    expect((await runObject('cat build/.env')).notices).toEqual([]);
   });
 });
 
 describe('a folder of secrets', () => {
-  it('a folder of secrets is decided about with what comes into it later, but for files that are decided about by name', async () => {
+  it('a decision about a folder holds for all its untracked secrets, later ones too, unless a narrower one names them', async () => {
     write('conf/.env', 'TOKEN=1\n');
     write('conf/own/.env', 'TOKEN=2\n');
     expect((await cli(['secrets', 'send', 'conf'])).stdout.toString()).toMatch(
@@ -475,7 +475,7 @@ describe('a command that names files outside of its project', () => {
   });
 
   it('a named node says that files outside of the project are others there', async () => {
-    const named = await object('ls ../notes; cat src/b.txt');
+    const named = await runObject('ls ../notes; cat src/b.txt');
     expect(named).toMatchObject({ executed_on: 'peer', return_code: 0 });
     expect(named.notices).toContain(
       'it names ../notes, outside the project: on peer that is something else, or missing',

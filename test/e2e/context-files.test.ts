@@ -54,7 +54,7 @@ it("a named node says that it does not carry the mode of the project's own folde
   expect(ran).toMatchObject({ notices: [OWN_MODES_STAY] });
 });
 
-it("a change of the mode of the project's own folder stays here", async () => {
+it("a command that changes the mode of the project's own folder stays here", async () => {
   const root = machines.project({});
   expect(await machines.run(root, 'chmod -R go-rwx .')).toMatchObject({
     executed_on: 'desk',
@@ -63,7 +63,7 @@ it("a change of the mode of the project's own folder stays here", async () => {
   expect(statSync(root).mode & 0o777).toBe(0o700);
 });
 
-it('holes stay holes, there, here and on the shelf', async () => {
+it('a sparse file keeps its holes there, back here, on the shelf and after `undo`', async () => {
   const root = machines.project({});
   const write = (text: string, file: string): string =>
     `echo ${text} | dd of=${file} bs=1M seek=20 conv=notrunc status=none`;
@@ -137,7 +137,7 @@ it('a linked work tree is a project of its own', async () => {
 });
 
 it.each(['nothing', 'a folder'])(
-  'the project is shown in the home of another account, where %s lies',
+  '~/PROJECT leads to the project in the home of another account, which has %s of that name',
   async (what) => {
     const root = machines.project({
       'go.sh': 'cd "$HOME/$1" && cat README ~/beside && echo new > made\n',
@@ -162,7 +162,7 @@ it.each(['nothing', 'a folder'])(
   },
 );
 
-it('the words of a command lead to the project where a file lies at its place in that home', async () => {
+it('~/PROJECT in the words of a command leads to the project, even if the other home has a file of that name', async () => {
   const root = machines.project({});
   writeTree(machines.homes.tower, { [basename(root)]: 'a file' });
   const ran = await machines.run(root, `cd ~/${basename(root)} && pwd -P && sort README`);

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ForeignPeer, type Machine } from '../fixtures/foreign-peer.ts';
+import { ForeignPeer, type Machine, ZONES } from '../fixtures/foreign-peer.ts';
 
 /**
  * What the words of a command write, remove or change outside of its project belongs to the machine
@@ -36,7 +36,7 @@ it.each([
   });
 });
 
-it('meshwork removes the folders of this machine, also where nobody can know their paths before', async () => {
+it('a command that removes folders outside its project stays here, also if it computes their paths', async () => {
   const root = machines.project(FILES);
   for (const machine of ['desk', 'tower'] as const)
     await machines.type(machine, '/', 'mkdir /opt/old /opt/listed');
@@ -92,5 +92,5 @@ it('meshwork sends a command away that reads the system and writes only its proj
     't=$(mktemp -d); for f in *.txt; do cat /etc/timezone > "${f%.txt}.zone"; done; chmod 600 app; rm -r "$t"';
   const root = machines.project(FILES);
   expect(await machines.run(root, line)).toMatchObject({ executed_on: 'tower', return_code: 0 });
-  expect((await machines.type('desk', root, 'cat dir.zone')).stdout).toBe('Asia/Tokyo\n');
+  expect((await machines.type('desk', root, 'cat dir.zone')).stdout).toBe(`${ZONES.tower}\n`);
 });

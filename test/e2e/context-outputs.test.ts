@@ -37,7 +37,7 @@ describe('a place of output outside the project', () => {
     }
   });
 
-  it('a place of output outside the project keeps only the commands here whose tool reads the variable', async () => {
+  it('a variable with a place of output outside the project keeps only the commands here whose tool reads it', async () => {
     const root = machines.project({ Makefile: 'tools:\n\tgo install .\ntest:\n\tgo test\n' });
     const env = { GOBIN: '/opt/go-bin' };
     expect((await machines.run(root, 'make test', '', { env })).executed_on).toBe('tower');
@@ -62,7 +62,7 @@ describe('a place of output outside the project', () => {
     expect(existence).toEqual(HERE_AND_NOT_THERE);
   });
 
-  it('a named node says whose files a place of output outside the project has', async () => {
+  it('a named node says that a place of output outside the project is its own, not that of this machine', async () => {
     const { named } = await builtHereAndThere();
     expect(named.notices.join()).toMatch(
       /\/srv\/site .* the files of tower, not those of this machine/,
@@ -129,6 +129,7 @@ describe('a hook of git that calls meshwork', () => {
     );
     return { code, said: stdout + stderr };
   };
+  /** The check has run on the machine of that zone, has seen the bad change, and has failed. */
   const stoppedAt = (zone: string) => ({
     code: 1,
     said: expect.stringMatching(`${zone}[^]*\\+BAD`) as unknown,
@@ -169,7 +170,7 @@ describe('a hook of git that calls meshwork', () => {
 
   const CHECK_LAST_COMMIT = `run -- 'cat /etc/timezone; git config --get my.mood; ! git show | grep BAD'`;
 
-  it('a hook of git that calls meshwork sees there the commits of a push, and the settings that git tells', async () => {
+  it('a hook of git that calls meshwork sees there the commits of a push, and the settings that git passes to it', async () => {
     const push =
       'git commit -qam x; git init -q --bare ../bare; git -c my.mood=calm push ../bare HEAD';
     expect(await commit(hooked(CHECK_LAST_COMMIT, 'pre-push'), push)).toEqual(
@@ -182,7 +183,7 @@ describe('a hook of git that calls meshwork', () => {
     expect(await commit(machines.project({ 'a.txt': '' }), rebase)).toEqual(stoppedAt(THERE));
   });
 
-  it('a hook of git that calls meshwork sees there the author that git tells', async () => {
+  it('a hook of git that calls meshwork sees there the author that git passes to it', async () => {
     const author = hooked(`run -- 'cat /etc/timezone; git var GIT_AUTHOR_IDENT'`);
     const { said } = await commit(author, 'git add .; git commit -m x --author "Bo <bo@b>"');
     expect(said).toContain(`${THERE}\nBo <bo@b>`);

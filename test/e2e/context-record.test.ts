@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { ForeignPeer, type Routed } from '../fixtures/foreign-peer.ts';
+import { ForeignPeer, type Routed, ZONES } from '../fixtures/foreign-peer.ts';
 import { PATIENT } from '../fixtures/nodes.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -61,13 +61,13 @@ describe('exported functions', () => {
     });
   });
 
-  it('exported functions mean the program if they only hand it to meshwork', async () => {
+  it('an exported function that hands its namesake to meshwork runs that program, not itself again', async () => {
     const root = machines.project({ Makefile: 'all:\n\t@cat /etc/timezone\n' });
     const line = `make() { meshwork run $place -- make "$@"; }; export -f make; place='--on tower'; make; make all; place=--local make
       MESHWORK=off place=--auto make`;
     expect(await typed(line, root)).toEqual({
       code: 0,
-      stdout: 'Asia/Tokyo\n'.repeat(2) + 'Europe/Berlin\n'.repeat(2),
+      stdout: `${ZONES.tower}\n`.repeat(2) + `${ZONES.desk}\n`.repeat(2),
       stderr: '',
     });
   });
@@ -77,6 +77,7 @@ describe('limits', () => {
   it.each(PLACES)(
     "the caller's limits bind the command with %s, and not its output",
     async (place) => {
+      // The 9000 lines of output are far more than `ulimit -f 1` lets a file hold.
       const show =
         'for o in s f n t u v; do ulimit -S -$o; done; ulimit -H -t; seq 9000 | tee /dev/stderr | wc -l';
       const set =
@@ -101,6 +102,7 @@ describe('limits', () => {
 });
 
 describe('the time zone', () => {
+  /** Prints 11CEST in Berlin, the zone of the desk. The tower is in Tokyo. */
   const SUMMER = `date -d @1720000000 +%H%Z`;
 
   it('the time zone of a command is that of the caller', async () => {
@@ -123,7 +125,7 @@ describe('the time zone', () => {
     expect((await machines.run(root, 'echo ${TZ-none}', '--local')).stdout).toBe('none\n');
   });
 
-  it('the time zone of a command goes as a rule to a node without its data', async () => {
+  it("a command keeps the caller's time zone on a node without the data of that zone, and is told so", async () => {
     await atTower('mount -t tmpfs tmpfs /usr/share/zoneinfo/Europe');
     const ran = await machines.run(machines.project({}), SUMMER, '--on tower');
     await atTower('umount /usr/share/zoneinfo/Europe');
@@ -137,6 +139,7 @@ describe('the time zone', () => {
 it.each([...PLACES, '--auto'])(
   'a make within a recipe of make -j has a job server of its own, %s',
   async (place) => {
+    // Each goal waits for the other, so the inner make ends only if it runs both at once.
     const meet = (own: string, other: string) =>
       `${own}:\n\t@touch ${own}.on; until [ -e ${other}.on ]; do sleep 0.1; done\n`;
     const outer = `outer:\n\t+@MESHWORK=${place === '--auto' ? 'off' : ''} meshwork run ${place} -- make a b\n`;

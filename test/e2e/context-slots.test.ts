@@ -125,7 +125,7 @@ describe('descriptors that the client shares', () => {
     ['non-blocking pipes', PIPES + UNBLOCK, true],
   ])(
     'descriptors that the client shares keep their flags, and pass all bytes: %s',
-    async (_kind, before, flag) => {
+    async (_kind, before, isNonBlocking) => {
       const child = start(before, 'echo a >&2; cat');
       let bytes = 0;
       child.stdout.on('data', (chunk: Buffer) => (bytes += chunk.length));
@@ -135,7 +135,7 @@ describe('descriptors that the client shares', () => {
       child.stdin.end();
       const [code] = await once(child, 'close');
       expect({ flags, code, bytes }).toEqual({
-        flags: [flag, flag, flag],
+        flags: [isNonBlocking, isNonBlocking, isNonBlocking],
         code: 0,
         bytes: 5_000_000,
       });
@@ -158,17 +158,14 @@ describe('descriptors that the client shares', () => {
   it.each([
     ['yes', '141'],
     ['yes; exit 3', '3'],
-  ])(
-    'descriptors that the client shares end `%s` with its own code and no complaint when the reader goes',
-    async (line, code) => {
-      const typed = `meshwork run --on tower -- '${line}' | head -1; echo "\${PIPESTATUS[0]}"`;
-      expect(await type(peer.project({}), typed)).toEqual({
-        code: 0,
-        stdout: `y\n${code}\n`,
-        stderr: '',
-      });
-    },
-  );
+  ])('`%s` ends with the code %s and no complaint when its reader goes', async (line, code) => {
+    const typed = `meshwork run --on tower -- '${line}' | head -1; echo "\${PIPESTATUS[0]}"`;
+    expect(await type(peer.project({}), typed)).toEqual({
+      code: 0,
+      stdout: `y\n${code}\n`,
+      stderr: '',
+    });
+  });
 
   it.each([
     ['the writing end of its output', 'exec > >(exec cat) 0>&1;'],

@@ -120,7 +120,7 @@ test('in a mesh of several another admin is advised, which is no fault', async (
   });
 });
 
-test('`doctor` names a clock that differs on both nodes', async () => {
+test('`doctor` says on each of two nodes that the clock of the other differs', async () => {
   const { faultsAtDesk, faultsAtAttic } = await withAttic();
   expect(faultsAtDesk).toContainEqual(
     like(/^attic: clock: is (1 h|59 min .*) ahead of this machine's.* → sudo /),

@@ -18,9 +18,10 @@ beforeAll(async () => {
 afterAll(() => mesh.stop());
 
 const node = (name: string): TestNode => mesh.node(name);
-const isDraining = (name: string, at: string, draining: true | undefined) =>
-  node(at).sees(`${name} ${draining === true ? 'drained' : 'taking jobs'}`, ({ nodes }) => {
-    const row = nodes.find((each) => each.name === name);
+const seesDesk = (at: string, state: 'drained' | 'taking jobs') =>
+  node(at).sees(`desk ${state}`, ({ nodes }) => {
+    const row = nodes.find(({ name }) => name === 'desk');
+    const draining = state === 'drained' ? true : undefined;
     return row?.reachable === true && row['draining'] === draining;
   });
 
@@ -61,7 +62,7 @@ const drained = step(async () => {
   const said = await node('admin').must(['drain', 'desk']);
   const rowOfDesk = (await node('admin').status()).nodes.find(({ name }) => name === 'desk');
   const saidAgain = await node('admin').must(['drain', 'desk']);
-  for (const at of ['admin', 'desk', 'third']) await isDraining('desk', at, true);
+  for (const at of ['admin', 'desk', 'third']) await seesDesk(at, 'drained');
 
   writeFileSync(gate, '');
   return { queuedJob, said, rowOfDesk, saidAgain, ran: await running.done };
@@ -94,7 +95,7 @@ it('`drain` lets a running job go on to its end', async () => {
 const restarted = step(async () => {
   await node('desk').down();
   await node('desk').up();
-  for (const at of ['admin', 'desk', 'third']) await isDraining('desk', at, true);
+  for (const at of ['admin', 'desk', 'third']) await seesDesk(at, 'drained');
 
   const options = { cwd: folder };
   return {
@@ -137,7 +138,7 @@ const undrained = step(async () => {
   const said = await node('desk').must(['undrain']);
   await node('third').must(['wait', queuedJob]);
   const outputOfQueued = await node('third').must(['logs', queuedJob]);
-  await isDraining('desk', 'admin', undefined);
+  await seesDesk('admin', 'taking jobs');
 
   return {
     said,

@@ -147,7 +147,7 @@ describe('a command that goes to another node', () => {
     });
   });
 
-  it('a command that goes to another node has the home and the PATH of its own login', async () => {
+  it('a command that goes to another node has the home and the PATH of the login there', async () => {
     const line = 'export HOME=/tmp TMPDIR=/srv DISPLAY=:9';
     const { stdout } = documentOf(
       await there(line, 'echo "$HOME|$TMPDIR|$DISPLAY"; command -v node'),
@@ -340,7 +340,7 @@ describe('automatic routing', () => {
     expect((await after(line, meshwork('run', '--', command))).stdout.toString()).toBe('v4.9.1\n');
   });
 
-  it('automatic routing takes what the project brings along for no requirement', async () => {
+  it('automatic routing does not require of a node a tool that the project brings along', async () => {
     const chosen = await explained('export PATH="$PWD/bin:$PATH"', 'make; own-tool');
     expect(reasons(chosen)).not.toContain('has no own-tool');
     expect(chosen.would_run_on).toBe('peer');

@@ -204,7 +204,7 @@ test-%:
     expect(new Set(nodes)).toEqual(new Set(['here', 'there']));
   });
 
-  it("a build is found by cluster_bash at the project's own path", async () => {
+  it("cluster_bash builds on another node at the project's own path", async () => {
     const session = await McpSession.start(mesh.node('here').home, project.root);
     try {
       writeFileSync(join(project.root, 'in.txt'), 'three\n');

@@ -68,6 +68,7 @@ const audited = (): unknown[] =>
     .map((line) => JSON.parse(line));
 
 describe('idle connections at the page', () => {
+  // The server keeps at most 512 connections: CONNECTIONS_MAX of src/web/server.ts.
   it.each([
     [256, ''],
     [600, ''],
@@ -154,13 +155,13 @@ describe('exec.deny', () => {
     await harden('deny = ["uname"]');
   });
 
-  it.each([
-    ['shell', 'tower'],
-    ['run', '--on', 'tower', '--', 'sh'],
-    ['run', '--on', 'tower', '--', 'env A=1 bash -s x'],
-    ['run', '--on', 'tower', '--', '. /dev/stdin'],
-    ['run', '--on', 'tower', '--', 'echo uname | sh'],
-  ])('exec.deny refuses commands from a pipe: %s %s %s %s %s', async (...words) => {
+  it.each<[readonly string[]]>([
+    [['shell', 'tower']],
+    [['run', '--on', 'tower', '--', 'sh']],
+    [['run', '--on', 'tower', '--', 'env A=1 bash -s x']],
+    [['run', '--on', 'tower', '--', '. /dev/stdin']],
+    [['run', '--on', 'tower', '--', 'echo uname | sh']],
+  ])('exec.deny refuses a shell that would read its commands from a pipe: %j', async (words) => {
     const ran = await typed(words, { cwd, input: 'uname\n' });
     expect(ran).toEqual({ code: 125, stdout: '', stderr: expect.stringContaining('exec.deny') });
     expect(audited().at(-1)).toMatchObject({
@@ -241,6 +242,7 @@ it.skipIf(lacks('root'))(
       users += `${user || 'root'}\n`;
       expect(await there(line, { cwd })).toMatchObject({ code: 0, stdout: users });
       expect(execFileSync('git', ['show', 'HEAD:src/a'], { cwd, encoding: 'utf8' })).toBe(users);
+      // A file outside of the tree stays root's, although a link in the tree leads to it.
       expect({ cached: statSync(cached).uid, linked: statSync(linked).uid }).toEqual({
         cached: 0,
         linked: 0,

@@ -49,6 +49,7 @@ it('a project reaches the faster node while its command runs here, so that the n
   expect(first.route).toContain('tower, which would be faster, has no copy of the project yet');
 
   await logLineAbout(cwd, 'project sent ahead');
+  // The list has the jobs of the whole mesh: that of desk, and none for the copy.
   const jobs = await tower().must(['jobs', '--all']);
   expect(jobs.match(/make test-first/g)).toHaveLength(1);
   expect(await desk().must(['workspaces', 'check'], { cwd })).toContain('no difference');

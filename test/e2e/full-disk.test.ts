@@ -59,7 +59,7 @@ describe('a node whose disk is full', () => {
       },
     );
 
-  it('a node whose disk is full passes every byte of output on to who waits for it', async () => {
+  it('a node passes on every byte of an output for which its disk has no room', async () => {
     const large = await there('head -c 30000000 /dev/zero');
     expect(large.code, large.stderr.toString()).toBe(0);
     expect(large.stdout.byteLength).toBe(30_000_000);
@@ -79,7 +79,7 @@ describe('a node whose disk is full', () => {
     expect(said).toEqual(words.map((word) => `${word}\n`).join(''));
   });
 
-  it('a node whose disk is full yields to other nodes as an overloaded one does', async () => {
+  it('a node whose disk is full counts as overloaded', async () => {
     const { pid, home } = mesh.node('there');
     execFileSync('nsenter', [
       `--target=${pid}`,
@@ -158,6 +158,7 @@ describe('a node whose disk is full', () => {
   });
 
   it('`undo` leaves a file as it is where the disk is full', async () => {
+    // The command has deleted the line 1, which `undo` would have brought back.
     expect((await withCommit()).firstLine).toBe('2\n');
   });
 

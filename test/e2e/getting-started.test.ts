@@ -18,6 +18,7 @@ import { writeTree } from '../fixtures/temporary-folder.ts';
 const BLOCKS = [
   ...readFileSync('docs/getting-started.md', 'utf8').matchAll(/^```sh\n(.*?)^```/gms),
 ].map(([, block = '']) => block);
+// These words mark the blocks of each way.
 const BY_SSH = 'meshwork add';
 const ON_THIS_MACHINE = '--home ~/tower';
 /**
@@ -39,7 +40,7 @@ beforeAll(async () => {
   expect(code, stderr.toString()).toBe(0);
 });
 
-async function follow(leftOut: string): Promise<void> {
+async function follow({ leftOut }: { readonly leftOut: string }): Promise<void> {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-start-')));
   const home = join(folder, 'desk');
   writeTree(home, PROFILE_FOR_OWN_NODE);
@@ -80,11 +81,11 @@ async function follow(leftOut: string): Promise<void> {
 
 it.skipIf(lacks('make', 'cc', 'sshd'))(
   'the guide to getting started works with a machine that ssh reaches',
-  () => follow(ON_THIS_MACHINE),
+  () => follow({ leftOut: ON_THIS_MACHINE }),
   PAGE_MS_MAX,
 );
 it.skipIf(lacks('make', 'cc'))(
   'the guide to getting started works with a second node on this machine',
-  () => follow(BY_SSH),
+  () => follow({ leftOut: BY_SSH }),
   PAGE_MS_MAX,
 );

@@ -32,6 +32,7 @@ const here = (line: string): string =>
 const fetchContent = (tag: string, folder = 'build/_deps/lib-src'): string =>
   `git clone -q --depth 1 --branch ${tag} upstream:lib ${folder}`;
 const CLONE = 'git clone -q upstream:lib ext/lib';
+/** Prints an empty line if the clone is a repository of its own, then its tag and any changes. */
 const FETCHED =
   'cd build/_deps/lib-src; git rev-parse --show-prefix; git describe --tags; git status --porcelain';
 
@@ -195,7 +196,8 @@ describe('between nodes of this release', () => {
     }
   });
 
-  it('the clones beyond 64 are named', async () => {
+  it('a clone beyond the first 64 keeps its .git there, and the command is told', async () => {
+    // These are 65, one more than CLONES_MAX of src/sync/round/comparing/clones.ts.
     const { notices } = await run(
       'for n in $(seq 10 74); do git init -q ext/$n; echo $n > ext/$n/f; done',
     );

@@ -98,7 +98,7 @@ it('the stashes and branches of jobs that end at once in three work trees all co
 });
 
 it.each(FORMATS)(
-  'a stash made here while a round drops another stays, also after `undo` (%s)',
+  'a stash made here while a round drops another stays, also after `undo`, with refs as %s',
   async (format) => {
     const project = newProject(format);
     sh(project, `${stash('kept')}; ${stash('dropped')}`);
@@ -132,7 +132,7 @@ it('a stash made there while a round sends another one comes home', async () => 
   expect(sh(project, STASHES)).toBe('meanwhile own\n');
 });
 
-it("a round leaves the list alone while git holds its lock, and `apply` brings the job's stash", async () => {
+it("a job's stash waits for `apply` while git holds the lock of the list of stashes", async () => {
   const project = newProject();
   sh(project, stash('own'));
   const lock = join(project, '.git/refs/stash.lock');

@@ -104,7 +104,8 @@ describe('short items of a batch go in groups', () => {
 
   it('each item of a group has its own line in the joblog', async () => {
     const { joblog } = await batchWithFailures();
-    expect(readFileSync(joblog, 'utf8').trim().split('\n')).toHaveLength(COUNT + 1);
+    const linesBelowHead = readFileSync(joblog, 'utf8').trim().split('\n').slice(1);
+    expect(linesBelowHead).toHaveLength(COUNT);
   });
 
   it('each item of a group has its own record', async () => {
@@ -148,6 +149,7 @@ describe('short items of a batch go in groups', () => {
   });
 
   it('a slow item of a group holds up no other', async () => {
+    // The run cancels the slow item only once the files of all others have come home.
     const { itemsThatRan } = await slowItemCancelled();
     expect(itemsThatRan).toEqual(NUMBERS);
   });
@@ -167,7 +169,7 @@ describe('short items of a batch go in groups', () => {
   });
 
   it.each(['desk', 'peer'])(
-    'each item of a group runs once although the daemon of %s crashes',
+    'no item of a group runs twice although the daemon of %s crashes',
     async (name) => {
       const { running, idOfSlow, ran, open } = mapWithSlow();
       await idOfSlow();
@@ -210,7 +212,7 @@ describe('short items of a batch go in groups', () => {
 
   // On a busy machine `map` finds no item short. This group is sent whatever the machine does, and
   // begins at least one.
-  it('a group that a client sends is run item by item, each with a record, log and line in the audit log', async () => {
+  it('the last item that ran of a group from a client has its own record, log and line in the audit log', async () => {
     const commands = ['a', 'b', 'c'].map(
       (word) => ({ kind: 'line', line: `echo sent-${word}` }) as const,
     );
