@@ -20,10 +20,12 @@ describe('what is said of changes', () => {
   });
 
   test('a list of names says how many more there are', () => {
-    expect(namesOf(['a', 'b', 'c'], 40, 2)).toBe('a, b and 38 more');
+    const total = 40;
+    const shownMax = 2;
+    expect(namesOf(['a', 'b', 'c'], total, shownMax)).toBe('a, b and 38 more');
   });
 
-  test('a list of names leaves out the middle of a long one', () => {
+  test('a list of names leaves out the middle of a long name', () => {
     expect(namesOf([`x${'y'.repeat(5000)}z`])).toMatch(/^xy+…y+z$/);
     expect(namesOf([`x${'y'.repeat(5000)}z`]).length).toBeLessThan(200);
   });

@@ -54,6 +54,7 @@ it('a search goes on behind a gap, at the offsets of the output', () => {
   expect(search.take(Buffer.from('x\n')).map(prefixOf)).toEqual(['100:']);
 });
 
+// A long line is searched in windows of 2000 characters, which overlap by 200.
 it.each([0, 1799, 1998, 3599, 5000])(
   'a match at character %i of a long line is found there',
   (at) => {
@@ -63,13 +64,17 @@ it.each([0, 1799, 1998, 3599, 5000])(
   },
 );
 
-it('a search keeps only a part of an endless line', () => {
+it('a search takes an endless line in parts of 64 KiB, and does not wait for its end', () => {
   const search = new LogSearch({ pattern: /x/, contextLines: 0 }, 0);
   search.take(Buffer.alloc(200_000, 'a'));
   expect(search.searchedUpTo).toBe(3 * 65_536);
 });
 
-it.each(['', 'foo(', 'x'.repeat(1001)])('a faulty pattern is refused (%#)', (pattern) => {
+it.each([
+  { flaw: 'is empty', pattern: '' },
+  { flaw: 'is malformed', pattern: 'foo(' },
+  { flaw: 'has over 1000 characters', pattern: 'x'.repeat(1001) },
+])('a pattern that $flaw is refused', ({ pattern }) => {
   expect(() => patternOf(pattern, 'grep')).toThrow(/^grep: .*; nothing was read$/);
 });
 

@@ -19,12 +19,12 @@ const folder = temporaryFolders();
 let home: Home;
 beforeEach(() => void (home = homeAt(join(folder(), 'node'))));
 
-it('the wish of `up` is noted before anything can interrupt it', async () => {
+it('the wish of `up` to stay off the network is noted', async () => {
   await noteWishOfUp(home, QUIET);
   expect(notedLimits(home)).toEqual(QUIET_LIMITS);
 });
 
-it('the wish of `restart` is noted before anything can interrupt it', async () => {
+it('the wish of `restart` to stay off the network is noted', async () => {
   await noteWishOfRestart(home, QUIET);
   expect(notedLimits(home)).toEqual(QUIET_LIMITS);
 });

@@ -178,6 +178,14 @@ it.each<[string, string]>([
   expect(await reasonFor(project(), line)).toBe(`${reason}, outside the project`);
 });
 
+/** In this project, the link `etc` leads to /etc, and `dangling` to a path that does not exist. */
+function projectWithLinks(): string {
+  const root = project();
+  symlinkSync('/etc', join(root, 'etc'));
+  symlinkSync('/usr/none/x', join(root, 'dangling'));
+  return root;
+}
+
 it.each<[string, string]>([
   [
     'rm -rf /opt/old; touch /nowhere/new/x',
@@ -201,15 +209,17 @@ it.each<[string, string]>([
     'it runs a command that is known only when it runs, and may change any file',
   ],
   ['make (x', 'the line is not understood, and may change any file'],
-  ['rm etc; cat etc/passwd; chmod 700 sub', ''],
-  ['frob /usr/bin/env /proc/cpuinfo /dev/null /api/users; pytest -k /etc/x', ''],
-  ['cd /usr/include && grep -r x . | wc -l', ''],
-  ['cp /etc/passwd . && tar xf /opt/a.tar && /usr/bin/env CC=/opt/cc make', ''],
-])('the paths that `%s` changes are found', async (line, reason) => {
-  const root = project();
-  symlinkSync('/etc', join(root, 'etc'));
-  symlinkSync('/usr/none/x', join(root, 'dangling'));
-  expect((await reasonFor(root, line)) ?? '').toBe(reason);
+])('`%s` stays here, since %s', async (line, reason) => {
+  expect(await reasonFor(projectWithLinks(), line)).toBe(reason);
+});
+
+it.each([
+  'rm etc; cat etc/passwd; chmod 700 sub',
+  'frob /usr/bin/env /proc/cpuinfo /dev/null /api/users; pytest -k /etc/x',
+  'cd /usr/include && grep -r x . | wc -l',
+  'cp /etc/passwd . && tar xf /opt/a.tar && /usr/bin/env CC=/opt/cc make',
+])('`%s` changes nothing outside the project, and may leave', async (line) => {
+  expect(await reasonFor(projectWithLinks(), line)).toBeNull();
 });
 
 const DEPENDS: readonly (readonly [file: string, text: string, line: string, needs: string])[] = [
@@ -279,7 +289,7 @@ describe('a project that needs a folder outside', () => {
     expect(await reasonFor(root, 'cargo test', join(root, 'sub'))).toBe(reason);
   });
 
-  it('a manifest below the directory of the command is not read unless another one names it', async () => {
+  it('a manifest below the directory of the command is not read if no other one names it', async () => {
     expect(await reasonFor(project(IN_SUBFOLDER), 'cargo test')).toBeNull();
   });
 });

@@ -95,6 +95,10 @@ beforeAll(() => {
   });
 });
 
+/**
+ * Why the line stays here if it is routed `unasked`, as by `cluster_bash`, and if it comes
+ * `byRun`; null where it may leave. `heavy` is that setting of `[classes]`.
+ */
 async function judged(line: string, heavy: readonly string[] = []) {
   const lists = classListsWith({ heavy });
   if (!lists.ok) throw new Error(lists.error);
@@ -168,17 +172,20 @@ describe('tasks', () => {
     { line: 'npm run tables', program: 'psql' },
     { line: 'just test-db', program: 'psql' },
     { line: 'cd sub && just s', program: 'docker' },
-  ])('`$line` runs $program, and stays here on every road', async ({ line, program }) => {
-    const reason = expect.stringContaining(`\`${program}\` is bound`);
-    expect(await judged(line)).toEqual({ unasked: reason, byRun: reason, mayRepeat: false });
-  });
+  ])(
+    '`$line` runs $program, and stays here even under a plain `run`',
+    async ({ line, program }) => {
+      const reason = expect.stringContaining(`\`${program}\` is bound`);
+      expect(await judged(line)).toEqual({ unasked: reason, byRun: reason, mayRepeat: false });
+    },
+  );
 
   it.each([
     { line: 'make report', heavy: 'make report' },
     { line: 'make test report', heavy: 'make report' },
     { line: 'make migrate', heavy: 'make migrate' },
     { line: 'nox -s bump', heavy: 'nox bump' },
-  ])('the setting "$heavy" lets `$line` go, but only once', async ({ line, heavy }) => {
+  ])('the setting "$heavy" lets `$line` go, but not run twice', async ({ line, heavy }) => {
     expect(await judged(line, [heavy])).toEqual({ unasked: null, byRun: null, mayRepeat: false });
   });
 

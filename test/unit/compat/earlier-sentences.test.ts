@@ -16,7 +16,7 @@ import { makeJobId } from '../../../src/util/ids.ts';
 import { jobRecord } from '../../fixtures/job-record.ts';
 
 const JOB = makeJobId(1, new Uint8Array(16));
-const GROUP = makeJobId(2, new Uint8Array(16));
+const OTHER_JOB = makeJobId(2, new Uint8Array(16));
 const EARLIER_PROTOCOL = 5;
 const PRESENT_PROTOCOL = 6;
 
@@ -40,7 +40,7 @@ test.each([
   },
   { code: 'lost', message: 'its client did not come back', kind: undefined },
   { code: 'incomplete', message: held(JOB), kind: 'changes_wait' },
-  { code: 'incomplete', message: held(GROUP), kind: 'changes_missing' },
+  { code: 'incomplete', message: held(OTHER_JOB), kind: 'changes_missing' },
   {
     code: 'incomplete',
     message: 'what it changed on tower is lost: gone',
@@ -133,7 +133,7 @@ const leftThere = (...paths: string[]) => ({
 
 test.each([
   { notice: held(JOB), facts: { remedies: [held(JOB)] } },
-  { notice: held(GROUP), facts: undefined },
+  { notice: held(OTHER_JOB), facts: undefined },
   { notice: 'a, b and 2 more stay on tower for now', facts: { explained_paths: ['a', 'b'] } },
   { notice: 'and 7 more notices', facts: { omitted: 7 } },
 ])('the facts of the earlier notice $notice are found', ({ notice, facts }) => {

@@ -125,8 +125,11 @@ function damaged(bytes: Uint8Array, changes: readonly (readonly [number, number]
   return copy;
 }
 
-/** Told apart from the code that is tested: what the platform makes of the path. */
-function expectInside(entries: readonly ManifestEntry[], isManifest: boolean): void {
+/** Judges without the code that is tested, by what the platform makes of each path. */
+function expectInside(
+  entries: readonly ManifestEntry[],
+  { isManifest }: { isManifest: boolean },
+): void {
   const paths = new Set(entries.map((entry) => entry.path as string));
   expect(paths.size).toBe(entries.length);
   for (const { path, kind } of entries) {
@@ -171,7 +174,7 @@ describe('manifests in binary', () => {
     file('far', { mtimeMs: 2 ** 45 + 1 }),
   );
 
-  it('manifests in binary come back as they were, from one encoding only', () => {
+  it('manifests in binary come back as they were', () => {
     expect(decodeManifest(encodeManifest(whole))).toEqual({ ok: true, value: whole });
     expect(decodeManifest(encodeManifest({ entries: [] }))).toEqual({
       ok: true,
@@ -198,6 +201,9 @@ describe('manifests in binary', () => {
       /a\/x lies below/,
     );
     expect(refusal(sorted(folder('a/b'), file('a/b-'), file('a/b/c/d')))).toMatch(/lies below/);
+  });
+
+  it("manifests in binary are taken with folders whose names only begin like a file's", () => {
     expect(refusal(sorted(file('a'), file('a-b/c'), file('ab/c')))).toBe('taken');
   });
 
@@ -276,6 +282,9 @@ describe('manifests in binary', () => {
       { hash: hashOf(9), size: 5 },
       { hash: hashOf(8), size: 5 },
     ]);
+  });
+
+  it('manifests in binary give the chunks of a large file as objects', () => {
     expect(objectsOf(whole.entries)).toContainEqual({ hash: hashOf(2), size: MiB });
   });
 
@@ -289,7 +298,7 @@ describe('manifests in binary', () => {
           const decoded = decodeManifest(bytes);
           if (!decoded.ok) return;
           taken++;
-          expectInside(decoded.value.entries, true);
+          expectInside(decoded.value.entries, { isManifest: true });
           expect(Buffer.compare(encodeManifest(decoded.value), bytes)).toBe(0);
         }),
         { numRuns: RUNS, seed },
@@ -308,7 +317,8 @@ describe('lists of changes', () => {
     ignored: [at('n'), at('out')],
   };
 
-  it('lists of changes end where nodes of the first release end them, if nothing in them is ignored', () => {
+  it('lists of changes in which nothing is ignored come back from a shorter encoding', () => {
+    // The first release refuses a list of ignored paths, so an empty one is left out.
     const none = { ...list, ignored: [] };
     const bytes = encodeChangeList(none);
     expect(bytes.length).toBeLessThan(encodeChangeList(list).length);
@@ -371,7 +381,7 @@ describe('lists of changes', () => {
             );
             const decoded = decodeChangeList(bytes.subarray(CHANGE_HEAD_BYTES));
             if (!decoded.ok) return;
-            expectInside(decoded.value.changed, false);
+            expectInside(decoded.value.changed, { isManifest: false });
             for (const path of decoded.value.deleted)
               expect(resolve('/r', path)).toBe(`/r/${path}`);
           },

@@ -21,7 +21,7 @@ const refusing = (why: string): SlurmClient =>
   clientWith(`echo 'srun: error: Unable to allocate resources: ${why}' >&2; exit 1`);
 
 describe('a look at a cluster', () => {
-  it('the check of a cluster finds no machines without srun, so that the node takes no commands', async () => {
+  it('the check of a cluster finds no machines without srun', async () => {
     expect(await clientWith(null).machines()).toEqual({
       ok: false,
       error: expect.stringContaining('srun cannot be started'),
@@ -40,7 +40,7 @@ describe('a look at a cluster', () => {
     expect(await slurmFinding(full, temporaryFolder())).toMatchObject({ ok: true });
   });
 
-  it('the check of a cluster waits in the queue for as long as it takes', async () => {
+  it('a probe of a cluster without a time limit does not ask srun for an immediate start', async () => {
     const client = clientWith('case "$*" in *--immediate*) exit 1;; esac; echo seen');
     expect(await client.probe('/', null)).toMatchObject({ ok: true });
   });
@@ -89,5 +89,6 @@ it.each<[string, Partial<JobNeeds>, string]>([
     { options: settings.split(' ').filter(Boolean), minutesMax: 60 },
     '/',
   );
-  expect(words.join(' ').replace(/.* srun| --nodes.*fd\/3/g, '')).toBe(` ${expected}`);
+  const wordsOfEveryJob = /.* srun| --nodes.*fd\/3/g;
+  expect(words.join(' ').replace(wordsOfEveryJob, '')).toBe(` ${expected}`);
 });

@@ -42,12 +42,12 @@ function dataLeftBehind(options: Partial<DataLeftBehindOptions> = {}) {
     },
     ...options,
   };
-  return { settle: (purge: boolean) => settleDataLeftBehind(here, purge), asked };
+  return { settle: ({ purge }: { purge: boolean }) => settleDataLeftBehind(here, purge), asked };
 }
 
 test('`leave` names what is here of others, and which members have something of this node', async () => {
   const { settle, asked } = dataLeftBehind();
-  expect(await settle(false)).toEqual([
+  expect(await settle({ purge: false })).toEqual([
     'this node keeps files of a project of tower (2.0 KiB): `meshwork workspaces rm` removes those that are copies',
     'this node keeps the output of a command of others for 7 days at most (jobs.keep_days)',
     expect.stringMatching(/^desk, tower may keep files of this node's projects/),
@@ -57,7 +57,7 @@ test('`leave` names what is here of others, and which members have something of 
 
 test("`leave --purge` has the others remove this node's data, and names those that do not, with the reason", async () => {
   const { settle, asked } = dataLeftBehind();
-  expect(await settle(true)).toEqual([
+  expect(await settle({ purge: true })).toEqual([
     expect.stringMatching(/^removed from desk: /),
     expect.stringMatching(/^tower may keep .*: it is not reachable$/),
   ]);
@@ -71,12 +71,12 @@ test('`leave` says nothing where nothing is left', async () => {
     executorJobs: { records: () => [] },
   };
   const empty = { list: async () => ({ workspaces: [] }) };
-  expect(await dataLeftBehind({ ...none, files: empty }).settle(false)).toEqual([]);
+  expect(await dataLeftBehind({ ...none, files: empty }).settle({ purge: false })).toEqual([]);
 });
 
 test('a disk that fails keeps no node from leaving', async () => {
   const broken = { list: () => Promise.reject(new Error('EIO')) };
-  expect(await dataLeftBehind({ files: broken }).settle(false)).toEqual([
+  expect(await dataLeftBehind({ files: broken }).settle({ purge: false })).toEqual([
     expect.stringMatching(/could not.*EIO/),
   ]);
 });

@@ -30,7 +30,7 @@ function rig(
   const home = { drained: join(folder(), 'drained') };
   const audit: AuditEntry[] = [];
   const asked: string[] = [];
-  let told = 0;
+  let loadReports = 0;
   const members = [...NAMES].map(([node, name]) => [
     node,
     { node, name, roles: node === SELF ? roles : ['submit'] },
@@ -58,9 +58,16 @@ function rig(
       },
     },
     origin: { countStrandedBy: () => 1 },
-    loadReporter: { reportLoad: () => (told += 1) },
+    loadReporter: { reportLoad: () => (loadReports += 1) },
   } as unknown as DrainControlOptions;
-  return { options, control: new DrainControl(options), home, audit, asked, told: () => told };
+  return {
+    options,
+    control: new DrainControl(options),
+    home,
+    audit,
+    asked,
+    loadReports: () => loadReports,
+  };
 }
 
 describe('this node', () => {
@@ -76,10 +83,10 @@ describe('this node', () => {
   });
 
   test('a second `drain` changes nothing', async () => {
-    const { control, audit, told } = await drained();
+    const { control, audit, loadReports } = await drained();
     expect(await control.change({ drain: true })).toMatchObject({ draining: true, changed: false });
     expect(control.isDrained).toBe(true);
-    expect(told()).toBe(1);
+    expect(loadReports()).toBe(1);
     expect(audit).toHaveLength(1);
   });
 
@@ -150,7 +157,7 @@ describe('another node', () => {
     expect(asked).toEqual(['stranded desk']);
   });
 
-  test('another node is undrained by what was typed, since others may have its name', async () => {
+  test('the advice to undrain a node names it as it was typed, since others may have its name', async () => {
     const [notice] = (await rig().control.change({ node: 'dddd', drain: true })).notices;
     expect(notice).toContain('`meshwork undrain dddd`');
   });

@@ -39,7 +39,7 @@ describe('a limited log', () => {
     expect(lines.at(-1)?.fields).toEqual({ peer: 'a' });
   });
 
-  it('a limited log keeps no kind and no peer waiting for another', () => {
+  it('a limited log counts the lines of each kind and each peer apart', () => {
     const { lines, log } = limited();
     for (let i = 0; i < 50; i++) log.warn('malformed', { peer: 'a' });
     log.warn('malformed', { peer: 'b' });
@@ -48,14 +48,14 @@ describe('a limited log', () => {
     expect(lines.length).toBe(LOG_LINES_PER_WINDOW_MAX + 3);
   });
 
-  it('a limited log says at the end what is unsaid', () => {
+  it('a limited log tells at a flush how many lines it has dropped', () => {
     const { lines, log, flush } = limited();
-    for (let i = 0; i < 12; i++) log.warn('last', { peer: 'a' });
+    for (let i = 0; i < LOG_LINES_PER_WINDOW_MAX + 2; i++) log.warn('last', { peer: 'a' });
     flush();
     expect(lines.at(-1)).toEqual({ message: 'last', fields: { peer: 'a', suppressed: 2 } });
   });
 
-  it('a limited log remembers a bounded number of kinds', () => {
+  it('a limited log forgets the count of a kind when too many other kinds follow', () => {
     const { lines, log } = limited();
     for (let i = 0; i < LOG_LINES_PER_WINDOW_MAX; i++) log.warn('last', { peer: 'a' });
     for (let i = 0; i < LOG_KINDS_MAX; i++) log.warn(`kind ${i}`);

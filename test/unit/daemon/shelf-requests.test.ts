@@ -9,7 +9,7 @@ const JOB = jobId(1);
 const HELD = `a.c is held: \`meshwork apply ${JOB}\` applies it here`;
 const OPEN = `a program here is writing to dev.db: once it is closed, \`meshwork apply ${JOB}\` brings the change`;
 
-test("`apply` keeps of a round's notices only those that it has not just followed", async () => {
+test("`apply` repeats a round's notices, except the advice to apply what it has just applied", async () => {
   const late = { changes: NO_CHANGES, notices: [HELD, OPEN], advice: [HELD], missing: null };
   const options = {
     files: {

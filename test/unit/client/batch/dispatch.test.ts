@@ -52,6 +52,7 @@ function runsOne(group: FakeJob, code = 0): void {
 
 it('a batch sends the earliest item first, whichever group has given it back: later ones may wait for its output', async () => {
   const { api, first, second, stop } = await twoGroups();
+  // Each group begins one item, and so gives all its others back.
   for (const group of [first, second])
     group.event({ kind: 'begun', count: 1, sizes: [], is_slow: true });
   runsOne(first);
@@ -80,6 +81,7 @@ it('a batch lets changes that are on their way come home when the batch halts so
 it('a batch calls no item a success whose output was lost on its way', async () => {
   const { first, ends, stop } = await twoGroups();
   const error = { code: 'incomplete', message: 'part of the output was lost' };
+  // Each of three items has written five bytes, but only six bytes arrive.
   first.event({ kind: 'begun', count: 3, sizes: [1, 1].map(() => [5, 0]) });
   void first.stdout('123456');
   for (const index of [0, 1, 2])
@@ -96,18 +98,21 @@ it('a batch calls no item a success whose output was lost on its way', async () 
   await stop();
 });
 
+interface Workload {
+  readonly count: number;
+  readonly itemMs: number;
+  /** What it takes to send one job: little on a near link, much on a far one. */
+  readonly dispatchMs: number;
+  readonly halt?: Halt;
+}
+
 /**
  * Plays a batch on one node with two slots, whose jobs end in the order in which they came.
  * @returns their sizes
  */
-async function jobSizes(
-  count: number,
-  itemMs: number,
-  dispatchMs: number,
-  halt: Halt | null = null,
-) {
+async function jobSizes({ count, itemMs, dispatchMs, halt }: Workload) {
   const api = new FakeBatchApi();
-  const done = batchOf(api, count, { width: 64, halt }).run();
+  const done = batchOf(api, count, { width: 64, halt: halt ?? null }).run();
   const sizes: number[] = [];
   for (let begun = 0, ended = 0; ended < count;) {
     await nextTurn();
@@ -176,7 +181,7 @@ describe('the jobs of a batch on two slots', () => {
   ])(
     'a batch on two slots forms groups that suit $what',
     async ({ count, itemMs, dispatchMs, sizes }) => {
-      expect(await jobSizes(count, itemMs, dispatchMs)).toEqual(sizes);
+      expect(await jobSizes({ count, itemMs, dispatchMs })).toEqual(sizes);
     },
   );
 
@@ -210,9 +215,10 @@ describe('the jobs of a batch on two slots', () => {
     await stop();
   });
 
-  it('the jobs of a batch on two slots are small on any link if the batch may halt', async () => {
+  it('the jobs of a batch on two slots are small even on a far link if the batch may halt', async () => {
     const halt = { when: 'soon', failures: 1, unit: 'jobs' } as const;
-    expect(await jobSizes(40, 5, 120, halt)).toEqual([...alone(4), 16, 16, 4]);
-    expect(await jobSizes(20, 150, 120, halt)).toEqual(alone(20));
+    const far = { dispatchMs: 120, halt };
+    expect(await jobSizes({ ...far, count: 40, itemMs: 5 })).toEqual([...alone(4), 16, 16, 4]);
+    expect(await jobSizes({ ...far, count: 20, itemMs: 150 })).toEqual(alone(20));
   });
 });

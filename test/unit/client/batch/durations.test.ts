@@ -30,32 +30,50 @@ describe('the time left', () => {
     expect(ten.remainingMs(left({ aheadUnknown: 20 }), 5000)).toBe(10_000);
   });
 
+  const TWICE_ITS_ESTIMATE = { tookMs: 4000, estimateMs: 2000 };
+
   test('the time left corrects history by what this batch shows', () => {
-    const slow = durationsOf({ tookMs: 4000, estimateMs: 2000 });
-    expect(slow.remainingMs(left({ aheadKnownMs: 3000 }), 4000)).toBe(6000);
+    const slow = durationsOf(TWICE_ITS_ESTIMATE);
+    expect(slow.remainingMs(left({ aheadKnownMs: 3000 }), 4000)).toBe(2 * 3000);
   });
 
   test('the time left is at least that of the longest job that runs', () => {
-    const slow = durationsOf({ tookMs: 4000, estimateMs: 2000 });
-    expect(slow.remainingMs(left({ running: [{ ranMs: 0, estimateMs: 50_000 }] }), 4000)).toBe(
-      100_000,
-    );
+    const twoAtOnce = durationsOf(TWICE_ITS_ESTIMATE, TWICE_ITS_ESTIMATE);
+    const running = [{ ranMs: 0, estimateMs: 50_000 }];
+    expect(twoAtOnce.remainingMs(left({ running }), 4000)).toBe(2 * 50_000);
   });
 });
 
 describe('a second copy', () => {
   test.each([
-    { expectedMs: null, finishedMs: [], dueMs: null },
-    { expectedMs: null, finishedMs: [1000, 2000], dueMs: null },
-    { expectedMs: null, finishedMs: [1000, 2000, 90_000], dueMs: 3000 },
-    { expectedMs: null, finishedMs: [10, 10, 10], dueMs: 1000 },
-    { expectedMs: 10_000, finishedMs: [], dueMs: 15_000 },
-  ])(
-    'with $expectedMs ms expected and $finishedMs finished, a second copy starts after $dueMs ms',
-    ({ expectedMs, finishedMs, dueMs }) => {
-      expect(
-        durationsOf(...finishedMs.map((tookMs) => ({ tookMs }))).tailCopyAfterMs(expectedMs),
-      ).toBe(dueMs);
+    { when: 'is not due while no job has finished', expectedMs: null, finishedMs: [], dueMs: null },
+    {
+      when: 'is not due while only two jobs have finished',
+      expectedMs: null,
+      finishedMs: [1000, 2000],
+      dueMs: null,
     },
-  );
+    {
+      when: 'is due after 1.5 times the median of the finished jobs',
+      expectedMs: null,
+      finishedMs: [1000, 2000, 90_000],
+      dueMs: 3000,
+    },
+    {
+      when: 'is due after a second at the earliest',
+      expectedMs: null,
+      finishedMs: [10, 10, 10],
+      dueMs: 1000,
+    },
+    {
+      when: 'is due after 1.5 times its estimate',
+      expectedMs: 10_000,
+      finishedMs: [],
+      dueMs: 15_000,
+    },
+  ])('a second copy of a job $when', ({ expectedMs, finishedMs, dueMs }) => {
+    expect(
+      durationsOf(...finishedMs.map((tookMs) => ({ tookMs }))).tailCopyAfterMs(expectedMs),
+    ).toBe(dueMs);
+  });
 });

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it, test } from 'vitest';
 import { MeshError } from '../../../../src/util/errors.ts';
 import { haltReached, enforceHalt, parseHalt } from '../../../../src/client/batch/halt.ts';
@@ -30,6 +31,7 @@ describe('--halt', () => {
   test.each([
     { failures: 2, unit: 'jobs', failed: 1, finished: 9, isReached: false },
     { failures: 2, unit: 'jobs', failed: 2, finished: 2, isReached: true },
+    // A percentage counts only once three jobs have finished.
     { failures: 50, unit: 'percent', failed: 2, finished: 2, isReached: false },
     { failures: 50, unit: 'percent', failed: 2, finished: 4, isReached: true },
     { failures: 50, unit: 'percent', failed: 2, finished: 5, isReached: false },
@@ -41,8 +43,10 @@ describe('--halt', () => {
   );
 });
 
-const FIRST = { when: 'now', failures: 1, unit: 'jobs' } as const;
-const NONE = { finished: 0, failed: 0 };
+const AT_FIRST_FAILURE = { when: 'now', failures: 1, unit: 'jobs' } as const;
+const NONE_BEFORE = { finished: 0, failed: 0 };
+const SUCCEEDED = { ...FINISHED, return_code: 0 };
+const FAILED = { ...FINISHED, return_code: 3 };
 
 type Named = { readonly job: string };
 
@@ -62,39 +66,36 @@ function rig(states: Readonly<Record<string, JobRecord['state']>>) {
   return { daemon, ends, cancelled };
 }
 
-describe('the halt of a batch that was handed out', () => {
-  it('the halt of a batch that was handed out ends the others once so many have failed, those before included', async () => {
+describe('the halt of a batch in the background', () => {
+  it('the halt of a batch in the background ends the others once so many have failed, those before included', async () => {
     const { daemon, ends, cancelled } = rig({ C: 'finished' });
-    const watch = enforceHalt(
-      daemon,
-      { when: 'now', failures: 2, unit: 'jobs' },
-      ['A', 'B', 'C', 'D'],
-      {
-        finished: 1,
-        failed: 1,
-      },
-    );
-    ends.get('B')?.(recordOf({ ...FINISHED, return_code: 0 }));
-    await expect.poll(() => daemon.calls.length).toBe(4);
-    ends.get('A')?.(recordOf(FINISHED));
+    const atSecondFailure = { ...AT_FIRST_FAILURE, failures: 2 };
+    const before = { finished: 1, failed: 1 };
+    const watch = enforceHalt(daemon, atSecondFailure, ['A', 'B', 'C', 'D'], before);
+    ends.get('B')?.(recordOf(SUCCEEDED));
+    await nextTurn();
+    expect(daemon.calls.map(({ method }) => method)).toEqual(['wait', 'wait', 'wait', 'wait']);
+    ends.get('A')?.(recordOf(FAILED));
     await expect.poll(() => cancelled).toEqual(['D']);
-    ends.get('C')?.(recordOf(FINISHED));
+    ends.get('C')?.(recordOf(FAILED));
     await watch;
     expect(cancelled).toEqual(['D']);
   });
 
-  it('the halt of a batch that was handed out leaves those that run where it says soon', async () => {
+  it('the halt `soon` of a batch in the background leaves the jobs that run', async () => {
     const { daemon, ends, cancelled } = rig({ B: 'queued', C: 'running', D: 'syncing' });
-    const watch = enforceHalt(daemon, { ...FIRST, when: 'soon' }, ['A', 'B', 'C', 'D'], NONE);
+    const soon = { ...AT_FIRST_FAILURE, when: 'soon' } as const;
+    const watch = enforceHalt(daemon, soon, ['A', 'B', 'C', 'D'], NONE_BEFORE);
     ends.get('A')?.(recordOf({ state: 'finished', reason: 'signaled' }));
     await expect.poll(() => cancelled).toEqual(['B', 'D']);
-    ends.get('C')?.(recordOf({ ...FINISHED, return_code: 0 }));
+    ends.get('C')?.(recordOf(SUCCEEDED));
     await watch;
   });
 
-  it('the halt of a batch that was handed out ends with the daemon', async () => {
+  it('the halt of a batch in the background fails when the daemon is lost', async () => {
+    // A fake without answers fails every call as `lost`.
     const daemon = new FakeDaemon();
-    const watch = enforceHalt(daemon, FIRST, ['A'], NONE);
+    const watch = enforceHalt(daemon, AT_FIRST_FAILURE, ['A'], NONE_BEFORE);
     await expect(watch).rejects.toMatchObject({ code: 'lost' });
   });
 });

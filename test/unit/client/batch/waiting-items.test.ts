@@ -4,7 +4,8 @@ import { estimates, WaitingItems } from '../../../../src/client/batch/waiting-it
 import { thorough } from '../../../fixtures/soak.ts';
 
 describe('the line-up', () => {
-  const of = (...seconds: (number | null)[]): WaitingItems<string> => {
+  /** Items with these estimates, numbered from 1. */
+  const lineupOf = (...seconds: (number | null)[]): WaitingItems<string> => {
     const lineup = new WaitingItems<string>();
     for (const [index, estimateS] of seconds.entries())
       lineup.add({ seq: index + 1, item: '', estimateS });
@@ -17,27 +18,27 @@ describe('the line-up', () => {
   };
 
   test('the line-up of a batch gives the longest first, equals in their order', () => {
-    const lineup = of(1, 5, 3, 5);
+    const lineup = lineupOf(1, 5, 3, 5);
     expect(drain(() => lineup.takeLongest())).toEqual([2, 4, 3, 1]);
   });
 
-  test('the line-up of a batch takes what is not known for as long as the usual one', () => {
-    const lineup = of(null, 1, 9, null, 2);
+  test('the line-up of a batch gives a long item before those of unknown duration', () => {
+    const lineup = lineupOf(null, 1, 9, null, 2);
     expect(drain(() => lineup.takeLongest())[0]).toBe(3);
   });
 
   test('the line-up of a batch keeps the order given where no duration is known', () => {
-    const lineup = of(null, null, null);
+    const lineup = lineupOf(null, null, null);
     expect(drain(() => lineup.takeLongest())).toEqual([1, 2, 3]);
   });
 
   test('the line-up of a batch puts an unknown duration among those of the mean length', () => {
-    const lineup = of(1, 2, null, 3);
+    const lineup = lineupOf(1, 2, null, 3);
     expect(drain(() => lineup.takeLongest())).toEqual([4, 2, 3, 1]);
   });
 
   test.runIf(thorough)(
-    'the line-up of a batch asks for estimates in questions that fit',
+    'the line-up of a batch asks for estimates in requests that fit a frame of 1 MiB',
     async () => {
       const asked: number[] = [];
       const call = ((_: string, { commands }: { commands: string[] }) => {
@@ -52,7 +53,9 @@ describe('the line-up', () => {
   );
 
   test('the line-up of a batch gives each of many items once, from whichever end it is taken', () => {
-    const lineup = of(...Array.from({ length: 20_000 }, (_, index) => (index * 7919) % 20_000));
+    const lineup = lineupOf(
+      ...Array.from({ length: 20_000 }, (_, index) => (index * 7919) % 20_000),
+    );
     const seen = new Set<number>();
     for (let turn = 0; lineup.size > 0; turn++) {
       const next = turn % 2 === 0 ? lineup.takeLongest() : lineup.takeFirst();

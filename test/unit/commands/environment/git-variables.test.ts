@@ -8,6 +8,7 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 const folder = temporaryFolders();
 
 /**
+ * The name of the variable that keeps a command here; null if it may go.
  * @param assignments `@` stands for the folder with the repository `app`, its linked work tree
  *   `linked`, and `other`
  */
@@ -59,7 +60,8 @@ it.each([
 });
 
 it('the usual index keeps a command here if its project goes without the repository', async () => {
-  expect(await decidedBy('app/sub', 'GIT_INDEX_FILE=.git/index', 'app/sub')).toBe('GIT_INDEX_FILE');
+  const project = 'app/sub';
+  expect(await decidedBy(project, 'GIT_INDEX_FILE=.git/index', project)).toBe('GIT_INDEX_FILE');
 });
 
 it('a value that only --env gives is meant for the other node', async () => {
@@ -69,5 +71,6 @@ it('a value that only --env gives is meant for the other node', async () => {
     reader: new SmallFileReader(),
     calls: [],
   };
-  expect(await gitReasonToStay(hook, null, {})).toBeNull();
+  const inherited = {};
+  expect(await gitReasonToStay(hook, null, inherited)).toBeNull();
 });

@@ -17,6 +17,7 @@ import {
 import { zoneOf } from '../../../../src/commands/environment/time-zone.ts';
 
 const OPEN: ContextTarget['exec'] = { mode: 'shell', deny: [], env_allow: ['*'] };
+const NOT_HERE = false;
 const at = (line: string, exec: Partial<ContextTarget['exec']> = {}, env = {}) => ({
   command: { kind: 'line', line } as const,
   exec: { ...OPEN, ...exec },
@@ -38,7 +39,7 @@ describe('functions', () => {
   test.each(RESTRICTIONS)(
     'a node that restricts commands by $setting refuses one that names a function',
     async ({ setting, exec }) => {
-      const { refusals } = await checkContext(context, at('make test', exec), false);
+      const { refusals } = await checkContext(context, at('make test', exec), NOT_HERE);
       expect(refusals).toEqual([expect.stringContaining(`make (exec.${setting})`)]);
     },
   );
@@ -46,7 +47,7 @@ describe('functions', () => {
   test.each(RESTRICTIONS)(
     'a node that restricts commands by $setting takes one that names no function',
     async ({ exec }) => {
-      const { refusals } = await checkContext(context, at('./build.sh', exec), false);
+      const { refusals } = await checkContext(context, at('./build.sh', exec), NOT_HERE);
       expect(refusals).toEqual([]);
     },
   );
@@ -54,7 +55,7 @@ describe('functions', () => {
   test.each(RESTRICTIONS)(
     'a node that restricts commands by $setting sets no function',
     async ({ exec }) => {
-      const { variables } = await applyContext(context, at('./build.sh', exec), false);
+      const { variables } = await applyContext(context, at('./build.sh', exec), NOT_HERE);
       expect(variables).toEqual({});
     },
   );
@@ -106,17 +107,18 @@ describe('older nodes', () => {
 test.each([
   ['Asia/Tokyo', { name: 'Asia/Tokyo', rule: 'JST-9' }],
   [':/usr/share/zoneinfo/Asia/Tokyo', { name: 'Asia/Tokyo', rule: 'JST-9' }],
-  ['JST-9', undefined],
-  ['', undefined],
 ])('the time zone is found for TZ=%s', async (tz, zone) => {
   expect(await zoneOf(tz, new SmallFileReader())).toEqual(zone);
 });
 
+test.each(['JST-9', ''])('TZ=%j names no time zone', async (tz) => {
+  expect(await zoneOf(tz, new SmallFileReader())).toBeUndefined();
+});
+
 test("the caller's zone wins over the one that the node's login sets", async () => {
   const zone = { name: 'Asia/Tokyo', rule: 'JST-9' };
-  expect((await applyContext({ zone }, at('date', {}, { TZ: 'UTC0' }), false)).variables).toEqual({
-    TZ: 'Asia/Tokyo',
-  });
+  const { variables } = await applyContext({ zone }, at('date', {}, { TZ: 'UTC0' }), NOT_HERE);
+  expect(variables).toEqual({ TZ: 'Asia/Tokyo' });
 });
 
 test.each([
@@ -125,7 +127,7 @@ test.each([
   ['-j --jobserver-fds=3,4 --jobserver-auth=3,4', '-j8'],
   [' --jobserver-fds=3,4 -j -- A=--jobserver-fds=1', ' -j8 -- A=--jobserver-fds=1'],
   ['-j', '-j'],
-])('MAKEFLAGS=%s goes without its job server', (flags, sent) => {
+])('without a job server, and on 8 cpus, MAKEFLAGS=%j becomes %j', (flags, sent) => {
   expect(withoutJobServer({ MAKEFLAGS: flags, MFLAGS: flags }, () => 8)).toEqual({
     MAKEFLAGS: sent,
     MFLAGS: sent,

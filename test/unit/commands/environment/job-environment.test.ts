@@ -17,32 +17,32 @@ const hijacks = {
 };
 type Rules = Parameters<typeof jobEnvironment>[3];
 const PLACE = { job: JOB, home: null };
-const of = (env: Record<string, string>, mode: Rules['mode'], allow: string[]) =>
-  jobEnvironment(login, { env }, PLACE, { mode, env_allow: allow });
+const environmentWith = (env: Record<string, string>, mode: Rules['mode'], envAllow: string[]) =>
+  jobEnvironment(login, { env }, PLACE, { mode, env_allow: envAllow });
 
 describe('the environment of a job of another node', () => {
-  test("where a list of commands decides, a submitter's variables make none of them another", () => {
-    const env = of({ ...hijacks, LANG: 'C', LC_ALL: 'C', CI: '1' }, 'commands', ['*']);
+  test('where a list of commands decides, `*` lets no variable pass that could change what they run', () => {
+    const env = environmentWith({ ...hijacks, LANG: 'C', LC_ALL: 'C', CI: '1' }, 'commands', ['*']);
     expect(env).toEqual({ ...login.env, LANG: 'C', LC_ALL: 'C', CI: '1', MESHWORK_JOB_ID: JOB });
   });
 
   test('where a list of commands decides, a submitter may set the variables that env_allow names', () => {
-    expect(of(hijacks, 'commands', ['BASH_*', 'PATH'])).toMatchObject({
+    expect(environmentWith(hijacks, 'commands', ['BASH_*', 'PATH'])).toMatchObject({
       PATH: '/tmp/evil',
       BASH_ENV: '/tmp/evil',
     });
   });
 
   test('where a list of commands decides, a variable that env_allow does not name is not set', () => {
-    expect(of(hijacks, 'commands', ['BASH_*'])['LD_PRELOAD']).toBeUndefined();
+    expect(environmentWith(hijacks, 'commands', ['BASH_*'])['LD_PRELOAD']).toBeUndefined();
   });
 
   test('where a shell may do anything, `*` lets every variable pass', () => {
-    expect(of(hijacks, 'shell', ['*'])).toEqual({ ...hijacks, MESHWORK_JOB_ID: JOB });
+    expect(environmentWith(hijacks, 'shell', ['*'])).toEqual({ ...hijacks, MESHWORK_JOB_ID: JOB });
   });
 
   test('where a shell may do anything, a pattern lets only its variables pass', () => {
-    expect(of(hijacks, 'shell', ['LD_*'])).toEqual({
+    expect(environmentWith(hijacks, 'shell', ['LD_*'])).toEqual({
       ...login.env,
       LD_PRELOAD: '/tmp/evil.so',
       MESHWORK_JOB_ID: JOB,
@@ -64,7 +64,7 @@ describe('the environment of a job of another node', () => {
   );
 
   test('nothing of meshwork itself is set by a submitter', () => {
-    const env = of({ MESHWORK_JOB_ID: 'x', MESHWORK_HOME: '/tmp' }, 'shell', [
+    const env = environmentWith({ MESHWORK_JOB_ID: 'x', MESHWORK_HOME: '/tmp' }, 'shell', [
       '*',
       'MESHWORK_HOME',
     ]);
@@ -81,13 +81,13 @@ describe('the environment of a job where it was submitted', () => {
   };
   const place = { job: JOB, cwd: '/proj', home: null };
 
-  test("the environment of a job where it was submitted is the submitter's, whole, and what the submitter names", () => {
+  test("the environment of a job where it was submitted is the submitter's without `_`, with the named variables on top", () => {
     const { _: _program, ...own } = shell;
     const env = environmentHere({ ...shell, PWD: '/proj' }, { env: { TOKEN: 'named' } }, place);
     expect(env).toEqual({ ...own, TOKEN: 'named', PWD: '/proj', MESHWORK_JOB_ID: JOB });
   });
 
-  test('the environment of a job where it was submitted tells of meshwork what a command within the job needs, and nothing else', () => {
+  test('the environment of a job where it was submitted has of the MESHWORK variables only its own id and home', () => {
     const client = { MESHWORK_JOB_ID: 'outer', MESHWORK_HOME: '/other', MESHWORK_DEBUG: '1' };
     expect(environmentHere(client, { env: {} }, { ...place, home: '/home' })).toEqual({
       PWD: '/proj',

@@ -26,6 +26,7 @@ const withScripts = (scripts: Record<string, string>): ClassContext => ({
   lists: defaultClassLists,
 });
 
+/** The folder `sub` has the heavy script `gen`. In TABLE_SCRIPTS, `ship` is bound. */
 const scriptsAt = (directory: string, name: string) =>
   directory === 'sub' && name === 'gen' ? 'make' : null;
 
@@ -121,7 +122,7 @@ describe('the tools a command needs', () => {
     expect(ofLine(line).tools).toEqual(tools);
   });
 
-  it('the tools a command needs are bounded', () => {
+  it('the list of the tools that a command needs has a greatest length', () => {
     const line = Array.from({ length: 500 }, (_, i) => `tool${i}`).join('; ');
     expect(ofLine(line).tools).toHaveLength(REQUIRED_TOOLS_MAX);
   });
@@ -171,7 +172,8 @@ describe('package scripts', () => {
     expect(ofLine(`npm run ${name}`).class).toBe('light');
   });
 
-  it('a line with more package scripts than are followed is bound', () => {
+  it('a line with more than the 64 calls of package scripts that are followed is bound', () => {
+    // Each script runs the next one twice.
     const scripts: Record<string, string> = {};
     for (let i = 0; i < 40; i++) scripts[`s${i}`] = `npm run s${i + 1}; npm run s${i + 1}`;
     expect(ofLine('npm run s0', withScripts(scripts)).class).toBe('bound');
@@ -346,11 +348,11 @@ describe('any command at all', () => {
     expect(result.tools.length).toBeLessThanOrEqual(REQUIRED_TOOLS_MAX);
   };
 
-  it('any command has a class, as text', () => {
+  it('any text has a class', () => {
     fc.assert(fc.property(fc.string({ unit: anyCharacter, maxLength: 300 }), expectClass));
   });
 
-  it.runIf(thorough)('any command has a class, as words', () => {
+  it.runIf(thorough)('any sequence of words that mean something to the rules has a class', () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom(...WORDS), { maxLength: 40 }), (words) =>
         expectClass(words.join(' ')),
@@ -368,7 +370,7 @@ describe('any command at all', () => {
     );
   });
 
-  it('any command that is quoted is data', () => {
+  it('an echo of any quoted text is light', () => {
     fc.assert(
       fc.property(fc.string({ unit: anyCharacter, maxLength: 100 }), (text) => {
         expect(ofLine(`echo '${text.replaceAll("'", "'\\''")}'`).class).toBe('light');
@@ -376,7 +378,7 @@ describe('any command at all', () => {
     );
   });
 
-  it('a line with a bound command in it is bound', () => {
+  it('a bound, heavy or light line of the table is bound once `git push` follows it', () => {
     fc.assert(
       fc.property(
         fc.constantFrom(...COMMAND_TABLE.filter((row) => !/[\n#]/.test(row.line))),

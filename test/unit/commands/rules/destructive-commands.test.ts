@@ -177,6 +177,6 @@ test.each([
   '. ./env.sh && rm -rf "$OUT"/*',
   'rm -rf ~/[0-9]*',
   'rm -rf ~/$(date +%F)*',
-])('%s removes only a part', (line) => {
+])('%s is not known to remove the root or a whole home folder', (line) => {
   expect(judged(line)).toBeNull();
 });

@@ -201,7 +201,7 @@ describe('exec.deny, a guard rail', () => {
     expect(result.ok ? '' : result.error.text).toContain('`git push`');
   });
 
-  it('an exec.deny that holds no pattern stops any command', () => {
+  it('an entry of exec.deny that is no valid pattern stops any command', () => {
     expect(line('ls', { ...policy, deny: ['-x'] })).toBe('denied');
   });
 

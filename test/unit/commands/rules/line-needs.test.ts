@@ -18,6 +18,7 @@ const needs = (command: Command): LineNeeds =>
   needsOf(walkCommand(command, { scripts: (name) => SCRIPTS[name] ?? null, env: VARIABLES }));
 const ofLine = (line: string): LineNeeds => needs({ kind: 'line', line });
 
+/** The files in the notation that LINE_TABLE explains. */
 function shown({ files }: LineNeeds): string[] {
   const told = files.filter(({ access, path }) => access !== 'name' || /^[~/]|^\.\./.test(path));
   return [

@@ -79,7 +79,7 @@ test.each([
   ['docker build build', 'docker build'],
   ['docker compose build', 'docker compose'],
   ['cmake --build build', 'cmake --build build'],
-])('of %s, the task is no path', (line, words) => {
+])('without the word that names its task, `%s` is `%s`', (line, words) => {
   const { invocations } = walkCommand({ kind: 'line', line }, { scripts: () => null });
   expect(invocations.flatMap(wordsWithoutTask).join(' ')).toBe(words);
 });

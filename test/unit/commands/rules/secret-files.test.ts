@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest';
 import { holdsSecret, classifySecret } from '../../../../src/commands/rules/secret-files.ts';
 
+const secrecyOfUnignored = (path: string) => classifySecret(path, false);
+
 test.each([
   '.env',
   '.env.local',
@@ -28,7 +30,7 @@ test.each([
   'home/.aws/credentials',
   'terraform.tfvars',
 ])('%s is a secret', (path) => {
-  expect(classifySecret(path, false)).toBe('secret');
+  expect(secrecyOfUnignored(path)).toBe('secret');
 });
 
 test.each([
@@ -52,13 +54,13 @@ test.each([
   'package.json',
   'id_card.png',
 ])('%s is no secret', (path) => {
-  expect(classifySecret(path, false)).toBe('plain');
+  expect(secrecyOfUnignored(path)).toBe('plain');
 });
 
 test.each(['.npmrc', 'certs/server.pem'])(
   'only its content tells whether %s is a secret',
   (path) => {
-    expect(classifySecret(path, false)).toBe('content');
+    expect(secrecyOfUnignored(path)).toBe('content');
   },
 );
 

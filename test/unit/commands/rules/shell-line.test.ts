@@ -18,7 +18,7 @@ const SUBSTITUTIONS_MAX = 8;
 
 /**
  * The words of a line's commands and the targets of its redirections, each with the text at its
- * place.
+ * place, as `written → read`. A `~` marks a word that is known only when the line runs.
  */
 function wordsWithPlaces(line: string): string[] {
   const found: string[] = [];
@@ -260,13 +260,13 @@ describe('any text at all', () => {
     piece.repeat(count) + 'a;'.repeat((LINE_CHARS - count * piece.length) / 2);
 
   it.each(['$(a) ', '<(a) ', '>(a) ', '$\\\n(a) '])(
-    'any text is not parsed if it would be read too often, here for %j',
+    'a long line with one substitution %j too many is not parsed',
     (piece) => {
       expect(parseShellLine(longLine(piece, SUBSTITUTIONS_MAX + 1))).toBeNull();
     },
   );
 
-  it.runIf(thorough)('a line is parsed up to the limit on repeated reading', () => {
+  it.runIf(thorough)('a long line with as many substitutions as it may have is parsed', () => {
     expect(parseShellLine(longLine('$(a) ', SUBSTITUTIONS_MAX)) === null).toBe(false);
   });
 

@@ -139,14 +139,19 @@ describe('at the origin', () => {
 });
 
 describe('at the executor', () => {
-  async function matched(situation: Situation, maySet = true) {
+  async function matched(situation: Situation, { maySetVariables = true } = {}) {
     const env = { HOME: join(base, 'there'), PATH: `${base}/there/.local/bin:${base}/system` };
     const { used } = await needsOf(situation);
-    return matchEnvironments(used, { env, reader: new SmallFileReader(), maySet: () => maySet });
+    return matchEnvironments(used, {
+      env,
+      reader: new SmallFileReader(),
+      maySet: () => maySetVariables,
+    });
   }
 
   it('an equal environment at the same place below the home is activated', async () => {
     const there = join(base, 'there', VENV);
+    // The version of pip itself is not compared.
     writeVenv(`there/${VENV}`, { [`${SITE}/pip-9.dist-info/A`]: '' });
     const variables = { VIRTUAL_ENV: join(base, 'here', VENV) };
     expect(await matched({ line: 'pytest', variables })).toEqual({
@@ -169,7 +174,9 @@ describe('at the executor', () => {
 
   it('an equal environment does not count on a node that lets nobody set the PATH', async () => {
     writeVenv(`there/${VENV}`);
-    expect((await matched({ line: 'pytest' }, false)).unmatched).toHaveLength(1);
+    expect((await matched({ line: 'pytest' }, { maySetVariables: false })).unmatched).toHaveLength(
+      1,
+    );
   });
 
   it("a tool of pipx counts if the node's own comes from an equal environment, wherever that lies", async () => {

@@ -289,7 +289,11 @@ describe('programs that variables and settings name', () => {
     ...CACHED,
     Makefile: 'app:\n\t$(CC) a.c\nlint: README.md\n\teslint .\nall: lint\nb: a.o\n\ttrue',
   };
-  const programsOf = async (line: string, given: Given, named: Given = {}, login: Given = {}) => {
+  const programsOf = async (
+    line: string,
+    given: Given,
+    { named = {}, login = {} }: { named?: Given; login?: Given } = {},
+  ) => {
     const { root, ...caller } = await callerOf(line, given);
     return programsChosen(caller, root, { named, login });
   };
@@ -323,7 +327,9 @@ describe('programs that variables and settings name', () => {
   });
 
   it('a compiler that `--env` names counts on every node', async () => {
-    expect((await programsOf('make; cargo b', MIXED, { CC: CACHED.CC })).ofPlatform).toEqual([]);
+    expect(
+      (await programsOf('make; cargo b', MIXED, { named: { CC: CACHED.CC } })).ofPlatform,
+    ).toEqual([]);
   });
 
   it("a compiler that the command's words name counts on every node", async () => {
@@ -331,7 +337,7 @@ describe('programs that variables and settings name', () => {
   });
 
   it("programs that the login's variables name count only on nodes of this platform", async () => {
-    const { tools, ofPlatform } = await programsOf('make; cargo b', MIXED, {}, CACHED);
+    const { tools, ofPlatform } = await programsOf('make; cargo b', MIXED, { login: CACHED });
     expect(tools.toSorted()).toEqual(['ccache', 'gcc', 'sccache']);
     expect(ofPlatform).toEqual(tools);
   });

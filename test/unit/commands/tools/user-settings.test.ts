@@ -85,7 +85,7 @@ describe('settings that are too large to be read whole', () => {
     { here: 'small', there: 'large' },
     { here: 'large', there: 'large' },
   ])(
-    'settings count as different if they are $here here and $there there',
+    'settings that are too large to read count as different: $here here, $there there',
     async ({ here, there }) => {
       expect(await differences(here, there)).toMatch(/~\/\.npmrc.*too large/);
     },

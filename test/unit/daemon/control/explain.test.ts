@@ -54,7 +54,7 @@ class YoungNode {
     });
   }
 
-  /** It has decided so often. */
+  /** Waits until `explain` has looked at the candidates so often. */
   async looked(times: number): Promise<void> {
     while (this.#looks < times) {
       await new Promise<void>((resolve) => {
@@ -63,7 +63,7 @@ class YoungNode {
     }
   }
 
-  hear(): void {
+  linkWithBeta(): void {
     this.unseen = [];
     this.world.nodes = [...this.world.nodes, one('beta')];
   }
@@ -71,7 +71,7 @@ class YoungNode {
 
 test('a bound command is not said to lack its project elsewhere, as that would go along to a node that is named', async () => {
   const young = new YoungNode();
-  young.hear();
+  young.linkWithBeta();
   const denied = { code: 'denied', text: 'refuses `git`' } as const;
   young.refusal = [{ code: 'files', text: 'has another directory' }, denied];
   const { rejected } = await young.service.explain(
@@ -89,7 +89,7 @@ describe('a moment after this node has started', () => {
     const explained = young.service.explain(toBeta);
     await young.looked(2);
     expect(young.asked).toEqual([]);
-    young.hear();
+    young.linkWithBeta();
     expect(await explained).toMatchObject({ would_run_on: 'beta' });
     expect(young.asked).toHaveLength(1);
   });
@@ -105,9 +105,9 @@ describe('a moment after this node has started', () => {
     });
   });
 
-  test('a name that no member can have is told at once', async () => {
+  test('`explain` does not wait for an unknown name once all members are linked', async () => {
     const young = new YoungNode();
-    young.hear();
+    young.linkWithBeta();
     const nobody = submissionOf(2, { target: { kind: 'node', node: 'nobody' } });
     expect(await young.service.explain(nobody)).toMatchObject({ error: { code: 'unknown_node' } });
   });

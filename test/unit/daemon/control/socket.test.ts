@@ -121,7 +121,7 @@ const failed = (code: string) =>
   expect.objectContaining({ ok: false, error: expect.objectContaining({ code }) });
 
 describe('the control socket', () => {
-  test("the control socket is the user's own", () => {
+  test('the control socket is open to its owner alone', () => {
     expect(statSync(path).mode & 0o777).toBe(0o600);
   });
 
@@ -200,15 +200,18 @@ describe('the control socket', () => {
     },
   );
 
-  test('the control socket bounds the open requests of one client, who can still cancel', async () => {
+  test('a client at its bound of open requests is refused another one, but not a cancel', async () => {
+    const REQUESTS_OPEN_MAX = 4096;
     const raw = new RawClient().hello();
-    for (let id = 1; id <= 4097; id++) raw.request(id, 'invite', { ttl_ms: 60_000, admin: false });
-    expect(await raw.answer(4097)).toEqual(failed('limit'));
+    // The fake daemon never answers `invite`.
+    for (let id = 1; id <= REQUESTS_OPEN_MAX + 1; id++)
+      raw.request(id, 'invite', { ttl_ms: 60_000, admin: false });
+    expect(await raw.answer(REQUESTS_OPEN_MAX + 1)).toEqual(failed('limit'));
     raw.request(5000, 'cancel', { job: JOB });
     expect(await raw.answer(5000)).toMatchObject({ ok: true, result: { cancelled: false } });
   });
 
-  test('the control socket may be waited on by one client for very much at once, without a warning of a leak', async () => {
+  test('twenty waits of one client on the control socket cause no warning of a leak', async () => {
     const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
     const stops: (() => void)[] = [];
     daemon.handlers.wait = (_params, signal) =>
@@ -245,6 +248,10 @@ describe('a client inside a job of this node', () => {
   test.each(['leave', 'restart', 'settings'] as const)(
     'a job may not ask for `%s`',
     async (method) => {
+      // The fake's own handler refuses with the same code, which would hide a missing guard.
+      daemon.handlers.settings = () => {
+        throw new Error('the handler was reached');
+      };
       await expect((await client()).call(method, {})).rejects.toMatchObject({
         code: 'not_permitted',
       });
@@ -373,6 +380,7 @@ describe('a submitted job', () => {
     outputs.stderr.end();
     daemon.jobs[0]?.resolve({ ...RESULT, reason: 'cancelled' });
     expect(await job.result).toMatchObject({ reason: 'cancelled' });
+    expect(daemon.cancelled).toHaveLength(1);
   });
 
   test.each([
@@ -410,7 +418,7 @@ describe('a submitted job', () => {
     expect(daemon.jobs).toEqual([]);
   });
 
-  test('a submitted job is refused where it names streams in use', async () => {
+  test('a submitted job is refused where it names one stream twice, or one in use', async () => {
     const raw = new RawClient().hello();
     const streams = { stdin: null, stdout: 1, stderr: 1 };
     raw.request(1, 'submit', { spec: SPEC, streams, window_bytes: 1000 });

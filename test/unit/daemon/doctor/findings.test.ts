@@ -75,7 +75,7 @@ describe('a peer', () => {
       /commit 7c0b640, protocol 1.*lacks `drain`.*`upgrade`/,
     ],
     [
-      'that of the third',
+      'protocol 3',
       { protocol: 3 },
       /4b0980ad, protocol 3\), and lacks `--lock`.* → on laptop: meshwork restart$/,
     ],
@@ -115,7 +115,7 @@ describe('a peer', () => {
       /^local network: macOS seems to deny laptop .* → on laptop: sudo defaults write /,
     ],
     [
-      'what it was refused for',
+      'a link that was refused',
       { reachable: false, refused: 'speaks protocol 9' },
       /^link: no link: it speaks protocol 9/,
     ],

@@ -78,7 +78,8 @@ describe('the journal of attempts', () => {
 
     const journal = AttemptJournal.open(await damagedJournal(), BOUNDS, log);
 
-    expect(journal.updateCompleteness('runner')).toBe(false);
+    const isComplete = journal.updateCompleteness('runner');
+    expect(isComplete).toBe(false);
     expect(journal.notice).toMatch(/executor\.journal was damaged: 1 line could not be read/);
     expect(errors).toEqual(['the journal of attempts is damaged']);
     await journal.close();

@@ -51,8 +51,11 @@ function sinkAt(muxes: JoinedMuxes['first'], id: number, windowBytes: number): S
   return sink;
 }
 
-/** A client, an origin, an executor and a runner, with a wire between each two of them. */
-function rig(windowBytes = STREAM_WINDOW_BYTES) {
+/**
+ * A client (the front), an origin, an executor and a runner, with a wire between each two of them.
+ * The front takes `windowBytes` of each output until it grants more.
+ */
+function rig({ windowBytes = STREAM_WINDOW_BYTES }: { readonly windowBytes?: number } = {}) {
   const control = new JoinedMuxes();
   const link = new JoinedMuxes();
   const runnerWire = new JoinedMuxes();
@@ -146,7 +149,6 @@ function rig(windowBytes = STREAM_WINDOW_BYTES) {
   return {
     control,
     link,
-    runnerWire,
     front,
     origin,
     start,
@@ -157,7 +159,7 @@ function rig(windowBytes = STREAM_WINDOW_BYTES) {
 
 describe("a job's streams from front to process", () => {
   test("a job's streams give a new link no credit for bytes of a lost one that waited for the front", () => {
-    const { front, origin, start, settle } = rig(10);
+    const { front, origin, start, settle } = rig({ windowBytes: 10 });
     const { process, begin } = start();
     begin();
     process.stdout.write(numbered(0, 300_000));
@@ -261,7 +263,7 @@ describe("a job's streams from front to process", () => {
   });
 
   test.runIf(thorough)("a job's streams hold the process back at the front's pace", () => {
-    const { front, start, settle } = rig(1000);
+    const { front, start, settle } = rig({ windowBytes: 1000 });
     const { process, begin } = start();
     begin();
     process.stdout.write(new Uint8Array(4 * STREAM_WINDOW_BYTES));
@@ -281,19 +283,20 @@ describe("a job's streams from front to process", () => {
   });
 
   test("a job's streams let the result wait for the last byte, at the executor and at the origin", () => {
-    const { front, origin, start, settle, link, runnerWire } = rig();
+    const { front, origin, start, settle, link } = rig();
     const { process, begin, end, told } = start();
     begin();
-    process.stdout.write(numbered(0, 10));
-    process.stdout.end();
-    process.stderr.end();
     const closed: string[] = [];
     origin.whenOutputsClosed(() => closed.push(`${origin.received.stdout}`));
-    expect(told).toEqual(['started']);
-    runnerWire.deliverAll();
+    process.stderr.end();
     end();
-    expect(told).toEqual(['started', 'ended']);
+    expect(told).toEqual(['started']);
+    expect(closed).toEqual([]);
+
+    process.stdout.write(numbered(0, 10));
+    process.stdout.end();
     settle();
+    expect(told).toEqual(['started', 'ended']);
     expect(closed).toEqual(['10']);
     origin.whenOutputsClosed(() => closed.push('at once'));
     expect(closed).toEqual(['10', 'at once']);

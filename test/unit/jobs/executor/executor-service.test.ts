@@ -183,7 +183,10 @@ class Rig {
     return { mux: link.second, send: (message: JobMessage) => this.sent.push(message) > 0 };
   }
 
-  /** What the origin was told since the last time. */
+  /**
+   * What the origin was told since the last time. The number after `attached` says how much of
+   * stdin has arrived, which the stub runner gives as 7 if it is asked.
+   */
   told(): string[] {
     return this.sent.splice(0).map((message) => {
       if (message.t === 'job.attached')
@@ -385,9 +388,10 @@ describe('the executor service', () => {
     const rig = new Rig(folder(), new StubRunner());
     await rig.start({ durable: true });
     rig.cut();
-    rig.executors.cancelNonMembers((node) => node === ORIGIN);
+    const onlyMember = (member: NodeId) => (node: NodeId) => node === member;
+    rig.executors.cancelNonMembers(onlyMember(ORIGIN));
     expect(rig.runner.calls).not.toContain('cancel');
-    rig.executors.cancelNonMembers((node) => node === SELF);
+    rig.executors.cancelNonMembers(onlyMember(SELF));
     expect(rig.runner.calls).toContain('cancel');
     await rig.die();
   });

@@ -46,7 +46,7 @@ test('the memory of a command, up to its peak, is that of all its processes', as
 });
 
 test.runIf(thorough && process.platform === 'linux')(
-  'a command of an earlier daemon is watched by its cookie on Linux, without a peak',
+  'a command of an earlier daemon is found by its MESHWORK_JOB_ID on Linux, without a peak',
   async () => {
     const attempt = { job: '01ARZ3NDEKYYYYYYYYYYYYYYYY' as JobId, attempt: 1 };
     const watch = new MemoryWatch(silentLogger);

@@ -23,9 +23,9 @@ function asked() {
     (_, message) => sent.push(message) > 0,
     () => KEY.job,
   );
-  const way = new AbortController();
-  const answer = leases.request(BETA, reserveForCopy(submissionOf(1), {}), way.signal);
-  return { sent, leases, way, answer };
+  const request = new AbortController();
+  const answer = leases.request(BETA, reserveForCopy(submissionOf(1), {}), request.signal);
+  return { sent, leases, request, answer };
 }
 
 test('a lease for a copy is asked for and released under an id of its own', async () => {
@@ -40,14 +40,14 @@ test('a lease for a copy is asked for and released under an id of its own', asyn
   ]);
 });
 
-test('a grant for a copy that has given way is left to the scheduler, which releases it', () => {
-  const { leases, way } = asked();
-  way.abort();
+test('a grant for a copy whose request was given up is not taken', () => {
+  const { leases, request } = asked();
+  request.abort();
   expect(leases.receive(BETA, GRANT)).toBe(false);
 });
 
 test('only the node that was asked can grant a lease for a copy', () => {
-  const { leases, way } = asked();
+  const { leases, request } = asked();
   expect(leases.receive(idOf('gamma'), GRANT)).toBe(false);
-  way.abort();
+  request.abort();
 });

@@ -6,6 +6,7 @@ import type { JobId } from '../../../../src/util/ids.ts';
 import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
 import { asSubmitted } from '../../../../src/jobs/origin/groups.ts';
 import { prepareJob } from '../../../../src/jobs/origin/preparation/job-preparation.ts';
+import { GROUP_ITEMS_MAX } from '../../../../src/protocol/jobs/groups.ts';
 import type { Command, JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
 import { firstOf } from '../../../fixtures/short-run.ts';
@@ -171,7 +172,7 @@ describe('a group goes where each of its items would go alone, or is refused', (
       'cp N /opt/app',
       'git push N',
     ])('a full group of `%s` is taken', async (text) => {
-    const others = many(127, (at) => text.replaceAll('N', String(at)));
+    const others = many(GROUP_ITEMS_MAX - 1, (at) => text.replaceAll('N', String(at)));
     expect(await expectAsAlone(project(), others, line(text))).toBe(true);
   });
 });

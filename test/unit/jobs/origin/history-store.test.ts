@@ -13,6 +13,8 @@ const folder = temporaryFolders();
 const SELF = 'a'.repeat(52) as NodeId;
 const OTHER = 'b'.repeat(52) as NodeId;
 const line = (text: string): Command => ({ kind: 'line', line: text });
+const HAD_INPUT = true;
+const HAD_NO_INPUT = false;
 
 function logTo(lines: string[]) {
   const warn = (message: string, fields?: LogFields): void =>
@@ -62,7 +64,7 @@ describe('the history of durations', () => {
       duration_ms: 9,
       memory_peak_bytes: 6e9,
     } as JobRecord;
-    store.onFinished(record, spec, false);
+    store.onFinished(record, spec, HAD_NO_INPUT);
     await store.close();
     const again = new HistoryStore(path, () => SELF, logTo(lines));
     expect(again.memoryOf('/p', line('make'))).toBe(6e9);
@@ -104,7 +106,7 @@ describe('the history of durations', () => {
     expect(store.estimate('/p', line('make'))).toBe(1.5);
   });
 
-  it('the history of durations tells figures as on this node', async () => {
+  it('the history of durations converts what a command took on a slower node to its time on this one', async () => {
     const store = new HistoryStore(join(folder(), 'history.json'), () => SELF, silentLogger);
     const job = { command: line('make new'), cwd: { path: '/p' } };
     expect(store.of(job).slownessOf(SELF)).toBe(1);
@@ -123,28 +125,32 @@ describe('the history of durations', () => {
     ]);
   });
 
-  it('the history of durations counts success only', async () => {
+  const MAKE = { cwd: '/p', command: line('make'), terminal: null } as JobSpec;
+  const PASSED = {
+    reason: 'exited',
+    return_code: 0,
+    executed_on_id: SELF,
+    duration_ms: 3000,
+  } as JobRecord;
+
+  it.each([
+    { run: 'has failed', facts: { return_code: 1 } },
+    { run: 'has timed out', facts: { reason: 'timeout' } },
+    { run: 'had no node', facts: { executed_on_id: null } },
+    { run: 'took no time', facts: { duration_ms: 0 } },
+  ])('the history of durations does not count a run that $run', ({ facts }) => {
     const store = new HistoryStore(join(folder(), 'history.json'), () => SELF, silentLogger);
-    const spec = { cwd: '/p', command: line('make'), terminal: null } as JobSpec;
-    const done = {
-      reason: 'exited',
-      return_code: 0,
-      executed_on_id: SELF,
-      duration_ms: 3000,
-    } as JobRecord;
-    for (const other of [
-      { return_code: 1 },
-      { reason: 'timeout' },
-      { executed_on_id: null },
-      { duration_ms: 0 },
-    ]) {
-      store.onFinished({ ...done, ...other } as JobRecord, spec, false);
-    }
-    const atTerminal = { ...spec, terminal: { columns: 80, rows: 24 } };
-    store.onFinished(done, atTerminal, true);
-    expect(store.estimate('/p', spec.command)).toBeNull();
-    store.onFinished(done, atTerminal, false);
-    expect(store.estimate('/p', spec.command)).toBe(3);
+    store.onFinished({ ...PASSED, ...facts } as JobRecord, MAKE, HAD_NO_INPUT);
+    expect(store.estimate('/p', MAKE.command)).toBeNull();
+  });
+
+  it('the history of durations counts a run at a terminal only if it had no input', () => {
+    const store = new HistoryStore(join(folder(), 'history.json'), () => SELF, silentLogger);
+    const atTerminal = { ...MAKE, terminal: { columns: 80, rows: 24 } };
+    store.onFinished(PASSED, atTerminal, HAD_INPUT);
+    expect(store.estimate('/p', MAKE.command)).toBeNull();
+    store.onFinished(PASSED, atTerminal, HAD_NO_INPUT);
+    expect(store.estimate('/p', MAKE.command)).toBe(3);
   });
 });
 

@@ -35,6 +35,7 @@ const specOf = (command: Command, cwd = '/'): JobSpec => ({
 });
 const parsed = classListsWith([] as never);
 const LISTS = parsed.ok ? parsed.value : null;
+/** This node has every tool but cargo. */
 const probe = {
   refreshManagers: async () => undefined,
   lookFor: async () => undefined,
@@ -69,13 +70,13 @@ describe('a command', () => {
     );
   });
 
-  test.each<[Command]>([
-    [line('true')],
-    [line("'' -x")],
-    [line('x'.repeat(119_000))],
-    [argv('echo', '-n', '')],
-    [argv('./a b')],
-  ])('a command is taken: %j', (command) => {
+  test.each<[string, Command]>([
+    ['is plain', line('true')],
+    ['has a dash behind an empty first word', line("'' -x")],
+    ['is almost as long as a shell takes', line('x'.repeat(119_000))],
+    ['has an empty argument', argv('echo', '-n', '')],
+    ['has a blank in its program', argv('./a b')],
+  ])('a command that %s is taken', (_what, command) => {
     expect(() => checkCommand(specOf(command))).not.toThrow();
   });
 
@@ -138,11 +139,11 @@ test('the preparation of a job refuses a bad command', async () => {
 });
 
 test.each([
-  { capabilities: [], may: false, asksGit: true },
-  { capabilities: ['tool:docker'], may: true, asksGit: false },
+  { capabilities: [], isUserPlaced: false, asksGit: true },
+  { capabilities: ['tool:docker'], isUserPlaced: true, asksGit: false },
 ])(
-  'without a project, a container command that requires $capabilities may run among other files: $may',
-  async ({ capabilities, may, asksGit }) => {
+  'without a project, a container command that requires $capabilities counts as placed by its user: $isUserPlaced',
+  async ({ capabilities, isUserPlaced, asksGit }) => {
     const { asked, context } = preparation({ ...probe, hasTool: () => Promise.resolve(false) });
     const spec = {
       ...specOf(line('docker compose down -v'), folder()),
@@ -151,7 +152,9 @@ test.each([
 
     const job = await prepareJob(JOB, spec, context);
 
-    expect(reserveMessage(job, { attempt: 1, dryRun: false, isSelf: false }).explicit).toBe(may);
+    expect(reserveMessage(job, { attempt: 1, dryRun: false, isSelf: false }).explicit).toBe(
+      isUserPlaced,
+    );
     expect(asked).toEqual([{ git: asksGit }]);
   },
 );
@@ -216,7 +219,7 @@ describe('the executor', () => {
   test.each<[string, Parameters<typeof check>[0], readonly string[]]>([
     ['a member', {}, []],
     ['a member without submit', { roles: ['run'] }, ['not_accepted']],
-    ['a member, having joined to submit only', { ownRoles: ['submit'] }, ['not_accepted']],
+    ['a member, where this node only submits', { ownRoles: ['submit'] }, ['not_accepted']],
     ['a member where none is accepted', { accept: 'none' }, ['not_accepted']],
     ['a member that is listed', { accept: [OTHER] }, []],
     ['a member whose role is listed', { accept: ['run'] }, []],
@@ -231,7 +234,10 @@ describe('the executor', () => {
       [],
     ],
     ['itself, but for a missing directory', { from: SELF, found: missing }, ['cwd_missing']],
-  ])('the executor judges %s', async (_what, options, reasons) => {
-    expect(await check(options)).toEqual(reasons);
-  });
+  ])(
+    'the executor judges %s with %j, and finds the reasons %j to refuse',
+    async (_what, options, reasons) => {
+      expect(await check(options)).toEqual(reasons);
+    },
+  );
 });

@@ -201,6 +201,7 @@ test('a compaction writes the journal anew, without what is too old to be kept',
   store.compact('f'.repeat(52) as MeshId);
   await store.close();
   expect([...store.finished.keys()]).toEqual([599, 600].map(jobId));
+  // Only the entries that hold a whole record name its command, `make`.
   const left = file.open();
   expect(
     typeof left === 'string'
@@ -270,7 +271,7 @@ test('the variables of a job of the first release leave the journal at the next 
   expect(storeOn(file).open.get(jobId(1))?.spec.env).toEqual({ TOKEN: 'hunter2' });
 });
 
-test('a job whose values are gone is known as such', () => {
+test('the job store knows that a job has lost the stored values of its variables', () => {
   const file = new MemoryJournalFile();
   storeOn(file).note(openEntryOf(jobId(1), { ...specOf(), env: { TOKEN: 'hunter2' } }, null, 1));
   file.values.remove(jobId(1));
@@ -320,7 +321,8 @@ test.runIf(thorough)('damage to the job store is told, and costs only what it hi
       const damaged = new MemoryJournalFile();
       damaged.damage(() => whole.map((byte, i) => (i === at ? byte ^ (1 << bit) : byte)));
       const found = storeOn(damaged);
-      expect(found.finished.size).toBeGreaterThanOrEqual(48);
+      // A damaged line break costs both of its lines.
+      expect(found.finished.size).toBeGreaterThanOrEqual(50 - 2);
       expect(found.notices.join()).toContain('could not be read');
       // Told once: what was whole was written anew.
       expect(storeOn(damaged).notices).toEqual([]);

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { StepTimes } from '../../../../src/jobs/origin/records/job-trace.ts';
 import { jobTraceSchema } from '../../../../src/protocol/jobs/job-record.ts';
 
-test('each step has its time, and one that comes again has both', () => {
+test('the trace of a job has the time of each step, summed up where a step comes again', () => {
   const steps = new StepTimes(1000);
   steps.onState('reserving', 1010);
   steps.onState('queued', 1012);

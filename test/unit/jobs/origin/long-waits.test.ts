@@ -22,7 +22,8 @@ it.each<{ job: string; spec: Partial<JobSpec>; protocol: number; waitMs: number 
 });
 
 it('the end of the long wait names who was away, its setting and --background', () => {
-  expect(originAwayTextWithAdvice('tower', 'desk', 43_200_000, true)).toMatch(
+  const isLong = true;
+  expect(originAwayTextWithAdvice('tower', 'desk', 12 * 3_600_000, isLong)).toMatch(
     /^desk was .* 12 h, so tower ended .* jobs\.terminal_reconnect_s .*--background/,
   );
 });

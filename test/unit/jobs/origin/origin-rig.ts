@@ -213,6 +213,7 @@ export class OriginRig {
     return read;
   }
 
+  /** The executor tells the end of the job, by default with the exit code 3. */
   end(
     job: JobId,
     more: Partial<JobMessageOf<'job.ended'>> = {},
@@ -245,12 +246,13 @@ export class OriginRig {
     this.service.linkUp(BETA);
   }
 
-  attached(job: JobId, stdinOffset = 0, running = true): void {
+  /** The executor answers `job.attach`. `stdinOffset` is how much of stdin it has. */
+  attached(job: JobId, { stdinOffset = 0, running = true } = {}): void {
     this.receive({ t: 'job.attached', job, attempt: 1, running, stdin_offset: stdinOffset });
   }
 }
 
-/** Settled or not. */
+/** The result if it is there; null if it is still pending. */
 export async function peek(result: Promise<RunObject>): Promise<RunObject | null> {
   return Promise.race([result, new Promise<null>((resolve) => setImmediate(() => resolve(null)))]);
 }

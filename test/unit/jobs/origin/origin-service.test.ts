@@ -153,7 +153,7 @@ describe('a foreground job', () => {
     const second = rig.outputs(attach);
     const rest = rig.stdinAt(attach.streams?.stdin);
     // Some of what was sent did not get through.
-    rig.attached(job, 60_000);
+    rig.attached(job, { stdinOffset: 60_000 });
     second.stdout?.write(numbered(5000, 5000));
     second.stdout?.end();
     second.stderr?.end();
@@ -185,7 +185,7 @@ describe('a foreground job', () => {
     rig.heal();
     await rig.settle();
     const { stdout: again, stderr } = rig.outputs(rig.last('job.attach'));
-    rig.attached(job, 0, false);
+    rig.attached(job, { running: false });
     again?.write(numbered(10, 10));
     again?.end();
     stderr?.end();
@@ -211,12 +211,12 @@ describe('a foreground job', () => {
         .openIncoming(id, 0, { onData: ignore, onEnd: ignore, onAbort: ignore })
         .abort();
       // Which is what an executor says then.
-      rig.attached(job, 0);
+      rig.attached(job, { stdinOffset: 0 });
     }
     expect(rig.count('job.cancel')).toBe(0);
   });
 
-  test('a foreground job is lost where what is missing of its stdin is gone', async () => {
+  test('a foreground job is lost where its executor asks for stdin from an offset that the origin does not have', async () => {
     const rig = new OriginRig(new MemoryJournalFile());
     const { front, job, result } = submitTo(rig, specOf({ stdin: true }));
     await rig.run(job);
@@ -225,14 +225,15 @@ describe('a foreground job', () => {
     rig.cut();
     rig.heal();
     await rig.settle();
-    rig.attached(job, 11);
+    // Only ten bytes were sent.
+    rig.attached(job, { stdinOffset: 11 });
     expect(rig.count('job.cancel')).toBe(1);
     rig.outputs(rig.last('job.attach')).stdout?.end();
     rig.end(job, {}, CANCELLED);
     rig.cut();
     rig.heal();
     await rig.settle();
-    rig.attached(job, 0, false);
+    rig.attached(job, { running: false });
     const { stdout, stderr } = rig.outputs(rig.last('job.attach'));
     stdout?.end();
     stderr?.end();
@@ -359,7 +360,7 @@ describe('a durable job', () => {
     expect(rig.sent).toEqual([]);
   });
 
-  test('a durable job has no stdin', () => {
+  test('a durable job that asks for stdin is refused', () => {
     const rig = new OriginRig(new MemoryJournalFile());
     expect(() => submitTo(rig, specOf({ durable: true, stdin: true }))).toThrow(/stdin/);
   });
@@ -402,7 +403,7 @@ describe('a durable job', () => {
     third.heal();
     await third.settle();
     expect(third.last('job.attach')).toMatchObject({ job, attempt: 1, streams: null });
-    third.attached(job, 0, false);
+    third.attached(job, { running: false });
     third.end(job, { stdout_bytes: 9 });
     expect(third.service.record(job)).toMatchObject({
       reason: 'exited',
@@ -688,7 +689,7 @@ describe('a foreground job of an earlier daemon', () => {
     void next.service.attach(job, next.front().streams, { stdout: 0, stderr: 0 }, () => undefined);
     await next.settle();
     const rest = next.stdinAt(next.last('job.attach').streams?.stdin);
-    next.attached(job, offset);
+    next.attached(job, { stdinOffset: offset });
     await next.settle();
     expect(next.count('job.cancel')).toBe(cancels);
     expect(rest).toEqual({ bytes: [], ended: offset === 10 });
@@ -701,7 +702,7 @@ describe('a foreground job of an earlier daemon', () => {
     void next.service.attach(job, front.streams, { stdout: 0, stderr: 0 }, () => undefined);
     await next.settle();
     const stdin = next.stdinAt(next.last('job.attach').streams?.stdin);
-    next.attached(job, 0);
+    next.attached(job, { stdinOffset: 0 });
     front.stdin?.write(numbered(0, 10));
     front.stdin?.end();
     await next.settle();
@@ -833,7 +834,7 @@ test('a job that its client cancelled stays cancelled when the node goes down be
 
 describe("a submitter's environment", () => {
   const environment = { API_TOKEN: 'hush' };
-  const submitted = async (durable: boolean) => {
+  const submitted = async ({ durable }: { readonly durable: boolean }) => {
     const file = new MemoryJournalFile();
     const rig = new OriginRig(file);
     const { job, result } = rig.service.submit(
@@ -854,7 +855,7 @@ describe("a submitter's environment", () => {
   };
 
   const folder = temporaryFolders();
-  test("a submitter's environment has the shell's name of the directory, where that is the job's", async () => {
+  test("a submitter's environment keeps its PWD only if that leads to the job's directory", async () => {
     const root = realpathSync(folder());
     mkdirSync(join(root, 'real'));
     symlinkSync('real', join(root, 'link'));
@@ -872,15 +873,15 @@ describe("a submitter's environment", () => {
   });
 
   test("a submitter's environment outlives a restart with a job that goes on without its client", async () => {
-    const { file, rig, job, isOnDisk } = await submitted(true);
+    const { file, rig, job, isOnDisk } = await submitted({ durable: true });
     expect(isOnDisk()).toBe(true);
     const next = linkedSuccessor(file, rig);
     await next.settle();
     expect(next.service.environmentOf(job)).toEqual(environment);
   });
 
-  test("a submitter's environment of a foreground job is not written down: its client brings it along when it comes back", async () => {
-    const { file, rig, job, isOnDisk } = await submitted(false);
+  test("a submitter's environment that a client brings along after a restart is written down only when it detaches", async () => {
+    const { file, rig, job, isOnDisk } = await submitted({ durable: false });
     expect(isOnDisk()).toBe(false);
     const next = linkedSuccessor(file, rig);
     const { streams } = next.front();

@@ -19,28 +19,49 @@ vi.mock('../../../../src/jobs/origin/variable-mentions.ts', async (original) => 
 }));
 
 it.each([
-  { searchMs: 10, pauseMinutes: 2, hasFailed: false, searches: 2 },
-  { searchMs: 1000, pauseMinutes: 10, hasFailed: false, searches: 1 },
-  { searchMs: 1000, pauseMinutes: 0, hasFailed: true, searches: 2 },
-  { searchMs: 9000, pauseMinutes: 31, hasFailed: false, searches: 2 },
-])(
-  'the origin searches a project for withheld variables less often if that is slow: %j',
-  async (row) => {
-    Object.assign(world, { searchMs: row.searchMs, searches: 0 });
-    const filter = new EnvironmentFilter({
-      ...fakeNode({ self: () => 'here', hasThisPlatform: () => true }),
-      projects: { placeOf: () => null },
-      secrets: { variablesOf: () => ({}) },
-    });
-    for (const job of ['first', 'second'] as JobId[]) {
-      const submitted = {
-        job,
-        spec: lineSpec('true'),
-        environment: { SHOP_CONFIG: '/home/somebody/shop.conf' },
-      };
-      await filter.forNode('there' as NodeId, submitted)?.searchProject?.(row.hasFailed);
-      world.nowMs += row.pauseMinutes * 60_000;
-    }
-    expect(world.searches).toBe(row.searches);
+  {
+    rule: 'is made again after two minutes if it is quick',
+    searchMs: 10,
+    pauseMinutes: 2,
+    hasFailed: false,
+    searches: 2,
   },
-);
+  {
+    rule: 'is still reused after ten minutes if it takes a second',
+    searchMs: 1000,
+    pauseMinutes: 10,
+    hasFailed: false,
+    searches: 1,
+  },
+  {
+    rule: 'is made again for each command that fails',
+    searchMs: 1000,
+    pauseMinutes: 0,
+    hasFailed: true,
+    searches: 2,
+  },
+  {
+    rule: 'is made again after half an hour, however slow it is',
+    searchMs: 9000,
+    pauseMinutes: 31,
+    hasFailed: false,
+    searches: 2,
+  },
+])('the search of a project for withheld variables $rule', async (row) => {
+  Object.assign(world, { searchMs: row.searchMs, searches: 0 });
+  const filter = new EnvironmentFilter({
+    ...fakeNode({ self: () => 'here', hasThisPlatform: () => true }),
+    projects: { placeOf: () => null },
+    secrets: { variablesOf: () => ({}) },
+  });
+  for (const job of ['first', 'second'] as JobId[]) {
+    const submitted = {
+      job,
+      spec: lineSpec('true'),
+      environment: { SHOP_CONFIG: '/home/somebody/shop.conf' },
+    };
+    await filter.forNode('there' as NodeId, submitted)?.searchProject?.(row.hasFailed);
+    world.nowMs += row.pauseMinutes * 60_000;
+  }
+  expect(world.searches).toBe(row.searches);
+});

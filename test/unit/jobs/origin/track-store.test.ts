@@ -39,7 +39,7 @@ function withPasses(node: NodeId, checks: readonly (typeof CHECKS)[number][]): T
   return store;
 }
 
-it('checks that no other node has all passed form no group', () => {
+it('checks form no group if no other node has passed all of them', () => {
   expect(withPasses(TOWER, CHECKS.slice(1)).nodesUnfitForGroup(CHECKS)).toBeNull();
 });
 
@@ -60,7 +60,7 @@ it('passes that came in quick succession are all known to the next daemon', () =
   expect(CHECKS.filter((check) => storeIn(jobs).hasPassedOn(check, TOWER))).toEqual(CHECKS);
 });
 
-it('a damaged track record counts as empty, so that every node gets a first try again', () => {
+it('a damaged track record counts as empty', () => {
   const jobs = folder();
   writeFileSync(join(jobs, 'track-record.json'), '{"passed": 7');
   expect(storeIn(jobs).hasPassedOn(CHECKS[0], TOWER)).toBe(false);

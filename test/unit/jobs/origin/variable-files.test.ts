@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { makeJobId } from '../../../../src/util/ids.ts';
@@ -43,15 +43,24 @@ test('the removal of stored variables also takes what a crash has left of them',
   expect(readdirSync(folder)).toEqual([]);
 });
 
-test('damaged files of variables give no values', () => {
-  const folder = newFolder();
-  const files = new VariableFiles(folder);
-  for (const text of ['', '{"env":', '{"env":{}}', '[]']) {
+test.each(['', '{"env":', '{"env":{}}', '[]'])(
+  'a damaged file of variables that reads %j gives no values',
+  (text) => {
+    const folder = newFolder();
     writeFileSync(join(folder, `${JOB}.json`), text);
-    expect(files.load(JOB)).toBeNull();
-  }
-  files.remove(JOB);
+    expect(new VariableFiles(folder).load(JOB)).toBeNull();
+  },
+);
+
+test('a damaged file of variables is removed without its folder', () => {
+  const folder = newFolder();
+  writeFileSync(join(folder, `${JOB}.json`), '[]');
+  new VariableFiles(folder).remove(JOB);
+  expect(readdirSync(folder)).toEqual([]);
+});
+
+test('a folder in the place of a file of variables gives no values', () => {
+  const folder = newFolder();
   mkdirSync(join(folder, `${JOB}.json`));
-  expect(files.load(JOB)).toBeNull();
-  expect(existsSync(folder)).toBe(true);
+  expect(new VariableFiles(folder).load(JOB)).toBeNull();
 });

@@ -136,7 +136,7 @@ class FakeNode implements OriginJobs, ExecutorJobs, LocalOutput {
 
   /** As RunnerOutput does it: through a mux, to a gap or the end. */
   async read(request: OutputRequest, sink: OutputSink): Promise<ReadEnd> {
-    this.asked.push(`${request.attempt}@${request.offset}`);
+    this.asked.push(`attempt ${request.attempt} from ${request.offset}`);
     const bytes = Buffer.from(this.log);
     if (request.offset > bytes.length) {
       return { ok: false, kind: 'past_end', end: bytes.length, message: 'past the end' };
@@ -387,11 +387,11 @@ describe('one job', () => {
   });
 
   test.each([
-    ['too short', '01A', 'job_unknown', /at least 4 characters/],
-    ['no id at all', 'my job!', 'job_unknown', /is no job id/],
-    ['nobody knows it', '01ARZ9', 'job_unknown', /no node of this mesh knows/],
-    ['several begin so', '01ARZ3', 'job_ambiguous', new RegExp(`${J2}.*${J1}`)],
-  ])('a job is refused where it is %s', async (_what, name, code, message) => {
+    ['is too short', '01A', 'job_unknown', /at least 4 characters/],
+    ['is no id at all', 'my job!', 'job_unknown', /is no job id/],
+    ['no node knows', '01ARZ9', 'job_unknown', /no node of this mesh knows/],
+    ['fits several jobs', '01ARZ3', 'job_ambiguous', new RegExp(`${J2}.*${J1}`)],
+  ])('a name of a job that %s is refused', async (_what, name, code, message) => {
     const net = new Net('ab');
     net.node('a').asOrigin = [jobRecord({ job: J1 })];
     net.node('b').asOrigin = [jobRecord({ job: J2, ...ofOrigin('b') })];
@@ -494,7 +494,7 @@ describe('a member that lies', () => {
   const claim = (name: string, changes: Partial<JobRecord> = {}) =>
     jobRecord({ job: J1, ...ofOrigin(name), ...runsOn(name), ...changes });
 
-  test("a member that lies cannot pass for the origin of another node's job: both claims are told, and nothing is done", async () => {
+  test("a member that lies cannot pass for the origin of another node's job: both claims are told", async () => {
     const net = new Net('abc');
     net.node('b').asOrigin = [claim('b')];
     net.node('c').asOrigin = [claim('c', { ...ended })];
@@ -553,7 +553,7 @@ describe('a member that lies', () => {
 });
 
 describe('a member that floods', () => {
-  test('a member that floods gets a bounded number of lists', async () => {
+  test('a member that asks 100 times at once for jobs is refused over 30 times', async () => {
     // Time that passes would earn it more lists.
     stopClock();
     const net = new Net('ab');
@@ -568,13 +568,14 @@ describe('a member that floods', () => {
     expect(lists.filter(({ kind }) => kind === 'error').length).toBeGreaterThan(30);
   });
 
-  test('a member that floods is refused further reads at once, while its earlier ones go on', async () => {
+  test('a member that floods is refused further reads while its earlier ones go on', async () => {
     stopClock();
     const net = new Net('ab');
     const a = net.node('a');
     const b = net.node('b');
     b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b') })];
     b.log = 'x';
+    // Every read pauses, not only the first.
     Object.defineProperty(b, 'pauseAt', { get: () => 1, set: () => undefined });
     const client = new AbortController();
     setMaxListeners(40, client.signal);
@@ -766,10 +767,10 @@ describe('output', () => {
     net.link(idOf('a'), idOf('b'));
     expect(await read).toMatchObject({ from: 0, next_offset: 10, ended: true });
     await vi.waitFor(() => expect(text()).toBe('0123456789'), { timeout: 60_000 });
-    expect(b.asked).toEqual(['1@0', '1@6']);
+    expect(b.asked).toEqual(['attempt 1 from 0', 'attempt 1 from 6']);
   });
 
-  test('output of a job that is run again is that of its newest attempt', async () => {
+  test('a reader of a job that is run again is led from the old attempt to the new one', async () => {
     const net = new Net('abc');
     const b = net.node('b');
     b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c') })];
@@ -811,7 +812,7 @@ describe('output', () => {
     { state: 'syncing', ...runsOn('b') },
     { state: 'preparing', ...runsOn('b') },
   ] as const)(
-    'output of a job that is $state is waited for, or is nothing yet',
+    'output of a job that is $state is waited for only by a reader that follows it',
     async (waiting) => {
       const net = new Net('ab');
       const b = net.node('b');
@@ -913,7 +914,7 @@ describe('a member that is not linked yet when this node starts', () => {
   });
 });
 
-test('who leaves is told which of its files could not be removed', async () => {
+test('a member that leaves is told of how many projects the files could not be removed', async () => {
   const net = new Net('ab');
   const asked = () => net.node('a').questions.ask(idOf('b'), { kind: 'forget' }, 2000);
   expect(await asked()).toMatchObject({ kind: 'records', records: [] });
@@ -949,18 +950,24 @@ test('the open questions of a member end with its link', async () => {
   }
 });
 
-test('status tells of unknown outcomes for a day, of the newest by its id', () => {
-  const day = 24 * 3_600_000;
-  const unknown = { ...ended, reason: 'unknown', return_code: null } as const;
-  const records = [
-    jobRecord({ ...unknown, job: J1, finished_ms: 10 }),
-    jobRecord({ ...unknown, job: J2, finished_ms: 10 }),
-    jobRecord(ended),
-  ];
-  expect(unknownEndNotices(records, day)).toEqual([
-    expect.stringContaining(`2 jobs submitted here`),
-  ]);
-  expect(unknownEndNotices(records, day)[0]).toContain(J2);
-  expect(unknownEndNotices(records, day + 10)).toEqual([]);
-  expect(unknownEndNotices([jobRecord(ended)], day)).toEqual([]);
+const DAY_MS = 24 * 3_600_000;
+const UNKNOWN_END = { ...ended, reason: 'unknown', return_code: null, finished_ms: 10 } as const;
+const TWO_UNKNOWN_OF_THREE = [
+  jobRecord({ ...UNKNOWN_END, job: J1 }),
+  jobRecord({ ...UNKNOWN_END, job: J2 }),
+  jobRecord(ended),
+];
+
+test('status has one notice for the unknown outcomes, with their number and the newest id', () => {
+  const notices = unknownEndNotices(TWO_UNKNOWN_OF_THREE, DAY_MS);
+  expect(notices).toEqual([expect.stringContaining('2 jobs submitted here')]);
+  expect(notices[0]).toContain(J2);
+});
+
+test('status no longer tells of an unknown outcome after a day', () => {
+  expect(unknownEndNotices(TWO_UNKNOWN_OF_THREE, UNKNOWN_END.finished_ms + DAY_MS)).toEqual([]);
+});
+
+test('status has no notice for a known outcome', () => {
+  expect(unknownEndNotices([jobRecord(ended)], DAY_MS)).toEqual([]);
 });

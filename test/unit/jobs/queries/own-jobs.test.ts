@@ -21,6 +21,7 @@ const ran = [
   jobRecord({ job: jobId(4), mesh: NOW, ...ended }),
 ];
 
+/** `only` is the mesh whose jobs are told; null for all. A job of BEFORE was dropped at time 7. */
 function jobsTold(only: MeshId | null) {
   const cancelled: JobId[] = [];
   const of = (records: readonly JobRecord[]) => (prefix: string) =>

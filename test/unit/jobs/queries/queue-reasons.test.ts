@@ -18,7 +18,7 @@ const queued = (id: string, position: number, facts: Parameters<typeof jobRecord
     ...facts,
   });
 
-test('each job that waits tells which one it waits for', () => {
+test('a queued job waits for the one before it at its origin, or else for those in the slots of its nodes', () => {
   const records = [
     queued('5', 2),
     queued('4', 1),

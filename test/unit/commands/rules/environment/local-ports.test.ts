@@ -41,6 +41,9 @@ test.each<[Record<string, string>, number[]]>([
   expect(localPortsNamedBy(variables).map(({ port }) => port)).toEqual(ports);
 });
 
+const portsOfClient = (words: string[]) => localPortsInWords('a', words, false);
+const portsOfServer = (words: string[]) => localPortsInWords('a', words, true);
+
 test.each<[string, number[]]>([
   ['--url=http://app.localhost:8100/a', [8100]],
   ['-h 127.0.0.1 -p 5433', [5433]],
@@ -48,20 +51,20 @@ test.each<[string, number[]]>([
   ['localhost 82', [82]],
   ['--bind 127.0.0.1:83 --host 0.0.0.0 --port 84 redis://localhost', [6379]],
 ])('the words %s name the ports %j', (words, ports) => {
-  expect(localPortsInWords('a', words.split(' '), false).map(({ port }) => port)).toEqual(ports);
+  expect(portsOfClient(words.split(' ')).map(({ port }) => port)).toEqual(ports);
 });
 
 test.each(['--listen tcp://localhost:3000', '--listen=tcp://localhost:3000'])(
-  'the URL in `%s` of a server is its own',
+  'the URL in `%s` of a server names no port that it connects to',
   (option) => {
     const words = [...option.split(' '), '--proxy', 'http://localhost:81'];
-    expect(localPortsInWords('a', words, true).map(({ port }) => port)).toEqual([81]);
+    expect(portsOfServer(words).map(({ port }) => port)).toEqual([81]);
   },
 );
 
-test("a server's bare address is its own", () => {
+test("a server's bare address names no port that it connects to", () => {
   const words = ['localhost:80', '--proxy', 'http://localhost:81'];
-  expect(localPortsInWords('a', words, true)).toEqual([{ by: 'a', port: 81, isUsual: true }]);
+  expect(portsOfServer(words)).toEqual([{ by: 'a', port: 81, isUsual: true }]);
 });
 
 test.each<[string, number[]]>([
@@ -107,7 +110,7 @@ test('of two proxies, only the one that is not on this machine is sent', () => {
   expect(passed.everywhere).toEqual({ https_proxy: 'http://proxy.example.org:3128' });
 });
 
-test.runIf(thorough)('very long values are searched for ports to their end', () => {
+test.runIf(thorough)('the search of very long values for ports and paths comes to an end', () => {
   const patterns = [
     'x',
     '/',

@@ -139,7 +139,7 @@ describe('what goes to another node', () => {
     });
   });
 
-  test('every result names a secret that stayed for want of a decision', () => {
+  test('a secret that stayed for want of a decision is named whether or not the command fails', () => {
     expect(noticesOf(filterEnv(WITH_SECRETS))).toMatchObject({
       notices: [expect.stringContaining('AWS_ACCESS_KEY_ID')],
       onFailure: [],
@@ -232,7 +232,7 @@ describe('the variables of the login', () => {
     ['CUDA_VISIBLE_DEVICES', '1'],
     ['PAGER', 'bat'],
     ['https_proxy', 'http://proxy.example.org'],
-  ])("the login's %s describes its machine, and stays there", (name, value) => {
+  ])("the login's %s describes its machine, and is not sent", (name, value) => {
     expect(variablesThere(ofLogin({ [name]: value }), null)).toEqual({ env: {} });
   });
 

@@ -15,11 +15,11 @@ it('the environment of a job keeps what turns a server off', () => {
 });
 
 it.each([
-  ['', {}],
-  ['-Xmx1g ', { GRADLE_OPTS: '-Xmx1g' }],
+  { before: '', left: {} },
+  { before: '-Xmx1g ', left: { GRADLE_OPTS: '-Xmx1g' } },
 ])(
-  'the environment of a job takes the words of a view off the options "%s" of a command that is submitted in it',
-  (before, left) => {
+  'a command that is submitted within a view loses the words that the view has appended to its options $before',
+  ({ before, left }) => {
     const own = '/proc/7/cwd';
     const words = APPENDED_WORDS.map(([, text]) =>
       withPlaces(text, { own, kept: '', port: '' }),

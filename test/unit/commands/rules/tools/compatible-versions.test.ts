@@ -123,6 +123,6 @@ it('the reader of pins reads only the tools of a mise.toml', () => {
   expect(pins({ 'mise.toml': MISE_TOML })).toEqual(PINS_OF_MISE);
 });
 
-it('the reader of pins takes the nearest file first', () => {
+it('of two files that pin a tool, the one that the reader is given first counts', () => {
   expect(pins({ 'mise.toml': MISE_TOML, '.nvmrc': '18' })).toEqual(PINS_OF_MISE);
 });

@@ -317,7 +317,9 @@ describe('a nested job', () => {
   }
 
   test('a nested job of a nested job borrows of it in turn', () => {
-    expect(threeLevelsInOneSlot().executor.slotsFree).toBe(0);
+    const { executor } = threeLevelsInOneSlot();
+    expect(executor.jobsRunning).toBe(3);
+    expect(executor.slotsFree).toBe(0);
   });
 
   test.each([
@@ -359,7 +361,7 @@ describe('a nested job', () => {
     );
   });
 
-  test('a nested job borrows only of a job of its own node, or for a job of this one', () => {
+  test('a nested job borrows a slot only if it comes from the origin of its parent or from this node', () => {
     const world = new World(1);
     world.run(1);
     expect(world.ask(2, { from: B, parent: 1 })).toMatch(/^full/);
@@ -557,7 +559,8 @@ describe('the owner of this machine', () => {
     const { world } = withBusyOwner();
     expect(world.ask(3, { from: SELF })).toBe('yes');
     expect(world.executor.slotsFree).toBe(2);
-    expect(world.executor.slotsFreeFor(null, 0)).toBe(0);
+    const anyOtherNode = null;
+    expect(world.executor.slotsFreeFor(anyOtherNode, world.nowMs)).toBe(0);
   });
 
   test('a node that waits for a busy owner is told when the machine is quiet again', () => {
@@ -569,10 +572,11 @@ describe('the owner of this machine', () => {
     expect(world.ask(2, { from: B })).toBe('yes');
   });
 
-  test('the owner of this machine may give all of it all the time', () => {
+  test('without share.yield_to_owner, a machine with a busy owner lends all its slots', () => {
     const world = new World(4, { onBattery: false, yieldToOwner: false });
     world.load = BUSY;
     for (const number of [1, 2, 3, 4]) world.run(number);
+    expect(world.executor.jobsRunning).toBe(4);
   });
 
   const MACHINE = { slots: 4, cores: 4 };

@@ -60,8 +60,11 @@ describe('what is kept of ended attempts', () => {
     expect(numbers(endedAt({}, {}, {}, {}, {}).expired(0))).toEqual([1, 2]);
   });
 
-  test('what is kept of ended attempts is bounded by bytes, of which one attempt takes no more than its log may', () => {
+  test('what is kept of ended attempts is bounded by bytes', () => {
     expect(numbers(endedAt({ bytes: 40 }, { bytes: 40 }, { bytes: 30 }).expired(0))).toEqual([1]);
+  });
+
+  test('an ended attempt counts with no more bytes than its log may have', () => {
     expect(numbers(endedAt({ bytes: 4000 }, { bytes: 50 }).expired(0))).toEqual([]);
   });
 

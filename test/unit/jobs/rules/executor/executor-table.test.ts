@@ -491,10 +491,6 @@ const TABLE: Record<State, Record<Event, string>> = {
   },
 };
 
-/**
- * Slots free afterwards, of one, where the event changes that; the slot is taken while leased or
- * running.
- */
 const ENDS: readonly Event[] = ['ended', 'not_run', 'runner_lost'];
 const ENDS_LEASE: readonly Event[] = [
   'release',
@@ -506,6 +502,7 @@ const ENDS_LEASE: readonly Event[] = [
   'attach',
   'attach of an earlier runner',
 ];
+/** The states in which an attempt holds the executor's only slot, and the events that free it. */
 const FREES: Partial<Record<State, readonly Event[]>> = {
   leased: ENDS_LEASE,
   'leased, files to come': [...ENDS_LEASE, 'unlease', 'start'],
@@ -523,7 +520,7 @@ const FREES: Partial<Record<State, readonly Event[]>> = {
 
 describe.each(Object.keys(TABLE) as State[])('an attempt that is %s', (state) => {
   test.each(Object.entries(TABLE[state]) as [Event, string][])(
-    'the executor answers the input %s as its table says: %s',
+    `for an attempt that is "${state}", the executor takes the input "%s" as its tables say: %s`,
     (event, expected) => {
       const world = new World();
       REACH[state](world);

@@ -115,7 +115,7 @@ class World {
 
 function textOf(effect: ExecutorEffect): string[] {
   if (effect.kind !== 'send') return [];
-  const name = { [A]: 'A', [B]: 'B', [C]: 'C' }[effect.to] ?? '?';
+  const name = { [A]: 'A', [B]: 'B', [C]: 'C', [SELF]: 'self' }[effect.to] ?? '?';
   const { message } = effect;
   if (message.t === 'job.refused')
     return [`${name} ${message.full ? 'full' : message.reasons.map(({ code }) => code).join(' ')}`];
@@ -124,7 +124,7 @@ function textOf(effect: ExecutorEffect): string[] {
 
 test('a node works for others while one of them has a job or a lease here', () => {
   const world = new World(2);
-  expect(world.reserve(SELF, 1)).toEqual(['? reserved']);
+  expect(world.reserve(SELF, 1)).toEqual(['self reserved']);
   expect(world.executor.worksForOthers).toBe(false);
   expect(world.reserve(A, 2)).toEqual(['A reserved']);
   expect(world.executor.worksForOthers).toBe(true);
@@ -212,10 +212,12 @@ test("a job that runs for one origin is not started for another: its end ends al
       streams,
       window_bytes: 1,
     } as const;
-    return world.step({ kind: 'message', from, message }).map(({ kind }) => kind);
+    return world
+      .step({ kind: 'message', from, message })
+      .map((effect) => (effect.kind === 'send' ? effect.message.t : effect.kind));
   };
   expect(start(A, 1)).toEqual(['run']);
-  expect(start(B, 2)).toEqual(['send']);
+  expect(start(B, 2)).toEqual(['job.not_started']);
   expect(world.executor.jobsRunning).toBe(1);
   expect(world.executor.slotsFree).toBe(2);
 });
@@ -303,43 +305,58 @@ test('a peer that goes takes its leases with it', () => {
 });
 
 test.each([
-  { link: 'fell silent', heardAtMs: 0, askedMs: undefined, endsAtMs: 60_000 },
-  { link: 'was closed', heardAtMs: 14_000, askedMs: undefined, endsAtMs: 75_000 },
-  { link: 'fell silent', heardAtMs: 0, askedMs: 43_200_000, endsAtMs: 43_200_000 },
-])(
-  'a command whose link $link ends after a minute, or the time that it asks for ($askedMs)',
-  ({ heardAtMs, askedMs, endsAtMs }) => {
-    const world = new World(1, 60_000);
-    world.reserve(A, 1);
-    const { job, attempt, command } = world.message(1);
-    const lease = base32(Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 0, 0)) as LeaseId;
-    const spec = {
-      command,
-      env: {},
-      umask: 18,
-      timeout_ms: null,
-      stdin: false,
-      ...PLAIN_ATTEMPT,
-      reconnect_ms: askedMs,
-    };
-    const streams = { stdin: null, stdout: 1, stderr: 2 };
-    const message = {
-      t: 'job.start',
-      job,
-      attempt,
-      lease,
-      spec,
-      cwd: '/',
-      streams,
-      window_bytes: 1,
-    } as const;
-    world.step({ kind: 'message', from: A, message });
-    world.nowMs = 15_000;
-    world.step({ kind: 'link_down', peer: A, heardAtMs });
-    expect(world.executor.nextDeadlineMs()).toBe(endsAtMs);
-    world.nowMs = endsAtMs;
-    expect(world.step({ kind: 'timer' })).toMatchObject([
-      { kind: 'kill', awayMs: askedMs ?? 60_000 },
-    ]);
+  {
+    link: 'fell silent',
+    ends: 'a minute after the last byte',
+    heardAtMs: 0,
+    askedMs: undefined,
+    endsAtMs: 60_000,
   },
-);
+  {
+    link: 'was closed',
+    ends: 'a minute after that',
+    heardAtMs: 14_000,
+    askedMs: undefined,
+    endsAtMs: 15_000 + 60_000,
+  },
+  {
+    link: 'fell silent',
+    ends: 'after the time that it has asked for',
+    heardAtMs: 0,
+    askedMs: 43_200_000,
+    endsAtMs: 43_200_000,
+  },
+])('a command whose link $link ends $ends', ({ heardAtMs, askedMs, endsAtMs }) => {
+  const world = new World(1, 60_000);
+  world.reserve(A, 1);
+  const { job, attempt, command } = world.message(1);
+  const lease = base32(Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 0, 0)) as LeaseId;
+  const spec = {
+    command,
+    env: {},
+    umask: 18,
+    timeout_ms: null,
+    stdin: false,
+    ...PLAIN_ATTEMPT,
+    reconnect_ms: askedMs,
+  };
+  const streams = { stdin: null, stdout: 1, stderr: 2 };
+  const message = {
+    t: 'job.start',
+    job,
+    attempt,
+    lease,
+    spec,
+    cwd: '/',
+    streams,
+    window_bytes: 1,
+  } as const;
+  world.step({ kind: 'message', from: A, message });
+  world.nowMs = 15_000;
+  world.step({ kind: 'link_down', peer: A, heardAtMs });
+  expect(world.executor.nextDeadlineMs()).toBe(endsAtMs);
+  world.nowMs = endsAtMs;
+  expect(world.step({ kind: 'timer' })).toMatchObject([
+    { kind: 'kill', awayMs: askedMs ?? 60_000 },
+  ]);
+});

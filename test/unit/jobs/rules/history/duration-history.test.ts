@@ -48,9 +48,12 @@ describe('the key of a command', () => {
     expect(keyOf(one).general).toBe(keyOf(other).general);
   });
 
-  it('the key of a command is of a project and a directory in it, wherever a work tree of it lies', () => {
+  it('the key of a command is the same in each work tree of a project', () => {
     const linked: ProjectLocation = { id: '/home/u/p', root: '/home/u/p-feature', prefix: '' };
     expect(keyOf('make /home/u/p-feature/x', linked)).toEqual(keyOf('make /home/u/p/x'));
+  });
+
+  it('the key of a command is another in another directory or project', () => {
     expect(keyOf('make', { ...PLACE, prefix: 'sub' })).not.toEqual(keyOf('make'));
     expect(keyOf('make', { ...PLACE, id: '/home/u/q' })).not.toEqual(keyOf('make'));
   });
@@ -67,7 +70,7 @@ describe('the key of a command', () => {
     }
   });
 
-  it('the key of a command hardly ever meets another', () => {
+  it('50,000 different commands have 50,000 different keys', () => {
     const keys = new Set(Array.from({ length: 50_000 }, (_, n) => keyOf(`job x${n}y`).exact));
     expect(keys.size).toBe(50_000);
   });
@@ -167,7 +170,16 @@ describe('what is kept', () => {
     expect(history.snapshot().runs).toHaveLength(KEYS_MAX);
     expect(history.estimate(key('first'))).toBe(2);
     expect(history.estimate(key('second'))).toBeNull();
-    expect(history.snapshot().nodes.length).toBeLessThanOrEqual(NODES_MAX);
+  });
+
+  it('the history of durations keeps a bounded number of nodes', () => {
+    const history = new DurationHistory();
+    // A node is kept only once one of its runs can be compared with that of another node.
+    for (let n = 0; n <= NODES_MAX; n += 1) {
+      history.record(key(`c${n}`), A, 1);
+      history.record(key(`c${n}`), node(`n${n}`), 1);
+    }
+    expect(history.snapshot().nodes).toHaveLength(NODES_MAX);
   });
 
   it('the history of durations is the same after it was stored', () => {
