@@ -132,7 +132,7 @@ describe('a copy of a home in a mesh of this release', () => {
     expect(await machines.homeOfDesk()).toBe(desk.home);
   });
 
-  it('the line that `leave --copy` prints takes it back, and the settings stay', async () => {
+  it('the line that `leave --copy` prints makes the node a copy again, with its settings', async () => {
     removeCopyAfterTest();
     const { desk, copy } = machines;
     await machines.startCopy();
@@ -142,7 +142,8 @@ describe('a copy of a home in a mesh of this release', () => {
     const said = await copy.must(['leave', '--copy']);
     expect((await copy.status()).local_node).not.toBe(desk.id);
     await copy.down();
-    await startProgram('sh', ['-c', /&& (cp [^`]+)`/.exec(said)?.[1] ?? 'false']).done;
+    const wayBack = /&& (cp [^`]+)`/.exec(said)?.[1] ?? 'false';
+    await startProgram('sh', ['-c', wayBack]).done;
     await copy.begin();
 
     await allSeeDouble([copy]);

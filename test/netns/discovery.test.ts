@@ -12,6 +12,8 @@ import { lacksAvahi, startAvahi } from '../fixtures/avahi.ts';
 
 const PORT = 47_470;
 const FORGED_NAMES = 5000;
+/** A little more than the 16 announcements that discovery remembers of one source. */
+const HINTS_AFTER_FLOOD_MAX = 20;
 const BUSY_MS_MAX = 250;
 const WORKER_URL = pathToFileURL('dist/mdns-worker.js').href;
 
@@ -38,17 +40,13 @@ class Probe {
   readonly events: Event[] = [];
   readonly child: ChildProcess;
 
-  constructor(
-    host: LanHost,
-    onlyHost: string | null = null,
-    over: { nodeId?: string; port?: number } = {},
-  ) {
+  constructor(host: LanHost, over: { onlyHost?: string; nodeId?: string; port?: number } = {}) {
     const announcement = {
       nodeId: idOf(host),
       name: 'x',
       port: PORT,
       productVersion: '0.1.0',
-      onlyHost,
+      onlyHost: null,
       ...over,
     };
     this.child = host.lan.spawn(host, [
@@ -77,6 +75,11 @@ class Probe {
 
   get latestHost(): string | undefined {
     return this.events.findLast((event) => event.t === 'hint')?.host;
+  }
+
+  /** How long it has been watched: it says one event in each second. */
+  get seconds(): number {
+    return this.events.filter((event) => event.t === 'second').length;
   }
 
   get isAlive(): boolean {
@@ -179,10 +182,7 @@ describe('discovery between network namespaces', () => {
     await vi.waitFor(() => expect(probe.hints).toEqual([hintOf(b)]), POLL);
     await vi.waitFor(() => expect(other.hints).toEqual([hintOf(a)]), POLL);
     // A second round of answers brings no other address either.
-    await vi.waitFor(
-      () => expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(4),
-      POLL,
-    );
+    await vi.waitFor(() => expect(probe.seconds).toBeGreaterThan(4), POLL);
     expect(probe.hints).toEqual([hintOf(b)]);
   });
 
@@ -192,8 +192,8 @@ describe('discovery between network namespaces', () => {
     const b = lan.host(1);
     const c = lan.host(2);
     await lan.execOk(a, ['ip', 'addr', 'add', '10.77.0.200/24', 'dev', 'eth0']);
-    const literal = new Probe(a, '10.77.0.200');
-    const loopback = new Probe(b, '127.0.0.1');
+    const literal = new Probe(a, { onlyHost: '10.77.0.200' });
+    const loopback = new Probe(b, { onlyHost: '127.0.0.1' });
     const plain = new Probe(c);
     await vi.waitFor(
       () => expect(loopback.hints).toEqual([`a 10.77.0.200:${PORT}`, hintOf(c)]),
@@ -232,11 +232,7 @@ describe('discovery between network namespaces', () => {
     lan.setMulticast(false);
     const probes = lan.hosts.map((host) => new Probe(host));
     for (const probe of probes) {
-      await vi.waitFor(
-        () =>
-          expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(4),
-        POLL,
-      );
+      await vi.waitFor(() => expect(probe.seconds).toBeGreaterThan(4), POLL);
       expect(probe.hints).toEqual([]);
       expect(probe.isAlive).toBe(true);
     }
@@ -274,7 +270,7 @@ describe('discovery between network namespaces', () => {
     await vi.waitFor(() => expect(probe.hints).toEqual([hintOf(b)]), POLL);
   });
 
-  it('a changed address is announced and noticed', async () => {
+  it('a node that refreshes its discovery is found at its changed address', async () => {
     lan = createLan(2);
     const a = lan.host(0);
     const b = lan.host(1);
@@ -304,12 +300,9 @@ describe('discovery between network namespaces', () => {
     const late = new Probe(c);
     await vi.waitFor(() => expect(probe.hints).toContain(hintOf(c)), POLL);
     await vi.waitFor(() => expect(late.hints).toContain(hintOf(a)), POLL);
-    await vi.waitFor(
-      () => expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(3),
-      POLL,
-    );
+    await vi.waitFor(() => expect(probe.seconds).toBeGreaterThan(3), POLL);
     expect(Math.max(...probe.events.map((event) => event.busyMs ?? 0))).toBeLessThan(BUSY_MS_MAX);
-    expect(probe.hints.length).toBeLessThanOrEqual(20);
+    expect(probe.hints.length).toBeLessThanOrEqual(HINTS_AFTER_FLOOD_MAX);
     await vi.waitFor(
       () => expect(probe.events.some((event) => event.message?.includes('dropped'))).toBe(true),
       POLL,
@@ -317,7 +310,7 @@ describe('discovery between network namespaces', () => {
     expect(probe.isAlive).toBe(true);
   });
 
-  it('malformed and odd packets do no harm', async () => {
+  it('discovery runs on through malformed and odd packets, and still finds a new node', async () => {
     lan = createLan(3);
     const a = lan.host(0);
     const b = lan.host(1);
@@ -344,7 +337,7 @@ describe('discovery between network namespaces', () => {
     lan = createLan(1);
     const host = lan.host(0);
     const first = new Probe(host);
-    const second = new Probe(host, null, { nodeId: 'n'.repeat(52), port: PORT + 1 });
+    const second = new Probe(host, { nodeId: 'n'.repeat(52), port: PORT + 1 });
     await vi.waitFor(() => expect(first.hints).toEqual([`n ${host.address}:${PORT + 1}`]), POLL);
     await vi.waitFor(() => expect(second.hints).toEqual([hintOf(host)]), POLL);
   });

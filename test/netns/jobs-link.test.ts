@@ -52,7 +52,7 @@ function watchMemory(): { readonly grown: () => number; readonly stop: () => voi
 
 describe('the link is cut for 5 s in the middle of much output', () => {
   it.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))(
-    'much output arrives whole over a link that is cut for 5 s, the job runs once, and the daemons stay small (%i)',
+    'much output arrives whole over a link that is cut for 5 s, the job runs once, and the daemons stay small (round %i)',
     async (round) => {
       const { a, b } = pair;
       const expected = numberedLines(LINES);
@@ -60,6 +60,7 @@ describe('the link is cut for 5 s in the middle of much output', () => {
       const line = `echo run >> ${runs}; seq 1 ${LINES}; exit 6`;
       // What a daemon takes for its first bulk stream is not what it keeps.
       await runJob(a, jobSpec(`seq 1 1000000`, 'b'));
+      const cutAfterBytes = (expected.bytes * (1 + (round % PLACES))) / (PLACES + 2);
       const memory = watchMemory();
       const hash = createHash('sha256');
       let bytes = 0;
@@ -70,8 +71,7 @@ describe('the link is cut for 5 s in the middle of much output', () => {
         onStdout: (chunk) => {
           hash.update(chunk);
           bytes += chunk.length;
-          if (bytes > (expected.bytes * (1 + (round % PLACES))) / (PLACES + 2))
-            healed ??= pair.silenceFor(CUT_MS);
+          if (bytes > cutAfterBytes) healed ??= pair.silenceFor(CUT_MS);
         },
         onStderr: () => undefined,
       });
@@ -101,15 +101,16 @@ describe('the link is cut for 5 s in the middle of much output', () => {
 describe('the link is cut for so long that each holds the other dead', () => {
   it('jobs that end during a long cut or after it keep their results and logs', async () => {
     const { a, b } = pair;
-    const [shown, kept, after] = [1, 2, 3].map(() => new GatedCommand(pair.mesh.root));
-    if (shown === undefined || kept === undefined || after === undefined)
-      throw new Error('three commands');
-    const foregroundEnd = runJob(a, jobSpec(shown.line(11), 'b'));
-    const jobs = [
-      await background(a, jobSpec(kept.line(12), 'b')),
-      await background(a, jobSpec(after.line(13), 'b')),
+    const inForeground = new GatedCommand(pair.mesh.root);
+    const endsInCut = new GatedCommand(pair.mesh.root);
+    const endsAfterCut = new GatedCommand(pair.mesh.root);
+    const commands = [inForeground, endsInCut, endsAfterCut];
+    const foregroundEnd = runJob(a, jobSpec(inForeground.line(11), 'b'));
+    const inBackground = [
+      { job: await background(a, jobSpec(endsInCut.line(12), 'b')), code: 12 },
+      { job: await background(a, jobSpec(endsAfterCut.line(13), 'b')), code: 13 },
     ];
-    for (const command of [shown, kept, after]) await command.started();
+    for (const command of commands) await command.started();
     const cutAt = performance.now();
     await pair.silenceWhile(async () => {
       // A daemon that did not run for a while accuses nobody of what it did not hear: that may
@@ -122,25 +123,25 @@ describe('the link is cut for so long that each holds the other dead', () => {
         },
         END_MS_MAX,
       );
-      for (const command of [shown, kept]) command.open();
-      await Promise.all([shown, kept].map((command) => command.done()));
+      for (const command of [inForeground, endsInCut]) command.open();
+      await Promise.all([inForeground, endsInCut].map((command) => command.done()));
       await lasted(cutAt, LONG_CUT_MS);
     });
     await pair.linked();
-    after.open();
+    endsAfterCut.open();
     expect(await foregroundEnd).toMatchObject({
       reason: 'exited',
       return_code: 11,
       attempts: 1,
       out: 'one\ntwo\n',
     });
-    for (const [index, job] of jobs.entries()) {
+    for (const { job, code } of inBackground) {
       expect(await finished(a, job, END_MS_MAX)).toMatchObject({
         reason: 'exited',
-        return_code: 12 + index,
+        return_code: code,
       });
       for (const asked of [a, b]) expect(await readLog(asked, job)).toBe('one\ntwo\n');
     }
-    for (const command of [shown, kept, after]) expect(command.runs).toBe(1);
+    for (const command of commands) expect(command.runs).toBe(1);
   });
 });

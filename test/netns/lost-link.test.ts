@@ -131,8 +131,10 @@ describe('a link that is cut for good', () => {
     await until('jobs tells the result', async () =>
       late.test((await type('meshwork jobs')).stdout),
     );
-    expect((await type('meshwork run --on tower true')).stderr).toMatch(late);
-    expect((await type('meshwork run --on tower true')).stderr).not.toMatch(late);
+    const nextRun = await type('meshwork run --on tower true');
+    expect(nextRun.stderr).toMatch(late);
+    const runAfterThat = await type('meshwork run --on tower true');
+    expect(runAfterThat.stderr).not.toMatch(late);
     expect(existsSync(join(root, 'made'))).toBe(false);
     expect((await type(command)).code).toBe(0);
     expect(readFileSync(join(root, 'made'), 'utf8')).toBe('whole\n');

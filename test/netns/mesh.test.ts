@@ -87,7 +87,7 @@ function cameToBe(
 }
 
 describe('three machines on one LAN', () => {
-  it('three machines without addresses find each other by mDNS alone, before pairing and after it', async (context) => {
+  it('three machines are found by mDNS alone: by each other, before pairing and after it, and by avahi', async (context) => {
     const lan = startLan(4);
     const hosts = lan.hosts.slice(0, 3);
     const mesh = await startNodes(lan, ['a', 'b', 'c']);
@@ -138,7 +138,7 @@ describe('three machines on one LAN', () => {
       .toEqual(expect.arrayContaining(hosts.map(({ address }) => `${address}:${PORT}`)));
   });
 
-  it('without multicast one --peer makes the same full mesh', async () => {
+  it('without multicast, three machines make a full mesh if two name the third by --peer', async () => {
     const lan = startLan(3);
     lan.setMulticast(false);
     const peer = ['--peer', `${lan.host(0).address}:${PORT}`];
@@ -176,7 +176,7 @@ describe('three machines on one LAN', () => {
     await fullMesh(mesh);
   });
 
-  it('a literal --listen is the only address advertised', async () => {
+  it('a node with two addresses is known and reached only at the one that --listen names', async () => {
     const lan = startLan(2);
     const hostA = lan.host(0);
     const hostB = lan.host(1);
@@ -206,7 +206,7 @@ describe('three machines on one LAN', () => {
 });
 
 describe('a LAN that breaks and heals', () => {
-  it('the views agree after a partition in which each side held the other dead', async () => {
+  it('the views agree after a partition that has ended a job and made each side hold the other dead', async () => {
     const lan = startLan(3);
     const mesh = await startNodes(lan, ['a', 'b', 'c']);
     const [a, b, c] = three(mesh);
@@ -239,7 +239,11 @@ describe('a LAN that breaks and heals', () => {
       END_MS_MAX,
     );
     expect(await job.ended).toMatchObject({ reason: 'unknown', attempts: 1 });
-    await until('its tree is gone there', () => processesNamed(mark).length === 0, END_MS_MAX);
+    await until(
+      'the processes of the job are gone',
+      () => processesNamed(mark).length === 0,
+      END_MS_MAX,
+    );
     await until(
       'the partition lasted',
       () => performance.now() - cut >= PARTITION_MS,
@@ -285,7 +289,7 @@ describe('a LAN that breaks and heals', () => {
     expect((await runJob(a, jobSpec('true', 'c'))).reason).toBe('exited');
   });
 
-  it('a node with a pulled cable is suspect by silence, dead 4 s later, and back when it is plugged in again', async () => {
+  it('a node with a pulled cable is suspect for more than 3.5 s, and then dead until it is plugged in again', async () => {
     const lan = startLan(3);
     const mesh = await startNodes(lan, ['a', 'b', 'c']);
     const [a, , c] = three(mesh);
@@ -297,6 +301,7 @@ describe('a LAN that breaks and heals', () => {
     const dead = cameToBe(a, c, 'dead');
     expect(suspect.cause).toBe('silence');
     expect(dead.cause).toBe('unrefuted');
+    // The upper bound needs a virtual clock: see test/simulation/membership.test.ts.
     expect(dead.ms - suspect.ms).toBeGreaterThan(DEAD_AFTER_SUSPECT_MS - EARLY_MS_MAX);
     lan.setCable(lan.host(2), true);
     await fullMesh(mesh);

@@ -55,7 +55,10 @@ class Machine {
     await expect.poll(notices, { timeout: 60_000, interval: 250 }).toMatch(pattern);
   }
 
-  /** @param rules each a hook of nftables, and a rule for it */
+  /**
+   * Replaces the machine's rules. Without any, its firewall is open.
+   * @param rules each a hook of nftables, and a rule for it
+   */
   async setFirewall(...rules: readonly string[]): Promise<void> {
     const chains = ['input', 'output'].map(
       (hook) => `add chain ip test ${hook} { type filter hook ${hook} priority 0; }`,
@@ -75,7 +78,10 @@ interface Room {
 }
 
 /** A whole mesh on a LAN, with a machine for each name. */
-async function startRoom(names: readonly string[], macs: readonly string[] = []): Promise<Room> {
+async function startRoom(
+  names: readonly string[],
+  { macs = [] }: { readonly macs?: readonly string[] } = {},
+): Promise<Room> {
   const lan = createLan(names.length);
   onTestFinished(() => lan.close());
   const hosts = Object.fromEntries(names.map((name, index) => [name, lan.host(index)]));
@@ -100,9 +106,9 @@ async function startRoom(names: readonly string[], macs: readonly string[] = [])
 const like = (pattern: RegExp): string => expect.stringMatching(pattern) as string;
 
 describe.skipIf(lacks('nft'))('two Macs and a builder', () => {
-  const startMacs = () => startRoom(['desk', 'laptop', 'builder'], ['desk', 'laptop']);
+  const startMacs = () => startRoom(['desk', 'laptop', 'builder'], { macs: ['desk', 'laptop'] });
 
-  it('two Macs that block incoming connections are told of a firewall, which one of them opens', async () => {
+  it('two Macs that block incoming connections are told of a firewall, until one of them opens it', async () => {
     const { mesh, machine } = await startMacs();
     const desk = machine('desk');
     const laptop = machine('laptop');
@@ -150,7 +156,7 @@ describe.skipIf(lacks('nft'))('two Macs and a builder', () => {
   });
 
   it('`service install` and `add` learn that a new daemon is denied, although a link has come in', async () => {
-    const { mesh, machine } = await startRoom(['desk', 'builder'], ['desk']);
+    const { mesh, machine } = await startRoom(['desk', 'builder'], { macs: ['desk'] });
     const desk = machine('desk');
     const builder = machine('builder');
     await desk.setFirewall(DENIES_DIALS);
@@ -216,6 +222,7 @@ it('a machine without a network is told that it is offline, and is advised nothi
 
   lan.setCable(laptop.host, true);
   await mesh.whole();
+  // Offline, laptop had only loopback, which desk must not store as an address of it.
   await desk.node.down();
   expect(readFileSync(join(desk.node.home, 'members.json'), 'utf8')).not.toContain('127.0.0.1');
 });

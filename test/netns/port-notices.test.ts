@@ -119,7 +119,9 @@ describe('a server that comes up here only after a command has started elsewhere
       await job.says('begun');
       await keep(`node p.mjs serve ${port}`).says('listens');
       job.child.stdin?.end('\n');
-      expect((await job.done).stdout.toString().split(missed(port, by))).toHaveLength(2);
+      const said = (await job.done).stdout.toString();
+      const timesNamed = said.split(missed(port, by)).length - 1;
+      expect(timesNamed).toBe(1);
     },
   );
 

@@ -53,14 +53,14 @@ it.each([
   },
 );
 
-it('the port of a test here keeps no command here that may have no ports', async () => {
+it('a test with --no-ports goes to the tower, although another test listens on its port here', async () => {
   const root = projectFor(3002);
   await keep(root, 'meshwork run --local --env HOLD=1 -- make check', 'own\n');
 
   expect(await peer.run(root, 'make test', '--no-ports')).toMatchObject(PASSED_THERE);
 });
 
-it('a port that has come here for a test elsewhere keeps no command here', async () => {
+it('a command with --no-ports goes to the tower, although it names the port of a test there', async () => {
   const root = projectFor(3003);
   await keep(root, 'meshwork run --on tower --env HOLD=1 -- make check', 'localhost:3003 leads');
 

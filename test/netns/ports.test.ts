@@ -1,4 +1,9 @@
-/** Ports of jobs between two machines that have their own networks, homes and disks. */
+/**
+ * Ports of jobs between two machines that have their own networks, homes and disks.
+ *
+ * `node p.mjs ask PORT HOST COUNT` prints `0 bye` if it has reached `node p.mjs serve PORT`. It
+ * ignores further words, which are there for meshwork to read.
+ */
 import {
   chmodSync,
   existsSync,
@@ -34,7 +39,11 @@ const LONG_MB = sized(500, 10);
 const DOWNLOADS = sized(100, 5);
 /** Megabytes of a connection whose reader stops after the second one. */
 const STALLED_MB = 30;
+const STALLED_DOWNLOADS = 512;
 const LOAD_MS_MAX = 150_000;
+
+/** What `pump` says if these megabytes, and the three bytes of `bye`, have come back unchanged. */
+const echoedWhole = (megabytes: number): string => `${megabytes * 1_000_000 + 3} same`;
 
 describe('ports', () => {
   const peer = new ForeignPeer({ hasLan: true, env: PATIENT });
@@ -101,7 +110,7 @@ describe('ports', () => {
     expect(await said('node p.mjs ask 5001')).toBe('0 bye');
   });
 
-  it('a port that is taken here gets the next free one, and other servers there stay there', async () => {
+  it('of three servers there, only that of a job with ports comes here, at the next free port if its own is taken', async () => {
     await keep('node p.mjs serve 5002 ::1').says('listens');
     await keep(`node -e 'net.createServer().listen(5009, () => console.log("on"))'`, {
       machine: 'tower',
@@ -123,12 +132,12 @@ describe('ports', () => {
     await slow.says('waits');
     const answers = Array.from({ length: 200 }, (_, at) => `${at} bye`);
     expect(await said('node p.mjs ask 5010 127.0.0.1 200')).toBe(answers.join('\n'));
-    expect(await said(`node p.mjs pump 5010 127.0.0.1 ${LONG_MB}`)).toBe(`${LONG_MB}000003 same`);
+    expect(await said(`node p.mjs pump 5010 127.0.0.1 ${LONG_MB}`)).toBe(echoedWhole(LONG_MB));
     writeFileSync(gate, '');
-    await slow.says(`${STALLED_MB}000003 same`);
+    await slow.says(echoedWhole(STALLED_MB));
   });
 
-  it(`${DOWNLOADS} downloads, and 512 stalled ones, take bounded memory that comes back`, async () => {
+  it(`${DOWNLOADS} downloads, and ${STALLED_DOWNLOADS} stalled ones, take bounded memory that comes back`, async () => {
     // Else the system itself would buffer gigabytes for the stalled ones.
     const smallBuffers =
       'for way in r w; do echo 4096 65536 65536 > /proc/sys/net/ipv4/tcp_${way}mem; done';
@@ -167,7 +176,7 @@ describe('ports', () => {
     }).done;
     expect(downloads.stdout.toString()).toBe(`${DOWNLOADS * 10_000_000}\n`);
     const receivedBefore = lan.receivedBytes(lan.host(0));
-    const stalled = keep('node p.mjs stall 5015 127.0.0.1 512', {
+    const stalled = keep(`node p.mjs stall 5015 127.0.0.1 ${STALLED_DOWNLOADS}`, {
       input: 'pipe',
       timeoutMs: LOAD_MS_MAX,
     });
@@ -175,7 +184,7 @@ describe('ports', () => {
     const received = (): number => lan.receivedBytes(lan.host(0)) - receivedBefore;
     await until(
       'all have used their credit',
-      () => received() > 512 * 1.25 * TUNNEL_WINDOW_BYTES,
+      () => received() > STALLED_DOWNLOADS * 1.25 * TUNNEL_WINDOW_BYTES,
       LOAD_MS_MAX,
     );
     stalled.child.stdin?.end();
@@ -196,11 +205,11 @@ describe('ports', () => {
     const log = join(peer.node('desk').home, 'daemon.log');
     await until('the link is given up', () => readFileSync(log, 'utf8').includes('nothing heard'));
     peer.lan.heal();
-    await pump.says(`${STALLED_MB}000003 same`);
+    await pump.says(echoedWhole(STALLED_MB));
     expect(await late).toBe('0 bye');
   });
 
-  it('`ports` lists and closes those of a job in the background, which come back after restarts', async () => {
+  it('the port of a job in the background is listed and stays open, also after restarts, until `ports close` closes it', async () => {
     const job = await said('meshwork run --on tower --background -- node p.mjs serve 5012');
     onTestFinished(async () => void (await type(`meshwork cancel ${job}`)));
     await opened(5012);
@@ -217,13 +226,13 @@ describe('ports', () => {
     expect(await said('meshwork ports close http://localhost:5012/; node p.mjs ask 5012')).toBe(
       `closed localhost:5012 → tower:5012; job ${job} goes on\nECONNREFUSED`,
     );
-    for (const [port, message] of [
-      ['5012', 'is not open for a job'],
-      ['http', 'is no port'],
+    for (const { port, message } of [
+      { port: '5012', message: 'is not open for a job' },
+      { port: 'http', message: 'is no port' },
     ])
       expect(await type(`meshwork ports close ${port}`)).toMatchObject({
         code: 125,
-        stderr: expect.stringContaining(message ?? ''),
+        stderr: expect.stringContaining(message),
       });
   });
 
@@ -296,12 +305,12 @@ describe('ports', () => {
     const notice =
       'meshwork: tower leads its localhost:6010 back to this machine while the command runs\n';
     for (const words of [
-      'run -- echo ran',
-      'run -- echo ran',
-      'map -- echo ::: ran ran ran ran',
-      'shell <<< "echo ran"',
+      'run --on tower -- echo ran',
+      'run --on tower -- echo ran',
+      'map --on tower -- echo ::: ran ran ran ran',
+      'shell tower <<< "echo ran"',
     ]) {
-      const line = `meshwork ${words.replace(' ', words.startsWith('shell') ? ' tower ' : ' --on tower ')} 2>&1`;
+      const line = `meshwork ${words} 2>&1`;
       expect((await peer.type('desk', root(), line, { env })).stdout).toMatch(
         new RegExp(`^${notice}(ran\n)+$`, 'm'),
       );
@@ -341,7 +350,7 @@ describe('ports', () => {
     });
   });
 
-  it('a command that needs a port stays here if it may have no ports', async () => {
+  it('a command that needs a port stays here under --no-ports', async () => {
     await keep('node p.mjs serve 6002').says('listens');
     const line = 'node p.mjs ask 6002';
     const options = { env: { DB: 'postgres://localhost:6002/a' } };

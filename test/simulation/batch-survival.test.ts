@@ -7,6 +7,7 @@ import type { Halt } from '../../src/client/batch/halt.ts';
 import type { BatchApi, JobOutput } from '../../src/client/batch/batch-job.ts';
 import { NO_IO } from '../../src/client/job-session.ts';
 import { lineSpec } from '../fixtures/plain-spec.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { BatchLedger, HOME, type Item, type ItemKind, lineOf } from './batch-ledger.ts';
 import { BatchWorld, type BatchWorldSetup } from './batch-world.ts';
 import { failureOf, shareOfSeeds, simulationSeeds } from './seeds.ts';
@@ -200,13 +201,15 @@ async function play(clock: VirtualClock, random: Random, plot: Plot): Promise<Ba
   return ledger;
 }
 
-/** What has happened with the fixed seeds. */
-const seen = new Set<string>();
-
+/**
+ * Plays a batch for each seed, and fails if one does not end or breaks a rule of `BatchLedger`.
+ * @returns what has happened with the fixed seeds
+ */
 async function playSeeds(
   plotOf: (random: Random, seed: number) => Plot,
   share = 0.5,
-): Promise<void> {
+): Promise<ReadonlySet<string>> {
+  const seen = new Set<string>();
   const seeds = shareOfSeeds(share);
   for (const [at, seed] of seeds.entries()) {
     const clock = new VirtualClock();
@@ -221,50 +224,67 @@ async function playSeeds(
       throw failureOf(seed, error);
     }
   }
+  return seen;
 }
 
-describe('a batch with groups', () => {
-  it.runIf(thorough)(
-    'a batch with groups runs every item once, with its own result and output',
-    () => playSeeds(() => ({ mishaps: [], halt: null })),
-  );
-
-  it.runIf(thorough)(
-    'a batch with groups lets items meet although the only slot that takes groups has one of them',
-    () => {
-      const nodes = [true, false].map((takesGroups) => ({ slots: 1, cores: 4, takesGroups }));
-      const setup = { nodes, lostShare: 0, hasRounds: false };
-      return playSeeds(() => ({ mishaps: [], halt: null, width: 2, setup }), 0.25);
-    },
-  );
-
-  it.runIf(thorough)('a batch with groups halts and is cancelled without a wrong result', () =>
+const RUNS = {
+  calm: sharedRun(() => playSeeds(() => ({ mishaps: [], halt: null }))),
+  oneSlotForGroups: sharedRun(() => {
+    const nodes = [true, false].map((takesGroups) => ({ slots: 1, cores: 4, takesGroups }));
+    const setup = { nodes, lostShare: 0, hasRounds: false };
+    return playSeeds(() => ({ mishaps: [], halt: null, width: 2, setup }), 0.25);
+  }),
+  stopped: sharedRun(() =>
     playSeeds((_random, seed) => {
       const how = (['cancel all', 'now', 'soon', 'cancel one'] as const)[seed % 4] ?? 'now';
       if (how === 'now' || how === 'soon')
         return { mishaps: [], halt: { when: how, failures: 1, unit: 'jobs' } };
       return { mishaps: [how, 'cancel one'], halt: null };
     }),
+  ),
+  withFaults: sharedRun(() =>
+    playSeeds((random, seed) => ({
+      mishaps: [FAULTS[seed % FAULTS.length] ?? 'cut', ...someFaults(random)],
+      halt: null,
+    })),
+  ),
+  cancelledAmidFaults: sharedRun(() =>
+    playSeeds((random) => ({
+      mishaps: ['runner', ...someFaults(random), oneOf(random, ['cancel one', 'cancel all'])],
+      halt: oneOf<Halt | null>(random, [null, { when: 'soon', failures: 3, unit: 'jobs' }]),
+    })),
+  ),
+};
+
+describe('a batch with groups', () => {
+  it.runIf(thorough)(
+    'a batch with groups runs every item once, with its own result and output',
+    () => RUNS.calm(),
+  );
+
+  it.runIf(thorough)(
+    'a batch ends although two items wait for each other, and only one of its two slots takes groups',
+    () => RUNS.oneSlotForGroups(),
+  );
+
+  it.runIf(thorough)('a batch with groups gives no wrong result if it halts or is cancelled', () =>
+    RUNS.stopped(),
   );
 
   it.runIf(thorough)(
     'a batch with groups lives through cut links and killed daemons and runners',
-    () =>
-      playSeeds((random, seed) => ({
-        mishaps: [FAULTS[seed % FAULTS.length] ?? 'cut', ...someFaults(random)],
-        halt: null,
-      })),
+    () => RUNS.withFaults(),
   );
 
-  it('a batch with groups is cancelled in the midst of faults', () =>
-    playSeeds((random) => ({
-      mishaps: ['runner', ...someFaults(random), oneOf(random, ['cancel one', 'cancel all'])],
-      halt: oneOf<Halt | null>(random, [null, { when: 'soon', failures: 3, unit: 'jobs' }]),
-    })));
+  it('a batch with groups gives no wrong result if it is cancelled in the midst of faults', () =>
+    RUNS.cancelledAmidFaults());
 
   it.skipIf(!thorough || simulationSeeds().length < SEEDS_USUAL)(
     'the simulated batches have met the situations that they are meant to test',
-    () => {
+    async () => {
+      const seen = new Set<string>();
+      for (const run of Object.values(RUNS)) for (const what of await run()) seen.add(what);
+
       const inGroups = [
         'slow item',
         'failing item',

@@ -138,14 +138,17 @@ describe('a copy beside its original', () => {
       expectOriginalServes(scene, copy);
     }));
 
-  test.each(ENDS)('all is well again after the copy has ended as %s', (end) =>
-    play((scene) => {
-      const { world, desk, tower, attic, settle } = scene;
-      world.stop(startBoth(scene), end);
-      settle();
-      for (const machine of [desk, tower, attic]) expect(world.doublesSeenBy(machine)).toEqual([]);
-      expect(world.partnersOf(desk)).toEqual(['attic', 'tower']);
-    }),
+  test.each(ENDS)(
+    'the original is linked, and no double any more, after the copy has ended as %s',
+    (end) =>
+      play((scene) => {
+        const { world, desk, tower, attic, settle } = scene;
+        world.stop(startBoth(scene), end);
+        settle();
+        for (const machine of [desk, tower, attic])
+          expect(world.doublesSeenBy(machine)).toEqual([]);
+        expect(world.partnersOf(desk)).toEqual(['attic', 'tower']);
+      }),
   );
 
   test('a copy takes the place of an original that was stopped', () =>
@@ -172,7 +175,10 @@ describe('a copy beside its original', () => {
 });
 
 describe('two clones of a disk', () => {
-  function startClones({ world, desk, settle }: Scene, seeEachOther: boolean): Machine {
+  function startClones(
+    { world, desk, settle }: Scene,
+    { seeEachOther }: { seeEachOther: boolean },
+  ): Machine {
     const copy = world.cloneDisk(desk, 'copy');
     if (!seeEachOther) world.separate(desk, copy);
     world.start(desk, copy);
@@ -180,19 +186,23 @@ describe('two clones of a disk', () => {
     return copy;
   }
 
-  test.each([true, false])('neither clone gets a link (they see each other: %s)', (seeEachOther) =>
-    play((scene) => {
-      const { world, desk, tower } = scene;
-      const copy = startClones(scene, seeEachOther);
-      for (const machine of [desk, copy, tower]) expect(world.doublesSeenBy(machine)).toEqual(BOTH);
-      expect(world.partnersOf(tower)).toEqual(['attic']);
-    }),
+  test.each([true, false])(
+    'neither clone gets a link to another node (they see each other: %s)',
+    (seeEachOther) =>
+      play((scene) => {
+        const { world, desk, tower, attic } = scene;
+        const copy = startClones(scene, { seeEachOther });
+        for (const machine of [desk, copy, tower])
+          expect(world.doublesSeenBy(machine)).toEqual(BOTH);
+        expect(world.partnersOf(tower)).toEqual(['attic']);
+        expect(world.partnersOf(attic)).toEqual(['tower']);
+      }),
   );
 
   test.each(ENDS)('a clone gets its links back after the other one has ended as %s', (end) =>
     play((scene) => {
       const { world, desk, settle } = scene;
-      world.stop(startClones(scene, true), end);
+      world.stop(startClones(scene, { seeEachOther: true }), end);
       settle();
       expect(world.partnersOf(desk)).toEqual(['attic', 'tower']);
     }),

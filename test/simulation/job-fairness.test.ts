@@ -126,7 +126,7 @@ describe.runIf(thorough)(
       'nothing leaks, and the others finish, if one of three submitters dies midway (seed %i)',
       (seed) => {
         const world = makeWorld(seed);
-        const [, dying = [], ...others] = submitAll(world);
+        const [first = [], dying = [], third = []] = submitAll(world);
         world.clock.run(15_000);
         for (const job of dying) world.clientGoes(job);
         world.clock.run(16_000);
@@ -136,7 +136,7 @@ describe.runIf(thorough)(
           dying.filter((job) => world.ledger.executionsOf(job).some(({ endMs }) => endMs === null)),
         ).toEqual([]);
         expect(alive.size, `seed ${seed}: its slots went to the others`).toBeGreaterThan(8);
-        for (const job of others.flat()) {
+        for (const job of [...first, ...third]) {
           const told = { kind: 'ended', outcome: { kind: 'exited' } };
           expect(world.ledger.outcomes.get(job), `seed ${seed}: ${job}`).toMatchObject(told);
         }
@@ -154,6 +154,7 @@ describe('a session with ten commands in the queue', () => {
       world.clock.run(5000);
       const submit = (submitter: string): JobId | null =>
         world.submit(0, { durationMs: 1000, durable: false, retries: 0, cpus: null, submitter });
+      // One runs, and ten wait.
       for (let command = 0; command < 11; command++) submit('claude:one');
       world.clock.run(world.clock.nowMs + 300);
       const other = submit('claude:two');
@@ -168,7 +169,7 @@ describe('a session with ten commands in the queue', () => {
 
 describe('a batch on three nodes of which one is secretly five times slower', () => {
   test.each(shareOfSeeds(0.2))(
-    'the time of a batch with one secretly slow node is near its lower bound and far below round-robin (seed %i)',
+    'the time of a batch with one secretly slow node is at most 1.8 times its lower bound, and 0.7 times that of round-robin (seed %i)',
     (seed) => {
       const slots = 2;
       const speeds = [1, 1, 0.2];

@@ -216,7 +216,7 @@ describe.runIf(thorough)('faults while files are on their way', () => {
 
 describe.runIf(thorough)('executors that keep little', () => {
   test.each(shareOfSeeds(0.1))(
-    'executors that keep little run nothing again because its end was dropped (seed %i)',
+    'no job runs twice although executors keep only two ended attempts (seed %i)',
     (seed) => {
       const nodes = [0, 1, 2].map(() => ({ slots: 3, cores: 4 }));
       const world = new JobWorld({ seed, nodes, keptMax: 2 });
@@ -309,24 +309,26 @@ describe('an origin that does not come back', () => {
       const { clock, ledger } = world;
       clock.run(5000);
       const plain = { durationMs: 200_000, retries: 0, cpus: null };
-      const shown = world.submit(0, { ...plain, durable: false });
-      const kept = world.submit(0, { ...plain, durable: true });
-      if (shown === null || kept === null) throw new Error('no daemon');
+      const inForeground = world.submit(0, { ...plain, durable: false });
+      const inBackground = world.submit(0, { ...plain, durable: true });
+      if (inForeground === null || inBackground === null) throw new Error('no daemon');
       clock.run(10_000);
       expect(ledger.runningAt(1), `seed ${seed}`).toBe(2);
       if (how === 'the link is cut') world.cut(0, 1);
       else world.powerOff(0);
-      const [run] = ledger.executionsOf(shown);
+      const [run] = ledger.executionsOf(inForeground);
       clock.run(400_000);
       expect(run?.result?.outcome.kind, `seed ${seed}`).toBe('cancelled');
       const lastedMs = (run?.endMs ?? 0) - 10_000;
       expect(lastedMs, `seed ${seed}`).toBeGreaterThan(GRACE_MS);
       expect(lastedMs, `seed ${seed}`).toBeLessThan(GRACE_MS + SLACK_MS);
-      expect(ledger.executionsOf(kept)[0]?.result?.outcome.kind, `seed ${seed}`).toBe('exited');
+      expect(ledger.executionsOf(inBackground)[0]?.result?.outcome.kind, `seed ${seed}`).toBe(
+        'exited',
+      );
       world.start(0);
       world.heal(0, 1);
       clock.run(500_000);
-      expect(ledger.outcomes.get(kept), `seed ${seed}`).toMatchObject({
+      expect(ledger.outcomes.get(inBackground), `seed ${seed}`).toMatchObject({
         kind: 'ended',
         outcome: { kind: 'exited' },
       });
@@ -426,8 +428,10 @@ describe.runIf(thorough)('a job that submits jobs', () => {
         child: { ...leaf, isShell: seed % 2 === 0, child: { ...leaf, child: leaf } },
       };
       for (const origin of [0, 1, 2]) for (let i = 0; i < 6; i++) world.submit(origin, deep);
-      clock.run(200_000, () => world.unfinished.length === 0 && ledger.jobs.size === 18 * 4);
-      expect(ledger.jobs.size, `seed ${seed}`).toBe(18 * 4);
+      // Each submitted job has three levels below it.
+      const allJobs = 3 * 6 * 4;
+      clock.run(200_000, () => world.unfinished.length === 0 && ledger.jobs.size === allJobs);
+      expect(ledger.jobs.size, `seed ${seed}`).toBe(allJobs);
       for (const [job, told] of ledger.outcomes)
         expect(told.kind, `seed ${seed}: ${job}`).toBe('ended');
       clock.run(clock.nowMs + 30_000);

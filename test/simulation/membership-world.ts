@@ -192,8 +192,8 @@ export class World {
     this.step(node, { kind: 'leave' });
   }
 
-  /** @param asleep the clock tells on waking that the machine slept */
-  freeze(node: SimNode, ms: number, asleep = false): void {
+  /** With `asleep`, the clock tells on waking that the machine slept. */
+  freeze(node: SimNode, ms: number, { asleep = false }: { asleep?: boolean } = {}): void {
     const { process } = node;
     if (process === null || process.inbox !== null) return;
     process.inbox = [];

@@ -18,7 +18,7 @@ function meshSize(world: World): number {
   return 5 + Math.floor(26 * world.random.next() ** 2.5);
 }
 
-function formedMesh(seed: number, count: number): World {
+function formedMesh({ seed, count }: { seed: number; count: number }): World {
   const world = new World(seed, count);
   for (const node of world.nodes) world.after(world.between(0, 3000), () => world.start(node));
   world.runFor(3000);
@@ -34,7 +34,7 @@ function misfortune(world: World): void {
   const dice = world.random.next();
   if (dice < 0.2) kill(world, node, forMs);
   else if (dice < 0.35) world.freeze(node, forMs);
-  else if (dice < 0.42) world.freeze(node, forMs + 10_000, true);
+  else if (dice < 0.42) world.freeze(node, forMs + 10_000, { asleep: true });
   else if (dice < 0.5) world.changeFacts(node);
   else if (dice < 0.55) world.leave(node);
   else if (dice < 0.75) split(world, forMs);
@@ -66,7 +66,7 @@ function cut(world: World, node: SimNode, forMs: number): void {
 
 function chaosThenHeal(seed: number): void {
   const count = meshSize(new World(seed, 0));
-  const world = formedMesh(seed, count);
+  const world = formedMesh({ seed, count });
   Object.assign(world.weather, {
     loss: world.random.next() ** 2 * 0.25,
     duplication: world.random.next() * 0.2,
@@ -114,7 +114,7 @@ test.runIf(thorough)(
 test.runIf(thorough).each([3, 5, 12, 30])(
   'a killed node in a mesh of %i is suspect within 3.5 s, dead within 9 s, and back within 10 s',
   (count) => {
-    const world = formedMesh(count, count);
+    const world = formedMesh({ seed: count, count });
     const victim = world.node(1);
     const others = world.nodes.filter((node) => node !== victim);
     const all = (state: string) => () =>
@@ -130,11 +130,12 @@ test.runIf(thorough).each([3, 5, 12, 30])(
   },
 );
 
-test('a node with a pulled cable is suspect after 5 s of silence, dead 4 s later, and back after it is plugged in', () => {
-  const world = formedMesh(7, 6);
+test('a node with a pulled cable is suspect within 3 to 5 s, and dead within 4 s more, until it is plugged in', () => {
+  const world = formedMesh({ seed: 7, count: 6 });
   const victim = world.node(2);
   const others = world.nodes.filter((node) => node !== victim);
   world.sides.set(victim.id, 1);
+  // The 5 s of silence count from its last heartbeat, which is up to 2 s old.
   world.runFor(2900);
   for (const other of others) expect(world.member(other, victim)?.state).toBe('alive');
   world.runFor(2200);
@@ -146,7 +147,7 @@ test('a node with a pulled cable is suspect after 5 s of silence, dead 4 s later
 });
 
 test.runIf(thorough)('a calm mesh with slow links accuses nobody for ten minutes', () => {
-  const world = formedMesh(11, 10);
+  const world = formedMesh({ seed: 11, count: 10 });
   world.weather.delayMaxMs = 800;
   world.weather.duplication = 0.1;
   world.watch.onChanged = (observer, { peer, was, state, cause }) => {
@@ -158,7 +159,7 @@ test.runIf(thorough)('a calm mesh with slow links accuses nobody for ten minutes
 });
 
 test('a node that forgot its incarnation (a restored disk) learns it from its own signed record', () => {
-  const world = formedMesh(17, 6);
+  const world = formedMesh({ seed: 17, count: 6 });
   const node = world.node(3);
   node.disk.incarnation = 40;
   world.kill(node);
@@ -168,11 +169,12 @@ test('a node that forgot its incarnation (a restored disk) learns it from its ow
   node.disk.incarnation = 2;
   world.start(node);
   expect(world.runUntil(() => world.disagreement() === '', 20_000)).not.toBeNull();
+  // Its first restart has made 41 of the 40, and it now goes one above that record.
   expect(world.member(world.node(0), node)?.incarnation).toBe(42);
 });
 
-test('two nodes that only third ones can reach keep out of each other, and out of no one else’s view', () => {
-  const world = formedMesh(13, 6);
+test('a node that only one other node cannot reach is dead for that one alone', () => {
+  const world = formedMesh({ seed: 13, count: 6 });
   const a = world.node(1);
   const b = world.node(2);
   world.cuts.add(`${a.id} ${b.id}`).add(`${b.id} ${a.id}`);

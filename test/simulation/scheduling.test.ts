@@ -15,8 +15,8 @@ const HEAVY: PlacementRequest = {
   pins: {},
 };
 
-const nodesOf = (...groups: readonly (readonly [number, NodeSetup])[]): NodeSetup[] =>
-  groups.flatMap(([count, setup]) => Array.from({ length: count }, () => setup));
+const nodesOf = (count: number, setup: NodeSetup): NodeSetup[] =>
+  Array.from({ length: count }, () => setup);
 
 function expectSound(simulator: SchedulingSimulator, seed: number): void {
   const context = `seed ${seed}`;
@@ -42,33 +42,43 @@ function expectSound(simulator: SchedulingSimulator, seed: number): void {
 describe.runIf(thorough)('many origins, few nodes', () => {
   const JOBS = sized(50, 15);
 
-  test.each(seeds(0.06))(
-    `with 20 origins × ${JOBS} jobs, slots are kept, and each job runs once and ends (seed %i)`,
-    (seed) => {
-      const simulator = new SchedulingSimulator({
-        seed,
-        nodes: nodesOf([4, { slots: 4 }], [16, { slots: 0 }]),
-      });
-      for (let origin = 0; origin < 20; origin++) {
-        for (let job = 0; job < JOBS; job++) {
-          simulator.at(100 + simulator.random.next() * 500, () =>
-            simulator.submit(origin, 50 + simulator.random.next() * 450, HEAVY),
-          );
-        }
+  /** Twenty origins, of which four have four slots each, submit their jobs, and all of them end. */
+  function runAll(seed: number): SchedulingSimulator {
+    const simulator = new SchedulingSimulator({
+      seed,
+      nodes: [...nodesOf(4, { slots: 4 }), ...nodesOf(16, { slots: 0 })],
+    });
+    for (let origin = 0; origin < 20; origin++) {
+      for (let job = 0; job < JOBS; job++) {
+        simulator.at(100 + simulator.random.next() * 500, () =>
+          simulator.submit(origin, 50 + simulator.random.next() * 450, HEAVY),
+        );
       }
-      simulator.run(1000);
-      simulator.run(600_000, () => simulator.unfinished === 0);
-      const busyMs = [...simulator.durations.values()].reduce((sum, ms) => sum + ms, 0);
-      const idealMs = busyMs / 16;
-      const endMs = simulator.nowMs;
-      simulator.run(endMs + 30_000);
+    }
+    simulator.run(1000);
+    simulator.run(600_000, () => simulator.unfinished === 0);
+    return simulator;
+  }
+
+  test.each(seeds(0.06))(
+    `with 20 origins × ${JOBS} jobs, each job runs once, in a slot that it gives back (seed %i)`,
+    (seed) => {
+      const simulator = runAll(seed);
+      simulator.run(simulator.nowMs + 30_000);
       expectSound(simulator, seed);
       expect(simulator.outcomes.size).toBe(20 * JOBS);
       for (const { result } of simulator.outcomes.values())
         expect(result.kind, `seed ${seed}`).toBe('ended');
-      expect(endMs, `seed ${seed}: slots are not left idle while jobs wait`).toBeLessThan(
-        idealMs * 1.3 + 1000,
-      );
+    },
+  );
+
+  test.each(seeds(0.06))(
+    `with 20 origins × ${JOBS} jobs, slots are not left idle while jobs wait (seed %i)`,
+    (seed) => {
+      const simulator = runAll(seed);
+      const busyMs = [...simulator.durations.values()].reduce((sum, ms) => sum + ms, 0);
+      const idealMs = busyMs / (4 * 4);
+      expect(simulator.nowMs, `seed ${seed}`).toBeLessThan(idealMs * 1.3 + 1000);
     },
   );
 });
@@ -78,7 +88,7 @@ describe('spreading', () => {
     'twelve jobs at once go in equal shares to three equal nodes (seed %i)',
     (seed) => {
       const slots = 4 + (seed % 13);
-      const simulator = new SchedulingSimulator({ seed, nodes: nodesOf([3, { slots }]) });
+      const simulator = new SchedulingSimulator({ seed, nodes: nodesOf(3, { slots }) });
       simulator.run(100);
       for (let job = 0; job < 12; job++) simulator.submit(0, 1000, HEAVY);
       simulator.run(60_000, () => simulator.unfinished === 0);
@@ -92,7 +102,7 @@ describe('spreading', () => {
     'a node at 95 percent CPU is avoided by 19 of 20 heavy commands (seed %i)',
     (seed) => {
       const busy = seed % 3;
-      const nodes = nodesOf([3, { slots: 8 }]).map((node, index) =>
+      const nodes = nodesOf(3, { slots: 8 }).map((node, index) =>
         index === busy ? { ...node, cpuPercent: 95 } : node,
       );
       const simulator = new SchedulingSimulator({ seed, nodes });
@@ -108,7 +118,7 @@ describe('spreading', () => {
   test.each(seeds(1))('jobs spread as usual when all nodes are overloaded (seed %i)', (seed) => {
     const simulator = new SchedulingSimulator({
       seed,
-      nodes: nodesOf([3, { slots: 4, cpuPercent: 95 }]),
+      nodes: nodesOf(3, { slots: 4, cpuPercent: 95 }),
     });
     simulator.run(100);
     for (let job = 0; job < 12; job++) simulator.submit(1, 1000, HEAVY);
@@ -123,7 +133,7 @@ describe('the queue', () => {
     (seed) => {
       const simulator = new SchedulingSimulator({
         seed,
-        nodes: nodesOf([1, { slots: 2 }], [2, { slots: 0 }]),
+        nodes: [...nodesOf(1, { slots: 2 }), ...nodesOf(2, { slots: 0 })],
       });
       simulator.run(100);
       for (let job = 0; job < 200; job++) simulator.submit(0, 200, HEAVY);
@@ -145,11 +155,11 @@ describe('the queue', () => {
   );
 
   test.each(seeds(0.2))(
-    'a job that only a busy node can take lets the others pass (seed %i)',
+    'jobs that only one busy node can take let later jobs pass (seed %i)',
     (seed) => {
       const simulator = new SchedulingSimulator({
         seed,
-        nodes: nodesOf([1, { slots: 1, cores: 16 }], [2, { slots: 1 }]),
+        nodes: [...nodesOf(1, { slots: 1, cores: 16 }), ...nodesOf(2, { slots: 1 })],
       });
       simulator.run(100);
       const wide = { ...HEAVY, requires: { ...HEAVY.requires, cpus: 16 } };
@@ -168,7 +178,7 @@ describe.runIf(thorough)('faults', () => {
     (seed) => {
       const simulator = new SchedulingSimulator({
         seed,
-        nodes: nodesOf([4, { slots: 3 }], [2, { slots: 0 }]),
+        nodes: [...nodesOf(4, { slots: 3 }), ...nodesOf(2, { slots: 0 })],
         delayMsMax: 5 + (seed % 40),
         slowShare: seed % 2 === 0 ? 0.03 : 0,
       });

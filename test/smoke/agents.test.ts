@@ -11,6 +11,11 @@ const CAUSE = 'main.c:7: error: expected ;';
 /** Writes 300 KB, with a warning in the middle and the cause of its failure last, on stderr. */
 const BUILD = `seq 1 25000; echo 'warning: unused x'; seq 25001 50000; sleep 0.2; echo '${CAUSE}' >&2; exit 2`;
 
+/** The last 60 lines of that build. */
+const END_OF_BUILD = new RegExp(`^49942\n[^]*50000\n${CAUSE}\n$`);
+/** Codex and Gemini CLI cut a result at this length. */
+const CUT_AT_CHARS = 40_000;
+
 let mesh: TestMesh;
 let desk: TestNode;
 let project: string;
@@ -67,7 +72,7 @@ describe('the end of a job', () => {
       const asked = { job_id, until, tail: Number(tail), wait_s: Number(wait) };
       expect((await agent(name).call('job_output', asked)).document).toMatchObject({
         return_code: 2,
-        output: expect.stringMatching(new RegExp(`^49942\n[^]*50000\n${CAUSE}\n$`)),
+        output: expect.stringMatching(END_OF_BUILD),
       });
     },
   );
@@ -77,10 +82,10 @@ describe('the end of a job', () => {
       job_id: failedBuild,
       until: 'end',
     });
-    expect(document['output']).toMatch(new RegExp(`^49942\n[^]*${CAUSE}\n$`));
+    expect(document['output']).toMatch(END_OF_BUILD);
   });
 
-  it('a program that waits for the end still reads from its offset, and gets the last lines beside', async () => {
+  it('a program that waits for the end reads from its offset, and gets the last lines beside', async () => {
     const asked = { job_id: failedBuild, until: 'end' };
     expect((await agent('a program').call('job_output', asked)).document).toMatchObject({
       offset: 0,
@@ -115,7 +120,7 @@ describe('the size of a result', () => {
     expect(text.length).toBeLessThanOrEqual(300);
   });
 
-  it('a program still gets every field', async () => {
+  it('a program, unlike a model, also gets the fields that say nothing new', async () => {
     expect((await bash('a program', 'echo hello')).document).toMatchObject({
       notices: [],
       stderr: '',
@@ -131,7 +136,7 @@ describe('the size of a result', () => {
     async (name) => {
       const { whole, document } = await bash(name, BUILD);
       expect(document['stderr']).toBe(`${CAUSE}\n`);
-      expect(whole.length).toBeLessThanOrEqual(40_000);
+      expect(whole.length).toBeLessThanOrEqual(CUT_AT_CHARS);
     },
   );
 });
@@ -144,7 +149,7 @@ describe('Codex', () => {
     });
   });
 
-  it('a call returns before the limit in the settings of Codex, and the job goes on', async () => {
+  it('under a short limit in the settings of Codex, a call that asks for a long wait returns while its job goes on', async () => {
     const codexHome = mesh.folder('hasty');
     writeTree(codexHome, { 'config.toml': '[mcp_servers.meshwork]\ntool_timeout_sec = 2\n' });
     const hasty = await ImitatedAgent.start('Codex', desk.home, project, {
@@ -222,11 +227,14 @@ describe('the arguments of a command', () => {
     });
   });
 
-  it.each([{ cpus: 100_000 }, { mem: '900T' }])('%j binds as a requirement', async (asked) => {
-    expect((await bash('a program', 'true', asked)).document).toMatchObject({
-      error: { code: 'no_capable_node' },
-    });
-  });
+  it.each([{ cpus: 100_000 }, { mem: '900T' }])(
+    'a command that asks for %j is refused, since no node has that much',
+    async (asked) => {
+      expect((await bash('a program', 'true', asked)).document).toMatchObject({
+        error: { code: 'no_capable_node' },
+      });
+    },
+  );
 
   it('a line that would remove a home folder is refused', async () => {
     // Nothing would be removed even if the guard let this line pass.

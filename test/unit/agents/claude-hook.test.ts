@@ -8,6 +8,9 @@ import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts'
 const folder = temporaryFolders();
 const ALLOWS_MAKE = JSON.stringify({ permissions: { allow: ['Bash(make *)'] } });
 
+/** What the hook adds to the time limit of a call, for the wait for a slot. */
+const SLOT_WAIT_MS = 300_000;
+
 /** As Claude Code 2.1.356 tells its hooks, but for what no hook here reads. */
 const recorded = (cwd: string, input: object) => ({
   session_id: '897a25cc-530b-4133-ac1d-cb28ef13e205',
@@ -28,8 +31,9 @@ function machine(
   mkdirSync(join(project, 'sub'), { recursive: true });
   writeTree(home, files);
   const env = { HOME: home, CLAUDE_PROJECT_DIR: project, SHELL: '/bin/bash' };
-  const ask = (input: object = {}, more: object = {}): Record<string, unknown> | null => {
-    const answer = answerClaude({ ...recorded(project, input), ...more }, { ...env }, process.pid);
+  /** Null if the hook leaves the call, by default of `make`, as it is. */
+  const ask = (input: object = {}, event: object = {}): Record<string, unknown> | null => {
+    const answer = answerClaude({ ...recorded(project, input), ...event }, { ...env }, process.pid);
     return answer === '' ? null : JSON.parse(answer).hookSpecificOutput;
   };
   return { home, project, ask };
@@ -43,19 +47,20 @@ describe('an allowed build', () => {
       updatedInput: {
         command: "meshwork run --auto -- 'make'",
         description: 'Build',
-        timeout: 301_000,
+        timeout: 1000 + SLOT_WAIT_MS,
         later_field: [1],
       },
     });
   });
 
+  // Claude Code gives a call 120 s by default, and 600 s at most.
   it.each([
-    [undefined, 420_000],
-    [500_000, 600_000],
-    [900_000, 900_000],
+    { timeout: undefined, withWait: 120_000 + SLOT_WAIT_MS },
+    { timeout: 500_000, withWait: 600_000 },
+    { timeout: 900_000, withWait: 900_000 },
   ])(
-    'an allowed build with a time limit of %s ms gets %i ms, so that it can wait',
-    (timeout, withWait) => {
+    'an allowed build with a time limit of $timeout ms gets $withWait ms, so that it can wait',
+    ({ timeout, withWait }) => {
       expect(machine().ask({ timeout })).toMatchObject({ updatedInput: { timeout: withWait } });
     },
   );
@@ -84,8 +89,8 @@ it.each([
     { command: 'cd nowhere && make' },
     { permission_mode: 'bypassPermissions' },
   ],
-])('a call that %s stays as it is', (_, input, more) =>
-  expect(machine().ask(input, more)).toBeNull(),
+])('a call that %s stays as it is', (_, input, event) =>
+  expect(machine().ask(input, event)).toBeNull(),
 );
 
 it('a build behind a link that leads out of the project stays as it is', () => {
@@ -98,7 +103,8 @@ describe('settings', () => {
   const trust = (folderOf: string) =>
     JSON.stringify({ projects: { [folderOf]: { hasTrustDialogAccepted: true } } });
 
-  it('settings are empty where there is no file', () => expect(machine({}).ask()).toBeNull());
+  it('a build stays as it is if there are no settings that allow it', () =>
+    expect(machine({}).ask()).toBeNull());
 
   it.each([
     ['have a fault', '{ "permissions": // later'],
@@ -106,7 +112,7 @@ describe('settings', () => {
     ['deny the command', '{"permissions": {"deny": ["Bash(make:*)"]}}'],
     ['deny meshwork', '{"permissions": {"deny": ["Bash(meshwork *)"]}}'],
     ['ask about the command', '{"permissions": {"ask": ["Bash(make)"]}}'],
-  ])('settings of a project that %s leave it to Claude Code', (_, text) => {
+  ])('settings of a project that %s leave an allowed build to Claude Code', (_, text) => {
     expect(
       machine({ '.claude/settings.json': ALLOWS_MAKE, 'app/.claude/settings.json': text }).ask(),
     ).toBeNull();
@@ -132,7 +138,7 @@ describe('settings', () => {
   });
 });
 
-it('functions of the session are found in the copy that Claude Code made of its shell', () => {
+it('a build stays as it is if its program is a function in the copy that Claude Code made of its shell', () => {
   const copy = '# Functions\nmake () {\n\tcommand make -j3 "$@"\n}\n';
   const files = {
     '.claude/settings.json': ALLOWS_MAKE,
@@ -141,7 +147,7 @@ it('functions of the session are found in the copy that Claude Code made of its 
   expect(machine(files).ask()).toBeNull();
 });
 
-it('a field of another shape is noted once', () => {
+it('a field that Claude Code gives in an unknown shape is noted once in the log', () => {
   const home = folder();
   const file = join(home, 'agents.log');
   const tell = () =>
@@ -157,7 +163,7 @@ it('a field of another shape is noted once', () => {
   );
 });
 
-it('a field of another shape is no error where there is no node', () => {
+it('noting a field of an unknown shape is no error if the folder of the log is missing', () => {
   const home = folder();
   expect(() => noteUnknown('Codex', join(home, 'none/agents.log'))('cwd')).not.toThrow();
 });

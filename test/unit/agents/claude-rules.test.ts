@@ -9,7 +9,7 @@ function runs(
   mode = 'default',
 ): boolean {
   const call = readShellCall(line, false);
-  if (call === null) throw new Error(`${line} is read`);
+  if (call === null) throw new Error(`${line} can't be read as a call`);
   const { allow = ['Bash(make *)', 'Bash(npm test:*)', 'Bash(cat *)'], stop = [] } = rules;
   return runsUnasked(call, { texts: [line], cwd: '/srv/app', mode, rules: { allow, stop } });
 }
@@ -24,7 +24,9 @@ it.each([
   'make | grep -v note | wc -l',
   'CI=1 npm test',
   'cd sub && make || true',
-])('%j runs unasked by the rules', (line) => expect(runs(line)).toBe(true));
+])('%j runs unasked if rules allow make, npm test and cat', (line) =>
+  expect(runs(line)).toBe(true),
+);
 
 it.each([
   'makefoo',
@@ -45,7 +47,9 @@ it.each([
   'make | sort -o x',
   'make && rm -rf sub',
   'make ~/x',
-])('%j is left to Claude Code', (line) => expect(runs(line)).toBe(false));
+])('%j is left to Claude Code, although rules allow make, npm test and cat', (line) =>
+  expect(runs(line)).toBe(false),
+);
 
 describe('a rule that denies or asks', () => {
   it.each([
@@ -61,11 +65,14 @@ describe('a rule that denies or asks', () => {
     ['Read(**/*.pem)', 'make KEY=a.pem'],
     ['Edit', 'make'],
     ['Read(./.env)', 'make && cat .e*'],
-  ])('the denying or asking rule %j keeps %j as typed in every mode', (rule, line) => {
-    const rules = { allow: ['Bash'], stop: [rule] };
-    expect(runs(line, rules, 'default')).toBe(false);
-    expect(runs(line, rules, 'bypassPermissions')).toBe(false);
-  });
+  ])(
+    'the denying or asking rule %j keeps %j as typed, even in the mode bypassPermissions',
+    (rule, line) => {
+      const rules = { allow: ['Bash'], stop: [rule] };
+      expect(runs(line, rules, 'default')).toBe(false);
+      expect(runs(line, rules, 'bypassPermissions')).toBe(false);
+    },
+  );
 
   it.each(['Bash(git push *)', 'Bash(rm *)', 'WebFetch', 'mcp__x__*', 'Read(./.env)'])(
     'the denying or asking rule %j lets `make farm` go',

@@ -22,9 +22,9 @@ const isRewritten = (line: string): boolean =>
  */
 function asked(
   lines: readonly string[],
-  [shell = 'sh', ...flags]: readonly string[] = [],
-  cwd = '/make',
+  { shell = ['sh'], cwd = '/make' }: { shell?: readonly string[]; cwd?: string } = {},
 ): string[] {
+  const [program = 'sh', ...flags] = shell;
   const filter = codexFilter(readFileSync('src/agents/codex-hook.sh', 'utf8'));
   const telling = filter.replace(
     /^ask_node\(\) \{.*?^\}/ms,
@@ -35,7 +35,7 @@ function asked(
   const calls = lines.map((command) =>
     JSON.stringify({ cwd, tool_input: { command }, tool_use_id: 'make' }),
   );
-  const said = execFileSync(shell, [...flags, file], {
+  const said = execFileSync(program, [...flags, file], {
     input: `${calls.join('\n')}\n`,
     encoding: 'utf8',
   });
@@ -55,7 +55,7 @@ function missed(lines: readonly string[]): string[] {
 
 it.skipIf(lacks('busybox'))('the filter for Codex works under BusyBox', () => {
   const heavy = ['cd x && make', 'gcc-12 a.c', 'npm test'];
-  expect(asked([...heavy, 'ls', 'echo make'], ['busybox', 'sh'])).toEqual(heavy);
+  expect(asked([...heavy, 'ls', 'echo make'], { shell: ['busybox', 'sh'] })).toEqual(heavy);
 });
 
 it('the filter for Codex matches no pattern while IFS has a wildcard, which bash 3.2 would take for a plain character', () => {
@@ -67,7 +67,7 @@ it('the filter for Codex matches no pattern while IFS has a wildcard, which bash
 });
 
 it.runIf(thorough)(
-  'no command of the table of heavy programs is passed over, by any of its names',
+  'the filter for Codex passes over no command of the table of heavy programs, by any of its names',
   () => {
     const heavy = defaultClassPatterns.heavy.map((pattern) => pattern.replace(/ \$$/, ''));
     const others = [...ALIASES].flatMap(([other, name]) =>
@@ -115,7 +115,7 @@ it.runIf(thorough)(
   },
 );
 
-it('the filter for Codex starts no other program for light commands', () => {
+it('the filter for Codex does not start Node.js for light commands', () => {
   const light = [
     'git status',
     'git log --oneline -- make',
@@ -144,18 +144,29 @@ it('the filter for Codex has `meshwork` answer where `node` can not', () => {
   expect(ran).toMatchObject({ status: 0, stdout: `hook codex: ${call}\n`, stderr: '' });
 });
 
-it('the filter for Codex leaves input of another shape to Node.js, which notes it', () => {
+it('the filter for Codex leaves a command that is no string to Node.js', () => {
   expect(asked([['make'], { text: 'make' }] as never)).toHaveLength(2);
 });
 
-it('the filter for Codex asks about every line in a project with settings, which may give it a lock', () => {
+const LIGHT_LINES = ['./migrate', 'git push'];
+
+/** A project with settings, which has a folder `sub` and another repository `clone` in it. */
+function projectWithSettings(): string {
   const root = join(folder(), 'an app');
   writeTree(root, {
     '.meshwork.toml': 'locks.db = ["migrate"]\n',
     'sub/file': '',
     'clone/.git/HEAD': '',
   });
-  const lines = ['./migrate', 'git push'];
-  expect(asked(lines, ['sh'], join(root, 'sub'))).toEqual(lines);
-  expect(asked(lines, ['sh'], join(root, 'clone'))).toEqual([]);
+  return root;
+}
+
+it('the filter for Codex asks about every line in a project with settings, which may give it a lock', () => {
+  const cwd = join(projectWithSettings(), 'sub');
+  expect(asked(LIGHT_LINES, { cwd })).toEqual(LIGHT_LINES);
+});
+
+it('the filter for Codex heeds no settings above the root of the repository', () => {
+  const cwd = join(projectWithSettings(), 'clone');
+  expect(asked(LIGHT_LINES, { cwd })).toEqual([]);
 });

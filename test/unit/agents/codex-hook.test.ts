@@ -7,7 +7,7 @@ import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts'
 const folder = temporaryFolders();
 
 /** As Codex 0.177.3 begins a turn in its record of a session. */
-function turn(policy?: string, profile?: string): string {
+function turn({ policy, profile }: { policy?: string; profile?: string }): string {
   const typed = (type?: string) => (type === undefined ? undefined : { type });
   const payload = {
     approval_policy: 'never',
@@ -16,7 +16,7 @@ function turn(policy?: string, profile?: string): string {
   };
   return `${JSON.stringify({ type: 'turn_context', payload })}\n`;
 }
-const FULL_ACCESS = turn('danger-full-access');
+const FULL_ACCESS = turn({ policy: 'danger-full-access' });
 
 interface Call {
   readonly record?: string;
@@ -47,7 +47,7 @@ function ask(
   return { output: answer === '' ? null : JSON.parse(answer).hookSpecificOutput, unknown };
 }
 
-it('a build of a session without a sandbox waits for a slot', () => {
+it('a build of a session without a sandbox goes through meshwork', () => {
   expect(ask('cd sub && make').output).toEqual({
     hookEventName: 'PreToolUse',
     permissionDecision: 'allow',
@@ -55,29 +55,50 @@ it('a build of a session without a sandbox waits for a slot', () => {
   });
 });
 
-it('MESHWORK=off passes meshwork only for a line that has just failed on another node', () => {
+/** The variables of a user whose node has noted that `make check` has failed on another node. */
+function afterFailedCheck(): Record<string, string> {
   const state = realpathSync(folder());
   writeTree(state, { 'shims/failed': '/app make check\n' });
-  const env = { MESHWORK_HOME: state };
-  const command = "MESHWORK=off meshwork run --auto -- 'make check'";
-  expect(ask('MESHWORK=off make check', { env }).output.updatedInput).toEqual({ command });
-  expect(ask('MESHWORK=off make', { env }).output).toBeNull();
+  return { MESHWORK_HOME: state };
+}
+
+it('a line that has just failed on another node goes through meshwork despite MESHWORK=off', () => {
+  const { output } = ask('MESHWORK=off make check', { env: afterFailedCheck() });
+  expect(output.updatedInput).toEqual({
+    command: "MESHWORK=off meshwork run --auto -- 'make check'",
+  });
 });
 
-it.each([turn(undefined, 'disabled'), turn('danger-full-access', 'disabled')])(
-  'a build waits for a slot after %s',
-  (record) => {
-    expect(ask('make', { record }).output).not.toBeNull();
+it('a line with MESHWORK=off that has not failed on another node stays as it is', () => {
+  expect(ask('MESHWORK=off make', { env: afterFailedCheck() }).output).toBeNull();
+});
+
+it.each([{ profile: 'disabled' }, { policy: 'danger-full-access', profile: 'disabled' }])(
+  'a build goes through meshwork in a turn whose sandbox is %j',
+  (sandbox) => {
+    expect(ask('make', { record: turn(sandbox) }).output).not.toBeNull();
   },
 );
 
 it.each<[string, unknown, Call]>([
-  ['has a profile with a sandbox', 'make', { record: turn(undefined, 'managed') }],
-  ['has a sandbox by its profile alone', 'make', { record: turn('danger-full-access', 'managed') }],
-  ['has a sandbox by its policy alone', 'make', { record: turn('read-only', 'disabled') }],
+  ['has a profile with a sandbox', 'make', { record: turn({ profile: 'managed' }) }],
+  [
+    'has a sandbox by its profile alone',
+    'make',
+    { record: turn({ policy: 'danger-full-access', profile: 'managed' }) },
+  ],
+  [
+    'has a sandbox by its policy alone',
+    'make',
+    { record: turn({ policy: 'read-only', profile: 'disabled' }) },
+  ],
   ['is light', 'git status', {}],
-  ['runs in a sandbox', 'make', { record: turn('workspace-write') }],
-  ['runs in a sandbox since this turn', 'make', { record: FULL_ACCESS + turn('read-only') }],
+  ['runs in a sandbox', 'make', { record: turn({ policy: 'workspace-write' }) }],
+  [
+    'runs in a sandbox since this turn',
+    'make',
+    { record: FULL_ACCESS + turn({ policy: 'read-only' }) },
+  ],
   ['belongs to a session without a record', 'make', { event: { transcript_path: null } }],
   [
     'has a rule of the user',
@@ -90,12 +111,12 @@ it.each<[string, unknown, Call]>([
     { files: { 'app/.codex/rules/x.rules': 'prefix_rule(pattern=["make"])' } },
   ],
   [
-    'is a function there',
+    "is a function of the session's shell",
     'make',
     { files: { '.codex/shell_snapshots/a.sh': '# Functions\nmake () \n{ :\n}\n' } },
   ],
   [
-    'is an alias there',
+    "is an alias of the session's shell",
     'make',
     { files: { '.codex/shell_snapshots/a.sh': "# aliases\nalias make='make -j'\n" } },
   ],

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { rewriteLine } from '../../../src/agents/shell-call.ts';
 
-const rewritten = (line: string, isZsh = false, defined = ''): string | undefined =>
+const rewritten = (line: string, { isZsh = false, defined = '' } = {}): string | undefined =>
   rewriteLine(line, '/', () => ({ isZsh, defines: (name) => name === defined }))?.command;
 
 describe('a heavy line', () => {
@@ -11,7 +11,7 @@ describe('a heavy line', () => {
     ["make X='a b'", String.raw`meshwork run --auto -- 'make X='\''a b'\'''`],
     ['(cd sub && make) && make', "meshwork run --auto -- '(cd sub && make) && make'"],
     ['make\nmake check', "meshwork run --auto -- 'make\nmake check'"],
-  ])('the heavy line %j waits for a slot', (line, command) =>
+  ])('the heavy line %j goes through meshwork', (line, command) =>
     expect(rewritten(line)).toBe(command),
   );
 
@@ -19,8 +19,9 @@ describe('a heavy line', () => {
     ['cd /x && npm test', "cd /x && meshwork run --auto -- 'npm test'"],
     ['cd "a b" && make || true', 'cd "a b" && meshwork run --auto -- \'make || true\''],
     ['cd /home/me/meshwork && make', "cd /home/me/meshwork && meshwork run --auto -- 'make'"],
-  ])('the heavy line %j changes the directory of the shell itself', (line, command) =>
-    expect(rewritten(line)).toBe(command),
+  ])(
+    'the heavy line %j keeps its `cd` outside of meshwork, for the shell itself',
+    (line, command) => expect(rewritten(line)).toBe(command),
   );
 });
 
@@ -42,17 +43,17 @@ it.each([
   ["can't be parsed", 'make "x'],
 ])('a line that %s stays as typed', (_, line) => expect(rewritten(line)).toBeUndefined());
 
-it('functions and aliases of the session stay in its shell', () => {
-  expect(rewritten('make && npm test', false, 'npm')).toBeUndefined();
+it('a line that calls a function or alias of the session stays as typed', () => {
+  expect(rewritten('make && npm test', { defined: 'npm' })).toBeUndefined();
 });
 
 it.each(['eslint src/**/*.ts', 'gcc $FLAGS x.c'])(
   '%j stays in zsh, which reads it in another way than bash',
   (line) => {
-    expect(rewritten(line, true)).toBeUndefined();
+    expect(rewritten(line, { isZsh: true })).toBeUndefined();
   },
 );
 
-it.each(['gcc "$FLAGS" x.c', 'make -j$(nproc)'])('%j waits for a slot in zsh, too', (line) => {
-  expect(rewritten(line, true)).toBeDefined();
+it.each(['gcc "$FLAGS" x.c', 'make -j$(nproc)'])('%j goes through meshwork in zsh, too', (line) => {
+  expect(rewritten(line, { isZsh: true })).toBeDefined();
 });

@@ -36,7 +36,7 @@ test.each([
   ['frobnicate run', 'frobnicate run | '],
   ['logs -- -weird', 'logs -- -weird | '],
   ['-- ls', ' | ls'],
-])('the words of a command are understood: %s', (line, ownAndCommand) => {
+])("`%s` is separated into meshwork's words and the command's: `%s`", (line, ownAndCommand) => {
   expect(separated(line)).toBe(ownAndCommand);
 });
 
@@ -49,14 +49,20 @@ test.each([
   expect(separateWords(program, line.split(' ')).command?.name()).toBe(name);
 });
 
+const hintFor = (line: string) => misplacedOption(separateWords(program, line.split(' ')));
+
 test.each([
   ['run make --on laptop', /^--on stands behind `make`.*: `meshwork run --on … -- make …`$/],
   ['map make --need=gpu', /^--need=gpu stands behind/],
-  ['run -- make --on laptop', null],
-  ['run --on laptop make --json', null],
-  ['logs JOB --on', null],
-  ['run pytest --trace', null],
-])('the hint after a failure of %s fits it', (line, hint) => {
-  const told = misplacedOption(separateWords(program, line.split(' ')));
-  expect(told).toEqual(hint === null ? null : expect.stringMatching(hint));
+])('`%s` gets the hint that an option of meshwork stands behind the command', (line, hint) => {
+  expect(hintFor(line)).toMatch(hint);
+});
+
+test.each([
+  'run -- make --on laptop',
+  'run --on laptop make --json',
+  'logs JOB --on',
+  'run pytest --trace',
+])('`%s` gets no hint of a misplaced option', (line) => {
+  expect(hintFor(line)).toBeNull();
 });

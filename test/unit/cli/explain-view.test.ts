@@ -83,7 +83,8 @@ describe('the text of explain', () => {
       kept_here_by: text,
       rejected,
     });
-    expect(view.split(text)).toHaveLength(2);
+    const timesSaid = view.split(text).length - 1;
+    expect(timesSaid).toBe(1);
     expect(view).toMatch(/ lap {2}see above; is full\n +tower {2}see above; is full$/m);
   });
 
@@ -108,7 +109,7 @@ describe('the text of explain', () => {
   });
 
   test('the text of explain gives every reason against a node', () => {
-    expect(explainView(report)).toMatch(/not considered:\n.*; is full$/m);
+    expect(explainView(report)).toMatch(/not considered:\n.* runs x.*; is full$/m);
   });
 
   test('the text of explain shows no control character of another node', () => {

@@ -42,7 +42,7 @@ describe("a job's options", () => {
     expect(spec({ arch }).requires.arch).toBe(meant);
   });
 
-  test("a job's options say nothing where they are not given", () => {
+  test('a job without options has the defaults', () => {
     expect(spec({})).toMatchObject({
       command: { kind: 'line', line: 'true' },
       cwd: process.cwd(),
@@ -57,11 +57,12 @@ describe("a job's options", () => {
   });
 
   test("a job's options are taken as given", () => {
+    const hasStdin = true;
     expect(
       jobSpecOf(
         ['echo', 'a b'],
         { on: 'desk', need: ['gpu'], cpus: '2.5', mem: '1G', timeout: '90s', cwd: '/tmp/..' },
-        true,
+        hasStdin,
       ),
     ).toMatchObject({
       command: { kind: 'argv', argv: ['echo', 'a b'] },
@@ -118,7 +119,7 @@ describe("a job's options", () => {
     expect(error).toMatchObject({ message: expect.stringContaining('nothing was run') });
   });
 
-  test("a job's options need a command", () => {
+  test('a job without a command is refused', () => {
     expect(refusalOf(() => jobSpecOf([], {}, false))).toMatchObject({ code: 'bad_command' });
   });
 
@@ -169,7 +170,7 @@ describe("a job's options", () => {
   });
 
   test.each(['SECRET', 'MESHWORK_HOME', 'LC_', 'PATH', 'HOME'])(
-    'the variables of a job lack %s',
+    'the variables of a job lack %s, which is set here but which no --env names',
     (name) => {
       expect(variablesOfJob()).not.toHaveProperty(name);
     },

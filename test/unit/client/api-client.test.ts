@@ -38,8 +38,11 @@ beforeEach(async () => {
 });
 afterEach(async () => {
   api.close();
-  await control.close(false);
+  await closeForGood();
 });
+
+const closeForRestart = () => control.close(true);
+const closeForGood = () => control.close(false);
 
 async function up(): Promise<void> {
   daemon = new FakeDaemon();
@@ -49,7 +52,7 @@ async function up(): Promise<void> {
 /** Another daemon takes this one's place. */
 async function restart(): Promise<FakeDaemon> {
   const before = daemon;
-  await control.close(true);
+  await closeForRestart();
   await up();
   return before;
 }
@@ -189,7 +192,7 @@ describe('a job under way when its daemon is restarted', () => {
     ).toBe(true);
   });
 
-  test('a job under way at a restart shares one new connection with the others, and with what is asked meanwhile', async () => {
+  test('one client goes on at the next daemon with all its jobs, and with what it asks meanwhile', async () => {
     const jobs = [api.submit(SPEC, collect().io), api.submit(SPEC, collect().io)];
     await jobsAsked(2);
     const pending = jobs.map(({ result }) => result);
@@ -265,7 +268,7 @@ describe('a job under way when its daemon is restarted', () => {
     });
     await jobsAsked();
     await job.job;
-    await control.close(true);
+    await closeForRestart();
     await api.whenClosed;
     job.cancel();
     await settled;
@@ -277,7 +280,7 @@ describe('a job under way when its daemon is restarted', () => {
     const settled = expect(job.result).rejects.toMatchObject({ code: 'lost' });
     await jobsAsked();
     await job.job;
-    await control.close(false);
+    await closeForGood();
     await settled;
     expect(api.closed).toBe(true);
     await up();
@@ -383,14 +386,14 @@ describe('a job that is submitted while its daemon is restarted', () => {
       message: expect.stringMatching(/nothing was run/) as string,
     });
     await refused;
-    await control.close(false);
+    await closeForGood();
     await settled;
   });
 });
 
 test('a new client finds the next daemon also if that is ready by the time the try at the last one has failed', async () => {
   const home = { controlSocket: path, restarting: `${path}.restarting` };
-  await control.close(true);
+  await closeForRestart();
   writeFileSync(home.restarting, '');
   const last = createServer((socket) => {
     last.close();
@@ -420,7 +423,7 @@ describe('a job that runs', () => {
     expect(await job.result).toMatchObject({ state: 'running' });
   });
 
-  test('a job gets a size that was given before it was accepted', async () => {
+  test('a job gets a size of its terminal that was given before it was accepted', async () => {
     const job = api.submit(SPEC, collect().io);
     job.resize({ columns: 80, rows: 24 });
     // The answer to this comes after the size has arrived.
@@ -495,13 +498,14 @@ describe('logs', () => {
     expect(text()).toBe('headtail');
   });
 
-  test('logs end where a node tells of gaps without end and of nothing else', async () => {
+  test('logs fail once a node has told of more than 64 gaps in a row, with no byte between them', async () => {
+    const tooManyGaps = 65;
     const { done, told } = read({ follow: false });
     const failure = expect(done).rejects.toMatchObject({
       code: 'io',
       message: expect.stringMatching(/gaps and nothing else/) as string,
     });
-    for (let index = 0; index < 65; index++) {
+    for (let index = 0; index < tooManyGaps; index++) {
       await logsAsked(index + 1);
       daemon.logs[index]?.stream.end();
       daemon.logs[index]?.resolve({
@@ -512,7 +516,7 @@ describe('logs', () => {
       });
     }
     await failure;
-    expect(told).toHaveLength(65);
+    expect(told).toHaveLength(tooManyGaps);
   });
 
   test('logs go on with the newest attempt of a job that is run again', async () => {

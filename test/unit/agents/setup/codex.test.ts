@@ -20,23 +20,33 @@ const EDITED = {
 };
 const EDITED_HASH = 'sha256:7f1a7213b4e4fccc9e7bb92dd7105c69eca591b769f72d55b92012a0df818464';
 
-it.each<[string, object, string, unknown]>([
-  ['is trusted', PLAIN, `trusted_hash = "${PLAIN_HASH}"`, null],
-  ['was edited and then trusted', EDITED, `trusted_hash = "${EDITED_HASH}"\nenabled = true`, null],
-  ['is new', PLAIN, 'enabled = true', expect.stringContaining('a new hook')],
-  [
-    'has changed since',
-    EDITED,
-    `trusted_hash = "${PLAIN_HASH}"`,
-    expect.stringContaining('trust it again'),
-  ],
-  [
-    'is switched off',
-    PLAIN,
-    `trusted_hash = "${PLAIN_HASH}"\nenabled = false`,
-    expect.stringContaining('switched off'),
-  ],
-])('`setup` says what is left to do about a hook that %s', (_, group, state, todo) => {
+it.each<{ what: string; group: object; state: string; todo: unknown }>([
+  { what: 'is trusted', group: PLAIN, state: `trusted_hash = "${PLAIN_HASH}"`, todo: null },
+  {
+    what: 'was edited and then trusted',
+    group: EDITED,
+    state: `trusted_hash = "${EDITED_HASH}"\nenabled = true`,
+    todo: null,
+  },
+  {
+    what: 'is new',
+    group: PLAIN,
+    state: 'enabled = true',
+    todo: expect.stringContaining('a new hook'),
+  },
+  {
+    what: 'has changed since it was trusted',
+    group: EDITED,
+    state: `trusted_hash = "${PLAIN_HASH}"`,
+    todo: expect.stringContaining('trust it again'),
+  },
+  {
+    what: 'is switched off',
+    group: PLAIN,
+    state: `trusted_hash = "${PLAIN_HASH}"\nenabled = false`,
+    todo: expect.stringContaining('switched off'),
+  },
+])('`setup` says what is left to do about a hook that $what', ({ group, state, todo }) => {
   const home = folder();
   writeTree(home, {
     'hooks.json': JSON.stringify({ hooks: { PreToolUse: [group] } }),

@@ -31,8 +31,11 @@ function fileWith(text: string): string {
 }
 const read = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
 
-const change = (file: string, entry: Entry, isRemoval = false): void =>
-  fileChange(file, entry, isRemoval)?.make();
+/** What `setup` and its removal would do to a file; null if there is nothing to do. */
+const planAdding = (file: string, entry: Entry) => fileChange(file, entry, false);
+const planRemoval = (file: string, entry: Entry) => fileChange(file, entry, true);
+const add = (file: string, entry: Entry): void => planAdding(file, entry)?.make();
+const remove = (file: string, entry: Entry): void => planRemoval(file, entry)?.make();
 const textOf = (result: ReturnType<Entry['add']>): string =>
   result.ok ? result.value : `refused: ${result.error}`;
 
@@ -66,15 +69,15 @@ describe.each<[string, Entry, [string, string][]]>([
     'the entry of meshwork comes and goes in a file with %s, to the byte',
     (_what, before) => {
       const file = fileWith(before);
-      change(file, entry);
+      add(file, entry);
       const after = read(file);
       expect(after).not.toBe(before);
       for (const mark of ['\r\n', '\uFEFF'])
         expect(after.includes(mark)).toBe(before.includes(mark));
-      expect(fileChange(file, entry, false)).toBeNull();
-      change(file, entry, true);
+      expect(planAdding(file, entry)).toBeNull();
+      remove(file, entry);
       expect(read(file)).toBe(before);
-      expect(fileChange(file, entry, true)).toBeNull();
+      expect(planRemoval(file, entry)).toBeNull();
     },
   );
 });
@@ -82,19 +85,19 @@ describe.each<[string, Entry, [string, string][]]>([
 describe('what the user changed since stays', () => {
   it('what the user changed after `setup` stays in JSON', () => {
     const file = fileWith('{\n  // Mine.\n  "hooks": {}\n}\n');
-    change(file, HOOK);
+    add(file, HOOK);
     writeFileSync(file, read(file).replace('{\n', '{\n  "later": [1, 2], // new\n'));
-    change(file, HOOK, true);
+    remove(file, HOOK);
     expect(read(file)).toBe('{\n  "later": [1, 2] // new\n  // Mine.\n}\n');
   });
 
   it('what the user changed after `setup` stays in TOML, with all that belongs to the server taken out', () => {
     const file = fileWith('model = "x"\n');
-    change(file, SERVER);
+    add(file, SERVER);
     const more =
       '\n[mcp_servers.meshwork.tools.cluster_bash]\napproval_mode = "approve"\n\n# Theirs.\n[tui]\nx = 1\n';
     writeFileSync(file, `a = 1\n${read(file)}startup_timeout_sec = 20\n${more}`);
-    change(file, SERVER, true);
+    remove(file, SERVER);
     expect(read(file)).toBe('a = 1\nmodel = "x"\n\n# Theirs.\n[tui]\nx = 1\n');
   });
 
@@ -119,6 +122,7 @@ describe('the variables of the server', () => {
     { own: 'env_vars = ["MINE", "OLD"] # why', after: ['CC', 'NEW', 'MINE', 'OLD'] },
     { own: 'env_vars = [\n  "CC",\n]', after: ['NEW', 'CC'] },
     { own: 'env_vars = [{ name = "CC" }]', after: ['NEW', { name: 'CC' }] },
+    // A list in a form that `setup` does not know stays as it is.
     { own: '"env_vars" = ["MINE"]', after: ['MINE'] },
     { own: '[mcp_servers.other]\nenv_vars = ["THEIRS"]', after: ['CC', 'NEW'] },
   ])('what the user has listed stays through two runs of `setup`: $own', ({ own, after }) => {
@@ -129,15 +133,15 @@ describe('the variables of the server', () => {
 
   it('a removal from a shell with other variables restores the file from its backup, which goes', () => {
     const file = fileWith('model = "x"');
-    change(file, SERVER);
-    change(file, LATER);
-    change(file, serverEntry(['mcp'], []), true);
+    add(file, SERVER);
+    add(file, LATER);
+    remove(file, serverEntry(['mcp'], []));
     expect(read(file)).toBe('model = "x"');
     expect(existsSync(backupOf(file))).toBe(false);
   });
 });
 
-it('a hook beside ours in one group stays', () => {
+it('a removal leaves a hook that is in one group with ours', () => {
   const both = { hooks: { PreToolUse: [{ hooks: [{ command: 'theirs' }, { command: 'ours' }] }] } };
   expect(parse(textOf(HOOK.remove(JSON.stringify(both))))).toEqual({
     hooks: { PreToolUse: [{ hooks: [{ command: 'theirs' }] }] },
@@ -150,8 +154,8 @@ function fileAfterSecondInstallation(): string {
     command.startsWith('our'),
   );
   const file = fileWith('{"a": 1}');
-  change(file, other);
-  change(file, HOOK);
+  add(file, other);
+  add(file, HOOK);
   return file;
 }
 
@@ -164,7 +168,7 @@ it('a hook of another installation is replaced', () => {
 
 it('a removal does not bring back the hook of another installation', () => {
   const file = fileAfterSecondInstallation();
-  change(file, HOOK, true);
+  remove(file, HOOK);
   expect(parse(read(file))).toEqual({ a: 1 });
 });
 
@@ -185,7 +189,7 @@ it.each([
 ])('a file with $text is refused, since it cannot take the entry', ({ entry, text, message }) => {
   expect(textOf(entry.add(text))).toMatch(message);
   const file = fileWith(text);
-  expect(() => fileChange(file, entry, false)).toThrow(/Nothing was changed: correct the file/);
+  expect(() => planAdding(file, entry)).toThrow(/Nothing was changed: correct the file/);
 });
 
 /** A link to a file of settings, after `setup` has changed it. */
@@ -197,7 +201,7 @@ function changedThroughLink() {
   chmodSync(target, 0o644);
   const link = join(home, 'hooks.json');
   symlinkSync('dotfiles/hooks.json', link);
-  change(link, HOOK);
+  add(link, HOOK);
   return { link, target };
 }
 
@@ -217,25 +221,25 @@ it('`setup` puts its backup beside the link', () => {
   expect(readFileSync(`${link}.before-meshwork`, 'utf8')).toBe('{}');
 });
 
-it('a link to nothing leads to nothing again once the entry is gone', () => {
+it('a removal deletes the file that `setup` has made behind a dangling link, and leaves the link', () => {
   const home = folder();
   mkdirSync(join(home, 'real/codex'), { recursive: true });
   symlinkSync('real/codex', join(home, 'codex'));
   const link = join(home, 'codex/hooks.json');
   const target = join(home, 'real/hooks.json');
   symlinkSync('../hooks.json', link);
-  change(link, HOOK);
+  add(link, HOOK);
   expect(read(target)).toContain('ours');
-  change(link, HOOK, true);
+  remove(link, HOOK);
   expect(lstatSync(link).isSymbolicLink()).toBe(true);
   expect(existsSync(target)).toBe(false);
 });
 
 it.each([false, true])(
-  'what somebody writes while the user thinks stays (removal: %s)',
+  'a change is refused if somebody has written the file since it was planned (removal: %s)',
   (isRemoval) => {
     const file = fileWith('{}');
-    if (isRemoval) change(file, HOOK);
+    if (isRemoval) add(file, HOOK);
     const planned = fileChange(file, HOOK, isRemoval);
     writeFileSync(file, '{"theirs": 1}');
     expect(() => planned?.make()).toThrow(/changed by somebody else, so try again/);
@@ -244,7 +248,7 @@ it.each([false, true])(
 );
 
 it('`setup` shows what it changes as a diff', () => {
-  expect(fileChange(fileWith('model = "x"\n'), SERVER, false)?.diff).toEqual([
+  expect(planAdding(fileWith('model = "x"\n'), SERVER)?.diff).toEqual([
     '@@ -1,1 +1,10 @@',
     ' model = "x"',
     '+',
@@ -269,18 +273,15 @@ it('`setup` has nothing against a file of plain JSON', () => {
   expect(whyIgnored('hooks.json', '{}', 'Codex')).toBeNull();
 });
 
-it('`setup` finds the hooks that see a Bash call', () => {
+it('`setup` names the hooks of others that see a Bash call', () => {
   const groups = [
-    { matcher: 'Edit', hooks: [{ command: 'a' }] },
-    { matcher: 'Bash|Edit', hooks: [{ command: 'b' }] },
-    { hooks: [{ command: 'c' }, { type: 'mcp_tool' }] },
+    { matcher: 'Edit', hooks: [{ command: 'for-edits' }] },
+    { matcher: 'Bash|Edit', hooks: [{ command: 'ours' }] },
+    { hooks: [{ command: 'for-all' }, { type: 'mcp_tool' }] },
   ];
-  const named = otherHookNotices(
-    'f',
-    JSON.stringify({ hooks: { PreToolUse: groups } }),
-    (command) => command === 'b',
-  );
-  expect(named.map((text) => /`(.*)`/.exec(text)?.[1])).toEqual(['c', 'mcp_tool']);
+  const isOurs = (command: string): boolean => command === 'ours';
+  const named = otherHookNotices('f', JSON.stringify({ hooks: { PreToolUse: groups } }), isOurs);
+  expect(named.map((text) => /`(.*)`/.exec(text)?.[1])).toEqual(['for-all', 'mcp_tool']);
 });
 
 it('`setup` finds no other hooks in a file that is no JSON', () => {

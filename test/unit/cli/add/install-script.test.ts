@@ -8,7 +8,7 @@ import { readTree, temporaryFolders, writeTree } from '../../../fixtures/tempora
 const temporaryFolder = temporaryFolders();
 const INSTALL = readFileSync('src/cli/add/install.sh', 'utf8');
 
-it("`add` keeps a script of the user's that lies where its program goes, and none of its own", () => {
+it("two runs of `add` keep backups of the user's scripts where its program goes, but none of its own", () => {
   const local = temporaryFolder();
   const script = fillScript(INSTALL, {
     lib: quoted(join(local, 'lib')),

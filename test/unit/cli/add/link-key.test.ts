@@ -28,6 +28,7 @@ test('removing a key keeps all others', () => {
 
 test('removing a key fails and leaves the file whole if the rest cannot be written', () => {
   const file = fileWithBothKeys();
+  // A folder is in the way of the file that would take the other keys.
   mkdirSync(`${file}.new`);
   expect(removeKey(file)).not.toBe(0);
   expect(readFileSync(file, 'utf8')).toBe(BOTH);

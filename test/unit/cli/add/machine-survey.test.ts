@@ -71,17 +71,10 @@ describe('the look at a machine', () => {
     },
   );
 
-  it('the survey of a machine finds the node that a profile names, although that profile prints', () => {
+  /** A home whose profile prints a greeting, and names a node with these statements of trust. */
+  function homeWithNode(statements: readonly object[]): string {
     const home = folder();
     mkdirSync(join(home, "a node's"));
-    const old = 1;
-    const later = Date.UTC(2200, 0);
-    const statements = [
-      ...['a', 'b', 'a', 'c'].map((node) => ({ kind: 'grant', node })),
-      { kind: 'grant', node: 'd', expires: old },
-      { kind: 'grant', node: 'e', expires: later },
-      { kind: 'revoke', node: 'c' },
-    ];
     writeFileSync(
       join(home, "a node's", 'trust.json'),
       JSON.stringify({ mesh_id: 'abc234', statements }),
@@ -91,14 +84,28 @@ describe('the look at a machine', () => {
       'echo Welcome; export MESHWORK_HOME="$HOME/a node\'s" PATH="$HOME/.local/bin:$PATH"\n',
     );
     writeTree(join(home, '.local/lib/meshwork'), PACKAGE);
+    return home;
+  }
+
+  it('the survey of a machine finds the node that a profile names, although that profile prints', () => {
+    const home = homeWithNode([{ kind: 'grant', node: 'a' }]);
     expect(readSurvey(look(home), 'box')).toMatchObject({
       hasHome: true,
       installed: buildOf(join(home, '.local/lib/meshwork/dist/cli.js')),
       meshId: 'abc234',
-      members: 3,
       meshworkHome: join(home, "a node's"),
       findsLocalBin: true,
     });
+  });
+
+  it('the survey of a machine counts each member once, and none that has expired or was revoked', () => {
+    const home = homeWithNode([
+      ...['twice', 'once', 'twice', 'revoked'].map((node) => ({ kind: 'grant', node })),
+      { kind: 'grant', node: 'expired', expires: 1 },
+      { kind: 'grant', node: 'unexpired', expires: Date.UTC(2200, 0) },
+      { kind: 'revoke', node: 'revoked' },
+    ]);
+    expect(readSurvey(look(home), 'box').members).toBe(3);
   });
 });
 

@@ -15,7 +15,8 @@ it.each([
   vi.useFakeTimers();
   let got = '';
   const pass = (keys: Uint8Array): void => void (got += Buffer.from(keys).toString());
-  const read = watchLeaveKeys(pass, () => (got += '!'), true);
+  const holdsCtrlP = true;
+  const read = watchLeaveKeys(pass, () => (got += '!'), holdsCtrlP);
   for (const piece of pieces) {
     if (piece === '.') vi.runOnlyPendingTimers();
     else read(Buffer.from(piece.replaceAll('P', '\u0010').replaceAll('Q', '\u0011')));

@@ -40,6 +40,12 @@ const ended = (facts: Partial<JobRecord>): JobRecord =>
 const lost = (message: string, kind?: 'node_down'): JobRecord =>
   ended({ reason: 'lost', return_code: null, error: { code: 'lost', message, kind } });
 
+/** The table without colours. Without `columns`, there is no terminal. */
+const tableOf = (
+  report: Parameters<typeof jobsView>[0],
+  { columns = null, nowMs = NOW_MS }: { columns?: number | null; nowMs?: number } = {},
+): string => jobsView(report, nowMs, columns, false);
+
 afterEach(() => setCommandHome(null));
 
 describe('a job in a word or two', () => {
@@ -79,9 +85,7 @@ describe('the table of jobs', () => {
         queue_ms: 20_000,
       }),
     ];
-    expect(
-      jobsView({ jobs, more: 3, notices: ['attic did not answer'] }, NOW_MS, null, false),
-    ).toBe(
+    expect(tableOf({ jobs, more: 3, notices: ['attic did not answer'] })).toBe(
       [
         'JOB        STATE      NODE          AGE    TOOK  FROM   COMMAND',
         '01JD8Z3KA  queued #2  -       1 min 5 s       -  desk   make -j8',
@@ -105,7 +109,7 @@ describe('the table of jobs', () => {
       project: ['/w/web', '/'][at],
       session: ['claude:3f2a19c0-1', 'pts/3'][at],
     }));
-    return jobsView({ jobs, more: 0, notices: [] }, NOW_MS, columns, false).split('\n');
+    return tableOf({ jobs, more: 0, notices: [] }, { columns }).split('\n');
   }
 
   test('the table of jobs shows whose jobs wait for whose', () => {
@@ -124,7 +128,7 @@ describe('the table of jobs', () => {
 
   function rowOfLongHostileCommand(): string {
     const jobs = [record({ command: `echo \u001B[2J${'x'.repeat(500)}` })];
-    return jobsView({ jobs, more: 0, notices: [] }, NOW_MS, 100, false).split('\n')[1] ?? '';
+    return tableOf({ jobs, more: 0, notices: [] }, { columns: 100 }).split('\n')[1] ?? '';
   }
 
   test('the table of jobs cuts the command to the terminal', () => {
@@ -148,7 +152,7 @@ describe('the table of jobs', () => {
         command: 'x'.repeat(500),
       }),
     ];
-    const lines = jobsView({ jobs, more: 0, notices: [] }, NOW_MS, 60, false).split('\n');
+    const lines = tableOf({ jobs, more: 0, notices: [] }, { columns: 60 }).split('\n');
     expect(Math.max(...lines.map((line) => line.length))).toBe(60);
   });
 
@@ -156,14 +160,12 @@ describe('the table of jobs', () => {
     const jobs = [
       record({ command: `${partTitle('npm test', 'part 1, 2 files')}\nmw=$(mktemp -d)` }),
     ];
-    expect(jobsView({ jobs, more: 0, notices: [] }, NOW_MS, null, false)).toMatch(
-      / npm test \(part 1, 2 files\)$/m,
-    );
+    expect(tableOf({ jobs, more: 0, notices: [] })).toMatch(/ npm test \(part 1, 2 files\)$/m);
   });
 
   test('the table of jobs says how to see the others at a node whose home is elsewhere', () => {
     setCommandHome('/srv/second');
-    expect(jobsView({ jobs: [], more: 3, notices: [] }, NOW_MS, null, false)).toContain(
+    expect(tableOf({ jobs: [], more: 3, notices: [] })).toContain(
       '`meshwork jobs --all --home /srv/second`',
     );
   });
@@ -176,8 +178,7 @@ describe('the table of jobs', () => {
         error: { code: 'incomplete', message: `\`meshwork apply ${job}\``, kind: 'changes_wait' },
       }),
     ];
-    const shownAt = (nowMs: number): string =>
-      jobsView({ jobs, more: 0, notices: [] }, nowMs, null, false);
+    const shownAt = (nowMs: number): string => tableOf({ jobs, more: 0, notices: [] }, { nowMs });
     expect(shownAt(NOW_MS)).toContain(
       `exit 4; its changes did not come home then: \`meshwork apply ${job.slice(0, 14)}\``,
     );
@@ -185,7 +186,7 @@ describe('the table of jobs', () => {
   });
 
   test('the table of jobs says when there are none', () => {
-    expect(jobsView({ jobs: [], more: 0, notices: [] }, NOW_MS, null, false)).toBe('no jobs');
+    expect(tableOf({ jobs: [], more: 0, notices: [] })).toBe('no jobs');
   });
 
   test.each([
@@ -193,9 +194,12 @@ describe('the table of jobs', () => {
     [['01JD8Z3KAAAA'], 8],
     [['01JD8Z3KAAAA', '01JD8Z3KABAA', '01JD9'], 10],
     [['01JD8Z3KAAAA', '01JD8Z3KAAAA'], 8],
-  ])('ids %j are told apart by %i characters', (ids, chars) => {
-    expect(idCharsOf(ids)).toBe(chars);
-  });
+  ])(
+    'the ids %j are shown with %i characters: enough to tell them apart, and at least 8',
+    (ids, chars) => {
+      expect(idCharsOf(ids)).toBe(chars);
+    },
+  );
 });
 
 describe('the run object of a record', () => {
@@ -214,7 +218,7 @@ describe('the run object of a record', () => {
     expect(runObjectOf(record({})).next).toMatch(/meshwork wait 01JD8Z3K/);
   });
 
-  test('the run object of a record has its keys in the order of docs/reference/json.md', () => {
+  test('the run object of a record has its first keys in the order of docs/reference/json.md', () => {
     expect(Object.keys(runObjectOf(record({}))).slice(0, 8)).toEqual([
       'notices',
       'state',
@@ -246,17 +250,17 @@ describe('the last line of a run on a terminal', () => {
   const ran = (facts: object) =>
     runObject({ executed_on: 'laptop', duration_ms: 12_300, ...facts });
 
-  test.each<{ facts: object; at?: string; line: string }>([
+  test.each<{ facts: object; thisNode?: string; line: string }>([
     { facts: {}, line: 'ran on laptop in 12.3 s' },
-    { facts: {}, at: 'laptop', line: 'ran here in 12.3 s' },
+    { facts: {}, thisNode: 'laptop', line: 'ran here in 12.3 s' },
     {
       facts: { here_ms: 60_000 },
-      at: 'desk',
+      thisNode: 'desk',
       line: 'ran on laptop in 12.3 s; here it takes about 1 min: saved 47.7 s',
     },
-    { facts: { here_ms: 13_000 }, at: 'desk', line: 'ran on laptop in 12.3 s' },
-    { facts: {}, at: 'desk', line: 'ran on laptop in 12.3 s' },
-    { facts: { reason: 'timeout' }, at: 'desk', line: 'timed out on laptop after 12.3 s' },
+    { facts: { here_ms: 13_000 }, thisNode: 'desk', line: 'ran on laptop in 12.3 s' },
+    { facts: {}, thisNode: 'desk', line: 'ran on laptop in 12.3 s' },
+    { facts: { reason: 'timeout' }, thisNode: 'desk', line: 'timed out on laptop after 12.3 s' },
     { facts: { return_code: 2 }, line: 'exit 2 on laptop in 12.3 s' },
     { facts: { reason: 'signaled', signal: 'SIGSEGV' }, line: 'SIGSEGV on laptop after 12.3 s' },
     { facts: { reason: 'cancelled', return_code: 130 }, line: 'cancelled on laptop after 12.3 s' },
@@ -264,8 +268,8 @@ describe('the last line of a run on a terminal', () => {
       facts: { queue_ms: 4000, attempts: 2 },
       line: 'ran on laptop in 12.3 s, after 4.0 s in the queue, at the second attempt',
     },
-  ])('the last line of a run with $facts on a terminal is $line', ({ facts, at, line }) => {
-    expect(summaryOf(ran(facts), at ?? null)).toBe(line);
+  ])('the last line of a run with $facts on a terminal is $line', ({ facts, thisNode, line }) => {
+    expect(summaryOf(ran(facts), thisNode ?? null)).toBe(line);
   });
 
   test.each([

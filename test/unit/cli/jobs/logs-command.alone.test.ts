@@ -42,7 +42,7 @@ async function play(io: LogsIo): Promise<void> {
   await io.onBytes(Buffer.from('again'));
 }
 
-const logs = (options: LogsOptions, json: boolean): Promise<number> =>
+const logs = (options: LogsOptions, { json = false } = {}): Promise<number> =>
   logsCommand(
     {
       json,
@@ -72,24 +72,24 @@ describe('logs', () => {
   const OPTIONS = { follow: true, stream: 'stdout', sinceOffset: '3' };
 
   test('`logs` asks the daemon for what its options name', async () => {
-    await logs(OPTIONS, false);
+    await logs(OPTIONS);
     expect(asked).toEqual([{ job: 'WHOLE', stream: 'stdout', offset: 3, follow: true }]);
   });
 
   test('`logs` prints the bytes of the output on stdout', async () => {
-    expect(await logs(OPTIONS, false)).toBe(0);
+    expect(await logs(OPTIONS)).toBe(0);
     expect(Buffer.from(printed[1] ?? '', 'latin1').toString()).toBe('aü€tailagain');
   });
 
   test('`logs` says on stderr where the output is not continuous', async () => {
-    await logs(OPTIONS, false);
+    await logs(OPTIONS);
     expect(printed[2]).toMatch(
       /^meshwork: bytes 6 to 1000 of stdout were dropped.*\nmeshwork: .*attempt 2.*\n$/,
     );
   });
 
   test('logs with --json are lines with whole characters and their offsets', async () => {
-    expect(await logs({}, true)).toBe(0);
+    expect(await logs({}, { json: true })).toBe(0);
     const lines = (printed[1] ?? '')
       .trimEnd()
       .split('\n')
@@ -120,7 +120,7 @@ describe('logs', () => {
     [{ sinceOffset: '9007199254740993' }, 'bad_argument'],
     [{ sinceOffset: '-1' }, 'offset_out_of_range'],
   ])('`logs` with %j is refused before anything is asked', async (options, code) => {
-    await expect(logs(options, false)).rejects.toMatchObject({ code });
+    await expect(logs(options)).rejects.toMatchObject({ code });
     expect(asked).toEqual([]);
   });
 });

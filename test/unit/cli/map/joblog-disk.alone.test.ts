@@ -20,6 +20,7 @@ vi.mock('node:fs', async (importOriginal) => {
 });
 
 const folder = temporaryFolders();
+const openLog = (path: string, { resumes }: { resumes: boolean }) => new Joblog(path, resumes);
 const entry = (seq: number): JoblogEntry => ({
   seq,
   startMs: 0,
@@ -30,7 +31,7 @@ const entry = (seq: number): JoblogEntry => ({
 
 test('a full disk leaves no half line in a joblog, which can be resumed', () => {
   const path = join(folder(), 'log');
-  const log = new Joblog(path, false);
+  const log = openLog(path, { resumes: false });
   log.append(entry(1));
   const before = readFileSync(path, 'utf8');
   disk.isFull = true;
@@ -38,7 +39,7 @@ test('a full disk leaves no half line in a joblog, which can be resumed', () => 
   disk.isFull = false;
   log.close();
   expect(readFileSync(path, 'utf8')).toBe(before);
-  const next = new Joblog(path, true);
+  const next = openLog(path, { resumes: true });
   expect([...next.earlier]).toEqual([[1, { succeeded: true, command: 'make all' }]]);
   next.close();
 });

@@ -26,16 +26,16 @@ describe('arguments', () => {
     expect(await linesIn('')).toEqual([]);
   });
 
-  test('arguments that end with CR alone are read in bounded memory, too', async () => {
+  test('an input that has no LF within the longest argument is split at CR', async () => {
     const lines = await linesIn(
       ...Array.from({ length: 5 }, () => `${'x'.repeat(99)}\r`.repeat(600)),
       'last\n',
     );
-    expect(lines).toHaveLength(3001);
+    expect(lines).toHaveLength(5 * 600 + 1);
     expect(new Set(lines)).toEqual(new Set(['x'.repeat(99), 'last']));
   });
 
-  test('arguments of any length cost bounded memory', async () => {
+  test('an argument that is too long is cut off one byte above the limit', async () => {
     const [long = '', next] = await linesIn(
       ...Array.from({ length: 64 }, () => 'x'.repeat(64 * KIB)),
       '\nnext\n',

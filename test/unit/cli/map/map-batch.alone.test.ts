@@ -25,6 +25,8 @@ vi.mock('node:fs', async (original) => {
 });
 
 const KIB = 1024;
+/** How many jobs are under way at once, unless a test says otherwise. */
+const WIDTH = 4;
 let api: FakeBatchApi;
 let folder: string;
 let printed: { stdout: string; stderr: string };
@@ -58,6 +60,11 @@ const numbers = (count: number): string[] =>
   Array.from({ length: count }, (_, index) => String(index + 1));
 const argOf = (job: FakeJob): string => job.line.replace('work ', '');
 
+const logPath = (): string => join(folder, 'log');
+const newLog = (): Joblog => new Joblog(logPath(), false);
+const resumedLog = (): Joblog => new Joblog(logPath(), true);
+
+/** A batch of the command `work ARG`. Its `run` gives the number of jobs that have failed. */
 function batchOf(
   args: Iterable<string>,
   plan: Partial<MapPlan> = {},
@@ -69,7 +76,7 @@ function batchOf(
       command: new CommandTemplate(['work {}']),
       specOf: (words) => jobSpecOf(words, {}, false),
       arguments: from(args),
-      width: 4,
+      width: WIDTH,
       halt: null,
       joblog: null,
       tag: false,
@@ -102,7 +109,7 @@ describe('the last line of progress', () => {
         bar: new ProgressBar(process.stderr),
       });
       const done = batch.run();
-      await until('all are under way', () => (api.jobs.length === 4 ? true : null));
+      await until('all are under way', () => (api.jobs.length === WIDTH ? true : null));
       for (const job of api.jobs) job.run();
       api.jobs[1]?.end({ return_code: 1 });
       await until('the failure was told', () => (api.underWay < 4 ? true : null));
@@ -189,7 +196,7 @@ describe('the order of a batch', () => {
     expect(api.jobs.map(argOf)).toEqual(numbers(5));
   });
 
-  test('a failing history only costs the order', async () => {
+  test('`map` runs all jobs in the order given if the history cannot be asked', async () => {
     api.call = () => Promise.reject(new MeshError('internal', 'no history'));
     api.onSubmit = (job) => job.end();
     expect(await batchOf(numbers(5)).run()).toBe(0);
@@ -264,7 +271,7 @@ describe('memory', () => {
     void Promise.resolve(third.stdout(big)).then(() => (thirdTaken = true));
     // All of it comes out at once now, since it is this one's turn.
     await first.stdout(Buffer.alloc(500 * KIB, '1'));
-    await until('it was written', () => printed.stdout.length >= 436 * KIB);
+    await until('most of it was written', () => printed.stdout.length >= 436 * KIB);
     expect(thirdTaken).toBe(false);
     first.stdout('end1');
     first.end();
@@ -278,7 +285,7 @@ describe('memory', () => {
   });
 
   test.each(['has never begun', 'goes back to the queue'])(
-    'a full spool frees slots for a job that %s',
+    'a full spool still takes the output of a later job if the one whose turn it is %s',
     async (how) => {
       const batch = batchOf(
         numbers(2),
@@ -317,24 +324,24 @@ describe('--halt', () => {
 
   test('--halt now starts no more jobs', async () => {
     await haltNowAtSecondJob();
-    expect(api.jobs).toHaveLength(4);
+    expect(api.jobs).toHaveLength(WIDTH);
   });
 
   test('--halt soon lets what runs finish', async () => {
     const done = batchOf(numbers(50), { halt: haltAt('soon,fail=2') }).run();
-    await until('all are under way', () => api.jobs.length === 4);
+    await until('all are under way', () => api.jobs.length === WIDTH);
     for (const job of api.jobs) job.run();
     for (const job of api.jobs.slice(0, 2)) job.end({ return_code: 1 });
     await until('two failed', () => api.underWay <= 3);
     await new Promise(setImmediate);
     for (const job of api.jobs.slice(2)) if (!job.cancelled) job.end();
     expect(await done).toBe(2);
-    expect(api.jobs.slice(0, 4).some(({ cancelled }) => cancelled)).toBe(false);
+    expect(api.jobs.slice(0, WIDTH).some(({ cancelled }) => cancelled)).toBe(false);
     expect(api.jobs.length).toBeLessThan(10);
   });
 
   test('--halt soon treats the jobs that still wait for a slot as never started', async () => {
-    const log = new Joblog(join(folder, 'log'), false);
+    const log = newLog();
     api.onSubmit = (job) => {
       if (argOf(job) === '3' || argOf(job) === '4') return;
       job.run();
@@ -346,10 +353,11 @@ describe('--halt', () => {
     api.jobs[0]?.end();
     expect(await done).toBe(1);
     log.close();
-    expect(readFileSync(join(folder, 'log'), 'utf8').trimEnd().split('\n')).toHaveLength(3);
+    const loggedJobs = readFileSync(logPath(), 'utf8').trimEnd().split('\n').slice(1);
+    expect(loggedJobs).toHaveLength(2);
   });
 
-  test('--halt with a percentage needs some jobs to go by', async () => {
+  test('--halt with a percentage counts only once three jobs have finished', async () => {
     api.onSubmit = (job) => job.end({ return_code: Number(argOf(job)) % 2 });
     expect(await batchOf(numbers(100), { width: 1, halt: haltAt('soon,fail=50%') }).run()).toBe(2);
     expect(api.jobs).toHaveLength(3);
@@ -357,26 +365,24 @@ describe('--halt', () => {
 });
 
 describe('--joblog and --resume-failed', () => {
-  const path = () => join(folder, 'log');
-
   /** Runs three jobs, of which the second fails, and returns the lines of their log. */
   async function logThreeJobs(): Promise<string[]> {
-    const log = new Joblog(path(), false);
+    const log = newLog();
     api.onSubmit = (job) =>
       job.end({ return_code: argOf(job) === '2' ? 3 : 0, duration_ms: 1234, stdout_bytes: 7 });
     await batchOf(numbers(3), { joblog: log, width: 1 }).run();
     log.close();
-    return readFileSync(path(), 'utf8').trimEnd().split('\n');
+    return readFileSync(logPath(), 'utf8').trimEnd().split('\n');
   }
 
   /** Resumes that log with five arguments, after its writer was killed within a fourth line. */
   async function resumeAfterKill(): Promise<number> {
     const lines = await logThreeJobs();
-    writeFileSync(path(), `${lines.join('\n')}\n4\tdesk\t12`);
+    writeFileSync(logPath(), `${lines.join('\n')}\n4\tdesk\t12`);
 
     api = new FakeBatchApi();
     api.onSubmit = (job) => job.end();
-    const log = new Joblog(path(), true);
+    const log = resumedLog();
     return batchOf(numbers(5), { joblog: log, width: 1 })
       .run()
       .finally(() => log.close());
@@ -397,7 +403,7 @@ describe('--joblog and --resume-failed', () => {
 
   test('--resume-failed appends to the whole lines of the log', async () => {
     await resumeAfterKill();
-    const lines = readFileSync(path(), 'utf8').trimEnd().split('\n').slice(1);
+    const lines = readFileSync(logPath(), 'utf8').trimEnd().split('\n').slice(1);
     expect(lines.map((line) => line.split('\t')[0])).toEqual(['1', '2', '3', '2', '4', '5']);
   });
 
@@ -407,39 +413,52 @@ describe('--joblog and --resume-failed', () => {
     ['with a byte-order mark', (text: string) => `\uFEFF${text}`],
     ['with all of that', (text: string) => `\uFEFF${text.replaceAll('\n', '\r\n').trimEnd()}`],
   ])('a log that an editor saved %s can be resumed', async (_, saved) => {
-    const first = new Joblog(path(), false);
+    const first = newLog();
     api.onSubmit = (job) => job.end({ return_code: argOf(job) === '2' ? 3 : 0 });
     await batchOf(numbers(3), { joblog: first, width: 1 }).run();
     first.close();
-    writeFileSync(path(), saved(readFileSync(path(), 'utf8')));
+    writeFileSync(logPath(), saved(readFileSync(logPath(), 'utf8')));
+    // The first resumption runs the failed job and the new one, and leaves the second one nothing.
     for (const ran of [['2', '4'], []]) {
       api = new FakeBatchApi();
       api.onSubmit = (job) => job.end();
-      const next = new Joblog(path(), true);
+      const next = resumedLog();
       expect(await batchOf(numbers(4), { joblog: next, width: 1 }).run()).toBe(0);
       next.close();
       expect(api.jobs.map(argOf)).toEqual(ran);
     }
   });
 
-  test('another command or other arguments than the log has are refused before anything runs', async () => {
-    const first = new Joblog(path(), false);
+  test.each([
+    {
+      what: 'other arguments',
+      line: 'work {}',
+      args: ['a', 'c'],
+      says: /job 2 was `work b`.*`work c`.*nothing was run/,
+    },
+    {
+      what: 'another command',
+      line: 'play {}',
+      args: ['a', 'b'],
+      says: /job \d was `work \w`.*`play \w`.*nothing was run/,
+    },
+  ])('resuming a log with $what is refused before anything runs', async ({ line, args, says }) => {
+    const first = newLog();
     api.onSubmit = (job) => job.end();
     await batchOf(['a', 'b'], { joblog: first }).run();
     first.close();
     api = new FakeBatchApi();
-    const second = new Joblog(path(), true);
-    await expect(batchOf(['a', 'c'], { joblog: second }).run()).rejects.toThrow(
-      /job 2 was `work b`.*`work c`.*nothing was run/,
-    );
+    const second = resumedLog();
+    const command = new CommandTemplate([line]);
+    await expect(batchOf(args, { command, joblog: second }).run()).rejects.toThrow(says);
     second.close();
     expect(api.jobs).toEqual([]);
   });
 
   test('a file that is no joblog is left as it is', () => {
-    writeFileSync(path(), 'int main() {}\n');
-    expect(() => new Joblog(path(), false)).toThrow(/no joblog; nothing was run/);
-    expect(readFileSync(path(), 'utf8')).toBe('int main() {}\n');
+    writeFileSync(logPath(), 'int main() {}\n');
+    expect(() => newLog()).toThrow(/no joblog; nothing was run/);
+    expect(readFileSync(logPath(), 'utf8')).toBe('int main() {}\n');
   });
 });
 
@@ -496,11 +515,11 @@ describe('a daemon that goes', () => {
     async (code) => {
       const batch = batchOf(numbers(20));
       const done = batch.run();
-      await until('some are under way', () => api.jobs.length === 4);
+      await until('some are under way', () => api.jobs.length === WIDTH);
       api.closed = true;
       for (const job of api.jobs) job.fail(new MeshError(code, 'the daemon went away'));
-      expect(await done).toBe(4);
-      expect(api.jobs).toHaveLength(4);
+      expect(await done).toBe(WIDTH);
+      expect(api.jobs).toHaveLength(WIDTH);
     },
   );
 });

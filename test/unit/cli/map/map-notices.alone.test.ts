@@ -14,9 +14,8 @@ vi.mock('node:fs', async (original) => ({
 
 /** @returns what `map` says on stderr of the arguments, by default 1 to 5 */
 async function said(
-  halt: string,
   onSubmit: (job: FakeJob, arg: string) => void,
-  args = ['1', '2', '3', '4', '5'],
+  { halt = 'never', args = ['1', '2', '3', '4', '5'] } = {},
 ): Promise<string> {
   let text = '';
   vi.mocked(fs.writeSync).mockImplementation((_fd: number, bytes: unknown) => {
@@ -45,32 +44,34 @@ async function said(
 }
 
 test('a notice that holds for many arguments is printed with the first, and counted for the others', async () => {
-  const text = await said('never', (job, arg) =>
+  const text = await said((job, arg) =>
     job.end({ notices: arg === '2' ? ['its own', 'the same'] : ['the same'] }),
   );
   expect(text).toBe('meshwork: 1: the same\nmeshwork: 2: its own\nmeshwork: 4 more: the same\n');
 });
 
-test('what a halt ended before it ran counts as not started', async () => {
-  const text = await said('soon,fail=1', (job, arg) => {
-    if (arg === '1') job.run();
-    if (arg === '1') job.end({ return_code: 1 });
-  });
+test('jobs that a halt has ended before they ran count as not started', async () => {
+  const runAndFailOnlyFirst = (job: FakeJob, arg: string): void => {
+    if (arg !== '1') return;
+    job.run();
+    job.end({ return_code: 1 });
+  };
+  const text = await said(runAndFailOnlyFirst, { halt: 'soon,fail=1' });
   expect(text).toContain('4 of the arguments read were not started');
 });
 
 test('an argument that is too long is not repeated in its refusal', async () => {
-  const text = await said('never', (job) => job.end(), ['x'.repeat(200_000)]);
+  const text = await said((job) => job.end(), { args: ['x'.repeat(200_000)] });
   expect(text).toMatch(/^meshwork: x{200}…: the argument is longer than \d+ bytes; it was not run/);
 });
 
 test('an argument with a null byte is refused with the advice to give -0', async () => {
-  const text = await said('never', (job) => job.end(), ['a\0b']);
+  const text = await said((job) => job.end(), { args: ['a\0b'] });
   expect(text).toContain('give `-0`');
 });
 
 test('`map` says that there were no arguments, since a script may have expected some', async () => {
-  expect(await said('never', (job) => job.end(), [])).toBe(
+  expect(await said((job) => job.end(), { args: [] })).toBe(
     'meshwork: there were no arguments: nothing was run\n',
   );
 });

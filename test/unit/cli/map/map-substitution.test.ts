@@ -51,9 +51,12 @@ describe("map's arguments", () => {
     ],
     [['grep -E "a{1}" {//} {/.} ${1} {1..3} {1,2}'], []],
     [['python3', '-c', 'print("a {0} b".format(1))', '{2}'], ['{2}']],
-  ])('the template %j has a notice for %j', (command, unserved) => {
-    expect(new CommandTemplate(command).unsupported).toEqual(unserved);
-  });
+  ])(
+    'in the template %j, the replacement strings %j are found to be unsupported',
+    (command, unserved) => {
+      expect(new CommandTemplate(command).unsupported).toEqual(unserved);
+    },
+  );
 
   test.each([
     'echo $(({}))',
@@ -95,6 +98,7 @@ describe("map's arguments", () => {
     ...HOSTILE_ARGUMENTS,
     ...fc.sample(fc.string({ unit, maxLength: 8 }), { numRuns: 15, seed }),
   ];
+  /** Each is a template and what it prints, where `@` stands for the argument. */
   const quotedDocuments = [
     [`{ cat; printf '\\0'; } <<'EOF'\n{}\n$a "{}"\nEOF`, '@\n$a "@"\n'],
     [`{ cat; printf '\\0'; } <<-\\EOF\n\t{}F\n\tEOF`, '@F\n'],

@@ -3,6 +3,7 @@ import { SpooledOutput, Spool } from '../../../../src/cli/map/spool.ts';
 
 const KIB = 1024;
 
+// `push` returns a promise if its sender has to wait, and otherwise nothing.
 describe('the spool', () => {
   const collect = async (held: SpooledOutput): Promise<Buffer> => {
     const pieces: Uint8Array[] = [];

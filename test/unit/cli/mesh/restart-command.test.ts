@@ -8,6 +8,7 @@ import { notedLimits } from '../../../../src/settings/network-wish.ts';
 import { MeshError } from '../../../../src/util/index.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
+/** A wish: flags that limit the network, which a node notes for its later starts. */
 const QUIET = ['--no-mdns', '--listen', '127.0.0.1:7400'];
 const QUIET_LIMITS = { listen: { host: '127.0.0.1', port: 7400 }, forbidsMdns: true };
 
@@ -30,7 +31,7 @@ it.each([
   expect(notedLimits(home)).toEqual(QUIET_LIMITS);
 });
 
-it('a `restart` that fails keeps what it has closed', async () => {
+it('a `restart` that fails still notes its own wish for loopback and no mDNS', async () => {
   await restartWithoutDaemon({ mdns: false, listen: '127.0.0.1:7400' });
   expect(notedLimits(home)).toEqual(QUIET_LIMITS);
 });

@@ -32,9 +32,12 @@ describe('the token of join', () => {
     expect(await tokenOf('mw1abc', untouched)).toBe('mw1abc');
   });
 
-  it.each([undefined, '-'])('the token of join is what stdin begins with for %s', async (word) => {
-    expect(await tokenOf(word, () => Readable.from([`${TOKEN}\n`]))).toBe(TOKEN);
-  });
+  it.each([undefined, '-'])(
+    'join reads its token from stdin if its argument is %s',
+    async (word) => {
+      expect(await tokenOf(word, () => Readable.from([`${TOKEN}\n`]))).toBe(TOKEN);
+    },
+  );
 
   it.each([
     {

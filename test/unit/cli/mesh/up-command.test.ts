@@ -7,6 +7,7 @@ import { type Home, homeAt } from '../../../../src/settings/home-paths.ts';
 import { notedLimits } from '../../../../src/settings/network-wish.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
+/** A wish: flags that limit the network, which a node notes for its later starts. */
 const QUIET = ['--no-mdns', '--listen', '127.0.0.1:7400'];
 const QUIET_LIMITS = { listen: { host: '127.0.0.1', port: 7400 }, forbidsMdns: true };
 const OPEN = { mdns: true, listen: '0.0.0.0:7400' };

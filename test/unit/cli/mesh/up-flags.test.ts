@@ -8,7 +8,7 @@ import {
 } from '../../../../src/cli/mesh/up-flags.ts';
 import type { SettingsReport } from '../../../../src/client/types.ts';
 
-const HAS: SettingsReport = {
+const OF_LIVE_DAEMON: SettingsReport = {
   name: 'desk',
   listen: '0.0.0.0:47470',
   peers: ['10.0.0.2:1'],
@@ -38,7 +38,7 @@ test.each<[UpOptions, readonly string[]]>([
   [{ peer: ['10.0.0.2:1', '10.0.0.3:1'] }, ['peer 10.0.0.2:1, not 10.0.0.3:1']],
   [{ label: ['room=a=b', 'gpu=yes'] }, ['label room office, not a=b', 'label gpu unset, not yes']],
 ])('the flags %j differ from those of a live daemon in %j', (options, differing) => {
-  expect(conflictingFlags(options, HAS)).toEqual(differing);
+  expect(conflictingFlags(options, OF_LIVE_DAEMON)).toEqual(differing);
 });
 
 test('flags reach the detached daemon as they were given', () => {

@@ -1,8 +1,11 @@
 import { expect, test } from 'vitest';
 import { CursorRow } from '../../../../src/cli/output/cursor-row.ts';
 
-const BY_BLANKS = '    \r\u001B[K';
+const COLUMNS = 4;
+/** A row of blanks, which wraps only if the cursor is not at the start of its row. */
+const BY_BLANKS = `${' '.repeat(COLUMNS)}\r\u001B[K`;
 
+// In the output, `^` stands for ESC.
 test.each([
   ['a whole line', 'a\n', ''],
   ['an unfinished line', 'a', '\n'],
@@ -15,12 +18,12 @@ test.each([
   ['rows that were erased from below', 'a\nb\n^[1A^[K^[1A^[K', ''],
   ['a visit to the alternate screen', 'a\n^[?1049h^[Hb^[?1049l', ''],
   ['nothing but modes', '^[?25h', BY_BLANKS],
-])('the way to a free row after %s does not depend on how the output is cut', (_, output, way) => {
+])('after %s (%j), the way to a free row is %j, however the output is cut', (_, output, way) => {
   const text = output.replaceAll('^', '\u001B');
   for (const pieces of [[text], text.split('')]) {
     const cursor = new CursorRow();
     for (const piece of pieces) cursor.read(piece);
-    expect(cursor.moveToFreeRow(4)).toBe(way);
+    expect(cursor.moveToFreeRow(COLUMNS)).toBe(way);
   }
 });
 

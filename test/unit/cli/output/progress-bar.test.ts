@@ -9,7 +9,7 @@ test('the line of progress has a bar and the time left once all arguments are re
   );
 });
 
-test('the line of progress is honest about what is not known', () => {
+test('the line of progress has neither a bar nor the time left while arguments are still read', () => {
   expect(progressLine({ ...QUARTER, complete: false, remainingMs: null })).toBe(
     '25 of at least 100, 2 failed, 8 running, 12.0 s, time left not known yet',
   );

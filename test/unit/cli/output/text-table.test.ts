@@ -29,7 +29,7 @@ describe('the cells of a terminal', () => {
   test.each([
     ['start', 'x日'],
     ['end', '日y'],
-  ] as const)('no character is cut in two: the %s', (kept, left) => {
+  ] as const)('no wide character is cut in two if the %s of a text is kept', (kept, left) => {
     expect(cutToWidth('x日本日y', 4, kept)).toBe(left);
     expect(cutToWidth('x😀😀y', 3, kept)).toBe(kept === 'start' ? 'x😀' : '😀y');
   });

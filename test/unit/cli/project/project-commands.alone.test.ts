@@ -26,13 +26,13 @@ const NONE = { returned: [], deleted: [], conflicts: [], held_back: [], left_the
 let printed: string;
 let errors: string;
 let asked: [string, unknown][];
-let closed: number;
+let connectionsClosed: number;
 
 beforeEach(() => {
   printed = '';
   errors = '';
   asked = [];
-  closed = 0;
+  connectionsClosed = 0;
   vi.mocked(fs.writeSync).mockImplementation((fd: number, bytes: unknown) => {
     const text = Buffer.from(bytes as Uint8Array).toString();
     if (fd === 1) printed += text;
@@ -55,30 +55,30 @@ const daemon =
         const answer = answers.length > 1 ? answers.shift() : answers[0];
         return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer);
       },
-      close: () => (closed += 1),
+      close: () => (connectionsClosed += 1),
     } as unknown as ApiClient);
 
-const contextOf = (connect: Connect, json: boolean): CliContext =>
-  ({ connect, json }) as CliContext;
+const textContext = (connect: Connect): CliContext => ({ connect, json: false }) as CliContext;
+const jsonContext = (connect: Connect): CliContext => ({ connect, json: true }) as CliContext;
 
 describe('apply', () => {
   test('`apply` tells what was applied', async () => {
     const report = { job: '01JWHOLE', changes: { ...NONE, returned: ['.mcp.json'] }, notices: [] };
-    expect(await applyCommand(contextOf(daemon(report), false), '01J', [])).toBe(0);
+    expect(await applyCommand(textContext(daemon(report)), '01J', [])).toBe(0);
     expect(printed).toBe('applied     .mcp.json\n');
     expect(asked).toEqual([['apply', { job: '01J', cwd: process.cwd() }]]);
-    expect(closed).toBe(1);
+    expect(connectionsClosed).toBe(1);
   });
 
   test('`apply` ends with 1 where a file has changed here, too', async () => {
     const conflict = { job: '01JWHOLE', changes: { ...NONE, conflicts: ['a'] }, notices: [] };
-    expect(await applyCommand(contextOf(daemon(conflict), false), '01J', [])).toBe(1);
-    expect(closed).toBe(1);
+    expect(await applyCommand(textContext(daemon(conflict)), '01J', [])).toBe(1);
+    expect(connectionsClosed).toBe(1);
   });
 
   test('`apply` as JSON is the report, control characters escaped', async () => {
     const report = { job: '01J', changes: { ...NONE, returned: ['\u009B2J'] }, notices: [] };
-    expect(await applyCommand(contextOf(daemon(report), true), '01J', [])).toBe(0);
+    expect(await applyCommand(jsonContext(daemon(report)), '01J', [])).toBe(0);
     const { job, ...facts } = report;
     expect(JSON.parse(printed)).toEqual({ job_id: job, ...facts });
     expect(printed).toContain(String.raw`\u009b2J`);
@@ -86,13 +86,13 @@ describe('apply', () => {
 
   test('`apply` ends with 0 if the changes are here already', async () => {
     const report = { job: '01J', changes: NONE, notices: ['its changes are here already'] };
-    expect(await applyCommand(contextOf(daemon(report), false), '01J', ['a', '/p/b'])).toBe(0);
+    expect(await applyCommand(textContext(daemon(report)), '01J', ['a', '/p/b'])).toBe(0);
     expect(printed).toBe('! its changes are here already\n');
   });
 
   test('`apply` names paths absolutely to the daemon', async () => {
     const report = { job: '01J', changes: NONE, notices: [] };
-    await applyCommand(contextOf(daemon(report), false), '01J', ['a', '/p/b']);
+    await applyCommand(textContext(daemon(report)), '01J', ['a', '/p/b']);
     expect(asked).toEqual([
       ['apply', { job: '01J', cwd: process.cwd(), paths: [`${process.cwd()}/a`, '/p/b'] }],
     ]);
@@ -100,10 +100,8 @@ describe('apply', () => {
 
   test('`apply` passes a refusal on', async () => {
     const nothing = new MeshError('nothing_to_apply', 'job 01J has not finished');
-    await expect(applyCommand(contextOf(daemon(nothing), false), '01J', [])).rejects.toThrow(
-      nothing,
-    );
-    expect(closed).toBe(1);
+    await expect(applyCommand(textContext(daemon(nothing)), '01J', [])).rejects.toThrow(nothing);
+    expect(connectionsClosed).toBe(1);
   });
 });
 
@@ -116,7 +114,7 @@ describe('undo', () => {
   };
 
   test('`undo` lists its files above the command that makes the changes again', async () => {
-    expect(await undoCommand(contextOf(daemon(report), false), [])).toBe(0);
+    expect(await undoCommand(textContext(daemon(report)), [])).toBe(0);
     expect(printed).toBe(
       'put back    a\\u000a\nremoved     b\n`meshwork apply 01JWHOLE` makes these changes again\n',
     );
@@ -125,7 +123,7 @@ describe('undo', () => {
   test('`undo` ends with 1 if something could not be taken back', async () => {
     expect(
       await undoCommand(
-        contextOf(daemon({ ...report, changes: { ...NONE, conflicts: ['a'] } }), false),
+        textContext(daemon({ ...report, changes: { ...NONE, conflicts: ['a'] } })),
         [],
       ),
     ).toBe(1);
@@ -139,8 +137,12 @@ describe('undo', () => {
     [['src', 'b'], { paths: [`${cwd}/src`, `${cwd}/b`] }],
     [['./01'], { paths: [`${cwd}/01`] }],
   ])('`undo` tells a job from a path in %j', async (words, params) => {
-    await undoCommand(contextOf(daemon(report), true), words);
+    await undoCommand(jsonContext(daemon(report)), words);
     expect(asked).toEqual([['undo', { ...params, cwd }]]);
+  });
+
+  test('`undo` as JSON is the report', async () => {
+    await undoCommand(jsonContext(daemon(report)), []);
     expect(JSON.parse(printed)).toEqual({
       job_id: '01JWHOLE',
       changes: report.changes,
@@ -149,9 +151,7 @@ describe('undo', () => {
   });
 
   test('`undo` refuses an empty word, which would mean all files', async () => {
-    await expect(undoCommand(contextOf(daemon(report), false), [''])).rejects.toThrow(
-      /a path is empty/,
-    );
+    await expect(undoCommand(textContext(daemon(report)), [''])).rejects.toThrow(/a path is empty/);
     expect(asked).toEqual([]);
   });
 });
@@ -170,24 +170,24 @@ describe('diff', () => {
   });
 
   test('`diff` asks for the later pages by the whole id of the job', async () => {
-    await diffCommand(contextOf(daemon(...pages), false), undefined);
+    await diffCommand(textContext(daemon(...pages)), undefined);
     const cwd = process.cwd();
     const later = [1, 3].map((offset) => ({ job: '01JWHOLE', cwd, offset }));
     expect(asked.map(([, params]) => params)).toEqual([{ cwd }, ...later]);
   });
 
   test('`diff` prints the patches of all pages unchanged', async () => {
-    await diffCommand(contextOf(daemon(...pages), false), undefined);
+    await diffCommand(textContext(daemon(...pages)), undefined);
     expect(printed.replaceAll(/^#.*\n/gm, '')).toBe(files.map(({ patch }) => patch).join(''));
   });
 
   test('`diff` puts a comment above each change that is not in the project', async () => {
-    await diffCommand(contextOf(daemon(...pages), false), undefined);
+    await diffCommand(textContext(daemon(...pages)), undefined);
     expect(printed.match(/^# [^:]*/gm)).toEqual(['# held back', '# lost a conflict', '# undone']);
   });
 
   test('`diff` prints what git reads as one patch', async () => {
-    await diffCommand(contextOf(daemon(...pages), false), undefined);
+    await diffCommand(textContext(daemon(...pages)), undefined);
     const read = execFileSync('git', ['apply', '--numstat'], {
       input: printed,
       cwd: tmpdir(),
@@ -197,12 +197,12 @@ describe('diff', () => {
   });
 
   test('`diff` says on stderr what no patch shows', async () => {
-    await diffCommand(contextOf(daemon(...pages), false), undefined);
+    await diffCommand(textContext(daemon(...pages)), undefined);
     expect(errors).toBe('meshwork: main moved\nmeshwork: look\n');
   });
 
   test('`diff` as JSON is one document', async () => {
-    await diffCommand(contextOf(daemon(...pages), true), '01J');
+    await diffCommand(jsonContext(daemon(...pages)), '01J');
     expect(JSON.parse(printed)).toEqual({
       job_id: '01JWHOLE',
       notices: ['look'],
@@ -213,7 +213,7 @@ describe('diff', () => {
 
   test('`diff` says so if the job changed nothing', async () => {
     await diffCommand(
-      contextOf(daemon({ job: '01J', notices: [], git: [], files: [], more: 0 }), false),
+      textContext(daemon({ job: '01J', notices: [], git: [], files: [], more: 0 })),
       '01J',
     );
     expect({ printed, errors }).toEqual({
@@ -240,14 +240,14 @@ describe('workspaces', () => {
   const removal = { removed: ['app'], bytes: 2048, notices: [] };
 
   test('`workspaces` says when there are none, above its notices', async () => {
-    await workspacesCommand(contextOf(daemon(listing), false));
+    await workspacesCommand(textContext(daemon(listing)));
     expect(printed).toBe(
       'no workspaces: nothing is kept here of the projects of others\n! a disk is full\n',
     );
   });
 
   test('`workspaces` as JSON is the report', async () => {
-    await workspacesCommand(contextOf(daemon(listing), true));
+    await workspacesCommand(jsonContext(daemon(listing)));
     expect(JSON.parse(printed)).toEqual(listing);
   });
 
@@ -257,7 +257,7 @@ describe('workspaces', () => {
   ])(
     '`workspaces rm` with the names $names tells what has gone',
     async ({ names, report, says }) => {
-      expect(await removeWorkspacesCommand(contextOf(daemon(report), false), names)).toBe(0);
+      expect(await removeWorkspacesCommand(textContext(daemon(report)), names)).toBe(0);
       expect(asked).toEqual([['workspaces_rm', { names }]]);
       expect(printed).toBe(says);
     },
@@ -267,7 +267,7 @@ describe('workspaces', () => {
     { what: 'an empty name', names: [''], says: /name is empty/ },
     { what: '65 names', names: Array<string>(65).fill('x'), says: /at most 64/ },
   ])('`workspaces rm` refuses $what', async ({ names, says }) => {
-    const removing = removeWorkspacesCommand(contextOf(daemon(removal), false), names);
+    const removing = removeWorkspacesCommand(textContext(daemon(removal)), names);
     await expect(removing).rejects.toThrow(says);
   });
 });
@@ -277,13 +277,13 @@ describe('secrets', () => {
   const report = { root: '/p', notices: [], files: [{ path: '.env', decision: 'send' }] };
 
   test('`secrets send` decides for the directory that one is in', async () => {
-    await secretsCommand(contextOf(daemon(report), false), 'send', ['.env']);
+    await secretsCommand(textContext(daemon(report)), 'send', ['.env']);
     expect(asked).toEqual([['secrets', { cwd, decision: 'send', files: ['.env'] }]]);
     expect(printed).toBe('/p:\n  sent         .env\n');
   });
 
   test('`secrets ls` as JSON is the report for the directory that one is in', async () => {
-    await secretsCommand(contextOf(daemon(report), true), 'ask', []);
+    await secretsCommand(jsonContext(daemon(report)), 'ask', []);
     expect(asked).toEqual([['secrets', { cwd, decision: 'ask', files: [] }]]);
     expect(JSON.parse(printed)).toEqual(report);
   });

@@ -20,7 +20,10 @@ const temporaryFolder = temporaryFolders();
 const NONE: Changes = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
 const build = { path: 'build/', files: 12, bytes: 3_565_158 };
 
-/** Both, as a run on a terminal has them. */
+/**
+ * The lines on what came back and on what stayed there, as a run on a terminal has them.
+ * @param folder where the command ran, relative to the project's root
+ */
 const changesLines = (seen: typeof EMPTY_TOTALS, folder: string): string[] => {
   const returned = returnedLine(seen);
   return [...(returned === null ? [] : [returned]), ...leftLines(seen, folder)];
@@ -67,16 +70,21 @@ describe('what became of the files, on a terminal', () => {
     ).toEqual(['src/a.c came back']);
   });
 
-  test('a file that stayed there is named so that --out fits that very name', () => {
-    const hint = (path: string, files: number, folder: string): string =>
-      leftLines(
-        addChanges(EMPTY_TOTALS, { ...NONE, left_there: [{ path, files, bytes: 1 }] }, 'b'),
-        folder,
-      )[0] ?? '';
-    expect(hint('app/[slug]/dist/', 2, 'app')).toContain(String.raw`--out '\[slug]/dist/**'`);
-    expect(hint('build', 1, 'build')).toContain("--out '**'");
-    expect(hint('build/', 2, 'build')).toContain("--out '**'");
-  });
+  test.each([
+    { path: 'app/[slug]/dist/', files: 2, folder: 'app', out: String.raw`\[slug]/dist/**` },
+    { path: 'build', files: 1, folder: 'build', out: '**' },
+    { path: 'build/', files: 2, folder: 'build', out: '**' },
+  ])(
+    'the --out for $path is $out if the command ran in $folder',
+    ({ path, files, folder, out }) => {
+      const seen = addChanges(
+        EMPTY_TOTALS,
+        { ...NONE, left_there: [{ path, files, bytes: 1 }] },
+        'b',
+      );
+      expect(leftLines(seen, folder)[0]).toContain(`--out '${out}'`);
+    },
+  );
 
   function summaryOfFiveLikeJobs() {
     const one = { ...NONE, returned: ['a'], left_there: [build] };
@@ -89,7 +97,7 @@ describe('what became of the files, on a terminal', () => {
     expect(summaryOfFiveLikeJobs()[0]).toBe('a came back');
   });
 
-  test('the summary of a batch names each folder once for a node', () => {
+  test('the summary of a batch names a folder once for each node, in at most three lines', () => {
     const lines = summaryOfFiveLikeJobs();
     expect(lines.slice(1).map((line) => line.split(':')[0])).toEqual([
       'build/ (12 files, 3.4 MiB) stayed on b',
@@ -99,7 +107,7 @@ describe('what became of the files, on a terminal', () => {
     ]);
   });
 
-  test('the summary of changes shows control characters of names', () => {
+  test('the summary of changes escapes the control characters of names', () => {
     const left = { path: `${HOSTILE}'`, files: 1, bytes: 1 };
     const lines = changesLines(
       addChanges(EMPTY_TOTALS, { ...NONE, left_there: [left] }, HOSTILE),
@@ -110,7 +118,7 @@ describe('what became of the files, on a terminal', () => {
     expect(lines.join('')).toContain(String.raw`--out 'x\u001b\[2J\u202e\u000ay'\'''`);
   });
 
-  test('the summary of changes names patterns from where the command ran', () => {
+  test("a command's folder is taken relative to the given root, or else to that of its repository", () => {
     const root = temporaryFolder();
     const deep = join(root, 'a', 'b');
     mkdirSync(deep, { recursive: true });
@@ -120,6 +128,12 @@ describe('what became of the files, on a terminal', () => {
     expect(folderInProject(root, null)).toBe('');
   });
 });
+
+/** The table of workspaces without colours, a minute after time 0. */
+const tableOf = (
+  report: Parameters<typeof workspacesView>[0],
+  { columns = null }: { columns?: number | null } = {},
+): string => workspacesView(report, 60_000, columns, false);
 
 describe('apply, workspaces and secrets', () => {
   test('apply has a line for each file', () => {
@@ -157,12 +171,7 @@ describe('apply, workspaces and secrets', () => {
     bytes: 2048,
     used_ms: 0,
   };
-  const table = workspacesView(
-    { notices: [], workspaces: [one], store_bytes: 4096 },
-    60_000,
-    null,
-    false,
-  );
+  const table = tableOf({ notices: [], workspaces: [one], store_bytes: 4096 });
 
   test('the table of workspaces has no control characters', () => {
     expect(table).not.toMatch(CONTROLS);
@@ -180,20 +189,16 @@ describe('apply, workspaces and secrets', () => {
 
   test('the table of workspaces cuts a long path to the width of the terminal', () => {
     const long = { ...one, origin: 'desk', root: `/home/me/${'deep/'.repeat(20)}app` };
-    const narrow = workspacesView(
+    const narrow = tableOf(
       { notices: [], workspaces: [long], store_bytes: 0 },
-      60_000,
-      80,
-      false,
+      { columns: 80 },
     ).split('\n');
     expect(narrow[1]).toHaveLength(80);
     expect(narrow[1]).toMatch(/^app-1a2b .* …[a-z/]+deep\/app$/);
   });
 
   test('no workspaces are said to be none', () => {
-    expect(workspacesView({ notices: [], workspaces: [], store_bytes: 0 }, 0, null, false)).toMatch(
-      /^no workspaces/,
-    );
+    expect(tableOf({ notices: [], workspaces: [], store_bytes: 0 })).toMatch(/^no workspaces/);
   });
 
   test('secrets are listed with their decisions, above the commands that decide', () => {

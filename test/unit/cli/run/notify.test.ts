@@ -50,7 +50,7 @@ describe('the bell', () => {
   );
 
   it.each<Ended & { when: string }>([
-    { when: 'it was short', afterMs: 59_999, notify: true },
+    { when: 'it took less than a minute', afterMs: 59_999, notify: true },
     { when: 'nobody asked for it', afterMs: 60_000, setting: false },
     { when: 'nobody asked for it, and no daemon runs', afterMs: 60_000 },
     { when: '--no-notify', afterMs: 60_000, setting: true, notify: false },

@@ -6,13 +6,16 @@ const JOB = '0'.repeat(26);
 const WHERE_ALL = `\`meshwork wait ${JOB}\` says more`;
 const LONG = 'long '.repeat(100);
 
-const ended = (conflicts: readonly string[] = [], held: readonly string[] = []): RunObject =>
+const ended = ({
+  conflicts = [],
+  held = [],
+}: { conflicts?: string[]; held?: string[] } = {}): RunObject =>
   ({
     job_id: JOB,
     changes: { returned: ['a'], deleted: [], conflicts, held_back: held, left_there: [] },
   }) as unknown as RunObject;
 
-it('the one line of a shim does not advise a command with a lock to bypass that', () => {
+it('the one line of a shim keeps the lock of a command when it advises to run that here', () => {
   expect(failedThereText('tower', { kind: 'line', line: 'make check' }, ['db'])).toBe(
     "this failed on tower, not on this machine; `meshwork run --local --lock db -- 'make check'` runs it here",
   );
@@ -29,11 +32,11 @@ it('the one line of a shim has short remarks in full', () => {
 it.each([
   { result: ended(), start: 'long long' },
   {
-    result: ended([`a\n${LONG}`, 'b'], ['c']),
+    result: ended({ conflicts: [`a\n${LONG}`, 'b'], held: ['c'] }),
     start: '2 conflicts and 1 change held back (a long',
   },
 ])(
-  'the one line of a shim that begins with $start is cut before it says where to read all',
+  'the one line of a shim that begins with $start is cut to 150 characters, which end with where to read all',
   ({ result, start }) => {
     const line = endLine(result, [LONG]) ?? '';
     expect(line.slice(0, start.length)).toBe(start);
@@ -54,7 +57,8 @@ it.each([
 ])(
   'the one line of a shim cuts at the end of a clause, and never within a command: $remark',
   ({ remark, line }) => {
-    expect(inOneLine([remark], 'more', 40)).toBe(line);
+    const charsMax = 40;
+    expect(inOneLine([remark], 'more', charsMax)).toBe(line);
   },
 );
 

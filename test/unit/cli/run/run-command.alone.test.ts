@@ -11,7 +11,7 @@ vi.mock('../../../../src/cli/output/print.ts');
 
 const folder = temporaryFolders();
 
-it('`run --background --json` does not show the facts of notices', async () => {
+it('`run --background --json` prints the result without its field `notice_facts`', async () => {
   const shown = runObjectOf(jobRecord());
   const result = Promise.resolve({ ...shown, notice_facts: { omitted: 2 } });
   const api = { submit: () => ({ result }), close: () => undefined } as unknown as ApiClient;

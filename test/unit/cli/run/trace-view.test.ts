@@ -12,7 +12,7 @@ const changes = {
 };
 const result = runObjectOf(jobRecord({ ...ended, executed_on: 'laptop', changes }));
 
-test('the steps that took place stand in their order, the rest of the time before them', () => {
+test('a trace lists the steps that took place in their order, below the time that none of them took', () => {
   const sent = { sending_ms: 340, sent_files: 1200, sent_bytes: 50_000 };
   const trace = {
     reading_ms: 18,
@@ -22,7 +22,8 @@ test('the steps that took place stand in their order, the rest of the time befor
     running_ms: 4100,
     returning_ms: 60,
   };
-  expect(traceView(trace, result, 4620).split('\n')).toEqual([
+  const wholeMs = 4620;
+  expect(traceView(trace, result, wholeMs).split('\n')).toEqual([
     'starting meshwork and asking its daemon   90 ms',
     'reading the command and its project       18 ms',
     'choosing a node                            3 ms  laptop',
@@ -34,7 +35,7 @@ test('the steps that took place stand in their order, the rest of the time befor
   ]);
 });
 
-test('a job that no node took has neither a node nor files', () => {
+test('the trace of a job that no node took names neither a node nor files', () => {
   const refused = runObjectOf(jobRecord({ ...ended, reason: 'refused', executed_on: null }));
   const lines = traceView({ reading_ms: 18, waiting_ms: 70_000 }, refused, 10).split('\n');
   expect(lines.map((line) => line.split(/ {2,}/))).toEqual([

@@ -39,6 +39,17 @@ const status = (
   nearby: [],
   ...changes,
 });
+
+interface Shown {
+  readonly jobs?: Parameters<typeof statusView>[1];
+  /** Null: there is no terminal. */
+  readonly columns?: number | null;
+  readonly colour?: boolean;
+}
+const viewOf = (
+  report: StatusReport,
+  { jobs = [], columns = null, colour = false }: Shown = {},
+): string => statusView(report, jobs, columns, colour);
 const lineOf = (view: string, name: string): string =>
   view.split('\n').find((line) => line.includes(name)) ?? '';
 // oxlint-disable-next-line no-control-regex -- they are what must not be there
@@ -47,12 +58,7 @@ const CONTROLS = /[\u0000-\u0009\u000b-\u001f\u007f-\u009f\u202a-\u202e]/;
 describe('the table of status', () => {
   test('the table of status lists this node first, with a mark, and then the others by name', () => {
     const local = node({ id: 'b'.repeat(52), name: 'zeta' });
-    const view = statusView(
-      status([node({ name: 'beta' }), node({ name: 'alfa' }), local]),
-      [],
-      null,
-      false,
-    );
+    const view = viewOf(status([node({ name: 'beta' }), node({ name: 'alfa' }), local]));
     const [header, ...rows] = view.split('\n');
     expect(header).toMatch(/NODE +STATE +CPU/);
     expect(rows.map((row) => row.slice(0, 6))).toEqual(['* zeta', '  alfa', '  beta']);
@@ -88,7 +94,7 @@ describe('the table of status', () => {
         addresses: [],
       }),
     ];
-    const view = statusView(status(rows), [], null, false);
+    const view = viewOf(status(rows));
     expect(lineOf(view, name)).toMatch(row);
   });
 
@@ -98,7 +104,7 @@ describe('the table of status', () => {
     roles: ['submit', 'run', 'admin'],
   });
   const viewIn = (columns: number | null, ...nodes: NodeReport[]): string =>
-    statusView(status(nodes), [], columns, false);
+    viewOf(status(nodes), { columns });
   const widest = (view: string): number => Math.max(...view.split('\n').map((line) => line.length));
 
   test('the table of status takes all the width that it needs without a terminal', () => {
@@ -134,12 +140,9 @@ describe('the table of status', () => {
     const notices = [
       'the node nas was refused: it speaks no version of the protocol that this node knows',
     ];
-    const view = statusView(
-      status(rows, { notices, nearby: [{ name: 'tv', address: '10.0.0.9' }] }),
-      [],
-      60,
-      false,
-    );
+    const view = viewOf(status(rows, { notices, nearby: [{ name: 'tv', address: '10.0.0.9' }] }), {
+      columns: 60,
+    });
     for (const line of view.split('\n')) expect(line.length, line).toBeLessThanOrEqual(60);
     expect(view.replaceAll(/\n */g, ' ')).toContain(`! ${notices[0]}`);
   });
@@ -152,12 +155,7 @@ describe('the table of status', () => {
     ({ role, advice }) => {
       const own = node({ id: 'b'.repeat(52), name: 'own', roles: [role] });
       const nearby = [{ name: 'tv', address: '10.0.0.9' }];
-      const view = statusView(
-        status([node({ roles: ['admin'] }), own], { nearby }),
-        [],
-        null,
-        false,
-      );
+      const view = viewOf(status([node({ roles: ['admin'] }), own], { nearby }));
       expect(lineOf(view, 'Nearby')).toContain(advice);
     },
   );
@@ -172,7 +170,7 @@ describe('the table of status', () => {
       jobRecord({ state: 'running', command: 'make -j8' }),
       jobRecord({ state: 'queued', command: 'later' }),
     ];
-    const view = statusView(status([node({})]), jobs, 130, false);
+    const view = viewOf(status([node({})]), { jobs, columns: 130 });
     expect(view).toMatch(/^01ARZ3ND +a .* make -j8$/m);
     expect(view).not.toContain('later');
   });
@@ -186,16 +184,16 @@ describe('the table of status', () => {
   );
 
   test('the table of status escapes every control character of another node', () => {
-    const view = statusView(HOSTILE_MESH, [], null, false);
+    const view = viewOf(HOSTILE_MESH);
     expect(view).not.toMatch(CONTROLS);
     expect(view).toContain('! the node x\\u001b[2J\\u202ey was refused');
   });
 
   test('the table of status only counts the machines nearby beyond twenty', () => {
-    expect(statusView(HOSTILE_MESH, [], null, false)).toContain('and 5 more');
+    expect(viewOf(HOSTILE_MESH)).toContain('and 5 more');
   });
 
   test('the table of status has colours if they are asked for', () => {
-    expect(statusView(HOSTILE_MESH, [], null, true)).toContain('\u001B[1m');
+    expect(viewOf(HOSTILE_MESH, { colour: true })).toContain('\u001B[1m');
   });
 });
