@@ -109,7 +109,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
     });
 
     it.runIf(thorough).each(['a-w', '644', '0'])(
-      'modes of folders leave git at work there after chmod -R %s of the whole project',
+      'commits still travel both ways after the undo of a chmod -R %s of the whole project',
       async (mode) => {
         const { job } = await run(`top=$PWD; cd /; find "$top" -depth -exec chmod ${mode} {} +`);
         await mesh.take(root, 'undo', job);
@@ -120,7 +120,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
     );
 
     it.runIf(thorough)(
-      'modes of folders are not taken for a lock of the user after a scan that came while a round worked in the folder',
+      'a locked folder keeps its mode although it was scanned while a round worked in it',
       async () => {
         await run('chmod 0 full');
         const round = new TreeFolders(root, null, 'theirs');
@@ -131,7 +131,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       },
     );
 
-    it('modes of folders do not count as unlocked for a moment once a round has set them', () => {
+    it('a locked folder that a round gives a new mode does not count as unlocked for a moment', () => {
       typed(root, 'chmod 0 full');
       const folders = new TreeFolders(root, null, 'theirs');
       folders.setMode('full', 0o755);
@@ -140,7 +140,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       expect(isUnlockedForNow(statSync(join(root, 'full')))).toBe(false);
     });
 
-    it('modes of folders are unlocked for the next job of an older origin, which knows none', async () => {
+    it('locked folders are unlocked for an older origin, which knows no modes, unless the node is root', async () => {
       typed(root, 'chmod 0 full/in; chmod 644 full; chmod 555 empty');
       const reader = new TreeReader(root, { isGit: false, rules: [] });
       reader.statAt('full/in/b');

@@ -14,7 +14,7 @@ it.each([
   { path: 'a.js', others: ['.env'], isFound: false },
   { path: 'node_modules/p/a.js', others: ['../stored'], isFound: false },
 ])(
-  'that only an install shares $path is $isFound if its other names are $others',
+  '$path with the hard links $others is a file of the project that only an install shares: $isFound',
   async ({ path, others, isFound }) => {
     const root = join(temporary(), 'project');
     writeTree(root, { [path]: 'text', 'node_modules/p/package.json': '{}' });

@@ -63,11 +63,14 @@ it.runIf(thorough).each([
   ['its halves change places', Buffer.concat([NEW.subarray(5 * MIB), NEW.subarray(0, 5 * MIB)])],
   ['its end is cut off', OLD.subarray(0, 7 * MIB)],
   ['it grows', Buffer.concat([OLD, Buffer.from('more')])],
-])('a round reads a large file once here and once there if %s', async (_, edited) => {
-  const { sentBytes, readBytes } = await (await afterEdit(edited)).send();
-  expect(sentBytes).toBeLessThan(2 * MIB);
-  expect(readBytes).toBeLessThan(2 * edited.length + MIB);
-});
+])(
+  'a large file costs one read at each endpoint and under 2 MiB on the link if %s',
+  async (_, edited) => {
+    const { sentBytes, readBytes } = await (await afterEdit(edited)).send();
+    expect(sentBytes).toBeLessThan(2 * MIB);
+    expect(readBytes).toBeLessThan(2 * edited.length + MIB);
+  },
+);
 
 const changed = (change: (chunks: Chunk[]) => unknown) => (text: string) =>
   JSON.stringify(change(JSON.parse(text) as Chunk[]));
@@ -85,7 +88,7 @@ it.each(
     ],
     1,
   ),
-)('a round sends the right content if the kept list %s', async (_, damage) => {
+)('a round sends the right content if the kept list of chunks %s', async (_, damage) => {
   const { list, send } = await afterEdit(NEW);
   writeFileSync(list, damage(readFileSync(list, 'utf8')));
   await send();

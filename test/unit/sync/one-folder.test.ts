@@ -16,10 +16,14 @@ import { differences, SharedProject } from '../../fixtures/shared-project.ts';
 import { someOf, thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
-/** Lines that are typed in a project, of which some are for another node. */
+/**
+ * Lines that are typed in a project, of which some are for another node. `world.begin` starts a
+ * line there, which then waits at `"$HOLD" NAME` for each of the names that it is given.
+ */
 type Sequence = (world: SharedProject, project: BuildProject) => Promise<void>;
 
 const HOUR_MS = 3_600_000;
+/** Only what such a line prints is compared, and not which steps of a build it had to run. */
 const loose = { isLoose: true };
 
 const edit = (world: SharedProject, project: BuildProject, version: number): void =>
@@ -474,14 +478,18 @@ describe('a project in several folders is as one folder', () => {
   );
 
   it.skipIf(hasNoViews)(
-    'a round brings home what is still written to when that command ends',
+    'a file that a command keeps open comes home with its end, not with that of another command',
     async () => {
       await played('several', make, async (world) => {
         const job = await world.begin('exec 3> app; echo a >&3; "$HOLD" x; echo b >&3', ['x']);
         await world.there('echo c > c.o');
         await world.here('cat c.o; ls app 2>/dev/null');
         await job.end();
-        expect(world.said.map(({ text }) => text)).toEqual(['', 'c\n', '']);
+        expect(world.said).toMatchObject([
+          { line: 'echo c > c.o', text: '' },
+          { line: 'cat c.o; ls app 2>/dev/null', text: 'c\n' },
+          { line: job.line, text: '' },
+        ]);
         expect(world.read('app')).toBe('a\nb\n');
       });
     },
@@ -502,11 +510,13 @@ describe('a project in several folders is as one folder', () => {
       const app = 'a1\nh1\nb1\nh1\n';
       // A source that is withdrawn gets a new time, and newer ones, here the header, move along
       // with it.
-      expect(world.said.slice(1).map(({ text }) => text)).toEqual([
-        app,
-        `CC a\nCC b\nLINK\n${app}`,
-        app,
-      ]);
+      const [, shownHere, builtHere, builtThere, ...further] = world.said.map(({ text }) => text);
+      expect({ shownHere, builtHere, builtThere, further }).toEqual({
+        shownHere: app,
+        builtHere: `CC a\nCC b\nLINK\n${app}`,
+        builtThere: app,
+        further: [],
+      });
     },
   );
 });

@@ -41,7 +41,7 @@ function rootWith(files: Files): string {
   return root;
 }
 
-function read(files: Files, step = NPM, npm = '10.0.0', isTree = false) {
+function read(files: Files, { step = NPM, npm = '10.0.0', isTree = false } = {}) {
   const tools = rootWith({
     'npm/package.json': `{"version":"${npm}"}`,
     'npm/bin/npm-cli.js': '',
@@ -53,7 +53,7 @@ function read(files: Files, step = NPM, npm = '10.0.0', isTree = false) {
 
 const differences = async (here: Files, there: Files, step = NPM): Promise<string> =>
   differencesText(
-    differencesOf((await read(here, step)).packages, (await read(there, step)).packages),
+    differencesOf((await read(here, { step })).packages, (await read(there, { step })).packages),
   );
 
 const pkg = (path: string, manifest: object = {}, files: Files = {}): Files => ({
@@ -162,7 +162,7 @@ describe('node_modules', () => {
   it('node_modules are not read through a link that leads out of a tree', async () => {
     const linked = { node_modules: `->${rootWith(pkg('a'))}/node_modules` };
     expect((await read(linked)).packages).toHaveLength(1);
-    expect((await read(linked, NPM, '10.0.0', true)).packages).toEqual([]);
+    expect((await read(linked, { isTree: true })).packages).toEqual([]);
   });
 });
 
@@ -193,19 +193,19 @@ describe('install scripts', () => {
     },
     { npm: '12.0.0', files: { ...bare, '.npmrc': 'allow-scripts=a,b' }, line: 'npm ci' },
   ])('install scripts run there as npm $npm runs them here (%#)', async ({ npm, files, line }) => {
-    expect((await read(files, NPM, npm)).run).toBe(line);
+    expect((await read(files, { npm })).run).toBe(line);
   });
 
   it.each([
-    { npmHere: '10.0.0', filesHere: built, npmThere: '12.0.0', rebuilt: 'a b' },
-    { npmHere: '12.0.0', filesHere: built, npmThere: '12.0.0', rebuilt: 'a' },
-    { npmHere: '10.0.0', filesHere: bare, npmThere: '12.0.0', rebuilt: undefined },
-    { npmHere: '10.0.0', filesHere: built, npmThere: '10.0.0', rebuilt: undefined },
+    { npmHere: '10.0.0', builtHere: 'a', npmThere: '12.0.0', rebuilt: 'a b' },
+    { npmHere: '12.0.0', builtHere: 'a', npmThere: '12.0.0', rebuilt: 'a' },
+    { npmHere: '10.0.0', builtHere: 'nothing', npmThere: '12.0.0', rebuilt: undefined },
+    { npmHere: '10.0.0', builtHere: 'a', npmThere: '10.0.0', rebuilt: undefined },
   ])(
-    'install scripts that npm $npmHere has run here are made up for, if npm $npmThere has left them out there (%#)',
-    async ({ npmHere, filesHere, npmThere, rebuilt }) => {
-      const here = await read(filesHere, NPM, npmHere);
-      const there = await read(bare, NPM, npmThere);
+    'the packages to rebuild there are $rebuilt if npm $npmHere has built $builtHere here, and npm $npmThere nothing there',
+    async ({ npmHere, builtHere, npmThere, rebuilt }) => {
+      const here = await read(builtHere === 'a' ? built : bare, { npm: npmHere });
+      const there = await read(bare, { npm: npmThere });
       const line = fixUpCommand(NPM, here.packages, there.packages);
       expect(line?.split('scripts ').at(-1)).toBe(rebuilt);
     },
@@ -228,29 +228,28 @@ describe('virtual environments', () => {
       'Mac.Only; sys_platform == "darwin"\nn==1; python_version < "3.9"\nn==2; python_version >= "3.9"',
   };
 
-  it('virtual environments do not differ by markers, builds, seeds or the version of what is editable', async () => {
-    const needing = dist('a-1', { METADATA: 'Requires-Dist: nope; os_name == "nt"' });
-    const here = {
-      ...dist('mac_only-1', { METADATA: 'Requires-Dist: b' }),
-      ...dist('b-1'),
-      ...dist('n-1'),
-      ...dist('torch-2'),
-      ...dist('pip-1'),
-      ...dist('app-1', editable('/project')),
+  it.each<[string, { here: Files; there: Files }]>([
+    [
+      'a package for one platform, and what it needs',
+      {
+        here: { ...dist('mac_only-1', { METADATA: 'Requires-Dist: b' }), ...dist('b-1') },
+        there: {},
+      },
+    ],
+    ['what a package needs on one platform only', { here: {}, there: dist('nope-1') }],
+    ['a version that depends on that of Python', { here: dist('n-1'), there: dist('n-2') }],
+    ['the build of a version', { here: dist('torch-2'), there: dist('torch-2+cpu') }],
+    ['pip itself', { here: dist('pip-1'), there: {} }],
+    [
+      'the version of what is editable',
+      { here: dist('app-1', editable('/project')), there: dist('app-2', editable('/project')) },
+    ],
+  ])('virtual environments do not differ by %s', async (_, { here, there }) => {
+    const both = {
+      ...listed,
+      ...dist('a-1', { METADATA: 'Requires-Dist: nope; os_name == "nt"' }),
     };
-    const there = {
-      ...dist('nope-1'),
-      ...dist('n-2'),
-      ...dist('torch-2+cpu'),
-      ...dist('app-2', editable('/project')),
-    };
-    expect(
-      await differences(
-        { ...listed, ...needing, ...here },
-        { ...listed, ...needing, ...there },
-        PIP,
-      ),
-    ).toBe('');
+    expect(await differences({ ...both, ...here }, { ...both, ...there }, PIP)).toBe('');
   });
 
   it('virtual environments of pip are made like the one here, but for packages that their lists do not name', async () => {
@@ -262,8 +261,8 @@ describe('virtual environments', () => {
     };
     const line = fixUpCommand(
       PIP,
-      (await read(here, PIP)).packages,
-      (await read({ ...dist('a-2'), ...dist('new-1') }, PIP)).packages,
+      (await read(here, { step: PIP })).packages,
+      (await read({ ...dist('a-2'), ...dist('new-1') }, { step: PIP })).packages,
     );
     expect(line).toMatch(/install --no-deps --editable=\.\/app a==1 && .* uninstall --yes new$/);
   });
@@ -281,7 +280,7 @@ source = { editable = "lib" }
 `;
     const step = { ...PIP, tool: 'uv', run: 'uv sync' };
     const here = { 'uv.lock': lock, ...dist('a-1.1'), ...dist('lib-1', editable('/project/lib')) };
-    expect((await read(here, step)).run).toBe('uv sync --all-packages --extra old');
+    expect((await read(here, { step })).run).toBe('uv sync --all-packages --extra old');
   });
 
   it('virtual environments of uv get a plain sync if the lockfile cannot be read', async () => {
@@ -291,6 +290,6 @@ source = { editable = "lib" }
       ...dist('a-1.1'),
       ...dist('lib-1', editable('/project/lib')),
     };
-    expect((await read(here, step)).run).toBe('uv sync');
+    expect((await read(here, { step })).run).toBe('uv sync');
   });
 });

@@ -103,7 +103,7 @@ describe.runIf(thorough)(
         held: ['f'],
       },
     ])(
-      "an appended line survives a cut during `place` and the job's edit: $edit (old node: $isOldNode, delivered: $isDelivered)",
+      'a line appended here, a cut during `place` and $edit there leave $words on both sides (old node: $isOldNode, delivered: $isDelivered)',
       async ({ isDelivered, edit, words, held, ...node }) => {
         const { root, trips, job, cut } = await liveJob(node);
         sh(root, 'echo here >> f');
@@ -120,7 +120,7 @@ describe.runIf(thorough)(
   },
 );
 
-it('a round takes no number of lost scans for a restore', async () => {
+it('several cut scans in a row are not taken for a restore from a backup', async () => {
   const { root, job, cut } = await liveJob();
   for (const isDelivered of [true, true, false, true, false]) await cut('look', isDelivered);
   sh(job.tree, 'echo there >> f');

@@ -151,7 +151,7 @@ describe.runIf(thorough)('a sparse checkout', () => {
 });
 
 describe.runIf(thorough)('what git does while a job runs', () => {
-  it('what git does while a job runs leaves both repositories alike when it tidies up, which is no change', async () => {
+  it('`git gc` there counts as no change of the repository, which stays alike on both sides', async () => {
     const root = temporaryFolder();
     sh(
       root,
@@ -169,7 +169,7 @@ describe.runIf(thorough)('what git does while a job runs', () => {
     expect((await mesh.run(root, line, { ignored })).stdout).toBe(ask(root, line));
   });
 
-  it('what git does while a job runs is kept: a commit made here meanwhile, and one made there on top of it', async () => {
+  it('the commit of a job is put on top of one that was made here while it ran', async () => {
     const root = temporaryFolder();
     sh(root, REPOSITORY);
     const mesh = new RoundTrips(temporaryFolder());
@@ -331,18 +331,34 @@ describe('what would be held back', () => {
   );
 
   it.runIf(thorough).each([
-    ['', 'echo new > CLAUDE.md; git commit -qam new', 'CLAUDE.md'],
-    ['', 'echo new > CLAUDE.md; git add -u; git write-tree > .git/MERGE_HEAD', 'CLAUDE.md'],
-    [
-      'ln -s ../../out l; git add l; git commit -qm l; git checkout -q main',
-      'git checkout -q f',
-      'l',
-    ],
-    [MANY, 'git clean -fq', 'd1'],
-    [`${MANY}; git add -A; git commit -qm many`, 'git rm -q d?; git commit -qm none', 'd1'],
+    {
+      what: 'a newly committed protected file',
+      before: '',
+      line: 'echo new > CLAUDE.md; git commit -qam new',
+      path: 'CLAUDE.md',
+    },
+    {
+      what: 'a protected file of a made-up merge',
+      before: '',
+      line: 'echo new > CLAUDE.md; git add -u; git write-tree > .git/MERGE_HEAD',
+      path: 'CLAUDE.md',
+    },
+    {
+      what: 'an outward link, even from a commit',
+      before: 'ln -s ../../out l; git add l; git commit -qm l; git checkout -q main',
+      line: 'git checkout -q f',
+      path: 'l',
+    },
+    { what: 'a mass deletion of untracked files', before: MANY, line: 'git clean -fq', path: 'd1' },
+    {
+      what: 'a newly committed mass deletion',
+      before: `${MANY}; git add -A; git commit -qm many`,
+      line: 'git rm -q d?; git commit -qm none',
+      path: 'd1',
+    },
   ])(
-    'a held change stays held if no commit from here has it: %j, %j',
-    async (before, line, path) => {
+    'a change that a job makes with git does not come home if it is $what',
+    async ({ before, line, path }) => {
       const root = temporaryFolder();
       sh(root, `${BRANCHES}\n${before}`);
       const was = seenIn(root)[path];
@@ -409,16 +425,26 @@ describe('a commit there while git is locked here', () => {
   );
 });
 
-it('`undo` of a commit that others follow is a conflict that stages nothing', async () => {
+/** A job commits a change of `b`, another commit follows here, and then the job is undone. */
+async function undoEarlierCommit() {
   const root = temporaryFolder();
   sh(root, `echo 1 > b; ${REPOSITORY}`);
   const mesh = new RoundTrips(temporaryFolder());
   const { job } = await mesh.run(root, 'echo 2 > b; git commit -qam there');
   sh(root, 'echo 2 > a; git commit -qam here');
-  const { changes, notices } = await mesh.take(root, 'undo', job);
+  return { root, mesh, job, undone: await mesh.take(root, 'undo', job) };
+}
+
+it('`undo` of a commit that others follow is a conflict that stages nothing', async () => {
+  const { root, undone } = await undoEarlierCommit();
+  const { changes, notices } = undone;
   expect(changes).toMatchObject({ returned: [], conflicts: ['.git'] });
   expect(notices.join()).toContain('stays in the branch');
   expect(ask(root, 'git log --format=%s; git status --porcelain')).toBe('here\nthere\nfirst\n');
+});
+
+it('`undo` of one file of a commit that others follow changes that file without staging it', async () => {
+  const { root, mesh, job } = await undoEarlierCommit();
   await mesh.take(root, 'undo', job, ['b']);
   expect(ask(root, 'git status --porcelain')).toBe(' M b\n');
 });

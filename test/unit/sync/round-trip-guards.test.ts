@@ -55,15 +55,18 @@ describe('a job', () => {
     [':', 'echo x > a.code-workspace', 'a.code-workspace'],
     [':', 'echo x > lefthook.yml', 'lefthook.yml'],
     [':', 'mkdir -p a/b/c; ln -s ../../.. a/b/c/up; ln -s a/b/c/up/.. away', 'away'],
-  ])('a job after `%s` brings nothing that runs here by `%s`', async (before, line, path) => {
-    const { root, mesh } = setUp(before);
-    const { tree, end } = await mesh.begin(root);
-    sh(tree, `${line}; echo fine > Makefile`);
-    const { changes } = await end();
-    expect(changes.held_back).toContain(path);
-    expect(changes.returned).toContain('Makefile');
-    expect(seenIn(root)).not.toHaveProperty([path]);
-  });
+  ])(
+    'after `%s` here, `%s` there has %s held back, while a Makefile comes home',
+    async (before, line, path) => {
+      const { root, mesh } = setUp(before);
+      const { tree, end } = await mesh.begin(root);
+      sh(tree, `${line}; echo fine > Makefile`);
+      const { changes } = await end();
+      expect(changes.held_back).toContain(path);
+      expect(changes.returned).toContain('Makefile');
+      expect(seenIn(root)).not.toHaveProperty([path]);
+    },
+  );
 
   it('a job brings no hook of a repository in which the project only lies', async () => {
     const { root, mesh } = setUp('mkdir part; echo 1 > part/a; git config core.hooksPath part/hk');
@@ -137,9 +140,10 @@ describe('a job', () => {
       });
       // Earlier releases had no shelf, so their copies are the only ones.
       sh(mesh.conflicts, 'mkdir earlier');
-      await mesh.sweep(1);
+      const shelfDays = { keepingTheJob: 1, keepingNothing: -1 };
+      await mesh.sweep(shelfDays.keepingTheJob);
       expect(readdirSync(mesh.conflicts)).toEqual([job, 'earlier']);
-      await mesh.sweep(-1);
+      await mesh.sweep(shelfDays.keepingNothing);
       expect(readdirSync(mesh.conflicts)).toEqual(['earlier']);
     },
   );
@@ -152,7 +156,7 @@ describe('a job', () => {
   });
 
   it.runIf(thorough)(
-    'a job that was cut off leaves what no round sees in the folder that is held',
+    'a file that .meshworkignore leaves out stays in the tree when the rest of its folder is held back',
     async () => {
       const { root, mesh } = setUp("echo '*.ckpt' > .meshworkignore");
       const { tree, end } = await mesh.begin(root, { ignored });
@@ -163,7 +167,7 @@ describe('a job', () => {
   );
 
   it.runIf(thorough)(
-    'a job has its small result kept when a large folder with a program in it loses',
+    'a small result can be applied although its large build folder has lost a conflict',
     async () => {
       const { root, mesh } = setUp(
         'mkdir out; cp /bin/echo out; head -c 70000000 /dev/zero > out/input; echo 1 > out/notes',
@@ -347,7 +351,7 @@ describe('what changes under a round', () => {
   }
 
   it.runIf(thorough)(
-    'what changes under a round is not copied there in the place of a large file from here',
+    'a copy of a large file arrives right although its original there changes during the round',
     async () => {
       const { root, mesh } = setUp('head -c 3000000 /dev/urandom > a.bin');
       const job = await mesh.begin(root);
@@ -359,7 +363,7 @@ describe('what changes under a round', () => {
     },
   );
 
-  it('what changes under a round gives no log with an old beginning and a new end', async () => {
+  it('a log that is rewritten during a round does not come home with an old beginning and a new end', async () => {
     const { root, mesh } = setUp("echo '*.log' >> .gitignore; echo old > a.log");
     const job = await mesh.begin(root, { ignored });
     sh(job.tree, 'echo more >> a.log');
@@ -370,7 +374,7 @@ describe('what changes under a round', () => {
   });
 
   it.runIf(thorough)(
-    'what changes under a round leaves `undo` the first version, although the round began again',
+    '`undo` restores the version from before the job, although a file has changed between two passes of its round',
     async () => {
       const { root, mesh } = setUp('echo v0 > f1');
       const { job, tree, end } = await mesh.begin(root);
@@ -390,7 +394,7 @@ describe('what changes under a round', () => {
   );
 
   it.runIf(thorough)(
-    'what changes under a round is not deleted here when it has come back, after the answer to its deletion was lost',
+    'a file that is put back here stays, although the answer to its deletion there was lost',
     async () => {
       const { root, mesh } = setUp();
       const job = await mesh.begin(root);
@@ -430,7 +434,7 @@ describe.runIf(thorough)('a link that is cut in the middle of a large file', () 
   }
 
   it.each(['here', 'there'])(
-    'a link that is cut in the middle of a large file costs little of one that was made %s',
+    'a file of 30 MB that was made %s costs less than twice its size on a link that is cut again and again',
     async (side) => {
       const { root, mesh } = setUp();
       const job = await mesh.begin(root, { isLive: true });

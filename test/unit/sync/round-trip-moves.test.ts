@@ -55,7 +55,7 @@ describe('a command that moves ignored files there', () => {
   );
 
   it.runIf(thorough)(
-    'a command that moves ignored files there deletes nothing here that stays there at its new place, since that is over the budget',
+    'ignored files stay here if a command moves them to a folder that is over the budget',
     async () => {
       const { mesh, root } = await projectThere();
       const line = 'head -c 2000 /dev/zero > build/large; mv build build-old';
@@ -65,7 +65,7 @@ describe('a command that moves ignored files there', () => {
   );
 
   it.runIf(thorough)(
-    'a command that moves ignored files there keeps what is over the budget there, also after this machine has forgotten the agreed state',
+    'an ignored file that is over the budget stays in the tree after this machine has forgotten the agreed state',
     async () => {
       const home = temporaryFolder();
       const root = temporaryFolder();
@@ -120,7 +120,7 @@ describe('a command that moves ignored files there', () => {
     },
   );
 
-  it('a command that moves ignored files there deletes nothing here where ignored files do not travel', async () => {
+  it('a source that a command moves into an ignored folder stays here if ignored files do not travel', async () => {
     const { mesh, root } = await projectThere();
     await mesh.run(root, 'mv sub build-sub');
     expect(sh(root, 'cat sub/t').stdout).toBe('t\n');

@@ -26,6 +26,7 @@ function newProject(more = ''): string {
 const edit = (change: string, path: string): string =>
   `f=$(ls ${path}); t=$(sed s/${change}/ $f); echo "$t" > $f`;
 const unseenIn = (root: string): string => sh(root, 'find . -name kept').stdout;
+/** Makes a file that no round sees, since .meshworkignore names `runs`. */
 const UNSEEN = 'mkdir app/runs; echo k > app/runs/kept';
 
 it.runIf(thorough).each([
@@ -37,19 +38,19 @@ it.runIf(thorough).each([
   ['mkdir web; mv app/b web; rm app/a.txt app/lib/c; rmdir app/lib; rmdir app', 'app'],
 ])('after `%s` on either side, what only the other one has is in %s', async (line, folder) => {
   const alone = newProject();
-  const inward = newProject(UNSEEN);
-  const outward = newProject();
+  const renamedThere = newProject(UNSEEN);
+  const renamedHere = newProject();
   sh(alone, line);
   const mesh = new RoundTrips(temporaryFolder());
   const withoutUnseen = (root: string) => (
     sh(root, 'rm -r */runs */*/runs; rmdir app'),
     seenIn(root)
   );
-  await mesh.run(inward, line, { ignored });
-  await mesh.run(outward, UNSEEN, { ignored });
-  sh(outward, line);
-  const { tree } = await mesh.run(outward, 'true', { ignored });
-  for (const root of [inward, tree]) {
+  await mesh.run(renamedThere, line, { ignored });
+  await mesh.run(renamedHere, UNSEEN, { ignored });
+  sh(renamedHere, line);
+  const { tree } = await mesh.run(renamedHere, 'true', { ignored });
+  for (const root of [renamedThere, tree]) {
     expect(unseenIn(root)).toBe(`./${folder}/runs/kept\n`);
     expect(withoutUnseen(root)).toEqual(seenIn(alone));
   }
@@ -119,7 +120,7 @@ it.each(
 });
 
 it.runIf(thorough)(
-  'a round moves all in the folder back and forth with `undo` and `apply`',
+  '`undo` and `apply` move a renamed folder back and forth, with the files that no round sees',
   async () => {
     const root = newProject(UNSEEN);
     const mesh = new RoundTrips(temporaryFolder());

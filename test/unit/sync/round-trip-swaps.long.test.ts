@@ -33,7 +33,7 @@ function newProject(): string {
   return root;
 }
 
-it('what came back while its command ran is here as the command left it', async () => {
+it('paths that came home while their command ran get the kinds here that it gives them later', async () => {
   const root = newProject();
   const mesh = new RoundTrips(temporaryFolder());
   const short = await mesh.begin(root, { ignored });
@@ -46,7 +46,7 @@ it('what came back while its command ran is here as the command left it', async 
   expect(seenIn(root)).toEqual(seenIn(long.tree));
 });
 
-it('what an earlier command made is here as a later one left it, although a third one ends first', async () => {
+it('paths of an earlier command get the kinds here that a later one gives them, although a third one ends first', async () => {
   const root = newProject();
   const mesh = new RoundTrips(temporaryFolder());
   const running = await mesh.begin(root, { ignored });
@@ -57,7 +57,8 @@ it('what an earlier command made is here as a later one left it, although a thir
   expect(applied.flatMap((one) => one.changes.conflicts)).toEqual([]);
   expect(seenIn(root)).toEqual(seenIn(replacing.tree));
 });
-it('a command that begins leaves what another one replaced there', async () => {
+
+it('the start of a command does not undo the changes of kind that a running one has made', async () => {
   const root = newProject();
   const mesh = new RoundTrips(temporaryFolder());
   const short = await mesh.begin(root, { ignored });

@@ -215,7 +215,7 @@ describe('a command that ran there', () => {
   });
 
   it.runIf(thorough)(
-    'a command that ran there takes a log along that grows without a pause, as one look saw it',
+    'a log that grows here without a pause goes along with each command, and makes no conflict',
     async () => {
       const root = newProject();
       const mesh = new RoundTrips(temporaryFolder());
@@ -237,7 +237,7 @@ describe('a command that ran there', () => {
   );
 
   it.runIf(thorough)(
-    'a command that ran there brings no product that an earlier job had made over one that was made since',
+    'an output that an earlier job has made comes home only while no newer one lies here',
     async () => {
       const root = newProject();
       const homes = temporaryFolder();
@@ -273,7 +273,7 @@ describe('a command that ran there', () => {
   });
 
   it.runIf(thorough)(
-    'a command that ran there leaves single ignored files there as they are where those here are too much to travel',
+    'an ignored file keeps its own version on each side while those here are over the budget',
     async () => {
       const root = newProject();
       const mesh = new RoundTrips(temporaryFolder());
@@ -396,7 +396,7 @@ describe.runIf(thorough)('any commands, one after the other, with edits in betwe
   });
 });
 
-it('what a command changes comes home with it, although another one there was interrupted meanwhile', async () => {
+it('what a command changes comes home, although another one in its tree is interrupted meanwhile', async () => {
   const root = newProject();
   const mesh = new RoundTrips(temporaryFolder());
   const more = { ignored: { bytesMax: 1e8, filesMax: 1000 } };
@@ -449,7 +449,7 @@ it('an edit here during a build there is newer than its product, also if the bui
 });
 
 it.runIf(thorough)(
-  'an edit of the second of the last commit is one for git here also after a command there',
+  'after a command there, git here still sees an edit that kept the size and came right after a commit',
   async () => {
     const root = newProject();
     sh(root, 'git add -A; git commit -qm all; echo EDITED > untracked.txt; echo v > untracked.txt');

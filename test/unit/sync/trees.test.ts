@@ -40,7 +40,7 @@ beforeEach(() => {
   restart();
 });
 
-async function open(isPrivate: boolean, key = project): Promise<OpenedTree> {
+async function open(kind: 'shared' | 'private', key = project): Promise<OpenedTree> {
   const job = String(++jobs).padStart(26, '0') as JobId;
   const opened = await executor.open({
     origin,
@@ -49,38 +49,45 @@ async function open(isPrivate: boolean, key = project): Promise<OpenedTree> {
     root: '/app',
     job,
     attempt: 1,
-    isPrivate,
+    isPrivate: kind === 'private',
   });
   if (!opened.ok) throw new Error(opened.error.message);
   return opened.value;
 }
 
+function sweepAsIfAllHadExpired(): Promise<void> {
+  const keepDays = -1;
+  return executor.sweep(keepDays);
+}
+
 const origins = (): string[] => readdirSync(join(folder, 'for'));
 
 it('an executor keeps a private tree for its round only if the command has started', async () => {
-  const started = await open(true);
-  const unused = await open(true);
-  for (const { id } of [started, unused]) await executor.begin(id, '{}', true);
+  const started = await open('private');
+  const unused = await open('private');
+  const changesGoHome = true;
+  const hasNeverStarted = true;
+  for (const { id } of [started, unused]) await executor.begin(id, '{}', changesGoHome);
   await executor.close(started.id);
-  await executor.close(unused.id, true);
-  await executor.sweep(-1);
+  await executor.close(unused.id, hasNeverStarted);
+  await sweepAsIfAllHadExpired();
   expect(existsSync(started.tree)).toBe(true);
   expect(existsSync(unused.tree)).toBe(false);
 });
 
 it('an executor knows that no round has seen a tree that was made anew', async () => {
-  const first = await open(false);
+  const first = await open('shared');
   await executor.close(first.id);
   restart();
-  const kept = await open(false);
+  const kept = await open('shared');
   expect(await executor.isUnscanned(kept.id)).toBe(false);
   await executor.close(kept.id);
-  await executor.sweep(-1);
-  expect(await executor.isUnscanned((await open(false)).id)).toBe(true);
+  await sweepAsIfAllHadExpired();
+  expect(await executor.isUnscanned((await open('shared')).id)).toBe(true);
 });
 
 it('an executor leaves nothing of trees that two callers remove at once, even if a job has put a link in the place of one', async () => {
-  const trees = [await open(false), await open(true), await open(true)];
+  const trees = [await open('shared'), await open('private'), await open('private')];
   for (const { id, tree } of trees) {
     mkdirSync(join(tree, 'a/b'), { recursive: true });
     await executor.close(id);
@@ -93,18 +100,18 @@ it('an executor leaves nothing of trees that two callers remove at once, even if
 });
 
 it('an executor keeps a tree whose record is damaged for as long as it holds files', async () => {
-  const { id, tree } = await open(false);
+  const { id, tree } = await open('shared');
   await executor.close(id);
   writeFileSync(join(tree, 'old'), '');
   writeFileSync(`${dirname(tree)}.slot/slot.json`, '{');
   restart();
-  const again = await open(false);
+  const again = await open('shared');
   await executor.close(again.id);
-  await executor.sweep(-1);
+  await sweepAsIfAllHadExpired();
   expect(readdirSync(again.tree)).toEqual(['old']);
   rmSync(join(tree, 'old'));
-  await executor.close((await open(false)).id);
-  await executor.sweep(-1);
+  await executor.close((await open('shared')).id);
+  await sweepAsIfAllHadExpired();
   expect(origins()).toEqual([]);
 });
 
@@ -114,7 +121,7 @@ describe('the paths of trees', () => {
   const ALIKE = ['36'.padStart(32, '0'), '185'.padStart(32, '0')] as const;
 
   async function treeOf(key = project): Promise<string> {
-    const { id, tree } = await open(false, key);
+    const { id, tree } = await open('shared', key);
     await executor.close(id);
     return tree;
   }
@@ -141,7 +148,7 @@ describe('the paths of trees', () => {
 
   it('a tree that is made again has its old path', async () => {
     const tree = await treeOf();
-    await executor.sweep(-1);
+    await sweepAsIfAllHadExpired();
     expect(await treeOf()).toBe(tree);
   });
 
@@ -178,7 +185,7 @@ describe('the paths of trees', () => {
     });
 
     it('a tree with a long path is removed whole', async () => {
-      await executor.sweep(-1);
+      await sweepAsIfAllHadExpired();
       expect(origins()).toEqual([]);
     });
   });

@@ -50,18 +50,21 @@ describe('a job id', () => {
     expect(makeJobId(2 ** 48 - 1, new Uint8Array(16))).toBe('7ZZZZZZZZZ0000000000000000');
   });
 
-  test('a job id sorts by time and is always of its form', () => {
-    const times = fc.tuple(
-      fc.nat({ max: 2 ** 47 }),
-      fc.nat({ max: 2 ** 47 }),
-      fc.uint8Array({ minLength: 16, maxLength: 20 }),
-    );
+  const anyTimeMs = fc.nat({ max: 2 ** 47 });
+  const anyRandomness = fc.uint8Array({ minLength: 16, maxLength: 20 });
+
+  test('a job id is always of its form', () => {
     fc.assert(
-      fc.property(times, ([a, b, random]) => {
-        const one = makeJobId(a, random);
-        const other = makeJobId(b, random);
-        expect(isJobId(one)).toBe(true);
-        expect(one < other).toBe(a < b);
+      fc.property(anyTimeMs, anyRandomness, (timeMs, random) => {
+        expect(isJobId(makeJobId(timeMs, random))).toBe(true);
+      }),
+    );
+  });
+
+  test('job ids sort by their times', () => {
+    fc.assert(
+      fc.property(anyTimeMs, anyTimeMs, anyRandomness, (oneMs, otherMs, random) => {
+        expect(makeJobId(oneMs, random) < makeJobId(otherMs, random)).toBe(oneMs < otherMs);
       }),
     );
   });

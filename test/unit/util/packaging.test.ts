@@ -20,24 +20,29 @@ test('the package asks for the oldest Node.js that the product accepts', () => {
   expect(manifest.engines.node).toBe(`^${NODE_VERSION_MIN} || >=22.3`);
 });
 
-test.runIf(thorough)('the package holds the example of every setting and what a user reads', () => {
-  const listed = execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], {
-    cwd: ROOT,
-    encoding: 'utf8',
-    stdio: ['ignore', 'pipe', 'ignore'],
-  });
-  const [packed] = JSON.parse(listed) as [{ readonly files: readonly { readonly path: string }[] }];
-  const paths = packed.files.map(({ path }) => path);
-  const linked = [
-    ...readFileSync(join(ROOT, 'README.md'), 'utf8').matchAll(/\]\(([\w./-]+)\)/g),
-  ].map(([, path]) => path);
-  expect(linked.length).toBeGreaterThan(0);
-  const examples = ['config/meshwork.example.toml', 'config/meshwork-project.example.toml'];
-  expect(paths).toEqual(
-    expect.arrayContaining([...linked, ...examples, 'README.md', 'CHANGELOG.md', 'package.json']),
-  );
-  expect(paths.filter((path) => /^(src|test|scripts)\//.test(path))).toEqual([]);
-});
+test.runIf(thorough)(
+  'the package holds what a user reads, but nothing of src, test or scripts',
+  () => {
+    const listed = execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], {
+      cwd: ROOT,
+      encoding: 'utf8',
+      stdio: ['ignore', 'pipe', 'ignore'],
+    });
+    const [packed] = JSON.parse(listed) as [
+      { readonly files: readonly { readonly path: string }[] },
+    ];
+    const paths = packed.files.map(({ path }) => path);
+    const linked = [
+      ...readFileSync(join(ROOT, 'README.md'), 'utf8').matchAll(/\]\(([\w./-]+)\)/g),
+    ].map(([, path]) => path);
+    expect(linked.length).toBeGreaterThan(0);
+    const examples = ['config/meshwork.example.toml', 'config/meshwork-project.example.toml'];
+    expect(paths).toEqual(
+      expect.arrayContaining([...linked, ...examples, 'README.md', 'CHANGELOG.md', 'package.json']),
+    );
+    expect(paths.filter((path) => /^(src|test|scripts)\//.test(path))).toEqual([]);
+  },
+);
 
 test('the package installs the commands meshwork and mw', () => {
   expect(manifest.bin).toEqual({ meshwork: 'dist/cli.js', mw: 'dist/cli.js' });

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { OutputGlobs } from '../../../src/sync/patterns/output-globs.ts';
 import { literalGlob } from '../../../src/util/paths.ts';
 
-test.each([
+const PATHS = [
   'a/b.o',
   'app/[slug]/x',
   's/a[1]*.o',
@@ -12,12 +12,19 @@ test.each([
   'b{1,2}/x',
   '[',
   'ü',
-])('the glob for %s fits it alone', (path) => {
+];
+
+const bytesOf = (path: string): string => Buffer.from(path).toString('latin1');
+
+test.each(PATHS)('the glob for %s fits it alone', (path) => {
   const glob = new OutputGlobs([literalGlob(path)]);
-  const bytes = Buffer.from(path).toString('latin1');
-  expect(glob.matches(bytes)).toBe(true);
+  expect(glob.matches(bytesOf(path))).toBe(true);
   for (const other of ['s/a1x.o', 'app/s/x', 'x', 'whatx', 'backslash', 'b1/x']) {
     if (other !== path) expect(glob.matches(other)).toBe(false);
   }
-  expect(new OutputGlobs([`${literalGlob(path)}/**`]).matches(`${bytes}/deep/file`)).toBe(true);
+});
+
+test.each(PATHS)('the glob for %s can be the beginning of a longer one', (path) => {
+  const glob = new OutputGlobs([`${literalGlob(path)}/**`]);
+  expect(glob.matches(`${bytesOf(path)}/deep/file`)).toBe(true);
 });

@@ -23,8 +23,10 @@ it("a shell line sets the loader's variables itself, since its bash loses them o
   expect(execFileSync('sh', ['-c', line ?? ''], { encoding: 'utf8' })).toBe("/it's/lib\n");
 });
 
-it('fillScript fills a script once, and drops only its lines of comment', () => {
-  expect(fillScript('#!/bin/sh\n  # why\necho @a@ ${#b}\n', { a: '@b@\n# kept', b: 1 })).toBe(
-    '#!/bin/sh\necho @b@\n# kept ${#b}',
-  );
+it('fillScript leaves a value as it is, even if it looks like a placeholder or a comment', () => {
+  expect(fillScript('echo @a@', { a: '@b@\n# kept', b: 1 })).toBe('echo @b@\n# kept');
+});
+
+it('fillScript drops the lines of comment, and no other text with a #', () => {
+  expect(fillScript('#!/bin/sh\n  # why\necho ${#b}\n', {})).toBe('#!/bin/sh\necho ${#b}');
 });

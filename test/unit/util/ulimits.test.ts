@@ -6,6 +6,7 @@ import { MIB } from '../../../src/util/units.ts';
 import { ownLimits } from '../../../src/platform/system/limits.ts';
 
 const limit = (soft: number, hard = soft) => ({ soft, hard });
+// The keys are the options of `ulimit`: stack, file size, user processes and open files.
 const LINUX = {
   s: limit(8 * MIB, UNLIMITED),
   f: limit(UNLIMITED),
@@ -17,30 +18,61 @@ const MAC = {
   u: limit(2666, 4000),
   n: limit(1_048_575, UNLIMITED),
 };
+/** Node.js raises its soft limit of open files to the hard one. */
 const IN_NODE = { ...LINUX, n: limit(524_288) };
 
-test.each<[string, Limits, Limits | null, Limits | null, object]>([
-  ['nothing was set', IN_NODE, LINUX, LINUX, {}],
-  ['nothing was set on a Mac', MAC, null, null, {}],
-  ['npm has raised the open files', IN_NODE, IN_NODE, LINUX, {}],
-  ['ulimit -S -n', IN_NODE, { ...LINUX, n: limit(99, 524_288) }, LINUX, { n: { soft: 99 } }],
+interface Row {
+  readonly own: Limits;
+  readonly parent: Limits | null;
+  readonly session: Limits | null;
+  readonly carried: object;
+}
+
+test.each<[string, Row]>([
+  ['nothing was set', { own: IN_NODE, parent: LINUX, session: LINUX, carried: {} }],
+  ['nothing was set on a Mac', { own: MAC, parent: null, session: null, carried: {} }],
+  ['npm has raised the open files', { own: IN_NODE, parent: IN_NODE, session: LINUX, carried: {} }],
+  [
+    'ulimit -S -n',
+    {
+      own: IN_NODE,
+      parent: { ...LINUX, n: limit(99, 524_288) },
+      session: LINUX,
+      carried: { n: { soft: 99 } },
+    },
+  ],
   [
     'ulimit -n in a shell that became the client',
-    { ...LINUX, n: limit(4096) },
-    LINUX,
-    LINUX,
-    { n: limit(4096) },
+    {
+      own: { ...LINUX, n: limit(4096) },
+      parent: LINUX,
+      session: LINUX,
+      carried: { n: limit(4096) },
+    },
   ],
-  ['ulimit -n on a Mac', { ...MAC, n: limit(4096) }, null, null, { n: limit(4096) }],
-  ['ulimit -u', { ...IN_NODE, u: limit(500) }, LINUX, LINUX, { u: limit(500) }],
+  [
+    'ulimit -n on a Mac',
+    { own: { ...MAC, n: limit(4096) }, parent: null, session: null, carried: { n: limit(4096) } },
+  ],
+  [
+    'ulimit -u',
+    {
+      own: { ...IN_NODE, u: limit(500) },
+      parent: LINUX,
+      session: LINUX,
+      carried: { u: limit(500) },
+    },
+  ],
   [
     'the whole session has a large stack',
-    { s: limit(64 * MIB) },
-    null,
-    { s: limit(64 * MIB) },
-    { s: { soft: 64 * MIB } },
+    {
+      own: { s: limit(64 * MIB) },
+      parent: null,
+      session: { s: limit(64 * MIB) },
+      carried: { s: { soft: 64 * MIB } },
+    },
   ],
-])('the right limits go along if %s', (_, own, parent, session, carried) => {
+])('only the limits that the user has set go along: %s', (_, { own, parent, session, carried }) => {
   expect(limitsToCarry(own, parent, session)).toEqual(carried);
 });
 

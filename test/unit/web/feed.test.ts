@@ -26,7 +26,7 @@ const ended = (atMs: number, durationMs = 100): Partial<JobRecord> => ({
   duration_ms: durationMs,
 });
 
-/** A page that watches nodes with these jobs. */
+/** A page that watches nodes with these jobs. Its own node is `a`. */
 function watching(jobs: Record<string, JobRecord[]>) {
   vi.useFakeTimers({ now: NOW_MS });
   onTestFinished(() => void vi.useRealTimers());
@@ -133,7 +133,7 @@ it("the page lets no member take over another's job by telling its id", async ()
   expect(rows.map(({ origin }) => origin)).toEqual(['b', 'a']);
 });
 
-it('the page tells all anew to a page that is left from an earlier server', async () => {
+it('a page that has outlived its server gets all rows anew from the next one', async () => {
   const jobs = { a: [jobOf(1, 'a'), jobOf(2, 'a')] };
   const { poll, restart } = watching(jobs);
   await poll();
@@ -188,6 +188,7 @@ it('the page gives long jobs that overlap tracks of their own', () => {
 
 it('the page separates short jobs when the user zooms in', () => {
   const bars = barsOf(SHORT_JOBS, { fromMs: 100_000, toMs: 102_000, widthPx: 1000, nowMs: NOW_MS });
+  // Twenty jobs of 100 ms fill the view. The first begins at its edge, and is not counted.
   const ofOneJob = bars.filter(({ left, rows }) => left > 0 && left < 990 && rows.length === 1);
   expect(ofOneJob).toHaveLength(19);
 });

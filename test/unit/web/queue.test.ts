@@ -4,7 +4,7 @@ import { blockersOf } from '../../../src/web/page/mesh.ts';
 import { jobRecord } from '../../fixtures/job-record.ts';
 import { rowOf } from '../../../src/web/job-row.ts';
 
-test('the page puts a waiting job behind none that takes no slot', () => {
+test('the page shows a waiting job behind only those jobs that hold a slot', () => {
   const node = 'a'.repeat(52) as NodeId;
   const waiting = rowOf(
     jobRecord({ state: 'queued', queue_position: 1, executed_on_id: null, waits_at: [node] }),

@@ -79,7 +79,7 @@ it('an executor translates the words that lead through the home to the project, 
   expect(readdirSync(accountHome)).toEqual([]);
 });
 
-it('an executor shows only one folder at a place in its home to which two paths lead', async () => {
+it('an executor shows only one of two folders whose paths in its home lead to the same place', async () => {
   const home = temporary();
   const accountHome = temporary();
   mkdirSync(join(accountHome, 'work/lib'), { recursive: true });

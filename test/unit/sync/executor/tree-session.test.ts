@@ -11,9 +11,12 @@ it('an executor tells an origin whose commands are restricted of no path but the
   const own = join(folder, 'bin/python3');
   const system = '/usr/bin/python3';
   const asked = [own, system, folder, join(folder, 'notes'), `/usr/bin/../..${own}`];
-  const free = { exec: { mode: 'shell' }, user: null } as const;
-  expect(await programsOf([own], free)).toEqual({ [own]: 'python3' });
-  const allowed = await programsOf([system], free);
-  expect(await programsOf(asked, { ...free, exec: { mode: 'commands' } })).toEqual(allowed);
-  expect(await programsOf(asked, { ...free, user: { uid: 1, gid: 1 } })).toEqual(allowed);
+  const withShell = { exec: { mode: 'shell' }, user: null } as const;
+  const withListedCommands = { ...withShell, exec: { mode: 'commands' } } as const;
+  const asOtherUser = { ...withShell, user: { uid: 1, gid: 1 } };
+  expect(await programsOf([own], withShell)).toEqual({ [own]: 'python3' });
+
+  const onlySystemPython = await programsOf([system], withShell);
+  expect(await programsOf(asked, withListedCommands)).toEqual(onlySystemPython);
+  expect(await programsOf(asked, asOtherUser)).toEqual(onlySystemPython);
 });

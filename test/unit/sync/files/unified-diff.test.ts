@@ -82,14 +82,14 @@ describe('unifiedDiff', () => {
     );
   });
 
-  it('unifiedDiff is empty for equal versions', () =>
+  it('unifiedDiff is empty for versions that differ only in a mode that git does not record', () =>
     expect(unifiedDiff('a', file('x'), file('x', 0o600))).toBe(''));
 
-  it.each([
-    file('a\0'),
-    file(Buffer.from([0xe4, 10])),
-    { kind: 'file', mode: 0o644, content: null } as const,
-  ])('unifiedDiff says only that binary files differ', (after) =>
+  it.each<[string, Version]>([
+    ['has a zero byte', file('a\0')],
+    ['is not UTF-8', file(Buffer.from([0xe4, 10]))],
+    ['comes without its content', { kind: 'file', mode: 0o644, content: null }],
+  ])('unifiedDiff says only that binary files differ if a version %s', (_, after) =>
     expect(unifiedDiff('a', file('x'), after)).toBe(
       'diff --git a/a b/a\nBinary files a/a and b/a differ\n',
     ),

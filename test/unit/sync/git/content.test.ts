@@ -22,30 +22,38 @@ function repository(format: 'sha1' | 'sha256' = 'sha1') {
   return { root, git, index };
 }
 
-test.each(firstOf(['sha1', 'sha256'] as const, 1))(
-  'an index of %s repositories says the same without stat data',
-  (format) => {
-    const { root, git, index } = repository(format);
-    const listed = git(root, 'ls-files', '-s');
-    const normalised = normalisedIndex(index());
-    if (normalised === null) throw new Error('not understood');
-    expect(normalisedIndex(normalised)).toEqual(normalised);
-    writeFileSync(join(root, '.git/index'), normalised);
-    expect(git(root, 'ls-files', '-s')).toBe(listed);
-    expect(git(root, 'ls-files', '--debug')).toContain('mtime: 0:0');
-    expect(
-      git(root, 'status', '--porcelain')
-        .split('\n')
-        .filter((line) => !line.startsWith('A  ')),
-    ).toEqual(['']);
-    // Git wrote what it learnt; what is staged is the same.
-    git(root, 'update-index', '-q', '--refresh');
-    expect(index().equals(normalised)).toBe(false);
-    expect(normalisedIndex(index())).toEqual(normalised);
-    git(root, 'add', '--chmod=+x', 'd0/x');
-    expect(normalisedIndex(index())).not.toEqual(normalised);
-  },
-);
+const FORMATS = firstOf(['sha1', 'sha256'] as const, 1);
+
+/** A repository whose index is replaced by its normalised form, which has no stat data. */
+function normalisedRepository(format: 'sha1' | 'sha256') {
+  const { root, git, index } = repository(format);
+  const stagedBefore = git(root, 'ls-files', '-s');
+  const normalised = normalisedIndex(index());
+  if (normalised === null) throw new Error('not understood');
+  writeFileSync(join(root, '.git/index'), normalised);
+  return { root, git, index, stagedBefore, normalised };
+}
+
+test.each(FORMATS)('git finds the same files staged in a normalised index of %s', (format) => {
+  const { root, git, stagedBefore } = normalisedRepository(format);
+  expect(git(root, 'ls-files', '--debug')).toContain('mtime: 0:0');
+  expect(git(root, 'ls-files', '-s')).toBe(stagedBefore);
+
+  const status = git(root, 'status', '--porcelain').split('\n');
+  expect(status.filter((line) => !line.startsWith('A  '))).toEqual(['']);
+});
+
+test.each(FORMATS)('the normalised index of %s changes only with what is staged', (format) => {
+  const { root, git, index, normalised } = normalisedRepository(format);
+  expect(normalisedIndex(normalised)).toEqual(normalised);
+
+  git(root, 'update-index', '-q', '--refresh');
+  expect(index().equals(normalised), 'git has written stat data').toBe(false);
+  expect(normalisedIndex(index())).toEqual(normalised);
+
+  git(root, 'add', '--chmod=+x', 'd0/x');
+  expect(normalisedIndex(index())).not.toEqual(normalised);
+});
 
 test.each(['', 'no index at all, but long enough to be one'])(
   'the text %j is not taken for an index',

@@ -13,7 +13,7 @@ it.each([
   ['cat /p/.zed/x /elsewhere/CLAUDE.md ../GEMINI.md', ['.zed/x']],
   ['prettier --write . docs', []],
   ['npm run format', []],
-])('the paths to which a command consents are found in %s', (line, paths) => {
+])('`%s` consents to changes of the protected paths %j', (line, paths) => {
   expect(consented(line).named).toEqual(paths);
 });
 
@@ -28,7 +28,7 @@ it.each([
   { line: 'rm -rf . /p .. "$DIR" /', removed: [], cleared: [] },
   { line: 'cd "$DIR" && rm -rf src', removed: [], cleared: [] },
 ])(
-  'the paths to whose removal a command consents are found in $line',
+  '$line consents to the removal of $removed, and of all that lies in $cleared',
   ({ line, removed, cleared }) => {
     expect(consented(line)).toEqual({ named: [], removed, cleared });
   },
@@ -57,7 +57,18 @@ it.each([
   },
 );
 
-it('consented paths count for each item of a group as they would alone', () => {
-  const line = Array.from({ length: 128 }, (_, at) => `(rm ${at}.a ${at}.b)`).join('; ');
-  expect(consentedPaths(typed(line), '/p', '', 128).removed).toHaveLength(256);
+/** A single command consents to the removal of at most this many paths. */
+const CONSENTED_MAX = 64;
+const ITEMS = 128;
+const TWO_REMOVALS_EACH = Array.from({ length: ITEMS }, (_, at) => `(rm ${at}.a ${at}.b)`).join(
+  '; ',
+);
+
+it('a single command consents to only a limited number of removals', () => {
+  expect(consented(TWO_REMOVALS_EACH).removed).toHaveLength(CONSENTED_MAX);
+});
+
+it('the items of a group together may consent to more removals than a single command', () => {
+  const { removed } = consentedPaths(typed(TWO_REMOVALS_EACH), '/p', '', ITEMS);
+  expect(removed).toHaveLength(2 * ITEMS);
 });

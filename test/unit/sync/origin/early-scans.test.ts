@@ -8,6 +8,7 @@ import { lineSpec } from '../../../fixtures/plain-spec.ts';
 
 const idOf = (name: string): string => name.padEnd(52, 'a');
 const PROTOCOLS: Record<string, number> = { old: 4, first: 5, second: 5, last: 5 };
+/** The nodes that have a tree of a project. The one that ran it last comes last. */
 const warm = (...names: string[]) => names.map((name) => ({ node: idOf(name) }));
 const PROJECTS = [
   { key: 'shop', root: '/src/shop', warm: warm('old', 'first', 'second', 'last') },
@@ -42,7 +43,7 @@ it('a named node alone is told to scan its tree', () => {
   expect(toldFor({ target: { kind: 'node', node: 'first' } })).toEqual(['first shop']);
 });
 
-it('a node of an earlier release is not sent a message that it does not know', () => {
+it('a named node of protocol 4 is not told to scan, since it does not know that message', () => {
   expect(toldFor({ target: { kind: 'node', node: 'old' } })).toEqual([]);
 });
 

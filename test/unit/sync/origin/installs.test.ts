@@ -4,6 +4,11 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 
 const folder = temporaryFolders();
 
+/**
+ * The message about a failed install, whose requirements.txt uses FEED_PASSWORD and SENT_TOKEN.
+ * @param own the submitter's variables that were not sent
+ * @param withheld the secret files that were not sent
+ */
 async function hint(
   output: string,
   own: Readonly<Record<string, string>>,
@@ -19,9 +24,13 @@ async function hint(
   return withSecretsHint(`failed\n${output}`, steps, job, { own: { ...own, ...sent }, sent });
 }
 
-it.each(['FEED_PASSWORD', 'UV_INDEX_PRIVATE_PASSWORD', 'npm_config_registry'])(
-  'the advice on a failed install names %s, and no other secret',
-  async (name) => {
+it.each([
+  { name: 'FEED_PASSWORD', reader: 'a file of the install' },
+  { name: 'UV_INDEX_PRIVATE_PASSWORD', reader: 'uv' },
+  { name: 'npm_config_registry', reader: 'npm' },
+])(
+  'the advice on a failed install names $name, which $reader uses, and no other secret',
+  async ({ name }) => {
     expect(await hint('no such package', { [name]: 'abc', AWS_SECRET: 'abc' })).toMatch(
       `failed; ${name} was not sent: `,
     );

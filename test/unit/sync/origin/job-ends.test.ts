@@ -80,19 +80,28 @@ test('apply brings the changes from a node that is back, once, even after a fail
   expect(await restarted.ends.catchUp(JOB)).toBeNull();
 });
 
-test('the next round of a tree knows of a job that was lost with its node', async () => {
+/** A job finishes although its node has never said how it ended. */
+async function loseJob() {
   const rig = newRig();
   await rig.start(1);
-  expect(rig.ends.noticesOnUnknownOutcome(JOB, idOf('beta'))).toEqual([
-    expect.stringContaining('once beta is back'),
-  ]);
+  const notices = rig.ends.noticesOnUnknownOutcome(JOB, idOf('beta'));
   rig.finish(1);
   await vi.advanceTimersByTimeAsync(5000);
+  return { rig, notices };
+}
+
+test('a job that was lost with its node gets a notice about when that node is back', async () => {
+  const { notices } = await loseJob();
+  expect(notices).toEqual([expect.stringContaining('once beta is back')]);
+});
+
+test('the next round of a tree settles a job that was lost with its node', async () => {
+  const { rig } = await loseJob();
   await rig.start(2);
   expect(rig.requests.slice(1)).toMatchObject([
     { starting: [jobId(2)], jobs: [{ job: JOB, stage: 'lost' }] },
   ]);
-  expect(await rig.ends.catchUp(JOB)).toBeNull();
+  expect(await rig.ends.catchUp(JOB), 'what is left for apply').toBeNull();
 });
 
 /** Restarts the daemon under a live job, of which a round has brought the file `early`. */
@@ -138,7 +147,7 @@ test('changes in a tree that is gone are given up as lost', async () => {
   expect(rig.jobs.all).toEqual([]);
 });
 
-test('the origin frees the tree of a second copy that lost at a later sweep, if its node was away when it ended', async () => {
+test('sweeps overwrite the tree of a stopped second copy once, if its node was away when it ended', async () => {
   const rig = newRig();
   await rig.start(1, 'beta', { clean: true });
   for (const job of rig.jobs.all)
@@ -166,7 +175,7 @@ test('the round for an end that came late is run again if the link breaks in it'
   expect(rig.requests).toHaveLength(before + 2);
 });
 
-test('the late end of a live job does not pass for one whose changes are here', async () => {
+test('a live job whose end came late, while its node was away, gets its changes by the apply that it advises', async () => {
   const rig = newRig();
   await rig.start(1, 'beta', { live: true });
   rig.finish(1);

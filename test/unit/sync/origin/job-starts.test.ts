@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
-import { LEASE, type RoundsRig, roundsRigs } from './rounds-rig.ts';
+import { LEASE, PRIVATE_TREE, type RoundsRig, roundsRigs } from './rounds-rig.ts';
 
 const newRig = roundsRigs();
 
@@ -40,7 +40,7 @@ describe.each(['away', 'silent'] as const)('with a busy node that is %s', (how) 
   });
 });
 
-test('a job that starts without its round is told that its files are old', async () => {
+test('a job that starts while rounds are paused is told that its files are old', async () => {
   const rig = newRig();
   rig.tell = () => ({ fault: { code: 'paused', message: 'a rebase is under way there' } });
   expect(await rig.start(1)).toMatchObject({ kind: 'synced' });
@@ -83,5 +83,5 @@ test('a start that is given up during its round leaves nothing', async () => {
 test('a clean job gets a private tree without ignored files', async () => {
   const rig = newRig();
   await rig.start(1, 'beta', { clean: true });
-  expect(rig.requests).toMatchObject([{ tree: '2', kind: 'overwrite', budget: null }]);
+  expect(rig.requests).toMatchObject([{ tree: PRIVATE_TREE, kind: 'overwrite', budget: null }]);
 });

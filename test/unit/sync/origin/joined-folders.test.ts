@@ -15,6 +15,7 @@ import { IgnoreMatcher } from '../../../../src/compat/origins/thread/tree-reader
 
 const temporary = temporaryFolders();
 
+/** A project of two folders. The command runs in the first one, `my app`. */
 function joined(): Project {
   const root = temporary();
   for (const folder of ['my app', 'dep']) mkdirSync(join(root, folder));

@@ -43,20 +43,32 @@ test.each(JOBS)('no round and no timer is left after the end of $job', async ({ 
   expect(vi.getTimerCount()).toBe(0);
 });
 
-test('rounds without changes come less often while they are slow, but at least twice a minute', async () => {
+/** A running job, whose last three rounds have each taken 2 s and found no change. */
+async function afterThreeSlowRounds(): Promise<RoundsRig> {
   const rig = newRig();
   await rig.start(1);
   rig.roundMs = 2000;
   expect(await roundsWithin(rig, 10_000)).toHaveLength(3);
+  return rig;
+}
+
+test('after three slow rounds without changes, rounds come only twice a minute', async () => {
+  const rig = await afterThreeSlowRounds();
   expect(await roundsWithin(rig, 65_000)).toHaveLength(2);
+});
+
+test('rounds come every second again once they are no longer slow', async () => {
+  const rig = await afterThreeSlowRounds();
+  await vi.advanceTimersByTimeAsync(65_000);
   rig.roundMs = 10;
-  await roundsWithin(rig, 33_000);
+  await vi.advanceTimersByTimeAsync(33_000);
   expect(await roundsWithin(rig, 10_000)).toHaveLength(10);
 });
 
 test('rounds that are slow since they carry files do not put off the next', async () => {
   const rig = newRig();
   await rig.start(1, 'beta', { live: true });
+  // With the shortest pause, of 800 ms, a round begins every 3 s.
   rig.roundMs = 2200;
   rig.tell = () => bringing('a');
   expect(await roundsWithin(rig, 30_000)).toHaveLength(10);

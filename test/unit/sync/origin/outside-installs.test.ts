@@ -19,16 +19,27 @@ function found(
 }
 
 it.each([
-  { files: ['yarn.lock', '.pnp.cjs'], own: ['.pnp.cjs'] },
-  { files: ['ä/yarn.lock', 'ä/.pnp.data.json'], own: ['ä/.pnp.data.json'] },
-  { files: ['yarn.lock', '.pnp.cjs', '.yarn/cache/a.zip'], own: [] },
-  { files: ['yarn.lock', '.pnp.cjs'], ignored: ['.pnp.cjs'], own: [] },
-  { files: ['yarn.lock', '.pnp.cjs'], run: false as const, own: [] },
-  { files: ['yarn.lock'], own: [] },
-  { files: ['.pnp.cjs'], own: [] },
-])('a node has its own copy of a source of Yarn only with a global cache: %j', async (row) => {
-  expect((await found(row.files, row)).trackedFiles).toEqual(row.own);
-});
+  { lockfile: 'yarn.lock', generated: '.pnp.cjs' },
+  { lockfile: 'ä/yarn.lock', generated: 'ä/.pnp.data.json' },
+])(
+  "a node has its own copy of the source $generated if Yarn's cache lies outside of the project",
+  async ({ lockfile, generated }) => {
+    expect((await found([lockfile, generated])).trackedFiles).toEqual([generated]);
+  },
+);
+
+it.each<{ when: string; files: string[]; options?: Parameters<typeof found>[1] }>([
+  { when: 'the cache lies in the project', files: ['yarn.lock', '.pnp.cjs', '.yarn/cache/a.zip'] },
+  { when: 'git ignores it', files: ['yarn.lock', '.pnp.cjs'], options: { ignored: ['.pnp.cjs'] } },
+  { when: 'prepare.run is false', files: ['yarn.lock', '.pnp.cjs'], options: { run: false } },
+  { when: 'the project has none', files: ['yarn.lock'] },
+  { when: 'there is no yarn.lock', files: ['.pnp.cjs'] },
+])(
+  '.pnp.cjs is no source of which a node has its own copy if $when',
+  async ({ files, options }) => {
+    expect((await found(files, options)).trackedFiles).toEqual([]);
+  },
+);
 
 it('no further step is planned for a .venv that lies beside poetry.lock', async () => {
   expect((await found(['poetry.lock', '.venv/pyvenv.cfg'])).stepsOnDemand).toEqual([]);

@@ -8,6 +8,9 @@ export const lacking = (bytes: number, missed: SendCost['missed'] = []): SendCos
   pauseReason: null,
 });
 
+/** The size of the project of SURVEY, and so what a node without a tree lacks. */
+export const PROJECT_BYTES = 3000;
+
 /** A small project about which there is nothing to say. */
 export const SURVEY: Survey = {
   withheld: [],
@@ -28,6 +31,6 @@ export const SURVEY: Survey = {
   builds: [],
   compiles: false,
   isBuildTreeInBuildFolder: false,
-  costsWithoutTree: lacking(3000),
+  costsWithoutTree: lacking(PROJECT_BYTES),
   costsWithTree: [],
 };

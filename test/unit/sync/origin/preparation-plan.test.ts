@@ -57,7 +57,7 @@ it('with several lockfiles, no preparation is planned if nothing tells what fill
   expect(await planned(TWO_LOCKS, Object.keys(TWO_LOCKS))).toEqual(['needs_prepare']);
 });
 
-it('the plan of a preparation makes a vendor folder of Go again when another list of packages lies in the one here', async () => {
+it('the inputs of the step for a vendor folder of Go change exactly when its list of packages does', async () => {
   const root = folder();
   const inputs = async (): Promise<readonly string[]> => {
     const scan = { dependencies: [{ folder: 'svc/vendor' }], lockfiles: ['svc/go.mod'] };
@@ -78,7 +78,7 @@ it('the plan of a preparation makes a vendor folder of Go again when another lis
   expect(await inputs()).toEqual(first);
 });
 
-it('the plan of a preparation does without a lockfile that is gone since', async () => {
+it('a preparation is planned although its lockfile has gone since the scan', async () => {
   expect(await planned({}, ['yarn.lock'])).toEqual(['yarn install --frozen-lockfile']);
 });
 

@@ -15,11 +15,15 @@ import type {
   ScanRefusal,
   ScanRequest,
 } from '../../../../src/sync/thread/executor-interface.ts';
-import type { JobSpec, SyncSpec } from '../../../../src/protocol/jobs/job-spec.ts';
+import {
+  type JobSpec,
+  PATH_CHARS_MAX,
+  type SyncSpec,
+} from '../../../../src/protocol/jobs/job-spec.ts';
 import { SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { specOf } from '../../jobs/origin/origin-rig.ts';
-import { lacking, SURVEY } from './plain-survey.ts';
+import { lacking, PROJECT_BYTES, SURVEY } from './plain-survey.ts';
 import { typed } from '../../../fixtures/typed.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 
@@ -27,9 +31,11 @@ const folder = temporaryFolders();
 const nodeId = (number: number): NodeId =>
   base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;
 const SELF = nodeId(1);
+/** Tests give the warm node a tree of the project. The cold one never has any. */
 const WARM = nodeId(2);
 const COLD = nodeId(3);
 const JOB = makeJobId(1, new Uint8Array(16));
+const HAS_RUN_HERE = true;
 
 afterEach(() => vi.useRealTimers());
 
@@ -83,6 +89,7 @@ class Rig {
     });
   }
 
+  /** What placement is told about the project of a job; null if no project was scanned. */
   terms(
     more: Partial<JobSpec> = {},
     jobClass: 'bound' | 'heavy' | 'light' = 'heavy',
@@ -199,7 +206,7 @@ const LARGE_DATA = { path: 'data', files: 2, bytes: 3 * 2 ** 30 };
 
 test('automatic routing stays with ignored files that are too large to be sent unasked', async () => {
   const rig = new Rig();
-  rig.scan = ok({ ...SURVEY, costsWithoutTree: lacking(3000, [LARGE_DATA]) });
+  rig.scan = ok({ ...SURVEY, costsWithoutTree: lacking(PROJECT_BYTES, [LARGE_DATA]) });
   const terms = await rig.terms();
   expect(terms?.staysHere).toMatchObject({
     code: 'products',
@@ -210,7 +217,7 @@ test('automatic routing stays with ignored files that are too large to be sent u
 
 test('large ignored files keep no command here if newer ones are on another node', async () => {
   const rig = new Rig();
-  rig.scan = ok({ ...SURVEY, costsWithoutTree: lacking(3000, [LARGE_DATA]) });
+  rig.scan = ok({ ...SURVEY, costsWithoutTree: lacking(PROJECT_BYTES, [LARGE_DATA]) });
   rig.registry.setProductsAt(rig.project, { node: WARM, what: 'data', paths: ['data'] });
   expect((await rig.terms())?.staysHere).toBeNull();
 });
@@ -243,7 +250,7 @@ test('a large build folder does not count against a node of another platform', a
   const rig = rigWithLargeBuild();
   const terms = await rig.terms();
   rig.isAlike = false;
-  expect(terms?.bytesTo(COLD)).toBe(3000);
+  expect(terms?.bytesTo(COLD)).toBe(PROJECT_BYTES);
   expect(terms?.whyAvoided(COLD)).toBeNull();
 });
 
@@ -255,7 +262,7 @@ test('a node whose tree is paused is avoided for the reason of the pause', async
 test.each([
   { whose: 'has no tree', node: COLD, lackedBytes: 7, lacksCopy: true },
   { whose: 'has a tree that lacks changes', node: WARM, lackedBytes: 7, lacksCopy: false },
-  { whose: 'had a tree that has expired', node: WARM, lackedBytes: 3000, lacksCopy: true },
+  { whose: 'had a tree that has expired', node: WARM, lackedBytes: PROJECT_BYTES, lacksCopy: true },
 ])('a node that $whose lacks a copy: $lacksCopy', async ({ node, lackedBytes, lacksCopy }) => {
   const rig = new Rig();
   rig.scan = ok({ ...SURVEY, costsWithTree: [lacking(lackedBytes)] });
@@ -275,7 +282,7 @@ function rigWithProductsElsewhere(): Rig {
 test('the bytes to send to a node are those that it lacks', async () => {
   const terms = await rigWithProductsElsewhere().terms();
   expect(terms?.bytesTo(WARM)).toBe(7);
-  expect(terms?.bytesTo(COLD)).toBe(3000);
+  expect(terms?.bytesTo(COLD)).toBe(PROJECT_BYTES);
 });
 
 test('placement is told which node has the newest products', async () => {
@@ -287,13 +294,14 @@ test('the nodes that have a tree of a project are still known after a restart', 
   const rig = rigWithProductsElsewhere();
   await rig.terms();
   const again = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
-  expect(again.nodesWithTree(rig.project)).toEqual(rig.registry.nodesWithTree(rig.project));
+  expect(rig.registry.nodesWithTree(rig.project)).toEqual([WARM]);
+  expect(again.nodesWithTree(rig.project)).toEqual([WARM]);
 });
 
 test('the newest products stay elsewhere after a job here that has not made them', async () => {
   const rig = rigWithProductsElsewhere();
   await rig.terms();
-  await rig.service.forget(JOB, true);
+  await rig.service.forget(JOB, HAS_RUN_HERE);
   expect(rig.registry.productsAt(rig.project)).not.toBeNull();
 });
 
@@ -301,7 +309,7 @@ test('the newest products are no longer elsewhere once a job has made them here'
   const rig = rigWithProductsElsewhere();
   await rig.terms();
   mkdirSync(join(rig.root, 'dist'));
-  await rig.service.forget(JOB, true);
+  await rig.service.forget(JOB, HAS_RUN_HERE);
   expect(rig.registry.productsAt(rig.project)).toBeNull();
 });
 
@@ -381,7 +389,7 @@ test.each<{ target: JobSpec['target']; scans: number }>([
   },
 );
 
-test('a scan that is a moment old is sent', async () => {
+test('a scan that is a moment old is not made again before the files are sent', async () => {
   const rig = new Rig();
   await rig.terms();
   const spec = specOf({ cwd: rig.root, target: { kind: 'any' }, sync: SHIPPED });
@@ -401,7 +409,8 @@ test('a scan that lacks applied changes is made again, once', async () => {
   expect(rig.scans).toHaveLength(2);
 });
 
-test('a scan that took long is sent, since each later one would outlast the lease of a slot as well', async () => {
+// Each further scan would outlast the lease of a slot as well.
+test('a slow scan is made again only once its age is twice its duration', async () => {
   vi.useFakeTimers({ toFake: ['performance'] });
   const rig = new Rig();
   rig.scanMs = 12_000;
@@ -510,32 +519,26 @@ test('the project of a job that is forgotten is not scanned again', async () => 
   expect(await rig.service.rescanIfOld(JOB, specOf())).toBeNull();
 });
 
-test('a glob of outputs means the directory that it is given in by its very name, or an absolute path', async () => {
+test("a job's globs of outputs begin at the root, with the name of its directory as no pattern", async () => {
   const rig = new Rig();
   const cwd = join(rig.root, '!app/[slug]{a,b}*');
+  const escapedCwd = String.raw`\!app/\[slug]?a,b?\*`;
   mkdirSync(cwd, { recursive: true });
-  const outputs = [
-    'dist/**',
-    '!dist/x',
-    '../../o',
-    '../..',
-    `${rig.root}/abs/*.o`,
-    rig.root,
-    `${cwd}/*.o`,
+  const globs = [
+    { given: 'dist/**', fromRoot: `${escapedCwd}/dist/**` },
+    { given: '!dist/x', fromRoot: `!${escapedCwd}/dist/x` },
+    { given: '../../o', fromRoot: 'o' },
+    { given: '../..', fromRoot: '**' },
+    { given: `${rig.root}/abs/*.o`, fromRoot: 'abs/*.o' },
+    { given: rig.root, fromRoot: '**' },
+    { given: `${cwd}/*.o`, fromRoot: `${escapedCwd}/*.o` },
   ];
-  await rig.terms({ cwd }, 'heavy', { outputs });
+
+  await rig.terms({ cwd }, 'heavy', { outputs: globs.map(({ given }) => given) });
+
   const fresh = await rig.service.rescanIfOld(JOB, specOf());
   if (fresh?.ok !== true) throw new Error('it is not known');
-  const below = String.raw`\!app/\[slug]?a,b?\*`;
-  expect(fresh.value.outputs).toEqual([
-    `${below}/dist/**`,
-    `!${below}/dist/x`,
-    'o',
-    '**',
-    'abs/*.o',
-    '**',
-    `${below}/*.o`,
-  ]);
+  expect(fresh.value.outputs).toEqual(globs.map(({ fromRoot }) => fromRoot));
 });
 
 test('an absolute glob may begin as the directory was given, though that leads through a link', async () => {
@@ -549,7 +552,7 @@ test('an absolute glob may begin as the directory was given, though that leads t
   expect(fresh.value.outputs).toEqual(['sub/dist/*.o', '!sub/dist/x', 'sub']);
 });
 
-test('a glob of outputs that is too long below the directory is refused: no node would take it', async () => {
+test('a glob of outputs is refused if it has over 1,024 characters together with the directory of its job', async () => {
   const rig = new Rig();
   // A path of macOS has at most 1024 bytes.
   const cwd = join(rig.root, ...Array<string>(4).fill('d'.repeat(200)));
@@ -562,13 +565,13 @@ test('a glob of outputs that is too long below the directory is refused: no node
   });
 });
 
-test('names of products that are too long to be kept cost nothing else that is known', () => {
+test('a product whose path is too long to be stored is all that the registry lacks after a restart', () => {
   const rig = new Rig();
   rig.registry.noteSent(rig.project, WARM);
   rig.registry.setProductsAt(rig.project, {
     node: WARM,
     what: 'dist',
-    paths: ['x'.repeat(8000), 'dist'],
+    paths: ['x'.repeat(PATH_CHARS_MAX + 1), 'dist'],
   });
   const again = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
   expect(again.nodesWithTree(rig.project)).toHaveLength(1);

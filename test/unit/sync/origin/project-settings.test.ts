@@ -127,11 +127,11 @@ describe('.meshwork.toml', () => {
     expect(await failure(saved('outputs = ["Entwürfe/**"]\n'))).toContain('is not saved as UTF-8');
   });
 
-  it('.meshwork.toml may have any letters in its comments', async () => {
+  it('.meshwork.toml may have bytes that are not UTF-8 in its comments', async () => {
     expect((await read(Buffer.from('# für\noutputs = ["a"]\n', 'latin1'))).outputs).toEqual(['a']);
   });
 
-  it('.meshwork.toml is read only where it is a file: a FIFO holds nobody up', async () => {
+  it('a FIFO in the place of .meshwork.toml is refused, and not waited for', async () => {
     const root = folder();
     execFileSync('mkfifo', [join(root, '.meshwork.toml')]);
     await expect(readProjectSettings(root)).rejects.toThrow(/is no file/);

@@ -57,7 +57,7 @@ it('a project in use is loaded on both sides when its node links up', async () =
   expect(await scansWhenLinking({})).toEqual({ here: 1, there: 1 });
 });
 
-it('a project that is still in memory is not scanned again when its node links up', async () => {
+it('a project that is still in memory here is scanned only there when its node links up', async () => {
   expect(await scansWhenLinking({ isLoaded: true })).toEqual({ here: 0, there: 1 });
 });
 
@@ -65,7 +65,7 @@ it('a project with a running job is not scanned ahead of its round when a node l
   expect(await scansWhenLinking({ stage: 'running' })).toEqual({ here: 0, there: 0 });
 });
 
-it('a folder that now belongs to another project is not scanned when a node links up', async () => {
+it('a folder that now belongs to another project is not scanned here when a node links up', async () => {
   expect(await scansWhenLinking({ keyNow: '2'.repeat(32) })).toEqual({ here: 0, there: 1 });
 });
 

@@ -80,6 +80,7 @@ test.runIf(thorough)(
   },
 );
 
+// For a second, the round before one item of a batch also serves the items that were waiting.
 test.each([
   { what: 'an item of a batch', isItem: true, waitsMs: 0, outcome: null, starts: 1 },
   { what: 'a single command', isItem: false, waitsMs: 0, outcome: null, starts: 2 },
@@ -101,6 +102,7 @@ test.each([
     await vi.advanceTimersByTimeAsync(1);
     await awaited(first());
     await vi.advanceTimersByTimeAsync(waitsMs);
+    // The round after the timeout fails, so the changes of that item have yet to be held back.
     rig.tell = ({ starting }) =>
       outcome !== null && starting.length === 0 ? { fault: { code: 'io', message: '' } } : {};
     if (outcome !== null) await awaited(rig.end(1, outcome as Outcome));
@@ -145,10 +147,11 @@ test('a job that ends during a round hears of what that round and the next have 
   const rig = newRig();
   await rig.start(1);
   await rig.start(2);
-  rig.tell = () => bringing(`file-${rig.requests.length}`);
+  const roundsOfStarts = rig.requests.length;
+  rig.tell = () => bringing(`of-round-${rig.requests.length - roundsOfStarts}`);
   const [first, second] = await awaited(Promise.all([rig.end(1), rig.end(2)]));
-  expect(first.changes.returned).toEqual(['file-3']);
-  expect(second.changes.returned).toEqual(['file-3', 'file-4']);
+  expect(first.changes.returned).toEqual(['of-round-1']);
+  expect(second.changes.returned).toEqual(['of-round-1', 'of-round-2']);
 });
 
 test('jobs that share a tree get what any of them includes', async () => {

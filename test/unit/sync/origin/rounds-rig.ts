@@ -40,6 +40,8 @@ import { fakeNode } from '../../../fixtures/this-node.ts';
 
 export const LEASE = 'a'.repeat(26) as LeaseId;
 export const EXITED: Outcome = { kind: 'exited', code: 0 };
+/** The name that the rig's nodes give to a private tree. */
+export const PRIVATE_TREE = '2';
 const COPY_IDS_FROM = 10_000;
 const CONFIG = {
   sync: { ignored_bytes_max: 1e9, ignored_files_max: 1e5, send_ahead: true },
@@ -304,7 +306,7 @@ export class RoundsRig {
               t: 'ws.taken',
               job,
               attempt,
-              tree: message.is_private ? '2' : SHARED_TREE,
+              tree: message.is_private ? PRIVATE_TREE : SHARED_TREE,
               is_own_path: true,
             }
           : { t: 'ws.ready', job, attempt, cwd: '/there', notices: [], prepare_ms: 0 };

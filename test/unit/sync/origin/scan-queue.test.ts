@@ -64,7 +64,8 @@ test('whoever is content with an older scan gets the latest one', async () => {
   const latest = queue.scan(request('/p'), nowMs());
   await finishLatest();
   await finishLatest();
-  expect(await queue.scan(request('/p'), 0)).toBe(await latest);
+  const longAgoMs = 0;
+  expect(await queue.scan(request('/p'), longAgoMs)).toBe(await latest);
 });
 
 test('whoever needs a scan from now on gets a new one', async () => {

@@ -10,13 +10,13 @@ import { LOAD } from '../../jobs/rules/scheduling/nodes.ts';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
 import { BETA, OriginRig, specOf } from '../../jobs/origin/origin-rig.ts';
 
-/** Knows what was sent for one attempt, or for none. */
-function carrier(isShipped: boolean, notStarted: string[] = []): ProjectSync {
+/** Stands in for the sync. It adds each attempt that it hears has not started to `notStarted`. */
+function fakeSync({ runsInTree = true, notStarted = [] as string[] }): ProjectSync {
   const ignore = (): void => undefined;
   return {
     sync: { openChannelTo: ignore, begin: ignore, abort: ignore },
     returns: {
-      nodeOf: () => (isShipped ? BETA : null),
+      nodeOf: () => (runsInTree ? BETA : null),
       notStarted: ({ job, attempt }) => void notStarted.push(`${job}/${attempt}`),
       bringBackSoFar: () => Promise.reject(new Error('no job here is a group')),
       bringBack: async () => ({ changes: NO_CHANGES, notices: [], missing: null }),
@@ -34,12 +34,12 @@ function carrier(isShipped: boolean, notStarted: string[] = []): ProjectSync {
 const NONE_SENT = { files: 0, bytes: 0 };
 
 test.each([
-  { isShipped: true, told: ['the link x is not sent'] },
-  { isShipped: false, told: [] },
+  { runsInTree: true, told: ['the link x is not sent'] },
+  { runsInTree: false, told: [] },
 ])(
-  'notices of a sync are of the attempt that ran with its files: $isShipped',
-  async ({ isShipped, told }) => {
-    const rig = new OriginRig(new MemoryJournalFile(), { projects: carrier(isShipped) });
+  'a job has the notices of its last sync only if it runs in the tree: $runsInTree',
+  async ({ runsInTree, told }) => {
+    const rig = new OriginRig(new MemoryJournalFile(), { projects: fakeSync({ runsInTree }) });
     const front = rig.front();
     const { job, result } = rig.service.submit(specOf(), front.streams, () => undefined);
     await rig.settle();
@@ -55,9 +55,9 @@ test.each([
   },
 );
 
-test('an attempt that was not started leaves nothing to bring back', async () => {
+test('the sync is told of an attempt that its node has not started', async () => {
   const notStarted: string[] = [];
-  const rig = new OriginRig(new MemoryJournalFile(), { projects: carrier(true, notStarted) });
+  const rig = new OriginRig(new MemoryJournalFile(), { projects: fakeSync({ notStarted }) });
   const { job } = rig.service.submit(specOf(), rig.front().streams, () => undefined);
   await rig.settle();
   const lease = 'a'.repeat(26) as LeaseId;
@@ -103,6 +103,8 @@ test('the progress of a sync estimates no time while no byte has been sent', () 
 });
 
 const MINUTE_MS = 60_000;
+const REPEAT_MS = 30 * MINUTE_MS;
+const REMEMBERED_MAX = 256;
 const make: Command = { kind: 'argv', argv: ['make'] };
 
 const STANDING = ['one', 'two'];
@@ -141,16 +143,17 @@ test('a new standing notice is shown without those that were shown before', () =
   expect(shownOnce().takeDue(jobId(2), make, 'p', ['two', 'three'], 5000)).toEqual(['three']);
 });
 
-test('a standing notice is shown once more after a while', () => {
+test('a standing notice is shown once more after half an hour', () => {
   const notices = shownOnce();
-  expect(notices.takeDue(jobId(2), make, 'p', STANDING, 40 * MINUTE_MS)).toEqual(STANDING);
-  expect(notices.takeDue(jobId(3), make, 'p', STANDING, 41 * MINUTE_MS)).toEqual([]);
+  expect(notices.takeDue(jobId(2), make, 'p', STANDING, REPEAT_MS)).toEqual(STANDING);
+  expect(notices.takeDue(jobId(3), make, 'p', STANDING, REPEAT_MS + MINUTE_MS)).toEqual([]);
 });
 
-test('a bounded number of standing notices is remembered', () => {
-  const recurring = new RepeatedNotices();
-  for (let project = 0; project < 300; project++)
-    recurring.takeDue(jobId(1), make, `${project}`, ['x'], 0);
-  expect(recurring.takeDue(jobId(2), make, '299', ['x'], 1)).toEqual([]);
-  expect(recurring.takeDue(jobId(2), make, '0', ['x'], 1)).toEqual(['x']);
+test('the oldest standing notice is shown again once there are too many to remember', () => {
+  const notices = new RepeatedNotices();
+  const projects = Array.from({ length: 2 * REMEMBERED_MAX }, (_, at) => `project ${at}`);
+  for (const project of ['oldest', ...projects, 'newest'])
+    notices.takeDue(jobId(1), make, project, ['x'], 0);
+  expect(notices.takeDue(jobId(2), make, 'newest', ['x'], 1)).toEqual([]);
+  expect(notices.takeDue(jobId(2), make, 'oldest', ['x'], 1)).toEqual(['x']);
 });

@@ -222,7 +222,7 @@ test.runIf(thorough)(
 );
 
 test.runIf(thorough)(
-  'very many rules in many folders are not written down for each of them',
+  'a path is matched below 200 nested ignore files, of which the topmost has 20,000 rules',
   () => {
     const text = Array.from({ length: 20_000 }, (_, index) => `?${index}`).join('\n');
     const folders = Array.from({ length: 200 }, (_, depth) =>

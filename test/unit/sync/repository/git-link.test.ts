@@ -6,14 +6,16 @@ import { GitLink } from '../../../../src/sync/repository/git-link.ts';
 import { KeyedQueue } from '../../../../src/util/keyed-queue.ts';
 import { START, TwoFolders } from './two-folders.ts';
 
-test('a call that has not waited for the one before is not carried out if that one has failed', async () => {
+test('a pipelined call is not carried out if the one before it has failed', async () => {
   const folders = new TwoFolders();
   folders.there(`${START}; seq 100 > no-pack`);
   const there = join(folders.top, 'there');
   const queue = new KeyedQueue();
   const serve = (args: unknown, body = new Uint8Array(0) as Uint8Array) =>
     queue.run('', () => folders.sides.there.serve(args, body));
-  const link = new GitLink(serve, 'node', 0, true);
+  const packBytesMax = 0;
+  const isPipelined = true;
+  const link = new GitLink(serve, 'node', packBytesMax, isPipelined);
   const remove = (): Promise<null> => link.ask({ kind: 'remove', repository: '' }, null, z.null());
 
   await link.sendFile({ kind: 'unpack', repository: '' }, join(there, 'no-pack'));

@@ -62,7 +62,7 @@ describe('a repository that goes there', () => {
   );
 
   it.runIf(thorough)(
-    'a repository that goes there keeps what a partial clone lacks missing',
+    'commits travel both ways in a partial clone whose remote is gone',
     async () => {
       const two = await TwoFolders.after(
         `${UPSTREAM}; git clone -q --filter=blob:none file://$PWD/../up .; mv ../up ../away`,
@@ -183,7 +183,7 @@ describe('a repository that goes there', () => {
     expect(Object.keys(two.sides.here.fingerprints(['', 'missing']))).toEqual(['']);
   });
 
-  it('a round tells the index about files that were placed', async () => {
+  it('a refresh of the index makes git see a touched file as unchanged, even after one that met a lock', async () => {
     const two = await TwoFolders.after();
     two.here('touch -t 202001010000 a; ! git diff-index --quiet HEAD; touch .git/index.lock');
     await two.sides.here.refresh(['']);
@@ -206,21 +206,31 @@ describe('a repository that goes there', () => {
     },
   );
 
+  /** Overwrites a tree that has a commit of its own. The history is too large for one call. */
+  async function overwriteOwnCommit(): Promise<TwoFolders> {
+    const two = await TwoFolders.after(
+      `${START}; head -c 3000000 /dev/urandom > big; git add .; git commit -qm big`,
+    );
+    two.there('git commit -q --allow-empty -m there');
+    two.here('git commit -q --allow-empty -m here');
+    await two.round({ mode: 'overwrite' });
+    return two;
+  }
+
   it.runIf(thorough)(
     'a round overwrites a tree that has a commit of its own without sending the history again',
     async () => {
-      const two = await TwoFolders.after(
-        `${START}; head -c 3000000 /dev/urandom > big; git add .; git commit -qm big`,
-      );
-      two.there('git commit -q --allow-empty -m there');
-      two.here('git commit -q --allow-empty -m here');
-      await two.round({ mode: 'overwrite' });
-      expect(two.calls).not.toContain('put');
-      two.there('echo damaged > .git/index');
-      await two.round({ mode: 'overwrite' });
-      await two.expectAlike();
+      const { calls } = await overwriteOwnCommit();
+      expect(calls, 'a large body is sent in pieces, by `put`').not.toContain('put');
     },
   );
+
+  it.runIf(thorough)('a round overwrites a tree whose index is damaged', async () => {
+    const two = await overwriteOwnCommit();
+    two.there('echo damaged > .git/index');
+    await two.round({ mode: 'overwrite' });
+    await two.expectAlike();
+  });
 
   it.runIf(thorough)('a round goes on after both sides were started anew', async () => {
     const two = await TwoFolders.after();
@@ -309,6 +319,7 @@ describe('work on both sides', () => {
       1,
     ),
   )('a round keeps commits that %s in a branch with the name of the node', async (_, line) => {
+    // The node is n1. The name main.n1 is taken, so the new branch gets a number.
     const two = await TwoFolders.after(`${START}; git branch main.n1`);
     two.here('echo y > b; echo 1 > new; git add .; git commit -qm here');
     two.there(line);
@@ -339,6 +350,11 @@ describe('work on both sides', () => {
     await two.round({ between: () => expect(two.here('git stash list')).toContain('there') });
     expect(two.here('git stash list --format=%gs')).toBe('On main: there\nOn main: here\n');
     await two.expectAlike();
+  });
+
+  it.runIf(thorough)('a round removes the stashes here that a job has cleared', async () => {
+    const two = await TwoFolders.after(`${START}; echo 0 >> a; git stash push -qm here`);
+    await two.job('echo 1 >> a; git stash push -qm there');
     await two.job('git stash clear');
     expect(two.here('git stash list')).toBe('');
   });
@@ -541,7 +557,7 @@ describe('repositories that come and go', () => {
   );
 
   it.each(['here', 'there'] as const)(
-    'a round rests with one notice if git is missing %s',
+    'rounds leave the repository alone, with one notice, if git is missing %s',
     async (side) => {
       const two = new TwoFolders();
       two.here(START);
@@ -555,7 +571,8 @@ describe('repositories that come and go', () => {
 });
 
 describe('the shelf', () => {
-  it('changes of git that are held back wait on the shelf, past `git gc`, until they are applied', async () => {
+  /** A round holds back a commit, a tag, a stash and a staged file. Then `git gc` runs here. */
+  async function holdBackChanges() {
     const two = await TwoFolders.after();
     two.there(
       'echo 2 > b; git commit -qam planted; git tag -a -m t v1; echo 3 > b; git stash push -qm kept; echo x > x; git add x',
@@ -569,21 +586,29 @@ describe('the shelf', () => {
 
     const [shelved] = two.shelf;
     if (shelved === undefined) throw new Error('the shelf is empty');
-    const { change, waits } = shelved;
+    return { two, ...shelved };
+  }
+
+  it('held changes of git are applied whole, but only on the branch that they were made on', async () => {
+    const { two, change } = await holdBackChanges();
+    two.here('git checkout -qb third');
+    expect(await two.take(change, 'apply')).toMatch(/made on main/);
+
+    two.here('git checkout -q main');
+    await two.take(change, 'apply');
+    expect(two.here('git fsck --no-dangling; git describe; git show :x stash:b')).toBe(
+      'v1\nx\n3\n',
+    );
+  });
+
+  it.runIf(thorough)('the shelf tells which changes of git are held', async () => {
+    const { two, change, waits } = await holdBackChanges();
     expect(waits).toBe('held');
     expect(namesOfGitChange(change)).toEqual(
       ['branch main', 'index', 'stash', 'tag v1'].map((name) => `.git (${name})`),
     );
     expect(await describeGitChange(two.sides.here, change)).toMatch(
       /branch main: \w{7} \(start\) -> \w{7} \(planted\).*new stash: On main: kept/s,
-    );
-
-    two.here('git checkout -qb third');
-    expect(await two.take(change, 'apply')).toMatch(/made on main/);
-    two.here('git checkout -q main');
-    await two.take(change, 'apply');
-    expect(two.here('git fsck --no-dangling; git describe; git show :x stash:b')).toBe(
-      'v1\nx\n3\n',
     );
   });
 

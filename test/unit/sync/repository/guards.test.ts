@@ -61,22 +61,24 @@ describe('what a node answers', () => {
   );
 
   it.runIf(thorough).each([
-    ['refs/heads/x', (): string => 'a'.repeat(40)],
-    ['refs/heads/x', (blob: string): string => blob],
-    ['index:x', (_: string, commit: string): string => `100644 ${commit} 0 `],
-  ])(
-    'what a node answers moves nothing if %s names an object that is missing or of another type',
-    async (key, valueOf) => {
-      const two = await TwoFolders.after();
-      const [commit = '', blob = ''] = two.here('git rev-parse HEAD HEAD:a').split('\n');
-      const before = two.here(STATE);
-      claim(two, [[key, valueOf(blob, commit)]]);
-      expect((await two.round()).isSettled).toBe(false);
-      expect(two.here(STATE)).toBe(before);
-      expect(two.told).toEqual([expect.stringContaining('missing or of another type')]);
+    { key: 'refs/heads/x', named: 'a missing object', claimed: (): string => 'a'.repeat(40) },
+    { key: 'refs/heads/x', named: 'a blob', claimed: (blob: string): string => blob },
+    {
+      key: 'index:x',
+      named: 'a commit',
+      claimed: (_: string, commit: string): string => `100644 ${commit} 0 `,
     },
-  );
+  ])('what a node answers moves nothing if $key names $named', async ({ key, claimed }) => {
+    const two = await TwoFolders.after();
+    const [commit = '', blob = ''] = two.here('git rev-parse HEAD HEAD:a').split('\n');
+    const before = two.here(STATE);
+    claim(two, [[key, claimed(blob, commit)]]);
+    expect((await two.round()).isSettled).toBe(false);
+    expect(two.here(STATE)).toBe(before);
+    expect(two.told).toEqual([expect.stringContaining('missing or of another type')]);
+  });
 
+  // Fewer than 100 objects are unpacked, and more are kept as a pack.
   it.runIf(thorough).each([1, 150])(
     'what a node answers is refused if a commit with %i files holds a .git folder',
     async (files) => {
@@ -97,7 +99,7 @@ describe('what a node answers', () => {
   });
 
   it.runIf(thorough)(
-    'what a node answers completes a commit that an interrupted round has left here',
+    'a round completes a commit that an interrupted one has left here without its files',
     async () => {
       const two = await TwoFolders.after();
       two.there(
@@ -168,7 +170,7 @@ describe('programs', () => {
   );
 
   it.runIf(thorough)(
-    'programs that a repository names are named if they lie in the project, also if they are missing yet',
+    'the paths in the project that git would run or include are listed, even if they do not exist yet',
     async () => {
       const two =
         await TwoFolders.after(`${START}; mkdir real; ln -s real linked; ln -s ../../scripts/check .git/hooks/pre-commit

@@ -43,7 +43,7 @@ const ask: CallTree = async (frame) => {
   return answer([{ hash: REWRITTEN, prefixHash: REWRITTEN, isSteady: false }], '');
 };
 
-it('a round checks an end that was read from the node against the file there, not the one that came with the scan', async () => {
+it('once a round has read from a file there, it asks for its hash instead of using the content that came with the scan', async () => {
   const request = {
     scan: { project: { key: 'key' } },
     tree: '1',
@@ -74,7 +74,14 @@ const AGREED: Entries = new Map(
   Array.from({ length: 500 }, (_, at) => [`folder-${at}/file`, fileEntry()]),
 );
 
-/** Scans a tree with these entries as an origin does after its restart. */
+/** A section of that list of 500 files has fewer entries than this. */
+const SECTION_ENTRIES_BOUND = 20;
+
+/**
+ * Scans a tree with these entries as an origin does after its restart, and checks that the origin
+ * then knows all of them.
+ * @returns how many entries the tree had to list for that
+ */
 async function scanAfterRestart(inTree: Entries, agreed = AGREED) {
   let listed = 0;
   const answer: CallTree = async (frame) => {
@@ -108,12 +115,12 @@ it.each(Object.entries(OTHER_FIELDS))(
   'after a restart, a tree lists only the section of a file with another %s',
   async (field, value) => {
     const inTree = new Map(AGREED).set('folder-7/file', fileEntry({ [field]: value }));
-    expect(await scanAfterRestart(inTree)).toBeLessThan(20);
+    expect(await scanAfterRestart(inTree)).toBeLessThan(SECTION_ENTRIES_BOUND);
   },
 );
 
 it('after a restart, the origin learns of a file that was deleted in the tree', async () => {
-  expect(await scanAfterRestart(new Map([...AGREED].slice(1)))).toBeLessThan(20);
+  expect(await scanAfterRestart(new Map([...AGREED].slice(1)))).toBeLessThan(SECTION_ENTRIES_BOUND);
 });
 
 it('after a restart, a tree lists a file that was agreed without being read', async () => {
@@ -127,5 +134,5 @@ it('after a restart, sections that were hashed ahead give the true list although
   hashAgreedAhead(agreed);
   hashSectionsInAdvance(inTree);
   for (const path of agreed.keys()) agreed.set(path, fileEntry({ size: 12_345 }));
-  expect(await scanAfterRestart(inTree, agreed)).toBeLessThan(20);
+  expect(await scanAfterRestart(inTree, agreed)).toBeLessThan(SECTION_ENTRIES_BOUND);
 });

@@ -8,7 +8,7 @@ test.each([
   { path: 'src/main.o', files: 1 },
   { path: 'prog', files: 1 },
   { path: 'coverage', files: 3 },
-])('$path is what the next command may run or build on', ({ path, files }) => {
+])('the product $path binds later commands to the node that made it', ({ path, files }) => {
   expect(pinsProject({ path, files, bytes: 10 })).toBe(true);
 });
 

@@ -78,7 +78,7 @@ it.each([
     'ls /home/ann/app2 /mnt/home/ann/app /home/ann/app.old',
     'ls /home/ann/app2 /mnt/home/ann/app /home/ann/app.old',
   ],
-])('without views the words of a command are translated: %s', (line, there) => {
+])("without views, only the project's own path is translated in a command: %s", (line, there) => {
   expect(replaceRoot(line, '/home/ann/app', '/t')).toBe(there);
 });
 
@@ -99,12 +99,17 @@ it.each([
     'cat /home/ann/app/x "/home/ann/app/y" /home/ann/app >/home/ann/app/z',
   ],
   [String.raw`echo "it's" '\' ~/app`, String.raw`echo "it's" '\' /home/ann/app`],
-  ['ls ~ ~/apple ~/app.old ~bob/app $HOMES/app x~/app', null],
-  [String.raw`echo '$HOME/app ~/app' "a ~/app" \~/app \$HOME/app`, null],
-  [`echo "$(echo '$HOME/app')"`, null],
-  ["cat <<'END'\n$HOME/app\nEND", null],
-  ['HOME=/tmp; cd ~/app', null],
-  ['ls ~/app+old ~/app$n ~/app* ~/appé', null],
 ])('the home is spelled out where a shell would lead to the project: %s', (line, spelled) => {
-  expect(withHomeExpanded(line, '/home/ann', ['/home/ann/app'])).toBe(spelled ?? line);
+  expect(withHomeExpanded(line, '/home/ann', ['/home/ann/app'])).toBe(spelled);
+});
+
+it.each([
+  'ls ~ ~/apple ~/app.old ~bob/app $HOMES/app x~/app',
+  String.raw`echo '$HOME/app ~/app' "a ~/app" \~/app \$HOME/app`,
+  `echo "$(echo '$HOME/app')"`,
+  "cat <<'END'\n$HOME/app\nEND",
+  'HOME=/tmp; cd ~/app',
+  'ls ~/app+old ~/app$n ~/app* ~/appé',
+])('the home is left as it is where a shell may not lead to the project: %s', (line) => {
+  expect(withHomeExpanded(line, '/home/ann', ['/home/ann/app'])).toBe(line);
 });

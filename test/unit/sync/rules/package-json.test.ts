@@ -26,7 +26,7 @@ it('the comparison of package.json sees a change of dependencies', () => {
 });
 
 it.each(['{', 'null', ''])(
-  'the comparison of package.json keeps %j, which is none, as it is',
+  'the comparison of package.json keeps %j, which is no JSON object, as it is',
   (text) => {
     expect(withOnlyInstallScripts(text)).toBe(text);
   },

@@ -141,7 +141,7 @@ describe('recipes', () => {
     expect(below).toMatchObject([{ folder: 'a/b', run, tool, makes: [`a/b/${folder}`] }]);
   });
 
-  it('a recipe takes as inputs what decides, as far as it is sent', () => {
+  it('the inputs of a step are those files of its recipe that the project has', () => {
     const files = ['package.json', 'package-lock.json', '.npmrc', 'sub/package.json', 'uv.lock'];
     expect(steps(['node_modules'], files)[0]?.inputs).toEqual([
       'package.json',
@@ -153,14 +153,17 @@ describe('recipes', () => {
     ).toEqual(['constraints.txt', 'requirements.txt', 'pyproject.toml']);
   });
 
-  it('a recipe prepares nothing where this side has nothing', () => {
+  it('no step is planned for lockfiles whose dependencies are not installed here', () => {
     expect(steps([], ['package.json', 'package-lock.json', 'uv.lock', 'requirements.txt'])).toEqual(
       [],
     );
   });
 
-  it('a recipe leaves products to the build', () => {
+  it('no step is planned for the build folders of Cargo', () => {
     expect(steps(['target', 'crates/x/target'], ['Cargo.toml', 'Cargo.lock'])).toEqual([]);
+  });
+
+  it('no step is planned for `deps` and `Pods` without their lockfiles', () => {
     expect(steps(['deps', 'ios/Pods'], ['package.json'])).toEqual([]);
   });
 });
@@ -289,13 +292,13 @@ describe('which package manager', () => {
     },
   );
 
-  it('the package manager is not guessed', () => {
+  it('a preparation is refused where there are several lockfiles and no marks', () => {
     expect(refusal(['node_modules'], both)).toMatch(/^node_modules is ignored/);
   });
 });
 
 describe('a refusal', () => {
-  it('the refusal of a preparation names the folder and how to say it', () => {
+  it('the refusal of a preparation names the folder and the settings that would help', () => {
     const message = refusal(
       ['examples/x/node_modules', 'node_modules'],
       ['examples/package-lock.json'],
@@ -316,7 +319,7 @@ describe('a refusal', () => {
   });
 
   it.each([['bower_components'], ['vendor'], ['vendor/bundle'], ['.venv']])(
-    'the refusal of a preparation is given for %s alone',
+    'a preparation is refused for %s beside nothing but the lockfile of npm',
     (folder) => {
       expect(refusal([folder], ['package-lock.json'])).toContain(folder);
     },
@@ -340,6 +343,9 @@ describe('[prepare]', () => {
         makes: ['node_modules'],
       },
     ]);
+  });
+
+  it('`run` of [prepare] is a step without a tool if it starts a script of the project', () => {
     expect(steps([], files, { run: ['./prepare.sh'], makes: ['gen'] })).toMatchObject([
       { tool: '', makes: ['gen'] },
     ]);

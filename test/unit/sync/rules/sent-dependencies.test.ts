@@ -45,7 +45,7 @@ test.each<[string, Partial<Receiver>, readonly string[]]>([
   expect(hasReasons).toBe(staying.length > 0);
 });
 
-test('a folder that is not listed takes its workspace with it', () => {
+test('no folder of a workspace is sent if the scan has not listed one of them', () => {
   const listed = INSTALLED.filter(({ folder }) => folder !== 'packages/a/node_modules');
   expect(sendingPlanOf(FOLDERS, listed, LOCKS, ALIKE).staying).toEqual(WORKSPACE);
 });

@@ -143,13 +143,16 @@ it.each([
 });
 
 it.each([
-  { who: 'a part on a node', write: writes(THERE, 'a'), isTakenBack: true },
-  { who: 'a part here, or a person', write: writes(HERE, 'a'), isTakenBack: false },
+  { who: 'a part on a node', write: writes(THERE, 'a'), isCertain: true },
+  { who: 'a part here, or a person', write: writes(HERE, 'a'), isCertain: false },
   {
     who: 'a part on a node, or another job there',
     write: { ...writes(THERE, 'a'), jobs: [THERE, OTHER_JOB] },
-    isTakenBack: false,
+    isCertain: false,
   },
-])('a change by $who is taken back: $isTakenBack', ({ write, isTakenBack }) => {
-  expect(isChangedOnNode(historyOf([write]), new Set([HERE, THERE]))).toBe(isTakenBack);
-});
+])(
+  'a change by $who is certain to come from the parts on a node: $isCertain',
+  ({ write, isCertain }) => {
+    expect(isChangedOnNode(historyOf([write]), new Set([HERE, THERE]))).toBe(isCertain);
+  },
+);

@@ -107,12 +107,13 @@ export const sourcesOf = (scan: Scan): string[] =>
     .flatMap(([path, { top }]) => (top === undefined ? [path] : []))
     .toSorted();
 
-/** The ignored files and links with their tops. */
+/** The ignored files and links, each with its top: the topmost ignored path that holds it. */
 export const topsOf = (scan: Scan): Record<string, string> =>
   Object.fromEntries(
     notFolders(scan).flatMap(([path, { top }]) => (top === undefined ? [] : [[path, top]])),
   );
 
+/** The paths that a scan leaves out, with their reasons. */
 export const outOf = ({ excluded }: Scan): Record<string, string> => Object.fromEntries(excluded);
 
 /** All paths below the root, except `.git`. */

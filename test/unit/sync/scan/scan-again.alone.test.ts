@@ -220,7 +220,7 @@ test.runIf(thorough)(
 );
 
 test.runIf(thorough)(
-  'a watched look misses nothing after more changes than the system can report',
+  'a watched scan misses nothing after another project has had more changes than the system can report',
   async () => {
     const made = new Bench(temporary(), { 'noise/a': '', 'noise/b': '' });
     const other = new Bench(temporary(), { 'in/a': '' });
@@ -304,7 +304,7 @@ describe.runIf(!system.watchesRecursively)('dependencies during a pause', () => 
     },
   );
 
-  test('the scan after 20 minutes does not repeat the check that was just made', async () => {
+  test('the scan after 20 minutes relies on the check that was just made, and so misses a later write', async () => {
     const project = await pausedProject();
     await project.pause(20);
     project.writeUnseen();

@@ -180,7 +180,7 @@ test('inside packages only logins count as secrets, and the keys that the user s
   });
 });
 
-test('a folder that ignores itself is a top, or dependencies, or a cache', async () => {
+test('a folder whose whole content is ignored is scanned as if it were ignored itself', async () => {
   const made = new Bench(temporary(), { '.gitignore': 'vendor/*\n', 'vendor/a/x.key': '' }, []);
   for (const folder of ['.venv', '.ruff_cache', 'build'])
     made.write({ [`${folder}/.gitignore`]: '*\n', [`${folder}/in/x`]: '' });
@@ -305,7 +305,7 @@ test('git is not started again while its settings stay the same', async () => {
   expect(readFileSync(join(made.home, 'starts'), 'utf8')).toBe('\n');
 });
 
-test('without git the files are the same, with a notice', async () => {
+test('if git is not installed, a scan finds the same files, with a notice', async () => {
   const made = committed({ 'kept.o': '' });
   made.write({ 'a.o': '', 'node_modules/x': '' });
   const without = await made.fresh({}, made.root, { PATH: '/nonexistent', HOME: made.home });
@@ -369,7 +369,7 @@ test('a folder that its work tree ignores follows only its own rules', async () 
   ]);
 });
 
-test('a folder whose repository is about another one goes without .git', async () => {
+test('a repository whose core.worktree is another folder goes without .git', async () => {
   const made = committed();
   made.git('config', 'core.worktree', '../..');
   const scan = await made.scan();

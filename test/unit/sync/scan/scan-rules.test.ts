@@ -246,7 +246,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
     expect(typed.facts.undecided).toEqual(['conf/a.key']);
   });
 
-  test('a link, a FIFO or a huge file in the place of an ignore file or of .git says nothing', async () => {
+  test('a link, a FIFO or a huge file in the place of an ignore file or of .git is not read as one', async () => {
     const made = project(
       { 'a.c': '', 'sub/b.c': '', rules: '*.c\n', 'large/.git': '' },
       isGit ? [] : null,
@@ -352,7 +352,7 @@ test('an ignored folder that the user decided to send travels like sources, but 
   expect(dependenciesOf(scan)).toEqual(['node_modules']);
 });
 
-test('what is included from within dependencies has to name them', async () => {
+test('a pattern includes files of dependencies only if it names their folder', async () => {
   const made = project(
     { '.gitignore': 'node_modules/\nout/\n', 'node_modules/x/gen/a.h': '', 'out/gen/b.h': '' },
     [],

@@ -33,16 +33,19 @@ it.each([
   { cause: 'a round that placed only the second name', there: parted('old', 'new'), twin: SOURCE },
   { cause: 'a copy', there: parted('old', 'old'), twin: undefined },
   { cause: 'a save by rename', there: parted('saved', 'old'), twin: undefined },
-])('the plan for a link that $cause has cut has the twin $twin', ({ there, twin }) => {
-  const rules = {
-    units: new Map(),
-    holdReasons: new Set<string>(),
-    winnerAt: () => null,
-    merged: new Map(),
-  };
-  const { plan } = reconcile(statesOf(linked('old'), linked('new'), there), rules);
-  expect(fileOf(plan.get(INSTALLED))?.twin).toBe(twin);
-});
+])(
+  'after $cause has cut a hard link there, the plan links its second name to $twin',
+  ({ there, twin }) => {
+    const rules = {
+      units: new Map(),
+      holdReasons: new Set<string>(),
+      winnerAt: () => null,
+      merged: new Map(),
+    };
+    const { plan } = reconcile(statesOf(linked('old'), linked('new'), there), rules);
+    expect(fileOf(plan.get(INSTALLED))?.twin).toBe(twin);
+  },
+);
 
 it('a node whose scans show no links in dependencies gets plain files there', () => {
   const here = linked('new');

@@ -195,7 +195,7 @@ describe('the table', () => {
     expect(result).toEqual({ ...agreed, ...ofHere, ...(outcome === 'joined' ? ofThere : {}) });
   });
 
-  it('reconcile keeps a change that waits out of a unit that wins', () => {
+  it('reconcile leaves a held change out of a build folder that wins', () => {
     const agreed = { build: FOLDER, 'build/a': old };
     const there = { ...agreed, 'build/a': theirs, 'build/waits': theirs };
     const { result } = decide(agreed, { build: FOLDER }, there, {
@@ -236,7 +236,7 @@ describe('any three states', () => {
   });
 
   it.runIf(thorough)(
-    'any three states give a tree in which every new content is, or is among the losers',
+    'whatever the three states are, every new content is in the resulting tree or among the losers',
     () => {
       fc.assert(
         fc.property(
@@ -260,7 +260,7 @@ describe('any three states', () => {
     },
   );
 
-  it('any three states give the one side that changed', () => {
+  it('whatever has changed on one side alone, the result is that side', () => {
     fc.assert(
       fc.property(anyStates, ([agreed, changed]) => {
         expect(decide(agreed, changed, agreed)).toMatchObject({ lost: [] });
