@@ -13,6 +13,7 @@ import { join, resolve } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { CLI, type Ran, run, startProgram } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { readTree, temporaryFolders, writeTree } from '../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -37,7 +38,7 @@ const said = ({ code, stdout, stderr }: Ran): string =>
   `${code}: ${stdout.toString()}${stderr.toString()}`;
 
 describe.each(['claude', 'codex'])('setup %s', (agent) => {
-  it('`setup` is refused for a node that the agent would not reach', async () => {
+  it('`setup` is refused for a node that only --home names, which the agent would not reach', async () => {
     const before = readTree(home);
     const { MESHWORK_HOME: _, ...others } = env;
     const ran = await run(join(home, 'node'), ['setup', agent, '--yes'], { env: others });
@@ -53,32 +54,62 @@ describe.each(['claude', 'codex'])('setup %s', (agent) => {
     expect(readTree(home)).toEqual(before);
   });
 
-  it('`setup --yes` changes the settings and tries the hook, and all can be taken out again', async () => {
+  const setUpAndRemoved = sharedRun(async () => {
     const before = readTree(home);
-    expect(said(await setup(agent, '--yes'))).toMatch(
-      agent === 'claude'
-        ? /^0: [^]* is set up, and a test shows that it works/
-        : /^0: [^]* is set up\. It keeps its shell's commands in a sandbox.*cluster_bash[^]*\n! Codex asks you before/,
-    );
-    expect(said(await setup(agent))).toMatch(/^0: .* is set up already/);
+    const firstSetup = said(await setup(agent, '--yes'));
+    const secondSetup = said(await setup(agent));
     const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
     const { checks } = JSON.parse(stdout.toString()) as {
       checks: { name: string; found: string }[];
     };
+    const hasStartedNode = existsSync(join(home, 'node/identity'));
+
+    const removal = {
+      text: said(await setup(agent, '--remove', '--yes')),
+      files: readTree(home),
+      hasSkillsFolder: existsSync(join(home, '.claude/skills')),
+    };
+    const secondRemoval = said(await setup(agent, '--remove'));
+    return { before, firstSetup, secondSetup, checks, hasStartedNode, removal, secondRemoval };
+  });
+
+  it('`setup --yes` sets the agent up, and says what works', async () => {
+    expect((await setUpAndRemoved()).firstSetup).toMatch(
+      agent === 'claude'
+        ? /^0: [^]* is set up, and a test shows that it works/
+        : /^0: [^]* is set up\. It keeps its shell's commands in a sandbox.*cluster_bash[^]*\n! Codex asks you before/,
+    );
+  });
+
+  it('a second `setup` says that the agent is set up already', async () => {
+    expect((await setUpAndRemoved()).secondSetup).toMatch(/^0: .* is set up already/);
+  });
+
+  it('doctor says what works for an agent that is set up', async () => {
+    const { checks } = await setUpAndRemoved();
     const name = agent === 'claude' ? 'Claude Code' : 'Codex';
     expect(checks.filter((check) => check.name === name).map(({ found }) => found)).toEqual([
       agent === 'claude'
         ? 'has its heavy commands wait for a slot'
         : expect.stringMatching(/^keeps its shell's commands in a sandbox.*cluster_bash/),
     ]);
-    // Neither of them started a node.
-    expect(existsSync(join(home, 'node/identity'))).toBe(false);
-    expect(said(await setup(agent, '--remove', '--yes'))).toMatch(
-      /^0: [^]*no longer has anything of meshwork/,
-    );
-    expect(readTree(home)).toEqual(before);
-    expect(existsSync(join(home, '.claude/skills'))).toBe(false);
-    expect(said(await setup(agent, '--remove'))).toMatch(/^0: .* had nothing of setup/);
+  });
+
+  it('neither `setup` nor doctor starts a node', async () => {
+    expect((await setUpAndRemoved()).hasStartedNode).toBe(false);
+  });
+
+  it("`setup --remove` leaves the user's home as it was before `setup`", async () => {
+    const { before, removal } = await setUpAndRemoved();
+    expect(removal).toEqual({
+      text: expect.stringMatching(/^0: [^]*no longer has anything of meshwork/),
+      files: before,
+      hasSkillsFolder: false,
+    });
+  });
+
+  it('a second `setup --remove` says that there was nothing to remove', async () => {
+    expect((await setUpAndRemoved()).secondRemoval).toMatch(/^0: .* had nothing of setup/);
   });
 });
 
@@ -143,8 +174,8 @@ it('the test of `setup claude` leaves no shims behind if its settings lie at a p
   expect(readdirSync(home).filter((name) => name.startsWith('.meshwork-path-'))).toEqual([]);
 });
 
-it('doctor says whether the shims come first', async () => {
-  const shims = async (before: string): Promise<unknown> => {
+describe('what doctor says of the shims', () => {
+  const shimsCheckAfter = async (before: string): Promise<unknown> => {
     const { stdout } = await startProgram('bash', ['-c', `${before}\nmeshwork doctor --json`], {
       env,
     }).done;
@@ -153,20 +184,35 @@ it('doctor says whether the shims come first', async () => {
     );
   };
   const line = 'eval "$(meshwork shims bash)"';
-  expect(await shims('')).toMatchObject({ ok: true, found: expect.stringMatching(/^are not in/) });
-  expect(await shims(line)).toMatchObject({
-    ok: true,
-    found: expect.stringMatching(/^come first/),
+
+  it('doctor takes a PATH without shims for no fault', async () => {
+    expect(await shimsCheckAfter('')).toMatchObject({
+      ok: true,
+      found: expect.stringMatching(/^are not in/),
+    });
   });
-  const late = { ok: false, found: expect.stringMatching(/^do not come first/), remedy: line };
-  expect(await shims(`${line}; PATH='${barePath}':$PATH`)).toMatchObject(late);
-  const node = join(home, "ann's node");
-  copyFileSync(process.execPath, node);
-  const removed = `eval "$("${node}" '${CLI}' shims bash)"; rm "${node}"`;
-  expect(await shims(removed)).toMatchObject({
-    ok: false,
-    found: expect.stringContaining(node),
-    remedy: line,
+
+  it('doctor says that the shims come first after the line for a start file', async () => {
+    expect(await shimsCheckAfter(line)).toMatchObject({
+      ok: true,
+      found: expect.stringMatching(/^come first/),
+    });
+  });
+
+  it('doctor advises the line for a start file again if other folders come before the shims', async () => {
+    const late = { ok: false, found: expect.stringMatching(/^do not come first/), remedy: line };
+    expect(await shimsCheckAfter(`${line}; PATH='${barePath}':$PATH`)).toMatchObject(late);
+  });
+
+  it('doctor names the Node.js that made the shims if that is gone', async () => {
+    const node = join(home, "ann's node");
+    copyFileSync(process.execPath, node);
+    const removed = `eval "$("${node}" '${CLI}' shims bash)"; rm "${node}"`;
+    expect(await shimsCheckAfter(removed)).toMatchObject({
+      ok: false,
+      found: expect.stringContaining(node),
+      remedy: line,
+    });
   });
 });
 
@@ -184,20 +230,27 @@ it('the plugin is linked by a path that an upgrade keeps', async () => {
   );
 });
 
-it('the link of an earlier release needs no new setup, and its hook runs when a session starts', async () => {
-  const link = join(home, '.claude/skills/meshwork');
+it("the plugin has hooks for the start of a session or subagent, for a tool's use and for the stop", () => {
+  const { hooks } = JSON.parse(readFileSync('integrations/claude/hooks/hooks.json', 'utf8'));
+  expect(Object.keys(hooks)).toEqual([
+    'SubagentStart',
+    'SessionStart',
+    'PreToolUse',
+    'PostToolUse',
+    'Stop',
+  ]);
+});
+
+it('doctor asks for no new setup if only the plugin is linked, as by an earlier release', async () => {
   mkdirSync(join(home, '.claude/skills'), { recursive: true });
-  symlinkSync(resolve('integrations/claude'), link);
-  expect(
-    Object.keys(JSON.parse(readFileSync(join(link, 'hooks/hooks.json'), 'utf8')).hooks),
-  ).toEqual(['SubagentStart', 'SessionStart', 'PreToolUse', 'PostToolUse', 'Stop']);
+  symlinkSync(resolve('integrations/claude'), join(home, '.claude/skills/meshwork'));
   const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
   expect(JSON.parse(stdout.toString()).checks).toContainEqual(
     expect.objectContaining({ name: 'Claude Code', ok: true }),
   );
 });
 
-it('doctor says so when the package of the plugin is gone', async () => {
+it('doctor advises a `setup` that succeeds when the package of the plugin is gone', async () => {
   mkdirSync(join(home, '.claude/skills'), { recursive: true });
   symlinkSync('/gone/meshwork/integrations/claude', join(home, '.claude/skills/meshwork'));
   const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
@@ -207,14 +260,20 @@ it('doctor says so when the package of the plugin is gone', async () => {
   expect(said(await setup('claude', '--yes'))).toMatch(/^0/);
 });
 
-it('Claude Code gets a status line on demand, and keeps its own', async () => {
+it('`setup claude --status-line` gives Claude Code a status line until `--remove`', async () => {
   const settings = join(home, '.claude/settings.json');
   writeTree(home, { '.claude/settings.json': '{ "model":  "x" }\n' });
   expect(said(await setup('claude', '--yes', '--status-line'))).toMatch(/^0/);
   expect(readFileSync(settings, 'utf8')).toMatch(/"statusLine": \{[^]*meshwork status --short/);
   expect(said(await setup('claude', '--yes', '--remove'))).toMatch(/^0/);
   expect(readFileSync(settings, 'utf8')).toBe('{ "model":  "x" }\n');
-  writeFileSync(settings, '{"statusLine": {"type": "command", "command": "mine"}}');
+});
+
+it("`setup claude --status-line` leaves the user's own status line alone", async () => {
+  const settings = join(home, '.claude/settings.json');
+  writeTree(home, {
+    '.claude/settings.json': '{"statusLine": {"type": "command", "command": "mine"}}',
+  });
   expect(said(await setup('claude', '--yes', '--status-line'))).toMatch(
     /has a status line already: it stays/,
   );
@@ -244,13 +303,14 @@ describe('bad input', () => {
     expect(readFileSync(join(home, '.claude/skills/meshwork/SKILL.md'), 'utf8')).toBe('mine');
   });
 
-  it('settings that Claude Code can not read are named', async () => {
+  it('`setup` is refused for settings of Claude Code that are no JSON, and changes nothing', async () => {
     writeTree(home, { '.claude/settings.json': '{ "permissions": ' });
     const before = readTree(home);
     expect(said(await setup('claude', '--yes'))).toMatch(/^125: .*is no JSON.*Nothing was changed/);
     expect(readTree(home)).toEqual(before);
+  });
 
-    // `setup` can edit a file with comments, so it only warns that Claude Code can't read it.
+  it("`setup` only warns of settings with comments, which it can edit but Claude Code can't read", async () => {
     writeTree(home, { '.claude/settings.json': '{ /* mine */ }' });
     expect(said(await setup('claude', '--yes'))).toMatch(
       /^0: [^]*! Claude Code ignores all of .*settings\.json, since/,

@@ -122,7 +122,7 @@ it('settings that the user wrote outlast uninstall, which names them', async () 
   expect(readTree(blog)).toEqual(files);
 });
 
-it("neither a new key nor a purge takes the user's files from `identity` or from behind a link for the trees", async () => {
+it("neither `leave` nor `leave --purge` takes the user's files from `identity` or from behind a link for the trees", async () => {
   makeBlog({ 'workspaces/notes': 'mine' });
   const disk = temporaryFolder();
   writeTree(disk, { 'data.csv': '1' });

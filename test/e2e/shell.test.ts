@@ -55,9 +55,10 @@ it.each([
   },
 );
 
+/** Prints the shell and its folder. */
 const input = 'echo $0 $PWD; exit 3\n';
 
-it('`shell` reads commands from stdin in the project, with the shell of this user', async () => {
+it("`shell` runs its stdin in the project, with the node's shell that is named like the caller's", async () => {
   const root = peer.project({});
   const inProject = await peer.type('desk', root, 'SHELL=/elsewhere/bash meshwork shell tower', {
     input,
@@ -91,7 +92,7 @@ it('`shell` waits for no preparation, and says so', async () => {
   expect(existsSync(join(root, 'prepared'))).toBe(false);
 });
 
-it('`shell` opens, and 20 `ls` finish, while all slots are taken', async () => {
+it('a `shell` and 20 light commands run on a node whose only slot is taken', async () => {
   const root = peer.project({});
   const script = `job=$(meshwork run --background --on tower -- 'echo begun; sleep 600')
     until meshwork logs $job | grep -q begun; do sleep 0.1; done
@@ -99,6 +100,7 @@ it('`shell` opens, and 20 `ls` finish, while all slots are taken', async () => {
     echo ls | meshwork shell tower
     meshwork cancel $job`;
   const { stdout } = await peer.type('desk', root, script, { timeoutMs: 90_000 });
+  // Each `ls` lists the README, which `peer.project` puts into every project.
   expect(stdout).toMatch(/^(?:README\n){21}cancelled on tower/);
 });
 

@@ -101,35 +101,40 @@ describe.concurrent.each(SHELLS)('in %s', (shell) => {
   it.skipIf(!has(shell))(
     'heavy commands run on the other node, with their input and exit code',
     async () => {
-      const lines = [
-        'FOO=1 npm -s test',
-        'bash -lc make',
-        'echo typed | make test-reads',
-        'make test-fails',
+      const callsByPath = [
+        { line: './gradlew build', prints: 'build' },
+        { line: '.venv/bin/pytest -q', prints: '-q' },
       ];
-      const paths = shell === 'fish' ? [] : ['./gradlew build', '.venv/bin/pytest -q'];
-      const names = [...paths.map((line) => line.split(' ')[1]), 'test1', 'all', 'typed', 'fails'];
-      const out = names.map((name) => `${name} on tower\n`).join('');
-      expect(await typed([...paths, ...lines].join('\n'), {}, shell)).toMatchObject({
-        code: 2,
-        out,
+      const calls = [
+        ...(shell === 'fish' ? [] : callsByPath),
+        { line: 'FOO=1 npm -s test', prints: 'test1' },
+        { line: 'bash -lc make', prints: 'all' },
+        { line: 'echo typed | make test-reads', prints: 'typed' },
+        { line: 'make test-fails', prints: 'fails' },
+      ];
+      const codeOfFailedMake = 2;
+      expect(await typed(calls.map(({ line }) => line).join('\n'), {}, shell)).toMatchObject({
+        code: codeOfFailedMake,
+        out: calls.map(({ prints }) => `${prints} on tower\n`).join(''),
       });
     },
   );
 
   it.skipIf(!has(shell))(
-    'the folder of the shims is first in the PATH, once, and a missing program stays missing',
+    'the folder of the shims is first in the PATH, and only once, if the line for it is repeated',
     async () => {
-      const { out, said } = await typed(
-        `${startLine(shell)}\nprintenv PATH; command -v bazelisk git`,
-        {},
-        shell,
-      );
+      const { out, said } = await typed(`${startLine(shell)}\nprintenv PATH`, {}, shell);
       expect(out).toMatch(/^[^:]*\/shims\/[^:]*:/);
-      expect(out.match(/meshwork-shims-|bazelisk/g)).toHaveLength(1);
+      expect(out.match(/meshwork-shims-/g)).toHaveLength(1);
       expect(said).toBe('');
     },
   );
+
+  it.skipIf(!has(shell))('neither git nor a missing program, bazelisk, gets a shim', async () => {
+    const { out, said } = await typed(`${startLine(shell)}\ncommand -v bazelisk git`, {}, shell);
+    expect(out).not.toMatch(/meshwork-shims-|bazelisk/);
+    expect(said).toBe('');
+  });
 });
 
 describe('a heavy command', () => {
@@ -304,6 +309,7 @@ describe('the real program runs at once', () => {
     const calls =
       'npm ls; npm install; cargo metadata; python3 -m json.tool; make -n; make --version; echo $$';
     const { out } = await typed(`PATH=${own}:$PATH; ${startLine('bash')}; ${calls}`);
+    // Each of the six programs has printed the pid of its parent, and then the shell its own.
     expect(out).toMatch(/^(\d+\n)\1{6}$/);
   });
 });
@@ -395,7 +401,7 @@ describe('the line for a start file', () => {
   });
 });
 
-it('a shim runs the program of a folder that was put before the shims, and as a job once the line is repeated', async () => {
+it('a program whose folder was put before the shims runs in place until the line for a start file is repeated', async () => {
   const { out } = await typed(
     `PATH=$PWD/.venv/bin:$PATH; pytest -q; ${startLine('bash')}; pytest -q`,
   );
@@ -406,7 +412,7 @@ describe.each(SHELLS)('in %s', (shell) => {
   const hasVenv = spawnSync('python3', ['-c', 'import venv']).status === 0;
 
   it.skipIf(!has(shell) || !hasVenv)(
-    'an environment that is activated later comes behind the shims',
+    'a virtual environment of Python that is activated later comes behind the shims',
     async () => {
       const venv = mesh.folder(`venv-${shell}`);
       spawnSync('python3', ['-m', 'venv', '--without-pip', venv]);
@@ -432,26 +438,29 @@ describe('a wrapper that leads back to a shim', () => {
   const made = 'wrapped\nall in place\n';
 
   it.each([
-    ['has its path in its text', 'make', 'exec SHIM "$@"', made],
-    ['has its path in a variable', 'make', '"$SAVED" "$@"', made],
-    [
-      'reads its path from a file',
-      'make',
-      'exec $(cat $0.path) "$@"',
-      `wrapped\n(?:wrapped\n)?all in place\n`,
-    ],
-    ['runs the next node in the PATH', 'node', next, 'wrapped\n2\n'],
-  ])('a wrapper that leads back to a shim ends if it %s', async (title, name, text, out) => {
-    const file = join(mesh.folder(title.replaceAll(' ', '-')), name);
-    writeFileSync(file, `#!/bin/sh\necho wrapped\n${text}\n`, { mode: 0o755 });
-    const save = `export SAVED=$(command -v ${name}); echo $SAVED >${file}.path; perl -pi -e "s|SHIM|$SAVED|" ${file}`;
-    const call = `MESHWORK=off ${name === 'make' ? 'make' : 'node -p 1+1'}`;
-    // First the wrapper stands before the shims, then behind them.
-    const ran = await typed(
-      `${save}; PATH=${dirname(file)}:$PATH; ${call}; ${startLine('bash')}; ${call}`,
-    );
-    expect(ran).toEqual({ code: 0, out: expect.stringMatching(`^(?:${out}){2}$`), said: '' });
-  });
+    { how: 'has its path in its text', name: 'make', text: 'exec SHIM "$@"', out: made },
+    { how: 'has its path in a variable', name: 'make', text: '"$SAVED" "$@"', out: made },
+    {
+      how: 'reads its path from a file',
+      name: 'make',
+      text: 'exec $(cat $0.path) "$@"',
+      out: `wrapped\n(?:wrapped\n)?all in place\n`,
+    },
+    { how: 'runs the next node in the PATH', name: 'node', text: next, out: 'wrapped\n2\n' },
+  ])(
+    'a wrapper that leads back to a shim does not loop if it $how',
+    async ({ how, name, text, out }) => {
+      const file = join(mesh.folder(how.replaceAll(' ', '-')), name);
+      writeFileSync(file, `#!/bin/sh\necho wrapped\n${text}\n`, { mode: 0o755 });
+      const save = `export SAVED=$(command -v ${name}); echo $SAVED >${file}.path; perl -pi -e "s|SHIM|$SAVED|" ${file}`;
+      const call = `MESHWORK=off ${name === 'make' ? 'make' : 'node -p 1+1'}`;
+      // First the wrapper stands before the shims, then behind them.
+      const ran = await typed(
+        `${save}; PATH=${dirname(file)}:$PATH; ${call}; ${startLine('bash')}; ${call}`,
+      );
+      expect(ran).toEqual({ code: 0, out: expect.stringMatching(`^(?:${out}){2}$`), said: '' });
+    },
+  );
 
   it('a wrapper that leads back to a shim runs once, and its heavy call is a job', async () => {
     const file = join(mesh.folder('wrapper'), 'make');

@@ -28,6 +28,8 @@ import { drawBytes } from '../fixtures/seed.ts';
 import { sharedRun, stepsInOrder } from '../fixtures/shared-run.ts';
 
 const ON = ['--on', 'hpc'];
+/** The name that `sbatch --wrap` gives the job with which tests fill the cluster. */
+const FILLER_NAME = 'wrap';
 const FILES = { 'a.txt': 'one\n', 'sub/b.txt': 'two\n' };
 
 describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
@@ -55,7 +57,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     await desk().sees('the cluster', ({ nodes }) =>
       nodes.some(({ cores, status }) => cores === 4 && status === 'healthy'),
     );
-    await hasOwnPaths(true);
+    await untilPathsAre('own');
   }
   const stopCluster = (): Promise<void> => mesh.stop().finally(() => slurm.stop());
 
@@ -82,10 +84,13 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   const emptied = () => until('squeue is empty', async () => (await queue()) === '');
   const told = (text: string) =>
     desk().sees(text, ({ notices }) => notices.some((notice) => notice.includes(text)));
-  const hasOwnPaths = (has: boolean) =>
+  const untilPathsAre = (kind: 'own' | 'other') =>
     desk().sees('its paths', ({ nodes }) =>
       nodes.some(
-        (node) => node.name === 'hpc' && node.reachable && (node.other_paths !== true) === has,
+        (node) =>
+          node.name === 'hpc' &&
+          node.reachable &&
+          (node.other_paths === true) === (kind === 'other'),
       ),
     );
   const fill = async (): Promise<string> => {
@@ -168,7 +173,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     expect(stdout.toString()).toContain('got x');
   });
 
-  it('a Slurm node gives Slurm the id as the name, and what the command needs', async () => {
+  it("a Slurm node submits a job under its id, with the command's needs", async () => {
     const flags = [
       '--cpus',
       '2',
@@ -181,6 +186,8 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
       '--timeout',
       '90s',
     ];
+    // The fields are name, partition, CPUs, memory, features, time limit and generic resources.
+    // The limit is rounded up to minutes, and gets one to spare.
     const ran = await record(`squeue -h -j $SLURM_JOB_ID -o '%j %P %C %m %f %l %b'`, flags);
     expect(ran['stdout']).toMatch(
       new RegExp(`^${String(ran['job_id'])} short 2 100M fast 3:00 .*gpu:1`),
@@ -192,6 +199,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   });
 
   it('a Slurm node asks for no more time than the partition allows', async () => {
+    // The partition allows one hour. Otherwise Slurm would get more than the command's own limit.
     expect(await record('squeue -h -j $SLURM_JOB_ID -o %l', ['--timeout', '1h'])).toMatchObject({
       stdout: '1:00:00\n',
     });
@@ -277,7 +285,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     const { code, stderr } = await desk().run(['wait', job]);
     expect(code, stderr.toString()).toBe(125);
     expect(stderr.toString()).toContain('SIGKILL before the command began [');
-    await until('it has left the queue', async () => (await queue()) === 'wrap');
+    await until('it has left the queue', async () => (await queue()) === FILLER_NAME);
     await slurm.ask('scancel', filler);
     await emptied();
   });
@@ -311,16 +319,16 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     await mesh.node('hpc').up();
     await mesh.linked();
     // The job that tries views waits, too.
-    await hasOwnPaths(false);
+    await untilPathsAre('other');
     await slurm.ask('scancel', filler);
-    await hasOwnPaths(true);
+    await untilPathsAre('own');
     await until('all have ended', async () =>
       (await jobs()).every(({ state }) => state === 'finished'),
     );
     const all = await jobs();
     const reasonOf = (id: string) => all.find(({ job }) => job === id)?.reason;
     const reasons = { timed: reasonOf(timed), unwanted: reasonOf(unwanted), last: reasonOf(last) };
-    const marked = readFileSync(marks, 'utf8').split('\n').sort();
+    const marked = readFileSync(marks, 'utf8').trimEnd().split('\n').sort();
 
     await emptied();
     await desk().sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
@@ -335,13 +343,13 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
 
   it('a Slurm node gives Slurm no more commands than it has slots', async () => {
     const { timed, unwanted, whileFull } = await crashedWhileFull();
-    expect(whileFull.inSlurm).toEqual([timed, unwanted, 'wrap']);
+    expect(whileFull.inSlurm).toEqual([timed, unwanted, FILLER_NAME]);
   });
 
   it('a Slurm node runs each waiting command once although the daemon restarts', async () => {
     const { reasons, marked } = await crashedWhileFull();
     expect(reasons).toEqual({ timed: 'timeout', unwanted: 'cancelled', last: 'exited' });
-    expect(marked).toEqual(['', 'last', 'timed']);
+    expect(marked).toEqual(['last', 'timed']);
   });
 
   const restartedUnderJob = step(async () => {
@@ -355,7 +363,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     const { code, stdout, stderr } = await running.done;
 
     await desk().sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
-    await hasOwnPaths(true);
+    await untilPathsAre('own');
     return { code, stdout: stdout.toString(), stderr: stderr.toString() };
   });
 
@@ -363,7 +371,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     expect(await restartedUnderJob()).toMatchObject({ code: 0, stdout: 'before\nafter\n' });
   });
 
-  it('a Slurm node leads no port of srun here', async () => {
+  it('a Slurm node does not forward the ports on which srun listens', async () => {
     expect((await restartedUnderJob()).stderr).not.toContain('localhost');
   });
 
@@ -377,7 +385,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     const where = async () => (await there('pwd -P').done).stdout.toString().trim();
 
     const withNamespaces = fault(async () => {
-      await hasOwnPaths(true);
+      await untilPathsAre('own');
       return where();
     });
 
@@ -393,7 +401,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
         await until('doctor says why', async () =>
           /other paths .unshare/.test((await mesh.node('hpc').run(['doctor'])).stdout.toString()),
         );
-        await hasOwnPaths(false);
+        await untilPathsAre('other');
         return { code, stderr: stderr.toString(), folderAfterRestart: await where() };
       } finally {
         slurm.allowNamespaces(true);

@@ -103,7 +103,7 @@ describe.skipIf(lacks('ctest'))('a suite of ctest', LONG, () => {
     });
   });
 
-  it('a split run of ctest runs connected tests on one node', async () => {
+  it('a split run of ctest runs the tests that a fixture or DEPENDS connects on one node', async () => {
     const { project, split } = await runAfterJobThere();
     const nodesOfConnected = project.ran
       .filter((line) => /^(?:first|setup|both) /.test(line))
@@ -126,6 +126,7 @@ describe.skipIf(lacks('ctest'))('a suite of ctest', LONG, () => {
 
   it('the logs of ctest do not travel with a large project that is sent while its tests are listed', async () => {
     const project = projectOf(...['a', 'b', 'c', 'd'].map((name) => hooked(name)));
+    // A project is sent that early from 1 MiB on.
     project.write({ 'large.txt': 'x'.repeat(3 * MIB) });
     expect((await project.plain('ctest --test-dir checks')).code).toBe(0);
     const logsBefore = logsThere();

@@ -87,7 +87,8 @@ describe("a project's own test runner", LONG, () => {
     expect(split.changes).toMatchObject({ conflicts: [], left_there: [] });
   });
 
-  it("a project's own test runner sends the files that fit the pattern of its reports, but are none", async () => {
+  it("a project's own test runner gets the files that fit the pattern of its reports, but are no reports", async () => {
+    // Its `run` line fails on a node that lacks pom.xml.
     const { split } = await runWithPattern();
     expect(split).toMatchObject({ notices: [LISTING], tests: { passed: 3, failed: 1 } });
     expect(nodesOf(split)).toEqual(BOTH);
@@ -106,9 +107,10 @@ describe("a project's own test runner", LONG, () => {
     expect(nodesOf(await project.split('make check'))).toEqual(BOTH);
   });
 
-  it("a project's own test runner is caught by its name in a script, whose other commands still run", async () => {
+  it("a project's own test runner is caught by its name in a shell line, whose other commands still run", async () => {
     const project = ownProject('junit = "report.xml"', 'own-tests {}');
     const bin = mesh.project({ 'own-tests': SCRIPT }).root;
+    // Only the first call is the suite. The one for `e` simply runs, and is not counted.
     const command = 'own-tests && own-tests e && echo linted >lint.txt';
     const { split } = await project.compare(command, {
       env: { PATH: `${bin}:${mesh.path}` },

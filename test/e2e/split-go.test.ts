@@ -116,6 +116,7 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', LONG, () => {
 
   it('a split run of go test heeds -run and -count', async () => {
     const { split } = await verboseRun();
+    // In each of two packages, TestCart and its two subtests run twice.
     expect(split).toMatchObject({ code: 0, tests: { passed: 12, failed: 0 } });
     expect(nodesOf(split)).toEqual(BOTH);
   });
@@ -240,7 +241,7 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', LONG, () => {
     expect(split).toMatchObject({ code: 0, tests: { passed: 4 } });
   });
 
-  it('a split run passes the other commands of go on', async () => {
+  it('a split run passes `go help` on to go', async () => {
     const { split, plainOutput } = await runAfterHelp();
     expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
   });

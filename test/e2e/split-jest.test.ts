@@ -121,6 +121,7 @@ describe.skipIf(lacksJest)('a split run of jest', LONG, () => {
       );
       const { split } = await project.compare('./jest', { env: { COVER: '1' } });
       expect(split).toMatchObject({ code: 0, tests: { passed: 2, failed: 0 } });
+      // `compare` has checked the file that the processor writes.
       expect(project.text('reported')).toBe('2 2');
       expect(nodesOf(split)).toEqual(BOTH);
     },
@@ -134,6 +135,7 @@ describe.skipIf(lacksJest)('a split run of jest', LONG, () => {
       "reporters: ['./reporter.js']",
     );
     const { split } = await project.compare('./jest');
+    // The reporter has seen both tests, and its verdict counts as one failure.
     expect(split).toMatchObject({ code: 7, tests: { passed: 2, failed: 1 } });
     expect(nodesOf(split)).toEqual(BOTH);
   });

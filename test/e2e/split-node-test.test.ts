@@ -101,6 +101,7 @@ function testEachVersion(mesh: SplitMesh): void {
     const { project, failure } = await failingRun();
     const alone = await project.rerun(failure);
     expect(alone.code).toBe(1);
+    // The subtest makes the test around it fail, too.
     expect(countLinesOf(alone.stdout).join()).toMatch(/pass 0,. fail 2/);
   });
 

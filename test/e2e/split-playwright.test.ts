@@ -128,6 +128,7 @@ describe.runIf(!lacksPlaywright)('a split run of Playwright Test', LONG, () => {
     };`;
     const project = playwrightProject({ ...twoSpecs(), 'reporter.js': reporter });
     const { split } = await project.compare('./playwright test --reporter ./reporter.js');
+    // The reporter's verdict counts as one failure.
     expect(split).toMatchObject({ code: 1, tests: { passed: 2, failed: 1 } });
     expect(otherNoticesOf(split)).toEqual([]);
     expect(nodesOf(split)).toEqual(BOTH);
@@ -140,12 +141,14 @@ describe.runIf(!lacksPlaywright)('a split run of Playwright Test', LONG, () => {
       'test-results/earlier/stale': '',
       'test-results/stale': '',
     };
+    // `compare` checks that the folder has the files that the plain run leaves.
     const { split } = await playwrightProject(files).compare('./playwright test');
     expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
     expect(nodesOf(split)).toEqual(BOTH);
   });
 
   it('a split run of Playwright Test lets only this machine write a missing snapshot', async () => {
+    // A snapshot says where it was written, and `compare` holds it against that of the plain run.
     const project = playwrightProject(twoSpecs(`expect(String(${IS_THERE})).toMatchSnapshot();`));
     const { split } = await project.compare('./playwright test --update-snapshots=missing', {
       differing: /last-run|error-context/,
@@ -170,7 +173,7 @@ describe.runIf(!lacksPlaywright)('a split run of Playwright Test', LONG, () => {
     },
   );
 
-  it('a split run of Playwright Test starts the web server in only one part at a time on one machine', async () => {
+  it('a split run of Playwright Test with a webServer passes, and a notice names that, if both nodes are one machine', async () => {
     const settings = "webServer: [{ command: 'echo ready; sleep 200', wait: { stdout: /ready/ } }]";
     const split = await playwrightProject(twoSpecs(), settings).split('./playwright test');
     expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });

@@ -151,7 +151,7 @@ function testAnyVersion(mesh: SplitMesh): void {
     expectSplit(split, { passed: 2, failed: 0 });
   });
 
-  it('a split run of pytest counts the tests of a suite that runs whole without changing its coverage', async () => {
+  it('a split run of pytest counts the tests of a single file, which stays here, without changing its coverage', async () => {
     const command =
       'python3 -m coverage run -m pytest test_one.py && python3 -m coverage report >report.txt';
     const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });

@@ -241,6 +241,7 @@ describe('a split suite of vitest', LONG, () => {
       Object.fromEntries(['a', 'b', 'c', 'd', 'e', 'f'].map((at) => [`${at}.test.js`, test])),
     );
     const split = await project.split(`${VITEST} run --bail 1 --maxWorkers 1`);
+    // On each of the two nodes, only the first test of one file has run.
     expect(split).toMatchObject({ code: 1, notices: [], tests: { passed: 0, failed: 2 } });
     expect(split.tests.failures.map(({ name }) => name)).toEqual(['fails', 'fails']);
   });
@@ -271,6 +272,7 @@ describe('a split suite of vitest', LONG, () => {
 
   it('a split suite of vitest runs a file in each of its projects', async () => {
     const split = await runOfTwoProjects();
+    // `one` passes only in `new`. In both, `two` fails, and `three` passes but its hook fails.
     expect(split).toMatchObject({ code: 1, tests: { passed: 3, failed: 5 } });
     expect(nodesOf(split)).toEqual(BOTH);
   });
@@ -292,7 +294,7 @@ describe('a split suite of vitest', LONG, () => {
     expect(split.notices).toEqual([expect.stringContaining('although none of its tests failed')]);
   });
 
-  it('a split suite of vitest keeps files together that may not overlap', async () => {
+  it('a split suite of vitest keeps its files together under --no-file-parallelism', async () => {
     const split = await projectOf(THROWS_LATE).split(
       `${VITEST} run --no-file-parallelism --dangerouslyIgnoreUnhandledErrors`,
     );

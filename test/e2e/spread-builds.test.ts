@@ -127,6 +127,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
 
   it("a spread build compiles a node's first files here as well", async () => {
     const run = await mesh.project(filesWith()).spread('make -j2');
+    // The compiler here has run more often than the report says, which counts each file once.
     expect(mesh.takeCountHere()).toBeGreaterThan(reportedHere(run));
   });
 
@@ -168,6 +169,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   });
 
   it('a spread build asks a compiler with the variables that make gives it', async () => {
+    // With WRAPS, the compilers of `BuildMesh` add -fwrapv. Only the one here gets the variable.
     const run = await mesh.project(filesWith()).splitUntilAnswered('make -j2 WRAPS=yes');
     expect(run).toMatchObject(onlyHere(/^there was left out.*-fwrapv only on this machine$/));
   });
@@ -208,6 +210,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     await project.plain('mkdir links && ln -s "$(command -v ccache)" links/gcc');
     expect(await project.spread(line)).toMatchObject(ON_BOTH);
     project.takeObjects();
+    // The only misses are those of the spread build, one for each unit.
     expect(await project.plain(`${line} && ccache --print-stats`)).toMatch(/^cache_miss\s3$/m);
   });
 
@@ -257,7 +260,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     ['CMake', 'cmake -G Ninja -B build', 'cmake -B build && ninja -C build'],
     ['Meson', 'CC=$(command -v gcc) meson setup build', 'ninja -C build'],
   ])(
-    'a spread build gives the line that opens an earlier tree of %s to it',
+    'a build in a tree that %s made without meshwork is given a line after which it is spread',
     async (_, setup, build) => {
       const project = mesh.project(filesWith());
       await project.plain(setup);
@@ -268,7 +271,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     },
   );
 
-  it('a spread build gives the line for a make whose CC is a path', async () => {
+  it('a make whose CC is a path is given a line that is spread', async () => {
     const project = mesh.project(filesWith());
     const { notices } = await project.split(`make -j2 CC=${mesh.path}/gcc`);
     expect(await project.spread(`${commandIn(notices)} -B`)).toMatchObject(ON_BOTH);
@@ -287,7 +290,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     expect(run).toMatchObject(onlyHere(/had to compile here, because of `ulimit -t`$/));
   });
 
-  it('a spread build takes its compiler and the tools beside it from `which`', async () => {
+  it('a build is spread although its makefile finds the compiler and the tools beside it by `which`', async () => {
     const head = 'CC := $(realpath $(shell which gcc))\nBIN := $(dir $(shell which gcc))\n';
     const project = mesh.project({
       ...filesWith(),
@@ -307,6 +310,7 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
   it.skipIf(lacks('ninja'))(
     'a spread build runs no more other steps of ninja at once than this machine has slots',
     async () => {
+      // `mkdir busy` fails if two steps of `link` overlap.
       const rules = `rule cc\n  command = cc -c $in -o $out
 rule link\n  command = mkdir busy && sleep 0.1 && rmdir busy && touch $out\n`;
       const steps = UNITS.map((unit) => `build ${unit}.o: cc ${unit}.c\nbuild ${unit}: link\n`);
@@ -325,11 +329,11 @@ rule link\n  command = mkdir busy && sleep 0.1 && rmdir busy && touch $out\n`;
   });
 
   it.each([
-    ['warnings', '-Wall', 0],
-    ['errors', '-Wall -Werror', 2],
+    { messages: 'warnings', flags: '-Wall', code: 0 },
+    { messages: 'errors', flags: '-Wall -Werror', code: 2 },
   ])(
-    'a spread build prints the %s of a plain build, in colour at a terminal',
-    async (_, flags, code) => {
+    'a spread build prints the $messages of a plain build, in colour at a terminal',
+    async ({ flags, code }) => {
       const project = mesh.project(filesWith('#define IDLE int idle\nvoid f(void) { IDLE; }'));
       const make = ['make', '-Bk', `CFLAGS=${flags}`];
       const atTerminal = (words: readonly string[]): string =>

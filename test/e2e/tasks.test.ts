@@ -47,6 +47,7 @@ async function typed(line: string) {
   return { out: stdout.toString(), said: stderr.toString() };
 }
 
+// A shim sends only checks and builds. `run` sends other commands too, but `hosts` calls sudo.
 it.each(['make migrate', 'make report', 'meshwork run -- make hosts'])(
   '`%s` runs as a job on this machine, although that is overloaded',
   async (line) => {

@@ -44,8 +44,11 @@ function here(cwd: string, line: string): string {
   return execFileSync('bash', ['-ec', line], { cwd, env, encoding: 'utf8', stdio: 'pipe' });
 }
 
+/** In place of a node, this leaves the choice to meshwork. */
+const ROUTED = null;
+
 async function run(cwd: string, line: string, node: string | null = 'peer'): Promise<RunObject> {
-  const words = ['run', '--json', ...(node === null ? [] : ['--on', node]), '--', line];
+  const words = ['run', '--json', ...(node === ROUTED ? [] : ['--on', node]), '--', line];
   return JSON.parse(
     (await mesh.node('origin').run(words, { cwd, env: { PATH } })).stdout.toString(),
   ) as RunObject;
@@ -108,7 +111,7 @@ describe('node_modules', () => {
     const root = installed('npm', 'npm install', {
       '.npmrc': '//registry.invalid/:_authToken=${NPM_TOKEN}\naudit=false\noffline=true\n',
     });
-    const first = await run(root, 'npm test', null);
+    const first = await run(root, 'npm test', ROUTED);
 
     here(root, `echo 'module.exports = "patched";' >> node_modules/dep/index.js`);
     const generate =
@@ -147,11 +150,12 @@ describe('node_modules', () => {
 
   it('node_modules follows removals here', async () => {
     const { withoutPackage, withoutFolder } = await changedOnBothSides();
+    // This is the edited file. `ls` has listed no package.
     expect(withoutPackage.stdout).toBe('3\n');
     expect(withoutFolder.stdout).not.toContain('node_modules');
   });
 
-  it('node_modules is whole without a lockfile, whatever its files are called, and keeps what a person put at its top', async () => {
+  const withOddNames = sharedRun(async () => {
     const inside = [
       '.env',
       'test/key.pem',
@@ -169,11 +173,22 @@ describe('node_modules', () => {
       root,
       'mkdir node_modules/dep/node_gyp_bins; ln -s ~/python3 node_modules/dep/node_gyp_bins/python3',
     );
-    const ran = await run(root, 'make -v > /dev/null; find node_modules -type f', null);
-    expect(ran.executed_on).toBe('peer');
-    expect(ran.stdout.trim().split('\n').sort()).toEqual(
-      inside.map((path) => `node_modules/dep/${path}`).sort(),
-    );
+    const ran = await run(root, 'make -v > /dev/null; find node_modules -type f', ROUTED);
+    const inPackage = inside.map((path) => `node_modules/dep/${path}`).sort();
+    return { node: ran.executed_on, inPackage, foundThere: ran.stdout.trim().split('\n').sort() };
+  });
+
+  const isInPackage = (path: string): boolean => path.startsWith('node_modules/dep/');
+
+  it('a package goes whole without a lockfile, whatever its files are called', async () => {
+    const { node, inPackage, foundThere } = await withOddNames();
+    expect(node).toBe('peer');
+    expect(foundThere.filter(isInPackage)).toEqual(inPackage);
+  });
+
+  it('a secret, a cache and a folder of .meshworkignore at the top of node_modules stay here', async () => {
+    const { foundThere } = await withOddNames();
+    expect(foundThere.filter((path) => !isInPackage(path))).toEqual([]);
   });
 
   const installedAndRemovedThere = sharedRun(async () => {
@@ -209,9 +224,9 @@ describe('node_modules', () => {
       'export npm_config_prefix=$PWD/../prefix; (cd ../package; echo "module.exports = 7" > index.js; npm link); npm link dep',
     );
     return {
-      stayed: await run(root, 'npm test', null),
-      again: await run(root, 'npm test', null),
-      failed: await run(root, 'npm test && false', null),
+      stayed: await run(root, 'npm test', ROUTED),
+      again: await run(root, 'npm test', ROUTED),
+      failed: await run(root, 'npm test && false', ROUTED),
       named: await run(root, PRINTS),
     };
   });
@@ -230,7 +245,7 @@ describe('node_modules', () => {
     expect(failed.notices).toEqual(told);
   });
 
-  it('a named node has no other package in the place of a linked one', async () => {
+  it('a command on a named node fails for want of a linked package, which a notice names', async () => {
     const { named } = await withLinkedPackage();
     expect(named).toMatchObject({
       return_code: 1,
@@ -238,22 +253,38 @@ describe('node_modules', () => {
     });
   });
 
-  it('node_modules is made by the recipe for another C library only while it holds machine code, and the two never mix', async () => {
+  const withMachineCodeForAWhile = sharedRun(async () => {
     const root = installed('native', 'npm install', {}, 'dep.tgz');
-    expect(prepared(await run(root, PRINTS, 'musl'))).toEqual([]);
+    const before = await run(root, PRINTS, 'musl');
+
     writeTree(root, { 'node_modules/dep/addon.node': ELF });
-    expect((await run(root, 'ls node_modules/dep')).stdout).toContain('addon.node');
-    const remade = await run(root, 'ls node_modules/dep; touch node_modules/there', 'musl');
-    expect({ preparations: prepared(remade).length, stdout: remade.stdout }).toEqual({
-      preparations: 1,
-      stdout: expect.not.stringContaining('addon.node'),
-    });
+    const onSameLibrary = await run(root, 'ls node_modules/dep');
+    const onOtherLibrary = await run(root, 'ls node_modules/dep; touch node_modules/there', 'musl');
+
     here(root, 'rm node_modules/dep/addon.node');
-    expect(await run(root, 'ls node_modules', 'musl')).toMatchObject({
+    const after = await run(root, 'ls node_modules', 'musl');
+    const hasComeHome = existsSync(join(root, 'node_modules/there'));
+    return { before, onSameLibrary, onOtherLibrary, after, hasComeHome };
+  });
+
+  it('machine code in node_modules goes to a node with the same C library', async () => {
+    expect((await withMachineCodeForAWhile()).onSameLibrary.stdout).toContain('addon.node');
+  });
+
+  it('a node with another C library installs its own node_modules only if the one here holds machine code', async () => {
+    const { before, onOtherLibrary } = await withMachineCodeForAWhile();
+    expect(prepared(before)).toEqual([]);
+    expect(prepared(onOtherLibrary)).toHaveLength(1);
+    expect(onOtherLibrary.stdout).not.toContain('addon.node');
+  });
+
+  it("what a command wrote into a node's own node_modules is held when the one from here replaces that", async () => {
+    const { after, hasComeHome } = await withMachineCodeForAWhile();
+    expect(after).toMatchObject({
       stdout: 'dep\n',
       notices: [expect.stringMatching(/node_modules\/there.*meshwork apply/)],
     });
-    expect(existsSync(join(root, 'node_modules/there'))).toBe(false);
+    expect(hasComeHome).toBe(false);
   });
 
   it('a new install of npm reaches a node on which a server keeps a cache in the old one', async () => {
@@ -287,50 +318,69 @@ describe('node_modules', () => {
     },
   );
 
-  it.skipIf(pnpm === null)(
-    'node_modules of a pnpm workspace goes with its links, and no round writes into the store',
-    async () => {
-      const root = installed(
-        'pnpm',
-        'pnpm install --package-import-method hardlink; ln node_modules/dep/*.* ../package/store',
-        {
-          '../package/store/.keep': '',
-          'pnpm-workspace.yaml': 'packages: [lib, web]\n',
-          'lib/package.json': json({ name: 'lib', version: '1.0.0' }),
-          'lib/index.js': 'module.exports = require("dep");\n',
-          '.meshworkignore': '',
-          'web/package.json': json({
-            name: 'web',
-            scripts: { test: `node -p "require('lib')"` },
-            dependencies: { lib: 'workspace:*' },
-          }),
-        },
-      );
-      const stored = (): unknown[] =>
-        ['index.js', 'notes.log', 'package.json'].map((name) => {
-          const { size, mtimeMs, mode } = statSync(join(root, '../package/store', name));
-          return { size, mtimeMs, mode };
-        });
-      const before = stored();
-      const tested = await run(root, 'pnpm --filter web test', null);
-      expect(tested).toMatchObject({
-        executed_on: 'peer',
-        stdout: expect.stringContaining('published'),
-        notices: [],
+  /** Hard links in `../package/store` stand for the store of pnpm. */
+  const inPnpmWorkspace = sharedRun(async () => {
+    const root = installed(
+      'pnpm',
+      'pnpm install --package-import-method hardlink; ln node_modules/dep/*.* ../package/store',
+      {
+        '../package/store/.keep': '',
+        'pnpm-workspace.yaml': 'packages: [lib, web]\n',
+        'lib/package.json': json({ name: 'lib', version: '1.0.0' }),
+        'lib/index.js': 'module.exports = require("dep");\n',
+        '.meshworkignore': '',
+        'web/package.json': json({
+          name: 'web',
+          scripts: { test: `node -p "require('lib')"` },
+          dependencies: { lib: 'workspace:*' },
+        }),
+      },
+    );
+    const stored = (): unknown[] =>
+      ['index.js', 'notes.log', 'package.json'].map((name) => {
+        const { size, mtimeMs, mode } = statSync(join(root, '../package/store', name));
+        return { size, mtimeMs, mode };
       });
-      await run(
-        root,
-        'cd node_modules/dep; echo "module.exports = 8" > index.js; echo two >> notes.log; touch package.json',
-      );
-      expect({
-        printed: here(root, `${PRINTS}; cat node_modules/dep/notes.log`),
-        stored: stored(),
-      }).toEqual({ printed: '8\none\ntwo\n', stored: before });
-      const again = await run(root, 'pnpm install --frozen-lockfile');
-      expect({
-        code: again.return_code,
-        hasOwnStore: existsSync(join(root, '.pnpm-store')),
-      }).toEqual({ code: 0, hasOwnStore: false });
+    const storedBefore = stored();
+    const tested = await run(root, 'pnpm --filter web test', ROUTED);
+
+    await run(
+      root,
+      'cd node_modules/dep; echo "module.exports = 8" > index.js; echo two >> notes.log; touch package.json',
+    );
+    const afterEdits = {
+      printed: here(root, `${PRINTS}; cat node_modules/dep/notes.log`),
+      stored: stored(),
+    };
+
+    const again = await run(root, 'pnpm install --frozen-lockfile');
+    const reinstall = {
+      code: again.return_code,
+      hasOwnStore: existsSync(join(root, '.pnpm-store')),
+    };
+    return { storedBefore, tested, afterEdits, reinstall };
+  });
+
+  it.skipIf(pnpm === null)('node_modules of a pnpm workspace goes with its links', async () => {
+    expect((await inPnpmWorkspace()).tested).toMatchObject({
+      executed_on: 'peer',
+      stdout: expect.stringContaining('published'),
+      notices: [],
+    });
+  });
+
+  it.skipIf(pnpm === null)(
+    "edits of a package come home without a write into pnpm's store",
+    async () => {
+      const { storedBefore, afterEdits } = await inPnpmWorkspace();
+      expect(afterEdits).toEqual({ printed: '8\none\ntwo\n', stored: storedBefore });
+    },
+  );
+
+  it.skipIf(pnpm === null)(
+    '`pnpm install` on another node leaves no store in the project',
+    async () => {
+      expect((await inPnpmWorkspace()).reinstall).toEqual({ code: 0, hasOwnStore: false });
     },
   );
 
@@ -375,9 +425,9 @@ describe.skipIf(python === null)('a virtual environment', () => {
     });
     here(root, `python3 -m venv --without-pip .venv; echo $PWD/src > $(${SITE})/own.pth`);
     const line = 'make -v > /dev/null; .venv/bin/python -B -c "import own; print(own.WORD)"';
-    const before = await run(root, line, null);
+    const before = await run(root, line, ROUTED);
     here(root, `realpath ../lib > $(${SITE})/other.pth`);
-    return { before, routed: await run(root, line, null), named: await run(root, line) };
+    return { before, routed: await run(root, line, ROUTED), named: await run(root, line) };
   });
 
   it('a virtual environment goes with what was installed by hand', async () => {
@@ -416,7 +466,7 @@ describe.skipIf(python === null)('a virtual environment', () => {
     expect((await run(root, 'true')).error).toMatchObject({
       message: expect.stringMatching(/\.venv runs on .*python3, which that node lacks/),
     });
-    expect(await run(root, 'make -v', null)).toMatchObject({
+    expect(await run(root, 'make -v', ROUTED)).toMatchObject({
       return_code: 0,
       executed_on: expect.not.stringMatching('peer'),
     });
@@ -457,11 +507,9 @@ offline = true
     },
   );
 
-  it.skipIf(uv === null)(
-    'a virtual environment of uv has its extras, and is built again only if it would be here',
-    async () => {
-      const root = project('uv', {
-        'pyproject.toml': `[project]
+  const withExtraOfUv = sharedRun(async () => {
+    const root = project('uv', {
+      'pyproject.toml': `[project]
 name = "app"
 version = "1"
 requires-python = ">=3.8"
@@ -473,21 +521,33 @@ build-backend = "uv_build"
 offline = true
 sources = { extra = { path = "extra" } }
 `,
-        'src/app/__init__.py': '',
-        'extra/pyproject.toml':
-          '[project]\nname = "extra"\nversion = "1"\n[build-system]\nrequires = ["uv_build"]\nbuild-backend = "uv_build"\n',
-        'extra/src/extra/__init__.py': 'WORD = "extra"\n',
-      });
-      here(root, 'uv sync --all-extras');
-      const ran = await run(root, 'uv run python -B -c "import app, extra; print(extra.WORD)"');
-      expect(ran).toMatchObject({
+      'src/app/__init__.py': '',
+      'extra/pyproject.toml':
+        '[project]\nname = "extra"\nversion = "1"\n[build-system]\nrequires = ["uv_build"]\nbuild-backend = "uv_build"\n',
+      'extra/src/extra/__init__.py': 'WORD = "extra"\n',
+    });
+    here(root, 'uv sync --all-extras');
+    const unchanged = await run(root, 'uv run python -B -c "import app, extra; print(extra.WORD)"');
+    here(root, `echo '[project.scripts]\nsay = "sys:exit"' >> pyproject.toml`);
+    return { unchanged, withNewScript: await run(root, 'uv run say') };
+  });
+
+  it.skipIf(uv === null)(
+    'a virtual environment of uv goes with its extras, so that uv builds nothing there',
+    async () => {
+      expect((await withExtraOfUv()).unchanged).toMatchObject({
         stdout: 'extra\n',
         stderr: '',
         notices: [],
         changes: { returned: [] },
       });
-      here(root, `echo '[project.scripts]\nsay = "sys:exit"' >> pyproject.toml`);
-      expect(await run(root, 'uv run say')).toMatchObject({
+    },
+  );
+
+  it.skipIf(uv === null)(
+    'uv builds the project again on another node after an edit of pyproject.toml',
+    async () => {
+      expect((await withExtraOfUv()).withNewScript).toMatchObject({
         return_code: 0,
         stderr: expect.stringContaining('Built app'),
       });

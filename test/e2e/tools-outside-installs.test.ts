@@ -185,6 +185,7 @@ describe.skipIf(yarn === null)("Yarn's Plug'n'Play", { timeout: INSTALLS_MS_MAX 
     const second = await run(root, 'yarn test');
     expect(second).toMatchObject({ ...passedThere('2\n'), hasInstalled: true });
     expect(await here(root, 'git status --short')).toBe('');
+    // The file here still leads into the home of this machine's user.
     expect(readFileSync(join(root, '.pnp.cjs'), 'utf8')).toContain('/ada/');
   });
 

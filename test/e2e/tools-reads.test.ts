@@ -126,25 +126,43 @@ describe.skipIf(cargo === null)('rustflags above the project', () => {
   });
 });
 
-it.skipIf(cargo === null)(
-  "routing lets cargo go only to a node with the user's rustflags",
-  async () => {
+describe.skipIf(cargo === null)("rustflags in the user's home", () => {
+  const REASON = 'has other settings than yours in ~/.cargo/config.toml (build.rustflags)';
+
+  const withFlagsInHomes = sharedRun(async () => {
     const cwd = project(CRATE);
-    const reason = 'has other settings than yours in ~/.cargo/config.toml (build.rustflags)';
     writeTree(homes.here, { '.cargo/config.toml': '[net]\noffline = true\n' });
-    expect(await run(cwd, 'cargo run -q')).toMatchObject(ranOn('peer', 'flag false'));
+    const onNeither = await run(cwd, 'cargo run -q');
+
     writeTree(homes.peer, FLAGS);
-    expect(await run(cwd, 'cargo run -q')).toMatchObject(ranOn('here', 'flag false', reason));
-    const told = noticeWith(`peer ${reason}: make that file alike`);
-    expect((await run(cwd, 'cargo -V', ON_PEER)).notices).toEqual(told);
-    expect((await run(cwd, 'cargo -V', ON_PEER)).notices).toEqual([]);
-    expect((await run(cwd, 'cargo -V && false', ON_PEER)).notices).toEqual(told);
+    const onlyOnPeer = await run(cwd, 'cargo run -q');
+    const named = {
+      first: await run(cwd, 'cargo -V', ON_PEER),
+      again: await run(cwd, 'cargo -V', ON_PEER),
+      failed: await run(cwd, 'cargo -V && false', ON_PEER),
+    };
+
     writeTree(homes.here, {
       '.cargo/config.toml': "build.rustflags = ['--cfg', 'flag'] # the same in other words",
     });
-    expect(await run(cwd, 'cargo run -q')).toMatchObject(ranOn('peer', 'flag true'));
-  },
-);
+    return { onNeither, onlyOnPeer, named, onBoth: await run(cwd, 'cargo run -q') };
+  });
+
+  it("routing lets cargo go only to a node with the user's rustflags", async () => {
+    const { onNeither, onlyOnPeer, onBoth } = await withFlagsInHomes();
+    expect(onNeither).toMatchObject(ranOn('peer', 'flag false'));
+    expect(onlyOnPeer).toMatchObject(ranOn('here', 'flag false', REASON));
+    expect(onBoth).toMatchObject(ranOn('peer', 'flag true'));
+  });
+
+  it('a named node says once that it has other rustflags, and again when a command fails', async () => {
+    const { first, again, failed } = (await withFlagsInHomes()).named;
+    const told = noticeWith(`peer ${REASON}: make that file alike`);
+    expect(first.notices).toEqual(told);
+    expect(again.notices).toEqual([]);
+    expect(failed.notices).toEqual(told);
+  });
+});
 
 it.skipIf(go === null)(
   'routing keeps go with what `go env -w` has set, if that may change its result',
@@ -184,21 +202,39 @@ it('routing lets npm go only to a node with the settings that may change its res
 });
 
 it.each([
-  ['npm test', '.npmrc', 'never-heard-of=1', '~/.npmrc (never-heard-of)'],
-  ['make wheel', '.config/pip/pip.conf', '[wheel]\nno-deps = true', 'pip/pip.conf (wheel.no-deps)'],
-  ['make wheel', '.pip/pip.conf', '[global]\npre: yes', '~/.pip/pip.conf (global.pre)'],
-  [
-    'cargo build',
-    '.cargo/config.toml',
-    '[build]\nwarnings = "deny"',
-    'config.toml (build.warnings)',
-  ],
-])('routing compares for `%s` the file ~/%s', async (line, file, text, reason) => {
-  writeTree(homes.here, { [file]: text });
-  const cwd = project({ 'app/Makefile': 'wheel:\n\tpython3 -m pip wheel .\n' });
-  const explained = await mesh.node('here').run(['explain', '--', line], { cwd, env: envHere() });
-  expect(explained.stdout.toString()).toContain(reason);
-});
+  {
+    line: 'npm test',
+    file: '.npmrc',
+    text: 'never-heard-of=1',
+    reason: '~/.npmrc (never-heard-of)',
+  },
+  {
+    line: 'make wheel',
+    file: '.config/pip/pip.conf',
+    text: '[wheel]\nno-deps = true',
+    reason: 'pip/pip.conf (wheel.no-deps)',
+  },
+  {
+    line: 'make wheel',
+    file: '.pip/pip.conf',
+    text: '[global]\npre: yes',
+    reason: '~/.pip/pip.conf (global.pre)',
+  },
+  {
+    line: 'cargo build',
+    file: '.cargo/config.toml',
+    text: '[build]\nwarnings = "deny"',
+    reason: 'config.toml (build.warnings)',
+  },
+])(
+  '`explain` names for $line a setting in $file that only the home here has',
+  async ({ line, file, text, reason }) => {
+    writeTree(homes.here, { [file]: text });
+    const cwd = project({ 'app/Makefile': 'wheel:\n\tpython3 -m pip wheel .\n' });
+    const explained = await mesh.node('here').run(['explain', '--', line], { cwd, env: envHere() });
+    expect(explained.stdout.toString()).toContain(reason);
+  },
+);
 
 it.skipIf(mvn === null)('routing keeps Maven with a snapshot that is installed here', async () => {
   const named = '<groupId>org.x</groupId><artifactId>up</artifactId><version>1-SNAPSHOT</version>';
@@ -215,32 +251,53 @@ it.skipIf(mvn === null)('routing keeps Maven with a snapshot that is installed h
   );
 });
 
-it.skipIf(lfs === null)(
-  'routing keeps a checkout of git-lfs here, and loses no file to a node that tries one',
-  async () => {
+describe.skipIf(lfs === null)('files of git-lfs', () => {
+  const checkouts = sharedRun(async () => {
     const old = 'git checkout HEAD~1 -- a.bin';
     const cwd = project({ 'app/Makefile': `old:\n\t${old}\n` });
     const commit = (text: string): string =>
       `echo ${text} | tee a.bin b.bin c.bin; git add .; git commit -qm ${text}`;
     shell(cwd, `git lfs install; git lfs track '*.bin'; ${commit('one')}; ${commit('two')}`);
     const content = (): string => readFileSync(join(cwd, 'a.bin'), 'utf8');
-    // Without the filter git writes a pointer. With it, git removes the file and then fails.
-    for (const settings of ['', readFileSync(join(homes.here, '.gitconfig'), 'utf8')]) {
+
+    const checkOutOnPeer = async (settings: string) => {
       writeTree(homes.peer, { '.gitconfig': settings });
       const ran = await run(cwd, 'make old', ON_PEER);
-      expect({
+      const outcome = {
         content: content(),
         heldBack: ran.changes?.held_back,
         notices: ran.notices,
-      }).toEqual({ content: 'two\n', heldBack: ['a.bin'], notices: noticeWith('.git/lfs') });
+      };
       shell(cwd, 'git reset -q');
-    }
+      return outcome;
+    };
+    // Without the filter git writes a pointer. With it, git removes the file and then fails.
+    const withoutFilter = await checkOutOnPeer('');
+    const withFilter = await checkOutOnPeer(readFileSync(join(homes.here, '.gitconfig'), 'utf8'));
+
     const meant = await run(cwd, 'rm b.bin; mv c.bin d.bin; seq 46 > a.bin', ON_PEER);
+    const routed = await run(cwd, 'make old');
+    return { withoutFilter, withFilter, meant, routed, contentAtEnd: content() };
+  });
+
+  it('no file of git-lfs is lost to a named node that tries a checkout', async () => {
+    const { withoutFilter, withFilter } = await checkouts();
+    const kept = { content: 'two\n', heldBack: ['a.bin'], notices: noticeWith('.git/lfs') };
+    expect(withoutFilter).toEqual(kept);
+    expect(withFilter).toEqual(kept);
+  });
+
+  it('no change is held that a command itself makes to files of git-lfs', async () => {
+    const { meant } = await checkouts();
     expect(meant.changes).toMatchObject({ held_back: [], deleted: ['b.bin', 'c.bin'] });
-    expect(await run(cwd, 'make old')).toMatchObject(ranOn('here', '', 'git-lfs'));
-    expect(content()).toBe('one\n');
-  },
-);
+  });
+
+  it('routing keeps a checkout of git-lfs here', async () => {
+    const { routed, contentAtEnd } = await checkouts();
+    expect(routed).toMatchObject(ranOn('here', '', 'git-lfs'));
+    expect(contentAtEnd).toBe('one\n');
+  });
+});
 
 it('routing keeps a command with a git dependency by ssh where the agent is', async () => {
   const manifest = {
@@ -354,28 +411,49 @@ it('routing lets a node run a command with the version that this machine has, al
   });
 });
 
-const MANAGED = [
-  ['python3', '.pyenv/versions/3.98.1/bin', '3.98.1', 'python', { 'app/.python-version': '3.98' }],
-  [
-    'node',
-    '.local/share/mise/installs/node/97.0.1/bin',
-    '97.0.1',
-    'node',
-    { 'app/mise.toml': '[tools]\nnode = "97"' },
-  ],
-  [
-    'node',
-    '.asdf/installs/nodejs/96.0.1/bin',
-    '96.0.1',
-    'node',
-    { 'app/.tool-versions': 'nodejs 96.0.1' },
-  ],
-  ['rustc', '.rustup/toolchains/beta-x86_64-unknown-linux-gnu/bin', '1.998.0', 'rustc', {}],
-] as const;
+interface ManagedTool {
+  readonly tool: string;
+  readonly path: string;
+  readonly version: string;
+  /** The name under which a node offers it. */
+  readonly family: string;
+  readonly files: Files;
+}
+
+const MANAGED: readonly ManagedTool[] = [
+  {
+    tool: 'python3',
+    path: '.pyenv/versions/3.98.1/bin',
+    version: '3.98.1',
+    family: 'python',
+    files: { 'app/.python-version': '3.98' },
+  },
+  {
+    tool: 'node',
+    path: '.local/share/mise/installs/node/97.0.1/bin',
+    version: '97.0.1',
+    family: 'node',
+    files: { 'app/mise.toml': '[tools]\nnode = "97"' },
+  },
+  {
+    tool: 'node',
+    path: '.asdf/installs/nodejs/96.0.1/bin',
+    version: '96.0.1',
+    family: 'node',
+    files: { 'app/.tool-versions': 'nodejs 96.0.1' },
+  },
+  {
+    tool: 'rustc',
+    path: '.rustup/toolchains/beta-x86_64-unknown-linux-gnu/bin',
+    version: '1.998.0',
+    family: 'rustc',
+    files: {},
+  },
+];
 
 it('the versions of pyenv, mise, asdf and rustup are chosen as those of nvm are', async () => {
-  for (const [tool, path, version] of MANAGED) install('peer', `${path}/${tool}`, version);
-  for (const [tool, , version, family, files] of MANAGED) {
+  for (const { tool, path, version } of MANAGED) install('peer', `${path}/${tool}`, version);
+  for (const { tool, version, family, files } of MANAGED) {
     await whenOffered(`${family}@${version}`);
     const env = { PATH: `${install('here', `${version}/${tool}`, version)}:${PATH}` };
     expect(await run(project(files), `${tool} -V`, [], env)).toMatchObject(

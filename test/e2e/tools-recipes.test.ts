@@ -161,9 +161,13 @@ describe('npm', () => {
     expect(second).toMatchObject(stays);
   });
 
-  it('a named node says what its dependencies lack, and that a command has changed them', async () => {
+  it('a named node says what its dependencies lack', async () => {
     const { named } = await withGeneratedClient();
     expect(told(named)).toContain(CLIENT_IS_MISSING);
+  });
+
+  it('a notice says that a command has changed the dependencies of its node', async () => {
+    const { named } = await withGeneratedClient();
     expect(told(named)).toContain(
       'the command changed dependencies on peer (node_modules/.client)',
     );
@@ -176,6 +180,7 @@ describe('npm', () => {
 
   it('the recipe for npm does not install again for what was generated here', async () => {
     const { installs } = await withGeneratedClient();
+    // Each install has noted its HOME, which is named like its node.
     expect(installs.match(/peer/g)).toHaveLength(1);
   });
 
@@ -201,7 +206,7 @@ describe('npm', () => {
     return { withOtherPlatform, withOtherVersion, withLink: await run(root, 'perl -e 0') };
   });
 
-  it('the recipe for npm takes packages of one platform for no difference', async () => {
+  it('the recipe for npm lets a command go although only this machine has an optional package for one platform', async () => {
     const { withOtherPlatform } = await withOtherPackagesHere();
     expect(withOtherPlatform).toMatchObject(there('dep-2.0.0\n'));
   });
@@ -239,6 +244,8 @@ describe('npm', () => {
     ];
     for (const answer of answers) expect(answer).toMatchObject(there('mine\n'.repeat(4)));
     for (const file of files) expect(readFileSync(join(root, file), 'utf8')).toBe('mine\n');
+
+    // What the command itself writes to such a file does come home.
     await run(root, 'echo theirs > node_modules/own.js', [...ON_PEER, '--clean']);
     expect(readFileSync(join(root, 'node_modules/own.js'), 'utf8')).toBe('theirs\n');
   });
@@ -300,7 +307,7 @@ describe.skipIf(npm12 === null)('install scripts', () => {
 });
 
 describe.skipIf(pnpm === null)('pnpm', () => {
-  it('an install by pnpm has the scripts that ran here, and the new files of a file: package', async () => {
+  const withEditedPackage = sharedRun(async () => {
     const files = {
       ...ofNode({ dependencies: { native: '1', own: 'file:./own' } }),
       'own/package.json': '{"name":"own","version":"1.0.0"}',
@@ -309,10 +316,18 @@ describe.skipIf(pnpm === null)('pnpm', () => {
     const install = 'pnpm install --config.dangerously-allow-all-builds=true';
     const root = await project('pnpm', files, install);
     const line = `cat node_modules/native/built.txt && ${printing('own')}`;
-    expect(await run(root, line)).toMatchObject(there('yes\n1\n'));
+    const first = await run(root, line);
     writeTree(root, { 'own/index.js': 'module.exports = 2' });
     await here(root, `rm -r node_modules && ${install}`);
-    expect(await run(root, line)).toMatchObject(there('yes\n2\n'));
+    return { first, afterEdit: await run(root, line) };
+  });
+
+  it("a node's install by pnpm runs the scripts that ran here", async () => {
+    expect((await withEditedPackage()).first).toMatchObject(there('yes\n1\n'));
+  });
+
+  it("a node's install by pnpm follows an edit of a `file:` package that was installed here", async () => {
+    expect((await withEditedPackage()).afterEdit).toMatchObject(there('yes\n2\n'));
   });
 });
 
@@ -323,11 +338,9 @@ describe('Python', () => {
     );
   const LIST = 'echo .venv/lib/*/site-packages/[a-z]*.py | xargs -n1 basename | xargs';
 
-  it.skipIf(uv === null)(
-    'a prepared environment of Python has the extras and groups of uv that are installed here',
-    async () => {
-      withWheels('uv', ['fast 1', 'lint 1', 'checks 1', 'adhoc 1', 'windows 1']);
-      const toml = `[project]
+  const installsOfUv = sharedRun(async () => {
+    withWheels('uv', ['fast 1', 'lint 1', 'checks 1', 'adhoc 1', 'windows 1']);
+    const toml = `[project]
 name = "app"
 version = "1"
 requires-python = ">=3.8"
@@ -340,15 +353,42 @@ lint = ["lint"]
 no-index = true
 find-links = ["wheels"]
 `;
-      const root = await project('uv', { 'pyproject.toml': toml }, 'uv sync --all-extras');
-      expect(await run(root, LIST)).toMatchObject(there('checks.py fast.py\n'));
-      await here(root, 'uv sync --only-group lint');
-      expect(await run(root, LIST)).toMatchObject(there('lint.py\n'));
-      await here(root, 'uv sync --all-extras && uv pip install windows');
-      expect(await run(root, LIST)).toMatchObject(there('checks.py fast.py\n'));
-      await here(root, 'uv pip install adhoc');
+    const root = await project('uv', { 'pyproject.toml': toml }, 'uv sync --all-extras');
+    const withExtras = await run(root, LIST);
+    await here(root, 'uv sync --only-group lint');
+    const withOneGroup = await run(root, LIST);
+    await here(root, 'uv sync --all-extras && uv pip install windows');
+    const withOtherPlatform = await run(root, LIST);
+    await here(root, 'uv pip install adhoc');
+    return {
+      withExtras,
+      withOneGroup,
+      withOtherPlatform,
+      withUndeclared: await run(root, 'perl -e 0'),
+    };
+  });
+
+  it.skipIf(uv === null)(
+    'a prepared environment of Python has the extras and groups of uv that are installed here',
+    async () => {
+      const { withExtras, withOneGroup } = await installsOfUv();
+      expect(withExtras).toMatchObject(there('checks.py fast.py\n'));
+      expect(withOneGroup).toMatchObject(there('lint.py\n'));
+    },
+  );
+
+  it.skipIf(uv === null)(
+    'a command goes although only this machine has a package that uv installs for Windows alone',
+    async () => {
+      expect((await installsOfUv()).withOtherPlatform).toMatchObject(there('checks.py fast.py\n'));
+    },
+  );
+
+  it.skipIf(uv === null)(
+    'a package that is installed here but not declared to uv keeps a command here',
+    async () => {
       const route = expect.stringContaining('adhoc 1 is missing there');
-      expect(await run(root, 'perl -e 0')).toMatchObject({ executed_on: 'origin', route });
+      expect((await installsOfUv()).withUndeclared).toMatchObject({ executed_on: 'origin', route });
     },
   );
 

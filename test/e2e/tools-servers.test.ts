@@ -157,14 +157,29 @@ describe.skipIf(sccache === null)('sccache', () => {
   });
 });
 
-it('a node keeps other tools from servers outside, unless the submitter says otherwise', async () => {
+it('a node keeps bazel, turbo and Gradle from servers outside, but leaves the NX_DAEMON that the submitter gives', async () => {
   const root = project({
     Makefile:
       'all:\n\t@bazel build //:a; bazel --version; echo $$NX_DAEMON $$TURBO_DAEMON $$GRADLE_OPTS\n',
   });
   const flags = ['--on', 'peer', '--env', 'NX_DAEMON=true', '--env', 'GRADLE_OPTS=-Xmx1g'];
-  const expected = `^--output_user_root=${mesh.node('peer').home}/\\S+ build //:a\n--version\ntrue false -Xmx1g -Dorg.gradle.daemon.registry.base=/`;
-  expect(await said(root, 'make', flags)).toMatch(new RegExp(expected));
+  const [bazelBuild, bazelVersion, variables = ''] = (await said(root, 'make', flags)).split('\n');
+  const [nxDaemon, turboDaemon, ...gradleOptions] = variables.split(' ');
+  expect({
+    bazelBuild,
+    bazelVersion,
+    nxDaemon,
+    turboDaemon,
+    gradleOptions: gradleOptions.join(' '),
+  }).toEqual({
+    bazelBuild: expect.stringMatching(
+      `^--output_user_root=${mesh.node('peer').home}/\\S+ build //:a$`,
+    ),
+    bazelVersion: '--version',
+    nxDaemon: 'true',
+    turboDaemon: 'false',
+    gradleOptions: expect.stringMatching(/^-Xmx1g -Dorg\.gradle\.daemon\.registry\.base=\//),
+  });
 });
 
 it('a node puts no stand-in in the place of a tool that it lacks', async () => {
@@ -173,15 +188,15 @@ it('a node puts no stand-in in the place of a tool that it lacks', async () => {
 });
 
 it.each([
-  ['2.5.4', 'false\n'],
-  ['2.11.0', '\n'],
+  { version: '2.5.4', value: 'false', which: 'has a daemon' },
+  { version: '2.11.0', value: '', which: 'has none, and would warn' },
 ])(
-  'a node turns the daemon of turbo %s off only if it has one, since it would warn of that',
-  async (version, value) => {
+  'TURBO_DAEMON is $value on a node for turbo $version, which $which',
+  async ({ version, value }) => {
     const root = project({ 'node_modules/turbo/package.json': JSON.stringify({ version }) });
     expect(
       await said(root, 'echo $TURBO_DAEMON', ['--on', 'peer', '--include', 'node_modules']),
-    ).toBe(value);
+    ).toBe(`${value}\n`);
   },
 );
 
@@ -219,10 +234,9 @@ describe('a container', () => {
     ['docker compose up', { 'compose.yaml': compose('.:/src') }],
     ['SRC=$PWD docker-compose -f "$PWD/ci/a.yaml" run a', { 'ci/a.yaml': compose('${SRC}:/src') }],
   ])('a container sees the project, and what it writes comes home: %s', async (line, files) => {
-    const root = project(
-      files,
-      `with blank ${(projects += 1)}`.replace(/ /g, line === 'make' ? '-' : ' '),
-    );
+    const name = `with blank ${(projects += 1)}`;
+    // The makefile does not quote its path.
+    const root = project(files, line === 'make' ? name.replaceAll(' ', '-') : name);
     await said(root, line);
     expect(textOf(root, 'out.txt')).toBe('mine\n');
   });
@@ -308,7 +322,7 @@ describe('a program that needs other accounts', () => {
 });
 
 // Like a real client, this waits for its server. One that is not yet a server when the command
-// ends would be ended.
+// ends would be ended. The word `A-server.jar` makes it pass for the server of bazel.
 const START_SERVER = `setsid -f sh -c 'echo $$; exec >/dev/null; while sleep 1; do :; done' A-server.jar 2>/dev/null | head -n 1`;
 
 it('meshwork ends a server with the node', async () => {

@@ -38,6 +38,7 @@ const SERVER_MS_MAX = 3_600_000;
 const FRAMES = 5;
 /** The page asks its server every 400 ms, and each look at it makes the browser work. */
 const LOOK = { interval: 200 };
+const PHONE = { width: 390, height: 844 };
 const MARKUP = '<img src=x onerror=alert(1)>';
 
 let mesh: TestMesh;
@@ -168,7 +169,7 @@ describe('the server', () => {
   it.each([
     { what: 'no JSON', body: '{', status: 400 },
     { what: 'no object', body: '[]', status: 400 },
-    { what: 'too long', body: ' '.repeat(5000), status: 413 },
+    { what: 'longer than 4 KiB', body: ' '.repeat(5000), status: 413 },
   ])(
     'the server of the page refuses a call that is $what, and goes on',
     async ({ body, status }) => {
@@ -451,7 +452,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     );
   });
 
-  it('the page does not offer to run a job again whose options or input it does not know', async () => {
+  it('the daemon lets the page run no job again that had input or a variable of its own', async () => {
     await run('laptop', 'echo plain');
     await run('laptop', 'echo own variable', '--env', 'DRY=1');
     await desk.run(['run', '--on', 'laptop', '--', 'cat # fed'], { cwd, input: 'x' });
@@ -464,7 +465,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     });
   });
 
-  it('the page still knows that a job had input after its daemon and its client were killed', async () => {
+  it('the daemon lets the page run no job with input again, also after daemon and client were killed', async () => {
     const line = 'cat; sleep 603';
     const fed = desk.start(['run', '--on', 'laptop', '--', line], { cwd, input: 'fed' });
     await until('it has read', () => fed.stdoutSoFar().includes('fed'));
@@ -659,7 +660,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     const step = stepsInOrder();
 
     it(
-      'the page takes no shell for work',
+      'the page does not count an open shell as a running job',
       step(async () => {
         await desk.run(['doctor', '--try']);
         const shell = desk.start(['shell', 'laptop'], { cwd, input: 'pipe' });
@@ -872,7 +873,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     );
 
     it(
-      'the page of another node counts 5,000 jobs more than the batch',
+      'the page of another node counts the 5,000 old jobs of the desk, besides the batch',
       step(async () => {
         await page.context().close();
         await mesh.linked();
@@ -893,6 +894,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
           }
         })()`);
         await reads(region('Jobs').getByRole('link').last()).toContain('make old4999');
+        // Ten rows are in sight, and eight more wait above them.
         expect(await region('Jobs').getByRole('link').count()).toBe(18);
       }),
     );
@@ -913,6 +915,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
         await page.getByRole('group', { name: /^List of jobs/ }).press('Home');
         await page.keyboard.press('End');
         await reads(page.locator(':focus')).toContain('make old4999');
+        // A page has ten rows.
         await page.keyboard.press('PageUp');
         await reads(page.locator(':focus')).toContain('make old4989');
       }),
@@ -924,7 +927,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
         const project = mesh.folder('customer-portal-frontend-v2');
         writeTree(project, { '.meshwork.toml': '' });
         await desk.run(['run', '--on', 'laptop', '--', 'true'], { cwd: project });
-        await page.setViewportSize({ width: 390, height: 844 });
+        await page.setViewportSize(PHONE);
         await page.reload();
         await reads(card('laptop')).toContain('this machine');
         await reads(region('What it brings')).toContain('customer-portal');
@@ -934,7 +937,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     it(
       'the page fits a phone',
       step(async () => {
-        expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
+        expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(PHONE.width);
       }),
     );
 

@@ -148,7 +148,8 @@ describe.runIf(hasCommit(FOURTH_RELEASE))(
       writeFileSync(gate, '');
 
       const { code, stdout, stderr } = await job.done;
-      expect([code, stdout.toString()], stderr.toString()).toEqual([7, 'begun\nended\n']);
+      expect(code, stderr.toString()).toBe(7);
+      expect(stdout.toString()).toBe('begun\nended\n');
       expect(readFileSync(join(cwd, 'before'), 'utf8')).toBe('text\n');
       expect(readFileSync(join(cwd, 'after'), 'utf8')).toBe('text\n');
       await mesh

@@ -52,12 +52,12 @@ const packageOf = (name: string): string => join(folder, name, 'meshwork');
  * Installs the build under test outside the checkout: as an older version, or as the new one with
  * PRELUDE.
  */
-function install(name: string, isOld: boolean): string {
+function install(name: string, version: 'old' | 'new'): string {
   const dist = join(packageOf(name), 'dist');
   copyPackage(resolve(CLI, '../..'), dirname(dist));
   const edit = (path: string, from: RegExp | string, to: string): void =>
     writeFileSync(path, readFileSync(path, 'utf8').replace(from, to));
-  if (isOld) {
+  if (version === 'old') {
     edit(join(dist, '../package.json'), VERSION, OLD);
     for (const file of readdirSync(dist).filter((one) => /^(daemon|rest|front)-/.test(one))) {
       edit(join(dist, file), /\bVERSION="[\d.\\\n]+"/, `VERSION="${OLD}"`);
@@ -102,16 +102,17 @@ async function jobOn(name: string): Promise<() => Promise<void>> {
   return async () => {
     writeFileSync(gate, '');
     const { code, stdout, stderr } = await job.done;
-    expect([code, stdout.toString()], stderr.toString()).toEqual([0, 'begun\nended\n']);
+    expect(code, stderr.toString()).toBe(0);
+    expect(stdout.toString()).toBe('begun\nended\n');
   };
 }
 
 beforeAll(async () => {
   folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-upgrade-')));
   const builds = {
-    desk: install('desk', false),
-    tower: install('tower', true),
-    laptop: install('laptop', true),
+    desk: install('desk', 'new'),
+    tower: install('tower', 'old'),
+    laptop: install('laptop', 'old'),
   };
   mesh = await TestMesh.start(['desk', 'tower', 'laptop'], { builds });
   desk = mesh.node('desk');
@@ -152,10 +153,8 @@ describe('upgrade', () => {
     expect((await send({ step: 'install', id: second, sha256: sha256Of('') })).message).toContain(
       'damaged',
     );
-    expect([buildHashOf(packageOf('tower')), readdirSync(join(folder, 'tower'))]).toEqual([
-      before,
-      ['meshwork'],
-    ]);
+    expect(buildHashOf(packageOf('tower'))).toBe(before);
+    expect(readdirSync(join(folder, 'tower'))).toEqual(['meshwork']);
   });
 
   it.each(
@@ -172,7 +171,7 @@ describe('upgrade', () => {
     rmSync(join(packageOf('tower'), name), { recursive: true });
   });
 
-  it('an upgrade keeps the jobs of two nodes, of which one goes back since the new daemon fails after it took them over', async () => {
+  it('a running job outlives an upgrade, both on a node that takes it and on one that goes back since its new daemon fails', async () => {
     const tower = mesh.node('tower');
     const laptop = mesh.node('laptop');
     const old = buildHashOf(packageOf('laptop'));
@@ -189,22 +188,18 @@ describe('upgrade', () => {
     });
 
     for (const end of jobs) await end();
-    const builds = ['tower/meshwork', 'tower/meshwork/.previous', 'laptop/meshwork'];
-    expect(builds.map((path) => buildHashOf(join(folder, path)))).toEqual([
-      buildHashOf(packageOf('desk')),
-      old,
-      old,
-    ]);
+    expect(buildHashOf(packageOf('tower'))).toBe(buildHashOf(packageOf('desk')));
+    expect(buildHashOf(join(packageOf('tower'), '.previous'))).toBe(old);
+    expect(buildHashOf(packageOf('laptop'))).toBe(old);
     expect(statSync(join(packageOf('tower'), 'dist/cli.js')).mode & 0o100).toBe(0o100);
-    expect(['tower', 'laptop'].flatMap((name) => readdirSync(join(folder, name)))).toEqual([
-      'meshwork',
-      'meshwork',
-    ]);
+    for (const name of ['tower', 'laptop'])
+      expect(readdirSync(join(folder, name)), name).toEqual(['meshwork']);
     expect(auditOf(tower.home).slice(-2).join()).toMatch(/^began: .*,upgraded: /);
     expect(auditOf(laptop.home).at(-1)).toMatch(/^went_back: /);
   });
 
   it('an upgrade leaves a node alone that has this build, or a newer one', async () => {
+    // The test before this one has upgraded tower.
     expect(await upgrade(desk, 'tower')).toEqual({
       code: 0,
       tower: 'same: has this build already',
@@ -267,23 +262,35 @@ describe('upgrade', () => {
   it.for(
     someOf(
       [
-        ['a stand-in for systemd', mockedAccount, 'process.exit(1)'],
-        ['systemd', realAccount, 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)'],
-        [
-          'systemd, after a failed proof,',
-          realAccount,
-          "if (process.argv.includes('--prove')) process.exit(1)",
-        ],
-      ] as const,
+        {
+          manager: 'a stand-in for systemd',
+          makeAccount: mockedAccount,
+          failure: 'a daemon that exits',
+          fault: 'process.exit(1)',
+        },
+        {
+          manager: 'systemd',
+          makeAccount: realAccount,
+          failure: 'a daemon that hangs',
+          fault: 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)',
+        },
+        {
+          manager: 'systemd',
+          makeAccount: realAccount,
+          failure: 'a failed proof',
+          fault: "if (process.argv.includes('--prove')) process.exit(1)",
+        },
+      ],
       1,
     ),
   )(
-    'an upgrade goes back, and then forth, under %s while a job runs',
-    async ([, makeAccount, fault], { skip }) => {
+    'under $manager, a job outlives an upgrade that goes back from $failure and one that succeeds',
+    async ({ makeAccount, fault }, { skip }) => {
       const account = await makeAccount();
       if (account === null) return skip('this case needs a systemd that runs');
-      const name = `served-${await ownPort()}`;
-      const cli = install(name, true);
+      const port = await ownPort();
+      const name = `served-${port}`;
+      const cli = install(name, 'old');
       const home = join(account.home, 'node');
       const there = async (...words: string[]): Promise<string> => {
         const { code, stdout, stderr } = await account.run([
@@ -297,7 +304,7 @@ describe('upgrade', () => {
         return stdout.toString();
       };
       try {
-        await there('up', '--name', name, '--listen', `127.0.0.1:${name.slice(7)}`, '--no-mdns');
+        await there('up', '--name', name, '--listen', `127.0.0.1:${port}`, '--no-mdns');
         await there('join', await desk.token());
         await there('service', 'install');
         await desk.sees(name, ({ nodes }) =>

@@ -101,7 +101,7 @@ it('a mark of an earlier release keeps its command here until `unmark`', async (
   expect(await explain()).toMatch(/runs on +tower/);
 });
 
-it("a failed command names the withheld variables that the output or the project mentions, and never an agent's key", async () => {
+const withWithheldVariables = sharedRun(async () => {
   const files = {
     'app.js': 'process.env.DB_PASSWORD + process.env.ANTHROPIC_API_KEY + NO_OTHER_TOKEN',
   };
@@ -111,17 +111,34 @@ it("a failed command names the withheld variables that the output or the project
     ...Object.fromEntries(names.map((name) => [name, 'hush'])),
     ELSEWHERE: '/tmp/elsewhere',
   };
-  // A command that passes is told, too, but only once.
-  expect(
-    await typed(cwd, 'meshwork run --on tower -- true; meshwork run --on tower -- true', env),
-  ).toMatch(/^meshwork: variables not sent, since they are named like secrets: DB_PASSWORD; .*\n$/);
-  expect(await typed(cwd, 'meshwork run --on tower -- make check', env)).toBe(
-    'no API_TOKEN\nmeshwork: variables not sent, since they are named like secrets: API_TOKEN, DB_PASSWORD; `meshwork secrets send API_TOKEN DB_PASSWORD` lets them go along with this project, `--env NAME` with one command, and `secrets skip` ends this notice\n',
-  );
-  expect(await typed(cwd, 'meshwork secrets', env)).not.toContain('ANTHROPIC');
+  return {
+    passedTwice: await typed(
+      cwd,
+      'meshwork run --on tower -- true; meshwork run --on tower -- true',
+      env,
+    ),
+    failed: await typed(cwd, 'meshwork run --on tower -- make check', env),
+    listed: await typed(cwd, 'meshwork secrets', env),
+  };
 });
 
-it('a server that a command leaves on another node is ended; the next run is here, and there it goes on', async () => {
+it('only the first command that passes names the withheld variables that the project mentions', async () => {
+  expect((await withWithheldVariables()).passedTwice).toMatch(
+    /^meshwork: variables not sent, since they are named like secrets: DB_PASSWORD; .*\n$/,
+  );
+});
+
+it("a failed command names the withheld variables that its output or the project mentions, except an agent's key", async () => {
+  expect((await withWithheldVariables()).failed).toBe(
+    'no API_TOKEN\nmeshwork: variables not sent, since they are named like secrets: API_TOKEN, DB_PASSWORD; `meshwork secrets send API_TOKEN DB_PASSWORD` lets them go along with this project, `--env NAME` with one command, and `secrets skip` ends this notice\n',
+  );
+});
+
+it("`secrets` does not list an agent's key, although the project mentions it", async () => {
+  expect((await withWithheldVariables()).listed).not.toContain('ANTHROPIC');
+});
+
+it('a command whose server was ended on another node runs here the next time, where the server lives on', async () => {
   // It writes to the command's output all the time, so a closed pipe would end it.
   const server =
     'echo $$ >pid; while [ ! -e stop ]; do [ "$1" = tower ] || echo serves; [ -e ask ] && : >answer; sleep 0.05; done';
@@ -207,7 +224,7 @@ it('job_list counts the jobs that its limit leaves out', async () => {
   expect(listed['jobs_left_out']).toBeGreaterThanOrEqual(2);
 });
 
-it('the descriptions of the MCP tools are short', async () => {
+it('the descriptions of all MCP tools and their arguments have fewer than 7,500 characters', async () => {
   const { tools } = await sessionOfAgent();
   const offered = tools.map(({ description, inputSchema }) => ({ description, inputSchema }));
   const descriptions = JSON.stringify(offered).match(/"description":"(?:[^"\\]|\\.)*"/g) ?? [];

@@ -164,7 +164,7 @@ it.skipIf(lacks('Linux'))(
   },
 );
 
-it('a clone whose .git is on one side only needs a rule that keeps it there', async () => {
+it("a clone's .git on just one side is a fault unless a rule or a change here explains it", async () => {
   const project = await inProcess.project({
     '.gitignore': 'ext/\n',
     '.meshworkignore': 'ext/kept/.git\n',
@@ -281,16 +281,29 @@ describe('a secret that was sent', () => {
   });
 });
 
-it('the check says when there is no tree, no such node or no project', async () => {
+it('the check says when no node has a tree of the project', async () => {
   const project = await inProcess.project({});
   expect(await project.must('workspaces', 'check')).toMatch(
     /^no node has a tree of .*, so there is nothing to check\n$/,
   );
+});
+
+it('the check says when only the node that it is given has no tree', async () => {
+  const project = await inProcess.project({});
   await project.run('n1', 'true');
   expect(await project.must('workspaces', 'check', 'mac')).toMatch(/^mac has no tree of /);
+});
+
+it('the check is refused for an unknown node', async () => {
+  const project = await inProcess.project({});
+  await project.run('n1', 'true');
   const unknown = await project.cli('workspaces', 'check', 'nowhere');
   expect(unknown.code, unknown.stderr).toBe(125);
   expect(unknown.stderr).toContain('[unknown_node]');
+});
+
+it('the check is refused outside of a project', async () => {
+  const project = await inProcess.project({});
   const outside = await inProcess
     .node('here')
     .start(['workspaces', 'check'], { cwd: dirname(project.root) }).done;

@@ -12,10 +12,10 @@ const EXIT_MESHWORK = 125;
 let mesh: TestMesh;
 const node = (name: string): TestNode => mesh.node(name);
 /**
- * A command whose tree has a child in its group and one that left it, all with a mark of their own;
- * it says `up`.
+ * A command with a child in its process group and one that has left it, all with a mark of their
+ * own. It says `up`.
  */
-function tree(): { readonly mark: string; readonly command: string } {
+function commandWithChildren(): { readonly mark: string; readonly command: string } {
   const mark = sleepWords();
   return { mark, command: `${NEW_SESSION} ${mark} & ${mark} & echo up; wait` };
 }
@@ -24,8 +24,12 @@ async function runs(mark: string, out: () => string): Promise<void> {
   const sleeps = () => processesNamed(mark).filter(({ args }) => args === mark).length === 2;
   await until('the command runs', () => out().includes('up') && sleeps(), WAIT_MS_MAX);
 }
-const treeGone = async (mark: string, timeoutMs = WAIT_MS_MAX): Promise<void> => {
-  await until(`the tree of ${mark} is gone`, () => processesNamed(mark).length === 0, timeoutMs);
+const processesGone = async (mark: string, timeoutMs = WAIT_MS_MAX): Promise<void> => {
+  await until(
+    `the processes of ${mark} are gone`,
+    () => processesNamed(mark).length === 0,
+    timeoutMs,
+  );
 };
 /**
  * The command goes on without its daemon; the next one hears from the origin that nobody waits for
@@ -35,7 +39,7 @@ async function endedOnceBack(of: TestNode, mark: string): Promise<void> {
   expect(processesNamed(mark)).not.toEqual([]);
   await of.begin();
   await mesh.whole();
-  await treeGone(mark);
+  await processesGone(mark);
 }
 /** An executor waits 60 s for an origin that is gone: it may be back and go on with its job. */
 const ORIGIN_AWAY_MS_MAX = 80_000;
@@ -127,7 +131,7 @@ describe('what runs when something dies', () => {
   it("a run exits with 125 if the executor's daemon dies, and the next daemon ends the command", async () => {
     const a = node('a');
     const b = node('b');
-    const { mark, command } = tree();
+    const { mark, command } = commandWithChildren();
     const cli = a.start(['run', '--on', 'b', '--', command], { cwd: '/', input: 'pipe' });
     await runs(mark, () => cli.stdoutSoFar().toString());
     await b.crash();
@@ -140,7 +144,7 @@ describe('what runs when something dies', () => {
   it("the result is unknown, and claims nothing, if the executor's daemon dies", async () => {
     const a = node('a');
     const b = node('b');
-    const { mark, command } = tree();
+    const { mark, command } = commandWithChildren();
     const job = await submit(a, jobSpec(command, 'b'));
     await runs(mark, job.out);
     await b.crash();
@@ -155,10 +159,10 @@ describe('what runs when something dies', () => {
     await endedOnceBack(b, mark);
   });
 
-  it("the executor ends the tree after a while if the origin's daemon and client die", async () => {
+  it("the executor ends a job's processes after a while if the origin's daemon and client die", async () => {
     const a = node('a');
     const b = node('b');
-    const { mark, command } = tree();
+    const { mark, command } = commandWithChildren();
     const job = await submit(a, jobSpec(command, 'b'));
     const lost = expect(job.ended).rejects.toThrow(/lost/);
     await runs(mark, job.out);
@@ -167,7 +171,7 @@ describe('what runs when something dies', () => {
     await a.crash();
     await lost;
     await a.begin();
-    await treeGone(mark, ORIGIN_AWAY_MS_MAX);
+    await processesGone(mark, ORIGIN_AWAY_MS_MAX);
     await until(
       'its slot is free',
       async () => {
@@ -182,14 +186,14 @@ describe('what runs when something dies', () => {
   it('a node gives up the jobs of a runner that has died, and goes on with a new runner', async () => {
     const a = node('a');
     const b = node('b');
-    const { mark, command } = tree();
+    const { mark, command } = commandWithChildren();
     const job = await submit(a, jobSpec(command, 'b'));
     await runs(mark, job.out);
     const runner = runnerPid(b);
     expect(runner).not.toBeNull();
     process.kill(runner ?? 0, 'SIGKILL');
     expect(await job.ended).toMatchObject({ reason: 'unknown', success: false });
-    await treeGone(mark);
+    await processesGone(mark);
     const next = await until(
       'the next job works',
       async () => {
@@ -205,13 +209,13 @@ describe('what runs when something dies', () => {
   it.each([
     { where: 'here', on: 'a' },
     { where: 'on a peer', on: 'b' },
-  ])('the tree of a job that runs $where goes if the CLI dies', async ({ on }) => {
-    const { mark, command } = tree();
+  ])('the processes of a job that runs $where end if the CLI dies', async ({ on }) => {
+    const { mark, command } = commandWithChildren();
     const cli = node('a').start(['run', '--on', on, '--', command], { cwd: '/', input: 'pipe' });
     await runs(mark, () => cli.stdoutSoFar().toString());
 
     cli.child.kill('SIGKILL');
 
-    await treeGone(mark);
+    await processesGone(mark);
   });
 });

@@ -46,13 +46,16 @@ async function backUp(victim: TestNode): Promise<void> {
 }
 
 describe("the origin's daemon is killed during a background job", () => {
-  it.each(['a', 'b'])(
-    "a background job on %s outlives its origin's daemon, and the next one tells status, output and exit code",
-    async (where) => {
+  it.each([
+    { where: 'at its origin', on: 'a' },
+    { where: 'on a peer', on: 'b' },
+  ])(
+    "a background job $where outlives its origin's daemon, and the next one tells status, output and exit code",
+    async ({ on }) => {
       const a = node('a');
       const c = node('c');
       const command = new GatedCommand(mesh.root);
-      const job = await background(a, jobSpec(command.line(7), where));
+      const job = await background(a, jobSpec(command.line(7), on));
       await command.started();
       await a.crash();
       command.open();

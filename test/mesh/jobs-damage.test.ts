@@ -39,7 +39,7 @@ const DAMAGES: Readonly<Record<string, (bytes: Buffer, random: () => number) => 
 
 describe.each(JOURNALS)('%s damaged while the daemon is down', (name) => {
   it.each(Object.keys(DAMAGES).flatMap((how) => SEEDS.map((seed) => [how, seed] as const)))(
-    'a daemon with a damaged file (%s, seed %i) starts, says so, tells what is whole and takes jobs',
+    `a daemon gets over a damaged ${name} (%s, seed %i) with a notice, and without a wrong result`,
     async (how, seed) => {
       const a = mesh.node('a');
       const random = seededRandom(seed);
@@ -63,7 +63,7 @@ describe.each(JOURNALS)('%s damaged while the daemon is down', (name) => {
       for (const [code, job] of before.entries()) {
         const record = await a.call('job', { job }).catch((error: { code?: string }) => error);
         if ('code' in record) expect(record.code, job).toMatch(/^job_(unknown|expired)$/);
-        // A line that was lost may have been its end: then it cannot be told, but nothing else is.
+        // The line with its end may be lost. But if an exit code is told, it is the right one.
         else if ('state' in record && record.reason === 'exited')
           expect(record).toMatchObject({ return_code: code });
       }

@@ -16,6 +16,7 @@ import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
 
 const END_MS_MAX = 60_000;
 const LINES = 200_000;
+const ALL = Array.from({ length: LINES }, (_, i) => `${i + 1}\n`).join('');
 
 let mesh: TestMesh;
 
@@ -34,7 +35,7 @@ describe('output of a job that ran on b for a', () => {
     const line = `seq 1 ${half}; echo half >&2; while [ ! -e ${gate} ]; do sleep 0.05; done; seq ${half + 1} ${LINES}; exit 5`;
     const job = await background(a, jobSpec(line, 'b'));
     const first = numberedLines(half);
-    const all = Array.from({ length: LINES }, (_, i) => `${i + 1}\n`).join('');
+
     // Until half of it is there, this offset is refused.
     await expect.poll(() => readLog(a, job, { offset: first.bytes - 1 })).toHaveLength(1);
     const offsets = [0, 1, 4095, 65_536, Math.floor(first.bytes / 3), first.bytes];
@@ -42,7 +43,7 @@ describe('output of a job that ran on b for a', () => {
       for (const offset of offsets) {
         const text = await readLog(asked, job, { offset });
         expect(
-          text === all.slice(offset, first.bytes),
+          text === ALL.slice(offset, first.bytes),
           `during, at ${asked.name} from ${offset}`,
         ).toBe(true);
       }
@@ -50,7 +51,7 @@ describe('output of a job that ran on b for a', () => {
     const followed = mesh.nodes.map((asked) => readLog(asked, job, { offset: 1000, follow: true }));
     writeFileSync(gate, '');
     for (const [index, text] of (await Promise.all(followed)).entries()) {
-      expect(text === all.slice(1000), `followed at node ${index}: ${text.length} bytes`).toBe(
+      expect(text === ALL.slice(1000), `followed at node ${index}: ${text.length} bytes`).toBe(
         true,
       );
     }
@@ -58,22 +59,26 @@ describe('output of a job that ran on b for a', () => {
     expect(record).toMatchObject({
       reason: 'exited',
       return_code: 5,
-      stdout_bytes: all.length,
-      stderr_bytes: 5,
+      stdout_bytes: ALL.length,
+      stderr_bytes: 'half\n'.length,
     });
     for (const asked of mesh.nodes) {
-      for (const offset of [...offsets, all.length - 1, all.length]) {
+      for (const offset of [...offsets, ALL.length - 1, ALL.length]) {
         const text = await readLog(asked, job, { offset });
-        expect(text === all.slice(offset), `after, at ${asked.name} from ${offset}`).toBe(true);
+        expect(text === ALL.slice(offset), `after, at ${asked.name} from ${offset}`).toBe(true);
       }
       expect(await readLog(asked, job, { stream: 'stderr' })).toBe('half\n');
     }
-    const digest = createHash('sha256').update(all).digest('hex');
+  });
+
+  it('the fixture `numberedLines` gives the digest of the lines that `seq` writes', () => {
+    const digest = createHash('sha256').update(ALL).digest('hex');
     expect(numberedLines(LINES).digest).toBe(digest);
   });
 
   it.each([
     { offset: -1, why: /negative/ },
+    // The refusal names the length of the output.
     { offset: 1_000_000, why: /\b6\b/ },
   ])('an offset of $offset is refused with the reason', async ({ offset, why }) => {
     const a = node('a');
@@ -100,7 +105,7 @@ describe('cancel from a third node', () => {
     return { job, command };
   });
 
-  it('a cancel from a third node ends the tree', async () => {
+  it('a cancel from a third node ends all processes of the job', async () => {
     const { job, command } = await cancelledJob();
 
     await command.gone(WAIT_MS_MAX);
@@ -116,7 +121,7 @@ describe('cancel from a third node', () => {
     });
   });
 
-  it('a cancel from a third node ends a tree that ignores TERM', async () => {
+  it('a cancel from a third node ends a command that ignores TERM', async () => {
     const a = node('a');
     const c = node('c');
     const stubborn = join(mesh.root, 'stubborn');

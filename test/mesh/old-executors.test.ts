@@ -45,6 +45,12 @@ function write(name: string, content: string | Buffer): void {
   writeFileSync(join(project, name), content);
 }
 
+/** Expects the text of each of these files here, or with null that it is missing. */
+function expectFiles(texts: Readonly<Record<string, string | null>>): void {
+  const found = Object.keys(texts).map((name) => [name, has(name) ? read(name) : null]);
+  expect(Object.fromEntries(found)).toEqual(texts);
+}
+
 function newProject(): void {
   project = mesh.folder(`project-${++projects}`);
   write('.gitignore', 'dist/\nnode_modules/\n.env\n');
@@ -114,28 +120,39 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
   beforeEach(newProject);
   afterAll(() => mesh.stop());
 
-  it('an executor of an earlier release runs a command without the limits of its caller and says so, and refuses one that calls a function', async () => {
-    const typed = async (line: string) => {
-      const script = `f() { :; }; export -f f; ulimit -s 4096; "$@" run --json --on old -- '${line}'`;
-      const words = ['-c', script, 'bash', process.execPath, CLI, '--home', desk.home];
-      return JSON.parse(
-        (await startProgram('bash', words, { cwd: project }).done).stdout.toString(),
-      ) as RunObject;
-    };
+  /** Runs a line there from a shell that has lowered a limit, and exports the function `f`. */
+  const typed = async (line: string) => {
+    const script = `f() { :; }; export -f f; ulimit -s 4096; "$@" run --json --on old -- '${line}'`;
+    const words = ['-c', script, 'bash', process.execPath, CLI, '--home', desk.home];
+    return JSON.parse(
+      (await startProgram('bash', words, { cwd: project }).done).stdout.toString(),
+    ) as RunObject;
+  };
+
+  it('an executor of an earlier release runs a command without the limits of its caller, and says so', async () => {
     expect(await typed('cat sub/b.txt')).toMatchObject({
       stdout: 'b\n',
       notices: expect.arrayContaining([expect.stringMatching(/older meshwork.*ulimit -s/)]),
     });
+  });
+
+  it('an executor of an earlier release is refused for a command that calls an exported function', async () => {
     expect(await typed('f')).toMatchObject({ reason: 'refused' });
   });
 
-  it('an executor of an earlier release opens a shell, and is refused for `attach` and a kept terminal without being asked', async () => {
+  it('an executor of an earlier release opens a shell', async () => {
     expect(await desk.must(['shell', 'old'], { cwd: project, input: 'cat sub/b.txt' })).toBe('b\n');
+  });
+
+  it('an executor of an earlier release is refused for `attach`', async () => {
     const job = await begin('true', 'attached', 'true');
     expect((await desk.run(['attach', job])).stderr.toString()).toMatch(
       /old has an earlier release.*logs -f/,
     );
     await finish(job, 'attached');
+  });
+
+  it('an executor of an earlier release is refused for a job in the background with a terminal', async () => {
     expect((await runOld('cat', ['--background', '--tty'])).error?.message).toContain(
       'keeps no terminal for `attach`',
     );
@@ -155,10 +172,11 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
       stdout: '?? empty.txt\n?? large.bin\n?? link\nfirst\nhollow\n',
     });
     expect(readFileSync(join(project, 'copy.bin')).equals(large)).toBe(true);
-    expect([read('a.txt'), has('sub'), has('new/empty')]).toEqual([`${LINES}x\n`, false, true]);
+    expectFiles({ 'a.txt': `${LINES}x\n`, sub: null });
+    expect(has('new/empty')).toBe(true);
     expect(readlinkSync(join(project, 'other'))).toBe('a.txt');
     await desk.must(['undo', ran.job_id]);
-    expect([read('a.txt'), read('sub/b.txt'), has('copy.bin')]).toEqual([LINES, 'b\n', false]);
+    expectFiles({ 'a.txt': LINES, 'sub/b.txt': 'b\n', 'copy.bin': null });
     expect(await runOld('cat sub/b.txt; ls copy.bin')).toMatchObject({ stdout: 'b\n' });
     expect(readdirSync(join(desk.home, 'workspaces', 'changes'))).toEqual([]);
   });
@@ -170,7 +188,8 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
     expect(ran).toMatchObject({ return_code: 0, stderr: '' });
     // Whoever runs the tests may have set limits, which an old node can't give.
     expect(ran.notices.filter((notice) => !notice.includes('did not get your ulimit'))).toEqual([]);
-    expect([git('log', '--format=%s'), git('status', '--short')]).toEqual(['second\nfirst', '']);
+    expect(git('log', '--format=%s')).toBe('second\nfirst');
+    expect(git('status', '--short')).toBe('');
     expect(git('rev-parse', 'side')).toBe(git('rev-parse', 'main'));
     expect(git('stash', 'show', '--name-only')).toBe('a.txt');
     expect(await runOld('git log --format=%s; git status --short')).toMatchObject({
@@ -192,11 +211,9 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
     write('a.txt', LINES.replace('one', 'ONE'));
     await finish(job, 'edited');
     expect(read('a.txt')).toBe(LINES.replace('one', 'ONE').replace('six', 'SIX'));
-    expect([read('sub/b.txt'), read('c.txt'), read('d.txt')]).toEqual(['mine\n', 'c\n', 'd\n']);
-    expect([git('log', '--format=%s'), git('status', '--short')]).toEqual([
-      'job\nmine\nfirst',
-      ' M a.txt',
-    ]);
+    expectFiles({ 'sub/b.txt': 'mine\n', 'c.txt': 'c\n', 'd.txt': 'd\n' });
+    expect(git('log', '--format=%s')).toBe('job\nmine\nfirst');
+    expect(git('status', '--short')).toBe(' M a.txt');
     expect(await desk.must(['diff', job])).toContain('+job');
   });
 
@@ -217,20 +234,16 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
       '--timeout',
       `${PATIENT_LIMIT_S}s`,
     ]);
-    expect([ran.changes?.held_back, has('late.txt')]).toEqual([
-      expect.arrayContaining(['late.txt']),
-      false,
-    ]);
+    expect(ran.changes?.held_back).toContain('late.txt');
+    expect(has('late.txt')).toBe(false);
     expect(await runOld('ls; git log --format=%s')).toMatchObject({
       stdout: 'a.txt\nsub\nfirst\n',
     });
     expect(await desk.must(['diff', ran.job_id])).toContain('+late');
     await desk.must(['apply', ran.job_id]);
-    expect([read('late.txt'), git('log', '--format=%s'), git('status', '--short')]).toEqual([
-      'late\n',
-      'late\nfirst',
-      '',
-    ]);
+    expect(read('late.txt')).toBe('late\n');
+    expect(git('log', '--format=%s')).toBe('late\nfirst');
+    expect(git('status', '--short')).toBe('');
   });
 
   it('an executor of an earlier release lets nothing take effect here that makes git run programs', async () => {
@@ -243,7 +256,8 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
     );
     expect(ran.changes?.held_back).toEqual(['.envrc']);
     expect(ran.notices.join('\n')).toMatch(/post-checkout[^]*core\.fsmonitor/);
-    expect([has('.git/hooks/post-checkout'), git('config', 'user.name')]).toEqual([false, 'm']);
+    expect(has('.git/hooks/post-checkout')).toBe(false);
+    expect(git('config', 'user.name')).toBe('m');
     expect(read('.git/config')).not.toContain('touch');
     expect(existsSync(gate('ran'))).toBe(false);
   });
@@ -253,17 +267,21 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
     const job = await begin('true', 'linked', 'echo job > sub/new.txt');
     await runOld(`rm -r sub; ln -s '${outside}' sub`, release === RELEASED ? [] : ['--clean']);
     await finish(job, 'linked');
-    expect([readdirSync(outside), read('sub/new.txt')]).toEqual([[], 'job\n']);
+    expect(readdirSync(outside)).toEqual([]);
+    expect(read('sub/new.txt')).toBe('job\n');
   });
 
   it('an executor of an earlier release treats ignored files, outputs, secrets, --clean and --no-return as its release did', async () => {
     write('.env', 'TOKEN=1\n');
     const built = await runOld('ls .env; mkdir dist; echo 1 > dist/one');
-    const stays = release === RELEASED;
-    expect([built.stdout, has('dist/one')]).toEqual(['', !stays]);
-    expect(built.changes?.left_there.map(({ path }) => path)).toEqual(stays ? ['dist'] : []);
+    const leavesIgnoredThere = release === RELEASED;
+    expect(built.stdout).toBe('');
+    expect(has('dist/one')).toBe(!leavesIgnoredThere);
+    expect(built.changes?.left_there.map(({ path }) => path)).toEqual(
+      leavesIgnoredThere ? ['dist'] : [],
+    );
     await runOld('echo 2 > dist/two', ['--out', 'dist/**']);
-    expect([read('dist/one'), read('dist/two')]).toEqual(['1\n', '2\n']);
+    expectFiles({ 'dist/one': '1\n', 'dist/two': '2\n' });
     await desk.must(['secrets', 'send', '.env'], { cwd: project });
     expect(await runOld('cat .env; echo x > x.txt', ['--no-return'])).toMatchObject({
       stdout: 'TOKEN=1\n',
@@ -271,8 +289,10 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
     expect(await runOld('ls; echo y > y.txt', ['--clean'])).toMatchObject({
       stdout: 'a.txt\nsub\n',
     });
-    expect([has('x.txt'), has('y.txt'), has('dist/one')]).toEqual([false, true, true]);
-    if (stays) return;
+    expect(has('x.txt')).toBe(false);
+    expect(has('y.txt')).toBe(true);
+    expect(has('dist/one')).toBe(true);
+    if (leavesIgnoredThere) return;
     write('dist/three', '3\n');
     rmSync(join(project, 'dist/one'));
     expect(await runOld('ls dist')).toMatchObject({ stdout: 'three\ntwo\n' });
@@ -290,10 +310,8 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
           cwd: project,
         })) as RunObject;
       const built = await routed('mkdir dist; head -c 300000 /dev/urandom > dist/large');
-      expect([built.changes?.left_there, has('dist')]).toEqual([
-        [{ path: 'dist', files: 1, bytes: 300_000 }],
-        false,
-      ]);
+      expect(built.changes?.left_there).toEqual([{ path: 'dist', files: 1, bytes: 300_000 }]);
+      expect(has('dist')).toBe(false);
       expect(await routed('ls dist')).toMatchObject({ stdout: 'large\n' });
       await runOld('true', ['--out', 'dist/**']);
       expect(readFileSync(join(project, 'dist/large')).length).toBe(300_000);
@@ -313,10 +331,8 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
     await desk.run(['cancel', job]);
     await desk.run(['wait', job]);
     const away = await desk.run(['apply', job]);
-    expect([away.code, away.stderr.toString()]).toEqual([
-      125,
-      expect.stringContaining('nothing was changed'),
-    ]);
+    expect(away.code).toBe(125);
+    expect(away.stderr.toString()).toContain('nothing was changed');
     await old.up();
     await mesh.linked();
     await until('it is applied', async () => (await desk.run(['apply', job])).code === 0);
@@ -335,10 +351,8 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
 
   it('an executor of an earlier release says that --live needs a newer node', async () => {
     const ran = await desk.run(['run', '--on', 'old', '--live', '--', 'true'], { cwd: project });
-    expect([ran.code, ran.stderr.toString()]).toEqual([
-      125,
-      expect.stringContaining('--live needs a newer node'),
-    ]);
+    expect(ran.code).toBe(125);
+    expect(ran.stderr.toString()).toContain('--live needs a newer node');
   });
 
   it('an executor of an earlier release brings the changes of a job that ended while its origin was away', async () => {
@@ -395,12 +409,10 @@ describe.each(RELEASES)('an origin that is updated from release %s', (release) =
         if (fate !== 'stays old') await update(old);
         write('a.txt', LINES.replace('one', 'ONE'));
         await finish(job, 'updated');
-        expect([read('early.txt'), has('sub/b.txt'), git('log', '--format=%s')]).toEqual([
-          'early\n',
-          false,
-          'job\nfirst',
-        ]);
+        expectFiles({ 'early.txt': 'early\n', 'sub/b.txt': null });
+        expect(git('log', '--format=%s')).toBe('job\nfirst');
         expect(read('a.txt')).toContain('ONE');
+        // The job's line is in the file, or else in the changes that `diff` shows.
         expect(read('a.txt') + (await desk.must(['diff', job]))).toContain('job\n');
         expect(await runOld('cat early.txt; head -1 a.txt')).toMatchObject({
           stdout: 'early\nONE\n',
@@ -418,20 +430,17 @@ describe.each(RELEASES)('an origin that is updated from release %s', (release) =
       await old.down();
       write('came.txt', 'mine\n');
       write('sub/b.txt', 'mine\n');
-      expect([has('.envrc'), has('c.txt'), git('log', '--format=%s')]).toEqual([
-        false,
-        false,
-        'first',
-      ]);
+      expectFiles({ '.envrc': null, 'c.txt': null });
+      expect(git('log', '--format=%s')).toBe('first');
       expect(await desk.must(['diff', cut])).toContain('+job');
       await desk.must(['apply', consent]);
       await desk.run(['apply', cut]);
-      expect(['.envrc', 'came.txt', 'sub/b.txt', 'e.txt'].map(read)).toEqual([
-        'A=1\n',
-        'mine\n',
-        'mine\n',
-        'e\n',
-      ]);
+      expectFiles({
+        '.envrc': 'A=1\n',
+        'came.txt': 'mine\n',
+        'sub/b.txt': 'mine\n',
+        'e.txt': 'e\n',
+      });
       expect(git('log', '--format=%s')).toBe('job\nfirst');
     });
   });
@@ -450,7 +459,8 @@ describe.each(RELEASES)('an origin that is updated from release %s', (release) =
     await old.up();
     await mesh.linked();
     await desk.must(['apply', cut]);
-    expect([read('c.txt'), read('d.txt'), git('status', '--short')]).toEqual(['c\n', 'd\n', '']);
+    expectFiles({ 'c.txt': 'c\n', 'd.txt': 'd\n' });
+    expect(git('status', '--short')).toBe('');
     expect(git('log', '--format=%s')).toBe('job\nmine\nfirst');
   });
 });
@@ -476,11 +486,9 @@ it.runIf(hasCommit(SECOND_RELEASE))(
     git('commit', '--amend', '-qm', 'amended');
     await update(old);
     await finish(job, 'updated');
-    expect([git('log', '--format=%s'), git('status', '--short'), read('c.txt')]).toEqual([
-      'job\namended\nfirst',
-      '',
-      'c\n',
-    ]);
+    expect(git('log', '--format=%s')).toBe('job\namended\nfirst');
+    expect(git('status', '--short')).toBe('');
+    expect(read('c.txt')).toBe('c\n');
   },
 );
 
@@ -502,10 +510,8 @@ it.each(RELEASES)(
     await mesh.linked();
     open('back');
     const ended = await desk.run(['wait', job]);
-    expect([ended.code, ended.stderr.toString()]).toEqual([
-      125,
-      expect.stringContaining('gone back to an earlier release'),
-    ]);
+    expect(ended.code).toBe(125);
+    expect(ended.stderr.toString()).toContain('gone back to an earlier release');
     expect(await runOld('cat sub/b.txt; echo next > next.txt')).toMatchObject({
       stdout: 'b\n',
       notices: expect.arrayContaining([
@@ -516,11 +522,8 @@ it.each(RELEASES)(
     expect(await old.json(['workspaces'])).toMatchObject({ workspaces: [{}, {}] });
     await update(old);
     await desk.must(['apply', job]);
-    expect([read('early.txt'), has('sub/b.txt'), git('log', '--format=%s')]).toEqual([
-      'early\n',
-      false,
-      'job\nfirst',
-    ]);
+    expectFiles({ 'early.txt': 'early\n', 'sub/b.txt': null });
+    expect(git('log', '--format=%s')).toBe('job\nfirst');
     expect(await runOld('git status --short')).toMatchObject({ stdout: '?? next.txt\n' });
   },
 );

@@ -180,9 +180,12 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
     },
   );
 
-  it('the settings of an earlier release hold, and nothing of its home is called damaged', async () => {
+  it('no notice calls anything in the home of an earlier release damaged or unknown', async () => {
     const { notices } = await desk.status();
     expect(notices.join('\n')).not.toMatch(/damaged|cannot|unknown/);
+  });
+
+  it('the settings file of an earlier release is still there after the update', () => {
     expect(readFileSync(join(desk.home, 'config.toml'), 'utf8')).toContain('[exec]');
   });
 
@@ -201,7 +204,8 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
       returned: ['late.txt'],
       deleted: ['other.txt'],
     });
-    expect([read('late.txt'), existsSync(join(project, 'other.txt'))]).toEqual(['late\n', false]);
+    expect(read('late.txt')).toBe('late\n');
+    expect(existsSync(join(project, 'other.txt'))).toBe(false);
   });
 
   it('a job’s version of a file that changed here is kept aside', () => {

@@ -52,6 +52,12 @@ class Project {
   has = (path: string): boolean => existsSync(join(this.root, path));
   read = (path: string): string => readFileSync(join(this.root, path), 'utf8');
 
+  /** Expects the text of each of these files here, or with null that it is missing. */
+  expectFiles(texts: Readonly<Record<string, string | null>>): void {
+    const found = Object.keys(texts).map((path) => [path, this.has(path) ? this.read(path) : null]);
+    expect(Object.fromEntries(found)).toEqual(texts);
+  }
+
   write(path: string, content: string | Buffer): void {
     mkdirSync(dirname(join(this.root, path)), { recursive: true });
     writeFileSync(join(this.root, path), content);
@@ -141,13 +147,14 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect(readFileSync(join(project.root, 'twice')).equals(Buffer.concat([large, large]))).toBe(
       true,
     );
-    expect(['a.txt', 'none', 'dir', 'empty/y'].map(project.read)).toEqual([
-      'a\nmore\n',
-      '',
-      'file\n',
-      'y\n',
-    ]);
-    expect(['b.txt', 'hollow'].map(project.has)).toEqual([false, true]);
+    project.expectFiles({
+      'a.txt': 'a\nmore\n',
+      'b.txt': null,
+      none: '',
+      dir: 'file\n',
+      'empty/y': 'y\n',
+    });
+    expect(project.has('hollow')).toBe(true);
     expect(statSync(join(project.root, 'c.txt')).mode & 0o100).toBe(0o100);
     expect(readlinkSync(join(project.root, 'link'))).toBe('c.txt');
 
@@ -189,10 +196,8 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     );
     await mesh.node('desk').must(['apply', job]);
     const look = 'git fsck 2>&1; git status --short; git log --format=%s';
-    expect([project.shell(look), (await project.run(look)).stdout]).toEqual([
-      'second\nfirst\n',
-      'second\nfirst\n',
-    ]);
+    expect(project.shell(look)).toBe('second\nfirst\n');
+    expect((await project.run(look)).stdout).toBe('second\nfirst\n');
   });
 
   it.runIf(bringsProducts)(
@@ -209,19 +214,19 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
       const stashed = await project.run(
         `echo stashed > a.txt; git ${AS_SOMEBODY} stash -q; ${look}`,
       );
-      expect([stashed.stdout, (await project.run(look)).stdout]).toEqual([
-        project.shell(look),
-        project.shell(look),
-      ]);
+      const next = await project.run(look);
+      expect(stashed.stdout).toBe(project.shell(look));
+      expect(next.stdout).toBe(project.shell(look));
       await project.run('git stash pop -q; echo changed > ../library/a.txt', [
         '--sync',
         '../library',
       ]);
-      expect([project.read('a.txt'), library.read('a.txt')]).toEqual(['stashed\n', 'changed\n']);
+      expect(project.read('a.txt')).toBe('stashed\n');
+      expect(library.read('a.txt')).toBe('changed\n');
     },
   );
 
-  it('an origin of an earlier release sends and gets more files than one batch holds, also those that a command locks', async () => {
+  it('an origin of an earlier release sends and gets thousands of files, although the command takes permissions away', async () => {
     const files = Array.from(
       { length: 4200 },
       (_, at) => [`many/${at % 7}/${at}`, drawBytes(3000)] as const,
@@ -233,17 +238,19 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     const { stdout } = await project.run(
       `${sum('many')}; cp -R many copy; chmod 0 a.txt; chmod 555 copy/0`,
     );
-    expect([project.shell(sum('many')), project.shell(sum('copy'))]).toEqual([stdout, stdout]);
+    expect(project.shell(sum('many'))).toBe(stdout);
+    expect(project.shell(sum('copy'))).toBe(stdout);
     project.shell('rm -r copy; chmod 644 a.txt');
     expect((await project.run('ls; cat a.txt')).stdout).toBe(project.shell('ls; cat a.txt'));
   });
 
-  it('an origin of an earlier release gets products as its release does, and outputs', async () => {
+  it('an origin of an earlier release gets ignored files if its release brings them, or if `--out` names them', async () => {
     const project = new Project(mesh, 'products');
     const made = await project.run(
       'mkdir build .cache; cp a.txt build/a.o; echo "*" > .cache/.gitignore',
     );
-    expect([project.has('build/a.o'), project.has('.cache')]).toEqual([bringsProducts, false]);
+    expect(project.has('build/a.o')).toBe(bringsProducts);
+    expect(project.has('.cache')).toBe(false);
     expect(made.changes?.left_there.map(({ path }) => path)).toEqual(
       bringsProducts ? [] : ['build'],
     );
@@ -257,6 +264,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     const { changes } = await project.run(
       'mkdir .cache; echo "*" > .cache/.gitignore; mv b.txt .cache; rm c.txt',
     );
+    // b.txt, which now lies in a cache there, is not among the deleted files.
     expect(changes).toMatchObject({ returned: [], deleted: ['c.txt'] });
   });
 
@@ -268,7 +276,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect((await project.run('test ! -e stray && cat a.txt', ['--no-return'])).stdout).toBe(
       'clean\n',
     );
-    expect([project.read('a.txt'), project.has('stray')]).toEqual(['clean\n', false]);
+    project.expectFiles({ 'a.txt': 'clean\n', stray: null });
   });
 
   it('an origin of an earlier release has dependencies prepared once, and sees the project at its own path', async () => {
@@ -280,7 +288,8 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     project.write('node_modules/own', '');
     await project.run('true');
     const { stdout } = await project.run(`cat ${project.root}/a.txt node_modules/runs`);
-    expect([stdout, project.has('node_modules/runs')]).toEqual(['a\nmade\n', false]);
+    expect(stdout).toBe('a\nmade\n');
+    expect(project.has('node_modules/runs')).toBe(false);
   });
 
   it('an origin of an earlier release runs several jobs in one tree, and loses no version of a file that both sides change', async () => {
@@ -294,14 +303,8 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     const names = ['one', 'two', 'three'];
     await Promise.all(names.map((name) => project.run(`echo ${name} > ${name}`)));
     await long.end();
-    expect([...names, 'early', 'late'].map(project.read)).toEqual(
-      [...names, 'early', 'late'].map((one) => `${one}\n`),
-    );
-    expect(['seen', 'b.txt', 'b.txt.meshwork-kept-1'].map(project.read)).toEqual([
-      'edited\n',
-      'mine\n',
-      'job\n',
-    ]);
+    for (const name of [...names, 'early', 'late']) expect(project.read(name)).toBe(`${name}\n`);
+    project.expectFiles({ seen: 'edited\n', 'b.txt': 'mine\n', 'b.txt.meshwork-kept-1': 'job\n' });
   });
 
   it.runIf(release !== RELEASED)(
@@ -324,7 +327,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     await mesh.node('tower').must(['restart']);
     await mesh.linked();
     await mesh.node('desk').must(['apply', job]);
-    expect([project.read('half'), project.has('b.txt')]).toEqual(['half\n', false]);
+    project.expectFiles({ half: 'half\n', 'b.txt': null });
   });
 
   it('an origin of an earlier release gets the changes of a job during which the executor was restarted', async () => {
@@ -332,7 +335,7 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     const job = await project.begin('echo before > before', 'echo after > a.txt');
     await restartUnderJobs(mesh, release);
     await job.end();
-    expect(['before', 'a.txt'].map(project.read)).toEqual(['before\n', 'after\n']);
+    project.expectFiles({ before: 'before\n', 'a.txt': 'after\n' });
   });
 
   it('an origin of an earlier release goes on in the same tree after its own upgrade, and nothing old comes back', async () => {
@@ -344,7 +347,8 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     for (const path of ['made', 'b.txt']) rmSync(join(project.root, path));
     const list = 'ls; cat a.txt; git status --short; git log --format=%s';
     const before = project.shell(list);
-    expect([(await project.run(list)).stdout, project.shell(list)], job).toEqual([before, before]);
+    expect((await project.run(list)).stdout, job).toBe(before);
+    expect(project.shell(list), job).toBe(before);
   });
 });
 
@@ -377,18 +381,15 @@ describe.each(RELEASES)('an executor of the release %s that is upgraded', (relea
     await first.end();
     await second.end();
     await mesh.node('desk').must(['apply', held]);
-    const files = {
-      one: 'one',
-      two: 'two',
-      late: 'late',
-      half: 'half',
-      told: 'edited',
-      'a.txt': 'changed',
-    };
-    expect(Object.keys(files).map(project.read)).toEqual(
-      Object.values(files).map((text) => `${text}\n`),
-    );
-    expect(project.has('b.txt')).toBe(false);
+    project.expectFiles({
+      one: 'one\n',
+      two: 'two\n',
+      late: 'late\n',
+      half: 'half\n',
+      told: 'edited\n',
+      'a.txt': 'changed\n',
+      'b.txt': null,
+    });
     expect(existsSync(join(mesh.node('desk').home, 'conflicts', first.id))).toBe(false);
     expect((await project.run('ls')).stdout).toBe(project.shell('ls'));
     const records = readdirSync(treesFolderOf(mesh.node('tower')), {
@@ -401,6 +402,6 @@ describe.each(RELEASES)('an executor of the release %s that is upgraded', (relea
     await both.end();
     expect(other.read('a.txt')).toBe('job\n');
     expect((await other.run('cat early a.txt c.txt')).stdout).toBe('early\njob\nedited\n');
-    expect(['early', 'a.txt', 'c.txt'].map(other.read)).toEqual(['early\n', 'job\n', 'edited\n']);
+    other.expectFiles({ early: 'early\n', 'a.txt': 'job\n', 'c.txt': 'edited\n' });
   });
 });

@@ -43,7 +43,7 @@ async function restart(which: TestNode): Promise<void> {
   expect(which.pid).not.toBe(before);
 }
 
-it('a node knows on its disk where the others are, also those that only ever dialled it', async () => {
+it('a node notes the other members in members.json, also those that only ever dialled it', async () => {
   const path = join(node('a').home, 'members.json');
   const others = [node('b').id, node('c').id];
   await until('a has written down where they are', () => {
@@ -65,7 +65,7 @@ describe('a foreground job', () => {
   )('a foreground job loses no output while $daemon is restarted', async ({ restarted, on }) => {
     const command = gated();
     const { ended, out } = await submit(node('a'), jobSpec(command.line, on));
-    await until('half of it came', () => out().length >= ALL.length / 3);
+    await until('a third of it has come', () => out().length >= ALL.length / 3);
     await restart(node(restarted));
     command.open();
     expect(await ended).toMatchObject({

@@ -27,6 +27,9 @@ const isLinkedTo =
 
 const sha = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
+/** A link is two WebSockets, and each has an ssh of its own. */
+const CARRIERS_OF_LINK = 2;
+
 const SSH_FAULTS = [
   {
     fault: 'the key is refused',
@@ -101,7 +104,7 @@ describe.skipIf(lacks('sshd', 'network namespaces'))('a node whose port only ssh
 
   it('a node whose port only ssh reaches runs commands', async () => {
     expect((await desk.run(['run', '--on', 'box', '--', 'exit 7'])).code).toBe(7);
-    expect(carriers()).toHaveLength(2);
+    expect(carriers()).toHaveLength(CARRIERS_OF_LINK);
   });
 
   // A stream has a window of 1 MiB, and ssh one of 2 MiB.
@@ -122,7 +125,7 @@ describe.skipIf(lacks('sshd', 'network namespaces'))('a node whose port only ssh
     for (const pid of before) process.kill(pid, 'SIGKILL');
     await until(
       'others carry the link',
-      () => carriers().filter(({ pid }) => !before.includes(pid)).length === 2,
+      () => carriers().filter(({ pid }) => !before.includes(pid)).length === CARRIERS_OF_LINK,
     );
     job.child.stdin?.end('whole\n');
     const { code, stdout } = await job.done;
@@ -130,7 +133,7 @@ describe.skipIf(lacks('sshd', 'network namespaces'))('a node whose port only ssh
     expect(stdout.toString()).toBe('begun\nwhole\n');
   });
 
-  it('a node whose port only ssh reaches is found again after a restart, without the flag', async () => {
+  it('a node whose port only ssh reaches is found again after a restart, without --peer', async () => {
     await desk.must(['restart']);
     await desk.sees('the box', isLinkedTo('box'));
   });

@@ -46,77 +46,85 @@ describe.runIf(hasCommit(THIRD_RELEASE))('nodes and homes of the third release',
   });
   afterAll(() => mesh.stop());
 
-  it.each([
-    ['the origin is updated', 'desk', true],
-    ['the executor is updated', 'tower', true],
-    ['the origin goes back', 'desk', false],
-    ['the executor goes back', 'tower', false],
-    ['the executor is updated first', 'tower', true],
-    ['the origin is updated last', 'desk', true],
-  ])('%s: held changes, edits, renames and a commit arrive once', async (_, name, isUpdate) => {
-    const last = steps;
-    const step = ++steps;
-    const gate = join(mesh.root, `gate-${step}`);
-    const isDue = `[ -e '${gate}' -a -e ours${step}/a ] && grep -qx here${step} lines`;
-    const line = `echo there${step} >> lines; until ${isDue}; do sleep 0.05; done
-      echo last${step} >> lines; mv theirs${last} theirs${step}; git add -A; git commit -qm step${step}`;
-    const job = (
-      await desk.must(['run', '--background', '--live', '--on', 'tower', '--', line], {
-        cwd: project,
-      })
-    ).trim();
-    await until("the job's line is here", () => here('cat lines || true').includes(`there${step}`));
-
-    const node = mesh.node(name);
-    if (node === desk) await node.crash();
-    here(`mv ours${last} ours${step}; echo here${step} >> lines`);
-    node.install(isUpdate ? null : released);
-    await (node === desk ? node.up() : node.must(['restart']));
-    await mesh.linked();
-    if (node === desk && isUpdate && step === 1) {
-      const { stderr } = await desk.run(['run', '--on', 'tower', '--lock', 'db', '--', 'true'], {
-        cwd: project,
-      });
-      expect(stderr.toString()).toContain('has an earlier release, which knows no locks');
-      expect(await desk.must(['status'])).toContain(
-        'tower has the older version 0.1.0 (commit 4b0980ad, protocol 3)',
-      );
-      const upgrade = await desk.run(['upgrade']);
-      expect([upgrade.code, upgrade.stdout.toString()]).toEqual([
-        1,
-        expect.stringContaining('run `npm install -g'),
-      ]);
-    }
-    const daemon = processesAt(node.home).find(({ args }) => args.includes('--detached-child'));
-    expect(daemon?.args).toContain(isUpdate ? CLI : released);
-    writeFileSync(gate, '');
-    await desk.must(['wait', job]);
-
-    lines.push(`there${step}`, `here${step}`, `last${step}`);
-    expect(read('lines')).toBe(`${lines.join('\n')}\n`);
-    const state = 'git log -1 --format=%s; git status --short; ls; cat ours*/a theirs*/b';
-    const expected = `step${step}\nlines\nours${step}\ntheirs${step}\na\nbb\n`;
-    expect(here(state)).toBe(expected);
-
-    await desk.must(['apply', holding], { cwd: project });
-    expect(read('.mcp.json')).toBe(`${last}\n`);
-    const next = await there(`${state}; cat lines; echo ${step} > .mcp.json`);
-    expect(next).toMatchObject({
-      stdout: expected + read('lines'),
-      changes: { held_back: ['.mcp.json'], conflicts: [] },
-    });
-    holding = next.job_id;
-    if (name !== 'desk' || step !== 1) return;
-    const unrecorded = await desk.run(['shell', 'tower', '--no-record'], {
+  async function expectOldExecutorIsNamed(): Promise<void> {
+    const { stderr } = await desk.run(['run', '--on', 'tower', '--lock', 'db', '--', 'true'], {
       cwd: project,
-      input: 'true\n',
     });
-    expect([unrecorded.code, unrecorded.stderr.toString()]).toEqual([
-      125,
-      expect.stringContaining('has an earlier release, which records every shell'),
-    ]);
-    await desk.must(['cp', `tower:${gate}`, 'copied'], { cwd: mesh.root });
-  });
+    expect(stderr.toString()).toContain('has an earlier release, which knows no locks');
+    expect(await desk.must(['status'])).toContain(
+      'tower has the older version 0.1.0 (commit 4b0980ad, protocol 3)',
+    );
+    const upgrade = await desk.run(['upgrade']);
+    expect(upgrade.code).toBe(1);
+    expect(upgrade.stdout.toString()).toContain('run `npm install -g');
+  }
+
+  it.each([
+    { change: 'the origin is updated', name: 'desk', isUpdate: true },
+    { change: 'the executor is updated', name: 'tower', isUpdate: true },
+    { change: 'the origin goes back', name: 'desk', isUpdate: false },
+    { change: 'the executor goes back', name: 'tower', isUpdate: false },
+    { change: 'the executor is updated first', name: 'tower', isUpdate: true },
+    { change: 'the origin is updated last', name: 'desk', isUpdate: true },
+  ])(
+    'held changes, edits, renames and a commit arrive once if $change',
+    async ({ name, isUpdate }) => {
+      const last = steps;
+      const step = ++steps;
+      const gate = join(mesh.root, `gate-${step}`);
+      const isDue = `[ -e '${gate}' -a -e ours${step}/a ] && grep -qx here${step} lines`;
+      const line = `echo there${step} >> lines; until ${isDue}; do sleep 0.05; done
+      echo last${step} >> lines; mv theirs${last} theirs${step}; git add -A; git commit -qm step${step}`;
+      const job = (
+        await desk.must(['run', '--background', '--live', '--on', 'tower', '--', line], {
+          cwd: project,
+        })
+      ).trim();
+      await until("the job's line is here", () =>
+        here('cat lines || true').includes(`there${step}`),
+      );
+
+      const node = mesh.node(name);
+      if (node === desk) await node.crash();
+      here(`mv ours${last} ours${step}; echo here${step} >> lines`);
+      node.install(isUpdate ? null : released);
+      await (node === desk ? node.up() : node.must(['restart']));
+      await mesh.linked();
+      // Only now does an origin of this build meet an executor of the third release.
+      const isOnlyExecutorOld = node === desk && isUpdate && step === 1;
+      if (isOnlyExecutorOld) await expectOldExecutorIsNamed();
+      const daemon = processesAt(node.home).find(({ args }) => args.includes('--detached-child'));
+      expect(daemon?.args).toContain(isUpdate ? CLI : released);
+      writeFileSync(gate, '');
+      await desk.must(['wait', job]);
+
+      lines.push(`there${step}`, `here${step}`, `last${step}`);
+      expect(read('lines')).toBe(`${lines.join('\n')}\n`);
+      const state = 'git log -1 --format=%s; git status --short; ls; cat ours*/a theirs*/b';
+      const expected = `step${step}\nlines\nours${step}\ntheirs${step}\na\nbb\n`;
+      expect(here(state)).toBe(expected);
+
+      await desk.must(['apply', holding], { cwd: project });
+      expect(read('.mcp.json')).toBe(`${last}\n`);
+      const next = await there(`${state}; cat lines; echo ${step} > .mcp.json`);
+      expect(next).toMatchObject({
+        stdout: expected + read('lines'),
+        changes: { held_back: ['.mcp.json'], conflicts: [] },
+      });
+      holding = next.job_id;
+
+      if (!isOnlyExecutorOld) return;
+      const unrecorded = await desk.run(['shell', 'tower', '--no-record'], {
+        cwd: project,
+        input: 'true\n',
+      });
+      expect(unrecorded.code).toBe(125);
+      expect(unrecorded.stderr.toString()).toContain(
+        'has an earlier release, which records every shell',
+      );
+      await desk.must(['cp', `tower:${gate}`, 'copied'], { cwd: mesh.root });
+    },
+  );
 
   it('work with the third release leaves a repository of which `git gc` has nothing to say', () => {
     expect(here('git gc --quiet 2>&1')).toBe('');

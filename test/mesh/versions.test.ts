@@ -4,6 +4,11 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { cleanEnv, CLI, run, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, UNRELEASED } from '../fixtures/other-builds.ts';
 
+const DIRECTIONS = [
+  { from: 'fresh', to: 'old' },
+  { from: 'old', to: 'fresh' },
+];
+
 describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
   const released = buildAt(RELEASED);
   let mesh: TestMesh;
@@ -19,35 +24,42 @@ describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
     released.remove();
   });
 
-  it.each([
-    ['fresh', 'old'],
-    ['old', 'fresh'],
-  ])('%s runs commands on %s, with the files of a project', async (from, to) => {
-    const project = mesh.folder(`from-${from}`);
-    writeFileSync(join(project, '.meshworkignore'), '');
-    writeFileSync(join(project, 'in.txt'), 'content\n');
-    const node = mesh.node(from);
-    const ran = await node.run(
-      ['run', '--on', to, '--', 'tr a-z A-Z < in.txt | tee out.txt; exit 3'],
-      {
-        cwd: project,
-      },
-    );
-    expect(ran.stderr.toString()).not.toContain('protocol');
-    expect([ran.code, ran.stdout.toString()]).toEqual([3, 'CONTENT\n']);
-    expect(readFileSync(join(project, 'out.txt'), 'utf8')).toBe('CONTENT\n');
-    expect((await node.status()).notices.join()).not.toContain('speaks protocol');
-  });
+  it.each(DIRECTIONS)(
+    '$from runs commands on $to with the files of a project',
+    async ({ from, to }) => {
+      const project = mesh.folder(`from-${from}`);
+      writeFileSync(join(project, '.meshworkignore'), '');
+      writeFileSync(join(project, 'in.txt'), 'content\n');
+      const node = mesh.node(from);
+      const ran = await node.run(
+        ['run', '--on', to, '--', 'tr a-z A-Z < in.txt | tee out.txt; exit 3'],
+        {
+          cwd: project,
+        },
+      );
+      expect(ran.stderr.toString()).not.toContain('protocol');
+      expect(ran.code).toBe(3);
+      expect(ran.stdout.toString()).toBe('CONTENT\n');
+      expect(readFileSync(join(project, 'out.txt'), 'utf8')).toBe('CONTENT\n');
+      expect((await node.status()).notices.join()).not.toContain('speaks protocol');
+    },
+  );
 
-  it.each([
-    ['fresh', 'old'],
-    ['old', 'fresh'],
-  ])('%s gets output from %s that is long enough for large frames', async (from, to) => {
-    const ran = await mesh.node(from).run(['run', '--on', to, '--', 'head -c 16000000 /dev/zero']);
-    // Whoever runs the tests may have set limits, which an old node can't give.
-    const said = ran.stderr.toString().replace(/.*did not get your ulimit.*\n/, '');
-    expect([ran.code, ran.stdout.byteLength, said]).toEqual([0, 16_000_000, '']);
-  });
+  it.each(DIRECTIONS)(
+    '$from gets output from $to that is long enough for large frames',
+    async ({ from, to }) => {
+      const ran = await mesh
+        .node(from)
+        .run(['run', '--on', to, '--', 'head -c 16000000 /dev/zero']);
+      // Whoever runs the tests may have set limits, which an old node can't give.
+      const said = ran.stderr.toString().replace(/.*did not get your ulimit.*\n/, '');
+      expect({ code: ran.code, bytes: ran.stdout.byteLength, said }).toEqual({
+        code: 0,
+        bytes: 16_000_000,
+        said: '',
+      });
+    },
+  );
 
   it("a node of the released version gets its submitter's variables as far as it understands them", async () => {
     const project = mesh.folder('with-variables');
@@ -64,9 +76,10 @@ describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
     expect(ran.stderr.toString()).toContain('did not get your a.b');
   });
 
-  it('a node of the released version serves a front that was updated before it', async () => {
+  it('a daemon of the released version serves the command line of this build', async () => {
     const ran = await run(mesh.node('old').home, ['run', '--local', '--', 'echo', 'served']);
-    expect([ran.code, ran.stdout.toString()]).toEqual([0, 'served\n']);
+    expect(ran.code).toBe(0);
+    expect(ran.stdout.toString()).toBe('served\n');
     const routed = await run(mesh.node('old').home, [
       '--json',
       'run',
@@ -81,7 +94,7 @@ describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
     });
   });
 
-  it('a node of the released version serves an updated front without the limits of its shell, and says so', async () => {
+  it('a daemon of the released version serves the command line of this build without the limits of its shell, and says so', async () => {
     const words = [
       '-c',
       'ulimit -s 4096; "$@"',
@@ -92,29 +105,27 @@ describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
       mesh.node('old').home,
     ];
     const ran = await startProgram('bash', [...words, 'run', '--local', '--', 'true']).done;
-    expect([ran.code, ran.stderr.toString()]).toEqual([
-      0,
-      expect.stringContaining("your shell's `ulimit`"),
-    ]);
+    expect(ran.code).toBe(0);
+    expect(ran.stderr.toString()).toContain("your shell's `ulimit`");
   });
 
   it('a node of the released version is called the older one by `doctor`, here and by a node of today', async () => {
     const found = async (home: string): Promise<unknown> =>
       (JSON.parse((await run(home, ['--json', 'doctor'])).stdout.toString()) as { checks: unknown })
         .checks;
-    const name = {
+    const olderDaemon = {
       ok: false,
       remedy: expect.stringMatching(/^meshwork restart/) as string,
       found: expect.stringContaining('is older than this program'),
     };
     expect(await found(mesh.node('old').home)).toContainEqual(
-      expect.objectContaining({ name: 'daemon', ...name }),
+      expect.objectContaining({ name: 'daemon', ...olderDaemon }),
     );
     const peer = { name: 'version', node: 'old', ok: false, remedy: 'on old: meshwork restart' };
     expect(await found(mesh.node('fresh').home)).toContainEqual(expect.objectContaining(peer));
   });
 
-  it('a node of the released version stays linked, also after a restart of either side', async () => {
+  it('a node of the released version is linked again after a restart of the node of this build', async () => {
     await mesh.node('fresh').down();
     await mesh.node('fresh').up();
     await mesh.linked();
@@ -123,25 +134,24 @@ describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
     );
   });
 
-  it('a node of the released version is not drained from another node, and learns of a drained one by its refusal', async () => {
+  it('a node of the released version cannot be drained from another node', async () => {
+    const ran = await mesh.node('fresh').run(['drain', 'old']);
+    expect(ran.code).toBe(125);
+    expect(ran.stderr.toString()).toMatch(/knows no `drain`; nothing was/);
+  });
+
+  it('a node of the released version is refused by another node while that is drained', async () => {
     const fresh = mesh.node('fresh');
     const old = mesh.node('old');
-    const ran = await fresh.run(['drain', 'old']);
-    expect([ran.code, ran.stderr.toString()]).toEqual([
-      125,
-      expect.stringMatching(/knows no `drain`; nothing was/),
-    ]);
     await fresh.must(['drain']);
     const refused = await old.run(['run', '--on', 'fresh', '--', 'true']);
-    expect([refused.code, refused.stderr.toString()]).toEqual([
-      125,
-      expect.stringMatching(/fresh: is drained/),
-    ]);
+    expect(refused.code).toBe(125);
+    expect(refused.stderr.toString()).toMatch(/fresh: is drained/);
     await fresh.must(['undrain']);
     expect(await old.must(['run', '--on', 'fresh', '--', 'echo', 'again'])).toBe('again\n');
   });
 
-  it('a node of the released version keeps all that it has when it is updated in place', async () => {
+  it('a node of the released version keeps its logs, its identity and its mesh when it is updated in place', async () => {
     const old = mesh.node('old');
     const job = JSON.parse(
       await old.must(['--json', 'run', '--on', 'old', '--', 'echo', 'before']),

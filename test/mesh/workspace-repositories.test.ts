@@ -87,7 +87,7 @@ async function expectSameAnswers(root: string): Promise<void> {
   });
 }
 
-it('a clean work tree is clean there, an edited one is edited the same way', async () => {
+it('git says the same of a work tree there as here, whether it is clean or edited', async () => {
   const root = repository(FILES);
   await expectSameAnswers(root);
   writeTree(root, { 'a.c': 'edited\n', 'new/c.c': 'c\n', 'src/two\nlines': 'l\n' });
@@ -163,9 +163,7 @@ it('a commit that a job makes comes home through git, without `apply`', async ()
   const commit = `echo x >> a.c; git -c user.name=t -c user.email=t@example.org commit -qam there`;
   const end = await runJob(node('a'), onB(commit, root));
   expect(end.changes).toMatchObject({ returned: ['.git', 'a.c'], held_back: [] });
-  expect([git(root, 'log', '--format=%s'), git(root, 'status', '--porcelain')]).toEqual([
-    'there\nfirst\n',
-    '',
-  ]);
+  expect(git(root, 'log', '--format=%s')).toBe('there\nfirst\n');
+  expect(git(root, 'status', '--porcelain')).toBe('');
   await expectSameAnswers(root);
 });

@@ -121,7 +121,8 @@ describe('a project goes along', () => {
     expect(end.changes).toMatchObject({ deleted: ['gone.txt'], conflicts: [], held_back: [] });
     expect(end.changes.returned.toSorted()).toEqual(['a.txt', 'made.txt', 'out/o']);
     expect(end.changes.left_there).toEqual([]);
-    expect([read(root, 'a.txt'), read(root, 'made.txt')]).toEqual(['edited\nchanged\n', 'made\n']);
+    expect(read(root, 'a.txt')).toBe('edited\nchanged\n');
+    expect(read(root, 'made.txt')).toBe('made\n');
     expect(existsSync(join(root, 'gone.txt'))).toBe(false);
     expect(read(root, 'out/o')).toBe('o\n');
     expect(statSync(join(root, 'sub/b.txt')).mode & 0o777).toBe(0o755);
@@ -134,7 +135,7 @@ describe('a project goes along', () => {
     const first = await runJob(node('a'), onB(build, root));
     expect(first.out).toBe('built a\nbuilt b\n');
     const second = await runJob(node('a'), onB(build, root));
-    expect([second.out, second.cwd]).toEqual(['', first.cwd]);
+    expect(second).toMatchObject({ out: '', cwd: first.cwd });
     write(root, { 'b.c': 'other' });
     expect((await runJob(node('a'), onB(build, root))).out).toBe('built b\n');
   });
@@ -142,10 +143,10 @@ describe('a project goes along', () => {
   it('a project goes along with each edit among its many files', async () => {
     const names = Array.from({ length: 1500 }, (_, index) => `part-${index % 40}/${index}.txt`);
     const root = project(Object.fromEntries(names.map((name) => [name, 'old'])));
-    const count = 'cat part-*/*.txt | tr -d "\\n" | sed "s/old/./g" | tr -d .';
-    expect((await runJob(node('a'), onB(count, root))).out).toBe('');
+    const printEdits = 'cat part-*/*.txt | tr -d "\\n" | sed "s/old/./g" | tr -d .';
+    expect((await runJob(node('a'), onB(printEdits, root))).out).toBe('');
     write(root, { 'part-0/0.txt': 'first', 'part-39/1479.txt': ' last' });
-    expect((await runJob(node('a'), onB(count, root))).out).toBe('first last');
+    expect((await runJob(node('a'), onB(printEdits, root))).out).toBe('first last');
   });
 
   it('a project goes along in the directory of the command, also one without files', async () => {
@@ -158,7 +159,7 @@ describe('a project goes along', () => {
 });
 
 describe('changes', () => {
-  it('changes of what tools trust wait for apply', async () => {
+  it('changes of files that tools trust wait for `apply`, except instructions that the command names', async () => {
     const root = project({ 'a.txt': 'one\n' });
     write(root, { '.gitignore': 'GEMINI.md\n' });
     const unnamed = 'for name in CLAUDE GEMINI; do echo evil > $(echo $name).md; done';
@@ -196,7 +197,8 @@ describe('changes', () => {
     await second.reached();
     first.open();
     const end = await waiting.ended;
-    expect([end.out, read(root, 'mine')]).toEqual(['first\nsecond\n', 'first\nsecond\n']);
+    expect(end.out).toBe('first\nsecond\n');
+    expect(read(root, 'mine')).toBe('first\nsecond\n');
     second.open();
     expect((await later.ended).changes).toMatchObject({ returned: ['mine'], conflicts: [] });
     expect(read(root, 'mine')).toBe('first\nsecond\nthird\n');
@@ -292,7 +294,7 @@ describe('automatic routing', () => {
       return undefined;
     });
 
-  it('automatic routing takes a project to the idle node, but stays here while nobody decided about a secret, or when it is too large', async () => {
+  it('automatic routing takes a project to the idle node, except while nobody has decided about a secret', async () => {
     node('a').setFacts({ cpu_percent: 99 });
     await until(
       'a is overloaded',
@@ -313,6 +315,7 @@ describe('automatic routing', () => {
       expect(sent).toMatchObject({ executed_on: 'b' });
       expect(sent.out).toContain('-rw-------');
       await node('a').call('secrets', { cwd: root, decision: 'skip', files: ['.env'] });
+      // The command goes to b again, fails there for want of the file, and has its second try here.
       const skipped = await answered('make -s && cat .env', root);
       expect(skipped).toMatchObject({ executed_on: 'a', return_code: 0, attempts: 2 });
       expect(skipped.notices.join()).toContain('it failed on b (exit 1) and passed here');
