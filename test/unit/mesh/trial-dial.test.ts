@@ -18,11 +18,14 @@ const ON_THIS_MACHINE: TrialTarget = {
 test.each([
   { linked: 'a member on the LAN', targets: [ON_LAN], result: 'no route' },
   { linked: 'a member on this machine', targets: [ON_THIS_MACHINE], result: 'unknown' },
-  { linked: 'one of each', targets: [ON_THIS_MACHINE, ON_LAN], result: 'no route' },
-])('the trial of a denied Mac that is linked with $linked ends as $result', async (row) => {
-  const trial = new TrialDial(async ({ isOnLan }) => (isOnLan ? NO_ROUTE : null));
+  { linked: 'a member of each kind', targets: [ON_THIS_MACHINE, ON_LAN], result: 'no route' },
+])(
+  'on a Mac that is denied the local network, a trial dial of $linked ends as $result',
+  async (row) => {
+    const trial = new TrialDial(async ({ isOnLan }) => (isOnLan ? NO_ROUTE : null));
 
-  await trial.run(row.targets);
+    await trial.run(row.targets);
 
-  expect(trial.result).toBe(row.result);
-});
+    expect(trial.result).toBe(row.result);
+  },
+);

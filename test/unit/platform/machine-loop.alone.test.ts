@@ -123,7 +123,7 @@ describe('the core loop', () => {
     expect(machine.steps).toHaveLength(2);
   });
 
-  test('the core loop waits for deadlines beyond what a timer holds', () => {
+  test('the core loop meets a deadline in three hours, although it sets its timer for a minute at most', () => {
     const { loop } = newLoop();
     const machine = new Recorder();
     const { post } = loop.add(machine, 'timer', () => undefined);
@@ -155,7 +155,7 @@ describe('the core loop', () => {
     expect(done).toEqual(['fine', 'later']);
   });
 
-  test('the core loop does not spin where a timer step throws and stays due', () => {
+  test('the core loop repeats a timer step that throws and stays due only about once a second', () => {
     const { loop, faults } = newLoop();
     const machine: Machine<string, never> = {
       step: (input) => {
@@ -170,7 +170,7 @@ describe('the core loop', () => {
     expect(faults.length).toBeLessThanOrEqual(12);
   });
 
-  test('the core loop forgets a machine that is removed, and no other if that is repeated', () => {
+  test('the core loop stops stepping only the machine that is removed, even if it is removed twice', () => {
     const { loop } = newLoop();
     const removed = new Recorder();
     const kept = new Recorder();
@@ -205,17 +205,17 @@ describe('the core loop', () => {
 });
 
 describe('trust on both clocks', () => {
-  test('trust is looked at when a grant ends by the wall clock, also one that was set meanwhile', () => {
-    const ticks: number[] = [];
-    let expiry: number | null = START_WALL_MS + 90_000;
+  /** Runs a trust machine with one grant, whose expiry becomes null at the first step after it. */
+  function startWithGrantUntil(expiryWallMs: number) {
+    const seen = { expiryWallMs: expiryWallMs as number | null, steps: 0 };
     const trust = {
       step: (_input: TrustInput, { wallMs }: { wallMs: number }) => {
-        ticks.push(wallMs);
-        if (expiry !== null && wallMs >= expiry) expiry = null;
+        seen.steps += 1;
+        if (wallMs >= expiryWallMs) seen.expiryWallMs = null;
         return [];
       },
       get trust() {
-        return { nextExpiryWallMs: expiry };
+        return { nextExpiryWallMs: seen.expiryWallMs };
       },
     };
     const { loop } = newLoop();
@@ -225,15 +225,23 @@ describe('trust on both clocks', () => {
       () => undefined,
     );
     post({ kind: 'tick' });
+    return seen;
+  }
+
+  test('the trust machine is stepped when a grant expires by the wall clock, and seldom before', () => {
+    const seen = startWithGrantUntil(START_WALL_MS + 90_000);
     vi.advanceTimersByTime(89_000);
-    expect(expiry).not.toBeNull();
+    expect(seen.expiryWallMs).not.toBeNull();
     vi.advanceTimersByTime(2000);
-    expect(expiry).toBeNull();
-    expect(ticks.length).toBeLessThanOrEqual(4);
-    expiry = Date.now() + 365 * 86_400_000;
-    post({ kind: 'tick' });
-    vi.setSystemTime(expiry + 1);
+    expect(seen.expiryWallMs).toBeNull();
+    expect(seen.steps).toBeLessThanOrEqual(4);
+  });
+
+  test('a grant expires within a minute after the wall clock was set past its end', () => {
+    const inOneYearMs = START_WALL_MS + 365 * 86_400_000;
+    const seen = startWithGrantUntil(inOneYearMs);
+    vi.setSystemTime(inOneYearMs + 1);
     vi.advanceTimersByTime(61_000);
-    expect(expiry).toBeNull();
+    expect(seen.expiryWallMs).toBeNull();
   });
 });

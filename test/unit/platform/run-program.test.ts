@@ -28,7 +28,7 @@ const sh = (
   });
 
 describe('runProgram', () => {
-  it('runProgram starts nothing that was given up before', async () => {
+  it('runProgram starts nothing if its signal is aborted already', async () => {
     const mark = join(folder(), 'mark');
     expect(await sh(`touch ${mark}`, { signal: AbortSignal.abort() })).toEqual({ kind: 'timeout' });
     expect(existsSync(mark)).toBe(false);
@@ -71,7 +71,7 @@ describe('runProgram', () => {
     await expectGone(pidFile);
   });
 
-  it('runProgram lets what is over its time clean up, and kills what does not heed', async () => {
+  it('at the time-out, runProgram lets processes clean up before it kills those that ignore TERM', async () => {
     const lock = join(folder(), 'lock');
     const pidFile = join(folder(), 'pid');
     const tidy = `bash -c 'trap "rm ${lock}" EXIT; : > ${lock}; sleep 96'`;
@@ -90,7 +90,7 @@ describe('runProgram', () => {
     await expectGone(pidFile);
   });
 
-  it('runProgram does not wait for what holds the pipe after the leader exited, and ends it', async () => {
+  it('runProgram ends a child that holds the pipe after the program has exited, instead of waiting', async () => {
     const pidFile = join(folder(), 'pid');
     const end = await sh(`sleep 97 & echo $! > ${pidFile}; echo done`);
     expect(end).toMatchObject({ kind: 'exited', code: 0 });
@@ -98,7 +98,7 @@ describe('runProgram', () => {
     await expectGone(pidFile);
   });
 
-  it('runProgram does not wait for what left the group with the pipe', async () => {
+  it('runProgram does not wait for a child that holds the pipe from a session of its own', async () => {
     const pidFile = join(folder(), 'pid');
     const end = await sh(`setsid sleep 95 & echo $! > ${pidFile}; echo done`);
     process.kill(Number(readFileSync(pidFile, 'utf8')));
@@ -106,7 +106,7 @@ describe('runProgram', () => {
     if (end.kind === 'exited') expect(String(end.stdout)).toBe('done\n');
   });
 
-  it('runProgram takes what ended in time for that, also where this process was held up meanwhile', async () => {
+  it('runProgram reports an exit, not a time-out, if this process stood still until the program had ended', async () => {
     const marker = join(folder(), 'ended');
     const ending = sh(`echo done; echo $$ > ${marker}.new; mv ${marker}.new ${marker}; exit 4`, {
       timeoutMs: 10,
@@ -120,7 +120,7 @@ describe('runProgram', () => {
     expect((await sh('yes', { outputBytesMax: 1000 })).kind).toBe('too_much_output');
   });
 
-  it('runProgram yields to nobody where somebody waits for it', async () => {
+  it('runProgram does not lower the priority of an urgent program', async () => {
     const end = await sh('nice', { isUrgent: true });
     if (end.kind === 'exited') expect(String(end.stdout)).toBe(`${getPriority()}\n`);
     expect(end.kind).toBe('exited');

@@ -50,6 +50,6 @@ it.each([
   ['ssh: Could not resolve hostname box: Name or service not known', 'unreachable'],
   ['ssh: connect to host box port 22: Connection refused', 'unreachable'],
   ['bash: line 1: meshwork: command not found', 'other'],
-])('a failure of ssh is explained: %s', (said, fault) => {
+])('the failure %j of ssh counts as %s', (said, fault) => {
   expect(sshFaultOf(said)).toBe(fault);
 });

@@ -32,20 +32,20 @@ it.each(['true', 'exit 1', 'echo "Active Internet connections (including servers
   },
 );
 
-it('a server that lsof shows is found without a connection to it', async () => {
+it('a server that lsof shows is believed, although its port takes no connection', async () => {
   const { server, port } = await listeningServer();
   await once(server.close(), 'close');
   const mac = macWith({ netstat: 'true', lsof: `printf 'p1\\nf9\\ntIPv4\\nn*:${port}\\n'` });
   expect(await mac.listeningPorts([port])).toContain(port);
 });
 
-it('a port that refuses connections is free', async () => {
+it('a port that neither netstat nor lsof shows is free if it refuses connections', async () => {
   const { server, port } = await listeningServer();
   await once(server.close(), 'close');
   const mac = macWith({ netstat: 'true', lsof: FINDS_NOTHING });
   expect(await mac.listeningPorts([port])).not.toContain(port);
 });
 
-it('a silent netstat does not say that the servers are as before', async () => {
+it('the fingerprint of the listeners is empty, which means unknown, if netstat prints nothing', async () => {
   expect(await macWith({ netstat: 'true', lsof: FINDS_NOTHING }).listenersFingerprint()).toBe('');
 });

@@ -98,7 +98,7 @@ describe.each([
     });
   });
 
-  it('the adapter of the system tells the variables of a process from its words', async () => {
+  it('the adapter of the system tells the variables of a process from arguments that look alike', async () => {
     const child = spawn(
       process.execPath,
       ['-e', 'console.log(); process.stdin.resume()', 'WORD=1'],
@@ -189,7 +189,7 @@ describe.each([
 });
 
 describe.runIf(IS_LINUX)('macOS (the stand-ins need Linux)', () => {
-  it('the adapter for macOS knows a holder in another time zone, also by the local time that earlier releases wrote', async () => {
+  it('the adapter for macOS recognises a process after a change of time zone, also by the local start time that earlier releases wrote', async () => {
     const mac = new ImitatedMac({ timezone: 'NPT-5:45' });
     const system = adapterOn(mac);
     const tag = system.process(process.pid)?.startTag ?? '';

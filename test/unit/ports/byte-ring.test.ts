@@ -13,13 +13,15 @@ it('a copy in the byte ring stays as it is for a whole window, and for the piece
   fc.assert(
     fc.property(fc.array(size, { minLength: 30, maxLength: 60 }), (sizes) => {
       const ring = new ByteRing(TUNNEL_WINDOW_BYTES);
-      let kept: { copy: Buffer; value: number; after: number }[] = [];
+      let kept: { copy: Buffer; value: number; endsAt: number }[] = [];
+      let written = 0;
       for (const [value, bytes] of sizes.entries()) {
-        kept.push({ copy: ring.copyOf(Buffer.alloc(bytes, value)), value, after: -bytes });
+        written += bytes;
+        kept.push({ copy: ring.copyOf(Buffer.alloc(bytes, value)), value, endsAt: written });
         expect(kept.every((one) => one.copy.equals(Buffer.alloc(one.copy.length, one.value)))).toBe(
           true,
         );
-        kept = kept.filter((one) => (one.after += bytes) <= TUNNEL_WINDOW_BYTES);
+        kept = kept.filter(({ endsAt }) => written - endsAt <= TUNNEL_WINDOW_BYTES);
       }
     }),
     { numRuns: fewer(20) },

@@ -5,6 +5,7 @@ import type { JobId, NodeId } from '../../../src/util/ids.ts';
 import { silentLogger as log } from '../../../src/util/log.ts';
 import { system } from '../../../src/platform/system/this-system.ts';
 import { ExecutorPorts } from '../../../src/ports/executor-ports.ts';
+import { PORTS_MAX } from '../../../src/protocol/jobs/job-spec.ts';
 import type { StreamMux } from '../../../src/protocol/streams/stream-mux.ts';
 import { Tunnels } from '../../../src/ports/tunnels.ts';
 
@@ -42,7 +43,7 @@ it('an executor admits no connection to a port that the job has closed, even if 
   await expect.poll(() => ports.admit(asked)).toBeNull();
 });
 
-it('an executor leads a connection back for a job that still runs once its account is known', async () => {
+it('a connection to a port that two jobs lead back goes by the first, if the last ends while its account is checked', async () => {
   const node = 'origin' as NodeId;
   const first = 'first' as JobId;
   const last = 'last' as JobId;
@@ -80,7 +81,7 @@ it('an executor leads a connection back for a job that still runs once its accou
 });
 
 /** An executor with a job of `ports open`, which asks for port 5432 and listens on 40 others. */
-async function askToForward(deny: string[]) {
+async function askToForward({ deny }: { deny: string[] }) {
   const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5432 };
   const tree = { job: asked.job, attempt: 1, leaderPid: process.ppid, from: asked.node };
   const send = vi.fn(() => true);
@@ -113,26 +114,27 @@ async function askToForward(deny: string[]) {
 const listOf = (report: object) => ({ t: 'port.list', jobs: [expect.objectContaining(report)] });
 
 it('an executor forwards a port if no command is denied', async () => {
-  const { ports, asked, send } = await askToForward([]);
+  const { ports, asked, send } = await askToForward({ deny: [] });
   expect(send).toHaveBeenCalledWith(listOf({ listens: [5432], unlisted: undefined }));
   expect(ports.admit(asked)).not.toBeNull();
 });
 
 it('an executor forwards no port if a command is denied', async () => {
-  const { ports, asked } = await askToForward(['psql']);
+  const { ports, asked } = await askToForward({ deny: ['psql'] });
   expect(ports.admit(asked)).toBeNull();
 });
 
 it("an executor names the first one of a job's ports that it cannot list", async () => {
-  const { send } = await askToForward(['psql']);
-  const listens = Array.from({ length: 32 }, (_, at) => 7000 + at);
-  expect(send).toHaveBeenCalledWith(listOf({ listens, unlisted: 7032 }));
+  // As it may forward nothing, the job's own 40 ports are listed.
+  const { send } = await askToForward({ deny: ['psql'] });
+  const listens = Array.from({ length: PORTS_MAX }, (_, at) => 7000 + at);
+  expect(send).toHaveBeenCalledWith(listOf({ listens, unlisted: 7000 + PORTS_MAX }));
 });
 
 it.each([{ deny: [] }, { deny: ['psql'] }])(
   'a forwarded port opens nothing for another node or at another port, with $deny denied',
   async ({ deny }) => {
-    const { ports, asked } = await askToForward(deny);
+    const { ports, asked } = await askToForward({ deny });
     expect(ports.admit({ ...asked, node: 'another' as NodeId })).toBeNull();
     expect(ports.admit({ ...asked, port: 5433 })).toBeNull();
   },

@@ -7,9 +7,12 @@ import { OriginPorts } from '../../../src/ports/origin-ports.ts';
 import { type TunnelLink, Tunnels } from '../../../src/ports/tunnels.ts';
 import type { StreamMux } from '../../../src/protocol/streams/stream-mux.ts';
 
-it.each([true, false])(
-  "a job's port that is taken here is the job's own if its node is here, too: %s",
-  async (isHere) => {
+it.each([
+  { where: 'this machine', isHere: true },
+  { where: 'another machine', isHere: false },
+])(
+  "a job's port that is taken here leads to that job only if its node is on this machine: $where",
+  async ({ isHere }) => {
     const server = createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;

@@ -13,6 +13,7 @@ const SCRIPTS: Readonly<Record<string, string>> = {
   verify: 'npm run build && vitest run',
 };
 
+// A job is a twin of the job that asks about its port if both have the same command and folder.
 it.each([
   { line: 'npm test', isPrivate: true },
   { line: 'make check', isPrivate: true },
@@ -32,7 +33,7 @@ it.each([
   { line: 'npm run dev', isInBatch: true, isPrivate: false },
   { line: 'vitest run && vite', isPrivate: false },
   { line: 'bash', hasTerminal: true, isTwin: true, isPrivate: false },
-])('the ports of a job are private or servers: %j', (row) => {
+])('the ports of a job are its own affair, or else servers for other jobs: %j', (row) => {
   const { line, isPrivate, isTwin = false, isInBatch = false, hasTerminal = false } = row;
   const command = { kind: 'line', line } as const;
   const scripts = (name: string) => SCRIPTS[name] ?? null;

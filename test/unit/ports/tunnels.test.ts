@@ -22,6 +22,10 @@ import { thorough } from '../../fixtures/soak.ts';
 
 const NODE = 'peer' as NodeId;
 const JOB = 'job' as JobId;
+/** A connection has a stream for each direction. */
+const STREAMS_PER_CONNECTION = 2;
+/** The limit for connections with one other node. */
+const CONNECTIONS_MAX = 512;
 
 async function listen(onSocket: (socket: Socket) => void): Promise<number> {
   const server = createServer({ allowHalfOpen: true }, onSocket).listen(0, '127.0.0.1');
@@ -104,20 +108,25 @@ it.each(firstOf([1, 2, 3, drawSeed()], 2))(
 );
 
 it.each([
-  ['the first 32 connections have the wide window', 4, 32],
-  ['no connection with a node of protocol 3 has the wide window', 3, 0],
-])('%s', async (_, protocol, wide) => {
-  const opened = vi.spyOn(StreamMux.prototype, 'openOutgoing');
-  onTestFinished(() => opened.mockRestore());
-  const { dial } = await rig((socket) => socket.on('error', () => undefined).write('hello'), {
-    protocol,
-  });
-  const clients = Array.from({ length: 34 }, () => dial().on('error', () => undefined));
-  await Promise.all(clients.map((client) => once(client, 'data')));
-  const credits = opened.mock.calls.map(([, creditBytes]) => creditBytes);
-  expect(credits).toHaveLength(2 * clients.length);
-  expect(credits.filter((bytes) => bytes > TUNNEL_WINDOW_BYTES)).toHaveLength(2 * wide);
-});
+  { protocol: 4, wide: 32 },
+  { protocol: 3, wide: 0 },
+])(
+  'with protocol $protocol, $wide of 34 connections have the wide window',
+  async ({ protocol, wide }) => {
+    const opened = vi.spyOn(StreamMux.prototype, 'openOutgoing');
+    onTestFinished(() => opened.mockRestore());
+    const { dial } = await rig((socket) => socket.on('error', () => undefined).write('hello'), {
+      protocol,
+    });
+    const clients = Array.from({ length: 34 }, () => dial().on('error', () => undefined));
+    await Promise.all(clients.map((client) => once(client, 'data')));
+    const credits = opened.mock.calls.map(([, creditBytes]) => creditBytes);
+    expect(credits).toHaveLength(STREAMS_PER_CONNECTION * clients.length);
+    expect(credits.filter((bytes) => bytes > TUNNEL_WINDOW_BYTES)).toHaveLength(
+      STREAMS_PER_CONNECTION * wide,
+    );
+  },
+);
 
 it('a server may end its half first, and still gets all', async () => {
   let got = '';
@@ -218,7 +227,7 @@ it('the origin ends connections to its server after the last job that names it, 
     return streamsOpen().there;
   };
   const failed = once(client, 'error');
-  expect(streamsAfter(JOB)).toBe(2);
+  expect(streamsAfter(JOB)).toBe(STREAMS_PER_CONNECTION);
   expect(streamsAfter(lastJob)).toBe(0);
   await failed;
 });
@@ -243,6 +252,7 @@ it.runIf(thorough)(
     );
     const answer = buffer(connect({ port: here, host: '127.0.0.1', allowHalfOpen: true }).end());
     await expect.poll(() => ends).toBe(1);
+    // Ten batches of connections to the other port go beyond CONNECTIONS_MAX.
     for (let clients = 53; clients <= 530; clients += 53) {
       for (let count = 0; count < 53; count++)
         kept.push(
@@ -252,8 +262,8 @@ it.runIf(thorough)(
         );
       await expect.poll(() => ends).toBeGreaterThan(clients);
     }
-    expect(streamsOpen().here).toBeLessThanOrEqual(2 * 512);
-    expect(streamsOpen().there).toBeLessThanOrEqual(2 * 512);
+    expect(streamsOpen().here).toBeLessThanOrEqual(STREAMS_PER_CONNECTION * CONNECTIONS_MAX);
+    expect(streamsOpen().there).toBeLessThanOrEqual(STREAMS_PER_CONNECTION * CONNECTIONS_MAX);
 
     kept[0]?.end('late');
     expect(String(await answer)).toBe('late');

@@ -42,17 +42,19 @@ it('a port that is opened anew during the search for its process is taken for no
   expect((await new PortHolders({ running, tunnelAt: () => null }).of([PORT])).size).toBe(0);
 });
 
+// The holder has the port itself (`jobs`), or it leads back to the holder's origin (`way back`).
+// `second` is a work tree of the repository `main`, and `other` is another repository.
 it.each([
-  { kind: 'jobs', cwd: 'main/api', ancestors: [], isServer: false },
-  { kind: 'jobs', cwd: 'second/api', ancestors: [], isServer: false },
-  { kind: 'jobs', cwd: 'main/client', ancestors: [], isServer: true },
-  { kind: 'jobs', cwd: 'other/api', ancestors: [], isServer: true },
-  { kind: 'jobs', cwd: 'main/api', ancestors: [HOLDER], isServer: true },
-  { kind: 'way back', cwd: 'other/api', ancestors: [], isServer: false },
-  { kind: 'way back', cwd: 'other/api', ancestors: [HOLDER], isServer: true },
+  { kind: 'jobs', cwd: 'main/api', isNestedInHolder: false, isServer: false },
+  { kind: 'jobs', cwd: 'second/api', isNestedInHolder: false, isServer: false },
+  { kind: 'jobs', cwd: 'main/client', isNestedInHolder: false, isServer: true },
+  { kind: 'jobs', cwd: 'other/api', isNestedInHolder: false, isServer: true },
+  { kind: 'jobs', cwd: 'main/api', isNestedInHolder: true, isServer: true },
+  { kind: 'way back', cwd: 'other/api', isNestedInHolder: false, isServer: false },
+  { kind: 'way back', cwd: 'other/api', isNestedInHolder: true, isServer: true },
 ] as const)(
-  'the port of `cargo run` in main/api may be a server for another `cargo run`: %j',
-  async ({ kind, cwd, ancestors, isServer }) => {
+  'a port that `cargo run` in main/api holds may be a server for another `cargo run`: %j',
+  async ({ kind, cwd, isNestedInHolder, isServer }) => {
     const root = folder();
     writeTree(root, {
       'main/.git/worktrees/second/commondir': '../..\n',
@@ -67,7 +69,7 @@ it.each([
       lists: defaultClassLists,
       knownJob: () => ({ ...known, isSlotless: false, isInBatch: false }),
       shownCommand: () => line,
-      ancestorsOf: () => ancestors,
+      ancestorsOf: () => (isNestedInHolder ? [HOLDER] : []),
     };
     const holder: Holder = { kind, jobs: [HOLDER] };
     const servers = new UsersServers(options, { of: async () => new Map([[PORT, holder]]) });

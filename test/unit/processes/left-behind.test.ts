@@ -10,8 +10,9 @@ afterEach(() => {
 });
 
 // Other systems don't tell the newest pid, so all processes are read there.
-it('the runner finds what a process started that had ended before it was looked at (Linux)', async () => {
+it('the runner finds a leftover that appears just after its first scan of the newest pids (Linux)', async () => {
   const { pid: leader } = spawnSync('true');
+  // This stands for the leftover's parent, which has ended before the first scan reaches it.
   spawnSync('true');
   const scan = async (from = 1, to = Number.POSITIVE_INFINITY) => {
     const found = started.flatMap(({ pid = 0 }) =>

@@ -19,13 +19,24 @@ test('a node of the first release gets only the fields that it knows', () => {
   expect(messageFor(1, { t: 'job.end', view: true }, LATER)).toEqual({ t: 'job.end', view: true });
   const records = { t: 'member.records', items: [{ sig: 's', more: 1 }] };
   expect(messageFor(1, records, LATER)).toEqual({ t: 'member.records', items: [{ sig: 's' }] });
+});
+
+test('a node of the version that has brought a field gets the message as it is', () => {
   expect(messageFor(2, MESSAGE, LATER)).toBe(MESSAGE);
 });
 
-test('both sides use the newest version that both speak', () => {
+test('a range of versions is read as it was written', () => {
   expect(protocolsOf(protocolsText(PROTOCOLS))).toEqual(PROTOCOLS);
-  expect(commonProtocol(protocolsOf(undefined))).toBe(1);
-  expect(commonProtocol(protocolsOf('nonsense'))).toBe(1);
+});
+
+test.each([undefined, 'nonsense'])(
+  'a node whose header of versions is %s speaks version 1',
+  (header) => {
+    expect(commonProtocol(protocolsOf(header))).toBe(1);
+  },
+);
+
+test('both sides use the newest version that both speak, if there is one', () => {
   expect(commonProtocol({ oldest: 1, newest: 9 })).toBe(PROTOCOLS.newest);
   expect(commonProtocol({ oldest: 8, newest: 9 })).toBeNull();
 });

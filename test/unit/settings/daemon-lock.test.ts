@@ -14,6 +14,8 @@ import { sized, thorough } from '../../fixtures/soak.ts';
 
 const folder = temporaryFolders();
 
+const NONCE = '0123456789abcdef';
+
 /** A lock file as this process would write it, with other contents where given. */
 function lockFile(changes: Readonly<Record<string, unknown>> = {}): string {
   const path = join(folder(), 'daemon.lock');
@@ -23,7 +25,7 @@ function lockFile(changes: Readonly<Record<string, unknown>> = {}): string {
     boot: system.bootId(),
     host: hostname(),
     pid_namespace: readPidNamespace(),
-    nonce: '0123456789abcdef',
+    nonce: NONCE,
   };
   writeFileSync(path, JSON.stringify({ ...holder, ...changes }));
   return path;
@@ -44,7 +46,7 @@ describe('the daemon lock', () => {
     });
   });
 
-  it('the daemon lock names its holder to a second process that wants it', async () => {
+  it('the daemon lock names its holder when it is asked for a second time', async () => {
     const path = join(folder(), 'daemon.lock');
     await acquireLock(path);
     await expect(acquireLock(path)).rejects.toMatchObject({
@@ -133,7 +135,7 @@ describe('the daemon lock', () => {
     (await acquireLock(lockFile(OF_CONTAINER), { holderAnswers: async () => false })).release();
   });
 
-  it('the daemon lock is never guessed about when the file is not a lock', async () => {
+  it('a file in the place of the daemon lock that is no lock is refused, and stays as it is', async () => {
     const path = join(folder(), 'daemon.lock');
     writeFileSync(path, '12345\n');
     await expect(acquireLock(path)).rejects.toMatchObject({
@@ -157,7 +159,8 @@ describe('the daemon lock', () => {
     const dead = await pidOfTheDead();
     const path = lockFile({ pid: dead });
     const lockOfNewcomer = lockFile({ pid: dead, nonce: 'fedcba9876543210' });
-    writeFileSync(`${path}.0123456789abcdef`, readFileSync(lockOfNewcomer));
+    // Whoever removes a dead lock holds a second one, which is named after the nonce of the first.
+    writeFileSync(`${path}.${NONCE}`, readFileSync(lockOfNewcomer));
     (await acquireLock(path)).release();
     expect(readdirSync(join(path, '..'))).toEqual([]);
   });
@@ -186,7 +189,7 @@ describe.runIf(thorough)('the daemon lock between processes', () => {
       format: 'esm',
     });
     const path = join(root, 'daemon.lock');
-    for (let round = 0; round < sized(3, 1); round++) {
+    for (let round = 0; round < sized(3, 2); round++) {
       const contenders = Array.from({ length: 6 }, () =>
         spawn(process.execPath, [program, path], { stdio: ['pipe', 'pipe', 'inherit'] }),
       );
@@ -207,7 +210,9 @@ describe.runIf(thorough)('the daemon lock between processes', () => {
 
 describe('the identity of a process', () => {
   it('the identity of a living process stays the same', () => {
-    expect(system.process(process.pid)?.startTag).toBe(system.process(process.pid)?.startTag);
+    const first = system.process(process.pid)?.startTag;
+    expect(first).toBeTypeOf('string');
+    expect(system.process(process.pid)?.startTag).toBe(first);
   });
 
   it('a process that has ended has no identity', async () => {

@@ -44,7 +44,7 @@ describe('MESHWORK_HOME', () => {
     expect(() => resolveHome('', {})).toThrow(expect.objectContaining({ code: 'bad_argument' }));
   });
 
-  it('MESHWORK_HOME is made private, with what lies above it', () => {
+  it('a new MESHWORK_HOME is made private, also below a folder that is missing', () => {
     const home = homeAt(join(folder(), 'new/home'));
     ensureHome(home);
     expect(statSync(home.path).mode & 0o777).toBe(0o700);
@@ -102,7 +102,7 @@ describe('MESHWORK_HOME', () => {
     ],
     ['no node', []],
   ])(
-    'MESHWORK_HOME loses none of the files of a user if it is their folder, with %s',
+    "the removal of a MESHWORK_HOME that is a user's own folder, with %s in it, keeps all their files",
     (_, ours) => {
       const path = folder();
       const theirs = [

@@ -121,7 +121,7 @@ describe('a MESHWORK_HOME that exists', () => {
     expect(homeNotice(path)).toContain(`run \`chmod o-w '${open}'\``);
   });
 
-  it('the notice about a MESHWORK_HOME ends with its remedy', () => {
+  it('a MESHWORK_HOME gets no notice once others may no longer write in the folder above it', () => {
     const { open, path } = homeBelowOpenFolder();
     chmodSync(open, 0o755);
     expect(homeNotice(path)).toBeNull();

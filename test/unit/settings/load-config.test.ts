@@ -61,7 +61,7 @@ describe('config/meshwork.example.toml', () => {
     expect(load(text)).toMatchObject({ config: DEFAULTS, warnings: [] });
   });
 
-  it('config/meshwork.example.toml gives default and range of every setting', () => {
+  it('config/meshwork.example.toml names the default of every setting', () => {
     const blocks = text.split(/\n\n+/);
     for (const [name, setting] of SETTINGS) {
       const key = setting.path.at(-1) ?? '';
@@ -69,8 +69,11 @@ describe('config/meshwork.example.toml', () => {
         blocks.find((candidate) => new RegExp(`^(${key} =|\\[${key}\\])`, 'm').test(candidate)) ??
         '';
       expect(block, name).toMatch(/Default/);
-      expect(setting.accepts, name).not.toBe('');
     }
+  });
+
+  it('every setting has a text that says which values it accepts', () => {
+    for (const [name, setting] of SETTINGS) expect(setting.accepts, name).not.toBe('');
   });
 });
 
@@ -196,7 +199,7 @@ describe('settings', () => {
     expect(failure(toml)).toMatch(message);
   });
 
-  it('a flag may be set by a text such as "off"', () => {
+  it('a setting that is true or false may be given as a text such as "off"', () => {
     expect(load('mdns = "off"').config.mdns).toBe(false);
   });
 
@@ -232,7 +235,7 @@ describe('settings', () => {
     ]);
   });
 
-  it('settings cannot be taken from what is no file', () => {
+  it('a folder in the place of the settings file is refused', () => {
     expect(() => loadConfig(folder(), {})).toThrow(expect.objectContaining({ code: 'bad_config' }));
   });
 });
@@ -240,12 +243,18 @@ describe('settings', () => {
 describe('what settings become', () => {
   it.each([
     ['10.0.0.1:80', { host: '10.0.0.1', port: 80 }],
-    ['build.example.com', { host: 'build.example.com', port: 47_470 }],
     ['[::]:47470', { host: '::', port: 47_470 }],
     ['[fe80::1%eth0]:1', { host: 'fe80::1%eth0', port: 1 }],
-  ])('the address %s is understood', (text, address) => {
+  ])('the address %s is read, and written back the same', (text, address) => {
     expect(parseHostPort(text)).toEqual({ ok: true, value: address });
-    if (text.includes('0')) expect(formatHostPort(address)).toBe(text);
+    expect(formatHostPort(address)).toBe(text);
+  });
+
+  it('an address without a port has the default port', () => {
+    expect(parseHostPort('build.example.com')).toEqual({
+      ok: true,
+      value: { host: 'build.example.com', port: 47_470 },
+    });
   });
 
   it.each(['', ':80', 'a:b', 'a:70000', '::1', 'a b:1', '[::1', 'http://a:1', '[x]:1'])(

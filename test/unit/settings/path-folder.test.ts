@@ -39,7 +39,7 @@ describe('the folder for the PATH', () => {
     },
   );
 
-  it('the folder for the PATH is not a MESHWORK_HOME whose link leads to a blank', () => {
+  it('the folder for the PATH is not a MESHWORK_HOME that is a link to a path with a blank', () => {
     const link = join(newFolder(), 'link');
     symlinkSync(ofMac().path, link);
     const env = account();

@@ -24,7 +24,7 @@ it.each([
     '# name = "x"\nname = "new"\n[labels]\nname = "a"\n',
     '# name = "x"\nname = "new"\n[labels]\nname = "a"\n',
   ],
-])('`rename` keeps the name in settings with %s', (_what, before, after) => {
+])('`rename` writes the new name into settings with %s', (_what, before, after) => {
   const file = join(folder(), 'config.toml');
   if (before !== null) writeFileSync(file, before);
   saveName(file, 'new');

@@ -104,6 +104,7 @@ describe('the text of a source', () => {
     { text: '#if defined(__has_include) // not __has_include(X)', asked: [] },
     { text: '#define __has_include(name) 0', asked: [] },
     { text: '#define MY_HAS_INCLUDE(x) __has_include(x)\n#if MY_HAS_INCLUDE(<a>)', asked: ['<a'] },
+    // Null means that a macro computes a name, so that the headers are unknown.
     { text: '#define HAS(x) __has_include(x)', asked: null },
     { text: '#define HAS __has_include', asked: null },
     { text: '#define MY_HAS_INCLUDE(x) __has_include(#x)', asked: null },
@@ -122,7 +123,7 @@ it("a compiler's rule for make gives its files, however they are escaped", () =>
 });
 
 describe("distcc's messages", () => {
-  it("distcc's messages are read however they are cut into chunks", () => {
+  it("distcc's messages are read when they come byte by byte", () => {
     const success = 'DONE00000001STAT00000000SERR00000001xSOUT00000000DOTO00000003elf';
     const failure = 'DONE00000001STAT00000100SERR00000000SOUT00000002noDOTO00000000';
     const reader = new AnswerReader();
@@ -134,14 +135,16 @@ describe("distcc's messages", () => {
   });
 
   it.each(['Welcome to this machine', 'DOTO00000000', 'DONE00000001STAT00000000SERRffffffff'])(
-    'distcc\'s messages do not include the answer "%s"',
+    'the text "%s" is refused as an answer of distccd',
     (text) => {
       expect(() => [...new AnswerReader().push(Buffer.from(text))]).toThrow(/distcc/);
     },
   );
 });
 
+// A node's objects count only after some files have compiled to the same objects there and here.
 describe("a node's proof", () => {
+  const FILES_OWED_AT_FIRST = 3;
   const FIRST = { project: '/project', node: 'tower', stamp: 'first' };
   const compilerWith = (stamp: string) => ({ version: 'cc 1', stamp }) as Compiler;
   const proofOf = (suites: string, { project, node, stamp } = FIRST) =>
@@ -161,17 +164,19 @@ describe("a node's proof", () => {
   it.each([{ project: '/other' }, { node: 'desk' }, { stamp: 'installed anew' }])(
     "a node's proof does not count with %j",
     async (change) => {
-      expect((await proofOf(await afterThreeFiles(), { ...FIRST, ...change })).owedFiles).toBe(3);
+      expect((await proofOf(await afterThreeFiles(), { ...FIRST, ...change })).owedFiles).toBe(
+        FILES_OWED_AT_FIRST,
+      );
     },
   );
 
-  it("a node's proof needs only one file if that is large", async () => {
+  it("a node's proof needs only one file if that takes 5 s to compile", async () => {
     const proof = await proofOf(newFolder());
     proof.countSame(5000);
     expect(proof.owedFiles).toBe(0);
   });
 
-  it("a node's proof takes more files in the builds after a difference", async () => {
+  it("a node's proof takes 30 files instead of 3 in the builds after a difference", async () => {
     const suites = newFolder();
     const proof = await proofOf(suites);
     proof.countDifference();

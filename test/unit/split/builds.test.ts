@@ -23,6 +23,8 @@ describe('a build tool', () => {
   const newFolder = temporaryFolders();
   const planOf = (line: string, given: Partial<ToldVariables> = {}) => {
     const cwd = newFolder();
+    // Of these build trees, only `open` has the launcher by which compilations are caught. The tree
+    // `new` does not exist.
     const cache = 'CMAKE_C_FLAGS:STRING=\nCMAKE_GENERATOR:INTERNAL=Ninja\n';
     writeTree(cwd, {
       'CMakePresets.json': JSON.stringify(PRESETS),

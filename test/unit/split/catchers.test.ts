@@ -204,12 +204,15 @@ rule link
         'tree/steps': stepsOf(),
       },
     },
-  ])('ninja with $what runs many compilations at once, and one other step', async (row) => {
-    const project = new CaughtProject(row.files);
-    project.compilationsAwaited = NAMES.length;
-    expect(await project.caught(row.line)).toMatchObject({ code: 0 });
-    expect((await project.plain(row.line)).output).toContain('no work to do');
-  });
+  ])(
+    'ninja with $what runs many compilations at once, but other steps one at a time',
+    async (row) => {
+      const project = new CaughtProject(row.files);
+      project.compilationsAwaited = NAMES.length;
+      expect(await project.caught(row.line)).toMatchObject({ code: 0 });
+      expect((await project.plain(row.line)).output).toContain('no work to do');
+    },
+  );
 
   it('ninja starts more compilations than the mesh has free slots, so that the next is ready', async () => {
     const count = 2 * SLOTS.freeSlots;
@@ -237,7 +240,7 @@ rule link
     expect(await project.caught('ninja')).toEqual(await project.plain('ninja'));
   });
 
-  it("CMake's make runs many compilations at once, and one other step", async () => {
+  it("CMake's make runs many compilations at once, but other steps one at a time", async () => {
     const targets = NAMES.map(
       (name) => `add_library(${name} OBJECT a.c)\nadd_custom_target(to-${name} ALL sh ../step)\n`,
     );
@@ -265,5 +268,6 @@ it.each([
   { line: '/usr/bin/make -f sub/CMakeFiles/a.dir/build.make all', kind: 'trifle' },
   { line: '/usr/bin/make -f Makefile', kind: 'work' },
 ])('the step `$line` counts as $kind', ({ line, kind }) => {
-  expect(kindOfStep(line, true)).toBe(kind);
+  const catchesByName = true;
+  expect(kindOfStep(line, catchesByName)).toBe(kind);
 });

@@ -12,6 +12,8 @@ import { thorough } from '../../fixtures/soak.ts';
 import { readTree, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const newFolder = temporaryFolders();
+/** The exit code of ctest if tests have failed. */
+const TESTS_FAILED = 8;
 const SILENT = { write: () => undefined, announce: () => undefined, showProgress: () => undefined };
 
 const test = (name: string, line = 'true', properties = ''): string =>
@@ -148,7 +150,7 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
       test('needs', 'true', 'FIXTURES_REQUIRED F'),
     ]);
     const { status, read } = runPart(call, await suiteOf(call));
-    expect(status).toBe(8);
+    expect(status).toBe(TESTS_FAILED);
     expect(
       read().cases.map((one) => ({
         ...one,
@@ -227,7 +229,7 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
       }));
       const afterParts = readTree(call.cwd);
 
-      await suite.merge?.run(parts, 8);
+      await suite.merge?.run(parts, TESTS_FAILED);
       return { cwd: call.cwd, suite, before, afterParts, afterMerge: readTree(call.cwd) };
     }
     let running: ReturnType<typeof runAndMerge> | undefined;
@@ -249,7 +251,7 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     });
   });
 
-  it('a call of ctest has a node without the build drop out', async () => {
+  it('a part of ctest calls its node unfit if the build is missing there', async () => {
     const call = callOf([test('a')]);
     const { files } = runPart({ ...call, cwd: newFolder() }, await suiteOf(call));
     expect(String(files.file('unfit'))).toBe('it has no build in ./build\n');
@@ -284,7 +286,7 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
       const call = callOf([test('a'), test('b', 'exit 1')], options);
       const whole = await ctest.runWhole?.(call, machineOf(call));
       expect(whole).toMatchObject({
-        exitCode: 8,
+        exitCode: TESTS_FAILED,
         report: { cases: [{ status: 'passed' }, { status: 'failed' }] },
       });
       expect(existsSync(join(call.cwd, 'build/own.xml'))).toBe(options.includes('own'));

@@ -214,7 +214,7 @@ describe('a unit of [split]', () => {
     },
   );
 
-  it('a unit of [split] is not listed by a line that fails', async () => {
+  it('a `list` line of [split] that fails is reported with its exit code and its message', async () => {
     await expect(new Project(settingsOf('t {}'), {}).resolve()).rejects.toThrow(
       /`cat units` ended with exit 1: cat/,
     );
@@ -242,7 +242,7 @@ describe('the reports of [split]', () => {
     let running: ReturnType<typeof runOnce> | undefined;
     const sharedRun = () => (running ??= runOnce());
 
-    it(`the units of \`${run}\` run together only where there is room`, async () => {
+    it(`the units of \`${run}\` share one call only if {} is a whole word of that line`, async () => {
       expect((await sharedRun()).stdout).toBe(printed);
     });
 
@@ -320,8 +320,9 @@ describe('the reports of [split]', () => {
     });
   });
 
+  // These miss the pattern, leave the project, lead through a link, and hit a file of the user's.
   it.each(['other.txt', '../r.xml', 'out/r.xml', 'lib/pom.xml'])(
-    'the reports of [split] are not put at %s',
+    'a report of [split] with the pattern */*.xml is refused the path %s',
     (path) => {
       const root = join(newFolder(), 'project');
       const outside = newFolder();

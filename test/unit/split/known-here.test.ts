@@ -39,7 +39,7 @@ function knownIn(
   return new KnownHere({ program: [], args: [], cwd, env }, SUITE, history, secrets);
 }
 
-/** A project in which the unit has run here once, and skipped a test. */
+/** A project whose unit names SHOP_API_KEY. It has run here once, and skipped a test. */
 function afterRunHere(): { cwd: string; seen: CallHistory['seen_here'] } {
   const cwd = temporaryFolder();
   writeTree(cwd, { [UNIT.id]: 'process.env.SHOP_API_KEY' });
@@ -116,7 +116,7 @@ describe('a skip that was seen here is no longer known', () => {
 
   it('a skip that was seen here is forgotten after a day', () => {
     const { cwd, seen } = afterRunHere();
-    vi.useFakeTimers({ now: Date.now() + 2 * DAY_MS });
+    vi.useFakeTimers({ now: Date.now() + DAY_MS + 60_000 });
     expect(knownIn(cwd, seen).hasOutdatedSkips(UNIT)).toBe(true);
   });
 });

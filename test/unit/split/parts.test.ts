@@ -37,7 +37,7 @@ function imitatedJobs(slowNode: string | null) {
 }
 
 /** @returns how the parts have ended, and the unit and node of each result in their order */
-async function runOnTwoNodes(ids: readonly string[], slowNode: string | null) {
+async function runOnTwoNodes(ids: readonly string[], { slowNode }: { slowNode: string | null }) {
   vi.useFakeTimers({ toFake: ['performance', 'setTimeout', 'clearTimeout'] });
   const parts = new Parts({
     ...planPassingSuite(ids, [suiteNodeOf('here'), suiteNodeOf('there')]),
@@ -61,14 +61,14 @@ async function runOnTwoNodes(ids: readonly string[], slowNode: string | null) {
 afterEach(() => void vi.useRealTimers());
 
 it("a part that waits long for another node's slot runs here instead", async () => {
-  expect(await runOnTwoNodes(['a', 'b'], 'there')).toMatchObject({
+  expect(await runOnTwoNodes(['a', 'b'], { slowNode: 'there' })).toMatchObject({
     end: 'judged',
     nodes: ['here', 'here'],
   });
 });
 
 it('a part that waits long for its slot here, as behind other packages, does not make its call run whole', async () => {
-  expect(await runOnTwoNodes(['a', 'b'], 'here')).toMatchObject({
+  expect(await runOnTwoNodes(['a', 'b'], { slowNode: 'here' })).toMatchObject({
     end: 'judged',
     nodes: ['there', 'here'],
   });
@@ -78,7 +78,7 @@ it.runIf(thorough)(
   'each of 5,000 files with the same name is planned into exactly one part',
   async () => {
     const ids = Array.from({ length: 5000 }, (_, at) => `packages/p${at}/index.test.ts`);
-    const { end, units } = await runOnTwoNodes(ids, null);
+    const { end, units } = await runOnTwoNodes(ids, { slowNode: null });
     expect({ end, units: units.toSorted() }).toEqual({ end: 'judged', units: ids.toSorted() });
   },
 );

@@ -20,7 +20,7 @@ const TIMES = new Map(
   ]),
 );
 const WHOLE_MS = [...TIMES.values()].reduce((sum, ms) => sum + ms, START_MS);
-const pieceOf = (id: string, costMs: number, hasFailed = false): Piece => ({
+const pieceOf = (id: string, costMs: number, { hasFailed = false } = {}): Piece => ({
   units: [{ id }],
   costMs,
   hasFailed,
@@ -137,7 +137,7 @@ describe('a part', () => {
   const idle = { speed: 1, width: 1, freeInMs: 0, isHere: false };
   const pieces = byPriority([
     ...Array.from({ length: 11 }, (_, at) => pieceOf(`f${at}`, 5000)),
-    pieceOf('failed', 10, true),
+    pieceOf('failed', 10, { hasFailed: true }),
   ]);
   const first = { startMs: START_MS, isMeasured: false };
 
@@ -145,12 +145,12 @@ describe('a part', () => {
     expect(nextPart(pieces, idle, [idle], first)[0]?.units).toEqual([{ id: 'failed' }]);
   });
 
-  it('a part leaves a rest of a long suite, although costs and speeds are measured', () => {
+  it('a part of a long suite takes only four of the six pieces of its node, although all is measured', () => {
     const long = Array.from({ length: 12 }, (_, at) => pieceOf(`f${at}`, 60_000));
     expect(nextPart(long, idle, [idle], { startMs: START_MS, isMeasured: true })).toHaveLength(4);
   });
 
-  it('a part leaves no rest that would keep most cores idle', () => {
+  it('a part takes all six pieces of its node if a rest would keep most of eight cores idle', () => {
     expect(nextPart(pieces, { ...idle, width: 8 }, [idle], first)).toHaveLength(6);
   });
 

@@ -176,14 +176,13 @@ const taskOf = (name: string, state: string, tasks?: Task[]): Task => ({
 
 function runOf(
   suite: Task,
-  more: Partial<ObservedRun> = {},
-  source: string | null = null,
+  { nameFilter, ...more }: Partial<ObservedRun> & { nameFilter?: string } = {},
 ): ObservedRun {
   const file = {
     id: 'a.test.js',
     project: '',
     loadMs: 0,
-    namePattern: source === null ? null : { source, flags: '' },
+    namePattern: nameFilter === undefined ? null : { source: nameFilter, flags: '' },
     suite,
   };
   const nothing = {
@@ -213,7 +212,7 @@ describe('a report of vitest', () => {
 
   it('a report of vitest trusts a skip only if the filter on names explains it', () => {
     const suite = taskOf('a.test.js', 'skip', [taskOf('pays', 'skip'), taskOf('other', 'skip')]);
-    const { cases } = reportOfPart(runOf(suite, {}, 'pays'));
+    const { cases } = reportOfPart(runOf(suite, { nameFilter: 'pays' }));
     expect(cases).toMatchObject([
       { name: 'pays', isSkippedEverywhere: false },
       { name: 'other', isSkippedEverywhere: true },

@@ -45,7 +45,7 @@ async function copiedOver(linkBytes: number): Promise<number[][]> {
 }
 
 it.each([1.5, 3, 7, 20])(
-  'a round loses little of a large file to a link that breaks every %d MiB',
+  'the copy of a large file loses at most a batch or an eighth of each link that breaks after %d MiB',
   async (mib) => {
     for (const pieces of (await copiedOver(mib * MIB)).slice(0, -1)) {
       const lost = mib * MIB - pieces.reduce((sum, size) => sum + size, 0);
@@ -54,7 +54,7 @@ it.each([1.5, 3, 7, 20])(
   },
 );
 
-it('a round carries a large file in large pieces while the link holds', async () => {
+it('the copy of a large file reaches the largest size of pieces while the link holds', async () => {
   const [pieces = []] = await copiedOver(Infinity);
   expect(pieces.slice(-5, -1)).toEqual(Array.from({ length: 4 }, () => PIECE_BYTES));
 });

@@ -40,21 +40,25 @@ describe.runIf(thorough)('an install that is too large to be walked after each c
   it.each([
     { when: 'while its command still ran', isRunning: true },
     { when: 'just before the end of its own command', isRunning: false },
-  ])('a result in a large install is named although a review saw it $when', async (row) => {
-    const tree = treeWithPackage();
-    for (let number = 0; number < ALWAYS_WALKED_PATHS_MAX; number++)
-      writeFileSync(join(tree.root, `node_modules/dep/${number}`), '');
-    const record = new DependencyRecord(tree);
-    await record.noteInstall(FOLDERS, { maker: 'installer', inputs: [] });
+  ])(
+    'a file that a command wrote into a large install is reported although an earlier review saw it $when',
+    async (row) => {
+      const tree = treeWithPackage();
+      for (let number = 0; number < ALWAYS_WALKED_PATHS_MAX; number++)
+        writeFileSync(join(tree.root, `node_modules/dep/${number}`), '');
+      const record = new DependencyRecord(tree);
+      await record.noteInstall(FOLDERS, { maker: 'installer', inputs: [] });
 
-    if (row.isRunning) tree.begin('job.1', '', true);
-    writeTree(tree.root, { [RESULT]: 'only' });
-    await record.reviewAfterCommands(FOLDERS, SINCE_EVER_MS);
-    tree.release('job.1');
+      const changesGoHome = true;
+      if (row.isRunning) tree.begin('job.1', '', changesGoHome);
+      writeTree(tree.root, { [RESULT]: 'only' });
+      await record.reviewAfterCommands(FOLDERS, SINCE_EVER_MS);
+      tree.release('job.1');
 
-    const written = await record.reviewAfterCommands(FOLDERS, SINCE_EVER_MS);
-    expect(written).toMatchObject([{ path: RESULT }]);
-  });
+      const written = await record.reviewAfterCommands(FOLDERS, SINCE_EVER_MS);
+      expect(written).toMatchObject([{ path: RESULT }]);
+    },
+  );
 });
 
 describe('an install of release 1.1.0, which listed no files', () => {
@@ -79,7 +83,7 @@ describe('an install of release 1.1.0, which listed no files', () => {
     expect(await record.reviewBeforeInstall(FOLDERS)).toMatchObject([{ path: RESULT }]);
   });
 
-  it('a later result stays when an install of 1.1.0 is removed, which its origin called remakeable', async () => {
+  it('a file that is newer than an install of 1.1.0 stays when that install is removed as remakeable', async () => {
     const tree = treeOfEarlierRelease();
     const { root, meta } = tree;
     writeResult(tree, new Date(Date.now() + 1000));

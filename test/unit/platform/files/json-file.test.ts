@@ -21,15 +21,21 @@ test('only its owner may read a file that was written', () => {
   expect(statSync(path).mode & 0o777).toBe(0o600);
 });
 
+const BYTES_MAX = 20;
+const faultWith = (what: RegExp) => ({ ok: false, error: { what: expect.stringMatching(what) } });
+
 test.each([
-  ['{"count":', /^is not JSON/],
-  ['{"count":"3"}', /^is malformed at "count"/],
-  [' '.repeat(21), /^is larger than 20 bytes/],
-  [null, /^cannot be read/],
-])('a damaged file is not taken for a missing one: %j', (text, what) => {
+  { damage: 'is cut short', text: '{"count":', what: /^is not JSON/ },
+  { damage: 'has a wrong type', text: '{"count":"3"}', what: /^is malformed at "count"/ },
+  { damage: 'is too large', text: ' '.repeat(BYTES_MAX + 1), what: /^is larger than 20 bytes/ },
+])('a file that $damage is not taken for a missing one', ({ text, what }) => {
   const path = join(folder(), 'a.json');
-  if (text === null) mkdirSync(path);
-  else writeFileSync(path, text);
-  const read = readJsonFile(path, schema, text === null ? Infinity : 20);
-  expect(read).toMatchObject({ ok: false, error: { what: expect.stringMatching(what) } });
+  writeFileSync(path, text);
+  expect(readJsonFile(path, schema, BYTES_MAX)).toMatchObject(faultWith(what));
+});
+
+test('a folder in the place of a file is not taken for a missing file', () => {
+  const path = join(folder(), 'a.json');
+  mkdirSync(path);
+  expect(readJsonFile(path, schema, Infinity)).toMatchObject(faultWith(/^cannot be read/));
 });

@@ -17,24 +17,36 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 
 const temporaryFolder = temporaryFolders();
 
-it.each(['Application Support/meshwork', '.local/share/meshwork'])(
-  'a node moves trees out of %s, and back to nothing',
-  (where) => {
-    const home = realpathSync(temporaryFolder());
-    const trees = join(home, where, 'workspaces/for');
-    mkdirSync(join(trees, 'origin'), { recursive: true });
-    writeFileSync(join(trees, 'origin/file'), 'kept');
-    for (const _ of ['first start', 'second start']) {
-      moveToPlainPath(trees, home);
-      expect(realpathSync(trees)).toMatch(new RegExp(`^${home}/meshwork-projects/[0-9a-f]{8}$`));
-      expect(readFileSync(join(trees, 'origin/file'), 'utf8')).toBe('kept');
-    }
+/** Many tools fail in a path with a space or a hidden folder. */
+const AWKWARD_PLACES = ['Application Support/meshwork', '.local/share/meshwork'];
+
+function treesAt(place: string) {
+  const home = realpathSync(temporaryFolder());
+  const trees = join(home, place, 'workspaces/for');
+  writeTree(trees, { 'origin/file': 'kept' });
+  return { home, trees };
+}
+
+it.each(AWKWARD_PLACES)('a node moves its trees from ~/%s to ~/meshwork-projects', (place) => {
+  const { home, trees } = treesAt(place);
+  for (const _ of ['first start', 'second start']) {
+    moveToPlainPath(trees, home);
+    expect(realpathSync(trees)).toMatch(new RegExp(`^${home}/meshwork-projects/[0-9a-f]{8}$`));
+    expect(readFileSync(join(trees, 'origin/file'), 'utf8')).toBe('kept');
+  }
+});
+
+it.each(AWKWARD_PLACES)(
+  'the removal of trees that were moved from ~/%s takes ~/meshwork-projects with it',
+  (place) => {
+    const { home, trees } = treesAt(place);
+    for (const _ of ['first start', 'second start']) moveToPlainPath(trees, home);
     removePlainPath(trees);
     expect(existsSync(join(home, 'meshwork-projects'))).toBe(false);
   },
 );
 
-it('a node removes nothing where somebody has removed the trees', () => {
+it('the removal of moved trees does not fail if somebody has deleted ~/meshwork-projects', () => {
   const home = realpathSync(temporaryFolder());
   const trees = join(home, '.hidden/workspaces/for');
   mkdirSync(trees, { recursive: true });
@@ -44,10 +56,11 @@ it('a node removes nothing where somebody has removed the trees', () => {
   expect(existsSync(join(home, 'meshwork-projects'))).toBe(false);
 });
 
-it('a node leaves trees where their path is plain', () => {
+it('a node whose trees have a plain path makes no ~/meshwork-projects', () => {
   const home = realpathSync(temporaryFolder());
   const trees = join(home, 'meshwork-home/workspaces/for');
   moveToPlainPath(trees, home);
+  expect(existsSync(join(home, 'meshwork-projects'))).toBe(false);
   removePlainPath(trees);
   expect(existsSync(join(home, 'meshwork-projects'))).toBe(false);
 });
@@ -59,6 +72,7 @@ it('a node keeps the trees that an earlier home at the same path has left', () =
   moveToPlainPath(trees, home);
   const result = join(realpathSync(trees), 'result');
   writeFileSync(result, 'only copy');
+  // Only the link goes, as when MESHWORK_HOME is deleted by hand.
   rmSync(trees);
   moveToPlainPath(trees, home);
   removePlainPath(trees);

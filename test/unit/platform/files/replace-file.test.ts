@@ -16,7 +16,7 @@ const WAYS = [
     how: 'forced to the disk',
     replace: async (path: string, content: string) => replaceFile(path, content, { flush: true }),
   },
-  { how: 'meanwhile', replace: replaceFileAsync },
+  { how: 'asynchronously', replace: replaceFileAsync },
 ];
 
 it.each(WAYS)('replaceFile puts a private file in place whole: $how', async ({ replace }) => {

@@ -21,25 +21,26 @@ describe('work that hangs while a folder does not answer', () => {
   });
 
   /**
-   * @param touched null for work that is slow for another reason
-   * @returns what it is told
+   * Begins work on a folder, which does not end before `answer` is called.
+   * @param touched the path on which it hangs; null for work that is slow for another reason
+   * @returns the paths that are reported to it as hanging
    */
-  function begin(folder: string, touched: string | null): string[] {
+  function begin({ folder, touched }: { folder: string; touched: string | null }): string[] {
     const told: string[] = [];
     const work = () => (touched === null ? answered : userFiles.access(touched));
     void reportIfBlocked(work, folder, (text) => told.push(text.replace(/^waits for |,.*/g, '')));
     return told;
   }
 
-  it("work that hangs while a folder does not answer is not told of another project's folder", async () => {
-    const hanging = begin('/w/app', '/w/app/src');
-    const slow = begin('/w/app2', null);
+  it("a path that hangs is reported to the work in its project, and not to another project's slow work", async () => {
+    const hanging = begin({ folder: '/w/app', touched: '/w/app/src' });
+    const slow = begin({ folder: '/w/app2', touched: null });
     await vi.advanceTimersByTimeAsync(5000);
     expect({ hanging, slow }).toEqual({ hanging: ['/w/app/src'], slow: [] });
   });
 
-  it('work that hangs while a folder does not answer is told nothing if this process stood still, and the answer comes right after', async () => {
-    const told = begin('/w/app', '/w/app');
+  it('no path is reported as hanging if this process stood still, and the answer comes right after', async () => {
+    const told = begin({ folder: '/w/app', touched: '/w/app' });
     await vi.advanceTimersByTimeAsync(1);
     vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000);
     await vi.advanceTimersByTimeAsync(BETWEEN_CHECKS_MS);
@@ -48,13 +49,13 @@ describe('work that hangs while a folder does not answer', () => {
     expect(told).toEqual([]);
   });
 
-  it('work that hangs while a folder does not answer is told of a path outside of its folder only if it may have asked for that', async () => {
-    const first = begin('/w/a', '/mnt/tool');
+  it('a hanging path outside of all projects is reported only to work during which it was asked for', async () => {
+    const first = begin({ folder: '/w/a', touched: '/mnt/tool' });
     await vi.advanceTimersByTimeAsync(5000);
-    const slow = begin('/w/b', null);
+    const slow = begin({ folder: '/w/b', touched: null });
     await vi.advanceTimersByTimeAsync(5000);
     expect({ first, slow }).toEqual({ first: ['/mnt/tool'], slow: [] });
-    const second = begin('/w/c', '/mnt/tool');
+    const second = begin({ folder: '/w/c', touched: '/mnt/tool' });
     await vi.advanceTimersByTimeAsync(5000);
     expect(second).toEqual(['/mnt/tool']);
   });

@@ -55,6 +55,10 @@ function repository(path: string): string {
 const machine = (home: string, bootId: string | null) =>
   new LocalDirectories({ home, env, bootId, timeoutMs });
 
+/** The second argument of `resolve`: whether the user has named the node. */
+const EXPLICIT = true;
+const AUTOMATIC = false;
+
 describe('evidence', () => {
   it('the evidence of a directory names the directory as given, its numbers and its place in the home', async () => {
     const home = folder();
@@ -162,7 +166,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
   ];
 
   it.each(firstOf(spoilers, 3))(
-    'a checkout is clean only if its files are those of the commit: %s',
+    'a checkout with %s proves no commit, and says why',
     async (_, spoil, named) => {
       const repo = join(folder(), 'repo');
       repository(repo);
@@ -247,7 +251,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     ).toBeNull();
   });
 
-  it('the check of a checkout follows no redirection of the environment', async () => {
+  it('the check of a checkout ignores a GIT_DIR that leads to another repository', async () => {
     const root = folder();
     const commit = repository(join(root, 'repo'));
     const other = join(root, 'other');
@@ -262,7 +266,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     expect(await checkouts.inspect(join(root, 'repo'))).toMatchObject({ commit });
   });
 
-  it('the check of a checkout gives up on a git that hangs or is missing', async () => {
+  it('the check of a checkout gives up on a git that hangs', async () => {
     const root = folder();
     repository(join(root, 'repo'));
     writeScript(join(root, 'bin/git'), 'sleep 95');
@@ -274,13 +278,18 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     expect(await new GitCheckouts(slow).inspect(join(root, 'repo'))).toMatchObject({
       why: 'git status took too long',
     });
+  });
+
+  it('the check of a checkout says so if git is missing', async () => {
+    const root = folder();
+    repository(join(root, 'repo'));
     const none = { env: { PATH: '/nowhere' }, home: '/nonexistent' };
     expect(await new GitCheckouts(none).inspect(join(root, 'repo'))).toMatchObject({
       why: 'git is not on PATH here',
     });
   });
 
-  it('the check of a checkout shares one look among many that ask at once, and never an earlier one', async () => {
+  it('all who ask about a checkout while git looks at it share the next look', async () => {
     const root = folder();
     const repo = join(root, 'repo');
     repository(repo);
@@ -298,31 +307,32 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     // The first look has begun: what changes now must be seen by those who ask from now on.
     writeFileSync(join(repo, 'new'), '');
     const asked = Array.from({ length: 50 }, () => checkouts.inspect(repo));
-    // Each goes through the same queue as theirs, who take fewer steps to where they wait for the
-    // first.
+    // Each of the 50 makes a few calls on files before it waits for the first look. This longer
+    // row of such calls lets them all get there.
     for (let step = 0; step < 200; step++) await stat(repo);
     writeFileSync(go, '');
     const later = await Promise.all(asked);
     await first;
     for (const checkout of later) expect(checkout?.commit).toBeNull();
     const runs = execFileSync('wc', ['-l', join(root, 'count')], { encoding: 'utf8' });
-    expect(Number(runs.trim().split(' ')[0])).toBe(4);
+    // Each of the two looks runs `git status` and `git ls-files`.
+    expect(Number(runs.trim().split(' ')[0])).toBe(2 * 2);
   });
 });
 
 describe('automatic routing', () => {
-  it('automatic routing takes the same inode of the same boot, and nothing less', async () => {
+  it('automatic routing takes a directory outside of git only if boot, device and inode are the same', async () => {
     const root = folder();
     const evidence = await machine('/nonexistent', 'boot').evidence(root);
-    expect(await machine('/other', 'boot').resolve(evidence, false)).toEqual({
+    expect(await machine('/other', 'boot').resolve(evidence, AUTOMATIC)).toEqual({
       ok: true,
       cwd: root,
     });
     const refusals = [
-      machine('/other', 'another boot').resolve(evidence, false),
-      machine('/other', null).resolve({ ...evidence, boot_id: null }, false),
-      machine('/other', 'boot').resolve({ ...evidence, inode: '1' }, false),
-      machine('/other', 'boot').resolve({ ...evidence, device: '1' }, false),
+      machine('/other', 'another boot').resolve(evidence, AUTOMATIC),
+      machine('/other', null).resolve({ ...evidence, boot_id: null }, AUTOMATIC),
+      machine('/other', 'boot').resolve({ ...evidence, inode: '1' }, AUTOMATIC),
+      machine('/other', 'boot').resolve({ ...evidence, device: '1' }, AUTOMATIC),
     ];
     for (const refusal of await Promise.all(refusals)) {
       expect(refusal).toMatchObject({
@@ -340,24 +350,24 @@ describe('automatic routing', () => {
     git(there, 'clone', '-q', join(here, 'repo'), join(there, 'repo'));
     const evidence = await machine(here, 'boot 1').evidence(join(here, 'repo/src'));
     expect(evidence).toMatchObject({ clean_commit: commit, home_relative: 'repo/src' });
-    expect(await machine('/nonexistent', 'boot 2').resolve(evidence, false)).toEqual({
+    expect(await machine('/nonexistent', 'boot 2').resolve(evidence, AUTOMATIC)).toEqual({
       ok: true,
       cwd: `${here}/repo/src`,
     });
     const gone = { ...evidence, path: '/gone/repo/src' };
-    expect(await machine(there, 'boot 2').resolve(gone, false)).toEqual({
+    expect(await machine(there, 'boot 2').resolve(gone, AUTOMATIC)).toEqual({
       ok: true,
       cwd: `${there}/repo/src`,
     });
   });
 
-  it('automatic routing says what is different', async () => {
+  it('automatic routing says how a checkout differs from that of the origin', async () => {
     const here = folder();
     repository(join(here, 'repo'));
     const evidence = await machine('/nonexistent', 'boot 1').evidence(join(here, 'repo/src'));
     const other = machine('/nonexistent', 'boot 2');
     const why = async (path = evidence.path) => {
-      const resolved = await other.resolve({ ...evidence, path }, false);
+      const resolved = await other.resolve({ ...evidence, path }, AUTOMATIC);
       return resolved.ok ? '' : resolved.message;
     };
     expect(await why('/gone')).toBe('"/gone" does not exist on that node');
@@ -369,36 +379,45 @@ describe('automatic routing', () => {
     expect(await why()).toMatch(
       /is at commit [0-9a-f]{12} on that node and at [0-9a-f]{12} at the origin/,
     );
-    const dirty = await other.resolve({ ...evidence, clean_commit: null }, false);
+    const dirty = await other.resolve({ ...evidence, clean_commit: null }, AUTOMATIC);
     expect(dirty).toMatchObject({ message: expect.stringContaining('no clean git checkout') });
   });
 });
 
 describe('an explicit target', () => {
-  it('an explicit target maps below the home, else keeps the path', async () => {
+  it("on an explicit target, a directory in the origin's home means the same place in its own home", async () => {
     const here = folder();
     const there = folder();
     mkdirSync(join(here, 'p'));
     mkdirSync(join(there, 'p'));
     const evidence = await machine(here, 'boot').evidence(join(here, 'p'));
-    expect(await machine(there, 'boot').resolve(evidence, true)).toEqual({
+    expect(await machine(there, 'boot').resolve(evidence, EXPLICIT)).toEqual({
       ok: true,
       cwd: `${there}/p`,
       isOtherDirectory: true,
     });
-    const outside = await machine(here, 'boot').evidence('/usr');
-    expect(await machine(there, 'other').resolve(outside, true)).toEqual({
-      ok: true,
-      cwd: '/usr',
-      isOtherDirectory: true,
-    });
-    expect(await machine(there, 'boot').resolve(outside, true)).toEqual({
-      ok: true,
-      cwd: '/usr',
-      isOtherDirectory: false,
-    });
+  });
+
+  it.each([
+    { boot: 'other', isOtherDirectory: true },
+    { boot: 'boot', isOtherDirectory: false },
+  ])(
+    'on an explicit target with the boot id $boot, a directory outside of the home keeps its path',
+    async ({ boot, isOtherDirectory }) => {
+      const outside = await machine(folder(), 'boot').evidence('/usr');
+      expect(await machine(folder(), boot).resolve(outside, EXPLICIT)).toEqual({
+        ok: true,
+        cwd: '/usr',
+        isOtherDirectory,
+      });
+    },
+  );
+
+  it("on an explicit target, the origin's home means its own home", async () => {
+    const here = folder();
+    const there = folder();
     const home = await machine(here, 'boot').evidence(here);
-    expect(await machine(there, 'other').resolve(home, true)).toEqual({
+    expect(await machine(there, 'other').resolve(home, EXPLICIT)).toEqual({
       ok: true,
       cwd: there,
       isOtherDirectory: true,
@@ -410,7 +429,7 @@ describe('an explicit target', () => {
     const there = folder();
     mkdirSync(join(here, 'p'));
     const evidence = await machine(here, 'boot').evidence(join(here, 'p'));
-    expect(await machine(there, 'boot').resolve(evidence, true)).toEqual({
+    expect(await machine(there, 'boot').resolve(evidence, EXPLICIT)).toEqual({
       ok: false,
       code: 'cwd_missing',
       message: expect.stringContaining(
@@ -426,7 +445,7 @@ describe('an explicit target', () => {
       const evidence = await machine(home, 'boot').evidence(home, { git: false });
       const refused = await machine(folder(), 'boot').resolve(
         { ...evidence, home_relative: path },
-        true,
+        EXPLICIT,
       );
       expect(refused).toMatchObject({ ok: false, code: 'cwd_missing' });
     },

@@ -60,7 +60,7 @@ describe('MESHWORK_FACTS_FILE', () => {
 
   it('MESHWORK_FACTS_FILE overrides any subset of the load', () => {
     const facts = factsFile(SUBSET).open();
-    expect(overrideLoad(MEASURED, facts.current(), 1000)).toEqual({
+    expect(overrideLoad(MEASURED, facts.current(), DETECTED.memory_bytes)).toEqual({
       ...MEASURED,
       cpu_percent: 95,
       psi_cpu_some_avg10: null,
@@ -68,14 +68,14 @@ describe('MESHWORK_FACTS_FILE', () => {
   });
 
   it('MESHWORK_FACTS_FILE makes free memory agree with the percentage', () => {
-    expect(overrideLoad(MEASURED, { memory_percent: 75 }, 1000)).toEqual({
+    expect(overrideLoad(MEASURED, { memory_percent: 75 }, DETECTED.memory_bytes)).toEqual({
       ...MEASURED,
       memory_percent: 75,
       memory_available_bytes: 250,
     });
   });
 
-  it('MESHWORK_FACTS_FILE is marked even where it changes nothing', () => {
+  it('facts are marked as overridden even if MESHWORK_FACTS_FILE changes none of them', () => {
     expect(overrideFacts(DETECTED, factsFile('{}').open().current())).toEqual({
       ...DETECTED,
       overridden: true,
@@ -90,13 +90,16 @@ describe('MESHWORK_FACTS_FILE', () => {
     ['[]', 'a list'],
     ['{"os": ', 'not JSON'],
     ['', 'not JSON'],
-  ])('at the start, %s in the facts file is an error that names it', (content, named) => {
-    const { open, path } = factsFile(content);
-    expect(open).toThrow(
-      expect.objectContaining({ code: 'bad_config', message: expect.stringContaining(named) }),
-    );
-    expect(open).toThrow(path);
-  });
+  ])(
+    'at the start, %s in the facts file is an error that names the fault and the file',
+    (content, named) => {
+      const { open, path } = factsFile(content);
+      expect(open).toThrow(
+        expect.objectContaining({ code: 'bad_config', message: expect.stringContaining(named) }),
+      );
+      expect(open).toThrow(path);
+    },
+  );
 
   it('at the start, a missing facts file is an error', () => {
     expect(() => openFactsFile('/nowhere/facts.json', silentLogger, () => 0)).toThrow('ENOENT');
@@ -115,7 +118,7 @@ describe('MESHWORK_FACTS_FILE', () => {
     expect(facts.current()).toEqual({ cores: 3 });
   });
 
-  it('a change of the facts file that keeps size and time is noticed while the file is young', () => {
+  it('a change of the facts file is noticed even if it keeps its size and time', () => {
     const { open, path } = factsFile('{"cores": 1}');
     const soon = Date.now() / 1000 + 60;
     utimesSync(path, soon, soon);

@@ -44,6 +44,7 @@ describe('GPUs', () => {
     async () => {
       const root = folder();
       writeTree(root, { 'dev/dri/renderD128': '' });
+      // dmidecode ends only once this thread has seen it run, which a blocked thread never would.
       const asked = join(root, 'asked');
       const go = join(root, 'go');
       writeScript(
@@ -73,7 +74,9 @@ describe('available memory of macOS', () => {
       'Anonymous pages:                         200000.',
       'Pages occupied by compressor:             30000.',
     ];
-    expect(availableIn(lines.join('\n'), 16 * 2 ** 30)).toBe(16 * 2 ** 30 - 320_000 * 16_384);
+    // Wired, anonymous and compressed pages are held, except for the purgeable ones.
+    const heldPages = 100_000 + 200_000 + 30_000 - 10_000;
+    expect(availableIn(lines.join('\n'), 16 * 2 ** 30)).toBe(16 * 2 ** 30 - heldPages * 16_384);
   });
 
   it('available memory of macOS is unknown if vm_stat fails', () => {

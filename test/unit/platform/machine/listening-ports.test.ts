@@ -3,6 +3,7 @@ import { listeningRows } from '../../../../src/platform/system/linux-sockets.ts'
 import { openPortsInNetstat } from '../../../../src/platform/system/macos.ts';
 
 test('the TCP tables of Linux are read without connections that are under way', () => {
+  // Ports are hexadecimal: 1538 is 5432, and 0050 is 80. The state 0A is LISTEN.
   const rows = [
     '  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode',
     '   0: 0100007F:1538 00000000:0000 0A 00000000:00000000 00:00000000 00000000   110        0 21001 1',

@@ -15,9 +15,12 @@ const stat = (cores: readonly (readonly number[])[]): string => {
   ];
   return `${lines.join('\n')}\nintr 1 2 3\nctxt 5\n`;
 };
-/** user nice system idle iowait irq softirq steal guest guest_nice */
-const core = (busy: number, idle: number): number[] => [busy, 0, 0, idle, 0, 0, 0, 0, 0, 0];
+/** The ticks of one core: user nice system idle iowait irq softirq steal guest guest_nice. */
+function core(busy: number, idle: number, { iowait = 0, steal = 0, guest = 0 } = {}): number[] {
+  return [busy, 0, 0, idle, iowait, 0, 0, steal, guest, 0];
+}
 
+/** Four cores with a load average of 2, and 16 GiB of which half is available. */
 const MACHINE = {
   'proc/stat': stat([core(0, 0), core(0, 0), core(0, 0), core(0, 0)]),
   'proc/meminfo':
@@ -64,17 +67,17 @@ describe('load on Linux', () => {
       'proc/stat': stat([
         core(30, 70),
         core(30, 70),
-        [0, 0, 0, 50, 50, 0, 0, 0, 0, 0],
-        [0, 0, 0, 60, 0, 0, 0, 40, 0, 0],
+        core(0, 50, { iowait: 50 }),
+        core(0, 60, { steal: 40 }),
       ]),
     });
-    expect(sampler.sample().cpu_percent).toBe(25);
+    expect(sampler.sample().cpu_percent).toBe((30 + 30 + 40) / 4);
   });
 
-  it('the sampler of load on Linux counts guest time once', () => {
+  it('the sampler of load on Linux does not add guest time, which user time includes', () => {
     const { sampler, clock, write } = machine();
     clock.nowMs = 1000;
-    write({ 'proc/stat': stat([[50, 0, 0, 50, 0, 0, 0, 0, 50, 0]]) });
+    write({ 'proc/stat': stat([core(50, 50, { guest: 50 })]) });
     expect(sampler.sample().cpu_percent).toBe(50);
   });
 
@@ -83,15 +86,17 @@ describe('load on Linux', () => {
     clock.nowMs = 1000;
     write({ 'proc/stat': stat([core(80, 20)]) });
     expect(sampler.sample().cpu_percent).toBe(80);
+    // Samples must be 200 ms apart.
     clock.nowMs = 1100;
     write({ 'proc/stat': stat([core(80, 30)]) });
     expect(sampler.sample().cpu_percent).toBe(80);
+    // This one is late enough, but has the ticks of the first.
     clock.nowMs = 1300;
     write({ 'proc/stat': stat([core(80, 20)]) });
     expect(sampler.sample().cpu_percent).toBe(80);
   });
 
-  it('the sampler of load on Linux never leaves 0 to 100 when counters step back', () => {
+  it('the sampler of load on Linux gives 0, and no negative share, when a counter steps back', () => {
     const { sampler, clock, write } = machine({ 'proc/stat': stat([core(500, 500), core(0, 0)]) });
     clock.nowMs = 1000;
     write({ 'proc/stat': stat([core(0, 2000), core(0, 0)]) });
@@ -106,7 +111,7 @@ describe('load on Linux', () => {
     expect(sampler.sample().cpu_percent).toBe(50);
   });
 
-  it('the sampler of load on Linux takes the same share of the load as of the cores', () => {
+  it('the sampler of load on Linux takes half of the load average if it may use half of the cores', () => {
     const { sampler } = machine({ 'proc/self/status': 'Cpus_allowed_list:\t0,2\n' });
     expect(sampler.sample().load_1m).toBe(1);
   });

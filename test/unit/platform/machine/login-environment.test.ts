@@ -21,7 +21,7 @@ function userWith(home: string, shell: string): ExecUser {
 }
 
 describe('the login environment', () => {
-  it('the login environment is what the login shell sets, without secrets and without the noise of shells', async () => {
+  async function loginWithProfile() {
     const home = folder();
     writeTree(home, {
       '.profile': [
@@ -37,16 +37,29 @@ describe('the login environment', () => {
       daemonEnv: { SECRET: 's', PATH: `/usr/bin:/opt/more/bin`, LANG: 'C.UTF-8' },
       timeoutMs: 60_000,
     });
+    return { home, login };
+  }
+
+  it('the login environment is what the login shell sets', async () => {
+    const { home, login } = await loginWithProfile();
     expect(login.warning).toBeNull();
     expect(login.home).toBe(home);
     expect(login.env).toMatchObject({ FROM_PROFILE: 'two\nlines=é', HOME: home, LANG: 'C.UTF-8' });
+  });
+
+  it("the PATH of the login environment ends with the folders that only the daemon's PATH has", async () => {
+    const { home, login } = await loginWithProfile();
     expect(login.env['PATH']).toBe(`${home}/bin:/usr/bin:/bin:/opt/more/bin`);
+  });
+
+  it("the login environment has neither secrets nor the variables of a shell's own bookkeeping", async () => {
+    const { login } = await loginWithProfile();
     for (const name of ['SECRET', 'MESHWORK_TOKEN', '_', 'SHLVL', 'PWD', 'OLDPWD']) {
       expect(login.env).not.toHaveProperty(name);
     }
   });
 
-  it('the login environment comes from a shell that knows other words, and shows the last value alone', async () => {
+  it('the login environment is read from a shell that has no POSIX syntax, such as Nushell', async () => {
     const home = folder();
     // As Nushell does: of `a; b` only b is seen. Its quotes hold anything, and its one command is
     // found by its path.
@@ -171,7 +184,7 @@ describe('exec.user', () => {
     },
   );
 
-  it('exec.user looks another account up where it may become it', async () => {
+  it('exec.user may name another account only if the daemon runs as root', async () => {
     const name = currentUser(process.env).name === 'nobody' ? 'daemon' : 'nobody';
     const asked = resolveExecUser(name, {});
     if (process.getuid?.() === 0) await expect(asked).resolves.toMatchObject({ name, own: false });
@@ -179,9 +192,10 @@ describe('exec.user', () => {
   });
 
   it.skipIf(lacks('root'))(
-    'exec.user needs setpriv for the groups of an account, as macOS has none',
+    'without setpriv in the PATH, as on macOS, exec.user may name only an account with one group',
     async () => {
       const { gid } = await resolveExecUser('nobody', {});
+      // The last argument stands in for `id -G`.
       const inOneGroup = resolveExecUser('nobody', {}, () => Promise.resolve(`${gid}\n`));
       await expect(inOneGroup).resolves.toMatchObject({ groups: [gid] });
       const inTwo = resolveExecUser('nobody', {}, () => Promise.resolve(`${gid} 12345\n`));

@@ -92,9 +92,11 @@ describe('the probe of this machine', () => {
       pins: {},
     });
     expect(Object.fromEntries([...found].map(([name, { version }]) => [name, version]))).toEqual({
+      // The caller's git is the node's own, and no PATH has a cargo, so the facts speak for both.
       git: '2.0',
-      make: '3.8',
       cargo: '1.7',
+      // The caller has another make, which is asked.
+      make: '3.8',
       'house-tool': '',
     });
   });

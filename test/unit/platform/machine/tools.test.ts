@@ -32,7 +32,7 @@ const asking = (env: Record<string, string> = {}) =>
   });
 
 describe('tools on PATH', () => {
-  it('the search for tools finds the first executable of each known name, and nothing that is none', async () => {
+  it('the search for tools finds the first executable of each known name, past plain files, folders and broken links', async () => {
     const root = folder();
     writeScript(join(root, 'a/git'));
     writeScript(join(root, 'b/git'));
@@ -56,6 +56,11 @@ describe('tools on PATH', () => {
     writeScript(join(root, 'bin/odd-tool'));
     expect(await findExecutable('odd-tool', `/nowhere:${root}/bin`)).toBe(`${root}/bin/odd-tool`);
     expect(await findExecutable(`${root}/bin/odd-tool`, '')).toBe(`${root}/bin/odd-tool`);
+  });
+
+  it('the search for tools finds nothing by an unknown or impossible name, or by a relative path', async () => {
+    const root = folder();
+    writeScript(join(root, 'bin/odd-tool'));
     for (const name of ['', 'other', '../bin/odd-tool', 'a\0b', 'x'.repeat(5000)]) {
       expect(await findExecutable(name, `${root}/bin`)).toBeNull();
     }
@@ -121,7 +126,7 @@ describe('versions', () => {
       versions.detectAll(new Map([['git', tool]]), (name, version) =>
         seen.push(`${name} ${version}`),
       );
-    return { tool, runs, versions, seen, ask };
+    return { tool, runs, seen, ask };
   }
 
   it('the reader of versions asks a tool once, in the environment of jobs', async () => {
@@ -133,16 +138,14 @@ describe('versions', () => {
   });
 
   it('the reader of versions asks a tool again when its file has changed', async () => {
-    const { tool, versions, seen, ask } = countedGit();
+    const { tool, seen, ask } = countedGit();
     await ask();
 
     writeFileSync(tool, '#!/bin/sh\necho git version 2.0.1\n');
     chmodSync(tool, 0o755);
     await ask();
-    versions.forget();
-    await ask();
 
-    expect(seen).toEqual(['git 1.7.0', 'git 2.0.1', 'git 2.0.1']);
+    expect(seen).toEqual(['git 1.7.0', 'git 2.0.1']);
   });
 
   async function versionsOf(name: string, path: string): Promise<Record<string, string>> {
@@ -164,7 +167,7 @@ describe('versions', () => {
     expect(await versionsOf('cmake', broken)).toEqual({ cmake: '' });
   });
 
-  it('the reader of versions reads what lies beside a tool instead of running it', async () => {
+  it('the reader of versions knows npm and java by the files beside them, and its own Node.js', async () => {
     const root = folder();
     writeTree(root, {
       'lib/npm/package.json': JSON.stringify({ name: 'npm', version: '11.1.2' }),

@@ -63,7 +63,7 @@ describe('a machine', () => {
     },
   );
 
-  it('a machine that refuses is asked again later, without a second warning', async () => {
+  it('a wake lock that the system has refused is tried again an hour later, without a second warning', async () => {
     const { lock, warnings, clock, seen } = machine(
       'linux',
       'systemd-inhibit',
@@ -83,7 +83,7 @@ describe('a machine', () => {
     lock.keepAwake(false);
   });
 
-  it('a machine without the program is left as it is, and the log says so', async () => {
+  it('a wake lock whose program is missing is warned of in the log', async () => {
     const { lock, warnings } = machine('darwin', 'another-program');
     lock.keepAwake(true);
     const expected = [{ program: 'caffeinate', why: expect.stringContaining('ENOENT') as string }];

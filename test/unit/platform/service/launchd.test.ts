@@ -29,8 +29,9 @@ function macWith(...lines: readonly string[]) {
   vi.stubEnv('HOME', home);
   const service = new Launchd('meshwork', 'user', null);
   const target = `gui/${process.getuid?.()}/meshwork`;
-  const since = (): string[] => {
-    const made = readFileSync(calls, 'utf8').trim().split('\n');
+  /** The calls of `launchctl` since the last time, except for those that only print. */
+  const takeCalls = (): string[] => {
+    const made = readFileSync(calls, 'utf8').split('\n').filter(Boolean);
     writeFileSync(calls, '');
     return made;
   };
@@ -39,8 +40,8 @@ function macWith(...lines: readonly string[]) {
     service,
     target,
     domain: dirname(target),
-    since,
-    end: () => writeFileSync(loaded, ''),
+    takeCalls,
+    endProcess: () => writeFileSync(loaded, ''),
   };
 }
 
@@ -51,13 +52,13 @@ async function macWithService() {
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, '');
   await mac.service.enable();
-  return { ...mac, file, callsToEnable: mac.since() };
+  return { ...mac, file, callsToEnable: mac.takeCalls() };
 }
 
 async function macWithRunningService() {
   const mac = await macWithService();
   await mac.service.start();
-  return { ...mac, callsToStart: mac.since() };
+  return { ...mac, callsToStart: mac.takeCalls() };
 }
 
 it('launchd can be used where somebody is logged in at the screen', async () => {
@@ -76,17 +77,17 @@ it('an agent of launchd is started by loading it into the session of the screen'
 });
 
 it('an agent of launchd that runs is not started again', async () => {
-  const { service, since } = await macWithRunningService();
+  const { service, takeCalls } = await macWithRunningService();
   await service.start();
-  expect(since()).toEqual(['']);
+  expect(takeCalls()).toEqual([]);
 });
 
 it('an agent of launchd whose process has ended is started again without being loaded anew', async () => {
-  const { service, target, since, end } = await macWithRunningService();
-  end();
+  const { service, target, takeCalls, endProcess } = await macWithRunningService();
+  endProcess();
   expect(await service.state()).toEqual({ enabled: true, pid: null });
   await service.start();
-  expect(since()).toEqual([`kickstart ${target}`]);
+  expect(takeCalls()).toEqual([`kickstart ${target}`]);
 });
 
 it('an agent of launchd that is stopped stays enabled', async () => {
@@ -101,7 +102,7 @@ it('an agent of launchd that is removed leaves no file', async () => {
   expect(existsSync(file)).toBe(false);
 });
 
-it('where nobody is logged in at the screen, the reason says so', async () => {
+it('launchd cannot be used where nobody is logged in at the screen, and the reason says so', async () => {
   const { service } = macWith('echo Domain does not support specified action >&2; exit 125');
   expect(await service.whyUnusable()).toMatch(
     /^Domain does not support specified action\. .* logged in at the screen$/,

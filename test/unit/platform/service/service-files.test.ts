@@ -56,28 +56,45 @@ function command(
  * What systemd makes of a line: systemd.syntax(7), "Quoting", and the specifiers and variables of
  * systemd.service(5).
  */
-function readBySystemd(line: string, hasVariables: boolean): string[] {
+function readBySystemd(line: string, { hasVariables }: { hasVariables: boolean }): string[] {
   const words = [...line.matchAll(/"((?:[^"\\]|\\.)*)"|(\S+)/g)].map(([, inner, plain]) =>
     (inner?.replaceAll(/\\(.)/g, '$1') ?? plain ?? '').replaceAll('%%', '%'),
   );
   return hasVariables ? words.map((word) => word.replaceAll('$$', '$')) : words;
 }
 
+function valuesInUnit(of: ServiceCommand, scope: ServiceScope): (key: string) => string[] {
+  const lines = systemdUnit(of, scope, 'meshwork.service').split('\n');
+  return (key) =>
+    lines.flatMap((line) => (line.startsWith(`${key}=`) ? [line.slice(key.length + 1)] : []));
+}
+
 describe('a systemd unit', () => {
   it.each(cases)(
     'a systemd unit with %s, for the %s, starts just this command in just this environment',
     (_what, scope, of) => {
-      const text = systemdUnit(of, scope, 'meshwork.service');
-      const values = (key: string): string[] =>
-        text
-          .split('\n')
-          .flatMap((line) => (line.startsWith(`${key}=`) ? [line.slice(key.length + 1)] : []));
-      expect(readBySystemd(values('ExecStart')[0] ?? '', true)).toEqual(of.words);
+      const values = valuesInUnit(of, scope);
+      expect(readBySystemd(values('ExecStart')[0] ?? '', { hasVariables: true })).toEqual(of.words);
       const entries = Object.entries(of.env).map(([key, value]) => `${key}=${value}`);
-      expect(values('Environment').flatMap((line) => readBySystemd(line, false))).toEqual(entries);
-      expect(values('WantedBy')).toEqual([
+      expect(
+        values('Environment').flatMap((line) => readBySystemd(line, { hasVariables: false })),
+      ).toEqual(entries);
+    },
+  );
+
+  it.each(cases)(
+    'a systemd unit with %s, for the %s, is wanted by the usual target of that scope',
+    (_what, scope, of) => {
+      expect(valuesInUnit(of, scope)('WantedBy')).toEqual([
         scope === 'user' ? 'default.target' : 'multi-user.target',
       ]);
+    },
+  );
+
+  it.each(cases)(
+    "a systemd unit with %s, for the %s, leaves the daemon's other processes to the daemon",
+    (_what, scope, of) => {
+      const values = valuesInUnit(of, scope);
       expect(values('KillMode')).toEqual(['process']);
       expect(values('Delegate')).toEqual(['yes']);
     },
@@ -104,7 +121,7 @@ describe('a systemd unit', () => {
 
 describe('a property list of launchd', () => {
   it.skipIf(lacks('python3')).each(firstOf(cases, 1))(
-    'a property list of launchd with %s, for the %s, holds just this command and environment',
+    'a property list of launchd with %s, for the %s, describes a lasting service with this command and environment',
     (_what, scope, of) => {
       const script =
         'import json, plistlib, sys; print(json.dumps(plistlib.loads(sys.stdin.buffer.read())))';

@@ -105,7 +105,7 @@ describe('a journal with flipped bits', () => {
   );
 
   it.runIf(thorough)(
-    'a journal with flipped bits, a cut and added noise never throws, and opens clean the second time but for what is told',
+    'a journal with flipped bits, a cut and added noise takes a new record behind those that could be read',
     async () => {
       const path = join(folder(), 'a.journal');
       await fc.assert(
@@ -149,7 +149,7 @@ describe('a journal with flipped bits', () => {
     expect(found.damage).toEqual([expect.objectContaining({ line: 1, offset: 0 })]);
   });
 
-  it('a journal with flipped bits lists only so much damage, and says how much more there is', () => {
+  it('of 1,000 damaged lines a journal lists the first 100, and counts the rest', () => {
     const found = decodeJournal(Buffer.from('rubbish\n'.repeat(1000)));
     expect(found.damage).toHaveLength(DAMAGE_LISTED_MAX);
     expect(found.damage.at(-1)?.what).toContain('900 more like it');

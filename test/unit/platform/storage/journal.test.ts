@@ -10,6 +10,10 @@ const folder = temporaryFolders();
 const file = (): string => join(folder(), 'a.journal');
 const entriesOf = (path: string): readonly unknown[] => openJournal(path).entries;
 
+/** The size of a record such as `{ n: 1 }`, with its checksum and newline. */
+const RECORD_BYTES = 17;
+const TORN_RECORD = '0badf00d {"n":';
+
 describe('a journal', () => {
   it('a new journal is empty', () => {
     const { journal, entries, damage } = openJournal(file());
@@ -40,7 +44,7 @@ describe('a journal', () => {
   function reopenWithTornEnd() {
     const path = file();
     openJournal(path).journal.append({ n: 1 });
-    appendFileSync(path, '0badf00d {"n":');
+    appendFileSync(path, TORN_RECORD);
     return { path, reopened: openJournal(path) };
   }
 
@@ -48,7 +52,12 @@ describe('a journal', () => {
     const { reopened } = reopenWithTornEnd();
     expect(reopened.entries).toEqual([{ n: 1 }]);
     expect(reopened.damage).toEqual([
-      { line: 2, offset: 17, bytes: 14, what: 'the last record is not whole' },
+      {
+        line: 2,
+        offset: RECORD_BYTES,
+        bytes: TORN_RECORD.length,
+        what: 'the last record is not whole',
+      },
     ]);
   });
 
@@ -69,7 +78,7 @@ describe('a journal', () => {
     expect(entriesOf(path)).toEqual([{ n: 1 }, { n: 2 }]);
   });
 
-  it('a journal refuses a record or a journal beyond its bound and stays as it was', () => {
+  it('a journal refuses a record that would take it beyond its bound, and stays as it was', () => {
     const path = file();
     const { journal } = openJournal(path, { bytesMax: 40 });
     journal.append({ n: 1 });
@@ -80,14 +89,17 @@ describe('a journal', () => {
     expect(entriesOf(path)).toEqual([{ n: 1 }, { n: 2 }]);
   });
 
-  it('a journal reads only as far as a journal may go and tells the rest', () => {
+  it('a journal beyond its bound is cut to the records that fit, with the rest told as damage', () => {
     const path = file();
     const { journal } = openJournal(path);
     for (let n = 0; n < 10; n += 1) journal.append({ n });
     const reopened = openJournal(path, { bytesMax: 40 });
     expect(reopened.entries).toEqual([{ n: 0 }, { n: 1 }]);
-    expect(reopened.damage).toMatchObject([{ line: 3 }, { offset: 40, bytes: 130 }]);
-    expect(statSync(path).size).toBe(34);
+    expect(reopened.damage).toMatchObject([
+      { line: 3 },
+      { offset: 40, bytes: 10 * RECORD_BYTES - 40 },
+    ]);
+    expect(statSync(path).size).toBe(2 * RECORD_BYTES);
   });
 
   it('a journal answers many syncs at once', async () => {
@@ -96,7 +108,7 @@ describe('a journal', () => {
       journal.append({ n });
       return journal.sync();
     });
-    await Promise.all(syncs);
+    await expect(Promise.all(syncs)).resolves.toHaveLength(200);
     await journal.sync();
     await journal.close();
   });

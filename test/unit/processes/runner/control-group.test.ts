@@ -93,7 +93,7 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
     await until('its group is gone', () => groups(rig.home).length === 0, GONE_MS);
   });
 
-  it('a process that clears its environment and leaves its session is ended as the child of one that made a group of its own', async () => {
+  it('a process that clears its environment and leaves its session is ended although its command has moved into a control group of its own', async () => {
     const { line, file } = escape();
     const nested = `own=$(sed -n 's/^0:://p' /proc/self/cgroup); at=$(find /sys/fs/cgroup -type d -path "*$own" | head -1); mkdir $at/inner && echo $$ > $at/inner/cgroup.procs || exit 9`;
     const { outcome } = await run(rig.runner, `${nested}; ${line}`).result;
@@ -226,7 +226,7 @@ describe.skipIf('why' in trial)('a command in a control group', () => {
     await until('all groups are gone', () => groups(rig.home).length === 0, GONE_MS);
   });
 
-  it('a command in a control group leaves the runner nothing to keep when it ends', async () => {
+  it('a runner that is closed removes the control group in which it has kept those of its commands', async () => {
     const other = await makeRig();
     await run(other.runner, 'true').result;
     const base = path.join(ownGroup() ?? '', path.basename('folder' in trial ? trial.folder : ''));
@@ -242,28 +242,61 @@ describe('where this process’s group is', () => {
   const HYBRID = '41 31 0:38 / /sys/fs/cgroup/unified rw,relatime - cgroup2 cgroup2 rw\n';
   const PLAIN = '24 18 0:22 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw\n';
   const PART = '24 18 0:22 /docker/ab /sys/fs/cgroup rw - cgroup2 cgroup rw\n';
+  const TMPFS = '41 31 0:38 / /sys/fs/cgroup rw - tmpfs tmpfs rw\n';
+  const WITH_SPACE = '24 18 0:22 / /a\\040b rw - cgroup2 cgroup2 rw\n';
   it.each([
-    [HYBRID, '9:name=systemd:/\n0::/\n', '/sys/fs/cgroup/unified'],
-    [PLAIN, '0::/user.slice/a.scope\n', '/sys/fs/cgroup/user.slice/a.scope'],
-    [PART, '0::/docker/ab\n', '/sys/fs/cgroup'],
-    [PART, '0::/docker/ab/c\n', '/sys/fs/cgroup/c'],
-    [PART, '0::/docker/abc\n', null],
-    [PLAIN, '0::/../x\n', null],
-    [PLAIN, '3:cpu:/x\n', null],
-    ['41 31 0:38 / /sys/fs/cgroup rw - tmpfs tmpfs rw\n', '0::/\n', null],
-    ['24 18 0:22 / /a\\040b rw - cgroup2 cgroup2 rw\n', '0::/x\n', '/a b/x'],
-  ])('the control group of this process is found from %s %s', (mountinfo, own, expected) => {
-    const found = groupFolder(mountinfo, own);
-    expect(found === null ? null : path.normalize(`${found}/`)).toBe(
-      expected === null ? null : `${expected}/`,
-    );
-  });
+    {
+      given: 'both versions',
+      mountinfo: HYBRID,
+      own: '9:name=systemd:/\n0::/\n',
+      expected: '/sys/fs/cgroup/unified',
+    },
+    {
+      given: 'only version 2',
+      mountinfo: PLAIN,
+      own: '0::/user.slice/a.scope\n',
+      expected: '/sys/fs/cgroup/user.slice/a.scope',
+    },
+    {
+      given: 'a mount of just that group',
+      mountinfo: PART,
+      own: '0::/docker/ab\n',
+      expected: '/sys/fs/cgroup',
+    },
+    {
+      given: 'a mount of its parent',
+      mountinfo: PART,
+      own: '0::/docker/ab/c\n',
+      expected: '/sys/fs/cgroup/c',
+    },
+    { given: 'a mount of another group', mountinfo: PART, own: '0::/docker/abc\n', expected: null },
+    { given: 'a group above the root', mountinfo: PLAIN, own: '0::/../x\n', expected: null },
+    { given: 'a group of version 1 alone', mountinfo: PLAIN, own: '3:cpu:/x\n', expected: null },
+    { given: 'no mount of version 2', mountinfo: TMPFS, own: '0::/\n', expected: null },
+    {
+      given: 'a space in the mount point',
+      mountinfo: WITH_SPACE,
+      own: '0::/x\n',
+      expected: '/a b/x',
+    },
+  ])(
+    "with $given, the folder of this process's control group is $expected",
+    ({ mountinfo, own, expected }) => {
+      const found = groupFolder(mountinfo, own);
+      expect(found === null ? null : path.normalize(`${found}/`)).toBe(
+        expected === null ? null : `${expected}/`,
+      );
+    },
+  );
 
-  it('a daemon that a job starts leaves all jobs', () => {
+  it('a daemon that a job has started finds the control group above the outermost job', () => {
     const base = '/sys/fs/cgroup/a/meshwork-0123456789ab';
     expect(outsideJobs(`${base}/01J.1`)).toBe('/sys/fs/cgroup/a');
     expect(outsideJobs(`${base}/01J.1/meshwork-ba9876543210/01K.2/x`)).toBe('/sys/fs/cgroup/a');
-    expect(outsideJobs(base)).toBeNull();
+  });
+
+  it('a daemon that is in no job finds no control group to move to', () => {
+    expect(outsideJobs('/sys/fs/cgroup/a/meshwork-0123456789ab')).toBeNull();
     expect(outsideJobs('/sys/fs/cgroup/a')).toBeNull();
   });
 });

@@ -24,6 +24,7 @@ import {
   makeDaemon,
   makeRig,
   newJob,
+  type Ran,
   type Rig,
   run,
   type Run,
@@ -78,7 +79,10 @@ async function standing(job: Run, output: () => string): Promise<number[]> {
   return pids;
 }
 
-function start(line: string, timeout_ms: number | null = null): { job: Run; output: () => string } {
+function start(
+  line: string,
+  { timeout_ms = null }: { timeout_ms?: number | null } = {},
+): { job: Run; output: () => string } {
   let output = '';
   const job = run(rig.runner, line, { timeout_ms, onStdout: (text) => (output += text) });
   return { job, output: () => output };
@@ -96,25 +100,28 @@ describe('a cancelled command leaves nothing', () => {
     expect(pids.filter(isAlive)).toEqual([]);
   });
 
-  it.runIf(thorough)('what ignores TERM is killed after 5 s', async () => {
-    await Promise.all(
-      STUBBORN.map(async ([, line]) => {
-        const { job, output } = start(line);
-        const pids = await standing(job, output);
-        const startMs = performance.now();
-        job.cancel();
-        job.cancel();
-        await until('the tree is gone', () => !pids.some(isAlive), GONE_MS);
-        const result = await job.result;
-        expect(performance.now() - startMs).toBeGreaterThan(4900);
-        expect(result.outcome.kind).toBe('cancelled');
-        expect(alive(job.job)).toEqual([]);
-        expect(pids.filter(isAlive)).toEqual([]);
-      }),
-    );
-  });
+  it.runIf(thorough)(
+    'a cancelled command that ignores TERM is killed, but not before 5 s have passed',
+    async () => {
+      await Promise.all(
+        STUBBORN.map(async ([, line]) => {
+          const { job, output } = start(line);
+          const pids = await standing(job, output);
+          const startMs = performance.now();
+          job.cancel();
+          job.cancel();
+          await until('the tree is gone', () => !pids.some(isAlive), GONE_MS);
+          const result = await job.result;
+          expect(performance.now() - startMs).toBeGreaterThan(4900);
+          expect(result.outcome.kind).toBe('cancelled');
+          expect(alive(job.job)).toEqual([]);
+          expect(pids.filter(isAlive)).toEqual([]);
+        }),
+      );
+    },
+  );
 
-  it('a command that ends well at TERM says how it ended', async () => {
+  it('a cancelled command that handles TERM keeps its own exit code and its last output', async () => {
     const { job, output } = start('trap "echo bye; exit 7" TERM; echo ready; sleep 98765 & wait');
     await standing(job, output);
     job.cancel();
@@ -131,6 +138,13 @@ describe('a cancelled command leaves nothing', () => {
     expect(alive(job.job)).toEqual([]);
   });
 
+  it('the runner goes on serving after the cancellation of a command that has ended', async () => {
+    const job = run(rig.runner, 'true');
+    await job.result;
+    job.cancel();
+    expect(await run(rig.runner, 'echo still').result).toMatchObject({ stdout: 'still\n' });
+  });
+
   it('a cancelled storm of forks leaves nothing', async () => {
     const storm = `f() { n=0; while [ $n -lt 60 ]; do sleep 98765 & n=$((n+1)); done; echo ready; while :; do setsid sleep 98765 & sleep 0.02; done; }; f`;
     const { job, output } = start(storm);
@@ -143,18 +157,18 @@ describe('a cancelled command leaves nothing', () => {
 
 describe('a time limit', () => {
   it('a time limit ends the tree and is the reason', async () => {
-    const { job } = start('sleep 98765 & wait', 300);
+    const { job } = start('sleep 98765 & wait', { timeout_ms: 300 });
     const result = await job.result;
     expect(result.outcome).toEqual({ kind: 'timeout', code: null, signal: 'SIGTERM' });
     expect(result.duration_ms).toBeGreaterThanOrEqual(299);
     expect(alive(job.job)).toEqual([]);
   });
 
-  it('the first cause of an end is the one that counts', async () => {
+  it('a command that is cancelled after its time limit has struck ends as a timeout', async () => {
     const go = path.join(folder, 'go');
     const { job, output } = start(
       `trap "echo told" TERM; until [ -e ${go} ]; do sleep 0.05; done`,
-      1000,
+      { timeout_ms: 1000 },
     );
     let isOver = false;
     void job.ended.then(() => (isOver = true));
@@ -166,11 +180,9 @@ describe('a time limit', () => {
     expect((await job.result).outcome.kind).toBe('timeout');
   });
 
-  it('a cancellation after the end of a command changes nothing', async () => {
-    const { job } = start('echo ready', 60_000);
-    const result = await job.result;
-    job.cancel();
-    expect(result.outcome).toEqual({ kind: 'exited', code: 0 });
+  it('a command that ends within its time limit has its own outcome', async () => {
+    const { job } = start('echo ready', { timeout_ms: 60_000 });
+    expect((await job.result).outcome).toEqual({ kind: 'exited', code: 0 });
   });
 });
 
@@ -185,7 +197,7 @@ describe('what a command leaves running', () => {
     ['sleep 98765 & sleep 98765 & exit 4', 2],
     ['setsid sleep 98765 & exit 0', 1],
     ['(setsid sleep 98765 >/dev/null 2>&1 &); exit 0', 1],
-  ])('what a command leaves running is ended: %s', async (line, count) => {
+  ])('what `%s` leaves running is ended, and counted as %i', async (line, count) => {
     const job = run(rig.runner, line);
     const result = await job.result;
     expect(result.outcome.kind).toBe('exited');
@@ -206,7 +218,7 @@ describe('what a command leaves running', () => {
   );
 
   it.runIf(thorough && process.platform === 'linux')(
-    'what a command leaves running may finish what it computes from a pipe, however long that takes',
+    'what a command leaves running may finish what it computes from a pipe, although it is silent for a second',
     async () => {
       const job = run(
         rig.runner,
@@ -353,19 +365,19 @@ describe('the runner', () => {
     });
   });
 
-  it('the runner is the only one on its MESHWORK_HOME', async () => {
+  it('a runner holds the lock of its MESHWORK_HOME, so that no other can take it', async () => {
     const file = path.join(rig.home, 'runner.lock');
     expect(readFileSync(file, 'utf8')).toMatch(new RegExp(`^${rig.runner.pid} `));
     expect(takeLock(file)).toEqual({ ok: false, holder: rig.runner.pid });
     expect(await run(rig.runner, 'echo still').result).toMatchObject({ stdout: 'still\n' });
   });
 
-  it('the runner leaves no way in for commands', () => {
+  it('while a runner has its daemon, commands find no socket of it, and its key is private', () => {
     expect(readdirSync(rig.home).filter((name) => name.endsWith('.sock'))).toEqual([]);
     expect(statSync(path.join(rig.home, 'runner.key')).mode & 0o777).toBe(0o600);
   });
 
-  it('the runner takes over the lock of a runner that was killed', () => {
+  it('the lock of a runner whose process is gone can be taken over', () => {
     const file = path.join(folder, 'lock');
     writeFileSync(file, '2147483000 12345\n');
     const lock = takeLock(file);
@@ -426,28 +438,33 @@ describe('the runner', () => {
     await other.close();
   });
 
-  it.each([
-    { why: 'its program is missing', socketPath: () => path.join(folder, 'a.sock') },
-    {
-      why: 'the path of its socket is too long',
-      socketPath: () => `/tmp/${'x'.repeat(120)}/a.sock`,
-    },
-  ])('the start of a runner fails if $why', async ({ socketPath }) => {
-    const started = startRunner({
+  const startMissingRunner = (socketPath: string) =>
+    startRunner({
       runnerPath: '/no/such/runner.js',
-      socketPath: socketPath(),
+      socketPath,
       logPath: path.join(folder, 'log'),
       log: silentLogger,
       logBytesMax: 1e6,
     });
-    await expect(started).rejects.toMatchObject({ code: 'daemon_start_failed' });
+
+  it('the start of a runner fails if its program is missing', async () => {
+    await expect(startMissingRunner(path.join(folder, 'a.sock'))).rejects.toMatchObject({
+      code: 'daemon_start_failed',
+    });
+  });
+
+  it('a socket path that is too long is refused before a runner is started', async () => {
+    await expect(startMissingRunner(`/tmp/${'x'.repeat(120)}/a.sock`)).rejects.toMatchObject({
+      code: 'daemon_start_failed',
+      message: expect.stringContaining('too long for a socket'),
+    });
   });
 });
 
-it.runIf(thorough)(
-  'of two attempts of one job, the end of one leaves the other alone, and the last takes all that went astray',
-  async () => {
-    const job = newJob();
+describe.runIf(thorough)('a first attempt that outlasts five later ones of its job', () => {
+  const job = newJob();
+  let firstResult: Ran;
+  beforeAll(async () => {
     const first = run(
       rig.runner,
       'while read -t 0.01 line || [ $? -gt 128 ]; do sleep 0.01; done; echo well',
@@ -463,10 +480,14 @@ it.runIf(thorough)(
       expect(outcome).toEqual({ kind: 'exited', code: 0 });
     }
     first.stdin?.end();
-    expect(await first.result).toMatchObject({
-      outcome: { kind: 'exited', code: 0 },
-      stdout: 'well\n',
-    });
+    firstResult = await first.result;
+  });
+
+  it('the end of an attempt leaves another attempt of the same job alone', () => {
+    expect(firstResult).toMatchObject({ outcome: { kind: 'exited', code: 0 }, stdout: 'well\n' });
+  });
+
+  it('no process that an attempt has left behind outlives the last attempt of its job', async () => {
     await until('all are gone', () => alive(job).length === 0, GONE_MS);
-  },
-);
+  });
+});

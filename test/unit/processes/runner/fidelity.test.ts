@@ -169,7 +169,7 @@ describe('what a command does is what comes back', () => {
     expect(result).toMatchObject({ stdout: '/bin/bash\n', outcome: { kind: 'exited', code: 0 } });
   });
 
-  it('the environment is what was given and the cookie, nothing else', async () => {
+  it('the environment of a command is what was given and MESHWORK_JOB_ID, nothing else', async () => {
     const env = { ...BASE_ENV, EMPTY: '', UMLAUT: 'ü\n' };
     const job = run(rig.runner, ['env', '-0'], { env });
     const { stdout } = await job.result;
@@ -182,8 +182,9 @@ describe('what a command does is what comes back', () => {
     );
   });
 
-  it('no descriptor but the three reaches the command', async () => {
+  it('no descriptor but stdin, stdout and stderr reaches a command', async () => {
     const { stdout } = await run(rig.runner, ['ls', '/proc/self/fd']).result;
+    // Descriptor 3 is the folder that ls reads.
     expect(stdout).toBe('0\n1\n2\n3\n');
   });
 
@@ -352,7 +353,7 @@ describe('stdin', () => {
     expect(await job.result).toMatchObject({ stdout: 'got 1\ngot 2\n' });
   });
 
-  it('a command that does not read stdin stops its source', async () => {
+  it('the sender of stdin is told to stop if the command closes its stdin', async () => {
     let aborted = 0;
     const job = run(rig.runner, 'exec 0<&-; sleep 0.1; echo end', {
       stdin: true,
@@ -375,24 +376,29 @@ describe("a command does not read bash's start-up files", () => {
   });
   afterAll(() => socketRig.close());
 
-  it.each<[string, () => Rig, RunOptions, Record<string, string>]>([
-    ['a pipe', () => rig, {}, {}],
-    ['a socket', () => socketRig, {}, {}],
-    ['a socket, with stderr merged', () => socketRig, { merge: true }, { SHLVL: '0' }],
-    ['a pipe, below sshd', () => rig, {}, { SSH_CLIENT: '127.0.0.1 1 22' }],
+  it.each<{ stdin: string; rigOf: () => Rig; options?: RunOptions; env?: Record<string, string> }>([
+    { stdin: 'a pipe', rigOf: () => rig },
+    { stdin: 'a socket', rigOf: () => socketRig },
+    {
+      stdin: 'a socket, with stderr merged',
+      rigOf: () => socketRig,
+      options: { merge: true },
+      env: { SHLVL: '0' },
+    },
+    { stdin: 'a pipe, below sshd', rigOf: () => rig, env: { SSH_CLIENT: '127.0.0.1 1 22' } },
   ])(
-    "a command does not read bash's start-up files where stdin is %s",
-    async (_what, by, options, more) => {
+    "a command does not read bash's start-up files where stdin is $stdin",
+    async ({ rigOf, options, env }) => {
       for (const command of [
         'cat',
         'bash -c cat',
         ['bash', '-c', 'cat'],
         ['sh', '-c', 'bash -c cat; true'],
       ]) {
-        const job = run(by().runner, command, {
+        const job = run(rigOf().runner, command, {
           ...options,
           stdin: true,
-          env: { ...BASE_ENV, HOME: folder, ...more },
+          env: { ...BASE_ENV, HOME: folder, ...env },
         });
         job.stdin?.end();
         expect(await job.result).toMatchObject({ stdout: '', outcome: { code: 0 } });
@@ -407,17 +413,24 @@ describe("a command does not read bash's start-up files", () => {
 });
 
 describe.runIf(thorough)('many commands', () => {
+  /** Pipes at hand, a few descriptors of Node's own, and nothing for commands that have ended. */
+  const IDLE_DESCRIPTORS_MAX = 160;
   const open = (): number => readdirSync(`/proc/${rig.runner.pid}/fd`).length;
 
-  it('many commands at once each get their own output, through pipes that are closed afterwards', async () => {
+  function runSixtyAtOnce() {
     const jobs = Array.from({ length: 60 }, (_, index) => {
       const job = run(rig.runner, `cat; echo ${index}`, { stdin: index % 2 === 0 });
       if (index % 4 === 0) job.stdin?.write(Buffer.alloc(100_000, 'x'));
       job.stdin?.end();
       return job.result;
     });
-    const results = await Promise.all(jobs);
-    for (const [index, { outcome, stdout, stderr }] of results.entries()) {
+    return Promise.all(jobs);
+  }
+  let running: ReturnType<typeof runSixtyAtOnce> | undefined;
+  const sharedRun = () => (running ??= runSixtyAtOnce());
+
+  it('many commands at once each get their own output', async () => {
+    for (const [index, { outcome, stdout, stderr }] of (await sharedRun()).entries()) {
       const seen = { outcome, tail: stdout.slice(-1 - String(index).length), stderr };
       expect(seen).toEqual({
         outcome: { kind: 'exited', code: 0 },
@@ -425,8 +438,14 @@ describe.runIf(thorough)('many commands', () => {
         stderr: '',
       });
     }
-    // Pipes at hand, a few descriptors of Node's own, and nothing for the jobs that ended.
-    await until('the descriptors of ended commands are closed', () => open() < 160);
+  });
+
+  it('many commands at once leave no descriptor open', async () => {
+    await sharedRun();
+    await until(
+      'the descriptors of ended commands are closed',
+      () => open() < IDLE_DESCRIPTORS_MAX,
+    );
   });
 
   it('many commands that cannot start leave no descriptor open', async () => {
@@ -436,7 +455,10 @@ describe.runIf(thorough)('many commands', () => {
     await Promise.all(
       Array.from({ length: 60 }, () => run(rig.runner, 'x', { cwd: '/no/such' }).result),
     );
-    await until('the descriptors of failed commands are closed', () => open() < 160);
+    await until(
+      'the descriptors of failed commands are closed',
+      () => open() < IDLE_DESCRIPTORS_MAX,
+    );
   });
 });
 
@@ -458,9 +480,10 @@ describe.skipIf(lacks('root'))('another user', () => {
   );
 
   it.skipIf(lacks('setpriv'))(
-    'a command of another user gets its loader variables, and nothing that is root still does',
+    'the loader variables of a command of another user reach no process that is still root',
     async () => {
       const user = { uid: 65_534, gid: 65_534, groups: [65_534, 12_345] };
+      // Each process that gets these variables writes a trace, which belongs to its user.
       const traces = mkdtempSync(path.join(tmpdir(), 'mw-loader-'));
       chmodSync(traces, 0o777);
       const env = {

@@ -190,7 +190,7 @@ it.each([
   { itemBytes: 100_000, count: 2 },
   { itemBytes: 500_000, count: 1 },
 ])(
-  'a request to the runner has $count of 128 items with $itemBytes bytes each',
+  'a request to the runner, with 256 KiB for all items but at least one, takes $count of 128 items of $itemBytes bytes',
   ({ itemBytes, count }) => {
     const group = { commands: Array.from({ length: 128 }, () => commandOf('true')), halts: false };
     const request = groupRequest(group, () => commandOf('x'.repeat(itemBytes)));
@@ -199,12 +199,12 @@ it.each([
 );
 
 it.each([
-  [128, undefined, 250, 1000],
-  [128, 2, 250, 1000],
-  [30, 100, 400, 4500],
+  { items: 128, itemMs: undefined, slowMs: 250, groupMs: 1000 },
+  { items: 128, itemMs: 2, slowMs: 250, groupMs: 1000 },
+  { items: 30, itemMs: 100, slowMs: 400, groupMs: 4500 },
 ])(
-  'a group in the runner gives %i items of %s ms each %i ms, and %i ms to begin',
-  (items, itemMs, slowMs, groupMs) => {
+  'a group of $items items of $itemMs ms begins none after an item of $slowMs ms, or after $groupMs ms in all',
+  ({ items, itemMs, slowMs, groupMs }) => {
     expect(groupLimits(items, itemMs)).toEqual({ slowMs, groupMs });
   },
 );

@@ -29,6 +29,7 @@ it('after much output, only the first one of several writes in quick succession 
     window_bytes: 8 * MIB,
   } as const;
   new LogReader(log, mux, order, { onEnd: () => undefined }).start();
+  // These 5 MiB are more than the 4 MiB after which output is sent in batches.
   for (let pieces = 0; pieces < 80; pieces++) log.append('stdout', Buffer.alloc(MIB / 16));
   vi.advanceTimersByTime(1000);
   frames.length = 0;

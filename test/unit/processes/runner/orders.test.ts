@@ -26,19 +26,16 @@ const run = {
   user: null,
 };
 
-const bad = {
+/** For each field of an order to run, values that it must not have. */
+const WRONG_VALUES = {
   job: ['x', 1, null],
   attempt: [0, 1.5, '1'],
   command: [null, { kind: 'line' }, { kind: 'argv', argv: [1] }],
-};
-const more = {
   cwd: ['', 3],
   env: [null, [], { A: 1 }],
   umask: [-1, '022'],
   timeout_ms: [0, -1, 'x'],
   user: [{ uid: -1 }],
-};
-const streams = {
   stdin_stream: [0, 'x'],
   stdout_stream: [0],
   stderr_stream: [0, 'x'],
@@ -137,7 +134,7 @@ describe('orders are read by hand as the schema says', () => {
   });
 
   it("the runner's reader of orders refuses an order to run with a field that the schema refuses", () => {
-    for (const [field, values] of Object.entries({ ...bad, ...more, ...streams })) {
+    for (const [field, values] of Object.entries(WRONG_VALUES)) {
       for (const value of [undefined, ...values]) {
         const order = { ...run, [field]: value };
         expect(toRunnerSchema.safeParse(order).success, `${field} ${JSON.stringify(value)}`).toBe(
@@ -168,14 +165,14 @@ describe('orders are read by hand as the schema says', () => {
     (json) => expect(isTaken(json)).toBe(false),
   );
 
-  it("the runner's reader of orders answers what it does not understand with what that was about, as the schema says", () => {
+  it("the runner's reader of orders names type, attempt and stream when it refuses an unknown order", () => {
     const about = { order: 'runner.later', job, attempt: 2, stream_id: 7 };
     const { order, ...rest } = about;
     const refusal = parseOrder(JSON.stringify({ t: order, ...rest, colour: 'red' }));
     expect(fromRunnerSchema.parse(refusal)).toEqual({ t: 'runner.refused', ...about });
   });
 
-  it("the runner's reader of orders repeats nothing malformed when it refuses an order", () => {
+  it("the runner's reader of orders repeats no malformed field in a refusal, and at most 40 characters of the type", () => {
     const bare = parseOrder(JSON.stringify({ t: 'x'.repeat(1000), job: '../x', stream_id: -1 }));
     const none = { job: null, attempt: null, stream_id: null };
     expect(fromRunnerSchema.parse(bare)).toEqual({

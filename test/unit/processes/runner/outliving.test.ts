@@ -14,7 +14,7 @@ import { alive, GONE_MS, isAlive, makeDaemon, makeRig, newJob, read, run } from 
 import { thorough } from '../../../fixtures/soak.ts';
 import { until } from '../../../fixtures/until.ts';
 
-const first = (job: KeptAttempt['job']) => ({ job, attempt: 1 });
+const firstAttemptOf = (job: KeptAttempt['job']) => ({ job, attempt: 1 });
 const adopted = (runner: RunnerClient, name: KeptAttempt): Promise<RunResult> =>
   new Promise((onEnded) => {
     const handlers: RunHandlers = { onStarted: () => undefined, onEnded };
@@ -46,7 +46,7 @@ describe('orders that a runner does not understand, as those of a later build', 
     });
     await job.started;
 
-    runner.resize(first(job.job), { columns: 0, rows: 0 });
+    runner.resize(firstAttemptOf(job.job), { columns: 0, rows: 0 });
     const readEnd = await read(runner, job.job, { offset: -1 }).end;
     const stdinOffset = await new Promise((resolve) =>
       runner.resumeStdin({ job: job.job, attempt: -1 }, runner.mux.nextId(), resolve),
@@ -94,7 +94,7 @@ describe('a runner that outlives its daemon', () => {
       const rig = await makeRig(daemon.home);
       expect(rig.runner.pid).toBe(daemon.runnerPid);
       expect(kept(rig.runner)).toEqual({
-        ...first(daemon.job),
+        ...firstAttemptOf(daemon.job),
         kind: 'running',
         isBackground: false,
         stdinBytes: 0,
@@ -109,11 +109,12 @@ describe('a runner that outlives its daemon', () => {
   );
 
   it.runIf(thorough)(
-    'a runner that outlives its daemon tells a result until it is acknowledged, also after it has ended itself',
+    'a result is told to each new daemon until one acknowledges it, even by a later runner',
     async () => {
       const folder = mkdtempSync(path.join(tmpdir(), 'mw-outliving-'));
       const go = path.join(folder, 'go');
       const line = `echo before; until [ -e ${go} ]; do sleep 0.05; done; echo after; exit 7`;
+      const outputBytes = 'before\nafter\n'.length;
       const daemon = await makeDaemon(line, { graceMs: 500, durable: true });
       await daemon.kill();
       const one = await makeRig(daemon.home, {
@@ -135,17 +136,25 @@ describe('a runner that outlives its daemon', () => {
       expect(next.pid).not.toBe(second.pid);
       expect(kept(next)).toMatchObject({
         kind: 'ended',
-        result: { outcome: { kind: 'exited', code: 7 }, stdout_bytes: 13 },
+        result: { outcome: { kind: 'exited', code: 7 }, stdout_bytes: outputBytes },
       });
       const output = read(next, daemon.job);
-      expect(await output.end).toMatchObject({ ok: true, from: 0, next_offset: 13, ended: true });
+      expect(await output.end).toMatchObject({
+        ok: true,
+        from: 0,
+        next_offset: outputBytes,
+        ended: true,
+      });
       expect(output.bytes().toString()).toBe('before\nafter\n');
-      next.acknowledge(first(daemon.job));
+      next.acknowledge(firstAttemptOf(daemon.job));
       next.release();
       const last = await rig.start();
       expect(last.pid).toBe(next.pid);
       expect(last.kept).toEqual([]);
-      expect(await read(last, daemon.job).end).toMatchObject({ ok: true, next_offset: 13 });
+      expect(await read(last, daemon.job).end).toMatchObject({
+        ok: true,
+        next_offset: outputBytes,
+      });
       await rig.close();
       rmSync(folder, { recursive: true, force: true });
     },
@@ -208,20 +217,23 @@ describe('a runner that outlives its daemon', () => {
     },
   );
 
-  it.runIf(thorough)('a runner that was stopped goes on with its attempts', async () => {
-    const daemon = await makeDaemon('sleep 98765 & wait');
-    await until('the tree stands', () => alive(daemon.job).length >= 2);
-    await daemon.kill();
-    process.kill(daemon.runnerPid, 'SIGSTOP');
-    const rig = await makeRig(daemon.home);
-    expect(rig.runner.pid).toBe(daemon.runnerPid);
-    expect(kept(rig.runner).kind).toBe('running');
-    await rig.close();
-    expect(alive(daemon.job)).toEqual([]);
-  });
+  it.runIf(thorough)(
+    'a runner that was stopped by SIGSTOP still hands its attempt to the next daemon',
+    async () => {
+      const daemon = await makeDaemon('sleep 98765 & wait');
+      await until('the tree stands', () => alive(daemon.job).length >= 2);
+      await daemon.kill();
+      process.kill(daemon.runnerPid, 'SIGSTOP');
+      const rig = await makeRig(daemon.home);
+      expect(rig.runner.pid).toBe(daemon.runnerPid);
+      expect(kept(rig.runner).kind).toBe('running');
+      await rig.close();
+      expect(alive(daemon.job)).toEqual([]);
+    },
+  );
 
   it.runIf(thorough)(
-    'a runner that outlives its daemon is ended, and its attempts with it, where it does not answer',
+    'the next daemon ends a runner that does not answer, and its attempts with it',
     async () => {
       const daemon = await makeDaemon('sleep 98765 & wait');
       await until('the tree stands', () => alive(daemon.job).length >= 2);
@@ -247,7 +259,7 @@ describe('a runner that outlives its daemon', () => {
     },
   );
 
-  it('a runner that outlives its daemon does not take an attempt twice', async () => {
+  it('an attempt that runs already is refused a second start, and goes on', async () => {
     const rig = await makeRig();
     const job = newJob();
     const go = path.join(rig.home, 'go');

@@ -16,6 +16,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { LogCursor } from '../../../../src/processes/runner/log-cursor.ts';
 import {
+  RECORD_HEADER_BYTES,
+  SEGMENT_HEADER_BYTES,
+} from '../../../../src/processes/runner/log-segment.ts';
+import {
   OutputLog,
   offsetIn,
   type OutputStream,
@@ -110,7 +114,7 @@ describe('an output log', () => {
     expect(() => statSync(newLog(MIB).folder)).toThrow('ENOENT');
   });
 
-  it('an output log keeps a result alone in one file', () => {
+  it('an output log without any output keeps its result in one file', () => {
     const log = newLog(MIB);
     log.end('{"a":1}');
     expect(readdirSync(log.folder)).toEqual(['000000.log']);
@@ -221,6 +225,9 @@ describe('an output log', () => {
     log.end('{"x":true}');
     const file = path.join(log.folder, '000000.log');
     const whole = readFileSync(file);
+    // What is no output: the headers of the file, of twelve writes and of the result, and its text.
+    const resultBytesMax = 18;
+    const overheadBytes = SEGMENT_HEADER_BYTES + 13 * RECORD_HEADER_BYTES + resultBytesMax;
     for (let cut = whole.length - 1; cut >= 0; cut -= thorough ? 1 : 5) {
       const torn = newFolder();
       mkdirSync(torn);
@@ -230,9 +237,7 @@ describe('an output log', () => {
       expect(loaded.result).toBeNull();
       const { output } = loaded;
       const there = { ...output.ends };
-      expect(there.stdout + there.stderr).toBeGreaterThanOrEqual(
-        Math.max(0, cut - 32 - 18 - 13 * 5),
-      );
+      expect(there.stdout + there.stderr).toBeGreaterThanOrEqual(Math.max(0, cut - overheadBytes));
       output.end('{"y":1}');
       const again = OutputLog.load(torn, MIB, silentLogger);
       expect(again?.result).toBe('{"y":1}');

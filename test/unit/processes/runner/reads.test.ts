@@ -14,7 +14,7 @@ import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { OutputLog, removeOutputLog } from '../../../../src/processes/runner/output-log.ts';
-import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/streams/stream-mux.ts';
+import { STREAM_CREDIT_BYTES_MAX } from '../../../../src/protocol/streams/stream-mux.ts';
 import { alive, makeRig, newJob, read, type Reading, type Rig, run } from './rig.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { thorough } from '../../../fixtures/soak.ts';
@@ -53,7 +53,7 @@ describe('reads of an output log', () => {
       next_offset: lines(1, 10_000).length,
       ended: false,
     });
-    const following = [0, 5, 30_000, 48_894].map((offset) => ({
+    const following = [0, 5, 30_000, lines(1, 10_000).length].map((offset) => ({
       offset,
       reading: read(rig.runner, job.job, { offset }),
     }));
@@ -157,7 +157,7 @@ describe('reads of an output log', () => {
   });
 
   it.runIf(thorough)(
-    'reads of a foreground attempt lose nothing, however small the log and slow the reader',
+    'the reader of a foreground attempt loses nothing of output that is many times the bound of its log',
     async () => {
       const job = run(rig.runner, 'seq 1 2000000; seq 1 9 >&2');
       const result = await job.result;
@@ -232,7 +232,8 @@ describe('a reader that loses its link', () => {
       await until('much came', () => first.bytes().byteLength >= 12 * MIB);
       rig.runner.park({ job, attempt: 1 });
       await first.end;
-      const from = first.bytes().byteLength - 2 * 4 * STREAM_WINDOW_BYTES;
+      // A lost link may drop what two sockets had under way.
+      const from = first.bytes().byteLength - 2 * STREAM_CREDIT_BYTES_MAX;
       const second = read(rig.runner, job, { holds: true, offset: from });
       expect(await second.end).toMatchObject({ ok: true, from, ended: true });
       expect(second.bytes().toString()).toBe(lines(1, 3_000_000).slice(from));
@@ -269,7 +270,7 @@ describe('a reader that loses its link', () => {
     },
   );
 
-  it('a reader that loses its link has stdin go on with what follows the bytes that arrived', async () => {
+  it('after a lost link, stdin goes on with what follows the bytes that had arrived', async () => {
     let sentBytes = 0;
     const onSent = (bytes: number): void => void (sentBytes += bytes);
     const job = run(rig.runner, 'sha256sum', { stdin: true, onStdinSent: onSent });
@@ -298,6 +299,16 @@ describe('a reader that loses its link', () => {
     await out.end;
     const sum = execFileSync('sha256sum', { input, encoding: 'utf8' });
     expect(out.bytes().toString()).toBe(sum);
+  });
+
+  it('stdin is not resumed after it has ended with its command', async () => {
+    const job = run(rig.runner, 'cat', { stdin: true });
+    await job.started;
+    job.stdin?.write(Buffer.from('hello\n'));
+    job.stdin?.end();
+    await job.result;
+
+    const name = { job: job.job, attempt: 1 };
     const late = rig.runner.mux.nextId();
     rig.runner.mux.openOutgoing(late, 0, {});
     expect(await new Promise((resolve) => rig.runner.resumeStdin(name, late, resolve))).toBeNull();
@@ -331,7 +342,7 @@ describe('the attempt mark', () => {
   beforeAll(async () => void (other = await makeRig()));
   afterAll(() => other.close());
 
-  it('the attempt mark is carried by later attempts only', async () => {
+  it('only the attempts after the first have the variable MW_ATTEMPT', async () => {
     const job = newJob();
     const print = async (attempt: number) =>
       (await run(other.runner, 'env | grep -E "^(MESHWORK|MW)_"', { job, attempt }).result).stdout;
@@ -341,7 +352,7 @@ describe('the attempt mark', () => {
     );
   });
 
-  it('the attempt mark tells the processes of two attempts of one job apart', async () => {
+  it('a runner that cancels an attempt spares the processes of another attempt of that job', async () => {
     const job = newJob();
     const sleep = 'setsid sleep 98765 & sleep 98765';
     const first = run(rig.runner, sleep, { job, attempt: 3 });
@@ -359,7 +370,7 @@ describe('the attempt mark', () => {
 
 describe.skipIf(lacks('mount namespaces'))('a full disk', () => {
   it.runIf(thorough)(
-    'a full disk cuts the output of a command in the background, which is marked, and nothing else',
+    'a full disk costs only the unread output of a command in the background, which is marked as lost',
     async () => {
       const home = mkdtempSync(path.join(folder, 'home-'));
       const jobs = path.join(home, 'jobs');
@@ -429,9 +440,8 @@ describe.skipIf(lacks('mount namespaces'))('a full disk', () => {
           log.append('stdout', Buffer.alloc(first));
           while (!log.isInMemory) log.append('stdout', chunk);
           const { bavail, bsize, blocks } = statfsSync(small);
-          expect(bavail * bsize, `after ${first} bytes`).toBeGreaterThanOrEqual(
-            (blocks * bsize) / 16 / 2,
-          );
+          const reserveBytes = (blocks * bsize) / 16;
+          expect(bavail * bsize, `after ${first} bytes`).toBeGreaterThanOrEqual(reserveBytes / 2);
           log.end('{}');
           removeOutputLog(log.folder, silentLogger);
         }

@@ -59,7 +59,7 @@ export interface Ran extends RunResult {
 
 export interface RunOptions extends Partial<Omit<RunRequest, 'command'>> {
   readonly stdin?: boolean;
-  /** Consumes nothing of stdout until told. */
+  /** Consumes nothing of stdout, so that no more than one window of it comes. */
   readonly stalled?: boolean;
   readonly onAbortStdin?: () => void;
   readonly onStdinSent?: (bytes: number) => void;

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { copyFileSync, mkdtempSync, readdirSync, readlinkSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -72,6 +73,7 @@ describe('a command on a pseudo-terminal', () => {
     expect(result).toMatchObject({
       outcome: { kind: 'exited', code: 0 },
       stdout_bytes: text.length,
+      stdoutSha256: hash('sha256', text),
     });
     expect(result.stdout).toBe(text.slice(0, result.stdout.length));
   });
@@ -143,7 +145,7 @@ describe('a command on a pseudo-terminal', () => {
   });
 
   it.runIf(thorough)(
-    'a command on a pseudo-terminal is refused where the library is missing',
+    'a command on a pseudo-terminal is refused where the library node-pty is missing',
     async () => {
       const home = mkdtempSync(path.join(tmpdir(), 'mw-bare-'));
       const runnerPath = path.join(home, 'runner.mjs');

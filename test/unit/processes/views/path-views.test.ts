@@ -48,14 +48,16 @@ function saidIn(
   view: PathView | null,
   command: Command,
   cwd: string,
-  path = process.env['PATH'],
-  user = {},
+  {
+    searchPath = process.env['PATH'],
+    user,
+  }: { searchPath?: string | undefined; user?: typeof NOBODY } = {},
 ): string {
   const entered = view?.enter(command, cwd);
   const [program = '', ...args] = entered?.kind === 'argv' ? entered.argv : [];
   const { error, stdout, stderr } = spawnSync(program, args, {
     ...user,
-    env: { PATH: path },
+    env: { PATH: searchPath },
     // With a socket as stdin, bash would read ~/.bashrc.
     stdio: ['ignore', 'pipe', 'pipe'],
     encoding: 'utf8',
@@ -65,7 +67,7 @@ function saidIn(
 
 const { problem: trouble } = await madeFor(null);
 describe.skipIf(lacksViews(trouble))('a view', () => {
-  it('a view ends when the node goes down, which would wait for it', async () => {
+  it('all views end when their node closes them', async () => {
     const views = await madeFor(null);
     const path = temporaryFolder();
     const trees = [temporaryTree(), temporaryTree()];
@@ -89,7 +91,7 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
   });
 
   it.skipIf(lacks('root'))(
-    'a view shows an ordinary user the tree in the home, too, unless no folder can be there',
+    'a view shows an ordinary user the tree at a path in a home, too, if that user may write there',
     async () => {
       const views = await madeFor(NOBODY);
       const tree = temporaryTree();
@@ -105,13 +107,9 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
         isInHome: true as const,
       }));
       const view = await views.open(tree, [{ folder: '', path: own }, ...inHomes]);
-      const said = saidIn(
-        view,
-        line(`ls ${home}/code/app; ls ${closed}; touch ${home}/new`),
-        own,
-        undefined,
-        NOBODY,
-      );
+      const said = saidIn(view, line(`ls ${home}/code/app; ls ${closed}; touch ${home}/new`), own, {
+        user: NOBODY,
+      });
       expect(said).toBe('src\n');
       expect(readdirSync(home)).toEqual(['code', 'new']);
       expect(readdirSync(`${home}/code/app`)).toEqual([]);
@@ -119,7 +117,7 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
     },
   );
 
-  it('a view is one for commands that begin in a tree at once', async () => {
+  it('commands that begin in a tree at once share one view', async () => {
     const views = await madeFor(null);
     const tree = temporaryTree();
     const path = temporaryFolder();
@@ -131,7 +129,7 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
     views.close();
   });
 
-  it('a view is left to its servers by a sweep until half an hour after its last command', async () => {
+  it('views count as long unused only half an hour after their last command', async () => {
     const views = await madeFor(null);
     expect(views.isLongUnused).toBe(true);
     const view = await views.open(temporaryTree(), [{ folder: '', path: temporaryFolder() }]);
@@ -151,6 +149,7 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
     const view = await views.open(temporaryTree(), [{ folder: '', path }]);
     const inCommands = (text: string): string =>
       saidIn(view, line(`cd "$${VIEW_VARIABLE}/commands"; ${text}`), path);
+    // Each command has a file named for its pid. Those of ended ones go only once there are many.
     inCommands(`touch ${process.pid} $(seq 5000000 5000100)`);
     expect(inCommands('rm $$; ls')).toBe(`${process.pid}\n`);
     views.close();
@@ -163,8 +162,10 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
     const tools = temporaryFolder();
     writeScript(join(tools, 'tool'), 'echo "it runs"');
     const view = await views.open(tree, [{ folder: '', path }]);
-    expect(saidIn(view, line('tool; pwd'), path, tools)).toBe(`it runs\n${path}\n`);
-    expect(saidIn(view, { kind: 'argv', argv: ['tool'] }, path, tools)).toBe('it runs\n');
+    expect(saidIn(view, line('tool; pwd'), path, { searchPath: tools })).toBe(`it runs\n${path}\n`);
+    expect(saidIn(view, { kind: 'argv', argv: ['tool'] }, path, { searchPath: tools })).toBe(
+      'it runs\n',
+    );
     views.close();
   });
 });
@@ -186,7 +187,7 @@ describe.skipIf(isSkipped)(
       const listed =
         view === null
           ? null
-          : saidIn(view, line('ls -dA /* /.* /etc/* /etc/.*'), path, undefined, NOBODY);
+          : saidIn(view, line('ls -dA /* /.* /etc/* /etc/.*'), path, { user: NOBODY });
       views.close();
       // Another run of these tests may have one for a moment.
       const left = (): string[] =>
@@ -213,7 +214,7 @@ describe.skipIf(isSkipped)(
         'pwd -P; ls; echo "${SBT_GLOBAL_SERVER_DIR#"$MW_VIEW"}"; ls "$MW_VIEW" | head -1; grep CapEff /proc/$$/status; wait; echo $PATH',
       );
       const [cwd, files, serverFolder, firstPrivateFile, capabilities, searchPath, ...rest] =
-        saidIn(view, asked, path, '/bin:/x', NOBODY).split('\n');
+        saidIn(view, asked, path, { searchPath: '/bin:/x', user: NOBODY }).split('\n');
       expect({
         cwd,
         files,
@@ -259,19 +260,20 @@ describe.skipIf(isSkipped)(
       const views = await madeFor(NOBODY);
       const path = '/Users-of-a-test/ada/app';
       const view = await views.open(tree, [{ folder: '', path }]);
-      expect(view && saidIn(view, line('pwd -P; ls'), path, undefined, NOBODY)).toBe(
+      expect(view && saidIn(view, line('pwd -P; ls'), path, { user: NOBODY })).toBe(
         `${path}\nsrc\n`,
       );
       views.close();
     });
 
     it.each([
-      ['that it may list', 0o755, 'beside\nnew\n'],
-      ['that is closed to it', 0o700, 'new\n'],
-      ['that it may enter but not list, and so could not show whole', 0o711, null],
+      { access: 'may list', mode: 0o755, listed: 'beside\nnew\n' },
+      { access: 'may not enter', mode: 0o700, listed: 'new\n' },
+      // Such a folder could not be shown whole, so there is no view.
+      { access: 'may enter but not list', mode: 0o711, listed: null },
     ])(
-      "a view for an account that may not make the project's path is tried below a folder of another account %s",
-      async (_, mode, listed) => {
+      "a view of a path in root's folder, which the account $access, shows that folder as $listed",
+      async ({ mode, listed }) => {
         const folder = temporaryFolder();
         const tree = temporaryTree();
         mkdirSync(join(folder, 'beside'));
@@ -280,7 +282,7 @@ describe.skipIf(isSkipped)(
         const views = await madeFor(NOBODY);
         const path = join(folder, 'new/project');
         const view = await views.open(tree, [{ folder: '', path }]);
-        expect(view && saidIn(view, line(`ls ${folder}`), path, undefined, NOBODY)).toBe(listed);
+        expect(view && saidIn(view, line(`ls ${folder}`), path, { user: NOBODY })).toBe(listed);
         expect(readdirSync(folder)).toEqual(['beside']);
         views.close();
       },

@@ -9,9 +9,11 @@ import {
 
 const MESH = base32(new Uint8Array(32).fill(1)) as MeshId;
 const OTHER = base32(new Uint8Array(32).fill(2)) as MeshId;
+/** The version on which both sides have agreed before the hello. */
+const AGREED = 2;
 const HELLO: Hello = {
   type: 'hello',
-  protocol: 2,
+  protocol: AGREED,
   mesh: MESH,
   incarnation: 4,
   name: 'desk',
@@ -20,26 +22,26 @@ const HELLO: Hello = {
 
 describe('a hello', () => {
   test('a hello is read as it was written', () => {
-    expect(readHello(JSON.stringify(HELLO), MESH, 2)).toEqual({ ok: true, value: HELLO });
+    expect(readHello(JSON.stringify(HELLO), MESH, AGREED)).toEqual({ ok: true, value: HELLO });
   });
 
   test('a hello may hold fields of a later version', () => {
-    expect(readHello(JSON.stringify({ ...HELLO, roles: ['admin'] }), MESH, 2)).toEqual({
+    expect(readHello(JSON.stringify({ ...HELLO, roles: ['admin'] }), MESH, AGREED)).toEqual({
       ok: true,
       value: HELLO,
     });
   });
 
-  test('a hello of another version is told by its version, whatever else it holds', () => {
+  test('a hello of another version is refused for its version, whatever else it holds', () => {
     const later = JSON.stringify({ type: 'hello', protocol: 3, meshes: [], name: 7 });
-    expect(readHello(later, MESH, 2)).toEqual({
+    expect(readHello(later, MESH, AGREED)).toEqual({
       ok: false,
       error: { code: 'protocol_mismatch', theirs: { oldest: 3, newest: 3 } },
     });
   });
 
-  test('a hello of another mesh is told by its mesh', () => {
-    expect(readHello(JSON.stringify(HELLO), OTHER, 2)).toEqual({
+  test('a hello of another mesh is refused for its mesh', () => {
+    expect(readHello(JSON.stringify(HELLO), OTHER, AGREED)).toEqual({
       ok: false,
       error: { code: 'wrong_mesh', theirs: MESH },
     });
@@ -57,19 +59,25 @@ describe('a hello', () => {
     ['a negative incarnation', JSON.stringify({ ...HELLO, incarnation: -1 })],
     ['a mesh that is none', JSON.stringify({ ...HELLO, mesh: '../etc/passwd' })],
     ['too much', JSON.stringify({ ...HELLO, name: 'a'.repeat(HELLO_CHARS_MAX) })],
-  ])('a hello is refused where it is %s', (_what, text) => {
-    expect(readHello(text, MESH, 2)).toMatchObject({ ok: false, error: { code: 'bad_hello' } });
+  ])('a bad hello is refused: %s', (_what, text) => {
+    expect(readHello(text, MESH, AGREED)).toMatchObject({
+      ok: false,
+      error: { code: 'bad_hello' },
+    });
   });
 
   test('a hello may be answered with a refusal', () => {
     const refusal = { type: 'refuse', code: 'protocol_mismatch', protocol: 9 };
-    expect(readHelloAnswer(JSON.stringify(refusal), MESH, 2)).toEqual({
+    expect(readHelloAnswer(JSON.stringify(refusal), MESH, AGREED)).toEqual({
       ok: false,
       error: { code: 'refused', refusal },
     });
   });
 
   test('a hello may be answered with a hello', () => {
-    expect(readHelloAnswer(JSON.stringify(HELLO), MESH, 2)).toEqual({ ok: true, value: HELLO });
+    expect(readHelloAnswer(JSON.stringify(HELLO), MESH, AGREED)).toEqual({
+      ok: true,
+      value: HELLO,
+    });
   });
 });

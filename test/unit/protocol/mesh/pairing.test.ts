@@ -110,12 +110,12 @@ describe('an invitation token', () => {
     },
   );
 
-  it('an invitation token of another version is told apart', () => {
+  it('an invitation token of another version is refused as a mismatch of protocols', () => {
     expect(codeOf('mw2AAAA')).toBe('protocol_mismatch');
     expect(codeOf('mw0AAAA')).toBe('protocol_mismatch');
   });
 
-  it('an invitation token never throws on anything', () => {
+  it('a random text is refused as an invitation token, without an exception', () => {
     const anything = fc.oneof(
       fc.string(),
       fc.base64String(),
@@ -162,7 +162,7 @@ describe('pairing messages', () => {
     expect(rolesGranted(['submit', 'run'], ['submit'])).toEqual(['submit']);
   });
 
-  it('the refusal of a pairing has a known code', () => {
+  it('the refusal of a pairing is valid only with a known code', () => {
     expect(
       pairReplySchema.safeParse({ t: 'pair.refused', code: 'token_used', message: 'x' }).success,
     ).toBe(true);

@@ -125,7 +125,7 @@ describe('trust messages', () => {
     expect(trustMessageSchema.safeParse(page).success).toBe(isValid);
   });
 
-  it('trust messages take whatever the core sends', () => {
+  it('the bounds of trust messages are no lower than those of the code that fills them', () => {
     expect(PAGE_STATEMENTS_MAX).toBeLessThanOrEqual(STATEMENTS_PER_PAGE_MAX);
     expect(PAGE_STATEMENTS_MAX).toBeLessThanOrEqual(PAIR_STATEMENTS_MAX);
     expect(GRANTS_MAX + REVOKES_MAX).toBeLessThanOrEqual(STATEMENTS_MAX);

@@ -96,7 +96,7 @@ describe('the frame decoder', () => {
   });
 
   test.runIf(thorough)(
-    'the frame decoder copies each byte of a large frame a bounded number of times, however small the chunks',
+    'the frame decoder copies each byte of a large frame fewer than three times on average, however small the chunks',
     () => {
       // Time would depend on the machine: what is counted is how often bytes are copied.
       const body = numbered(0, FRAME_BYTES_MAX - 1);
@@ -110,7 +110,7 @@ describe('the frame decoder', () => {
       const copied = set.mock.calls.reduce((sum, [source]) => sum + source.length, 0);
       set.mockRestore();
       expect(frames).toBe(2);
-      expect(copied).toBeLessThan(2 * 3 * FRAME_BYTES_MAX);
+      expect(copied / (frames * FRAME_BYTES_MAX)).toBeLessThan(3);
     },
   );
 });

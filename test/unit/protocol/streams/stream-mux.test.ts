@@ -9,6 +9,7 @@ import {
   FRAME_DATA,
   FRAME_END,
   STREAM_CHUNK_BYTES_MAX,
+  STREAM_HEADER_BYTES,
   STREAM_LARGE_CHUNK_BYTES_MAX,
 } from '../../../../src/protocol/streams/stream-frame.ts';
 import {
@@ -24,22 +25,22 @@ const noop = (): void => undefined;
 const IGNORE = { onData: noop, onEnd: noop, onAbort: noop };
 
 /** A stream from `first` to `second` and everything that its handlers were told. */
-function rig(windowBytes: number, extraCredit = windowBytes) {
+function rig(windowBytes: number) {
   const wire = new JoinedMuxes();
   const told: string[] = [];
   const received: number[] = [];
   const id = wire.first.nextId();
   const incoming = wire.second.openIncoming(id, windowBytes, {
     onData: (bytes) => received.push(...bytes),
-    onEnd: () => told.push('end'),
-    onAbort: () => told.push('abort'),
+    onEnd: () => told.push('receiver ended'),
+    onAbort: () => told.push('receiver aborted'),
   });
   let sent = 0;
-  const outgoing = wire.first.openOutgoing(id, extraCredit, {
+  const outgoing = wire.first.openOutgoing(id, windowBytes, {
     onSent: (bytes) => {
       sent += bytes;
     },
-    onEnded: () => told.push('ended'),
+    onEnded: () => told.push('sender ended'),
     onAbort: () => told.push('sender aborted'),
   });
   return { wire, told, received, incoming, outgoing, id, sent: () => sent };
@@ -124,7 +125,7 @@ describe('one stream between two muxes', () => {
             }
             expect(wire.violations).toEqual([]);
             expect(Uint8Array.from(received)).toEqual(numbered(0, written));
-            expect(told).toEqual(['ended', 'end']);
+            expect(told).toEqual(['sender ended', 'receiver ended']);
             expect(wire.first.size).toBe(0);
             expect(wire.second.size).toBe(0);
           },
@@ -154,7 +155,7 @@ describe('one stream between two muxes', () => {
           incoming.abort();
           outgoing.end();
           wire.deliverAll();
-          expect(told).toEqual([who === 'sender' ? 'abort' : 'sender aborted']);
+          expect(told).toEqual([who === 'sender' ? 'receiver aborted' : 'sender aborted']);
           expect(wire.violations).toEqual([]);
           expect(wire.first.size).toBe(0);
           expect(wire.second.size).toBe(0);
@@ -169,7 +170,7 @@ describe('one stream between two muxes', () => {
     const empty = rig(0);
     empty.outgoing.end();
     empty.wire.deliverAll();
-    expect(empty.told).toEqual(['ended', 'end']);
+    expect(empty.told).toEqual(['sender ended', 'receiver ended']);
   });
 
   test('one stream between two muxes ends only behind what was written', () => {
@@ -181,7 +182,7 @@ describe('one stream between two muxes', () => {
     expect(full.told).toEqual([]);
     full.incoming.grant(3);
     full.wire.deliverAll();
-    expect(full.told).toEqual(['ended', 'end']);
+    expect(full.told).toEqual(['sender ended', 'receiver ended']);
   });
 
   test('one stream between two muxes cuts large writes into chunks', () => {
@@ -281,7 +282,7 @@ describe('a mux', () => {
   });
 
   test('a mux reports a sender beyond its credit', () => {
-    const { wire, id, received } = rig(4, 1000);
+    const { wire, id, received } = rig(4);
     expect(
       wire.second.receive(frameOf(encodeStreamHeader(FRAME_DATA, id), new Uint8Array(5))),
     ).toMatch(/more than its credit/);
@@ -433,12 +434,12 @@ describe('a stream frame', () => {
 
   test('a stream frame of more data than a chunk is refused, wherever it lies in its buffer', () => {
     const buffer = new Uint8Array(STREAM_LARGE_CHUNK_BYTES_MAX + 20);
-    buffer.set(encodeStreamHeader(FRAME_DATA, 0x7fff_ffff), 10);
-    const whole = decodeStreamFrame(buffer.subarray(10, 10 + 5 + STREAM_LARGE_CHUNK_BYTES_MAX));
-    expect(whole).toMatchObject({ kind: FRAME_DATA, streamId: 0x7fff_ffff });
-    expect(
-      decodeStreamFrame(buffer.subarray(10, 10 + 6 + STREAM_LARGE_CHUNK_BYTES_MAX)),
-    ).toBeTypeOf('string');
+    const start = 10;
+    const endOfLargest = start + STREAM_HEADER_BYTES + STREAM_LARGE_CHUNK_BYTES_MAX;
+    buffer.set(encodeStreamHeader(FRAME_DATA, 0x7fff_ffff), start);
+    const largest = decodeStreamFrame(buffer.subarray(start, endOfLargest));
+    expect(largest).toMatchObject({ kind: FRAME_DATA, streamId: 0x7fff_ffff });
+    expect(decodeStreamFrame(buffer.subarray(start, endOfLargest + 1))).toBeTypeOf('string');
   });
 });
 
@@ -455,5 +456,6 @@ test('a reader that lags and takes small pieces gets no small frames', () => {
     wire.deliverAll();
     incoming.consumed(4096);
   }
-  expect(sizes).toEqual(Array.from({ length: 32 }, () => STREAM_CHUNK_BYTES_MAX));
+  const wholeChunks = (2 * STREAM_WINDOW_BYTES) / STREAM_CHUNK_BYTES_MAX;
+  expect(sizes).toEqual(Array.from({ length: wholeChunks }, () => STREAM_CHUNK_BYTES_MAX));
 });

@@ -76,7 +76,7 @@ test.each([
   ['transport-helper::https://a/b', null],
   ['-oProxyCommand=x', null],
   ['foo://host/x', null],
-])('the address %s of a remote is sanitised', (url, kept) => {
+])('of the address %s of a remote, %s is kept', (url, kept) => {
   const written = writeGitConfig([{ key: 'remote.o.url', value: url }]);
   expect(written).toBe(kept === null ? MINIMAL : `${MINIMAL}[remote "o"]\n\turl = "${kept}"\n`);
 });
@@ -177,7 +177,7 @@ test.each([
   '[user]\nname = \\',
   '= x',
   '[core]\nx = \\y\n[user]\nname = b',
-])('nothing is taken from where git would refuse a file: %j', (more) => {
+])('settings are read only up to the place at which git would refuse them: %j', (more) => {
   expect(parseGitConfig(MINIMAL + more)).toEqual(parseGitConfig(MINIMAL));
 });
 

@@ -143,12 +143,12 @@ describe('paths of a tree', () => {
     'CLAUDE.md',
     'docs/Agents.md',
     'GEMINI.md',
-  ])('the check of paths protects %j', (text) => {
+  ])('a change to %j is held for `apply`', (text) => {
     expect(isProtected(path(text))).toBe(true);
   });
 
   it.each(['.env', 'mcp.json', 'src/claude/x', '.gitignore', 'envrc'])(
-    'the check of paths does not protect %j',
+    'a change to %j is not held for `apply`',
     (text) => {
       expect(isProtected(path(text))).toBe(false);
     },
@@ -173,7 +173,10 @@ describe('paths of a tree', () => {
     ['a/b', './/x/..', true],
     ['a', 'x/../../y', false],
     ['a', '', false],
-  ])('the check of paths says of the link %j to %j: portable is %j', (from, target, portable) => {
-    expect(isPortableLink(path(from), target)).toBe(portable);
-  });
+  ])(
+    'whether the link %j to %j is relative and stays in its tree is %j',
+    (from, target, portable) => {
+      expect(isPortableLink(path(from), target)).toBe(portable);
+    },
+  );
 });

@@ -32,7 +32,7 @@ it.runIf(thorough).each([
     `mkdir in x; touch in/1 x/1; ${REPOSITORY}; git sparse-checkout set --sparse-index in`,
     'true',
   ],
-])('%s is no fault', async (_, before, line) => {
+])('`workspaces check` finds no fault in %s', async (_, before, line) => {
   const root = temporaryFolder();
   sh(root, before);
   const mesh = new RoundTrips(temporaryFolder());
@@ -40,17 +40,20 @@ it.runIf(thorough).each([
   expect(await mesh.unexplained(root)).toEqual([]);
 });
 
-it.runIf(thorough)('a file that the ignore file here names no longer is no fault', async () => {
-  const root = temporaryFolder();
-  sh(root, `echo logs > .meshworkignore; ${REPOSITORY}`);
-  const mesh = new RoundTrips(temporaryFolder());
-  await mesh.run(root, 'mkdir logs; touch logs/1', { ignored });
-  sh(root, 'rm .meshworkignore');
-  expect(await mesh.unexplained(root)).toEqual([]);
-});
+it.runIf(thorough)(
+  'a file that an ignore file kept from coming home is no fault after that is removed here',
+  async () => {
+    const root = temporaryFolder();
+    sh(root, `echo logs > .meshworkignore; ${REPOSITORY}`);
+    const mesh = new RoundTrips(temporaryFolder());
+    await mesh.run(root, 'mkdir logs; touch logs/1', { ignored });
+    sh(root, 'rm .meshworkignore');
+    expect(await mesh.unexplained(root)).toEqual([]);
+  },
+);
 
 it.runIf(thorough)(
-  "a node that can't have git list a repository has its refs compared, too",
+  '`workspaces check` finds a tag that was planted in a tree on a node of release 1.1',
   async () => {
     const root = temporaryFolder();
     sh(root, REPOSITORY);

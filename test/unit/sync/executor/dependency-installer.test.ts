@@ -110,14 +110,16 @@ function cookieOfStep(): JobId {
 }
 
 type Asked = Partial<
-  Pick<PrepareRequest, 'signal' | 'onProgress'> & Pick<PrepareRequest['wish'], 'env' | 'builds'>
+  Pick<PrepareRequest, 'signal' | 'onProgress'> &
+    Pick<PrepareRequest['wish'], 'env' | 'builds'> & { deny: string[] }
 >;
 
 /** Each call has a preparer of its own, as after a restart of the daemon. */
-function run(steps: readonly PrepareStep[] = [STEP], asked: Asked = {}, deny: string[] = []) {
+function run(steps: readonly PrepareStep[] = [STEP], asked: Asked = {}) {
   const {
     env = {},
     builds,
+    deny = [],
     signal = new AbortController().signal,
     onProgress = () => undefined,
   } = asked;
@@ -268,14 +270,14 @@ describe('a step', () => {
 
   const MAKING_TOO_LITTLE = { ...STEP, makes: ['node_modules', 'packages/a/node_modules'] };
 
-  it('a step of an install that makes less than there is here says so', async () => {
+  it('a step of an install that does not make a folder which the origin has says so', async () => {
     const first = await run([MAKING_TOO_LITTLE]);
     expect(first.ok && first.value.notices[1]).toBe(
       '`npm ci` did not make packages/a/node_modules, which this side has',
     );
   });
 
-  it('a step of an install that makes less than there is here is not run again for that', async () => {
+  it('a step of an install that does not make a folder which the origin has is not run again for that', async () => {
     await run([MAKING_TOO_LITTLE]);
     await run([MAKING_TOO_LITTLE]);
     expect(runs()).toHaveLength(1);
@@ -428,7 +430,7 @@ describe('another work tree of the repository', () => {
       expect.stringMatching(/another work tree: target \(/),
     ]);
     expect(readFileSync(join(tree, 'target/debug/lib'), 'utf8')).toBe('built');
-    expect(statSync(join(tree, 'target/debug/lib')).mtimeMs).toBeLessThan(3 * 86_400_000);
+    expect(statSync(join(tree, 'target/debug/lib')).mtimeMs).toBeLessThan(Date.parse('1970-01-04'));
   });
 
   it('another work tree of the repository gives its build folder only once', async () => {
@@ -446,7 +448,7 @@ describe('another work tree of the repository', () => {
     expect(readFileSync(join(tree, 'target/debug/lib'), 'utf8')).toBe('built');
   });
 
-  it('another work tree of the repository gives no environment that works at its own path alone', async () => {
+  it('another work tree of the repository gives nothing that uv has made, which works only at its own path', async () => {
     const venv = { ...STEP, run: 'npm venv', tool: 'uv', makes: ['node_modules'] };
     await prepareSibling(venv);
     await run([venv]);
@@ -506,7 +508,7 @@ describe('a failure', () => {
     expect(runs()).toHaveLength(3);
   });
 
-  it('a failed install holds what comes after it', async () => {
+  it('after a failed step of an install, no later step runs', async () => {
     const after = { ...STEP, run: 'npm after' };
     await failure([STEP, after], { env: { FAIL: '1' } });
     expect(runs()).toEqual([`${tree} ci`]);
@@ -545,8 +547,8 @@ describe('a failure', () => {
     expect(runs()).toEqual([]);
   });
 
-  it('an install that its policy forbids is a failure of this node', async () => {
-    const error = await failure([STEP], {}, ['npm']);
+  it('a step that exec.deny forbids fails an install on this node alone, and is not run', async () => {
+    const error = await failure([STEP], { deny: ['npm'] });
     expect(error).toEqual({
       code: 'needs_prepare',
       message: expect.stringMatching(/^`npm ci` is not run here: .*npm/),
@@ -595,7 +597,7 @@ describe('a running preparation', () => {
     expect(running.size).toBe(0);
   });
 
-  it('a cancelled preparation is run again, which leaves alone what another step has made', async () => {
+  it('a cancelled preparation is run again without the loss of a build folder', async () => {
     const { cancel } = await startHanging();
     await cancel();
     put('target/debug/lib', 'built');
@@ -605,24 +607,36 @@ describe('a running preparation', () => {
     expect(existsSync(join(tree, 'target/debug/lib'))).toBe(true);
   });
 
-  it('a running preparation of an earlier daemon is ended before another begins, but not that of a copied folder', async () => {
-    const cancel = new AbortController();
-    const result = failure([STEP], { env: { HANG: '1' }, signal: cancel.signal });
+  /** Starts a step that never ends by itself. Any later call of `run` plays the next daemon. */
+  async function startInEarlierDaemon() {
+    const cancelling = new AbortController();
+    const result = failure([STEP], { env: { HANG: '1' }, signal: cancelling.signal });
     await until('it runs', () => existsSync(`${log}.env`) && runs().length === 1);
     const [cookie] = [...running] as JobId[];
     if (cookie === undefined) throw new Error('nothing runs');
-    const begun = note;
-    note = (begun ?? '').replaceAll(tree, '/elsewhere');
+    return { cookie, result, cancelling };
+  }
+
+  it('a running preparation is left alone if the note that names it was copied from another tree', async () => {
+    const { cookie, result, cancelling } = await startInEarlierDaemon();
+    note = (note ?? '').replaceAll(tree, '/elsewhere');
     await run([{ ...STEP, run: 'true', makes: [] }]);
-    expect(alive(cookie).length).toBeGreaterThan(0);
-    note = begun;
+    const survivors = alive(cookie);
+
+    cancelling.abort();
+    await result;
+    expect(survivors.length).toBeGreaterThan(0);
+  });
+
+  it('a running preparation of an earlier daemon is ended before another begins', async () => {
+    const { cookie, result } = await startInEarlierDaemon();
     expect(await run()).toMatchObject({ ok: true });
     expect(alive(cookie)).toEqual([]);
     expect((await result).message).toMatch(/was killed by|failed with exit code/);
     expect(runs()).toHaveLength(2);
   });
 
-  it('a running preparation does not begin where it is cancelled already', async () => {
+  it('a preparation that is cancelled already runs no step', async () => {
     expect(await failure([STEP], { signal: AbortSignal.abort() })).toMatchObject({
       code: 'prepare_failed',
     });
