@@ -75,19 +75,21 @@ describe('a heavy command', () => {
     );
   });
 
-  it('a heavy command is as new where it only failed, with other words, or in another directory', async () => {
+  it('the time of a heavy command is not learned from a run that has failed', async () => {
     await learned();
     await session.call('cluster_bash', { command: 'make test-fails' });
-    for (const command of [
-      'make test-fails',
-      'make test-quick other',
-      'cd sub && make test-quick',
-    ]) {
-      expect((await explain(command)).expected.source).toBe('class');
-    }
+    expect((await explain('make test-fails')).expected.source).toBe('class');
   });
 
-  it('a heavy command is still known after a restart of the daemon, from a file without its words', async () => {
+  it.each([
+    { how: 'with other words', command: 'make test-quick other' },
+    { how: 'in another directory', command: 'cd sub && make test-quick' },
+  ])('the learned time of a heavy command does not count $how', async ({ command }) => {
+    await learned();
+    expect((await explain(command)).expected.source).toBe('class');
+  });
+
+  it('a heavy command is still known after a restart of the daemon, although the history on the disk lacks its words', async () => {
     await learned();
     await origin().down();
     const path = join(origin().home, 'jobs', 'history.json');

@@ -26,13 +26,16 @@ it('`status` on a Mac says once that the Linux builder stands idle, and how to u
     /^! builder stands idle.*\[route\] os = "any".*meshwork run --os linux/m,
   );
   expect(await mac.must(['status'])).not.toContain(HINT);
+});
 
+it('the note that the hint about a builder was given is among the files that go with the node', async () => {
+  await mac.must(['status']);
   const isOfNode = true;
   const removedWithNode = writtenPaths(mac.home, isOfNode);
   expect(removedWithNode).toContain('builder-hint-given');
 });
 
-it('`status --json` and `status --short` leave the hint about a builder for a person', async () => {
+it('`status --json` and `status --short` neither give nor use up the hint about a builder', async () => {
   expect(JSON.stringify(await mac.json(['status']))).not.toContain(HINT);
   expect(await mac.must(['status', '--short'])).not.toContain(HINT);
   expect(await mac.must(['status'])).toContain(HINT);

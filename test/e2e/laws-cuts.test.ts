@@ -107,7 +107,10 @@ describe('the peer is killed straight after it placed a line that was appended h
 });
 
 describe('MESHWORK_HOME is restored from a backup that was made during a live job', () => {
-  /** @returns what restores the home of a node whose daemon is down */
+  /**
+   * Copies a node's home, or a part of it. Its daemon stays frozen until `mesh.mend`.
+   * @returns what restores the copy, once the daemon is down
+   */
   function backUp(name: Name, part = ''): () => void {
     const folder = join(mesh.node(name).home, part);
     const backup = `${mesh.node(name).home}.backup`;
@@ -121,7 +124,7 @@ describe('MESHWORK_HOME is restored from a backup that was made during a live jo
     };
   }
 
-  it('after the home here is restored from a backup, no line doubles, nothing returns, and the differences are named and wait', async () => {
+  it('after the home here is restored from a backup, what differs in the tree waits for the `apply` that a notice names', async () => {
     const p = await mesh.project({ list: 'one\n', edited: 'old\n' });
     const job = await p.start('n1', LIVE);
     await job.round();
@@ -135,14 +138,18 @@ describe('MESHWORK_HOME is restored from a backup that was made during a live jo
     restore();
     await mesh.start('here');
     const said = await nextCommand(p);
-    const texts = (): unknown[] => ['list', 'edited', 'made'].map((path) => wordsOf(p.text(path)));
-    expect(texts()).toEqual(['one here there', 'old', null]);
+    const texts = () => ({
+      list: wordsOf(p.text('list')),
+      edited: wordsOf(p.text('edited')),
+      made: wordsOf(p.text('made')),
+    });
+    expect(texts()).toEqual({ list: 'one here there', edited: 'old', made: null });
     expect(said).toMatch(/restored from a backup.*edited, list, made/);
     await p.expectAlike();
     // The backup knows the job as running, and its daemon first waits for the job's client.
     await p.cli('wait', job.id);
     await p.must('apply', /apply (\w+)/.exec(said)?.[1] ?? '');
-    expect(texts()).toEqual(['one there', 'new', 'made']);
+    expect(texts()).toEqual({ list: 'one there', edited: 'new', made: 'made' });
     await p.run('n1', 'echo again > edited');
     expect(p.text('edited')).toBe('again\n');
   });

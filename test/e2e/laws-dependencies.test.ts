@@ -20,7 +20,7 @@ async function onlyCopiesOn(stage: RoundsInProcess | RoundsMesh, node: NodeName,
   return kept === undefined ? [] : kept.only_copies;
 }
 
-async function checked(stage: RoundsInProcess | RoundsMesh, p: PlayedProject) {
+async function differencesByCheck(stage: RoundsInProcess | RoundsMesh, p: PlayedProject) {
   const { trees } = await stage.node('here').call('workspaces_check', { cwd: p.root });
   return trees.flatMap(({ differences }) => differences);
 }
@@ -158,17 +158,19 @@ describe('dependencies that stay on their node', () => {
     expect(changes?.left_there).toMatchObject([{ files: 1 }]);
   });
 
-  it('the check says that a command has made such a folder', async () => {
+  it('`workspaces check` knows that a command has made a folder of dependencies there', async () => {
     const p = await inProcess.project(IGNORED);
     await p.run('mac', NPM_CI);
-    expect(await checked(inProcess, p)).toMatchObject([{ reason: 'made_there' }]);
+    expect(await differencesByCheck(inProcess, p)).toMatchObject([{ reason: 'made_there' }]);
   });
 
-  it('the check finds a fault in such a folder that no record knows', async () => {
+  it('`workspaces check` finds a fault in a folder of dependencies that no record knows', async () => {
     const p = await inProcess.project(IGNORED);
     await p.run('mac', 'true');
     await p.stranger('mac', writes('node_modules/dep/index.js', 'planted'));
-    expect(await checked(inProcess, p)).toMatchObject([{ reason: null, disproved: 'dependency' }]);
+    expect(await differencesByCheck(inProcess, p)).toMatchObject([
+      { reason: null, disproved: 'dependency' },
+    ]);
     await p.stranger('mac', 'rm -r node_modules');
   });
 
@@ -217,21 +219,26 @@ describe("a node's own install", () => {
   it('many files that were sent for a command whose install has failed do not keep their tree', async () => {
     const p = await mesh.project(PREPARED);
     await p.play('mac', USES);
+    // More than the 1024 paths beyond which a tree's first record waits for the end of its job.
     await p.here.only('rm lock; mkdir many; for name in $(seq 1100); do echo > many/$name; done');
     const { error } = await p.play('mac', USES);
     expect(error?.message).toContain('lock');
     expect(await onlyCopiesOn(mesh, 'mac', p)).toEqual([]);
   });
 
-  it('the check takes an install for the reason only as long as its lockfile is the same', async () => {
+  it("`workspaces check` calls a node's install due once its lockfile has changed", async () => {
     const p = await mesh.project(PREPARED);
     await p.play('mac', USES);
-    expect(await checked(mesh, p)).toMatchObject([{ path: 'node_modules', reason: 'dependency' }]);
+    expect(await differencesByCheck(mesh, p)).toMatchObject([
+      { path: 'node_modules', reason: 'dependency' },
+    ]);
     await p.play('mac', 'echo 2 > lock');
-    expect(await checked(mesh, p)).toMatchObject([{ path: 'node_modules', reason: 'install_due' }]);
+    expect(await differencesByCheck(mesh, p)).toMatchObject([
+      { path: 'node_modules', reason: 'install_due' },
+    ]);
   });
 
-  it('the next install keeps what a command has written, and says where', async () => {
+  it('the next install moves what a command has written to a place that a notice names', async () => {
     const p = await mesh.project(PREPARED);
     await p.play('mac', `${USES}; echo only > node_modules/result`);
     await p.here.only('echo 2 > lock');

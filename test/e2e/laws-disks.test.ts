@@ -11,6 +11,7 @@ import { startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { sh } from '../fixtures/round-trips.ts';
 import { drawBytes } from '../fixtures/seed.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 const LIMIT_BYTES = 8 * MIB;
 let mesh: TestMesh;
@@ -85,32 +86,58 @@ describe('other disks', () => {
 
 describe('the limit of the shelf', () => {
   /** Beside the contents, a store has a few small records. */
-  const STORE_BYTES_MAX = LIMIT_BYTES + MIB / 4;
+  const RECORDS_BYTES_MAX = MIB / 4;
+  const STORE_BYTES_MAX = LIMIT_BYTES + RECORDS_BYTES_MAX;
   async function storeOf(root: string) {
     const { projects = [] } = await mesh.node('a').call('workspaces', {});
     return projects.find((one) => one.root === root) ?? expect.unreachable(`${root} is not listed`);
   }
 
-  it('the limit of the shelf holds after each round with small files, and `workspaces` shows and frees the room', async () => {
+  /** Five commands each replace four files, which together have nearly half of the limit. */
+  const overfilledBySmallFiles = sharedRun(async () => {
     const root = project(mesh.folder('small'), 'echo 1 > a');
-    const notices = [];
+    const notices: string[] = [];
+    const bytesAfterRounds: number[] = [];
     for (let round = 0; round < 5; round++) {
-      notices.push(
-        ...(await run(root, 'for n in 1 2 3 4; do head -c 900000 /dev/urandom > f$n; done'))
-          .notices,
-      );
-      expect((await storeOf(root)).bytes).toBeLessThan(STORE_BYTES_MAX);
+      const ran = await run(root, 'for n in 1 2 3 4; do head -c 900000 /dev/urandom > f$n; done');
+      notices.push(...ran.notices);
+      bytesAfterRounds.push((await storeOf(root)).bytes);
     }
-    expect(notices.join()).toContain('the shelf let go of');
+
     const newest = readFileSync(join(root, 'f1'));
     await mesh.node('a').must(['undo'], { cwd: root });
-    expect(readFileSync(join(root, 'f1')).equals(newest)).toBe(false);
-    expect(await mesh.node('a').must(['workspaces'])).toMatch(/^small-\w+ +[\d.]+ MiB /m);
+    const isUndone = !readFileSync(join(root, 'f1')).equals(newest);
+
+    const listed = await mesh.node('a').must(['workspaces']);
     await mesh.node('a').must(['workspaces', 'rm']);
-    expect((await storeOf(root)).bytes).toBeLessThan(MIB / 4);
+    return {
+      notices,
+      bytesAfterRounds,
+      isUndone,
+      listed,
+      bytesAfterRm: (await storeOf(root)).bytes,
+    };
   });
 
-  it('the limit of the shelf holds for one changed byte of a larger file, which can be undone and applied', async () => {
+  it('the limit of the shelf holds after each round with small files', async () => {
+    const { notices, bytesAfterRounds } = await overfilledBySmallFiles();
+    expect(Math.max(...bytesAfterRounds)).toBeLessThan(STORE_BYTES_MAX);
+    expect(notices.join()).toContain('the shelf let go of');
+  });
+
+  it('the last job can be undone although the shelf has let go of earlier ones', async () => {
+    expect((await overfilledBySmallFiles()).isUndone).toBe(true);
+  });
+
+  it('`workspaces` shows the room that a shelf takes', async () => {
+    expect((await overfilledBySmallFiles()).listed).toMatch(/^small-\w+ +[\d.]+ MiB /m);
+  });
+
+  it('`workspaces rm` frees the room that a shelf takes', async () => {
+    expect((await overfilledBySmallFiles()).bytesAfterRm).toBeLessThan(RECORDS_BYTES_MAX);
+  });
+
+  it('a small change of a file that exceeds the limit of the shelf is undone and applied within that limit', async () => {
     const root = project(mesh.folder('large'), 'echo 1 > a');
     const old = drawBytes(2 * LIMIT_BYTES);
     writeFileSync(join(root, 'data'), old, { flag: 'wx' });
@@ -131,20 +158,33 @@ describe('the limit of the shelf', () => {
     }
   });
 
-  it('the shelf names an only copy before a later command pushes it out, and `workspaces rm` keeps it unless named', async () => {
+  /** Two commands each write a hook, which is held. The shelf has room for only one of them. */
+  const overfilledByHeldFiles = sharedRun(async () => {
     const root = project(mesh.folder('held'), 'echo 1 > a');
-    const hold = (name: string): Promise<RunObject> =>
+    const writeHook = (name: string): Promise<RunObject> =>
       run(root, `mkdir -p .husky; head -c 5000000 /dev/urandom > .husky/${name}`);
-    const first = await hold('first');
-    expect(first.notices.join()).toContain('short of room for versions of .husky/first');
+
+    const first = await writeHook('first');
     await mesh.node('a').must(['workspaces', 'rm']);
-    expect((await storeOf(root)).waiting).toEqual([first.job_id]);
-    const second = await hold('second');
+    const afterPlainRm = await storeOf(root);
+
+    const second = await writeHook('second');
+    const afterSecond = await storeOf(root);
+    await mesh.node('a').must(['workspaces', 'rm', afterSecond.name]);
+    return { first, afterPlainRm, second, afterSecond, afterNamedRm: await storeOf(root) };
+  });
+
+  it('the shelf names a held change before a later command pushes it out', async () => {
+    const { first, second, afterSecond } = await overfilledByHeldFiles();
+    expect(first.notices.join()).toContain('short of room for versions of .husky/first');
     expect(second.notices.join()).toMatch(new RegExp(`let go of .* of ${first.job_id}`));
-    const { name, bytes, waiting } = await storeOf(root);
-    expect(bytes).toBeLessThan(STORE_BYTES_MAX);
-    expect(waiting).toEqual([second.job_id]);
-    await mesh.node('a').must(['workspaces', 'rm', name]);
-    expect((await storeOf(root)).waiting).toEqual([]);
+    expect(afterSecond.bytes).toBeLessThan(STORE_BYTES_MAX);
+    expect(afterSecond.waiting).toEqual([second.job_id]);
+  });
+
+  it('`workspaces rm` keeps a held change unless it is given the name of the project', async () => {
+    const { first, afterPlainRm, afterNamedRm } = await overfilledByHeldFiles();
+    expect(afterPlainRm.waiting).toEqual([first.job_id]);
+    expect(afterNamedRm.waiting).toEqual([]);
   });
 });

@@ -109,7 +109,9 @@ async function begin(first: string, then = 'true') {
 }
 
 const expectAlike = async (): Promise<void> => expect((await run(STATE)).stdout).toBe(here(STATE));
-const COMMITTED = 'git log -1 --format=%s; git status --porcelain; cat b c';
+const SHOW_COMMIT = 'git log -1 --format=%s; git status --porcelain; cat b c';
+/** What SHOW_COMMIT prints after COMMIT: its subject, a clean status, and the texts of b and c. */
+const WHOLE_COMMIT = 'job\njob\nnew\n';
 
 describe('a job that commits and ends during a rebase here', () => {
   const ENDS = {
@@ -135,12 +137,12 @@ describe('a job that commits and ends during a rebase here', () => {
       expect((await desk.run(['apply', job])).code).not.toBe(0);
       here(ENDS[how]);
       await desk.must(['apply', job]);
-      expect(here(COMMITTED)).toBe('job\njob\nnew\n');
+      expect(here(SHOW_COMMIT)).toBe(WHOLE_COMMIT);
       await expectAlike();
     },
   );
 
-  it('a job that commits and ends during a rebase here leaves the tree to the next command, and waits on the shelf', async () => {
+  it('the commit of a job that ends during a rebase here waits on the shelf, out of sight of the next command', async () => {
     newProject();
     here(CLASH);
     const { job, end } = await begin(COMMIT);
@@ -149,8 +151,8 @@ describe('a job that commits and ends during a rebase here', () => {
     expect(await run('cat a b')).toMatchObject({ stdout: 'both\n1\n' });
     here(ENDS.continue);
     await desk.must(['apply', job]);
-    expect(here(`${COMMITTED}; git log --format=%s`)).toBe(
-      'job\njob\nnew\njob\nmain\nside\nstart\n',
+    expect(here(`${SHOW_COMMIT}; git log --format=%s`)).toBe(
+      `${WHOLE_COMMIT}job\nmain\nside\nstart\n`,
     );
     await expectAlike();
   });
@@ -165,13 +167,13 @@ it('a commit on another branch keeps its files while git is locked here', async 
   here('git symbolic-ref HEAD refs/heads/main; rm .git/index.lock');
   await end();
   await next.end();
-  expect(here(COMMITTED)).toBe('job\njob\nnew\n');
+  expect(here(SHOW_COMMIT)).toBe(WHOLE_COMMIT);
 });
 
 describe('`git gc`', () => {
   const GC = `git reflog expire --expire=now HEAD main; ${usualGit} gc -q --prune=now; git gc -q --prune=now; git fsck --no-dangling`;
 
-  it('`git gc` has no complaint after a commit came home, and keeps what the shelf needs', async () => {
+  it('an undone commit can be applied after a `git gc` that has no complaint', async () => {
     await useNodesInProcess();
     newProject();
     const { job_id: job } = await run(COMMIT);
@@ -180,7 +182,7 @@ describe('`git gc`', () => {
       'start\n',
     );
     await desk.must(['apply', job]);
-    expect(here(COMMITTED)).toBe('job\njob\nnew\n');
+    expect(here(SHOW_COMMIT)).toBe(WHOLE_COMMIT);
   });
 
   it.each(['true', 'git pack-refs --all'])(
@@ -220,7 +222,7 @@ describe('a daemon that is killed while it moves git', () => {
       .filter((name) => /\.lock$|meshwork-[0-9a-f]{8}-/.test(name))
       .toSorted();
 
-  it('a daemon that is killed while it moves git removes its locks at the next start, and the commit comes', async () => {
+  it('a commit comes home after a daemon was killed while it moved git, since the next one removes its locks', async () => {
     newProject();
     writeFileSync(join(home, 'stop'), project);
     const { job, open } = await begin(COMMIT);
@@ -229,7 +231,7 @@ describe('a daemon that is killed while it moves git', () => {
     await desk.up();
     expect(leftIn(project)).toEqual([]);
     await desk.run(['wait', job]);
-    expect(here(COMMITTED)).toBe('job\njob\nnew\n');
+    expect(here(SHOW_COMMIT)).toBe(WHOLE_COMMIT);
   });
 
   it('a daemon that is killed while it moves git leaves the locks that somebody else has taken since', async () => {
@@ -268,7 +270,7 @@ describe('a daemon that is killed while it moves git', () => {
 describe.skipIf(recentGit === null).each(['here', 'there', 'on both sides'])(
   'reftables %s',
   (where) => {
-    it('repositories with reftables carry commits, branches, tags, stashes and a cherry-pick under way in both directions', async () => {
+    it(`with reftables ${where}, commits, branches, tags, stashes and a cherry-pick under way travel in both directions`, async () => {
       await useNodesInProcess();
       newProject(where === 'there' ? '' : '--ref-format=reftable');
       here(
@@ -280,8 +282,8 @@ describe.skipIf(recentGit === null).each(['here', 'there', 'on both sides'])(
         `${COMMIT}; git tag v2; git tag -d v1; git stash drop -q stash@{1}; echo s3 > d; git stash -q -m s3`,
       );
       expect(ran.notices).toEqual([]);
-      expect(here(`${COMMITTED}; git tag; git stash list --format=%gs`)).toBe(
-        'job\njob\nnew\nv2\nOn main: s3\nOn main: s2\n',
+      expect(here(`${SHOW_COMMIT}; git tag; git stash list --format=%gs`)).toBe(
+        `${WHOLE_COMMIT}v2\nOn main: s3\nOn main: s2\n`,
       );
       await desk.must(['undo', ran.job_id]);
       expect(
@@ -305,7 +307,7 @@ describe.skipIf(recentGit === null).each(['here', 'there', 'on both sides'])(
 );
 
 it.skipIf(recentGit === null)(
-  'with reftables, a branch of another work tree does not move',
+  'with reftables, the branch of another work tree moves only for a command in that work tree',
   async () => {
     await useNodesInProcess();
     newProject('--ref-format=reftable');
@@ -315,7 +317,7 @@ it.skipIf(recentGit === null)(
     expect(here('git log --format=%s taken; git log -1 --format=%s taken.n1')).toBe('start\njob\n');
     project = other;
     await run(COMMIT);
-    expect(here(`git branch --show-current; ${COMMITTED}`)).toBe('taken\njob\njob\nnew\n');
+    expect(here(`git branch --show-current; ${SHOW_COMMIT}`)).toBe(`taken\n${WHOLE_COMMIT}`);
   },
 );
 
@@ -325,6 +327,8 @@ it.skipIf(recentGit === null)(
     project = mesh.folder(`project-${++projects}`);
     here('git init -q -b trunk --ref-format=reftable');
     await run(`${COMMIT}; mkdir inner; cd inner; git init -q --ref-format=reftable; ${COMMIT}`);
-    expect(here(`git log --format=%s trunk; cd inner; ${COMMITTED}`)).toBe('job\njob\njob\nnew\n');
+    expect(here(`git log --format=%s trunk; cd inner; ${SHOW_COMMIT}`)).toBe(
+      `job\n${WHOLE_COMMIT}`,
+    );
   },
 );

@@ -124,6 +124,7 @@ describe('names that travel', () => {
   it('two names stay one file there although their first name does not travel', async () => {
     const p = await mesh.project(FILES);
     await p.here.line(`${link(SOURCE, 'build/index.js')}; ln ${SOURCE} second.js`);
+    // With machine code in it, `build` does not go to another platform.
     await p.here.line('printf "$MAGIC" > build/app');
     await p.run('mac', 'true');
     expectOneFile(p.treeOn('mac'), SOURCE, 'second.js');

@@ -36,7 +36,7 @@ describe('what a command wrote and did not bring home', () => {
     ['that leads out', {}],
     ['that .meshworkignore names', { '.meshworkignore': 'results\n' }],
   ])(
-    'a file that did not come home is named if it lies below a link %s, and comes as the notice says',
+    'a file that stays there below a link %s comes home by the command that its notice advises',
     async (_, files) => {
       const p = await mesh.project(files);
       await p.here.only(LINK_OUT);
@@ -50,7 +50,7 @@ describe('what a command wrote and did not bring home', () => {
     },
   );
 
-  it('a file that did not come home is named if it is a new key beside its certificate, and replaces the key here only by its name', async () => {
+  it('a new key that --out matches only by a wildcard replaces the one here only by the advised command, with a way back', async () => {
     const p = await mesh.project({});
     await p.here.only(`${writeKey('old')}; chmod 600 server.key; echo old > server.crt`);
     const ran = await p.play('n1', `${writeKey('new')}; echo new > server.crt`, {
@@ -66,7 +66,7 @@ describe('what a command wrote and did not bring home', () => {
     expect(p.text('server.key')).toContain('old');
   });
 
-  it('a file that did not come home is named if --exclude left it out, and comes with the next command that does not', async () => {
+  it('a file that --exclude has left there comes home by the command that its notice advises', async () => {
     const p = await mesh.project({});
     const options = { sync: { exclude: ['results'] } };
     const ran = await p.play('n1', WRITE_RESULT, options);
@@ -103,7 +103,7 @@ describe('what a command wrote and did not bring home', () => {
     expect(leftPaths(await p.play('mac', 'true'))).toEqual([]);
   });
 
-  it('a file that did not come home is named if it renews a key that an earlier command made, which then is alike again', async () => {
+  it('a key that a second command renews is the same on both sides after the advised command', async () => {
     const p = await mesh.project({});
     await p.play('n1', writeKey('first'));
     await followAdvice(p, await p.play('n1', writeKey('second')), 'server.key');
@@ -116,6 +116,7 @@ describe('what a command wrote and did not bring home', () => {
   it('a file that did not come home is named if it lies in a folder that is too large to be searched whole', async () => {
     const p = await inProcess.project({ '.meshworkignore': 'data\nruns\n' });
     const onNode = async (line: string): Promise<RunObject> => (await p.submit('n1', line)).ended;
+    // A search enters no further folder once it has visited 20,000 paths.
     await onNode('mkdir -p data/old/more data/new runs; cd data/old; seq 21000 | xargs touch');
     await p.nextStep();
     expect((await onNode('true')).notices.join('\n')).toContain(
@@ -140,7 +141,7 @@ describe('what a command wrote and did not bring home', () => {
     expect(p.text('state')).toBe('half\n');
   });
 
-  it('a file that did not come home is not advised to come by --out where that would not work', async () => {
+  it('the notice of a file below a link that leads out does not advise --out', async () => {
     const p = await mesh.project({});
     await p.here.only(LINK_OUT);
     const { stderr } = await p.cli('run', '--on', 'n1', '--', WRITE_RESULT);

@@ -67,7 +67,7 @@ describe('the same line from two nodes', () => {
     expect(p.text('list.txt')).toBe(`${LIST}7\n`);
   });
 
-  it('the same line from two nodes is named if it is all of a new file, and nothing tells how it was written', async () => {
+  it('the same line from two nodes counts once, with a notice, if it is all of a new file and nothing tells how it was written', async () => {
     const p = await inProcess.project({ a: 'a\n' });
     const jobs = [await p.start('n1'), await p.start('n2')];
     for (const job of jobs) await job.only('echo ok >> results.txt');
@@ -77,13 +77,13 @@ describe('the same line from two nodes', () => {
   });
 });
 
-describe('the words of a command tell whether lines that were also written here', () => {
+describe('a command and the user write the same lines', () => {
   it.each([
-    ['count twice in a new file', 'echo ok >> new', 'new', 'ok\nok\n'],
-    ['count once in a file that is written anew', 'seq 7 > list.txt', 'list.txt', `${LIST}7\n`],
+    { count: 'twice', line: 'echo ok >> new', path: 'new', expected: 'ok\nok\n' },
+    { count: 'once', line: 'seq 7 > list.txt', path: 'list.txt', expected: `${LIST}7\n` },
   ])(
-    'the words of a command tell whether lines that were also written here %s',
-    async (_, line, path, expected) => {
+    'lines that were also written here count $count if the words of the command say $line',
+    async ({ line, path, expected }) => {
       const p = await mesh.project({ 'list.txt': LIST, '.gitignore': '*.log\n' });
       const { ended } = await p.submit(
         'n1',

@@ -24,7 +24,7 @@ async function withResult(): Promise<PlayedProject> {
 describe('a move to a place that does not travel', () => {
   it.each([
     { place: 'a left-out folder', line: 'mkdir archive; mv out/result archive/old' },
-    { place: 'a left-out folder, with its own', line: 'mkdir archive; mv out archive' },
+    { place: 'a left-out folder, with its folder,', line: 'mkdir archive; mv out archive' },
     { place: 'an excluded folder', line: 'mkdir tmp; mv out/result tmp', exclude: ['tmp'] },
     { place: 'dependencies that stay', line: 'mkdir node_modules; mv out node_modules' },
     { place: 'a cache', line: 'mv out __pycache__' },
@@ -69,7 +69,7 @@ describe('a move to a place that does not travel', () => {
     },
   );
 
-  it('a live job gets a file back that it has moved away, but only once', async () => {
+  it('a file that a live job moves away again, after it was sent back, is deleted here', async () => {
     const p = await withResult();
     const job = await p.start('mac', LIVE);
     await job.only('mkdir archive; mv a archive');

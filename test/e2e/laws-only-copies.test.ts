@@ -66,7 +66,7 @@ class TwoNodes<Mesh extends TestMesh | InProcessMesh = TestMesh> {
     return ran.stdout;
   }
 
-  /** The folder of a project's tree; null if it has none. */
+  /** The folder of a project's tree, or null. Tree 1 is the shared one; private ones follow. */
   treeOf(root: string, name = '1'): string | null {
     return treeAt(this.there, root, name);
   }
@@ -132,6 +132,7 @@ describe('a tree on a node of the same kind', () => {
   });
 
   it('a tree stays for a file of its sent dependencies that was changed there, and for no other', async () => {
+    // More than the 1024 paths beyond which a tree's first record waits for the end of its job.
     const manyFiles = 'for n in $(seq 1100); do echo $n > node_modules/lib/$n; done';
     const pnpmState = 'echo {} > node_modules/.pnpm-workspace-state-v1.json';
     const root = daemons.project(
@@ -159,45 +160,55 @@ describe('a tree on a node of the same kind', () => {
   });
 
   it.each([
-    ['results in a left-out logs/', LEAVES_OUT_LOGS, WRITES_LOG, ['logs']],
-    [
-      'results in a left-out .runs/',
-      'echo .runs > .meshworkignore',
-      'mkdir .runs; echo 1 > .runs/a',
-      ['.runs'],
-    ],
-    [
-      'a left-out file named like scratch',
-      'echo "*.tmp" > .meshworkignore',
-      'echo 1 > a.tmp',
-      ['a.tmp'],
-    ],
-    [
-      'results in folders that are only named like those of Cargo and Composer',
-      'printf "target\\nvendor\\n" | tee .gitignore > .meshworkignore',
-      'mkdir target vendor; echo 1 | tee target/labels.csv > vendor/prices.csv',
-      ['target', 'vendor'],
-    ],
-    [
-      'results below a link that stays here',
-      'mkdir ../big; ln -s "$PWD/../big" results; echo results > .gitignore',
-      'mkdir -p results; echo 1 > results/a',
-      ['results'],
-    ],
-    [
-      'a secret that a job made in the place of one that stays here',
-      'echo .env > .gitignore; echo A=1 > .env',
-      'echo B=2 > .env',
-      ['.env'],
-    ],
-    [
-      'a commit under a ref that does not come home',
-      'true',
-      `git update-ref refs/runs/1 $(${GIT} commit-tree -m run HEAD^{tree})`,
-      ['.git'],
-    ],
-    ['a hook', 'true', 'echo true > .git/hooks/pre-push', ['.git/hooks']],
-  ])('a tree stays with %s, which it names', async (_what, setUp, line, paths) => {
+    {
+      what: 'results in a left-out logs/',
+      setUp: LEAVES_OUT_LOGS,
+      line: WRITES_LOG,
+      paths: ['logs'],
+    },
+    {
+      what: 'results in a left-out .runs/',
+      setUp: 'echo .runs > .meshworkignore',
+      line: 'mkdir .runs; echo 1 > .runs/a',
+      paths: ['.runs'],
+    },
+    {
+      what: 'a left-out file named like scratch',
+      setUp: 'echo "*.tmp" > .meshworkignore',
+      line: 'echo 1 > a.tmp',
+      paths: ['a.tmp'],
+    },
+    {
+      what: 'results in folders that are only named like those of Cargo and Composer',
+      setUp: 'printf "target\\nvendor\\n" | tee .gitignore > .meshworkignore',
+      line: 'mkdir target vendor; echo 1 | tee target/labels.csv > vendor/prices.csv',
+      paths: ['target', 'vendor'],
+    },
+    {
+      what: 'results below a link that stays here',
+      setUp: 'mkdir ../big; ln -s "$PWD/../big" results; echo results > .gitignore',
+      line: 'mkdir -p results; echo 1 > results/a',
+      paths: ['results'],
+    },
+    {
+      what: 'a secret that a job made in the place of one that stays here',
+      setUp: 'echo .env > .gitignore; echo A=1 > .env',
+      line: 'echo B=2 > .env',
+      paths: ['.env'],
+    },
+    {
+      what: 'a commit under a ref that does not come home',
+      setUp: 'true',
+      line: `git update-ref refs/runs/1 $(${GIT} commit-tree -m run HEAD^{tree})`,
+      paths: ['.git'],
+    },
+    {
+      what: 'a hook',
+      setUp: 'true',
+      line: 'echo true > .git/hooks/pre-push',
+      paths: ['.git/hooks'],
+    },
+  ])('a tree stays with $what, which it names', async ({ setUp, line, paths }) => {
     const nodes = await TwoNodes.inProcess();
     const root = nodes.project(setUp);
     await nodes.run(root, line);
@@ -234,7 +245,7 @@ describe('a tree on a node of the same kind', () => {
     expect(await nodes.cleanUp(root)).toBe('gone');
   });
 
-  it('a tree outlives its git work tree, says how to fetch its results, and goes when it is named', async () => {
+  it('the tree of a removed work tree stays for its results, with advice how to fetch them, until it is removed by name', async () => {
     const root = daemons.project(LEAVES_OUT_LOGS);
     const kept = `${root}-kept`;
     const spare = `${root}-spare`;
@@ -255,15 +266,19 @@ describe('a tree on a node of the same kind', () => {
     expect(daemons.treeOf(kept)).toBeNull();
   });
 
-  it('a tree is not overwritten for the next --clean while it has results, unlike one of --no-return', async () => {
+  it('a tree is not overwritten for the next --clean while it has results', async () => {
     const nodes = await TwoNodes.inProcess();
     const wanted = nodes.project(LEAVES_OUT_LOGS);
-    const unwanted = nodes.project(LEAVES_OUT_LOGS);
     await nodes.run(wanted, WRITES_LOG, CLEAN);
     for (const line of ['echo two > source', 'true']) await nodes.run(wanted, line, CLEAN);
     expect(existsSync(`${nodes.treeOf(wanted, '2')}/logs/run.txt`)).toBe(true);
     expect(nodes.treeOf(wanted, '3')).toEqual(expect.any(String));
     expect(nodes.treeOf(wanted, '4')).toBeNull();
+  });
+
+  it('a tree of --no-return is overwritten for the next such command, although it has results', async () => {
+    const nodes = await TwoNodes.inProcess();
+    const unwanted = nodes.project(LEAVES_OUT_LOGS);
     for (const line of [WRITES_LOG, 'echo two > source'])
       await nodes.run(unwanted, line, { returns: false });
     expect(nodes.treeOf(unwanted, '3')).toBeNull();
@@ -317,7 +332,7 @@ describe('a tree on a node of the same kind', () => {
   });
 });
 
-it('a quota removes trees with builds of another platform, and refuses a command rather than delete results', async () => {
+it('a full quota costs a tree with a build of another platform, but none with results, even if a command is then refused', async () => {
   const env = { there: { MESHWORK_WORKSPACES_QUOTA_BYTES: '1MiB' } };
   const nodes = await TwoNodes.forThisTest({
     env,
@@ -343,7 +358,7 @@ it('a quota removes trees with builds of another platform, and refuses a command
   expect((await nodes.listed(kept))?.only_copies).toEqual(['logs']);
 });
 
-it('uninstall and leave --purge refuse on both nodes while results lie in a tree, and --force gives them up', async () => {
+it('uninstall and leave --purge refuse on both nodes while results lie in a tree, unless --force gives them up', async () => {
   const nodes = await TwoNodes.forThisTest();
   const kept = nodes.project(LEAVES_OUT_LOGS);
   const spare = nodes.project();
@@ -389,7 +404,7 @@ it('uninstall and leave --purge keep the trees of a node whose identity was move
   expect(nodes.treeOf(root)).toBeNull();
 });
 
-it('a node keeps the results of an origin that leaves by force, and removes its other trees', async () => {
+it('of the trees of an origin that leaves by force, a node keeps only those with results', async () => {
   const nodes = await TwoNodes.forThisTest();
   const kept = nodes.project(LEAVES_OUT_LOGS);
   const spare = nodes.project();

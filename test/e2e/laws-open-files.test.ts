@@ -52,11 +52,15 @@ describe('a file that is open in a build folder', () => {
     `mkdir -p build; printf "$MAGIC ${version}" > build/app`;
 
   it.skipIf(lacks('views')).each([
-    ['was changed on both sides', 'build/report', 'echo here > build/report'],
-    ['is the state of a build tool', 'build/.ninja_log', 'true'],
+    {
+      why: 'was changed on both sides',
+      open: 'build/report',
+      alsoHere: 'echo here > build/report',
+    },
+    { why: 'is the state of a build tool', open: 'build/.ninja_log', alsoHere: 'true' },
   ])(
-    'a file that is open in a build folder keeps the build here if it %s, and the command is told',
-    async (_, open, alsoHere) => {
+    'a new build stays here, with a notice, while a file in its folder is open there that $why',
+    async ({ open, alsoHere }) => {
       const p = await inProcess.project({ '.gitignore': 'build/\n' });
       await p.here.only(build('old'));
       const job = await p.start('n1');
@@ -121,26 +125,26 @@ describe.skipIf(lacks('Linux', 'python3'))(
       };
     }
 
-    const startThere = async (p: PlayedProject): Promise<string> =>
+    const firstWordThere = async (p: PlayedProject): Promise<string> =>
       (await runThere(p, 'head -c 4 result')).stdout;
 
     it.each(SIZES)(
-      'a file that is written through a mapping, whose descriptor is closed goes there as it is now, while it is mapped and afterwards (%s)',
+      'a file that is written through a mapping without a descriptor goes there as it is now, while it is mapped and afterwards (%s)',
       async (_, bytes) => {
         const p = await projectWith(inProcess, bytes);
         const mapped = await mapResult(p.here);
         for (const word of ['1111', '2222', '3333']) {
           await mapped.write(word);
-          expect(await startThere(p)).toBe(word);
+          expect(await firstWordThere(p)).toBe(word);
         }
         await mapped.write('last');
         await mapped.end();
-        expect(await startThere(p)).toBe('last');
+        expect(await firstWordThere(p)).toBe('last');
       },
     );
 
     it.each(SIZES)(
-      'a file that is written through a mapping, whose descriptor is closed comes home as the program left it (%s)',
+      'a file that is written through a mapping without a descriptor comes home as the program left it (%s)',
       async (_, bytes) => {
         const p = await projectWith(inProcess, bytes);
         const job = await p.start('n1', LIVE);
@@ -156,16 +160,16 @@ describe.skipIf(lacks('Linux', 'python3'))(
     );
 
     it.each(SIZES)(
-      'a file that is written through a mapping, whose descriptor is closed is read again after a restart of the daemon (%s)',
+      'a file that is written through a mapping without a descriptor is read again after a restart of the daemon (%s)',
       async (_, bytes) => {
         const p = await projectWith(mesh, bytes);
         const mapped = await mapResult(p.here);
         await mapped.write('half');
-        for (let runs = 0; runs < 2; runs++) expect(await startThere(p)).toBe('half');
+        for (let runs = 0; runs < 2; runs++) expect(await firstWordThere(p)).toBe('half');
         await mapped.write('full');
         await mapped.end();
         await mesh.restart('here', 'in order');
-        expect(await startThere(p)).toBe('full');
+        expect(await firstWordThere(p)).toBe('full');
       },
     );
   },
@@ -199,7 +203,7 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
     ['a source', ''],
     ['an ignored file', 'store\n'],
   ])(
-    'a database that was written in place comes home whole, and a reader here keeps its version (%s)',
+    'a database that was written in place comes home as a new file, so that a reader here keeps its version (%s)',
     async (_, ignored) => {
       const p = await inProcess.project({ '.gitignore': ignored });
       await p.here.only(`sqlite3 store '${FILL}'`);
@@ -211,7 +215,7 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
     },
   );
 
-  it('a database that was written in place goes there whole, and a reader there keeps its version', async () => {
+  it('a database that was written in place goes there as a new file, so that a reader there keeps its version', async () => {
     const p = await inProcess.project({});
     await p.here.only(`sqlite3 store '${FILL}'`);
     const job = await p.start('n1');

@@ -128,30 +128,46 @@ describe('a change arrives as the kind of change that it was', () => {
     for (const kept of watched) expect(kept()).toEqual(Object.keys(IN_PLACE));
   });
 
-  it("a node's change arrives here and on the next node as the kind that it was, and `undo` has the old contents", async () => {
+  it("a node's change arrives here and on the next node as the kind that it was", async () => {
     const p = await project();
-    const old = await p.stateOf(p.root, (path) => !path.startsWith('out'));
     const watched = [watchInodes(p.root), watchInodes(p.treeOn('n2'))];
-    const { job_id: job } = await p.run('n1', LINE);
+    await p.run('n1', LINE);
     await p.expectAsIfAllRanHere();
     await p.expectAlike();
-    await p.undo(job);
-    expect(await p.stateOf(p.root, (path) => !path.startsWith('out'))).toEqual(old);
     for (const kept of watched) expect(kept()).toEqual(Object.keys(IN_PLACE));
   });
 
-  it('no change is written through a hard link from outside, or into a program that runs', async () => {
+  it('`undo` takes a change of a source back as the kind that it was', async () => {
+    const p = await project();
+    const sources = () => p.stateOf(p.root, (path) => !path.startsWith('out'));
+    const old = await sources();
+    const watched = [watchInodes(p.root), watchInodes(p.treeOn('n2'))];
+    const { job_id: job } = await p.run('n1', LINE);
+    await p.settle();
+    await p.undo(job);
+    expect(await sources()).toEqual(old);
+    for (const kept of watched) expect(kept()).toEqual(Object.keys(IN_PLACE));
+  });
+
+  it('no change is written through a hard link from outside', async () => {
     const p = await mesh.project({ linked: 'old\n' });
-    await p.here.only('ln linked ../outside; cp "$(command -v sleep)" sleep');
+    await p.here.only('ln linked ../outside');
+    await p.run('n1', 'true');
+    await p.run('n1', 'echo new > linked');
+    expect(textsOf(p, ['linked', '../outside'])).toEqual({
+      linked: 'new\n',
+      '../outside': 'old\n',
+    });
+  });
+
+  it('a change of a program comes home although it runs here', async () => {
+    const p = await mesh.project({});
+    await p.here.only('cp "$(command -v sleep)" sleep');
     await p.run('n1', 'true');
     const pid = await p.here.only('./sleep 600 > /dev/null 2>&1 & echo $!');
     onTestFinished(() => void process.kill(Number(pid)));
-    await p.run('n1', 'echo new > linked; echo text > sleep');
-    expect(textsOf(p, ['linked', '../outside', 'sleep'])).toEqual({
-      linked: 'new\n',
-      '../outside': 'old\n',
-      sleep: 'text\n',
-    });
+    await p.run('n1', 'echo text > sleep');
+    expect(p.text('sleep')).toBe('text\n');
   });
 
   /**
@@ -191,13 +207,15 @@ describe('a change arrives as the kind of change that it was', () => {
 });
 
 describe('a write in place that is cut off is taken back', () => {
+  const FIRST_BYTES = 'first\n'.length;
+
   it.each([
     ['run.log', 'here'],
     ['run.log', 'n1'],
     ['data', 'here'],
     ['data', 'n1'],
   ] as const)(
-    'a write in place is taken back in %s, when the daemon %s is killed',
+    '%s ends up whole on both sides if the daemon %s is killed during a write in place',
     async (path, victim) => {
       const p = await mesh.project({ '.gitignore': '*.log\n', [path]: 'first\n' });
       await p.run('n1', 'true');
@@ -208,7 +226,7 @@ describe('a write in place that is cut off is taken back', () => {
       const over = Promise.allSettled([ended]);
       for (
         const untilMs = Date.now() + STEP_MS_MAX;
-        statSync(written).size === 6 && Date.now() < untilMs;
+        statSync(written).size === FIRST_BYTES && Date.now() < untilMs;
       )
         await setImmediate();
       await mesh.restart(victim, 'killed');
@@ -258,16 +276,18 @@ describe('a write in place that is cut off is taken back', () => {
       appendFileSync(join(cwd, 'data'), added);
       expect(await there("wc -c < data | tr -d ' '; rm data")).toEqual({
         code: 0,
-        stdout: `${6 + added.length}\n`,
+        stdout: `${FIRST_BYTES + added.length}\n`,
       });
 
       appendFileSync(join(cwd, 'run.log'), added);
       expect(await there('true')).toEqual({ code: 125, stdout: '' });
-      expect(onItsDisk(`cat ${trees(own.root)}/*/*/*/*/run.log | wc -c | tr -d ' '`)).toBe('6\n');
+      expect(onItsDisk(`cat ${trees(own.root)}/*/*/*/*/run.log | wc -c | tr -d ' '`)).toBe(
+        `${FIRST_BYTES}\n`,
+      );
       onItsDisk(`mount -o remount,size=50m ${trees(own.root)}`);
       expect(await there("wc -c < run.log | tr -d ' '")).toEqual({
         code: 0,
-        stdout: `${6 + added.length}\n`,
+        stdout: `${FIRST_BYTES + added.length}\n`,
       });
       expect(readFileSync(join(cwd, 'run.log'), 'utf8') === `first\n${added}`).toBe(true);
     },

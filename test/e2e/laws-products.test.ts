@@ -58,14 +58,24 @@ describe.skipIf(lacks('views'))('a folder that holds a program', () => {
     expect(statSync(join(p.root, 'out/result.dat')).size).toEqual(LARGE_BYTES);
   });
 
-  it('a folder that holds a program stays whole if both sides built the program, and `apply` brings the other with its large result', async () => {
+  async function buildProgramOnBothSides() {
     const p = await inProcess.project({ '.gitignore': 'out\n' });
     await p.here.only(WITH_PROGRAM);
     const job = await p.start('n1');
     await job.only(`echo there >> out/program; ${WRITE_LARGE}`);
     await p.here.only('echo here >> out/program');
-    expect((await job.end()).changes.conflicts).toEqual(['out']);
+    const { changes } = await job.end();
+    return { p, job, changes };
+  }
+
+  it('a folder that holds a program stays whole if both sides built the program', async () => {
+    const { p, changes } = await buildProgramOnBothSides();
+    expect(changes.conflicts).toEqual(['out']);
     expect(await p.here.only('ls out')).toBe('program\n');
+  });
+
+  it('`apply` brings a folder with a program that has lost a conflict, with its large result', async () => {
+    const { p, job } = await buildProgramOnBothSides();
     await p.must('apply', job.id, 'out');
     expect(statSync(join(p.root, 'out/result.dat')).size).toBe(LARGE_BYTES);
   });
@@ -80,28 +90,41 @@ describe("a tool's record", () => {
   const INSTALLED = { '.meshwork.toml': '[prepare]\nrun = false\n', 'node_modules/a/index.js': '' };
   const NATIVE = { 'native/addon': '\x7fELF' };
 
-  it.each<[string, NodeName, ProjectFiles]>([
-    ['.gradle/8.5/history', 'n1', {}],
-    ['.cache/any', 'n1', {}],
-    ['node_modules/.cache/any', 'n1', INSTALLED],
-    ['node_modules/.cache/any', 'mac', INSTALLED],
-    ['node_modules/.tmp/a.tsbuildinfo', 'mac', INSTALLED],
-    ['a.tsbuildinfo', 'mac', NATIVE],
-    ['a.tsbuildinfo', 'mac', { 'dist/addon': '\x7fELF' }],
-    ['a.tsbuildinfo', 'n1', { '.meshworkignore': 'dist\n' }],
-  ])("a tool's record in %s keeps no reverted edit on %s (%#)", async (record, node, more) => {
-    const p = await inProcess.project({ ...SOURCES, ...more });
-    const build = buildWith(record);
-    const there = async (): Promise<string> => (await p.run(node, build)).stdout;
-    expect(await there()).toBe('first\n');
-    expect(await p.here.only(`echo second > a.ts; ${build}`)).toBe('second\n');
-    await p.here.only('git checkout -q a.ts');
-    expect(await there()).toBe('first\n');
-    expect(await p.here.only(`echo second > a.ts; ${build}`)).toBe('second\n');
-    expect(await there()).toBe('second\n');
-  });
+  it.each<{ record: string; node: NodeName; given: string; more: ProjectFiles }>([
+    { record: '.gradle/8.5/history', node: 'n1', given: 'only sources', more: {} },
+    { record: '.cache/any', node: 'n1', given: 'only sources', more: {} },
+    { record: 'node_modules/.cache/any', node: 'n1', given: 'packages', more: INSTALLED },
+    { record: 'node_modules/.cache/any', node: 'mac', given: 'packages', more: INSTALLED },
+    { record: 'node_modules/.tmp/a.tsbuildinfo', node: 'mac', given: 'packages', more: INSTALLED },
+    { record: 'a.tsbuildinfo', node: 'mac', given: 'machine code beside dist', more: NATIVE },
+    {
+      record: 'a.tsbuildinfo',
+      node: 'mac',
+      given: 'machine code in dist',
+      more: { 'dist/addon': '\x7fELF' },
+    },
+    {
+      record: 'a.tsbuildinfo',
+      node: 'n1',
+      given: 'a left-out dist',
+      more: { '.meshworkignore': 'dist\n' },
+    },
+  ])(
+    "a tool's record in $record keeps no reverted edit on $node, in a project with $given",
+    async ({ record, node, more }) => {
+      const p = await inProcess.project({ ...SOURCES, ...more });
+      const build = buildWith(record);
+      const there = async (): Promise<string> => (await p.run(node, build)).stdout;
+      expect(await there()).toBe('first\n');
+      expect(await p.here.only(`echo second > a.ts; ${build}`)).toBe('second\n');
+      await p.here.only('git checkout -q a.ts');
+      expect(await there()).toBe('first\n');
+      expect(await p.here.only(`echo second > a.ts; ${build}`)).toBe('second\n');
+      expect(await there()).toBe('second\n');
+    },
+  );
 
-  it("a tool's record is dropped on both sides if both wrote it, and what else its folder holds stays", async () => {
+  it("of a tool's folder, only its record is dropped on both sides if both wrote it", async () => {
     const p = await mesh.project({
       ...SOURCES,
       '.gradle/gradle.properties': 'mine\n',
@@ -115,7 +138,7 @@ describe("a tool's record", () => {
     expect((await p.play('n1', 'find .gradle -type f')).stdout).toBe('.gradle/gradle.properties\n');
   });
 
-  it("a tool's record that is only suspected here goes by way of the shelf", async () => {
+  it("a recent cache here, which may be a tool's record of a changed product, is removed with a way back", async () => {
     const p = await inProcess.project({
       ...SOURCES,
       ...INSTALLED,
@@ -131,16 +154,27 @@ describe("a tool's record", () => {
     expect(p.text('node_modules/.cache/new')).toBe('new');
   });
 
-  it("a tool's record of the tests that failed travels as pytest writes it, and is nothing for `undo`", async () => {
+  const LAST_FAILED = '.pytest_cache/v/cache/lastfailed';
+
+  /** A job edits a source. It, the user and a second job each write pytest's record in turn. */
+  async function writeFailedTestsInTurn() {
     const p = await inProcess.project({ ...NATIVE, ...SOURCES });
     const mark =
       'mkdir -p .pytest_cache/v/cache; echo "*" > .pytest_cache/.gitignore; touch .pytest_cache/CACHEDIR.TAG';
-    const failed = '.pytest_cache/v/cache/lastfailed';
-    await p.run('mac', `${mark}; echo a > ${failed}; echo edited > a.ts`);
-    await p.here.only(`echo b > ${failed}`);
-    expect((await p.play('mac', `cat ${failed}; echo c > ${failed}`)).stdout).toBe('b\n');
+    await p.run('mac', `${mark}; echo job1 > ${LAST_FAILED}; echo edited > a.ts`);
+    await p.here.only(`echo user > ${LAST_FAILED}`);
+    const second = await p.play('mac', `cat ${LAST_FAILED}; echo job2 > ${LAST_FAILED}`);
+    return { p, foundBySecondJob: second.stdout };
+  }
+
+  it("pytest's record of the tests that failed goes to a node of another platform", async () => {
+    expect((await writeFailedTestsInTurn()).foundBySecondJob).toBe('user\n');
+  });
+
+  it("`undo` passes over a job that has changed only pytest's record of the tests that failed", async () => {
+    const { p } = await writeFailedTestsInTurn();
     await p.must('undo');
-    expect(p.text(failed)).toBe('c\n');
+    expect(p.text(LAST_FAILED)).toBe('job2\n');
     expect(p.text('a.ts')).toBe('first\n');
   });
 });

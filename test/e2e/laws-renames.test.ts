@@ -185,17 +185,18 @@ it('a renamed file is the same file on the other side, in both directions', asyn
   const p = await inProcess.project({ a: 'a\n', b: 'b\n' });
   await p.run('n1', 'true');
   // A new file may get the inode of a deleted one, but not its time of birth.
-  const inodes = (here: string, there: string): string[] =>
-    [join(p.root, here), join(p.treeOn('n1'), there)].map(
-      (path) => `${statSync(path).ino} ${statSync(path).birthtimeMs}`,
-    );
-  const before = inodes('a', 'b');
+  const inodeOf = (path: string): string => `${statSync(path).ino} ${statSync(path).birthtimeMs}`;
+  const inodes = (names: { here: string; there: string }) => ({
+    here: inodeOf(join(p.root, names.here)),
+    there: inodeOf(join(p.treeOn('n1'), names.there)),
+  });
+  const before = inodes({ here: 'a', there: 'b' });
   await p.here.line('mv b d');
   expect((await p.run('n1', 'mkdir sub; mv a sub/c')).changes).toMatchObject({
     returned: ['sub/c'],
     deleted: ['a'],
   });
-  expect(inodes('sub/c', 'd')).toEqual(before);
+  expect(inodes({ here: 'sub/c', there: 'd' })).toEqual(before);
   await p.expectAsIfAllRanHere();
 });
 
@@ -221,7 +222,7 @@ it('`apply` and `undo` work from a project that was renamed during the job', asy
   expect(existsSync(p.root)).toBe(false);
 });
 
-it('`undo` undoes a new source beside a file that was edited since, and says nothing of that file', async () => {
+it('`undo` passes in silence over a file that only the user has edited', async () => {
   const project = await inProcess.project({ 'a.txt': 'start\n' });
   const job = await project.start('n1');
   await job.only('echo new > b.txt');

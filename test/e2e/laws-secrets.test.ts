@@ -24,7 +24,7 @@ async function withSentSecret(): Promise<PlayedProject> {
   return p;
 }
 
-const search = (p: PlayedProject) => p.play('n1', 'grep -rl TOKEN . || :');
+const grepForToken = (p: PlayedProject) => p.play('n1', 'grep -rl TOKEN . || :');
 
 describe('a secret that is skipped after it was sent', () => {
   it.each([
@@ -38,7 +38,11 @@ describe('a secret that is skipped after it was sent', () => {
     await p.play('n1', there);
     await p.here.only(here);
     await decide(p, 'skip');
-    expect(await search(p)).toMatchObject({ stdout: '', code: 0, changes: { held_back: [] } });
+    expect(await grepForToken(p)).toMatchObject({
+      stdout: '',
+      code: 0,
+      changes: { held_back: [] },
+    });
   });
 
   it('a skipped secret is gone from a left-out folder that a decision had sent', async () => {
@@ -49,7 +53,7 @@ describe('a secret that is skipped after it was sent', () => {
     await decide(p, 'skip', 'keys');
     await job.only('echo B=2 >> keys/.env');
     await job.end();
-    expect(await search(p)).toMatchObject({ stdout: '', code: 0 });
+    expect(await grepForToken(p)).toMatchObject({ stdout: '', code: 0 });
   });
 
   it('a skipped secret is gone from a folder that a job has renamed', async () => {
@@ -60,15 +64,15 @@ describe('a secret that is skipped after it was sent', () => {
     await job.only('echo B=2 >> api/.env; mv api server');
     await decide(p, 'skip', 'api/.env');
     await job.end();
-    expect(await search(p)).toMatchObject({ stdout: '', code: 0 });
+    expect(await grepForToken(p)).toMatchObject({ stdout: '', code: 0 });
   });
 
-  it('what a running job wrote into a skipped secret is held, and `apply` brings it', async () => {
+  it('what a running job wrote into a skipped secret is held until `apply`', async () => {
     const p = await withSentSecret();
     const job = await p.start('n1');
     await decide(p, 'skip');
     await job.only('echo B=2 >> .env');
-    expect(await search(p)).toMatchObject({ stdout: '', code: 0 });
+    expect(await grepForToken(p)).toMatchObject({ stdout: '', code: 0 });
     expect((await job.end()).changes.held_back).toEqual(['.env']);
     expect(p.text('.env')).toEqual(TOKEN);
     await p.apply(job.id);
@@ -91,9 +95,9 @@ describe('a secret that is skipped after it was sent', () => {
     const job = await p.start('n1');
     await job.hold('.env', 'B=2\n');
     await decide(p, 'skip');
-    await expect(search(p)).rejects.toThrow(/\.env .*writing.*nothing was run/);
+    await expect(grepForToken(p)).rejects.toThrow(/\.env .*writing.*nothing was run/);
     await job.close('.env');
-    expect(await search(p)).toMatchObject({ stdout: '', code: 0 });
+    expect(await grepForToken(p)).toMatchObject({ stdout: '', code: 0 });
   });
 
   it('a skipped secret is gone there although a bisect pauses the rounds', async () => {
@@ -105,17 +109,23 @@ describe('a secret that is skipped after it was sent', () => {
 });
 
 describe('a secret that `--include` has sent', () => {
-  it('an included secret is gone for the next command, and what its job wrote is here', async () => {
+  it('an included secret is gone for the next command', async () => {
     const p = await withSecret();
     await p.play('n1', 'echo B=2 >> .env', INCLUDED);
-    expect((await search(p)).stdout).toBe('');
+    expect((await grepForToken(p)).stdout).toBe('');
+  });
+
+  it('what a job wrote into an included secret stays here after that is gone there', async () => {
+    const p = await withSecret();
+    await p.play('n1', 'echo B=2 >> .env', INCLUDED);
+    await p.play('n1', 'true');
     expect(p.text('.env')).toBe(`${TOKEN}B=2\n`);
   });
 
-  it('an included secret stays for its running job, and a command beside it is told', async () => {
+  it('an included secret stays for its running job, with a notice to a command beside it', async () => {
     const p = await withSecret();
     const job = await p.start('n1', INCLUDED);
-    const { notices } = await search(p);
+    const { notices } = await grepForToken(p);
     expect(job.text('.env')).toBe(TOKEN);
     expect(notices).toContainEqual(expect.stringMatching(/^\.env is on n1 .*--include/));
   });
@@ -124,7 +134,7 @@ describe('a secret that `--include` has sent', () => {
     const p = await withSecret();
     await p.start('n1', LIVE);
     await p.play('n1', 'echo B=2 >> .env', INCLUDED);
-    expect((await search(p)).stdout).toBe('');
+    expect((await grepForToken(p)).stdout).toBe('');
   });
 
   it('an included file that is no secret any more travels like any other', async () => {
@@ -135,7 +145,7 @@ describe('a secret that `--include` has sent', () => {
   });
 });
 
-it('the check finds a fault in a skipped secret that lies there although no command has made it', async () => {
+it('`workspaces check` finds a fault in a skipped secret that lies there although no command has made it', async () => {
   const p = await withSecret();
   await decide(p, 'skip');
   await p.play('n1', 'true');

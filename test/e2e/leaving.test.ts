@@ -33,7 +33,7 @@ const step = stepsInOrder();
 
 const purgedAsCopy = step(() => node('desk').run(['leave', '--copy', '--purge']));
 
-it('`leave --copy --purge` keeps the key of an only admin of which no copy is known', async () => {
+it('`leave --copy --purge` is refused for an only admin of which no copy is known', async () => {
   const { stderr } = await purgedAsCopy();
   expect(stderr.toString()).toContain('this node is the only admin');
 });
@@ -111,7 +111,7 @@ const stoppedNodePurgedTwice = sharedRun(async () => {
   };
 });
 
-it('leave --purge of a stopped node listens to nobody', async () => {
+it('leave --purge of a stopped node starts a daemon that listens only on loopback, without mDNS', async () => {
   const { code, stderr } = (await stoppedNodePurgedTwice()).first;
   expect(code, stderr.toString()).toBe(0);
   expect(stderr.toString()).toContain('listen 127.0.0.1:0, mDNS off');

@@ -17,6 +17,7 @@ import { CLI, run } from '../fixtures/nodes.ts';
 import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
+/** A name from each large part: commander, zod, the daemon's loop, the MCP library and execa. */
 const MARKS = ['CommanderError', 'ZodError', 'MachineLoop', 'registerTool', 'ExecaError'];
 
 function builtText(start: string): string {
@@ -58,7 +59,7 @@ it('the build for the quick commands lacks only what other commands import late'
   ]);
 });
 
-it('the build has no compiled code', () => {
+it('the build has only text files, and so no compiled code', () => {
   const files = readdirSync(dirname(CLI), { withFileTypes: true }).filter((each) => each.isFile());
   expect(files.filter(({ name }) => !isUtf8(readFileSync(join(dirname(CLI), name))))).toEqual([]);
 });
@@ -100,6 +101,7 @@ vm.Script = class extends vm.Script {
     writeFileSync(script, preload(join(copy, 'cache')));
     const help = (): string =>
       String(execFileSync(process.execPath, ['-r', script, join(copy, 'cli.js'), '--help']));
+    // Any word of the help would do.
     expect(help()).toContain('whichever');
 
     for (const name of readdirSync(copy).filter((each) => /^(front|rest)-/.test(each))) {
@@ -124,11 +126,14 @@ vm.Script = class extends vm.Script {
     expect(start()).toBe('taken');
   });
 
-  it('the cache of compiled code is not used if other accounts may write to its folder, or if that is a link', () => {
+  it('the cache of compiled code is not used if other accounts may write to its folder', () => {
     const { folder, start } = filled();
     chmodSync(folder, 0o770);
     expect(start()).toBe('none');
-    chmodSync(folder, 0o700);
+  });
+
+  it('the cache of compiled code is not used if its folder is a link', () => {
+    const { folder, start } = filled();
     renameSync(folder, `${folder}-real`);
     symlinkSync(`${folder}-real`, folder);
     expect(start()).toBe('none');

@@ -175,7 +175,7 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       });
     });
 
-    it('meshwork sends no large build of the Mac along, and is not held back by it', async () => {
+    it('a large build of the Mac stays behind, without keeping a command from another node', async () => {
       const root = project(C, { 'build/huge.o': Buffer.from('cffaedfe0c000001', 'hex') });
       truncateSync(join(root, 'build/huge.o'), LARGE_BYTES);
       for (const machine of ['builder', 'laptop'] as const) {
@@ -191,7 +191,7 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       );
     });
 
-    it('an agent on a Mac with a Linux builder is told what a build left on the builder, and fetches it that way', async () => {
+    it('a build stays on the builder until `outputs` fetches it, as its notice advises an agent', async () => {
       const root = project(C);
       const run = await machines.on('builder', root, 'make');
       expect(run.changes.left_there).toMatchObject([{ path: 'build' }]);
@@ -201,8 +201,9 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       expect(run.notices.join('\n')).not.toContain('--out');
       expect(existsSync(join(root, 'build/app'))).toBe(false);
       await machines.bash(root, 'make', { requires_os: 'linux', outputs: ['build/app'] });
+      const elfMachineOffset = 18;
       const aarch64 = 183;
-      expect(readFileSync(join(root, 'build/app')).readUInt16LE(18)).toBe(aarch64);
+      expect(readFileSync(join(root, 'build/app')).readUInt16LE(elfMachineOffset)).toBe(aarch64);
       expect(ranOn('desk', await machines.on('desk', root, 'make test'))).toContain('v1 for mac');
     });
 
@@ -211,6 +212,9 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       expect(ranOn('builder', await machines.on('builder', root, 'pwd -P; uname'))).toBe(
         `${root}\nLinux\n`,
       );
+    });
+
+    it('`status` says of both Macs, but not of the builder, that they have projects at other paths', async () => {
       const { nodes } = await machines.mesh.node('desk').status();
       expect(nodes.filter((node) => node['other_paths'] === true).map(({ name }) => name)).toEqual([
         'desk',
@@ -218,7 +222,7 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       ]);
     });
 
-    it('meshwork keeps variables of toolchains on their platform unless `env` names them, and tells a failed command', async () => {
+    it('variables of toolchains stay on their platform, with a notice to a failed command, unless `env` names them', async () => {
       const root = project(C);
       const failed = await machines.on('builder', root, 'echo "$CC|$CFLAGS"; false');
       expect(failed.stdout).toBe('|\n');
@@ -335,7 +339,7 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       });
     });
 
-    it('meshwork keeps builds at an overloaded desk and says why, and lets tests go to the laptop', async () => {
+    it('an overloaded desk lets tests go to the laptop, but no builds, which could not come home', async () => {
       await machines.overload('desk');
       const root = project(C);
       const built = await machines.bash(root, 'make');
@@ -346,7 +350,7 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       expect(ranOn('laptop', await machines.bash(root, 'make test'))).toContain('v1 for mac');
     });
 
-    it('an agent is told how tests reach the idle builder, in the words of its tools, and then they do', async () => {
+    it("an agent's tests reach the idle builder by the setting that their route advises in the words of its tools", async () => {
       await machines.overload('desk', 'laptop');
       const root = project(C);
       const { route } = await machines.bash(root, 'make test');

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Check } from '../../src/protocol/doctor.ts';
 import { processesAt, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
 import { treesFolderOf } from '../fixtures/tree-places.ts';
 
@@ -39,10 +40,16 @@ const left = (): unknown[] => [
   ...processesAt(mesh.folder('tmp')),
 ];
 
-test('doctor --try tries five things on a node, and leaves nothing', async () => {
-  expect(await tried('builder')).toMatchObject(
+const triedOnBuilder = sharedRun(() => tried('builder'));
+
+test('doctor --try tries files, an exit code, stdin, a terminal and a cancel on a node', async () => {
+  expect(await triedOnBuilder()).toMatchObject(
     THINGS.map((name) => ({ name, ok: true, remedy: null })),
   );
+});
+
+test('doctor --try leaves nothing', async () => {
+  await triedOnBuilder();
   await expect.poll(left).toEqual([]);
 });
 

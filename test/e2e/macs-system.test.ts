@@ -96,17 +96,22 @@ describe.skipIf(lacks('cc'))(
       return outputOf(job);
     }
 
-    it('a job on macOS 13 has no output of ~/.bashrc, and a locale with UTF-8', async () => {
-      const ran = await machines.on(
-        'laptop',
-        root,
-        'cp in.txt out.txt; bash -c "echo $LANG $LC_CTYPE"',
-      );
+    it('a job on a Mac has no output of ~/.bashrc', async () => {
+      const ran = await machines.on('laptop', root, 'bash -c "echo ran"');
+      expect(ranOn('laptop', ran)).toBe('ran\n');
+    });
+
+    it('a job on macOS 13, which has no C.UTF-8, gets another locale with UTF-8', async () => {
+      const ran = await machines.on('laptop', root, 'bash -c "echo $LANG $LC_CTYPE"');
       expect(ranOn('laptop', ran)).toBe('en_US.UTF-8 en_US.UTF-8\n');
+    });
+
+    it('a file that a job writes on another Mac comes home', async () => {
+      ranOn('laptop', await machines.on('laptop', root, 'cp in.txt out.txt'));
       expect(readFileSync(join(root, 'out.txt'), 'utf8')).toBe('hello');
     });
 
-    it('a socket in a project on the laptop has a path that macOS allows', async () => {
+    it('a tree on the laptop has a short real path, which leaves room for that of a socket', async () => {
       const line = 'real=$(pwd -P); echo "/Users/ada${real#"$HOME"}/tmp/a.sock"';
       const path = ranOn('laptop', await machines.on('laptop', root, line)).trim();
       expect(path).toMatch(/^\/Users\/ada\/meshwork-projects\/\w{8}\/\w{5}\/1\/app1\/tmp\/a.sock$/);
@@ -131,6 +136,7 @@ describe.skipIf(lacks('cc'))(
     );
 
     it('a Mac on battery takes no job of another node', async () => {
+      // The imitated Mac at the desk is always on its battery.
       const words = ['run', '--on', 'desk', '--no-sync', '--', 'true'];
       const { stderr } = await machines.mesh.node('builder').run(words, { cwd: '/' });
       expect(stderr.toString()).toContain('is on battery');
@@ -191,13 +197,14 @@ describe.skipIf(lacks('cc'))(
     });
 
     it('a Mac counts as overloaded by the pressure on its memory, however full that is', async () => {
+      const pressure = { normal: '1', warning: '2' };
       machines.macs.laptop.set({ memory_percent: '88' });
       await expect
         .poll(() => statusOf('laptop'))
         .toMatchObject({ status: 'healthy', memory_percent: 88 });
-      machines.macs.laptop.set({ 'kern.memorystatus_vm_pressure_level': '2' });
+      machines.macs.laptop.set({ 'kern.memorystatus_vm_pressure_level': pressure.warning });
       await expect.poll(() => statusOf('laptop')).toMatchObject({ status: 'overloaded' });
-      machines.macs.laptop.set({ 'kern.memorystatus_vm_pressure_level': '1' });
+      machines.macs.laptop.set({ 'kern.memorystatus_vm_pressure_level': pressure.normal });
     });
 
     it('an agent on a Mac learns which folder each job waits for, while other jobs run, and those go on afterwards', async () => {

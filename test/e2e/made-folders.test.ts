@@ -74,13 +74,14 @@ describe.skipIf(lacks('mount namespaces'))(
      * Runs a job in each of three projects below `src`, and uninstalls the builder.
      * @returns what is left on its disk
      */
-    async function leftAfterUninstall(
-      prepare: string,
-      meanwhile: (disk: string) => void,
-    ): Promise<string[]> {
+    async function leftAfterUninstall(steps: {
+      readonly beforeDaemon?: string;
+      readonly afterJobs?: (disk: string) => void;
+    }): Promise<string[]> {
+      const { beforeDaemon = 'true', afterJobs } = steps;
       const disk = realpathSync(folder());
       const launcherOf = (root: string) => {
-        const script = `mkdir -p ${root}/work; mount --bind ${disk} ${root}/work; ${prepare}; exec "$@"`;
+        const script = `mkdir -p ${root}/work; mount --bind ${disk} ${root}/work; ${beforeDaemon}; exec "$@"`;
         return {
           builder: ['unshare', '--user', '--map-root-user', '--mount', 'sh', '-ec', script, 'sh'],
         };
@@ -93,17 +94,20 @@ describe.skipIf(lacks('mount namespaces'))(
         await mesh.node('desk').must(['run', '--on', 'builder', '--', 'true'], { cwd });
       }
       expect(readdirSync(join(disk, 'src'))).toEqual(['app', 'group', 'lib']);
-      meanwhile(disk);
+      afterJobs?.(disk);
       await mesh.node('builder').must(['uninstall', '--yes'], { env: KEEPS_CODE_CACHE });
       return pathsIn(disk);
     }
 
     it('the folders that show projects at their paths on a builder go with `uninstall`, also the one that several projects share', async () => {
-      expect(await leftAfterUninstall('true', () => undefined)).toEqual([]);
+      expect(await leftAfterUninstall({})).toEqual([]);
     });
 
     it('the folders that show projects at their paths on a builder go where links stand in for views, unless its user has put a folder into one', async () => {
-      const left = await leftAfterUninstall(NO_VIEWS, (disk) => mkdirSync(join(disk, 'src/mine')));
+      const left = await leftAfterUninstall({
+        beforeDaemon: NO_VIEWS,
+        afterJobs: (disk) => mkdirSync(join(disk, 'src/mine')),
+      });
       expect(left).toEqual(['src', 'src/mine']);
     });
   },

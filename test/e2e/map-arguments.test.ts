@@ -142,12 +142,12 @@ describe("GNU parallel's replacement strings", () => {
     });
   });
 
-  it('a batch with {%} can be resumed', async () => {
+  it('a batch with {%} that is resumed runs none of its finished items again', async () => {
     const { words } = await batchWithSlots();
     expect(await map(words, 'x\n'.repeat(12))).toMatchObject({ code: 0, made: [] });
   });
 
-  it("GNU parallel's replacement strings stay text within ${…}, and so do the others, with a notice", async () => {
+  it('`map` leaves ${#} alone in silence, and replacement strings that it does not know with one notice', async () => {
     const { stdout, stderr } = await map(['--', 'set -- x y; echo ${#} {1} a{2}', ':::', 'b', 'c']);
     expect(stdout).toBe('2 {1} a{2} b\n2 {1} a{2} c\n');
     expect(stderr).toMatch(/^meshwork: \{1\} stays as it is.*\n$/);

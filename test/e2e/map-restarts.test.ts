@@ -131,6 +131,7 @@ it.each(
 
 it('with a full spool, later items that hold all slots let the first one run', async () => {
   const cwd = project();
+  // More than the 16 MiB that the spool keeps in memory. Its file can't grow under `ulimit -f 0`.
   const bytes = 20_000_000;
   const line = '[ {} = 1 ] || { sleep 1; head -c $(cat size) /dev/zero; }; echo {}';
   const words = ['map', '--on', 'peer', '--', line, ':::', '1', '2', '3'];
@@ -151,7 +152,7 @@ it('with a full spool, later items that hold all slots let the first one run', a
   const { code, stdout } = await startProgram('sh', withoutDisk, { cwd }).done;
   expect({ code, bytes: stdout.length, text: stdout.toString().replaceAll('\0', '') }).toEqual({
     code: 0,
-    bytes: 2 * bytes + 6,
+    bytes: 2 * bytes + '1\n2\n3\n'.length,
     text: '1\n2\n3\n',
   });
 });

@@ -35,12 +35,15 @@ describe('how long a call waits', () => {
       ],
       1,
     ),
-  )('a call of $name waits $seconds seconds', async ({ name, seconds }) => {
-    const raw = await hello(name);
-    const { next } = await raw.call('cluster_bash', { command: 'true', background: true });
-    expect(next).toContain(`wait_s ${seconds}`);
-    await raw.end();
-  });
+  )(
+    'a result advises $name to wait $seconds seconds in its next call',
+    async ({ name, seconds }) => {
+      const raw = await hello(name);
+      const { next } = await raw.call('cluster_bash', { command: 'true', background: true });
+      expect(next).toContain(`wait_s ${seconds}`);
+      await raw.end();
+    },
+  );
 });
 
 describe('the text of a result', () => {
@@ -166,7 +169,7 @@ describe('a call that its client gives up', () => {
   }
 
   it.each(['AbortError: remote-cancel', 'caller cancelled', undefined])(
-    'a call that its client gives up with the reason %j ends',
+    'a command ends if its client cancels the call with the reason %j',
     async (reason) => {
       const { raw, words, listed } = await giveUpCall(reason);
       await until('it is gone', () => living(words) === 0, TREE_GONE_MS_MAX);
@@ -182,17 +185,20 @@ describe('a call that its client gives up', () => {
     'SdkError: Request timed out',
     'McpError: MCP error -32001: Request timed out',
     'timed out after 60.0s',
-  ])('a call that its client gives up with the reason %j goes on', async (reason) => {
-    const { raw, go, listed } = await giveUpCall(reason);
-    // It outlives the server, too: only then is it known not to hang on the call any more.
-    const { job_id } = await until('it is listed', listed);
-    await raw.end();
-    writeFileSync(go, '');
-    const job = String(job_id);
-    expect(await endOf(mesh.node('origin'), job)).toMatchObject({
-      return_code: 3,
-      reason: 'exited',
-    });
-    expect(await logOf(mesh.node('origin'), job)).toBe('whole\n');
-  });
+  ])(
+    'a command goes on if its client gives up the call for a timeout, with the reason %j',
+    async (reason) => {
+      const { raw, go, listed } = await giveUpCall(reason);
+      // It outlives the server, too: only then is it known not to hang on the call any more.
+      const { job_id } = await until('it is listed', listed);
+      await raw.end();
+      writeFileSync(go, '');
+      const job = String(job_id);
+      expect(await endOf(mesh.node('origin'), job)).toMatchObject({
+        return_code: 3,
+        reason: 'exited',
+      });
+      expect(await logOf(mesh.node('origin'), job)).toBe('whole\n');
+    },
+  );
 });

@@ -101,7 +101,7 @@ describe('the end of a call', () => {
       else raw.running.child.kill(how);
       await untilGone(words);
       const ran = await raw.running.done;
-      raw.messages();
+      expect(() => raw.messages(), 'all that it wrote is JSON-RPC').not.toThrow();
       expect({ code: ran.code, signal: ran.signal }).toEqual(
         how === 'SIGKILL' ? { code: null, signal: 'SIGKILL' } : { code: 0, signal: null },
       );

@@ -13,6 +13,7 @@ import { until } from '../fixtures/until.ts';
 
 /** Jobs that outlive their call, over the official client library, on two real nodes. */
 const RESULT_CHARS_MAX = 45_000;
+const PROGRESS_CHARS_MAX = 200;
 /**
  * Longer than any wait of a command for what lets it go on: only a test that has failed sees its
  * end.
@@ -42,7 +43,7 @@ afterAll(async () => {
  * A command that waits between `before` and `after` until `release` is called. It has a sleeping
  * child, whose `words` no other process has, so these find it in the list of processes.
  */
-function held(before: string, after: string) {
+function gated(before: string, after: string) {
   const words = sleepWords();
   const file = join(folder, `${words.replace(' ', '-')}.go`);
   const line = `${before}; ${words} & for i in $(seq ${GIVE_UP_S * 10}); do [ -e ${file} ] && break; sleep 0.1; done; ${after}`;
@@ -88,7 +89,7 @@ describe('a call that waits no longer, whose job is followed to its end', () => 
   let merged: Followed;
 
   beforeAll(async () => {
-    const job = held('echo é >&2; seq 1 2000', 'seq 2001 20000; exit 7');
+    const job = gated('echo é >&2; seq 1 2000', 'seq 2001 20000; exit 7');
     call = await onPeer(job.line, { wait_s: 2 });
     const { job_id, stdout_bytes } = call.document;
 
@@ -138,7 +139,7 @@ describe('a call that waits no longer, whose job is followed to its end', () => 
     expect(stdoutSoFar).toMatchObject({ output: lines(1, 2000), state: 'running', at_end: false });
     expect(stderrSoFar).toMatchObject({
       output: 'é\n',
-      next_offset: 3,
+      next_offset: Buffer.byteLength('é\n'),
       state: 'running',
       at_end: false,
     });
@@ -177,7 +178,7 @@ describe('the link to a job that has outlived its call', () => {
   }
 
   beforeAll(async () => {
-    const job = held('echo up', 'echo down');
+    const job = gated('echo up', 'echo down');
     const result = await session.client.callTool({
       name: 'cluster_bash',
       arguments: { command: job.line, wait_s: 1 },
@@ -214,12 +215,12 @@ describe('the link to a job that has outlived its call', () => {
 });
 
 describe('job_cancel of a job that has outlived its call', () => {
-  let job: ReturnType<typeof held>;
+  let job: ReturnType<typeof gated>;
   let job_id: unknown;
   let cancelled: Called;
 
   beforeAll(async () => {
-    job = held('echo up', 'true');
+    job = gated('echo up', 'true');
     ({ job_id } = (await onPeer(job.line, { wait_s: 1 })).document);
     await until('it runs', () => countRunning(job.words) === 1);
     cancelled = await session.call('job_cancel', { job_id });
@@ -251,7 +252,7 @@ describe('a job in the background', () => {
 
     beforeAll(async () => {
       const first = await McpSession.start(mesh.node('origin').home, folder);
-      const job = held('echo up', 'echo end >&2; exit 5');
+      const job = gated('echo up', 'echo end >&2; exit 5');
       submitted = await onPeer(job.line, { background: true }, first);
       const { job_id } = submitted.document;
       await first.close();
@@ -296,11 +297,11 @@ describe('a job in the background', () => {
     expect(document).toMatchObject({ reason: 'refused', error: { code: 'no_capable_node' } });
   });
 
-  it('of the jobs of a server that is killed, only those in the background go on', async () => {
+  it('of the jobs of a server that is killed, only those that have outlived their call go on', async () => {
     const raw = new RawMcp(mesh.node('origin').home, folder);
     await raw.initialize();
-    const handedOut = held('echo up', 'exit 3');
-    const waitedFor = held('echo up', 'true');
+    const handedOut = gated('echo up', 'exit 3');
+    const waitedFor = gated('echo up', 'true');
     const call = (command: string, args: Record<string, unknown>): number =>
       raw.send('tools/call', {
         name: 'offload_to',
@@ -360,7 +361,7 @@ describe('job_output', () => {
     });
   });
 
-  it('job_output reads a long output in pieces that fit, from the offset that the result named', async () => {
+  it('job_output reads the rest of a long output from the offset that the result named', async () => {
     const { document } = await session.call('cluster_bash', {
       command: 'seq 1 30000 | sed s/$/é/',
     });
@@ -378,7 +379,7 @@ describe('job_output', () => {
 
 describe('parallel_execute', () => {
   it('parallel_execute gives each command its result, or the id by which to follow it', async () => {
-    const job = held('echo up', 'exit 9');
+    const job = gated('echo up', 'exit 9');
     const commands = ['echo quick', job.line, 'exit 4'];
     const { document, text, isError } = await session.call('parallel_execute', {
       commands,
@@ -407,22 +408,22 @@ describe('parallel_execute', () => {
   });
 
   it('parallel_execute ends the others at the first failure where it is told to', async () => {
-    const heldStarted = join(folder, 'held-started');
+    const gatedStarted = join(folder, 'gated-started');
     const failingStarted = join(folder, 'failing-started');
-    const job = held(`touch ${heldStarted}`, 'true');
-    const failing = `touch ${failingStarted}; until [ -e ${heldStarted} ]; do sleep 0.1; done; exit 3`;
+    const job = gated(`touch ${gatedStarted}`, 'true');
+    const failing = `touch ${failingStarted}; until [ -e ${gatedStarted} ]; do sleep 0.1; done; exit 3`;
     // Commands get their slots in any order. So the others pass at once until those two have
     // started, or they could take all slots. After that, they sleep until they are halted.
-    const other = `if [ -e ${failingStarted} ] && [ -e ${heldStarted} ]; then sleep ${GIVE_UP_S}; fi`;
+    const other = `if [ -e ${failingStarted} ] && [ -e ${gatedStarted} ]; then sleep ${GIVE_UP_S}; fi`;
     const commands = [job.line, failing, ...Array.from({ length: 100 }, () => other)];
     const { document } = await session.call('parallel_execute', {
       commands,
       halt: 'now,fail=1',
       wait_s: CALL_S,
     });
-    const [ofHeld, ofFailing, ...others] = document['results'] as Record<string, unknown>[];
+    const [ofGated, ofFailing, ...others] = document['results'] as Record<string, unknown>[];
     expect(ofFailing).toMatchObject({ return_code: 3 });
-    expect(ofHeld).toMatchObject({ reason: 'cancelled' });
+    expect(ofGated).toMatchObject({ reason: 'cancelled' });
     const passed = others.filter(({ return_code: code }) => code === 0);
     const halted = others.filter(({ reason }) => reason === 'cancelled');
     expect(passed.length + halted.length).toBe(others.length);
@@ -438,13 +439,13 @@ describe('progress', () => {
 
   // The command first waits for a slot, and then runs. Each stage lasts until a message has named it.
   beforeAll(async () => {
-    const busy = held('true', 'true');
+    const busy = gated('true', 'true');
     const { nodes } = await mesh.node('peer').status();
     const slots = Number(nodes.find(({ name }) => name === 'peer')?.['slots']);
     await Promise.all(Array.from({ length: slots }, () => onPeer(busy.line, { background: true })));
     await until('every slot is taken', () => countRunning(busy.words) === slots);
 
-    const job = held('echo working', 'true');
+    const job = gated('echo working', 'true');
     const call = session.call(
       'offload_to',
       { command: job.line, node_id: 'peer', wait_s: CALL_S },
@@ -466,14 +467,14 @@ describe('progress', () => {
   });
 
   it('no message of progress on a job of another node is longer than clients show', () => {
-    expect(told.every((message) => message.length <= 200)).toBe(true);
+    expect(told.every((message) => message.length <= PROGRESS_CHARS_MAX)).toBe(true);
   });
 });
 
 describe('a restart of the daemon', () => {
   it('a restart of the daemon in the middle of a call is not noticed', async () => {
     const origin = mesh.node('origin');
-    const job = held('echo half', 'echo whole; exit 6');
+    const job = gated('echo half', 'echo whole; exit 6');
     const call = onPeer(job.line, { wait_s: CALL_S });
     await until('it runs', () => countRunning(job.words) === 1);
     await origin.crash();

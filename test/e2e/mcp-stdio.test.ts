@@ -39,6 +39,7 @@ afterEach(async () => {
 
 type Answer = Awaited<ReturnType<RawMcp['answer']>>;
 const METHOD_NOT_FOUND = -32_601;
+const TOOL_COUNT = 10;
 
 describe('stdio', () => {
   describe('a client of revision 2026-07-28', () => {
@@ -159,7 +160,7 @@ describe('stdio', () => {
     raw.running.child.stdin?.end();
     const { code } = await raw.running.done;
     expect(code).toBe(0);
-    expect((await raw.answer(list)).result?.['tools']).toHaveLength(10);
+    expect((await raw.answer(list)).result?.['tools']).toHaveLength(TOOL_COUNT);
     expect((await raw.answer(status)).result).toMatchObject({ isError: false });
   });
 });

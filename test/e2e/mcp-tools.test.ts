@@ -13,6 +13,7 @@ import { sized } from '../fixtures/soak.ts';
  * its outputSchema.
  */
 const RESULT_CHARS_MAX = 45_000;
+const PROGRESS_CHARS_MAX = 200;
 const HEAVY = 'node --test a.test.mjs';
 
 let mesh: TestMesh;
@@ -45,7 +46,7 @@ const bash = (command: string, args: Record<string, unknown> = {}) =>
 const fileNamedIn = (notice: string): string => / in (\S+) on this machine/.exec(notice)?.[1] ?? '';
 
 describe('cluster_bash', () => {
-  it('cluster_bash runs a shell line here or there, with its own exit code and both outputs', async () => {
+  it('cluster_bash runs a shell line, with its own exit code and both outputs', async () => {
     const { document, isError } = await bash(
       'cd / && pwd && echo "a b" | tr a-z A-Z; echo no >&2; exit 7',
     );
@@ -118,7 +119,7 @@ describe('cluster_bash', () => {
     },
   );
 
-  it('cluster_bash ends a command after timeout_s, with its tree', async () => {
+  it('cluster_bash ends a command after timeout_s, with its output so far', async () => {
     const { document, isError } = await bash('echo before; sleep 600 & wait', {
       timeout_s: PATIENT_LIMIT_S,
     });
@@ -211,7 +212,7 @@ describe('cluster_bash', () => {
     expect((await bash('')).document['cwd']).toBeNull();
   });
 
-  it('cluster_bash runs a command of 100 KB', async () => {
+  it('cluster_bash runs a command of 90 KB', async () => {
     const long = 'é'.repeat(45_000);
     expect((await bash(`printf %s '${long}' | wc -c | tr -d ' '`)).document['stdout']).toBe(
       '90000\n',
@@ -256,10 +257,11 @@ describe('cluster_bash', () => {
     });
 
     it('no message of progress is longer than clients show', () => {
-      expect(told.every(({ message }) => (message?.length ?? 999) <= 200)).toBe(true);
+      for (const { message } of told)
+        expect(message?.length).toBeLessThanOrEqual(PROGRESS_CHARS_MAX);
     });
 
-    it('the value of progress grows from message to message', () => {
+    it('the value of progress never falls from message to message', () => {
       const values = told.map(({ progress }) => progress);
       expect(values).toEqual(values.toSorted((a, b) => a - b));
     });
@@ -280,7 +282,7 @@ describe('offload_to', () => {
   });
 
   it.each(['nobody', '../etc/passwd', 'b; rm -rf /', '-oProxyCommand=touch x', ' '])(
-    'offload_to refuses %j',
+    'offload_to refuses %j as an unknown node',
     async (node_id) => {
       const { document, isError } = await session.call('offload_to', {
         command: 'touch offloaded',
@@ -390,6 +392,7 @@ describe("a project's files", () => {
         isError: false,
         document: { return_code: 0, changes: { deleted: [], conflicts: [] } },
       });
+      expect(readFileSync(join(project, 'out'), 'utf8'), 'its copy of `in`').toBe('as it is now\n');
       if (!lacks('views')) expect(ran.document['stdout']).toBe(`${project}\n`);
     });
 
@@ -418,11 +421,11 @@ describe("a project's files", () => {
     });
   });
 
-  it("a project's files are sent for every command of a batch, which do not see each other", async () => {
+  it('the file that each command of a batch makes is in the project afterwards', async () => {
     const project = join(folder, 'batch');
     mkdirSync(project);
     writeFileSync(join(project, '.meshworkignore'), '');
-    const commands = [1, 2, 3, 4].map((number) => `ls; echo ${number} > made-${number}`);
+    const commands = [1, 2, 3, 4].map((number) => `echo ${number} > made-${number}`);
     const { document } = await session.call('parallel_execute', { commands, cwd: project });
     expect(document).toMatchObject({ succeeded: 4, failed: 0 });
     for (const number of [1, 2, 3, 4])

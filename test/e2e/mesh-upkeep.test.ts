@@ -16,7 +16,7 @@ beforeAll(async () => {
 });
 afterAll(() => mesh.stop());
 
-it('status --watch waits for a daemon that restarts, says so, and goes on', async () => {
+it('status --watch goes on over a restart of the daemon, with one line that says so', async () => {
   const watching = node('desk').start(['--json', 'status', '--watch']);
   // Whole ones: behind the last line's end is nothing yet.
   const pids = (): number[] =>
@@ -35,7 +35,7 @@ it('status --watch waits for a daemon that restarts, says so, and goes on', asyn
   );
 });
 
-it('a revoked node says that it was revoked, and what to do', async () => {
+it('a revoked node can join again only after the `leave` that its notice advises', async () => {
   await node('desk').must(['revoke', 'laptop']);
   const { notices } = await node('laptop').sees('that it was revoked', (status) =>
     status.notices.some((notice) => notice.includes('was revoked')),
@@ -50,7 +50,8 @@ it('a revoked node says that it was revoked, and what to do', async () => {
   expect(refused.code, refused.stderr.toString()).toBe(125);
   expect(refused.stderr.toString()).toMatch(/was revoked.*meshwork leave/);
   await node('laptop').must(['leave']);
-  await node('laptop').must(['join'], { input: `${token.slice(0, 80)}\n${token.slice(80)}\n` });
+  const brokenIntoTwoLines = `${token.slice(0, 80)}\n${token.slice(80)}\n`;
+  await node('laptop').must(['join'], { input: brokenIntoTwoLines });
   await mesh.linked();
 });
 

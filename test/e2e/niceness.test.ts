@@ -42,14 +42,22 @@ describe("a job has its caller's niceness", () => {
   useMesh();
 
   it.each([
-    ['here', 'mw run --local -- nice', 1],
-    ['on another node', 'mw run --on tower -- nice', 1],
-    ['along with limits', `sh -c 'ulimit -s 4096; mw run --on tower -- "nice; nice"'`, 2],
-    ['behind a shim', `bash -c 'eval "$(mw shims bash)"; make'`, 1],
-    ['in the items of map', `mw map --on tower -- ': {}; nice' ::: 1 2 3`, 3],
-    ['in the parts of a split run', 'mw run --split -- sh unit.sh', 4],
-  ])("a job has its caller's niceness: %s", async (_, line, count) => {
-    expect((await typed(`nice -n 7 ${line}`)).printed).toEqual(Array(count).fill(NICE));
+    { where: 'here', line: 'mw run --local -- nice', answers: 1 },
+    { where: 'on another node', line: 'mw run --on tower -- nice', answers: 1 },
+    {
+      where: 'along with limits',
+      line: `sh -c 'ulimit -s 4096; mw run --on tower -- "nice; nice"'`,
+      answers: 2,
+    },
+    { where: 'behind a shim', line: `bash -c 'eval "$(mw shims bash)"; make'`, answers: 1 },
+    {
+      where: 'in the items of map',
+      line: `mw map --on tower -- ': {}; nice' ::: 1 2 3`,
+      answers: 3,
+    },
+    { where: 'in the parts of a split run', line: 'mw run --split -- sh unit.sh', answers: 4 },
+  ])("a job has its caller's niceness: $where", async ({ line, answers }) => {
+    expect((await typed(`nice -n 7 ${line}`)).printed).toEqual(Array(answers).fill(NICE));
   });
 
   it("a job has its caller's niceness through the MCP server", async () => {

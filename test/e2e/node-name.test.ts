@@ -22,6 +22,7 @@ async function nameAtNextStart(): Promise<string | undefined> {
 
 const step = stepsInOrder();
 
+// The mesh has started the node with `up --name first`.
 const nameAfterFirstUp = step(nameAtNextStart);
 
 it('`up --name` holds at the next `up`', async () => {

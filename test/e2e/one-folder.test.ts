@@ -263,7 +263,7 @@ describe.each(['a machine', ...(lacks('root', 'Slurm') ? [] : ['a cluster'])])(
       async ([name, files, steps], { skip }) => {
         skip(lacks(TOOL_OF.get(files) ?? 'make'));
         const root = join(mesh.folder(name.replaceAll(/\W+/g, '-')), 'project');
-        const playAnew = async (isShared: boolean): Promise<string[]> => {
+        const playAnew = async ({ isShared }: { isShared: boolean }): Promise<string[]> => {
           for (const [path, text] of Object.entries(files)) {
             mkdirSync(dirname(join(root, path)), { recursive: true });
             writeFileSync(join(root, path), text);
@@ -277,9 +277,9 @@ describe.each(['a machine', ...(lacks('root', 'Slurm') ? [] : ['a cluster'])])(
           rmSync(root, { recursive: true });
           return said;
         };
-        const expected = inOneFolder.get(name) ?? (await playAnew(false));
+        const expected = inOneFolder.get(name) ?? (await playAnew({ isShared: false }));
         inOneFolder.set(name, expected);
-        expect(await playAnew(true)).toEqual(expected);
+        expect(await playAnew({ isShared: true })).toEqual(expected);
       },
     );
   },

@@ -2,6 +2,7 @@ import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /**
@@ -65,12 +66,18 @@ describe('a command on another node', () => {
     expect(ran.stdout.toString()).toEqual(stdout.replaceAll('PROJECT', project));
   });
 
-  it('a command on another node is itself the process that is started: exit code, signal, missing program', async () => {
+  it('a command on another node ends with its own exit code', async () => {
+    expect((await there(['sh', '-c', 'exit 3'])).code).toBe(3);
+  });
+
+  it('a command on another node that SIGTERM kills ends with 143', async () => {
     expect((await there(['kill -TERM $$'])).code).toBe(143);
+  });
+
+  it('a command on another node whose program is missing ends as in a shell', async () => {
     const missing = await there(['nosuch', 'word']);
     expect(missing.code, missing.stderr.toString()).toBe(127);
     expect(missing.stderr.toString()).toContain('nosuch: command not found');
-    expect((await there(['sh', '-c', 'exit 3'])).code).toBe(3);
   });
 
   it.each(['', '--on third'])(
@@ -85,7 +92,7 @@ describe('a command on another node', () => {
     },
   );
 
-  it('a command on another node finds a folder beside the project that --sync adds, and nothing else there', async () => {
+  const madeWithFolderBeside = sharedRun(async () => {
     const dep = mesh.folder('dep');
     writeFileSync(
       join(dep, 'part.mk'),
@@ -96,9 +103,18 @@ describe('a command on another node', () => {
     const ran = await mesh
       .node('here')
       .run(['run', '--on', 'there', '--sync', '../dep', '--', 'make -s'], { cwd: project });
+    return { dep, ran };
+  });
+
+  it('a command on another node finds a folder beside the project that --sync adds, and nothing else there', async () => {
+    const { dep, ran } = await madeWithFolderBeside();
     expect(ran.code).toBe(0);
     expect(ran.stdout.toString()).toBe('dep\ndep\nproject\n');
     expect(readFileSync(join(dep, 'made.txt'), 'utf8')).toBe('made\n');
+  });
+
+  it('`explain` calls a folder beside the project outside of it, unless --sync adds it', async () => {
+    await madeWithFolderBeside();
     const explained = async (...options: string[]): Promise<string> =>
       (
         await mesh.node('here').run(['explain', ...options, '--', 'make'], { cwd: project })
@@ -107,7 +123,7 @@ describe('a command on another node', () => {
     expect(await explained('--sync', '../dep')).not.toContain('outside the project');
   });
 
-  it('a command on another node is where its shell is, also behind a link, and only shells call it that', async () => {
+  it('a command that is typed behind a link has the same logical and real directory on another node as here', async () => {
     const link = join(mesh.folder('links'), 'way');
     symlinkSync(join(project, 'sub'), link);
     const line = `pwd; pwd -P; node -p "process.cwd()"; cat ${link}/../in.txt; cd ..; pwd`;

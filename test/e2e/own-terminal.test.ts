@@ -62,7 +62,7 @@ describe.runIf(process.platform === 'linux')('keys', () => {
     },
   );
 
-  it('typed keys are asked about at each possible prompt, and the output keeps its order meanwhile', async () => {
+  it('output keeps its order although each of its pieces might be a prompt', async () => {
     const tmux = await terminal();
     tmux.enter(
       `./mw run --on tower -- 'for i in $(seq 60); do printf $i,; sleep 0.002; done; echo'; echo code $?`,
@@ -71,7 +71,7 @@ describe.runIf(process.platform === 'linux')('keys', () => {
     expect(tmux.screen).toContain(Array.from({ length: 60 }, (_, at) => `${at + 1},`).join(''));
   });
 
-  it('typed keys reach a command that asks late, and its password is not shown', async () => {
+  it('a command that asks late gets a line typed ahead, and then a password without an echo', async () => {
     rmSync(join(cwd, 'gate'), { force: true });
     const tmux = await terminal();
     tmux.enter(
@@ -110,6 +110,7 @@ it("a job's terminal has the settings of the user's", async () => {
     `stty iutf8 erase ^H; ./mw run --tty --on tower -- 'echo ready; head -n 1 | od -An -tx1'`,
   );
   await tmux.shows(/\nready$/);
+  // The keys are é, ^H, e and Enter. Only with both settings does ^H erase the two bytes of é.
   tmux.press('-H', 'c3', 'a9', '08', '65', '0d');
   await tmux.shows(/\n +65 +0a\n/);
 });

@@ -109,9 +109,9 @@ class User {
 
   /**
    * Joins the mesh of desk for the time of an `upgrade` from there.
-   * @returns what that printed
+   * @returns its exit code and stdout
    */
-  async upgradeFromDesk(): Promise<string> {
+  async upgradeFromDesk(): Promise<{ code: number | null; stdout: string }> {
     const desk = mesh.node('desk');
     await this.must(`meshwork join ${await desk.token()}`);
     const id = (JSON.parse(await this.must('meshwork status --json')) as { local_node: string })
@@ -121,7 +121,7 @@ class User {
     );
     const { code, stdout } = await desk.run(['upgrade', id]);
     await this.must('meshwork leave');
-    return `${code}: ${stdout.toString()}`;
+    return { code, stdout: stdout.toString() };
   }
 }
 
@@ -159,14 +159,15 @@ describe.each(['pnpm', 'pnpm-11', 'pnpm-12'])('installed by %s', (name) => {
   );
 
   it.skipIf(isLacking)(
-    "`upgrade` leaves the store alone, and it and `uninstall` name pnpm's commands",
+    "`upgrade` and `uninstall` name pnpm's commands instead of doing its work",
     async () => {
       const user = await newUser();
       await user.addByPnpm(CLI, 'earlier');
       await user.must(UP);
-      expect(await user.upgradeFromDesk()).toBe(
-        `1: tower was installed by pnpm, which alone may replace it. Copy the package there and run: ${PNPM_ADD} && meshwork restart\n`,
-      );
+      expect(await user.upgradeFromDesk()).toEqual({
+        code: 1,
+        stdout: `tower was installed by pnpm, which alone may replace it. Copy the package there and run: ${PNPM_ADD} && meshwork restart\n`,
+      });
       const line = (await user.must('meshwork uninstall --yes')).split('\n').at(-1) ?? '';
       expect(line).toBe('pnpm remove -g meshwork');
       expect(
@@ -177,14 +178,17 @@ describe.each(['pnpm', 'pnpm-11', 'pnpm-12'])('installed by %s', (name) => {
 });
 
 it.runIf(NEWEST_PNPM !== null && hasCommit(FOURTH_RELEASE))(
-  'a node of 1.0.0, which writes into the store of pnpm, goes back',
+  'an upgrade that a node of 1.0.0 has written into the store of pnpm is taken back',
   async () => {
     const user = new User(await mockedAccount(), ['pnpm/bin', NEWEST_PNPM ?? '']);
     await user.addByPnpm(buildAt(FOURTH_RELEASE).cli, 'earlier');
     const root = await user.must('ls -d pnpm/store/*/links/@/meshwork/*/*/node_modules/meshwork');
     const before = buildHashOf(join(user.home, root));
     await user.must(UP);
-    expect(await user.upgradeFromDesk()).toMatch(/^1: tower went back .* it was installed by pnpm/);
+    expect(await user.upgradeFromDesk()).toEqual({
+      code: 1,
+      stdout: expect.stringMatching(/^tower went back .* it was installed by pnpm/),
+    });
     expect(buildHashOf(join(user.home, root))).toBe(before);
     expect(readdirSync(join(user.home, root, '..'))).toEqual(['meshwork']);
   },
@@ -208,9 +212,10 @@ it("in Volta's folder for packages, `upgrade` and `uninstall` name Volta's comma
   }
   expect(await user.must('meshwork --version')).toMatch(/^0\.9\.0/);
   await user.must(UP);
-  expect(await user.upgradeFromDesk()).toBe(
-    `1: tower was installed by Volta, which alone may replace it. Copy the package there and run: npm install -g ./${FILE} && meshwork restart\n`,
-  );
+  expect(await user.upgradeFromDesk()).toEqual({
+    code: 1,
+    stdout: `tower was installed by Volta, which alone may replace it. Copy the package there and run: npm install -g ./${FILE} && meshwork restart\n`,
+  });
   expect(await user.must('meshwork uninstall --yes')).toMatch(/\nvolta uninstall meshwork$/);
   expect(existsSync(join(user.home, image, 'bin/meshwork'))).toBe(true);
 });

@@ -19,6 +19,7 @@ import {
   type RunOptions,
 } from '../fixtures/nodes.ts';
 import { hasCommit } from '../fixtures/other-builds.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
 
@@ -117,15 +118,25 @@ describe.each([
     }
   });
 
-  it('the installed package starts a daemon, runs a command and speaks MCP', async () => {
-    const up = await meshwork(['up', '--listen', '127.0.0.1:0', '--no-mdns']).done;
+  const started = sharedRun(() => meshwork(['up', '--listen', '127.0.0.1:0', '--no-mdns']).done);
+
+  it('the installed package starts a daemon', async () => {
+    const up = await started();
     expect(up.stderr.toString()).toBe('');
     expect(up.stdout.toString()).toMatch(/^started: /);
+  });
+
+  it('the installed package runs a command', async () => {
+    await started();
     const ran = await meshwork(['run', '--', 'echo "from $PWD"; exit 3']).done;
     expect({ code: ran.code, stdout: ran.stdout.toString() }).toEqual({
       code: 3,
       stdout: `from ${folder}\n`,
     });
+  });
+
+  it('the installed package speaks MCP', async () => {
+    await started();
     const mcp = meshwork(['mcp'], { input: 'pipe' });
     const clientInfo = { name: 'test', version: '1' };
     const params = { protocolVersion: '2025-06-18', capabilities: {}, clientInfo };

@@ -48,18 +48,18 @@ it('the times of running and waiting jobs go on over restarts of origin and exec
   const there = await submit(['--on', 'tower', '--lock', 'turn'], gated('first'));
   await until('the lock is taken', async () => (await recordOf(there)).state === 'running');
   const waiting = await submit(['--on', 'tower', '--lock', 'turn'], 'true');
-  const times = async (): Promise<number[]> => [
-    (await recordOf(here)).duration_ms,
-    (await recordOf(there)).duration_ms,
-    (await recordOf(waiting)).queue_ms,
-  ];
-  await until('all have an age', async () => Math.min(...(await times())) > AGE_MS);
+  const times = async (): Promise<Record<string, number>> => ({
+    runningHere: (await recordOf(here)).duration_ms,
+    runningThere: (await recordOf(there)).duration_ms,
+    waiting: (await recordOf(waiting)).queue_ms,
+  });
+  await until('all have an age', async () => Math.min(...Object.values(await times())) > AGE_MS);
   for (const name of ['desk', 'tower']) {
     const before = await times();
     await restart(name);
     const after = await times();
-    for (const [at, ms] of before.entries())
-      expect(after[at], `time ${at} after the restart of ${name}`).toBeGreaterThan(ms);
+    for (const [job, ms] of Object.entries(before))
+      expect(after[job], `${job} after the restart of ${name}`).toBeGreaterThan(ms);
   }
   const waitedMs = (await recordOf(waiting)).queue_ms;
   writeFileSync(join(cwd, 'first'), '');

@@ -11,6 +11,7 @@ import {
   TREE_GONE_MS_MAX,
   type StatusJson,
 } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
 
 /**
@@ -86,10 +87,23 @@ const prepared = (answer: Answer): readonly string[] =>
   answer.notices.filter((notice) => notice.includes('prepared'));
 
 describe('node_modules', () => {
-  it('node_modules appears by preparation, survives, and is made again for another lockfile and by --clean', async () => {
+  /** A file `marker` in node_modules tells whether a later command finds the same install. */
+  const fourCommands = sharedRun(async () => {
     const root = npmProject('npm');
     const words = 'node -p "require(\'word-a\')" && ls -a node_modules';
     const first = await onPeer(root, `${words} && touch node_modules/marker`);
+    const second = await onPeer(root, words);
+
+    here(root, 'npm', 'install', './b');
+    const changed = await onPeer(
+      root,
+      `${words} && node -p "require('word-b')" && touch node_modules/marker`,
+    );
+    return { first, second, changed, clean: await onPeer(root, words, '--clean') };
+  });
+
+  it('node_modules is made by `npm ci` before the first command', async () => {
+    const { first } = await fourCommands();
     expect(first).toMatchObject({
       return_code: 0,
       executed_on: 'peer',
@@ -97,31 +111,37 @@ describe('node_modules', () => {
     });
     expect(first.stdout).toContain('.package-lock.json');
     expect(prepared(first)).toEqual([expect.stringMatching(/`npm ci`/)]);
+  });
 
-    const second = await onPeer(root, words);
+  it('node_modules stays for the next command', async () => {
+    const { second } = await fourCommands();
     expect(second.stdout).toContain('marker');
     expect(prepared(second)).toEqual([]);
+  });
 
-    here(root, 'npm', 'install', './b');
-    const changed = await onPeer(
-      root,
-      `${words} && node -p "require('word-b')" && touch node_modules/marker`,
-    );
+  it('node_modules is made again for another lockfile', async () => {
+    const { changed } = await fourCommands();
     expect(changed.stdout).toMatch(/\nb\n$/);
     expect(changed.stdout).not.toContain('marker');
     expect(prepared(changed)).toHaveLength(1);
+  });
 
-    const clean = await onPeer(root, words, '--clean');
+  it('node_modules is made again for --clean', async () => {
+    const { clean } = await fourCommands();
     expect(clean.return_code).toBe(0);
     expect(clean.stdout).not.toContain('marker');
     expect(prepared(clean)).toHaveLength(1);
   });
 
-  it('node_modules is not made where this side has none, nor before a command that makes it', async () => {
+  it('node_modules is not made before a command that makes it', async () => {
     const root = npmProject('npm-itself');
     const itself = await onPeer(root, 'npm ci && ls node_modules');
     expect(itself).toMatchObject({ return_code: 0, stdout: expect.stringContaining('word-a') });
     expect(prepared(itself)).toEqual([]);
+  });
+
+  it('node_modules is not made where this side has none', async () => {
+    const root = npmProject('npm-none');
     rmSync(join(root, 'node_modules'), { recursive: true });
     const without = await onPeer(root, 'ls', '--clean');
     expect(without).toMatchObject({
@@ -133,7 +153,7 @@ describe('node_modules', () => {
 });
 
 describe('a new work tree', () => {
-  it('a new work tree gets the dependencies that another one has there, and its tree goes when it is gone here', async () => {
+  const addedAndRemoved = sharedRun(async () => {
     const root = npmProject('main-tree');
     const git = (...words: readonly string[]): string =>
       here(root, 'git', '-c', 'user.name=t', '-c', 'user.email=t@example.org', ...words);
@@ -145,18 +165,29 @@ describe('a new work tree', () => {
     git('worktree', 'add', '-q', '-b', 'feature', linked);
     here(linked, 'npm', 'install');
     const first = await onPeer(linked, words);
+
+    const kept = async (): Promise<readonly string[]> => {
+      const { workspaces } = await mesh.node('peer').ask((api) => api.call('workspaces', {}));
+      return workspaces.map((workspace) => workspace.root);
+    };
+    const keptBefore = await kept();
+    git('worktree', 'remove', '--force', linked);
+    await onPeer(root, words);
+    return { root, linked, first, keptBefore, kept };
+  });
+
+  it('a new work tree gets the dependencies that another one has there', async () => {
+    const { first } = await addedAndRemoved();
     expect(first).toMatchObject({ return_code: 0, stdout: 'a\n', executed_on: 'peer' });
     expect(first.notices).toEqual([
       expect.stringMatching(/^peer will first run `npm ci`/),
       expect.stringMatching(/^copied there from another work tree: node_modules \(/),
     ]);
-    const kept = async (): Promise<readonly string[]> => {
-      const { workspaces } = await mesh.node('peer').ask((api) => api.call('workspaces', {}));
-      return workspaces.map((workspace) => workspace.root);
-    };
-    expect(await kept()).toEqual(expect.arrayContaining([root, linked]));
-    git('worktree', 'remove', '--force', linked);
-    await onPeer(root, words);
+  });
+
+  it('the tree of a work tree goes, with its dependencies, when that is gone here', async () => {
+    const { root, linked, keptBefore, kept } = await addedAndRemoved();
+    expect(keptBefore).toEqual(expect.arrayContaining([root, linked]));
     await until('its tree is gone there', async () => !(await kept()).includes(linked));
     expect(await kept()).toContain(root);
   });
@@ -218,7 +249,7 @@ describe('what cannot be prepared', () => {
     expect(existsSync(join(root, 'ran'))).toBe(false);
   });
 
-  it('what cannot be prepared is left to another node where the package manager is missing: here, at last', async () => {
+  it('a node that lacks the package manager gets no command whose dependencies it would have to install', async () => {
     const root = npmProject('no-npm');
     const peerTools = (status: StatusJson): string =>
       JSON.stringify(status.nodes.find(({ name }) => name === 'peer')?.['capabilities']);
@@ -275,7 +306,10 @@ describe('what cannot be prepared', () => {
       return_code: 0,
       stdout: expect.not.stringContaining('node_modules'),
     });
+  });
 
+  it('a misspelt setting of [prepare] is refused, with a guess at the right one', async () => {
+    const root = npmProject('misspelt');
     put(root, { '.meshwork.toml': '[prepare]\nrnu = false\n' });
     expect((await onPeer(root, 'ls')).error?.message).toMatch(
       /prepare\.rnu is not a setting.*did you mean/,
@@ -308,7 +342,7 @@ describe('while it is prepared', () => {
     expect(answer).toMatchObject({ return_code: 0, stdout: 'done\n' });
   });
 
-  it('a preparation is announced, and ends with all it started on Ctrl-C; the next job prepares again', async () => {
+  it('a preparation that Ctrl-C has ended, while `jobs` showed it, is done again for the next job', async () => {
     const { root, trace } = slow(
       'interrupted',
       'echo waiting for $HOLD; [ -z \\"$HOLD\\" ] || sleep 1000',
@@ -328,7 +362,7 @@ describe('while it is prepared', () => {
     expect(pids(trace)).toHaveLength(2);
   });
 
-  it('if a daemon dies during a preparation, the next one ends what it began, and prepares again', async () => {
+  it('the next daemon replaces a preparation that a crashed one has left running', async () => {
     const { root, trace } = slow('crash', 'x');
     // The first one hangs, and takes no notice of TERM.
     const line = `trap '' TERM; echo $$ >> ${trace}; [ $(wc -l < ${trace}) -gt 1 ] || while :; do sleep 1; done`;

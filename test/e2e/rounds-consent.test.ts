@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 /**
  * What came from a node never decides what is sent, where git pushes to, or what tools here obey.
@@ -27,7 +28,7 @@ const privateThere = async (p: PlayedProject): Promise<string> =>
   (await there(p, 'grep -rl PRIVATE . || :')).stdout;
 
 describe('an entry of the index from a node', () => {
-  it('an entry of the index from a node does not beat a decision, and neither does one of the user', async () => {
+  it('a skipped secret is not sent, whether a node or the user adds it to the index', async () => {
     const p = await mesh.project({ ...FILES, '.gitignore': '.env\n' });
     await p.here.only('echo A=PRIVATE > .env');
     await p.must('secrets', 'skip', '.env');
@@ -125,30 +126,58 @@ describe('settings of git from a node', () => {
   const REMOTES = `git remote add origin https://me:pw@example.invalid/x; git remote add public https://example.invalid/p
     git config branch.main.remote origin; git config submodule.s.url https://me:pw@example.invalid/s`;
 
-  it('settings of git from a node lead no push or fetch elsewhere, and `undo` loses no password', async () => {
+  /** `named` is what the notice must contain. */
+  const REDIRECTIONS = [
+    { line: 'git remote set-url origin https://example.invalid/other', named: 'remote.origin.url' },
+    { line: 'git config --remove-section remote.origin', named: 'remote.origin.url' },
+    { line: 'git remote add other https://example.invalid/other', named: 'remote.other.url' },
+    { line: 'git config branch.main.remote public', named: 'branch.main.remote' },
+    {
+      line: 'git config branch.new.remote https://example.invalid/other',
+      named: 'branch.new.remote',
+    },
+    { line: 'git config submodule.s.url https://example.invalid/other', named: 'submodule.s.url' },
+    { line: 'git config --unset submodule.s.url', named: '' },
+  ];
+
+  const changedThere = sharedRun(async () => {
     const p = await inProcess.project(FILES);
     const before = await p.here.only(`${REMOTES}; ${SETTINGS}`);
-    for (const [line, key] of [
-      ['git remote set-url origin https://example.invalid/other', 'remote.origin.url'],
-      ['git config --remove-section remote.origin', 'remote.origin.url'],
-      ['git remote add other https://example.invalid/other', 'remote.other.url'],
-      ['git config branch.main.remote public', 'branch.main.remote'],
-      ['git config branch.new.remote https://example.invalid/other', 'branch.new.remote'],
-      ['git config submodule.s.url https://example.invalid/other', 'submodule.s.url'],
-      ['git config --unset submodule.s.url', ''],
-    ] as const) {
+    const redirected = [];
+    for (const { line, named } of REDIRECTIONS) {
       const { notices, job_id: job } = await there(p, `${line}; echo more >> c`);
-      expect(notices.join(), line).toContain(key);
-      expect(await p.here.only(SETTINGS), line).toBe(before);
+      const afterJob = await p.here.only(SETTINGS);
       await p.undo(job);
-      expect(await p.here.only(SETTINGS), line).toBe(before);
+      redirected.push({ line, named, notices, afterJob, afterUndo: await p.here.only(SETTINGS) });
     }
-    const { stdout } = await there(
+
+    const { stdout: urlThere } = await there(
       p,
       'git config branch.new.remote origin; git config remote.origin.url',
     );
-    expect(stdout).toBe('https://example.invalid/x\n');
-    expect(await p.here.only('git config branch.new.remote')).toBe('origin\n');
+    const remoteOfNewBranch = await p.here.only('git config branch.new.remote');
+    return { before, redirected, urlThere, remoteOfNewBranch };
+  });
+
+  it('settings of git from a node lead no push or fetch elsewhere', async () => {
+    const { before, redirected } = await changedThere();
+    for (const { line, named, notices, afterJob } of redirected) {
+      expect(notices.join(), line).toContain(named);
+      expect(afterJob, line).toBe(before);
+    }
+  });
+
+  it('`undo` of a job that has changed remotes there loses no password here', async () => {
+    const { before, redirected } = await changedThere();
+    for (const { line, afterUndo } of redirected) expect(afterUndo, line).toBe(before);
+  });
+
+  it('a node gets the URL of a remote without its password', async () => {
+    expect((await changedThere()).urlThere).toBe('https://example.invalid/x\n');
+  });
+
+  it("a node may give a new branch one of the user's remotes", async () => {
+    expect((await changedThere()).remoteOfNewBranch).toBe('origin\n');
   });
 });
 
@@ -191,6 +220,10 @@ describe('files that steer tools', () => {
     expect(WAITING.filter((path) => p.text(path) !== null)).toEqual([]);
     await p.apply(job);
     expect(WAITING.filter((path) => p.text(path) === null)).toEqual([]);
+  });
+
+  it('a file that steers a tool comes home if the command names it', async () => {
+    const p = await inProcess.project({ ...FILES, '.nvim.lua': '1\n' });
     const named = await there(p, 'echo 2 >> .nvim.lua');
     expect(named.changes).toMatchObject({ returned: ['.nvim.lua'], held_back: [] });
   });

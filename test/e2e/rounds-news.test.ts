@@ -74,7 +74,7 @@ it('meshwork says at once in logs -f and job_output why a tree does not follow, 
   expect(String((await logs.done).stderr).match(/for now/g)).toHaveLength(1);
 });
 
-it('meshwork tells each conflict of a running job, and follows its advice and undo while that job and a server run', async () => {
+it('a conflict of a running job can be applied as its notice advises, and undone, while that job and a server run', async () => {
   const project = await mesh.project({
     [CSS]: 'start\n',
     [`docs/${CSS}`]: 'start\n',
@@ -94,6 +94,7 @@ it('meshwork tells each conflict of a running job, and follows its advice and un
   })) as string[];
   expect(advice).toBe(`apply ${shell.id} '${CSS}'`);
 
+  // Seen from docs, the same words name another file, which has no conflict.
   const namesake = await mesh
     .node('here')
     .run(['apply', shell.id, CSS], { cwd: join(project.root, 'docs') });

@@ -1,4 +1,7 @@
-/** Each rule of rounds, shown by the shortest sequence that goes wrong without it. */
+/**
+ * Each rule of rounds, shown by the shortest sequence that goes wrong without it. `line` and `run`
+ * also play their step in one folder without meshwork, for comparison; `only` does not.
+ */
 import { createHash } from 'node:crypto';
 import {
   closeSync,
@@ -17,7 +20,12 @@ import { describe, expect, it } from 'vitest';
 import { contentsOf, namesIn } from '../fixtures/folder-state.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/until.ts';
-import { LIVE, type DrivenJob, type PlayedProject } from '../fixtures/played-project.ts';
+import {
+  LIVE,
+  type DrivenJob,
+  type Place,
+  type PlayedProject,
+} from '../fixtures/played-project.ts';
 import { PRINT_MODE, PRINT_SECONDS, touchAt } from '../fixtures/portable-lines.ts';
 import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import {
@@ -39,11 +47,24 @@ const sortedLines = (text: string | null): string[] =>
  * A long command begins, a short one begins and ends in the same tree, and the long one goes on and
  * ends.
  */
-async function meanwhile(p: PlayedProject, long: readonly string[], short: string): Promise<void> {
+async function runShortWithinLong(
+  p: PlayedProject,
+  lines: { readonly long: readonly string[]; readonly short: string },
+): Promise<void> {
   const job = await p.start('n1');
-  await p.run('n1', short);
-  for (const line of long) await job.line(line);
+  await p.run('n1', lines.short);
+  for (const line of lines.long) await job.line(line);
   await job.end();
+}
+
+/** The file stays open for writing until the place closes it, or ends. */
+const appendAndKeepOpen = (place: Place, path: string, text: string): Promise<void> =>
+  place.hold(path, text);
+
+async function addRowsAndClose(place: Place, rows: number, journal?: 'delete'): Promise<void> {
+  const database = await Sqlite.open(place, journal);
+  await database.add(rows);
+  await database.close();
 }
 
 async function onBothNodes(p: PlayedProject): Promise<[DrivenJob, DrivenJob]> {
@@ -62,7 +83,7 @@ describe.skipIf(lacks('make'))('`make` here builds the new version', () => {
 
   it('`make` here builds the new version after a long command changed and built it, and a short one had built the old one in the same tree', async () => {
     const p = await mesh.project(VERSIONED);
-    await meanwhile(p, ['echo 2 > version.c', 'make -s'], 'make -s');
+    await runShortWithinLong(p, { long: ['echo 2 > version.c', 'make -s'], short: 'make -s' });
     await expectNewVersion(p);
   });
 
@@ -76,7 +97,7 @@ describe.skipIf(lacks('make'))('`make` here builds the new version', () => {
     await expectNewVersion(p);
   });
 
-  it('`make` here builds the new version after a command changed it twice, with a build here and then one in its own tree before its end', async () => {
+  it('`make` here builds the new version after one command rewrote the old one before a build here, and the next changed it before a build in its tree', async () => {
     const p = await inProcess.project(VERSIONED);
     const first = await p.start('n1');
     await first.line('echo 1 > version.c');
@@ -135,15 +156,18 @@ describe('commands at the same time', () => {
     async () => {
       const p = await inProcess.project(LETTERS);
       const pairs = [
-        ['echo long >> results.txt', 'echo short >> results.txt'],
-        ['echo long > results.txt', 'echo short > results.txt'],
-        ['mkdir -p build; echo long > build/report', 'mkdir -p build; echo short > build/report'],
-        ['echo more >> a; make -s', 'make -s'],
-        ['echo long > results.txt', 'rm results.txt'],
-        ["perl -pi -e 's/$/;/' a b", "perl -pi -e 's/^/ /' a"],
-        ['echo 2 >> b; git add b', 'echo 1 >> a; git add a'],
-      ] as const;
-      for (const [long, short] of pairs) await meanwhile(p, [long], short);
+        { long: 'echo long >> results.txt', short: 'echo short >> results.txt' },
+        { long: 'echo long > results.txt', short: 'echo short > results.txt' },
+        {
+          long: 'mkdir -p build; echo long > build/report',
+          short: 'mkdir -p build; echo short > build/report',
+        },
+        { long: 'echo more >> a; make -s', short: 'make -s' },
+        { long: 'echo long > results.txt', short: 'rm results.txt' },
+        { long: "perl -pi -e 's/$/;/' a b", short: "perl -pi -e 's/^/ /' a" },
+        { long: 'echo 2 >> b; git add b', short: 'echo 1 >> a; git add a' },
+      ];
+      for (const { long, short } of pairs) await runShortWithinLong(p, { long: [long], short });
       await p.expectAsIfAllRanHere();
     },
   );
@@ -178,10 +202,10 @@ describe('commands at the same time', () => {
     const p = await inProcess.project(LETTERS);
     await p.here.only('echo one > run.log');
     const job = await p.start('n1');
-    await job.hold('run.log', 'two\n');
+    await appendAndKeepOpen(job, 'run.log', 'two\n');
     await job.round();
     await p.here.only(String.raw`printf 'zero\none\ntwo\n' > run.log`);
-    await job.hold('run.log', 'three\n');
+    await appendAndKeepOpen(job, 'run.log', 'three\n');
     await job.close('run.log');
     expect((await job.end()).changes.conflicts).toEqual([]);
     expect(p.text('run.log')).toBe('zero\none\ntwo\nthree\n');
@@ -197,23 +221,36 @@ describe('commands at the same time', () => {
     await p.expectAsIfAllRanHere();
   });
 
-  it('commands at the same time lose against an edit made here, and of two nodes the later one wins; the losers are shown', async () => {
+  it("a command's edit loses against one made here, and is left for `diff`", async () => {
     const p = await inProcess.project(LETTERS);
-    const [first, second] = await onBothNodes(p);
-    await first.line(String.raw`echo theirs > a; printf 'x\0' > c`);
-    await second.line('echo earlier > b');
-    await p.here.line(String.raw`echo mine > a; printf 'y\0' > c`);
-    await first.line('echo last > b');
-    await second.end();
-    const { changes } = await first.end();
+    const job = await p.start('n1');
+    await job.line('echo theirs > a');
+    await p.here.line('echo mine > a');
+    expect((await job.end()).changes.conflicts).toEqual(['a']);
     expect(p.text('a')).toBe('mine\n');
+    expect(await p.must('diff', job.id)).toContain('+theirs');
+  });
+
+  it("a command's edit loses against a later one on another node, and is left for `diff`", async () => {
+    const p = await inProcess.project(LETTERS);
+    const [later, earlier] = await onBothNodes(p);
+    await earlier.line('echo earlier > b');
+    await later.line('echo last > b');
+    await earlier.end();
+    expect((await later.end()).changes.conflicts).toEqual(['b']);
     expect(p.text('b')).toBe('last\n');
-    expect(p.text('c')).toBe('y\0');
-    expect(changes.conflicts.toSorted()).toEqual(['a', 'b', 'c']);
-    const shown = (await p.must('diff', first.id)) + (await p.must('diff', second.id));
-    expect(shown).toContain('+theirs');
+    const shown = (await p.must('diff', later.id)) + (await p.must('diff', earlier.id));
     expect(shown).toContain('+earlier');
-    await p.must('apply', first.id, 'c');
+  });
+
+  it("a command's binary file loses against one written here, until `apply` names it", async () => {
+    const p = await inProcess.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line(String.raw`printf 'x\0' > c`);
+    await p.here.line(String.raw`printf 'y\0' > c`);
+    expect((await job.end()).changes.conflicts).toEqual(['c']);
+    expect(p.text('c')).toBe('y\0');
+    await p.must('apply', job.id, 'c');
     expect(p.text('c')).toBe('x\0');
   });
 
@@ -232,11 +269,12 @@ describe('times, links and folders', () => {
     const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     await job.line('echo 2 > a');
-    await p.here.line(`echo old > $KEEP; ${touchAt(1_557_014_400_000)} b $KEEP; cp -p $KEEP c`);
+    const oldS = 1_557_014_400;
+    await p.here.line(`echo old > $KEEP; ${touchAt(oldS * 1000)} b $KEEP; cp -p $KEEP c`);
     await job.end();
     const times = `${PRINT_SECONDS} b c`;
-    expect(await p.here.only(times)).toBe('1557014400\n1557014400\n');
-    expect((await p.run('n2', times)).stdout).toBe('1557014400\n1557014400\n');
+    expect(await p.here.only(times)).toBe(`${oldS}\n${oldS}\n`);
+    expect((await p.run('n2', times)).stdout).toBe(`${oldS}\n${oldS}\n`);
   });
 
   it('a round follows a folder that becomes a link and a folder again, with new modes', async () => {
@@ -251,7 +289,7 @@ describe('times, links and folders', () => {
     await p.expectAsIfAllRanHere();
   });
 
-  it('a round keeps a file made here in a folder that a command replaces by a file, and shelves the file of the command', async () => {
+  it("a command's file loses a conflict against the folder that it replaces, if a file was made in that folder here", async () => {
     const p = await inProcess.project({ ...LETTERS, 'd/f': '1\n' });
     const job = await p.start('n1');
     await job.only('rm -r d; echo theirs > d');
@@ -262,7 +300,7 @@ describe('times, links and folders', () => {
     await p.expectAlike();
   });
 
-  it('a round keeps a secret whose folder a command deletes, and does not bring the folder back there', async () => {
+  it('a folder that a command deletes stays only here, for the secret in it', async () => {
     const p = await inProcess.project(LETTERS);
     await p.here.line('mkdir d; echo x > d/x');
     await p.here.only('echo S=1 > d/.env');
@@ -285,7 +323,7 @@ describe('times, links and folders', () => {
 });
 
 describe('while a command runs', () => {
-  it('a live command gets an edit made here, and what it writes comes home', async () => {
+  it('a live command exchanges files with the folder here while it runs', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1', LIVE);
     await p.here.line('echo edit > a');
@@ -296,15 +334,23 @@ describe('while a command runs', () => {
     await p.expectAsIfAllRanHere();
   });
 
-  it('while a command runs, edits go there and its log comes home, but a source that it breaks for a moment does not', async () => {
+  it('while a command runs, an edit made here goes there', async () => {
+    const p = await inProcess.project(LETTERS);
+    const job = await p.start('n1');
+    await p.here.line('echo edit > b');
+    await job.round();
+    expect(job.text('b')).toBe('edit\n');
+    await job.end();
+    await p.expectAsIfAllRanHere();
+  });
+
+  it('while a command runs, only its log comes home, and not a source that it breaks for a moment', async () => {
     const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     await job.line('echo broken > a; echo one >> run.log');
-    await p.here.line('echo edit > b');
     await job.round();
     expect(p.text('a')).toBe('1\n');
     expect(p.text('run.log')).toBe('one\n');
-    expect(job.text('b')).toBe('edit\n');
     await job.line('echo 1 > a; echo 2 > c');
     await job.end();
     await p.expectAsIfAllRanHere();
@@ -325,17 +371,25 @@ describe('while a command runs', () => {
 });
 
 describe('files that are open for writing', () => {
-  it('a half-written product waits for its end, and a log comes as it grows', async () => {
+  it('a product that a live job keeps open comes home only at its end', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1', LIVE);
-    await job.hold('build/x', 'half');
-    await job.hold('run.log', 'one\n');
+    await appendAndKeepOpen(job, 'build/x', 'half');
     await job.round();
     expect(p.text('build/x')).toBeNull();
-    expect(p.text('run.log')).toBe('one\n');
-    await job.hold('run.log', 'two\n');
     await job.end();
     expect(p.text('build/x')).toBe('half');
+    await p.expectAsIfAllRanHere();
+  });
+
+  it('a log that a live job keeps open comes home as it grows', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1', LIVE);
+    await appendAndKeepOpen(job, 'run.log', 'one\n');
+    await job.round();
+    expect(p.text('run.log')).toBe('one\n');
+    await appendAndKeepOpen(job, 'run.log', 'two\n');
+    await job.end();
     expect(p.text('run.log')).toBe('one\ntwo\n');
     await p.expectAsIfAllRanHere();
   });
@@ -358,11 +412,11 @@ describe('files that are open for writing', () => {
     const p = await inProcess.project(LETTERS);
     await p.here.line('echo uncommitted >> a');
     const job = await p.start('n1', LIVE);
-    await job.hold('a', '');
+    await appendAndKeepOpen(job, 'a', '');
     await job.line(': > a');
     await job.round();
     expect(p.text('a')).toBe('1\nuncommitted\n');
-    await job.hold('a', 'new\n');
+    await appendAndKeepOpen(job, 'a', 'new\n');
     await job.close('a');
     await job.end();
     await p.expectAsIfAllRanHere();
@@ -371,30 +425,30 @@ describe('files that are open for writing', () => {
   it('an ignored file that a program here keeps open is there for a command', async () => {
     const p = await inProcess.project(LETTERS);
     await p.run('n1', 'true');
-    await p.here.hold('build/db', 'x');
+    await appendAndKeepOpen(p.here, 'build/db', 'x');
     expect((await p.run('n1', 'cat build/db')).stdout).toBe('x');
   });
 
   it('a file that is open there is not replaced under its writer', async () => {
     const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
-    await job.hold('a', '');
+    await appendAndKeepOpen(job, 'a', '');
     await p.here.line('echo here >> a');
     await job.round();
-    await job.hold('a', 'there\n');
+    await appendAndKeepOpen(job, 'a', 'there\n');
     await job.close('a');
     await job.end();
     await p.expectAsIfAllRanHere();
   });
 
   it.skipIf(lacks('sqlite3'))(
-    'a database that a live job keeps open loses whole against the one here, and `apply` brings it whole',
+    'a database that a live job keeps open is never mixed with the one here, in a conflict or by `apply`',
     async () => {
       const p = await mesh.project(LETTERS);
       await (await Sqlite.open(p.here)).close();
       const job = await p.start('n1', LIVE);
       const there = await (await Sqlite.open(job)).add(3);
-      await (await (await Sqlite.open(p.here)).add(300)).close();
+      await addRowsAndClose(p.here, 300);
       await job.round();
       expect(await rowsAt(p, p.here)).toBe(300);
       expect(await rowsAt(p, job)).toBe(3);
@@ -408,21 +462,33 @@ describe('files that are open for writing', () => {
   );
 
   it.skipIf(lacks('sqlite3'))(
-    'a database that a server here keeps open goes there with its -wal, and is not replaced under the server',
+    'a database that a server here keeps open goes there with the rows of its -wal',
     async () => {
       const p = await inProcess.project(LETTERS);
       const server = await (await Sqlite.open(p.here)).add(5);
       const job = await p.start('n1');
       expect(await rowsAt(p, job)).toBe(5);
-      await (await (await Sqlite.open(job)).add(200)).close();
+      await job.end();
+      await server.close();
+      await p.settle();
+    },
+  );
+
+  it.skipIf(lacks('sqlite3'))(
+    "a job's version of a database that a server here keeps open waits for `apply`",
+    async () => {
+      const p = await inProcess.project(LETTERS);
+      const server = await (await Sqlite.open(p.here)).add(5);
+      const job = await p.start('n1');
+      await addRowsAndClose(job, 200);
       await job.end();
       expect(await rowsAt(p, p.here)).toBe(5);
       await (await server.add(2)).close();
       await p.settle();
-      expect(await rowsAt(p, p.here)).toBe(7);
-      expect(await rowsAt(p, job)).toBe(7);
+      expect(await rowsAt(p, p.here)).toBe(5 + 2);
+      expect(await rowsAt(p, job)).toBe(5 + 2);
       await p.must('apply', job.id, 'dev.db');
-      expect(await rowsAt(p, p.here)).toBe(205);
+      expect(await rowsAt(p, p.here)).toBe(5 + 200);
     },
   );
 
@@ -430,21 +496,21 @@ describe('files that are open for writing', () => {
     'the -journal of a transaction that died there does not roll back what was written here',
     async () => {
       const p = await inProcess.project(LETTERS);
-      await (await (await Sqlite.open(p.here, 'delete')).add(50)).close();
+      await addRowsAndClose(p.here, 50, 'delete');
       const job = await p.start('n1');
       const there = await Sqlite.open(job, 'delete');
       await (await there.run('pragma cache_size=1; begin; update t set x = x || x || x')).kill();
-      await (await (await Sqlite.open(p.here, 'delete')).add(300)).close();
+      await addRowsAndClose(p.here, 300, 'delete');
       expect(job.text('dev.db-journal')).not.toBeNull();
       await job.end();
-      expect(await rowsAt(p, p.here)).toBe(350);
-      expect(await rowsAt(p, job)).toBe(350);
+      expect(await rowsAt(p, p.here)).toBe(50 + 300);
+      expect(await rowsAt(p, job)).toBe(50 + 300);
     },
   );
 });
 
 describe('the shelf', () => {
-  it('the shelf holds a file that makes programs run things until `apply`, and the rest comes at once', async () => {
+  it("of a command's changes, only a file that makes programs run things waits for `apply`", async () => {
     const p = await inProcess.project(LETTERS);
     const { job_id: id, changes } = await p.run(
       'n1',
@@ -476,7 +542,7 @@ describe('the shelf', () => {
     await p.expectAsIfAllRanHere();
   });
 
-  it('the shelf holds nothing of a cancelled job that shared its tree with another one, or was live', async () => {
+  it('the shelf holds nothing of a cancelled job that shared its tree with another one', async () => {
     const p = await inProcess.project(LETTERS);
     const cancelled = await p.start('n1');
     const other = await p.start('n1');
@@ -484,6 +550,11 @@ describe('the shelf', () => {
     await other.line('echo 2 > b');
     expect((await cancelled.cancel()).notices).not.toEqual([]);
     await other.end();
+    await p.expectAsIfAllRanHere();
+  });
+
+  it('the shelf holds nothing of a cancelled job that was live', async () => {
+    const p = await inProcess.project(LETTERS);
     await p.runCancelled('n1', 'echo 2 > c', LIVE);
     await p.expectAsIfAllRanHere();
   });
@@ -498,7 +569,7 @@ describe('the shelf', () => {
   });
 
   it.skipIf(lacks('views', 'make'))(
-    'the shelf has `make` build again what cancelled jobs built from sources that wait, and again after `apply`',
+    '`make` here is not misled by what cancelled jobs built from held sources, before or after `apply`',
     async () => {
       const p = await inProcess.project(BUILT);
       const { job_id: id } = await p.runCancelled('n1', 'echo half >> src/a.txt; make -s');
@@ -512,7 +583,7 @@ describe('the shelf', () => {
     },
   );
 
-  it('the shelf holds the deletion of most sources, but not of what a command moves or names', async () => {
+  it('the shelf holds the deletion of most sources until `apply`', async () => {
     const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     await job.line('rm a b c old.txt lines.txt; echo 2 > results.txt');
@@ -528,13 +599,21 @@ describe('the shelf', () => {
     expect(p.text('results.txt')).toBe('2\n');
     await p.must('apply', job.id);
     await p.expectAsIfAllRanHere();
-    await p.here.line('mkdir d; for i in 1 2 3 4 5 6 7; do echo d$i > d/$i; done');
-    await p.run('n1', 'mv d e');
-    await p.run('n1', 'rm -rf e');
+  });
+
+  it.each([
+    { does: 'moves', line: 'mv d e' },
+    { does: 'deletes by its name', line: 'rm -rf d' },
+  ])('the shelf holds nothing if a command $does a folder with most sources', async ({ line }) => {
+    const p = await inProcess.project(LETTERS);
+    const moreThanAllOthers = Object.keys(LETTERS).length + 4;
+    await p.here.line(`mkdir d; for i in {1..${moreThanAllOthers}}; do echo d$i > d/$i; done`);
+    await p.run('n1', line);
     await p.expectAsIfAllRanHere();
   });
 
-  it('the shelf holds the deletions of a live job once they add up to most sources, and `undo` brings back the first ones', async () => {
+  /** A live job deletes four of the eight sources in two rounds, and then two more. */
+  async function deleteSourcesByAndBy() {
     const p = await inProcess.project(LETTERS);
     const job = await p.start('n1', LIVE);
     for (const names of [
@@ -548,47 +627,82 @@ describe('the shelf', () => {
     await job.round();
     await job.only('rm results.txt');
     await job.end();
+    return { p, job };
+  }
+
+  it('the shelf holds the deletions of a live job once they add up to most sources', async () => {
+    const { p } = await deleteSourcesByAndBy();
     expect(p.text('lines.txt')).toEqual(LETTERS['lines.txt']);
     expect(p.text('results.txt')).toBe('0\n');
+  });
+
+  it('`undo` brings back what a live job had deleted here before its deletions were held', async () => {
+    const { p, job } = await deleteSourcesByAndBy();
     await p.must('undo', job.id);
     expect(contentsOf(p.root)).toEqual(contentsOf(p.one));
   });
 
-  it('the shelf lets `undo` bring back overwritten work and keep a later edit, and `apply` do it again, past `git gc`', async () => {
+  /** A job overwrites uncommitted work, and is undone after an edit and `git gc` here. */
+  async function undoAfterEditAndGc() {
     const p = await inProcess.project(LETTERS);
     await p.here.line("perl -pi -e 's/^5$/mine/' lines.txt; echo new > u");
     const line = 'git checkout -q lines.txt; rm u; echo 2 > a; echo x > x; git commit -qam there';
     const { job_id: id } = await p.run('n1', line);
     await p.here.line("perl -pi -e 's/^1$/later/' lines.txt; git gc -q --prune=now");
     await p.must('undo', id);
+    return { p, id };
+  }
+
+  it('`undo` takes back only what the job did, also after an edit and `git gc` here', async () => {
+    const { p } = await undoAfterEditAndGc();
     expect(sortedLines(p.text('lines.txt'))).toEqual(expect.arrayContaining(['later', 'mine']));
     expect(p.text('u')).toBe('new\n');
     expect(p.text('a')).toBe('1\n');
     expect(p.text('x')).toBeNull();
     expect(await p.log()).toEqual(['start']);
     await p.expectAlike();
+  });
+
+  it('`apply` brings the changes of an undone job again, also after `git gc` here', async () => {
+    const { p, id } = await undoAfterEditAndGc();
+    await p.settle();
     await p.here.line('git gc -q --prune=now');
     await p.must('apply', id);
     await p.expectAsIfAllRanHere();
   });
 
-  it('the shelf gives the loser of a conflict only if `apply` names its path, and `undo` turns that back', async () => {
+  async function loseConflictInA() {
     const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
     await job.line('echo theirs > a');
     await p.here.line('echo mine > a');
-    expect((await job.end()).notices.join('\n')).toMatch(/\ba\b/);
+    const { notices } = await job.end();
+    return { p, job, notices };
+  }
+
+  it('a notice names the file in which a job has lost a conflict', async () => {
+    const { notices } = await loseConflictInA();
+    expect(notices.join('\n')).toMatch(/\ba\b/);
+  });
+
+  it('the shelf gives the loser of a conflict only if `apply` names its path', async () => {
+    const { p, job } = await loseConflictInA();
     await p.cli('apply', job.id);
     expect(p.text('a')).toBe('mine\n');
     await p.must('apply', job.id, 'a');
     expect(p.text('a')).toBe('theirs\n');
+  });
+
+  it('`undo` brings the winner of a conflict back after `apply` of the loser', async () => {
+    const { p, job } = await loseConflictInA();
+    await p.must('apply', job.id, 'a');
     await p.must('undo', job.id);
     expect(p.text('a')).toBe('mine\n');
   });
 });
 
 describe('a tree that changes without a job', () => {
-  it('a tree that changes without a job is made whole again after a cleaner deleted its files, and nothing is deleted here', async () => {
+  it('files that a cleaner deletes in a tree are sent again, instead of being deleted here', async () => {
     const p = await mesh.project(LETTERS);
     await p.here.line('echo precious > untracked; echo edit >> a');
     await p.run('n1', 'true');
@@ -599,7 +713,7 @@ describe('a tree that changes without a job', () => {
     expect(p.notices).toHaveLength(1);
   });
 
-  it('a tree that changes without a job has its edits and commits named once; they outlast `git gc`, and come with `apply`', async () => {
+  it('edits and commits that no job has made in a tree wait for the `apply` that one notice names, also past `git gc`', async () => {
     const p = await inProcess.project(LETTERS);
     await p.run('n1', 'true');
     const line = 'echo "# planted" >> Makefile; git commit -qam planted; echo x > x.log';
@@ -665,7 +779,7 @@ describe('faults', () => {
     await p.expectAsIfAllRanHere();
   });
 
-  it('a busy node that is silent delays no command elsewhere, and is named', async () => {
+  it('a command runs elsewhere while a busy node is silent, with a notice that names that node', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1');
     mesh.freeze('n1');
@@ -697,7 +811,7 @@ describe('faults', () => {
   const eachFile = (line: string): string => `for i in {1..${MANY}}; do ${line}; done`;
 
   it.each(['here', 'n1'] as const)(
-    'every line is there once if the daemon %s is killed while a round merges files, and work goes on',
+    'no line is lost or doubled if the daemon %s is killed while a round merges files',
     async (killed) => {
       const p = await mesh.project(LETTERS);
       await p.here.line(`mkdir d; ${eachFile('echo 0 > d/$i')}`);
@@ -749,6 +863,7 @@ describe('faults', () => {
     await job.line('git stash -uq');
     await expect.poll(() => p.text('u'), { interval: 1 }).toBeNull();
     await mesh.node('here').crash();
+    // The third parent of a stash has its untracked files.
     expect(await p.here.only('git show stash^3:u')).toBe('new\n');
   });
 });
@@ -799,7 +914,7 @@ describe('commits and stashes', () => {
     expect(p.notices).toEqual([]);
   });
 
-  it('commits made at once on two nodes end in one line, and the new hash is told', async () => {
+  it('of two commits made at once on two nodes, the later goes on top of the other, with a notice of its new hash', async () => {
     const p = await mesh.project(LETTERS);
     const [first, second] = await onBothNodes(p);
     await first.line('echo 2 >> a; git commit -qam one');
@@ -841,8 +956,9 @@ describe('commits and stashes', () => {
     );
     // Git refuses to write such names, so they replace harmless ones that sort at the same place.
     const index = join(job.folder, '.git/index');
+    const checksumBytes = 20;
     const entries = readFileSync(index, 'latin1')
-      .slice(0, -20)
+      .slice(0, -checksumBytes)
       .replace('.-/x', '../x')
       .replace('.gis/', '.git/');
     const bytes = Buffer.from(entries, 'latin1');
@@ -870,7 +986,7 @@ describe('branches and work trees', () => {
     await p.expectAsIfAllRanHere();
   });
 
-  it('a commit on main goes to main, and the rest waits, if the user has gone to another branch', async () => {
+  it("of a job's work on main, only the commit comes home before `apply` if the user has gone to another branch", async () => {
     const p = await inProcess.project(LETTERS);
     await p.here.only('git branch other');
     const job = await p.start('n1');
@@ -887,7 +1003,7 @@ describe('branches and work trees', () => {
     expect(await p.here.only('git status -s; cat a')).toBe(' M a\nA  x\n2\n3\n');
   });
 
-  it("a formatter's changes wait if the user has gone to another commit, but not for a new branch", async () => {
+  it("a formatter's changes wait for `apply` if the user has gone to another commit", async () => {
     const p = await inProcess.project(LETTERS);
     await p.here.only(
       'git checkout -qb other; perl -pi -e s/^1$/other/ lines.txt; git rm -q c; git commit -qam o; git checkout -q main',
@@ -900,10 +1016,14 @@ describe('branches and work trees', () => {
     expect(await p.here.only('git status -sb; git checkout -q main')).toBe('## other\n');
     await p.must('apply', job.id);
     expect(p.text('c')).toBe('fmt\n');
-    const next = await p.start('n1');
-    await next.only('echo fmt > b');
+  });
+
+  it("a formatter's changes come home if the user has only begun a new branch", async () => {
+    const p = await inProcess.project(LETTERS);
+    const job = await p.start('n1');
+    await job.only('echo fmt > b');
     await p.here.only('git checkout -qb new');
-    await next.end();
+    await job.end();
     expect(p.text('b')).toBe('fmt\n');
   });
 });
@@ -912,7 +1032,7 @@ describe('git at work', () => {
   const CLASH =
     'git checkout -qb side; echo side > a; git commit -qam side; git checkout -q main; echo main | tee a > b; git commit -qam main';
 
-  it('a rebase that stopped stays on its node, with a notice, and comes home when it is done', async () => {
+  it('a rebase that has stopped there with a notice comes home once the next command finishes it', async () => {
     const p = await inProcess.project(LETTERS);
     await p.here.line(CLASH);
     expect((await p.run('n1', 'git rebase side')).notices.join('\n')).toContain('rebase');
@@ -921,11 +1041,18 @@ describe('git at work', () => {
     await p.expectAsIfAllRanHere();
   });
 
-  it('a rebase that stopped there brings no conflict marks here, and can be aborted there', async () => {
+  it('a rebase that stopped there brings no conflict marks here', async () => {
     const p = await inProcess.project(LETTERS);
     await p.here.line(`${CLASH}; git checkout -q side`);
     await p.run('n1', 'git rebase main');
     expect(await p.here.only('git status -sb; cat a')).toBe('## side\nside\n');
+    await p.run('n1', 'git rebase --abort');
+  });
+
+  it('a rebase that stopped there can be aborted by the next command', async () => {
+    const p = await inProcess.project(LETTERS);
+    await p.here.line(`${CLASH}; git checkout -q side`);
+    await p.run('n1', 'git rebase main');
     await p.run('n1', 'git rebase --abort');
     await p.expectAsIfAllRanHere();
   });
@@ -970,21 +1097,41 @@ describe('git at work', () => {
 });
 
 describe('build folders', () => {
+  async function buildHereAndOnMac() {
+    const p = await inProcess.project(BUILT);
+    await p.here.line('make -s');
+    const line = 'echo 2 >> src/a.txt; make -s; mkdir gen; echo r > gen/report; echo l > run.log';
+    const { changes, notices } = await p.run('mac', line);
+    return { p, changes, notices };
+  }
+
+  const heldBackIn = (p: PlayedProject): string[] =>
+    p.results.flatMap(({ changes }) => changes.held_back);
+
+  it.skipIf(lacks('make'))('build folders stay with their platform', async () => {
+    const { p, changes, notices } = await buildHereAndOnMac();
+    expect(changes.left_there.map(({ path }) => path)).toEqual(['build']);
+    expect(notices.join('\n')).toContain('build');
+    await expectFreshBuilds(p, 'here', 'mac');
+    expect(heldBackIn(p)).toEqual([]);
+  });
+
   it.skipIf(lacks('make'))(
-    'build folders stay with their platform, also if one is deleted, while reports and logs travel',
+    'reports and logs of a build on another platform come home',
     async () => {
-      const p = await inProcess.project(BUILT);
-      await p.here.line('make -s');
-      const line = 'echo 2 >> src/a.txt; make -s; mkdir gen; echo r > gen/report; echo l > run.log';
-      const { changes, notices } = await p.run('mac', line);
+      const { p } = await buildHereAndOnMac();
       expect(p.text('gen/report')).toBe('r\n');
       expect(p.text('run.log')).toBe('l\n');
-      expect(changes.left_there.map(({ path }) => path)).toEqual(['build']);
-      expect(notices.join('\n')).toContain('build');
-      await expectFreshBuilds(p, 'here', 'mac');
+    },
+  );
+
+  it.skipIf(lacks('make'))(
+    'a build folder stays here if that of another platform is deleted',
+    async () => {
+      const { p } = await buildHereAndOnMac();
       await p.run('mac', 'rm -rf build');
       expect(p.text('build/app')).toContain('CODE linux');
-      expect(p.results.flatMap((result) => result.changes.held_back)).toEqual([]);
+      expect(heldBackIn(p)).toEqual([]);
     },
   );
 
@@ -1004,20 +1151,32 @@ describe('build folders', () => {
     },
   );
 
+  async function buildOnBothSidesAtOnce() {
+    const p = await inProcess.project(BUILT);
+    await p.here.line('make -s');
+    const job = await p.start('n1');
+    await job.line('echo 2 >> src/a.txt; make -s; mkdir gen; echo t > gen/t');
+    await p.here.line('echo 2 >> src/b.txt; make -s; mkdir -p gen; echo h > gen/h');
+    const builtHere = contentsOf(join(p.root, 'build'));
+    await job.end();
+    return { p, builtHere };
+  }
+
   it.skipIf(lacks('views', 'make'))(
-    'build folders are won whole by one side if both built, while a folder of reports gets those of both',
+    'the build folder here wins whole if both sides built at once',
     async () => {
-      const p = await inProcess.project(BUILT);
-      await p.here.line('make -s');
-      const job = await p.start('n1');
-      await job.line('echo 2 >> src/a.txt; make -s; mkdir gen; echo t > gen/t');
-      await p.here.line('echo 2 >> src/b.txt; make -s; mkdir -p gen; echo h > gen/h');
-      const before = contentsOf(join(p.root, 'build'));
-      await job.end();
-      expect(contentsOf(join(p.root, 'build'))).toEqual(before);
+      const { p, builtHere } = await buildOnBothSidesAtOnce();
+      expect(contentsOf(join(p.root, 'build'))).toEqual(builtHere);
+      await expectFreshBuilds(p, 'here');
+    },
+  );
+
+  it.skipIf(lacks('views', 'make'))(
+    'a folder of reports gets those of both sides if both built at once',
+    async () => {
+      const { p } = await buildOnBothSidesAtOnce();
       expect(p.text('gen/t')).toBe('t\n');
       expect(p.text('gen/h')).toBe('h\n');
-      await expectFreshBuilds(p, 'here');
     },
   );
 });

@@ -123,11 +123,11 @@ describe.skipIf(lacks('make'))('round trips', () => {
     expect(ran.stderr.toString()).toContain('blocked is not a folder');
   });
 
-  it('round trips are measured, and `status` and `explain` show how long one takes', async () => {
+  it('`status` and `explain` show the measured time of a round trip', async () => {
     const json = async (...words: string[]) =>
       JSON.parse(await link.here.must(['--json', ...words]));
     const measured = expect.objectContaining({ name: 'there', rtt_ms: expect.any(Number) });
-    await until('the third pong', async () =>
+    await until('the link is measured', async () =>
       JSON.stringify(await json('status')).includes('rtt_ms'),
     );
     expect((await json('status')).nodes).toContainEqual(measured);

@@ -15,6 +15,7 @@ import { until } from '../fixtures/until.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 import type { PlayedProject, ProjectFiles } from '../fixtures/played-project.ts';
 import { RoundsInProcess, RoundsMesh, type Stage } from '../fixtures/rounds-mesh.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { LETTERS, rowsAt, Sqlite } from '../fixtures/small-projects.ts';
 import { quoted } from '../fixtures/step-shell.ts';
 
@@ -94,7 +95,7 @@ describe('builds', () => {
     },
   );
 
-  it('builds of cargo on such a node do not make `cargo run` here use the other path', async ({
+  it('builds of cargo on a node with another real path do not make `cargo run` here use that path', async ({
     skip,
   }) => {
     skip(lacks('cargo'));
@@ -182,7 +183,7 @@ describe('commands that overlap', () => {
     },
   );
 
-  it('a commit there needs no `apply`, which changes nothing after `git add`, `git gc` and a commit here', async () => {
+  it('`apply` of a commit that has come home changes nothing, even after `git add`, `git gc` and a commit here', async () => {
     const p = await inProcess.project(LETTERS);
     const { job_id: id, changes } = await p.run('n1', 'echo 2 > a; git commit -qam there');
     expect(changes.returned).toEqual(expect.arrayContaining(['a']));
@@ -261,7 +262,7 @@ describe('a disk here that ignores case', () => {
   );
 
   it.skipIf(isSkipped)(
-    'a disk here that ignores case leaves boot.s beside boot.S there, names it, and deletes neither',
+    'a new boot.s beside boot.S stays there, with a notice, if the disk here ignores case',
     async () => {
       const p = await inProcess.project(BOOT, join(await caselessDisk(), 'project'));
       expect((await p.run('n1', 'echo made > boot.s')).notices.join('\n')).toContain('boot.s');
@@ -327,7 +328,7 @@ describe('`undo`', () => {
 describe('`diff`', () => {
   it('`diff` shows the last job that changed sources, without its products, as a patch that git takes back', async () => {
     const p = await inProcess.project(LETTERS);
-    const { job_id: earlier } = await p.run('n1', 'echo earlier > c');
+    await p.run('n1', 'echo earlier > c');
     const before = await p.stateOf(p.root, (path) => path !== 'app');
     await p.run('n2', 'echo 2 > a; rm b; echo new > n; chmod 755 old.txt; echo product > app');
     await p.run('n1', 'cat a');
@@ -335,12 +336,18 @@ describe('`diff`', () => {
     expect(patch).not.toMatch(/earlier|product/);
     await p.here.only(`printf %s ${quoted(patch)} | git apply -R`);
     expect(await p.stateOf(p.root, (path) => path !== 'app')).toEqual(before);
+  });
+
+  it('`diff` shows an earlier job that it is given', async () => {
+    const p = await inProcess.project(LETTERS);
+    const { job_id: earlier } = await p.run('n1', 'echo earlier > c');
+    await p.run('n2', 'echo 2 > a');
     expect(await p.must('diff', earlier)).toContain('-1\n+earlier\n');
   });
 });
 
 describe('commands that keep running', () => {
-  it('`tail -f` here follows a log that is written there', async () => {
+  it('`tail -f` here follows a log that a command there keeps open', async () => {
     const p = await inProcess.project({ ...LETTERS, 'run.log': 'old\n' });
     const tail = startProgram('tail', ['-f', 'run.log'], { cwd: p.root });
     onTestFinished(() => void tail.child.kill());
@@ -366,7 +373,7 @@ describe('commands that keep running', () => {
     expect(stdout.toString()).toBe('answer\n');
   });
 
-  it('`vite` there serves an edit made here, and is live without being told', async () => {
+  it('`vite` there is live in both directions without being told', async () => {
     const p = await mesh.project({
       'index.html': '<script type="module" src="/main.js"></script>\n',
       'main.js': 'alert("old")\n',
@@ -393,16 +400,28 @@ describe('commands that keep running', () => {
 });
 
 describe('private trees', () => {
-  it('--clean sees no ignored files, brings its changes home, and leaves the shared tree as it is', async () => {
+  const cleanBesideOtherJob = sharedRun(async () => {
     const p = await mesh.project(LETTERS);
     const other = await p.start('n1');
     await other.line('mkdir build; echo warm > build/x');
-    const { stdout } = await p.run('n1', 'ls; echo 2 > a', { sync: { clean: true } });
-    expect(stdout).not.toContain('build');
-    expect(p.text('a')).toBe('2\n');
-    expect(await other.only('cat build/x')).toBe('warm\n');
+    const { stdout: listed } = await p.run('n1', 'ls; echo 2 > a', { sync: { clean: true } });
+    const editHere = p.text('a');
+    const productInSharedTree = await other.only('cat build/x');
     await other.end();
     await p.expectAsIfAllRanHere();
+    return { listed, editHere, productInSharedTree };
+  });
+
+  it('--clean sees no ignored files', async () => {
+    expect((await cleanBesideOtherJob()).listed).not.toContain('build');
+  });
+
+  it('--clean brings its changes home', async () => {
+    expect((await cleanBesideOtherJob()).editHere).toBe('2\n');
+  });
+
+  it('--clean leaves the ignored files of the shared tree alone', async () => {
+    expect((await cleanBesideOtherJob()).productInSharedTree).toBe('warm\n');
   });
 
   it('--no-return brings nothing home, not even with a live job or a later one on that node', async () => {
@@ -419,6 +438,7 @@ describe('private trees', () => {
 
   it("the second copy of a slow --idempotent job wins, and its files replace the first one's", async () => {
     const p = await mesh.project(LETTERS);
+    // Each copy of the item `last` asks this server for its role, so the first one is the slow one.
     const roles = ['slow', 'quick'];
     const server = createServer((socket) => socket.end(`${roles.shift()}\n`)).listen(
       0,
@@ -441,7 +461,9 @@ describe('private trees', () => {
     'the private tree of a second copy that %s is free again, and nothing of it comes home',
     async (fate) => {
       const p = await mesh.project(LETTERS);
-      const copy = await p.start('n1', { idempotent: true, avoid: ['a'.repeat(52) as NodeId] });
+      // A second copy is a job that avoids the node of the first.
+      const nodeOfFirstCopy = 'a'.repeat(52) as NodeId;
+      const copy = await p.start('n1', { idempotent: true, avoid: [nodeOfFirstCopy] });
       await copy.only('echo loser > loser.txt');
       const trees = join(mesh.node('n1').home, 'workspaces');
       const isKept = (): boolean =>

@@ -42,7 +42,7 @@ describe.skipIf(lacks('make', 'cc'))('a make of whole seconds', () => {
     expect(await build(p.here)).toBe('2\nmain\n');
   });
 
-  it('a make of whole seconds builds such an edit only once', async () => {
+  it('a make of whole seconds builds only once what was edited during a build there', async () => {
     const p = await editedDuringBuild();
     await build(p.here);
     const job = await p.start('n1');

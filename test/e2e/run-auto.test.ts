@@ -35,7 +35,7 @@ const told = ({ code, stdout, stderr }: Ran) => ({
 });
 
 describe('what is not heavy', () => {
-  it('a command of `run --auto` that is not heavy runs as a child of the caller, with its streams, directory and exit code', async () => {
+  it("a command of `run --auto` that is not heavy runs without a job, with the caller's streams and directory and its own exit code", async () => {
     const ran = await auto('echo "$PPID $MESHWORK_JOB_ID"; pwd; cat; exit 7', {
       input: 'typed',
       env: { X: '1' },
@@ -53,7 +53,7 @@ describe('what is not heavy', () => {
 });
 
 describe('a heavy command', () => {
-  it('a heavy command is a job, and adds to its output in a pipe only that it ran elsewhere', async () => {
+  it('a heavy command runs as a job that adds to its output in a pipe at most that it ran elsewhere', async () => {
     const ran = told(await auto('make', { input: 'given' }));
     expect(ran).toMatchObject({
       code: 0,
@@ -62,7 +62,7 @@ describe('a heavy command', () => {
     expect(ran.said).toMatch(/^(?:meshwork: ran on tower\n)?$/);
   });
 
-  it('a heavy command that fails keeps its exit code, and is tried here if it failed elsewhere', async () => {
+  it('a heavy command that fails keeps its exit code, with or without a second try here', async () => {
     const failed = told(await auto('make', { cwd: project('failing', 'all:\n\t@exit 3\n') }));
     expect(failed).toMatchObject({
       code: 2,
@@ -103,7 +103,7 @@ describe('a heavy command', () => {
     );
   });
 
-  it('a heavy command passes the queue where MESHWORK=off says so', async () => {
+  it('a heavy command is no job where MESHWORK=off says so', async () => {
     expect(told(await auto('make', { env: { MESHWORK: 'off' } }))).toEqual({
       code: 0,
       out: 'made in job \n',
@@ -214,6 +214,7 @@ setInterval(() => Date.now() - startMs < 3000 || existsSync('hold') || process.e
 
   it('a command whose earlier runs took much memory waits while another one takes it', async () => {
     const { begunWhileHeld, exitCodes, begunAtEnd } = await secondOneWaits();
+    // Both counts include the first run, from which the node has learned the need.
     expect(begunWhileHeld).toBe(2);
     expect(exitCodes).toEqual({ one: 0, two: 0 });
     expect(begunAtEnd).toBe(3);

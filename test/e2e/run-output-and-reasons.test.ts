@@ -94,7 +94,7 @@ it('a folder in no project is told as such, with what to do', async () => {
   });
 });
 
-it('explain has one estimate in seconds, and calls a score a score', async () => {
+it('explain says how long a command takes here, and when a candidate would be done', async () => {
   const text = (await run('explain', '--', 'make')).stdout.toString();
   expect(text).toMatch(/^takes +about [\d.]+ (s|min) here/m);
   expect(text).toMatch(/ done in about [\d.]+/);

@@ -100,7 +100,7 @@ describe('a line of progress', () => {
     expect((await rowsAtEnd(tmux)).slice(0, 2)).toEqual(['RESULT 42', RAN]);
   });
 
-  it('a line of progress spares what a script has printed before, and is gone when output comes', async () => {
+  it('a line of progress leaves no trace between what a script has printed before and the output', async () => {
     await shell(`mw run --on tower --lock turn --background -- ./pass-gate`);
     const tmux = await begin(`printf 'Building: '; mw run --on tower --lock turn -- echo built`);
     await tmux.shows(/^Building: *\nwaits /).finally(openGate);
@@ -126,7 +126,7 @@ describe('a line of progress', () => {
 });
 
 describe("meshwork's lines begin on a row of their own", () => {
-  it("meshwork's lines begin on a row of their own after output that a pipe has brought to the terminal, and leave no empty row if it has not", async () => {
+  it("after output through a pipe, meshwork's line adds a row only if that output has reached the terminal", async () => {
     const run = `mw run --on tower -- 'printf abc; ./pass-gate'`;
     const tmux = await begin(`${run} | cat; ${run} | cat >/dev/null`);
     await tmux.shows(/^abc/).finally(openGate);

@@ -23,6 +23,7 @@ import {
 } from '../fixtures/nodes.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { ownPort } from '../fixtures/own-port.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
 
@@ -212,30 +213,43 @@ describe('what is learned', () => {
     expect(await chosen(), 'after unmark').toBe('tower');
   });
 
-  it('a check that fails here too stays here until it has passed, and later fails where it has passed', async () => {
+  const redThenGreenThenRed = sharedRun(async () => {
     const made = project("if (fs.readFileSync('state', 'utf8') === 'red') fail();", {
       state: 'red',
     });
-    expect(await made.run()).toMatchObject({
+    const firstRed = await made.run();
+    await made.run();
+    const nodesWhileRed = made.ran();
+
+    writeFileSync(join(made.cwd, 'state'), 'green');
+    const firstGreen = await made.run();
+    const secondGreen = await made.run();
+
+    writeFileSync(join(made.cwd, 'state'), 'red');
+    return { firstRed, nodesWhileRed, firstGreen, secondGreen, redAgain: await made.run() };
+  });
+
+  it('a check that fails here too stays here until it has passed', async () => {
+    const { firstRed, nodesWhileRed, firstGreen, secondGreen } = await redThenGreenThenRed();
+    expect(firstRed).toMatchObject({
       return_code: 2,
       notices: [
         'it failed on tower (exit 2) and then here too, so it stays here until it has passed once',
       ],
     });
-    await made.run();
-    expect(made.ran()).toEqual(['tower', 'desk', 'desk']);
+    expect(nodesWhileRed).toEqual(['tower', 'desk', 'desk']);
+    expect(firstGreen).toMatchObject({ return_code: 0, executed_on: 'desk' });
+    expect(secondGreen).toMatchObject({ return_code: 0, stdout: 'on tower\n' });
+  });
 
-    writeFileSync(join(made.cwd, 'state'), 'green');
-    expect(await made.run()).toMatchObject({ return_code: 0, executed_on: 'desk' });
-    expect(await made.run()).toMatchObject({ return_code: 0, stdout: 'on tower\n' });
-
-    writeFileSync(join(made.cwd, 'state'), 'red');
-    expect(await made.run()).toMatchObject({ return_code: 2, executed_on: 'tower', attempts: 1 });
+  it('a check gets no second try if it fails on a node where it has passed', async () => {
+    const { redAgain } = await redThenGreenThenRed();
+    expect(redAgain).toMatchObject({ return_code: 2, executed_on: 'tower', attempts: 1 });
   });
 });
 
 describe('the changes of a failed try', () => {
-  it("the second try finds no source, product or commit of the first, and keeps the user's edit", async () => {
+  it("the second try finds the project without the sources, products and commits of the first, but with the user's edit", async () => {
     const program = `
 if (node === 'tower') {
   fs.mkdirSync('out');
@@ -255,6 +269,7 @@ console.log(fs.readdirSync('.').sort().join(' '), execSync('git log --all --onel
     const run = await running;
     expect(run).toMatchObject({
       notices: [LEFT_OUT],
+      // The 0 is the length of git's log.
       stdout: 'on desk\n.git .gitignore Makefile a.txt b.txt check.cjs 0\n',
       changes: { returned: [], held_back: [] },
     });

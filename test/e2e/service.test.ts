@@ -74,6 +74,10 @@ function accountFor(open: () => Promise<ServiceAccount | null>) {
   };
 }
 
+const FIRST_SLOTS = 3;
+/** A restart gives the service this number, which later steps expect it to keep. */
+const LATER_SLOTS = 2;
+
 const outcomeOf = ({ code, stderr }: Ran) => ({ code, stderr: stderr.toString() });
 const refusalWith = (words: RegExp) => ({ code: 125, stderr: expect.stringMatching(words) });
 
@@ -106,7 +110,14 @@ describe.each([
 
   const takenOver = step(async () => {
     const before = await json('service');
-    const up = await json('up', '--listen', '127.0.0.1:0', '--no-mdns', '--slots', '3');
+    const up = await json(
+      'up',
+      '--listen',
+      '127.0.0.1:0',
+      '--no-mdns',
+      '--slots',
+      `${FIRST_SLOTS}`,
+    );
     const line = `while [ ! -e ${path('gate')} ]; do sleep 0.1; done; exit 7`;
     const job = (await must('run', '--background', '--', line)).trim();
     const installed = await json('service', 'install');
@@ -131,7 +142,7 @@ describe.each([
   it('the service takes a running daemon over, with its flags', async () => {
     const taken = await takenOver();
     expect(taken.installed['daemon_pid']).not.toBe(taken.up['daemon_pid']);
-    expect(taken.slots).toBe(3);
+    expect(taken.slots).toBe(FIRST_SLOTS);
   });
 
   const installedAgain = step(async () => ({
@@ -146,14 +157,14 @@ describe.each([
 
   const restarted = step(async () => {
     const pidBefore = await pid();
-    await must('restart', '--slots', '2');
+    await must('restart', '--slots', `${LATER_SLOTS}`);
     return { pidBefore, pidAfter: await pid(), slotsAfter: await slots() };
   });
 
   it('the service restarts with other flags', async () => {
     const { pidBefore, pidAfter, slotsAfter } = await restarted();
     expect(pidAfter).not.toBe(pidBefore);
-    expect(slotsAfter).toBe(2);
+    expect(slotsAfter).toBe(LATER_SLOTS);
   });
 
   const killed = step(async () => {
@@ -170,7 +181,7 @@ describe.each([
   });
 
   it('the service comes back with its flags when the daemon is killed', async () => {
-    expect((await killed()).slotsAfter).toBe(2);
+    expect((await killed()).slotsAfter).toBe(LATER_SLOTS);
   });
 
   it('a job survives that the service takes its daemon over, restarts it, and replaces a killed one', async () => {
@@ -221,6 +232,7 @@ describe.each([
     expect(before).toMatchObject({ runs_this_program: true });
     expect(code).toBe(0);
     expect(unit).toContain(elsewhere);
+    // It is still the old program that asks.
     expect(after).toMatchObject({ runs_this_program: false });
   });
 
@@ -328,7 +340,7 @@ describe.each([
     const { pidBefore, pidAfter, status, slotsAfter } = await uninstalled();
     expect(pidAfter).not.toBe(pidBefore);
     expect(status).toMatchObject({ daemon_pid: pidAfter });
-    expect(slotsAfter).toBe(2);
+    expect(slotsAfter).toBe(LATER_SLOTS);
   });
 
   it('the service leaves nothing of itself when it is uninstalled', async () => {
