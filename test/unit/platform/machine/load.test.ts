@@ -7,11 +7,11 @@ const folder = temporaryFolders();
 const GIB = 1024 ** 3;
 const stat = (cores: readonly (readonly number[])[]): string => {
   const sum = (cores[0] ?? []).map((_, field) =>
-    cores.reduce((total, core) => total + (core[field] ?? 0), 0),
+    cores.reduce((total, ticks) => total + (ticks[field] ?? 0), 0),
   );
   const lines = [
     `cpu  ${sum.join(' ')}`,
-    ...cores.map((core, index) => `cpu${index} ${core.join(' ')}`),
+    ...cores.map((ticks, index) => `cpu${index} ${ticks.join(' ')}`),
   ];
   return `${lines.join('\n')}\nintr 1 2 3\nctxt 5\n`;
 };

@@ -19,7 +19,8 @@ function folderOfOrdinaryUser(): string {
 
 it('a link in a read-only folder does not have the mode of its target changed', () => {
   const top = folderOfOrdinaryUser();
-  const [target, readOnly] = [join(top, 'target'), join(top, 'read-only')];
+  const target = join(top, 'target');
+  const readOnly = join(top, 'read-only');
   writeFileSync(target, '', { mode: 0o400 });
   mkdirSync(readOnly);
   symlinkSync(target, join(readOnly, 'link'));
