@@ -66,7 +66,9 @@ interface OutgoingJob {
 
 export interface ServerAccess {
   /** The variables that any node would get, whatever its own login sets. */
-  readonly sent: (job: Pick<OutgoingJob, 'job' | 'spec' | 'environment'>) => ClientEnvironment;
+  readonly sentToAnyNode: (
+    job: Pick<OutgoingJob, 'job' | 'spec' | 'environment'>,
+  ) => ClientEnvironment;
   /** False only if a search has shown that no source of the project has this text, in any case. */
   readonly mayMention: (root: string, text: string) => Promise<boolean>;
   /** Those of these ports at which the user has a server here. A test's own port is none. */
@@ -253,7 +255,7 @@ async function findListeners(
 
   const { back, unreachableServer } =
     access !== undefined && mayLeadBack(outgoing)
-      ? chooseTunnels(needed, [...localPortsNamedBy(access.sent(outgoing)), ...ofCommand])
+      ? chooseTunnels(needed, [...localPortsNamedBy(access.sentToAnyNode(outgoing)), ...ofCommand])
       : { back: [], unreachableServer: stayForListener(firstNeeded) };
   return {
     unreachableServer,

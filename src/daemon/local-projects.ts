@@ -166,10 +166,10 @@ export class LocalProjects implements ProjectSync {
    * none, since it has another platform or is an old node.
    */
   #receiverOf(node: NodeId): Receiver | null {
-    const { link, factsOf, probe, hasThisPlatform } = this.#options;
+    const { link, factsOfNode, probe, hasThisPlatform } = this.#options;
     const linked = link(node);
     if (!hasThisPlatform(node) || (linked !== null && this.#oldStarts.isOld(linked))) return null;
-    const toolsThere = factsOf(node)?.tools ?? {};
+    const toolsThere = factsOfNode(node)?.tools ?? {};
     return {
       isOwnPath: linked?.ownPaths !== false,
       toolsHere: probe.facts().tools,

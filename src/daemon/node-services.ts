@@ -196,7 +196,7 @@ function sharedByAll(
   const self = (): NodeId => built().joinAndLeave.id;
   const mesh = (): Mesh => built().joinAndLeave.mesh;
   const facts = (): Facts => built().loadReporter.facts();
-  const factsOf = (id: NodeId): Facts | null =>
+  const factsOfNode = (id: NodeId): Facts | null =>
     id === self() ? facts() : (mesh().member(id)?.facts ?? null);
 
   return {
@@ -209,9 +209,9 @@ function sharedByAll(
     link: (id) => mesh().links.get(id),
     runner: () => built().runnerHost.runner,
     facts,
-    factsOf,
+    factsOfNode,
     nameIfKnown: (id) => mesh().member(id)?.facts?.name ?? '',
-    hasThisPlatform: (id) => sharePlatform(facts(), factsOf(id)),
+    hasThisPlatform: (id) => sharePlatform(facts(), factsOfNode(id)),
     prepare: async (job, spec, environment) => {
       const prepared = await prepareJob(job, spec, preparationContext(built()), environment);
       await built().toolSearch.askNodesThatLackTools(prepared.placement, spec.batch);
@@ -282,7 +282,7 @@ function knownJobOf({ originJobs, attempts }: NodeServices, job: JobId): KnownJo
 function preparationContext(services: NodeServices): PreparationContext {
   const { environments, link, ports, projects } = services;
   const servers: ServerAccess = {
-    sent: (submitted) => environments.sent(submitted),
+    sentToAnyNode: (submitted) => environments.sentToAnyNode(submitted),
     mayMention: (root, text) => environments.mayMention(root, text),
     serversAmong: (named, job) => ports.servers.among(named, job),
     // A linked node without a link for tunnels runs a release that can't lead ports back here.

@@ -40,7 +40,7 @@ export interface ThisNode {
   readonly runner: () => Runner | null;
   readonly facts: () => Facts;
   /** The facts of any node, also of this one; null if no record of that node has arrived. */
-  readonly factsOf: (node: NodeId) => Facts | null;
+  readonly factsOfNode: (node: NodeId) => Facts | null;
   /** '' if the node is no member, or if no record of it has arrived. */
   readonly nameIfKnown: (node: NodeId) => string;
   readonly hasThisPlatform: (node: NodeId) => boolean;

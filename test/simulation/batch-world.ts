@@ -266,7 +266,7 @@ export class BatchWorld {
         self: () => machine.id,
         name: 'n0',
         mesh: () => mesh,
-        factsOf: () => null,
+        factsOfNode: () => null,
         timings,
       }),
       origin: new Origin({ nodes, rules: RULES, random: this.#random, endsWithClient }),

@@ -334,7 +334,7 @@ export class SimulatedOrigin {
       submittedMs: open.submitted_ms,
       finishedMs: this.#wallMs,
       origin: { id: this.#around.self, name: 'origin' },
-      factsOf: () => null,
+      factsOfNode: () => null,
       notices: [],
       received: null,
       cancelAsked: open.cancel_asked,

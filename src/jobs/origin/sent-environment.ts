@@ -190,7 +190,7 @@ export class EnvironmentFilter {
    * The variables that any node of this platform would get, except those whose values have a path in
    * the project.
    */
-  sent({ job, spec, environment }: SubmittedJob): ClientEnvironment {
+  sentToAnyNode({ job, spec, environment }: SubmittedJob): ClientEnvironment {
     const root = this.#options.projects.placeOf(job)?.root ?? spec.cwd;
     const decisions = this.#decisionsOf(root);
     if (environment === null || decisions instanceof MeshError) return spec.env;

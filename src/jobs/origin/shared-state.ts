@@ -125,7 +125,7 @@ export function factsOfJob(
     mesh: entry.mesh,
     submittedMs: entry.submitted_ms,
     origin: { id: shared.self(), name: shared.name },
-    factsOf: shared.factsOf,
+    factsOfNode: shared.factsOfNode,
     projectOf: shared.history?.projectOf,
   };
 }

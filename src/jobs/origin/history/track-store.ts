@@ -26,7 +26,7 @@ const NOT_PASSED_ALL = reasonOf('other', 'has not passed all commands of this gr
 
 interface TrackStoreOptions extends Pick<
   ThisNode,
-  'home' | 'config' | 'log' | 'self' | 'mesh' | 'link' | 'factsOf' | 'hasThisPlatform'
+  'home' | 'config' | 'log' | 'self' | 'mesh' | 'link' | 'factsOfNode' | 'hasThisPlatform'
 > {
   readonly history: Pick<HistoryStore, 'idOf'>;
   readonly projects: Pick<ProjectService, 'hashOfLockfiles'>;
@@ -162,7 +162,7 @@ export class TrackStore {
   }
 
   #circumstancesOf(node: string, lockfiles: string): Circumstances | null {
-    const facts = isNodeId(node) ? this.#options.factsOf(node) : null;
+    const facts = isNodeId(node) ? this.#options.factsOfNode(node) : null;
     return facts === null ? null : { tools: facts.tools, lockfiles };
   }
 

@@ -23,7 +23,7 @@ const FACTS_POLL_MS = 10;
 const BATCH_SHARES_MS = 5000;
 const SEARCHES_KEPT_MAX = 256;
 
-export interface ToolSearchOptions extends Pick<ThisNode, 'link' | 'factsOf'> {
+export interface ToolSearchOptions extends Pick<ThisNode, 'link' | 'factsOfNode'> {
   readonly origin: Pick<Origin, 'candidates'>;
   readonly jobs: { readonly questions: Pick<PeerQuestions, 'ask'> };
   readonly random: Random;
@@ -91,11 +91,12 @@ export class ToolSearch {
    * count.
    */
   async #search(node: NodeId, names: string[]): Promise<void> {
-    const { jobs, factsOf } = this.#options;
+    const { jobs, factsOfNode } = this.#options;
     const answer = await jobs.questions.ask(node, { kind: 'tools', names }, ANSWER_MS_MAX);
     if (answer.kind !== 'tools') return;
 
-    const haveFactsArrived = (): boolean => isDeepStrictEqual(factsOf(node)?.tools, answer.tools);
+    const haveFactsArrived = (): boolean =>
+      isDeepStrictEqual(factsOfNode(node)?.tools, answer.tools);
     await pollFor(() => (haveFactsArrived() ? 'arrived' : null), FACTS_POLL_MS, FACTS_MS_MAX);
   }
 }

@@ -226,9 +226,9 @@ function commandTextOf({ command, group }: JobFacts['spec']): string {
  * The record's fields for the node, its system, the directory and the tools; none if no node is
  * chosen yet.
  */
-function placeFields(place: AttemptPlace | null, { factsOf }: Pick<JobFacts, 'factsOf'>) {
+function placeFields(place: AttemptPlace | null, { factsOfNode }: Pick<JobFacts, 'factsOfNode'>) {
   if (place === null) return {};
-  const nodeFacts = factsOf(place.node);
+  const nodeFacts = factsOfNode(place.node);
   return {
     executed_on: place.name,
     executed_on_id: place.node,

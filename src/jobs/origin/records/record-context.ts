@@ -15,7 +15,7 @@ export interface JobFacts {
   readonly projectOf?: ((cwd: string) => string) | undefined;
   /** Wall clock, milliseconds. */
   readonly submittedMs: number;
-  readonly factsOf: (node: NodeId) => Facts | null;
+  readonly factsOfNode: (node: NodeId) => Facts | null;
   readonly notices: readonly string[];
   /** How much output of the last attempt has arrived here; null if nobody read it. */
   readonly received: OutputBytes | null;

@@ -116,7 +116,7 @@ export class OriginRig {
         self: () => HERE,
         name: 'here',
         mesh: () => mesh,
-        factsOf: () => FACTS,
+        factsOfNode: () => FACTS,
         timings,
       }),
       origin: this.origin,

@@ -48,7 +48,7 @@ const COMMON = {
 } as const;
 const CONTEXT: RecordContext = {
   job: JOB,
-  factsOf: () => null,
+  factsOfNode: () => null,
   origin: { id: 'c'.repeat(52) as NodeId, name: 'here' },
   spec: { command: { kind: 'line', line: 'make' }, durable: false },
   submittedMs: 1,
