@@ -47,16 +47,17 @@ export function codeCacheFolder(): string | null {
   const folder = `/tmp/meshwork-code-${uid}`;
   if (lstatSync(folder, { throwIfNoEntry: false }) === undefined) mkdirSync(folder, 0o700);
   const found = lstatSync(folder);
-  return found.isDirectory() && found.uid === uid && (found.mode & 0o077) === 0 ? folder : null;
+  const isPrivate = found.uid === uid && (found.mode & 0o077) === 0;
+  return found.isDirectory() && isPrivate ? folder : null;
 }
 
-function read(file: string): Buffer | null {
+function readIfIntact(file: string): Buffer | null {
   const bytes = readFileSync(file);
   const code = bytes.subarray(CHECKSUM_BYTES);
   return bytes.readUInt32BE() === crc32(code) ? code : null;
 }
 
-function write(folder: string, name: string, code: Buffer): void {
+function pruneAndWrite(folder: string, name: string, code: Buffer): void {
   const checksum = Buffer.alloc(CHECKSUM_BYTES);
   checksum.writeUInt32BE(crc32(code));
   const files = readdirSync(folder).map((each) => `${folder}/${each}`);
@@ -72,15 +73,14 @@ function write(folder: string, name: string, code: Buffer): void {
 /**
  * Loads a CommonJS file that lies beside the running file, with V8's cached code if there is any.
  * @param bundle the file's name
- * @param use names the purpose. Each purpose runs other functions of the bundle, so it gets a cache
- *   of its own
+ * @param purpose each one runs other functions of the bundle, so it gets a cache of its own
  */
-export function loadBundle<T>(bundle: string, use = ''): T {
+export function loadBundle<T>(bundle: string, purpose = ''): T {
   const filename = `${__dirname}/${bundle}`;
   const source = readFileSync(filename);
-  const name = cacheNameOf(bundle, source, use);
+  const name = cacheNameOf(bundle, source, purpose);
   const folder = orNull(codeCacheFolder);
-  const cachedData = folder === null ? null : orNull(() => read(`${folder}/${name}`));
+  const cachedData = folder === null ? null : orNull(() => readIfIntact(`${folder}/${name}`));
 
   const text = `(function (require, module, __filename) {${source.toString()}\n})`;
   const script = new Script(text, { filename, cachedData: cachedData ?? undefined });
@@ -95,10 +95,10 @@ export function loadBundle<T>(bundle: string, use = ''): T {
   return bundleModule.exports;
 }
 
-function cacheNameOf(bundle: string, source: Buffer, use: string): string {
+function cacheNameOf(bundle: string, source: Buffer, purpose: string): string {
   const { version, platform, arch, execPath, execArgv } = process;
   // V8 compares only the length of the source, so it would run the old code of a patched bundle.
-  const checksum = crc32([use, execPath, ...execArgv].join(' '), crc32(source));
+  const checksum = crc32([purpose, execPath, ...execArgv].join(' '), crc32(source));
   return `${bundle}-${version}-${platform}-${arch}-${checksum}`;
 }
 
@@ -109,7 +109,7 @@ function saveLater(script: Script, folder: string, name: string): void {
     orNull(() => {
       // A cleaner of /tmp may have removed the folder meanwhile, and somebody else may have made it
       // anew.
-      if (codeCacheFolder() === folder) write(folder, name, script.createCachedData());
+      if (codeCacheFolder() === folder) pruneAndWrite(folder, name, script.createCachedData());
     });
   };
   process.on('exit', save);

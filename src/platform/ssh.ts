@@ -19,8 +19,8 @@ const CHARS_MAX = 255;
 const safeName = (alsoForbidden: string): string =>
   String.raw`(?!-)[^\s\p{Cc}\p{Cf}'"\x60$\\;&<>|(){}*?!#/\[\]${alsoForbidden}]+`;
 const USER = `(?:(?<user>${safeName('')})@)?`;
-const PLAIN = new RegExp(`^${USER}(?<host>${safeName('@')})$`, 'u');
-const URL = new RegExp(
+const PLAIN_FORM = new RegExp(`^${USER}(?<host>${safeName('@')})$`, 'u');
+const URL_FORM = new RegExp(
   `^${SCHEME}${USER}(?:\\[(?<ipv6>${safeName('@')})\\]|(?<host>${safeName('@:')}))(?::(?<port>\\d{1,5}))?/?$`,
   'u',
 );
@@ -29,7 +29,7 @@ export const isSshUrl = (text: string): boolean => text.startsWith(SCHEME);
 
 /** Reads `[USER@]HOST` or `ssh://[USER@]HOST[:PORT]`. The error says what is accepted. */
 export function parseSshDestination(text: string): Result<SshDestination, string> {
-  const groups = (isSshUrl(text) ? URL : PLAIN).exec(text)?.groups ?? {};
+  const groups = (isSshUrl(text) ? URL_FORM : PLAIN_FORM).exec(text)?.groups ?? {};
   const { user, ipv6 } = groups;
   const host = groups['host'] ?? ipv6;
   const port = Number(groups['port'] ?? 0);

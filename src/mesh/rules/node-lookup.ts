@@ -88,9 +88,9 @@ function mostSimilarNames(typed: string, nodes: readonly Named[]): string[] {
       ? 0
       : Math.min(TYPOS_MAX, Math.floor(typed.length / CHARS_PER_TYPO));
   const names = [...new Set(nodes.map(({ name }) => name))];
-  const typos = names.map((name) => editDistance(name.toLowerCase(), typed.toLowerCase()));
-  const fewest = Math.min(typosMax, ...typos);
-  return names.filter((_, index) => typos[index] === fewest);
+  const typoCounts = names.map((name) => editDistance(name.toLowerCase(), typed.toLowerCase()));
+  const fewest = Math.min(typosMax, ...typoCounts);
+  return names.filter((_, index) => typoCounts[index] === fewest);
 }
 
 function namesWithIds(nodes: readonly Named[]): string {

@@ -85,7 +85,7 @@ export class AdmissionGate {
     if (entry === null || !entry.failures.has(nowMs)) return null;
     if (!makeSpace(entry.pending, PENDING_PER_ADDRESS_MAX, nowMs)) return null;
     if (!makeSpace(this.#pending, PENDING_MAX, nowMs)) return null;
-    return countPending(entry, [entry.pending, this.#pending], { sinceMs: nowMs, evict });
+    return registerPending(entry, [entry.pending, this.#pending], { sinceMs: nowMs, evict });
   }
 
   /**
@@ -100,7 +100,7 @@ export class AdmissionGate {
     if (!entry.memberAdmissions.take(nowMs)) return null;
 
     const connection = { sinceMs: nowMs, evict };
-    return countPending(entry, [entry.memberPending, this.#memberPending], connection);
+    return registerPending(entry, [entry.memberPending, this.#memberPending], connection);
   }
 
   /**
@@ -130,16 +130,16 @@ export class AdmissionGate {
    * recently used.
    */
   #forgetAddress(nowMs: number): boolean {
-    let fallback: string | null = null;
+    let leastRecentlyUsed: string | null = null;
     let checked = 0;
     for (const [group, entry] of this.#addresses) {
       if (entry.pending.size > 0 || entry.memberPending.size > 0) continue;
       if (entry.failures.isFull(nowMs) && entry.memberAdmissions.isFull(nowMs))
         return this.#addresses.delete(group);
-      fallback ??= group;
+      leastRecentlyUsed ??= group;
       if (++checked >= FORGET_CHECKS_MAX) break;
     }
-    return fallback !== null && this.#addresses.delete(fallback);
+    return leastRecentlyUsed !== null && this.#addresses.delete(leastRecentlyUsed);
   }
 }
 
@@ -149,7 +149,7 @@ export class AdmissionGate {
  */
 const FORGET_CHECKS_MAX = 64;
 
-function countPending(
+function registerPending(
   entry: AddressEntry,
   sets: readonly Set<Pending>[],
   connection: Omit<Pending, 'fail'>,

@@ -73,12 +73,12 @@ export class HalfLinks {
     socket: WebSocket,
     key: PeerKey,
     inbound: InboundConnection,
-    theirs: ProtocolRange,
+    theirProtocols: ProtocolRange,
   ): void {
     const stopTimer = this.#watchUntilUp(socket, key, inbound);
     const refuse = (fault: HelloFault): void => this.#refuse(socket, key, inbound, fault);
-    const protocol = commonProtocol(theirs);
-    if (protocol === null) return refuse({ code: 'protocol_mismatch', theirs });
+    const protocol = commonProtocol(theirProtocols);
+    if (protocol === null) return refuse({ code: 'protocol_mismatch', theirs: theirProtocols });
 
     this.#awaitingHello.add(socket);
     // The link is made within the message event, so that no message that follows the hello is lost.

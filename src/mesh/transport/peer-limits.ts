@@ -7,9 +7,9 @@ export const PEER_LINKS_MAX = 8;
 const PEERS_MAX = 4096;
 
 interface PeerEntry {
-  readonly sockets: TokenBucket;
+  readonly socketRate: TokenBucket;
   readonly pending: Set<object>;
-  links: number;
+  linkCount: number;
 }
 
 /**
@@ -25,7 +25,7 @@ export class PeerLimits {
    */
   admitSocket(peer: NodeId, nowMs: number): (() => void) | null {
     const entry = this.#entry(peer, nowMs);
-    if (entry === null || entry.pending.size >= PEER_PENDING_MAX || !entry.sockets.take(nowMs))
+    if (entry === null || entry.pending.size >= PEER_PENDING_MAX || !entry.socketRate.take(nowMs))
       return null;
     const release = (): void => void entry.pending.delete(release);
     entry.pending.add(release);
@@ -33,17 +33,17 @@ export class PeerLimits {
   }
 
   canLink(peer: NodeId): boolean {
-    return (this.#peers.get(peer)?.links ?? 0) < PEER_LINKS_MAX;
+    return (this.#peers.get(peer)?.linkCount ?? 0) < PEER_LINKS_MAX;
   }
 
   linkUp(peer: NodeId, nowMs: number): void {
     const entry = this.#entry(peer, nowMs);
-    if (entry !== null) entry.links++;
+    if (entry !== null) entry.linkCount++;
   }
 
   linkDown(peer: NodeId): void {
     const entry = this.#peers.get(peer);
-    if (entry !== undefined && entry.links > 0) entry.links--;
+    if (entry !== undefined && entry.linkCount > 0) entry.linkCount--;
   }
 
   #entry(peer: NodeId, nowMs: number): PeerEntry | null {
@@ -51,15 +51,15 @@ export class PeerLimits {
     if (known !== undefined) return known;
     if (this.#peers.size >= PEERS_MAX) this.#forgetIdle(nowMs);
     if (this.#peers.size >= PEERS_MAX) return null;
-    const sockets = new TokenBucket(PEER_SOCKETS_PER_S, PEER_SOCKETS_BURST, nowMs);
-    const entry: PeerEntry = { sockets, pending: new Set(), links: 0 };
+    const socketRate = new TokenBucket(PEER_SOCKETS_PER_S, PEER_SOCKETS_BURST, nowMs);
+    const entry: PeerEntry = { socketRate, pending: new Set(), linkCount: 0 };
     this.#peers.set(peer, entry);
     return entry;
   }
 
   #forgetIdle(nowMs: number): void {
     for (const [peer, entry] of this.#peers) {
-      if (entry.pending.size === 0 && entry.links === 0 && entry.sockets.isFull(nowMs))
+      if (entry.pending.size === 0 && entry.linkCount === 0 && entry.socketRate.isFull(nowMs))
         this.#peers.delete(peer);
     }
   }

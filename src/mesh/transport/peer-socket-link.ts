@@ -143,7 +143,8 @@ export class PeerSocketLink implements PeerLink {
 
   #onPong(socket: WebSocket, stamp: Buffer): void {
     const [sentAtMs = 0, bytes = 0] = stamp.toString().split(' ').map(Number);
-    if (!(sentAtMs > 0 && Number.isSafeInteger(bytes))) return;
+    const isWellFormed = sentAtMs > 0 && Number.isSafeInteger(bytes);
+    if (!isWellFormed) return;
     if (socket !== this.#control) return this.#meter.onBulkPong(sentAtMs, bytes, performance.now());
     this.#meter.onControlPong(sentAtMs, performance.now());
     if (this.#meter.needsMorePings) this.ping();

@@ -27,13 +27,14 @@ export function addressGroup(host: string): string {
   const normal = normaliseHost(host);
   if (isIP(normal) !== 6 || LINK_LOCAL.test(normal)) return normal;
 
-  const [head = '', tail = ''] = (normal.split('%')[0] ?? '').split('::');
+  const [withoutZone = ''] = normal.split('%');
+  const [head = '', tail = ''] = withoutZone.split('::');
   const left = head === '' ? [] : head.split(':');
   const right = tail === '' ? [] : tail.split(':');
   const zeros = Array.from(
     { length: Math.max(0, IPV6_GROUPS - left.length - right.length) },
     () => '0',
   );
-  const groups = [...left, ...zeros, ...right].slice(0, PREFIX_GROUPS);
-  return `${groups.map((group) => group.toLowerCase()).join(':')}::/64`;
+  const prefix = [...left, ...zeros, ...right].slice(0, PREFIX_GROUPS);
+  return `${prefix.map((group) => group.toLowerCase()).join(':')}::/64`;
 }

@@ -31,7 +31,8 @@ function sandboxText(error: Error, code: string, env = process.env): string | nu
   if (!['EPERM', 'EACCES', 'EROFS'].includes(code)) return null;
   if (env['CODEX_SANDBOX'] || env['CODEX_SANDBOX_NETWORK_DISABLED']) return IN_CODEX;
   if (env['SANDBOX_RUNTIME']) return IN_CLAUDE;
-  return code === 'EPERM' && 'syscall' in error && error.syscall === 'connect' ? IN_SANDBOX : null;
+  const isConnectForbidden = code === 'EPERM' && 'syscall' in error && error.syscall === 'connect';
+  return isConnectForbidden ? IN_SANDBOX : null;
 }
 
 /**

@@ -79,12 +79,15 @@ function noteOwner(folder: string): void {
  */
 export function dropCopiedLink(folder: string): void {
   const plain = plainPathOf(folder);
-  if (plain === null || basename(plain) === usualNameOf(folder)) return;
+  if (plain === null) return;
+  const wasMadeForThisPath = basename(plain) === usualNameOf(folder);
+  if (wasMadeForThisPath) return;
 
   const owner = ownerOf(plain);
   const hasNoOriginal = owner === null || ifThere(() => targetOf(owner), NO_ACCESS) !== plain;
   if (hasNoOriginal) return;
-  if (!isSameFolder(dirname(owner), dirname(folder))) unlinkSync(folder);
+  const isOriginal = isSameFolder(dirname(owner), dirname(folder));
+  if (!isOriginal) unlinkSync(folder);
 }
 
 function isSameFolder(one: string, other: string): boolean {

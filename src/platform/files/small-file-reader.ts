@@ -69,14 +69,14 @@ export class SmallFileReader {
     return text;
   }
 
-  async #stat(path: string): ReturnType<typeof stampOf> {
+  async #stat(path: string): ReturnType<typeof stampedStatOf> {
     const folder = dirname(path);
     const name = basename(path);
     const pendingAbsent = this.#absentByFolder.get(folder) ?? absentNamesIn(folder);
     this.#absentByFolder.set(folder, pendingAbsent);
     const absent = await pendingAbsent;
     if (absent === null || absent.has(name)) return null;
-    const found = await stampOf(path);
+    const found = await stampedStatOf(path);
     // A dangling symlink is not cached as absent, since its target may appear without a change to
     // this folder.
     if (found === null && (await whenThere(userFiles.lstat(path), UNREADABLE)) === null)
@@ -97,7 +97,7 @@ export async function realPathOf(path: string): Promise<string> {
 
 /** The names that a folder is known to lack; null if there is no such folder. */
 async function absentNamesIn(folder: string): Promise<Set<string> | null> {
-  const found = await stampOf(folder);
+  const found = await stampedStatOf(folder);
   if (found === null) return null;
   const cached = absentCache.get(folder);
   const names = cached?.stamp === found.stamp ? cached.names : new Set<string>();
@@ -105,7 +105,7 @@ async function absentNamesIn(folder: string): Promise<Set<string> | null> {
   return names;
 }
 
-async function stampOf(path: string) {
+async function stampedStatOf(path: string) {
   const startedMs = Date.now();
   const stats = path.includes('\0') ? null : await whenThere(userFiles.stat(path), UNREADABLE);
   if (stats === null) return null;

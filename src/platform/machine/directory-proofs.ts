@@ -172,7 +172,10 @@ const SYNC_HINT =
 
 const COMMIT_CHARS = 12;
 
-/** The directory's device and inode; else the end of a sentence that says what is wrong with the path. */
+/**
+ * The directory's device and inode; else the end of a sentence that says what is wrong with the
+ * path.
+ */
 type FoundDirectory = Result<Pick<CwdEvidence, 'device' | 'inode'>, string>;
 
 async function findDirectory(path: string): Promise<FoundDirectory> {

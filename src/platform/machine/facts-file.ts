@@ -29,7 +29,7 @@ export type FactsFile = ReturnType<typeof openFactsFile>;
  * content counts.
  */
 export function openFactsFile(path: string, log: Logger, nowMs: () => number) {
-  let overrides = readFacts(path);
+  let overrides = readOverrides(path);
   let warnedAtMs = -Infinity;
   return {
     current: (): FactsOverrides => overrides,
@@ -40,7 +40,7 @@ export function openFactsFile(path: string, log: Logger, nowMs: () => number) {
     poll(): boolean {
       const before = overrides;
       try {
-        overrides = readFacts(path);
+        overrides = readOverrides(path);
       } catch (error) {
         if (nowMs() - warnedAtMs < WARNING_INTERVAL_MS) return false;
         warnedAtMs = nowMs();
@@ -88,7 +88,7 @@ export function overrideLoad(
   return { ...load, memory_percent, memory_available_bytes, isMemoryShort: undefined };
 }
 
-function readFacts(path: string): FactsOverrides {
+function readOverrides(path: string): FactsOverrides {
   const badFacts = (what: string, cause?: unknown): MeshError =>
     new MeshError(
       'bad_config',

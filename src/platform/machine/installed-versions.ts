@@ -70,7 +70,7 @@ interface Installed {
    * The folder of the version's programs, to put first in the PATH; null if `variables` alone
    * select the version.
    */
-  readonly programs: string | null;
+  readonly programFolder: string | null;
   readonly variables: Environment;
 }
 
@@ -114,7 +114,9 @@ export class InstalledVersions {
    * @returns false if the managers' folders have not changed
    */
   async probe(): Promise<boolean> {
-    const all = (await Promise.all(MANAGERS.map((manager) => this.#foldersOf(manager)))).flat();
+    const all = (
+      await Promise.all(MANAGERS.map((manager) => this.#versionFoldersOf(manager)))
+    ).flat();
     // With FNM_DIR, all three entries of fnm name one folder.
     const folders = [...new Map(all.map((one) => [one.folder, one])).values()];
     const listed = folders.map(({ folder }) => folder).join('\n');
@@ -165,7 +167,7 @@ export class InstalledVersions {
   loginFor<T extends { readonly env: Environment }>(job: JobId, login: T): T {
     const chosen = this.chosenFor(job).flatMap((name) => this.#installed.get(name) ?? []);
     const loginPath = login.env['PATH'] ?? '';
-    const chosenFolders = chosen.flatMap(({ programs }) => programs ?? []);
+    const chosenFolders = chosen.flatMap(({ programFolder }) => programFolder ?? []);
     const PATH = [...chosenFolders, this.#completePath(loginPath)].join(':');
     if (chosen.length === 0 && PATH === loginPath) return login;
 
@@ -173,8 +175,8 @@ export class InstalledVersions {
     return { ...login, env: { ...login.env, ...variables, PATH } };
   }
 
-  async #foldersOf(manager: Manager): Promise<VersionFolder[]> {
-    const installs = join(this.#homeOf(manager), manager.versions);
+  async #versionFoldersOf(manager: Manager): Promise<VersionFolder[]> {
+    const installs = join(this.#managerFolderOf(manager), manager.versions);
     if (manager.tool !== undefined) return versionFoldersIn(installs, manager.tool);
 
     const lists = (await namesIn(installs)).map((plugin) =>
@@ -183,7 +185,7 @@ export class InstalledVersions {
     return (await Promise.all(lists)).flat();
   }
 
-  #homeOf({ variable, usual }: Manager): string {
+  #managerFolderOf({ variable, usual }: Manager): string {
     const named = this.#env[variable];
     if (named) return named;
 
@@ -203,10 +205,10 @@ export class InstalledVersions {
       // Select the toolchain by variable: a `cargo` ahead of rustup's in the PATH would reject
       // `cargo +nightly`.
       if (isRustupToolchain && (await this.#isCargoOfRustup()))
-        return { version, programs: null, variables: { RUSTUP_TOOLCHAIN: name } };
+        return { version, programFolder: null, variables: { RUSTUP_TOOLCHAIN: name } };
       return {
         version,
-        programs: dirname(file),
+        programFolder: dirname(file),
         variables: tool === 'java' ? { JAVA_HOME: folder } : {},
       };
     }

@@ -115,9 +115,7 @@ export class MachineProbe {
    */
   async start(onFacts: (facts: DetectedFacts) => void): Promise<DetectedFacts> {
     if (system.readMemory !== null) this.#every(MEMORY_INTERVAL_MS, () => this.#readMemory());
-    this.#firstProbe = this.#logFailure(() => this.#laterFolders.begin()).then(() =>
-      this.#detect(),
-    );
+    this.#firstProbe = this.#tryOrWarn(() => this.#laterFolders.begin()).then(() => this.#detect());
     await waitUpTo(this.#firstProbe, START_WAIT_MS);
     this.#onFacts = onFacts;
     const facts = this.facts();
@@ -148,7 +146,7 @@ export class MachineProbe {
    */
   async refreshManagers(): Promise<void> {
     if (performance.now() - this.#managersSeenMs >= MANAGERS_AGE_MS_MAX)
-      await this.#logFailure(() => this.#detectManagedVersions());
+      await this.#tryOrWarn(() => this.#detectManagedVersions());
   }
 
   /**
@@ -157,7 +155,7 @@ export class MachineProbe {
    */
   async lookFor(names: readonly string[]): Promise<void> {
     for (const name of names) if (!(await this.hasTool(name))) this.#missed.add(name);
-    await this.#logFailure(this.#lookAgain);
+    await this.#tryOrWarn(this.#lookAgain);
   }
 
   readonly #lookAgain = sharedRuns(async () => {
@@ -255,10 +253,10 @@ export class MachineProbe {
   }
 
   #every(intervalMs: number, act: () => void | Promise<void>): void {
-    this.#timers.push(setInterval(() => void this.#logFailure(act), intervalMs).unref());
+    this.#timers.push(setInterval(() => void this.#tryOrWarn(act), intervalMs).unref());
   }
 
-  async #logFailure(act: () => void | Promise<void>): Promise<void> {
+  async #tryOrWarn(act: () => void | Promise<void>): Promise<void> {
     try {
       await act();
     } catch (error) {
@@ -284,10 +282,10 @@ export class MachineProbe {
       this.#sampler.refreshLimits();
       this.managers.forget();
       await Promise.all([
-        this.#logFailure(() => this.#detectManagedVersions()),
-        this.#logFailure(() => this.#detectTools()),
-        this.#logFailure(() => this.#detectBatteryAndGpus(isFullProbe)),
-        this.#logFailure(() => this.#readMemory()),
+        this.#tryOrWarn(() => this.#detectManagedVersions()),
+        this.#tryOrWarn(() => this.#detectTools()),
+        this.#tryOrWarn(() => this.#detectBatteryAndGpus(isFullProbe)),
+        this.#tryOrWarn(() => this.#readMemory()),
       ]);
       this.#reportChangedFacts();
     } finally {

@@ -64,8 +64,8 @@ export class ToolVersions {
   async versionFor(name: string, path: string, { env, cwd, pins }: ToolCaller): Promise<string> {
     const own = this.#options;
     const PATH = env['PATH'] ?? own.env['PATH'] ?? '';
-    const ask = async (where: ToolVersionsOptions, dependsOn: unknown): Promise<string> =>
-      (await whenThere(this.#versionOf(name, path, where, dependsOn), NO_ACCESS)) ?? '';
+    const ask = async (options: ToolVersionsOptions, dependsOn: unknown): Promise<string> =>
+      (await whenThere(this.#versionOf(name, path, options, dependsOn), NO_ACCESS)) ?? '';
     if (!isShim(path)) return ask({ ...own, env: { ...own.env, PATH } }, []);
 
     // Only settings of version managers are taken from the caller's environment, since others may
@@ -85,7 +85,7 @@ export class ToolVersions {
   ): Promise<boolean> {
     let complete = true;
     const waiting = [...VERSION_PROBES.keys()].filter((name) => tools.has(name));
-    const askNext = async (): Promise<void> => {
+    const askAllWaiting = async (): Promise<void> => {
       for (let name = waiting.shift(); name !== undefined; name = waiting.shift()) {
         try {
           const version = await this.#versionOf(name, tools.get(name) ?? '', this.#options, null);
@@ -97,7 +97,7 @@ export class ToolVersions {
         }
       }
     };
-    await Promise.all(Array.from({ length: CONCURRENCY }, askNext));
+    await Promise.all(Array.from({ length: CONCURRENCY }, askAllWaiting));
     return complete;
   }
 
@@ -108,7 +108,7 @@ export class ToolVersions {
   async #versionOf(
     name: string,
     path: string,
-    where: ToolVersionsOptions,
+    options: ToolVersionsOptions,
     dependsOn: unknown,
   ): Promise<string | null> {
     const question = VERSION_PROBES.get(name);
@@ -118,7 +118,7 @@ export class ToolVersions {
     const version =
       this.#answers.get(key) ??
       (await versionByFile(name, path)) ??
-      (await versionByRunning(path, question, where));
+      (await versionByRunning(path, question, options));
     if (version !== null) this.#answers.set(key, version);
     return version;
   }
@@ -181,19 +181,23 @@ const packageSchema = z.object({
 /** npm and tsc need 0.1 to 0.4 s to print the version that is in their package.json. */
 async function packageVersion(root: string, packageName: string): Promise<string | null> {
   if (basename(root) !== packageName) return null;
-  const parsed = packageSchema.safeParse(parseJson(await smallFile(join(root, 'package.json'))));
+  const parsed = packageSchema.safeParse(
+    parseJson(await smallFileText(join(root, 'package.json'))),
+  );
   return parsed.success && parsed.data.name === packageName ? parsed.data.version : null;
 }
 
 async function javaVersion(root: string): Promise<string | null> {
-  const version = /^JAVA_VERSION="([\d._]+)"$/m.exec(await smallFile(join(root, 'release')))?.[1];
+  const version = /^JAVA_VERSION="([\d._]+)"$/m.exec(
+    await smallFileText(join(root, 'release')),
+  )?.[1];
   return version === undefined ? null : modernJava(version);
 }
 
 const FILE_BYTES_MAX = 1024 * 1024;
 
 /** '' if the file is missing or too large. Then the tool itself is asked. */
-async function smallFile(path: string): Promise<string> {
+async function smallFileText(path: string): Promise<string> {
   const file = await whenThere(userFiles.readStart(path, FILE_BYTES_MAX), NO_ACCESS);
   return file?.isWhole === true ? file.bytes.toString() : '';
 }

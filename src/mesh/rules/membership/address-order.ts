@@ -38,6 +38,9 @@ export function orderAddresses(
   return [...kept.filter(({ ssh }) => ssh !== true), ...kept.filter(({ ssh }) => ssh === true)];
 }
 
+const LOCAL_HINT_RANK = ADDRESS_SOURCES.indexOf('hint');
+const OTHER_HINT_RANK = LOCAL_HINT_RANK + 1;
+
 /**
  * Sort key: if there are too many addresses, low ranks are kept. ssh addresses have rank 0, but are
  * dialled last.
@@ -45,7 +48,8 @@ export function orderAddresses(
 function rankOf(candidate: AddressCandidate, localSubnets: readonly LocalSubnet[]): number {
   if (candidate.ssh === true) return 0;
   if (candidate.source !== 'hint') return ADDRESS_SOURCES.indexOf(candidate.source);
-  return localSubnets.some((subnet) => inSubnet(candidate.host, subnet)) ? 2 : 3;
+  const isOnLocalSubnet = localSubnets.some((subnet) => inSubnet(candidate.host, subnet));
+  return isOnLocalSubnet ? LOCAL_HINT_RANK : OTHER_HINT_RANK;
 }
 
 /**

@@ -5,6 +5,7 @@ import { isSameAddress } from './address-order.ts';
 
 const DIAL_BACKOFF_MIN_MS = 250;
 const DIAL_BACKOFF_MAX_MS = 30 * MS_PER_SECOND;
+const BACKOFF_DOUBLINGS_MAX = 20;
 export const DIAL_TARGETS_MAX = 2048;
 export const DIALS_UNDER_WAY_MAX = 32;
 
@@ -130,7 +131,8 @@ export class DialSchedule {
  *   all of it
  */
 export function dialBackoffMs(failures: number, jitter: number): number {
-  const step = Math.min(DIAL_BACKOFF_MAX_MS, DIAL_BACKOFF_MIN_MS * 2 ** Math.min(failures - 1, 20));
+  const doublings = Math.min(failures - 1, BACKOFF_DOUBLINGS_MAX);
+  const step = Math.min(DIAL_BACKOFF_MAX_MS, DIAL_BACKOFF_MIN_MS * 2 ** doublings);
   return Math.round(step * (0.5 + jitter / 2));
 }
 

@@ -190,8 +190,8 @@ export class MemberTable {
     const sinceMs = view.status.deadSinceMs ?? nowMs;
     this.#setStatus(id, view, { state: 'dead', sinceMs }, 'unrefuted');
 
-    // An open link carries nothing. Closing it makes both sides dial, which shows whether the peer
-    // is back.
+    // A link that is still open has gone silent. Closing it makes both sides dial, which shows
+    // whether the peer is back.
     if (this.#contacts.isLinked(id))
       this.#emit({ kind: 'close_link', peer: id, reason: 'dead: nothing heard' });
     else this.wantDial(id);
@@ -259,11 +259,19 @@ export class MemberTable {
     const { facts, addresses, incarnation, version } = view.signed.record;
     const { state, sinceMs } = view.status;
     const { load = null, loadAtMs = null, heardMs = view.learnedMs } = this.#contacts.get(id) ?? {};
-    const heard = {
+    return {
+      id,
+      state,
+      sinceMs,
+      facts,
+      addresses,
+      incarnation,
+      version,
+      load,
+      loadAtMs,
       reachable: this.#contacts.isLinked(id),
       heardAtMs: Math.max(view.learnedMs, heardMs),
     };
-    return { id, state, sinceMs, facts, addresses, incarnation, version, load, loadAtMs, ...heard };
   }
 }
 
@@ -291,8 +299,8 @@ function statusFor(
   claim: Pick<DigestEntry, 'state' | 'age_ms'>,
   nowMs: number,
 ): MemberStatus {
-  const claimedMs = nowMs - (isTombstone(claim.state) ? claim.age_ms : 0);
+  const claimedSinceMs = nowMs - (isTombstone(claim.state) ? claim.age_ms : 0);
   if (state === 'suspect' && claim.state === 'dead')
-    return { state, sinceMs: nowMs, deadSinceMs: claimedMs };
-  return { state, sinceMs: state === 'left' ? claimedMs : nowMs };
+    return { state, sinceMs: nowMs, deadSinceMs: claimedSinceMs };
+  return { state, sinceMs: state === 'left' ? claimedSinceMs : nowMs };
 }

@@ -484,7 +484,6 @@ export class Membership {
     if (own === null) return null;
     const { id, facts, addresses, incarnation, version } = own.record;
     const { load = null, atMs: loadAtMs = null } = this.#load ?? {};
-    const times = { loadAtMs, heardAtMs: this.#nowMs, sinceMs: this.#announcedAtMs };
     return {
       id,
       state: stateOf(own),
@@ -494,7 +493,9 @@ export class Membership {
       incarnation,
       version,
       load,
-      ...times,
+      loadAtMs,
+      heardAtMs: this.#nowMs,
+      sinceMs: this.#announcedAtMs,
     };
   }
 

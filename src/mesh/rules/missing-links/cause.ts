@@ -92,11 +92,11 @@ function causeHere(own: OwnNetwork, member: LinkEvidence): LinkCause | null {
 /** The cause if another member is linked with the missing one, which is therefore awake. */
 function causeInBetween(member: LinkEvidence): LinkCause | null {
   const { testimonies, dials, isDialled, isOnThisMachine } = member;
-  const sightings = testimonies.filter(({ isLinked }) => isLinked);
-  const sighting = sightings.find(({ dialBack }) => dialBack !== null) ?? sightings[0];
-  if (sighting === undefined) return null;
+  const linkedWitnesses = testimonies.filter(({ isLinked }) => isLinked);
+  const testimony = linkedWitnesses.find(({ dialBack }) => dialBack !== null) ?? linkedWitnesses[0];
+  if (testimony === undefined) return null;
 
-  const { witness, dialBack } = sighting;
+  const { witness, dialBack } = testimony;
   if (dialBack === 'denied') return { kind: 'denied there', witness };
   if (dialBack === 'diverted') return { kind: 'diverted there', witness };
   // A member that has just woken reaches one node a moment before the other.

@@ -101,6 +101,7 @@ export function evaluateStatements(
   return { genesis, authorities, revocationsInForce, isVoid, grantsBy, revokesBy };
 }
 
+/** Negative if `a` outranks `b`. */
 const compareRank = (a: Authority, b: Authority): number =>
   a.depth - b.depth || compareTexts(a.node, b.node);
 

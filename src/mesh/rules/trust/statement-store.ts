@@ -38,6 +38,7 @@ export interface OfferResult {
    * How many statements were dropped as not signed by an authority, about unknown nodes, or void.
    */
   readonly irrelevant: number;
+  /** How many statements count, but found no room. */
   readonly refused: number;
 }
 

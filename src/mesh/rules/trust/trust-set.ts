@@ -135,12 +135,12 @@ export function keptGrants(rulings: Rulings, node: NodeId): StatementHash[] {
 export function renewalsDue(
   { members, meshId }: TrustSet,
   statements: readonly VerifiedStatement[],
-  by: { readonly self: NodeId; readonly linked: readonly NodeId[] },
+  { self, linked }: { readonly self: NodeId; readonly linked: readonly NodeId[] },
   nowWallMs: number,
 ): UnsignedGrant[] {
-  if (members.get(by.self)?.roles.includes('admin') !== true) return [];
+  if (members.get(self)?.roles.includes('admin') !== true) return [];
 
-  return by.linked.flatMap((node): UnsignedGrant | [] => {
+  return linked.flatMap((node): UnsignedGrant | [] => {
     const member = members.get(node);
     const term = member === undefined ? null : termOf(member, statements);
     if (member === undefined || term === null) return [];
@@ -154,7 +154,7 @@ export function renewalsDue(
       spki,
       ...(name === null ? {} : { name }),
       roles: [...roles],
-      by: by.self,
+      by: self,
       at: nowWallMs,
       expires: nowWallMs + term.lastsMs,
     };
