@@ -117,9 +117,7 @@ export function statusReport(
   const nodes = [
     ownReport(mesh, { id: self, name: own.facts.name, ...own }),
     ...others.map((member) => memberReport(mesh, member, own.away?.get(member.id), nowMs)),
-    ...unseenMembers(mesh, self).map((one) =>
-      nodeReport(mesh, { ...one, facts: null, load: null }, false, NO_LINK),
-    ),
+    ...unseenMembers(mesh, self).map((member) => unseenReport(mesh, member)),
   ];
   const reachable = nodes.filter((node) => node.reachable);
 
@@ -165,6 +163,11 @@ function memberReport(
     ...sshField(peer?.remoteAddress),
   };
   return nodeReport(mesh, { id, name: facts.name, facts, load }, peer?.ownPaths === true, link);
+}
+
+function unseenReport(mesh: Mesh, member: UnseenMember): NodeReport {
+  const ownPaths = false;
+  return nodeReport(mesh, { ...member, facts: null, load: null }, ownPaths, NO_LINK);
 }
 
 function olderReleaseNotices(node: NodeReport): string[] {

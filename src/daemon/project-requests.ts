@@ -117,9 +117,11 @@ async function removeWorkspaces(
   const stores = await files.freeStores(namesOrAll, projects.shelfTerms.conflictsFolder);
   const removed = [...trees.removed, ...stores.removed];
 
-  const kept = names.filter((name) => !removed.includes(name));
+  const namesNotRemoved = names.filter((name) => !removed.includes(name));
   const notices = [...onlyCopyNotices(options, trees.kept), ...stores.notices];
-  if (kept.length > 0)
-    notices.unshift(`not removed, since a job uses it or it is unknown: ${kept.join(', ')}`);
+  if (namesNotRemoved.length > 0)
+    notices.unshift(
+      `not removed, since a job uses it or it is unknown: ${namesNotRemoved.join(', ')}`,
+    );
   return { removed, bytes: trees.bytes + stores.bytes, notices };
 }

@@ -80,8 +80,9 @@ async function readNames(project: Project, cwd: string, names: readonly string[]
  * null.
  */
 async function variableNamed({ root }: Project, cwd: string, name: string): Promise<string | null> {
-  const variable = name.startsWith('$') ? name.slice(1) : name;
-  const isSpelledAsVariable = variable !== name || name === name.toUpperCase();
+  const hasDollarSign = name.startsWith('$');
+  const variable = hasDollarSign ? name.slice(1) : name;
+  const isSpelledAsVariable = hasDollarSign || name === name.toUpperCase();
   if (!ENV_NAME.test(variable) || !isSpelledAsVariable) return null;
 
   const isFile =

@@ -55,12 +55,17 @@ export class ShelfRequests {
     const isRunning = this.#isUnfinished(job);
     const lateRound = isRunning ? null : await this.#catchUp(job, signal);
     const ofRound = { ...(lateRound?.changes ?? NO_CHANGES), left_there: [] };
-    const followsRound = ofRound.returned.length + ofRound.deleted.length > 0;
+    const hasRoundChangedFiles = ofRound.returned.length + ofRound.deleted.length > 0;
 
     // Dangerous changes that this very round held stay held unless paths are named: the user has
     // had no warning yet.
     const unwarnedSinceMs = paths === undefined ? askedMs : undefined;
-    const request = { job, direction: 'apply', unwarnedSinceMs, followsRound } as const;
+    const request = {
+      job,
+      direction: 'apply',
+      unwarnedSinceMs,
+      followsRound: hasRoundChangedFiles,
+    } as const;
     const taken = await this.#applyOrUndo(request, paths, cwd);
     if (lateRound === null && taken === null && this.#lacksChanges(job))
       throw unchangedError('nothing_to_apply', `what job ${job} changed is not kept any more`);
@@ -73,7 +78,7 @@ export class ShelfRequests {
 
     const roundNotices =
       paths === undefined ? withoutAdvice(lateRound) : (lateRound?.notices ?? []);
-    const hasRoundBroughtNews = followsRound || ofRound.held_back.length > 0;
+    const hasRoundBroughtNews = hasRoundChangedFiles || ofRound.held_back.length > 0;
     const noticesIfNoneTaken = hasRoundBroughtNews ? [] : [nothingWaitsText(job, isRunning)];
     return { job, changes, notices: [...roundNotices, ...(taken?.notices ?? noticesIfNoneTaken)] };
   }
@@ -109,12 +114,13 @@ export class ShelfRequests {
     await projects.followRenamed(cwd);
     const job = await this.#jobOf(name ?? (await this.#lastJobAt(cwd)));
 
+    const isLaterPage = offset > 0;
     const isFinished = this.#options.originJobs.find(job)[0]?.state === 'finished';
     // `diff` must not change the project, so it runs a round only if that round would hold the
     // job's changes back.
     const pendingNotice = projects.returns.pendingNotice(job);
     const lateRoundOrWhyNot =
-      offset > 0 || !isFinished
+      isLaterPage || !isFinished
         ? null
         : (pendingNotice ?? (await projects.returns.catchUp(job).catch(messageOf)));
 

@@ -29,7 +29,7 @@ const UPGRADE_PROTOCOL = 4;
 const STEP_MS_MAX = 30_000;
 const TRANSFER_STALL_MS_MAX = 2 * STEP_MS_MAX;
 const PROOF_CLEANUP_MS_MAX = 30_000;
-const STARTED_PROGRAM = programHash();
+const PROGRAM_HASH_AT_START = programHash();
 const PENDING: UpgradeResult = { outcome: 'pending', message: '' };
 
 export interface UpgradeControlOptions extends ThisNode {
@@ -113,8 +113,8 @@ export class UpgradeControl {
     if (end.outcome === 'upgraded') {
       // The installer of 1.0.0 writes into the store of a package manager, and going back restores
       // that.
-      const managed = program.whyManaged(this.#programFolder, VERSION);
-      if (managed !== null) throw new MeshError('daemon_start_failed', `it ${managed}`);
+      const whyManaged = program.whyManaged(this.#programFolder, VERSION);
+      if (whyManaged !== null) throw new MeshError('daemon_start_failed', `it ${whyManaged}`);
       await this.#requireProof();
     }
     this.#record(end);
@@ -206,7 +206,7 @@ export class UpgradeControl {
 
     const runsThisBuild =
       program.buildHashOf(this.#programFolder) === build &&
-      programHash(this.#cliPath) === STARTED_PROGRAM;
+      programHash(this.#cliPath) === PROGRAM_HASH_AT_START;
     if (runsThisBuild) return { outcome: 'same', message: 'has this build already' };
 
     const obstacle = this.#whyRefused(by) ?? program.whyIrreplaceable(this.#programFolder, version);

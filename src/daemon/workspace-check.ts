@@ -23,12 +23,12 @@ interface NamedNode {
 /** @throws MeshError if `cwd` lies in no project, or the named node is unknown */
 export async function checkWorkspaces(
   options: WorkspaceCheckOptions,
-  { cwd, node: typed }: ApiParams<'workspaces_check'>,
+  { cwd, node: typedNode }: ApiParams<'workspaces_check'>,
 ): Promise<CheckReport> {
   const project = await projectAt(options, cwd);
   const trees: CheckReport['trees'][number][] = [];
   const unchecked: CheckReport['unchecked'][number][] = [];
-  for (const node of nodesToCheck(options, project, typed)) {
+  for (const node of nodesToCheck(options, project, typedNode)) {
     const checked = await checkTreeOn(options, project, node);
     if (!checked.ok) unchecked.push({ ...node, why: checked.error });
     else if (checked.value !== null) trees.push({ ...node, ...checked.value });
@@ -52,10 +52,10 @@ async function projectAt({ files }: WorkspaceCheckOptions, cwd: string): Promise
 function nodesToCheck(
   options: WorkspaceCheckOptions,
   project: Project,
-  typed: string | undefined,
+  typedNode: string | undefined,
 ): NamedNode[] {
   const members = nodesWithNames(options);
-  const named = typed === undefined ? null : lookupNode(typed, members);
+  const named = typedNode === undefined ? null : lookupNode(typedNode, members);
   if (named?.ok === false)
     throw new MeshError(named.error.code, `${named.error.message}; nothing was checked`);
   const withTree = options.projects.nodesWithTreeOf(project);

@@ -82,8 +82,8 @@ export function genericLauncher(
       whyNoViews: () => 'exec.launcher runs commands on other machines',
       onViews: () => undefined,
     },
-    // Without `jobs_slotless`, origins know that every job takes a slot. `cluster`, a note for
-    // users, marks a cluster.
+    // Without `jobs_slotless`, origins know that every job takes a slot. The field `cluster` is a
+    // note for users. Even an empty one shows that this node is a cluster.
     load: ({ jobs_slotless: _slotless, memory_room_bytes: _room, ...own }) => ({
       ...own,
       cluster: '',

@@ -12,6 +12,9 @@ export const SQUEUE_WORDS = ['--noheader', '--all', '--me', '--states=PENDING', 
 const CPU_COUNTS = /^(\d+)\/(\d+)\/\d+\/(\d+)$/;
 /** sinfo puts a star after the name of the default partition. */
 const DEFAULT_MARK = /\*$/;
+/** What follows a resource in parentheses, as in `gpu:2(S:0,1)`. */
+const RESOURCE_DETAILS = /\([^)]*\)/g;
+const GPU_RESOURCE = /^gpu(:|$)/;
 
 export interface Machine {
   readonly cpus: number;
@@ -64,7 +67,7 @@ export function machinesOf(sinfo: string, partitions: readonly string[] | null):
       idle: Number(counts[2]),
       cpus: Number(counts[3]),
       memoryBytes: (Number.parseInt(memory, 10) || 0) * MIB,
-      gpus: listOf(gres.replace(/\([^)]*\)/g, '')).filter((item) => /^gpu(:|$)/.test(item)),
+      gpus: listOf(gres.replace(RESOURCE_DETAILS, '')).filter((item) => GPU_RESOURCE.test(item)),
       features: listOf(features),
       minutesMax: Math.max(minutesOf(limit), machines.get(name)?.minutesMax ?? 0),
     });
@@ -72,6 +75,7 @@ export function machinesOf(sinfo: string, partitions: readonly string[] | null):
   return [...machines.values()];
 }
 
+/** Why each pending job waits, by the job's name. */
 export function reasonsOf(squeue: string): Map<string, string> {
   const rows = squeue.split('\n').map((line) => line.trim().split('|'));
   return new Map(

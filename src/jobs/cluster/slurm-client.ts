@@ -58,15 +58,16 @@ export class SlurmClient {
       return err(notStarted('srun'));
     const answer = await this.#ask('sinfo', SINFO_WORDS);
     if (!answer.ok) return answer;
-    const named = optionIn(this.options, '--partition', '-p');
-    const machines = machinesOf(answer.value, named?.split(',') ?? null);
+    const partitions = optionIn(this.options, '--partition', '-p');
+    const machines = machinesOf(answer.value, partitions?.split(',') ?? null);
     if (machines.length > 0) return ok(machines);
-    const missing = named === null ? 'no default partition' : `no partition ${named}`;
+    const missing = partitions === null ? 'no default partition' : `no partition ${partitions}`;
     return err(
       `Slurm has ${missing} with machines: name one that \`sinfo\` lists in exec.launcher_options`,
     );
   }
 
+  /** Why each pending job waits, by the job's name. */
   async reasons(): Promise<Result<ReadonlyMap<string, string>, string>> {
     const answer = await this.#ask('squeue', SQUEUE_WORDS);
     return answer.ok ? ok(reasonsOf(answer.value)) : answer;
@@ -120,6 +121,7 @@ export class SlurmClient {
     // down.
     const abortOnStop = file === 'scancel' ? {} : { signal: this.#stopped.signal };
     const bounds = { timeoutMs, outputBytesMax: ANSWER_BYTES_MAX, ...abortOnStop };
+    // The arguments of srun have all options already. The other programs need only the cluster.
     const clusters = file === 'srun' ? null : optionIn(this.options, '--clusters', '-M');
     const words = clusters === null ? args : [`--clusters=${clusters}`, ...args];
     const end = await runProgram({ file, args: words, env: this.#env, isUrgent: true, ...bounds });

@@ -79,7 +79,7 @@ export class SlurmWatch {
     const answer = await this.#access.client.machines();
     if (!answer.ok) return this.#notePollError(answer.error);
 
-    const hasChanged = withoutLoad(answer.value) !== withoutLoad(this.#machines);
+    const hasChanged = jsonWithoutLoad(answer.value) !== jsonWithoutLoad(this.#machines);
     this.#pollError = null;
     this.#machines = answer.value;
 
@@ -119,5 +119,5 @@ export class SlurmWatch {
   }
 }
 
-const withoutLoad = (machines: readonly Machine[]): string =>
+const jsonWithoutLoad = (machines: readonly Machine[]): string =>
   JSON.stringify(machines.map((machine) => ({ ...machine, taken: 0, idle: 0 })));

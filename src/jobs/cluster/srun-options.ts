@@ -47,7 +47,8 @@ export function optionIn(
 
 /** Leaves out the options with these long names, and their values. */
 export const withoutOptions = (options: readonly string[], names: readonly string[]): string[] =>
-  options.filter(
-    (word, at) =>
-      !names.includes(word.split('=')[0] ?? '') && !names.includes(options[at - 1] ?? ''),
-  );
+  options.filter((word, at) => {
+    const isUnwantedOption = names.includes(word.split('=')[0] ?? '');
+    const isValueOfUnwanted = names.includes(options[at - 1] ?? '');
+    return !isUnwantedOption && !isValueOfUnwanted;
+  });

@@ -84,7 +84,8 @@ export class GroupItems {
     if (end === undefined) return [{ ...group, job }];
 
     const result = { ...emptyResult(end.outcome), ...end, changes: null };
-    const endOfGroup = group.end ?? { atMs: group.startedAtMs, acked: true };
+    const standInWhileGroupRuns = { atMs: group.startedAtMs, acked: true };
+    const endOfGroup = group.end ?? standInWhileGroupRuns;
     return [{ ...group, job, end: { ...endOfGroup, result } }];
   }
 

@@ -15,6 +15,7 @@ import { whyNotAccepted } from './peer-access.ts';
 import { requiredTools, toolsHere, toolsHereAfterSearch } from './tools-here.ts';
 
 const SETTINGS_REMEDY = 'make that file alike on both nodes, or run the command with --local';
+const NO_MANAGED_VERSIONS: readonly string[] = [];
 
 export interface JobCheckContext extends ThisNode {
   readonly daemon: { readonly isGoingDown: boolean };
@@ -55,7 +56,7 @@ async function checkOwnJob(
 ): Promise<CheckResult> {
   const againstLaunch = launchReasons(node, request);
   const toolsFound = await toolsHere(node.probe, wantedTools(request));
-  if (!request.dry_run) node.probe.managers.choose(request.job, []);
+  if (!request.dry_run) node.probe.managers.choose(request.job, NO_MANAGED_VERSIONS);
   const settings = await compareSettings(node, request, link);
   const directory = await findDirectory(node, request, { mayBeOther: false });
 

@@ -112,8 +112,9 @@ export function environmentOf(
 }
 
 /**
- * Without a place, no view's shell drops variables. So a wrapper is needed only for the lines
- * of the caller's context, such as limits, or if macOS strips variables from a line's own shell.
+ * A command without a place enters no view, and so passes no shell that drops variables. It needs a
+ * wrapper only for the lines of the caller's context, such as limits, or if macOS strips variables
+ * from a line's own shell.
  */
 function needsShellWithoutPlace(
   command: Command,

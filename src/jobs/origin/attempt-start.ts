@@ -59,10 +59,10 @@ export function startAttempt(shared: SharedState, placed: PlacedAttempt): void {
   const obstacle = whyReleaseIsTooOld(active.spec, link);
   if (obstacle !== null) return reportNotSent(shared, placed, obstacle);
 
-  startOverLink(shared, { ...placed, active, stage: active.stage, link });
+  startLinkedAttempt(shared, { ...placed, active, stage: active.stage, link });
 }
 
-function startOverLink(shared: SharedState, linked: LinkedAttempt): void {
+function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
   const { active, stage, place } = linked;
 
   stage.sentEnvironment = shared.environments?.forNode(place.node, active) ?? null;

@@ -107,7 +107,8 @@ function onEnded(shared: SharedStateWithEnds, from: NodeId, ended: JobEnded): vo
 }
 
 function isAlreadyRecorded({ jobs, store }: SharedState, { job, attempt }: AttemptKey): boolean {
-  if (store.open.get(job)?.failed_try?.attempt === attempt) return true;
+  const isFailedFirstTry = store.open.get(job)?.failed_try?.attempt === attempt;
+  if (isFailedFirstTry) return true;
   return !jobs.has(job) && !store.isUnresolved(job, attempt) && store.finished.has(job);
 }
 

@@ -83,9 +83,9 @@ export function firstTryForReaders(
   if (firstTry !== null) return { holds_stdout: firstTry.holdsStdout };
   if (stage.at === 'returning' || state === 'running') return undefined;
 
-  const mayBecomeOne =
+  const mayBecomeFirstTry =
     stage.at === 'scheduled' ? mayHaveFirstTry(shared, active) : isAutomatic(spec);
-  return mayBecomeOne ? { holds_stdout: true } : undefined;
+  return mayBecomeFirstTry ? { holds_stdout: true } : undefined;
 }
 
 export function isDueForSecondTry(
@@ -126,10 +126,14 @@ export async function takeBackFirstTry(
 ): Promise<FailedTry | null> {
   const cameHome = [...(returned?.changes.returned ?? []), ...(returned?.changes.deleted ?? [])];
   const takenBack = cameHome.length === 0 ? [] : ((await projects?.takeBack(job, endedMs)) ?? []);
-  const kept = cameHome.filter((path) => !takenBack.includes(path));
-  const keptNames = bounded(namesOf(kept, kept.length, KEPT_NAMES_MAX), KEPT_CHARS_MAX);
+  const leftInProject = cameHome.filter((path) => !takenBack.includes(path));
+  const keptNames = bounded(
+    namesOf(leftInProject, leftInProject.length, KEPT_NAMES_MAX),
+    KEPT_CHARS_MAX,
+  );
   const mayMisleadBuilds =
-    kept.length > 0 && (await projects?.outdateUntilEnd(job, spec, kept)) !== true;
+    leftInProject.length > 0 &&
+    (await projects?.outdateUntilEnd(job, spec, leftInProject)) !== true;
   if (mayMisleadBuilds) return null;
 
   return {
@@ -138,7 +142,7 @@ export async function takeBackFirstTry(
     name: place.name,
     outcome: ended.outcome,
     lockfiles: (await track?.hashOfLockfiles(spec)) ?? '',
-    kept: kept.length === 0 ? null : keptNames,
+    kept: leftInProject.length === 0 ? null : keptNames,
   };
 }
 

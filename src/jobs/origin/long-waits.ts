@@ -27,8 +27,10 @@ export function longWaitMsAt(
     : undefined;
 }
 
-export const olderLimitNotice = (node: string, origin: string): string =>
-  `${node} has an earlier release, which also ends a shell or command if ${origin} is away for a minute: update it. There, ${limitAdvice(false)}`;
+export function olderLimitNotice(node: string, origin: string): string {
+  const isLongWait = false;
+  return `${node} has an earlier release, which also ends a shell or command if ${origin} is away for a minute: update it. There, ${limitAdvice(isLongWait)}`;
+}
 
 /**
  * Tells a new shell of earlier ones that still run, and if its node is too old to wait long. Other

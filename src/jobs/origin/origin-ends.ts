@@ -192,11 +192,11 @@ export class OriginEnds {
     endPortAdvice(active);
 
     const returned = (await returns?.bringBack({ ...result.ended, isFailedTry: true })) ?? null;
-    const failed = await takeBackFirstTry(this.#shared, active, result, { returned, endedMs });
+    const failedTry = await takeBackFirstTry(this.#shared, active, result, { returned, endedMs });
     if (this.#shared.isDaemonEnding()) return;
 
-    if (failed !== null && active.endRequest === null)
-      return queueSecondTry(this.#shared, active, failed);
+    if (failedTry !== null && active.endRequest === null)
+      return queueSecondTry(this.#shared, active, failedTry);
     closeJob(
       this.#shared,
       active,

@@ -206,10 +206,11 @@ export class OriginService
 
     const active = activeJobOf(entry, environment);
     const result = addJobWithClient(this.#shared, active, onEvent);
+    const isAttemptUnderWay = entry.place !== null;
     openClientStreams(this.#shared, active, client, {
       received,
       fromEarlierAttempts: { stdout: entry.stdout_before, stderr: entry.stderr_before },
-      stdinBytes: entry.place === null ? null : entry.stdin_bytes,
+      stdinBytes: isAttemptUnderWay ? entry.stdin_bytes : null,
     });
     this.#restore.resume(active);
     return { job, result };

@@ -111,11 +111,11 @@ export class TrackStore {
     if (!this.isRuleOn) return { by_node: null };
 
     const lockfiles = await this.hashOfLockfiles(spec);
-    const known = this.#otherNodes.flatMap((node) => {
+    const circumstancesByNode = this.#otherNodes.flatMap((node) => {
       const circumstances = this.#circumstancesOf(node, lockfiles);
       return circumstances === null ? [] : [[node, circumstances] as const];
     });
-    return { by_node: Object.fromEntries(known) };
+    return { by_node: Object.fromEntries(circumstancesByNode) };
   }
 
   notePass(spec: CommandInFolder, node: NodeId): void {

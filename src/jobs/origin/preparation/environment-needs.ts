@@ -22,10 +22,11 @@ export async function environmentNeedsOf(
   if (!hasNodeToGoTo || staysAnyway) return NO_ENVIRONMENTS;
 
   const roots = files.scope.kind === 'synced' ? files.scope.roots : [caller.cwd];
+  const callsUnknownProgram = (): boolean =>
+    caller.calls.some(({ invocation }) => invocation.argv[0]?.dynamic);
   const mayStartUnseen = async (programs: readonly string[]): Promise<boolean> => {
     if (classified.class === 'light') return false;
-    if (sentRoot === null || caller.calls.some(({ invocation }) => invocation.argv[0]?.dynamic))
-      return true;
+    if (sentRoot === null || callsUnknownProgram()) return true;
     return (await environments?.mayStart(sentRoot, programs)) ?? true;
   };
   return findOutsideEnvironments({ roots, cwd: caller.cwd }, caller, {
@@ -41,6 +42,7 @@ export function withEnvironments(
   command: ExaminedCommand,
   context: PreparationContext,
 ): PlacementRequest {
+  // If the request has its own reason to stay, that one wins.
   if (staysHere !== null) return { staysHere, ...request };
   if (used.length === 0) return request;
 
