@@ -194,6 +194,7 @@ async function mayUse(
   const provider = providerOf(variable);
   if (provider === null || Object.hasOwn(spec.env, variable)) return true;
 
+  // With `_`, a program such as `opencode` fits the pattern of its variables, `OPENCODE_*`.
   const startsAgent = calls.some(({ name }) => providerOf(`${name}_`) !== null);
   const words = JSON.stringify([spec.command, calls.map((call) => call.words)]);
   if (startsAgent || words.toLowerCase().includes(provider)) return true;

@@ -130,22 +130,23 @@ function isMeantAsPath(
   if (existing === '/') return false;
 
   const isPattern = /[*…]/.test(missing[0] ?? '');
-  return access === 'name' || isPattern || (access === 'read' && missing.length === 1);
+  const readsInExistingFolder = access === 'read' && missing.length === 1;
+  return access === 'name' || isPattern || readsInExistingFolder;
 }
 
 /** The real path of as much of a path as exists, and the names that follow. */
 async function nearestExisting(
   path: string,
-  links = 0,
+  linksFollowed = 0,
 ): Promise<{ readonly real: string; readonly missing: string[] }> {
   const real = path === '/' ? path : await whenThere(userFiles.realpath(path), UNREADABLE);
   if (real !== null) return { real, missing: [] };
 
-  const above = await nearestExisting(dirname(path), links);
+  const above = await nearestExisting(dirname(path), linksFollowed);
   // Writing to a dangling link makes the file at the link's target.
-  const mayBeLink = above.missing.length === 0 && links < LINKS_MAX;
+  const mayBeLink = above.missing.length === 0 && linksFollowed < LINKS_MAX;
   const target = mayBeLink ? await whenThere(userFiles.readlink(path), UNREADABLE) : null;
-  if (target !== null) return nearestExisting(resolve(above.real, target), links + 1);
+  if (target !== null) return nearestExisting(resolve(above.real, target), linksFollowed + 1);
   return { real: above.real, missing: [...above.missing, basename(path)] };
 }
 

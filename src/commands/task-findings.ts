@@ -74,7 +74,7 @@ async function examineCall(
   around: Surroundings,
   lists: ClassLists,
 ): Promise<TaskFindings> {
-  const [taskCall, ...inner] = await seenToRun(invocation, around);
+  const [ownCall, ...inner] = await seenToRun(invocation, around);
   const label = (tasks: readonly string[]): string =>
     asShortLine([invocation.name, ...tasks].join(' '));
 
@@ -84,7 +84,7 @@ async function examineCall(
 
   const areFiles = await Promise.all(
     unknownTasks.map(
-      async (task) => taskCall !== undefined && makesFile(taskCall, task, around.reader),
+      async (task) => ownCall !== undefined && makesFile(ownCall, task, around.reader),
     ),
   );
   const stillUnknown = unknownTasks.filter((_, at) => areFiles[at] !== true);
@@ -195,6 +195,6 @@ async function isFileOfMakefile(
   if (kind !== undefined) return kind === 'file';
 
   const stem = join(dirname(path), basename(path, '.o'));
-  const sources = await Promise.all(SOURCE_EXTENSIONS.map((end) => reader.exists(stem + end)));
-  return sources.includes(true);
+  const hasSources = await Promise.all(SOURCE_EXTENSIONS.map((end) => reader.exists(stem + end)));
+  return hasSources.includes(true);
 }

@@ -24,7 +24,7 @@ interface Place {
   readonly cwd: string;
   /** The absolute path of its user's home folder. */
   readonly home: string;
-  /** Those that the line begins with. */
+  /** The environment in which the line begins. */
   readonly variables: Readonly<Record<string, string | undefined>>;
 }
 
@@ -118,6 +118,8 @@ function removesTrees(program: string, args: Argv): boolean {
   return options.some((option) => RECURSIVE_OPTION.test(option));
 }
 
+const ACTION_THAT_MAY_REMOVE = /^-(?:delete|exec|execdir)$/;
+const BEGINS_EXPRESSION = /^(?:-[a-z]{2}|[(!])/;
 /** The parts of find's expression that spare no file. */
 const SPARES_NO_FILE = / (?:-depth|-d|-xdev|-mount|-print0?|-mindepth \d+|-type f)(?= |$)/g;
 /** Removing the topmost entries spares nothing either, if all below them goes along. */
@@ -126,20 +128,20 @@ const TOPMOST_ENTRIES = /^ -maxdepth \d+$/;
 /** Whether find removes what it meets, with no test such as `-name` before that. */
 function findRemovesAll(args: Argv): boolean {
   const words = args.map(({ text }) => text);
-  const actionAt = words.findIndex((word) => /^-(?:delete|exec|execdir)$/.test(word));
+  const actionAt = words.findIndex((word) => ACTION_THAT_MAY_REMOVE.test(word));
   if (actionAt < 0) return false;
 
-  const expressionAt = words.findIndex((word) => /^(?:-[a-z]{2}|[(!])/.test(word));
+  const expressionAt = words.findIndex((word) => BEGINS_EXPRESSION.test(word));
   const beforeAction = ['', ...words.slice(expressionAt, actionAt)].join(' ');
-  const tests = beforeAction.replaceAll(SPARES_NO_FILE, '');
-  if (words[actionAt] === '-delete') return tests === '';
+  const sparingTests = beforeAction.replaceAll(SPARES_NO_FILE, '');
+  if (words[actionAt] === '-delete') return sparingTests === '';
 
   const program = baseName(words[actionAt + 1] ?? '');
   // With `-type f`, the program gets no folders.
   const isRecursive = removesTrees(program, args.slice(actionAt + 2)) && !words.includes('-type');
   if (!words.includes('{}')) return false;
-  if (tests === '') return program === 'rm' || isRecursive;
-  return isRecursive && TOPMOST_ENTRIES.test(tests);
+  if (sparingTests === '') return program === 'rm' || isRecursive;
+  return isRecursive && TOPMOST_ENTRIES.test(sparingTests);
 }
 
 function absolutePaths(
@@ -192,13 +194,13 @@ function withRealHome(word: CommandArg, otherWords: readonly OtherWord[]): Comma
     : word;
 }
 
-const BEGINS_WITH_VARIABLE = /^\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)\})(\/\**)$/;
+const ALL_BELOW_VARIABLE = /^\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)\})(\/\**)$/;
 /** The shell sets these itself. */
 const OF_SHELL = wordSet('HOME PWD OLDPWD');
 
 /** `rm -r "$BUILD"/*` removes all that is in / if nothing has set the variable. */
 function withoutEmptyVariable(word: CommandArg, line: string, { variables }: Place): CommandArg {
-  const [, plain, inBraces, rest] = BEGINS_WITH_VARIABLE.exec(word.text) ?? [];
+  const [, plain, inBraces, rest] = ALL_BELOW_VARIABLE.exec(word.text) ?? [];
   const name = plain ?? inBraces;
   if (name === undefined || rest === undefined || OF_SHELL.has(name)) return word;
 

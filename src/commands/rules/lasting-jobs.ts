@@ -25,7 +25,8 @@ export function isSlotless(
   classified: Pick<Classification, 'class' | 'invocations' | 'servesOrWatches'>,
 ): boolean {
   const { command, terminal, batch, requires, serves } = spec;
-  if (serves !== undefined) return true;
+  const isJobOfCpOrPorts = serves !== undefined;
+  if (isJobOfCpOrPorts) return true;
   if (batch !== undefined || requires.cpus !== null || requires.memory_bytes !== null) return false;
 
   const { invocations } = classified;

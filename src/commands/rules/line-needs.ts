@@ -129,7 +129,8 @@ function pathsInValue(marked: string, access: Access): PathInWord[] {
 
   const pieces = value.replace(BEFORE_PATH, '').split(/[:,]/);
   const paths = pieces.filter((piece) => !NO_PATH.test(piece));
-  if (pieces.length === 1 && !/\s/.test(value)) return paths.map((path) => ({ path, access }));
+  const isSinglePath = pieces.length === 1 && !/\s/.test(value);
+  if (isSinglePath) return paths.map((path) => ({ path, access }));
 
   // The value is a search path, `file:../x`, `-Wl,-rpath,/x` or a sentence. Its pieces count only if
   // they exist.
@@ -138,13 +139,17 @@ function pathsInValue(marked: string, access: Access): PathInWord[] {
     .map((path) => ({ path, access: 'search' }));
 }
 
+const UNKNOWN_OR_TEMPORARY = /\0[?t]/;
+const HOME_OR_START = /^\0([~.])/;
+const ANY_PLACEHOLDER = /\0./g;
+
 /** Replaces the markers of PLACEHOLDER by the `~`, `*` and `…` that `NamedFile.path` uses. */
 function displayPath(place: string): string {
-  const [knownStart = '', unknownRest] = place.split(/\0[?t]/, 2);
+  const [knownStart = '', unknownRest] = place.split(UNKNOWN_OR_TEMPORARY, 2);
   const filled = knownStart
     .replaceAll(PLACEHOLDER.ofCaller, '')
-    .replace(/^\0([~.])/, '$1')
-    .replaceAll(/\0./g, '*');
+    .replace(HOME_OR_START, '$1')
+    .replaceAll(ANY_PLACEHOLDER, '*');
   const path = filled.replace(/^(?:\.\/)+(?=[^~/])/, '').replace(/(?<=.)\/\.$/, '');
   return unknownRest === undefined ? path : `${path}…`;
 }

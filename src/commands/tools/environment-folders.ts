@@ -87,14 +87,14 @@ async function behindPyenvShim(
 ): Promise<string | null> {
   if (pyenv === undefined || basename(dirname(file)) !== 'shims') return null;
 
-  const root = dirname(dirname(file));
-  const selectors = withParents(pyenv.cwd).map((folder) => join(folder, '.python-version'));
+  const pyenvRoot = dirname(dirname(file));
+  const versionFiles = withParents(pyenv.cwd).map((folder) => join(folder, '.python-version'));
   const texts = await Promise.all(
-    [...selectors, join(root, 'version')].map((one) => reader.text(one)),
+    [...versionFiles, join(pyenvRoot, 'version')].map((one) => reader.text(one)),
   );
   const selected = pyenv.env['PYENV_VERSION'] || (texts.find((text) => text !== null) ?? '');
   for (const version of selected.match(/[^\s:]+/g) ?? []) {
-    const chosen = join(root, 'versions', version, 'bin', basename(file));
+    const chosen = join(pyenvRoot, 'versions', version, 'bin', basename(file));
     if (await reader.exists(chosen)) return chosen;
   }
   return null;

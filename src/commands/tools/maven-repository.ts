@@ -33,8 +33,8 @@ const pomAt = (from: string, path: string): string =>
   resolve(dirname(from), path, path.endsWith('.xml') ? '' : 'pom.xml');
 
 /**
- * Maven takes the parent POM from the folder above if present, and what it doesn't build from its
- * repository.
+ * Maven takes the parent POM from the folder above, if it is there. All else that the call does not
+ * build comes from Maven's repository.
  */
 export async function mavenArtefacts(
   call: ToolCall,
@@ -44,7 +44,7 @@ export async function mavenArtefacts(
   const files = await modulesFrom(join(call.folder, 'pom.xml'), reader);
   const built = buildsAllModules(call) ? [...files] : [];
   const builtPoms = await Promise.all(built.map((file) => readXml(file, reader)));
-  const namesInProject = new Set(builtPoms.map(ownNameIn));
+  const namesAtHand = new Set(builtPoms.map(ownNameIn));
 
   const poms: string[] = [];
   // The loop also reaches the parents that it adds.
@@ -57,12 +57,12 @@ export async function mavenArtefacts(
     if (!isInProject(job, parent.file))
       return { kind: 'file above', tool: call.name, path: parent.file };
     if (files.size < MODULES_MAX) files.add(parent.file);
-    namesInProject.add(parent.name);
+    namesAtHand.add(parent.name);
   }
 
   const allPoms = poms.join('');
   const artefacts = poms.flatMap((pom) => artefactsIn(pom, allPoms));
-  const needed = artefacts.filter(({ name }) => !namesInProject.has(name));
+  const needed = artefacts.filter(({ name }) => !namesAtHand.has(name));
   return firstInstalledHere(needed, call, search);
 }
 

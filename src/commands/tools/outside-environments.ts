@@ -74,19 +74,19 @@ export async function findOutsideEnvironments(
     return staying(`it uses more than ${ENVIRONMENTS_MAX} environments outside the project`);
 
   const needsFor = async (folder: string): Promise<EnvironmentNeeds> => {
-    const into = ways.filter((way) => way.folder === folder);
-    const describe = () => describeEnvironment(folder, into, job, caller);
+    const waysIn = ways.filter((way) => way.folder === folder);
+    const describe = () => describeEnvironment(folder, waysIn, job, caller);
     if (seen.some((way) => way.folder === folder)) return describe();
     if (isNamed) return asOptional(await describe());
 
     const mayBeUsed = await mayStartUnseen(await programsIn(folder, caller.reader));
     return mayBeUsed ? describe() : NO_ENVIRONMENTS;
   };
-  const each = await Promise.all(folders.map(needsFor));
+  const ofFolders = await Promise.all(folders.map(needsFor));
   return {
-    used: each.flatMap(({ used }) => used),
-    staysHere: each.find(({ staysHere }) => staysHere !== null)?.staysHere ?? null,
-    needsOwnPath: each.find(({ needsOwnPath }) => needsOwnPath !== null)?.needsOwnPath ?? null,
+    used: ofFolders.flatMap(({ used }) => used),
+    staysHere: ofFolders.find(({ staysHere }) => staysHere !== null)?.staysHere ?? null,
+    needsOwnPath: ofFolders.find(({ needsOwnPath }) => needsOwnPath !== null)?.needsOwnPath ?? null,
   };
 }
 
@@ -129,16 +129,16 @@ async function waysOutside(job: JobFolders, caller: Caller): Promise<WaysOutside
     const program = programOf(call, caller);
     const way = program === null ? null : await cachedWay(program, searchOf(call, caller));
     if (way === null) return [];
-    return [{ call, way, isOwn: isInProject(job, await realPathOf(way.folder)) }];
+    return [{ call, way, isOfProject: isInProject(job, await realPathOf(way.folder)) }];
   };
   const followed = caller.calls.filter((call) => !makesEnvironment(call)).map(follow);
   const found = (await Promise.all(followed)).flat();
 
   // In `poetry run pytest` and `.venv/bin/python -m pytest`, the PATH's pytest is not meant.
   const usesProjectEnvironment =
-    caller.calls.some(makesEnvironment) || found.some(({ isOwn }) => isOwn);
+    caller.calls.some(makesEnvironment) || found.some(({ isOfProject }) => isOfProject);
   const seen = found
-    .filter(({ isOwn }) => !isOwn)
+    .filter(({ isOfProject }) => !isOfProject)
     .filter(
       ({ call }) =>
         !usesProjectEnvironment || call.invocation.onPath || isCalledByPath(call.invocation),

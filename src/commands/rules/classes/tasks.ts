@@ -31,13 +31,15 @@ const allOperands = (tool: string, args: readonly CommandArg[]): readonly string
 const beforeDashes = (args: readonly CommandArg[]): readonly CommandArg[] =>
   itemsBefore(args, ({ text }) => text === '--');
 
+const OPTION_WITHOUT_EQUALS = /^-[^=]+$/;
+
 /**
  * Finds the tasks in the call of a tool whose tasks take arguments. After the first task, a path or
  * an option's value counts as an argument.
  */
 function tasksAmongArguments(tool: string, args: readonly CommandArg[]): readonly string[] {
   const own = beforeDashes(args);
-  const optionValues = own.filter((_, at) => /^-[^=]+$/.test(own[at - 1]?.text ?? ''));
+  const optionValues = own.filter((_, at) => OPTION_WITHOUT_EQUALS.test(own[at - 1]?.text ?? ''));
   const isArgument = (word: string): boolean =>
     /[./]/.test(word) || optionValues.some(({ text }) => text === word);
   return allOperands(tool, own).filter((word, at) => at === 0 || !isArgument(word));
@@ -56,10 +58,10 @@ const taskAfter =
 /** The values of an option that takes several: `-e a,b`, `-ea`, `--target=a`, `--target a b`. */
 function valuesOf(option: RegExp, args: readonly CommandArg[]): string[] {
   const values: string[] = [];
-  let isWithin = false;
+  let belongsToOption = false;
   for (const { text } of beforeDashes(args)) {
-    if (text.startsWith('-')) isWithin = option.test(text);
-    if (isWithin) values.push(...text.replace(option, '').split(','));
+    if (text.startsWith('-')) belongsToOption = option.test(text);
+    if (belongsToOption) values.push(...text.replace(option, '').split(','));
   }
   return values.filter((value) => value !== '');
 }
@@ -67,14 +69,14 @@ function valuesOf(option: RegExp, args: readonly CommandArg[]): string[] {
 const CMAKE_TARGET = /^(?:--target(?:=|$)|-t)/;
 const NX_TARGET = /^(?:--targets?(?:=|$)|-t)/;
 const FIRST_WORD_OF_SBT_COMMAND = /(?<=(?:^|;)\s*)[^\s;]+/g;
-const SESSION = /^(?:--(?:sessions?|tags|keywords)(?:=|$)|-[rRvx]*[esmftk])/;
+const SESSION_OPTION = /^(?:--(?:sessions?|tags|keywords)(?:=|$)|-[rRvx]*[esmftk])/;
 
 const TASK_READERS: ReadonlyMap<string, TaskReader> = byNames<TaskReader>({
   make: (tool, args) => allOperands(tool, args.flatMap(splitMakeOption)),
   'ninja samu rake ant gradle mvn scons waf': allOperands,
   'just task mage invoke inv lage': tasksAmongArguments,
   'poe mill earthly bazel bazelisk buck buck2 pants': firstOperand,
-  'tox nox': (_, args) => valuesOf(SESSION, args),
+  'tox nox': (_, args) => valuesOf(SESSION_OPTION, args),
   sbt: (tool, args) =>
     allOperands(tool, args).flatMap((line) => line.match(FIRST_WORD_OF_SBT_COMMAND) ?? []),
   cmake: (_, args) =>

@@ -148,9 +148,11 @@ const defaultPort = (name: string): number[] =>
 
 /** Ports of this machine in a value. A URL without a port has the usual one of its scheme. */
 function localPortsIn(value: string): number[] {
-  const given = [...value.matchAll(WITH_PORT)].map(([, port]) => Number(port));
-  const usual = [...value.matchAll(WITH_SCHEME)].flatMap(([, scheme = '']) => defaultPort(scheme));
-  return [...given, ...usual];
+  const explicit = [...value.matchAll(WITH_PORT)].map(([, port]) => Number(port));
+  const ofSchemes = [...value.matchAll(WITH_SCHEME)].flatMap(([, scheme = '']) =>
+    defaultPort(scheme),
+  );
+  return [...explicit, ...ofSchemes];
 }
 
 /**

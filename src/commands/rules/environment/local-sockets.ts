@@ -35,11 +35,12 @@ const OF_CONTAINERS = /^(?:DOCKER|CONTAINER|BUILDKIT)_HOST$|\b(?:docker|podman|c
 
 /** @param around the other variables of the command, of which PGHOST may supply the host */
 export function socketsNamedBy(variables: Variables, around: Variables = {}): NamedSocket[] {
-  const all = { ...around, ...variables };
+  const allVariables = { ...around, ...variables };
   return Object.entries(variables)
     .filter(([name]) => !describesMachine(name))
     .filter(
-      ([name, value]) => isSocketSetting(name, value, all) || hasSocketAddress(name, value, all),
+      ([name, value]) =>
+        isSocketSetting(name, value, allVariables) || hasSocketAddress(name, value, allVariables),
     )
     .map(([by]) => ({ by }));
 }
@@ -52,6 +53,7 @@ export const socketsInWords = (
   words.some((word) => hasSocketAddress('', word, around)) ? [{ by: program }] : [];
 
 const MAY_NAME_SOCKET = /:\/\/|sock|host|dbname|PGDATABASE|unix/i;
+const PATH_IN_UNIX_URL = /(?<![\w+])unix:\/\/(\/[^\s"'?,]+)/;
 
 /**
  * Finds sockets in a file, whose lines count as variables. Manifests of other machines and the data
@@ -60,11 +62,12 @@ const MAY_NAME_SOCKET = /:\/\/|sock|host|dbname|PGDATABASE|unix/i;
 export function socketsInFile(file: string, text: string): NamedSocket[] {
   const lines = settingLinesOf(text).filter((line) => MAY_NAME_SOCKET.test(line));
   const settings = lines.map(settingIn);
-  const all = Object.fromEntries(settings);
+  const allVariables = Object.fromEntries(settings);
   return lines.flatMap((line, at): NamedSocket[] => {
     const [name = '', value = ''] = settings[at] ?? [];
-    if (!isSocketSetting(name, value, all) && !hasSocketAddress(name, line, all)) return [];
-    const path = /(?<![\w+])unix:\/\/(\/[^\s"'?,]+)/.exec(line)?.[1];
+    if (!isSocketSetting(name, value, allVariables) && !hasSocketAddress(name, line, allVariables))
+      return [];
+    const path = PATH_IN_UNIX_URL.exec(line)?.[1];
     return [path === undefined ? { by: file } : { by: file, onlyIfThere: path }];
   });
 }
@@ -72,19 +75,23 @@ export function socketsInFile(file: string, text: string): NamedSocket[] {
 const hasPostgresHost = ({ PGHOST, PGHOSTADDR, PGSERVICE }: Variables): boolean =>
   Boolean(PGHOST || PGHOSTADDR || PGSERVICE);
 
-function isSocketSetting(name: string, value: string, all: Variables): boolean {
-  if (name === 'PGDATABASE') return value !== '' && !hasPostgresHost(all);
+function isSocketSetting(name: string, value: string, allVariables: Variables): boolean {
+  if (name === 'PGDATABASE') return value !== '' && !hasPostgresHost(allVariables);
   return NAMES_SOCKET.test(name) && value.startsWith('/') && !OF_CONTAINERS.test(value);
 }
 
-function hasSocketAddress(name: string, text: string, all: Variables): boolean {
+function hasSocketAddress(name: string, text: string, allVariables: Variables): boolean {
   if (OF_CONTAINERS.test(name) || OF_CONTAINERS.test(text)) return false;
   if (SOCKET_OPTION.test(text)) return true;
-  if (DATABASE_KEYWORD.test(text) && !HOST_KEYWORD.test(text) && !hasPostgresHost(all)) return true;
-  return text.includes('://') && [...text.matchAll(URL_PARTS)].some((url) => isSocketUrl(url, all));
+  if (DATABASE_KEYWORD.test(text) && !HOST_KEYWORD.test(text) && !hasPostgresHost(allVariables))
+    return true;
+  return (
+    text.includes('://') &&
+    [...text.matchAll(URL_PARTS)].some((url) => isSocketUrl(url, allVariables))
+  );
 }
 
-function isSocketUrl(url: RegExpMatchArray, all: Variables): boolean {
+function isSocketUrl(url: RegExpMatchArray, allVariables: Variables): boolean {
   const [, scheme = '', driver = '', authority = '', rest = ''] = url;
   const host = HOST_IN_QUERY.exec(rest)?.[1] ?? authority.replace(/:\d*$/, '');
   if (scheme === 'unix' || /^\+(?:unix|socket)$/.test(driver)) return host !== '' || rest !== '';
@@ -92,5 +99,7 @@ function isSocketUrl(url: RegExpMatchArray, all: Variables): boolean {
 
   // A scheme with nothing after it is mostly a piece of text that code looks for.
   const lacksHost = host === '' && rest !== '';
-  return lacksHost && (MYSQL.test(scheme) || (POSTGRES.test(scheme) && !hasPostgresHost(all)));
+  return (
+    lacksHost && (MYSQL.test(scheme) || (POSTGRES.test(scheme) && !hasPostgresHost(allVariables)))
+  );
 }

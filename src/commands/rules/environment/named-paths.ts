@@ -8,7 +8,7 @@ import { isSystemPath } from '../system-paths.ts';
  */
 const PATH_BEGINS = String.raw`(?<=^|^:|[\s"'=,;(<>|&]|(?:^|\s)-[A-Za-z]|file:\/\/|\/[^\s:]*:)`;
 const PATH_ENDS = String.raw`(?=$|[\s"':;,()<>|&=/])`;
-const ENDS_PATH = /^[\s"':;,()<>|&=/]?$/;
+const CHAR_AFTER_PATH = /^[\s"':;,()<>|&=/]?$/;
 const PATH = new RegExp(String.raw`${PATH_BEGINS}\/(?!\/)[^\s"':;,()<>|&]*`, 'g');
 
 export interface PathContext {
@@ -31,7 +31,7 @@ export function findOutsidePath(value: string, { roots, topNames }: PathContext)
     // The root may hold characters that end a path elsewhere, such as a space, so it is compared as
     // a whole.
     const isAtRoot = (root: string): boolean =>
-      value.startsWith(root, index) && ENDS_PATH.test(value.charAt(index + root.length));
+      value.startsWith(root, index) && CHAR_AFTER_PATH.test(value.charAt(index + root.length));
     const isPath = topNames.has(path.split('/')[1] ?? '');
     const mayLeadAnywhere = hasDotDot(path);
 
@@ -49,11 +49,11 @@ const hasDotDot = (path: string): boolean => /\/\.\.(?:\/|$)/.test(path);
 
 /** Replaces the project's root by that of its tree, wherever a path in a value begins with it. */
 export function translatePaths(value: string, roots: readonly string[], tree: string): string {
-  const patterns = roots
+  const escapedRoots = roots
     .filter((root) => root !== tree)
     .map((root) => root.replaceAll(/[\\^$.*+?()[\]{}|/]/g, String.raw`\$&`));
-  if (patterns.length === 0) return value;
-  // The longer root comes first, because the shorter one may contain it.
-  const anyRoot = patterns.toSorted((one, other) => other.length - one.length).join('|');
+  if (escapedRoots.length === 0) return value;
+  // The longer root comes first, because it may begin with the shorter one.
+  const anyRoot = escapedRoots.toSorted((one, other) => other.length - one.length).join('|');
   return value.replaceAll(new RegExp(`${PATH_BEGINS}(?:${anyRoot})${PATH_ENDS}`, 'g'), () => tree);
 }

@@ -42,7 +42,7 @@ export interface Submitter extends PathContext {
   readonly login: Readonly<Record<string, string>>;
   /**
    * The variables that the executor's login sets, which win over those of `login`. Absent if its
-   * release does not tell, and then also takes no `env_if_found`.
+   * release does not tell. Such a release also takes no `env_if_found`.
    */
   readonly loginThere?: readonly string[] | undefined;
   /** The job's `env`, such as from `--env`: sent whatever the names and values are. */
@@ -203,6 +203,7 @@ function verdictByPaths(variable: Variable, submitter: Submitter): Verdict {
   const { name, isOfLogin } = variable;
   const cleaned = withoutOutsidePaths(name, variable.value, submitter);
   const { value } = cleaned;
+  // Each node has its own folders of tools, so one that is left out here needs no notice.
   const outside = namesToolFolder(name) ? null : cleaned.outside;
   if (value === null) return { name, value: '', fate: 'unlisted', outside };
   if (cleaned.isInProject) return { name, value, fate: 'inProject', outside };
@@ -262,9 +263,9 @@ function withoutOutsidePaths(name: string, value: string, context: PathContext):
 
   const checked = value.split(':').map((entry) => ({ entry, ...findOutsidePath(entry, context) }));
   const kept = checked.filter((entry) => entry.outside === null);
-  const isEmpty = kept.every(({ entry }) => entry === '') && kept.length < checked.length;
+  const hasLostAllEntries = kept.every(({ entry }) => entry === '') && kept.length < checked.length;
   return {
-    value: isEmpty ? null : kept.map(({ entry }) => entry).join(':'),
+    value: hasLostAllEntries ? null : kept.map(({ entry }) => entry).join(':'),
     outside: checked.find((entry) => entry.outside !== null)?.outside ?? null,
     isInProject: kept.some((entry) => entry.isInProject),
   };

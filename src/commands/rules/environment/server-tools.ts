@@ -35,7 +35,7 @@ interface ServerTool {
    * A server whose command line or environment has this text lives on between commands, until its
    * view ends.
    */
-  readonly sign?: string;
+  readonly marker?: string;
 }
 
 const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
@@ -48,19 +48,19 @@ const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
       SCCACHE_SERVER_PORT: PORT,
       SCCACHE_DIR: `${KEPT}/sccache`,
     },
-    sign: 'SCCACHE_START_SERVER=1',
+    marker: 'SCCACHE_START_SERVER=1',
   },
   Gradle: {
     appended: { GRADLE_OPTS: `-Dorg.gradle.daemon.registry.base=${OWN}/gradle` },
-    sign: 'org.gradle.launcher.daemon.bootstrap.GradleDaemon',
+    marker: 'org.gradle.launcher.daemon.bootstrap.GradleDaemon',
   },
   Kotlin: {
     appended: { GRADLE_OPTS: `-Dkotlin.daemon.options=runFilesPath=${OWN}/kotlin` },
-    sign: 'org.jetbrains.kotlin.daemon.KotlinCompileDaemon',
+    marker: 'org.jetbrains.kotlin.daemon.KotlinCompileDaemon',
   },
   mvnd: {
     variables: { MVND_DAEMON_STORAGE: `${OWN}/mvnd` },
-    sign: 'org.mvndaemon.mvnd.common.MavenDaemon',
+    marker: 'org.mvndaemon.mvnd.common.MavenDaemon',
   },
   sbt: { variables: { SBT_GLOBAL_SERVER_DIR: `${OWN}/sbt` } },
   Bazel: {
@@ -69,7 +69,7 @@ const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
       programs: 'bazel bazelisk',
       line: `[ "$*" = --version ] || set -- --output_user_root=${KEPT}/bazel "$@"`,
     },
-    sign: 'A-server.jar',
+    marker: 'A-server.jar',
   },
   Buck: { variables: { NO_BUCKD: '1', BUCK_ISOLATION_DIR: 'meshwork' } },
   Pants: { variables: { PANTS_PANTSD: 'false' } },
@@ -85,7 +85,7 @@ const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
       programs: 'watchman',
       line: `unset WATCHMAN_SOCK; set -- --sockname=${OWN}/watchman.sock --statefile=${OWN}/watchman.state --logfile=${OWN}/watchman.log --pidfile=${OWN}/watchman.pid "$@"`,
     },
-    sign: '/watchman.state',
+    marker: '/watchman.state',
   },
   eslint_d: { wrapper: { programs: 'eslint_d prettierd', line: `export XDG_RUNTIME_DIR=${OWN}` } },
   Flow: { variables: { FLOW_TEMP_DIR: `${OWN}/flow` } },
@@ -101,7 +101,7 @@ const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
 };
 const TOOLS = Object.values(SERVER_TOOLS);
 
-export const SERVER_MARKERS: readonly string[] = TOOLS.flatMap(({ sign }) => sign ?? []);
+export const SERVER_MARKERS: readonly string[] = TOOLS.flatMap(({ marker }) => marker ?? []);
 export const SERVER_VARIABLES = TOOLS.flatMap(({ variables = {} }) => Object.entries(variables));
 export const APPENDED_WORDS = TOOLS.flatMap(({ appended = {} }) => Object.entries(appended));
 export const LINES_BEFORE = TOOLS.flatMap(({ before }) => before ?? []);
@@ -131,7 +131,7 @@ export function withoutServers(
   const rest = { ...variables };
   delete rest[VIEW_VARIABLE];
 
-  // A value that turns a server off is right on every node.
+  // Only the table's own value stays: it turns a server off, which is right on every node.
   for (const [name, value] of SERVER_VARIABLES) if (rest[name] !== value) delete rest[name];
   if (viewFolder === '') return rest;
 

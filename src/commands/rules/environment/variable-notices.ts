@@ -48,29 +48,33 @@ export function noticesOf(
 
   const withPaths = [...shortened, ...outside].map(({ name }) => name);
   const option = optionThatSends([...withPaths, ...secrets, ...ofPlatform]);
-  const byOption = `; ${option} sends one all the same`;
+  const remedyByOption = `; ${option} sends one all the same`;
 
   const notices = [
-    notSent('they name places outside the project', outside.map(withPath), byOption),
+    notSent('they name places outside the project', outside.map(withPath), remedyByOption),
     noticeOf(
       'sent without their entries outside the project',
       shortened.map(withPath),
       `; ${option} sends one whole`,
     ),
-    noticeOf('sent only if the node has the places that they name', ifFound, byOption),
+    noticeOf('sent only if the node has the places that they name', ifFound, remedyByOption),
     notSent('they are too long or too many', tooMuch, ''),
-    notSent('each node has its own', ofMachine.filter(mayBeUserSet), byOption),
+    notSent('each node has its own', ofMachine.filter(mayBeUserSet), remedyByOption),
     // A test may skip itself without its key, so a pass is no proof that the command did not need it.
-    notSent('they are named like secrets', secrets, remedyForSecrets(secrets, option) ?? byOption),
+    notSent(
+      'they are named like secrets',
+      secrets,
+      remedyForSecrets(secrets, option) ?? remedyByOption,
+    ),
   ];
   const onFailure = [
     notSent(
       'they are for the toolchain of this platform and the command ran on another',
       ofPlatform,
-      byOption,
+      remedyByOption,
       TOOLCHAIN_NAMES_SHOWN_MAX,
     ),
-    notSent('they name a proxy on this machine', ofMachine.filter(isProxy), byOption),
+    notSent('they name a proxy on this machine', ofMachine.filter(isProxy), remedyByOption),
   ];
   return {
     notices: notices.filter((notice) => notice !== null),

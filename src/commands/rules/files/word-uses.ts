@@ -172,8 +172,10 @@ function usesOfTool(entry: Program, args: Argv, invocation: Invocation): Use[] {
 
   // An unknown path keeps a command here only if it counts as written.
   const isUnknown = pathsOf(directory).some((path) => path.startsWith(PLACEHOLDER.unknown));
-  const role = isUnknown ? 'write' : 'name';
-  const ofDirectory: Use[] = onlyRunsOthers ? [] : [{ word: directory, role, folders }];
+  const roleOfDirectory = isUnknown ? 'write' : 'name';
+  const ofDirectory: Use[] = onlyRunsOthers
+    ? []
+    : [{ word: directory, role: roleOfDirectory, folders }];
 
   return [
     ...ofDirectory,

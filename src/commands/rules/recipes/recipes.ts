@@ -84,8 +84,9 @@ function defaultGoalOf({ variables, rules }: Makefile): string {
  * `viewNeedsOf` sees the changed PATH.
  */
 function withChangedPath(line: string, variables: MakeVariables): string {
-  const isPathSet = variables.values.get('PATH')?.startsWith('/') === true;
-  const mayBypass = isPathSet && CONTAINER_CLIENTS.some((client) => line.includes(client));
+  const putsAbsoluteFolderFirst = variables.values.get('PATH')?.startsWith('/') === true;
+  const mayBypass =
+    putsAbsoluteFolderFirst && CONTAINER_CLIENTS.some((client) => line.includes(client));
   return mayBypass ? `PATH=; ${line}` : line;
 }
 

@@ -350,6 +350,7 @@ class Walker implements Walk {
     );
     this.followArgv(argv, ofCommand, { isPiped: scope.isPiped, hereDoc: hereDocOf(node) });
 
+    // Assignments before a command end with it, whereas those of a plain `export` last.
     if (assignments.length > 0) scope.assigned = assignedBefore;
   }
 
@@ -378,8 +379,8 @@ class Walker implements Walk {
     if (name === 'export') scope.assigned = withAssigned(scope.assigned, args);
     this.followInnerCommands(name, args, innerCommands, scope);
 
-    const inThisShell = (IN_SAME_SHELL.has(name) ? innerCommands.argvs[0] : undefined) ?? argv;
-    applyBuiltin(nameOfProgram(inThisShell), inThisShell.slice(1), scope);
+    const argvInThisShell = (IN_SAME_SHELL.has(name) ? innerCommands.argvs[0] : undefined) ?? argv;
+    applyBuiltin(nameOfProgram(argvInThisShell), argvInThisShell.slice(1), scope);
 
     if (RUN_ALL_PROGRAMS.includes(name)) this.followScriptNames(args, scope);
   }
@@ -536,8 +537,10 @@ const setsPath = (assignments: readonly Assignment[]): boolean =>
   assignments.some(({ name }) => name === 'PATH');
 
 function hereDocOf({ redirects }: SimpleCommand): string | null {
-  const input = redirects.findLast((redirect) => redirect.type !== 'Redirect');
-  return input?.type === 'HereDoc' ? input.body.text : (input?.target?.value ?? null);
+  const docOrString = redirects.findLast((redirect) => redirect.type !== 'Redirect');
+  return docOrString?.type === 'HereDoc'
+    ? docOrString.body.text
+    : (docOrString?.target?.value ?? null);
 }
 
 /** `bash < steps.sh` runs that file, as `bash steps.sh` does. */

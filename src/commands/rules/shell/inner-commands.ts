@@ -248,7 +248,7 @@ function executedBy(options: ReadonlySet<string>, args: readonly CommandArg[]): 
 }
 
 /** Finds the name of a tool in the path of its script in node_modules. */
-const INSTALLED =
+const TOOL_IN_NODE_MODULES =
   /node_modules\/(?:\.bin|(?:@[^/]+\/)?[^/]+\/(?:dist\/|lib\/)?bin)\/([^/]+?)(?:\.[cm]?js)?$/;
 
 const DEVICE_SCRIPT = /(?:^|\/)((?:idf|esptool|espefuse)\.py)$/;
@@ -281,7 +281,7 @@ function unwrapInterpretedFile(
   file: string,
   args: readonly CommandArg[],
 ): InnerCommands {
-  const tool = (INSTALLED.exec(file) ?? DEVICE_SCRIPT.exec(file))?.[1];
+  const tool = (TOOL_IN_NODE_MODULES.exec(file) ?? DEVICE_SCRIPT.exec(file))?.[1];
   return tool === undefined ? NOTHING : startingTool(interpreter, [literal(tool), ...args]);
 }
 

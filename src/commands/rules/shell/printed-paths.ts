@@ -23,7 +23,7 @@ const operandPaths = (args: readonly CommandArg[]): Paths =>
  * What `ls` and the like print: names below the working directory, and any operands that lead out
  * of it.
  */
-const listed: Printer = (args) => [
+const printedByLs: Printer = (args) => [
   ...LOCAL_NAMES,
   ...operandPaths(args).filter((path) => !staysBelow(path)),
 ];
@@ -32,9 +32,9 @@ const LISTS_FILES = /^-[A-Za-z]*[lL]|^--files/;
 const ONLY_MATCHING_OR_RECURSIVE = /^-\w*[or]/;
 
 /** What grep prints: the names of files, or else some lines of its input, if it reads no file. */
-const searched: Printer = (args, shell) => {
+const printedByGrep: Printer = (args, shell) => {
   const hasOption = (option: RegExp): boolean => args.some(({ text }) => option.test(text));
-  if (hasOption(LISTS_FILES)) return listed(args, shell);
+  if (hasOption(LISTS_FILES)) return printedByLs(args, shell);
 
   const onlyFiltersInput =
     operandPaths(args).length === 1 && !hasOption(ONLY_MATCHING_OR_RECURSIVE);
@@ -51,6 +51,7 @@ export function startsOfFind(args: readonly CommandArg[]): readonly CommandArg[]
   return starts.length === 0 ? [literal('.')] : starts;
 }
 
+const OPTION_OR_NUMBER = /^-|^\d+$/;
 const GIT_PRINTS_NAMES =
   /^(?:ls-files|describe|branch|rev-parse (?!.*-(?:dir|path)))|--name-only|^grep -\w*l/;
 
@@ -64,14 +65,14 @@ const PRINTERS = byNames<Printer>({
     operandPaths(args).map((path) => path.replaceAll(/%[\d.-]*\w|\\./g, PLACEHOLDER.names)),
   dirname: (args) =>
     operandPaths(args).map((path) => (staysBelow(path) ? PLACEHOLDER.names : `${path}/..`)),
-  'ls fd fdfind': listed,
-  'grep egrep rg': searched,
+  'ls fd fdfind': printedByLs,
+  'grep egrep rg': printedByGrep,
   find: (args) =>
     startsOfFind(args).flatMap((start) =>
       concatenated([pathsOf(start), [`/${PLACEHOLDER.names}`]]),
     ),
   'sort uniq head tail tac shuf cat': (args, { stdinLines }) =>
-    args.every(({ text }) => /^-|^\d+$/.test(text)) ? stdinLines : UNKNOWN,
+    args.every(({ text }) => OPTION_OR_NUMBER.test(text)) ? stdinLines : UNKNOWN,
   go: (args, { callerEnv }) =>
     operandPaths(args).join(' ') === 'env GOPATH'
       ? [(callerEnv('GOPATH') ?? `${PLACEHOLDER.home}/go`) + PLACEHOLDER.ofCaller]
@@ -120,7 +121,7 @@ export function pathsFromInputOf(
     case 'fd':
     case 'fdfind': {
       const beforeExec = itemsBefore(args, ({ text }) => /^-[xX]$|^--exec/.test(text));
-      return { token: bracesAmong(args), paths: listed(beforeExec, shell) };
+      return { token: bracesAmong(args), paths: printedByLs(beforeExec, shell) };
     }
     case 'xargs':
     case 'parallel':
@@ -159,9 +160,9 @@ export function withPathsFromInput(
       .split(token === '{}' ? BRACES : token);
     return paths.map((one) => aroundTokens.join(one));
   };
+  // The first character is enough, since `{}` has variants such as `{.}`.
+  const mayHoldToken = ({ text }: CommandArg): boolean => text.includes(token.charAt(0));
   return args.map((arg) =>
-    arg.text.includes(token.charAt(0))
-      ? { ...arg, paths: capPaths(pathsOf(arg).flatMap(filled)) }
-      : arg,
+    mayHoldToken(arg) ? { ...arg, paths: capPaths(pathsOf(arg).flatMap(filled)) } : arg,
   );
 }

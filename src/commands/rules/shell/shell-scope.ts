@@ -148,7 +148,9 @@ function plainValueOf(arg: CommandArg, scope: Scope): string | undefined {
   const match = arg.dynamic ? WHOLE_VARIABLE.exec(arg.text) : null;
   const name = match?.[1] ?? match?.[2];
   if (name === undefined) return undefined;
-  return scope.possibleValues.has(name) ? scope.plainValues.get(name) : scope.callerEnv(name);
+
+  const isSetByLine = scope.possibleValues.has(name);
+  return isSetByLine ? scope.plainValues.get(name) : scope.callerEnv(name);
 }
 
 /** Sets the variables for the commands that follow in this scope. */
@@ -214,7 +216,7 @@ export function applyBuiltin(name: string, args: Argv, scope: Scope): void {
     case 'readarray':
       return readIntoVariables(args, scope);
     case 'shift':
-      return moveParameters(scope);
+      return mixParameters(scope);
     case 'set':
       return setParameters(args, scope);
     case 'export':
@@ -248,14 +250,14 @@ function readIntoVariables(args: Argv, scope: Scope): void {
 }
 
 /** Nobody counts how often a line shifts, so afterwards each parameter may be any of them. */
-function moveParameters(scope: Scope): void {
+function mixParameters(scope: Scope): void {
   for (let at = 1; at <= PARAMETERS_MAX; at++) addValue(scope, String(at), allParametersOf(scope));
 }
 
 function setParameters(args: Argv, scope: Scope): void {
   if (args[0]?.text !== '--') return;
   addValue(scope, '@', args.flatMap(pathsOf));
-  moveParameters(scope);
+  mixParameters(scope);
 }
 
 function applyDeclaration(args: Argv, scope: Scope): void {

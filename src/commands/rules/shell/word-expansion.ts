@@ -135,9 +135,11 @@ function parameterPaths(
   { parameter, prefix, operation }: ParameterExpansionPart,
   shell: ShellState,
 ): Paths {
+  // `${#A}` is a number, and `${!A}` may be the value of any variable.
   if (prefix !== undefined) return prefix === '#' ? LOCAL_NAMES : UNKNOWN;
 
   const value = valueOf(parameter, shell);
+  // The operand of `${A:?x}` is a message, and never the value.
   if (operation?.type === 'Default' && !operation.operator.endsWith('?')) {
     const alternative = wordPaths(operation.operand, shell);
     if (!operation.operator.endsWith('+')) return withDefault(value, alternative);

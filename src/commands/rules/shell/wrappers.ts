@@ -90,6 +90,8 @@ function readOwnWords(wrapper: Wrapper, args: readonly CommandArg[]): OwnWords {
   const lines: string[] = [];
   const assigned: string[] = [];
   const endingAt = (at: number): OwnWords => ({ rest: args.slice(at), lines, assigned });
+  const isVersion = (text: string): boolean =>
+    wrapper.mayNameVersion === true && VERSION.test(text);
 
   let operandsLeft = wrapper.operands ?? 0;
   for (let at = 0; at < args.length; at++) {
@@ -105,7 +107,7 @@ function readOwnWords(wrapper: Wrapper, args: readonly CommandArg[]): OwnWords {
       assigned.push(splitAtEquals(text)[0]);
     } else if (operandsLeft > 0) {
       operandsLeft -= 1;
-    } else if (wrapper.mayNameVersion !== true || !VERSION.test(text)) {
+    } else if (!isVersion(text)) {
       return endingAt(at);
     }
   }

@@ -59,6 +59,9 @@ const allBut =
   };
 const OF_A_LOGIN = /(?:user(?:name)?|login|key)$/i;
 
+const CARGO_HARMLESS_IN_BUILD = /^(?:jobs|incremental|pipelining|rustc(?:-workspace)?-wrapper)$/;
+const CARGO_HARMLESS_SECTION =
+  /^(?:net|http|registr\w+|credential-alias|term|cache|gc|cargo-new|install|doc|future-.*)$/;
 export const CARGO_SETTINGS: UserSettings = {
   places: [
     '~/.cargo/config.toml',
@@ -75,11 +78,8 @@ export const CARGO_SETTINGS: UserSettings = {
       return name.startsWith('cfg(') || words.includes(name);
     // A mirror serves the same crates, but a local folder that replaces a source may hold anything.
     if (section === 'source') return /\.(?:directory|local-registry)$/.test(key);
-    if (section === 'build')
-      return !/^(?:jobs|incremental|pipelining|rustc(?:-workspace)?-wrapper)$/.test(name);
-    return !/^(?:net|http|registr\w+|credential-alias|term|cache|gc|cargo-new|install|doc|future-.*)$/.test(
-      section,
-    );
+    if (section === 'build') return !CARGO_HARMLESS_IN_BUILD.test(name);
+    return !CARGO_HARMLESS_SECTION.test(section);
   },
 };
 
