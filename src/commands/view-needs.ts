@@ -21,11 +21,11 @@ export function viewNeedsOf(
   own: readonly Invocation[],
   all: readonly Invocation[],
 ): ViewNeeds {
-  const certain =
+  const certainProgram =
     required.find((tool) => USER_SWITCHERS.includes(tool)) ?? own.find(failsInView)?.name;
-  const program = certain ?? all.find(failsInView)?.name;
+  const program = certainProgram ?? all.find(failsInView)?.name;
 
   const containers = all.some(({ name }) => CONTAINER_CLIENTS.includes(name));
   if (program === undefined) return { containers };
-  return { containers, without_view: { program, is_certain: certain !== undefined } };
+  return { containers, without_view: { program, is_certain: certainProgram !== undefined } };
 }

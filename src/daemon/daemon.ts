@@ -243,7 +243,7 @@ async function serveUntilStopped(
     await (comesBack ? handOver(node, control, why, { home, log }) : shutDown(node, control, why));
     return 0;
   } catch (error) {
-    endSoon(EXIT_FAILED);
+    setExitDeadline(EXIT_FAILED);
     // During a restart the jobs stay in the runner, for the daemon that is started in place of this
     // one.
     await (existsSync(home.restarting)
@@ -265,18 +265,18 @@ async function handOver(
   tryOrWarn(log, 'commands cannot be told that another daemon follows', {}, mark);
   void control.stopListening();
 
-  endSoon(0);
+  setExitDeadline(0);
   await node.release(why);
   await control.close(true);
 }
 
 async function shutDown(node: LocalNode, control: ControlServer, why: string): Promise<void> {
-  endSoon(0);
+  setExitDeadline(0);
   await node.stopWithJobs(why);
   await control.close(false);
 }
 
-function endSoon(code: number): void {
+function setExitDeadline(code: number): void {
   process.once('exit', dieIfBlocked);
   setTimeout(() => process.exit(code), STOP_MS_MAX).unref();
 }

@@ -142,12 +142,13 @@ async function treesKeptHere(here: DataLeftBehindOptions): Promise<string[]> {
 }
 
 function outputKeptHere({ self, mesh, executorJobs, config }: DataLeftBehindOptions): string[] {
-  const ran = executorJobs
-    .records('')
+  const anyIdPrefix = '';
+  const jobsOfOthers = executorJobs
+    .records(anyIdPrefix)
     .filter((job) => job.mesh === mesh().id && job.origin_id !== self());
-  if (ran.length === 0) return [];
+  if (jobsOfOthers.length === 0) return [];
 
-  const commands = ran.length === 1 ? 'a command' : `${ran.length} commands`;
+  const commands = jobsOfOthers.length === 1 ? 'a command' : `${jobsOfOthers.length} commands`;
   return [
     `this node keeps the output of ${commands} of others for ${config.jobs.keep_days} days at most (jobs.keep_days)`,
   ];

@@ -9,6 +9,7 @@ import { closing } from '../platform/files/descriptors.ts';
  * A sample is `u32 seconds since 1970 | u8 processor | u8 memory | u16 slots in use`, big endian.
  */
 const SAMPLE_BYTES = 8;
+const FIELD_AT = { cpu: 4, memory: 5, slots: 6 } as const;
 const SLOTS_MAX = 0xffff;
 /**
  * This many samples are kept in memory before a write, so that an idle machine's disk can rest. A
@@ -27,7 +28,7 @@ export class LoadHistory {
   readonly #log: Logger;
   readonly #ring = Buffer.alloc(LOAD_SAMPLES_MAX * SAMPLE_BYTES);
   #unwrittenOffsets: number[] = [];
-  #current = { atS: 0, count: 0, cpu: 0, memory: 0, slots: 0 };
+  #current = { atS: 0, count: 0, cpuSum: 0, memorySum: 0, slotsPeak: 0 };
 
   constructor(path: string, log: Logger) {
     this.#path = path;
@@ -47,21 +48,21 @@ export class LoadHistory {
     const offset = offsetOf(atS);
     if (atS !== this.#current.atS) {
       if (this.#unwrittenOffsets.length >= UNWRITTEN_MAX) this.write();
-      this.#current = { atS, count: 0, cpu: 0, memory: 0, slots: 0 };
+      this.#current = { atS, count: 0, cpuSum: 0, memorySum: 0, slotsPeak: 0 };
       this.#unwrittenOffsets.push(offset);
     }
 
     const sample = this.#current;
     sample.count += 1;
-    sample.cpu += load.cpu_percent;
-    sample.memory += load.memory_percent;
+    sample.cpuSum += load.cpu_percent;
+    sample.memorySum += load.memory_percent;
     const slotsInUse = load.jobs_running - (load.jobs_slotless ?? 0);
-    sample.slots = Math.min(SLOTS_MAX, Math.max(sample.slots, slotsInUse));
+    sample.slotsPeak = Math.min(SLOTS_MAX, Math.max(sample.slotsPeak, slotsInUse));
 
     this.#ring.writeUInt32BE(atS, offset);
-    this.#ring.writeUInt8(Math.round(sample.cpu / sample.count), offset + 4);
-    this.#ring.writeUInt8(Math.round(sample.memory / sample.count), offset + 5);
-    this.#ring.writeUInt16BE(sample.slots, offset + 6);
+    this.#ring.writeUInt8(Math.round(sample.cpuSum / sample.count), offset + FIELD_AT.cpu);
+    this.#ring.writeUInt8(Math.round(sample.memorySum / sample.count), offset + FIELD_AT.memory);
+    this.#ring.writeUInt16BE(sample.slotsPeak, offset + FIELD_AT.slots);
   }
 
   /**
@@ -76,9 +77,9 @@ export class LoadHistory {
       if (atS <= 0 || this.#ring.readUInt32BE(offset) !== atS) continue;
       samples.push([
         atS,
-        this.#ring.readUInt8(offset + 4),
-        this.#ring.readUInt8(offset + 5),
-        this.#ring.readUInt16BE(offset + 6),
+        this.#ring.readUInt8(offset + FIELD_AT.cpu),
+        this.#ring.readUInt8(offset + FIELD_AT.memory),
+        this.#ring.readUInt16BE(offset + FIELD_AT.slots),
       ]);
     }
     return samples;

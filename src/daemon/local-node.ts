@@ -197,7 +197,8 @@ export class LocalNode {
         this.#offerSplit(this.#withCwdHere(parent, spec), tookMs, environment),
       classify: ({ spec }, _signal, environment) => {
         const self = origin.candidates().find(({ isSelf }) => isSelf);
-        return classOf(spec, this.#services, environment, self?.load?.overloaded === true);
+        const isOverloaded = self?.load?.overloaded === true;
+        return classOf(spec, this.#services, environment, isOverloaded);
       },
       estimate: async ({ cwd, commands }) => ({ seconds: await history.estimates(cwd, commands) }),
     } satisfies Partial<ApiHandlers>;
@@ -257,10 +258,11 @@ export class LocalNode {
   ) {
     const { home, history, origin } = this.#services;
     await history.loadProject(spec.cwd);
+    const isOverloaded = false;
     return offerFor(spec, tookMs, {
       home,
       lastMs: (history.estimate(spec.cwd, spec.command) ?? 0) * MS_PER_SECOND,
-      classify: () => classOf(spec, this.#services, environment, false),
+      classify: () => classOf(spec, this.#services, environment, isOverloaded),
       explain: () => this.#explainPlacement(spec, environment),
       nodes: origin.candidates(),
     });
@@ -343,11 +345,11 @@ export class LocalNode {
   async #goDown(waitsForJobs: boolean) {
     const { originJobs, executorJobs } = this.#services;
     this.isGoingDown = true;
-    const jobs = this.#openJobCount;
+    const openJobCount = this.#openJobCount;
     if (waitsForJobs) await Promise.all([originJobs.whenIdle(), executorJobs.whenIdle()]);
     // The answer goes out before the node goes down.
     setImmediate(() => this.#resolveDown({ why: STOPPED_ON_REQUEST, comesBack: false }));
-    return { jobs_ended: waitsForJobs ? 0 : jobs };
+    return { jobs_ended: waitsForJobs ? 0 : openJobCount };
   }
 
   /**

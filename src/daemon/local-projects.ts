@@ -104,7 +104,7 @@ export class LocalProjects implements ProjectSync {
       registry: this.#registry,
       jobs: this.#jobs,
       secrets: this.secrets,
-      conflicts: home.conflicts,
+      conflictsFolder: home.conflicts,
       exec: options.config.exec,
       isOpen: (job: JobId) => options.originJobs.isOpen(job),
       receiverOf: (node: NodeId) => this.#receiverOf(node),
@@ -282,7 +282,8 @@ export class LocalProjects implements ProjectSync {
 
   /** Forgets what was kept for a job's files, except changes that may still be applied. */
   finished(job: JobId, ranOn: NodeId | null): void {
-    this.service.forget(job, ranOn === this.#options.self()).catch((error: unknown) => {
+    const ranHere = ranOn === this.#options.self();
+    this.service.forget(job, ranHere).catch((error: unknown) => {
       this.#options.log.warn('the products of a job cannot be looked for', {
         job,
         error: messageOf(error),

@@ -267,9 +267,9 @@ function openJobStore({ home, config, log }: NodeSetup): JobStore {
 
 /** The origin's record knows more of a job, but jobs of other origins have none here. */
 function knownJobOf({ originJobs, attempts }: NodeServices, job: JobId): KnownJob | null {
-  const own = originJobs.isOpen(job) ? originJobs.record(job) : null;
-  if (own?.cwd != null) {
-    const { command, cwd, slotless, batch } = own;
+  const ofOrigin = originJobs.isOpen(job) ? originJobs.record(job) : null;
+  if (ofOrigin?.cwd != null) {
+    const { command, cwd, slotless, batch } = ofOrigin;
     return { command, cwd, isSlotless: slotless === true, isInBatch: batch !== undefined };
   }
 
@@ -318,6 +318,7 @@ function newExecutor(services: NodeServices): Executor {
   const { config, timings, runner, loadReporter } = services;
   return new Executor({
     ...services,
+    // `slots_changed` brings the number once the machine has been probed.
     slots: 0,
     load: () => loadReporter.load(),
     instance: () => runner()?.instance ?? 'none',
@@ -359,7 +360,7 @@ function receiveJobMessage(
  * non-members.
  */
 function meshStarter(services: NodeServices): (seed: MeshSeed) => Promise<Mesh> {
-  let previousId: NodeId | null = null;
+  let previousOwnId: NodeId | null = null;
   return async (seed) => {
     const { self, loadReporter, originJobs } = services;
     const mesh = await Mesh.start(
@@ -371,8 +372,8 @@ function meshStarter(services: NodeServices): (seed: MeshSeed) => Promise<Mesh> 
     // Jobs may be left from an earlier mesh, or from a node that was revoked while this daemon did
     // not run.
     cutOffNonMembers(services, mesh);
-    if (previousId !== null && previousId !== self()) originJobs.linkDown(previousId);
-    previousId = self();
+    if (previousOwnId !== null && previousOwnId !== self()) originJobs.linkDown(previousOwnId);
+    previousOwnId = self();
     return mesh;
   };
 }

@@ -104,7 +104,7 @@ async function inFiles(
 /** Reads the settings files of one `ToolChoice`, and the files that they name, each once. */
 class SettingsFiles {
   readonly #choice: ToolChoice;
-  readonly #names: readonly string[];
+  readonly #fileNames: readonly string[];
   readonly #findValues: (text: string) => readonly string[];
   readonly #reader: SmallFileReader;
   readonly #seen = new Set<string>();
@@ -115,7 +115,7 @@ class SettingsFiles {
     reader: SmallFileReader,
   ) {
     this.#choice = choice;
-    this.#names = choice.files?.match(/\S+/g) ?? [];
+    this.#fileNames = choice.files?.match(/\S+/g) ?? [];
     this.#findValues = findValues;
     this.#reader = reader;
   }
@@ -140,7 +140,7 @@ class SettingsFiles {
     }
 
     // In a file such as `.cargo/config.toml`, a relative path begins above the file's own folder.
-    const liesInSubfolder = this.#names.some((name) => name.includes('/'));
+    const liesInSubfolder = this.#fileNames.some((name) => name.includes('/'));
     for (const path of userFiles) {
       const found = await this.#read([path], liesInSubfolder ? resolve(path, '../..') : toolFolder);
       if (found !== null) return found;
@@ -150,7 +150,7 @@ class SettingsFiles {
 
   /** @param place a file, maybe without its extension, or its folder */
   async valuesAt(place: string): Promise<Chosen[]> {
-    for (const path of [place, `${place}.json`, join(place, this.#names[0] ?? '')]) {
+    for (const path of [place, `${place}.json`, join(place, this.#fileNames[0] ?? '')]) {
       const found = await this.#read([path], dirname(path));
       if (found !== null) return found;
     }
@@ -159,7 +159,7 @@ class SettingsFiles {
 
   #candidatesIn(folders: readonly string[]): { paths: string[]; folder: string }[] {
     return folders.flatMap((folder) =>
-      this.#names.map((name) => ({
+      this.#fileNames.map((name) => ({
         paths: name.split('+').map((one) => join(folder, one)),
         folder,
       })),
@@ -180,7 +180,8 @@ class SettingsFiles {
     const values = this.#findValues(text).slice(0, FILES_MAX);
     const found = values.map((value): Chosen => ({ value, setBy: { kind: 'file', path }, from }));
 
-    for (const parent of pathsFoundBy(this.#choice.inherits, text).toReversed()) {
+    const strongestParentFirst = pathsFoundBy(this.#choice.inherits, text).toReversed();
+    for (const parent of strongestParentFirst) {
       if (found.length === 0) found.push(...(await this.valuesAt(resolve(from, parent))));
     }
     for (const member of pathsFoundBy(this.#choice.members, text))

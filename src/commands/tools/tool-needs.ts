@@ -111,15 +111,15 @@ function distinct(needs: readonly OutsideNeed[]): OutsideNeed[] {
  * identical one, as a linked git work tree does.
  */
 async function fileAbove(upward: Search, call: ToolCall, search: NeedSearch): Check {
-  const { finds, until = finds, like, unless } = upward;
+  const { finds, until = finds, like: userSettings, unless: disablingVariable } = upward;
   const { job, reader, env, machine } = search;
-  if (unless !== undefined && env[unless]) return null;
+  if (disablingVariable !== undefined && env[disablingVariable]) return null;
 
   // The user's own settings may lie above the project too, but both nodes compare those.
-  const userFiles = like === undefined ? [] : settingsPaths(like, env);
+  const userFiles = userSettings === undefined ? [] : settingsPaths(userSettings, env);
   const canChangeResult = (text: string): boolean =>
-    like === undefined ||
-    settingsIn(like, text, { env, machine, words: wordsThatChoose([call]) }).size > 0;
+    userSettings === undefined ||
+    settingsIn(userSettings, text, { env, machine, words: wordsThatChoose([call]) }).size > 0;
 
   const textsInProject = new Set<string>();
   for (const folder of withParents(call.folder)) {

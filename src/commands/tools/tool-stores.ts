@@ -55,17 +55,17 @@ async function modulesBySsh({ folder }: ToolCall, search: NeedSearch): Promise<O
   if (!hasSshAgent(search)) return null;
 
   const gitSettings = (await reader.text(`${env['HOME']}/.gitconfig`)) ?? '';
-  const bySsh = [...gitSettings.matchAll(FETCHED_BY_SSH)].map(([, start = '']) => start);
-  if (bySsh.length === 0) return null;
+  const startsBySsh = [...gitSettings.matchAll(FETCHED_BY_SSH)].map(([, start = '']) => start);
+  if (startsBySsh.length === 0) return null;
 
-  const withoutProxy = await modulesWithoutProxy(search);
+  const startsWithoutProxy = await modulesWithoutProxy(search);
   const manifests = await Promise.all(
     projectFoldersFrom(folder, job).map((above) => reader.text(join(above, 'go.mod'))),
   );
   const required = manifests.join('\n').match(REQUIRED_MODULE) ?? [];
 
   const isNeeded = required.some(
-    (one) => beginsWithAny(one, bySsh) && beginsWithAny(one, withoutProxy),
+    (one) => beginsWithAny(one, startsBySsh) && beginsWithAny(one, startsWithoutProxy),
   );
   return isNeeded ? { kind: 'ssh for go modules' } : null;
 }
@@ -93,18 +93,18 @@ async function packagesAbove(call: ToolCall, search: NeedSearch): Promise<Outsid
   const { job, reader } = search;
   const candidates = withParents(call.folder).map((folder) => join(folder, 'node_modules'));
   const stores = await existingAmong(candidates, reader);
-  const own = stores.filter((store) => isInProject(job, store));
-  const above = stores.filter((store) => !isInProject(job, store));
-  if (above.length === 0) return null;
+  const ownStores = stores.filter((store) => isInProject(job, store));
+  const storesAbove = stores.filter((store) => !isInProject(job, store));
+  if (storesAbove.length === 0) return null;
 
   const wanted = [...(await dependenciesOf(call.folder, search)), `.bin/${call.name}`];
   const needOf = (path: string): OutsideNeed => ({ kind: 'file above', tool: call.name, path });
-  for (const store of above) {
-    if (own.length === 0 && (await hasPackages(store, reader))) return needOf(store);
+  for (const store of storesAbove) {
+    if (ownStores.length === 0 && (await hasPackages(store, reader))) return needOf(store);
 
     for (const name of wanted) {
       const inProject = await existingAmong(
-        own.map((one) => join(one, name)),
+        ownStores.map((one) => join(one, name)),
         reader,
       );
       const path = join(store, name);

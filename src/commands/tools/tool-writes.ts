@@ -18,6 +18,7 @@ import { type Chosen, chosenFor } from './tool-choices.ts';
 
 const OUTPUTS_SHOWN_MAX = 3;
 const LEADS_OUT = /^[~/]|^(?:[^*]*\/)?\.\.(?:\/|$)/;
+const COMPUTED_BY_SHELL = /[*…]/;
 const TEMPORARY = /^(?:\/private)?\/(?:tmp|var\/tmp|var\/folders|dev\/shm)\//;
 
 export async function whatToolsChange(
@@ -42,15 +43,16 @@ function changesThatLeadOut({ folder, changes = [] }: ToolCall, cwd: string): Na
   const removed = changes.filter(({ access }) => access === 'remove').map(({ path }) => path);
   // A temporary file is the script's own if its name is computed, or if the script removes it.
   const isScratch = (path: string): boolean =>
-    TEMPORARY.test(path) && (/[*…]/.test(path) || removed.some((one) => holdsPath(one, path)));
+    TEMPORARY.test(path) &&
+    (COMPUTED_BY_SHELL.test(path) || removed.some((one) => holdsPath(one, path)));
   const counted = changes.filter(
     ({ path, access }) => access === 'owner' || (LEADS_OUT.test(path) && !isScratch(path)),
   );
 
   const isRelative = ({ path }: NamedFile): boolean => !/^[~/…]/.test(path);
-  const from = relative(cwd, folder);
+  const folderFromCwd = relative(cwd, folder);
   return counted.map((file) =>
-    isRelative(file) ? { ...file, path: join(from, file.path) } : file,
+    isRelative(file) ? { ...file, path: join(folderFromCwd, file.path) } : file,
   );
 }
 

@@ -136,12 +136,12 @@ export function toolSettings(
 ): Promise<ToolSettings[]> {
   const settingsOf = (call: ToolCall) =>
     readsOf(call.program).flatMap(({ settings = [] }) => settings);
-  const all = [...new Set(calls.flatMap(settingsOf))].filter(
+  const notSynced = [...new Set(calls.flatMap(settingsOf))].filter(
     (settings) =>
       root === null || !settingsPaths(settings, env).some((place) => holdsPath(root, place)),
   );
   return Promise.all(
-    all.map((settings) => {
+    notSynced.map((settings) => {
       const words = wordsThatChoose(calls.filter((call) => settingsOf(call).includes(settings)));
       return readSettings(settings, { env, machine, words }, reader);
     }),

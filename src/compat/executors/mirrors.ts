@@ -33,7 +33,7 @@ export interface Mirrors {
   readonly secrets: SecretDecisions;
   readonly config: Pick<Config, 'workspaces' | 'jobs'>;
   /** The folder for copies of files that lose a conflict. */
-  readonly conflicts: string;
+  readonly conflictsFolder: string;
   readonly log: Logger;
   readonly link: (node: NodeId) => TreeLink | null;
 }
@@ -64,7 +64,7 @@ export function requestOf(
   terms: TreeTerms,
   jobs: Pick<RoundRequest, 'jobs' | 'starting'>,
 ): RoundRequest {
-  const { config, conflicts, secrets, registry } = mirrors;
+  const { config, conflictsFolder, secrets, registry } = mirrors;
   const { scan, node } = terms;
 
   // The node may have a real tree, too. Then a spare mirror is used, so that the tree's agreed
@@ -79,7 +79,7 @@ export function requestOf(
     kind: 'full',
     isPeriodic: false,
     isThorough: true,
-    conflictsFolder: conflicts,
+    conflictsFolder,
     scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },
     tree: mayHaveRealTree ? SPARE_MIRROR : SHARED_TREE,
     mayCompress: false,

@@ -54,6 +54,8 @@ import type { ShippedJob, ShippedJobs } from './shipped-jobs.ts';
  * that needs it.
  */
 const SENT_KEPT_MS = 10 * 60_000;
+/** As a limit for deleting, this keeps all, since nothing is older. */
+const KEEP_ALL_MS = 0;
 const ANY_SIZE = { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
 
 export interface OldEndsOptions extends Mirrors {
@@ -195,12 +197,14 @@ export class AllJobEnds extends JobEnds {
       return [lostNotice(job, shipped.node_name, mayGoOn)];
 
     const link = this.#options.link(node);
-    const inTree = this.#options.jobs
+    const attemptInTree = this.#options.jobs
       .attemptsOf(job)
       .findLast(({ terms, returns }) => terms.node === node && returns);
-    if (inTree === undefined || link === null || !isOldExecutor(link))
+    if (attemptInTree === undefined || link === null || !isOldExecutor(link))
       return super.noticesOnUnknownOutcome(job, node, mayGoOn);
-    return [heldNotice(job, inTree.terms.nodeName, downgradedText(inTree.terms.nodeName))];
+    return [
+      heldNotice(job, attemptInTree.terms.nodeName, downgradedText(attemptInTree.terms.nodeName)),
+    ];
   }
 
   override holdLateChanges(ended: Omit<JobEnd, 'outcome'>): string | null {
@@ -246,22 +250,22 @@ export class AllJobEnds extends JobEnds {
 
   /**
    * Records that the job's change pack waits at the executor.
-   * @param why why the changes are to wait on the shelf; null if they are to be applied
+   * @param holdReason why the changes are to wait on the shelf; null if they are to be applied
    * @returns the job's new record; null if there is no pack, or it is not wanted
    */
   #noteWaitingPack(
     shipped: ShippedJob,
     pack: ChangePack | null,
-    why: string | null,
+    holdReason: string | null,
   ): ShippedJob | null {
     if (pack === null || pack.pack_bytes === 0 || !shipped.returns) return null;
     // The pack of a job that was cut off may have nothing but products of earlier jobs, which can
     // be asked for again.
-    if (why !== null && pack.changed + pack.deleted === 0) return null;
+    if (holdReason !== null && pack.changed + pack.deleted === 0) return null;
 
     const held = { pack_bytes: pack.pack_bytes, pack_sha256: pack.pack_sha256 };
     return this.#shipped.save(
-      { ...shipped, held, base: pack.base, why_cut: why, at_ms: Date.now() },
+      { ...shipped, held, base: pack.base, why_cut: holdReason, at_ms: Date.now() },
       { durably: true },
     );
   }
@@ -371,7 +375,7 @@ export class AllJobEnds extends JobEnds {
 
     const isOfEarlierRelease = shipped.terms === undefined;
     if (isOfEarlierRelease || nowMs() - this.#sweptMs > SENT_KEPT_MS)
-      this.#sweepFiles({ mirrorsBeforeMs: 0 });
+      this.#sweepFiles({ mirrorsBeforeMs: KEEP_ALL_MS });
   }
 
   /**
@@ -393,10 +397,10 @@ export class AllJobEnds extends JobEnds {
   #sweepFiles({ mirrorsBeforeMs }: { readonly mirrorsBeforeMs: number }): void {
     const { files, log } = this.#options;
     const neededSinceMs = this.#shipped.all.map(({ terms, scanned_ms }) =>
-      terms === undefined ? 0 : scanned_ms,
+      terms === undefined ? KEEP_ALL_MS : scanned_ms,
     );
     const sentBeforeMs = this.#shipped.hasDamagedRecords
-      ? 0
+      ? KEEP_ALL_MS
       : Math.min(Date.now(), ...neededSinceMs) - SENT_KEPT_MS;
 
     this.#sweptMs = nowMs();

@@ -103,6 +103,7 @@ export class OldStarts implements OldStarter {
     { manifest }: Offer,
   ): void {
     const { project, folder, outputs, settings } = scanned;
+    const outputsBeyondSettings = outputs.slice(settings.outputs.length);
     const record = {
       ...attemptKey(wish),
       returns: wish.returns,
@@ -119,7 +120,7 @@ export class OldStarts implements OldStarter {
       at_ms: Date.now(),
       bound_here: outcome.boundHere,
       ...consentedPaths(scanned.typed, project.root, folder),
-      asked: outputs.slice(settings.outputs.length),
+      asked: outputsBeyondSettings,
     };
     this.#mirrors.shipped.save(record, { durably: spec.durable });
   }
@@ -140,8 +141,8 @@ export class OldStarts implements OldStarter {
     const wanted = await session.until(() => session.want);
     start.onWanted({ files: wanted.objects, bytes: wanted.bytes });
     if (wanted.objects > 0) {
-      const want = new Uint8Array(Buffer.from(wanted.want, 'base64'));
-      await this.#mirrors.files.sendMirror(request, manifest, want, (pack) =>
+      const wantedBits = new Uint8Array(Buffer.from(wanted.want, 'base64'));
+      await this.#mirrors.files.sendMirror(request, manifest, wantedBits, (pack) =>
         session.write('pack', pack),
       );
       await session.write('end', new Uint8Array(0));

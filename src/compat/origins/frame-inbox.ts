@@ -56,7 +56,7 @@ export class FrameInbox {
    * The size of the pack that `next` returned last, with its head. Null until it has returned the
    * manifest.
    */
-  #usedBytes: number | null = null;
+  #lastPackBytes: number | null = null;
   /** Why nothing more will come; null while something may. */
   failure: TreeRefusal | null = null;
   /**
@@ -90,7 +90,7 @@ export class FrameInbox {
    * for a manifest).
    */
   async next(): Promise<Result<Uint8Array | null, TreeRefusal>> {
-    if (this.#usedBytes) this.#stream.consumed(this.#usedBytes);
+    if (this.#lastPackBytes) this.#stream.consumed(this.#lastPackBytes);
 
     while (this.#frames.length === 0) {
       if (this.failure !== null) return err(this.failure);
@@ -98,12 +98,12 @@ export class FrameInbox {
     }
 
     const payload = this.#frames.shift() ?? null;
-    const isManifest = this.#usedBytes === null;
+    const isManifest = this.#lastPackBytes === null;
     // After the manifest, only the time spent waiting for packs counts.
     if (isManifest) {
-      this.#usedBytes = 0;
+      this.#lastPackBytes = 0;
       this.#waitedMs = 0;
-    } else this.#usedBytes = FRAME_HEAD_BYTES + (payload?.length ?? 0);
+    } else this.#lastPackBytes = FRAME_HEAD_BYTES + (payload?.length ?? 0);
     return ok(payload);
   }
 
@@ -174,13 +174,13 @@ export class FrameInbox {
    */
   #reserve(bytes: number): string | null {
     const all = [...this.#arriving.values()];
-    const own = all.filter(({ origin }) => origin === this.#origin);
+    const ofOrigin = all.filter(({ origin }) => origin === this.#origin);
     const bytesWithThis = (others: typeof all): number =>
       others.reduce((sum, other) => sum + other.bytes, bytes);
-    if (
-      bytesWithThis(own) <= MANIFESTS_OF_ORIGIN_BYTES_MAX &&
-      bytesWithThis(all) <= MANIFESTS_BYTES_MAX
-    ) {
+    const hasRoom =
+      bytesWithThis(ofOrigin) <= MANIFESTS_OF_ORIGIN_BYTES_MAX &&
+      bytesWithThis(all) <= MANIFESTS_BYTES_MAX;
+    if (hasRoom) {
       this.#arriving.set(this, { origin: this.#origin, bytes });
       return null;
     }

@@ -115,17 +115,19 @@ export class ExplainService {
     const rejected = this.#reachableRejected(submission, new Set(candidates.map(({ id }) => id)));
 
     const refusals = new Map(submission.leftOut);
-    const keep = (id: NodeId, reasons: readonly Reason[]): void => {
+    const addRefusal = (id: NodeId, reasons: readonly Reason[]): void => {
       if (reasons.length > 0) refusals.set(id, [...(refusals.get(id) ?? []), ...reasons]);
     };
     await Promise.all([
-      ...candidates.map(async (node) => keep(node.id, await this.#ask(node.id, submission, node))),
+      ...candidates.map(async (node) =>
+        addRefusal(node.id, await this.#ask(node.id, submission, node)),
+      ),
       ...rejected.map(async (id) => {
         const answered = await this.#ask(id, submission);
-        const known = placement.rejected.find((node) => node.id === id)?.reasons ?? [];
-        keep(
+        const knownReasons = placement.rejected.find((node) => node.id === id)?.reasons ?? [];
+        addRefusal(
           id,
-          answered.filter((reason) => isFurtherReason(reason, known, submission)),
+          answered.filter((reason) => isFurtherReason(reason, knownReasons, submission)),
         );
       }),
     ]);
@@ -167,7 +169,7 @@ export class ExplainService {
     const giveUp = (): Reason[] => [{ code: 'unreachable', text: 'did not answer in time' }];
     const answer = this.#pending.wait(key, null, { waitMs: ANSWER_MS_MAX, giveUp });
 
-    const isSelf = this.#origin.candidates().some(({ id, isSelf: own }) => own && id === node);
+    const isSelf = this.#origin.candidates().some((one) => one.isSelf && one.id === node);
     const dryRun = reserveMessage(submission, {
       attempt: 1,
       dryRun: true,
@@ -181,14 +183,14 @@ export class ExplainService {
   }
 }
 
-/** Whether the answer of a node that was rejected already adds to the `known` reasons. */
+/** Whether the answer of a node that was rejected already adds to `knownReasons`. */
 function isFurtherReason(
   reason: Reason,
-  known: readonly Reason[],
+  knownReasons: readonly Reason[],
   { placement: request }: Submission,
 ): boolean {
   // A real job would not ask this node, so its silence is no refusal.
-  if (reason.code === 'unreachable' || isKnownReason(reason, known)) return false;
+  if (reason.code === 'unreachable' || isKnownReason(reason, knownReasons)) return false;
 
   // A `bound` command takes its project along only to a named node, so a missing directory there is
   // irrelevant, unless this machine lacks what the job requires (`mustLeave`): then automatic
@@ -204,8 +206,8 @@ function reportOf(
   nodes: readonly NodeView[],
 ): ExplainReport {
   const { jobClass, classReason, tools, slotless } = submission.placement;
-  const found = placement.kind === 'candidates' ? placement : null;
-  const ordered = found?.ordered ?? [];
+  const withCandidates = placement.kind === 'candidates' ? placement : null;
+  const ordered = withCandidates?.ordered ?? [];
   const [chosen] = ordered;
   const candidateIds = ordered.map(({ id }) => id);
   const whyKept = chosen?.isKeptHere === true ? whatKeepsHere(submission.placement) : null;
@@ -220,10 +222,10 @@ function reportOf(
     tools,
     would_run_on: chosen?.name ?? null,
     would_run_on_id: chosen?.id ?? null,
-    route: found?.route ?? '',
+    route: withCandidates?.route ?? '',
     ...(whyKept === null ? {} : { kept_here_by: reasonOf(whyKept.code, whyKept.text).text }),
     candidates: ordered.map((one) => candidateOf(one, one === chosen, nodes)),
-    expected: found && expectedOf(found.expected),
+    expected: withCandidates && expectedOf(withCandidates.expected),
     rejected: placement.rejected.map(({ id, name, reasons }) => ({
       id,
       name,

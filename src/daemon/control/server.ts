@@ -203,7 +203,7 @@ class ControlSession {
     this.#helloTimer = deadline(() => this.#channel.close('no hello'), HELLO_TIMEOUT_MS);
     const { version } = node;
     // `rounds` and `locks` tell clients that this release obeys the job options that came with
-    // those features.
+    // those features, and `kinds` that they need not read its sentences to tell their kinds.
     this.#send({
       t: 'hello',
       protocol: PROTOCOL_VERSION,

@@ -193,10 +193,10 @@ export async function clusterFinding(home: Home, exec: Config['exec']): Promise<
   const user = await resolveExecUser(exec.user, process.env);
   const { env } = await captureLoginEnvironment({ user, daemonEnv: process.env });
   if (launcher !== 'slurm') {
-    const found = await lookUpCommand(launcher[0] ?? '', env['PATH'], '/');
-    return found.kind === 'found'
-      ? pass(CLUSTER, `${found.file} starts commands`)
-      : fault(CLUSTER, found.message);
+    const lookup = await lookUpCommand(launcher[0] ?? '', env['PATH'], '/');
+    return lookup.kind === 'found'
+      ? pass(CLUSTER, `${lookup.file} starts commands`)
+      : fault(CLUSTER, lookup.message);
   }
   return slurmFinding(new SlurmClient(env, options), home.path);
 }

@@ -53,13 +53,13 @@ export async function examine(
   try {
     const settings = await settingsFindings(home);
     const config = settings.config ?? configSchema.parse({});
-    const node = daemon.report?.name ?? nameWithoutDaemon(home, config);
+    const ownName = daemon.report?.name ?? nameWithoutDaemon(home, config);
 
     const ofMachine = await machineFindings(home, config, daemon, checkAgents);
     const own = [nodeVersionFinding(), daemon.finding, ...settings.findings, ...ofMachine];
-    const ofMesh = await meshChecks(daemon, node);
-    const tried = trial === null ? [] : await tryNodes(daemon, node, config, trial);
-    return groupedByNode([...own.map((one) => checkOf(node, one)), ...ofMesh, ...tried]);
+    const ofMesh = await meshChecks(daemon, ownName);
+    const tried = trial === null ? [] : await tryNodes(daemon, ownName, config, trial);
+    return groupedByNode([...own.map((one) => checkOf(ownName, one)), ...ofMesh, ...tried]);
   } finally {
     daemon.api?.close();
   }

@@ -49,10 +49,10 @@ export async function settingsFindings(
 /** Checks .meshwork.toml of the project in which the current directory lies. */
 async function projectSettingsFaults(): Promise<Finding[]> {
   try {
-    const found = ifThere(() => findProject(process.cwd(), null, homeFolders([])));
-    if (found?.ok !== true || found.value === null) return [];
+    const project = ifThere(() => findProject(process.cwd(), null, homeFolders([])));
+    if (project?.ok !== true || project.value === null) return [];
 
-    const settings = await checkProjectSettings(found.value.root);
+    const settings = await checkProjectSettings(project.value.root);
     return settings.ok ? [] : [fault('settings', `${settings.error} ${SETTINGS_REMEDY}`)];
   } catch (error) {
     return [fault('settings', messageOf(error))];
@@ -119,6 +119,8 @@ const FREE_FILES_MIN = 1000;
 const OPEN_FILES_MIN = 1024;
 /** The system counts all processes and threads of the account. */
 const PROCESSES_MIN = 512;
+const OPEN_FILES_ADVISED = OPEN_FILES_MIN * 4;
+const PROCESSES_ADVISED = PROCESSES_MIN * 8;
 
 /**
  * Checks the free space on the disks of MESHWORK_HOME and of other nodes' project trees, which may
@@ -167,11 +169,11 @@ export function limitsFinding(pid: number): Finding {
   const restart = cliCommand('restart');
   if (files < OPEN_FILES_MIN) {
     const found = `let the daemon open ${files} files, ${OPEN_FILES_MIN} are needed for links and commands`;
-    return fault('limits', found, `ulimit -n ${OPEN_FILES_MIN * 4} && ${restart}`);
+    return fault('limits', found, `ulimit -n ${OPEN_FILES_ADVISED} && ${restart}`);
   }
   if (processes < PROCESSES_MIN) {
     const found = `let this account have ${processes} processes, ${PROCESSES_MIN} are needed for commands`;
-    return fault('limits', found, `ulimit -u ${PROCESSES_MIN * 8} && ${restart}`);
+    return fault('limits', found, `ulimit -u ${PROCESSES_ADVISED} && ${restart}`);
   }
   const shown = (limit: number): string => (limit === Infinity ? 'any number of' : String(limit));
   return pass('limits', `${shown(files)} open files, ${shown(processes)} processes`);

@@ -27,8 +27,8 @@ import type { RunObject } from '../../protocol/control-reports.ts';
 
 /** Contains each byte value once, to show whether any of them is changed in transit. */
 const BYTES = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
-const SIZE: TerminalSize = { columns: 97, rows: 31 };
-const CODE = 42;
+const TERMINAL_SIZE: TerminalSize = { columns: 97, rows: 31 };
+const EXIT_CODE = 42;
 /** A test command prints this when it waits for keys, or waits to be cancelled. */
 const READY = 'ready';
 
@@ -80,11 +80,11 @@ const STEPS: readonly Step[] = [
   FILES,
   {
     name: 'exit code',
-    script: `echo out; echo err >&2; exit ${CODE}`,
+    script: `echo out; echo err >&2; exit ${EXIT_CODE}`,
     hasWorked: ({ result, stdout, stderr }) =>
-      result.return_code === CODE && String(stdout) === 'out\n' && String(stderr) === 'err\n',
+      result.return_code === EXIT_CODE && String(stdout) === 'out\n' && String(stderr) === 'err\n',
     worked: 'came back, with stdout and stderr apart',
-    failed: `the code ${CODE} and one line each on stdout and stderr did not come back`,
+    failed: `the code ${EXIT_CODE} and one line each on stdout and stderr did not come back`,
   },
   {
     name: 'stdin',
@@ -97,11 +97,11 @@ const STEPS: readonly Step[] = [
   {
     name: 'terminal',
     script: `test -t 0 && test -t 1 && stty size && echo ${READY} && read -r keys && echo "got $keys"`,
-    terminal: SIZE,
+    terminal: TERMINAL_SIZE,
     whenReady: { keys: 'keys\r' },
     hasWorked: ({ result, stdout }) =>
       result.success === true &&
-      stdout.includes(`${SIZE.rows} ${SIZE.columns}`) &&
+      stdout.includes(`${TERMINAL_SIZE.rows} ${TERMINAL_SIZE.columns}`) &&
       stdout.includes('got keys'),
     worked: 'a command got one, with its size and the keys that were typed',
     failed: 'a command got none that works',

@@ -133,7 +133,8 @@ export class MirrorOperations {
       removeOlder(store.folder, () => sentBeforeMs);
 
     // Earlier releases cached file hashes in the folder `scan`.
-    if (sentBeforeMs > 0) rmSync(join(folder, 'scan'), { recursive: true, force: true });
+    const keepsAllSent = sentBeforeMs <= 0;
+    if (!keepsAllSent) rmSync(join(folder, 'scan'), { recursive: true, force: true });
   }
 
   /** The manifest that the pack's changes are relative to. */

@@ -116,18 +116,18 @@ export class Mirror {
    * reports that.
    */
   async copyObjects({ repositories }: GitEndpoint, folders: readonly string[]): Promise<void> {
-    const packBytesMax = 0;
+    const incomingPackBytesMax = 0;
     const link = new GitLink(
       (args, body = NO_BYTES) => this.git.serve(args, body),
       'this machine',
-      packBytesMax,
+      incomingPackBytesMax,
     );
     for (const folder of folders) {
       const from = repositories.find(folder);
       if (from !== null)
         await new NodeRepository(link, folder, repositories)
           .sendAllObjects(from)
-          .catch(describeFailure);
+          .catch(ignoreGitOrDiskFailure);
     }
   }
 
@@ -171,6 +171,9 @@ export class Mirror {
     this.server.scanner.flush();
   }
 }
+
+/** Any other error is a bug, and is thrown again. */
+const ignoreGitOrDiskFailure = (error: unknown): void => void describeFailure(error);
 
 function faultFrameOf(cause: TreeFault): Uint8Array {
   const message = `its copy of the project on this machine failed: ${cause.message}`;

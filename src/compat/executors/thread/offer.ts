@@ -120,7 +120,8 @@ function ignoredRootsKeptByExecutor(
   mirrorScan: Scan,
 ): Set<string> {
   const keptByExecutor = new Set(foldersNewerThere);
-  if (budget === null) return keptByExecutor;
+  const sendsProducts = budget !== null;
+  if (!sendsProducts) return keptByExecutor;
 
   for (const scan of [projectScan, mirrorScan]) {
     for (const [path, { top: ignoredRoot }] of scan.entries) {

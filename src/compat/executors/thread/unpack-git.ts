@@ -78,20 +78,20 @@ export class GitApplier {
     const gone = deleted.filter((path) => isAccepted(path) && isGitState(path));
     const paths = [...gone, ...states.map(({ path }) => path)];
     for (const repository of new Set(paths.map(repositoryOf))) {
-      const isOwn = (path: string): boolean => repositoryOf(path) === repository;
-      const ownStates = states.filter(({ path }) => isOwn(path));
-      await this.#applyToRepository(repository, ownStates, gone.filter(isOwn));
+      const isOfRepository = (path: string): boolean => repositoryOf(path) === repository;
+      const itsStates = states.filter(({ path }) => isOfRepository(path));
+      await this.#applyToRepository(repository, itsStates, gone.filter(isOfRepository));
     }
     return this.#notices;
   }
 
   #noteRefused(changed: readonly ManifestEntry[]): void {
-    const isNews = (entry: ManifestEntry): boolean => {
+    const differsFromSent = (entry: ManifestEntry): boolean => {
       const sent = this.#options.base.get(entry.path);
       return entry.kind !== 'folder' && (sent === undefined || !isSameContent(entry, sent));
     };
     const refused = changed
-      .filter(isNews)
+      .filter(differsFromSent)
       .map(({ path }) => path)
       .filter((path) => !isAccepted(path) && !GIT_NOISE.test(insideOf(path)));
     if (refused.length === 0) return;
@@ -128,8 +128,9 @@ export class GitApplier {
       this.#notices.push(`${namesOfPaths(notApplied)} changed here since, and stayed as it is`);
     await this.#reset(repository, resets);
 
-    for (const path of gone)
-      if (insideOf(path) !== STASH_REF || this.#exchangesStashLog(dotGit)) writer.remove(path);
+    const wouldDropUnsentStashes = (path: string): boolean =>
+      insideOf(path) === STASH_REF && !this.#exchangesStashLog(dotGit);
+    for (const path of gone) if (!wouldDropUnsentStashes(path)) writer.remove(path);
     for (const file of states) if (!unresettable.has(file.path)) this.#applyState(file, dotGit);
   }
 
@@ -186,8 +187,8 @@ export class GitApplier {
    */
   async #gitStateOf(repository: string): Promise<GitState | null> {
     const found = this.#options.mirror.git.repositories.find(repository);
-    const read = await found?.read().catch(describeFailure);
-    return typeof read === 'object' ? read.state : null;
+    const readOrFailure = await found?.read().catch(describeFailure);
+    return typeof readOrFailure === 'object' ? readOrFailure.state : null;
   }
 
   #applyState(file: FileEntry, dotGit: string): void {

@@ -17,6 +17,8 @@ import type { MirrorContext } from './offer.ts';
 import { TreeWriter } from './tree-writer.ts';
 import { GitApplier } from './unpack-git.ts';
 
+const NO_HASH = '';
+
 /**
  * Writes a job's changes into the mirror. Later rounds may have changed the mirror since the job
  * got its files. So the agreed state of each path in the pack is first reset to what the job
@@ -33,7 +35,7 @@ export class PackApplier {
   readonly #syncState: SyncState;
   /**
    * The paths that earlier packs wrote, each with its hash if it came from the shared tree, or else
-   * ''.
+   * NO_HASH.
    */
   readonly #reported: StoredMap<string>;
   readonly #writer: TreeWriter;
@@ -91,18 +93,18 @@ export class PackApplier {
 
   async #applyFiles(all: readonly ManifestEntry[], deleted: readonly string[]): Promise<void> {
     const changed = all.filter((entry) => !this.#isBeginningOfReported(entry));
-    const keepAgreed = this.#pathsThatFollowReported(changed, deleted);
+    const keepingAgreedState = this.#pathsThatFollowReported(changed, deleted);
     const paths = [...deleted, ...changed.map(({ path }) => path)];
-    const folders = new Set(paths.flatMap(foldersAbove));
-    const inTheWay = this.#agreedPathsInTheWay(changed, folders);
+    const neededFolders = new Set(paths.flatMap(foldersAbove));
+    const inTheWay = this.#agreedPathsInTheWay(changed, neededFolders);
 
     // The agreed state is stored before the files are written. Otherwise a crash could make an edit
     // here look agreed.
     for (const path of new Set([...paths, ...inTheWay]))
-      if (!keepAgreed.has(path)) this.#resetAgreed(path);
+      if (!keepingAgreedState.has(path)) this.#resetAgreed(path);
     this.#syncState.agreed.flush();
 
-    for (const path of inTheWay) if (folders.has(path)) this.#writer.remove(path);
+    for (const path of inTheWay) if (neededFolders.has(path)) this.#writer.remove(path);
     this.#removeDeleted(deleted);
     await this.#writeChanged(changed);
 
@@ -155,11 +157,12 @@ export class PackApplier {
         this.#writer.makeFolder(path);
       } else if (entry.kind === 'link') {
         this.#writer.writeLink(path, entry.target);
-        this.#reported.set(path, '');
+        this.#reported.set(path, NO_HASH);
       } else {
-        const mtimeMs = isShared || ofEarlierJobs.has(path) ? entry.mtimeMs : null;
+        const keepsTime = isShared || ofEarlierJobs.has(path);
+        const mtimeMs = keepsTime ? entry.mtimeMs : null;
         this.#writer.writeFile(path, this.#pack.piecesOf(entry), entry.mode, mtimeMs);
-        this.#reported.set(path, isShared ? entry.hash : '');
+        this.#reported.set(path, isShared ? entry.hash : NO_HASH);
       }
     }
   }
@@ -194,7 +197,8 @@ export class PackApplier {
       this.#fetched.isShared &&
       agreedNow !== undefined &&
       this.#reported.get(path) === agreedNow.hash;
-    return isReported && (sent?.kind !== 'file' || sent.hash !== agreedNow.hash) ? agreedNow : null;
+    const wasSentToJob = sent?.kind === 'file' && sent.hash === agreedNow?.hash;
+    return isReported && !wasSentToJob ? agreedNow : null;
   }
 
   /**

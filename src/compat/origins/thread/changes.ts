@@ -129,7 +129,9 @@ export class TreeChanges {
 
   /** The paths of the ledger that are gone, or that have become a folder or ceased to be one. */
   #deletedPaths({ found, skipped }: Walked): string[] {
-    if (this.#unreadable.has('')) return [];
+    const isRootUnreadable = this.#unreadable.has('');
+    if (isRootUnreadable) return [];
+
     const isFolderNow = new Map(found.map(({ path, stat }) => [path, stat.isDirectory()]));
     const skippedFolders = new Set(skipped);
 
@@ -196,7 +198,8 @@ export class TreeChanges {
     const mode = stat.mode & 0o777;
     const hasNewMode = (row.mode ?? mode) !== mode;
     const hasNewTime = (mtimeMsIn(row.stamp) ?? stat.mtimeMs) !== stat.mtimeMs;
-    const isTouched = this.#job.bring !== null && hasNewTime;
+    const originTakesTimes = this.#job.bring !== null;
+    const isTouched = originTakesTimes && hasNewTime;
     if (!isInGit(path) && (isTouched || hasNewMode)) return true;
 
     rows.set(path, { ...row, stamp: stampOf(stat) });
@@ -225,8 +228,9 @@ export class TreeChanges {
     const isNews =
       isAtOrigin || isMoved || mayHaveChangedSince(stat.ctimeMs, this.#ledger.facts.sinceMs);
     const isOutput = !isEmptyFolder && this.#outputs.matches(path);
+    const needsNoBudget = isOutput || (isAtOrigin && this.#job.bring === null);
 
-    if (ignoredRoot === null || isOutput || (isAtOrigin && this.#job.bring === null)) {
+    if (ignoredRoot === null || needsNoBudget) {
       this.changed.push(one);
       if (ignoredRoot !== null && !isNews) this.earlier.add(path);
     } else if (isNews && (isAtOrigin || !this.#isNeverSent(path, isEmptyFolder))) {

@@ -85,7 +85,7 @@ class Collector {
 
     const list = await this.#addChanges();
     const isEmpty = list.changed.length + list.deleted.length === 0;
-    const written = isEmpty ? {} : await this.#writer.finish(list);
+    const sizeAndHash = isEmpty ? {} : await this.#writer.finish(list);
 
     // In a shared tree it is unknown which job changed what. So the jobs that still run send the
     // changed sources.
@@ -93,7 +93,7 @@ class Collector {
     this.#updateRows(list.deleted, othersBring);
     this.#saveFacts();
 
-    const summary = { ...summaryOf(list, changes), ...written };
+    const summary = { ...summaryOf(list, changes), ...sizeAndHash };
     if (job.bring === null) return summary;
     const { manifest } = ledger.facts;
     return {
@@ -199,8 +199,9 @@ class Collector {
   }
 
   /**
-   * Adds unchanged sources that are newer than a build product in this tree, but not at the origin.
-   * Without their modification times, the origin would take the stale product for up to date.
+   * Adds unchanged sources that are newer than a packed product by their times in this tree, but
+   * not by those at the origin. Without the times from here, the origin would take the stale
+   * product for up to date.
    */
   async #addRaisedSources(): Promise<TreePath[]> {
     const { ledger, job } = this.#collecting;

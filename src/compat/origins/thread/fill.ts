@@ -44,14 +44,14 @@ const writtenBy = ({ steps }: Plan): FileEntry[] =>
  */
 export async function fillTree(filling: FillContext): Promise<FillResult<null>> {
   const { inTurn } = filling;
-  const { tree, base } = await inTurn((ledger) => ({
+  const { tree, placedBefore } = await inTurn((ledger) => ({
     tree: ledger.tree,
-    base: ledger.placedManifest(),
+    placedBefore: ledger.placedManifest(),
   }));
   const manifest = await receiveManifest(filling, tree);
   if (!manifest.ok) return manifest;
 
-  const before = new Map(base?.entries.map((entry) => [entry.path, entry]));
+  const before = new Map(placedBefore?.entries.map((entry) => [entry.path, entry]));
   const manifests = { manifest: manifest.value, before };
   const firstPlan = await withPlan(filling, manifests, (plan) => plan);
   const reserved = await reserveRoom(filling, tree, firstPlan);

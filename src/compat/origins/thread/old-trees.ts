@@ -87,7 +87,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
   async collectOld(id: string, job: OldJob, wasInterrupted: boolean): Promise<ChangePack> {
     const tree = this.treeOf(id);
     const attempt = attemptOf(id);
-    const pack = packFileOf(this.#packsOf(tree), attempt);
+    const pack = packFileOf(this.#packFolderOf(tree), attempt);
     try {
       return await this.#withLedger(tree, async (ledger) => {
         if (ledger.facts.manifest === null)
@@ -233,7 +233,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
   }
 
   #ledgerOf(tree: Tree): Ledger {
-    const ledger = new Ledger(tree, this.#packsOf(tree));
+    const ledger = new Ledger(tree, this.#packFolderOf(tree));
     if (ledger.facts.manifest === null) takeOverEarlierRecords(ledger);
     // This is no `else`: records that were just taken over have given the ledger its manifest.
     if (ledger.facts.manifest !== null) removeEarlierRecords(tree);
@@ -241,11 +241,11 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
   }
 
   #packNamesOf(tree: Tree): string[] {
-    return ifThere(() => readdirSync(this.#packsOf(tree))) ?? [];
+    return ifThere(() => readdirSync(this.#packFolderOf(tree))) ?? [];
   }
 
   /** The folder with the change packs that wait for the tree's origin. */
-  #packsOf({ origin }: Tree): string {
+  #packFolderOf({ origin }: Tree): string {
     return join(this.settings.folder, CHANGE_PACKS_FOLDER, origin);
   }
 }

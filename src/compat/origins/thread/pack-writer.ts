@@ -75,12 +75,11 @@ export class PackWriter {
       }
 
       const statAfter = fstatSync(opened.fd);
-      if (
+      const hasChangedMeanwhile =
         statAfter.size !== stat.size ||
         statAfter.mtimeMs !== stat.mtimeMs ||
-        statAfter.ino !== stat.ino
-      )
-        return null;
+        statAfter.ino !== stat.ino;
+      if (hasChangedMeanwhile) return null;
 
       const mtimeMs = Math.min(Math.max(0, Math.floor(stat.mtimeMs)), MTIME_MS_MAX);
       const isOneObject = chunkBytes === size;

@@ -125,13 +125,13 @@ export class PlanPlacer {
   }
 
   /** Deletes files and links, and then the unwanted folders that this leaves empty. */
-  async #delete(paths: readonly string[], wanted: ReadonlySet<string>): Promise<void> {
+  async #delete(paths: readonly string[], wantedFolders: ReadonlySet<string>): Promise<void> {
     const { reader } = this.#planning;
     const isFolder = (path: string): boolean => reader.statAt(path)?.isDirectory() === true;
     await clearOn(this.#endpoint, paths, (path) => (isFolder(path) ? null : 'agreed'));
 
     const folders = [...foldersAboveAll(paths.map((path) => `${path}/`))];
-    this.#removeEmpty(folders.filter((path) => !wanted.has(path)));
+    this.#removeEmpty(folders.filter((path) => !wantedFolders.has(path)));
   }
 
   #removeEmpty(folders: readonly string[]): void {
@@ -248,20 +248,20 @@ export class PlanPlacer {
   }
 
   /** Deletes what the manifest does not have, except for what `staysInTree`. */
-  async #removeExtras(folders: ReadonlySet<string>): Promise<void> {
+  async #removeExtras(wantedFolders: ReadonlySet<string>): Promise<void> {
     const { open, manifest, ledger } = this.#planning;
     // A new reader is needed, since placing may have changed the .gitignore files.
     const reader = new TreeReader(ledger.tree.root, { isGit: open.is_git, rules: open.rules });
 
     return closingAsync(reader, async () => {
-      const stays = staysInTree(this.#planning, reader, folders);
+      const stays = staysInTree(this.#planning, reader, wantedFolders);
       const unreadable: string[] = [];
       const onUnreadable = (path: string): void => {
-        if (path !== '' && !folders.has(path)) unreadable.push(path);
+        if (path !== '' && !wantedFolders.has(path)) unreadable.push(path);
       };
       const found = await reader.walk('', (folder) => !stays(folder, true), onUnreadable);
 
-      const extras = notInManifest(found, manifest, folders, reader);
+      const extras = notInManifest(found, manifest, wantedFolders, reader);
       const extraFiles = extras.filter(
         ({ path, stat }) => !stat.isDirectory() && !stays(path, false),
       );

@@ -191,7 +191,8 @@ async function deletionsOf(
     if (isOwnProduct || isKeptApart) continue;
 
     const stat = reader.statAt(path);
-    if (stat === undefined || (stat.isDirectory() && row.content !== FOLDER)) continue;
+    const hasBecomeFolder = stat?.isDirectory() === true && row.content !== FOLDER;
+    if (stat === undefined || hasBecomeFolder) continue;
     if (!mayHaveUncollectedChanges || (await reader.contentAt(path, stat, row)) === row.content)
       deletions.push(path);
   }

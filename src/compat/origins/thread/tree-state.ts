@@ -133,16 +133,16 @@ export class Ledger {
   readonly tree: Tree;
   readonly rows: StoredMap<Row>;
   facts: Facts;
-  readonly #packs: string;
+  readonly #packFolder: string;
   readonly #pendingByAttempt = new Map<string, boolean>();
 
   /**
    * A ledger is valid only within one task of the tree's queue.
-   * @param packs the folder of the origin's packs
+   * @param packFolder has the origin's packs
    */
-  constructor(tree: Tree, packs: string) {
+  constructor(tree: Tree, packFolder: string) {
     this.tree = tree;
-    this.#packs = packs;
+    this.#packFolder = packFolder;
     this.rows = new StoredMap(join(ledgerFolderOf(tree), 'rows'));
     const mayHaveUncollectedChanges = tree.isUnsettled || tree.running.length > 0;
     this.facts = readFacts(tree) ?? {
@@ -161,7 +161,7 @@ export class Ledger {
   isPending(attempt: string | undefined): boolean {
     if (attempt === undefined) return false;
     const isPending =
-      this.#pendingByAttempt.get(attempt) ?? existsSync(packFileOf(this.#packs, attempt));
+      this.#pendingByAttempt.get(attempt) ?? existsSync(packFileOf(this.#packFolder, attempt));
     this.#pendingByAttempt.set(attempt, isPending);
     return isPending;
   }
@@ -188,5 +188,5 @@ export class Ledger {
   }
 }
 
-export const packFileOf = (packs: string, attempt: string): string =>
-  join(packs, `${attempt}.pack`);
+export const packFileOf = (packFolder: string, attempt: string): string =>
+  join(packFolder, `${attempt}.pack`);
