@@ -18,7 +18,7 @@ import type { ThisNode } from '../../mesh/index.ts';
 import {
   mayBeInProject,
   namesInProject,
-  programsInProject,
+  mayNamePrograms,
   VariableMentions,
 } from './variable-mentions.ts';
 
@@ -124,9 +124,9 @@ export class EnvironmentFilter {
    */
   forNode(node: NodeId, submitted: SubmittedJob): SentEnvironment | null {
     const { job, spec, environment, shownCwd = null } = submitted;
-    const { projects, self, user } = this.#options;
+    const { projects, self, user: jobsAccount } = this.#options;
     // If jobs run as another account, they get that account's environment, as on another node.
-    const runsHereAsSubmitter = node === self() && user === null;
+    const runsHereAsSubmitter = node === self() && jobsAccount === null;
     if (environment === null || runsHereAsSubmitter) return null;
 
     const { root, folder } = projects.placeOf(job) ?? { root: spec.cwd, folder: '' };
@@ -211,10 +211,10 @@ export class EnvironmentFilter {
     return found !== '';
   }
 
-  /** False only if a recent search by `programsInProject` has found none of these programs. */
+  /** False only if a recent search by `mayNamePrograms` has found none of these programs. */
   async mayStart(root: string, programs: readonly string[]): Promise<boolean> {
     const found = await this.#sharedSearch(['programs', root, ...programs], async (searchPath) =>
-      (await programsInProject(root, programs, searchPath)) ? 'found' : '',
+      (await mayNamePrograms(root, programs, searchPath)) ? 'found' : '',
     );
     return found !== '';
   }

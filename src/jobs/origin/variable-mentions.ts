@@ -16,6 +16,8 @@ const OVERLAP_BYTES = 256;
  */
 const HEAD_BYTES_MAX = 16 * MIB;
 const TAIL_CHUNKS_MAX = 16;
+/** An escape sequence for colours, without its first byte. */
+const COLOUR_CODE = /\[[\d;]*m/g;
 const WITHOUT_DEPENDENCIES = ['node_modules', '.venv', 'venv'].map(
   (folder) => `:(exclude,glob)**/${folder}/**`,
 );
@@ -59,7 +61,7 @@ export class VariableMentions {
 function hasWord(text: Buffer, word: string): boolean {
   if (!text.includes(word)) return false;
 
-  const withoutColours = text.toString().replaceAll(/\[[\d;]*m/g, ' ');
+  const withoutColours = text.toString().replaceAll(COLOUR_CODE, ' ');
   return new RegExp(`(?<!\\w)${word.replaceAll(/\W/g, '.')}(?!\\w)`).test(withoutColours);
 }
 
@@ -117,7 +119,7 @@ const SKIPPED_FOR_PROGRAMS = [
  * Whether a project's sources, except SKIPPED_FOR_PROGRAMS, name one of these programs. True also
  * if git is missing or too slow.
  */
-export async function programsInProject(
+export async function mayNamePrograms(
   root: string,
   programs: readonly string[],
   searchPath = '',

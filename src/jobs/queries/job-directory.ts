@@ -46,9 +46,9 @@ export const UNREACHABLE_MS_MAX = 60_000;
  * After a job's origin has answered, or several jobs match, other nodes have this long to add their
  * answers.
  */
-const CLAIMS_MS = 100;
+const FURTHER_ANSWERS_MS = 100;
 const PREFIX_CHARS_MIN = 4;
-const PREFIX = /^[0-9A-HJKMNP-TV-Z]{4,26}$/;
+const JOB_ID_PREFIX = /^[0-9A-HJKMNP-TV-Z]{4,26}$/;
 const MATCHES_SHOWN_MAX = 8;
 const COMMAND_SHOWN_CHARS = 60;
 /**
@@ -64,7 +64,9 @@ export interface JobDirectoryOptions extends ThisNode {
 
 interface MeshAnswers {
   readonly reported: readonly ReportedRecord[];
+  /** How many further records the nodes have, but have not sent. */
   readonly more: number;
+  /** A node that has dropped the record of the job that was looked for, and when. */
   readonly dropped: { readonly name: string; readonly atMs: number } | null;
   /** One line for each member that did not answer, with the reason. */
   readonly silent: readonly string[];
@@ -101,8 +103,8 @@ export class JobDirectory {
     const merged = mergeReported([...freshOwn, ...reported]).map(({ record }) => record);
     const listed = listRecords(merged.filter(isListed), all);
     const fitting = withinBytes(listed.records);
-    const contestedNotices = [...contestedJobs(reported, self)].map(([job, by]) =>
-      this.#contestedText(job, by),
+    const contestedNotices = [...contestedJobs(reported, self)].map(([job, claimants]) =>
+      this.#contestedText(job, claimants),
     );
     const notices = [
       ...contestedNotices.slice(0, MATCHES_SHOWN_MAX),
@@ -125,7 +127,7 @@ export class JobDirectory {
    */
   async locate(name: string, signal: AbortSignal): Promise<ReportedRecord> {
     const prefix = name.trim().toUpperCase();
-    if (!PREFIX.test(prefix)) {
+    if (!JOB_ID_PREFIX.test(prefix)) {
       throw new MeshError(
         'job_unknown',
         `"${name.slice(0, 64)}" is no job id: give one, or at least ${PREFIX_CHARS_MIN} characters of its beginning, as \`${cliCommand('jobs')}\` shows it`,
@@ -156,7 +158,7 @@ export class JobDirectory {
    */
   async wait(name: string, waitMs: number | null, signal: AbortSignal): Promise<JobRecord> {
     const startedMs = performance.now();
-    let reportedMs = startedMs;
+    let lastReportAtMs = startedMs;
     let { record, by } = await this.locate(name, signal);
     const leftMs = (): number =>
       waitMs === null ? Infinity : waitMs - (performance.now() - startedMs);
@@ -164,8 +166,8 @@ export class JobDirectory {
       const next = await this.#waitOnce(record, by, Math.min(WAIT_SLICE_MS, leftMs()), signal);
       if (next !== null) {
         ({ record, by } = next);
-        reportedMs = performance.now();
-      } else if (performance.now() - reportedMs > UNREACHABLE_MS_MAX) {
+        lastReportAtMs = performance.now();
+      } else if (performance.now() - lastReportAtMs > UNREACHABLE_MS_MAX) {
         throw new MeshError(
           'job_unreachable',
           `${unreachableText(record)}; ask again, it may be back later`,
@@ -218,8 +220,8 @@ export class JobDirectory {
     return { ...answer, records: validRecords(node, question, answer.records) };
   }
 
-  #contestedText(job: JobId, by: readonly NodeId[]): string {
-    const names = by.map((id) =>
+  #contestedText(job: JobId, claimants: readonly NodeId[]): string {
+    const names = claimants.map((id) =>
       this.otherMembers.includes(id) ? this.#options.mesh().nameOf(id) : id,
     );
     return `${names.join(' and ')} each say that job ${job} was submitted at them: one of them lies; ask where you submitted it`;
@@ -240,13 +242,13 @@ export class JobDirectory {
       const question = { kind: 'wait', job, wait_ms: Math.ceil(waitMs) } as const;
       const askedMs = performance.now();
       const answer = await this.ask(by, question, waitMs + ANSWER_MS_MAX, signal);
-      const reported = answer.kind === 'records' ? answer.records[0] : undefined;
-      if (reported !== undefined) {
+      const newer = answer.kind === 'records' ? answer.records[0] : undefined;
+      if (newer !== undefined) {
         // The node answered too early, maybe because too many wait there. A pause keeps this loop
         // from spinning.
-        const isEarly = reported.state !== 'finished' && performance.now() - askedMs < waitMs;
+        const isEarly = newer.state !== 'finished' && performance.now() - askedMs < waitMs;
         if (isEarly) await pause(Math.min(RECHECK_MS, waitMs), signal);
-        return { record: reported, by };
+        return { record: newer, by };
       }
     }
     await pause(Math.min(RECHECK_MS, waitMs), signal);
@@ -265,13 +267,13 @@ export class JobDirectory {
   }
 
   /**
-   * Asks this node, then all members, until all have answered, `enough` is true, or several jobs
+   * Asks this node, then all members, until all have answered, `isEnough` is true, or several jobs
    * fit a `find`.
    */
   async #askAll(
     question: PlainQuestion,
     signal: AbortSignal,
-    enough: (reported: readonly ReportedRecord[]) => boolean,
+    isEnough: (reported: readonly ReportedRecord[]) => boolean,
   ): Promise<MeshAnswers> {
     const members = this.otherMembers.map((id) => ({ id, name: this.#options.mesh().nameOf(id) }));
     const self = this.#options.self();
@@ -290,20 +292,20 @@ export class JobDirectory {
       if (answer.dropped_ms !== null) dropped = { name, atMs: answer.dropped_ms };
     };
     const isSettled = (): boolean =>
-      enough(reported) || (question.kind === 'find' && mergeReported(reported).length > 1);
+      isEnough(reported) || (question.kind === 'find' && mergeReported(reported).length > 1);
     addAnswer(self, 'this node', await this.ask(self, question, waitMs, signal));
-    if (!enough(reported)) {
+    if (!isEnough(reported)) {
       const asking = new AbortController();
       const stop = (): void => asking.abort();
       signal.addEventListener('abort', stop);
       // Each question adds a listener, and Node.js warns above ten.
       setMaxListeners(members.length, asking.signal);
-      let claimsTimer: NodeJS.Timeout | undefined;
+      let furtherAnswersTimer: NodeJS.Timeout | undefined;
       await new Promise<void>((resolve) => {
         let unansweredCount = members.length;
         const resolveIfDone = (): void => {
           if (unansweredCount === 0) resolve();
-          else if (isSettled()) claimsTimer ??= setTimeout(resolve, CLAIMS_MS);
+          else if (isSettled()) furtherAnswersTimer ??= setTimeout(resolve, FURTHER_ANSWERS_MS);
         };
         const askMember = async (id: NodeId, name: string): Promise<void> => {
           const answer = await this.ask(id, question, waitMs, asking.signal);
@@ -314,7 +316,7 @@ export class JobDirectory {
         resolveIfDone();
         for (const { id, name } of members) void askMember(id, name);
       });
-      clearTimeout(claimsTimer);
+      clearTimeout(furtherAnswersTimer);
       signal.removeEventListener('abort', stop);
       stop();
     }
@@ -344,13 +346,17 @@ function notFound(prefix: string, { dropped, silent }: MeshAnswers): MeshError {
  * Lists the matches in the order of `jobs`: the job that somebody means is most often one of the
  * newest.
  */
-function ambiguous(prefix: string, reported: readonly ReportedRecord[], unsent: number): MeshError {
+function ambiguous(
+  prefix: string,
+  reported: readonly ReportedRecord[],
+  unsentCount: number,
+): MeshError {
   const sorted = sortRecords(reported.map(({ record }) => record));
   const lineOf = ({ job, state, command }: JobRecord): string =>
     `${job} (${state}: ${shortened(command, COMMAND_SHOWN_CHARS)})`;
   const shown = sorted.slice(0, MATCHES_SHOWN_MAX).map(lineOf);
-  const left = sorted.length - shown.length + unsent;
-  const matches = `${shown.join(', ')}${left > 0 ? `, and ${left} more` : ''}`;
+  const unshownCount = sorted.length - shown.length + unsentCount;
+  const matches = `${shown.join(', ')}${unshownCount > 0 ? `, and ${unshownCount} more` : ''}`;
   return new MeshError(
     'job_ambiguous',
     `several jobs begin with ${prefix}: ${matches}; give more of the id`,

@@ -140,7 +140,7 @@ export class JobOutput {
     };
     const answer = await this.#readAt(record, request, sink, signal);
 
-    const read = answer.kind === 'read' ? answer.read : emptyReadFor(answer, record, position);
+    const read = answer.kind === 'read' ? answer.read : emptyReadIfNoLog(answer, record, position);
     return { answer, read, bytes: sink.bytes - bytesBefore, wasLinked };
   }
 
@@ -289,7 +289,7 @@ function emptyRead(record: JobRecord, offset: number): LogRead {
  * Treats "no such attempt" at offset 0 as an empty read, unless the job has ended with output.
  * Otherwise null.
  */
-function emptyReadFor(answer: JobAnswer, record: JobRecord, offset: number): LogRead | null {
+function emptyReadIfNoLog(answer: JobAnswer, record: JobRecord, offset: number): LogRead | null {
   if (answer.kind !== 'error' || answer.code !== 'job_unknown' || offset > 0) return null;
   const finished = record.state === 'finished';
   if (finished && record.stdout_bytes + record.stderr_bytes > 0) return null;

@@ -79,7 +79,8 @@ export function contestedJobs(
   const claims = new Map<JobId, NodeId[]>();
   for (const { record, by } of reported)
     if (record.origin_id === by) append(claims, record.job, by);
-  for (const [job, by] of claims) if (new Set(by).size < 2 || by.includes(self)) claims.delete(job);
+  for (const [job, claimants] of claims)
+    if (new Set(claimants).size < 2 || claimants.includes(self)) claims.delete(job);
   return claims;
 }
 
@@ -116,9 +117,12 @@ export function sortRecords(records: readonly JobRecord[]): JobRecord[] {
  */
 export function listRecords(records: readonly JobRecord[], all: boolean): RecordList {
   const sorted = sortRecords(records);
-  const unfinished = sorted.filter(({ state }) => state !== 'finished').length;
-  const wanted = Math.min(JOBS_LISTED_MAX, all ? sorted.length : unfinished + ENDED_LISTED);
-  return { records: sorted.slice(0, wanted), more: Math.max(0, sorted.length - wanted) };
+  const unfinishedCount = sorted.filter(({ state }) => state !== 'finished').length;
+  const listedCount = Math.min(
+    JOBS_LISTED_MAX,
+    all ? sorted.length : unfinishedCount + ENDED_LISTED,
+  );
+  return { records: sorted.slice(0, listedCount), more: Math.max(0, sorted.length - listedCount) };
 }
 
 /** Keeps the first records, as many as fit into one message. */

@@ -18,7 +18,7 @@ import { JobSteering } from './steering.ts';
  */
 const FORGET_MS_MAX = 20_000;
 /** How long a member may take to read all trees of this node's projects. */
-const PROOF_MS_MAX = 120_000;
+const ONLY_COPIES_MS_MAX = 120_000;
 const WATCH_MS_MAX = 10_000;
 /** The first protocol version that has the `watch` question. */
 const WATCH_PROTOCOL = 3;
@@ -137,7 +137,7 @@ export class MeshJobs {
    */
   async askForOnlyCopies(node: NodeId): Promise<readonly OnlyCopies[]> {
     if ((this.#options.link(node)?.protocol ?? 0) < ONLY_COPIES_PROTOCOL) return [];
-    const answer = await this.questions.ask(node, { kind: 'only_copies' }, PROOF_MS_MAX);
+    const answer = await this.questions.ask(node, { kind: 'only_copies' }, ONLY_COPIES_MS_MAX);
     return answer.kind === 'only_copies' ? answer.trees : [];
   }
 

@@ -74,10 +74,9 @@ export class LocalJobs {
         return { kind: 'records', ...page, dropped_ms: null, now_ms: Date.now(), load };
       }
       case 'find': {
-        const found = listRecords(
-          this.#merged(origin.find(question.prefix), question.prefix),
-          true,
-        );
+        const matches = this.#merged(origin.find(question.prefix), question.prefix);
+        const listsAll = true;
+        const found = listRecords(matches, listsAll);
         const onlyMesh = this.#options.only();
         const droppedMs =
           origin.droppedAt(question.prefix, onlyMesh) ??
@@ -115,21 +114,22 @@ export class LocalJobs {
     }
     // An item of a group has no log of its own: its output is a byte range of the group's log.
     const wholeLog = { job, from: 0, until: undefined };
-    const { from, ...part } = this.#options.executorJobs.items?.outputOf(job, stream) ?? wholeLog;
-    const until = part.until ?? Number.POSITIVE_INFINITY;
-    if (from + offset > until)
+    const { from: itemStart, ...logPart } =
+      this.#options.executorJobs.items?.outputOf(job, stream) ?? wholeLog;
+    const itemEnd = logPart.until ?? Number.POSITIVE_INFINITY;
+    if (itemStart + offset > itemEnd)
       return this.#readFailure(
-        { ok: false, kind: 'past_end', end: until - from, message: '' },
+        { ok: false, kind: 'past_end', end: itemEnd - itemStart, message: '' },
         question,
       );
     const read = await this.#options.output.read(
-      { ...part, attempt, stream, offset: from + offset, follow },
+      { ...logPart, attempt, stream, offset: itemStart + offset, follow },
       sink,
     );
     if (!read.ok)
-      return this.#readFailure({ ...read, end: Math.max(0, read.end - from) }, question);
-    const inItem = (inGroup: number): number => Math.min(inGroup, until) - from;
-    const ended = read.ended || read.next_offset >= until;
+      return this.#readFailure({ ...read, end: Math.max(0, read.end - itemStart) }, question);
+    const inItem = (inGroup: number): number => Math.min(inGroup, itemEnd) - itemStart;
+    const ended = read.ended || read.next_offset >= itemEnd;
     return {
       kind: 'read',
       read: { from: inItem(read.from), next_offset: inItem(read.next_offset), ended },
@@ -225,7 +225,7 @@ export interface OutputRequest extends AttemptKey {
   readonly follow: boolean;
 }
 
-const failed = (message: string): ReadEnd => ({ ok: false, kind: 'io', end: 0, message });
+const ioFailure = (message: string): ReadEnd => ({ ok: false, kind: 'io', end: 0, message });
 
 export type LocalOutput = Pick<RunnerOutput, 'read'>;
 
@@ -243,15 +243,16 @@ export class RunnerOutput {
    */
   read(request: OutputRequest, sink: OutputSink): Promise<ReadEnd> {
     const runner = this.#runner();
-    if (runner === null) return Promise.resolve(failed('the runner is starting again'));
+    if (runner === null) return Promise.resolve(ioFailure('the runner is starting again'));
     const { mux } = runner;
     const streamId = mux.nextId();
     const transfer = sink.switchTo(mux, streamId);
     return new Promise((resolve) => {
       const failIfCutOff = async (): Promise<void> => {
         const how = await transfer.done;
-        if (how === 'gone') resolve(failed('its reader is gone'));
-        if (how === 'lost' && mux.isDead) resolve(failed('the runner died while its log was read'));
+        if (how === 'gone') resolve(ioFailure('its reader is gone'));
+        if (how === 'lost' && mux.isDead)
+          resolve(ioFailure('the runner died while its log was read'));
       };
       void failIfCutOff();
       runner.read(

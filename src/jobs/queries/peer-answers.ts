@@ -72,7 +72,7 @@ type Ask = Extract<QueryMessage, { t: 'query.ask' }>;
 export class PeerAnswers {
   readonly #options: JobAnswersOptions;
   readonly #open = new Map<NodeId, Map<number, AbortController>>();
-  readonly #reads = new Map<NodeId, number>();
+  readonly #openReadCounts = new Map<NodeId, number>();
   /**
    * Rate limits for lists, by member. They outlive links, so reconnecting resets none. Only members
    * get an entry.
@@ -119,7 +119,7 @@ export class PeerAnswers {
     if (open.size >= OPEN_PER_PEER_MAX) {
       return errorAnswer('limit', `more than ${OPEN_PER_PEER_MAX} open questions of one node`);
     }
-    if (question.kind === 'read' && (this.#reads.get(from) ?? 0) >= READS_PER_PEER_MAX) {
+    if (question.kind === 'read' && (this.#openReadCounts.get(from) ?? 0) >= READS_PER_PEER_MAX) {
       return errorAnswer('limit', `one node reads at most ${READS_PER_PEER_MAX} outputs at once`);
     }
     const isRateLimited =
@@ -186,10 +186,13 @@ export class PeerAnswers {
 
   async #forget(from: NodeId, givesUpOnlyCopies: boolean): Promise<JobAnswer> {
     await this.#options.executorJobs.forget(from);
-    const { remaining, kept } = await this.#options.projects.forget(from, givesUpOnlyCopies);
+    const { remaining, kept: onlyCopies } = await this.#options.projects.forget(
+      from,
+      givesUpOnlyCopies,
+    );
     if (remaining === 0) return { kind: 'records', records: [], more: 0, dropped_ms: null };
-    if (kept.length > 0) {
-      const names = namesOf(kept.flatMap(({ paths }) => paths.map(({ path }) => path)));
+    if (onlyCopies.length > 0) {
+      const names = namesOf(onlyCopies.flatMap(({ paths }) => paths.map(({ path }) => path)));
       return errorAnswer(
         'refused',
         `it has the only copy of ${names}. \`meshwork workspaces\` there says where`,
@@ -228,8 +231,8 @@ export class PeerAnswers {
   }
 
   #countRead(of: NodeId, change: 1 | -1): void {
-    const reads = (this.#reads.get(of) ?? 0) + change;
-    if (reads === 0) this.#reads.delete(of);
-    else this.#reads.set(of, reads);
+    const reads = (this.#openReadCounts.get(of) ?? 0) + change;
+    if (reads === 0) this.#openReadCounts.delete(of);
+    else this.#openReadCounts.set(of, reads);
   }
 }

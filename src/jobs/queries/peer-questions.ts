@@ -68,8 +68,8 @@ export class PeerQuestions {
     const id = ++this.#lastId;
     const giveUp = (why: 'timeout' | 'abort'): JobAnswer => {
       link(node)?.send({ t: 'query.drop', id });
-      const late = `${mesh().nameOf(node)} did not answer within ${(waitMs ?? 0) / 1000} s`;
-      return unreachable(why === 'timeout' ? late : 'nobody waits for the answer');
+      const timeoutText = `${mesh().nameOf(node)} did not answer within ${(waitMs ?? 0) / 1000} s`;
+      return unreachable(why === 'timeout' ? timeoutText : 'nobody waits for the answer');
     };
     const answer = this.#open.wait(id, { node, question }, { waitMs, signal, giveUp });
     const isSent = link(node)?.send({ t: 'query.ask', id, question }) === true;
@@ -130,7 +130,8 @@ export class PeerQuestions {
   }
 
   #mayWaitForLink({ node, question }: Asked): boolean {
-    // The next link may be one of an earlier release, which must not get `steer` or `upgrade`.
+    // The stream of a `read` ends with its link. And the next link may be one of an earlier
+    // release, which must not get `steer` or `upgrade`.
     return !['read', 'steer', 'upgrade'].includes(question.kind) && this.#awaitedLinks.has(node);
   }
 

@@ -46,14 +46,14 @@ export const endedByShutdown = ({ error }: Pick<JobRecord, 'error'>): boolean =>
 export function awayText({ node, fate, in_ms: inMs, restarting }: NodeAway): string {
   if (restarting === true) return `${node} is restarting its daemon; its jobs go on`;
   const time = waitText(inMs);
-  const follows: Readonly<Record<NodeAway['fate'], string>> = {
+  const outlooks: Readonly<Record<NodeAway['fate'], string>> = {
     ends: `if it stays so, its foreground commands end in ${time}`,
     given_up: `if it stays so, the command is given up in ${time}`,
     unknown: `its background jobs may go on, but if it stays so, they count as unknown in ${time}`,
     not_begun: `the command has not begun there; if it stays so, it goes back to the queue within ${time}`,
     changes_wait: `the command has ended there; if it stays so, the wait for its changes ends within ${time}`,
   };
-  return `${node} is unreachable; ${follows[fate]}`;
+  return `${node} is unreachable; ${outlooks[fate]}`;
 }
 
 export const awayAfter = (away: NodeAway, passedMs: number): NodeAway => ({
@@ -78,7 +78,7 @@ export const hasPendingChanges = ({ error }: JobRecord): boolean => error?.kind 
  */
 export function lateText(record: JobRecord): string {
   const { job, command, executed_on: node, reason, return_code: code, signal } = record;
-  const short = shortened(command, LATE_COMMAND_CHARS_MAX);
+  const shownCommand = shortened(command, LATE_COMMAND_CHARS_MAX);
   const ends = {
     exited: `exit ${code}`,
     signaled: signal,
@@ -93,5 +93,5 @@ export function lateText(record: JobRecord): string {
   const advice = hasPendingChanges(record)
     ? `its changes did not come home then: \`${cliCommand(`apply ${job}`)}\` brings what is missing`
     : lastRemedyOf(record);
-  return `job ${job} (${short.replaceAll('\n', ' ')}) has ended on ${node}: ${end}${advice === undefined ? '' : `; ${advice}`}`;
+  return `job ${job} (${shownCommand.replaceAll('\n', ' ')}) has ended on ${node}: ${end}${advice === undefined ? '' : `; ${advice}`}`;
 }

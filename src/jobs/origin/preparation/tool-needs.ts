@@ -53,8 +53,8 @@ export async function toolNeedsOf(
 
 /** The tools that the command's own words ask for. */
 function directToolsOf({ classified, routing }: ExaminedCommand): string[] {
-  // Container tools count even if a package script calls them: it may find its other programs in
-  // node_modules, but never these.
+  // For a job that must leave, container tools count even if a package script calls them: it may
+  // find its other programs in node_modules, but never these.
   const containerTools =
     routing.mustLeave === undefined ? [] : (classified.containers?.tools ?? []);
   return [...new Set([...classified.tools, ...containerTools])];

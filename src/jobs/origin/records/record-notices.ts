@@ -144,15 +144,17 @@ export function withNoticesOfRounds(
   { notices, noticeFacts = [] }: Pick<ReturnResult, 'notices' | 'noticeFacts'>,
 ): JobRecord {
   const extended = withNotices(record, notices);
-  const facts = noticeFacts.filter(({ notice }) => extended.notices.includes(asRecorded(notice)));
+  const factsOfShown = noticeFacts.filter(({ notice }) =>
+    extended.notices.includes(asRecorded(notice)),
+  );
 
-  const remedies = facts.filter(({ remedyFor }) => remedyFor === record.job);
+  const remedies = factsOfShown.filter(({ remedyFor }) => remedyFor === record.job);
   const withRemediesKnown = withKnownRemedies(
     extended,
     remedies.map(({ notice }) => notice),
   );
 
-  const pathsInNotices = facts.flatMap(({ explainedPaths = [] }) => explainedPaths);
+  const pathsInNotices = factsOfShown.flatMap(({ explainedPaths = [] }) => explainedPaths);
   const leftPaths = record.changes?.left_there.map(({ path }) => path) ?? [];
   const explained = leftPaths.filter((path) => pathsInNotices.includes(path));
   if (explained.length === 0) return withRemediesKnown;

@@ -80,10 +80,10 @@ export class Admission {
   }
 
   slotsFreeByOrigin(nowMs: number): (origin: NodeId) => number {
-    const own = this.slotsFree;
-    const others = this.slotsFreeFor(null, nowMs);
+    const freeForSelf = this.slotsFree;
+    const freeForOthers = this.slotsFreeFor(null, nowMs);
     const self = this.#options.self();
-    return (origin) => (origin === self ? own : others);
+    return (origin) => (origin === self ? freeForSelf : freeForOthers);
   }
 
   usableMemory(availableBytes: number): number | null {
@@ -136,20 +136,22 @@ export class Admission {
 
     const self = this.#options.self();
     const wasted = this.#wastedAtMs.get(from)?.filter((atMs) => atMs > nowMs - WASTED_FOR_MS) ?? [];
-    if (from !== self && wasted.length >= WASTED_LEASES_MAX && this.#reservations.hasLease(from)) {
+    const getsOneLeaseAtATime = from !== self && wasted.length >= WASTED_LEASES_MAX;
+    if (getsOneLeaseAtATime && this.#reservations.hasLease(from)) {
       return refuseAsFull(
         `has one slot at a time for a node that let ${WASTED_LEASES_MAX} go unused`,
         'resources',
       );
     }
 
+    const noLender = null;
     const hasSlot = this.slotsFreeFor(from, nowMs) - slotsPromisedToOthers > 0;
     const shortage =
-      this.#reservations.shortage(reserve, null, facts) ?? this.#memoryShortage(reserve);
+      this.#reservations.shortage(reserve, noLender, facts) ?? this.#memoryShortage(reserve);
     const isSlotless = this.#canRunSlotless(reserve);
     if (isSlotless && shortage === null)
-      return this.#admit({ ...grantOf(reserve, null), slotless: true });
-    if (hasSlot && shortage === null) return this.#admit(grantOf(reserve, null));
+      return this.#admit({ ...grantOf(reserve, noLender), slotless: true });
+    if (hasSlot && shortage === null) return this.#admit(grantOf(reserve, noLender));
 
     const lender = this.#reservations.lenderFor(reserve, from, self);
     if (lender !== null && lender !== 'lent') {
@@ -175,8 +177,8 @@ export class Admission {
 
   /** Throws if the grant needs a slot of its own and none is free (rule E1 of `Executor`). */
   #admit(grant: Grant): Decision {
-    const isWithin = !ownsSlot(grant) || this.#reservations.slotsTaken < this.slots;
-    assert(isWithin, 'a lease was granted without a free slot');
+    const isWithinSlots = !ownsSlot(grant) || this.#reservations.slotsTaken < this.slots;
+    assert(isWithinSlots, 'a lease was granted without a free slot');
     return { kind: 'admitted', grant };
   }
 

@@ -94,7 +94,7 @@ export class AttemptRecords {
     const isRunning = known?.end === null;
     switch (entry.e) {
       case 'started':
-        if (known === undefined) this.#running.set(name, factsOf(entry));
+        if (known === undefined) this.#running.set(name, factsOfStartedAttempt(entry));
         return;
       case 'detached':
         if (known !== undefined) this.#put({ ...known, isBackground: true });
@@ -167,8 +167,8 @@ export class AttemptRecords {
     return found.toSorted((a, b) => a.attempt - b.attempt);
   }
 
-  droppedAt(prefix: string, only: MeshId | null = null): number | null {
-    return droppedAt(this.#dropped, prefix, only);
+  droppedAt(prefix: string, onlyMesh: MeshId | null = null): number | null {
+    return droppedAt(this.#dropped, prefix, onlyMesh);
   }
 
   /**
@@ -235,10 +235,10 @@ export class AttemptRecords {
 export function droppedAt(
   dropped: ReadonlyMap<JobId, { readonly at_ms: number; readonly mesh?: MeshId | undefined }>,
   prefix: string,
-  only: MeshId | null,
+  onlyMesh: MeshId | null,
 ): number | null {
   for (const [job, { at_ms: atMs, mesh }] of dropped) {
-    if (job.startsWith(prefix) && (only === null || mesh === only)) return atMs;
+    if (job.startsWith(prefix) && (onlyMesh === null || mesh === onlyMesh)) return atMs;
   }
   return null;
 }
@@ -257,7 +257,7 @@ function givenAttemptOf({
 
 type EntryOf<E extends AttemptEntry['e']> = Extract<AttemptEntry, { e: E }>;
 
-function factsOf(entry: EntryOf<'started'>): AttemptFacts {
+function factsOfStartedAttempt(entry: EntryOf<'started'>): AttemptFacts {
   const { e: _started, at_ms: startedAtMs, reconnect_ms: reconnectMs, ...fields } = entry;
   const {
     cpus,

@@ -83,7 +83,8 @@ export class AttemptTable {
   readonly #givenToRunner = new RecentMap<string, true>(REMEMBERED_ATTEMPTS_MAX);
   /** Attempts whose command was never given to a runner. Only a new lease can start them. */
   readonly #neverGivenToRunner = new RecentMap<string, true>(REMEMBERED_ATTEMPTS_MAX);
-  #knowsAll = true;
+  /** False once an attempt that a runner got may have been forgotten. */
+  #knowsAllGiven = true;
 
   get(key: AttemptKey): Attempt | undefined {
     const name = attemptName(key);
@@ -133,7 +134,7 @@ export class AttemptTable {
   remember(key: AttemptKey): void {
     const name = attemptName(key);
     if (this.#givenToRunner.size >= REMEMBERED_ATTEMPTS_MAX && !this.#givenToRunner.has(name))
-      this.#knowsAll = false;
+      this.#knowsAllGiven = false;
     this.#givenToRunner.set(name, true);
   }
 
@@ -141,7 +142,7 @@ export class AttemptTable {
    * Call this if the journal may have lost attempts. From then on, an unknown attempt may have run.
    */
   markIncomplete(): void {
-    this.#knowsAll = false;
+    this.#knowsAllGiven = false;
   }
 
   wasGiven(key: AttemptKey): boolean {
@@ -153,7 +154,7 @@ export class AttemptTable {
    */
   isProvablyUnused(key: AttemptKey): boolean {
     if (this.wasGiven(key)) return false;
-    if (!this.#knowsAll && !this.#neverGivenToRunner.has(attemptName(key))) return false;
+    if (!this.#knowsAllGiven && !this.#neverGivenToRunner.has(attemptName(key))) return false;
     this.#neverGivenToRunner.set(attemptName(key), true);
     return true;
   }

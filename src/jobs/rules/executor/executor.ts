@@ -143,8 +143,10 @@ export class Executor {
 
   /** When to call `step` with `timer`; null if nothing is due. */
   nextDeadlineMs(): number | null {
-    const dues = this.#attempts.grantHolders().map((attempt) => dueMs(attempt, this.#reconnectMs));
-    const deadlineMs = Math.min(this.#requests.nextDeadlineMs(), ...dues);
+    const dueTimesMs = this.#attempts
+      .grantHolders()
+      .map((attempt) => dueMs(attempt, this.#reconnectMs));
+    const deadlineMs = Math.min(this.#requests.nextDeadlineMs(), ...dueTimesMs);
     return Number.isFinite(deadlineMs) ? deadlineMs : null;
   }
 
@@ -195,7 +197,7 @@ export class Executor {
         if (this.#attempts.get(input)?.kind === 'ended') this.#attempts.forgetEnded(input);
         return;
       case 'timer':
-        for (const attempt of this.#attempts.grantHolders()) this.#onDue(attempt, nowMs);
+        for (const attempt of this.#attempts.grantHolders()) this.#endIfDue(attempt, nowMs);
         return;
       default:
         unreachable(input);
@@ -416,7 +418,7 @@ export class Executor {
       }
       const cutOff = { ...attempt, link: this.#lostLink(attempt, heardAtMs, nowMs) };
       this.#attempts.put(cutOff);
-      if (cutOff.kind === 'running') this.#onDue(cutOff, nowMs);
+      if (cutOff.kind === 'running') this.#endIfDue(cutOff, nowMs);
     }
   }
 
@@ -450,7 +452,7 @@ export class Executor {
   }
 
   /** Ends a lease that has expired, or an attempt whose origin has been away too long. */
-  #onDue(attempt: GrantHolder, nowMs: number): void {
+  #endIfDue(attempt: GrantHolder, nowMs: number): void {
     if (dueMs(attempt, this.#reconnectMs) > nowMs) return;
     if (attempt.kind === 'running') {
       const awayMs = attempt.reconnectMs ?? this.#reconnectMs;

@@ -17,7 +17,7 @@ const KEPT_AFTER_ASKING_MS = 3000;
  * How long locks are kept for a job whose origin is first told that they are free: a few round
  * trips of a LAN.
  */
-const KEPT_AFTER_CALL_MS = 500;
+const KEPT_AFTER_NOTIFYING_MS = 500;
 /** A job that asks again within this time has its old place in the queue. */
 const PLACE_KEPT_MS = 30_000;
 /**
@@ -48,7 +48,7 @@ interface Waiter {
    * Its origin has been told before that the locks are free. If it is still here, it may just be
    * slow to answer.
    */
-  readonly wasCalled: boolean;
+  readonly wasNotified: boolean;
   /** At its last request it could have had its locks, but no slot, cpus or memory. */
   readonly lacksOnlyRoom: boolean;
 }
@@ -89,7 +89,7 @@ export class Locks {
     const waiter = {
       origin,
       sinceMs: nowMs,
-      wasCalled: false,
+      wasNotified: false,
       lacksOnlyRoom: false,
       ...queued,
       ...thisRequest,
@@ -111,16 +111,16 @@ export class Locks {
    * @returns the origins whose turn it is
    */
   release(names: readonly string[], nowMs: number): NodeId[] {
-    const called = new Set<NodeId>();
+    const toNotify = new Set<NodeId>();
     for (const [place, waiter] of this.#queue) {
       const isConcerned =
         waiter.keptUntilMs > nowMs && names.some((name) => waiter.request.locks?.includes(name));
       if (!isConcerned || this.#obstacleOf(waiter, nowMs) !== null) continue;
-      const keptUntilMs = waiter.wasCalled ? waiter.keptUntilMs : nowMs + KEPT_AFTER_CALL_MS;
-      this.#queue.set(place, { ...waiter, keptUntilMs, wasCalled: true });
-      called.add(waiter.origin);
+      const keptUntilMs = waiter.wasNotified ? waiter.keptUntilMs : nowMs + KEPT_AFTER_NOTIFYING_MS;
+      this.#queue.set(place, { ...waiter, keptUntilMs, wasNotified: true });
+      toNotify.add(waiter.origin);
     }
-    return [...called];
+    return [...toNotify];
   }
 
   #obstacleOf(asker: Waiter, nowMs: number): string | null {

@@ -71,10 +71,10 @@ export class Reservations {
     return total;
   }
 
-  memoryUses(nowBytes: (attempt: AttemptKey) => number): MemoryUse[] {
+  memoryUses(memoryOf: (attempt: AttemptKey) => number): MemoryUse[] {
     return this.#table.grantHolders().map((attempt) => {
       const { memoryBytes, memoryPeakBytes = 0 } = attempt.grant;
-      return { nowBytes: nowBytes(attempt), peakBytes: Math.max(memoryBytes, memoryPeakBytes) };
+      return { nowBytes: memoryOf(attempt), peakBytes: Math.max(memoryBytes, memoryPeakBytes) };
     });
   }
 

@@ -23,28 +23,28 @@ export type WaitsFor = 'slot' | 'resources' | 'lent';
  * moment.
  */
 export class WaitingOrigins {
-  readonly #waiting = new Set<NodeId>();
+  readonly #waitingForSlot = new Set<NodeId>();
   /**
    * Origins that wait for reserved cpus or memory, so that a free slot alone does not help them.
    */
   readonly #waitingForResources = new Set<NodeId>();
   /**
-   * Origins of nested jobs whose parents have lent their slots. `#waiting` has them, too: a free
-   * slot also helps.
+   * Origins of nested jobs whose parents have lent their slots. `#waitingForSlot` has them, too: a
+   * free slot also helps.
    */
   readonly #waitingForLentSlot = new Set<NodeId>();
   /** Until when a free slot is kept for each origin that was notified. */
   readonly #notifiedUntilMs = new Map<NodeId, number>();
 
   get isEmpty(): boolean {
-    return this.#waiting.size === 0;
+    return this.#waitingForSlot.size === 0;
   }
 
   /** Notes what an origin that was refused waits for. Ignored if WAITERS_MAX wait already. */
   add(origin: NodeId, waitsFor: WaitsFor): void {
-    if (this.#waiting.size + this.#waitingForResources.size >= WAITERS_MAX) return;
-    if (waitsFor !== 'resources') this.#waiting.add(origin);
-    else if (!this.#waiting.has(origin)) this.#waitingForResources.add(origin);
+    if (this.#waitingForSlot.size + this.#waitingForResources.size >= WAITERS_MAX) return;
+    if (waitsFor !== 'resources') this.#waitingForSlot.add(origin);
+    else if (!this.#waitingForSlot.has(origin)) this.#waitingForResources.add(origin);
     if (waitsFor === 'lent') this.#waitingForLentSlot.add(origin);
   }
 
@@ -53,7 +53,7 @@ export class WaitingOrigins {
    * waited for them.
    */
   onResourcesFreed(): void {
-    for (const origin of this.#waitingForResources) this.#waiting.add(origin);
+    for (const origin of this.#waitingForResources) this.#waitingForSlot.add(origin);
     this.#waitingForResources.clear();
   }
 
@@ -63,13 +63,13 @@ export class WaitingOrigins {
    */
   onLentSlotReturned(): NodeId[] {
     const notified = [...this.#waitingForLentSlot];
-    for (const origin of notified) this.#waiting.delete(origin);
+    for (const origin of notified) this.#waitingForSlot.delete(origin);
     this.#waitingForLentSlot.clear();
     return notified;
   }
 
   drop(origin: NodeId): void {
-    this.#waiting.delete(origin);
+    this.#waitingForSlot.delete(origin);
     this.#waitingForResources.delete(origin);
     this.#waitingForLentSlot.delete(origin);
     this.#notifiedUntilMs.delete(origin);
@@ -99,13 +99,13 @@ export class WaitingOrigins {
       if (untilMs <= nowMs) this.#notifiedUntilMs.delete(origin);
     }
     const notified: NodeId[] = [];
-    for (const origin of this.#waiting) {
+    for (const origin of this.#waitingForSlot) {
       // An origin that was notified before can be notified again once its request has been decided.
       if (this.#notifiedUntilMs.has(origin)) continue;
       const slotsKept = this.#notifiedUntilMs.size;
       if (slotsKept >= slotsFreeFor(origin)) continue;
 
-      this.#waiting.delete(origin);
+      this.#waitingForSlot.delete(origin);
       this.#waitingForLentSlot.delete(origin);
       this.#notifiedUntilMs.set(origin, nowMs + HINT_HOLD_MS);
       notified.push(origin);
@@ -115,7 +115,7 @@ export class WaitingOrigins {
 
   /** When a kept slot can go to another origin; infinite if no origin waits. */
   nextDeadlineMs(): number {
-    return this.#waiting.size === 0
+    return this.#waitingForSlot.size === 0
       ? Number.POSITIVE_INFINITY
       : Math.min(...this.#notifiedUntilMs.values());
   }

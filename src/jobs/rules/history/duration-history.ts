@@ -176,10 +176,10 @@ export class DurationHistory {
    * only in numbers.
    */
   #compare(key: CommandKey, node: NodeId, seconds: number): void {
-    const elsewhere = (name: string): Sample[] =>
+    const runsElsewhere = (name: string): Sample[] =>
       (this.#runs.get(name) ?? []).filter((sample) => sample.node !== node);
-    const exact = elsewhere(key.exact);
-    const samples = exact.length > 0 ? exact : elsewhere(key.general);
+    const exact = runsElsewhere(key.exact);
+    const samples = exact.length > 0 ? exact : runsElsewhere(key.general);
     const samplesMin = exact.length > 0 ? 1 : GENERAL_SAMPLES_MIN;
     if (samples.length < samplesMin) return;
 

@@ -352,18 +352,22 @@ export class AttemptWatch {
   #detach(
     job: OriginJob,
     at: AttemptPlace,
-    known: Pick<DetachedState, 'startedAtMs' | 'cancelDeadlineMs'>,
+    knownTimes: Pick<DetachedState, 'startedAtMs' | 'cancelDeadlineMs'>,
     nowMs: number,
   ): void {
     const endsAtMs = this.#limits.endsAtMs(
       job,
-      known.startedAtMs ?? nowMs,
+      knownTimes.startedAtMs ?? nowMs,
       this.#silentSinceMs(at.node),
       nowMs,
     );
-    const cancelAtMs = known.cancelDeadlineMs ?? Number.POSITIVE_INFINITY;
-    const deadlineMs = Math.min(nowMs + this.#shared.timings.refusedMs, cancelAtMs, endsAtMs);
-    const times = { ...known, sinceMs: nowMs, endsAtMs, deadlineMs };
+    const cancelGivenUpAtMs = knownTimes.cancelDeadlineMs ?? Number.POSITIVE_INFINITY;
+    const deadlineMs = Math.min(
+      nowMs + this.#shared.timings.refusedMs,
+      cancelGivenUpAtMs,
+      endsAtMs,
+    );
+    const times = { ...knownTimes, sinceMs: nowMs, endsAtMs, deadlineMs };
     const state: DetachedState = { kind: 'detached', place: at, isAttachSent: false, ...times };
     const absence =
       this.#shared.nodeView(at.node)?.restarting === true ? 'restarting' : 'unreachable';
@@ -385,9 +389,9 @@ export class AttemptWatch {
     if (state.cancelDeadlineMs !== null) this.#sendCancel({ job: id, attempt }, state.place.node);
     // The node may be a laptop that goes to sleep again before it answers, so a job with a long
     // wait keeps that wait.
-    const longMs =
+    const longWaitMs =
       state.cancelDeadlineMs === null ? this.#shared.options.longWaitMs?.(id) : undefined;
-    const deadlineMs = nowMs + Math.max(ATTACH_TIMEOUT_MS, longMs ?? 0);
+    const deadlineMs = nowMs + Math.max(ATTACH_TIMEOUT_MS, longWaitMs ?? 0);
     this.#shared.table.put({ ...job, state: { ...state, isAttachSent: true, deadlineMs } });
     this.#shared.emit({ kind: 'attach', job: id, attempt, place: state.place, unresolved: false });
   }

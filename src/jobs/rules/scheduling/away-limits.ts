@@ -79,6 +79,7 @@ export class AwayLimits {
     return silenceEndsAtMs(silentSinceMs, Math.min(reconnectMs, overdueAtMs - silentSinceMs));
   }
 
+  /** When the command must be over, by its time limit and the time that ending it may take. */
   overdueAtMs(job: OriginJob, startedAtMs: number): number {
     // The time limit does not count while a command waits in a cluster, which may be for any time.
     const isOnCluster =

@@ -118,9 +118,9 @@ function chooseHereAsShort(
   expected: Expectation,
   note: string,
 ): Choice {
-  const takes = formatDuration(expected.hereS * MS_PER_SECOND);
+  const usualTime = formatDuration(expected.hereS * MS_PER_SECOND);
   const limit = formatDuration(SHORT_COMMAND_S * MS_PER_SECOND);
-  const why = `${request.classReason}, but takes only about ${takes}, so it stays here${note}`;
+  const why = `${request.classReason}, but takes only about ${usualTime}, so it stays here${note}`;
   return chosenByRule([self], why, `commands known to take less than ${limit} stay here`);
 }
 
@@ -133,7 +133,8 @@ function chooseForContainers(
   self: Candidate,
   request: PlacementRequest,
 ): Choice {
-  const { nodes, explanation } = chooseCapable(assessed, self, request, '');
+  const noNote = '';
+  const { nodes, explanation } = chooseCapable(assessed, self, request, noNote);
   const [largest] = nodes.toSorted(
     (one, other) => other.facts.cores - one.facts.cores || (one.id < other.id ? -1 : 1),
   );
@@ -187,12 +188,12 @@ function followProducts(
   const products = workspace?.productsAt ?? null;
   if (products === null || jobClass === 'light') return {};
   const productsText = `the project's newest products (${products.what})`;
-  const there = assessed.find(({ node }) => node.id === products.node);
-  if (there === undefined)
+  const holder = assessed.find(({ node }) => node.id === products.node);
+  if (holder === undefined)
     return { note: `, although ${productsText} are on a node that is not known here any more` };
-  if (there.node.isSelf) return {};
-  const reasons = reasonsOf(there);
-  const { name } = there.node;
+  if (holder.node.isSelf) return {};
+  const reasons = reasonsOf(holder);
+  const { name } = holder.node;
   if (reasons.length > 0) {
     // The route text already says what keeps the command here, so that reason is not repeated.
     const ofNode = reasons.filter(({ code }) => code !== workspace?.staysHere?.code);
@@ -201,7 +202,7 @@ function followProducts(
   }
   const othersStayOut = reasonOf('products', `${productsText} are on ${name}`);
   const explanation = byRule(`${classReason}, and goes where ${productsText} are`);
-  return { choice: { nodes: [there.node], explanation, othersStayOut } };
+  return { choice: { nodes: [holder.node], explanation, othersStayOut } };
 }
 
 const hasCapacity = (node: Candidate): boolean =>

@@ -50,12 +50,12 @@ export class JobQueue {
    * The last turn of each submitter, also of those without waiting jobs, whose commands may still
    * run.
    */
-  readonly #turns = new RecentMap<string, number>(SUBMITTERS_KNOWN_MAX);
+  readonly #lastTurns = new RecentMap<string, number>(SUBMITTERS_KNOWN_MAX);
   /** Jobs that were taken and may come back, with the turn that their submitter had before. */
-  readonly #taken = new Map<JobId, number>();
+  readonly #turnsBeforeTaking = new Map<JobId, number>();
   #size = 0;
-  #turn = 0;
-  #computed: {
+  #turnCount = 0;
+  #cachedOrder: {
     readonly nowMs: number;
     readonly countMax: number;
     readonly order: readonly QueueEntry[];
@@ -69,21 +69,21 @@ export class JobQueue {
   put(waiting: QueueEntry): void {
     const line = this.#lines.get(waiting.submitter) ?? {
       lanes: new Map<number, QueueEntry[]>(),
-      turn: this.#turns.get(waiting.submitter) ?? this.#turn - NEWCOMER_TURNS,
+      turn: this.#lastTurns.get(waiting.submitter) ?? this.#turnCount - NEWCOMER_TURNS,
     };
     this.#lines.set(waiting.submitter, line);
-    const turnBefore = this.#taken.get(waiting.job);
+    const turnBefore = this.#turnsBeforeTaking.get(waiting.job);
     if (turnBefore !== undefined) {
-      const hadLatestTurn = line.turn === this.#turn;
-      if (hadLatestTurn) this.#turn -= 1;
+      const hadLatestTurn = line.turn === this.#turnCount;
+      if (hadLatestTurn) this.#turnCount -= 1;
       line.turn = Math.min(line.turn, turnBefore);
-      this.#turns.set(waiting.submitter, line.turn);
-      this.#taken.delete(waiting.job);
+      this.#lastTurns.set(waiting.submitter, line.turn);
+      this.#turnsBeforeTaking.delete(waiting.job);
     }
     const lane = line.lanes.get(waiting.priority) ?? [];
     line.lanes.set(waiting.priority, lane);
     lane.splice(positionOf(lane, waiting.sequence), 0, waiting);
-    this.#computed = null;
+    this.#cachedOrder = null;
     this.#size += 1;
   }
 
@@ -95,7 +95,7 @@ export class JobQueue {
     const position = positionOf(lane, waiting.sequence);
     assert(lane[position]?.sequence === waiting.sequence, 'a queued job is not in the queue');
     lane.splice(position, 1);
-    this.#computed = null;
+    this.#cachedOrder = null;
     this.#size -= 1;
     if (lane.length === 0) line.lanes.delete(waiting.priority);
     if (line.lanes.size === 0) this.#lines.delete(waiting.submitter);
@@ -108,15 +108,15 @@ export class JobQueue {
   take(waiting: QueueEntry): void {
     const line = this.#lines.get(waiting.submitter);
     assert(line !== undefined, 'a job was taken that is not in the queue');
-    this.#taken.set(waiting.job, line.turn);
-    this.#turn += 1;
-    line.turn = this.#turn;
-    this.#turns.set(waiting.submitter, line.turn);
+    this.#turnsBeforeTaking.set(waiting.job, line.turn);
+    this.#turnCount += 1;
+    line.turn = this.#turnCount;
+    this.#lastTurns.set(waiting.submitter, line.turn);
     this.remove(waiting);
   }
 
   settled(job: JobId): void {
-    this.#taken.delete(job);
+    this.#turnsBeforeTaking.delete(job);
   }
 
   inOrder(nowMs: number, countMax: number): readonly QueueEntry[] {
@@ -125,12 +125,12 @@ export class JobQueue {
     const hasOneLane = this.#lines.size === 1 && firstLine?.lanes.size === 1;
     if (hasOneLane && firstLane !== undefined) return firstLane.slice(0, countMax);
 
-    const cached = this.#computed;
+    const cached = this.#cachedOrder;
     if (cached?.nowMs === nowMs && cached.countMax >= countMax)
       return cached.order.slice(0, countMax);
 
     const order = this.#computeOrder(nowMs, Math.min(countMax, this.#size));
-    this.#computed = { nowMs, countMax, order };
+    this.#cachedOrder = { nowMs, countMax, order };
     return order;
   }
 
@@ -157,7 +157,7 @@ export class JobQueue {
     while (order.length < count) {
       const first = heads.reduce((best, head) => (isBefore(head, best) ? head : best));
       order.push(first.waiting);
-      first.submitter.turn = this.#turn + order.length;
+      first.submitter.turn = this.#turnCount + order.length;
       heads.splice(
         heads.indexOf(first),
         1,

@@ -116,6 +116,7 @@ export class JobTable {
   readonly #slotless = new Map<JobId, OriginJob>();
   /** Queued jobs that have locks. */
   readonly #locking = new Set<JobId>();
+  /** By node, how many requests for a slot are unanswered. */
   readonly #reservations = new Map<NodeId, number>();
   readonly reservations: ReadonlyMap<NodeId, number> = this.#reservations;
   readonly #deadlines = new Map<JobId, number>();

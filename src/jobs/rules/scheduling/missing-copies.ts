@@ -5,7 +5,7 @@ import type { PlacementRequest } from '../../../commands/rules/placement-request
 import { type Scored, TIE_SHARE, tierOf } from './ranking.ts';
 import { type Expectation, scoreOf } from './score.ts';
 
-/** A copy that adds less to the estimate costs no command more than this, and is not sent unasked. */
+/** A copy that takes less time is not sent ahead: a command loses little by sending it itself. */
 const COPY_S_MIN = 1;
 
 /**

@@ -86,9 +86,9 @@ export function assessNode(
 
   // An executor's refusal repeats the reasons that follow from its facts, so duplicates are
   // dropped.
-  const foundHere = [...exclusions, ...missingTools];
+  const knownReasons = [...exclusions, ...missingTools];
   const refused = (context.refusals?.get(node.id) ?? []).filter(
-    (reason) => !isKnownReason(reason, foundHere),
+    (reason) => !isKnownReason(reason, knownReasons),
   );
   return {
     node: candidate,
@@ -139,9 +139,9 @@ function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
   if (needsOwnPath !== null && !node.ownPaths)
     reasons.push(predicateOf('sync', `has the project at another path, and ${needsOwnPath}`));
 
-  const missingProducts = workspace?.whyAvoided(node.id) ?? null;
-  if (missingProducts !== null && missingProducts.text !== whyStay?.text)
-    reasons.push({ ...missingProducts, ...reasonOf('products', missingProducts.text) });
+  const whyAvoided = workspace?.whyAvoided(node.id) ?? null;
+  if (whyAvoided !== null && whyAvoided.text !== whyStay?.text)
+    reasons.push({ ...whyAvoided, ...reasonOf('products', whyAvoided.text) });
   return reasons;
 }
 

@@ -29,7 +29,7 @@ export class NodeReplies {
    * ordinary jobs would.
    */
   readonly #fullForSlotless = new Set<NodeId>();
-  readonly #lendAskedAt = new RecentMap<JobId, number>(LENDS_KEPT_MAX);
+  readonly #lendAskedAtMs = new RecentMap<JobId, number>(LENDS_KEPT_MAX);
 
   /** The nodes with their freshest load and our own reservations under way. */
   candidates(views: readonly NodeView[], inFlight: ReadonlyMap<NodeId, number>): Candidate[] {
@@ -108,12 +108,12 @@ export class NodeReplies {
    * `noteLendAsked`.
    */
   mayAskToLend(job: JobId, nowMs: number): boolean {
-    const askedAtMs = this.#lendAskedAt.get(job);
+    const askedAtMs = this.#lendAskedAtMs.get(job);
     return askedAtMs === undefined || nowMs - askedAtMs >= LEND_AGAIN_MS;
   }
 
   noteLendAsked(job: JobId, nowMs: number): void {
-    this.#lendAskedAt.set(job, nowMs);
+    this.#lendAskedAtMs.set(job, nowMs);
   }
 
   forget(node: NodeId): void {
@@ -154,7 +154,7 @@ const REASONS_MAX = 1024;
  * Equal for jobs that compete for the same locks. It includes the parent, since a nested job may
  * share its lock.
  */
-const keyOf = ({ placement, terms }: Submission): string =>
+const lockKeyOf = ({ placement, terms }: Submission): string =>
   `${placement.locks?.join()} ${terms?.parent}`;
 
 /**
@@ -163,7 +163,7 @@ const keyOf = ({ placement, terms }: Submission): string =>
  * order.
  */
 class LockWaits {
-  readonly #asked = new Map<NodeId, Set<string>>();
+  readonly #askedLockKeys = new Map<NodeId, Set<string>>();
   readonly #lastAsker = new RecentMap<string, JobId>(REASONS_MAX);
   readonly #reasons = new RecentMap<string, string | null>(REASONS_MAX);
 
@@ -174,8 +174,11 @@ class LockWaits {
   noteAsked(node: NodeId, job: Submission): void {
     const { locks } = job.placement;
     if (locks === undefined) return;
-    this.#asked.set(node, (this.#asked.get(node) ?? new Set<string>()).add(keyOf(job)));
-    this.#lastAsker.set(`${node} ${keyOf(job)}`, job.job);
+    this.#askedLockKeys.set(
+      node,
+      (this.#askedLockKeys.get(node) ?? new Set<string>()).add(lockKeyOf(job)),
+    );
+    this.#lastAsker.set(`${node} ${lockKeyOf(job)}`, job.job);
     this.noteReason(
       node,
       job,
@@ -188,11 +191,11 @@ class LockWaits {
    *   lock
    */
   noteReason(node: NodeId, job: Submission, text: string | null): void {
-    if (job.placement.locks !== undefined) this.#reasons.set(`${node} ${keyOf(job)}`, text);
+    if (job.placement.locks !== undefined) this.#reasons.set(`${node} ${lockKeyOf(job)}`, text);
   }
 
   reasonAt(node: NodeId, job: Submission): string | null {
-    return this.#reasons.get(`${node} ${keyOf(job)}`) ?? null;
+    return this.#reasons.get(`${node} ${lockKeyOf(job)}`) ?? null;
   }
 
   /**
@@ -201,9 +204,9 @@ class LockWaits {
    */
   isBlocked(node: NodeId, job: Submission, table: JobTable): boolean {
     if (job.placement.locks === undefined) return false;
-    const asker = this.#lastAsker.get(`${node} ${keyOf(job)}`);
+    const asker = this.#lastAsker.get(`${node} ${lockKeyOf(job)}`);
     const isAsking = asker !== undefined && table.get(asker)?.state.kind === 'reserving';
-    return isAsking || this.#asked.get(node)?.has(keyOf(job)) === true;
+    return isAsking || this.#askedLockKeys.get(node)?.has(lockKeyOf(job)) === true;
   }
 
   /**
@@ -211,7 +214,7 @@ class LockWaits {
    * all nodes.
    */
   unblock(node?: NodeId): void {
-    if (node === undefined) this.#asked.clear();
-    else this.#asked.delete(node);
+    if (node === undefined) this.#askedLockKeys.clear();
+    else this.#askedLockKeys.delete(node);
   }
 }

@@ -151,8 +151,8 @@ export class OriginState {
   }
 
   announceProgress(nowMs: number): void {
-    const first = this.table.queued(nowMs, POSITION_UPDATES_MAX);
-    for (const [index, job] of first.entries()) this.#announcePosition(job, index + 1);
+    const firstJobs = this.table.queued(nowMs, POSITION_UPDATES_MAX);
+    for (const [index, job] of firstJobs.entries()) this.#announcePosition(job, index + 1);
   }
 
   noteWaitReason(job: OriginJob, why: WaitReason): void {

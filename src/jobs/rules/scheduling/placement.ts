@@ -155,7 +155,7 @@ function placeOn(
     kind: 'candidates',
     ordered,
     rejected: others,
-    route: routeOf(ordered),
+    route: routeOfBest(ordered),
     expected,
     passedOver: [],
     missingCopies: [],
@@ -167,14 +167,16 @@ function placeAutomatically(
   request: PlacementRequest,
   context: PlacementContext,
 ): Placement {
-  const strict = context.nodes.map((node) => assessNode(node, self, request, context));
+  const strictlyAssessed = context.nodes.map((node) => assessNode(node, self, request, context));
   // A job that can't run here may go to another platform, but only if no node of this platform can
   // run it.
   const allowsAnyPlatform =
-    request.mustLeave !== undefined && strict.every((item) => reasonsOf(item).length > 0);
+    request.mustLeave !== undefined && strictlyAssessed.every((item) => reasonsOf(item).length > 0);
   const assessed = allowsAnyPlatform
-    ? strict.map((item) => (hasCapabilities(item) ? { ...item, platformMismatches: [] } : item))
-    : strict;
+    ? strictlyAssessed.map((item) =>
+        hasCapabilities(item) ? { ...item, platformMismatches: [] } : item,
+      )
+    : strictlyAssessed;
   const expected = expectedOf(self, request, context);
   const choice = chooseNodes(assessed, self, request, expected);
   const chosen = new Set(choice.nodes.map((node) => node.id));
@@ -206,7 +208,7 @@ function placeAutomatically(
     kind: 'candidates',
     ordered,
     rejected: [...rejected, ...slow.map(slowRejection)],
-    route: routeOf(ordered),
+    route: routeOfBest(ordered),
     expected,
     passedOver: slow,
     missingCopies: ordered.filter(({ id }) => missingCopies.some(({ node }) => node.id === id)),
@@ -319,7 +321,7 @@ function toRankedCandidates(
   });
 }
 
-const routeOf = (ordered: readonly RankedCandidate[]): string => ordered[0]?.route ?? '';
+const routeOfBest = (ordered: readonly RankedCandidate[]): string => ordered[0]?.route ?? '';
 
 function codeOf(reasons: readonly Reason[], node?: Pick<Candidate, 'mismatch'>): ErrorCode {
   if (node?.mismatch !== undefined) return 'protocol_mismatch';
@@ -342,11 +344,11 @@ function codeOf(reasons: readonly Reason[], node?: Pick<Candidate, 'mismatch'>):
 
 /** An error text of several lines, which names each of these nodes with all its reasons. */
 function impossibleMessage(rejected: readonly Rejection[], self: NodeId): string {
-  const isShared = (name: string): boolean =>
+  const isNameShared = (name: string): boolean =>
     rejected.filter((node) => node.name === name).length > 1;
   const whichOf = ({ id, name }: Rejection): string => {
     if (id === self) return ' (here)';
-    return isShared(name) ? ` (${id.slice(0, ID_CHARS_SHOWN)})` : '';
+    return isNameShared(name) ? ` (${id.slice(0, ID_CHARS_SHOWN)})` : '';
   };
   const lines = rejected.map(
     (node) => `  ${node.name}${whichOf(node)}: ${reasonsText(node.reasons)}`,

@@ -82,7 +82,7 @@ export class QueueWatch {
     });
 
     // The parent of a nested job waits for it, and may hold the memory.
-    return this.#keep(termsOf(job).parent === null ? job : withoutMemoryNeed(job));
+    return this.#store(termsOf(job).parent === null ? job : withoutMemoryNeed(job));
   }
 
   /** Reviews a job after a change, if it is queued. */
@@ -110,14 +110,14 @@ export class QueueWatch {
    */
   review(job: OriginJob, placement: Placement, nowMs: number): OriginJob | null {
     this.#noteWaitReason(job, placement);
-    if (placement.kind === 'candidates') return this.#keepAsPlaceable(job);
+    if (placement.kind === 'candidates') return this.#storeAsPlaceable(job);
 
     // If only a drained node could run the job, it waits for `undrain` without a limit.
     const waitsForUndrain = job.wasPlaceable && placement.rejected.some(({ drained }) => drained);
-    if (waitsForUndrain) return this.#keep({ ...job, impossibleSinceMs: null });
+    if (waitsForUndrain) return this.#store({ ...job, impossibleSinceMs: null });
 
     if (this.#maySoonBePlaceable(job, placement, nowMs))
-      return this.#keep({ ...job, impossibleSinceMs: job.impossibleSinceMs ?? nowMs });
+      return this.#store({ ...job, impossibleSinceMs: job.impossibleSinceMs ?? nowMs });
 
     this.#refuse(job, placement, nowMs);
     return null;
@@ -178,12 +178,12 @@ export class QueueWatch {
     this.#shared.noteWaitReason(job, { text, nodes });
   }
 
-  #keepAsPlaceable(job: OriginJob): OriginJob {
+  #storeAsPlaceable(job: OriginJob): OriginJob {
     const isUnchanged = job.wasPlaceable && job.impossibleSinceMs === null;
-    return isUnchanged ? job : this.#keep({ ...job, impossibleSinceMs: null, wasPlaceable: true });
+    return isUnchanged ? job : this.#store({ ...job, impossibleSinceMs: null, wasPlaceable: true });
   }
 
-  #keep(job: OriginJob): OriginJob {
+  #store(job: OriginJob): OriginJob {
     this.#shared.table.put(job);
     return job;
   }

@@ -57,7 +57,9 @@ export function handicapOf(item: Scored, expected: Expectation): string | null {
 const takenShare = ({ node }: Scored): number =>
   committedSlots(node) / Math.max(1, node.facts.slots);
 
-const bytesToSend = ({ score }: Scored): number => score.syncBytes ?? -1;
+/** Less than 0 bytes, so that a node that needs no sync at all wins a tie. */
+const NO_SYNC = -1;
+const bytesToSend = ({ score }: Scored): number => score.syncBytes ?? NO_SYNC;
 
 function allWithLeast(items: readonly Scored[], value: (item: Scored) => number): Scored[] {
   const least = Math.min(...items.map(value));
@@ -116,7 +118,7 @@ export function findPassedOver(scored: readonly Scored[], backlog: Backlog): Pas
     const fasterS = best.score.finishS + backlogS;
     const thereS = item.score.finishS;
     const gainS = thereS - fasterS;
-    const isWorthIt = gainS > 0 && backlog.passedOverMs < gainS * MS_PER_SECOND;
-    return isWorthIt ? [{ node: item.node, faster: best.node, thereS, fasterS }] : [];
+    const isWorthWaiting = gainS > 0 && backlog.passedOverMs < gainS * MS_PER_SECOND;
+    return isWorthWaiting ? [{ node: item.node, faster: best.node, thereS, fasterS }] : [];
   });
 }

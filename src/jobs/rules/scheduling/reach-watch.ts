@@ -101,6 +101,7 @@ export class ReachWatch {
     return isRestarting ? { ...away, restarting: true } : away;
   }
 
+  /** For each node, the forecast of one of its jobs; one that the node will end is preferred. */
   awayNodes(nowMs: number): Map<NodeId, NodeAway> {
     const nodes = new Map<NodeId, NodeAway>();
     for (const { job, node } of this.#reported.values()) {
@@ -148,7 +149,8 @@ export class ReachWatch {
   #check(node: NodeId, probesMax: number, hasStalled: boolean, nowMs: number): void {
     const heardAtMs = this.#shared.options.heardAtMs?.(node) ?? null;
     let contact = this.#contacts.get(node);
-    if (contact === undefined || (heardAtMs !== null && heardAtMs !== contact.heardAtMs)) {
+    const wasHeardAgain = heardAtMs !== null && heardAtMs !== contact?.heardAtMs;
+    if (contact === undefined || wasHeardAgain) {
       this.onReceived(node);
       contact = { sinceMs: heardAtMs ?? nowMs, heardAtMs, probes: 0, isSilent: false };
       this.#contacts.set(node, contact);
@@ -171,20 +173,20 @@ export class ReachWatch {
   #notifyClients(jobs: readonly WatchedJob[], views: readonly NodeView[], nowMs: number): void {
     const before = this.#reported;
     this.#reported = new Map();
-    for (const one of jobs) {
-      const sinceMs = this.silentSinceMs(one.node);
-      const forecast = sinceMs === null ? null : this.#forecastOf(one.job, sinceMs);
+    for (const watched of jobs) {
+      const sinceMs = this.silentSinceMs(watched.node);
+      const forecast = sinceMs === null ? null : this.#forecastOf(watched.job, sinceMs);
       if (forecast === null) continue;
-      const isRestarting = views.find(({ id }) => id === one.node)?.restarting === true;
-      this.#reported.set(one.job, { ...one, ...forecast, isRestarting });
-      const told = before.get(one.job);
+      const isRestarting = views.find(({ id }) => id === watched.node)?.restarting === true;
+      this.#reported.set(watched.job, { ...watched, ...forecast, isRestarting });
+      const told = before.get(watched.job);
       const isSame = told?.fate === forecast.fate && told.isRestarting === isRestarting;
       if (isSame && Math.abs(told.atMs - forecast.atMs) <= MOVED_MS_MIN) continue;
       this.#shared.emit({
         kind: 'reach',
-        job: one.job,
-        name: one.name,
-        away: this.awayOf(one.job, nowMs),
+        job: watched.job,
+        name: watched.name,
+        away: this.awayOf(watched.job, nowMs),
       });
     }
   }

@@ -90,7 +90,7 @@ export function versionHere(
  * Whether the user named an OS (or `any`) or an architecture. The same-platform rule is then
  * switched off.
  */
-const isRelaxed = ({ os, arch }: Requirements): boolean =>
+const relaxesPlatformRule = ({ os, arch }: Requirements): boolean =>
   os !== null || (arch !== null && arch !== 'any');
 
 /**
@@ -103,7 +103,7 @@ export function platformReasons(
   there: Facts,
   rules: ToolRules,
 ): Reason[] {
-  if (isRelaxed(request.requires) || request.workspace?.runsAnywhere === true) return [];
+  if (relaxesPlatformRule(request.requires) || request.workspace?.runsAnywhere === true) return [];
   const reasons: Reason[] = [];
   if (there.os !== here.os) reasons.push(reasonOf('os', `runs ${there.os} instead of ${here.os}`));
   if (request.requires.arch === null && there.arch !== here.arch) {

@@ -93,6 +93,7 @@ function causeOf(reasons: readonly Reason[]): string {
 
 const upToColon = (text: string): string => text.split(': ')[0] ?? text;
 
+/** The first line, without the full stop or colon at its end. */
 const withoutQuotedOutput = (text: string): string =>
   (text.split('\n')[0] ?? '').replace(/[.:]$/, '');
 

@@ -56,11 +56,11 @@ export function routeSentences(findings: Findings): (item: Scored) => string {
  *   newest products
  */
 function whyLeftOut({ request, nodes, rejected }: Findings, hasProductsNote: boolean): string {
-  const toldAlready = hasProductsNote ? request.workspace?.productsAt?.node : undefined;
+  const nodeInNote = hasProductsNote ? request.workspace?.productsAt?.node : undefined;
   const gone = new Set(nodes.filter(({ state }) => state === 'left').map(({ id }) => id));
   const self = nodes.find(({ isSelf }) => isSelf)?.id;
   const leftOut = rejected
-    .filter(({ id }) => id !== toldAlready && !gone.has(id))
+    .filter(({ id }) => id !== nodeInNote && !gone.has(id))
     .map((node) => ({
       ...node,
       name: calledInRoute({ name: node.name, isSelf: node.id === self }),

@@ -157,12 +157,13 @@ function placeOf(asked: ReservingState, grant: Grant, lease: AttemptPlace['lease
 }
 
 /**
- * A lack of memory and a drain pass, like a lack of slots: the node's later reports show a change.
- * A node that shuts down also says `draining`, but not in its load, and few jobs wait for it.
+ * A lack of memory and a drain are temporary, like a lack of slots: the node's later reports show
+ * a change. A node that shuts down also refuses as `draining`, but its load does not say so. That
+ * is temporary only for jobs that wait for a restart.
  */
 function isTemporaryFor(job: OriginJob | undefined, { full, load, reasons }: Refusal): boolean {
   const outwaitsDraining = load.draining === true || (job !== undefined && waitsForRestart(job));
-  const passes = ({ code }: Reason): boolean =>
+  const isTemporary = ({ code }: Reason): boolean =>
     code === 'memory' || (code === 'draining' && outwaitsDraining);
-  return full || reasons.every(passes);
+  return full || reasons.every(isTemporary);
 }
