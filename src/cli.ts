@@ -23,7 +23,8 @@ function fileFor(words: readonly string[]): string {
   if (command === 'mcp') return FILES.mcp;
   if (command === 'hook') return FILES.hooks;
   if (command === 'map') return FILES.map;
-  if (command === 'run' && words.some((word) => word.startsWith('--split-id='))) return FILES.rest;
+  const isJobOfSplitRun = command === 'run' && words.some((word) => word.startsWith('--split-id='));
+  if (isJobOfSplitRun) return FILES.rest;
   return QUICK.includes(command) ? FILES.quick : FILES.rest;
 }
 

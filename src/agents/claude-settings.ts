@@ -122,7 +122,7 @@ function readAllSettings({ config, project, managed }: ClaudePaths): AllSettings
 
   const ofOrganization = [
     join(config, 'remote-settings.json'),
-    ...managed.flatMap(settingsFiles),
+    ...managed.flatMap(managedSettingsFiles),
   ].map(readSettings);
   return { ofUser, ofProject, ofOrganization, checkout };
 }
@@ -131,7 +131,7 @@ const readJson = (file: string): unknown =>
   JSON.parse(withoutBom(ifThere(() => readFileSync(file, 'utf8')) ?? '{}'));
 const readSettings = (file: string): Settings => readJson(file) as Settings;
 
-const settingsFiles = (folder: string): string[] => [
+const managedSettingsFiles = (folder: string): string[] => [
   join(folder, 'managed-settings.json'),
   ...(ifThere(() => readdirSync(join(folder, 'managed-settings.d'))) ?? [])
     .filter((name) => name.endsWith('.json'))

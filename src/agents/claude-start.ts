@@ -23,7 +23,7 @@ export const isStartEvent = (event: unknown): event is StartEvent =>
 
 /**
  * Answers the plugin's hooks for a start, which it calls once the session has the shims. Returns ''
- * if meshwork is switched off, or if it is unknown whether there is a sandbox.
+ * if meshwork is switched off, within a job, or if it is unknown whether there is a sandbox.
  */
 export function answerClaudeStart(
   { hook_event_name: hookEventName, cwd = '/' }: StartEvent,

@@ -88,15 +88,17 @@ function watchOfSession(sessionId: string): Watch {
 
 function watchOfCall(response: unknown): Watch {
   const found = [...JSON.stringify(response ?? '').matchAll(JOB_ID)];
-  const [fewestSlashes] = found.map(([, slashes]) => slashes).toSorted();
-  const ids = found.flatMap(([, slashes, id = '']) => (slashes === fewestSlashes ? id : []));
+  const [fewestBackslashes] = found.map(([, backslashes]) => backslashes).toSorted();
+  const ids = found.flatMap(([, backslashes, id = '']) =>
+    backslashes === fewestBackslashes ? id : [],
+  );
   return { covers: ({ job }) => ids.some((id) => job.startsWith(id)), waitMsMax: Infinity };
 }
 
 /** Waits until the jobs of one tool call have ended. Returns those that nobody has reported yet. */
 async function waitForNews(api: ApiClient, home: Home, watch: Watch): Promise<JobRecord[]> {
-  const calls = await unreportedJobsByCall(api, home, watch);
-  const ended = await firstToEnd(api, calls, performance.now() + watch.waitMsMax);
+  const jobsByCall = await unreportedJobsByCall(api, home, watch);
+  const ended = await firstCallToEnd(api, jobsByCall, performance.now() + watch.waitMsMax);
 
   const isBeingRead = (record: JobRecord): boolean => endsSeenBy(home, record).isReading;
   const untilMs = performance.now() + READING_MS_MAX;
@@ -168,9 +170,9 @@ async function isServer(
  * Waits until all jobs of one call have ended. Gives up at `untilMs`, or when Claude Code has
  * ended.
  */
-async function firstToEnd(
+async function firstCallToEnd(
   api: ApiClient,
-  calls: readonly JobRecord[][],
+  jobsByCall: readonly JobRecord[][],
   untilMs: number,
 ): Promise<JobRecord[]> {
   const parentAtStart = process.ppid;
@@ -183,7 +185,7 @@ async function firstToEnd(
   };
   const giveUp = async (): Promise<JobRecord[]> => {
     while (
-      calls.length > 0 &&
+      jobsByCall.length > 0 &&
       !polling.signal.aborted &&
       process.ppid === parentAtStart &&
       performance.now() < untilMs
@@ -192,6 +194,8 @@ async function firstToEnd(
     return [];
   };
 
-  const ended = await Promise.race([...calls.map(endOf), giveUp()]).finally(() => polling.abort());
+  const ended = await Promise.race([...jobsByCall.map(endOf), giveUp()]).finally(() =>
+    polling.abort(),
+  );
   return ended.filter(({ state }) => state === 'finished');
 }

@@ -69,7 +69,7 @@ export function readShellCall(text: string, isZsh: boolean): ShellCall | null {
   const first = script?.commands[0]?.command;
   if (script === null || first === undefined) return null;
 
-  const leadingCd = leadingFolder(first);
+  const leadingCd = leadingCdOf(first);
   const leadEnd = leadingCd?.end ?? 0;
   const line = text.slice(leadEnd).trim();
   const nodes = nodesOf(script).filter(
@@ -103,9 +103,7 @@ function parsed(text: string): Script | null {
 }
 
 /** Finds `cd DIR &&` with a plain word. `end` is where the next command begins. */
-function leadingFolder(
-  first: Element,
-): { readonly directory: string; readonly end: number } | null {
+function leadingCdOf(first: Element): { readonly directory: string; readonly end: number } | null {
   if (first.type !== 'AndOr' || first.operators[0] !== '&&') return null;
   const [cd, next] = first.commands;
   if (cd?.type !== 'Command' || next === undefined || cd.name?.text !== 'cd') return null;
@@ -204,7 +202,7 @@ export function rewriteLine(
   cwd: string,
   sessionShell: () => SessionShell,
 ): RewrittenLine | null {
-  if (!isHeavy(text) && !takesLock(text, folderOf(text, cwd))) return null;
+  if (!mayBeHeavy(text) && !takesLock(text, folderOf(text, cwd))) return null;
 
   const { isZsh, defines } = sessionShell();
   const call = readShellCall(text, isZsh);
@@ -213,12 +211,14 @@ export function rewriteLine(
 }
 
 /** Where a line runs, after its leading `cd DIR &&`. */
-const folderOf = (text: string, cwd: string): string =>
-  resolve(cwd, readShellCall(text, false)?.directory ?? '.');
+function folderOf(text: string, cwd: string): string {
+  const isZsh = false;
+  return resolve(cwd, readShellCall(text, isZsh)?.directory ?? '.');
+}
 
 /**
  * Classifies by the built-in lists alone. package.json scripts are judged by name; `run --auto`
  * reads them later.
  */
-const isHeavy = (line: string): boolean =>
+const mayBeHeavy = (line: string): boolean =>
   commandMayBeHeavy({ kind: 'line', line }, { lists: defaultClassLists, scripts: () => null });

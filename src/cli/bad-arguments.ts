@@ -10,6 +10,7 @@ export const badCommand = (message: string): MeshError =>
 export const clash = (one: string, other: string, why?: string): MeshError =>
   badArgument(`${one} and ${other} exclude each other${why === undefined ? '' : `: ${why}`}`);
 
+/** Reads the value of an option. A missing one counts as 0, even if that is below `least`. */
 export function wholeNumber(
   flag: string,
   text: string | undefined,

@@ -61,8 +61,8 @@ function separateAtDashes(
   before: readonly string[],
   after: readonly string[],
 ): SeparatedWords {
-  // For such commands, the words after `--` are arguments, such as a file name that begins with a
-  // dash.
+  // Where no command of the user follows, the words after `--` are arguments, such as a file name
+  // that begins with a dash.
   const takesArguments = command !== undefined && !takesCommand(command);
   if (takesArguments) return { command, own: [...before, '--', ...after], words: [] };
   return { command, own: before, words: after, isMarked: true };
@@ -88,8 +88,10 @@ export function optionAwaitingValue(
   command: Command | undefined,
   word: string,
 ): Option | undefined {
-  const known = [...(command?.options ?? []), ...program.options];
-  return known.find(({ long, short, required }) => required && (word === long || word === short));
+  const options = [...(command?.options ?? []), ...program.options];
+  return options.find(
+    ({ long, short, required: needsValue }) => needsValue && (word === long || word === short),
+  );
 }
 
 function valuesOf(option: Option, rest: readonly string[]): readonly string[] {

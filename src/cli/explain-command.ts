@@ -26,8 +26,9 @@ export async function explainCommand(
   { connect, json, words }: CliContext,
   options: JobOptions,
 ): Promise<number> {
+  const sendsStdin = false;
   const spec = {
-    ...jobSpecOf(words, options, false),
+    ...jobSpecOf(words, options, sendsStdin),
     terminal: getsTerminal(options, json) ? terminalSize() : null,
   };
 

@@ -93,10 +93,10 @@ export function jobCommandOf(words: readonly string[], options: JobOptions): Com
  * The absolute directory for `--cwd`. Symlinks are not resolved, so the path is as the user's shell
  * shows it.
  */
-function directoryOf(given: string | undefined): string {
-  if (given === '') throw badArgument('--cwd is empty: give a directory');
-  if (given !== undefined && isAbsolute(given)) return resolve(given);
-  return resolve(directoryAsShown(process.env['PWD'], currentFolder()), given ?? '');
+function directoryOf(typed: string | undefined): string {
+  if (typed === '') throw badArgument('--cwd is empty: give a directory');
+  if (typed !== undefined && isAbsolute(typed)) return resolve(typed);
+  return resolve(directoryAsShown(process.env['PWD'], currentFolder()), typed ?? '');
 }
 
 /** These builtins change the shell that runs them, so they can't be run as programs. */
@@ -131,6 +131,7 @@ function commandOf(words: readonly string[], options: JobOptions): Command {
   if (ASSIGNMENT.test(first))
     throw badCommand(`${first} sets a variable only in a shell line: use --env, or ${remedy}`);
 
+  // A shim stands for a program, even if an exported function has the same name.
   const isFunction = options.shim !== true && Object.hasOwn(exportedFunctions(process.env), first);
   if (isFunction) return { kind: 'line', line: words.map(quote).join(' ') };
 
@@ -142,8 +143,10 @@ function commandOf(words: readonly string[], options: JobOptions): Command {
 }
 
 function missingCommand({ out, include, exclude }: JobOptions): MeshError {
-  const mayHaveTakenIt = (out ?? include ?? exclude) !== undefined;
-  const why = mayHaveTakenIt ? ' (--out, --include and --exclude take all words before it)' : '';
+  const optionMayHaveTakenCommand = (out ?? include ?? exclude) !== undefined;
+  const why = optionMayHaveTakenCommand
+    ? ' (--out, --include and --exclude take all words before it)'
+    : '';
   return badCommand(
     `no command was given: it stands behind \`--\`, as in \`meshwork run -- make\`${why}`,
   );

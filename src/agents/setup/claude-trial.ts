@@ -104,6 +104,7 @@ function wentThroughShim(output: string, shell: string): boolean {
   if (inProgram.meshwork === 'off')
     throw new MeshError('refused', `MESHWORK=off is set in ${shell}, or in its start files`);
 
-  // A shim removes its folder from the PATH, and nothing else does.
+  // A shim removes its folder from the PATH, and nothing else does. `isShimFolder` finds such a
+  // folder anywhere in a whole PATH.
   return isShimFolder(inShell.path) && !isShimFolder(inProgram.path);
 }

@@ -89,18 +89,20 @@ function planSetup(files: ClaudeFiles, plugin: string, wantsStatusLine: boolean)
   if (!read.ok) throw new MeshError('bad_config', unreadable(settings, read.error));
 
   const isLinked = oldTarget !== null && realFolder(oldTarget) === realFolder(plugin);
+  const isRemoval = false;
   const changes = [
     isLinked ? null : planLink(link, oldTarget, plugin),
-    wantsStatusLine ? fileChange(settings, statusLineEntry, false) : null,
+    wantsStatusLine ? fileChange(settings, statusLineEntry, isRemoval) : null,
   ].filter((change) => change !== null);
   return { changes, notices: conflictNotices(files, wantsStatusLine) };
 }
 
 function planRemoval({ link, settings }: ClaudeFiles): Plan {
   const oldTarget = targetOf(link);
+  const isRemoval = true;
   const changes = [
     isPlugin(oldTarget) ? planLink(link, oldTarget, null) : null,
-    fileChange(settings, statusLineEntry, true),
+    fileChange(settings, statusLineEntry, isRemoval),
   ].filter((change) => change !== null);
   return { changes, notices: [] };
 }

@@ -56,9 +56,9 @@ function withoutOwnHooks(text: string, isOurs: IsOurs): Result<string, string> {
   for (;;) {
     const read = readHooks(rest);
     if (!read.ok) return read;
-    const place = placeToRemove(read.value, isOurs);
-    if (place === null) return ok(rest);
-    rest = withoutValue(rest, place);
+    const path = pathToRemove(read.value, isOurs);
+    if (path === null) return ok(rest);
+    rest = withoutValue(rest, path);
   }
 }
 
@@ -116,7 +116,7 @@ function groupsIn(text: string): readonly Group[] {
  * What to cut out next to remove our hooks: a handler, or the group or object that holds nothing
  * else.
  */
-function placeToRemove(file: HooksFile, isOurs: IsOurs): JSONPath | null {
+function pathToRemove(file: HooksFile, isOurs: IsOurs): JSONPath | null {
   const groups = file.hooks?.PreToolUse ?? [];
   for (const [groupIndex, { hooks = [] }] of groups.entries()) {
     const handlerIndex = hooks.findIndex(({ command = '' }) => isOurs(command));

@@ -43,11 +43,11 @@ const patternsIn = (list: unknown): string[] => (Array.isArray(list) ? list.map(
 
 const filtersThat = (action: 'include' | 'exclude', { filters }: EnvironmentPolicy): string[] =>
   Object.entries(isTable(filters) ? filters : {})
-    .filter(([, given]) => given === action)
+    .filter(([, itsAction]) => itsAction === action)
     .map(([pattern]) => pattern);
 
 const matchesAny = (name: string, patterns: readonly string[]): boolean =>
   patterns.some((pattern) => {
-    const literal = pattern.replaceAll(/[^\w*?]/g, String.raw`\$&`);
-    return new RegExp(`^${literal.replaceAll('?', '.').replaceAll('*', '.*')}$`, 'i').test(name);
+    const escaped = pattern.replaceAll(/[^\w*?]/g, String.raw`\$&`);
+    return new RegExp(`^${escaped.replaceAll('?', '.').replaceAll('*', '.*')}$`, 'i').test(name);
   });

@@ -19,11 +19,12 @@ import { whyIgnored } from './json-text.ts';
 import { textOrEmpty } from '../agent-files.ts';
 import { hashOf, hookEntry, otherHookNotices, type OwnHook, ownHook } from './codex-hooks-file.ts';
 
-const PROGRAM = 'dist/codex-hook';
+const HOOK_PROGRAM = 'dist/codex-hook';
 const HOOK_IN_SANDBOX =
   'the hook serves only sessions with `--sandbox danger-full-access`, and only once you trust it: type `/hooks` there';
+/** The command ends with a quote if the program's path needs quotes. */
 const isOwnProgram = (command: string): boolean =>
-  command.replace(/'$/, '').endsWith(`/${PROGRAM}`);
+  command.replace(/'$/, '').endsWith(`/${HOOK_PROGRAM}`);
 
 /**
  * Sets up Codex. `packageFolder` must be a path that stays valid after an upgrade of the package.
@@ -36,7 +37,7 @@ export function codexClient(
   const home = codexHome(env);
   const hooksFile = join(home, 'hooks.json');
   const configFile = join(home, 'config.toml');
-  const hookCommand = quoteWord(join(packageFolder, PROGRAM));
+  const hookCommand = quoteWord(join(packageFolder, HOOK_PROGRAM));
   const installedHook = (): OwnHook | null => ownHook(textOrEmpty(hooksFile), isOwnProgram);
   const settings = (): CodexSettings => codexSettings(textOrEmpty(configFile));
 
@@ -64,8 +65,8 @@ export function codexClient(
   function todo(): string | null {
     // In a sandbox, heavy commands reach meshwork only through the MCP tools.
     if (hasSandbox(settings())) return whyToolsFail(settings(), configFile);
-    const ignored = whyIgnored(hooksFile, textOrEmpty(hooksFile), 'Codex');
-    return ignored ?? whyNotRun(installedHook(), hooksFile, settings());
+    const whyFileIsIgnored = whyIgnored(hooksFile, textOrEmpty(hooksFile), 'Codex');
+    return whyFileIsIgnored ?? whyNotRun(installedHook(), hooksFile, settings());
   }
 
   return {

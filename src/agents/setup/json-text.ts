@@ -74,19 +74,20 @@ export function withoutValue(text: string, path: JSONPath): string {
 
   const siblings = node.parent?.children ?? [];
   const previous = siblings[siblings.indexOf(node) - 1];
-  const comma =
-    commaAfter(text, node) ?? (previous === undefined ? null : commaAfter(text, previous));
+  const commaAt =
+    offsetOfCommaAfter(text, node) ??
+    (previous === undefined ? null : offsetOfCommaAfter(text, previous));
   const blanksStart = /\r?\n?[ \t]*$/.exec(text.slice(0, node.offset))?.index ?? node.offset;
 
   const cuts = [{ from: blanksStart, to: node.offset + node.length }];
-  if (comma !== null) cuts.push({ from: comma, to: comma + 1 });
+  if (commaAt !== null) cuts.push({ from: commaAt, to: commaAt + 1 });
   // The later cut comes first, so that the other's offsets stay right.
   return cuts
     .toSorted((a, b) => b.from - a.from)
     .reduce((rest, { from, to }) => rest.slice(0, from) + rest.slice(to), text);
 }
 
-function commaAfter(text: string, { offset, length }: Node): number | null {
+function offsetOfCommaAfter(text: string, { offset, length }: Node): number | null {
   const skipsBlanksAndComments = true;
   const scanner = createScanner(text, skipsBlanksAndComments);
   scanner.setPosition(offset + length);

@@ -159,7 +159,7 @@ async function agentFinding(word: string, client: AgentClient): Promise<Omit<Che
   const remedy = fault?.needsSetupAgain === true ? `meshwork setup ${word}` : null;
 
   const sandbox = client.sandbox();
-  const works =
+  const howItWorks =
     sandbox === null ? 'has its heavy commands wait for a slot' : describeSandbox(sandbox);
-  return { name: client.name, ok: why === null, found: why ?? works, remedy };
+  return { name: client.name, ok: why === null, found: why ?? howItWorks, remedy };
 }

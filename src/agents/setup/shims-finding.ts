@@ -25,8 +25,8 @@ function examineShims(env: NodeJS.ProcessEnv): Finding {
     return { ok: true, found, remedy: null };
   }
 
-  const names = ifThere(() => readdirSync(folder), NO_ACCESS);
-  if (names === null)
+  const shimNames = ifThere(() => readdirSync(folder), NO_ACCESS);
+  if (shimNames === null)
     return { ok: false, found: `${folder} is in this shell's PATH, but is gone`, remedy: line };
 
   const missing = neededByShims(folder).find((path) => !existsSync(path));
@@ -36,9 +36,9 @@ function examineShims(env: NodeJS.ProcessEnv): Finding {
   }
 
   const hiddenBy = (entry: string): string[] =>
-    names.filter((name) => existsSync(join(entry, name)));
-  const before = entries.slice(0, entries.indexOf(folder));
-  const hiding = before.filter((entry) => hiddenBy(entry).length > 0);
+    shimNames.filter((name) => existsSync(join(entry, name)));
+  const earlierEntries = entries.slice(0, entries.indexOf(folder));
+  const hiding = earlierEntries.filter((entry) => hiddenBy(entry).length > 0);
   if (hiding.length === 0)
     return { ok: true, found: `come first in this shell's PATH: ${folder}`, remedy: null };
 

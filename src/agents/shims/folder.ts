@@ -19,7 +19,7 @@ import type { BuiltShims } from './rules.ts';
 const HASH_CHARS = 12;
 const PRIVATE_MODE = 0o700;
 /** Called by this name, shim.sh takes its first argument as the program. */
-const PROGRAM = 'meshwork-shim';
+const GENERIC_SHIM = 'meshwork-shim';
 /**
  * Programs in these folders of a project are called by path, which bypasses the PATH, so they get
  * shell functions.
@@ -70,11 +70,12 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
   }
 
   // Shells of release 1.1 have links to this file in their PATH, wherever the newer shims lie.
-  const program = join(home.shims, PROGRAM);
+  const program = join(home.shims, GENERIC_SHIM);
   const script = shimScriptFor(built.script, home, cliPath);
   writeIfChanged(program, script);
 
-  const folder = makeFolderOfShims(homeAt(folderForPath(home, env)).shims, script, names);
+  const homeWithPlainPath = homeAt(folderForPath(home, env));
+  const folder = makeFolderOfShims(homeWithPlainPath.shims, script, names);
   const command = [process.execPath, cliPath, '--home', home.path, 'shims'];
   return { folder, program, paths, command };
 }
@@ -141,17 +142,18 @@ function shimScriptFor(template: string, home: Home, cliPath: string): string {
 function makeFolderOfShims(parent: string, script: string, names: readonly string[]): string {
   const folderNameFor = (text: string): string =>
     SHIM_FOLDER_PREFIX + createHash('sha256').update(text).digest('hex').slice(0, HASH_CHARS);
-  writeIfChanged(join(parent, PROGRAM), script);
+  writeIfChanged(join(parent, GENERIC_SHIM), script);
 
-  const starter = starterScript({ script: quoted(join(parent, PROGRAM)) });
+  const starter = starterScript({ script: quoted(join(parent, GENERIC_SHIM)) });
   const startersName = folderNameFor(starter);
   for (const name of names.filter((one) => !existsSync(join(parent, startersName, one))))
     writeIfChanged(join(parent, startersName, name), starter);
 
   const folder = join(parent, folderNameFor([startersName, ...names].join('/')));
-  const targetOf = (name: string): string => join('..', name === PROGRAM ? '' : startersName, name);
+  const targetOf = (name: string): string =>
+    join('..', name === GENERIC_SHIM ? '' : startersName, name);
   mkdirSync(folder, { recursive: true, mode: PRIVATE_MODE });
-  for (const name of [...names, PROGRAM].filter((one) => !existsSync(join(folder, one))))
+  for (const name of [...names, GENERIC_SHIM].filter((one) => !existsSync(join(folder, one))))
     ifThere(() => symlinkSync(targetOf(name), join(folder, name)), ['EEXIST']);
   return folder;
 }
@@ -161,7 +163,7 @@ function makeFolderOfShims(parent: string, script: string, names: readonly strin
  * calls.
  */
 export function neededByShims(folder: string): string[] {
-  const script = ifThere(() => readFileSync(join(folder, PROGRAM), 'utf8'), UNREADABLE) ?? '';
+  const script = ifThere(() => readFileSync(join(folder, GENERIC_SHIM), 'utf8'), UNREADABLE) ?? '';
   const paths = / mw_node='(.*)' mw_cli='(.*)'$/m.exec(script)?.slice(1) ?? [];
   return paths.map((path) => path.replaceAll(String.raw`'\''`, "'"));
 }

@@ -55,10 +55,10 @@ function notedLine(home: Home, root: string): string | null {
  */
 function parsedLine(home: Home, cliPath: string, root: string): string {
   const words = [cliPath, 'shim-locks', home.path, root];
-  const parsed = spawnSync(process.execPath, words, {
+  const parser = spawnSync(process.execPath, words, {
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'inherit'],
   });
-  if (parsed.error !== undefined) throw parsed.error;
-  return parsed.stdout;
+  if (parser.error !== undefined) throw parser.error;
+  return parser.stdout;
 }

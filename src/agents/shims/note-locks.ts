@@ -41,8 +41,8 @@ export async function noteLocksCommand([
   }
 
   const line = [...new Set(Object.values(settings.value.locks).flat().flatMap(wordsFor))].join(' ');
-  const note = noteFileOf(resolveHome(homePath, process.env), root);
-  if (copy !== null) ifThere(() => writeNote(note, `${line}\n${copy}`), UNWRITABLE);
+  const noteFile = noteFileOf(resolveHome(homePath, process.env), root);
+  if (copy !== null) ifThere(() => writeNote(noteFile, `${line}\n${copy}`), UNWRITABLE);
   process.stdout.write(`${line}\n`);
   return 0;
 }
@@ -59,11 +59,11 @@ function wordsFor(source: string): string[] {
 }
 
 /** The write is atomic, since other shims may write or read the note. */
-function writeNote(note: string, content: string): void {
-  const folder = dirname(note);
+function writeNote(noteFile: string, content: string): void {
+  const folder = dirname(noteFile);
   if ((ifThere(() => readdirSync(folder)) ?? []).length >= NOTES_MAX)
     rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true, mode: 0o700 });
-  writeFileSync(`${note}.${process.pid}`, content, { encoding: 'latin1', mode: 0o600 });
-  renameSync(`${note}.${process.pid}`, note);
+  writeFileSync(`${noteFile}.${process.pid}`, content, { encoding: 'latin1', mode: 0o600 });
+  renameSync(`${noteFile}.${process.pid}`, noteFile);
 }

@@ -87,7 +87,10 @@ async function checkedSurvey({ ssh, host, before, say }: Addition): Promise<Mach
   return survey;
 }
 
-/** Lets scripts run again after Ctrl-C, and waits for the one that may still be at work there. */
+/**
+ * Lets scripts run again after Ctrl-C, and waits for the one that may still be at work there.
+ * @param say the caller's own, since that of the addition throws after Ctrl-C
+ */
 async function prepareUndo({ ssh, undo, stop, host }: Addition, say: Caller['say']): Promise<void> {
   ssh.ignoreAbort();
   if (undo.isEmpty) return;

@@ -96,8 +96,8 @@ async function joinMesh(
   const port = await ssh.forward(ownAddress);
   undo.add('its membership', () => undoJoin(remote, id, addition));
 
-  const peers = port === null ? [] : ['--passing-peer', `127.0.0.1:${port}`];
-  const words = ['join', '-', '--name', name, ...peers];
+  const peerFlags = port === null ? [] : ['--passing-peer', `127.0.0.1:${port}`];
+  const words = ['join', '-', '--name', name, ...peerFlags];
   const joined = (await remote.command(words, `${token}\n`)) as JoinReport;
   await ssh.endForward(ownAddress);
 

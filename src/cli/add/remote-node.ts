@@ -16,7 +16,7 @@ export type RemoteNode = ReturnType<typeof remoteNode>;
 export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey) {
   const lib = `${survey.home}/.local/lib/meshwork`;
   const bin = `${survey.home}/.local/bin/meshwork`;
-  const unpacked = quote(`${lib}.new`);
+  const unpackFolder = quote(`${lib}.new`);
 
   /**
    * Runs a function of install.sh on the machine.
@@ -47,7 +47,7 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
     /** Copies this process's package to the machine, beside an earlier one. */
     async unpack(cliPath: string): Promise<void> {
       const tar = packOwnPackage(cliPath, join(ssh.folder, 'package'));
-      const script = `rm -rf ${unpacked} && mkdir -p ${unpacked} && tar -xzof - -C ${unpacked}`;
+      const script = `rm -rf ${unpackFolder} && mkdir -p ${unpackFolder} && tar -xzof - -C ${unpackFolder}`;
       try {
         await ssh.mustRun('copying', script, tar.stdout);
       } catch (error) {
@@ -66,7 +66,7 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
         `exec ${words.map(quote).join(' ')}`,
       );
     },
-    removeUnpacked: () => ssh.mustRun('removing what was copied', `rm -rf ${unpacked}`),
+    removeUnpacked: () => ssh.mustRun('removing what was copied', `rm -rf ${unpackFolder}`),
     /**
      * Puts the copied package in place of an earlier one, which is kept until `forgetOld` or
      * `restoreOld`.
@@ -114,13 +114,13 @@ function packOwnPackage(cliPath: string, folder: string) {
  * The launcher script `meshwork`. It also works without Node.js in the PATH or MESHWORK_HOME, as
  * with `ssh HOST`.
  */
-function launcherOf(lib: string, { node, meshworkHome: home }: MachineSurvey): string {
+function launcherOf(lib: string, { node: nodeJsPath, meshworkHome }: MachineSurvey): string {
   return [
     '# Made by `meshwork add`.',
-    `node=${quote(node ?? 'node')}; [ -x "$node" ] || node=node`,
-    ...(home === ''
+    `node=${quote(nodeJsPath ?? 'node')}; [ -x "$node" ] || node=node`,
+    ...(meshworkHome === ''
       ? []
-      : [`[ -n "$MESHWORK_HOME" ] || MESHWORK_HOME=${quote(home)}; export MESHWORK_HOME`]),
+      : [`[ -n "$MESHWORK_HOME" ] || MESHWORK_HOME=${quote(meshworkHome)}; export MESHWORK_HOME`]),
     `exec "$node" ${quote(`${lib}/dist/cli.js`)} "$@"`,
     '',
   ].join('\n');

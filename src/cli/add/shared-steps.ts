@@ -52,7 +52,7 @@ export interface Addition {
   readonly options: AddOptions;
   /** The mesh before any step. */
   readonly before: StatusReport;
-  /** Tells the user of a step that is done. */
+  /** Tells the user of a step that is done. Throws instead once `stop` is aborted. */
   readonly say: (text: string) => void;
   /**
    * When aborted, the step in progress ends and all steps are undone. Its reason is the error for

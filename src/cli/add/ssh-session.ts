@@ -39,10 +39,10 @@ const EXIT_SSH_FAILED = 255;
  */
 export async function linksWithoutAgent(
   to: SshDestination,
-  key: string,
+  keyFile: string,
   stop: AbortSignal,
 ): Promise<boolean> {
-  const withoutAgent = [...keyWords(key), ...sshOptions('IdentityAgent=none')];
+  const withoutAgent = [...keyWords(keyFile), ...sshOptions('IdentityAgent=none')];
   const words = [...UNATTENDED_OPTIONS, ...withoutAgent, ...destinationWords(to), REMOTE_LINK];
   const ran = await execa('ssh', words, { input: '', reject: false });
   await throwIfInterrupted(ran, stop);
@@ -79,7 +79,7 @@ export class SshSession {
   readonly folder: string;
   readonly #host: string;
   /** The arguments by which a call of ssh uses the shared connection. */
-  readonly #words: readonly string[];
+  readonly #connectionWords: readonly string[];
   /** A file that exists on the other machine while a script runs there. */
   readonly #runningFile: string;
   #stop: AbortSignal | undefined;
@@ -87,7 +87,7 @@ export class SshSession {
   private constructor(to: SshDestination, options: readonly string[], stop: AbortSignal) {
     this.#host = to.host;
     this.folder = mkdtempSync(join(tmpdir(), 'mw-ssh-'));
-    this.#words = [
+    this.#connectionWords = [
       '-S',
       this.#socket,
       ...options,
@@ -132,10 +132,10 @@ export class SshSession {
     script: string,
     { input = '', msMax = 0 }: { readonly input?: string | Readable; readonly msMax?: number } = {},
   ): Promise<{ code: number; stdout: string; stderr: string; timedOut: boolean }> {
-    const watched = `touch ${this.#runningFile}; (${script}\n); code=$?; rm -f ${this.#runningFile}; exit $code`;
+    const withRunningFile = `touch ${this.#runningFile}; (${script}\n); code=$?; rm -f ${this.#runningFile}; exit $code`;
     const ran = await execa(
       'ssh',
-      [...BASE_SSH_OPTIONS, ...this.#words, `sh -c ${quote(watched)}`],
+      [...BASE_SSH_OPTIONS, ...this.#connectionWords, `sh -c ${quote(withRunningFile)}`],
       {
         input,
         reject: false,
@@ -166,7 +166,7 @@ export class SshSession {
     // Ctrl-C also ends the ssh to a jump host. The shared connection then breaks within 1 s; later
     // scripts reconnect.
     const wait = `n=0; while sleep 1; [ -e ${this.#runningFile} ] && [ $n -lt ${STEP_S_MAX} ]; do n=$((n + 1)); done`;
-    await execa('ssh', [...BASE_SSH_OPTIONS, ...this.#words, `sh -c ${quote(wait)}`], {
+    await execa('ssh', [...BASE_SSH_OPTIONS, ...this.#connectionWords, `sh -c ${quote(wait)}`], {
       input: '',
       reject: false,
     });
@@ -199,13 +199,16 @@ export class SshSession {
   readonly close = (): void => {
     process.off('exit', this.close);
     if (existsSync(this.#socket)) {
-      spawnSync('ssh', ['-O', 'exit', ...this.#words], { stdio: 'ignore', timeout: CLOSE_MS_MAX });
+      spawnSync('ssh', ['-O', 'exit', ...this.#connectionWords], {
+        stdio: 'ignore',
+        timeout: CLOSE_MS_MAX,
+      });
     }
     rmSync(this.folder, { recursive: true, force: true });
   };
 
   async #control(order: 'forward' | 'cancel', address: string) {
-    const words = ['-O', order, '-R', `127.0.0.1:0:${address}`, ...this.#words];
+    const words = ['-O', order, '-R', `127.0.0.1:0:${address}`, ...this.#connectionWords];
     const ran = await execa('ssh', words, { reject: false });
     if (ran.isTerminated) await throwIfInterrupted(ran, this.#stop);
     return ran;

@@ -38,7 +38,7 @@ export function addAttachCommand(program: CliCommand): void {
  */
 async function attachCommand(
   context: CliContext,
-  name: string | undefined,
+  typedId: string | undefined,
   { fromStart = false }: { readonly fromStart?: boolean },
 ): Promise<number> {
   if (context.json)
@@ -46,14 +46,15 @@ async function attachCommand(
       'bad_argument',
       `attach has no --json: \`${cliCommand('logs -f --json JOB')}\` has`,
     );
-  if (name === '')
+  if (typedId === '')
     throw new MeshError(
       'bad_argument',
       'the id of the job is empty; without one, attach takes the last',
     );
 
   return withApi(context.connect, async (api) => {
-    const found = name === undefined ? await lastJob(api) : await api.call('job', { job: name });
+    const found =
+      typedId === undefined ? await lastJob(api) : await api.call('job', { job: typedId });
     const { job } = found;
     if (found.state === 'finished' && !fromStart) {
       const text = `job ${job} has ended (${stateText(found)}): \`${cliCommand(`logs ${job}`)}\` shows its output`;

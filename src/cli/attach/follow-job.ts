@@ -57,8 +57,8 @@ export async function followJob(
   const steerOnce: Steer = (steering) => api.call('steer', { job, steering });
   const steer: Steer = (steering) => steerWithRetry(steerOnce, steering, stop.signal);
   // Output that is shown from its start sets the modes by itself.
-  const whenLeft =
-    terminal === null ? null : lendTerminal(terminal, steer, offset === 0 ? [] : modes);
+  const modesToSet = offset === 0 ? [] : modes;
+  const whenLeft = terminal === null ? null : lendTerminal(terminal, steer, modesToSet);
   const whenKeysSent = keys === null ? Promise.resolve() : forwardKeys(keys, steer, stop.signal);
 
   let hasLeft = false;
@@ -102,8 +102,8 @@ function greetingOf(
   commandState: Steered,
   hasKeys: boolean,
 ): string {
-  const start = cutToWidth(command, COMMAND_CELLS_MAX, 'start');
-  const what = `attached to ${job} on ${node} (${start}${start === command ? '' : '…'})`;
+  const shownCommand = cutToWidth(command, COMMAND_CELLS_MAX, 'start');
+  const what = `attached to ${job} on ${node} (${shownCommand}${shownCommand === command ? '' : '…'})`;
   if (hasKeys) return `${what}; ${LEAVE_KEYS} leaves it running`;
 
   const why = commandState.modes === null ? 'it has no terminal' : commandState.barred;

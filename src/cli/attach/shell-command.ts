@@ -62,6 +62,8 @@ async function shellCommand(
     throw new MeshError('bad_argument', 'the name of the node is empty; no shell was opened');
 
   const words = ['sh', '-c', shellLine(process.env['SHELL'])];
+  // A shell without files starts in the home of its node, whatever its `cwd`. So the job names this
+  // machine's home, and does not depend on the current folder.
   const options = {
     ...typedOptions,
     isShell: true,
@@ -72,12 +74,13 @@ async function shellCommand(
       ? { id: node, name: node }
       : await withApi(context.connect, (api) => bestOtherNode(api, words, options));
 
-  const recorded =
+  const recordingNote =
     typedOptions.record === false
       ? ''
       : '; it is recorded, and every node can read that (see --no-record)';
-  if (node === undefined || process.stderr.isTTY)
-    printError(`opening a shell on ${name}${recorded}`);
+  const wasChosenForUser = node === undefined;
+  if (wasChosenForUser || process.stderr.isTTY)
+    printError(`opening a shell on ${name}${recordingNote}`);
   return runCommand({ ...context, words, options: { ...options, on } });
 }
 
@@ -104,10 +107,11 @@ async function bestOtherNode(api: ApiClient, words: readonly string[], options: 
     );
   }
 
+  const sendsStdin = true;
   const refusals: string[] = [];
   for (const { id, name } of others) {
     const report = await api.call('explain', {
-      spec: jobSpecOf(words, { ...options, on: id }, true),
+      spec: jobSpecOf(words, { ...options, on: id }, sendsStdin),
     });
     if (report.would_run_on_id === id) return { id, name };
 

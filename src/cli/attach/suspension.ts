@@ -74,7 +74,8 @@ export class Suspension {
       STOP_MS_MAX,
     );
     process.off('SIGCONT', onContinue);
-    this.#finish(target, true);
+    const commandMayBeStopped = true;
+    this.#finish(target, commandMayBeStopped);
   }
 
   /**

@@ -121,7 +121,8 @@ function nextArgumentOf(command: Command, own: readonly string[]): Argument | un
 /** The subcommand that the words name, such as `rm` of `workspaces rm`; else the command itself. */
 function innermost(command: Command, own: readonly string[]): Command {
   const inner = command.commands.find((one) => own.includes(one.name()));
-  return inner === undefined || command.parent === null ? command : innermost(inner, own);
+  const isMeshworkItself = command.parent === null;
+  return inner === undefined || isMeshworkItself ? command : innermost(inner, own);
 }
 
 /**

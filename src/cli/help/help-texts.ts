@@ -145,10 +145,11 @@ function excessWordsText(command: Command): string | null {
     : `\`${name}\` does not know the words that follow it`;
 }
 
+const FAULT_AND_SUGGESTIONS = /^([^]*)\n\(Did you mean (?:one of )?(.*)\?\)$/;
+
 /** Replaces the suggestions in a message of commander by harmless or better ones. */
 function withOwnSuggestions(message: string): string {
-  const [, fault = message, suggestions] =
-    /^([^]*)\n\(Did you mean (?:one of )?(.*)\?\)$/.exec(message) ?? [];
+  const [, fault = message, suggestions] = FAULT_AND_SUGGESTIONS.exec(message) ?? [];
   const unknownCommand = /unknown command '(.*)'/.exec(fault)?.[1] ?? '';
 
   const equivalent = EQUIVALENTS.get(unknownCommand);

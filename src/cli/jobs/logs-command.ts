@@ -36,8 +36,8 @@ export async function logsCommand(
   options: LogsOptions,
 ): Promise<number> {
   const stream = streamOf(options.stream);
-  const since = offsetOf(options.sinceOffset);
-  const tail = tailOf(options);
+  const sinceOffset = offsetOf(options.sinceOffset);
+  const tailLines = tailOf(options);
   const search = searchOf(options);
   const follow = options.follow === true;
 
@@ -45,13 +45,13 @@ export async function logsCommand(
     const job = typedId ?? (await lastJob(api));
     if (!json && process.stderr.isTTY) await printWaitReason(api, job);
 
-    const showsEveryTry = (process.stdout.isTTY && !json) || stream === 'stderr' || since > 0;
+    const showsEveryTry = (process.stdout.isTTY && !json) || stream === 'stderr' || sinceOffset > 0;
     const jobAwaitingVerdict = showsEveryTry
       ? null
       : await recordIfStdoutWaits(api, job, { follow, json });
 
-    const needsTail = tail !== null && jobAwaitingVerdict === null;
-    const offset = needsTail ? await offsetOfTail(api, { job, stream }, tail) : since;
+    const needsTail = tailLines !== null && jobAwaitingVerdict === null;
+    const offset = needsTail ? await offsetOfTail(api, { job, stream }, tailLines) : sinceOffset;
     const printer = printerFor(search, { stream, offset, json });
 
     try {

@@ -10,6 +10,8 @@ interface Item {
   readonly slot: number;
 }
 
+const SLASHES_BEFORE_LAST_NAME = /\/+(?=[^/]*\/*$)/;
+
 const withoutExtension = (path: string): string => path.replace(/\.[^/.]*$/, '');
 
 /**
@@ -20,7 +22,7 @@ const VALUES: Readonly<Record<string, (item: Item) => string>> = {
   '{}': ({ arg }) => arg,
   '{.}': ({ arg }) => withoutExtension(arg),
   '{/}': ({ arg }) => basename(arg),
-  '{//}': ({ arg }) => dirname(arg.replace(/\/+(?=[^/]*\/*$)/, '/')),
+  '{//}': ({ arg }) => dirname(arg.replace(SLASHES_BEFORE_LAST_NAME, '/')),
   '{/.}': ({ arg }) => withoutExtension(basename(arg)),
   '{#}': ({ seq }) => String(seq),
   '{%}': ({ slot }) => String(slot),

@@ -51,19 +51,21 @@ export async function meshIfAll(
 export async function runOnEveryNode(call: JobCall, status: StatusReport): Promise<number> {
   const { connect, words, options, json } = call;
   refuseWhatNeedsOneNode(call);
-  const spec = jobSpecOf(words, options, false);
+  const sendsStdin = false;
+  const spec = jobSpecOf(words, options, sendsStdin);
 
   const { nodes, leftOut } = eligibleNodes(status);
   if (nodes.length === 0)
     throw new MeshError('no_capable_node', `${leftOut.join('; ')}; nothing was run`);
 
   const { notices, exitCode, runs } = await withApi(connect, async (api) => {
-    const withoutCwd = options.cwd === undefined ? await nodesMissingCwd(api, spec, nodes) : [];
-    const allNotices = [...leftOut, ...missingCwdNotices(withoutCwd, spec.cwd)];
+    const nodesWithoutCwd =
+      options.cwd === undefined ? await nodesMissingCwd(api, spec, nodes) : [];
+    const allNotices = [...leftOut, ...missingCwdNotices(nodesWithoutCwd, spec.cwd)];
     if (!json) for (const notice of allNotices) printError(notice);
 
     const specOf = (node: NodeReport): JobSpec =>
-      withoutCwd.includes(node) ? inHomeFolder(specOn(node, spec)) : specOn(node, spec);
+      nodesWithoutCwd.includes(node) ? inHomeFolder(specOn(node, spec)) : specOn(node, spec);
     const outcome = await runOnEach(api, { items: nodes, cwd: spec.cwd, specOf }, json);
     return { notices: allNotices, ...outcome };
   });
@@ -89,6 +91,7 @@ function missingCwdNotices(nodes: readonly NodeReport[], cwd: string): string[] 
   ];
 }
 
+/** `in_home` starts the job in the home of its own node, although `cwd` names this machine's. */
 const inHomeFolder = (spec: JobSpec): JobSpec => ({
   ...spec,
   cwd: homedir(),
@@ -241,10 +244,10 @@ async function printOutput(
   { item, output, ended }: BatchJob<NodeReport, SpooledJob>,
   onReaderGone: () => void,
 ): Promise<RunReport> {
-  const withOpenLine = new Set<OutStream>();
+  const streamsWithOpenLine = new Set<OutStream>();
   const writerTo = (stream: OutStream) => async (bytes: Uint8Array) => {
-    if (bytes.at(-1) === NEWLINE) withOpenLine.delete(stream);
-    else withOpenLine.add(stream);
+    if (bytes.at(-1) === NEWLINE) streamsWithOpenLine.delete(stream);
+    else streamsWithOpenLine.add(stream);
     await writeTo(stream, bytes.slice()).catch(onReaderGone);
   };
 
@@ -252,6 +255,6 @@ async function printOutput(
   await output.stdout.drain(writerTo(process.stdout));
   await output.stderr.drain(writerTo(process.stderr));
   const run = await ended;
-  for (const stream of withOpenLine) await writerTo(stream)(Uint8Array.of(NEWLINE));
+  for (const stream of streamsWithOpenLine) await writerTo(stream)(Uint8Array.of(NEWLINE));
   return run;
 }

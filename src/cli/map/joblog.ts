@@ -50,10 +50,18 @@ export function joblogLine({ seq, command, startMs, runtimeMs, run }: JoblogEntr
   const { exitCode, signal } = joblogEnd(run);
   const host = run.executed_on ?? NO_HOST;
   const sentBytes = 0;
-  const line = command.replaceAll('\n', '\0');
-  return [seq, host, start, runtime, sentBytes, run.stdout_bytes, exitCode, signal, line].join(
-    '\t',
-  );
+  const oneLineCommand = command.replaceAll('\n', '\0');
+  return [
+    seq,
+    host,
+    start,
+    runtime,
+    sentBytes,
+    run.stdout_bytes,
+    exitCode,
+    signal,
+    oneLineCommand,
+  ].join('\t');
 }
 
 /**
@@ -98,7 +106,9 @@ export function parseJoblog(text: string, path: string): ParsedJoblog {
   for (const [index, stored] of lines.entries()) {
     const line = endsWithCrLf ? stored.replace(/\r$/, '') : stored;
     if (line === '') continue;
-    const { seq, ...outcome } = parseLine(line, `--joblog ${path}, line ${index + 2}`);
+    // The header is line 1.
+    const lineNumber = index + 2;
+    const { seq, ...outcome } = parseLine(line, `--joblog ${path}, line ${lineNumber}`);
     jobs.set(seq, outcome);
   }
   return { jobs, incompleteLine };

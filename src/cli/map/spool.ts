@@ -42,7 +42,7 @@ export class Spool {
   readonly #limits: SpoolLimits;
   #memoryBytes = 0;
   #file: { readonly folder: string; readonly fd: number } | null = null;
-  #blocks = 0;
+  #blocksInFile = 0;
   readonly #freeBlocks: number[] = [];
   /** How many blocks fit on the disk; known once the disk has been full. */
   #blocksOnFullDisk = Number.POSITIVE_INFINITY;
@@ -96,22 +96,22 @@ export class Spool {
   }
 
   #keepInFile(bytes: Uint8Array, blocksMax: number): Piece | null {
-    const mayGrow = this.#blocks < Math.min(blocksMax, this.#blocksOnFullDisk);
-    const block = this.#freeBlocks.pop() ?? (mayGrow ? this.#blocks : null);
+    const mayGrow = this.#blocksInFile < Math.min(blocksMax, this.#blocksOnFullDisk);
+    const block = this.#freeBlocks.pop() ?? (mayGrow ? this.#blocksInFile : null);
     if (block === null) return null;
 
     try {
       this.#file ??= openFile();
       writeWhole(this.#file.fd, bytes, block * BLOCK_BYTES);
     } catch (error) {
-      const wasReused = block < this.#blocks;
+      const wasReused = block < this.#blocksInFile;
       if (wasReused) this.#freeBlocks.push(block);
       if (!DISK_FULL_CODES.includes(systemCodeOf(error))) throw error;
-      this.#blocksOnFullDisk = this.#blocks;
+      this.#blocksOnFullDisk = this.#blocksInFile;
       return null;
     }
 
-    if (block === this.#blocks) this.#blocks += 1;
+    if (block === this.#blocksInFile) this.#blocksInFile += 1;
     return { kind: 'block', block, size: bytes.byteLength };
   }
 

@@ -30,7 +30,7 @@ type NodeName = (typeof NODES)[number];
  */
 class ScratchMesh {
   readonly #folder = realpathSync(mkdtempSync(SCRATCH_PREFIX));
-  readonly #facts = join(this.#folder, 'facts.json');
+  readonly #factsFile = join(this.#folder, 'facts.json');
   readonly project = join(this.#folder, 'project');
   readonly #cliPath: string;
 
@@ -39,7 +39,7 @@ class ScratchMesh {
   }
 
   writeFiles(): void {
-    writeFileSync(this.#facts, JSON.stringify(FACTS));
+    writeFileSync(this.#factsFile, JSON.stringify(FACTS));
     mkdirSync(this.project);
     writeFileSync(join(this.project, '.meshwork.toml'), '');
     writeFileSync(join(this.project, 'sent'), CONTENT);
@@ -95,7 +95,7 @@ class ScratchMesh {
       ...Object.fromEntries(inherited),
       HOME: this.#folder,
       SHELL: '/bin/sh',
-      MESHWORK_FACTS_FILE: this.#facts,
+      MESHWORK_FACTS_FILE: this.#factsFile,
     };
     const options = {
       env,

@@ -104,8 +104,10 @@ async function requireRestartable({ home, connect }: CliContext): Promise<void> 
   service?.requireDiskSpace();
 
   await withApi(connect, async (api) => {
-    if ((await api.call('settings', {})).detached === true) return;
-    if ((await service?.host.state())?.pid === api.daemon.pid) return;
+    const isInBackground = (await api.call('settings', {})).detached === true;
+    if (isInBackground) return;
+    const isOfService = (await service?.host.state())?.pid === api.daemon.pid;
+    if (isOfService) return;
     const text = `its daemon runs in the foreground, so meshwork cannot start another. ${byHand}`;
     throw new MeshError('refused', text);
   });

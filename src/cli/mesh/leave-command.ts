@@ -112,7 +112,7 @@ export async function removeNode(context: CliContext): Promise<string> {
 
   const service = await installedService(home);
   await service?.host.stop();
-  const copy = service?.hasForeignFile === true ? copyAside(service.file) : null;
+  const copyOfServiceFile = service?.hasForeignFile === true ? copyAside(service.file) : null;
   await service?.remove();
 
   const whyItStays = removeHome(home);
@@ -120,9 +120,9 @@ export async function removeNode(context: CliContext): Promise<string> {
     whyItStays === null
       ? `removed ${home.path}`
       : `removed all of this node in ${home.path}; the folder stays: ${whyItStays}`;
-  return copy === null
+  return copyOfServiceFile === null
     ? removed
-    : `${removed}. The service was changed by hand, so its text is kept in ${copy}`;
+    : `${removed}. The service was changed by hand, so its text is kept in ${copyOfServiceFile}`;
 }
 
 /**

@@ -199,16 +199,16 @@ async function downCommand(
   const api = await context.connect().catch(nullIfDown);
   if (api !== null && drain) await warnOfEndlessJobs(api);
   const jobsEnded = api === null ? 0 : await bringDown(api, drain);
-  const startsAgain = await stopService(context.home);
+  const startsAgainAt = await stopService(context.home);
 
   const ended = jobsEnded > 0 ? `, ${countOf(jobsEnded, 'job')} ended` : '';
-  const again = `its service starts it again at the next ${startsAgain}: \`${cliCommand('service uninstall')}\` ends that`;
+  const again = `its service starts it again at the next ${startsAgainAt}: \`${cliCommand('service uninstall')}\` ends that`;
   printAnswer(
     context,
-    { stopped: api !== null, jobs_ended: jobsEnded, starts_again: startsAgain },
+    { stopped: api !== null, jobs_ended: jobsEnded, starts_again: startsAgainAt },
     [
       api === null ? 'no daemon is running' : `stopped (pid ${api.daemon.pid})${ended}`,
-      ...(startsAgain === null ? [] : [again]),
+      ...(startsAgainAt === null ? [] : [again]),
     ],
   );
 }

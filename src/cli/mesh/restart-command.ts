@@ -77,8 +77,8 @@ export async function restartDaemon(
       service.requireDiskSpace();
     } else if (hasNewFlags) await refuseIfInForeground(oldApi);
 
-    // A daemon that neither `up` nor our service has started is restarted by whatever started it.
     const answer = await handOver(oldApi);
+    // A daemon that neither `up` nor our service has started is restarted by whatever started it.
     return { handedOver: answer, isSupervised: !answer.detached && !isOfService };
   });
 
@@ -99,7 +99,7 @@ async function refuseIfInForeground(api: ApiClient): Promise<void> {
 /** If the daemon does not start with the new flags, starts it with the earlier ones and throws. */
 async function startAgain(
   context: CliContext,
-  { flags, env }: HandOver,
+  { flags: earlierFlags, env }: HandOver,
   options: UpOptions,
   beforeFallback?: () => void,
 ): Promise<ApiClient> {
@@ -107,11 +107,11 @@ async function startAgain(
     (await ensureDaemon(context.home, 'cli', { cliPath: context.cliPath, flags: words, env })).api;
 
   try {
-    return await start(withFlags(flags, options));
+    return await start(withFlags(earlierFlags, options));
   } catch (error) {
     if (!(error instanceof MeshError) || flagWords(options).length === 0) throw error;
     beforeFallback?.();
-    (await start(flags)).close();
+    (await start(earlierFlags)).close();
     throw new MeshError(
       error.code,
       `${error.message}. The daemon runs again with the flags it had`,

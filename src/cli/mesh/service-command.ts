@@ -263,15 +263,15 @@ async function uninstallCommand(
 
   await service.host.stop();
   await service.remove();
-  const pid = handedOver === null ? null : await startDaemon(context, handedOver);
+  const restartedPid = handedOver === null ? null : await startDaemon(context, handedOver);
 
-  const after = daemonAfterRemoval(pid, startedBy !== null);
+  const after = daemonAfterRemoval(restartedPid, startedBy !== null);
   const lines = [`removed the service ${file}: ${after}`];
   if (lingers)
     lines.push(
       'lingering stays on for other services of yours; `loginctl disable-linger` turns it off',
     );
-  printAnswer(context, { removed: true, file, daemon_pid: pid }, lines);
+  printAnswer(context, { removed: true, file, daemon_pid: restartedPid }, lines);
 }
 
 async function statusCommand(context: CliContext): Promise<void> {
@@ -300,15 +300,15 @@ async function statusCommand(context: CliContext): Promise<void> {
     return printAnswer(context, document, [line]);
   }
 
-  const renew = `\`${cliCommand(pid === null ? 'up' : 'restart')}\``;
+  const upOrRestart = `\`${cliCommand(pid === null ? 'up' : 'restart')}\``;
   const lines = [
     `installed: ${service.file}${service.hasForeignFile ? ', changed by hand' : ''}`,
     enabled
       ? `enabled: starts the daemon at ${startsAt}`
       : `not enabled: ${install} has it start again`,
-    pid === null ? `not running: ${renew} starts it` : `running: pid ${pid}`,
+    pid === null ? `not running: ${upOrRestart} starts it` : `running: pid ${pid}`,
   ];
   if (runsThisProgram === false)
-    lines.push(`! it starts another program than this one: ${renew} changes that`);
+    lines.push(`! it starts another program than this one: ${upOrRestart} changes that`);
   printAnswer(context, document, lines);
 }

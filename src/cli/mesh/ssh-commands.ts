@@ -105,7 +105,8 @@ async function linkCommand(context: CliContext): Promise<void> {
   const first = await firstBytesOfStdin();
   if (first === null) return;
 
-  const socket = connect({ host: hostname.replaceAll(/[[\]]/g, ''), port: Number(port) });
+  const hostWithoutBrackets = hostname.replaceAll(/[[\]]/g, '');
+  const socket = connect({ host: hostWithoutBrackets, port: Number(port) });
   socket.write(first);
   process.stdin.pipe(socket).pipe(process.stdout);
   await once(socket, 'close').catch((error: unknown) => {

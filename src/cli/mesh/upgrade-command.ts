@@ -123,9 +123,10 @@ function ownPackageOf(cliPath: string): OwnPackage {
 
 /** The result for a node whose upgrade has thrown. Throws again if all nodes would refuse alike. */
 function unchangedBy(error: unknown, status: StatusReport): UpgradeResult {
-  // A node that is no admin still sends the request, so that the other node's audit log records the
+  // This is not checked before the first request, so that the other node's audit log records the
   // attempt.
-  if (hasCode(error, 'not_permitted') && !isAdminHere(status)) throw error;
+  const isRefusedAsNoAdmin = hasCode(error, 'not_permitted') && !isAdminHere(status);
+  if (isRefusedAsNoAdmin) throw error;
   return { outcome: 'failed', message: `was not changed: ${messageOf(error)}` };
 }
 

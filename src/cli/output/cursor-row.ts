@@ -101,9 +101,8 @@ export class CursorRow {
       };
     }
     if (token === REVERSE_LINE_FEED) return movedUp(at, 1);
-    return token.startsWith(ESC) && token !== RESTORE_CURSOR
-      ? at
-      : { ...at, row: 'text', isInFirstColumn: false };
+    const leavesCursorAlone = token.startsWith(ESC) && token !== RESTORE_CURSOR;
+    return leavesCursorAlone ? at : { ...at, row: 'text', isInFirstColumn: false };
   }
 
   /** The letters are those of ECMA-48. */
