@@ -56,7 +56,8 @@ function entryPointsOf(realCliPath: string): EntryPoints {
  * @returns the exit code
  */
 export async function main(words: readonly string[], realCliPath: string): Promise<number> {
-  keepFlagsOfSharedStreams(!runsDaemon(words));
+  const mayWaitForStderr = !runsDaemon(words);
+  keepFlagsOfSharedStreams(mayWaitForStderr);
   // A coding agent waits for its hook at every tool call, so the usual hook commands skip loading
   // the argument parser.
   const [command = '', agent = '', ...others] = words;

@@ -154,10 +154,10 @@ export function parseArguments<S extends z.ZodType>(
   schema: S,
   args: unknown,
 ): Result<z.output<S>, MeshError> {
-  const given = isTable(args)
+  const withoutNulls = isTable(args)
     ? Object.fromEntries(Object.entries(args).filter(([, value]) => value !== null))
     : args;
-  const parsed = schema.safeParse(given ?? {});
+  const parsed = schema.safeParse(withoutNulls ?? {});
   if (parsed.success) return ok(parsed.data);
 
   const shown = parsed.error.issues.slice(0, ISSUES_SHOWN_MAX).map(issueText);

@@ -168,8 +168,8 @@ export class JoinAndLeave {
     return this.#oneAtATime(async () => {
       const { name = this.#options.name, submit_only: submitOnly } = params;
       const token = readToken(params.token);
-      const temporary = (params.passing_peers ?? []).map(readPeerOption);
-      const peerAddresses = [...temporary, ...params.peers.map(readPeerOption)];
+      const temporaryAddresses = (params.passing_peers ?? []).map(readPeerOption);
+      const peerAddresses = [...temporaryAddresses, ...params.peers.map(readPeerOption)];
 
       // A node whose membership has ended may join its mesh again with the same key.
       const isMemberThere = token.mesh === this.mesh.id && this.mesh.trust.members.has(this.id);
@@ -184,7 +184,7 @@ export class JoinAndLeave {
       this.#options.audit.append({ event: 'trust', by: token.inviter, outcome });
 
       await this.#waitForLink(token.inviter);
-      if (temporary.length > 0) this.mesh.links.forget(token.inviter, temporary);
+      if (temporaryAddresses.length > 0) this.mesh.links.forget(token.inviter, temporaryAddresses);
       return this.#joinReport(token.inviter, name, this.#whoMayRunHere());
     });
   }
@@ -213,9 +213,9 @@ export class JoinAndLeave {
   }
 
   #requireFreeToJoin(token: InviteToken, jobsOpen: number): void {
-    const others = this.mesh.trust.members.size - 1;
-    if (others > 0 && token.mesh !== this.mesh.id) {
-      const text = `this node is in a mesh with ${countOf(others, 'other')} already; nothing was changed. Run \`${cliCommand('leave')}\` first`;
+    const otherCount = this.mesh.trust.members.size - 1;
+    if (otherCount > 0 && token.mesh !== this.mesh.id) {
+      const text = `this node is in a mesh with ${countOf(otherCount, 'other')} already; nothing was changed. Run \`${cliCommand('leave')}\` first`;
       throw new MeshError('already_in_mesh', text);
     }
     if (jobsOpen > 0)
@@ -372,8 +372,9 @@ export class JoinAndLeave {
       this.#options.name,
       Date.now(),
     );
-    saveRoster(this.#options.home.trust, meshId, [genesis.statement], false);
-    return { meshId, statements: [genesis], submitOnly: false };
+    const submitOnly = false;
+    saveRoster(this.#options.home.trust, meshId, [genesis.statement], submitOnly);
+    return { meshId, statements: [genesis], submitOnly };
   }
 
   /**

@@ -18,7 +18,7 @@ const NODES_MAX = 1024;
 const KNOWN_GOOD_MAX = ADDRESSES_MAX / 2;
 const CANDIDATES_MAX = 2 * ADDRESSES_MAX;
 
-interface Known {
+interface NodeAddresses {
   readonly candidates: readonly AddressCandidate[];
   /**
    * The remote host of the last link; null before the first link, or if that link went through ssh.
@@ -32,7 +32,7 @@ interface Known {
   readonly wasElsewhere: boolean;
 }
 
-const NONE_KNOWN: Known = {
+const NONE_KNOWN: NodeAddresses = {
   candidates: [],
   lastHost: null,
   lastGood: null,
@@ -44,7 +44,7 @@ const NONE_KNOWN: Known = {
  * The known addresses of each node, in the order in which to try them (docs/reference/protocol.md).
  */
 export class KnownAddresses {
-  readonly #known = new Map<NodeId, Known>();
+  readonly #byNode = new Map<NodeId, NodeAddresses>();
   readonly #ownAddresses: () => string;
 
   /**
@@ -60,7 +60,7 @@ export class KnownAddresses {
    * @returns all known ones, in the order to try them
    */
   learn(id: NodeId, hints: readonly Address[]): Address[] {
-    const known = this.#of(id);
+    const known = this.#knownOf(id);
     const hasNew = hints.some((hint) => !includesAddress(known.candidates, hint));
     if (hasNew) this.#put(id, { ...known, candidates: withHintsFirst(known.candidates, hints) });
     return this.addressesOf(id);
@@ -72,7 +72,7 @@ export class KnownAddresses {
    * unless a dial there has worked, as through a tunnel.
    */
   learnAnnounced(id: NodeId, announced: readonly Address[]): void {
-    const known = this.#of(id);
+    const known = this.#knownOf(id);
     const isElsewhere = known.wasElsewhere || announced.some(({ host }) => !isOwnHost(host));
     if (!isElsewhere) return void this.learn(id, announced);
 
@@ -89,24 +89,24 @@ export class KnownAddresses {
 
   /** Whether this machine's addresses have changed since the last link; null before the first. */
   hasMovedSinceLink(id: NodeId): boolean | null {
-    const { ownAddressesAtLink } = this.#of(id);
+    const { ownAddressesAtLink } = this.#knownOf(id);
     return ownAddressesAtLink === null ? null : ownAddressesAtLink !== this.#ownAddresses();
   }
 
   addressesOf(id: NodeId): Address[] {
-    return this.#ordered(this.#of(id));
+    return this.#ordered(this.#knownOf(id));
   }
 
   /** Notes that a dial to that address succeeded, so it is kept and tried early. */
   dialWorked(id: NodeId, address: Address): void {
-    const known = this.#of(id);
+    const known = this.#knownOf(id);
     const others = known.candidates.filter((one) => !isSameAddress(one, address));
-    const candidates = [{ ...plain(address), source: 'known_good' } as const, ...others];
-    this.#put(id, { ...known, candidates, lastGood: plain(address) });
+    const candidates = [{ ...bareAddress(address), source: 'known_good' } as const, ...others];
+    this.#put(id, { ...known, candidates, lastGood: bareAddress(address) });
   }
 
   forget(id: NodeId, address: Address): void {
-    const known = this.#of(id);
+    const known = this.#knownOf(id);
     const candidates = known.candidates.filter((one) => !isSameAddress(one, address));
     const lastGood = isSameAddress(address, known.lastGood) ? null : known.lastGood;
     this.#put(id, { ...known, candidates, lastGood });
@@ -115,7 +115,7 @@ export class KnownAddresses {
   /** Notes the address of a new link. Call `dialWorked` before, if this node dialled. */
   linked(id: NodeId, remoteAddress: string, dialledByUs: boolean): void {
     const remote = parseHostPort(remoteAddress);
-    const known = this.#of(id);
+    const known = this.#knownOf(id);
     const lastHost = remote.ok ? remote.value.host : null;
     const lastGood = dialledByUs ? known.lastGood : null;
     const wasElsewhere = lastHost !== null && !isOwnHost(lastHost);
@@ -134,7 +134,7 @@ export class KnownAddresses {
    * change, and all before the first link.
    */
   atLastLinkedHost(id: NodeId, addresses: readonly Address[]): readonly Address[] {
-    const { lastHost, lastGood, ownAddressesAtLink } = this.#of(id);
+    const { lastHost, lastGood, ownAddressesAtLink } = this.#knownOf(id);
     if (ownAddressesAtLink === null) return addresses;
     if (ownAddressesAtLink !== this.#ownAddresses()) return [];
 
@@ -145,25 +145,25 @@ export class KnownAddresses {
     });
   }
 
-  #of(id: NodeId): Known {
-    return this.#known.get(id) ?? NONE_KNOWN;
+  #knownOf(id: NodeId): NodeAddresses {
+    return this.#byNode.get(id) ?? NONE_KNOWN;
   }
 
   /** Stores what is known of a node, without the addresses that exceed the limits. */
-  #put(id: NodeId, known: Known): void {
-    if (!this.#known.has(id) && this.#known.size >= NODES_MAX) return;
+  #put(id: NodeId, known: NodeAddresses): void {
+    if (!this.#byNode.has(id) && this.#byNode.size >= NODES_MAX) return;
 
     const candidates = withFewKnownGood(known.candidates);
     const toDial = this.#ordered({ ...known, candidates });
     const kept = candidates.filter((one) => includesAddress(toDial, one));
-    this.#known.set(id, { ...known, candidates: kept.slice(0, CANDIDATES_MAX) });
+    this.#byNode.set(id, { ...known, candidates: kept.slice(0, CANDIDATES_MAX) });
   }
 
   /**
    * Best first: the last link's host (`packet`), where a dial worked (`known_good`), others
    * (`hint`); ssh last.
    */
-  #ordered(known: Known): Address[] {
+  #ordered(known: NodeAddresses): Address[] {
     const candidates = known.candidates.map((one): AddressCandidate =>
       one.host === known.lastHost ? { ...one, source: 'packet' } : one,
     );
@@ -171,7 +171,7 @@ export class KnownAddresses {
   }
 }
 
-const plain = ({ host, port, ssh }: Address): Address =>
+const bareAddress = ({ host, port, ssh }: Address): Address =>
   ssh === true ? { host, port, ssh } : { host, port };
 
 const includesAddress = (addresses: readonly Address[], address: Address): boolean =>
@@ -185,7 +185,7 @@ function withHintsFirst(
   const knownGood = candidates.filter(({ source }) => source === 'known_good');
   const added = hints
     .filter((hint) => !includesAddress(knownGood, hint))
-    .map((hint): AddressCandidate => ({ ...plain(hint), source: 'hint' }));
+    .map((hint): AddressCandidate => ({ ...bareAddress(hint), source: 'hint' }));
   return [...added, ...candidates.filter((one) => !includesAddress(added, one))];
 }
 

@@ -102,10 +102,10 @@ export class LinkTable {
   readonly #schedule: DialSchedule;
   readonly #knownAddresses = new KnownAddresses();
   /** By `targetOf` their addresses. */
-  readonly #static = new Map<string, StaticPeer>();
+  readonly #staticPeers = new Map<string, StaticPeer>();
   readonly #stop = new AbortController();
   #timer: NodeJS.Timeout | undefined;
-  #lastNumber = 0;
+  #lastLinkNumber = 0;
 
   constructor(options: LinkTableOptions) {
     // Each target that is being dialled has a listener.
@@ -171,7 +171,7 @@ export class LinkTable {
    */
   unwant(id: NodeId): void {
     this.#schedule.unwant(id);
-    for (const [key, { address, owner }] of this.#static)
+    for (const [key, { address, owner }] of this.#staticPeers)
       if (owner === id) this.#dialStatic(key, address);
     this.#setDialTimer();
   }
@@ -179,11 +179,11 @@ export class LinkTable {
   /** Dials an address from `--peer` until any member answers there. */
   wantStatic(address: Address): void {
     const key = targetOf(address);
-    if (!this.#static.has(key)) this.#dialStatic(key, address);
+    if (!this.#staticPeers.has(key)) this.#dialStatic(key, address);
   }
 
   #dialStatic(key: string, address: Address): void {
-    this.#static.set(key, { address, owner: null });
+    this.#staticPeers.set(key, { address, owner: null });
     this.#schedule.want(key, [address], nowMs());
     this.#setDialTimer();
   }
@@ -268,7 +268,7 @@ export class LinkTable {
 
   #register(link: PeerLink): void {
     const { peer: id, remoteAddress: address, dialledByUs, protocol } = link;
-    const entry: Entry = { peer: peerOver(link, ++this.#lastNumber), link, heardAtMs: nowMs() };
+    const entry: Entry = { peer: peerOver(link, ++this.#lastLinkNumber), link, heardAtMs: nowMs() };
     this.#links.set(id, entry);
     this.#knownAddresses.linked(id, address, dialledByUs);
     this.#schedule.linked(id);
@@ -320,7 +320,7 @@ export class LinkTable {
 
   #dialDue(): void {
     for (const { key, addresses } of this.#schedule.takeDue(nowMs())) {
-      const expected = this.#static.has(key) ? null : (key as NodeId);
+      const expected = this.#staticPeers.has(key) ? null : (key as NodeId);
       if (expected !== null && this.#links.has(expected)) this.#schedule.linked(key);
       else void this.#dialTarget(key, expected, addresses);
     }
@@ -385,7 +385,7 @@ export class LinkTable {
    * the schedule.
    */
   #onDialAnswered(key: string, address: Address, link: PeerLink): void {
-    const staticPeer = this.#static.get(key);
+    const staticPeer = this.#staticPeers.get(key);
     if (link.peer === this.#options.self) {
       this.#schedule.unwant(key);
       return link.close('this is the same node');
@@ -396,7 +396,7 @@ export class LinkTable {
     this.accept(link);
 
     if (staticPeer !== undefined) {
-      this.#static.set(key, { address: staticPeer.address, owner: link.peer });
+      this.#staticPeers.set(key, { address: staticPeer.address, owner: link.peer });
       this.#schedule.unwant(key);
       return this.want(link.peer, [address]);
     }

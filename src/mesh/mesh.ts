@@ -314,7 +314,7 @@ export class Mesh {
   /** Tells the members this node's new facts, and its present addresses. */
   factsChanged(facts: Facts): void {
     this.#facts = facts;
-    this.doubles.listensAt(this.addresses);
+    this.doubles.noteAddresses(this.addresses);
     this.#announcedAddresses = this.addresses.map(formatHostPort).join();
     this.#membershipLoop.post({ kind: 'local_changed', facts, addresses: this.addresses });
   }

@@ -124,8 +124,8 @@ export class Inviter {
   }
 
   #provesSecret({ invite, mac }: PairRequest, { exporter, peer: joiner }: PairContext): boolean {
-    const session = { exporter, inviter: this.#identity.nodeId, joiner, invite };
-    return checkPairProof(this.#invites.secretOf(invite), session, mac);
+    const proofInput = { exporter, inviter: this.#identity.nodeId, joiner, invite };
+    return checkPairProof(this.#invites.secretOf(invite), proofInput, mac);
   }
 
   /** Why even a valid invitation does not let the joiner in; null if it does. */

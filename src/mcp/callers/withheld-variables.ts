@@ -14,6 +14,7 @@ import type { Withholding } from './clients.ts';
 const NAMED_MAX = 8;
 /** `npx` puts two processes between a client and its server. */
 const ANCESTORS_MAX = 4;
+const VARIABLE_NAME = /\0([^\0=]+)=/g;
 const FOR_ONE_CALL = 'pass those that it needs in env';
 
 interface RanCommands {
@@ -24,17 +25,16 @@ interface RanCommands {
 }
 
 export class WithheldVariables {
-  readonly #own: NodeJS.ProcessEnv;
+  readonly #serverEnv: NodeJS.ProcessEnv;
   readonly #readAncestors: () => Promise<readonly string[]>;
-  #names: Promise<readonly string[] | null> | null = null;
+  #withheldNames: Promise<readonly string[] | null> | null = null;
 
   /**
-   * @param own the server's variables
-   * @param readAncestors gives those of its parent, of that one's parent and so on, with a NUL before
-   *   each variable; '' for a process whose variables can't be read
+   * @param readAncestors gives the variables of the server's parent, of that one's parent and so
+   *   on, with a NUL before each; '' for a process whose variables can't be read
    */
-  constructor(own: NodeJS.ProcessEnv, readAncestors = environmentsOfAncestors) {
-    this.#own = own;
+  constructor(serverEnv: NodeJS.ProcessEnv, readAncestors = environmentsOfAncestors) {
+    this.#serverEnv = serverEnv;
     this.#readAncestors = readAncestors;
   }
 
@@ -43,8 +43,8 @@ export class WithheldVariables {
     { clientName, remedy }: Withholding,
     { lines, given, hasFailed }: RanCommands,
   ): Promise<string | null> {
-    this.#names ??= this.#findNames();
-    const withheld = await this.#names;
+    this.#withheldNames ??= this.#findWithheldNames();
+    const withheld = await this.#withheldNames;
     if (withheld === null)
       return `${clientName} does not pass on all of the user's variables, so a command may lack some: ${FOR_ONE_CALL}`;
 
@@ -65,11 +65,11 @@ export class WithheldVariables {
    * ancestor that has such a variable, even one that merely describes its terminal.
    * @returns null if the variables of an ancestor can't be read
    */
-  async #findNames(): Promise<readonly string[] | null> {
+  async #findWithheldNames(): Promise<readonly string[] | null> {
     for (const environment of await this.#readAncestors()) {
       if (environment === '') return null;
-      const names = [...environment.matchAll(/\0([^\0=]+)=/g)].map(([, name = '']) => name);
-      const lacking = names.filter((name) => !(name in this.#own));
+      const names = [...environment.matchAll(VARIABLE_NAME)].map(([, name = '']) => name);
+      const lacking = names.filter((name) => !(name in this.#serverEnv));
       if (lacking.length > 0) return lacking.filter(mayMatterToCommands);
     }
     return [];

@@ -26,9 +26,9 @@ export class WorkingDirectory {
   readonly #userHome: string;
   #clientRoots: Promise<readonly string[]> = Promise.resolve([]);
 
-  /** @param own CLAUDE_PROJECT_DIR, else the directory that the server was started in; absolute */
-  constructor(own: string, userHome: string = homedir()) {
-    this.#serverDir = resolve(own);
+  /** @param serverDir CLAUDE_PROJECT_DIR, else the directory that the server was started in */
+  constructor(serverDir: string, userHome: string = homedir()) {
+    this.#serverDir = resolve(serverDir);
     this.#userHome = userHome;
   }
 
@@ -39,7 +39,7 @@ export class WorkingDirectory {
   setClientRoots(uris: Promise<readonly string[]>): void {
     this.#clientRoots = uris.then(async (all) => {
       const paths = all.slice(0, CLIENT_ROOTS_MAX).flatMap(pathOf);
-      const real = await Promise.all(paths.map(folderAt));
+      const real = await Promise.all(paths.map(realFolderAt));
       return paths.filter((_, at) => real[at] !== null);
     });
   }
@@ -65,7 +65,7 @@ export class WorkingDirectory {
       throw refusal('bad_argument', `cwd "${cwd}" is not absolute: give a path such as ${project}`);
 
     const path = resolve(cwd);
-    const real = await folderAt(path);
+    const real = await realFolderAt(path);
     if (real === null)
       throw refusal('cwd_missing', `cwd ${path} is not a directory of this machine`);
 
@@ -86,10 +86,10 @@ export class WorkingDirectory {
   async #directoryAt(place: CallersPlace | null): Promise<string | null> {
     if (place?.kind !== 'work tree') return place?.path ?? null;
 
-    const realServerDir = await folderAt(this.#serverDir);
+    const realServerDir = await realFolderAt(this.#serverDir);
     const serversWorkTree =
       realServerDir === null ? null : (await repositoryAround(realServerDir))?.workTreeRoot;
-    return serversWorkTree === (await folderAt(place.path)) ? this.#serverDir : place.path;
+    return serversWorkTree === (await realFolderAt(place.path)) ? this.#serverDir : place.path;
   }
 
   async #allowedFolders(
@@ -99,8 +99,8 @@ export class WorkingDirectory {
   ): Promise<string[]> {
     const bases = [...ownFolders, ...(await realFolders(clientRoots))];
     const projects = await Promise.all(bases.map((base) => this.#projectFoldersOf(base)));
-    const named = await realFolders([...clientRoots, ...configuredRoots]);
-    return [...new Set([...projects.flat(), ...named])];
+    const roots = await realFolders([...clientRoots, ...configuredRoots]);
+    return [...new Set([...projects.flat(), ...roots])];
   }
 
   /**
@@ -109,7 +109,7 @@ export class WorkingDirectory {
    */
   async #projectFoldersOf(base: string): Promise<string[]> {
     const repository = await repositoryAround(base);
-    const home = (await folderAt(this.#userHome)) ?? this.#userHome;
+    const home = (await realFolderAt(this.#userHome)) ?? this.#userHome;
     const isProject = (folder: string): boolean => !holdsPath(folder, home);
     const worktrees = repository === null ? [] : [...repository.worktrees, repository.workTreeRoot];
     return [...new Set([base, ...worktrees])].filter(isProject);
@@ -127,7 +127,7 @@ function outsideProject(path: string, project: string, allowed: readonly string[
 
 /** The project's folder, or a refusal if the caller may work in another of its work trees. */
 async function defaultFolder(project: string, { client, caller }: Asker): Promise<string> {
-  const real = await folderAt(project);
+  const real = await realFolderAt(project);
   if (real === null)
     throw refusal('cwd_missing', `the project directory ${project} does not exist`);
   if (caller.place !== null || client.worksInOneFolder) return project;
@@ -154,7 +154,7 @@ const refusal = (code: ErrorCode, message: string): MeshError =>
   new MeshError(code, `${message}; nothing was run`);
 
 async function realFolders(paths: readonly string[]): Promise<string[]> {
-  const real = await Promise.all(paths.map(folderAt));
+  const real = await Promise.all(paths.map(realFolderAt));
   return real.filter((path) => path !== null);
 }
 
@@ -162,7 +162,7 @@ async function realFolders(paths: readonly string[]): Promise<string[]> {
  * The real path of a directory; null if there is none. Links are resolved, so that none can lead
  * out of a project.
  */
-async function folderAt(path: string): Promise<string | null> {
+async function realFolderAt(path: string): Promise<string | null> {
   const real = await whenThere(realpath(path), UNREADABLE);
   if (real === null) return null;
   const stats = await whenThere(stat(real), UNREADABLE);

@@ -204,9 +204,10 @@ class OutputRead implements Reading {
     const nothingFollows = this.#behindGap !== null || this.runAgain !== null || this.hasEnded;
     const slice = textSlice(all, this.#bytesMax, nothingFollows);
     const text = prefixWithin(slice.text, charsMax);
-    const bytes = text.length === slice.text.length ? slice.bytes : bytesOfText(all, text.length);
+    const shownBytes =
+      text.length === slice.text.length ? slice.bytes : bytesOfText(all, text.length);
 
-    const isWhole = bytes === all.byteLength;
+    const isWhole = shownBytes === all.byteLength;
     const { job, attempt, hasEnded, offset, gaps } = this;
     return {
       job,
@@ -214,7 +215,7 @@ class OutputRead implements Reading {
       hasEnded,
       offset,
       text,
-      nextOffset: isWhole && this.#behindGap !== null ? this.#behindGap : offset + bytes,
+      nextOffset: isWhole && this.#behindGap !== null ? this.#behindGap : offset + shownBytes,
       isEnd: isWhole && this.#behindGap === null && hasEnded,
       isCut: !isWhole,
       gaps,
@@ -227,7 +228,7 @@ class OutputRead implements Reading {
     const whole = this.piece(Infinity);
     // A read that began within a character has the rest of it as invalid bytes.
     const text = suffixWithin(whole.text.replace(/^\uFFFD{1,3}/, ''), charsMax);
-    const skipped = bytesOfText(Buffer.concat(this.#chunks), whole.text.length - text.length);
-    return { ...whole, offset: whole.offset + skipped, text };
+    const skippedBytes = bytesOfText(Buffer.concat(this.#chunks), whole.text.length - text.length);
+    return { ...whole, offset: whole.offset + skippedBytes, text };
   }
 }

@@ -219,8 +219,8 @@ function shareOut(outputs: readonly Output[], chars: number): Shares {
 
   const shares = new Map<OutputCapture, number>();
   let charsLeft = chars;
-  for (const [served, { capture, neededChars }] of shortestFirst.entries()) {
-    const equalShare = Math.floor(charsLeft / (outputs.length - served));
+  for (const [servedCount, { capture, neededChars }] of shortestFirst.entries()) {
+    const equalShare = Math.floor(charsLeft / (outputs.length - servedCount));
     const wholeOrNothing = neededChars <= charsLeft ? neededChars : 0;
     const share =
       equalShare >= SHARE_CHARS_MIN ? Math.min(neededChars, equalShare) : wholeOrNothing;
@@ -272,9 +272,9 @@ function saveResults(entries: readonly BatchEntry[], openFile: () => OutputFile)
       file.close();
     }
 
-    const all = file.truncated ? 'the first results are' : 'all results are';
+    const whichResults = file.truncated ? 'the first results are' : 'all results are';
     return escaped(
-      `${what}: ${all} in ${file.path} on this machine, one JSON object a line, in order`,
+      `${what}: ${whichResults} in ${file.path} on this machine, one JSON object a line, in order`,
     );
   } catch (error) {
     return escaped(`${what}, and the results could not be kept in a file: ${messageOf(error)}`);

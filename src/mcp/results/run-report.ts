@@ -32,7 +32,7 @@ const FITTING_TRIES_MAX = 4;
  * Safety margin for the next try: an escape sequence is never split, so a cut may be off by this
  * many characters.
  */
-const UNUSED_CHARS_MAX = 32;
+const CUT_MARGIN_CHARS = 32;
 const CUT_MARKER = '\n[... cut here, see notices ...]\n';
 
 const STREAMS = ['stdout', 'stderr'] as const;
@@ -100,7 +100,7 @@ export function runDocument(outcome: JobOutcome, { charsMax, waitS }: ResultTerm
 
     // Notices about cut output need space as well, so less is left for the output. The last try
     // shows no output.
-    charsLeft = tries < FITTING_TRIES_MAX ? charsLeft - excess - UNUSED_CHARS_MAX : 0;
+    charsLeft = tries < FITTING_TRIES_MAX ? charsLeft - excess - CUT_MARGIN_CHARS : 0;
   }
 }
 

@@ -97,10 +97,10 @@ class CallRun {
   readonly #call: ToolCall;
   readonly #items: readonly Numbered[];
   readonly #batch: Batch<Numbered, CommandOutput>;
-  readonly #ended: BatchEntry[] = [];
+  readonly #entriesByIndex: BatchEntry[] = [];
   #latestOutput: CommandOutput | undefined;
-  #begun = 0;
-  #streamFiles = 0;
+  #begunCount = 0;
+  #streamFileCount = 0;
   #waitTimer: NodeJS.Timeout | undefined;
   #isInBackground = false;
   #whyNotStarted = new MeshError(
@@ -129,7 +129,7 @@ class CallRun {
         this.#whyNotStarted = new MeshError('cancelled', text);
       },
       print: async ({ item, ended, output }) => {
-        this.#ended[item.index] = entryOf(item, await ended, output);
+        this.#entriesByIndex[item.index] = entryOf(item, await ended, output);
       },
     });
   }
@@ -137,23 +137,25 @@ class CallRun {
   async run(): Promise<Pick<CommandsRun, 'entries' | 'progress'>> {
     const { commands } = this.#plan;
     const { signal, progress } = this.#call;
-    const giveUp = (): void => (isOutOfTime(signal) ? this.#leaveInBackground() : this.#cancel());
-    signal.addEventListener('abort', giveUp, { once: true });
+    const onAbort = (): void => (isOutOfTime(signal) ? this.#leaveInBackground() : this.#cancel());
+    signal.addEventListener('abort', onAbort, { once: true });
     if (signal.aborted) this.#cancel();
     progress(() =>
       progressText(this.#latestOutput?.describe() ?? '', commands.length, this.#batch.progress),
     );
 
     await this.#batch.run();
-    signal.removeEventListener('abort', giveUp);
+    signal.removeEventListener('abort', onAbort);
     clearTimeout(this.#waitTimer);
 
-    const entries = this.#items.map((item) => this.#ended[item.index] ?? this.#notStarted(item));
+    const entries = this.#items.map(
+      (item) => this.#entriesByIndex[item.index] ?? this.#notStarted(item),
+    );
     return { entries, progress: this.#batch.progress };
   }
 
   #begin(command: unknown): JobSpec {
-    this.#begun += 1;
+    this.#begunCount += 1;
     if (!this.#isInBackground) this.#setWaitTimer();
     return { ...this.#plan.specOf(command), durable: this.#isInBackground };
   }
@@ -161,13 +163,14 @@ class CallRun {
   /** The wait ends in time to submit the remaining commands, so that each gets an id. */
   #setWaitTimer(): void {
     const { commands, startedMs, waitMs } = this.#plan;
-    const notBegun = Math.max(0, commands.length - this.#begun - SUBMITTED_MAX);
-    const submittingMs = Math.min(waitMs / 2, notBegun * SUBMIT_EACH_MS);
+    const notBegunCount = commands.length - this.#begunCount;
+    const countBeyondWidth = Math.max(0, notBegunCount - SUBMITTED_MAX);
+    const submittingMs = Math.min(waitMs / 2, countBeyondWidth * SUBMIT_EACH_MS);
     const leftMs = startedMs + waitMs - submittingMs - performance.now();
 
     clearTimeout(this.#waitTimer);
     // A call that waits at all gives its first command a moment, so that its first output is shown.
-    const getsMoment = waitMs > 0 && this.#begun === 1;
+    const getsMoment = waitMs > 0 && this.#begunCount === 1;
     if (leftMs > 0 || getsMoment)
       this.#waitTimer = setTimeout(() => this.#leaveInBackground(), leftMs);
     else this.#leaveInBackground();
@@ -190,8 +193,8 @@ class CallRun {
     const streams = 2 * commands.length;
     const shareBytes = Math.floor(BATCH_KEPT_BYTES_MAX / streams);
     const openFile = (name: string): OutputFile | null => {
-      this.#streamFiles += 1;
-      if (this.#streamFiles > STREAM_FILES_MAX) return null;
+      this.#streamFileCount += 1;
+      if (this.#streamFileCount > STREAM_FILES_MAX) return null;
       return this.#call.files.create(name, daemon.settings.output_max_bytes);
     };
 

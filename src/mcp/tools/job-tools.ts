@@ -91,8 +91,8 @@ async function outputResult(
   try {
     return { document: await outputDocument(api, query, program), isError: false };
   } catch (error) {
-    const ofBatch = hasCode(error, 'job_unknown') ? await jobsOfBatch(api, query) : null;
-    if (ofBatch !== null) return { document: ofBatch, isError: false };
+    const batchListing = hasCode(error, 'job_unknown') ? await jobsOfBatch(api, query) : null;
+    if (batchListing !== null) return { document: batchListing, isError: false };
     return { document: await outputErrorResult(api, query, error), isError: true };
   }
 }

@@ -67,6 +67,7 @@ export async function requestedJob(
   settings: DaemonSettings,
 ): Promise<JobTemplate> {
   const variables = environmentOf(args.env ?? [], call.env, 'env');
+  // With `in_home`, the command starts in the home folder of its node, and not at this `cwd`.
   const place = startsInHome(args, target)
     ? ({ cwd: homedir(), in_home: true } as const)
     : { cwd: await call.directory.resolve(args.cwd, settings.roots, call) };

@@ -154,12 +154,12 @@ function resultOfBatch(
   return { document, isError: entries.every(({ outcome }) => meshworkFailed(outcome.run)) };
 }
 
-let batchFiles = 0;
+let batchFileCount = 0;
 
 /** A name that no other batch has, also of another server that shares the folder. */
 function newBatchFileName(): string {
-  batchFiles += 1;
-  return `batch-${Date.now().toString(36)}-${process.pid}-${batchFiles}.jsonl`;
+  batchFileCount += 1;
+  return `batch-${Date.now().toString(36)}-${process.pid}-${batchFileCount}.jsonl`;
 }
 
 interface PlannedCall extends CallPlan {
@@ -231,11 +231,11 @@ async function lackingVariableNotices(
   plan: CallPlan,
   { client, withheld }: ToolCall,
 ): Promise<string[]> {
-  const ran = entries.filter(({ outcome }) => outcome.run.reason !== 'refused');
-  if (client.withholding === null || ran.length === 0) return [];
+  const notRefused = entries.filter(({ outcome }) => outcome.run.reason !== 'refused');
+  if (client.withholding === null || notRefused.length === 0) return [];
 
-  const lines = ran.map(({ command }) => command);
-  const hasFailed = ran.some(({ outcome }) => outcome.run.success === false);
+  const lines = notRefused.map(({ command }) => command);
+  const hasFailed = notRefused.some(({ outcome }) => outcome.run.success === false);
   const notice = await withheld.noticeFor(client.withholding, {
     lines,
     given: plan.template.env,

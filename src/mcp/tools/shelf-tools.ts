@@ -32,8 +32,8 @@ export const jobDiff = defineTool({
   emptyResult: { notices: [], job_id: null, git: [], files: [] },
   answer: ({ offset, ...args }, call) =>
     call.connection.ask(async (daemon) => {
-      const asked = await jobInProject(args, daemon, call);
-      const report = await daemon.api.call('diff', { ...asked, offset });
+      const jobAndCwd = await jobInProject(args, daemon, call);
+      const report = await daemon.api.call('diff', { ...jobAndCwd, offset });
       return { document: diffDocument(report, offset, call.client.resultCharsMax) };
     }),
 });
@@ -76,8 +76,8 @@ export const jobUndo = defineTool({
   answer: async (args, call) => {
     // A lost request is not repeated: without job_id, the second one could take back another job.
     const daemon = await call.connection.daemon();
-    const asked = await jobInProject(args, daemon, call);
-    const { job, changes, notices } = await daemon.api.call('undo', asked);
+    const jobAndCwd = await jobInProject(args, daemon, call);
+    const { job, changes, notices } = await daemon.api.call('undo', jobAndCwd);
 
     const conflictNotices =
       changes.conflicts.length === 0 ? [] : ['not all could be taken back: see changes.conflicts'];

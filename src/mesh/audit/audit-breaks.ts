@@ -33,7 +33,7 @@ export function explainBreaks(
   breaks: readonly ChainBreak[],
   lines: readonly { at: LinePosition; hash: string }[],
 ): Fault[] {
-  const indexes = new Map(lines.map(({ at, hash }) => [hash, at.index]));
+  const indexByHash = new Map(lines.map(({ at, hash }) => [hash, at.index]));
   const faults: Fault[] = [];
   /**
    * Indexes of lines that a fault names, and of their neighbours. A break at one of them needs no
@@ -41,7 +41,7 @@ export function explainBreaks(
    */
   const accountedFor = new Set<number>();
   /** For each line at a break, the index of the line that was written before it, if that exists. */
-  const predecessorOf = new Map(breaks.map(({ at, prev }) => [at.index, indexes.get(prev)]));
+  const predecessorOf = new Map(breaks.map(({ at, prev }) => [at.index, indexByHash.get(prev)]));
 
   for (const { at, isBeforeSound } of breaks) {
     const { index } = at;

@@ -210,7 +210,8 @@ function walkChain(
       else faults.push({ at: before.at, ...CHANGED });
     }
     if (line.state === 'changed') faults.push({ at: line.at, ...CHANGED });
-    if (before === undefined && hasFirstLine && isIntact(line) && line.prev !== NO_HASH)
+    const mustBeginChain = before === undefined && hasFirstLine;
+    if (mustBeginChain && isIntact(line) && line.prev !== NO_HASH)
       faults.push({ at: line.at, kind: 'missing', what: START_MISSING });
 
     const broken = before === undefined ? null : breakBetween(before, line);

@@ -60,9 +60,9 @@ export type AuditLog = Pick<ChainedLog, 'append' | 'close'>;
  * Opens the audit log: chained JSON lines (audit-chain.ts) in segments, of which full ones are
  * `<path>.1` … `.N`.
  */
-export function openAuditLog(path: string, options: Rotation, log: Logger): ChainedLog {
+export function openAuditLog(path: string, rotation: Rotation, log: Logger): ChainedLog {
   requireFile(path);
-  return new ChainedLog(path, options, log);
+  return new ChainedLog(path, rotation, log);
 }
 
 /**
@@ -85,19 +85,19 @@ export class ChainedLog {
   /** Why the last write has failed. */
   #cause = '';
 
-  constructor(path: string, options: Rotation, log: Logger) {
+  constructor(path: string, rotation: Rotation, log: Logger) {
     this.#path = path;
     this.#log = log;
-    this.#file = new RotatingFile(path, options);
+    this.#file = new RotatingFile(path, rotation);
 
-    const found = checkAudit(path, { newestOnly: true });
-    const [fault] = found.faults;
+    const check = checkAudit(path, { newestOnly: true });
+    const [fault] = check.faults;
     if (fault !== undefined) log.error('the audit log is not whole', { path, found: fault.found });
     this.notice =
       fault === undefined
         ? null
         : `${fault.found}. \`${cliCommand('audit verify')}\` looks at all of it`;
-    this.#lastHash = found.last;
+    this.#lastHash = check.last;
   }
 
   append(entry: AuditEntry): void {
@@ -147,11 +147,11 @@ export class ChainedLog {
     const bodies =
       this.#unreportedGap === null ? entries : [gapEntry(at, this.#unreportedGap), ...entries];
     const lines: Buffer[] = [];
-    let last = this.#lastHash;
+    let prevHash = this.#lastHash;
     for (const body of bodies) {
-      const line = chainedLine(body, last);
+      const line = chainedLine(body, prevHash);
       lines.push(line);
-      last = hashOf(line);
+      prevHash = hashOf(line);
     }
 
     try {
@@ -167,7 +167,7 @@ export class ChainedLog {
       return false;
     }
 
-    this.#lastHash = last;
+    this.#lastHash = prevHash;
     this.#unreportedGap = null;
     return true;
   }
@@ -199,7 +199,7 @@ export const REFUSING_ORIGINS_MAX = 1024;
 export class AuditedRefusals {
   readonly #audit: AuditLog;
   readonly #nowMs: () => number;
-  readonly #origins = new RecentMap<NodeId, { readonly lines: TokenBucket; unsaid: number }>(
+  readonly #origins = new RecentMap<NodeId, { readonly rate: TokenBucket; unsaid: number }>(
     REFUSING_ORIGINS_MAX,
   );
 
@@ -211,11 +211,11 @@ export class AuditedRefusals {
   append(from: NodeId, entry: AuditEntry): void {
     const nowMs = this.#nowMs();
     const origin = this.#origins.getOrCreate(from, () => ({
-      lines: new TokenBucket(REFUSALS_PER_S, REFUSALS_BURST_MAX, nowMs),
+      rate: new TokenBucket(REFUSALS_PER_S, REFUSALS_BURST_MAX, nowMs),
       unsaid: 0,
     }));
     const { unsaid } = origin;
-    const isWritten = origin.lines.take(nowMs);
+    const isWritten = origin.rate.take(nowMs);
     origin.unsaid = isWritten ? 0 : unsaid + 1;
     if (isWritten) this.#audit.append(unsaid === 0 ? entry : { ...entry, unsaid });
   }

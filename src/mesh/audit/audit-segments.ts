@@ -16,6 +16,7 @@ export const LINE_BYTES_MAX = MIB;
 const MISSING = ['ENOENT', 'ENOTDIR'];
 /** How many times the segments are opened again because the daemon moved them meanwhile. */
 const OPEN_TRIES_MAX = 10;
+const SEGMENT_NUMBER = /^[1-9][0-9]*$/;
 
 export interface Segment {
   readonly name: string;
@@ -69,7 +70,7 @@ export function closeSegments(segments: readonly Segment[]): void {
 function segmentNames(path: string): string[] {
   const name = basename(path);
   const numbers = (ifThere(() => readdirSync(dirname(path)), MISSING) ?? [])
-    .filter((one) => one.startsWith(`${name}.`) && /^[1-9][0-9]*$/.test(one.slice(name.length + 1)))
+    .filter((one) => one.startsWith(`${name}.`) && SEGMENT_NUMBER.test(one.slice(name.length + 1)))
     .map((one) => Number(one.slice(name.length + 1)));
   return [...numbers.sort((a, b) => b - a).map((number) => `${name}.${number}`), name];
 }

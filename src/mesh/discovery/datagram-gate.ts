@@ -34,13 +34,13 @@ type DatagramClass = { readonly kind: 'query' | 'response' | 'irrelevant' | 'exc
 export class DatagramGate {
   readonly #ownLabel: string;
   readonly #isOwnSource: (source: string) => boolean;
-  readonly #all: TokenBucket;
-  readonly #sources = new RecentMap<string, TokenBucket>(SOURCES_MAX);
+  readonly #totalRate: TokenBucket;
+  readonly #ratesBySource = new RecentMap<string, TokenBucket>(SOURCES_MAX);
 
   constructor(ownId: string, nowMs: number, isOwnSource: (source: string) => boolean) {
     this.#ownLabel = label(ownId);
     this.#isOwnSource = isOwnSource;
-    this.#all = new TokenBucket(ALL_PER_SECOND_MAX, ALL_BURST_MAX, nowMs);
+    this.#totalRate = new TokenBucket(ALL_PER_SECOND_MAX, ALL_BURST_MAX, nowMs);
   }
 
   /**
@@ -68,11 +68,11 @@ export class DatagramGate {
   }
 
   #isWithinRate(source: string, nowMs: number): boolean {
-    const ofSource = this.#sources.getOrCreate(
+    const sourceRate = this.#ratesBySource.getOrCreate(
       source,
       () => new TokenBucket(SOURCE_PER_SECOND_MAX, SOURCE_BURST_MAX, nowMs),
     );
-    return ofSource.take(nowMs) && this.#all.take(nowMs);
+    return sourceRate.take(nowMs) && this.#totalRate.take(nowMs);
   }
 }
 

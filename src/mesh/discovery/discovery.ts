@@ -36,10 +36,11 @@ export class Discovery {
   readonly #log: Logger;
   readonly #timing: typeof TIMING;
   readonly #restarts: RestartBudget;
-  #started: { readonly settings: Announcement; readonly handlers: DiscoveryHandlers } | null = null;
+  #started: { readonly announcement: Announcement; readonly handlers: DiscoveryHandlers } | null =
+    null;
   #thread: Worker | null = null;
   #isStopped = false;
-  #stateText = '';
+  #reportedStateJson = '';
   #unansweredPings = 0;
   #timer: NodeJS.Timeout | undefined;
 
@@ -53,7 +54,7 @@ export class Discovery {
   start(announcement: Announcement, handlers: DiscoveryHandlers): void {
     assert(this.#started === null, 'discovery is started once');
     const onlyHost = isAnyHost(announcement.onlyHost ?? '') ? null : announcement.onlyHost;
-    this.#started = { settings: { ...announcement, onlyHost }, handlers };
+    this.#started = { announcement: { ...announcement, onlyHost }, handlers };
     this.#setState({ kind: 'starting' });
     this.#startThread();
   }
@@ -88,7 +89,7 @@ export class Discovery {
     if (this.#isStopped || this.#started === null) return;
     let thread: Worker;
     try {
-      thread = newThread(this.#workerUrl, this.#started.settings);
+      thread = newThread(this.#workerUrl, this.#started.announcement);
     } catch (error) {
       return this.#scheduleRestart(messageOf(error));
     }
@@ -185,8 +186,8 @@ export class Discovery {
 
   #setState(state: DiscoveryState): void {
     const text = JSON.stringify(state);
-    if (text === this.#stateText) return;
-    this.#stateText = text;
+    if (text === this.#reportedStateJson) return;
+    this.#reportedStateJson = text;
     if (state.kind === 'failed')
       this.#log.warn('mdns: discovery is failing', { reason: state.message });
     else this.#log.info(`mdns: ${state.kind}`);
@@ -194,10 +195,10 @@ export class Discovery {
   }
 }
 
-function newThread(url: URL, settings: Announcement): Worker {
+function newThread(url: URL, announcement: Announcement): Worker {
   return new Worker(url, {
     name: 'mdns',
-    workerData: settings,
+    workerData: announcement,
     resourceLimits: RESOURCE_LIMITS,
     // The library prints to stdout and stderr. Its output goes to the log instead.
     stdout: true,

@@ -33,7 +33,7 @@ export interface MdnsAnswer {
   readonly addresses: readonly string[];
 }
 
-interface Known {
+interface Forwarded {
   readonly source: string;
   /** The name and the addresses, as one text. */
   readonly claims: string;
@@ -42,7 +42,7 @@ interface Known {
 
 /** Turns answers from the network into a limited number of well-formed hints. */
 export class HintFilter {
-  readonly #known = new RecentMap<string, Known>(KNOWN_MAX);
+  readonly #forwarded = new RecentMap<string, Forwarded>(KNOWN_MAX);
   readonly #rate: TokenBucket;
 
   constructor(nowMs: number) {
@@ -50,7 +50,7 @@ export class HintFilter {
   }
 
   get size(): number {
-    return this.#known.size;
+    return this.#forwarded.size;
   }
 
   /**
@@ -65,20 +65,21 @@ export class HintFilter {
 
     const key = `${id} ${source} ${port}`;
     const heard = { source, claims: [claimedName, ...hosts].join(' '), forwardedMs: nowMs };
-    const before = this.#known.get(key);
-    const isDue = before === undefined ? this.#hasRoomFor(source) : isNews(heard, before);
-    if (isDue && this.#rate.take(nowMs)) {
-      this.#known.set(key, heard);
+    const before = this.#forwarded.get(key);
+    const isWorthForwarding =
+      before === undefined ? this.#hasRoomFor(source) : isNews(heard, before);
+    if (isWorthForwarding && this.#rate.take(nowMs)) {
+      this.#forwarded.set(key, heard);
       return hosts.map((host) => ({ host, port, claimedId: id, claimedName }));
     }
 
     // The announcement was heard just now, so it is the last one to be dropped.
-    if (before !== undefined) this.#known.set(key, before);
+    if (before !== undefined) this.#forwarded.set(key, before);
     return [];
   }
 
   #hasRoomFor(source: string): boolean {
-    const ofSource = [...this.#known.values()].filter((known) => known.source === source);
+    const ofSource = [...this.#forwarded.values()].filter((one) => one.source === source);
     return ofSource.length < KNOWN_PER_SOURCE_MAX;
   }
 
@@ -87,13 +88,13 @@ export class HintFilter {
    * @returns false if it was not known
    */
   forget(id: string): boolean {
-    const keys = [...this.#known.keys()].filter((key) => key.startsWith(`${id} `));
-    for (const key of keys) this.#known.delete(key);
+    const keys = [...this.#forwarded.keys()].filter((key) => key.startsWith(`${id} `));
+    for (const key of keys) this.#forwarded.delete(key);
     return keys.length > 0;
   }
 }
 
-const isNews = (heard: Known, before: Known): boolean =>
+const isNews = (heard: Forwarded, before: Forwarded): boolean =>
   heard.claims !== before.claims || heard.forwardedMs - before.forwardedMs >= REPEAT_MS;
 
 const isPort = (port: unknown): port is number =>

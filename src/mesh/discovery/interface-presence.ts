@@ -41,7 +41,7 @@ type PresenceState =
 
 interface PresenceOptions {
   readonly lan: LanInterface;
-  readonly settings: Announcement;
+  readonly announcement: Announcement;
   /** Addresses to announce on this interface. If empty, this node only searches. */
   readonly advertised: readonly string[];
   readonly gate: DatagramGate;
@@ -170,11 +170,11 @@ export class InterfacePresence {
     else this.#query();
   }
 
-  /** @param goodbye false leaves the node announced, as when only the socket is replaced */
-  async close(goodbye: boolean): Promise<void> {
+  /** @param saysGoodbye false leaves the node announced, as when only the socket is replaced */
+  async close({ saysGoodbye }: { readonly saysGoodbye: boolean }): Promise<void> {
     if (this.#isClosed) return;
     for (const timer of this.#timers) clearTimeout(timer);
-    if (goodbye && this.#isReady && this.#fatalError === null) {
+    if (saysGoodbye && this.#isReady && this.#fatalError === null) {
       await new Promise<void>((resolve) => {
         setTimeout(resolve, GOODBYE_MS_MAX).unref();
         this.#bonjour.unpublishAll(() => resolve());
@@ -268,16 +268,16 @@ export class InterfacePresence {
     if (this.#options.advertised.length > 0) this.#announce();
     this.#query();
 
-    const settled = (): void => {
+    const markSettled = (): void => {
       this.#isSettled = true;
       this.#options.onChange();
     };
-    this.#timers.push(setTimeout(settled, SETTLE_MS));
+    this.#timers.push(setTimeout(markSettled, SETTLE_MS));
   }
 
   #announce(): void {
-    const { settings, advertised } = this.#options;
-    const { nodeId, name, port, productVersion } = settings;
+    const { announcement, advertised } = this.#options;
+    const { nodeId, name, port, productVersion } = announcement;
     this.#bonjour.publish({
       ...SERVICE,
       name: nodeId,
@@ -357,7 +357,7 @@ export class InterfacePresence {
       systemCodeOf(error) === 'EADDRINUSE'
         ? 'UDP port 5353 is held by another program that does not share it'
         : messageOf(error);
-    void this.close(false);
+    void this.close({ saysGoodbye: false });
     this.#options.onChange();
   }
 }

@@ -22,11 +22,11 @@ const REFRESH_MS = 500;
 const NOTICE_EVERY_MS = 60 * MS_PER_SECOND;
 
 assert(parentPort !== null, 'this file runs as a thread of the daemon');
-const port = parentPort;
-const post = (message: FromThread): void => port.postMessage(message);
-// The settings need no validation, since the daemon and this thread come from the same build.
-const settings = workerData as Announcement;
-const { nodeId, onlyHost } = settings;
+const messagePort = parentPort;
+const post = (message: FromThread): void => messagePort.postMessage(message);
+// The announcement needs no validation, since the daemon and this thread come from the same build.
+const announcement = workerData as Announcement;
+const { nodeId, onlyHost } = announcement;
 const filter = new HintFilter(performance.now());
 const gate = new DatagramGate(nodeId, performance.now(), (source) =>
   lans.some(({ addresses }) => addresses.includes(source)),
@@ -56,9 +56,9 @@ function refresh(): void {
 function stop(): void {
   clearTimeout(checkTimer);
   clearTimeout(refreshTimer);
-  void Promise.all([...presences.values()].map((presence) => presence.close(true))).finally(() =>
-    process.exit(0),
-  );
+  void Promise.all(
+    [...presences.values()].map((presence) => presence.close({ saysGoodbye: true })),
+  ).finally(() => process.exit(0));
 }
 
 /**
@@ -78,13 +78,13 @@ function checkRegularly(): void {
 /** Announces this node on new interfaces, and no longer on those that are gone. */
 function updateInterfaces(needsNewSocket: (presence: InterfacePresence) => boolean): void {
   lans = listInterfaces();
-  const wanted = new Set(lans.map(({ key }) => key));
+  const presentKeys = new Set(lans.map(({ key }) => key));
   for (const [key, presence] of presences) {
-    if (wanted.has(key) && !needsNewSocket(presence)) continue;
+    if (presentKeys.has(key) && !needsNewSocket(presence)) continue;
     presences.delete(key);
-    void presence.close(false);
+    void presence.close({ saysGoodbye: false });
   }
-  for (const key of schedules.keys()) if (!wanted.has(key)) schedules.delete(key);
+  for (const key of schedules.keys()) if (!presentKeys.has(key)) schedules.delete(key);
 
   for (const lan of lans) if (!presences.has(lan.key)) presences.set(lan.key, openPresence(lan));
   reportState();
@@ -96,7 +96,7 @@ function openPresence(lan: LanInterface): InterfacePresence {
   return new InterfacePresence({
     lan,
     schedule,
-    settings,
+    announcement,
     advertised: lan.addresses.filter((address) => onlyHost === null || address === onlyHost),
     gate,
     isForeignSource: (source) =>
@@ -153,7 +153,7 @@ function reportDropped(): void {
 }
 
 const handlers = { ping: () => post({ t: 'pong' }), refresh, stop };
-port.on('message', ({ t }: ToThread) => handlers[t]());
+messagePort.on('message', ({ t }: ToThread) => handlers[t]());
 if (onlyHost !== null && isLoopback(onlyHost))
   post({ t: 'notice', text: `not announced: nobody else can reach ${onlyHost}` });
 checkRegularly();

@@ -58,7 +58,7 @@ export class DoubleGuard {
   readonly #links = new Map<number, OfferedLink>();
   /** For each peer, the daemon whose link was last let through. */
   readonly #lastUsed = new RecentMap<NodeId, Daemon>(PEERS_MAX);
-  #lastNumber = 0;
+  #lastLinkNumber = 0;
 
   constructor(options: DoubleGuardOptions) {
     this.#options = options;
@@ -68,7 +68,7 @@ export class DoubleGuard {
       this.#carryOut(effect),
     );
 
-    const ownDoubles = (): readonly Daemon[] => this.#doubled(this.self.node)?.daemons ?? [];
+    const ownDoubles = (): readonly Daemon[] => this.#findDoubled(this.self.node)?.daemons ?? [];
     const linkedDoubles = (): Daemon[] =>
       ownDoubles().filter((daemon) => this.#doubles.isLinkedWith(daemon));
     this.search = new DoubleSearch({
@@ -86,7 +86,7 @@ export class DoubleGuard {
 
   /** What this daemon is among those that have its key; null if it knows of no other. */
   get ownRole(): 'original' | 'copy' | 'unknown' | null {
-    const doubled = this.#doubled(this.self.node);
+    const doubled = this.#findDoubled(this.self.node);
     if (doubled === null) return null;
     if (doubled.original === null) return 'unknown';
     return isOriginalOf(doubled, this.self) ? 'original' : 'copy';
@@ -108,7 +108,7 @@ export class DoubleGuard {
     const { standsAside } = this.#doubles;
     if (standsAside && node !== this.self.node) return BARRED_TEXTS['self is doubled'];
 
-    const isOriginalUnknown = this.#doubled(node)?.original === null;
+    const isOriginalUnknown = this.#findDoubled(node)?.original === null;
     return standsAside || isOriginalUnknown ? BARRED_TEXTS['node is doubled'] : null;
   }
 
@@ -118,19 +118,19 @@ export class DoubleGuard {
     return daemon === undefined || isUntold(daemon) ? null : daemon.run;
   }
 
-  listensAt(addresses: readonly MemberAddress[]): void {
-    if (this.#own.listensAt(addresses))
+  noteAddresses(addresses: readonly MemberAddress[]): void {
+    if (this.#own.noteAddresses(addresses))
       this.#machine.post({ kind: 'self_changed', daemon: this.self });
   }
 
   /** Whether a new link may be used. If not, the caller leaves it alone. */
   admits(link: PeerLink): Promise<boolean> {
-    const number = ++this.#lastNumber;
+    const number = ++this.#lastLinkNumber;
     const daemon = link.peerDaemon ?? untoldDaemon(link.peer, hostOf(link));
     return new Promise((settle) => {
       this.#links.set(number, { link, daemon, settle });
       this.#machine.post({ kind: 'offered', link: number, daemon, dialledByUs: link.dialledByUs });
-      void link.ended.then((reason) => this.#ended(number, endOf(link, reason)));
+      void link.ended.then((reason) => this.#onLinkEnded(number, endOf(link, reason)));
     });
   }
 
@@ -147,7 +147,7 @@ export class DoubleGuard {
   /** Takes a message from a link that is used. */
   receive(peer: NodeId, message: DoublesMessage): void {
     const by = this.#lastUsed.get(peer);
-    if (by !== undefined) this.#told(by, message);
+    if (by !== undefined) this.#onTold(by, message);
   }
 
   stop(): void {
@@ -155,13 +155,13 @@ export class DoubleGuard {
     this.#machine.remove();
   }
 
-  #ended(link: number, end: LinkEnd): void {
-    this.#links.get(link)?.settle(false);
-    this.#links.delete(link);
-    this.#machine.post({ kind: 'ended', link, end });
+  #onLinkEnded(linkNumber: number, end: LinkEnd): void {
+    this.#links.get(linkNumber)?.settle(false);
+    this.#links.delete(linkNumber);
+    this.#machine.post({ kind: 'ended', link: linkNumber, end });
   }
 
-  #told(by: Daemon, message: DoublesMessage): void {
+  #onTold(by: Daemon, message: DoublesMessage): void {
     const daemons = message.daemons.filter((daemon) => this.#isGenuine(daemon));
     this.#machine.post({ kind: 'told', by, daemons });
   }
@@ -171,7 +171,7 @@ export class DoubleGuard {
     return isSignedBy(trust().members.get(daemon.node), daemonText(meshId, daemon), daemon.sig);
   }
 
-  #doubled(node: NodeId): DoubledNode | null {
+  #findDoubled(node: NodeId): DoubledNode | null {
     return this.#doubles.doubledNodes.find((doubled) => doubled.node === node) ?? null;
   }
 
@@ -196,19 +196,19 @@ export class DoubleGuard {
         this.#lastUsed.set(link.peer, daemon);
         return settle(true);
       case 'set_aside':
-        this.#readOnlyReports(offered);
+        this.#listenOnlyForReports(offered);
         return settle(false);
       case 'close':
         return link.close('one identity is or was on two machines');
     }
   }
 
-  #readOnlyReports({ link, daemon }: OfferedLink): void {
+  #listenOnlyForReports({ link, daemon }: OfferedLink): void {
     link.attach({
       onControl: (json) => {
         const parsed = parsePeerMessage(json);
         if (!parsed.ok) return link.close(`protocol violation: ${parsed.error}`);
-        if (parsed.value.family === 'doubles') this.#told(daemon, parsed.value.message);
+        if (parsed.value.family === 'doubles') this.#onTold(daemon, parsed.value.message);
       },
       onBulk: () => undefined,
       onClose: () => undefined,

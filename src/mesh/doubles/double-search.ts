@@ -32,7 +32,7 @@ export class DoubleSearch {
     this.#options = options;
   }
 
-  /** Until then, the daemon of a copied home can't know whether its original runs. */
+  /** During that round, the daemon of a copied home can't know whether its original runs. */
   get isInFirstRound(): boolean {
     return !this.#isFirstRoundOver && this.#targets().length > 0;
   }

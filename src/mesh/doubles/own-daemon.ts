@@ -43,14 +43,14 @@ export class OwnDaemon {
     return this.#signed;
   }
 
-  /** Where the daemon of the home listened, of which this one is a recent copy. */
+  /** Where the original's daemon has listened, if this home is a recent copy. */
   get addressesOfOriginal(): readonly MemberAddress[] {
     const { copied } = this.#lineage;
     return copied === null || Date.now() - copied.at_ms > SEARCH_MS_MAX ? [] : copied.from;
   }
 
   /** @returns false if these addresses were known already */
-  listensAt(all: readonly MemberAddress[]): boolean {
+  noteAddresses(all: readonly MemberAddress[]): boolean {
     const addresses = all.slice(0, DAEMON_ADDRESSES_MAX);
     if (JSON.stringify(addresses) === JSON.stringify(this.#signed.addresses)) return false;
 

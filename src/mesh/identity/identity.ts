@@ -28,6 +28,8 @@ import { flushPath } from '../../platform/files/replace-file.ts';
 import { type Identity, nodeIdOf } from './signatures.ts';
 
 const IDENTITY_DIR_MODE = 0o700;
+const WRITABLE_BY_OTHERS = 0o022;
+const OPEN_TO_OTHERS = 0o077;
 const PRIVATE_AND_DURABLE = { mode: 0o600, flush: true };
 export const KEY_FILE = 'key.pem';
 export const CERT_FILE = 'cert.pem';
@@ -153,7 +155,7 @@ function loadIdentity(directory: string): LoadedIdentity {
 }
 
 function requireProtectedFolder(directory: string): void {
-  if ((statSync(directory).mode & 0o022) === 0) return;
+  if ((statSync(directory).mode & WRITABLE_BY_OTHERS) === 0) return;
   throw corrupt(
     directory,
     'is writable by other users',
@@ -163,7 +165,7 @@ function requireProtectedFolder(directory: string): void {
 }
 
 function requirePrivateKeyFile(path: string): void {
-  if ((statSync(path).mode & 0o077) === 0) return;
+  if ((statSync(path).mode & OPEN_TO_OTHERS) === 0) return;
   const remedy = `if nobody else can have read it, run: chmod 600 '${path}'`;
   throw corrupt(path, 'is readable by other users, who may have copied the key', undefined, remedy);
 }

@@ -30,18 +30,18 @@ export type Lineage = z.infer<typeof lineageSchema>;
 
 /** Reads the lineage, and adds this home if the file was written in another one. */
 export function loadLineage(home: Home, node: NodeId, nowWallMs: number, log: Logger): Lineage {
-  const here = idOfFolder(home.identity);
+  const homeId = idOfFolder(home.identity);
   const read = readJsonFile(home.lineage, lineageSchema);
   if (!read.ok)
     log.warn('a damaged file is made anew', { path: home.lineage, error: read.error.what });
 
   const stored = read.ok ? read.value : null;
   if (stored?.node !== node)
-    return { version: 1, node, homes: [here], addresses: [], copied: null };
-  if (stored.homes.at(-1) === here) return stored;
+    return { version: 1, node, homes: [homeId], addresses: [], copied: null };
+  if (stored.homes.at(-1) === homeId) return stored;
 
   log.info('this MESHWORK_HOME was copied, moved or restored');
-  const homes = [...stored.homes.filter((one) => one !== here), here].slice(-HOMES_MAX);
+  const homes = [...stored.homes.filter((one) => one !== homeId), homeId].slice(-HOMES_MAX);
   return { ...stored, homes, copied: { from: stored.addresses, at_ms: nowWallMs } };
 }
 

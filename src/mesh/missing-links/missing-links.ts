@@ -171,15 +171,17 @@ export class MissingLinks {
     const { links, diagnostics } = this.#mesh;
     const allAddresses = links.addressesOf(id);
     // Many machines have the same address for their containers, so a dial may lead back here.
-    const remote = allAddresses.filter(({ host, ssh }) => ssh === true || !isOwnHost(host));
-    const dialled = remote.length > 0 ? remote : allAddresses;
+    const remoteAddresses = allAddresses.filter(
+      ({ host, ssh }) => ssh === true || !isOwnHost(host),
+    );
+    const relevantAddresses = remoteAddresses.length > 0 ? remoteAddresses : allAddresses;
 
     const stopped = diagnostics.hasStopped(id) ? 'stopped' : null;
     return {
-      isOnThisMachine: allAddresses.length > 0 && remote.length === 0,
+      isOnThisMachine: allAddresses.length > 0 && remoteAddresses.length === 0,
       farewell: this.#mesh.obstacles.isRestarting(id) ? 'restarting' : stopped,
       isDialled: links.isDialling(id),
-      dials: failedDials(dialled, diagnostics.answersOf(id), this.#mesh.member(id)),
+      dials: failedDials(relevantAddresses, diagnostics.answersOf(id), this.#mesh.member(id)),
       hasMoved: links.hasMovedSinceLink(id),
       testimonies: this.#testimoniesOn(id),
     };

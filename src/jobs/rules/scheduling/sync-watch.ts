@@ -132,6 +132,7 @@ export class SyncWatch {
     const failures = (job.syncFailures.get(node) ?? 0) + 1;
     const counted = { ...job, syncFailures: new Map(job.syncFailures).set(node, failures) };
     const isGivenUp = isFinal || failures >= SYNC_FAILURES_MAX;
+    // The node counts as full for a moment, so that it is not asked again at once.
     if (!isFinal) this.#shared.replies.noteFull(node, nowMs);
     const updated = isGivenUp ? withRefusal(counted, node, [reason]) : counted;
     this.#shared.move(

@@ -46,7 +46,8 @@ export class UnresolvedAttempts {
   }
 
   /**
-   * Marks an attempt that its node reports running as resumed, unless it is unwanted.
+   * Marks an attempt that its node reports running as resumed. An unwanted one is marked only if
+   * it was resumed before.
    * @returns false if not tracked
    */
   resume(key: AttemptKey, from: NodeId): boolean {
@@ -58,6 +59,7 @@ export class UnresolvedAttempts {
     return true;
   }
 
+  /** Takes `resume` back: the attempt is still tracked, but no longer counts as running. */
   suspend(unresolved: UnresolvedAttempt): void {
     this.#resumed.delete(attemptName(unresolved));
   }

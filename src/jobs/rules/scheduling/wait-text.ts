@@ -18,11 +18,11 @@ export function whyWaitingText(
   }
 
   const { ordered, expected } = placement;
-  const locked = ordered.flatMap(({ id, name }) => {
+  const lockReasons = ordered.flatMap(({ id, name }) => {
     const reason = replies.locks.reasonAt(id, submission);
     return reason === null ? [] : `${name} ${reason}`;
   });
-  if (locked.length > 0) return namesOf(locked);
+  if (lockReasons.length > 0) return namesOf(lockReasons);
 
   const { memoryPeakBytes: neededBytes = 0 } = expected;
   const [first, ...more] = ordered;
@@ -33,8 +33,8 @@ export function whyWaitingText(
   }
 
   const someLackMemory = ordered.some(({ score }) => score.usableMemoryBytes !== null);
-  const memory = someLackMemory
+  const orLackMemory = someLackMemory
     ? `, or lack the ${formatSize(neededBytes)} of memory that it needs`
     : '';
-  return `all ${ordered.length} nodes that can run it are full${memory}`;
+  return `all ${ordered.length} nodes that can run it are full${orLackMemory}`;
 }

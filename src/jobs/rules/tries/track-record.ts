@@ -72,7 +72,7 @@ export class TrackRecord {
     const wasKnown = this.hasPassedOn(key, node);
     const others = this.#othersThatPassed(key, node);
     this.#passed.set(key, [...others, node].slice(-NODES_PER_KEY_MAX));
-    if (!wasKnown) this.#letTryAgain(key, node);
+    if (!wasKnown) this.#removeLeftOut(key, node);
 
     const wasFailing = this.#failing.delete(key);
     return wasFailing || !wasKnown;
@@ -86,7 +86,7 @@ export class TrackRecord {
   /** The command has failed on the node, and then passed here. Earlier passes there are void. */
   noteWrongFailure(key: string, node: string, { tools, lockfiles }: Circumstances): void {
     if (this.hasPassedOn(key, node)) this.#passed.set(key, this.#othersThatPassed(key, node));
-    this.#letTryAgain(key, node);
+    this.#removeLeftOut(key, node);
     this.#leftOut = [...this.#leftOut, { key, node, tools, lockfiles }].slice(-LEFT_OUT_MAX);
     this.#failing.delete(key);
   }
@@ -118,7 +118,7 @@ export class TrackRecord {
     return (this.#passed.get(key) ?? []).filter((other) => other !== node);
   }
 
-  #letTryAgain(key: string, node: string): void {
+  #removeLeftOut(key: string, node: string): void {
     this.#leftOut = this.#leftOut.filter((entry) => entry.key !== key || entry.node !== node);
   }
 }
