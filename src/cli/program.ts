@@ -56,7 +56,7 @@ export async function runCli(argv: readonly string[], entryPoints: EntryPoints):
     invocation.exitCode = await reportFailedCommand(thrown, program, typed, context);
   }
 
-  const hint = await misplacedWord(typed, invocation.exitCode !== 0, context);
+  const hint = await misplacedWordHint(typed, invocation.exitCode !== 0, context);
   if (hint !== null) printError(hint);
   return reportOutputError() ?? invocation.exitCode;
 }
@@ -100,7 +100,7 @@ function refuseVersionWithCommand({ own, words }: SeparatedWords): void {
 /**
  * A hint for a command with a word which was probably meant for meshwork; null if there is none.
  */
-async function misplacedWord(
+async function misplacedWordHint(
   typed: SeparatedWords,
   hasFailed: boolean,
   context: () => CliContext,

@@ -191,11 +191,11 @@ function recordingFolders(
  * Hooks call `meshwork` without `--home`.
  * @throws MeshError `refused` if the environment then leads to another node
  */
-function requireHomeOfHooks({ home }: CliContext, name: string, agent: Agent): void {
+function requireHomeOfHooks({ home }: CliContext, agentName: string, agent: Agent): void {
   const homeOfHooks = resolveHome(undefined, process.env);
   if (homeOfHooks.path === home.path) return;
 
-  const text = `${name} calls \`meshwork\` without --home, so it would use the node at ${homeOfHooks.path}; nothing was changed`;
+  const text = `${agentName} calls \`meshwork\` without --home, so it would use the node at ${homeOfHooks.path}; nothing was changed`;
   const remedy = `Set MESHWORK_HOME=${home.path} in your login environment, then call \`meshwork setup ${agent}\``;
   throw new MeshError('refused', `${text}. ${remedy}`);
 }

@@ -82,9 +82,9 @@ function refuseClashes(options: SyncOptions): void {
   const flags = flagsThatNeedSync(options);
   if (options.sync === false && flags[0] !== undefined) throw clash('--no-sync', flags[0]);
 
-  const needsTree = flags.find((flag) => flag === '--no-return' || flag === '--clean');
-  if (options.local === true && needsTree !== undefined)
-    throw clash('--local', needsTree, 'here the command works on your files themselves');
+  const flagNeedingTree = flags.find((flag) => flag === '--no-return' || flag === '--clean');
+  if (options.local === true && flagNeedingTree !== undefined)
+    throw clash('--local', flagNeedingTree, 'here the command works on your files themselves');
 
   if (options.return === false && options.out !== undefined) throw clash('--no-return', '--out');
 }

@@ -88,9 +88,10 @@ export function otherNodeHome(home: Home): string | null {
     const path = DAEMON_LINE.exec(line)?.[1];
     if (path === undefined) continue;
     const environment = environmentOf(pid);
+    const isEnvironmentUnknown = environment === '';
     // In tests and containers several home directories may share one account; only a daemon with
     // the same HOME counts.
-    const mayHaveSameHome = environment === '' || environment.includes(`\0HOME=${homedir()}\0`);
+    const mayHaveSameHome = isEnvironmentUnknown || environment.includes(`\0HOME=${homedir()}\0`);
     if (mayHaveSameHome) return path;
   }
   return null;

@@ -313,12 +313,12 @@ export class JobSession {
    * Waits for a new daemon after the last one was lost with the accepted job. Throws if none comes
    * or the job is cancelled, and at once if the job has got only some of a piped stdin.
    */
-  async #waitToAttach(job: JobId, lost: unknown): Promise<ApiConnection> {
+  async #waitToAttach(job: JobId, cause: unknown): Promise<ApiConnection> {
     const remedy = `what became of it: \`${cliCommand('jobs')}\` and \`${cliCommand(`logs ${job}`)}\`, once the daemon runs (\`${cliCommand('up')}\`)`;
     const isStdinCut = this.#stdin !== null && !this.#stdin.isDone && !this.#stdin.isUntouched;
     if (isStdinCut && this.#spec.terminal === null) {
       const text = `the connection to this machine's daemon was lost while job ${job} was being given its stdin, so the job is ended`;
-      throw new MeshError('lost', `${text}; ${remedy}`, lost);
+      throw new MeshError('lost', `${text}; ${remedy}`, cause);
     }
 
     const detail = "this machine's daemon went away; waiting for it to come back";
@@ -331,7 +331,7 @@ export class JobSession {
       : 'it did not come back';
     const fate = `job ${job} is ended when it starts again, or by the node it runs on`;
     const text = `the connection to this machine's daemon was lost, and ${how}: ${fate}; ${remedy}`;
-    throw new MeshError('lost', text, lost);
+    throw new MeshError('lost', text, cause);
   }
 
   /** @returns null if the job is cancelled first, or if the daemon does not come back */

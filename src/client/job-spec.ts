@@ -81,19 +81,19 @@ export const jobTemplateOf = ({ requires, sync, ...asked }: TemplateOptions): Jo
  */
 export function environmentOf(
   named: readonly string[] | Readonly<Record<string, string>>,
-  here: Readonly<Record<string, string | undefined>>,
+  callersEnv: Readonly<Record<string, string | undefined>>,
   option: string,
 ): Pick<JobSpec, 'env' | 'named_env'> {
   const entries = Array.isArray(named) ? named.map(splitAtEquals) : Object.entries(named);
   const refusal = (fault: string): MeshError =>
     new MeshError('bad_argument', `${option}: ${fault}; nothing was run`);
 
-  const env = inheritedVariables(here);
+  const env = inheritedVariables(callersEnv);
   const namedAndInherited = new Set<string>();
   for (const [name, givenValue] of entries) {
     const nameFault = variableNameFault(name);
     if (nameFault !== null) throw refusal(nameFault);
-    const value = givenValue ?? here[name];
+    const value = givenValue ?? callersEnv[name];
     if (value === undefined) throw refusal(`${name} is not set here; give ${name}=VALUE`);
 
     env[name] = value;
@@ -117,8 +117,9 @@ export function checkedLocks(
   const refusal = (text: string): MeshError =>
     new MeshError('bad_argument', `${text}; nothing was run`);
 
-  const odd = names.find((name) => !LOCK_NAME.test(name));
-  if (odd !== undefined) throw refusal(`${option} ${JSON.stringify(odd)}: give ${LOCK_NAME_TEXT}`);
+  const badName = names.find((name) => !LOCK_NAME.test(name));
+  if (badName !== undefined)
+    throw refusal(`${option} ${JSON.stringify(badName)}: give ${LOCK_NAME_TEXT}`);
   if (names.length > LOCKS_MAX) throw refusal(`${option}: give at most ${LOCKS_MAX}`);
 
   return names.length === 0 ? {} : { locks: [...names] };

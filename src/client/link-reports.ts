@@ -41,8 +41,8 @@ export async function linkNotices(api: ApiClient): Promise<string[]> {
 
   const peers = report.peers.filter(({ state }) => state !== 'left');
   const unlinked = peers.filter(({ reachable }) => !reachable).map(({ name }) => name);
-  const ofUnlinked = `no link stands to ${namesOf(unlinked)}: \`${cliCommand('doctor')}\` says why`;
-  return [...(unlinked.length === 0 ? [] : [ofUnlinked]), ...noticesOn(peers, report)];
+  const unlinkedNotice = `no link stands to ${namesOf(unlinked)}: \`${cliCommand('doctor')}\` says why`;
+  return [...(unlinked.length === 0 ? [] : [unlinkedNotice]), ...noticesOn(peers, report)];
 }
 
 /**
@@ -50,13 +50,13 @@ export async function linkNotices(api: ApiClient): Promise<string[]> {
  * @returns a notice for each of the two machines that macOS denies the local network
  */
 export async function denialNotices(api: ApiClient, id: string): Promise<string[]> {
-  const rowsOf = ({ peers }: DoctorReport) => peers.filter((peer) => peer.id === id);
+  const findingsOfMember = ({ peers }: DoctorReport) => peers.filter((peer) => peer.id === id);
   const isPending = (soFar: DoctorReport): boolean =>
     soFar.network?.isTrying === true ||
-    rowsOf(soFar).some((peer) => peer.local_network === 'trying');
+    findingsOfMember(soFar).some((peer) => peer.local_network === 'trying');
 
   const report = await reportAfterDials(api, isPending);
-  return noticesOn(rowsOf(report), report);
+  return noticesOn(findingsOfMember(report), report);
 }
 
 function noticesOn(peers: readonly PeerFindings[], { network }: DoctorReport): string[] {

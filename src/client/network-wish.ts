@@ -34,7 +34,10 @@ export async function noteWishOfService(home: Home): Promise<void> {
   if (!(await hasDaemon(home))) noteRequest(home, requestIn([], process.env));
 }
 
-/** Notes the variables of an `up` that has found a daemon running, if that opens more than they say. */
+/**
+ * For an `up` that has found a daemon running: notes the wish in its variables, if that daemon is
+ * more open to the network than they allow.
+ */
 export async function noteLateVariables(home: Home, running: SettingsReport): Promise<void> {
   const { addressOf, allowsAddress, limitsOf, noteUnmet, requestIn, without } = await loadWishes();
   const request = without(requestIn([], process.env), requestIn(running.flags ?? []));

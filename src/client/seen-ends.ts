@@ -29,7 +29,7 @@ export class SeenEnds {
 
   /**
    * Marks a job's end as seen.
-   * @returns false if it was marked before or can't be marked, so a report may repeat
+   * @returns false if it was marked before or can't be marked: a report of it could then repeat
    */
   mark(job: string): boolean {
     ifThere(() => mkdirSync(this.#folder, { mode: 0o700 }), CREATE_ERRORS);

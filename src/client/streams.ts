@@ -134,7 +134,8 @@ export class InputFeed {
   }
 
   #open(mux: StreamMux, id: number): OutgoingStream {
-    return mux.openOutgoing(id, 0, {
+    const initialCreditBytes = 0;
+    return mux.openOutgoing(id, initialCreditBytes, {
       onSent: () => {
         this.unused = null;
         if (this.#stream.queuedBytes === 0) this.#source.resume();
@@ -143,7 +144,8 @@ export class InputFeed {
         this.isDone = true;
       },
       onAbort: () => {
-        if (mux.isDead && this.isUntouched) return;
+        const mayGoToNextDaemon = mux.isDead && this.isUntouched;
+        if (mayGoToNextDaemon) return;
         // A live daemon wants no more input. A dead one never got the rest, so the input isn't
         // done.
         if (!mux.isDead) this.isDone = true;

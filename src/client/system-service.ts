@@ -58,10 +58,10 @@ interface ServiceStart {
   readonly path?: string;
 }
 
-const sumOf = (text: string): string => createHash('sha256').update(text).digest('hex');
+const sha256Of = (text: string): string => createHash('sha256').update(text).digest('hex');
 
 const serviceNameOf = (home: Home): string =>
-  isDefaultHome(home) ? 'meshwork' : `meshwork-${sumOf(home.path).slice(0, HASH_CHARS)}`;
+  isDefaultHome(home) ? 'meshwork' : `meshwork-${sha256Of(home.path).slice(0, HASH_CHARS)}`;
 
 /** Turns a shell's PATH into one for a daemon that starts with the machine. */
 export function stableSearchPath(path: string): string {
@@ -133,7 +133,7 @@ export class SystemService {
    */
   get hasForeignFile(): boolean {
     const text = this.#fileText();
-    return text !== null && sumOf(text) !== this.#record?.sum;
+    return text !== null && sha256Of(text) !== this.#record?.sum;
   }
 
   /**
@@ -189,7 +189,7 @@ export class SystemService {
   async write(start: ServiceStart): Promise<void> {
     const record = this.#recordOf(start);
     const text = this.host.textOf(this.#commandOf(record, start.cliPath));
-    await this.#writeAndLoad(text, { ...record, sum: sumOf(text) });
+    await this.#writeAndLoad(text, { ...record, sum: sha256Of(text) });
   }
 
   /**
@@ -208,11 +208,11 @@ export class SystemService {
    * stays as it is.
    */
   async start(start: ServiceStart): Promise<void> {
-    const isUpToDate = ({ pid }: ServiceState): true | null => {
+    const hasNoticedExit = ({ pid }: ServiceState): true | null => {
       const namesEndedProcess = pid !== null && system.process(pid) === null;
       return namesEndedProcess ? null : true;
     };
-    await pollFor(() => this.host.state().then(isUpToDate), RECHECK_MS, EXIT_SEEN_MS_MAX);
+    await pollFor(() => this.host.state().then(hasNoticedExit), RECHECK_MS, EXIT_SEEN_MS_MAX);
 
     await this.renew(start);
     await this.host.start();
@@ -280,11 +280,11 @@ export class SystemService {
       ...env,
     };
 
-    const odd = [...words, ...Object.values(variables)].find((text) =>
+    const badText = [...words, ...Object.values(variables)].find((text) =>
       CONTROL_CHARACTER.test(text),
     );
-    if (odd !== undefined) {
-      const text = `${JSON.stringify(odd)} has a control character, which no file of ${this.host.manager} can hold`;
+    if (badText !== undefined) {
+      const text = `${JSON.stringify(badText)} has a control character, which no file of ${this.host.manager} can hold`;
       throw new MeshError('bad_argument', `${text}; nothing was installed`);
     }
     return { words, env: variables, home: this.#home.path };

@@ -89,10 +89,10 @@ async function whyHookStays(
   if (variables.length === 0) return null;
 
   const repository = await repositoryAt(cwd, reader);
-  const repositoryTravels =
+  const isRepositoryThereToo =
     repository !== null && (roots === null || isInProject({ roots }, repository.workTreeRoot));
   for (const variable of variables) {
-    if (repositoryTravels && (await namesUsualPath(variable, repository, cwd))) continue;
+    if (isRepositoryThereToo && (await namesUsualPath(variable, repository, cwd))) continue;
     const { name, value, what } = variable;
     return `${name} names ${namesOf([value])}, and only git on this machine has that ${what}`;
   }

@@ -18,7 +18,7 @@ const FOREGROUND_CHECK_MS = MS_PER_SECOND;
  */
 export class ProgressBar {
   readonly #stream: NodeJS.WriteStream;
-  #foreground = { isSo: true, checkedAtMs: -Infinity };
+  #lastCheck = { isInForeground: true, atMs: -Infinity };
   #shownAtMs = -Infinity;
   #shownShare = 0;
 
@@ -67,9 +67,9 @@ export class ProgressBar {
 
   /** In the background, the cursor's row belongs to the shell or to another command. */
   #isInForeground(nowMs: number): boolean {
-    if (nowMs - this.#foreground.checkedAtMs >= FOREGROUND_CHECK_MS)
-      this.#foreground = { isSo: system.isInForeground(), checkedAtMs: nowMs };
-    return this.#foreground.isSo;
+    if (nowMs - this.#lastCheck.atMs >= FOREGROUND_CHECK_MS)
+      this.#lastCheck = { isInForeground: system.isInForeground(), atMs: nowMs };
+    return this.#lastCheck.isInForeground;
   }
 }
 

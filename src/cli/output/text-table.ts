@@ -13,9 +13,9 @@ export interface Cell {
 }
 
 export const painter =
-  (wanted: boolean): Paint =>
-  (name, text) =>
-    wanted ? `\u001B[${COLOURS[name]}m${text}\u001B[0m` : text;
+  (isColourWanted: boolean): Paint =>
+  (colour, text) =>
+    isColourWanted ? `\u001B[${COLOURS[colour]}m${text}\u001B[0m` : text;
 
 type Row = readonly Cell[];
 
@@ -53,9 +53,9 @@ export function fitted(
   const cellsTaken = otherWidths.reduce((sum, width) => sum + width + GAP, 0);
   const widthLeft = Math.max(charsMin, columns - cellsTaken);
 
-  const last = otherWidths.length;
+  const lastColumn = otherWidths.length;
   return rows.map((row) =>
-    row.map((cell, column) => (column === last ? cutCell(cell, widthLeft, kept) : cell)),
+    row.map((cell, column) => (column === lastColumn ? cutCell(cell, widthLeft, kept) : cell)),
   );
 }
 

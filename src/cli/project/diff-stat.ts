@@ -60,13 +60,13 @@ export function statView(stats: readonly FileStat[], columns: number | null, pai
   const barCells = Math.max(BAR_CELLS_MIN, freeCells - nameCells);
   const cellsPerLine = Math.min(1, barCells / largest(stats.map(changedLines)));
 
-  const lines = stats.map((stat, at) => {
+  const rows = stats.map((stat, at) => {
     const name = names[at] ?? '';
     const padding = ' '.repeat(nameCells - displayWidth(name));
     const count = countText(stat).padStart(countCells);
     return ` ${name}${padding} | ${count}${barOf(stat, cellsPerLine, paint)}${REMARKS[stat.state]}`;
   });
-  return [...lines, totalsLine(stats)].join('\n');
+  return [...rows, totalsLine(stats)].join('\n');
 }
 
 /** Even a single changed line gets a sign. */

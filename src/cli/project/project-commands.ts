@@ -211,8 +211,8 @@ function ownProjectRows(projects: NonNullable<WorkspacesReport['projects']>): (r
   return [header, ...rows];
 }
 
-const DECISIONS = { send: 'sent', skip: 'not sent', ask: 'not decided' } as const;
-type Decision = keyof typeof DECISIONS;
+const DECISION_LABELS = { send: 'sent', skip: 'not sent', ask: 'not decided' } as const;
+type Decision = keyof typeof DECISION_LABELS;
 
 export function secretsView({ root, files, variables = [], notices }: SecretsReport): string {
   const listed = [
@@ -234,6 +234,6 @@ export function secretsView({ root, files, variables = [], notices }: SecretsRep
 }
 
 function secretLine(name: string, decision: Decision | null): string {
-  const state = DECISIONS[decision ?? 'ask'].padEnd(DECISIONS.ask.length);
+  const state = DECISION_LABELS[decision ?? 'ask'].padEnd(DECISION_LABELS.ask.length);
   return `  ${state}  ${escapeControls(name)}`;
 }

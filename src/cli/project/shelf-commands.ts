@@ -74,7 +74,7 @@ export async function applyCommand(
   paths: readonly string[],
 ): Promise<number> {
   requireJobName(job, `The job comes first: \`${cliCommand(`apply JOB ${pathWord(job)}`)}\``);
-  const params = { job, ...pathsOf(paths), cwd: resolve('/', shownFolder()) };
+  const params = { job, ...pathsParamOf(paths), cwd: resolve('/', shownFolder()) };
   return printApplied(await askDaemon(context.connect, 'apply', params), applyView, context.json);
 }
 
@@ -87,9 +87,11 @@ export async function undoCommand(
   words: readonly string[],
 ): Promise<number> {
   const [first = '', ...rest] = words;
-  const named = JOB_NAME.test(first) ? { job: first, ...pathsOf(rest) } : pathsOf(words);
+  const selection = JOB_NAME.test(first)
+    ? { job: first, ...pathsParamOf(rest) }
+    : pathsParamOf(words);
   const report = await withApi(connect, (api) =>
-    api.call('undo', { ...named, cwd: currentFolder() }),
+    api.call('undo', { ...selection, cwd: currentFolder() }),
   );
   return printApplied(report, undoView, json);
 }
@@ -104,7 +106,7 @@ function requireJobName(word: string, remedy: string): void {
   throw new MeshError('job_unknown', text);
 }
 
-function pathsOf(words: readonly string[]): { readonly paths?: string[] } {
+function pathsParamOf(words: readonly string[]): { readonly paths?: string[] } {
   // An empty word would mean the whole folder, and mostly comes from a variable that is not set.
   if (words.includes(''))
     throw new MeshError('bad_argument', 'a path is empty: name a file; nothing was changed');

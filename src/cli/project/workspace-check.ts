@@ -102,12 +102,14 @@ function treeView(tree: CheckedTree, paint: Paint): string {
 
 function remediesOf(differences: readonly ReportedDifference[], node: string): string[] {
   const faults = differences.filter(({ reason }) => reason === null);
+  const isPassedOver = ({ disproved }: ReportedDifference): boolean => disproved !== undefined;
+
   const remedies: string[] = [];
-  if (faults.some(({ disproved }) => disproved === undefined))
+  if (!faults.every(isPassedOver))
     remedies.push(
       `The next command on ${node} gets your version. What it replaces there is kept on the shelf here.`,
     );
-  if (faults.some(({ disproved }) => disproved !== undefined))
+  if (faults.some(isPassedOver))
     remedies.push(
       `Rounds pass over what they take for something else. Remove the project's tree by \`meshwork workspaces rm\` on ${node}, so that the next command sends it anew.`,
     );

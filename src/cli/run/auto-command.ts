@@ -39,7 +39,8 @@ export const mayRunInPlace = (options: JobOptions): boolean =>
  * to say nothing.
  */
 export async function whyInPlace({ connect, words, options }: JobCall): Promise<string | null> {
-  const spec = jobSpecOf(words, options, false);
+  const sendsStdin = false;
+  const spec = jobSpecOf(words, options, sendsStdin);
   if (isSwitchedOff()) return '';
 
   try {
@@ -111,7 +112,8 @@ export async function runWithoutJob(
   { connect, words, options }: JobCall,
   why: string,
 ): Promise<number> {
-  const spec = jobSpecOf(words, options, false);
+  const sendsStdin = false;
+  const spec = jobSpecOf(words, options, sendsStdin);
   const tellDaemon = (exitCode: number | null) =>
     askDaemon(connect, 'run_in_place', { spec, exit_code: exitCode }).catch(nullIfRefused);
   const tellOfStart = () => tellDaemon(null);

@@ -59,10 +59,10 @@ export function addChanges(
   explainedPaths: readonly string[] = [],
 ): ChangeTotals {
   const counts = changeCounts(changes);
-  const isKnown = (left: LeftThere): boolean =>
+  const isListed = (left: LeftThere): boolean =>
     totals.left.some((one) => one.path === left.path && one.node === node);
   const newlyLeft = changes.left_there
-    .filter((left) => !isKnown(left) && !explainedPaths.includes(left.path))
+    .filter((left) => !isListed(left) && !explainedPaths.includes(left.path))
     .map((left) => ({ ...left, node }));
   const unlistedLeft = counts.leftThere - changes.left_there.length;
 
@@ -92,9 +92,9 @@ function withFiles(soFar: SomeFiles, names: readonly string[], count: number): S
  */
 function clauseOf({ count, names }: SomeFiles, what: string): string[] {
   if (count === 0) return [];
-  if (names.length === 0) return [`${files(count)} ${what}`];
+  if (names.length === 0) return [`${filesText(count)} ${what}`];
   const listed = namesOf(names, count, NAMES_SHOWN_MAX);
-  return [count === 1 ? `${listed} ${what}` : `${files(count)} ${what} (${listed})`];
+  return [count === 1 ? `${listed} ${what}` : `${filesText(count)} ${what} (${listed})`];
 }
 
 export function returnedLine({
@@ -137,7 +137,7 @@ export function printChanges(totals: ChangeTotals, cwd: string, syncRoot: string
   if (totals.left.length > 0) printRemarks(leftLines(totals, folderInProject(cwd, syncRoot)));
 }
 
-const files = (count: number): string => countOf(count, 'file');
+const filesText = (count: number): string => countOf(count, 'file');
 
 const isFolder = ({ path, files: count }: LeftThere): boolean => path.endsWith('/') || count > 1;
 
@@ -145,7 +145,7 @@ const isFolder = ({ path, files: count }: LeftThere): boolean => path.endsWith('
 export function leftText(left: LeftThere): string {
   const name = escapeControls(left.path);
   const slash = isFolder(left) && !name.endsWith('/') ? '/' : '';
-  return `${name}${slash} (${files(left.files)}, ${formatSize(left.bytes)})`;
+  return `${name}${slash} (${filesText(left.files)}, ${formatSize(left.bytes)})`;
 }
 
 /** The pattern that names these files in `--out`, quoted for a shell. */

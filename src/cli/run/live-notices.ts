@@ -16,7 +16,7 @@ const NOTICES_MAX = 64;
 
 // A process has only one terminal, so this state is global to the module.
 let modes = new TerminalModes();
-let waiting: readonly (() => void)[] = [];
+let waitingPrints: readonly (() => void)[] = [];
 let shown: readonly string[] = [];
 
 /** Whether this notice was passed to `showNotice`, so that the job's result need not repeat it. */
@@ -27,16 +27,16 @@ export const wasShown = (notice: string): boolean => shown.includes(notice);
  * process ends.
  */
 export function showNotice(notice: string, print = printError): void {
-  if (waiting.length === 0) process.once('exit', printWaitingNotices);
+  if (waitingPrints.length === 0) process.once('exit', printWaitingNotices);
   shown = [...shown, notice].slice(-NOTICES_MAX);
-  waiting = [...waiting, () => print(notice)].slice(-NOTICES_MAX);
+  waitingPrints = [...waitingPrints, () => print(notice)].slice(-NOTICES_MAX);
   if (!modes.isFullScreen) printWaitingNotices();
 }
 
 export function printWaitingNotices(): void {
   process.off('exit', printWaitingNotices);
-  for (const print of waiting) print();
-  waiting = [];
+  for (const print of waitingPrints) print();
+  waitingPrints = [];
 }
 
 /** Call this when joining a program that has set these modes of the terminal already. */
@@ -51,7 +51,7 @@ export function noteModes(names: readonly string[]): void {
 export async function writeJobOutput(stream: OutStream, bytes: Uint8Array): Promise<void> {
   if (stream.isTTY && process.stderr.isTTY) modes.read(Buffer.from(bytes).toString('latin1'));
   await writeTo(stream, bytes.slice());
-  if (waiting.length > 0 && !modes.isFullScreen) printWaitingNotices();
+  if (waitingPrints.length > 0 && !modes.isFullScreen) printWaitingNotices();
 }
 
 /**

@@ -83,8 +83,8 @@ function withLocks(command: JobSpec['command'], locks: readonly string[]) {
 }
 
 /**
- * The line for the end of a job; null if there is nothing to remark. Conflicts and held changes are
- * never cut off.
+ * The line for the end of a job; null if there is nothing to remark. Conflicts and held changes
+ * take the place of all `remarks`, so that they are never cut off.
  */
 export function endLine(result: RunObject, remarks: readonly string[]): string | null {
   const whereToReadAll = `\`meshwork wait ${result.job_id}\` says more`;

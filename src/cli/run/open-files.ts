@@ -92,6 +92,7 @@ export async function checkRunsHere(
 
   for (const [name, flag] of Object.entries(NEEDING_JOB)) {
     const value = options[name as keyof JobOptions];
+    // `--no-return` sets `return` to false. `--os any` and `--arch any` ask for nothing.
     const isGiven = name === 'return' ? value === false : value !== undefined && value !== 'any';
     if (isGiven) throw openFilesRefusal(openFds, `a job with ${flag}`);
   }

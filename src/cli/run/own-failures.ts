@@ -11,7 +11,8 @@ import { signalExitCode } from '../../platform/shared-signals.ts';
  */
 export function reportRefusal(error: unknown, json: boolean, cwd: string): number {
   if (json) printJson(refusalReport(error, cwd));
-  return reportFailure(error, false);
+  const printsErrorAsJson = false;
+  return reportFailure(error, printsErrorAsJson);
 }
 
 /**

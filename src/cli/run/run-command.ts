@@ -70,7 +70,8 @@ async function runWithOpenFiles(
   { connect, words, options, json }: JobCall,
   openFds: readonly number[],
 ): Promise<number> {
-  const spec = jobSpecOf(words, options, false);
+  const sendsStdin = false;
+  const spec = jobSpecOf(words, options, sendsStdin);
   await checkRunsHere(openFds, options, connect);
   if (json) throw openFilesRefusal(openFds, 'a job with --json');
 
@@ -100,7 +101,8 @@ async function runInForeground(call: JobCall): Promise<number> {
  */
 async function runInBackground(call: JobCall): Promise<number> {
   const { connect, words, options, json } = call;
-  const plain = jobSpecOf(words, options, false);
+  const sendsStdin = false;
+  const plain = jobSpecOf(words, options, sendsStdin);
   const asked = options.tty === true ? withTerminal(plain) : plain;
 
   const result = await withApi(connect, async (api) => {

@@ -46,7 +46,7 @@ export async function runInPlace(
   const startedMs = performance.now();
   printCause(why);
 
-  const [program = '', ...words] = startWords(spec, options);
+  const [program = '', ...words] = argvOf(spec, options);
   lendScreen();
   const child = spawn(program, words, {
     cwd: spec.cwd,
@@ -62,8 +62,11 @@ export async function runInPlace(
   return signal === null ? (code ?? 0) : signalExitCode(signal);
 }
 
+/** The end of a refusal's text, which does not fit once the command runs after all. */
+const REFUSAL_ENDING = /(?:; nothing was run|\.)$/;
+
 function printCause(why: string): void {
-  const cause = why.replace(/(?:; nothing was run|\.)$/, '');
+  const cause = why.replace(REFUSAL_ENDING, '');
   if (cause === '') return;
 
   const shown = process.stderr.isTTY
@@ -98,7 +101,7 @@ const LONE_PROGRAM = /^[\w./+-]+$/;
  * The argv that runs the command here. A shim's program starts without sh if possible, since dash
  * drops variables.
  */
-function startWords({ command, env }: JobSpec, { nohup, shim }: JobOptions): readonly string[] {
+function argvOf({ command, env }: JobSpec, { nohup, shim }: JobOptions): readonly string[] {
   const words = command.kind === 'line' ? [command.line] : command.argv;
   const isShimmedProgram =
     shim === true && (command.kind !== 'line' || LONE_PROGRAM.test(command.line));

@@ -64,13 +64,14 @@ function mishapsOf(result: RunObject, wasEndedHere: boolean): string[] {
 function failureOf(result: RunObject): string[] {
   const { error, reason, executed_on: node, return_code: code } = result;
   if (error === undefined) {
-    const timeout = `the command reached its time limit on ${node} and was ended`;
-    return reason === 'timeout' ? [timeout] : [];
+    const timeoutText = `the command reached its time limit on ${node} and was ended`;
+    return reason === 'timeout' ? [timeoutText] : [];
   }
 
   const hiddenExit = isExitHidden(result) ? `the command ended with exit ${code}, but ` : '';
-  const remedy = remedyOf(result)?.replace(/^./, (first) => `. ${first.toUpperCase()}`) ?? '';
-  return [`${hiddenExit}${error.message}${remedy} [${error.code}]`];
+  const remedySentence =
+    remedyOf(result)?.replace(/^./, (first) => `. ${first.toUpperCase()}`) ?? '';
+  return [`${hiddenExit}${error.message}${remedySentence} [${error.code}]`];
 }
 
 /**

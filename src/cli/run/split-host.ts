@@ -14,7 +14,8 @@ import { printSplitSummary } from './run-report.ts';
 /** @param batch the id under which the parts run, and under which the submitter finds the result */
 export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number> {
   const { home, cliPath, words, options, json } = call;
-  const spec = { ...jobSpecOf(words, options, false), batch };
+  const sendsStdin = false;
+  const spec = { ...jobSpecOf(words, options, sendsStdin), batch };
   const isSummedUpBySubmitter = options.splitQuiet === true;
 
   const { exitCode, facts } = await hostCommand(
@@ -22,7 +23,7 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
     {
       // `runInPlace` passes the signals on.
       watchSignals: () => onSignal(() => undefined, options.nohup),
-      runAsChild: (caught) => runInPlace(caught, options, ''),
+      runAsChild: (childSpec) => runInPlace(childSpec, options, ''),
     },
   );
 

@@ -111,9 +111,9 @@ export class JobTerminal {
     this.#isShell = isShell === true;
     // Until keys are read, Ctrl-C signals the whole process group. A script that calls `run` must
     // not get that signal.
-    const maySignal = shim === true || leadsProcessGroup();
-    const hasUsualSignals = !this.stty.includes('intr') && !this.stty.includes('quit');
-    this.#defersInput = !this.#isShell && tty !== true && maySignal && hasUsualSignals;
+    const maySignalGroup = shim === true || leadsProcessGroup();
+    const hasUsualSignalKeys = !this.stty.includes('intr') && !this.stty.includes('quit');
+    this.#defersInput = !this.#isShell && tty !== true && maySignalGroup && hasUsualSignalKeys;
   }
 
   /** @throws MeshError `bad_argument` if stdin or stdout is no terminal */
@@ -121,8 +121,8 @@ export class JobTerminal {
     const withoutTerminal = (['stdin', 'stdout'] as const).filter((name) => !process[name].isTTY);
     if (withoutTerminal.length === 0) return new JobTerminal(options);
 
-    const areNone = withoutTerminal.length === 1 ? 'is none' : 'are none';
-    const text = `--tty needs a terminal, and ${withoutTerminal.join(' and ')} here ${areNone}; nothing was run: leave --tty out`;
+    const verbPhrase = withoutTerminal.length === 1 ? 'is none' : 'are none';
+    const text = `--tty needs a terminal, and ${withoutTerminal.join(' and ')} here ${verbPhrase}; nothing was run: leave --tty out`;
     throw new MeshError('bad_argument', text);
   }
 
@@ -138,15 +138,19 @@ export class JobTerminal {
   attachTo(job: JobControls): void {
     this.#job = job;
     this.#suspension = new Suspension(job.steer, this);
+    const holdsCtrlP = !this.#isShell;
     this.#forwardUnlessLeaving =
-      job.leave === null ? null : watchLeaveKeys(this.#forward, job.leave, !this.#isShell);
+      job.leave === null ? null : watchLeaveKeys(this.#forward, job.leave, holdsCtrlP);
     this.keys.on('drain', this.#resumeInput);
 
     if (this.#defersInput && job.leave === null)
       this.#readDetector = new ReadDetector(job.steer, () => this.#startInput());
     if (this.#readDetector !== null) process.stdin.pause();
 
-    process.stdin.on('data', this.#onTyped).on('end', this.#onClosed).on('error', this.#onClosed);
+    process.stdin
+      .on('data', this.#onTyped)
+      .on('end', this.#onStdinClosed)
+      .on('error', this.#onStdinClosed);
     process.on('SIGQUIT', this.#onQuit);
     process.stdout.on('resize', this.#onResize);
     process.on('SIGCONT', this.onContinue);
@@ -158,7 +162,7 @@ export class JobTerminal {
   /** Joins a running program that has set these terminal modes, and has it redraw the screen. */
   joinRunning(modes: readonly string[]): void {
     this.#modes = new TerminalModes(modes);
-    this.#setRaw(true);
+    this.#requestRaw(true);
     if (!this.#isGivenBack) this.#redraw();
   }
 
@@ -177,7 +181,7 @@ export class JobTerminal {
     if (signal === 'SIGINT') return this.#typeSignalKey(CTRL_C);
     if (signal !== 'SIGHUP' || !this.#isShell) return false;
 
-    this.#onClosed();
+    this.#onStdinClosed();
     return true;
   };
 
@@ -213,7 +217,7 @@ export class JobTerminal {
   onStop(): void {
     if (!this.#isGivenBack) printControls(this.#modes.resetSequence);
     this.#isGivenBack = true;
-    this.#setRaw(this.#wantsRaw);
+    this.#requestRaw(this.#wantsRaw);
     process.stdin.pause();
   }
 
@@ -241,7 +245,7 @@ export class JobTerminal {
     // After a SIGSTOP the shell has changed the terminal's mode unknown to this process, so the
     // mode is set anew.
     this.#switchMode(false);
-    this.#setRaw(this.#wantsRaw);
+    this.#requestRaw(this.#wantsRaw);
     this.#resumeInput();
 
     // The window may have changed while its signals went to the shell.
@@ -267,8 +271,8 @@ export class JobTerminal {
     clearTimeout(this.#foregroundPoll);
     process.stdin
       .off('data', this.#onTyped)
-      .off('end', this.#onClosed)
-      .off('error', this.#onClosed)
+      .off('end', this.#onStdinClosed)
+      .off('error', this.#onStdinClosed)
       .pause();
     process.stdout.off('resize', this.#onResize);
     process.off('SIGCONT', this.onContinue);
@@ -279,13 +283,13 @@ export class JobTerminal {
   #setRunning(isRunning: boolean): void {
     this.#isRunning = isRunning;
     if (isRunning) this.#readDetector?.start();
-    this.#setRaw(isRunning);
+    this.#requestRaw(isRunning);
   }
 
   #startInput(): void {
     this.#readDetector?.stop();
     this.#readDetector = null;
-    this.#setRaw(this.#isRunning);
+    this.#requestRaw(this.#isRunning);
     this.#resumeInput();
   }
 
@@ -298,7 +302,8 @@ export class JobTerminal {
       return false;
 
     // The job's terminal echoes the key, too. Its echo overwrites the one here.
-    if (!this.stty.includes('-echo') && !this.stty.includes('-echoctl')) printControls('\b\b');
+    const echoesControlKeys = !this.stty.includes('-echo') && !this.stty.includes('-echoctl');
+    if (echoesControlKeys) printControls('\b\b');
     this.#forward(Uint8Array.of(key));
     this.#countInterrupts(Uint8Array.of(key));
     return true;
@@ -315,7 +320,7 @@ export class JobTerminal {
     void steerOrWarn(this.#job.steer, redraw, 'the job has not got the size of this window');
   }
 
-  #setRaw(raw: boolean): void {
+  #requestRaw(raw: boolean): void {
     this.#wantsRaw = raw && this.#job !== null && this.#readDetector === null && !this.hasEndedJob;
     this.#switchMode(this.#wantsRaw && !this.#isGivenBack);
   }
@@ -355,7 +360,7 @@ export class JobTerminal {
     this.hasEndedJob = true;
     cancel();
     // From now on Ctrl-C is a signal: another one ends this process, however long that node takes.
-    this.#setRaw(false);
+    this.#requestRaw(false);
   }
 
   readonly #forward = (bytes: Uint8Array): void => {
@@ -375,7 +380,7 @@ export class JobTerminal {
    * Stdin has closed. EOF would end a shell, so only this process exits; the daemon keeps the shell
    * for `attach`.
    */
-  readonly #onClosed = (): void => {
+  readonly #onStdinClosed = (): void => {
     if (!this.#isShell) return void this.keys.end();
     process.removeAllListeners('SIGHUP');
     process.kill(process.pid, 'SIGHUP');
@@ -383,7 +388,7 @@ export class JobTerminal {
 
   readonly #onResize = (): void => this.#job?.resize(terminalSize());
 
-  readonly #restore = (): void => this.#setRaw(false);
+  readonly #restore = (): void => this.#requestRaw(false);
 }
 
 /** True for a command that was typed at a shell, and false for one that a script calls. */

@@ -73,7 +73,8 @@ export class WaitLine {
     const took = tookMs < MS_PER_SECOND ? '' : `, ${Math.round(tookMs / MS_PER_SECOND)} s`;
     const line = `${this.#text}${took}`;
     if (this.#bar === null) return this.#print(line);
-    this.#bar.show(() => line, null, false);
+    const isLast = false;
+    this.#bar.show(() => line, null, isLast);
     this.#timer = setTimeout(this.#draw, REDRAW_MS).unref();
   };
 }

@@ -9,12 +9,12 @@ const CANNOT_WRITE: readonly string[] = ['ENOSPC', 'EDQUOT', 'EROFS', 'EACCES', 
 
 /**
  * Adds the hint to the notices, if a builder stands idle and the hint was never given.
- * @param givenFile the file whose existence says that the hint was given
+ * @param markerFile the file whose existence says that the hint was given
  */
-export function withIdleBuilderHint(status: StatusReport, givenFile: string): StatusReport {
+export function withIdleBuilderHint(status: StatusReport, markerFile: string): StatusReport {
   const builder = idleBuilderOf(status);
-  if (builder === undefined || existsSync(givenFile)) return status;
-  ifThere(() => writeFileSync(givenFile, '', { mode: 0o600 }), CANNOT_WRITE);
+  if (builder === undefined || existsSync(markerFile)) return status;
+  ifThere(() => writeFileSync(markerFile, '', { mode: 0o600 }), CANNOT_WRITE);
   return { ...status, notices: [...status.notices, hintAbout(builder)] };
 }
 

@@ -21,8 +21,8 @@ const WATCH_MS = 1000;
  * clearing all.
  */
 const CURSOR_HOME = '\u001B[H';
-const END_OF_LINE = '\u001B[K';
-const REST_OF_SCREEN = '\u001B[J';
+const CLEAR_REST_OF_LINE = '\u001B[K';
+const CLEAR_REST_OF_SCREEN = '\u001B[J';
 
 const CTRL_C = '\u0003';
 const CTRL_Z = '\u001A';
@@ -119,8 +119,8 @@ async function printStatus(
 }
 
 function drawOverScreen(view: string): void {
-  const lines = view.split('\n').map((line) => `${line}${END_OF_LINE}\n`);
-  printText(`${CURSOR_HOME}${lines.join('')}${REST_OF_SCREEN}`);
+  const lines = view.split('\n').map((line) => `${line}${CLEAR_REST_OF_LINE}\n`);
+  printText(`${CURSOR_HOME}${lines.join('')}${CLEAR_REST_OF_SCREEN}`);
 }
 
 /**

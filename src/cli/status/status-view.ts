@@ -71,8 +71,8 @@ export function statusView(
 
 /** Gives up bars first, then some columns, then the ends of long texts, and then more columns. */
 function fittedNodeRows(status: StatusReport, columns: number | null): Rows {
-  const barsFit = columns !== null && widthOf(nodeRows(status, true)) <= columns;
-  const rows = nodeRows(status, barsFit);
+  const barsFit = columns !== null && widthOf(nodeRows(status, { hasBars: true })) <= columns;
+  const rows = nodeRows(status, { hasBars: barsFit });
 
   const areNamesUnique = new Set(status.nodes.map(({ name }) => name)).size === status.nodes.length;
   const leftOutFirst = LEFT_OUT_FIRST.filter((header) => header !== 'ID' || areNamesUnique);
@@ -83,11 +83,14 @@ function fittedNodeRows(status: StatusReport, columns: number | null): Rows {
   return narrowed(narrow, columns, LEFT_OUT_LAST, cutTexts);
 }
 
-function nodeRows({ nodes, local_node: own }: StatusReport, hasBars: boolean): Rows {
+function nodeRows(
+  { nodes, local_node: ownId }: StatusReport,
+  { hasBars }: { readonly hasBars: boolean },
+): Rows {
   const sorted = nodes.toSorted(
-    (a, b) => Number(b.id === own) - Number(a.id === own) || a.name.localeCompare(b.name),
+    (a, b) => Number(b.id === ownId) - Number(a.id === ownId) || a.name.localeCompare(b.name),
   );
-  const rows = sorted.map((node) => cellsOf(node, node.id === own, hasBars));
+  const rows = sorted.map((node) => cellsOf(node, node.id === ownId, hasBars));
   return [headerOf(HEADERS, HEADERS_RIGHT), ...rows];
 }
 
@@ -123,9 +126,9 @@ function nearbySection(status: StatusReport, columns: number | null, paint: Pain
  * Says how to invite a machine. Only admins can, so if this node is no admin, the text names the
  * nodes that are.
  */
-function howToInvite({ nodes, local_node: own }: StatusReport): string {
+function howToInvite({ nodes, local_node: ownId }: StatusReport): string {
   const admins = nodes.filter(({ roles }) => roles.includes('admin'));
-  if (admins.length === 0 || admins.some(({ id }) => id === own)) {
+  if (admins.length === 0 || admins.some(({ id }) => id === ownId)) {
     return `invite one with \`${cliCommand('invite')}\`, then \`meshwork join\` there`;
   }
   const names = admins.map(({ name }) => escapeControls(name)).join(' or ');
@@ -240,13 +243,13 @@ function notesOf(node: NodeReport, isLocal: boolean): string {
  * A one-line status for prompts and status lines: `meshwork: 2/2 slots here, 3 wait, 1/8 elsewhere`
  */
 export function shortStatus(
-  { nodes, local_node: own }: Pick<StatusReport, 'nodes' | 'local_node'>,
+  { nodes, local_node: ownId }: Pick<StatusReport, 'nodes' | 'local_node'>,
   only?: NodeReport,
 ): string {
   if (only !== undefined) return `meshwork: ${shortStatusOfNode(only)}`;
 
-  const here = nodes.filter(({ id }) => id === own);
-  const others = nodes.filter(({ id, reachable }) => id !== own && reachable);
+  const here = nodes.filter(({ id }) => id === ownId);
+  const others = nodes.filter(({ id, reachable }) => id !== ownId && reachable);
   const elsewhere = others.length > 0 ? `, ${usedSlotsText(others)} elsewhere` : '';
   return `meshwork: ${usedSlotsText(here)} slots here${waitingText(here)}${elsewhere}`;
 }

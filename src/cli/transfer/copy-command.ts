@@ -117,10 +117,10 @@ async function pathInTree(
   // The project is known by its real path, but `$PWD/build` may lead there through a link.
   const shellCwd = directoryAsShown(process.env['PWD'], cwd);
   const isBelowShellCwd = isAbsolute(path) && holdsPath(shellCwd, path);
-  const here = resolvePath(cwd, isBelowShellCwd ? relative(shellCwd, path) : path);
+  const pathHere = resolvePath(cwd, isBelowShellCwd ? relative(shellCwd, path) : path);
 
-  if (roots === null || !holdsPath(roots.here, here)) return null;
-  return join(roots.there, relative(roots.here, here));
+  if (roots === null || !holdsPath(roots.here, pathHere)) return null;
+  return join(roots.there, relative(roots.here, pathHere));
 }
 
 /**
@@ -128,20 +128,20 @@ async function pathInTree(
  * @returns why it failed, or what both ends have remarked, such as replaced files
  */
 async function copy(api: ApiClient, from: Place, to: Place): Promise<CopyOutcome> {
-  const serves = `cp ${from.typed} ${to.typed}`;
+  const listedCommand = `cp ${from.typed} ${to.typed}`;
   const archive = new PassThrough();
   const write = (bytes: Uint8Array): Promise<void> =>
     new Promise((resolve) =>
       archive.destroyed ? resolve() : archive.write(Buffer.from(bytes), () => resolve()),
     );
 
-  const [unrecorded, inTree] = await Promise.all([
+  const [unrecorded, sourceInTree] = await Promise.all([
     canLeaveUnrecorded(api, from),
     pathInTree(api, from),
   ]);
-  const sendWords = inTree === null ? ['send', from.path] : ['send', from.path, inTree];
+  const sendWords = sourceInTree === null ? ['send', from.path] : ['send', from.path, sourceInTree];
   const sender = startCopyProcess(api, from.node, {
-    serves,
+    listedCommand,
     words: sendWords,
     stdin: null,
     write,
@@ -157,7 +157,7 @@ async function copy(api: ApiClient, from: Place, to: Place): Promise<CopyOutcome
   const token = randomUUID();
   const receiveWords = ['receive', to.path, nameInTarget(from), token];
   const receiver = startCopyProcess(api, to.node, {
-    serves,
+    listedCommand,
     words: receiveWords,
     stdin: archive,
     write,

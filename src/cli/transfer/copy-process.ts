@@ -31,7 +31,7 @@ interface ProcessSpec {
   /** Whether a job's output is kept out of its log. */
   readonly unrecorded?: boolean;
   /** What lists of jobs show as its command. */
-  readonly serves: string;
+  readonly listedCommand: string;
   /** The function of copy.sh, with its arguments. */
   readonly words: readonly string[];
   readonly stdin: Readable | null;
@@ -49,9 +49,9 @@ export function startCopyProcess(
 }
 
 function startJob(api: ApiClient, node: NodeReport, copy: ProcessSpec): CopyProcess {
-  const { serves, words, stdin, write, unrecorded } = copy;
+  const { listedCommand, words, stdin, write, unrecorded } = copy;
   const argv = [...COPY_ARGV, ...words];
-  const spec = { ...helperJobSpec(serves, node.id, argv, stdin !== null), unrecorded };
+  const spec = { ...helperJobSpec(listedCommand, node.id, argv, stdin !== null), unrecorded };
 
   const stderr = new HeadAndTail(STDERR_BYTES_MAX, STDERR_BYTES_MAX);
   const job = api.submit(spec, { stdin, onStdout: write, onStderr: (bytes) => stderr.push(bytes) });

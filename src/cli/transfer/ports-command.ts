@@ -149,8 +149,8 @@ async function closePort(context: CliContext, typed: string): Promise<void> {
 /**
  * Returns the address to which a program connects, then the address of the server that it reaches.
  */
-function endsOf({ port, port_there: there, node, leads }: ListedPort): readonly string[] {
-  const ends = [`localhost:${port}`, `${escapeControls(node)}:${there}`];
+function endsOf({ port, port_there: portThere, node, leads }: ListedPort): readonly string[] {
+  const ends = [`localhost:${port}`, `${escapeControls(node)}:${portThere}`];
   return leads === 'there' ? ends : ends.toReversed();
 }
 

@@ -38,21 +38,27 @@ export async function storedFindings(
   const { projectRecords } = await import('../../client/project-records.ts');
   const { projects, pending } = projectRecords(home);
 
-  const changes = pending
+  const changesElsewhere = pending
     .filter(({ job }) => !unfinished.includes(job))
     .map(
       ({ job, terms }) =>
         `changes of job ${job} are still on ${terms.nodeName}: ${advice('apply', job)} brings them`,
     );
   // `products_at` is set if jobs left a project's newest products on another node.
-  const products = projects.flatMap(({ root, products_at: at }) =>
-    at === null
+  const productsElsewhere = projects.flatMap(({ root, products_at: products }) =>
+    products === null
       ? []
-      : `${root} lacks ${at.what}: ${advice('cp', 'NODE:PATH PATH')} fetches such files`,
+      : `${root} lacks ${products.what}: ${advice('cp', 'NODE:PATH PATH')} fetches such files`,
   );
 
   const roots = projects.flatMap(({ root, repository }) => [root, repository ?? root]);
-  return { jobs: [], roots, removes: [], losses: [...changes, ...products], notices: [] };
+  return {
+    jobs: [],
+    roots,
+    removes: [],
+    losses: [...changesElsewhere, ...productsElsewhere],
+    notices: [],
+  };
 }
 
 export async function findingsWithoutKey(home: Home): Promise<NodeFindings> {
@@ -67,7 +73,7 @@ const advice = (command: string, words: string): string =>
 export async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
   const status = await api.call('status', {});
   const { jobs: listedJobs } = await api.call('jobs', { all: false });
-  const kept = await api.call('workspaces', { proves: true });
+  const workspaces = await api.call('workspaces', { proves: true });
 
   const self = status.local_node;
   const unfinished = listedJobs.filter(
@@ -76,11 +82,11 @@ export async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFind
   const jobs = unfinished.map(({ job }) => job);
   const stored = await storedFindings(home, jobs);
 
-  const { projects = [], unfetched = [], losses = [] } = kept;
+  const { projects = [], unfetched = [], losses = [] } = workspaces;
   return {
     jobs,
     roots: [...stored.roots, ...projects.map(({ root }) => root)],
-    removes: [...removedInMesh(status), ...removedCopiesAndShelves(kept)],
+    removes: [...removedInMesh(status), ...removedCopiesAndShelves(workspaces)],
     losses: [
       ...unfinished.map(unfinishedJobText),
       ...projects.flatMap(heldChangesTexts),

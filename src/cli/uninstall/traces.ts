@@ -55,7 +55,7 @@ const callsMeshwork = (line: string): boolean =>
  * Names the lines about meshwork that the user has written. They stay, since other lines may depend
  * on them.
  */
-export function ownLineNotices(): string[] {
+export function userLineNotices(): string[] {
   const notices: string[] = [];
   for (const file of FILES_BY_HAND) {
     const lines = textOf(join(homedir(), file)).split('\n');
@@ -163,10 +163,14 @@ export function programTraces(packageFolder: string): Trace[] {
     join(dirname(folder), `.${basename(folder)}.upgrade`),
   );
 
+  const isMadeByAdd = (path: string): boolean => textOf(path).includes('# Made by `meshwork add`.');
+  // install.sh leaves these folders to say that nothing was at a path before.
+  const absenceMarkers = [`${lib}.none`, `${bin}.none`];
+
   const paths = [
-    ...[bin, `${bin}.old`].filter((path) => textOf(path).includes('# Made by `meshwork add`.')),
+    ...[bin, `${bin}.old`].filter(isMadeByAdd),
     ...[lib, `${lib}.old`, `${lib}.new`].filter(isPackage),
-    ...[`${lib}.none`, `${bin}.none`, ...new Set(upgrades)].filter(existsSync),
+    ...[...absenceMarkers, ...new Set(upgrades)].filter(existsSync),
   ];
   return paths.map((path) => ({ what: path, remove: () => removeAll(path) }));
 }
@@ -201,8 +205,8 @@ function npmLine(packageFolder: string): string | null {
     return `npm uninstall -g --prefix ${quoteWord(globalPrefix)} meshwork`;
 
   const project = dirname(dirname(packageFolder));
-  const isLocal =
+  const isInProject =
     leadsToPackage(join(project, 'node_modules/meshwork')) &&
     existsSync(join(project, 'package.json'));
-  return isLocal ? `npm uninstall --prefix ${quoteWord(project)} meshwork` : null;
+  return isInProject ? `npm uninstall --prefix ${quoteWord(project)} meshwork` : null;
 }

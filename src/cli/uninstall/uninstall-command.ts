@@ -91,7 +91,7 @@ async function uninstallCommand(context: CliContext, options: UninstallOptions):
   const flags = (await installedService(home)) === null ? NO_LISTEN_FLAGS : [];
   const daemonOrFault = await ensureDaemon(home, 'cli', { cliPath, flags }).catch(messageOf);
   if (typeof daemonOrFault === 'string')
-    return uninstallWith(await nodeThatFails(home, daemonOrFault));
+    return uninstallWith(await nodeThatCannotStart(home, daemonOrFault));
 
   const { api, started } = daemonOrFault;
   try {
@@ -116,7 +116,7 @@ function catchInterrupt(): AbortSignal {
   return interrupt.signal;
 }
 
-async function nodeThatFails(home: Home, why: string): Promise<LeavingNode> {
+async function nodeThatCannotStart(home: Home, why: string): Promise<LeavingNode> {
   const loss = `the daemon does not start, so its jobs and changes are unknown, and no other node is told: ${why}`;
   const stored = await storedFindings(home);
   return { api: null, find: async () => ({ ...stored, losses: [...stored.losses, loss] }) };
@@ -126,7 +126,8 @@ async function endStartedDaemon(api: ApiClient, home: Home, noListenFlags: reado
   // Jobs outlive a daemon that crashed, and `down` would end them.
   const { jobs } = await nodeFindings(api, home);
   if (jobs.length === 0) {
-    await bringDown(api, false);
+    const drains = false;
+    await bringDown(api, drains);
     await stopService(home);
   } else if (noListenFlags.length > 0) await handOver(api);
 }
@@ -145,7 +146,7 @@ async function uninstall(
 
   const found = await find();
   const onMachine = await tracesOf(context, found.roots, interrupt).catch(nullIfInterrupted);
-  if (onMachine === null || interrupt.aborted) return interrupted('nothing was changed');
+  if (onMachine === null || interrupt.aborted) return reportInterruption('nothing was changed');
 
   const plan = planOf(found, onMachine);
   if (!context.json) printPlan(plan);
@@ -157,7 +158,7 @@ async function uninstall(
     // Check again, since a job may have started while the user was being asked.
     if (!force) refuseLosses(await find(), { namesThem: true });
   }
-  if (interrupt.aborted) return interrupted('nothing was changed');
+  if (interrupt.aborted) return reportInterruption('nothing was changed');
 
   const meshNotices = api === null ? [] : await leaveMesh(api, found.jobs, force);
   // Stop the service, or it would restart a daemon that failed during shutdown, which would
@@ -167,7 +168,7 @@ async function uninstall(
 
   const done = [...meshNotices, ...removal.messages];
   if (removal.wasInterrupted)
-    return interrupted(`\`${cliCommand('uninstall')}\` removes the rest`, done);
+    return reportInterruption(`\`${cliCommand('uninstall')}\` removes the rest`, done);
 
   // This process writes to the code cache when it exits, so the cache is deleted after that.
   process.on('exit', () => rmSync(codeCacheFolder() ?? '', { recursive: true, force: true }));
@@ -239,7 +240,7 @@ const programAdvice = ({ npm }: Plan): string[] =>
   npm === null ? [] : ['To remove the program itself, run:', npm];
 
 /** @param reported what has been done so far, which the next run can't find out */
-function interrupted(state: string, reported: readonly string[] = []): number {
+function reportInterruption(state: string, reported: readonly string[] = []): number {
   for (const line of [...reported, `interrupted; ${state}`]) printError(escapeControls(line));
   return signalExitCode('SIGINT');
 }
@@ -270,7 +271,7 @@ async function tracesOf(
   roots: readonly string[],
   interrupt: AbortSignal,
 ): Promise<MachineTraces> {
-  const { ownLineNotices, programTraces, removalLine, repositoryTraces, settingsTraces } =
+  const { userLineNotices, programTraces, removalLine, repositoryTraces, settingsTraces } =
     await import('./traces.ts');
   const ofNode = await nodeTraces(context);
   const ofThisHome = [...(await repositoryTraces(roots, interrupt)), ...ofNode];
@@ -287,7 +288,7 @@ async function tracesOf(
     ...ofThisHome,
     ...programTraces(packageFolder),
   ];
-  return { traces, npm: removalLine(packageFolder), notices: ownLineNotices() };
+  return { traces, npm: removalLine(packageFolder), notices: userLineNotices() };
 }
 
 /** The node and its service as one trace; none if neither is there. */
@@ -323,7 +324,8 @@ async function leaveMesh(
       .catch(nullOn('job_unreachable'));
 
   const left = await api.call('leave', { force: true, purge: true, gives_up: givesUpOnlyCopies });
-  await bringDown(api, false);
+  const drains = false;
+  await bringDown(api, drains);
   // `already` means that the node was alone in its mesh.
   return 'already' in left ? [] : [...left.notices];
 }

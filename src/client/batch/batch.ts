@@ -82,7 +82,7 @@ export class Batch<T, O extends JobOutput> {
   readonly #waiting = new WaitingItems<T>();
   readonly #durations = new Durations();
   /** Items that were read, and wait for their estimates. */
-  #unqueued: { readonly seq: number; readonly item: T }[] = [];
+  #awaitingEstimates: { readonly seq: number; readonly item: T }[] = [];
   #isEstimating = false;
   readonly #unprintedBySeq = new Map<number, BatchJob<T, O>>();
   readonly #running = new Set<BatchJob<T, O>>();
@@ -107,11 +107,11 @@ export class Batch<T, O extends JobOutput> {
       onCapacity: () => this.#startMore(),
     });
 
-    const batch = makeJobId(Date.now(), randomBytes(16));
+    const batchId = makeJobId(Date.now(), randomBytes(16));
     this.#plan =
       plan.areAlone === true
         ? plan
-        : { ...plan, specOf: (item) => ({ batch, ...plan.specOf(item) }) };
+        : { ...plan, specOf: (item) => ({ batch: batchId, ...plan.specOf(item) }) };
   }
 
   /**
@@ -180,7 +180,7 @@ export class Batch<T, O extends JobOutput> {
     try {
       for await (const item of this.#plan.items) {
         this.#readCount += 1;
-        this.#unqueued.push({ seq: this.#readCount, item });
+        this.#awaitingEstimates.push({ seq: this.#readCount, item });
         void this.#enqueue();
         while (!this.#isStopped && this.#isFarAhead) await this.#nextChange();
         if (this.#isStopped) break;
@@ -202,9 +202,9 @@ export class Batch<T, O extends JobOutput> {
     // Items that are there at once are all read first, so that the longest of them can start first.
     await nextTurn();
 
-    while (this.#unqueued.length > 0) {
-      const newItems = this.#unqueued;
-      this.#unqueued = [];
+    while (this.#awaitingEstimates.length > 0) {
+      const newItems = this.#awaitingEstimates;
+      this.#awaitingEstimates = [];
       const commands = newItems.flatMap(({ item }) => this.#plan.commandOf?.(item) ?? []);
       const seconds = await estimates(this.#api, this.#plan.cwd, commands);
       for (const [at, one] of newItems.entries())
@@ -220,6 +220,7 @@ export class Batch<T, O extends JobOutput> {
     const { width, isFull } = this.#plan;
     while (!this.#isStopped && (this.#running.size < width || this.#dispatch.wantsMore)) {
       const isBufferFull = isFull?.() === true;
+      // With a full buffer, only the job that is printed next may start.
       if (isBufferFull && this.#unprintedBySeq.has(this.#nextToPrint)) break;
 
       const inOrder = isBufferFull || this.#chosenAsLongest.size >= width - 1;
@@ -325,9 +326,9 @@ export class Batch<T, O extends JobOutput> {
     if (running.some(({ isWaiting }) => isWaiting)) return;
 
     for (const job of running) {
-      const dueMs = this.#durations.tailCopyAfterMs(job.estimateMs);
+      const copyAfterMs = this.#durations.tailCopyAfterMs(job.estimateMs);
       const ranMs = performance.now() - (job.runningSinceMs ?? 0);
-      if (dueMs !== null && ranMs > dueMs) void job.copyElsewhere();
+      if (copyAfterMs !== null && ranMs > copyAfterMs) void job.copyElsewhere();
     }
   }
 

@@ -93,7 +93,8 @@ function stageAfter(before: SentJob['stage'], state: JobState): SentJob['stage']
 
 /** Whether it is certain that nothing of a job has run. */
 function isRejected({ reason, job_id: job, error }: RunReport): boolean {
-  return reason === 'refused' && (job !== null || NOT_ACCEPTED.includes(error?.code ?? ''));
+  const isRecordedJob = job !== null;
+  return reason === 'refused' && (isRecordedJob || NOT_ACCEPTED.includes(error?.code ?? ''));
 }
 
 /**
@@ -105,7 +106,7 @@ export class Dispatch {
   readonly #plan: DispatchPlan;
   readonly #sizes: GroupSizes;
   #queue: Item[] = [];
-  #submitted = 0;
+  #submittedCount = 0;
   #isStopped = false;
   readonly #jobs = new Map<JobHandle, SentJob>();
 
@@ -134,7 +135,7 @@ export class Dispatch {
     let end: Item['end'] = () => undefined;
     const result = new Promise<RunReport>((resolve) => (end = resolve));
     const item: Item = {
-      place: this.#submitted++,
+      place: this.#submittedCount++,
       estimateMs: estimateMs ?? 0,
       spec,
       io,
@@ -284,14 +285,14 @@ export class Dispatch {
     const onEnd = (run: RunReport): void => this.#onGroupEnd(sent, follower, run);
     const job = this.#send(sent, { ...first.spec, group }, io, onEnd);
 
-    for (const item of items) item.job = this.#handleInGroup(item, job, follower);
+    for (const item of items) item.job = this.#itemHandleInGroup(item, job, follower);
   }
 
   /**
    * A halting batch cancels its waiting items. That must not cancel the group while an earlier item
    * of it runs.
    */
-  #handleInGroup(item: Item, job: JobHandle, follower: GroupFollower<Item>): Item['job'] {
+  #itemHandleInGroup(item: Item, job: JobHandle, follower: GroupFollower<Item>): Item['job'] {
     const cancel = (signal?: StopSignal): void => {
       const sent = this.#jobs.get(job);
       if (sent === undefined) return;
@@ -305,9 +306,9 @@ export class Dispatch {
     if (isRejected(run) && !follower.isCountKnown)
       return follower.onGroupEvent({ kind: 'begun', count: 0, sizes: [] });
 
-    const begun = follower.members.length;
-    if (run.reason === 'exited' && begun > 0 && sent.isGroup)
-      this.#sizes.noteItem(run.duration_ms / begun, run.dispatch_ms);
+    const begunCount = follower.members.length;
+    if (run.reason === 'exited' && begunCount > 0 && sent.isGroup)
+      this.#sizes.noteItem(run.duration_ms / begunCount, run.dispatch_ms);
 
     follower.finish(run);
     this.#plan.onCapacity();

@@ -65,11 +65,11 @@ class OutputSplitter {
  * was lost.
  */
 function withLossOf({ error, notices }: RunReport, run: RunReport): RunReport {
-  const isLost = error?.code === 'incomplete' && run.error === undefined;
+  const isOutputLost = error?.code === 'incomplete' && run.error === undefined;
   return {
     ...run,
     notices: [...new Set([...run.notices, ...notices])],
-    ...(isLost && { success: false, error }),
+    ...(isOutputLost && { success: false, error }),
   };
 }
 
@@ -143,17 +143,17 @@ export class GroupFollower<M extends GroupMember> {
    * Ends the remaining members. One without a result gets the group's, or `lost` if the group's
    * command ended.
    */
-  finish(whole: RunReport): void {
+  finish(groupRun: RunReport): void {
     this.#stdout.setSizes([]);
     this.#stderr.setSizes([]);
 
     const lost = new MeshError('lost', "this machine's daemon has no record of how it ended");
-    const fallbackRun = ranToEnd(whole) ? refusalReport(lost, whole.cwd) : whole;
+    const fallbackRun = ranToEnd(groupRun) ? refusalReport(lost, groupRun.cwd) : groupRun;
     for (; this.#nextToEnd < this.#members.length; this.#nextToEnd++) {
       const run = this.#runs.get(this.#nextToEnd);
       const member = this.#members[this.#nextToEnd];
       if (run === undefined) member?.end(fallbackRun);
-      else member?.end(this.#hasAllOutput(this.#nextToEnd) ? run : withLossOf(whole, run));
+      else member?.end(this.#hasAllOutput(this.#nextToEnd) ? run : withLossOf(groupRun, run));
     }
   }
 

@@ -37,7 +37,7 @@ const HALTING = { itemsMax: 16, shortMs: 100 };
  */
 export class GroupSizes {
   readonly #halts: boolean;
-  #latest: { readonly itemMs: number; readonly dispatchMs: number }[] = [];
+  #samples: { readonly itemMs: number; readonly dispatchMs: number }[] = [];
   #emptyGroups = 0;
   #slots = SLOTS_MIN;
 
@@ -51,12 +51,12 @@ export class GroupSizes {
    * are almost short get only a short queue.
    */
   hasEnoughJobs(underWay: number, waiting: number): boolean {
-    if (this.#needsSamples) return underWay + this.#latest.length >= 2 * this.#slots;
+    if (this.#needsSamples) return underWay + this.#samples.length >= 2 * this.#slots;
     return this.meanMs <= ITEM_MS_MAX && waiting >= 2 * this.#slots;
   }
 
   get #needsSamples(): boolean {
-    return this.#latest.length < Math.min(this.#slots, SAMPLES_ENOUGH);
+    return this.#samples.length < Math.min(this.#slots, SAMPLES_ENOUGH);
   }
 
   get areItemsShort(): boolean {
@@ -66,8 +66,8 @@ export class GroupSizes {
   }
 
   get meanMs(): number {
-    const sumMs = this.#latest.reduce((sum, { itemMs }) => sum + itemMs, 0);
-    return Math.max(1, sumMs / this.#latest.length);
+    const sumMs = this.#samples.reduce((sum, { itemMs }) => sum + itemMs, 0);
+    return Math.max(1, sumMs / this.#samples.length);
   }
 
   /** The longest item that is worth putting into a group. */
@@ -81,7 +81,7 @@ export class GroupSizes {
    */
   get #overheadMs(): number {
     if (this.#needsSamples) return OVERHEAD_MS_MIN;
-    const usualDispatchMs = median(this.#latest.map(({ dispatchMs }) => dispatchMs));
+    const usualDispatchMs = median(this.#samples.map(({ dispatchMs }) => dispatchMs));
     return Math.max(OVERHEAD_MS_MIN, 2 * usualDispatchMs);
   }
 
@@ -108,7 +108,7 @@ export class GroupSizes {
    * @param dispatchMs the time from asking for a slot to the start, without file sync
    */
   noteItem(itemMs: number, dispatchMs: number): void {
-    this.#latest = [...this.#latest.slice(1 - SAMPLES_MAX), { itemMs, dispatchMs }];
+    this.#samples = [...this.#samples.slice(1 - SAMPLES_MAX), { itemMs, dispatchMs }];
   }
 
   /**
@@ -116,7 +116,7 @@ export class GroupSizes {
    * short again.
    */
   noteSlow(): void {
-    this.#latest = [];
+    this.#samples = [];
   }
 
   noteEmptyGroup(): void {

@@ -104,8 +104,8 @@ export async function estimates(
 ): Promise<(number | null)[]> {
   const found: (number | null)[] = [];
   try {
-    for (const question of inRequests(commands)) {
-      const { seconds } = await api.call('estimate', { cwd, commands: question });
+    for (const requestCommands of inRequests(commands)) {
+      const { seconds } = await api.call('estimate', { cwd, commands: requestCommands });
       found.push(...seconds);
     }
   } catch {
@@ -116,17 +116,17 @@ export async function estimates(
 
 /** Divides commands into lists that each fit into one request. */
 function* inRequests(commands: readonly string[]): Generator<string[]> {
-  let question: string[] = [];
+  let requestCommands: string[] = [];
   let bytes = 0;
   for (const command of commands) {
     const asked = command.length > COMMAND_CHARS_MAX ? '' : command;
-    question.push(asked);
+    requestCommands.push(asked);
     bytes += Buffer.byteLength(JSON.stringify(asked)) + 1;
     if (bytes < REQUEST_BYTES_MAX) continue;
 
-    yield question;
-    question = [];
+    yield requestCommands;
+    requestCommands = [];
     bytes = 0;
   }
-  if (question.length > 0) yield question;
+  if (requestCommands.length > 0) yield requestCommands;
 }

@@ -94,7 +94,7 @@ function identityIn(settings: readonly GitSetting[]): Identity | undefined {
 const isConditional = (settings: readonly GitSetting[]): boolean =>
   settings.some(({ key }) => key.startsWith('includeif.'));
 
-const answers = new RecentMap<string, Promise<Identity | undefined>>(ANSWERS_MAX);
+const answersOfGit = new RecentMap<string, Promise<Identity | undefined>>(ANSWERS_MAX);
 
 /**
  * The caller's git name and email from the system and global settings, not the repository's. Only
@@ -112,8 +112,8 @@ export async function identityOf(
   if (ofAnyFile === undefined || !isConditional(settings)) return ofAnyFile;
 
   const key = await hashOfConditions(settings, cwd, reader);
-  const answer = answers.get(key) ?? askGit(env, cwd, () => answers.delete(key));
-  answers.set(key, answer);
+  const answer = answersOfGit.get(key) ?? askGit(env, cwd, () => answersOfGit.delete(key));
+  answersOfGit.set(key, answer);
   return answer;
 }
 
@@ -150,7 +150,7 @@ async function askGit(
 }
 
 const quotedForGit = (value: string): string => `"${value.replaceAll(/["\\]/g, String.raw`\$&`)}"`;
-const including = (files: readonly string[]): string =>
+const includeSection = (files: readonly string[]): string =>
   `[include]\n${files.map((file) => `\tpath = ${quotedForGit(file)}\n`).join('')}`;
 
 function userSection(identity: Identity): string {
@@ -161,7 +161,7 @@ function userSection(identity: Identity): string {
 }
 
 /** The command that is to get an identity. */
-interface IdentityUser {
+interface IdentityRecipient {
   readonly job: JobId;
   /** What the command gets so far. */
   readonly env: Variables;
@@ -180,7 +180,7 @@ export class IdentityFiles {
   readonly #isForOtherAccount: boolean;
   readonly #jobsWithOwnFile = new Set<JobId>();
   /** When each shared file was written last, in wall-clock ms. */
-  readonly #written = new RecentMap<string, number>(ANSWERS_MAX);
+  readonly #writtenMs = new RecentMap<string, number>(ANSWERS_MAX);
   #sweptMs = 0;
 
   constructor(folder: string, isForOtherAccount: boolean) {
@@ -191,7 +191,7 @@ export class IdentityFiles {
   /** Returns the environment variables that make git use the identity. */
   async variables(
     identity: Identity,
-    { job, env, reader, keepsGlobal }: IdentityUser,
+    { job, env, reader, keepsGlobal }: IdentityRecipient,
   ): Promise<Variables> {
     if (env['GIT_CONFIG_GLOBAL'] !== undefined) return {};
 
@@ -209,7 +209,7 @@ export class IdentityFiles {
     // config stays in use.
     const section = userSection(identity);
     if (keepsGlobal || (ofAccount === undefined && !env['GIT_CONFIG_NOSYSTEM']))
-      return { GIT_CONFIG_SYSTEM: this.#sharedFile(including(systemFiles(env)) + section) };
+      return { GIT_CONFIG_SYSTEM: this.#sharedFile(includeSection(systemFiles(env)) + section) };
     return { GIT_CONFIG_GLOBAL: await this.#writeGlobalFile(job, section, env) };
   }
 
@@ -226,7 +226,7 @@ export class IdentityFiles {
     const viaHome = `~/../${basename(realHome)}/${fromHome}`;
 
     const file = join(this.#folder, job);
-    this.#write(file, including([...globalFiles({ ...env, HOME: '~' }), viaHome]));
+    this.#write(file, includeSection([...globalFiles({ ...env, HOME: '~' }), viaHome]));
     this.#jobsWithOwnFile.add(job);
     return file;
   }
@@ -234,9 +234,9 @@ export class IdentityFiles {
   /** A file with this text. It is written anew once a day, so that no sweep takes it for unused. */
   #sharedFile(text: string): string {
     const file = join(this.#folder, createHash('sha256').update(text).digest('hex'));
-    if (Date.now() - (this.#written.get(file) ?? 0) > DAY_MS || !existsSync(file)) {
+    if (Date.now() - (this.#writtenMs.get(file) ?? 0) > DAY_MS || !existsSync(file)) {
       this.#write(file, text);
-      this.#written.set(file, Date.now());
+      this.#writtenMs.set(file, Date.now());
     }
     return file;
   }

@@ -100,6 +100,7 @@ interface Item<T> {
 
 /** The first protocol version whose nodes understand `JobContext`. */
 const CONTEXT_PROTOCOL = 3;
+const GIT_CONFIG_GLOBAL_CALL = /\bconfig\b.*--global\b/s;
 
 const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K]>> } = {
   // This comes before the limits, which may leave the shell no further process.
@@ -148,7 +149,7 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
   identity: {
     capture: ({ spec, env, reader }) => identityOf(env, spec.cwd, reader),
     async apply(identity, { command, identities, ...at }) {
-      const keepsGlobal = /\bconfig\b.*--global\b/s.test(JSON.stringify(command));
+      const keepsGlobal = GIT_CONFIG_GLOBAL_CALL.test(JSON.stringify(command));
       return { variables: await identities.variables(identity, { ...at, keepsGlobal }) };
     },
   },

@@ -20,7 +20,8 @@ export function functionsToSend(
   ofLogin: Functions,
 ): Functions | undefined {
   const sent = new Map(Object.entries(namedFunctions(command, all)));
-  let charsLeft = FUNCTIONS_CHARS_MAX - [...sent].flat().join('').length;
+  const charsOfNamed = [...sent].flat().join('').length;
+  let charsLeft = FUNCTIONS_CHARS_MAX - charsOfNamed;
   if (charsLeft < 0) {
     const fault = `the exported functions that the command calls (${namesOf([...sent.keys()])}) have more than ${FUNCTIONS_CHARS_MAX} characters`;
     throw new MeshError(

@@ -27,7 +27,8 @@ export async function variablesOfTerminal(
   env: Variables,
   reader: SmallFileReader,
 ): Promise<Variables> {
-  if (env['TERM'] !== type) return {};
+  const hasSubmittersType = env['TERM'] === type;
+  if (!hasSubmittersType) return {};
 
   const folders = terminfoFoldersOf(env);
   for (const candidate of [type, ...USUAL_TERMINALS]) {
