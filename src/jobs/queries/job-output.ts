@@ -105,7 +105,7 @@ export class JobOutput {
       attempt,
       run_again: nextAttempt,
     });
-    if (!hasBegun(record)) return resultOf(emptyRead(record, offset));
+    if (!hasBegun(record) && !isReturning(record)) return resultOf(emptyRead(record, offset));
     if (follow && record.attempt > attempt)
       return resultOf({ from: offset, next_offset: 0, ended: false }, record.attempt);
 
@@ -113,7 +113,8 @@ export class JobOutput {
     const whole = wholeReadIfDone(reading, piece);
     if (whole !== null) {
       const nextAttempt = follow && whole.ended ? await this.#attemptAfter(record, signal) : null;
-      return resultOf(nextAttempt === null ? whole : { ...whole, ended: false }, nextAttempt);
+      const doesJobGoOn = nextAttempt !== null || isReturning(record);
+      return resultOf(doesJobGoOn ? { ...whole, ended: false } : whole, nextAttempt);
     }
 
     notePiece(reading, piece);
@@ -272,6 +273,10 @@ function unreachableError({ record, position }: Reading): MeshError {
  */
 const hasBegun = ({ executed_on_id: node, attempt, state }: JobRecord): boolean =>
   node !== null && attempt > 0 && state !== 'syncing' && state !== 'preparing';
+
+/** The command has run, and its changes are on their way back. */
+const isReturning = ({ state, duration_ms: durationMs }: JobRecord): boolean =>
+  state === 'syncing' && durationMs > 0;
 
 /**
  * The answer for a job that has written nothing.

@@ -8,6 +8,7 @@ import { JobOutput } from '../../../../src/jobs/queries/job-output.ts';
 import { PeerQuestions } from '../../../../src/jobs/queries/peer-questions.ts';
 import type { ExecutorJobs } from '../../../../src/jobs/executor/executor-options.ts';
 import type { OriginJobs } from '../../../../src/jobs/origin/origin-interfaces.ts';
+import { returningRecordOf } from '../../../../src/jobs/origin/records/job-records.ts';
 import { OutputSink } from '../../../../src/jobs/queries/output-sink.ts';
 import {
   LocalJobs,
@@ -828,6 +829,17 @@ describe('output', () => {
       await vi.waitFor(() => expect(text()).toBe('now'), { timeout: 60_000 });
     },
   );
+
+  test('output is read on from an offset while the changes of its job come back', async () => {
+    const net = new Net('ab');
+    const record = jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b'), ...ended });
+    net.node('b').asOrigin = [returningRecordOf({ ...record, duration_ms: 5 }, 'brings changes')];
+    net.node('b').log = '0123456789';
+
+    const read = await net.node('a').output.read({ ...PLAIN, offset: 4 }, reader().sink, LIVE);
+
+    expect(read).toMatchObject({ from: 4, next_offset: 10, ended: false });
+  });
 
   test('output of an executor that is away says where it is', async () => {
     const net = new Net('abc');
