@@ -112,7 +112,7 @@ export class Admission {
    */
   ended(grant: Grant, key: AttemptKey, nowMs: number): void {
     if (ownsSlot(grant)) this.#owner.ended(Math.max(1, grant.cpus), nowMs);
-    this.#reservations.onLenderEnded(key);
+    this.#reservations.onLenderEnded(key, grant);
   }
 
   /**

@@ -115,11 +115,14 @@ export class Reservations {
     return this.#table.all('leased').some(({ from }) => from === origin);
   }
 
-  /** The lender has ended. A job that borrowed its slot now has that slot as its own. */
-  onLenderEnded(lender: AttemptKey): void {
+  /**
+   * The lender has ended. A job that borrowed its slot now has that slot as the lender had it: as its
+   * own, or borrowed from further up.
+   */
+  onLenderEnded(lender: AttemptKey, lendersGrant: Grant): void {
     const borrower = this.#borrowerOf(lender);
     if (borrower !== undefined)
-      this.#table.put({ ...borrower, grant: { ...borrower.grant, lender: null } });
+      this.#table.put({ ...borrower, grant: { ...borrower.grant, lender: lendersGrant.lender } });
   }
 
   /**

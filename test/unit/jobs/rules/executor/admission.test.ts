@@ -322,6 +322,14 @@ describe('a nested job', () => {
     expect(executor.slotsFree).toBe(0);
   });
 
+  test('a slot stays lent while a grandchild outlives the child that borrowed it', () => {
+    const world = threeLevelsInOneSlot();
+    world.end(2);
+    expect(world.ask(4, { parent: 1, nesting: 1 })).toMatch(
+      /^full: has no free slot: 1 of 1 taken/,
+    );
+  });
+
   test.each([
     { job: 'a job without a parent', number: 1, nesting: 0 },
     { job: 'its child', number: 2, nesting: 1 },
