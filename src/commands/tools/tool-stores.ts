@@ -5,6 +5,7 @@ import type { SmallFileReader } from '../../platform/files/small-file-reader.ts'
 import { withParents } from '../../platform/files/with-parents.ts';
 import { isInProject } from '../outside-files.ts';
 import type { ToolReads } from '../rules/tools/tool-entry.ts';
+import { GO_SETTINGS } from '../rules/tools/tool-settings.ts';
 import { gradleArtefacts, mavenArtefacts } from './maven-repository.ts';
 import {
   hasSshAgent,
@@ -13,6 +14,7 @@ import {
   projectFoldersFrom,
 } from './outside-needs.ts';
 import type { ToolCall } from './tool-calls.ts';
+import { settingsPaths } from './user-settings.ts';
 
 type StoreCheck = (call: ToolCall, search: NeedSearch) => Promise<OutsideNeed | null>;
 
@@ -75,7 +77,8 @@ const beginsWithAny = (text: string, starts: readonly string[]): boolean =>
 
 /** The beginnings of the paths of those modules that Go fetches from their own repositories. */
 async function modulesWithoutProxy({ reader, env }: NeedSearch): Promise<string[]> {
-  const goSettings = (await reader.text(`${env['HOME']}/.config/go/env`)) ?? '';
+  const texts = await Promise.all(settingsPaths(GO_SETTINGS, env).map((path) => reader.text(path)));
+  const goSettings = texts.find((text) => text !== null) ?? '';
   const valueOf = (name: string): string =>
     env[name] ?? new RegExp(`^${name}=(.*)`, 'm').exec(goSettings)?.[1] ?? '';
   const startOfAnyModule = '';

@@ -483,6 +483,15 @@ const TIED: readonly (readonly [line: string, reason: string, files: Files])[] =
       'home/.gitconfig': '[url "git@example.test:"]\n\tinsteadOf = https://example.test/',
     },
   ],
+  [
+    'go vet',
+    'ssh agent',
+    {
+      'app/go.mod': 'require example.test/x v1.0.0',
+      'home/Library/Application Support/go/env': 'GOPRIVATE=example.test/*',
+      'home/.gitconfig': '[url "git@example.test:"]\n\tinsteadOf = https://example.test/',
+    },
+  ],
 ];
 
 const FREE: readonly (readonly [line: string, why: string, files: Files])[] = [
