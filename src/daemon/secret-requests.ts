@@ -112,10 +112,11 @@ async function scanSecrets(
 const isTracked = (path: string, { tracked }: SecretsScan): boolean =>
   tracked.includes(escapeControls(textOfBytes(path)));
 
-/** @throws MeshError if the first path in a dependency folder is a whole folder */
+/** @throws MeshError if a path is a whole folder of dependencies */
 function refuseDependencyFolder(paths: readonly string[], { dependencies }: SecretsScan): void {
-  const path = paths.find((one) => dependencies.some((folder) => one.startsWith(`${folder}/`)));
-  if (path?.endsWith('/') === true) throw new MeshError('bad_argument', whyDependenciesStay(path));
+  const wholeFolders = paths.filter((path) => path.endsWith('/'));
+  const path = wholeFolders.find((one) => dependencies.some((top) => one.startsWith(`${top}/`)));
+  if (path !== undefined) throw new MeshError('bad_argument', whyDependenciesStay(path));
 }
 
 function refuseToSkip(trackedPaths: readonly string[]): void {

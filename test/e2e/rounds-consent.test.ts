@@ -76,6 +76,15 @@ describe('an entry of the index from a node', () => {
   });
 });
 
+it('`secrets send` refuses a folder of dependencies, also after a file in it', async () => {
+  const p = await inProcess.project({ 'package.json': '{}', '.gitignore': 'node_modules\n' });
+  await p.here.only('mkdir -p node_modules/a; echo A=PRIVATE > node_modules/a/.env');
+
+  const { stderr } = await p.cli('secrets', 'send', 'node_modules/a/.env', 'node_modules/a');
+
+  expect(stderr).toMatch(/node_modules\/a: dependencies, .*nothing was changed/);
+});
+
 describe('a looser rule from a node waits until the user applies it', () => {
   const LEFT_OUT =
     "echo '*.csv' > .meshworkignore; mkdir private; echo PRIVATE > private/patients.csv";
