@@ -46,17 +46,22 @@ export async function searchOutput(
   terms: SearchTerms,
 ): Promise<Reading> {
   const deadlineMs = performance.now() + query.waitMs;
+  let firstOffset = query.offset;
   let searched = await searchOnce(api, query, terms);
   while (mayMatchLater(searched) && performance.now() < deadlineMs) {
     // This read only waits for more output.
     const waitMs = deadlineMs - performance.now();
-    await readOutput(api, { ...query, offset: searched.readUpTo, waitMs });
-    searched = await searchOnce(api, { ...query, offset: searched.searchedUpTo }, terms);
+    const { runAgain } = await readOutput(api, { ...query, offset: searched.readUpTo, waitMs });
+
+    // The output of a new attempt begins at 0.
+    if (runAgain !== null) firstOffset = 0;
+    const offset = runAgain === null ? searched.searchedUpTo : 0;
+    searched = await searchOnce(api, { ...query, offset }, terms);
   }
 
   const { job, hasEnded } = searched;
   const piece = (charsMax: number): Piece =>
-    pieceOf(searched, query.offset, Math.min(charsMax, query.bytesMax));
+    pieceOf(searched, firstOffset, Math.min(charsMax, query.bytesMax));
   return { job, hasEnded, piece };
 }
 

@@ -244,6 +244,22 @@ describe('job_output', () => {
     expect((document['notices'] as string[])[0]).toContain('attempt 2');
   });
 
+  it('a search that waits goes on at the beginning of a new attempt', async () => {
+    const daemon = daemonWith();
+    let log = logOf(Buffer.from('first try\n'), { ended: false });
+    daemon.onLogs = async (request, io) => {
+      if (!request.follow) return log(request, io);
+      log = logOf(Buffer.from('error: x\nsecond try\n'), { ended: true });
+      io.onAttempt?.(2);
+      return { job: ID, attempt: 2, run_again: null, from: 0, next_offset: 0, ended: false };
+    };
+
+    const args = { job_id: ID, grep: 'error', context: 0, wait_s: 60 };
+    const { document } = await jobOutput(of(daemon)).run(args, quiet());
+
+    expect(document['output']).toContain('error: x');
+  });
+
   it.each(['job_unknown', 'job_ambiguous', 'job_expired', 'offset_out_of_range'] as const)(
     "job_output passes on the daemon's error %s",
     async (code) => {
