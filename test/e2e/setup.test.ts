@@ -37,6 +37,11 @@ const setup = (...words: string[]): Promise<Ran> =>
 const said = ({ code, stdout, stderr }: Ran): string =>
   `${code}: ${stdout.toString()}${stderr.toString()}`;
 
+it('`setup claude` is not stopped by a half-written ~/.claude.json', async () => {
+  writeFileSync(join(home, '.claude.json'), '{"mcpServers":');
+  expect(said(await setup('claude', '--yes'))).toMatch(/^0: [^]* is set up/);
+});
+
 describe.each(['claude', 'codex'])('setup %s', (agent) => {
   it('`setup` is refused for a node that only --home names, which the agent would not reach', async () => {
     const before = readTree(home);

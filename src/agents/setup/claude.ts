@@ -1,13 +1,5 @@
 // The setup of Claude Code: a link to meshwork's plugin, and on request its status line.
-import {
-  lstatSync,
-  mkdirSync,
-  readFileSync,
-  readlinkSync,
-  renameSync,
-  rmSync,
-  symlinkSync,
-} from 'node:fs';
+import { lstatSync, mkdirSync, readlinkSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { isTable, MeshError, ok, withoutBom } from '../../util/index.ts';
@@ -132,7 +124,6 @@ function whyWithoutHooks(file: string): string | null {
 
 /** Reads a file without its byte order mark, since Claude Code accepts files that have one. */
 const textOf = (file: string): string => withoutBom(textOrEmpty(file));
-const readJson = (file: string): unknown => JSON.parse(withoutBom(readFileSync(file, 'utf8')));
 
 /**
  * Whether a symlink's target is this plugin. Only the path is checked, since the package may have
@@ -162,12 +153,10 @@ function planLink(link: string, before: string | null, after: string | null): Ch
 
 function conflictNotices({ settings, state }: ClaudeFiles, wantsStatusLine: boolean): string[] {
   const { statusLine } = settingsIn(settings);
-  const claudeState = ifThere(() => readJson(state), NO_ACCESS) as {
-    mcpServers?: { meshwork?: object };
-  } | null;
+  const { mcpServers } = settingsIn(state);
 
   const notices: string[] = [];
-  if (claudeState?.mcpServers?.meshwork !== undefined)
+  if (isTable(mcpServers) && mcpServers['meshwork'] !== undefined)
     notices.push(
       'the plugin brings the MCP server meshwork: `claude mcp remove meshwork` takes out the one that is there',
     );
