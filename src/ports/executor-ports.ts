@@ -97,10 +97,12 @@ export class ExecutorPorts {
       const failed: number[] = [];
       for (const port of ports) {
         const mustOpen = !this.#backPorts.has(port) && !taken.has(port);
-        const back = mustOpen ? await this.#open(origin, port) : this.#backPorts.get(port);
-        if (back?.origin !== origin) failed.push(port);
+        const backPort = mustOpen
+          ? await this.#openBackPort(origin, port)
+          : this.#backPorts.get(port);
+        if (backPort?.origin !== origin) failed.push(port);
         // The job may have ended meanwhile.
-        else if (job !== null && this.#jobsWithTriedPorts.has(job)) back.jobs.add(job);
+        else if (job !== null && this.#jobsWithTriedPorts.has(job)) backPort.jobs.add(job);
       }
 
       this.#closeUnused();
@@ -142,11 +144,11 @@ export class ExecutorPorts {
     this.#forwards.delete(job);
     if (!this.#jobsWithTriedPorts.delete(job)) return;
 
-    const used = [...this.#backPorts].filter(([, { jobs }]) => jobs.has(job));
-    for (const [, { jobs }] of used) jobs.delete(job);
+    const portsOfJob = [...this.#backPorts].filter(([, { jobs }]) => jobs.has(job));
+    for (const [, { jobs }] of portsOfJob) jobs.delete(job);
     this.#closeUnused();
 
-    for (const [port, { origin }] of used)
+    for (const [port, { origin }] of portsOfJob)
       if (!this.#backPorts.has(port)) this.#resetConnectionsLater(origin, port);
   }
 
@@ -199,11 +201,11 @@ export class ExecutorPorts {
         if (this.#runningJob(origin, job) === undefined) continue;
         if (forward !== undefined) this.#noteForward(origin, { job, attempt }, forward);
 
-        const wanted = isRefused ? [] : one.back;
+        const wantedBack = isRefused ? [] : one.back;
         // An earlier daemon has started this job, and its ports were closed with that daemon.
-        if (wanted.length > 0 && !this.#jobsWithTriedPorts.has(job))
-          await this.openBackPorts(origin, job, wanted);
-        const back = this.#keepOnlyBackPorts(job, wanted);
+        if (wantedBack.length > 0 && !this.#jobsWithTriedPorts.has(job))
+          await this.openBackPorts(origin, job, wantedBack);
+        const back = this.#keepOnlyBackPorts(job, wantedBack);
 
         const ports = isRefused ? [] : this.#reachablePortsOf(origin, one);
         const listens = ports.slice(0, PORTS_MAX);
@@ -264,14 +266,14 @@ export class ExecutorPorts {
       error: messageOf(error),
     });
 
-  async #open(origin: NodeId, port: number): Promise<BackPort | null> {
+  async #openBackPort(origin: NodeId, port: number): Promise<BackPort | null> {
     const jobs = new Set<JobId>();
     const onSocket = (socket: Socket): void => void this.#forwardIfOwn(socket, origin, port, jobs);
     const close = await listenOnLoopback(port, onSocket, this.#options.log);
     if (close === null) return null;
-    const back = { origin, jobs, close };
-    this.#backPorts.set(port, back);
-    return back;
+    const backPort = { origin, jobs, close };
+    this.#backPorts.set(port, backPort);
+    return backPort;
   }
 
   /**

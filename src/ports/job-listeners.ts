@@ -39,7 +39,7 @@ export class JobListeners {
   readonly #running: () => readonly JobTree[];
   #found = new Map<string, Ports>();
   /** The pids of the processes that listened at the last search. */
-  #servers: readonly number[] = [];
+  #serverPids: readonly number[] = [];
   #last = { fingerprint: '', endMs: Number.NEGATIVE_INFINITY, tookMs: 0 };
   #scanning: Promise<void> | null = null;
 
@@ -63,7 +63,7 @@ export class JobListeners {
     const ageMs = nowMs() - this.#last.endMs;
     if (ageMs < Math.min(PAUSE_MS_MAX, this.#last.tookMs * SCAN_COST_FACTOR)) return;
 
-    const fingerprint = await system.listenersFingerprint(this.#servers);
+    const fingerprint = await system.listenersFingerprint(this.#serverPids);
     const looksUnchanged = fingerprint !== '' && fingerprint === this.#last.fingerprint;
     const hasNewJob = this.#running().some((tree) => !this.#found.has(attemptName(tree)));
     if (looksUnchanged && !hasNewJob && ageMs < AGE_MS_MAX) return;
@@ -73,7 +73,9 @@ export class JobListeners {
     this.#found = new Map(
       found.map(({ tree, listeners }) => [attemptName(tree), portsOf(listeners)]),
     );
-    this.#servers = [...new Set(found.flatMap(({ listeners }) => listeners.map(({ pid }) => pid)))];
+    this.#serverPids = [
+      ...new Set(found.flatMap(({ listeners }) => listeners.map(({ pid }) => pid))),
+    ];
     this.#last = { fingerprint, endMs: nowMs(), tookMs: nowMs() - startMs };
   }
 }

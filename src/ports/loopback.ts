@@ -74,7 +74,7 @@ export async function listenOnLoopback(
  */
 const CHECKS_MAX = 3;
 
-const freshList = sharedRuns(() => system.ownConnections());
+const readOwnConnections = sharedRuns(() => system.ownConnections());
 
 const addressText = (host = '', port = 0): string =>
   host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
@@ -87,6 +87,6 @@ export async function isOfOwnAccount(socket: Socket): Promise<boolean> {
   const theirEnd = addressText(socket.remoteAddress, socket.remotePort);
   const ourEnd = addressText(socket.localAddress, socket.localPort);
   for (let checks = 0; checks < CHECKS_MAX; checks++)
-    if ((await freshList()).has(`${theirEnd}->${ourEnd}`)) return true;
+    if ((await readOwnConnections()).has(`${theirEnd}->${ourEnd}`)) return true;
   return false;
 }

@@ -33,6 +33,7 @@ const NOTICES_MAX = 8;
 /** An attempt of this origin that runs on another node. */
 export interface RemoteJob extends AttemptKey {
   readonly node: NodeId;
+  /** The name of that node. */
   readonly name: string;
   /** Whether the ports on which the job listens are opened on this machine automatically. */
   readonly comeHere: boolean;
@@ -85,7 +86,7 @@ export class OriginPorts {
   /** Ports are opened one at a time, so that two jobs do not try for the same free port. */
   readonly #queue = new KeyedQueue();
   /** The nodes whose last list is still being worked on. They are not asked meanwhile. */
-  readonly #busy = new Set<NodeId>();
+  readonly #busyNodes = new Set<NodeId>();
   #timer: NodeJS.Timeout | null = null;
 
   constructor(tunnels: Tunnels, log: Logger) {
@@ -164,8 +165,8 @@ export class OriginPorts {
    * `node`, or `node` is this machine.
    */
   isServedAt(node: NodeId, job: JobId, port: number): boolean {
-    const isOwn = this.#jobs.get(job)?.opened.has(port) === true;
-    return isOwn || this.isForwardedTo(node, port) || this.#isThisMachine(node);
+    const isPortOfJob = this.#jobs.get(job)?.opened.has(port) === true;
+    return isPortOfJob || this.isForwardedTo(node, port) || this.#isThisMachine(node);
   }
 
   /** The ports that are open here for jobs on other nodes. */
@@ -244,8 +245,8 @@ export class OriginPorts {
    * list has none.
    */
   async receive(node: NodeId, { jobs }: TunnelMessageOf<'port.list'>): Promise<void> {
-    if (this.#busy.has(node)) return;
-    this.#busy.add(node);
+    if (this.#busyNodes.has(node)) return;
+    this.#busyNodes.add(node);
     try {
       for (const watched of this.#jobsOn(node)) {
         const { job, attempt } = watched;
@@ -255,7 +256,7 @@ export class OriginPorts {
     } catch (error) {
       this.#log.warn('the ports of jobs cannot be opened', { error: messageOf(error) });
     } finally {
-      this.#busy.delete(node);
+      this.#busyNodes.delete(node);
     }
   }
 
@@ -313,7 +314,7 @@ export class OriginPorts {
     // young.
     const older = all.filter(({ sinceMs }) => nowMs() - sinceMs >= POLL_MS_MIN / 2);
     for (const node of new Set(older.map((one) => one.node)))
-      if (!this.#busy.has(node)) this.#askForPorts(node);
+      if (!this.#busyNodes.has(node)) this.#askForPorts(node);
 
     const youngest = all.at(-1);
     this.#timer =
@@ -393,11 +394,11 @@ function validNoticesOf(watched: Watched): string[] {
 
 function withheldNotice(
   { name, comeHere, forward }: RemoteJob,
-  { listens, unlisted }: ReportOfJob,
+  { listens, unlisted: firstUnlisted }: ReportOfJob,
 ): string | null {
   if (forward !== undefined && !listens.includes(forward.port_there))
     return `${name} opens no port by hand: it runs an earlier release, no longer takes your jobs (exec.accept), or restricts commands (exec.user, exec.mode, exec.deny)`;
-  if (!comeHere || unlisted === undefined) return null;
-  const remedy = `\`${cliCommand(`ports open ${name}:${unlisted}`)}\` opens one more`;
-  return `at most ${PORTS_MAX} ports of a job open here, so those from ${unlisted} on stay closed; ${remedy}`;
+  if (!comeHere || firstUnlisted === undefined) return null;
+  const remedy = `\`${cliCommand(`ports open ${name}:${firstUnlisted}`)}\` opens one more`;
+  return `at most ${PORTS_MAX} ports of a job open here, so those from ${firstUnlisted} on stay closed; ${remedy}`;
 }

@@ -77,8 +77,8 @@ export class PortHolders {
     const last = this.#searched.get(port);
     if (last?.socket !== socket || nowMs() - last.atMs > KEPT_MS_MAX) return null;
 
-    const running = this.#options.running().map(({ job }) => job);
-    return last.jobs.every((job) => running.includes(job)) ? holderOf(last.jobs) : null;
+    const runningJobs = this.#options.running().map(({ job }) => job);
+    return last.jobs.every((job) => runningJobs.includes(job)) ? holderOf(last.jobs) : null;
   }
 
   async #find(sockets: ReadonlyMap<number, string>): Promise<ReadonlyMap<number, Holder>> {

@@ -95,10 +95,10 @@ export class TakenPorts {
     if (this.#hasComplaintNamedPort) return [];
 
     const { isOutputRead, commandOf } = this.#attempt;
-    const withoutWitness = isOutputRead
+    const evenWithoutComplaint = isOutputRead
       ? held.filter(({ job }) => commandOf(job) === command)
       : held;
-    const possible = [...withoutWitness, ...this.#heldAtComplaint.values()];
+    const possible = [...evenWithoutComplaint, ...this.#heldAtComplaint.values()];
     // Nobody asks for an ephemeral port by default, and a test suite may hold dozens.
     return possible.filter(({ port }) => port < EPHEMERAL_PORT_MIN);
   }
@@ -117,7 +117,8 @@ export class TakenPorts {
 
 /** Whether a command has the port's number, other than in an address to connect to. */
 function mayListenOn(command: string, port: number): boolean {
-  const connectedTo = localPortsInWords('', [command], false);
+  const isKnownServer = false;
+  const connectedTo = localPortsInWords('', [command], isKnownServer);
   const isClient = connectedTo.some((named) => named.port === port);
   return !isClient && new RegExp(String.raw`(?<![\w.])${port}(?![\w.])`).test(command);
 }

@@ -34,7 +34,7 @@ export class Tunnel {
   #wasAnswered = false;
   /** The last bytes that were read from the socket, and the offset at which they begin. */
   #kept: Buffer[] = [];
-  #keptFrom = 0;
+  #keptOffset = 0;
   #readBytes = 0;
   #hasReadEnd = false;
   /** Set once the other node has said that it has all bytes and their end. */
@@ -51,7 +51,7 @@ export class Tunnel {
   #hasReceivedEnd = false;
   #isClosed = false;
   #lastUsedMs = nowMs();
-  #timer: NodeJS.Timeout | undefined;
+  #relinkTimer: NodeJS.Timeout | undefined;
 
   /** @param socket must allow half-open connections */
   constructor(socket: Socket, windowBytes: number, events: TunnelEvents) {
@@ -120,8 +120,8 @@ export class Tunnel {
   awaitLink(): void {
     this.#dropStreams();
     this.#socket.pause();
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.reset(), RELINK_MS_MAX).unref();
+    clearTimeout(this.#relinkTimer);
+    this.#relinkTimer = setTimeout(() => this.reset(), RELINK_MS_MAX).unref();
   }
 
   /** Ends the connection on both nodes, whatever is still under way. */
@@ -133,7 +133,7 @@ export class Tunnel {
 
   #open(mux: StreamMux, outId: number, inId: number): void {
     this.#dropStreams();
-    clearTimeout(this.#timer);
+    clearTimeout(this.#relinkTimer);
     const onAbort = (): void => (mux.isDead ? this.awaitLink() : this.reset());
     const onSent = (): void => {
       if (this.#isSending && out.queuedBytes === 0) this.#socket.resume();
@@ -150,9 +150,9 @@ export class Tunnel {
   #sendFrom(offset: number): void {
     const out = this.#streams?.out;
     if (out === undefined) return;
-    if (!Number.isInteger(offset) || offset < this.#keptFrom || offset > this.#readBytes)
+    if (!Number.isInteger(offset) || offset < this.#keptOffset || offset > this.#readBytes)
       return this.reset();
-    out.write(Buffer.concat(this.#kept).subarray(offset - this.#keptFrom));
+    out.write(Buffer.concat(this.#kept).subarray(offset - this.#keptOffset));
     this.#isSending = true;
     this.#wasAnswered = true;
     if (this.#hasReadEnd) out.end();
@@ -176,19 +176,19 @@ export class Tunnel {
 
   #forgetBeforeLastWindow(): void {
     for (let oldest = this.#kept[0]; oldest !== undefined; oldest = this.#kept[0]) {
-      const bytesAfterIt = this.#readBytes - this.#keptFrom - oldest.byteLength;
+      const bytesAfterIt = this.#readBytes - this.#keptOffset - oldest.byteLength;
       if (bytesAfterIt < this.#windowBytes) return;
-      this.#keptFrom += oldest.byteLength;
+      this.#keptOffset += oldest.byteLength;
       this.#kept.shift();
     }
   }
 
   /** At the node that has offered the streams, the first bytes are the answer: see OFFSET_BYTES. */
-  #onReceived(bytes: Buffer, from: IncomingStream): void {
+  #onReceived(bytes: Buffer, incoming: IncomingStream): void {
     const answerBytes = this.#isSending ? 0 : OFFSET_BYTES;
     if (bytes.byteLength < answerBytes) return this.reset();
     if (answerBytes > 0) this.#sendFrom(bytes.readDoubleBE());
-    from.consumed(answerBytes);
+    incoming.consumed(answerBytes);
 
     const payload = bytes.subarray(answerBytes);
     if (!this.#isClosed && payload.byteLength > 0) this.#onArrived(payload);
@@ -205,12 +205,12 @@ export class Tunnel {
     const piece = this.#arrived.shift();
     if (piece === undefined) return;
     if (piece === 'end') return this.#onReceivedEnd();
-    const from = this.#streams?.in;
+    const incoming = this.#streams?.in;
     this.#isWriting = true;
     this.#receivedBytes += piece.byteLength;
     this.#socket.write(piece, () => {
       this.#isWriting = false;
-      from?.consumed(piece.byteLength);
+      incoming?.consumed(piece.byteLength);
       this.#writeNext();
     });
   }
@@ -236,7 +236,7 @@ export class Tunnel {
   #close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    clearTimeout(this.#timer);
+    clearTimeout(this.#relinkTimer);
     this.#dropStreams();
     this.#kept = [];
     const socket = this.#socket;

@@ -13,6 +13,7 @@ const COMPUTING_MS_MAX = 600_000;
 /** No machine can start PIDS_MIN processes within this time. */
 const PIDS_MIN_MS = 1000;
 const NEW_PIDS_ROUNDS_MAX = 20;
+const NO_SIGNALS = [] as const;
 
 /**
  * Finds the leftovers of a command. Usually there are none, which a scan of the newest pids shows
@@ -70,7 +71,7 @@ export async function waitWhileLeftoversWork(
   while (leftovers.length > 0 && mayWait()) {
     const bytesBefore = output.writtenBytes();
     const ticksBefore = new Map(leftovers.map(({ pid }) => [pid, pipeReaderAt(pid)?.ticks]));
-    leftovers = await processTree.waitUntilGone(leftovers, SILENCE_MS_MAX, []);
+    leftovers = await processTree.waitUntilGone(leftovers, SILENCE_MS_MAX, NO_SIGNALS);
 
     if (output.writtenBytes() > bytesBefore || output.isHeldBack()) {
       wroteAtMs = performance.now();

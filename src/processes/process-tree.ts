@@ -73,7 +73,7 @@ export class ProcessTree {
   readonly #log: Logger;
   readonly #cgroup: ControlGroup | null;
   /** The start tag of each process that a scan has found, by its pid. */
-  readonly #known = new Map<number, string>();
+  readonly #knownStartTags = new Map<number, string>();
   #lastTable: readonly ProcessRow[] = [];
 
   constructor(tree: JobTree, cgroup: ControlGroup | null, log: Logger) {
@@ -100,13 +100,13 @@ export class ProcessTree {
       inCgroup.has(row.pid) ||
       cookieFiles.get(row.pid)?.endsWith(`/${attemptName(this.#tree)}`) === true ||
       carriesCookie(environmentOf(row.pid), this.#tree);
-    const found = membersOf(this.#lastTable, this.#tree.leaderPid, this.#known, isOurs);
+    const found = membersOf(this.#lastTable, this.#tree.leaderPid, this.#knownStartTags, isOurs);
 
     const servers = this.#serversOfViewAmong(found, environmentOf);
     for (const { pid } of servers) if (inCgroup.has(pid)) this.#cgroup?.moveOut(pid);
 
     const members = found.filter((row) => !servers.has(row));
-    for (const row of members) this.#known.set(row.pid, row.startTag);
+    for (const row of members) this.#knownStartTags.set(row.pid, row.startTag);
     return members;
   }
 
@@ -131,10 +131,10 @@ export class ProcessTree {
 
     const ownGroups = new Set<number>();
     for (const { pid, pgid } of members) {
-      if (groupsWithStrangers.has(pgid) || pgid <= 1) this.#kill(pid, signal);
+      if (groupsWithStrangers.has(pgid) || pgid <= 1) this.#sendSignal(pid, signal);
       else ownGroups.add(pgid);
     }
-    for (const pgid of ownGroups) this.#kill(-pgid, signal);
+    for (const pgid of ownGroups) this.#sendSignal(-pgid, signal);
   }
 
   /**
@@ -203,11 +203,11 @@ export class ProcessTree {
    * control group.
    */
   signalGroup(signal: 'SIGINT' | 'SIGHUP' | 'SIGKILL' | 'SIGSTOP' | 'SIGCONT'): void {
-    if (this.#tree.leaderPid !== null) this.#kill(-this.#tree.leaderPid, signal);
+    if (this.#tree.leaderPid !== null) this.#sendSignal(-this.#tree.leaderPid, signal);
     if (signal === 'SIGKILL') this.#cgroup?.kill();
   }
 
-  #kill(target: number, signal: NodeJS.Signals): void {
+  #sendSignal(target: number, signal: NodeJS.Signals): void {
     const kill = (): unknown => ifThere(() => process.kill(target, signal), ['ESRCH']);
     tryOrWarn(this.#log, 'cannot signal a process', { job: this.#tree.job, target, signal }, kill);
   }

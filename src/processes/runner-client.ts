@@ -130,7 +130,7 @@ export class RunnerClient {
   readonly #frames: FrameSocket;
   readonly #process: WatchedProcess;
   readonly #options: ClientOptions;
-  readonly #open = new Map<string, OpenAttempt>();
+  readonly #openAttempts = new Map<string, OpenAttempt>();
   readonly #reads = new Pending<number, ReadEnd>();
   readonly #stdinResumptions = new Pending<number, number | null>();
   readonly #steers = new Pending<number, SteerEnd>();
@@ -193,14 +193,15 @@ export class RunnerClient {
     const reportNotRun = (message: string): void =>
       endUnstarted(this.mux, request, handlers, message);
     if (this.#state !== 'alive') return reportNotRun(NOT_ALIVE);
-    if (this.#open.has(attemptName(key))) return reportNotRun('this attempt is running already.');
+    if (this.#openAttempts.has(attemptName(key)))
+      return reportNotRun('this attempt is running already.');
 
-    this.#open.set(attemptName(key), { key, handlers, result: null, reportNotRun });
+    this.#openAttempts.set(attemptName(key), { key, handlers, result: null, reportNotRun });
     const { logBytesMax, contain = true } = this.#options;
     const fits = this.#send({ t: 'runner.run', log_bytes_max: logBytesMax, ...request, contain });
     if (fits) return;
 
-    this.#open.delete(attemptName(key));
+    this.#openAttempts.delete(attemptName(key));
     reportNotRun('the command and its environment exceed 1 MiB. Nothing was run.');
   }
 
@@ -209,20 +210,20 @@ export class RunnerClient {
    * ended.
    */
   adopt(key: AttemptKey, handlers: RunHandlers): void {
-    const open = this.#open.get(attemptName(key));
+    const open = this.#openAttempts.get(attemptName(key));
     const end = (result: RunResult): void => void setImmediate(() => handlers.onEnded(result));
     if (open === undefined || open.handlers !== null)
       return end(emptyResult({ kind: 'unknown', message: 'the runner has no such attempt' }));
 
     open.handlers = handlers;
     if (open.result === null) return;
-    this.#open.delete(attemptName(key));
+    this.#openAttempts.delete(attemptName(key));
     end(open.result);
   }
 
   /** Ends the process tree: SIGTERM, after 5 s SIGKILL. Unknown attempts are ignored. */
   cancel(job: JobId, attempt: number, signal: StopSignal = 'SIGTERM'): void {
-    if (this.#open.has(attemptName({ job, attempt })))
+    if (this.#openAttempts.has(attemptName({ job, attempt })))
       this.#send({ t: 'runner.cancel', job, attempt, signal });
   }
 
@@ -300,8 +301,8 @@ export class RunnerClient {
    * Lets the runner forget a result that is on the daemon's disk. It keeps the output until `drop`.
    */
   acknowledge(key: AttemptKey): void {
-    const open = this.#open.get(attemptName(key));
-    if (open !== undefined && open.result !== null) this.#open.delete(attemptName(key));
+    const open = this.#openAttempts.get(attemptName(key));
+    if (open !== undefined && open.result !== null) this.#openAttempts.delete(attemptName(key));
     this.#send({ t: 'runner.acknowledge', ...attemptKey(key) });
   }
 
@@ -326,7 +327,7 @@ export class RunnerClient {
   release(): void {
     if (this.#state !== 'alive') return;
     this.#state = 'closed';
-    this.#open.clear();
+    this.#openAttempts.clear();
     this.#isReleased = true;
     this.#settleRequests();
     this.#frames.endAndUnref();
@@ -359,7 +360,7 @@ export class RunnerClient {
   }
 
   get #running(): OpenAttempt[] {
-    return [...this.#open.values()].filter(({ result }) => result === null);
+    return [...this.#openAttempts.values()].filter(({ result }) => result === null);
   }
 
   #send(message: ToRunner): boolean {
@@ -378,7 +379,7 @@ export class RunnerClient {
     const message = parsed.data;
     if (message.t === 'runner.hello') return this.#onHello(message);
     if (this.#hello === null) return 'it did not greet';
-    return this.#isReady ? this.#onMessage(message) : this.#onKept(message);
+    return this.#isReady ? this.#onMessage(message) : this.#onMessageBeforeReady(message);
   }
 
   #onHello(hello: FromRunnerOf<'runner.hello'>): string | null {
@@ -390,8 +391,8 @@ export class RunnerClient {
     return null;
   }
 
-  /** Handles the messages before `runner.ready`, which list the attempts of an earlier daemon. */
-  #onKept(message: FromRunner): string | null {
+  /** The messages before `runner.ready` list the attempts of an earlier daemon. */
+  #onMessageBeforeReady(message: FromRunner): string | null {
     if (message.t === 'runner.ready') {
       this.#isReady = true;
       this.#onReady(null);
@@ -404,7 +405,7 @@ export class RunnerClient {
     this.kept.push(kept);
     const key = attemptKey(kept);
     const result = kept.kind === 'ended' ? kept.result : null;
-    this.#open.set(attemptName(key), { key, handlers: null, result, reportNotRun: null });
+    this.#openAttempts.set(attemptName(key), { key, handlers: null, result, reportNotRun: null });
     return null;
   }
 
@@ -415,7 +416,7 @@ export class RunnerClient {
       case 'runner.started':
         return this.#onStarted(message, message.pid);
       case 'runner.items': {
-        const handlers = this.#open.get(attemptName(message))?.handlers;
+        const handlers = this.#openAttempts.get(attemptName(message))?.handlers;
         handlers?.onLastItemRuns?.(message.ended, message.pid);
         return null;
       }
@@ -440,7 +441,7 @@ export class RunnerClient {
   }
 
   #onStarted(key: AttemptKey, pid: number | null): null {
-    const open = this.#open.get(attemptName(key));
+    const open = this.#openAttempts.get(attemptName(key));
     if (open === undefined) return null;
     open.reportNotRun = null;
     open.handlers?.onStarted(pid);
@@ -449,13 +450,13 @@ export class RunnerClient {
 
   #onAttemptEnded(message: FromRunnerOf<'runner.ended'>): string | null {
     const name = attemptName(message);
-    const open = this.#open.get(name);
+    const open = this.#openAttempts.get(name);
     if (open === undefined)
       return this.#state === 'alive' ? `it spoke of ${name}, which it was not given` : null;
 
     open.result = runResultSchema.parse(message);
     if (open.handlers !== null) {
-      this.#open.delete(name);
+      this.#openAttempts.delete(name);
       open.handlers.onEnded(open.result);
     }
     if (this.#running.length === 0) this.#onIdle?.();
@@ -470,8 +471,8 @@ export class RunnerClient {
     this.#logRefusalOnce(order);
     if (order === 'runner.run' && job !== null && attempt !== null) {
       const name = attemptName({ job, attempt });
-      const open = this.#open.get(name);
-      this.#open.delete(name);
+      const open = this.#openAttempts.get(name);
+      this.#openAttempts.delete(name);
       open?.reportNotRun?.(`${NOT_UNDERSTOOD}. Nothing was run.`);
     }
     if (order === 'runner.steer') this.#steers.settleAll('older');
@@ -512,7 +513,10 @@ export class RunnerClient {
     await this.#process.whenExited();
 
     this.#deathMessage = `the runner died: ${reason ?? this.#process.exitMessage() ?? 'no reason known'}`;
-    this.#options.log.error(this.#deathMessage, { pid: this.pid, attempts: this.#open.size });
+    this.#options.log.error(this.#deathMessage, {
+      pid: this.pid,
+      attempts: this.#openAttempts.size,
+    });
     await this.#endAttempts(this.#deathMessage);
 
     this.#state = 'dead';
@@ -525,7 +529,7 @@ export class RunnerClient {
    */
   async #endAttempts(message: string): Promise<void> {
     const running = this.#running;
-    this.#open.clear();
+    this.#openAttempts.clear();
     this.#settleRequests();
     const { socketPath, log } = this.#options;
     const keys = running.map(({ key }) => key);

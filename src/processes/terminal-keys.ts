@@ -50,13 +50,17 @@ export async function isTerminalRead(device: string, pids: readonly number[]): P
   const calls = CALLS[process.arch];
   if (calls === undefined) return true;
   const waits = await Promise.all(
-    pids.map((pid) => unlessGone(waitsFor(device, `/proc/${pid}`, calls))),
+    pids.map((pid) => unlessGone(waitsForTerminal(device, `/proc/${pid}`, calls))),
   );
   return waits.includes(true) || CHANGED_MODE.test(await settingsOf(device));
 }
 
 /** @param folder that of the process in /proc */
-async function waitsFor(device: string, folder: string, calls: CallNumbers): Promise<boolean> {
+async function waitsForTerminal(
+  device: string,
+  folder: string,
+  calls: CallNumbers,
+): Promise<boolean> {
   for (const thread of await readdir(`${folder}/task`)) {
     const line = await unlessGone(readFile(`${folder}/task/${thread}/syscall`, 'latin1'));
     const [call = -1, ...args] = (line ?? 'running').split(' ').map(Number);
@@ -161,9 +165,10 @@ async function suspendKeyByProc(leaderPid: number, settings: string): Promise<Su
   const fieldsAfterName = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const foregroundGroup = Number(fieldsAfterName[5]);
 
-  if (foregroundGroup !== leaderPid || hasSignal(status, 'SigIgn', 'SIGTSTP')) return 'is_its_own';
+  if (foregroundGroup !== leaderPid || isSignalInMask(status, 'SigIgn', 'SIGTSTP'))
+    return 'is_its_own';
   if (makesSignalOfCtrlZ(settings)) return 'stops';
-  return hasSignal(status, 'SigCgt', 'SIGTSTP') ? 'is_read' : 'is_its_own';
+  return isSignalInMask(status, 'SigCgt', 'SIGTSTP') ? 'is_read' : 'is_its_own';
 }
 
 /**
@@ -185,10 +190,14 @@ const settingsOf = (device: string): Promise<string> =>
 
 /** @throws if the process has ended, or there is no /proc */
 export const ignoresInterrupt = async (pid: number): Promise<boolean> =>
-  hasSignal(await readFile(`/proc/${pid}/status`, 'latin1'), 'SigIgn', 'SIGINT');
+  isSignalInMask(await readFile(`/proc/${pid}/status`, 'latin1'), 'SigIgn', 'SIGINT');
 
 /** Whether a process ignores (`SigIgn`) or catches (`SigCgt`) a signal, by its status in /proc. */
-function hasSignal(status: string, mask: 'SigIgn' | 'SigCgt', signal: NodeJS.Signals): boolean {
+function isSignalInMask(
+  status: string,
+  mask: 'SigIgn' | 'SigCgt',
+  signal: NodeJS.Signals,
+): boolean {
   const hexDigits = new RegExp(`^${mask}:\\s*(\\w+)`, 'm').exec(status)?.[1] ?? '0';
   const bitOfSignal = 1n << BigInt(constants.signals[signal] - 1);
   return (BigInt(`0x${hexDigits}`) & bitOfSignal) !== 0n;

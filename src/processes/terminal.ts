@@ -249,18 +249,18 @@ class TerminalProcess implements SpawnedProcess {
     this.#hasExited = true;
     // Little output can be left, but it would be lost if nobody read it now.
     this.#terminal.resume();
-    this.#releaseOnceSilent(POLLS_AFTER_EXIT_MAX);
+    this.#closeHeldFdOnceSilent(POLLS_AFTER_EXIT_MAX);
   }
 
-  #releaseOnceSilent(pollsLeft: number): void {
+  #closeHeldFdOnceSilent(pollsLeft: number): void {
     this.#pollTimer = setTimeout(() => {
-      if (!this.#hasOutputSincePoll || pollsLeft === 1) return this.#release();
+      if (!this.#hasOutputSincePoll || pollsLeft === 1) return this.#closeHeldFd();
       this.#hasOutputSincePoll = false;
-      this.#releaseOnceSilent(pollsLeft - 1);
+      this.#closeHeldFdOnceSilent(pollsLeft - 1);
     }, SILENT_MS);
   }
 
-  #release(): void {
+  #closeHeldFd(): void {
     clearTimeout(this.#pollTimer);
     if (this.#heldFd !== null) closeQuietly(this.#heldFd, this.#log);
     this.#heldFd = null;
@@ -269,7 +269,7 @@ class TerminalProcess implements SpawnedProcess {
   /** Called after the last output, up to 200 ms late if other processes hold the terminal. */
   #onExitReported(): void {
     this.#isExitReported = true;
-    this.#release();
+    this.#closeHeldFd();
     if (!this.stdout.destroyed) this.stdout.push(null);
   }
 }

@@ -87,8 +87,8 @@ class FileJournal {
   /** True if a failed append left an incomplete record that could not be cut off yet. */
   #hasTornEnd = false;
   #isClosed = false;
-  #appended = 0;
-  #synced = 0;
+  #appendedCount = 0;
+  #syncedCount = 0;
   #syncing: Promise<void> | null = null;
   #rewriting: Promise<void> | null = null;
   /** Lines appended since a rewrite began. They are written after the rewritten ones. */
@@ -130,7 +130,7 @@ class FileJournal {
       throw this.#undoAppend(error);
     }
     this.bytes += line.byteLength;
-    this.#appended += 1;
+    this.#appendedCount += 1;
     if (this.#rewriting !== null) this.#rewriteBacklog.push(line);
   }
 
@@ -140,9 +140,9 @@ class FileJournal {
    */
   async sync(): Promise<void> {
     assert(!this.#isClosed, 'synced a journal that was closed');
-    const wanted = this.#appended;
+    const wantedCount = this.#appendedCount;
     // A sync that is already under way may not include the last record.
-    while (this.#synced < wanted) {
+    while (this.#syncedCount < wantedCount) {
       this.#syncing ??= this.#forceFileToDisk();
       await this.#syncing;
     }
@@ -174,10 +174,10 @@ class FileJournal {
   }
 
   async #forceFileToDisk(): Promise<void> {
-    const covers = this.#appended;
+    const coveredCount = this.#appendedCount;
     try {
       await forceToDisk(this.#fd);
-      this.#synced = Math.max(this.#synced, covers);
+      this.#syncedCount = Math.max(this.#syncedCount, coveredCount);
     } catch (error) {
       throw ioError(`the journal ${this.#path} cannot be forced to the disk`, error);
     } finally {
@@ -205,7 +205,7 @@ class FileJournal {
       fd = null;
       this.bytes = bytes;
       this.#hasTornEnd = false;
-      this.#synced = this.#appended;
+      this.#syncedCount = this.#appendedCount;
       await Promise.allSettled([this.#syncing]);
       closeSync(oldFd);
       flushPath(dirname(this.#path));

@@ -47,9 +47,9 @@ export async function findListeners(pids: readonly number[]): Promise<Listener[]
   });
 }
 
-/** A socket that no process holds any more has the inode 0, and may seem to be root's. */
 export async function findOwnConnections(): Promise<ReadonlySet<string>> {
   const rows = tcpRows(await readTcpTables());
+  // A socket that no process holds any more has the inode 0, and may seem to be root's.
   const own = rows.filter(({ uid, inode }) => uid === process.getuid?.() && inode !== '0');
   return new Set(
     own.map(({ local, remote }) => `${formatSocketEnd(local)}->${formatSocketEnd(remote)}`),

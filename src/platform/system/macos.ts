@@ -147,7 +147,7 @@ export class Macos implements System {
 
   async #commandLines(flags: string): Promise<ReadonlyMap<number, string>> {
     const output = await this.#run(PS, flags, '-o', 'pid=,command=');
-    return new Map(linesIn(output ?? '').map(({ pid, line }) => [pid, line]));
+    return new Map(commandLinesIn(output ?? '').map(({ pid, line }) => [pid, line]));
   }
 
   async filesAt(descriptor: number): Promise<ReadonlyMap<number, string>> {
@@ -161,7 +161,7 @@ export class Macos implements System {
   }
 
   ownCommandLines(): { readonly pid: number; readonly line: string }[] {
-    return linesIn(
+    return commandLinesIn(
       this.#runSync(PS, '-ww', '-U', String(process.getuid?.()), '-o', 'pid=,command='),
     );
   }
@@ -303,7 +303,7 @@ export class Macos implements System {
   }
 }
 
-const linesIn = (text: string): { pid: number; line: string }[] =>
+const commandLinesIn = (text: string): { pid: number; line: string }[] =>
   [...text.matchAll(/^ *(\d+) +(.*)$/gm)].map(([, pid, line = '']) => ({ pid: Number(pid), line }));
 
 /** @param text output of `ps` with PS_COLUMNS */
@@ -355,8 +355,9 @@ function writtenInodesInLsof(text: string, query?: WriterQuery): ReadonlySet<num
   let isWritten = false;
   for (const line of text.split('\n')) {
     const isMapping = line === 'ftxt' || line === 'fmem';
+    const isWriteAccess = line === 'aw' || line === 'au';
     if (line.startsWith('f')) isWritten = isMapping && query?.countsUnclear === true;
-    else if (line === 'aw' || line === 'au') isWritten = true;
+    else if (isWriteAccess) isWritten = true;
     else if (line.startsWith('i') && isWritten) inodes.add(Number(line.slice(1)));
   }
   return inodes;

@@ -53,12 +53,12 @@ export class Attempts {
    * Folder with an empty file for each unacknowledged attempt: after a crash, the next runner ends
    * and reports it.
    */
-  readonly #journal: string;
+  readonly #journalFolder: string;
 
   constructor(options: AttemptsOptions) {
     this.#options = options;
-    this.#journal = path.join(options.home, 'runner-jobs');
-    mkdirSync(this.#journal, { recursive: true, mode: 0o700 });
+    this.#journalFolder = path.join(options.home, 'runner-jobs');
+    mkdirSync(this.#journalFolder, { recursive: true, mode: 0o700 });
   }
 
   get isIdle(): boolean {
@@ -96,13 +96,13 @@ export class Attempts {
    * cgroups.
    */
   restore(leftoverGroups: ReadonlyMap<string, ControlGroup>): void {
-    for (const name of readdirSync(this.#journal)) {
+    for (const name of readdirSync(this.#journalFolder)) {
       const key = parseAttemptName(name);
       if (key === null) continue;
-      const { output, result } = this.#loadOrCreate(name);
-      const parsed = parseResult(result ?? '');
-      if (parsed === null) this.#lost.set(name, key);
-      else this.#ended.set(name, { key, result: parsed, output });
+      const { output, result: resultJson } = this.#loadOrCreate(name);
+      const result = parseResult(resultJson ?? '');
+      if (result === null) this.#lost.set(name, key);
+      else this.#ended.set(name, { key, result, output });
     }
 
     // A control group may outlast the attempt's result, and may still have processes.
@@ -123,7 +123,7 @@ export class Attempts {
 
     const key = attemptKey(order);
     const name = attemptName(key);
-    const cookieFile = path.join(this.#journal, name);
+    const cookieFile = path.join(this.#journalFolder, name);
     const attempt = new Attempt({ ...order, cookieFile }, mux, this.#hostOf(key));
     this.#running.set(name, { key, attempt });
 
@@ -205,11 +205,12 @@ export class Attempts {
     const ended = this.#ended.get(name);
     if (ended === undefined) return;
     this.#ended.delete(name);
-    const cookieFile = path.join(this.#journal, name);
+    const cookieFile = path.join(this.#journalFolder, name);
     tryOrWarn(this.#options.log, 'cannot strike an attempt off', { name }, () =>
       rmSync(cookieFile, { force: true }),
     );
-    ended.output.trim(() => true);
+    const mayDropAnything = (): boolean => true;
+    ended.output.trim(mayDropAnything);
   }
 
   /** Removes all that is kept of an attempt, unless its processes may still run. */

@@ -29,7 +29,7 @@ const LEFTOVER_GRACE_MS = 500;
 const KEPT_LEFTOVER_WAIT_MS = 1000;
 const MESSAGE_CHARS_MAX = 500;
 const NO_EXIT: Exit = { code: null, signal: null };
-const TEXT = new TextEncoder();
+const ENCODER = new TextEncoder();
 
 /** What has ended a command: itself, its time limit, or a request. */
 export type Cause = 'exited' | 'timeout' | 'cancelled';
@@ -196,7 +196,7 @@ export class CommandRun {
     started.steering.close();
     stdin?.close();
 
-    const leftRunning = this.#mayHaveLeftovers()
+    const leftRunning = this.#needsLeftoverSearch()
       ? await this.#endLeftovers(started, startMs, durationMs)
       : 0;
     const cause = (this.#cause ??= 'exited');
@@ -271,7 +271,7 @@ export class CommandRun {
     await processTree.end(await processTree.scan(), killAfterMs);
   }
 
-  #mayHaveLeftovers(): boolean {
+  #needsLeftoverSearch(): boolean {
     // The whole process tree is being ended already.
     if (this.#cause !== null) return false;
 
@@ -379,7 +379,7 @@ export class CommandRun {
     const lineEnd = this.#order.terminal === null ? '\n' : '\r\n';
     // An unfinished line of stdout counts, too, since a reader may join both streams.
     const endOfOpenLine = this.#pumps.some((pump) => pump.isMidLine) ? lineEnd : '';
-    this.#pumps.at(-1)?.write(TEXT.encode(`${endOfOpenLine}meshwork: ${text}${lineEnd}`));
+    this.#pumps.at(-1)?.write(ENCODER.encode(`${endOfOpenLine}meshwork: ${text}${lineEnd}`));
   }
 }
 

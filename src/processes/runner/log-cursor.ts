@@ -35,7 +35,7 @@ export class LogCursor {
   /** What is left of the present record's payload; 0 at a header. */
   #recordBytesLeft = 0;
   /** Whether the present record belongs to the stream. */
-  #isWanted = false;
+  #isRecordWanted = false;
   #file: { readonly fd: number; readonly segment: Segment } | null = null;
 
   /** @param offset at most the end of the log */
@@ -82,13 +82,13 @@ export class LogCursor {
 
       const hasMore =
         this.#at < segment.bytes && !this.#holdsNoneOfStream(segment) && !this.#isGone(segment);
-      const read = hasMore ? this.#readBlock(segment, bytesMax) : this.#leave(segment);
+      const read = hasMore ? this.#readBlock(segment, bytesMax) : this.#leaveSegment(segment);
       if (read !== null) return read;
     }
   }
 
   /** Goes on to the next segment. Null if there is one, and no wanted bytes were dropped before it. */
-  #leave(segment: Segment): CursorRead | null {
+  #leaveSegment(segment: Segment): CursorRead | null {
     const next = this.#log.segments.find((each) => each.number > segment.number);
     if (next === undefined) {
       this.#at = Math.max(this.#at, segment.bytes);
@@ -157,7 +157,7 @@ export class LogCursor {
         if (block.length - at < RECORD_HEADER_BYTES) break;
         this.#startRecord(block[at] ?? 0, block.readUInt32BE(at + 1));
         at += RECORD_HEADER_BYTES;
-      } else if (!this.#isWanted) {
+      } else if (!this.#isRecordWanted) {
         at += this.#recordBytesLeft;
         this.#recordBytesLeft = 0;
       } else {
@@ -180,7 +180,7 @@ export class LogCursor {
     if (!isRecordHeader(kind, length))
       throw new Error(`${this.#segment?.path ?? 'a log'} is damaged after byte ${this.#at}`);
     this.#recordBytesLeft = length;
-    this.#isWanted =
+    this.#isRecordWanted =
       (kind === RECORD_STDOUT && this.#stream !== 'stderr') ||
       (kind === RECORD_STDERR && this.#stream !== 'stdout');
   }

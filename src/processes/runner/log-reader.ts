@@ -104,7 +104,7 @@ export class LogReader implements LogFollower {
 
     this.#isCaughtUp = false;
     this.#cursor.moveTo(place, chunkOffset);
-    if (isBulk) setTimeout(() => this.#sendFromDisk(), BULK_PAUSE_MS);
+    if (isBulk) setTimeout(() => this.#sendBacklog(), BULK_PAUSE_MS);
   }
 
   #isBulkOutput(): boolean {
@@ -114,7 +114,7 @@ export class LogReader implements LogFollower {
 
   ended(): void {
     if (this.#isCaughtUp) this.#endStream(this.#cursor.offset);
-    else this.#sendFromDisk();
+    else this.#sendBacklog();
   }
 
   /** Aborts the stream, which tells the reader that something is missing. */
@@ -132,21 +132,21 @@ export class LogReader implements LogFollower {
       const message = `the output ends at byte ${end}, before byte ${this.#firstOffset}`;
       return this.#reportEnd({ ok: false, kind: 'past_end', end, message });
     }
-    this.#sendFromDisk();
+    this.#sendBacklog();
   }
 
   #onSent(bytes: number): void {
     this.#sentBytes += bytes;
     this.#sentAtMs = performance.now();
-    this.#sendFromDisk();
+    this.#sendBacklog();
     this.#handlers.onProgress?.();
   }
 
-  #sendFromDisk(): void {
+  #sendBacklog(): void {
     if (this.#isSending || this.#isCaughtUp) return;
     this.#isSending = true;
     try {
-      while (this.#isReading && this.#outgoing.queuedBytes === 0) this.#sendNext();
+      while (this.#mayReadOn && this.#outgoing.queuedBytes === 0) this.#sendNext();
     } catch (error) {
       this.#outgoing.abort();
       const end = offsetIn(this.#log.ends, this.stream);
@@ -161,7 +161,7 @@ export class LogReader implements LogFollower {
     }
   }
 
-  get #isReading(): boolean {
+  get #mayReadOn(): boolean {
     return !this.#isDone && !this.#isCaughtUp && this.#nextOffset === null;
   }
 
@@ -193,9 +193,9 @@ export class LogReader implements LogFollower {
   }
 
   #onStreamEnd(cutBy: CutBy): void {
-    const next = this.#nextOffset ?? this.sentOffset;
-    const ended = this.#log.isEnded && next >= offsetIn(this.#log.ends, this.stream);
-    const nextOffset = cutBy === null ? next : this.sentOffset;
+    const offsetIfUncut = this.#nextOffset ?? this.sentOffset;
+    const ended = this.#log.isEnded && offsetIfUncut >= offsetIn(this.#log.ends, this.stream);
+    const nextOffset = cutBy === null ? offsetIfUncut : this.sentOffset;
     this.#reportEnd({ ok: true, from: this.#firstOffset, next_offset: nextOffset, ended }, cutBy);
   }
 

@@ -59,7 +59,7 @@ function stderrLogger(): Logger {
 function closeInherited(log: Logger): void {
   if (!system.hasProc) return;
   for (const fd of readdirSync('/proc/self/fd').map(Number)) {
-    if (fd <= 2) continue;
+    if (fd <= STDERR_FD) continue;
     tryOrWarn(log, 'cannot look at a descriptor', { fd }, () => {
       // The descriptor that read the folder itself is closed by now.
       const info = ifThere(() => readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8')) ?? '';

@@ -160,13 +160,13 @@ export class OutputLog {
   trim(mayDrop: MayDrop = this.#mayDrop): void {
     const headCount = this.#headCount();
     while (this.#diskBytes > this.#bytesMax) {
-      const oldest = this.segments[headCount];
+      const afterHead = this.segments[headCount];
       const following = this.segments[headCount + 1];
-      if (oldest === undefined || following === undefined || oldest.memory !== null) return;
-      if (!mayDrop(following.base) || !this.#removeFile(oldest.path)) return;
+      if (afterHead === undefined || following === undefined || afterHead.memory !== null) return;
+      if (!mayDrop(following.base) || !this.#removeFile(afterHead.path)) return;
 
       this.segments.splice(headCount, 1);
-      this.#diskBytes -= oldest.bytes;
+      this.#diskBytes -= afterHead.bytes;
     }
   }
 
@@ -276,7 +276,8 @@ export class OutputLog {
   #startSegment(): Segment {
     const number = (this.segments.at(-1)?.number ?? -1) + 1;
     this.#closeFile();
-    if (this.#diskBytes === 0) mkdirSync(this.folder, { recursive: true, mode: 0o700 });
+    const isFirstFile = this.#diskBytes === 0;
+    if (isFirstFile) mkdirSync(this.folder, { recursive: true, mode: 0o700 });
     const file = path.join(this.folder, segmentName(number));
     this.#fd = createSegmentFile(file, this.ends);
 

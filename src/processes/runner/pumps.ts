@@ -216,7 +216,7 @@ export class StdinPump {
         this.#log.warn('cannot write to stdin', { error: messageOf(error) });
       this.close();
     });
-    if (this.#hasAllArrived || this.#isClosed) this.#endIfWritten();
+    if (this.#hasAllArrived || this.#isClosed) this.#closeSinkIfWritten();
     else this.#incoming?.grant(this.#windowBytes);
   }
 
@@ -237,21 +237,21 @@ export class StdinPump {
       this.#writesUnderWay--;
       if (error !== null && error !== undefined) return;
       incoming.consumed(bytes.byteLength);
-      this.#endIfWritten();
+      this.#closeSinkIfWritten();
     });
   }
 
   #onEnd(incoming: IncomingStream): void {
     if (incoming !== this.#incoming) return;
     this.#hasAllArrived = true;
-    this.#endIfWritten();
+    this.#closeSinkIfWritten();
   }
 
   /**
    * Closing the descriptor ends the pipe. `end()` would call shutdown(2), which works only for
    * sockets.
    */
-  #endIfWritten(): void {
+  #closeSinkIfWritten(): void {
     if ((this.#hasAllArrived || this.#isClosed) && this.#writesUnderWay === 0)
       this.#sink?.destroy();
   }

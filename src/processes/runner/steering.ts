@@ -20,7 +20,7 @@ const REDRAW_MS = 150;
  * waits to react.
  */
 const REACTION_MS = 80;
-const REACTIONS_MAX = 6;
+const REACTION_WAITS_MAX = 6;
 const CTRL_Z = 0x1a;
 
 /**
@@ -159,7 +159,7 @@ export class CommandSteering {
     const { pid, device } = this.#command;
     if (device === undefined) return false;
     try {
-      for (let checks = 0; checks < REACTIONS_MAX; checks++) {
+      for (let checks = 0; checks < REACTION_WAITS_MAX; checks++) {
         await pause(REACTION_MS);
         const meaning = await suspendKeyOf(pid, device);
         if (meaning !== 'is_read') return meaning === 'stops';

@@ -44,10 +44,10 @@ export interface PathView {
    * with its pid.
    * @param cwd as the user typed it, which becomes PWD. The process enters it by the project's own
    *   path
-   * @param named variables that the submitter has set for this command, which the view must not
-   *   replace
+   * @param namedVariables those that the submitter has set for this command, which the view must
+   *   not replace
    */
-  enter(command: Command, cwd: string, named?: readonly string[]): Command;
+  enter(command: Command, cwd: string, namedVariables?: readonly string[]): Command;
   /**
    * @param lingers keeps the view a little longer, since the runner may still begin items of a
    *   group in it
@@ -104,11 +104,11 @@ export class HeldView implements PathView {
     return this.#holder.exitCode === null && this.#holder.signalCode === null;
   }
 
-  enter(command: Command, cwd: string, named: readonly string[] = []): Command {
+  enter(command: Command, cwd: string, namedVariables: readonly string[] = []): Command {
     const userNamespace = this.#plan.isRoot ? [] : ['-U', '--preserve-credentials'];
     const intoView = [this.#nsenter, '-t', String(this.#holder.pid), ...userNamespace, '-m'];
 
-    const forServers = serverVariables(named).map(
+    const forServers = serverVariables(namedVariables).map(
       ([name, value]) => `${name}=${withPlaces(value, this.#places)}`,
     );
     const variables = [`${VIEW_VARIABLE}=${this.#places.own}`, ...forServers];

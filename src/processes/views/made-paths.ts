@@ -6,6 +6,9 @@ import { replaceFile } from '../../platform/files/replace-file.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 
+/** With these errors, no link can be made at a path. */
+const NOT_LINKABLE = [...NO_ACCESS, 'EEXIST', 'EROFS', 'EOPNOTSUPP'];
+
 /** A folder or symlink that was made. */
 interface MadePath {
   /** The topmost folder or link that was made for it. */
@@ -67,8 +70,7 @@ export class MadePaths {
       }
       return (await userFiles.realpath(path)) === (await userFiles.realpath(tree));
     } catch (error) {
-      if ([...NO_ACCESS, 'EEXIST', 'EROFS', 'EOPNOTSUPP'].includes(systemCodeOf(error)))
-        return false;
+      if (NOT_LINKABLE.includes(systemCodeOf(error))) return false;
       throw error;
     }
   }

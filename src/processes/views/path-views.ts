@@ -153,12 +153,12 @@ export class PathViews {
 
     return {
       isAlive: true,
-      enter: (command, cwd, named = []) => {
+      enter: (command, cwd, namedVariables = []) => {
         // Missing paths are noted now, since the command may outlive this daemon. Existing paths
         // are never removed.
         for (const { path, topmostMade } of paths)
           if (topmostMade !== null) this.#recordMade(topmostMade, path, plan);
-        return { kind: 'argv', argv: wordsWithOwnView(plan, port, command, cwd, named) };
+        return { kind: 'argv', argv: wordsWithOwnView(plan, port, command, cwd, namedVariables) };
       },
       close: () => undefined,
     };

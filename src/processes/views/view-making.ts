@@ -121,10 +121,10 @@ export function holderArguments(plan: ViewPlan): string[] {
 
 /**
  * The variables that give a view its own build servers.
- * @param named those that the submitter set: left alone
+ * @param namedVariables those that the submitter set: left alone
  */
-export const serverVariables = (named: readonly string[]): [string, string][] =>
-  SERVER_VARIABLES.filter(([name]) => !named.includes(name));
+export const serverVariables = (namedVariables: readonly string[]): [string, string][] =>
+  SERVER_VARIABLES.filter(([name]) => !namedVariables.includes(name));
 
 /**
  * The command line that runs a command inside a view that it has already entered.
@@ -152,7 +152,7 @@ export function wordsWithOwnView(
   port: string,
   command: Command,
   cwd: string,
-  named: readonly string[],
+  namedVariables: readonly string[],
 ): string[] {
   const makeWords = ['/bin/sh', '-c', fillScript(MAKE_VIEW), 'sh', ...argumentsOfMake(plan)];
   const asShellParameters = makeWords.map((_, at) => `"\${${at + 1}}"`);
@@ -170,7 +170,7 @@ export function wordsWithOwnView(
     dropRights: dropRights(plan),
     own: quoted(privateFolderOf(plan)),
     ignoreSignals: IGNORE_SIGNALS,
-    variables: serverVariables(named)
+    variables: serverVariables(namedVariables)
       .map(([name, value]) => `export ${name}=${withPlaces(quoted(value), places)}`)
       .join('\n'),
   });
