@@ -62,9 +62,8 @@ export async function enforceHalt(
     const record = await api.call('wait', { job, wait_ms: null });
     unfinished.delete(job);
     finished += 1;
-    if (hasSucceeded(record)) return;
+    if (!hasSucceeded(record)) failed += 1;
 
-    failed += 1;
     if (isHalted || !haltReached(halt, failed, finished)) return;
     isHalted = true;
     await endOthers(api, halt, unfinished);

@@ -82,6 +82,16 @@ describe('the halt of a batch in the background', () => {
     expect(cancelled).toEqual(['D']);
   });
 
+  it('the halt of a batch in the background takes effect when a success makes its percentage count', async () => {
+    const { daemon, ends, cancelled } = rig({});
+    const atHalf = { when: 'now', failures: 50, unit: 'percent' } as const;
+    const watch = enforceHalt(daemon, atHalf, ['A', 'B'], { finished: 2, failed: 2 });
+    ends.get('A')?.(recordOf(SUCCEEDED));
+    await nextTurn();
+    expect(cancelled).toEqual(['B']);
+    await watch;
+  });
+
   it('the halt `soon` of a batch in the background leaves the jobs that run', async () => {
     const { daemon, ends, cancelled } = rig({ B: 'queued', C: 'running', D: 'syncing' });
     const soon = { ...AT_FIRST_FAILURE, when: 'soon' } as const;
