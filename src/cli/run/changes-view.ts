@@ -71,7 +71,7 @@ export function addChanges(
     deleted: withFiles(totals.deleted, changes.deleted, counts.deleted),
     conflicts: withFiles(totals.conflicts, changes.conflicts, counts.conflicts),
     heldBack: withFiles(totals.heldBack, changes.held_back, counts.heldBack),
-    left: [...totals.left, ...newlyLeft].slice(0, LEFT_SHOWN_MAX),
+    left: [...totals.left, ...newlyLeft].slice(0, NAMES_KEPT_MAX),
     leftCount: totals.leftCount + newlyLeft.length + unlistedLeft,
   };
 }
@@ -119,11 +119,11 @@ export function returnedLine({
  * to `folder`.
  */
 export function leftLines({ left, leftCount }: ChangeTotals, folder: string): string[] {
-  const lines = left.map((one) => {
+  const lines = left.slice(0, LEFT_SHOWN_MAX).map((one) => {
     const where = one.node === null ? 'there' : `on ${escapeControls(one.node)}`;
     return `${leftText(one)} stayed ${where}: to bring it back, run the command with --out ${patternOf(one, folder)}`;
   });
-  const rest = leftCount - left.length;
+  const rest = leftCount - lines.length;
   return rest > 0 ? [...lines, `${rest} more stayed there`] : lines;
 }
 

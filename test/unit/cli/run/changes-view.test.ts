@@ -64,6 +64,12 @@ describe('what became of the files, on a terminal', () => {
     expect(lines.join('')).toContain(String.raw`--out 'app/\[id]\*.o'`);
   });
 
+  test('what several jobs have left on one node counts once, also beyond the three that are shown', () => {
+    const left = { ...NONE, left_there: ['a', 'b', 'c', 'd'].map((path) => ({ ...build, path })) };
+    const ofTwoJobs = addChanges(addChanges(EMPTY_TOTALS, left, 'b'), left, 'b');
+    expect(leftLines(ofTwoJobs, '').slice(3)).toEqual(['1 more stayed there']);
+  });
+
   test('the summary of changes names the one file that came back', () => {
     expect(
       changesLines(addChanges(EMPTY_TOTALS, { ...NONE, returned: ['src/a.c'] }, 'b'), ''),
