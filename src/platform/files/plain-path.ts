@@ -12,7 +12,7 @@ import {
   symlinkSync,
   unlinkSync,
 } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { ifThere, NO_ACCESS } from './if-there.ts';
 import { replaceFile } from './replace-file.ts';
 
@@ -97,12 +97,13 @@ function isSameFolder(one: string, other: string): boolean {
 }
 
 /**
- * Makes the folder behind the link again if somebody has removed it. Does nothing if `folder` was
- * not moved.
+ * Makes the folder behind the link again if somebody has removed it. Does nothing if `folder` is no
+ * link.
  */
 export function restorePlainPath(folder: string): void {
-  const plain = targetOf(folder);
-  if (plain !== null) mkdirSync(plain, { recursive: true, mode: 0o700 });
+  const target = targetOf(folder);
+  if (target !== null)
+    mkdirSync(resolve(dirname(folder), target), { recursive: true, mode: 0o700 });
 }
 
 /**

@@ -6,11 +6,16 @@ import {
   realpathSync,
   renameSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { moveToPlainPath, removePlainPath } from '../../../../src/platform/files/plain-path.ts';
+import {
+  moveToPlainPath,
+  removePlainPath,
+  restorePlainPath,
+} from '../../../../src/platform/files/plain-path.ts';
 import { homeAt } from '../../../../src/settings/home-paths.ts';
 import { removeHome } from '../../../../src/settings/remove-home.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
@@ -26,6 +31,13 @@ function treesAt(place: string) {
   writeTree(trees, { 'origin/file': 'kept' });
   return { home, trees };
 }
+
+it('the folder behind a relative link of the user is made again beside that link', () => {
+  const home = realpathSync(temporaryFolder());
+  symlinkSync('big/trees', join(home, 'for'));
+  restorePlainPath(join(home, 'for'));
+  expect(existsSync(join(home, 'big/trees'))).toBe(true);
+});
 
 it.each(AWKWARD_PLACES)('a node moves its trees from ~/%s to ~/meshwork-projects', (place) => {
   const { home, trees } = treesAt(place);
