@@ -325,9 +325,7 @@ describe('a nested job', () => {
   test('a slot stays lent while a grandchild outlives the child that borrowed it', () => {
     const world = threeLevelsInOneSlot();
     world.end(2);
-    expect(world.ask(4, { parent: 1, nesting: 1 })).toMatch(
-      /^full: has no free slot: 1 of 1 taken/,
-    );
+    expect(world.ask(4, { parent: 1 })).toMatch(/^full: has no free slot: 1 of 1 taken/);
   });
 
   test.each([
