@@ -373,8 +373,8 @@ export function recipeOf({
   makes,
 }: Pick<PrepareStep, 'tool' | 'makes'>): DependencyRecipe | undefined {
   const recipesOfTool = RECIPES.filter((recipe) => recipe.tool === tool);
-  // Recipes whose result works at one path only come later in the table, and one of them decides
-  // for the whole step.
+  // A recipe whose result does not work at another path stands later in the table, so that it
+  // decides for the whole step.
   return (
     recipesOfTool.findLast((recipe) =>
       makes.some((path) => matchedSuffix(recipe, path) !== undefined),

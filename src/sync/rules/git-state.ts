@@ -94,8 +94,9 @@ export function withDelta(state: GitState, delta: GitDelta): GitState {
 
 /**
  * Whether a delta that was made for the state `read` no longer fits the state `now`. Other work
- * trees change stashes, refs and settings at any time. Of these, only what the delta changes
- * counts, and the branch that is checked out.
+ * trees change refs and settings at any time. Of these, only what the delta changes counts, and the
+ * branch that is checked out. Stashes never count: they go separately, to `changeStashes`, which
+ * joins the change with the list as it is by then.
  */
 export function outdatesDelta(read: GitState, now: GitState, delta: GitDelta): boolean {
   const changed = deltaOf(read, now);

@@ -21,14 +21,14 @@ export function largestFolders(files: Iterable<Weighed>): Weighed[] {
   for (const file of files) addFile(root, file);
 
   let shown = [root];
-  let largest: Folder | undefined = root;
-  while (largest !== undefined) {
-    const next: Folder[] = [...shown.toSpliced(shown.indexOf(largest), 1), ...splitUp(largest)];
+  let toSplit: Folder | undefined = root;
+  while (toSplit !== undefined) {
+    const next: Folder[] = [...shown.toSpliced(shown.indexOf(toSplit), 1), ...splitUp(toSplit)];
     // Stop splitting when the list gets long: one folder's name says more than its many small
     // subfolders.
-    if (largest !== root && (next.length > 2 * SHOWN_MAX || shown.length >= SHOWN_MAX)) break;
+    if (toSplit !== root && (next.length > 2 * SHOWN_MAX || shown.length >= SHOWN_MAX)) break;
     shown = next.toSorted(heaviestFirst);
-    largest = shown.find(({ below }) => below.size > 0);
+    toSplit = shown.find(({ below }) => below.size > 0);
   }
 
   return shown.slice(0, SHOWN_MAX).map(({ path, weight }) => ({ path, weight }));

@@ -27,6 +27,8 @@ const FAT_MACH_O = /^\xca\xfe\xba[\xbe\xbf]\0\0\0/;
  * number of platforms.
  */
 const JAVA_VERSION_MIN = 45;
+/** Where the lowest byte of that version or number lies. */
+const PLATFORM_COUNT_AT = 7;
 /** Where a DOS header says at which byte the PE header begins. */
 const PE_POINTER_AT = 0x3c;
 
@@ -37,7 +39,7 @@ const PE_POINTER_AT = 0x3c;
 export function isMachineCode(head: string): boolean {
   if (SIGNATURES.some((signature) => head.startsWith(signature)) || PRECOMPILED.test(head))
     return true;
-  if (FAT_MACH_O.test(head)) return head.charCodeAt(7) < JAVA_VERSION_MIN;
+  if (FAT_MACH_O.test(head)) return head.charCodeAt(PLATFORM_COUNT_AT) < JAVA_VERSION_MIN;
 
   const peHeaderAt = head.charCodeAt(PE_POINTER_AT) + 256 * head.charCodeAt(PE_POINTER_AT + 1);
   return head.startsWith('MZ') && head.startsWith('PE\0\0', peHeaderAt);

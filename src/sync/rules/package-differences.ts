@@ -154,9 +154,11 @@ function hasLeftMoreHere(here: InstalledPackage, there: InstalledPackage): boole
 function pipCommand(environment: string, differences: readonly Difference[]): string | null {
   const wanted = differences.flatMap(({ name, here, there }) => {
     if (here?.kind === 'link') return here.version === '' ? [] : [`--editable=${here.version}`];
-    if (here === undefined || there === undefined || here.hash !== '' || here.version === '')
-      return [];
-    return [`${name}==${here.version}`];
+    if (here === undefined || there === undefined) return [];
+
+    // Only a package that was installed from a path or URL has a hash.
+    const isReleaseFromIndex = here.hash === '' && here.version !== '';
+    return isReleaseFromIndex ? [`${name}==${here.version}`] : [];
   });
   const spare = differences.filter(({ here }) => here === undefined).map(({ name }) => name);
 

@@ -67,12 +67,12 @@ function stepsByLockfiles(
   facts: DependencyFacts,
   settings: PrepareSettings,
 ): Result<readonly PrepareStep[], PrepareRefusal> {
-  const files = namesByFolder(facts.files);
+  const namesInFolders = namesByFolder(facts.files);
   const steps = new Map<string, PrepareStep>();
   const withoutLockfile: string[] = [];
 
   for (const folder of [...facts.folders].sort(outerFirst)) {
-    const found = stepFor(folder, files, facts);
+    const found = stepFor(folder, namesInFolders, facts);
     if (found === null && !isProduct(folder)) withoutLockfile.push(folder);
     if (found === null) continue;
 
@@ -177,7 +177,7 @@ const isProduct = (folder: string): boolean =>
  */
 function stepFor(
   folder: string,
-  files: Names,
+  namesInFolders: Names,
   { used, listHashes }: DependencyFacts,
 ): PrepareStep | null {
   const makers = recipesFor(folder);
@@ -186,7 +186,7 @@ function stepFor(
 
   const parent = folder.slice(0, -suffix.length - 1);
   for (let lockFolder = parent; ; lockFolder = folderOf(lockFolder)) {
-    const names = files.get(lockFolder);
+    const names = namesInFolders.get(lockFolder);
     const inReach = makers.filter(({ isForAllBelow }) => lockFolder === parent || isForAllBelow);
     const withLockfile = inReach.filter(({ locks }) =>
       locks.some((lock) => names?.has(lock) === true),

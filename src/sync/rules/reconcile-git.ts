@@ -76,7 +76,8 @@ export async function reconcileGit(inputs: GitInputs): Promise<GitDelta> {
 
 function isMergedByKey({ agreed, isOnOtherBranch }: GitInputs, key: string): boolean {
   if (key === SHALLOW) return false;
-  if (isIndex(key) && agreed.size === 0) return false;
+  const followsWinningHead = isIndex(key) && agreed.size === 0;
+  if (followsWinningHead) return false;
 
   const belongsToCheckout = key === 'HEAD' || isIndex(key) || isOfMerge(key);
   return !(isOnOtherBranch && belongsToCheckout);
@@ -100,7 +101,10 @@ async function decideKey(inputs: GitInputs, key: string, there: string | null): 
   if (here === null || there === null) return { kind: 'set', value: here ?? there };
   if (isIndex(key))
     return { kind: 'set', value: (await inputs.merge(agreed, here, there)) ?? here };
-  if (!isRef(key) || key.startsWith('refs/remotes/') || there.startsWith(SYMBOLIC)) return KEEP;
+
+  const mayHoldNodesCommits =
+    isRef(key) && !key.startsWith('refs/remotes/') && !there.startsWith(SYMBOLIC);
+  if (!mayHoldNodesCommits) return KEEP;
 
   const isBranch = key.startsWith(BRANCHES) && !here.startsWith(SYMBOLIC);
   const replayed = isBranch

@@ -72,13 +72,13 @@ function turnsOf({ writes }: FileHistory, partsByJob: PartsByJob): Turn[] {
   const turns: Turn[] = [];
   for (const { jobs, ...write } of writes) {
     const [part = null] = jobs.flatMap((job) => partsByJob.get(job) ?? []);
-    const earlier = turns.at(-1)?.part === part ? turns.pop() : undefined;
+    const continued = turns.at(-1)?.part === part ? turns.pop() : undefined;
     turns.push({
       ...write,
       part,
-      keepsContent: write.keepsContent && (earlier?.keepsContent ?? true),
-      isConflict: write.isConflict || (earlier?.isConflict ?? false),
-      losesRewrite: write.losesRewrite || (earlier?.losesRewrite ?? false),
+      keepsContent: write.keepsContent && (continued?.keepsContent ?? true),
+      isConflict: write.isConflict || (continued?.isConflict ?? false),
+      losesRewrite: write.losesRewrite || (continued?.losesRewrite ?? false),
     });
   }
   return turns;

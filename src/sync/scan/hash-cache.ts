@@ -8,12 +8,15 @@ const TEXTS_PER_ROW = 2;
 const IS_CODE_UNKNOWN = -1;
 const ROW_BYTES = NUMBERS_PER_ROW * Float64Array.BYTES_PER_ELEMENT;
 const HEADER_BYTES = 8;
+/** Where the header of a block has its two counts. */
+const ROW_COUNT_AT = 0;
+const TEXT_BYTES_AT = 4;
 
 /** What was learned by reading a file. It holds while the stamp is the same. */
 export interface CachedFile extends Stamp {
   readonly timeUs: number;
   readonly hash: string | null;
-  /** Whether the file is machine code; null if nobody has asked yet. */
+  /** Whether the file is machine code or a generated build script; null if nobody has asked yet. */
   readonly isCode: boolean | null;
 }
 
@@ -40,9 +43,9 @@ export class HashCache {
   /** Loads the block at the start of these bytes. Returns its length, or null if it is torn. */
   #loadBlock(bytes: Buffer): number | null {
     if (bytes.length <= HEADER_BYTES) return null;
-    const rows = bytes.readUInt32LE(0);
+    const rows = bytes.readUInt32LE(ROW_COUNT_AT);
     const textAt = HEADER_BYTES + rows * ROW_BYTES;
-    const end = textAt + bytes.readUInt32LE(4);
+    const end = textAt + bytes.readUInt32LE(TEXT_BYTES_AT);
     if (end > bytes.length) return null;
     const texts = bytes.toString('latin1', textAt, end).split('\0');
     if (texts.length !== TEXTS_PER_ROW * rows) return null;
@@ -143,8 +146,8 @@ export class HashCache {
       const texts = this.#texts.slice(row * TEXTS_PER_ROW, end * TEXTS_PER_ROW);
       const text = Buffer.from(texts.join('\0'), 'latin1');
       const header = Buffer.alloc(HEADER_BYTES);
-      header.writeUInt32LE(numbers.length / NUMBERS_PER_ROW, 0);
-      header.writeUInt32LE(text.length, 4);
+      header.writeUInt32LE(numbers.length / NUMBERS_PER_ROW, ROW_COUNT_AT);
+      header.writeUInt32LE(text.length, TEXT_BYTES_AT);
       buffers.push(header, new Uint8Array(numbers.buffer), text);
     }
     return Buffer.concat(buffers);

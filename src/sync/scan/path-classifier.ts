@@ -299,6 +299,7 @@ export class PathClassifier {
   ): ExclusionReason | null {
     if (scope.excluded !== null) return scope.excluded;
     if (matches.reasonOfMarker !== null) return matches.reasonOfMarker;
+    // A build folder, such as Cargo's `target`, is an ordinary product unless a rule leaves it out.
     if (isDependency && (matches.isLeftOut || !isBuildFolder(folder))) return 'dependency';
     return this.#whyExcludedByRules(scope, folder, matches);
   }

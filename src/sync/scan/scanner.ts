@@ -253,7 +253,8 @@ export class Scanner<Rules, Finished extends Scan> {
     if (!trusted.otherFiles) this.#otherFilesTrustedUntilMs = untilMs;
     if (trusted.dependencies) return;
 
-    // A watcher that loses events is most likely to do so during an install.
+    // The recursive watcher loses events, most likely during an install. So it is trusted no longer
+    // for dependencies than for other files.
     if (system.watchesRecursively) this.#dependenciesTrustedUntilMs = untilMs;
     else this.#trustDependencies(endMs);
   }

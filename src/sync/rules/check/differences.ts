@@ -101,14 +101,14 @@ export function summaryOf(
   filesAlike: number,
 ): TreeCheck {
   const foldersOfOneSide = new Set(all.filter(isFolderOfOneSide).map(({ path }) => path));
+  const topFolderOfOneSide = (path: string): string | undefined =>
+    foldersAbove(path).findLast((at) => foldersOfOneSide.has(at));
+
   const sums = new Map<string, ReportedDifference>();
   for (const one of withoutMereContainers(all)) {
     const reason = one.explanation?.reason ?? null;
     const folderOfReason = (one.explanation ?? one.disproved)?.folder;
-    const path =
-      folderOfReason ??
-      foldersAbove(one.path).findLast((at) => foldersOfOneSide.has(at)) ??
-      one.path;
+    const path = folderOfReason ?? topFolderOfOneSide(one.path) ?? one.path;
     const key = `${reason}\0${path}`;
     sums.set(
       key,

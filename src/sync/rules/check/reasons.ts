@@ -151,11 +151,14 @@ function reasonOfRepository(account: RoundsAccount, difference: Difference): Exp
   const isHere = difference.here !== undefined;
   if (!isHere && hasUnfinishedJobs) return { reason: 'not_home_yet' };
   if (!git.isUsable(folder, isHere ? 'here' : 'there')) return { reason: 'git_stays' };
-  if (!isHere && git.travelling.has(folder) && git.agreed.has(folder))
-    return { reason: 'changed_here' };
+
+  const wasRemovedHere = !isHere && git.travelling.has(folder) && git.agreed.has(folder);
+  if (wasRemovedHere) return { reason: 'changed_here' };
   if (!isHere || !git.travelling.has(folder))
     return mayStay(account, difference) ? { reason: 'git_stays' } : null;
-  if (!git.agreed.has(folder)) return { reason: 'changed_here' };
+
+  const isNewHere = !git.agreed.has(folder);
+  if (isNewHere) return { reason: 'changed_here' };
   return hasUnfinishedJobs ? { reason: 'not_home_yet' } : null;
 }
 
@@ -170,7 +173,8 @@ function mayStay(
 ): boolean {
   const folder = folderOf(path);
   const isClone = folder !== '' && scope.ignoredRootOf(folder) !== null;
-  if (!isClone || !git.takesMoreClones || leavesOut(path, true)) return true;
+  const asFolder = true;
+  if (!isClone || !git.takesMoreClones || leavesOut(path, asFolder)) return true;
   // The files of such a folder have reasons of their own.
   if (!scope.here.has(folder) || !scope.there.has(folder)) return true;
   if (isWithin(folder, new Set(scope.overBudget.map(({ name }) => name)))) return true;

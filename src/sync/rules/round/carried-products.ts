@@ -317,7 +317,8 @@ function ignoredRootFinder(
 
     const claimedRoot = ignoredRootOfEntry(entry);
     if (claimedRoot === null || here.entries.has(claimedRoot)) return null;
-    if (!`${path}/`.startsWith(`${claimedRoot}/`)) return null;
+    const liesInClaimedRoot = `${path}/`.startsWith(`${claimedRoot}/`);
+    if (!liesInClaimedRoot) return null;
 
     const wasAgreedOtherwise =
       agreed.has(path) && ignoredRootOfEntry(agreed.get(path)) !== claimedRoot;
@@ -486,9 +487,9 @@ export function newestUnportable(scope: RoundScope, side: EndpointName): Map<str
   if (scope.unportable.size === 0) return newest;
 
   for (const [path, entry] of scope[side]) {
-    const ignoredRoot = scope.unportableRootOf(path, entry);
-    if (entry.kind === 'file' && ignoredRoot !== undefined)
-      newest.set(ignoredRoot, Math.max(entry.timeUs, newest.get(ignoredRoot) ?? 0));
+    const unportableRoot = scope.unportableRootOf(path, entry);
+    if (entry.kind === 'file' && unportableRoot !== undefined)
+      newest.set(unportableRoot, Math.max(entry.timeUs, newest.get(unportableRoot) ?? 0));
   }
   return newest;
 }

@@ -124,7 +124,9 @@ function reasonFinder(
 
     const isToolsOwn = recordOf(path) !== null || path.endsWith(PNPM_STATE);
     if (ignoredRoot !== null && isToolsOwn) return null;
-    return { path, why: rules.leavesOut(path, false) ? 'ignore_file' : 'unknown' };
+
+    const isFolder = false;
+    return { path, why: rules.leavesOut(path, isFolder) ? 'ignore_file' : 'unknown' };
   };
 }
 

@@ -51,7 +51,9 @@ export function mergeKindOf(
   const role = roleOf(states, path);
   if (versions.some((one) => one === undefined || one.size > TEXT_BYTES_MAX)) return null;
   if (role === 'product' || isLockfile(path)) return null;
-  if (states.agreed.get(path)?.kind === 'file') return role === 'log' ? 'ends' : 'lines';
+
+  const hasBase = states.agreed.get(path)?.kind === 'file';
+  if (hasBase) return role === 'log' ? 'ends' : 'lines';
   return writing.there === 'appended' || MADE_OF_LINES.test(path) ? 'ends' : null;
 }
 
@@ -141,10 +143,10 @@ export function areVersionsOfOneText(one: Uint8Array, other: Uint8Array): boolea
   const first = countLines(one);
   const second = countLines(other);
   const shared = [...first].filter(([line, count]) => count === 1 && second.get(line) === 1).length;
-  const lengths = [first, second].map((counts) =>
+  const lineCounts = [first, second].map((counts) =>
     [...counts.values()].reduce((sum, count) => sum + count, 0),
   );
-  return shared > 1 && 2 * shared > Math.min(...lengths);
+  return shared > 1 && 2 * shared > Math.min(...lineCounts);
 }
 
 /**
@@ -161,7 +163,8 @@ export function commonLinesLength(one: Uint8Array, other: Uint8Array): number {
 export function hasLinesOf(text: Uint8Array, base: Uint8Array): boolean {
   let matchedBytes = 0;
   for (let at = 0; at < text.length && matchedBytes < base.length;) {
-    const line = text.subarray(at, text.indexOf(NEWLINE, at) + 1 || text.length);
+    const lineEnd = text.indexOf(NEWLINE, at) + 1 || text.length;
+    const line = text.subarray(at, lineEnd);
     const baseAt = matchedBytes;
     if (line.every((byte, index) => byte === base[baseAt + index])) matchedBytes += line.length;
     at += line.length;

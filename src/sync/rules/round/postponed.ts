@@ -56,8 +56,10 @@ function withPathsAboveAndBelow(
     const isFolderOnBothSides = sides.every((entry) => entry?.kind === 'folder');
     if (!isFolderOnBothSides) blocking.add(path);
     if (sides.every((entry) => entry === undefined)) continue;
-    for (const folder of foldersAbove(path))
-      if (plan.has(folder) && plan.get(folder)?.kind !== 'folder') postponed.add(folder);
+    for (const folder of foldersAbove(path)) {
+      const isRemovedOrReplaced = plan.has(folder) && plan.get(folder)?.kind !== 'folder';
+      if (isRemovedOrReplaced) postponed.add(folder);
+    }
   }
 
   if (blocking.size === 0) return postponed;

@@ -130,18 +130,19 @@ function isPartOfRepository(path: string, repositories: ReadonlySet<string>): bo
  * repository and obey.
  */
 function bareRepositories(coming: readonly string[], afterwards: EntryAt): Set<string> {
-  const touched = new Map<string, Set<string>>();
+  const touchedPartsByFolder = new Map<string, Set<string>>();
   for (const path of coming) {
     if (!HAS_BARE_PART.test(foldedPath(path))) continue;
     for (const one of [path, ...foldersAbove(path)]) {
       const name = foldedPath(nameOf(one));
       if (!BARE_PARTS.has(name) || afterwards(one) === undefined) continue;
-      touched.set(folderOf(one), (touched.get(folderOf(one)) ?? new Set<string>()).add(name));
+      const parts = touchedPartsByFolder.get(folderOf(one)) ?? new Set<string>();
+      touchedPartsByFolder.set(folderOf(one), parts.add(name));
     }
   }
 
   const bare = new Set<string>();
-  for (const [folder, names] of touched) {
+  for (const [folder, names] of touchedPartsByFolder) {
     const has = (name: string): boolean =>
       names.has(name.toLowerCase()) || afterwards(childPath(folder, name)) !== undefined;
     if (has('HEAD') && (has('commondir') || (has('objects') && has('refs')))) bare.add(folder);
@@ -169,9 +170,9 @@ function linksLeadingOut(
   const links = [...newLinks, ...oldLinks];
   // Some disks ignore case or Unicode form, so a link may be reached by another spelling of its
   // name.
-  const byName = new Map(links.map((path) => [foldedPath(path), path]));
+  const linkByFoldedPath = new Map(links.map((path) => [foldedPath(path), path]));
   const respell = (path: string): string =>
-    (afterwards(path) === undefined ? byName.get(foldedPath(path)) : null) ?? path;
+    (afterwards(path) === undefined ? linkByFoldedPath.get(foldedPath(path)) : null) ?? path;
 
   const ways = links.map((link) => followLink(link, root, afterwards, respell));
   return new Set(
