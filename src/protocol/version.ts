@@ -62,11 +62,11 @@ export function commonProtocol(theirs: ProtocolRange): number | null {
  * node's name.
  */
 export function mismatchText(theirs: ProtocolRange): string {
-  const older =
+  const whichToUpdate =
     theirs.newest < PROTOCOLS.oldest
       ? `it is the older one: ${updateAdvice('there')}`
       : `this node is the older one: ${updateAdvice('here', cliCommand)}`;
-  return `speaks protocol ${protocolsText(theirs)}, this node ${protocolsText(PROTOCOLS)}; ${older}`;
+  return `speaks protocol ${protocolsText(theirs)}, this node ${protocolsText(PROTOCOLS)}; ${whichToUpdate}`;
 }
 
 const updateAdvice = (

@@ -39,6 +39,7 @@ import {
 export const DEFAULT_PORT = 47_470;
 const HOST_AND_PORT = /^(?:\[([^[\]]+)\]|([^\s:[\]/]{1,253}))(?::(\d{1,5}))?$/;
 const PEERS_MAX = 64;
+const MCP_ROOTS_MAX = 64;
 const CONFIG_LIST_MAX = 1000;
 const PATTERN_CHARS_MAX = 200;
 const SECONDS_MAX = Math.floor(DURATION_MS_MAX / MS_PER_SECOND);
@@ -181,7 +182,7 @@ const sections = {
   }),
   mcp: section({
     allow_destructive: flag(false),
-    roots: list(pathText.refine(isAbsolutePath), PEERS_MAX, 'absolute paths of folders'),
+    roots: list(pathText.refine(isAbsolutePath), MCP_ROOTS_MAX, 'absolute paths of folders'),
     timeout_s: integer({
       min: 1,
       max: SECONDS_MAX,

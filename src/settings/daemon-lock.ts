@@ -5,7 +5,7 @@
 //   the name is taken.
 // - L2: Only the holder of a second lock, named after the nonce of a dead holder's file, may remove
 //   that file (`takeOver`). So nobody removes a file that a newcomer has just put there.
-// - L3: A holder releases only its own file (`release`).
+// - L3: A holder releases only its own file (`removeLockFileOf`).
 import { randomBytes } from 'node:crypto';
 import {
   linkSync,
@@ -100,7 +100,7 @@ export async function acquireLock(
 ): Promise<Lock> {
   const self = describeSelf(path);
   for (let tries = 0; tries < TRIES_MAX; tries++) {
-    if (createLockFile(path, self)) return { release: () => release(path, self) };
+    if (createLockFile(path, self)) return { release: () => removeLockFileOf(path, self) };
     const holder = readHolder(path);
     if (holder === null) continue;
     if (await isHeld(holder, self, options)) throw alreadyRunning(path, holder, self);
@@ -126,7 +126,7 @@ async function takeOver(
   // Another process is removing the dead holder's file right now.
   if (removalLock === null) return new Promise((resolve) => setImmediate(resolve));
   try {
-    release(path, dead);
+    removeLockFileOf(path, dead);
   } finally {
     removalLock.release();
   }
@@ -186,8 +186,9 @@ function mayBeShared(path: string): boolean {
 async function isHeld(holder: Holder, self: Holder, options: LockOptions): Promise<boolean> {
   const isOtherBoot = self.boot !== '' && holder.boot !== '' && holder.boot !== self.boot;
   if (isOtherBoot) return isHeldByOtherMachine(holder, self, options);
-  if (holder.pid_namespace !== self.pid_namespace || isOfOtherFolder(holder, self.folder))
-    return (await options.holderAnswers?.()) ?? true;
+  const pidProvesNothing =
+    holder.pid_namespace !== self.pid_namespace || isOfOtherFolder(holder, self.folder);
+  if (pidProvesNothing) return (await options.holderAnswers?.()) ?? true;
 
   if (holder.start === '') return system.process(holder.pid) !== null;
   return system.isStillRunning(holder.pid, holder.start);
@@ -207,7 +208,7 @@ async function isHeldByOtherMachine(
   return (await options.holderAnswers?.()) ?? false;
 }
 
-function release(path: string, holder: Holder): void {
+function removeLockFileOf(path: string, holder: Holder): void {
   if (readHolder(path)?.nonce === holder.nonce) unlinkSync(path);
 }
 

@@ -69,6 +69,7 @@ export function limitsOf({ listen, mdns }: NetworkRequest): NetworkLimits {
   return { listen: isLimited ? address : null, forbidsMdns: mdns === false };
 }
 
+/** A text that is no address counts as a wish to stay on loopback. */
 export function addressOf(listen: string): DialAddress {
   const parsed = parseHostPort(listen);
   return parsed.ok ? parsed.value : ANY_PORT_ON_LOOPBACK;

@@ -23,6 +23,7 @@ const nameFor = ({ path }: NodeHome): string =>
 const recordedFolders = (home: NodeHome): string[] =>
   readMadeFolders(home).filter((folder) => basename(folder) === nameFor(home));
 
+/** Whether the path is plain both as it is written and with its links resolved. */
 const isReallyPlain = (folder: string): boolean =>
   isPlainPath(folder) && isPlainPath(ifThere(() => realpathSync(folder), UNREADABLE) ?? '');
 

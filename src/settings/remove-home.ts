@@ -64,7 +64,7 @@ function removeContents(home: Home): MeshError[] {
   for (const path of paths) {
     // After a fault the journals stay, by which the next try knows that a node has run here.
     if (faults.length > 0 && JOURNALS.includes(path)) continue;
-    attempt(() => removeTree(join(home.path, path)));
+    attempt(() => removeRecursively(join(home.path, path)));
   }
   if (wasOfNode && mayRemoveTrees) attempt(() => removePlainPath(home.trees));
 
@@ -97,11 +97,11 @@ function removeIfEmpty(folder: string): string | null {
  * Removes a folder with everything in it. A mount point can't be removed, so it is emptied and
  * stays.
  */
-function removeTree(path: string): void {
+function removeRecursively(path: string): void {
   try {
     rmSync(path, { recursive: true, force: true });
   } catch (error) {
     if (systemCodeOf(error) !== 'EBUSY' || !statSync(path).isDirectory()) throw error;
-    for (const name of readdirSync(path)) removeTree(join(path, name));
+    for (const name of readdirSync(path)) removeRecursively(join(path, name));
   }
 }

@@ -37,16 +37,16 @@ export function describeFault(
 
   // The issue may lie deeper than its setting, as in an item of a list.
   const path = issue?.path.map(String) ?? [];
-  const [first = ''] = path;
-  const name = [path.slice(0, 2).join('.'), first].find((candidate) => accepts.has(candidate));
-  const given = shownValue(valueAt(values, name?.split('.') ?? path));
+  const [topKey = ''] = path;
+  const name = [path.slice(0, 2).join('.'), topKey].find((candidate) => accepts.has(candidate));
+  const wrongValue = shownValue(valueAt(values, name?.split('.') ?? path));
   if (name === undefined)
-    return `${placeOf(first)} = ${given}: must be a table, written as [${first}]`;
+    return `${placeOf(topKey)} = ${wrongValue}: must be a table, written as [${topKey}]`;
 
   // The check of a single list entry has a more exact message than the whole list.
   const hasOwnMessage = issue?.code === 'custom' && issue.message !== ZOD_DEFAULT_MESSAGE;
   const detail = hasOwnMessage ? ` (${issue.message})` : '';
-  return `${placeOf(name)} = ${given}: must be ${accepts.get(name)}${detail}`;
+  return `${placeOf(name)} = ${wrongValue}: must be ${accepts.get(name)}${detail}`;
 }
 
 /**

@@ -61,9 +61,9 @@ export async function maySet(file: string, key: string): Promise<boolean> {
   const start = await whenThere(userFiles.readStart(file, SETTINGS_FILE_BYTES_MAX), UNREADABLE);
   if (start?.isWhole !== true) return true;
   const bytes = start.bytes.toString('latin1');
-  const values = parseSettingsBytes(file, bytes);
+  const parsed = parseSettingsBytes(file, bytes);
   // In UTF-16, zeros stand between the letters.
-  return values.ok ? key in values.value : bytes.replaceAll('\0', '').includes(key);
+  return parsed.ok ? key in parsed.value : bytes.replaceAll('\0', '').includes(key);
 }
 
 const readFailure = (file: string, error: unknown): ReadResult =>

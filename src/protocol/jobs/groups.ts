@@ -34,8 +34,8 @@ const INDEX_AT = 10;
 const INDEX_END = 12;
 const GROUP_MARKER = 'ZZ';
 
-const withIndex = (job: JobId, place: string): JobId =>
-  `${job.slice(0, INDEX_AT)}${place}${job.slice(INDEX_END)}` as JobId;
+const withIndex = (job: JobId, indexChars: string): JobId =>
+  `${job.slice(0, INDEX_AT)}${indexChars}${job.slice(INDEX_END)}` as JobId;
 
 /**
  * The id of the group that a job would be an item of. It also makes the id of a new group from any

@@ -46,8 +46,11 @@ export function functionIn(variable: string): string {
  */
 function isWrapper(name: string, body: string): boolean {
   const words = body.split(/[\s;&|()"']+/);
-  const at = words.findIndex((word) => word === 'meshwork' || word.endsWith('/meshwork'));
-  return at >= 0 && words.slice(at + 1).some((word) => word === name || word.includes('FUNCNAME'));
+  const meshworkAt = words.findIndex((word) => word === 'meshwork' || word.endsWith('/meshwork'));
+  return (
+    meshworkAt >= 0 &&
+    words.slice(meshworkAt + 1).some((word) => word === name || word.includes('FUNCNAME'))
+  );
 }
 
 /**

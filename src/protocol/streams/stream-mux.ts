@@ -182,6 +182,7 @@ export class OutgoingStream extends StreamEnd<OutgoingHandlers> {
 }
 
 export class IncomingStream extends StreamEnd<IncomingHandlers> {
+  /** Credit that the sender is owed for consumed bytes, and has not got yet. */
   #ungrantedBytes = 0;
   #unreadBytes = 0;
   #stepBytes = CREDIT_STEP_BYTES;

@@ -145,7 +145,8 @@ export function cappedChanges(all: Changes): Changes {
 }
 
 /**
- * Joins the changes of two rounds. If a path was both returned and deleted, the later round counts.
+ * Joins the changes of two rounds. A path that the later one has returned or deleted leaves the
+ * lists of the earlier one, except its conflicts. `left_there` is that of the later round alone.
  */
 export function joinedChanges(earlier: Changes, later: Changes): Changes {
   if (isUnchanged(earlier)) return later;

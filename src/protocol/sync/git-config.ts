@@ -58,7 +58,7 @@ const PLAIN_KEYS: ReadonlySet<string> = new Set([
   'init.defaultbranch',
   'merge.conflictstyle',
 ]);
-const NAMED_KEY =
+const KEY_WITH_SUBSECTION =
   /^(?:branch\..*\.(?:merge|remote|rebase)|remote\..*\.(?:fetch|url|tagopt|promisor|partialclonefilter)|submodule\..*\.(?:url|active|branch|ignore))$/;
 /** Only these keys may have several values. Of all others the last value counts. */
 const LIST_KEY = /\.(?:fetch|suffix)$/;
@@ -98,11 +98,13 @@ const ADDRESS_KEY = /\.(?:url|remote)$/;
 function allowedValue({ key, value }: GitSetting): string | null {
   if (value.length > VALUE_CHARS_MAX || CONTROL_BUT_TAB_OR_NEWLINE.test(value) || CONTROL.test(key))
     return null;
-  if (!PLAIN_KEYS.has(key) && !NAMED_KEY.test(key)) return null;
+  if (!PLAIN_KEYS.has(key) && !KEY_WITH_SUBSECTION.test(key)) return null;
   return ADDRESS_KEY.test(key) ? withoutPassword(value) : value;
 }
 
 const SCHEME = /^([A-Za-z][A-Za-z0-9+.-]*):\/\//;
+const HTTP_OR_FTP = /^(?:https?|ftps?)$/;
+const SSH_OR_GIT = /^(?:ssh|git|git\+ssh|ssh\+git)$/;
 const REMOTE_HELPER = /^[A-Za-z0-9+.-]*::/;
 const SCHEME_AND_LOGIN = /^([^/]+:\/\/)[^/?#]*@/;
 const QUERY_OR_FRAGMENT = /[?#].*$/s;
@@ -116,10 +118,9 @@ function withoutPassword(url: string): string | null {
   if (url.startsWith('-')) return null;
   const scheme = SCHEME.exec(url)?.[1]?.toLowerCase();
   if (scheme === undefined) return REMOTE_HELPER.test(url) ? null : url;
-  if (/^(?:https?|ftps?)$/.test(scheme))
+  if (HTTP_OR_FTP.test(scheme))
     return url.replace(SCHEME_AND_LOGIN, '$1').replace(QUERY_OR_FRAGMENT, '');
-  if (/^(?:ssh|git|git\+ssh|ssh\+git)$/.test(scheme))
-    return url.replace(SCHEME_USER_AND_PASSWORD, '$1@');
+  if (SSH_OR_GIT.test(scheme)) return url.replace(SCHEME_USER_AND_PASSWORD, '$1@');
   return scheme === 'file' ? url : null;
 }
 
@@ -172,6 +173,7 @@ export function parseGitConfigList(list: string): GitSetting[] {
   });
 }
 
+const UTF8_BOM = /^\xef\xbb\xbf/;
 const BLANK_OR_COMMENT = /\s+|[#;][^\n]*/.source;
 const HEADER = /\[\s*([A-Za-z0-9.-]+)(?:\s+"((?:[^"\\\n]|\\.)*)")?\s*\]/.source;
 const ESCAPE = /\\[ntb\\"\n]/.source;
@@ -190,7 +192,7 @@ const ESCAPED: Readonly<Record<string, string>> = { n: '\n', t: '\t', b: '\b', '
  * would refuse them.
  */
 export function parseGitConfig(bytes: string): GitSetting[] {
-  const text = bytes.slice(0, GIT_CONFIG_BYTES_MAX).replace(/^\xef\xbb\xbf/, '');
+  const text = bytes.slice(0, GIT_CONFIG_BYTES_MAX).replace(UTF8_BOM, '');
   const settings: GitSetting[] = [];
   let section = '';
   for (const [, header, subsection, name, written = 'true'] of text

@@ -129,6 +129,7 @@ export function isProtected(path: string, namedByCommand = NONE_NAMED): boolean 
  */
 export function foldedPath(path: string): string {
   if (ONLY_ASCII.test(path)) return path.toLowerCase();
+  // No path has a NUL, so this equals the result of no other path.
   if (!isUtf8(path)) return `\0${path}`;
   // Upper case and back comes close to full case folding: ß and SS, the Kelvin sign and k.
   return textOfBytes(path).normalize('NFD').toUpperCase().toLowerCase().normalize('NFC');

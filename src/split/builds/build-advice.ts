@@ -9,7 +9,7 @@ const ONE_AT_A_TIME =
 
 export class BuildAdvice {
   /** Each kind of build that a tool was called for. */
-  readonly #builds = new Set<'serial' | 'parallel'>();
+  readonly #buildKinds = new Set<'serial' | 'parallel'>();
   /** What to do about compilers that are called by their paths, if a tool seems to do that. */
   #remedy: string | null = null;
   #lastFile: CaughtProgram | null = null;
@@ -17,7 +17,7 @@ export class BuildAdvice {
   #hadFilesAtOnce = false;
 
   noteTool({ builds, remedy = null }: ToolPlan): void {
-    if (builds !== undefined) this.#builds.add(builds);
+    if (builds !== undefined) this.#buildKinds.add(builds);
     this.#remedy ??= remedy;
   }
 
@@ -29,7 +29,7 @@ export class BuildAdvice {
 
   /** A build tool has run, no compiler was caught, and nothing explains that. */
   get wasInVain(): boolean {
-    return this.#builds.size > 0 && !this.#hasCompiled;
+    return this.#buildKinds.size > 0 && !this.#hasCompiled;
   }
 
   /** The notices for a command whose build had no other node, for this reason. */
@@ -50,7 +50,7 @@ export class BuildAdvice {
   #adviceOnJobCount(freeSlots: number): string[] {
     if (this.#hadFilesAtOnce) return [];
 
-    const wasPlainMake = this.#builds.has('serial') && !this.#builds.has('parallel');
+    const wasPlainMake = this.#buildKinds.has('serial') && !this.#buildKinds.has('parallel');
     if (!wasPlainMake) return this.#fileCount > 1 ? [ONE_AT_A_TIME] : [];
 
     const jobs = Math.max(2, freeSlots);

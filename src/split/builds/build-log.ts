@@ -42,12 +42,12 @@ export class BuildLog {
     const shares = [...this.#compiled].toSorted(([a], [b]) => a.name.localeCompare(b.name));
     const nodes = shares.map(([node]) => node);
     const total = shares.reduce((sum, [, files]) => sum + files, 0);
-    const [only] = nodes.length === 1 ? nodes : [];
+    const [onlyNode] = nodes.length === 1 ? nodes : [];
     const took = formatDuration(tookMs);
     return {
       notices,
       executed_on: nodes.map(({ name }) => name).join(', '),
-      executed_on_id: only !== undefined && isNodeId(only.id) ? only.id : null,
+      executed_on_id: onlyNode !== undefined && isNodeId(onlyNode.id) ? onlyNode.id : null,
       route: `${groupedCountOf(total, 'file')} compiled on ${listOfNames(nodes)}, in ${took}`,
       auto_routed: true,
       compiled: shares.map(([{ name }, files]) => ({ node: name, files })),

@@ -85,7 +85,7 @@ export class CompileQueue {
     this.advance();
   }
 
-  /** @param cause is told if the file compiles, since an error explains itself */
+  /** @param cause is reported only if the file compiles well, since an error explains itself */
   addForHere(file: CaughtProgram, cause: KeptCause | null): void {
     this.#keepHere(file, cause);
     this.advance();
@@ -108,7 +108,8 @@ export class CompileQueue {
   async #followLoad(): Promise<void> {
     const { nodes } = this.#options;
     if (this.#files.size > 0) await nodes.updateLoad();
-    this.#pool.giveBack(this.#files.size > 0, nodes.queuedCount);
+    const isBuilding = this.#files.size > 0;
+    this.#pool.giveBack(isBuilding, nodes.queuedCount);
     this.advance();
   }
 
@@ -128,6 +129,7 @@ export class CompileQueue {
     void work()
       .catch((error: unknown) => {
         this.#keepHere(file, faultOf(error));
+        // Otherwise the file would enter the stage that has just failed again and again.
         if (stage.name === 'here') file.runUncaught();
       })
       .finally(() => this.advance());
@@ -212,7 +214,7 @@ export class CompileQueue {
       const { sending } = stage;
       this.#askForSlot(sending, this.#countUnderWay() + 1);
       if (!this.#mayListAnother(sending)) return;
-      this.#enter(file, { name: 'listing' }, () => this.#list(file, sending));
+      this.#enter(file, { name: 'listing' }, () => this.#listHeaders(file, sending));
     }
   }
 
@@ -236,7 +238,7 @@ export class CompileQueue {
     if (cause !== null) log.countKept(cause);
   }
 
-  async #list(file: CaughtProgram, sending: Sending): Promise<void> {
+  async #listHeaders(file: CaughtProgram, sending: Sending): Promise<void> {
     const { compilation, compiler } = sending;
     const parcel = await makeParcel(file, compilation, compiler, this.#sources);
     if (parcel.ok) this.#files.set(file, { name: 'ready', sending, parcel: parcel.value });
@@ -270,6 +272,7 @@ export class CompileQueue {
     if (code === null) return;
     if (code > SIGNAL_CODES_ABOVE) return file.exit(code);
 
+    // This is read before `exit`, after which the build may move or remove the object.
     const ownObject =
       code === 0 ? readFileSync(pathFrom(compilation.cwd, compilation.object)) : null;
     file.exit(code);

@@ -197,8 +197,8 @@ export class CaughtProgram {
 
   #answerLast(line: string): void {
     if (this.#isOver) return;
-    // The files go first, since the same process may become another catcher.
     const answer = isAnswerable(line) ? line : RUN_UNCAUGHT;
+    // The files go before the answer is written, since the same process may become another catcher.
     writeAnswer(`${this.#path}.answer`, answer, () => this.#end());
     this.#end();
   }
@@ -232,18 +232,21 @@ function writeAnswer(pipe: string, line: string, onceOpen?: () => void): boolean
 
 function readCall(file: string): ProgramCall {
   const words = readFileSync(file, 'utf8').split('\0');
-  const [umask = '', kind, program = '', cwd = '', ...rest] = words;
-  const values = TOLD_VARIABLES.map((name, at) => [name, rest[at] ?? '']);
+  const [umask = '', kind, program = '', cwd = '', ...valuesAndArgs] = words;
+  const variables = TOLD_VARIABLES.map((name, at) => [name, valuesAndArgs[at] ?? '']);
   return {
     kind: kind as CallKind,
     pid: Number(basename(file, '.words')),
     umask: Number.parseInt(umask, 8),
     program: resolve(cwd, program),
-    args: rest.slice(TOLD_VARIABLES.length),
+    args: valuesAndArgs.slice(TOLD_VARIABLES.length),
     cwd,
-    env: Object.fromEntries(values) as ToldVariables,
+    env: Object.fromEntries(variables) as ToldVariables,
   };
 }
+
+const hasGone = (pid: number): boolean =>
+  ifThere(() => process.kill(pid, 0), ['ESRCH', 'EPERM']) === null;
 
 export class CaughtPrograms {
   readonly #folder: string;
@@ -263,8 +266,8 @@ export class CaughtPrograms {
     const fd = openSync(pipe, constants.O_RDWR | constants.O_NONBLOCK);
     this.#news = new Socket({ fd, writable: false });
     createInterface(this.#news).on('line', (line) => {
-      const [pid = '', news] = line.split(' ');
-      if (news !== 'new') return this.#byPid.get(Number(pid))?.onCode(Number(news));
+      const [pid = '', newOrCode] = line.split(' ');
+      if (newOrCode !== 'new') return this.#byPid.get(Number(pid))?.onCode(Number(newOrCode));
       const program = new CaughtProgram(join(this.#folder, pid));
       this.#byPid.set(Number(pid), program);
       onCall(program);
@@ -287,8 +290,7 @@ export class CaughtPrograms {
     for (const [pid, program] of this.#byPid) {
       if (program.isOver) this.#byPid.delete(pid);
       // Its last report may still be in the pipe, which is read before the next immediate.
-      else if (ifThere(() => process.kill(pid, 0), ['ESRCH', 'EPERM']) === null)
-        setImmediate(() => program.runUncaught());
+      else if (hasGone(pid)) setImmediate(() => program.runUncaught());
     }
   }
 }

@@ -14,6 +14,8 @@ import { addLinks, makeShadow, namesIn } from './shadow-folders.ts';
 
 /** Node.js and Python are caught from within, so `which` can name the real ones. */
 const RUNNERS_CAUGHT_BY_PATH: readonly string[] = ['cargo', 'ctest', 'go'];
+/** The end of a catcher's first line, with the binding behind it if it has one already. */
+const PLACE_OF_BINDING = /\n(?:mw_stands_for=.*\n)?/;
 
 const needsCatcher = (name: string): boolean =>
   COMPILER_NAME.test(name) || TOOLS.includes(name) || RUNNERS_CAUGHT_BY_PATH.includes(name);
@@ -47,9 +49,9 @@ export class ProgramLookups {
     // A blank may be in the real path, but it is not meshwork's to add one.
     if (!isPlainPath(root)) return program;
 
-    const shadow = emptyShadow(join(root, 'found'), folder);
+    const shadow = makeEmptyShadow(join(root, 'found'), folder);
     if (dirname(target) !== folder) {
-      const targetShadow = emptyShadow(join(root, 'resolved'), dirname(target));
+      const targetShadow = makeEmptyShadow(join(root, 'resolved'), dirname(target));
       writeIfChanged(join(targetShadow, basename(target)), catcherFor(program, env));
       addLinks(targetShadow, dirname(target), namesIn(dirname(target)));
       ifThere(
@@ -66,7 +68,7 @@ export class ProgramLookups {
   }
 }
 
-function emptyShadow(root: string, real: string): string {
+function makeEmptyShadow(root: string, real: string): string {
   const shadow = join(root, real);
   const parentCount = real.split('/').length - 1;
   makeShadow(shadow, real, parentCount);
@@ -86,5 +88,5 @@ function catcherFor(program: string, env: Variables): string {
   const catcher = readFileSync(catcherOf(basename(program), env) ?? '', 'utf8');
   const stats = statSync(program, { throwIfNoEntry: false });
   const binding = `mw_stands_for=${quoted(program)} # ${stats?.size} bytes, ${stats?.mtimeMs}`;
-  return catcher.replace(/\n(?:mw_stands_for=.*\n)?/, () => `\n${binding}\n`);
+  return catcher.replace(PLACE_OF_BINDING, () => `\n${binding}\n`);
 }

@@ -192,9 +192,9 @@ export function readCompilation(call: CompilerCall): Result<Compilation, KeptCau
   const args = call.args.flatMap((word) => argumentsInFile(word, cwd) ?? word);
   if (args.some((word) => word.includes('\uFFFD'))) return err({ kind: 'not UTF-8' });
 
-  const sorted = sortArguments(args);
-  if (!sorted.ok) return sorted;
-  const { inputs, options } = sorted.value;
+  const parsed = inputsAndOptionsIn(args);
+  if (!parsed.ok) return parsed;
+  const { inputs, options } = parsed.value;
 
   const [source = ''] = inputs;
   if (inputs.length !== 1 || named(options, '-c').length === 0)
@@ -221,7 +221,7 @@ function argumentsInFile(word: string, cwd: string): string[] | null {
   return (text.match(WORD_IN_FILE) ?? []).map((one) => one.replaceAll('"', ''));
 }
 
-function sortArguments(
+function inputsAndOptionsIn(
   args: readonly string[],
 ): Result<{ inputs: string[]; options: Option[] }, KeptCause> {
   const inputs: string[] = [];

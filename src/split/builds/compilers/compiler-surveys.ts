@@ -110,13 +110,16 @@ export class CompilerSurveys {
   /** @returns null if the node lacks this compiler, which is noted */
   async #compilerOf(node: NodeReport, ours: OwnCompiler): Promise<CompilerThere | null> {
     const { api, run, log, proofs } = this.#options;
-    const found = await compareCompiler(api, node, run, ours);
-    if (found.kind === 'same')
-      return { path: found.compiler.path, proof: await proofs.of(node, ours, found.compiler) };
+    const comparison = await compareCompiler(api, node, run, ours);
+    if (comparison.kind === 'same')
+      return {
+        path: comparison.compiler.path,
+        proof: await proofs.of(node, ours, comparison.compiler),
+      };
 
     const lacksDistcc = `lacks distcc: run \`${installCommandFor(node.os)}\` there`;
     log.note(
-      `${node.name} was left out, since it ${found.kind === 'unfit' ? found.text : lacksDistcc}`,
+      `${node.name} was left out, since it ${comparison.kind === 'unfit' ? comparison.text : lacksDistcc}`,
     );
     return null;
   }

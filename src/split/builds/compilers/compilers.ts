@@ -96,7 +96,8 @@ export const answersIn = (description: string, word: string): string[] =>
 /** @returns null if the program is missing, or has not answered as gcc and clang do */
 export function compilerOf(use: CompilerUse, description: string): Compiler | null {
   const answer = (word: string): string => answersIn(description, word)[0] ?? '';
-  if (answer('sample') === '') return null;
+  const hasAnsweredAll = answer('sample') !== '';
+  if (!hasAnsweredAll) return null;
   return {
     use,
     path: answer('path'),
@@ -111,9 +112,11 @@ export function compilerOf(use: CompilerUse, description: string): Compiler | nu
   };
 }
 
+const QUOTED_OR_BARE_WORD = /"(?:[^"\\]|\\.)*"|\S+/g;
+
 /** @param command a line of `-###` */
 const argumentsOf = (command: string): string[] =>
-  (command.match(/"(?:[^"\\]|\\.)*"|\S+/g) ?? [])
+  (command.match(QUOTED_OR_BARE_WORD) ?? [])
     .slice(1)
     .map((word) => word.replace(/^"(.*)"$/, '$1'))
     .filter((word) => !PLACE.test(word));

@@ -14,7 +14,7 @@ import { readMakeRule } from './make-rule.ts';
 
 /** identify-compiler.sh puts this folder before those of the system. */
 const FIRST_OF_SYSTEM = '/dev';
-const FRAMEWORKS = ' (framework directory)';
+const FRAMEWORK_SUFFIX = ' (framework directory)';
 
 /** Runs commands as the caller of a compiler would. */
 export type CallPlace = Pick<CaughtProgram, 'runAside' | 'scratchFile'>;
@@ -68,8 +68,8 @@ export async function identifyInCall(
 function headerFoldersOf(searched: readonly string[]): HeaderFolder[] {
   const systemAt = searched.indexOf(FIRST_OF_SYSTEM);
   const ofSystem = (line: string): HeaderFolder =>
-    line.endsWith(FRAMEWORKS)
-      ? { option: '-iframework', path: line.slice(0, -FRAMEWORKS.length) }
+    line.endsWith(FRAMEWORK_SUFFIX)
+      ? { option: '-iframework', path: line.slice(0, -FRAMEWORK_SUFFIX.length) }
       : { option: '-isystem', path: line };
   return [
     ...searched.slice(0, systemAt).map((path): HeaderFolder => ({ option: '-I', path })),

@@ -44,10 +44,12 @@ export async function compileThere(
   parcel: Parcel,
 ): Promise<Outcome> {
   const { copies } = slot;
-  const map = mapOfFolder(parcel.compilation, copies.folder);
-  if (map !== undefined) return kept({ kind: 'option', subject: map.name });
+  const clashingMap = mapOfFolder(parcel.compilation, copies.folder);
+  if (clashingMap !== undefined) return kept({ kind: 'option', subject: clashingMap.name });
 
-  const { archive, root } = copies.pack(parcel.entries, (at) => commandOf(parcel, program, at));
+  const { archive, root } = copies.pack(parcel.entries, (rootPath) =>
+    commandOf(parcel, program, rootPath),
+  );
   const answer = await slot.compile(archive);
   if (answer === null) return { kind: 'slot lost' };
 

@@ -61,13 +61,13 @@ function readHead(bytes: Buffer): Omit<Token, 'body'> {
 /** distccd stores the archive as it would a source, and puts its own paths for the two names. */
 export function writeRequest(archive: Buffer): Buffer {
   const words = ['/bin/sh', '-c', fillScript(COMPILE_FILE), 'sh', 'archive.i', '-o', 'object.o'];
-  const heads = [
+  const tokens = [
     head('DIST', 1),
     head('ARGC', words.length),
     ...words.map((word) => head('ARGV', Buffer.byteLength(word)) + word),
     head('DOTI', archive.length),
   ];
-  return Buffer.concat([Buffer.from(heads.join('')), archive]);
+  return Buffer.concat([Buffer.from(tokens.join('')), archive]);
 }
 
 export class AnswerReader {

@@ -17,7 +17,7 @@ export class FileCopies {
   readonly folder: string;
   #copies = new Map<string, Entry>();
   /** No copy is ever removed. Where something would have to be, a new root begins. */
-  #rootCount = 1;
+  #rootNumber = 1;
 
   constructor(folder: string) {
     this.folder = folder;
@@ -33,16 +33,16 @@ export class FileCopies {
     commandFor: (root: string) => string,
   ): { archive: Buffer; root: string } {
     const keepsRoot =
-      this.#copies.size < ENTRIES_MAX && entries.every((entry) => this.#hasRoomFor(entry));
+      this.#copies.size < ENTRIES_MAX && entries.every((entry) => this.#needsNoRemoval(entry));
     const copies = keepsRoot ? this.#copies : new Map<string, Entry>();
-    const rootCount = keepsRoot ? this.#rootCount : this.#rootCount + 1;
-    const rootName = `root-${rootCount}`;
+    const rootNumber = keepsRoot ? this.#rootNumber : this.#rootNumber + 1;
+    const rootName = `root-${rootNumber}`;
     const root = `${this.folder}/${rootName}`;
 
     const lacking = entries.filter(
       (entry) => entry.kind !== 'absent' && !isCopyOf(copies.get(nameOnAnyDisk(entry)), entry),
     );
-    const removeOldRoot = keepsRoot ? '' : `rm -rf root-${this.#rootCount}\n`;
+    const removeOldRoot = keepsRoot ? '' : `rm -rf root-${this.#rootNumber}\n`;
     const command = Buffer.from(`${removeOldRoot}${commandFor(root)}\n`);
     const archive = tarArchiveOf([
       { kind: 'file', name: COMMAND, content: command, modifiedS: 0 },
@@ -51,12 +51,12 @@ export class FileCopies {
 
     for (const entry of lacking) copies.set(nameOnAnyDisk(entry), entry);
     this.#copies = copies;
-    this.#rootCount = rootCount;
+    this.#rootNumber = rootNumber;
     return { archive, root };
   }
 
   /** tar replaces a file by a file, but removes nothing else. */
-  #hasRoomFor(entry: Entry): boolean {
+  #needsNoRemoval(entry: Entry): boolean {
     const copy = this.#copies.get(nameOnAnyDisk(entry));
     if (copy === undefined) return true;
     return entry.kind === 'link' ? isCopyOf(copy, entry) : copy.kind === entry.kind;
