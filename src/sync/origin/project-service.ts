@@ -291,13 +291,15 @@ export class ProjectService {
   }
 
   #withLackedBuilds({ survey, folder }: JobProject, report: ExplainReport): ExplainReport {
-    const builds = survey.builds.map(
+    const buildsFromCwd = survey.builds.map(
       (build) => relative(`/${textOfBytes(folder)}`, `/${build}`) || '.',
     );
     const lacksBuilds = (node: NodeId): boolean =>
-      builds.length > 0 && node !== this.#options.self() && !this.#canUseBuilds(node);
+      buildsFromCwd.length > 0 && node !== this.#options.self() && !this.#canUseBuilds(node);
     const candidates = report.candidates.map((candidate) =>
-      lacksBuilds(candidate.id as NodeId) ? { ...candidate, lacked_builds: builds } : candidate,
+      lacksBuilds(candidate.id as NodeId)
+        ? { ...candidate, lacked_builds: buildsFromCwd }
+        : candidate,
     );
     return { ...report, candidates };
   }
@@ -370,6 +372,7 @@ export class ProjectService {
   placeOf(job: JobId): {
     readonly root: string;
     readonly folder: string;
+    /** The absolute paths of sent files that may hold addresses of servers. */
     readonly settings: readonly string[];
   } | null {
     const scanned = this.#jobs.get(job);

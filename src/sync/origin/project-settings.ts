@@ -81,7 +81,7 @@ const run = z
     text: `false, a shell line, or a list of at most ${RUN_LINES_MAX} (${RUN_CHARS_MAX} characters together)`,
   });
 
-const splitLine = (text: string, schema: z.ZodType<string> = line) =>
+const splitSetting = (text: string, schema: z.ZodType<string> = line) =>
   schema.nullable().default(null).register(accepts, { text });
 
 const locks = z
@@ -103,10 +103,10 @@ const sections = {
   split: {
     auto: z.boolean().default(false).register(accepts, { text: 'true or false' }),
     independent: z.boolean().default(false).register(accepts, { text: 'true or false' }),
-    list: splitLine('a shell line that prints one unit on each line'),
-    run: splitLine('a shell line with {} in the place of the units', line.includes('{}')),
-    command: splitLine('the command that list and run stand for, as it is typed'),
-    junit: splitLine('a path relative to this file, without ".."', pathInProject),
+    list: splitSetting('a shell line that prints one unit on each line'),
+    run: splitSetting('a shell line with {} in the place of the units', line.includes('{}')),
+    command: splitSetting('the command that list and run stand for, as it is typed'),
+    junit: splitSetting('a path relative to this file, without ".."', pathInProject),
   },
   ship: {
     ignored: globListSchema(SYNC_GLOBS_MAX),

@@ -184,6 +184,7 @@ export class RoundQueue {
   /** How many jobs of the project have not started in a tree, and how many run in one. */
   #jobCounts(project: Project): { readonly waiting: number; readonly running: number } {
     const { jobs, projects } = this.#options;
+    // A partly returned job stays among `jobs` long after it has finished.
     const started = jobs.all.filter(
       (job) => projectKeyOf(job) === project.key && job.stage !== 'partly returned',
     );
@@ -196,7 +197,8 @@ export class RoundQueue {
     if (item === undefined) return null;
     const last = this.#reusable.get(treeIdOf(terms));
     if (last?.item?.batch !== item.batch) return null;
-    if (why === 'start' && last.why !== 'start') return null;
+    const wasOnlyForStartElsewhere = last.why !== 'start';
+    if (why === 'start' && wasOnlyForStartElsewhere) return null;
     const beganAfterSubmission = last.beganMs > item.submittedMs;
     const isRecent = last.beganMs > nowMs() - ROUND_REUSE_MS;
     if (!beganAfterSubmission || !isRecent) return null;

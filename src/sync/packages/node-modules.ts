@@ -74,13 +74,13 @@ export class NodeModules {
   readonly memory = new Map<string, ScannedPackage>();
   readonly #links: InstalledPackage[] = [];
   readonly #context: PackageContext;
-  readonly #before: ReadonlyMap<string, ScannedPackage>;
+  readonly #lastScan: ReadonlyMap<string, ScannedPackage>;
   readonly #slice: TimeSlice;
   #checkedFiles = 0;
 
   constructor(context: PackageContext, before: PackageCache, slice: TimeSlice) {
     this.#context = context;
-    this.#before = new Map(before);
+    this.#lastScan = new Map(before);
     this.#slice = slice;
   }
 
@@ -117,11 +117,14 @@ export class NodeModules {
    * All packages that `read` has found, once per name and version. Those that only some
    * platforms get are marked as optional.
    */
-  packages(folder: string): InstalledPackage[] {
+  packages(lockfileFolder: string): InstalledPackage[] {
     const scanned = [...this.memory.values()].filter(({ found }) => !isEmptyFolder(found));
     const ofPlatform = scanned.filter(({ isOfPlatform }) => isOfPlatform);
     const optional = withAllNeeded(
-      [...ofPlatform.map(({ found }) => found.name), ...this.#neededByOtherPlatforms(folder)],
+      [
+        ...ofPlatform.map(({ found }) => found.name),
+        ...this.#neededByOtherPlatforms(lockfileFolder),
+      ],
       scanned.map(({ found, dependencies }) => [found.name, dependencies]),
     );
 
@@ -144,7 +147,7 @@ export class NodeModules {
     kind: FolderEntry['kind'],
   ): Promise<ScannedPackage> {
     const place = `${this.#context.root}/${path}`;
-    const lastScanned = this.#before.get(path);
+    const lastScanned = this.#lastScan.get(path);
     const changedMs = lstatOrNull(place)?.ctimeMs ?? 0;
     const seemsUnchanged =
       lastScanned?.changedMs === changedMs && isOrdinaryPackage(lastScanned.found);
@@ -192,8 +195,8 @@ export class NodeModules {
    * Finds dependencies of another platform's packages. Some versions of npm install them without
    * those packages.
    */
-  #neededByOtherPlatforms(folder: string): string[] {
-    const top = posix.join(this.#context.root, folder);
+  #neededByOtherPlatforms(lockfileFolder: string): string[] {
+    const top = posix.join(this.#context.root, lockfileFolder);
     const ofProject = Object.keys(readManifest(`${top}/package.json`)?.optionalDependencies ?? {});
     const ofPackages = [...this.memory.values()].flatMap((one) => one.optionalDependencies);
     const optionalDependencies = new Set([...ofProject, ...ofPackages]);

@@ -32,8 +32,8 @@ export async function readInstall(
   const inputs = step.inputs.filter(isReadable);
 
   const isMissing = (folder: string): boolean => lstatOrNull(`${root}/${folder}`) === null;
-  const liesOutside = !isTree && step.tool === 'poetry' && folders.some(isMissing);
-  const outside = liesOutside ? await findPoetryEnvironment(request) : undefined;
+  const mayHaveOutsideEnvironment = !isTree && step.tool === 'poetry' && folders.some(isMissing);
+  const outside = mayHaveOutsideEnvironment ? await findPoetryEnvironment(request) : undefined;
   const environments =
     outside === undefined
       ? folders.filter((folder) => nameOf(folder).endsWith('venv'))
@@ -53,15 +53,15 @@ export async function readInstall(
   const memory = [...modules.memory];
   if (isTree) return { run: step.run, packages, print: '', changed: '', memory };
 
-  const print = fingerprintOf([found, await hashesOfPatches(modules, step.folder)]);
+  const hashOfInstall = fingerprintOf([found, await hashesOfPatches(modules, step.folder)]);
   const inputTimes = inputs.map((input) => lstatOrNull(`${root}/${input}`)?.mtimeMs);
-  const changed = fingerprintOf([print, inputTimes]);
+  const hashWithInputTimes = fingerprintOf([hashOfInstall, inputTimes]);
 
   const options = step.tool === 'uv' ? uvOptions(folders, context) : [];
   // poetry installs the project itself as a package, unless it is told not to.
   if (outside !== undefined && !found.some(isProjectItself)) options.push('--no-root');
   const run = npm?.installLine(step.run, packages) ?? [step.run, ...options].join(' ');
-  return { run, packages, print, changed, memory, outside };
+  return { run, packages, print: hashOfInstall, changed: hashWithInputTimes, memory, outside };
 }
 
 const byNameAndVersion = (one: InstalledPackage, other: InstalledPackage): number =>

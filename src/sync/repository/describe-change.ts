@@ -13,7 +13,7 @@ import {
   shortName,
   SYMBOLIC,
 } from '../rules/git-state.ts';
-import { describeFailure } from './failure.ts';
+import { ignoreFailure } from './failure.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { type GitChange, shownGit } from './git-shelf.ts';
 import type { Repository } from './repository.ts';
@@ -64,8 +64,8 @@ async function readIfPossible(
   repository: Repository | null,
   ids: string[],
 ): Promise<ReadonlyMap<string, string>> {
-  const contentsOrFailure = await repository?.contentsOf(ids).catch(describeFailure);
-  return typeof contentsOrFailure === 'object' ? contentsOrFailure : new Map();
+  const contents = await repository?.contentsOf(ids).catch(ignoreFailure);
+  return contents ?? new Map();
 }
 
 function describeTarget(value: string | null, objects: ReadonlyMap<string, string>): string {

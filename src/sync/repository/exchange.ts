@@ -130,7 +130,7 @@ export class Exchange {
   }
 
   /** Whether the node has commits, stashes or a checkout that have not come home. */
-  get hasCommits(): boolean {
+  get hasCommitsThere(): boolean {
     const there = this.#snapshotThere;
     if (this.#isSettled || there === null) return false;
     return deltaOf(this.#agreed, there.state).some(([key]) => isOfHistory(key));

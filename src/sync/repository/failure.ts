@@ -21,3 +21,8 @@ export function describeFailure(error: unknown): string {
   if (error instanceof GitFailure || isOfDisk) return messageOf(error);
   throw error;
 }
+
+/** Drops a failure of git or of the disk. Like `describeFailure`, it rethrows all other errors. */
+export function ignoreFailure(error: unknown): undefined {
+  describeFailure(error);
+}

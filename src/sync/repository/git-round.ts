@@ -10,7 +10,7 @@ import { AgreedStates, type Agreement, type GitAgreed } from './agreed-states.ts
 import type { CommittedFile } from './committed-files.ts';
 import type { Destination, ExchangeContext, ScannedRepository } from './exchange-context.ts';
 import { Exchange } from './exchange.ts';
-import { describeFailure, MissingGit } from './failure.ts';
+import { describeFailure, ignoreFailure, MissingGit } from './failure.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { type GitCall, GitLink, LinkLost } from './git-link.ts';
 import { beforeOf, type GitChange, shownGit } from './git-shelf.ts';
@@ -71,7 +71,8 @@ export class GitRound {
   readonly #options: GitRoundOptions;
   readonly #exchanges: Exchange[] = [];
   /**
-   * The exchanges that have not failed, each with the key under which its failures are remembered.
+   * The exchanges that have not failed in this round and are not skipped for earlier failures, each
+   * with the key under which its failures are remembered.
    */
   readonly #running = new Map<Exchange, string>();
 
@@ -140,15 +141,17 @@ export class GitRound {
    */
   get waitsForRebase(): boolean {
     const { fingerprints, mode } = this.#options;
-    const waits = ({ folder, hasCommits, hasLeftBranch }: Exchange): boolean =>
+    const waits = ({ folder, hasCommitsThere, hasLeftBranch }: Exchange): boolean =>
       fingerprints.here[folder]?.busy === 'rebase' &&
-      (hasCommits || (mode === 'outward' && hasLeftBranch));
+      (hasCommitsThere || (mode === 'outward' && hasLeftBranch));
     return [...this.#running.keys()].some(waits);
   }
 
   /** Whether the root's repository has commits there that are neither here nor on the shelf. */
   get hasCommitsThere(): boolean {
-    return [...this.#running.keys()].some(({ folder, hasCommits }) => folder === '' && hasCommits);
+    return [...this.#running.keys()].some(
+      ({ folder, hasCommitsThere }) => folder === '' && hasCommitsThere,
+    );
   }
 
   /**
@@ -326,7 +329,7 @@ async function removeOldShelfRefs(
   for (const repository of repositories.among(folders)) {
     if (withoutOldShelfRef.has(repository)) continue;
     const noteRemoved = () => withoutOldShelfRef.add(repository);
-    await removeShelfRef(repository).then(noteRemoved, describeFailure);
+    await removeShelfRef(repository).then(noteRemoved, ignoreFailure);
   }
 }
 

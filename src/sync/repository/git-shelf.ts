@@ -137,8 +137,14 @@ async function planChange(
     here: now.state,
     there: withDelta(now.state, to),
   };
+  const nameInPlaceOfNode = 'shelf';
   const isOnOtherBranch = false;
-  const { delta, notices } = await reconcile(repository, states, 'shelf', isOnOtherBranch);
+  const { delta, notices } = await reconcile(
+    repository,
+    states,
+    nameInPlaceOfNode,
+    isOnOtherBranch,
+  );
   return ok({ repository, now, delta, notices });
 }
 

@@ -150,13 +150,16 @@ async function underLock<T>(
   { files, gitDirs }: Repository,
   work: () => T | Promise<T>,
 ): Promise<T | null> {
-  const forget = files.lock(`${gitDirs.own}/index`, `meshwork holds this lock (${randomUUID()})\n`);
-  if (forget === null) return null;
+  const forgetLeftovers = files.lock(
+    `${gitDirs.own}/index`,
+    `meshwork holds this lock (${randomUUID()})\n`,
+  );
+  if (forgetLeftovers === null) return null;
   try {
     return await work();
   } finally {
     files.remove(`${gitDirs.own}/index.lock`);
-    forget();
+    forgetLeftovers();
   }
 }
 

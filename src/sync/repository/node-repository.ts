@@ -66,12 +66,12 @@ export interface NodeReading extends NodeSnapshot {
 export class NodeRepository {
   readonly #link: GitLink;
   readonly #folder: string;
-  readonly #here: Repositories;
+  readonly #repositoriesHere: Repositories;
 
-  constructor(link: GitLink, folder: string, here: Repositories) {
+  constructor(link: GitLink, folder: string, repositoriesHere: Repositories) {
     this.#link = link;
     this.#folder = folder;
-    this.#here = here;
+    this.#repositoriesHere = repositoriesHere;
   }
 
   get isPipelined(): boolean {
@@ -154,7 +154,7 @@ export class NodeRepository {
 
   /** Even if nothing is wanted, this checks that the repository has all that it needs. */
   #fetchPack(into: Repository, order: PackOrder, needs: Needs): Promise<string[]> {
-    return this.#here.withScratchFile(async (file) => {
+    return this.#repositoriesHere.withScratchFile(async (file) => {
       if (order.wanted.length === 0) return receivePack(into, null, needs);
 
       await this.#link.fetchPack({ kind: 'pack', repository: this.#folder }, order, file);
@@ -167,14 +167,14 @@ export class NodeRepository {
    * had changed.
    */
   async move(
-    from: Repository,
+    source: Repository,
     there: NodeSnapshot,
     to: GitState,
     overwrites: boolean,
   ): Promise<NodeSnapshot | null> {
     const delta = deltaOf(there.state, to);
-    if (isEmpty(there.state)) await this.sendAllObjects(from);
-    else await this.#sendObjects(from, needsOf(there.state, to, delta), overwrites);
+    if (isEmpty(there.state)) await this.sendAllObjects(source);
+    else await this.#sendObjects(source, needsOf(there.state, to, delta), overwrites);
 
     const request = {
       kind: 'move',
@@ -196,19 +196,19 @@ export class NodeRepository {
    * Sends every object. Packs are sent unchanged with their indexes, so neither side has to read a
    * large history.
    */
-  async sendAllObjects(from: Repository): Promise<void> {
+  async sendAllObjects(source: Repository): Promise<void> {
     const repository = this.#folder;
     // Loose objects go first, since `git gc` writes a pack before it deletes them.
-    await this.#here.withScratchFile(async (file) => {
-      if (await packLooseObjects(from, file))
+    await this.#repositoriesHere.withScratchFile(async (file) => {
+      if (await packLooseObjects(source, file))
         await this.#link.sendFile({ kind: 'unpack', repository }, file);
     });
-    for (const [name, path] of packFiles(from))
+    for (const [name, path] of packFiles(source))
       await this.#link.sendFile({ kind: 'store', repository, name }, bufferOf(path));
   }
 
   async #sendObjects(
-    from: Repository,
+    source: Repository,
     { blobs, tips, known }: Needs,
     overwrites: boolean,
   ): Promise<void> {
@@ -216,7 +216,7 @@ export class NodeRepository {
     // history it has.
     const isHistoryUnknown = overwrites && tips.length > 0 && known.length > 0;
     const newestCommits = isHistoryUnknown
-      ? linesOf(await from.run(LIST_NEWEST_COMMITS, { input: tips }))
+      ? linesOf(await source.run(LIST_NEWEST_COMMITS, { input: tips }))
       : [];
     const blobsToAskFor = blobs.length > BLOBS_UNASKED_MAX ? blobs : [];
     const present = await this.#askWhichArePresent([...newestCommits, ...blobsToAskFor]);
@@ -225,8 +225,8 @@ export class NodeRepository {
     if (wanted.length === 0) return;
 
     const commitsThere = newestCommits.filter((id) => present.has(id));
-    await this.#here.withScratchFile(async (file) => {
-      await writePack(from, { wanted, known: [...known, ...commitsThere] }, file);
+    await this.#repositoriesHere.withScratchFile(async (file) => {
+      await writePack(source, { wanted, known: [...known, ...commitsThere] }, file);
       await this.#link.sendFile({ kind: 'unpack', repository: this.#folder }, file);
     });
   }

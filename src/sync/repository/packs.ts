@@ -249,6 +249,7 @@ async function stillShallow(
   commits: readonly string[],
   { shallow: { current: shallowHere, wanted: shallowThere }, known }: Needs,
 ): Promise<string[]> {
+  // `needsOf` counts nothing as known if the history is deepened.
   const mayBeDeepened = known.length === 0;
   const staysShallow = (id: string): boolean =>
     shallowHere.has(id) && (shallowThere.has(id) || !mayBeDeepened);

@@ -136,7 +136,8 @@ export class Repository {
     // Git can't be started in a folder whose name is not UTF-8; `read` says so.
     const folder = isUtf8(workTree) ? textOfBytes(workTree) : '/';
     this.#git = createGit(folder, env);
-    this.files = new GitFiles(foreignOwner(folder), isHere);
+    const followsLinks = isHere;
+    this.files = new GitFiles(foreignOwner(folder), followsLinks);
     this.settingsFiles = new SettingsFiles(workTree, gitDirs, this.files, this.#git.env);
     this.#reader = new StateReader(gitDirs, this.files, this.settingsFiles, isHere);
   }

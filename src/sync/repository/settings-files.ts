@@ -65,7 +65,7 @@ export class SettingsFiles {
   readonly #gitDirs: GitDirs;
   readonly #files: GitFiles;
   readonly #home: string;
-  readonly #userFolder: string;
+  readonly #xdgGitFolder: string;
   readonly #parsed = new StatCache<Parsed<GitSetting[]>>();
 
   constructor(
@@ -78,7 +78,7 @@ export class SettingsFiles {
     this.#gitDirs = gitDirs;
     this.#files = files;
     this.#home = bytesOfText(env['HOME'] ?? '');
-    this.#userFolder = `${bytesOfText(env['XDG_CONFIG_HOME'] ?? '') || `${this.#home}/.config`}/git`;
+    this.#xdgGitFolder = `${bytesOfText(env['XDG_CONFIG_HOME'] ?? '') || `${this.#home}/.config`}/git`;
   }
 
   /** Reads the repository's own files, without those that they include. */
@@ -92,7 +92,7 @@ export class SettingsFiles {
 
   /** Reads the system's, the user's and the repository's files, and all that they include. */
   all(): ParsedSettings {
-    const ofUser = [`${this.#userFolder}/config`, `${this.#home}/.gitconfig`];
+    const ofUser = [`${this.#xdgGitFolder}/config`, `${this.#home}/.gitconfig`];
     return this.#read([...SYSTEM_FILES, ...ofUser, ...this.#ownFiles()], { followsIncludes: true });
   }
 
@@ -109,7 +109,7 @@ export class SettingsFiles {
   excludesFiles(settings: readonly GitSetting[]): string[] {
     const named = settings.filter(({ key }) => key === 'core.excludesfile');
     return [
-      `${this.#userFolder}/ignore`,
+      `${this.#xdgGitFolder}/ignore`,
       ...named.map(({ value }) => this.#resolve(this.#workTree, value)),
     ];
   }

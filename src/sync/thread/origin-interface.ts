@@ -140,17 +140,22 @@ export interface TreeTerms {
    * them there.
    */
   readonly budget: Budget | null;
-  /** The dependencies that the node installs itself, as bytes. */
+  /**
+   * The paths of dependencies that are not sent but left to the node's own install, as bytes. That
+   * install may not have run yet. The field is stored with each job, and so keeps its name.
+   */
   readonly prepared: readonly string[];
   /**
-   * Folders of dependencies with these names travel, unless they are `prepared`. Absent: none do.
+   * The names, such as `node_modules`, of the folders of dependencies that are sent as they are
+   * installed here, unless they are `prepared`. Absent: none are. This field is stored, too.
    */
   readonly installed?: readonly string[] | undefined;
   /** The job is the second copy of another one. Its files replace whatever the first one leaves. */
   readonly isSecondCopy: boolean;
   /**
-   * How long the node took to grant the slot, which is about one round trip. Only for a job that is
-   * not live.
+   * How long the node took to grant the slot, which is about one round trip. On a slow link it
+   * delays the first periodic round, which a short job would have to wait for. It is absent for a
+   * live job, and for a node before protocol 4.
    */
   readonly tripMs?: number | undefined;
   /** The batch to which the shelf ascribes what comes home, see `JobSpec.batch`. */

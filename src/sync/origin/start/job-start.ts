@@ -377,6 +377,7 @@ export class JobStart {
     if (phase === 'syncing' && progress.wasJustUpdated) return;
     progress.update(news);
 
+    // A round that fills the tree has a time limit of its own.
     if (this.#stage.name !== 'filling' && progress.unchangedForMs > PREPARE_STALL_MS_MAX) {
       const message = `nothing has moved there for ${formatDuration(PREPARE_STALL_MS_MAX)}`;
       return this.#fail({ code: 'busy', message });

@@ -21,19 +21,19 @@ export class RepeatedNotices {
   takeDue(
     job: JobId,
     command: Command,
-    project: string,
+    projectKey: string,
     notices: readonly string[],
     atMs: number,
   ): string[] {
     const isGit = /\bgit\b/.test(command.kind === 'line' ? command.line : command.argv.join(' '));
     return notices.filter((text) => {
-      const name = `${project}\0${text}`;
-      const reported = this.#reported.get(name);
+      const key = `${projectKey}\0${text}`;
+      const reported = this.#reported.get(key);
       // This job's files are being sent a second time, so the job keeps the notice that it got the
       // first time.
       if (reported?.job === job) return true;
       const isDue = reported === undefined || atMs - reported.atMs >= REPEAT_MS;
-      if (isDue) this.#reported.set(name, { job, atMs });
+      if (isDue) this.#reported.set(key, { job, atMs });
       return isDue || isGit;
     });
   }

@@ -13,7 +13,7 @@ export interface StartPlan {
   readonly terms: TreeTerms;
   /** The steps that would install the dependencies that are not sent. */
   readonly neededSteps: readonly PrepareStep[];
-  /** Those of them that the executor runs before the command. */
+  /** What the executor runs before the command: the needed steps and those on demand, or none. */
   readonly installSteps: readonly PrepareStep[];
   /** What the job's client is told of this plan when the tree is ready. */
   readonly notices: readonly string[];

@@ -64,6 +64,7 @@ export interface JobStartsOptions extends ThisNode {
   ) => void;
   /** Tells the job's client at once what is going to happen. */
   readonly announce: (job: JobId, notice: string) => void;
+  /** Called when a filled tree is handed over to its executor, so that periodic rounds begin. */
   readonly onStarted: () => void;
 }
 

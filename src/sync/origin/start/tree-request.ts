@@ -132,8 +132,11 @@ export function treeTermsOf(
 ): TreeTerms {
   const { node, nodeName, spec, link } = job;
   const withholdsIgnored = isOtherPlatform && scan.ship.ignored.length > 0;
-  const sendsDependencies = sending.names.length > 0;
-  const unsentDependencies = sendsDependencies ? sending.staying : [];
+  const sentFolderNames = sending.names;
+  const exemptFromSending = sentFolderNames.length > 0 ? sending.staying : [];
+  const leftToNode = [...steps.flatMap(({ makes }) => makes), ...exemptFromSending];
+  // The periodic rounds of a live job, such as a dev server, are not put off on a slow link.
+  const mayDelayFirstTick = !isLive && !isBeforeProtocol4(link);
   return {
     node,
     tree: grant.tree,
@@ -142,10 +145,10 @@ export function treeTermsOf(
     isSamePlace: grant.is_own_path && !isOtherPlatform,
     isOtherPlatform,
     budget,
-    prepared: [...steps.flatMap(({ makes }) => makes), ...unsentDependencies],
-    installed: sending.names,
+    prepared: leftToNode,
+    installed: sentFolderNames,
     isSecondCopy: isSecondCopy(spec),
-    tripMs: isLive || isBeforeProtocol4(link) ? undefined : job.grantedAtMs - job.reservedAtMs,
+    tripMs: mayDelayFirstTick ? job.grantedAtMs - job.reservedAtMs : undefined,
     batch: spec.batch,
   };
 }
