@@ -38,13 +38,13 @@ export class HeadAndTail {
   /** Copies what it keeps, so the caller may reuse `bytes`. */
   push(bytes: Uint8Array): void {
     this.#totalBytes += bytes.byteLength;
-    const forHead = Math.min(bytes.byteLength, this.#headBytesMax - this.#headBytes);
-    if (forHead > 0) {
-      this.#head = withCapacity(this.#head, this.#headBytes, forHead, this.#headBytesMax);
-      this.#head.set(bytes.subarray(0, forHead), this.#headBytes);
-      this.#headBytes += forHead;
+    const newHeadBytes = Math.min(bytes.byteLength, this.#headBytesMax - this.#headBytes);
+    if (newHeadBytes > 0) {
+      this.#head = withCapacity(this.#head, this.#headBytes, newHeadBytes, this.#headBytesMax);
+      this.#head.set(bytes.subarray(0, newHeadBytes), this.#headBytes);
+      this.#headBytes += newHeadBytes;
     }
-    const forTail = bytes.subarray(Math.max(forHead, bytes.byteLength - this.#tailBytesMax));
+    const forTail = bytes.subarray(Math.max(newHeadBytes, bytes.byteLength - this.#tailBytesMax));
     if (forTail.byteLength === 0) return;
     if (this.#tailBytes + forTail.byteLength > 2 * this.#tailBytesMax) {
       const keptBytes = this.#tailBytesMax - forTail.byteLength;

@@ -73,8 +73,8 @@ export class TerminalModes {
     const text = this.#unfinished + output;
     for (const [, numbers, letter, keypad] of text.matchAll(SEQUENCE)) {
       if (keypad !== undefined) this.#change('keypad', keypad === '=');
-      // The cursor is the one mode that is on unless a program changes it.
       const turnsOn = letter === 'h';
+      // The cursor is on unless a program changes that, so its mode counts as set while it is off.
       for (const name of numbers?.split(';') ?? [])
         this.#change(name, name === CURSOR ? !turnsOn : turnsOn);
     }

@@ -17,6 +17,9 @@ const DURATION_UNITS: readonly (readonly [name: RegExp, ms: number])[] = [
   [/^(d|days?)$/i, DAY_MS],
 ];
 
+const BARE_NUMBER = /^\d+(\.\d+)?$/;
+const NUMBERS_WITH_UNITS = /^(\d+(\.\d+)?\s*[a-z]+\s*)+$/i;
+
 /** The longest duration that a 32-bit timer can hold. */
 export const DURATION_MS_MAX = 2 ** 31 - 1;
 
@@ -44,8 +47,8 @@ export function parseDuration(text: string): Result<number, string> {
  */
 export function durationMs(text: string): number | null {
   const trimmed = text.trim();
-  if (/^\d+(\.\d+)?$/.test(trimmed)) return Number(trimmed) * MS_PER_SECOND;
-  if (!/^(\d+(\.\d+)?\s*[a-z]+\s*)+$/i.test(trimmed)) return null;
+  if (BARE_NUMBER.test(trimmed)) return Number(trimmed) * MS_PER_SECOND;
+  if (!NUMBERS_WITH_UNITS.test(trimmed)) return null;
   let totalMs = 0;
   for (const [, count, unit = ''] of trimmed.matchAll(/([\d.]+)\s*([a-z]+)/gi))
     totalMs +=

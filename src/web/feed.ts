@@ -101,10 +101,10 @@ export class Feed {
     const changed = [...this.#rows].filter(([, { version }]) => version > sinceVersion);
     const reported = changed.slice(0, ROWS_PER_ANSWER_MAX);
     const hasMore = reported.length < changed.length;
-    const lastReported = reported.at(-1)?.[1].version ?? this.#version;
+    const lastReportedVersion = reported.at(-1)?.[1].version ?? this.#version;
 
     return {
-      version: hasMore ? lastReported : this.#version,
+      version: hasMore ? lastReportedVersion : this.#version,
       hasMore,
       isNew: sinceVersion < this.#firstVersion,
       rows: reported.flatMap(([, { row }]) => row ?? []),
@@ -190,8 +190,10 @@ export class Feed {
   #forgetNode(id: string): void {
     this.#nodes.delete(id);
     // Nobody will ever report the end of a job whose origin has left.
-    const open = [...this.#rows].filter(([, { row }]) => row?.origin === id && row.endMs === null);
-    for (const [job] of open) this.#set(job, { row: null, isOfOrigin: false });
+    const unfinished = [...this.#rows].filter(
+      ([, { row }]) => row?.origin === id && row.endMs === null,
+    );
+    for (const [job] of unfinished) this.#set(job, { row: null, isOfOrigin: false });
   }
 
   /** Asks a node for news, unless it is being asked, or was a moment ago. Never rejects. */
@@ -231,6 +233,7 @@ export class Feed {
       if (answer.more === 0 || lastJob === undefined) break;
     }
 
+    // With 0, an older node would be asked for all its jobs again.
     watched.sinceMs = Math.max(1, (firstAnswerMs ?? 0) - OVERLAP_MS);
     this.#forgetOldest();
   }
@@ -246,11 +249,11 @@ export class Feed {
     watched.isOnBattery = load.on_battery;
   }
 
-  /** @param by the node that has reported the record */
-  #store(record: JobRecord, by: string, nowMs: number): void {
+  /** @param nowMs the time on the clock of `reporter`, the node that has sent the record */
+  #store(record: JobRecord, reporter: string, nowMs: number): void {
     const known = this.#rows.get(record.job);
-    if (!this.#mayReport(by, record, known)) return;
-    const isOfOrigin = by === record.origin_id;
+    if (!this.#mayReport(reporter, record, known)) return;
+    const isOfOrigin = reporter === record.origin_id;
     const knownRow = known?.row ?? null;
 
     // Lists leave out ended jobs of `doctor --try`, and an ended group if the outcomes of its items
@@ -271,16 +274,20 @@ export class Feed {
     if (!isUnchanged) this.#set(row.id, { row, isOfOrigin });
   }
 
-  /** Whether this node's record of a job counts, in view of what is known of the job. */
-  #mayReport(by: string, { origin_id: origin }: JobRecord, known: StoredRow | undefined): boolean {
+  /** Whether the reporter's record of a job counts, in view of what is known of the job. */
+  #mayReport(
+    reporter: string,
+    { origin_id: origin }: JobRecord,
+    known: StoredRow | undefined,
+  ): boolean {
     // No member can take over another's job by naming its id. Only this node's own record may
     // change a job's origin.
-    const isOwn = by === origin && by === this.#status?.local_node;
+    const isOwn = reporter === origin && reporter === this.#status?.local_node;
     const changesOrigin = (known?.row?.origin ?? origin) !== origin;
     if (changesOrigin && !isOwn) return false;
 
     // The executor's record counts only until the origin reports one, or while that is away.
-    if (by === origin || known?.isOfOrigin !== true) return true;
+    if (reporter === origin || known?.isOfOrigin !== true) return true;
     const isOriginAway = this.#status?.nodes.find(({ id }) => id === origin)?.reachable !== true;
     return isOriginAway && known.row?.endMs === null;
   }

@@ -53,7 +53,7 @@ const PAGE_WITHOUT_KEY = pageWith('');
 
 const newSecret = (): string => randomBytes(SECRET_BYTES).toString('base64url');
 
-function isSecret(given: unknown, secret: string | null): boolean {
+function matchesSecret(given: unknown, secret: string | null): boolean {
   if (typeof given !== 'string' || secret === null || Buffer.byteLength(given) !== secret.length)
     return false;
   return timingSafeEqual(Buffer.from(given), Buffer.from(secret));
@@ -142,7 +142,7 @@ export class PageServer {
 
     const [path = '', query = ''] = url.split('?', 2);
     const wantsPage = method === 'GET' && path === '/';
-    if (wantsPage && isSecret(new URLSearchParams(query).get('token'), this.#token))
+    if (wantsPage && matchesSecret(new URLSearchParams(query).get('token'), this.#token))
       return this.#admit(response);
 
     if (!this.#hasCookie(headers)) return refuse(response, 403, ACCESS_DENIED);
@@ -172,7 +172,9 @@ export class PageServer {
     const prefix = `${this.#cookieName}=`;
     return cookie
       .split(/; */)
-      .some((one) => one.startsWith(prefix) && isSecret(one.slice(prefix.length), this.#cookie));
+      .some(
+        (one) => one.startsWith(prefix) && matchesSecret(one.slice(prefix.length), this.#cookie),
+      );
   }
 
   async #serveApi(
@@ -181,7 +183,7 @@ export class PageServer {
     handler: Handler,
   ): Promise<void> {
     const { headers } = request;
-    if (!isSecret(headers['x-key'], this.#key)) return refuse(response, 403, ACCESS_DENIED);
+    if (!matchesSecret(headers['x-key'], this.#key)) return refuse(response, 403, ACCESS_DENIED);
     // A request that does not give its length counts as too long.
     const isShort = Number(headers['content-length']) <= REQUEST_BYTES_MAX;
     if (!isShort) return refuse(response, 413, 'The request is too long.\n');

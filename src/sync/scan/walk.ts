@@ -370,7 +370,8 @@ export class Walk {
     const { scope, trustsWatcher, tally } = parent;
     for (const item of folder.children) {
       const filesBefore = tally?.files ?? 0;
-      const mayHaveChanged = !trustsWatcher || item.scope !== scope || suspects.has(item.path);
+      const mayHaveChanged =
+        !trustsWatcher || !isClassifiedIn(item, scope) || suspects.has(item.path);
       if (mayHaveChanged) {
         this.#checkedNames += 1;
         if (this.#checkedNames % NAMES_PER_SLICE_CHECK === 0 && slice.isOver()) await slice.pause();
@@ -398,7 +399,8 @@ export class Walk {
       if (stat?.isDirectory() === true) return stat;
 
       if (stat === undefined) this.#memory.forget(item, this.#options.watch);
-      else if (item.scope !== scope || !isSameStamp(item, stat)) this.#visitFile(item, stat, scope);
+      else if (!isClassifiedIn(item, scope) || !isSameStamp(item, stat))
+        this.#visitFile(item, stat, scope);
       if (isSource(item)) this.#checkedSources += 1;
     } catch (error) {
       const code = systemCodeOf(error);
@@ -526,6 +528,8 @@ export class Walk {
   }
 }
 
+const isClassifiedIn = (item: Item, scope: Scope): boolean => item.scope === scope;
+
 function setFileCount(tally: IgnoredTally, files: number): void {
   tally.files = files;
   if (files > IGNORED_FILES_MAX)
@@ -563,8 +567,8 @@ function orErrorCode<T extends object>(call: () => T): T | string {
 
 /** Whether the treatment of a link with this name depends on what it leads to. */
 function dependsOnTarget(link: string): boolean {
-  const isIgnored = true;
-  return isDependencyFolder(link) || classifySecret(link, isIgnored) === 'content';
+  const asIfIgnored = true;
+  return isDependencyFolder(link) || classifySecret(link, asIfIgnored) === 'content';
 }
 
 /** Null if the path can travel under its name. */

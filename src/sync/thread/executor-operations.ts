@@ -111,7 +111,7 @@ export class ExecutorOperations {
   }
 
   async #open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
-    const hasRoom = await this.room.makeRoomFor(request.origin, request.project);
+    const hasRoom = await this.room.makeRoomForProject(request.origin, request.project);
     if (!hasRoom) return err(TOO_MANY_PROJECTS);
 
     let tree: Tree | null;
@@ -187,16 +187,16 @@ export class ExecutorOperations {
    * has little to do.
    */
   async scanEarly(origin: NodeId, project: string): Promise<void> {
-    const id = `${origin}/${project}/${SHARED_TREE}`;
-    await this.queue.run(id, async () => {
-      const tree = this.trees.find(id);
+    const treeId = `${origin}/${project}/${SHARED_TREE}`;
+    await this.queue.run(treeId, async () => {
+      const tree = this.trees.find(treeId);
       if (tree !== null) await this.#serverOf(tree).scanEarly();
     });
   }
 
-  #enqueue(id: string, work: (server: TreeServer) => Promise<Answer>): Promise<Answer> {
-    return this.queue.run(id, async () => {
-      const tree = this.trees.find(id);
+  #enqueue(treeId: string, work: (server: TreeServer) => Promise<Answer>): Promise<Answer> {
+    return this.queue.run(treeId, async () => {
+      const tree = this.trees.find(treeId);
       if (tree === null)
         return err({ code: 'gone', message: 'the tree of the project there is gone' });
       return work(this.#serverOf(tree));

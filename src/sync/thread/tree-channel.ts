@@ -53,6 +53,8 @@ export function isWorthCompressing(link: TreeLink): boolean {
 }
 
 const HEAD_BYTES = 8;
+/** The stream of calls opens without credit. The executor grants that once it serves them. */
+const NO_CREDIT_YET = 0;
 /** The interval of the executor's keep-alive frames, and of the origin's check for silence. */
 const KEEPALIVE_MS = 400;
 /** The number of a keep-alive frame. No call has it. */
@@ -123,7 +125,7 @@ export class TreeChannel {
     const reader = new FrameReader(CALL_FRAMES);
     // A stream of a closed link is aborted while it is opened.
     const onAbort = (): void => queueMicrotask(() => this.#close());
-    this.#up = mux.openOutgoing(mux.nextId(), 0, {
+    this.#up = mux.openOutgoing(mux.nextId(), NO_CREDIT_YET, {
       onAbort,
       onSent: () => (this.#activeAtMs = nowMs()),
     });
@@ -208,7 +210,8 @@ export class TreeChannel {
   #failTimedOut(): void {
     for (const [number, { sentAtMs, patienceMs }] of this.#calls.entries()) {
       const isSilent = nowMs() - Math.max(sentAtMs, this.#activeAtMs) > patienceMs;
-      if (!isSilent && nowMs() - sentAtMs <= CALL_MS_MAX) continue;
+      const isInTime = !isSilent && nowMs() - sentAtMs <= CALL_MS_MAX;
+      if (isInTime) continue;
 
       this.#isSilent ||= isSilent;
       const waited = formatDuration(isSilent ? patienceMs : CALL_MS_MAX);
@@ -317,7 +320,7 @@ export function serveChannel(
     onAbort,
     onSent: () => queueMicrotask(resumeReading),
   });
-  const incoming = mux.openIncoming(up, 0, { onData, onEnd: onAbort, onAbort });
+  const incoming = mux.openIncoming(up, NO_CREDIT_YET, { onData, onEnd: onAbort, onAbort });
   incoming.grant(STREAM_CREDIT_BYTES_MAX);
 
   return {

@@ -18,6 +18,7 @@ const REPOSITORIES = '/repositories';
  */
 export class AgreedRecord {
   readonly #agreed: StoredMap<string>;
+  /** What the origin has at paths that `--out` named, which are in no agreed state. */
   readonly #fetched: StoredMap<string>;
 
   /** @param meta the folder of the tree's records */

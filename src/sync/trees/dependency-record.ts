@@ -195,8 +195,9 @@ export class DependencyRecord {
   ): void {
     const walked = new Set(folders);
     const present = new Set(found.map(({ path }) => path));
+    const isAnyFolderLeft = found.length > 0;
     // A file that `--out` names is listed for one round only.
-    const isListedForNow = (path: string): boolean => found.length > 0 && this.#listed.has(path);
+    const isListedForNow = (path: string): boolean => isAnyFolderLeft && this.#listed.has(path);
     const isGone = (path: string): boolean => !present.has(path) && !isListedForNow(path);
     for (const path of pathsWhere(this.#paths.all, (_, one) => isWithin(one, walked)))
       if (isGone(path)) this.#paths.delete(path);

@@ -83,6 +83,8 @@ export function evidenceOfFiles(
   };
 }
 
+const rethrowUnlessOfGitOrDisk = (error: unknown): void => void describeFailure(error);
+
 function evidenceOfRecord(
   record: AgreedRecord,
   dependencies: DependencyRecord,
@@ -98,12 +100,12 @@ function evidenceOfRecord(
       try {
         return await holdsNothingNew(repository, agreed);
       } catch (error) {
-        // What git can't read is not proved to be a copy. This throws any error that is not git's
-        // or the system's.
-        describeFailure(error);
+        // What git can't read is not proved to be a copy.
+        rethrowUnlessOfGitOrDisk(error);
         return false;
       }
     },
+    // Only a copied repository is entered, and `holdsNothingNew` has covered all its refs.
     isCopiedRef: () => Promise.resolve(true),
   };
 }
@@ -200,7 +202,7 @@ async function scanByOwnRules({
   if (!scanned.ok) return { remakeable: new Set(), repositories: [] };
 
   const { entries, repositories } = scanned.value;
-  const remakeable = new Set(remakeableLeftOut(scanned.value, []));
+  const remakeable = new Set(remakeableLeftOut(scanned.value, request.prepared));
   for (const entry of entries.values())
     if (entry.kind === 'file' && entry.isBuilt === true && entry.top !== undefined)
       remakeable.add(entry.top);

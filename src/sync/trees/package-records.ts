@@ -66,11 +66,11 @@ function pythonPackages(root: string, changed: readonly FoundPath[]): string[] {
   if (records.length === 0) return [];
 
   const changedMsOf = new Map(changed.map(({ path, stat }) => [path, stat.ctimeMs]));
+  const wasWrittenUpTo = (file: string, recordedMs: number): boolean =>
+    (changedMsOf.get(file) ?? Infinity) <= recordedMs;
   return closing(new TreeFolders(root, null), (folders) =>
     records.flatMap(({ path, stat }) =>
-      [path, ...filesInRecord(folders, path)].filter(
-        (file) => (changedMsOf.get(file) ?? Infinity) <= stat.ctimeMs,
-      ),
+      [path, ...filesInRecord(folders, path)].filter((file) => wasWrittenUpTo(file, stat.ctimeMs)),
     ),
   );
 }

@@ -53,10 +53,11 @@ function copyInto(
   owner: TreeOwner,
   files: readonly FoundPath[],
 ): Promise<void> {
+  const discardNothing = (): undefined => undefined;
   return closingAsync(new TreeFolders(tree.root, owner), (sources) =>
     closingAsync(new TreeFolders(tree.parentFolder, owner), async (targets) => {
       for (const file of files) {
-        const prefix = targets.make(folderOf(`${folder}/${file.path}`), () => undefined);
+        const prefix = targets.make(folderOf(`${folder}/${file.path}`), discardNothing);
         const target = pathIn(prefix, nameOf(file.path));
         if (file.kind === 'link') copyLink(file.target, target, owner);
         else await copyContent(sources.find(file.path), target, owner);

@@ -24,8 +24,8 @@ const PROJECTS_MAX = 1024;
 const UNCOUNTED_BYTES_MAX = 64 * MIB;
 
 /**
- * Enforces the disk quota of each origin by removing spare trees: those that are unused and hold
- * nothing unique.
+ * Enforces each origin's limits, of bytes and of projects, by removing spare trees: those that are
+ * unused and hold nothing unique.
  */
 export class TreeQuota {
   readonly #trees: TreeRegistry;
@@ -57,8 +57,8 @@ export class TreeQuota {
     }
 
     // On a full disk, all spare trees of the origin go.
-    if (!hasFree(tree, bytes)) await this.#shrink(origin, 0, tree);
-    if (!hasFree(tree, bytes)) return { code: 'no_space', message: 'the disk there is full' };
+    if (!hasFreeSpace(tree, bytes)) await this.#shrink(origin, 0, tree);
+    if (!hasFreeSpace(tree, bytes)) return { code: 'no_space', message: 'the disk there is full' };
 
     this.#granted.set(origin, granted - bytes);
     tree.update({ bytes: tree.record.bytes + bytes, measuredMs: 0 });
@@ -69,15 +69,15 @@ export class TreeQuota {
    * At the limit of projects, removes the origin's least recently used one.
    * @returns false if none is spare
    */
-  async makeRoomFor(origin: NodeId, project: string): Promise<boolean> {
+  async makeRoomForProject(origin: NodeId, project: string): Promise<boolean> {
     const projects = this.#trees.projects(origin);
     if (projects.includes(project) || projects.length < PROJECTS_MAX) return true;
-    const lastUse = (trees: readonly Tree[]): number =>
+    const lastUsedMs = (trees: readonly Tree[]): number =>
       Math.max(0, ...trees.map(({ record }) => record.usedMs));
     const idleOldestFirst = projects
       .map((each) => this.#trees.of(origin, each))
       .filter((trees) => trees.every(({ isIdle }) => isIdle))
-      .sort((one, other) => lastUse(one) - lastUse(other));
+      .sort((one, other) => lastUsedMs(one) - lastUsedMs(other));
 
     for (const trees of idleOldestFirst) {
       for (const tree of trees) await this.#spare.removeIfSpare(tree);
@@ -94,6 +94,7 @@ export class TreeQuota {
     for (const tree of this.#trees.all()) {
       const isOld = Date.now() - tree.record.usedMs > keepDays * DAY_MS;
       if (isOld && (await this.#spare.removeIfSpare(tree))) continue;
+      // Measuring updates the recorded size, by which `#shrink` decides below.
       if (tree.leases.size === 0) await this.bytesOf(tree);
     }
     for (const origin of this.#trees.origins()) {
@@ -132,7 +133,7 @@ export class TreeQuota {
   }
 }
 
-function hasFree({ meta }: Tree, bytes: number): boolean {
+function hasFreeSpace({ meta }: Tree, bytes: number): boolean {
   const { bavail, blocks, bsize } = statfsSync(meta);
   const freeAfterWriting = bavail * bsize - bytes;
   return freeAfterWriting >= Math.min(FREE_BYTES_MIN, blocks * bsize * FREE_SHARE_MIN);

@@ -283,10 +283,10 @@ export class TreeServer {
 
   async #place(call: TreeCallOf<'place'>, body: Uint8Array): Promise<readonly PlacingResult[]> {
     const { placings, areClocksApart, id } = call;
-    const secrets = placings
+    const possibleSecrets = placings
       .filter(({ entry }) => entry?.kind === 'file' && entry.mode === SECRET_MODE)
       .map(({ path }) => path);
-    noteSentSecrets(this.#tree, secrets);
+    noteSentSecrets(this.#tree, possibleSecrets);
 
     const bringsNoContent = placings.every(({ content }) => content === undefined);
     const siblings = bringsNoContent ? this.#siblings : null;
@@ -306,9 +306,9 @@ export class TreeServer {
 
   /**
    * Scans the tree.
-   * @param question only for an unrequested scan: a hash of the call that it anticipates
+   * @param requestHash only for an unrequested scan: a hash of the call that it anticipates
    */
-  async #scan(call: TreeCallOf<'look'>, question?: string): Promise<Result<Served, TreeFault>> {
+  async #scan(call: TreeCallOf<'look'>, requestHash?: string): Promise<Result<Served, TreeFault>> {
     const tree = this.#tree;
     const start = { nowMs: Date.now(), running: tree.running, isUnsettled: tree.isUnsettled };
     const knownRepositories = await this.#prepareForScan(call, start);
@@ -323,7 +323,7 @@ export class TreeServer {
 
     const listAtOrigin = this.#sentList?.version === call.version ? this.#sentList : null;
     const version = randomUUID();
-    const isAsked = question === undefined;
+    const isAsked = requestHash === undefined;
     if (isAsked) this.#sentList = new TreeList(version, entries, excluded);
     const difference = listAtOrigin?.differenceTo(entries) ?? [];
     const sentAhead = await this.#readFilesAhead(call, { entries, difference }, start);
@@ -352,7 +352,7 @@ export class TreeServer {
       count: call.counts && countRound(tree.meta, call.counts),
       receipts: isAsked ? this.endpoint.receipts.readAndPrune(call.open ?? []) : [],
       ahead: sentAhead?.ahead,
-      question,
+      question: requestHash,
     };
     return ok({ value, body: sentAhead?.body ?? NO_BYTES });
   }

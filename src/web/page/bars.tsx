@@ -9,6 +9,7 @@ export const TRACK_PX = 24;
 export const LABEL_PX_MIN = 44;
 const SHARED_LABEL_PX = 120;
 const MARK_PX = 14;
+const WAITING_BAR_PX_MIN = 2;
 
 export interface ViewProps {
   readonly view: View;
@@ -54,7 +55,7 @@ export function AnyBar({ bar, view, zoomTo }: ViewProps & { readonly bar: Bar })
   const [first] = rows;
   const top = track * TRACK_PX;
   const place = { left, top, width: right - left - 1 };
-  const waitingBar = left - waitsFrom >= 2 && (
+  const waitingBar = left - waitsFrom >= WAITING_BAR_PX_MIN && (
     <span class="bar waiting" style={inPixels({ left: waitsFrom, top, width: left - waitsFrom })} />
   );
 

@@ -74,21 +74,22 @@ function useScrolling(rows: readonly Row[]) {
 interface JobRowProps {
   readonly row: ListedRow;
   readonly nowMs: number;
-  readonly onOpen: () => void;
+  readonly onToggle: () => void;
 }
 
-function JobRow({ row, nowMs, onOpen }: JobRowProps): JSX.Element {
-  const open = (event: Event): void => {
+function JobRow({ row, nowMs, onToggle }: JobRowProps): JSX.Element {
+  const toggleParts = (event: Event): void => {
     event.preventDefault();
-    onOpen();
+    onToggle();
   };
+  const isSplitSuite = row.isOpen !== undefined;
   return (
     <a
       class={`job-row ${row.result}`}
       href={linkTo(row)}
       tabIndex={-1}
       aria-expanded={row.isOpen}
-      onClick={row.isOpen === undefined ? undefined : open}
+      onClick={isSplitSuite ? toggleParts : undefined}
     >
       <Sign result={row.result} />
       <code>
@@ -125,10 +126,17 @@ interface JobsProps {
 }
 
 export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
-  const [open, setOpen] = useState<ReadonlySet<string>>(new Set());
-  const found = useMemo(() => listedRowsOf(mesh.rows, filter, open), [mesh.rows, filter, open]);
+  const [openSuites, setOpenSuites] = useState<ReadonlySet<string>>(new Set());
+  const found = useMemo(
+    () => listedRowsOf(mesh.rows, filter, openSuites),
+    [mesh.rows, filter, openSuites],
+  );
   const toggle = (id: string): void =>
-    setOpen(new Set(open.has(id) ? [...open].filter((one) => one !== id) : [...open, id]));
+    setOpenSuites(
+      new Set(
+        openSuites.has(id) ? [...openSuites].filter((one) => one !== id) : [...openSuites, id],
+      ),
+    );
 
   const { firstInSight, handlers } = useScrolling(found);
   const firstDrawn = Math.max(
@@ -171,7 +179,7 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
         {found.length === 0 && <Paragraph kind="dim" text={whyEmpty} />}
         <div style={inPixels({ height: found.length * ROW_PX, paddingTop: firstDrawn * ROW_PX })}>
           {found.slice(firstDrawn, firstDrawn + VISIBLE_ROWS + 2 * OVERSCAN_ROWS).map((row) => (
-            <JobRow key={row.id} row={row} nowMs={mesh.nowMs} onOpen={() => toggle(row.id)} />
+            <JobRow key={row.id} row={row} nowMs={mesh.nowMs} onToggle={() => toggle(row.id)} />
           ))}
         </div>
       </div>

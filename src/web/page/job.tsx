@@ -68,8 +68,10 @@ export function Job({ id, self }: { readonly id: string; readonly self: string }
 
   const { record, row } = info ?? {};
   const close = (): void => dialog.current?.close();
+  const isOnBackdrop = ({ target }: Event): boolean => target === dialog.current;
   const onClose = (): void => {
-    if (location.hash !== linkTo({ id })) return;
+    const isStillInAddress = location.hash === linkTo({ id });
+    if (!isStillInAddress) return;
     history.pushState(null, '', '/');
     window.dispatchEvent(new HashChangeEvent('hashchange'));
   };
@@ -79,7 +81,7 @@ export function Job({ id, self }: { readonly id: string; readonly self: string }
       ref={dialog}
       aria-label="Job"
       onClose={onClose}
-      onClick={(event) => event.target === dialog.current && close()}
+      onClick={(event) => isOnBackdrop(event) && close()}
     >
       <div class="job">
         <header>

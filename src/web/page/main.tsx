@@ -67,7 +67,7 @@ function Page(): JSX.Element {
           <Now mesh={mesh} unfinished={unfinished} />
           <TimeLine
             mesh={mesh}
-            list={(rows) => showInList({ text: '', only: new Set(rows.map(({ id }) => id)) })}
+            showAsList={(rows) => showInList({ text: '', only: new Set(rows.map(({ id }) => id)) })}
           />
           <Queue mesh={mesh} unfinished={unfinished} />
           <Jobs mesh={mesh} filter={filter} setFilter={setFilter} />

@@ -128,21 +128,21 @@ function useWidth(axis: { readonly current: HTMLElement | null }): number {
 
 interface TimeLineProps {
   readonly mesh: Mesh;
-  readonly list: (rows: readonly Row[]) => void;
+  readonly showAsList: (rows: readonly Row[]) => void;
 }
 
-export function TimeLine({ mesh, list }: TimeLineProps): JSX.Element {
-  const [chosen, setSpan] = useState<Span | null>(null);
+export function TimeLine({ mesh, showAsList }: TimeLineProps): JSX.Element {
+  const [chosenSpan, setSpan] = useState<Span | null>(null);
   const axis = useRef<HTMLDivElement>(null);
   const widthPx = useWidth(axis);
   const { rows, machines } = mesh;
 
-  const spanMs = chosen?.ms ?? autoSpanMs(mesh);
+  const spanMs = chosenSpan?.ms ?? autoSpanMs(mesh);
   // The present time is rounded to whole pixels, so that the lanes are laid out again only when
   // that is visible.
   const pixelMs = spanMs / Math.max(1, widthPx);
   const nowMs = Math.ceil(mesh.nowMs / pixelMs) * pixelMs;
-  const toMs = chosen?.toMs ?? nowMs;
+  const toMs = chosenSpan?.toMs ?? nowMs;
   const view = { fromMs: toMs - spanMs, toMs, widthPx, nowMs };
 
   const { zoom, handlers } = usePanZoom(view, setSpan, axis);
@@ -154,7 +154,7 @@ export function TimeLine({ mesh, list }: TimeLineProps): JSX.Element {
     const span = spanOf(tookMs * 1.2, endMs + tookMs * 0.1, nowMs);
 
     // If zooming in would hardly separate the jobs, they are shown as a list.
-    if (span.ms >= spanMs * 0.7) return list(barRows);
+    if (span.ms >= spanMs * 0.7) return showAsList(barRows);
     setSpan(span);
     // The focused bar is about to be removed, so the time line itself takes the focus.
     axis.current?.closest<HTMLElement>('.time-line')?.focus({ preventScroll: true });
@@ -168,7 +168,7 @@ export function TimeLine({ mesh, list }: TimeLineProps): JSX.Element {
       <button aria-label="Zoom in" onClick={() => zoom(0.5)}>
         +
       </button>
-      <button disabled={chosen === null} onClick={() => setSpan(null)}>
+      <button disabled={chosenSpan === null} onClick={() => setSpan(null)}>
         Back to now
       </button>
     </div>
