@@ -42,9 +42,8 @@ export async function changeStashes(
   throw new GitFailure(`its list of stashes is locked (${STASH_REF}.lock), or keeps changing`);
 }
 
-/** The lines of the list after the change, where `now` is the list as it is at this moment. */
-const joined = ({ read, wanted }: StashChange, now: string | null): string[] =>
-  linesOf(mergedStashes(read, wanted, now));
+const linesAfterChange = ({ read, wanted }: StashChange, currentList: string | null): string[] =>
+  linesOf(mergedStashes(read, wanted, currentList));
 
 /**
  * Writes the log itself, since git drops a stash only by its number, which each push changes.
@@ -64,16 +63,16 @@ async function tryInFiles(
       .map((file) => files.read(file, GIT_INDEX_BYTES_MAX)?.toString('latin1'))
       .join('\0');
 
-  const before = readFiles();
-  const now = repository.scan().baseState().get('stash') ?? null;
-  const lines = joined(change, now);
+  const filesBefore = readFiles();
+  const currentList = repository.scan().baseState().get('stash') ?? null;
+  const lines = linesAfterChange(change, currentList);
   const newest = lines.at(-1);
-  if (newest === undefined) return clear(repository, linesOf(now), who);
+  if (newest === undefined) return clear(repository, linesOf(currentList), who);
 
   const newestId = firstWord(newest);
   const log = logOf(lines, '0'.repeat(newestId.length));
   const replaceLogIfUnchanged = (): boolean =>
-    readFiles() === before && files.writeIf(logFile, log, () => true);
+    readFiles() === filesBefore && files.writeIf(logFile, log, () => true);
   return files.writeIf(refFile, `${newestId}\n`, replaceLogIfUnchanged);
 }
 
@@ -88,10 +87,10 @@ function logOf(lines: readonly string[], nullId: string): string {
  */
 async function clear(
   repository: Repository,
-  now: readonly string[],
+  currentLines: readonly string[],
   who: string,
 ): Promise<boolean> {
-  const newest = now.at(-1);
+  const newest = currentLines.at(-1);
   if (newest === undefined) return true;
   const args = [
     'update-ref',
@@ -116,9 +115,9 @@ async function tryInReftables(
 ): Promise<boolean> {
   const readList = async (): Promise<string | null> =>
     (await repository.read()).state.get('stash') ?? null;
-  const now = await readList();
-  const old = linesOf(now);
-  const lines = joined(change, now);
+  const currentList = await readList();
+  const old = linesOf(currentList);
+  const lines = linesAfterChange(change, currentList);
   if (lines.length === 0) return clear(repository, old, who);
 
   const { toPush, toDrop } = stepsBetween(old, lines);
@@ -145,13 +144,13 @@ function stepsBetween(
   old: readonly string[],
   wanted: readonly string[],
 ): { readonly toPush: readonly string[]; readonly toDrop: readonly number[] } {
-  let kept = 0;
+  let keptCount = 0;
   const toDrop: number[] = [];
   for (const [at, line] of old.entries()) {
-    if (firstWord(line) === firstWord(wanted[kept] ?? '')) kept += 1;
+    if (firstWord(line) === firstWord(wanted[keptCount] ?? '')) keptCount += 1;
     else toDrop.push(at);
   }
-  return { toPush: wanted.slice(kept), toDrop };
+  return { toPush: wanted.slice(keptCount), toDrop };
 }
 
 async function push(repository: Repository, line: string): Promise<void> {

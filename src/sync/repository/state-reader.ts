@@ -79,7 +79,7 @@ export class StateReader {
   readonly #texts = new StatCache<Parsed<string> | null>();
   readonly #indexes = new StatCache<Parsed<GitIndex | null>>();
   readonly #refFolders = new StatCache<Parsed<RefFolder>>();
-  readonly #isPacked = new StatCache<boolean>();
+  readonly #mayBePacked = new StatCache<boolean>();
 
   constructor(gitDirs: GitDirs, files: GitFiles, settings: SettingsFiles, isHere: boolean) {
     this.#gitDirs = gitDirs;
@@ -216,7 +216,7 @@ export class StateReader {
     if (borrowsObjects) return false;
 
     const search = (): boolean => this.#mayBeInPack(`${objects}/pack`, id);
-    return this.#isPacked.of(`${objects}/pack`, search, id) !== true;
+    return this.#mayBePacked.of(`${objects}/pack`, search, id) !== true;
   }
 
   #mayBeInPack(packFolder: string, id: string): boolean {

@@ -93,13 +93,13 @@ function resetAgreedState(
   { here, there }: Scans,
 ): void {
   const keepsChangesThere = request.kind !== 'overwrite';
-  const identities = `${here.identity} ${there.identity}`;
+  const bothIdentities = `${here.identity} ${there.identity}`;
 
   // If a first round was interrupted, the paths that it had placed stay agreed.
-  const isResumed = keepsChangesThere && syncState.facts.unfinishedFirstRound === identities;
+  const isResumed = keepsChangesThere && syncState.facts.unfinishedFirstRound === bothIdentities;
   const placedEarlier = new Map(isResumed ? syncState.agreed.all : []);
   syncState.startAnew();
-  syncState.update({ unfinishedFirstRound: identities });
+  syncState.update({ unfinishedFirstRound: bothIdentities });
 
   const changedByJobs = new Set(keepsChangesThere ? there.newer : []);
   // The origin remembers of which ignored folders the tree has the newest version.

@@ -224,7 +224,7 @@ export function sendInstallRecords(
   const root = bytesOfText(request.scan.project.root);
   const foldersAtOtherPath =
     request.isSamePlace || !tree.speaks(PNPM_STATE_PROTOCOL) ? [] : dependencyFoldersOf(here);
-  const paths = foldersAtOtherPath.map((folder) => childPath(folderOf(folder), PNPM_STATE));
-  const pnpmStates = filesOf(here.entries, paths);
+  const statePaths = foldersAtOtherPath.map((folder) => childPath(folderOf(folder), PNPM_STATE));
+  const pnpmStates = filesOf(here.entries, statePaths);
   return tree.writeUvRecords([...readUvRecords(root, caches), ...readPnpmStates(root, pnpmStates)]);
 }

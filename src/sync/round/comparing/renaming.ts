@@ -90,7 +90,8 @@ function renameInProject(
   renames: readonly Rename[],
 ): boolean[] {
   const asThisUser = null;
-  return renameAll(project.root, asThisUser, 'theirs', scanner, renames);
+  const inUsersProject = 'theirs';
+  return renameAll(project.root, asThisUser, inUsersProject, scanner, renames);
 }
 
 /**

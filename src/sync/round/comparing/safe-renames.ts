@@ -234,7 +234,7 @@ export async function renamesThatBypassNoHold(
 ): Promise<Rename[]> {
   if (renames.length === 0) return [];
 
-  const held = await heldPathsWith(store, syncState, situation, renames);
+  const held = await heldPathsIfRenamed(store, syncState, situation, renames);
   const atOrAboveHeld = new Set(held.flatMap((path) => [path, ...foldersAbove(path)]));
   const isHeld = (path: string): boolean => held.includes(path);
   const isOrContainsHeld = (path: string): boolean => atOrAboveHeld.has(path);
@@ -257,7 +257,7 @@ export async function renamesThatBypassNoHold(
  * The paths that are held anyway, and those that would be if all that these renames move here came
  * from the tree. So files that exist only here count, too.
  */
-async function heldPathsWith(
+async function heldPathsIfRenamed(
   store: ProjectStore,
   syncState: SyncState,
   situation: Situation,

@@ -193,8 +193,8 @@ function pieceBytesAfter(sentBytes: number): number {
  * Sends a whole open file into a new staged file. It is read once: each piece is hashed, chunked
  * and sent while the receiver writes the previous one.
  * @param receiverChunks the chunks of the receiver's file at `path`
- * @param lists gets the file's chunks, for the next version; null if the file is unlikely to be
- *   edited
+ * @param chunkLists gets the file's chunks, for the next version; null if the file is unlikely to
+ *   be edited
  * @returns the hash of what was read; null if the sender's or the receiver's file has become
  *   shorter
  */
@@ -202,11 +202,11 @@ export async function sendLarge(
   copy: Omit<LargeCopy, 'reusable'>,
   fd: number,
   receiverChunks: readonly Chunk[],
-  lists: ChunkLists | null,
+  chunkLists: ChunkLists | null,
 ): Promise<{ readonly hash: string } | null> {
   const { size } = copy;
   const canReuse = receiverChunks.length > 0;
-  const keepsChunkList = lists !== null && size >= LISTED_BYTES_MIN;
+  const keepsChunkList = chunkLists !== null && size >= LISTED_BYTES_MIN;
   const writer = new StagedFileWriter(copy, receiverChunks);
   // If chunks can be reused, the bytes reach the writer through the chunker.
   const onChunk = canReuse ? writer.addChunk : undefined;
@@ -239,7 +239,7 @@ export async function sendLarge(
   if (readBytes < size || writer.hasFailed) return null;
 
   const hash = hasher.digest('hex');
-  if (keepsChunkList && chunker !== null) lists.keep(hash, chunker.finish());
+  if (keepsChunkList && chunker !== null) chunkLists.keep(hash, chunker.finish());
   return { hash };
 }
 

@@ -34,6 +34,8 @@ import { readStoredContent } from './stored-content.ts';
  */
 const BASES_READ_MAX = 16;
 
+const NO_SHARED_BYTES = 0;
+
 /** The two versions of a path. */
 interface Texts {
   readonly path: string;
@@ -91,9 +93,9 @@ async function mergeOnBase(
   kind: 'lines' | 'ends',
   { textHere, textThere }: Texts,
 ): Promise<Uint8Array | null> {
-  const hasAppended = (text: Uint8Array): boolean =>
+  const beginsWithBase = (text: Uint8Array): boolean =>
     text.length >= base.size && hashOf(text.subarray(0, base.size)) === base.hash;
-  if (hasAppended(textHere) && hasAppended(textThere)) {
+  if (beginsWithBase(textHere) && beginsWithBase(textThere)) {
     const withBothEnds = mergeEnds(base.size, textHere, textThere);
     if (withBothEnds !== null) return withBothEnds;
   }
@@ -105,7 +107,7 @@ async function mergeOnBase(
   // A merge may have added lines here while the file grew again there. The agreed lines are then
   // still here, in order.
   const hasOnlyGrown =
-    hasAppended(textThere) && hasLinesOf(textHere, textThere.subarray(0, base.size));
+    beginsWithBase(textThere) && hasLinesOf(textHere, textThere.subarray(0, base.size));
   return hasOnlyGrown ? mergeEnds(base.size, textHere, textThere) : null;
 }
 
@@ -129,11 +131,11 @@ async function mergeWithoutAgreedVersion(
   const wasAppendedThere = writing.there === 'appended';
   const isAlike = hasSameContent(states.here.get(path), states.there.get(path));
   const keepsBothWhole = wasAppendedThere && (writing.isFromJob || isAlike);
-  if (keepsBothWhole) return mergeEnds(0, textHere, textThere);
+  if (keepsBothWhole) return mergeEnds(NO_SHARED_BYTES, textHere, textThere);
 
   // Similar texts had a base that is lost, but two runs of one program log mostly the same lines.
   if (!isLog(path) && areVersionsOfOneText(textHere, textThere)) return null;
-  const sharedBytes = wasAppendedThere ? 0 : commonLinesLength(textHere, textThere);
+  const sharedBytes = wasAppendedThere ? NO_SHARED_BYTES : commonLinesLength(textHere, textThere);
   return mergeEnds(sharedBytes, textHere, textThere);
 }
 

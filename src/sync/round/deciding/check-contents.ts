@@ -95,6 +95,7 @@ function filesToCheck({ states, scans }: Situation): {
       isFileUpTo(SETTINGS_BYTES_MAX, path),
   );
 
+  // A larger one counts as empty, as it does for `readIgnoreFile`.
   const readableRuleFiles = ruleFiles.filter((path) => isFileUpTo(RULES_CHARS_MAX, path));
   const toFetch = filesOf(states.there, [...possibleSettings, ...readableRuleFiles]);
   return { ruleFiles, possibleSettings, toFetch };
@@ -153,10 +154,11 @@ function letsAnyTravel(change: RuleChange, withheld: readonly string[], root: st
   const strictnessGainAt = ignoreChange(ownFolder, change.before, change.after);
   const isIgnoredLess = (path: string, isFolder: boolean): boolean =>
     strictnessGainAt(path, isFolder) < 0;
+  const asFolder = true;
   // A dependency folder that becomes ignored is sent whole, even files in it whose names look like
   // secrets.
   const becomesDependencies = (folder: string): boolean =>
-    strictnessGainAt(folder, true) > 0 &&
+    strictnessGainAt(folder, asFolder) > 0 &&
     (isDependencyFolder(folder) || identifyingLockfiles(folder).length > 0);
 
   return withheld.some((path) => {
@@ -165,7 +167,7 @@ function letsAnyTravel(change: RuleChange, withheld: readonly string[], root: st
 
     const foldersBetween = foldersAbove(path).filter((folder) => folder.length > ownFolder.length);
     return foldersBetween.some(
-      (folder) => isIgnoredLess(folder, true) || becomesDependencies(folder),
+      (folder) => isIgnoredLess(folder, asFolder) || becomesDependencies(folder),
     );
   });
 }

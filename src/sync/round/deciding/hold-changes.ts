@@ -161,9 +161,10 @@ export async function findPathsThatRun(
   );
   const entries = unlisted.size === 0 ? here.entries : new Map([...here.entries, ...unlisted]);
 
+  const projectRoot = '';
   // Hooks count even if their repository does not travel.
   const repositories = [
-    '',
+    projectRoot,
     ...here.foldersWithGit,
     ...here.treeRules.repositories.map(({ folder }) => folder),
   ];

@@ -92,7 +92,7 @@ function sentDuringEndedJobs(
 /**
  * Hashes new files here that only get a later time, so that the placing step sees that their
  * content stays the same. The plan gets the hashes, too. A file that is changing keeps its own
- * time.
+ * time. All these files are in the plan, so they leave `postponed`.
  * @returns the entries here, with these hashes
  */
 export async function hashRaisedFiles(

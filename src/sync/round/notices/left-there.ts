@@ -188,8 +188,9 @@ async function writtenInDependencies(
 
   // If git tracks a file in such a folder, or `--out` names one, the scan leaves out its neighbours.
   const prepared = new Set(request.prepared);
+  const isFolder = true;
   const wholeFolderOf = (path: string): string =>
-    rootAmong(path, prepared) ?? here.ignoredRootOf(path, true) ?? path;
+    rootAmong(path, prepared) ?? here.ignoredRootOf(path, isFolder) ?? path;
   const folders = [...new Set(dependenciesForRecord(there).map(wholeFolderOf))].filter(
     (folder) => filePathProblem(folder) === null,
   );

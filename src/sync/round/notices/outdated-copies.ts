@@ -109,7 +109,7 @@ async function changedHere(
   });
 }
 
-/** Asks the tree which of these left-out files it still has. No paths cost no round trip. */
+/** Asks the tree which of these left-out files it still has. Without paths it asks nothing. */
 async function stillInTree(tree: TreeClient, paths: readonly string[]): Promise<string[]> {
   const sinceEverMs = 0;
   const counts = await tree.countWritten(paths, sinceEverMs);

@@ -48,8 +48,8 @@ function reportLeftFiles(
   const { request, report } = round;
   const isHandedOver = handedOverMatcher(request);
   // These do not stay there: the round's end puts them on the shelf.
-  const secrets = secretsToWithdraw(round);
-  const missed = left.filter(({ path }) => !isHandedOver(path) && !secrets.includes(path));
+  const leavingSecrets = secretsToWithdraw(round);
+  const missed = left.filter(({ path }) => !isHandedOver(path) && !leavingSecrets.includes(path));
   report.leftThere = missed.map(({ path, files, bytes }) => ({ path, files, bytes }));
   explainLeft(request, report, missed);
 }

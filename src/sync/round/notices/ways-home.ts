@@ -82,13 +82,13 @@ function waysFor(
 ): Record<'out' | 'copy' | 'archive' | 'next', string> {
   const [first = ''] = paths;
   const wordOf = (path: string): string => pathWord(textOfBytes(path));
-  const firstWord = wordOf(first);
+  const firstAsWord = wordOf(first);
   const copyPath = childPath(folderOf(first), `${node}-${nameOf(first)}`);
 
   const byCommand = (words: string, effect: string): string => {
     // No later command gets into a private tree.
     if (tree !== SHARED_TREE)
-      return `a command that runs without --clean can leave ${firstWord} there, to be fetched`;
+      return `a command that runs without --clean can leave ${firstAsWord} there, to be fetched`;
     return `${quotedCommand(`run --on ${node} ${words}`)} in the project's top folder ${effect}`;
   };
 
@@ -98,9 +98,9 @@ function waysFor(
       `--out ${pathWord(literalGlob(textOfBytes(first)))} -- true`,
       `puts ${itOrFirst} here`,
     ),
-    copy: byCommand(`-- cp -R ${firstWord} ${wordOf(copyPath)}`, `brings a copy of ${itOrFirst}`),
+    copy: byCommand(`-- cp -R ${firstAsWord} ${wordOf(copyPath)}`, `brings a copy of ${itOrFirst}`),
     archive: byCommand(
-      `-- tar -cf ${wordOf(`${copyPath}.tar`)} ${firstWord}`,
+      `-- tar -cf ${wordOf(`${copyPath}.tar`)} ${firstAsWord}`,
       `brings ${itOrFirst} as an archive`,
     ),
     next: byCommand('-- true', `brings ${itOrFirst}, like every command there`),

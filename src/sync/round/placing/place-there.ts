@@ -399,7 +399,8 @@ export class Sender {
       if (file === null) return null;
 
       try {
-        if (change.offset > 0) return readAppendedPart(change, file, into);
+        const isAppend = change.offset > 0;
+        if (isAppend) return readAppendedPart(change, file, into);
         if (file.stat.size > into.length) return null;
 
         const bytes = readAt(file.fd, 0, file.stat.size, into);

@@ -42,19 +42,19 @@ export async function relinkHere(
   scan: ScanHere,
   placed: Placed,
 ): Promise<void> {
-  const placings = namesLeftBehind(scan.allEntries, placed);
+  const placings = placingsForOtherNames(scan.allEntries, placed);
   if (placings.length === 0) return;
 
-  const found = await findPathsThatRun(store, scan, bytesOfText(store.project.root));
-  const pathsThatRun = new Set([...found].map(foldedPath));
+  const pathsThatRun = await findPathsThatRun(store, scan, bytesOfText(store.project.root));
+  const foldedPathsThatRun = new Set([...pathsThatRun].map(foldedPath));
   const harmless = placings.filter(
-    ({ path }) => !isProtected(path) && !isWithin(foldedPath(path), pathsThatRun),
+    ({ path }) => !isProtected(path) && !isWithin(foldedPath(path), foldedPathsThatRun),
   );
   await link(store.endpoint, harmless, placed);
 }
 
 export function relinkThere(tree: Endpoint, scanned: Entries, placed: Placed): Promise<void> {
-  return link(tree, namesLeftBehind(scanned, placed), placed);
+  return link(tree, placingsForOtherNames(scanned, placed), placed);
 }
 
 /** A name that has changed since the scan stays as it is, and needs no further attention. */
@@ -67,7 +67,7 @@ async function link(
   await placeOn(endpoint, { placings, body: NO_BYTES, areClocksApart }, () => 'other name');
 }
 
-function namesLeftBehind(scanned: Entries, { before, placedAt, decided }: Placed): Placing[] {
+function placingsForOtherNames(scanned: Entries, { before, placedAt, decided }: Placed): Placing[] {
   return hardLinksIn(scanned).flatMap((names) => {
     const twin = names.find((path) => isNewVersionOfSameFile(placedAt(path), before.get(path)));
     const newVersion = twin === undefined ? undefined : fileOf(placedAt(twin));

@@ -102,7 +102,7 @@ class Eviction {
   readonly #atRisk: ShelfSet[] = [];
   readonly #keptHashes = new Set<string>();
   #keptBytes = 0;
-  #keptSets = 0;
+  #keptSetCount = 0;
 
   constructor(store: ProjectStore, terms: Terms, newestFirst: readonly SetWithId[]) {
     this.#store = store;
@@ -143,7 +143,7 @@ class Eviction {
     const bytes = this.#addedBytes(hashes);
     const fits = this.#keptBytes + bytes <= allowedBytes;
 
-    const lacksRoom = (this.#isOverLimit && !fits) || this.#keptSets >= SETS_MAX;
+    const lacksRoom = (this.#isOverLimit && !fits) || this.#keptSetCount >= SETS_MAX;
     const mayBeEvicted = !this.#isValuable(set) || wasWarnedInTime(set, this.#terms);
     if (lacksRoom && mayBeEvicted) {
       this.#evict(id, set);
@@ -154,10 +154,10 @@ class Eviction {
     // count against others.
     const countedBytes = bytes > shelfBytesMax ? 0 : bytes;
     this.#keep(hashes, countedBytes);
-    this.#keptSets += 1;
+    this.#keptSetCount += 1;
 
     const isFillingUp = !isUndoOnly(set) && this.#keptBytes > shelfBytesMax * SHARE_BEFORE_WARNING;
-    const isAtRisk = !fits || this.#keptSets > SETS_MAX || isFillingUp;
+    const isAtRisk = !fits || this.#keptSetCount > SETS_MAX || isFillingUp;
     if (isAtRisk && this.#isValuable(set)) this.#warnOnce(id, set);
   }
 

@@ -65,9 +65,9 @@ export async function shelve(
   { request, store, syncState, shelfWriter }: Round,
   situation: Situation,
   decided: ToShelve,
-  kept: KeptForUndo = 'own work',
+  keptForUndo: KeptForUndo = 'own work',
 ): Promise<Shelved> {
-  const undoPaths = pathsForUndo(store, syncState, situation.states, decided, kept);
+  const undoPaths = pathsForUndo(store, syncState, situation.states, decided, keptForUndo);
   const unstored = await storeContents(store, situation.states, decided, undoPaths);
   const safe = postponeInPlan(decided, unstored);
 
@@ -94,13 +94,13 @@ function pathsForUndo(
   syncState: SyncState,
   states: Compared,
   { plan, units }: ToShelve,
-  kept: KeptForUndo,
+  keptForUndo: KeptForUndo,
 ): Set<string> {
   const lastCopies = deletedLastCopies(states, plan);
   const replaced = pathsWhere(plan, (planned, path) => {
     const entryHere = states.here.get(path);
     if (isEquivalent(planned, entryHere)) return false;
-    if (kept === 'all' && isFileOrLink(entryHere)) return true;
+    if (keptForUndo === 'all' && isFileOrLink(entryHere)) return true;
     return lastCopies.has(path) || mayReplaceOwnWork(store, syncState, states, planned, path);
   });
 

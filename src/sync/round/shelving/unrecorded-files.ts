@@ -87,7 +87,7 @@ export async function moveUnrecordedFiles(
 }
 
 function planMoves(
-  { scan }: Unshelving,
+  { scan: scanRequest }: Unshelving,
   here: ScanHere,
   recorded: RecordedVersions,
   renames: readonly Rename[],
@@ -105,7 +105,7 @@ function planMoves(
   );
 
   const wouldTravel = excludedMoves
-    .filter((move) => !staysExcluded(here, scan, move))
+    .filter((move) => !staysExcluded(here, scanRequest, move))
     .map(({ from }) => from);
   // A file that conflicts keeps its folder where it is, and so all else in it.
   const foldersWithConflicts = foldersAboveAll(
@@ -153,7 +153,8 @@ function leftInRemovedFolders(
 function renameHere({ project, scanner }: ProjectStore, renames: readonly Rename[]): Set<Rename> {
   if (renames.length === 0) return new Set();
   const thisUser: TreeOwner = null;
-  const wasMade = renameAll(project.root, thisUser, 'theirs', scanner, renames);
+  const inUsersProject = 'theirs';
+  const wasMade = renameAll(project.root, thisUser, inUsersProject, scanner, renames);
   return new Set(renames.filter((_, at) => wasMade[at]));
 }
 

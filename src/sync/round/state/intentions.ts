@@ -152,7 +152,8 @@ export async function recoverHere(store: ProjectStore): Promise<void> {
   const paths = [...intentions.all.values()].flatMap(({ intents }) =>
     intents.map(({ path }) => path),
   );
-  await recoverIntentions(store, store, {
+  const logOwner = store;
+  await recoverIntentions(store, logOwner, {
     endpoint,
     entries: await endpoint.entriesAt(paths),
     receipts,
@@ -234,7 +235,8 @@ async function outcomeByLines(
   current: FileEntry,
 ): Promise<Outcome> {
   const oldText = before === undefined ? NO_BYTES : readStoredContent(contents, before);
-  const plannedText = current.size > TEXT_BYTES_MAX ? null : readStoredContent(contents, planned);
+  const isTooLargeToRead = current.size > TEXT_BYTES_MAX;
+  const plannedText = isTooLargeToRead ? null : readStoredContent(contents, planned);
   if (oldText === null || plannedText === null || hasLinesOf(oldText, plannedText))
     return 'unknown';
 

@@ -89,7 +89,8 @@ function recordSecretsForCheck({ request, syncState }: Round, { situation }: Com
       why === 'secret' && there.entries.has(path) && !syncState.sentSecrets.all.has(path),
   );
   const { ever = [], sinceLastStart = [] } = syncState.facts.secretsForAudit ?? {};
-  if (sentNow.size + ever.length + madeThere.length === 0) return;
+  const hasNothingToRecord = sentNow.size + ever.length + madeThere.length === 0;
+  if (hasNothingToRecord) return;
 
   const withSentNow = (earlier: readonly string[]): string[] =>
     [...new Set([...sentNow, ...earlier])].slice(0, SENT_SECRETS_MAX);

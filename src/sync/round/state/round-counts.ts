@@ -66,7 +66,7 @@ async function scanAndCount(
   const { count = null, entries, receipts } = scan;
   const isExpected = count === null || count === counts.last || count === counts.next;
   const bothHaveCounted = count !== null && counts.last !== null;
-  // A tree on a full disk stores no count, but its copy is known without one. Only releases before
+  // A tree on a full disk stores no count, but `isCopyOfTree` needs none. Only releases before
   // 1.0 leave the count out altogether.
   const bothCanCount = scan.count !== undefined && syncState.facts.count !== undefined;
   const showsRestore =

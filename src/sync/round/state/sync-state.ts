@@ -191,7 +191,7 @@ export class SyncState {
   }
 
   flush(): void {
-    for (const map of [...this.#maps, this.sentSecrets, this.#facts]) map.flush();
+    for (const map of [...this.#mapsThatStartAnew, this.sentSecrets, this.#facts]) map.flush();
   }
 
   /**
@@ -204,7 +204,7 @@ export class SyncState {
     const aboutRestores = { count, nextCount, isRestored, restoreNotice };
     this.#facts.set(FACTS_KEY, { ...NO_FACTS, ...lastRound, ...aboutRestores });
     this.#facts.flush();
-    for (const map of this.#maps) map.clear();
+    for (const map of this.#mapsThatStartAnew) map.clear();
   }
 
   /** Earlier releases noted in two files the paths that they were about to place. */
@@ -217,7 +217,7 @@ export class SyncState {
     }
   }
 
-  get #maps(): readonly Pick<StoredMap<unknown>, 'flush' | 'clear'>[] {
+  get #mapsThatStartAnew(): readonly Pick<StoredMap<unknown>, 'flush' | 'clear'>[] {
     return [
       this.pathsInDoubt,
       this.agreed,

@@ -192,7 +192,8 @@ async function olderAndUnwritten(
 async function placeOutputs(round: Round, situation: Situation): Promise<Outputs['unplaced']> {
   const { store, report, shelfWriter } = round;
   const decided = await decideOutputs(round, situation);
-  const { plan, postponed } = await shelve(round, situation, decided, 'all');
+  const keptForUndo = 'all';
+  const { plan, postponed } = await shelve(round, situation, decided, keptForUndo);
 
   const unplaced = await writeHere(store, report, {
     plan,
