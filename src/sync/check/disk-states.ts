@@ -55,11 +55,11 @@ async function listAll({ root, side }: CheckedFolder): Promise<[string, DiskStat
   return [...states];
 }
 
-/** @param corrects the scanner is told the true hash of each file that it takes for unchanged */
+/** @param correctsScanner it is told the true hash of each file that it takes for unchanged */
 async function hashSome(
   { root, side, scanner }: CheckedFolder,
   paths: readonly string[],
-  corrects: boolean,
+  correctsScanner: boolean,
 ): Promise<[string, DiskState][]> {
   const wanted = new Set(paths);
   const onTheWay = foldersAboveAll(paths);
@@ -79,7 +79,7 @@ async function hashSome(
     const hash = await found.hash();
     states.set(path, { ...state, hash });
 
-    const believed = corrects ? scanner.entryIfUnchanged(path, found.stat) : null;
+    const believed = correctsScanner ? scanner.entryIfUnchanged(path, found.stat) : null;
     if (hash !== null && believed?.kind === 'file')
       scanner.noteHash(path, { ...believed, hash, readMs }, found.stat);
     return 'skip';

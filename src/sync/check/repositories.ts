@@ -31,6 +31,8 @@ import type { RoundRequest } from '../thread/origin-interface.ts';
 
 const NO_PACK_BYTES = 0;
 
+const throwIfBug = (error: unknown): void => void describeFailure(error);
+
 interface ComparedRepositories {
   readonly differences: readonly ReportedDifference[];
   /** The files that git tracks here, except in clones, whose files are all products. */
@@ -78,8 +80,8 @@ async function readRepository(
     };
   } catch (error) {
     if (error instanceof LinkLost) throw error.cause;
-    // The failure is reported as a difference. This throws any error that is not git's.
-    describeFailure(error);
+    // A failure of git or of the disk is reported as a difference.
+    throwIfBug(error);
     return null;
   }
 }

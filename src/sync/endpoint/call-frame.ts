@@ -6,6 +6,7 @@ import { CALL_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import { zeroBytesIn } from '../files/sparse-files.ts';
 
 const HEAD_BYTES = 5;
+const JSON_LENGTH_AT = 1;
 /** What follows the head is compressed (RFC 1951). */
 const IS_COMPRESSED = 1;
 /** The link is slow, so the answer is worth compressing. */
@@ -34,7 +35,7 @@ export function encodeCallFrame({ value, body, mayCompress }: CallFrame): Uint8A
 
   const compressed = mayCompress ? compressIfItPays(frame) : null;
   frame[0] = (compressed === null ? 0 : IS_COMPRESSED) | (mayCompress ? MAY_COMPRESS : 0);
-  frame.writeUInt32BE(jsonBytes, 1);
+  frame.writeUInt32BE(jsonBytes, JSON_LENGTH_AT);
   if (compressed === null) return frame;
 
   frame.set(compressed, HEAD_BYTES);
@@ -62,7 +63,7 @@ export function decodeCallFrame(bytes: Uint8Array): CallFrame {
   try {
     const frame = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     const flags = frame.readUInt8(0);
-    const jsonBytes = frame.readUInt32BE(1);
+    const jsonBytes = frame.readUInt32BE(JSON_LENGTH_AT);
     const isCompressed = (flags & IS_COMPRESSED) !== 0;
 
     const rest = frame.subarray(HEAD_BYTES);

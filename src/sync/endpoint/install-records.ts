@@ -47,8 +47,8 @@ const asUvTime = (ns: bigint): string =>
   `{"secs_since_epoch":${ns / NS_PER_SECOND},"nanos_since_epoch":${ns % NS_PER_SECOND}}`;
 
 /**
- * Reads uv's records, each with its package's `source` folder and `times`. One outdated here stays
- * so there.
+ * Reads uv's records, each with its package's `source` folder and `times`. A record that is
+ * outdated here stays outdated in the tree.
  */
 export function readUvRecords(root: string, paths: readonly string[]): UvRecord[] {
   return paths.filter(isUvRecord).flatMap((path) => {
@@ -85,12 +85,13 @@ function pnpmStateForTree(root: string, text: string, originPrefix: string): str
 }
 
 function uvRecordForTree(root: string, { text, source, times }: UvRecord): string {
+  const [changedAtOrigin, madeAtOrigin] = times;
   const [changed, made] = timesOf(root, source);
   // The two times may be equal at the origin but differ in the tree, so each is replaced under its
   // own key.
   return text
-    .replace(`"timestamp":${times[0]}`, `"timestamp":${changed}`)
-    .replace(`"src":${times[1]}`, `"src":${made}`);
+    .replace(`"timestamp":${changedAtOrigin}`, `"timestamp":${changed}`)
+    .replace(`"src":${madeAtOrigin}`, `"src":${made}`);
 }
 
 /** Writes the records of uv, and those of pnpm, as they must be in the tree at `root`. */

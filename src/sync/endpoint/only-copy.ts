@@ -32,7 +32,7 @@ export const nothingIsExpendable: WhyExpendable = () => null;
 /** The result of a refused placing, in place of a system error code. */
 const ONLY_COPY = 'it would destroy an only copy';
 
-/** A placing removes only empty folders. Without `seen`, the path is deleted recursively. */
+/** A placing removes only empty folders. `clearOn` gives no `seen`, and deletes recursively. */
 function losesNothing(placing: Placing, whyExpendable: WhyExpendable): boolean {
   const { path, seen } = placing;
   if (seen?.kind === 'folder' || keepsContent(placing)) return true;
@@ -65,6 +65,7 @@ export function placeOn(
   { placings, body, areClocksApart, id, intend }: PlaceCall,
   whyExpendable: WhyExpendable,
 ): Promise<readonly PlacingResult[]> {
+  // A placing without `seen` writes only where nothing lies.
   const refused = new Set(
     placings.filter((one) => one.seen !== undefined && !losesNothing(one, whyExpendable)),
   );

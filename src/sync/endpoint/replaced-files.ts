@@ -230,7 +230,7 @@ function bringBack(
   isChanged: boolean,
   folders: TreeFolders,
 ): void {
-  folders.make(folderOf(note.path), () => undefined);
+  folders.make(folderOf(note.path), discardNothing);
   const diskPath = folders.find(note.path);
   if (diskPath === null) return;
   folders.unlock();
@@ -267,6 +267,8 @@ function freeKeptName(diskPath: Buffer): Buffer {
     if (lstatOrNull(name) === null) return bufferOf(name);
   }
 }
+
+const discardNothing = (): void => undefined;
 
 const beside = (diskPath: Buffer, name: string): Buffer =>
   Buffer.concat([diskPath.subarray(0, diskPath.lastIndexOf('/') + 1), Buffer.from(name)]);

@@ -10,9 +10,7 @@ import type { TreeFolders } from '../files/tree-folders.ts';
 
 /** Once a call has visited this many paths, it enters no further folder. */
 const VISITED_PATHS_MAX = 20_000;
-/**
- * However many others took before it, this many paths are visited in each folder that is asked for.
- */
+/** Each path that is asked for gets this many visits, even if earlier ones have used up all. */
 const VISITED_PATHS_MIN = 64;
 
 type Count = TreeAnswer<'written'>[number];

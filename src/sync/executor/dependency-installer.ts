@@ -96,6 +96,7 @@ export class DependencyInstaller {
     if (runner === null)
       return err({ code: 'needs_prepare', message: 'the runner of that node is starting again' });
 
+    // The empty line reports that preparing has begun, before the wait for the tree's turn.
     request.onProgress('');
     return this.#queue.run(request.openedTree.tree, () => this.#prepareNow(request, runner));
   }

@@ -153,19 +153,13 @@ export class Preparation {
     const digests = await files.digest(openedTree.id, step.inputs);
     const managedTools = probe.managers?.chosenFor(job) ?? [];
     const path = env['PATH'] ?? '';
-    const stamp = await stampOf(step, {
-      root: shownRoot,
-      path,
-      digests,
-      probe,
-      installed: managedTools,
-    });
+    const stamp = await stampOf(step, { root: shownRoot, path, digests, probe, managedTools });
 
     const noted = this.#note.entryOf(step);
     const wasMadeWithStamp = noted?.stamp === stamp && noted.made.every(this.#exists);
     if (wasMadeWithStamp && !(await this.#isOutdated(step, noted))) return ok([]);
 
-    const obstacle = await this.#whyNotRunHere(step, managedTools);
+    const obstacle = await this.#whyNodeCannotRun(step, managedTools);
     if (obstacle !== null) return err({ code: 'needs_prepare', message: obstacle });
 
     return this.#makeKeepingWrittenFiles(step, digests, {
@@ -187,8 +181,8 @@ export class Preparation {
 
     const isOriginAsBefore = noted.print === here.print;
     if (isOriginAsBefore) {
-      const mayHaveGoneWrong = here.must_match && noted.left !== packagesHash(packagesThere);
-      return mayHaveGoneWrong && differencesOf(here.packages, packagesThere).length > 0;
+      const mayNoLongerMatch = here.must_match && noted.left !== packagesHash(packagesThere);
+      return mayNoLongerMatch && differencesOf(here.packages, packagesThere).length > 0;
     }
     if (differencesOf(here.packages, packagesThere, isIdentical).length > 0) return true;
 
@@ -203,7 +197,7 @@ export class Preparation {
   }
 
   /** @param managedTools the tools that version managers give to the job */
-  async #whyNotRunHere(
+  async #whyNodeCannotRun(
     { run, tool }: PrepareStep,
     managedTools: readonly string[],
   ): Promise<string | null> {
@@ -277,7 +271,7 @@ export class Preparation {
     stamp: string,
   ): Prepared<Notices> {
     const ran = await this.#jobs.run(step, afterRemoving(this.#tree, staleFolders, step.run));
-    const amended = ran.ok ? await this.#amend(step) : [];
+    const fixUpNotices = ran.ok ? await this.#fixUp(step) : [];
 
     const made = step.makes.filter(this.#exists);
     if (ran.ok && !this.#command.signal.aborted) await this.#noteMade(step, stamp, made);
@@ -285,15 +279,16 @@ export class Preparation {
     if (!ran.ok) return err({ code: 'prepare_failed', message: ran.error });
 
     const notice = `prepared there: ${labelOf(step)} (${formatDuration(ran.value)})`;
-    return ok([notice, ...amended, ...unmadeNotices(step, made)]);
+    return ok([notice, ...fixUpNotices, ...unmadeNotices(step, made)]);
   }
 
   /** Runs a command that completes a fresh install. If it fails, the comparison says what differs. */
-  async #amend(step: PrepareStep): Promise<Notices> {
+  async #fixUp(step: PrepareStep): Promise<Notices> {
     const line = fixUpCommand(step, step.here?.packages ?? [], await this.#packages.read(step));
     if (line === null || !checkExecPolicy({ kind: 'line', line }, this.#node.exec).ok) return [];
 
     const ran = await this.#jobs.run(step, line);
+    // The note and the comparison with the origin take the packages that were read last.
     await this.#packages.read(step);
     return ran.ok ? [] : [`${labelOf({ ...step, run: line })} ${ran.error}`];
   }

@@ -86,7 +86,7 @@ interface StampContext {
   readonly digests: readonly (string | null)[];
   readonly probe: Pick<NodeProbe, 'facts' | 'whenProbed'>;
   /** The tool versions that version managers give to the job, such as `node@22.1.0`. */
-  readonly installed: readonly string[];
+  readonly managedTools: readonly string[];
 }
 
 /**
@@ -94,14 +94,14 @@ interface StampContext {
  * must run again.
  */
 export async function stampOf(step: PrepareStep, context: StampContext): Promise<string> {
-  const { root, path, digests, probe, installed } = context;
+  const { root, path, digests, probe, managedTools } = context;
   // Wait for the tool versions, which are read after the node starts. Without them the stamp would
   // differ.
   await probe.whenProbed();
   const { os, arch, tools } = probe.facts();
   const versionOf = async (tool: string): Promise<string> => {
     if (tool === '') return '';
-    const ofVersionManager = installed.find((name) => isProvidedBy([name], tool));
+    const ofVersionManager = managedTools.find((name) => isProvidedBy([name], tool));
     return ofVersionManager || tools[tool] || toolFileOf(tool, path);
   };
 

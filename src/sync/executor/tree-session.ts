@@ -428,8 +428,8 @@ export class TreeSession {
 }
 
 /**
- * Builds `programs` of `ws.taken`. An origin without shell access to this account must not learn
- * which paths exist.
+ * The name of the real file behind each of these paths, for `ws.taken`. An origin without shell
+ * access to this account must not learn which paths exist.
  */
 export async function programsOf(
   asked: readonly string[],

@@ -64,7 +64,7 @@ export class Chunker {
    */
   readonly #following = new Map<string, Chunk>();
   readonly #onChunk: OnChunk | undefined;
-  #size = 0;
+  #bufferedBytes = 0;
 
   /** @param earlier the chunks of an earlier version of the file */
   constructor(earlier: readonly Chunk[] = [], onChunk?: OnChunk) {
@@ -76,16 +76,16 @@ export class Chunker {
 
   readonly add = (bytes: Uint8Array): void => {
     for (let done = 0; done < bytes.length;) {
-      const piece = bytes.subarray(done, done + this.#buffer.length - this.#size);
-      this.#buffer.set(piece, this.#size);
-      this.#size += piece.length;
+      const piece = bytes.subarray(done, done + this.#buffer.length - this.#bufferedBytes);
+      this.#buffer.set(piece, this.#bufferedBytes);
+      this.#bufferedBytes += piece.length;
       done += piece.length;
-      this.#cut(CHUNK_BYTES_MAX);
+      this.#cutWhileAtLeast(CHUNK_BYTES_MAX);
     }
   };
 
   finish(): readonly Chunk[] {
-    this.#cut(1);
+    this.#cutWhileAtLeast(1);
     return this.#chunks;
   }
 
@@ -93,18 +93,18 @@ export class Chunker {
    * Cuts while at least `needed` bytes are buffered. With fewer, the next piece might make the
    * chunk longer.
    */
-  #cut(needed: number): void {
+  #cutWhileAtLeast(needed: number): void {
     let from = 0;
-    while (this.#size - from >= needed) {
-      const rest = this.#buffer.subarray(from, this.#size);
+    while (this.#bufferedBytes - from >= needed) {
+      const rest = this.#buffer.subarray(from, this.#bufferedBytes);
       const chunk = this.#chunkAtStartOf(rest);
       this.#chunks.push(chunk);
       this.#onChunk?.(chunk, rest.subarray(0, chunk.size));
       from += chunk.size;
     }
 
-    this.#buffer.copyWithin(0, from, this.#size);
-    this.#size -= from;
+    this.#buffer.copyWithin(0, from, this.#bufferedBytes);
+    this.#bufferedBytes -= from;
   }
 
   #chunkAtStartOf(rest: Buffer): Chunk {

@@ -75,9 +75,9 @@ export async function hashFileInSlices(
   mode: number,
   slice: TimeSlice,
 ): Promise<ObjectHash | null> {
-  const open = withReadable(where, mode, () => openRegular(where));
-  if (open === null) return null;
-  return closingAsync(open, async () => (await slice.runInSlices(hashSteps(open.fd))).hash);
+  const file = withReadable(where, mode, () => openRegular(where));
+  if (file === null) return null;
+  return closingAsync(file, async () => (await slice.runInSlices(hashSteps(file.fd))).hash);
 }
 
 /**
@@ -106,9 +106,9 @@ export const secondsOf = (ms: number): number => (ms + 0.0005) / 1000;
 
 /** Follows no link. Null if there is no regular file, or a larger one than `bytesMax`. */
 export function readRegular(where: Buffer, bytesMax: number): Buffer | null {
-  const open = openRegular(where);
-  if (open === null) return null;
-  return closing(open, () =>
-    open.stat.size > bytesMax ? null : readAt(open.fd, 0, open.stat.size),
+  const file = openRegular(where);
+  if (file === null) return null;
+  return closing(file, () =>
+    file.stat.size > bytesMax ? null : readAt(file.fd, 0, file.stat.size),
   );
 }

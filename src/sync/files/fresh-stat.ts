@@ -21,17 +21,17 @@ const IF_THERE = { throwIfNoEntry: false } as const;
  */
 const DEVICE_CACHE_MS = 2000;
 const isLocalByDevice = new Map<number, boolean>();
-let knownUntilMs = 0;
+let cachedUntilMs = 0;
 
 /** Whether a file or folder is on a local file system, and not on a network or FUSE file system. */
 export function isOnLocalDisk(where: string | Buffer, { dev }: Stats): boolean {
-  if (performance.now() > knownUntilMs) {
+  if (performance.now() > cachedUntilMs) {
     isLocalByDevice.clear();
-    knownUntilMs = performance.now() + DEVICE_CACHE_MS;
+    cachedUntilMs = performance.now() + DEVICE_CACHE_MS;
   }
 
-  const known = isLocalByDevice.get(dev);
-  if (known !== undefined) return known;
+  const cached = isLocalByDevice.get(dev);
+  if (cached !== undefined) return cached;
 
   const type = ifThere(() => statfsSync(where).type, [...UNREADABLE, 'ENOSYS']);
   if (type === null) return false;

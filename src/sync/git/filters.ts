@@ -24,8 +24,10 @@ export function filtersInUse(
   const configured = new Set(settings.flatMap(({ key }) => FILTER_SETTING.exec(key)?.[1] ?? []));
   if (configured.size === 0) return [];
 
-  const files = tracked.filter((path) => nameOf(path) === ATTRIBUTES_FILE).slice(0, FILES_READ_MAX);
-  const assigned = files
+  const attributeFiles = tracked
+    .filter((path) => nameOf(path) === ATTRIBUTES_FILE)
+    .slice(0, FILES_READ_MAX);
+  const assigned = attributeFiles
     .flatMap((path) => readIgnoreFile(`${workTree}/${path}`).split('\n'))
     .filter((line) => !line.startsWith('#'))
     .flatMap((line) => FILTER_ATTRIBUTE.exec(line)?.[1] ?? []);
@@ -55,8 +57,8 @@ export function lfsMatcher(root: string): (path: string) => boolean {
   const readAttributesIn = (folder: string): void => {
     foldersRead.add(folder);
     const attributes = readIgnoreFile(`${root}/${childPath(folder, ATTRIBUTES_FILE)}`);
-    const lines = attributes.match(LFS_PATTERN);
-    if (lines !== null) patterns.add(folder, lines.join('\n'));
+    const lfsPatterns = attributes.match(LFS_PATTERN);
+    if (lfsPatterns !== null) patterns.add(folder, lfsPatterns.join('\n'));
   };
 
   return (path) => {

@@ -17,6 +17,7 @@ const AT = { mode: 24, owner: 28, id: 40 };
 const BIT = { assumed: 0x8000, extended: 0x4000, skipped: 0x4000, intended: 0x2000 };
 const TYPE = { folder: 0o4, submodule: 0o16 };
 const HEADER_BYTES = 12;
+const HEADER_AT = { version: 4, entryCount: 8 };
 /** An extension begins with its name and its length, of four bytes each. */
 const EXTENSION_HEADER_BYTES = 8;
 /** Has git write an index in the one form that `parseGitIndex` reads. */
@@ -61,7 +62,7 @@ export function parseGitIndex(
   const checksumAt = source.length - idBytes;
   if (checksumAt < HEADER_BYTES || source.toString('latin1', 0, 4) !== 'DIRC')
     return err('damaged');
-  const version = source.readUInt32BE(4);
+  const version = source.readUInt32BE(HEADER_AT.version);
   if (version !== 2 && version !== 3) return err(version === 4 ? 'form' : 'damaged');
 
   const found = findEntries(source, idBytes, checksumAt);
@@ -84,7 +85,7 @@ function findEntries(
 ): Result<{ readonly entries: Entry[]; readonly end: number }, 'form' | 'damaged'> {
   const entries: Entry[] = [];
   let end = HEADER_BYTES;
-  for (let left = source.readUInt32BE(8); left > 0; left--) {
+  for (let left = source.readUInt32BE(HEADER_AT.entryCount); left > 0; left--) {
     const flagsAt = end + AT.id + idBytes;
     if (flagsAt + 2 > checksumAt) return err('damaged');
     const flagsBytes = source.readUInt16BE(flagsAt) & BIT.extended ? 4 : 2;

@@ -72,9 +72,9 @@ export function createGit(workTree: string, env: Variables): Git {
     gitEnv['HOME'] = owner.home;
   }
 
-  const user = owner === null ? {} : { uid: owner.uid, gid: owner.gid };
+  const ownerIds = owner === null ? {} : { uid: owner.uid, gid: owner.gid };
   const runAsGiven: Git['run'] = (args, moreEnv = {}, streams = {}) => {
-    const options = { env: { ...gitEnv, ...moreEnv }, ...user };
+    const options = { env: { ...gitEnv, ...moreEnv }, ...ownerIds };
     return runGit(['-C', workTree, ...NO_HOOKS, ...args], options, streams);
   };
 
@@ -118,9 +118,9 @@ export function foreignOwner(workTree: string): { uid: number; gid: number; home
 }
 
 /**
- * `runProgram` closes the pipes soon after a program's exit, which could cut a list of files short
- * unnoticed, and has no input and no output to a file. Execa takes 2 ms more for each git process
- * of a sync, and 60 ms to load in each new thread.
+ * Spawns git directly. `runProgram` closes the pipes soon after a program's exit, which could cut a
+ * list of files short unnoticed, and has no input and no output to a file. Execa takes 2 ms more
+ * for each git process of a sync, and 60 ms to load in each new thread.
  */
 function runGit(
   args: readonly string[],

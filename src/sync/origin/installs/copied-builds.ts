@@ -15,12 +15,12 @@ const CARGO = { name: 'cargo', lock: 'Cargo.lock', makes: 'target' } as const;
  */
 export function missingBuilds(
   { invocations }: TypedCommands,
-  folder: string,
+  commandFolder: string,
   { lockfiles, ignoredFolders }: Pick<Survey, 'lockfiles' | 'ignoredFolders'>,
 ): string[] {
   if (!invocations.some(({ name }) => name === CARGO.name)) return [];
   const locks = new Set(lockfiles.map(bytesOfText));
-  const cargoRoot = nearestFolderWithCargoLock(folder, locks);
+  const cargoRoot = nearestFolderWithCargoLock(commandFolder, locks);
   if (cargoRoot === null) return [];
 
   const build = childPath(cargoRoot, CARGO.makes);

@@ -51,7 +51,7 @@ export async function planDependencyInstall(
   scan: Pick<ProjectFacts, 'dependencies' | 'lockfiles'>,
   settings: Pick<ProjectSettings, 'prepare'>,
   typed: TypedCommands,
-  folder: string,
+  commandFolder: string,
 ): Promise<Result<readonly PrepareStep[], PrepareRefusal>> {
   const { run, inputs, makes } = settings.prepare;
   const lockfiles = scan.lockfiles.map(bytesOfText);
@@ -65,7 +65,7 @@ export async function planDependencyInstall(
     inputs: inputs.map(bytesOfText),
     makes: makes.map(bytesOfText),
   });
-  return steps.ok ? ok(withoutTypedInstall(steps.value, typed, folder)) : steps;
+  return steps.ok ? ok(withoutTypedInstall(steps.value, typed, commandFolder)) : steps;
 }
 
 /**

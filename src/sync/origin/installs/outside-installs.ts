@@ -30,14 +30,18 @@ export async function findOutsideInstalls(
 ): Promise<OutsideInstalls> {
   if (prepare.run !== null) return { trackedFiles: [], stepsOnDemand: [] };
 
-  const yarnFolders = await foldersLacking('.yarn/cache', { root, lockfiles, beside: 'yarn.lock' });
+  const yarnFolders = await foldersLacking('.yarn/cache', {
+    root,
+    lockfiles,
+    lockName: 'yarn.lock',
+  });
   const plugNPlayFiles = yarnFolders
     .flatMap((folder) => PLUG_N_PLAY_FILES.map((name) => childPath(folder, name)))
     .filter((file) => !dependencies.some(({ folder }) => folder === file));
   const exists = await whichExist(root, plugNPlayFiles);
   const trackedFiles = plugNPlayFiles.filter((_, at) => exists[at]);
 
-  const poetryFolders = await foldersLacking('.venv', { root, lockfiles, beside: 'poetry.lock' });
+  const poetryFolders = await foldersLacking('.venv', { root, lockfiles, lockName: 'poetry.lock' });
   const files = lockfiles.map(bytesOfText);
   const stepsOnDemand = poetryFolders.map((folder) =>
     poetryStepOf(bytesOfText(folder), files, prepare.inputs.map(bytesOfText)),
@@ -50,17 +54,17 @@ interface LockfileSearch {
   readonly root: string;
   readonly lockfiles: readonly string[];
   /** The name of one package manager's lockfile. */
-  readonly beside: string;
+  readonly lockName: string;
 }
 
 /** The folders that have such a lockfile, but not what its manager would install beside it. */
 async function foldersLacking(
-  installed: string,
-  { root, lockfiles, beside }: LockfileSearch,
+  installFolder: string,
+  { root, lockfiles, lockName }: LockfileSearch,
 ): Promise<string[]> {
-  const named = lockfiles.filter((file) => nameOf(file) === beside);
+  const named = lockfiles.filter((file) => nameOf(file) === lockName);
   const folders = named.slice(0, LOCKFILES_MAX).map(folderOf);
-  const installs = folders.map((folder) => childPath(folder, installed));
+  const installs = folders.map((folder) => childPath(folder, installFolder));
   const isInstalled = await whichExist(root, installs);
   return folders.filter((_, at) => !isInstalled[at]);
 }

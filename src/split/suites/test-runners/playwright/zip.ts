@@ -11,8 +11,16 @@ const LISTED_HEADER_BYTES = 46;
 const END_BYTES = 22;
 const STORED = 0;
 
-const ENTRY_AT = { crc: 14, packedBytes: 18, plainBytes: 22, nameBytes: 26, extraBytes: 28 };
+const ENTRY_AT = {
+  versionNeeded: 4,
+  crc: 14,
+  packedBytes: 18,
+  plainBytes: 22,
+  nameBytes: 26,
+  extraBytes: 28,
+};
 const LISTED_AT = {
+  versionNeeded: 6,
   method: 10,
   packedBytes: 20,
   nameBytes: 28,
@@ -68,7 +76,7 @@ export function writeZip(files: ReadonlyMap<string, Buffer>): Buffer {
     const listed = Buffer.alloc(LISTED_HEADER_BYTES);
     listed.writeUInt32LE(LISTED_SIGNATURE, 0);
     // The listing repeats all that follows the entry's signature.
-    entry.copy(listed, 6, 4);
+    entry.copy(listed, LISTED_AT.versionNeeded, ENTRY_AT.versionNeeded);
     listed.writeUInt32LE(offset, LISTED_AT.entryOffset);
 
     entries.push(entry, name, data);

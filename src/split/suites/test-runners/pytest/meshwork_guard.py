@@ -20,7 +20,7 @@ from meshwork_notes import OWN_FOLDER, START_FOLDER, note, unit_of
 WRITING_FLAGS = os.O_WRONLY | os.O_RDWR
 # Any number of processes may fill these at once.
 CACHE_NAMES = {"__pycache__", ".hypothesis"}
-NO_FOLDER = (None, -1)
+NO_DIR_FD = (None, -1)
 
 
 class Allowed(enum.Enum):
@@ -54,7 +54,7 @@ def changed_paths(event, args):
     if event == "os.truncate":
         return [args[0]], []
     # Within shutil.rmtree, which has an event of its own, names are relative to an open folder.
-    if event == "shutil.rmtree" or (event == "os.remove" and args[1] in NO_FOLDER):
+    if event == "shutil.rmtree" or (event == "os.remove" and args[1] in NO_DIR_FD):
         return [], [args[0]]
     return [], []
 
@@ -106,7 +106,7 @@ class Guard:
                 self.stop(f"pytest or a plugin changes {name} outside of any test, as each part would")
 
     def stop(self, why):
-        """An error lets the fixtures that are still open end."""
+        """Raises an error instead of ending the process, so that the fixtures that are still open can end."""
         note("refused", why=why)
         raise PermissionError(why)
 
@@ -126,7 +126,10 @@ class Guard:
     def may_change(self, path):
         if path in self.created:
             return True
-        return self.allowed is Allowed.FRESH_FILES and (changed_ns(path) or self.began_ns) >= self.began_ns
+        return self.allowed is Allowed.FRESH_FILES and self.is_missing_or_fresh(path)
+
+    def is_missing_or_fresh(self, path):
+        return (changed_ns(path) or self.began_ns) >= self.began_ns
 
 
 def expanded(path):
@@ -150,7 +153,7 @@ def keep_cache_in_memory(config):
     cache = getattr(config, "cache", None)
     if cache is None:
         return
-    stored = cache.get
+    get_stored = cache.get
     values = {}
-    cache.get = lambda key, default: values[key] if key in values else stored(key, default)
+    cache.get = lambda key, default: values[key] if key in values else get_stored(key, default)
     cache.set = values.__setitem__

@@ -1,4 +1,4 @@
-// The adapter for pytest. Plugins of meshwork's own, in `pytest/`, list a call's files, limit a
+// The adapter for pytest. Plugins of meshwork's own, in this folder, list a call's files, limit a
 // part to some of them, and replay the results here. So pytest resolves all its settings itself,
 // and the call's arguments are never taken apart.
 import { join } from 'node:path';

@@ -34,8 +34,9 @@ export function replayOf(call: TestRunnerCall, here: ThisMachine, listing: Listi
 
       const notes = run.notes();
       checkNotRefused(notes);
-      // A plugin that objects may only miss what it would have learned while tests ran.
-      if (exitCode > EXIT_TESTS_FAILED || exitCode !== notesOf('replayed', notes)[0]?.exit_code)
+      // If a plugin changes the exit code, it may just lack what it learns while tests run.
+      const exitCodeOfReports = notesOf('replayed', notes)[0]?.exit_code;
+      if (exitCode > EXIT_TESTS_FAILED || exitCode !== exitCodeOfReports)
         throw new CannotSplit(`pytest ended with exit ${exitCode} on the results of all parts`);
       return partsExitCode || exitCode;
     },

@@ -44,8 +44,10 @@ const UPDATE_CACHE = '_update';
 function obstacleInCall() {
   if (isTooOld) return `vitest ${version} is older than 2.1`;
   const { filter, options } = parse(args);
+  // Behind `run`, the call's own command is parsed as one more operand.
   const operands = parse(['run', ...args]).filter;
-  const command = operands.length > filter.length ? operands[0] : 'run';
+  const hasCommand = operands.length > filter.length;
+  const command = hasCommand ? operands[0] : 'run';
   if (command !== 'run' && command !== 'related') return `\`${command}\` is no single run of tests`;
   const option = OTHER_MODES.find((name) => options[name]);
   return option === undefined ? null : `\`--${option}\` is no single run of tests`;
@@ -87,11 +89,11 @@ async function vitestClass() {
     );
     if (found !== undefined) return found;
   }
-  const variables = { ...process.env };
+  const envBefore = { ...process.env };
   const idle = await api.createVitest('test', { root: scratch, config: false, watch: false });
   await idle.close();
-  for (const name of Object.keys(process.env)) if (!(name in variables)) delete process.env[name];
-  Object.assign(process.env, variables);
+  for (const name of Object.keys(process.env)) if (!(name in envBefore)) delete process.env[name];
+  Object.assign(process.env, envBefore);
   return idle.constructor;
 }
 
@@ -213,10 +215,10 @@ function observe(vitest) {
     addSnapshots(result);
   };
   const describeFile = (file) => {
-    const own = projects.find(
+    const projectConfig = projects.find(
       (project) => (project.name ?? project.getName()) === (file.projectName ?? ''),
     )?.config;
-    const pattern = config.testNamePattern ?? own?.testNamePattern;
+    const pattern = config.testNamePattern ?? projectConfig?.testNamePattern;
     return {
       id: unitOf(file.filepath),
       project: file.projectName ?? '',
@@ -280,8 +282,8 @@ function withoutPlaceholders(maps) {
   const loaded = new Set(
     maps.flatMap((map) => Object.entries(map).filter(hasHits)).map(([path]) => path),
   );
-  const counts = (entry) => hasHits(entry) || !loaded.has(entry[0]);
-  return maps.map((map) => Object.fromEntries(Object.entries(map).filter(counts)));
+  const isKept = (entry) => hasHits(entry) || !loaded.has(entry[0]);
+  return maps.map((map) => Object.fromEntries(Object.entries(map).filter(isKept)));
 }
 
 /**

@@ -38,8 +38,10 @@ const answerSchema = z.union([z.object({ obstacle: z.string() }), listingSchema]
 type Listing = z.infer<typeof listingSchema>;
 
 /** `npx` would lose the options that Node.js was given. */
-const starterOf = ({ program }: TestRunnerCall): readonly string[] =>
-  program.length > 2 ? program : ['npx', 'vitest'];
+function starterOf({ program }: TestRunnerCall): readonly string[] {
+  const hasNodeOptions = program.length > 2;
+  return hasNodeOptions ? program : ['npx', 'vitest'];
+}
 
 export const vitest: TestRunner = {
   runsTests: ({ args }) =>
