@@ -43,8 +43,8 @@ export function installTestRunnerCatchers(
   const folder = installCatcherFolder(home, [script, CAUGHT_IN_PATH], (draft, final) => {
     writeIfChanged(join(draft, PATH_SCRIPT), script);
     for (const name of CAUGHT_IN_PATH) {
-      const words = { script: quoted(join(final, PATH_SCRIPT)), mw_name: name };
-      writeIfChanged(join(draft, name, name), starterScript(words));
+      const starterValues = { script: quoted(join(final, PATH_SCRIPT)), mw_name: name };
+      writeIfChanged(join(draft, name, name), starterScript(starterValues));
     }
   });
 
@@ -72,10 +72,10 @@ export function catchingVariables(
 ): Record<string, string> {
   const env = withoutCatchers(commandEnv);
   const loadCatcher = `--require="${nodeCatcherOf(cliPath)}"`;
-  const ownOptions = env['NODE_OPTIONS'];
+  const usersOptions = env['NODE_OPTIONS'];
   return {
     PATH: [...catchers, session, ...foldersOf(env['PATH'])].join(delimiter),
-    NODE_OPTIONS: ownOptions === undefined ? loadCatcher : `${loadCatcher} ${ownOptions}`,
+    NODE_OPTIONS: usersOptions === undefined ? loadCatcher : `${loadCatcher} ${usersOptions}`,
     PYTHONPATH: [...foldersOf(env['PYTHONPATH']), pythonFolderOf(session)].join(delimiter),
   };
 }

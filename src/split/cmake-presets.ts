@@ -43,14 +43,15 @@ export function presetWithParents(
     files.map((file) => resolve(folder, file)),
   );
   const found = new Set<Preset>();
-  const add = (name: string): boolean => {
+  const addWithParents = (name: string): boolean => {
     const preset = presets.get(name);
     if (preset === undefined) return false;
     if (found.has(preset)) return true;
     found.add(preset);
-    return [preset.inherits].flat().every(add);
+    return [preset.inherits].flat().every(addWithParents);
   };
-  return add(chosen) ? [...found] : null;
+  const areAllFound = addWithParents(chosen);
+  return areAllFound ? [...found] : null;
 }
 
 function presetsIn(kind: Kind, firstFiles: readonly string[]): Map<string, Preset> {
@@ -59,6 +60,7 @@ function presetsIn(kind: Kind, firstFiles: readonly string[]): Map<string, Prese
   const files = new Set(firstFiles);
   for (const file of files) {
     const text = ifThere(() => readFileSync(file, 'utf8'), UNREADABLE) ?? '';
+    // Trimming removes a byte order mark, which is no JSON.
     const content = fileSchema.safeParse(parseJson(text.trimStart())).data;
     for (const other of content?.include ?? []) files.add(resolve(dirname(file), other));
     for (const preset of content?.[kind] ?? []) presets.set(preset.name, preset);

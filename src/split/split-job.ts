@@ -95,8 +95,8 @@ function optionsOf(spec: JobSpec): string[] {
   };
 
   const options: string[] = [];
-  for (const [name, given] of Object.entries(valued)) {
-    const values = [given ?? []].flat();
+  for (const [name, valueOrList] of Object.entries(valued)) {
+    const values = [valueOrList ?? []].flat();
     options.push(...values.map((value) => `--${name}=${value}`));
   }
   for (const [name, isSet] of Object.entries(flags)) if (isSet) options.push(`--${name}`);

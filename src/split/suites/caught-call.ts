@@ -65,7 +65,7 @@ export class CaughtCall {
   readonly #nodes: CallNodes;
   readonly #historyFile: HistoryFile<CallHistory>;
   readonly #record = new CallRecord();
-  /** That of the parts, and that of a whole run on another node. */
+  /** One for the parts, and one more if the call runs whole on another node. */
   readonly #batches: PartJobs[] = [];
   #parts: Parts | null = null;
   /** Null before the parts begin, and if no project's files travel. */
@@ -199,19 +199,19 @@ export class CaughtCall {
 
   /** Runs a suite here that would gain nothing from parts, and measures it, since it may grow. */
   async #runAndMeasureHere(planned: PlannedSuite, node: SuiteNode): Promise<Verdict> {
-    const units = planned.suite.units.length;
+    const unitCount = planned.suite.units.length;
     const beganMs = performance.now();
     const { verdict, report } = await this.#runInPlace();
     const tookMs = Math.round(performance.now() - beganMs);
     this.#record.parts.push({
       node: this.#nodes.here.name,
       job_id: null,
-      units,
+      units: unitCount,
       return_code: verdict.exitCode,
       duration_ms: tookMs,
     });
 
-    if (report !== null && report.ran.size >= units) {
+    if (report !== null && report.ran.size >= unitCount) {
       noteWholeRun(planned, node, report, tookMs);
       await this.#learn(planned, verdict.cases ?? [], longestUnitMsIn(report));
     }
@@ -289,8 +289,8 @@ export class CaughtCall {
   }
 
   /**
-   * If the whole run fails, too, a test may have crashed the part, and the next run tries parts
-   * again.
+   * Later runs stay whole only if this one passes. If it fails, too, a test may have crashed the
+   * part, and the next run tries parts again.
    */
   async #runWholeFromNowOn(planned: PlannedSuite, why: string): Promise<Verdict> {
     const verdict = await this.#runWholeAfterParts(why);

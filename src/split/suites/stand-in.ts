@@ -138,6 +138,7 @@ async function resultOf(
     onStop(caught.here.inheritance, (signal) => prepared.cancel(signal));
     return await prepared.run();
   } finally {
+    // A failure to connect has been dealt with above.
     await Promise.allSettled([connecting.then((api) => api.close())]);
   }
 }

@@ -66,7 +66,7 @@ function listingsFor({ options, object }: Compilation, scratch: string): [Listin
   const complete = { file: scratch, args: ['-M'] };
   if (named(options, '-MD', '-MMD').length === 0) return [complete];
 
-  // A compiler takes the defaults of both from `-o`, which a listing must not have.
+  // A compiler takes the default file and target from `-o`, which a listing must not have.
   const file = valuesOf(named(options, '-MF')).at(-1) ?? withEnding(object, '.d');
   const targets = wordsOf(named(options, '-MT', '-MQ'));
   const args = [

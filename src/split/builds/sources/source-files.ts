@@ -143,11 +143,14 @@ function causeInTexts(texts: readonly Text[], listed: readonly string[]): KeptCa
   return null;
 }
 
+/** An asked header begins with its `<` or `"`. */
+const withoutOpeningMark = (header: string): string => header.slice(1);
+
 /** clang lists each header that `__has_include` has found, but for gcc the text has to tell. */
 function causeForGcc(texts: readonly Text[]): KeptCause | null {
   for (const { name, askedHeaders } of texts) {
     if (askedHeaders === null) return { kind: 'computed header', subject: name };
-    if (askedHeaders.some((header) => isAbsolute(header.slice(1))))
+    if (askedHeaders.some((header) => isAbsolute(withoutOpeningMark(header))))
       return { kind: 'absolute include', subject: name };
   }
   return null;
@@ -166,7 +169,7 @@ function askedPaths(
   const headers = new Set(texts.flatMap(({ askedHeaders }) => askedHeaders ?? []));
   return [...headers].flatMap((header) => {
     // The text was read byte by byte.
-    const name = Buffer.from(header.slice(1), 'latin1').toString();
+    const name = Buffer.from(withoutOpeningMark(header), 'latin1').toString();
     return (header.startsWith('"') ? forQuoted : folders).map((folder) => `${folder}/${name}`);
   });
 }

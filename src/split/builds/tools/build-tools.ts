@@ -95,11 +95,13 @@ const withOnlyLauncher = (call: ProgramCall, catchers: BuildCatchers): StartChan
 const hasJobCount = ({ args, env }: ProgramCall): boolean =>
   [...args, ...env.MAKEFLAGS.split(' ')].some(setsJobCount);
 
+const runsCmakeScript = ({ args }: ProgramCall): boolean => args.includes('-P');
+
 function planCmake(call: ProgramCall, context: ToolContext): ToolPlan {
   const [mode] = call.args;
   // `cmake -E env` and its like run other programs, which are caught in their turn.
   if (mode === '-E') return { env: {} };
-  if (mode === '--workflow' || call.args.includes('-P'))
+  if (mode === '--workflow' || runsCmakeScript(call))
     return { env: withOnlyLauncher(call, context.catchers) };
   return mode === '--build' ? planCmakeBuild(call, context) : planConfiguring(call, context);
 }

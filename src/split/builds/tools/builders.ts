@@ -31,8 +31,16 @@ const NINJA_OPTIONS = {
   verbose: { type: 'boolean', short: 'v' },
 } as const;
 
+/** Has only those of `-C` and `-f` that the call gives. */
+interface NinjaOptions {
+  readonly tree?: string;
+  readonly manifest?: string;
+}
+
+const namesTreeOrManifest = (options: NinjaOptions): boolean => Object.keys(options).length > 0;
+
 /** @returns null if one of the options is unknown */
-function readNinjaOptions(args: readonly string[]): { tree?: string; manifest?: string } | null {
+function readNinjaOptions(args: readonly string[]): NinjaOptions | null {
   const { values } = parseArgs({ args: [...args], options: NINJA_OPTIONS, strict: false });
   const isKnown = Object.keys(values).every((name) => Object.hasOwn(NINJA_OPTIONS, name));
   if (!isKnown || args.includes('--')) return null;
@@ -76,7 +84,7 @@ export function builderOfCmake({ args }: ProgramCall, tree: string, cache: strin
     return nativeArgs.some((word) => word.startsWith('SHELL=')) ? null : { kind: 'make', place };
 
   const ninjaOptions = readNinjaOptions(nativeArgs);
-  if (generator !== 'Ninja' || ninjaOptions === null || Object.keys(ninjaOptions).length > 0)
+  if (generator !== 'Ninja' || ninjaOptions === null || namesTreeOrManifest(ninjaOptions))
     return null;
   const program = settingOf('CMAKE_MAKE_PROGRAM');
   return { kind: 'ninja', program, tree, manifest: MANIFEST, catchesByName: false, place };

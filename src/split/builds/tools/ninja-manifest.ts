@@ -37,6 +37,7 @@ interface PoolTerms {
   readonly tree: string;
   /** An empty folder for the copies of the manifest and of all that it includes. */
   readonly folder: string;
+  /** How many steps of the pool may run at once. */
   readonly depth: number;
   /** Whether a command stays out of the pool. */
   readonly isSpread: (command: string) => boolean;
@@ -75,7 +76,8 @@ class ManifestCopier {
 
   #copyStatement({ head, bindings }: Statement, scope: Scope, nesting: number): string | null {
     const unchanged = head + bindings.join('');
-    const inScope = (text: string): string => expand(text, (name) => scope.variables.get(name));
+    const expandInScope = (text: string): string =>
+      expand(text, (name) => scope.variables.get(name));
     const [, keyword, rest = ''] = DECLARATION.exec(head) ?? [];
     switch (keyword) {
       case 'build':
@@ -85,17 +87,22 @@ class ManifestCopier {
       case 'include':
       case 'subninja': {
         const inner = keyword === 'include' ? scope : scopeWithin(scope);
-        const copy = this.copy(Buffer.from(inScope(rest), BYTES).toString(), inner, nesting + 1);
+        const copy = this.copy(
+          Buffer.from(expandInScope(rest), BYTES).toString(),
+          inner,
+          nesting + 1,
+        );
         return copy === null ? null : `${keyword} ${pathWordOf(copy)}\n`;
       }
       case 'rule':
         scope.rules.set(rest, bindingsOf(bindings));
         return unchanged;
       case 'pool':
-        this.#poolDepths.set(rest, Number(inScope(bindingsOf(bindings).get('depth') ?? '')));
+        this.#poolDepths.set(rest, Number(expandInScope(bindingsOf(bindings).get('depth') ?? '')));
         return unchanged;
       default:
-        for (const [name, value] of bindingsOf([head])) scope.variables.set(name, inScope(value));
+        for (const [name, value] of bindingsOf([head]))
+          scope.variables.set(name, expandInScope(value));
         return unchanged;
     }
   }
@@ -105,10 +112,10 @@ class ManifestCopier {
     const rule = scope.rules.get(RULE_OF_STEP.exec(paths)?.[1] ?? '');
     if (rule === undefined) return false;
 
-    const inScope = (name: string): string | undefined => scope.variables.get(name);
+    const valueInScope = (name: string): string | undefined => scope.variables.get(name);
     const valueInStep = (name: string): string => {
       const value = stepBindings.get(name);
-      return value === undefined ? (inScope(name) ?? '') : expand(value, inScope);
+      return value === undefined ? (valueInScope(name) ?? '') : expand(value, valueInScope);
     };
     const settingOf = (name: string): string =>
       stepBindings.has(name) ? valueInStep(name) : expand(rule.get(name) ?? '', valueInStep);

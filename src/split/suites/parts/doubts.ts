@@ -18,7 +18,7 @@ export interface SiftedReport {
 }
 
 export class Doubts {
-  readonly #known: KnownHere;
+  readonly #knownHere: KnownHere;
   readonly #tries: UnitTries;
   /**
    * If the user has ruled this node out, the other nodes' results are the ones that were asked for.
@@ -27,8 +27,8 @@ export class Doubts {
   /** The units that run here again, by what their node did, such as `tower skipped tests`. */
   readonly #doubted = new Map<string, string[]>();
 
-  constructor(known: KnownHere, tries: UnitTries, nodes: readonly SuiteNode[]) {
-    this.#known = known;
+  constructor(knownHere: KnownHere, tries: UnitTries, nodes: readonly SuiteNode[]) {
+    this.#knownHere = knownHere;
     this.#tries = tries;
     this.#canRunHere = nodes.some(({ isHere }) => isHere);
   }
@@ -61,7 +61,7 @@ export class Doubts {
   learn(node: SuiteNode, results: readonly UnitResult[]): void {
     for (const result of results) {
       if (node.isHere) {
-        this.#known.note(result);
+        this.#knownHere.note(result);
         this.#tries.noteHere(result);
       } else this.#tries.noteThere(result, node.id);
     }
@@ -91,7 +91,7 @@ export class Doubts {
 
   #whyInDoubt(node: SuiteNode, result: UnitResult): string | null {
     const isFailedTry = this.#tries.takeFailedTry(result, node.id);
-    const whyUnknown = this.#known.whyInDoubt(result);
-    return whyUnknown ?? (isFailedTry ? 'failed what it has never passed' : null);
+    const whyUnlikeHere = this.#knownHere.whyInDoubt(result);
+    return whyUnlikeHere ?? (isFailedTry ? 'failed what it has never passed' : null);
   }
 }

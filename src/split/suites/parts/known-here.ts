@@ -56,14 +56,14 @@ export class KnownHere {
       .filter(({ decision }) => decision !== 'send')
       .map(({ name }) => name);
 
-    const setVariableNames = Object.keys(call.env).filter((name) => call.env[name]);
+    const namesOfSetVariables = Object.keys(call.env).filter((name) => call.env[name]);
     const secretStamps = (secrets?.files ?? []).map(({ path }) => [
       path,
       stampOf(resolve(secrets?.root ?? '', path)),
     ]);
     this.#surroundings = JSON.stringify([
       suite.settings,
-      setVariableNames.toSorted(),
+      namesOfSetVariables.toSorted(),
       secretStamps,
     ]);
   }
@@ -85,7 +85,9 @@ export class KnownHere {
    * count.
    */
   hasOutdatedSkips(unit: Unit): boolean {
-    return (this.#seen.get(unit.id)?.skips.length ?? 0) > 0 && this.#stillValid(unit) === null;
+    return (
+      (this.#seen.get(unit.id)?.skips.length ?? 0) > 0 && this.#seenIfStillValid(unit) === null
+    );
   }
 
   /**
@@ -93,10 +95,13 @@ export class KnownHere {
    *   null if it does
    */
   whyInDoubt({ unit, cases, makeup, isCutShort }: UnitResult): string | null {
-    if (cases.some(({ status, name }) => status === 'failed' && name === ''))
-      return 'could not run them';
+    const hasFailedAsWhole = cases.some(({ status, name }) => status === 'failed' && name === '');
+    if (hasFailedAsWhole) return 'could not run them';
 
-    const knownSkips = new Set([...(unit.skips ?? []), ...(this.#stillValid(unit)?.skips ?? [])]);
+    const knownSkips = new Set([
+      ...(unit.skips ?? []),
+      ...(this.#seenIfStillValid(unit)?.skips ?? []),
+    ]);
     if (skipsIn(cases).some((name) => !knownSkips.has(name))) return 'skipped tests';
 
     if (unit.makeup !== undefined && makeup !== undefined && makeup !== unit.makeup)
@@ -131,7 +136,7 @@ export class KnownHere {
     });
   }
 
-  #stillValid(unit: Unit): SeenHere | null {
+  #seenIfStillValid(unit: Unit): SeenHere | null {
     const seen = this.#seen.get(unit.id);
     if (seen === undefined || Math.abs(Date.now() - seen.at_ms) > SKIPS_KNOWN_MS_MAX) return null;
     return seen.circumstances === this.#circumstancesOf(unit) ? seen : null;

@@ -23,7 +23,7 @@ export interface CountedPart extends WritingPart {
 /** `watch`, `endPartHere` and `findDependence` throw MeshError if the daemon can't keep the log. */
 export class PartFiles {
   readonly #api: Api;
-  readonly #log: JobId;
+  readonly #logId: JobId;
   readonly #root: string;
 
   /** @returns null if no project's files travel */
@@ -36,20 +36,23 @@ export class PartFiles {
 
   private constructor(api: Api, log: JobId, root: string) {
     this.#api = api;
-    this.#log = log;
+    this.#logId = log;
     this.#root = root;
   }
 
   /** Call this before the next part starts here. */
   async endPartHere(job: JobId): Promise<void> {
-    await this.#api.call('writes_part_ended', { log: this.#log, job });
+    await this.#api.call('writes_part_ended', { log: this.#logId, job });
   }
 
   async findDependence(counted: readonly CountedPart[]): Promise<Dependence | null> {
     if (counted.length < 2) return null;
 
     const parts = counted.map(({ job, isRepeated }) => ({ job, isRepeated }));
-    const { clash, changedPath } = await this.#api.call('writes_judge', { log: this.#log, parts });
+    const { clash, changedPath } = await this.#api.call('writes_judge', {
+      log: this.#logId,
+      parts,
+    });
     if (clash !== null) return { kind: 'files', clash };
 
     const [hook] = counted.flatMap(({ teardown }) => teardown ?? []);
@@ -62,7 +65,7 @@ export class PartFiles {
    * @returns the notices about that, also if it has failed
    */
   async takeBack(runs: readonly RunReport[]): Promise<string[]> {
-    const log = this.#log;
+    const log = this.#logId;
     const jobs = runs.flatMap((run) => jobOf(run) ?? []);
     const parts = jobs.map((job) => ({ job, isRepeated: false }));
     try {
@@ -79,7 +82,7 @@ export class PartFiles {
 
   /** A log that stays open is dropped in time. */
   close(): void {
-    ignoreFailure(this.#api.call('writes_close', { log: this.#log, take_back: [] }));
+    ignoreFailure(this.#api.call('writes_close', { log: this.#logId, take_back: [] }));
   }
 
   /** A text that changes when the file is written or deleted, or files come and go beside it. */

@@ -66,13 +66,13 @@ export class PartJobs {
     });
     this.#done = this.#batch.run().finally(() => {
       this.#isOver = true;
-      for (const item of this.#open) item.end(this.#unsent());
+      for (const item of this.#open) item.end(this.#reportOfUnsentPart());
     });
   }
 
   start({ what, text, live, spec: overrides }: PartRequest): StartedPart {
     const output = new PartOutput(live);
-    if (this.#isOver) return { output, ended: Promise.resolve(this.#unsent()) };
+    if (this.#isOver) return { output, ended: Promise.resolve(this.#reportOfUnsentPart()) };
 
     const title = partTitle(lineOf(this.#spec.command), what);
     const body = withPrintedFiles([...this.#firstLines, text].join('\n'), output.delimiter);
@@ -99,7 +99,7 @@ export class PartJobs {
     return this.#done;
   }
 
-  #unsent(): RunReport {
+  #reportOfUnsentPart(): RunReport {
     return refusalReport(
       new MeshError('cancelled', 'the run has ended before this part began'),
       this.#spec.cwd,

@@ -122,10 +122,11 @@ export class PartOutput implements JobOutput {
  * "$mw/out".
  */
 export function withPrintedFiles(text: string, delimiter: string): string {
+  const withoutSeparatorAndNewline = delimiter.slice(1, -1);
   return [
     `mw=$(mktemp -d) && mkdir "$mw/out" || exit 125; trap 'rm -rf "$mw"' EXIT`,
     `({ pwd; pwd -P; } >"$mw/out/folders" && { ${text}\n}); code=$?`,
-    `printf '\\036${delimiter.slice(1, -1)}\\n'`,
+    `printf '\\036${withoutSeparatorAndNewline}\\n'`,
     `for f in "$mw"/out/*; do [ -f "$f" ] && echo "#\${f##*/}" && gzip -c <"$f" | base64; done; exit $code`,
   ].join('\n');
 }

@@ -180,11 +180,11 @@ export class Parts {
       const { part } = node;
       return part === null ? [] : part.ended.then((run) => ({ node, part, run }));
     });
-    const over = new AbortController();
-    const timeToPlan = pause(PLAN_AGAIN_MS, over.signal).then(() => null);
+    const endOfWait = new AbortController();
+    const timeToPlan = pause(PLAN_AGAIN_MS, endOfWait.signal).then(() => null);
 
     const end = await Promise.race([...ends, timeToPlan]);
-    over.abort();
+    endOfWait.abort();
     if (end !== null) await this.#endPart(end.node, end.part, end.run);
   }
 

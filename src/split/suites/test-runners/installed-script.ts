@@ -31,6 +31,7 @@ export function installedScriptOf({ program, cwd }: TestRunnerCall): {
 /** The words by which a user starts this very test runner: `npx NAME`, if that does the same. */
 export function typedScriptOf(call: TestRunnerCall, name: string): string[] {
   const { node, script } = installedScriptOf(call);
-  const isUsual = node.length === 1 && isInstalledAround(call.program.at(-1) ?? '', call.cwd);
+  const hasNoNodeOptions = node.length === 1;
+  const isUsual = hasNoNodeOptions && isInstalledAround(call.program.at(-1) ?? '', call.cwd);
   return isUsual ? ['npx', name] : [...node, script];
 }

@@ -182,13 +182,13 @@ function casesOf(
   if (outcomes === null || hasFailedTest !== (exitCode !== 0))
     throw new Error(`${unit.id} ended with exit ${exitCode}, which its output does not explain`);
 
-  const ignoredFlags = typed.forTests.filter(
+  const flagsForIgnoredTests = typed.forTests.filter(
     (word) => word === '--ignored' || word === '--include-ignored',
   );
   return outcomes.map((outcome) => {
     const filter =
       kind === 'doctests' ? [doctestFilterOf(outcome.name)] : ['--exact', outcome.name];
-    const selector = [...unit.targetWords, '--', ...filter, ...ignoredFlags];
+    const selector = [...unit.targetWords, '--', ...filter, ...flagsForIgnoredTests];
     return { unit: unit.id, file: unit.id, ms: 0, ...outcome, selector };
   });
 }

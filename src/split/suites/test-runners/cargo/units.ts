@@ -43,10 +43,10 @@ export function unitsOf(started: readonly Started[], messages: string, cwd: stri
     artifactsIn(messages).map((artifact) => [artifact.executable, artifact]),
   );
   const units = started.map((one, number): CargoUnit => {
-    const place = { number, identity: identityOf(one) };
+    const common = { number, identity: identityOf(one) };
     if (one.kind === 'doctests')
       return {
-        ...place,
+        ...common,
         id: `${one.package} doctests`,
         heading: `   Doc-tests ${one.name}`,
         targetWords: ['--doc'],
@@ -54,7 +54,7 @@ export function unitsOf(started: readonly Started[], messages: string, cwd: stri
     const artifact = artifacts.get(one.name);
     if (artifact === undefined)
       throw new CannotSplit(`cargo does not say what ${one.name} was built from`);
-    return { ...place, ...programOf(one, artifact, cwd) };
+    return { ...common, ...programOf(one, artifact, cwd) };
   });
   if (new Set(units.map(({ id }) => id)).size < units.length)
     throw new CannotSplit('cargo runs a target more than once');

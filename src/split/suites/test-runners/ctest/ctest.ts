@@ -108,11 +108,10 @@ function reportOfPart(text: string, ids: readonly string[], args: CtestArguments
 async function runWhole(call: TestRunnerCall, here: ThisMachine): Promise<WholeRun> {
   const args = new CtestArguments(call);
   const usersReport = args.valueOf(JUNIT);
-  if (
+  const cannotBeObserved =
     args.otherMode !== undefined ||
-    (usersReport === undefined && presetMayWriteFiles(args, call.cwd))
-  )
-    return { exitCode: await here.show(args.with()), report: null };
+    (usersReport === undefined && presetMayWriteFiles(args, call.cwd));
+  if (cannotBeObserved) return { exitCode: await here.show(args.with()), report: null };
 
   if (usersReport === undefined) {
     const file = join(here.scratch, 'report');

@@ -14,6 +14,9 @@ export const LOG_GLOBS: readonly string[] = [
 /** @throws if the report is not well-formed */
 export const casesIn = (report: string | Buffer): TestCase[] => readJunit(report).map(caseOf);
 
+/** The message then names the test's property that allows this, such as SKIP_RETURN_CODE. */
+const hasSkippedItself = (message: string): boolean => message.startsWith('SKIP_');
+
 /**
  * The report calls every test skipped that did not run, although most reasons for that fail the
  * suite.
@@ -28,7 +31,7 @@ function caseOf({ name, status, ms, message }: JunitCase): TestCase {
     ms,
     message: message.replace(/^Failed\n/, ''),
   };
-  if (status !== 'skipped' || message.startsWith('SKIP_')) return test;
+  if (status !== 'skipped' || hasSkippedItself(message)) return test;
   if (message === '' || message === 'Disabled') return { ...test, isSkippedEverywhere: true };
   if (message === 'Fixture dependency failed') return { ...test, status: 'failed' };
   // Its program or a required file is missing, which may be so on that node only.

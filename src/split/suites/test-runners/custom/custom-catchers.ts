@@ -26,15 +26,15 @@ export function installCustomCatchers(
   const byName = callsInScripts(split).filter(([name = '']) => !name.includes('/'));
   if (byName.length > 0) writeJsonFile(join(session, CALLS_FILE), { root, calls: byName });
 
-  const calls = byName.filter(([name = '']) => findInPath(name, env) !== null);
-  if (calls.length === 0) return [];
+  const callsInPath = byName.filter(([name = '']) => findInPath(name, env) !== null);
+  if (callsInPath.length === 0) return [];
 
   const folder = join(session, 'own-runner');
   // The catcher spells its own call in this way, and compares the two texts.
-  const spelled = calls.map((words) => quoted([...words, '.'].join('\n'))).join(' ');
+  const spelled = callsInPath.map((words) => quoted([...words, '.'].join('\n'))).join(' ');
   const values = { root: quoted(root), calls: spelled, runner: CUSTOM_TEST_RUNNER };
   const script = passThroughScript(fillScript(CATCHER, values));
   mkdirSync(folder);
-  for (const [name = ''] of calls) writeFileSync(join(folder, name), script, { mode: 0o700 });
+  for (const [name = ''] of callsInPath) writeFileSync(join(folder, name), script, { mode: 0o700 });
   return [folder];
 }

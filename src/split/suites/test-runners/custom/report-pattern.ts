@@ -93,6 +93,7 @@ export class ReportPattern {
     const file = join(this.#root, path);
     if (!existsSync(file)) return true;
     const text = ifThere(() => readFileSync(file, 'latin1'), [...UNREADABLE, 'EISDIR']) ?? '';
+    // Without its zero bytes, a report in UTF-16 matches, too.
     return JUNIT_ELEMENT.test(text.replaceAll('\0', ''));
   }
 }

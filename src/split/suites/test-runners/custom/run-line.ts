@@ -70,6 +70,7 @@ export class RunLine {
    */
   forArguments(): string | null {
     const script = parseShellLine(this.#text);
+    // `cd` has room for only one.
     const wholeWords = (script === null ? [] : nodesOf(script))
       .flatMap(({ node }) =>
         node.type === 'Command' && node.name?.value !== 'cd' ? node.args : [],

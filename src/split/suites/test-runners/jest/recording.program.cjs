@@ -176,10 +176,11 @@ function replayRunnerOf({ parts, mayLackResults, configs, callFolder, onMatch })
       const keyOf = ({ context, path }) =>
         `${configs.indexOf(context.config)} ${relative(callFolder, path)}`;
       const recorded = tests.filter((test) => results.has(keyOf(test)));
-      // An error would reach the user's reporters, and they are to see only the whole run that
-      // follows.
-      if (recorded.length < results.size || (recorded.length < tests.length && !mayLackResults))
-        process.exit(1);
+      const hasStrayResults = recorded.length < results.size;
+      const lacksResults = recorded.length < tests.length;
+      // A thrown error would reach the user's reporters, and they are to see only the whole run
+      // that follows.
+      if (hasStrayResults || (lacksResults && !mayLackResults)) process.exit(1);
       onMatch();
       for (const test of recorded) await this.#replay(test, results.get(keyOf(test))());
     }

@@ -156,13 +156,13 @@ function noteResult({ testFilePath, testResults, testExecError, failureMessage, 
 
 function withTask(jestConfig, parent) {
   async function readConfigs(argv, ...rest) {
-    const given = { ...argv };
+    const typedOptions = { ...argv };
     const settings = await jestConfig.readConfigs(argv, ...rest);
     // A test or a reporter may read settings, too.
     if (call !== null) return settings;
     const { testNamePattern } = settings.globalConfig;
     const namePattern = testNamePattern ? new RegExp(testNamePattern, 'i') : null;
-    call = { namePattern, options: optionsForOneTest(given, settings.globalConfig) };
+    call = { namePattern, options: optionsForOneTest(typedOptions, settings.globalConfig) };
     writeFileSync(outFile('report'), '');
     return { ...settings, ...TASKS[orders.task](settings, Module.createRequire(parent.filename)) };
   }

@@ -38,8 +38,8 @@ function SilentReporter() {}
  */
 function extendRunner(mocha, { prepare, begin }) {
   mocha['_runnerClass'] = class extends mocha['_runnerClass'] {
-    constructor(...given) {
-      super(...given);
+    constructor(...args) {
+      super(...args);
       prepare?.(this);
     }
 
@@ -54,7 +54,8 @@ function extendRunner(mocha, { prepare, begin }) {
 function testsOf(runner) {
   const byUnit = new Map();
   runner.suite.eachTest((test) => {
-    if (runner.grepTotal({ eachTest: (visit) => visit(test) }) === 0) return;
+    const isFilteredOut = runner.grepTotal({ eachTest: (visit) => visit(test) }) === 0;
+    if (isFilteredOut) return;
     const id = unitOf(test);
     if (!byUnit.has(id)) byUnit.set(id, { id, tests: 0, skips: [] });
     const unit = byUnit.get(id);
@@ -160,8 +161,9 @@ function reportTests(runner, units) {
   runner.on('fail', (runnable, error) => {
     const test = caseOf(runnable, 'failed', error);
     note(test);
-    if (test.unit === '' || (runnable.type !== 'test' && runnable.parent?.root))
-      failureOfAll ??= test.name;
+    const belongsToAllFiles =
+      test.unit === '' || (runnable.type !== 'test' && runnable.parent?.root);
+    if (belongsToAllFiles) failureOfAll ??= test.name;
   });
   runner.on('end', () => (hasEnded = true));
   process.on('exit', () => {
@@ -193,9 +195,9 @@ function part(mocha) {
   if (parallel) mocha.files = mocha.files.filter((file) => units.has(unitOf({ file })));
   if (orders.isSilent) mocha.reporter(SilentReporter);
   else mocha['_reporter'] = withoutCounts(mocha['_reporter']);
-  const given = parallel && !bail ? mocha.files.map((file) => unitOf({ file })) : [];
+  const unitsThatCountAsRun = parallel && !bail ? mocha.files.map((file) => unitOf({ file })) : [];
   extendRunner(mocha, {
-    prepare: (runner) => reportTests(runner, given),
+    prepare: (runner) => reportTests(runner, unitsThatCountAsRun),
     begin: (runner) => keepTests(runner.suite, units),
   });
 }
@@ -210,11 +212,11 @@ if (Mocha === undefined && orders.mode !== 'observe') process.exit(1);
 if (orders.mode === 'list') process.on('newListener', noteExitHandler);
 if (Mocha !== undefined) {
   const { run } = Mocha.prototype;
-  Mocha.prototype.run = function (...given) {
+  Mocha.prototype.run = function (...args) {
     // Tests may run a mocha of their own.
     Mocha.prototype.run = run;
     const modes = { list, part, observe };
     if (!this.isWorker) modes[orders.mode](this);
-    return run.apply(this, given);
+    return run.apply(this, args);
   };
 }

@@ -206,14 +206,14 @@ function operandOf(unit) {
 
 function list(settings) {
   const { getOptionValue } = require('internal/options');
-  const forbidding = [
+  const optionsForWholeSuite = [
     '--watch',
     '--test-shard',
     '--test-rerun-failures',
     '--test-randomize',
     '--test-random-seed',
   ];
-  const unsplittable = forbidding.find((option) => getOptionValue(option)) ?? null;
+  const unsplittable = optionsForWholeSuite.find((option) => getOptionValue(option)) ?? null;
   const files = [];
   const resolved = {
     unsplittable,

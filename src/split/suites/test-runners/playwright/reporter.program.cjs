@@ -53,11 +53,11 @@ async function loadedConfigOf(file) {
 }
 
 async function settingsOf(config, suite) {
-  const given = await loadedConfigOf(config.configFile);
+  const asWritten = await loadedConfigOf(config.configFile);
   const projects = suite.suites.map((one) => one.project());
-  const servers = [given, ...projects].flatMap(({ webServer }) => webServer ?? []);
+  const servers = [asWritten, ...projects].flatMap(({ webServer }) => webServer ?? []);
   const reporters =
-    typeof given.reporter === 'string' ? [[given.reporter]] : (given.reporter ?? []);
+    typeof asWritten.reporter === 'string' ? [[asWritten.reporter]] : (asWritten.reporter ?? []);
   return {
     version: config.version,
     configFile: config.configFile || null,
@@ -74,7 +74,9 @@ async function settingsOf(config, suite) {
       ({ dependencies, teardown }) => dependencies.length > 0 || teardown,
     ),
     hasGlobalHooks: Boolean(config.globalSetup || config.globalTeardown),
-    asksForOneWorker: [given, ...(given.projects ?? [])].some(({ workers }) => workers === 1),
+    asksForOneWorker: [asWritten, ...(asWritten.projects ?? [])].some(
+      ({ workers }) => workers === 1,
+    ),
     isSharded: Boolean(config.shard),
     updatesSnapshots: ['all', 'changed'].includes(config.updateSnapshots),
     workers: config.workers,
