@@ -116,4 +116,12 @@ describe('the blob report of a part', () => {
     );
     expect(events).toEqual([{ method: 'onEnd', params: { result: { status: 'passed' } } }]);
   });
+
+  it('a part with an error outside of its tests does not pass once its failed test has run here again', () => {
+    const blob = writeZip(new Map([['report.jsonl', Buffer.from('{"method":"onEnd"}')]]));
+    const withError = { ...report, errors: ['the teardown of a worker has thrown'] };
+    expect(() =>
+      blobForMerge(blob, { report: withError, counted: [kept], rootDir: '/here' }),
+    ).toThrow('a part had errors outside of its tests');
+  });
 });

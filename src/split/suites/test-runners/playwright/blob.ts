@@ -86,15 +86,12 @@ class EventRewriter {
     testId === undefined || this.#attachmentsLeft.has(testId);
 
   paramsOf({ method, params }: BlobEvent): BlobEvent['params'] {
-    const { report, counted, rootDir } = this.#changes;
+    const { rootDir } = this.#changes;
     const { config, project, attachments, testId = '', result } = params;
     if (config !== undefined) return { config: { ...config, rootDir } };
     if (project !== undefined)
       return { project: { ...project, suites: countedEntries(project.suites, this.isCounted) } };
-    if (method === 'onEnd') {
-      const status = counted.some((test) => hasFailed(test, report)) ? 'failed' : 'passed';
-      return { result: { ...result, status } };
-    }
+    if (method === 'onEnd') return { result: { ...result, status: statusOf(this.#changes) } };
 
     const moved = attachments?.map((one) => ({
       ...one,
@@ -112,6 +109,15 @@ class EventRewriter {
     if (content !== undefined) this.keptFiles.set(inBlob, content);
     return inBlob;
   }
+}
+
+/** @throws CannotSplit if only errors outside of the tests are left, which may or may not count */
+function statusOf({ report, counted }: BlobChanges): 'failed' | 'passed' {
+  if (counted.some((test) => hasFailed(test, report))) return 'failed';
+  if (report.errors.length === 0) return 'passed';
+  throw new CannotSplit(
+    'a part had errors outside of its tests, which may stem from files that ran here again',
+  );
 }
 
 function countedEntries(
