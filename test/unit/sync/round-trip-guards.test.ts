@@ -50,6 +50,7 @@ describe('a job', () => {
     ['git config core.hooksPath hk', 'mkdir hk; echo x > hk/pre-commit', 'hk/pre-commit'],
     ['git config include.path ../more', 'echo x > more', 'more'],
     [':', 'git init -q --bare lib', 'lib/config'],
+    [':', 'git init -q --bare lib; cp -R lib/HEAD lib/objects lib/refs .', 'lib/config'],
     [':', 'echo x > opencode.json', 'opencode.json'],
     [':', 'echo x > mise.toml', 'mise.toml'],
     [':', 'echo x > a.code-workspace', 'a.code-workspace'],

@@ -120,9 +120,9 @@ const HAS_BARE_PART = /(?:^|\/)(?:head|objects|refs|commondir|config|hooks)(?:\/
 
 /** If the project's root itself would be a bare repository, only git's own names in it count. */
 function isPartOfRepository(path: string, repositories: ReadonlySet<string>): boolean {
-  if (!repositories.has('')) return isWithin(path, repositories);
+  if (isWithin(path, repositories)) return true;
   const [firstName = ''] = path.split('/');
-  return BARE_PARTS.has(foldedPath(firstName));
+  return repositories.has('') && BARE_PARTS.has(foldedPath(firstName));
 }
 
 /**
