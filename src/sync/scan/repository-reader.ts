@@ -131,7 +131,10 @@ export class RepositoryReader {
    */
   async read(isProjectFolder: boolean): Promise<Repository | null> {
     const workTree = findWorkTree(this.#absolute, isProjectFolder);
-    if (workTree === null) return isProjectFolder ? this.#reuseIfSame(NO_GIT) : null;
+    if (workTree === null) {
+      this.#inputs = null;
+      return isProjectFolder ? this.#reuseIfSame(NO_GIT) : null;
+    }
 
     if (this.#settings === null || !areCurrent(this.#settings, workTree)) {
       this.#inputs = null;

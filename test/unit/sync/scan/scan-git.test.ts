@@ -200,6 +200,18 @@ test('a folder whose whole content is ignored is scanned as if it were ignored i
   expect(scan.ignoredRootOf('build/new', false)).toBe('build');
 });
 
+test('a repository counts again once its .git, which one scan has missed, is back', async () => {
+  const made = committed({ 'tracked.o': '' });
+  const { project } = made.request();
+  await diskClockMovedOn(made.root);
+  await made.scan({ project });
+  renameSync(made.at('.git'), join(made.home, 'away'));
+  await made.scan({ project });
+  renameSync(join(made.home, 'away'), made.at('.git'));
+
+  expect(sourcesOf(await made.scan({ project }))).toContain('tracked.o');
+});
+
 test('a scan goes by the disk where a link or a folder has replaced what git tracks', async () => {
   const made = committed();
   renameSync(made.at('src'), made.at('moved'));
