@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 import { withParents } from '../platform/files/with-parents.ts';
-import { cliCommand } from '../util/index.ts';
+import { cliCommand, quoted } from '../util/index.ts';
 
 const ROOT_UID = 0;
 /**
@@ -60,7 +60,7 @@ export function homeRisk(path: string): HomeRisk | null {
 function riskOfOwner(folder: string, stats: Stats, uid: number, isHome: boolean): HomeRisk | null {
   if ([uid, ROOT_UID, UNMAPPED_UID].includes(stats.uid)) return null;
 
-  const remedy = isHome ? `sudo chown -R ${uid} '${folder}'` : null;
+  const remedy = isHome ? `sudo chown -R ${uid} ${quoted(folder)}` : null;
   return { what: `account ${stats.uid} owns ${folder}`, remedy };
 }
 
@@ -70,11 +70,14 @@ function riskOfMode(folder: string, stats: Stats, uid: number, isHome: boolean):
 
   const chmod = stats.uid === uid ? 'chmod' : 'sudo chmod';
   if (hasBit(WRITABLE_BY_ALL))
-    return { what: `every account may write to ${folder}`, remedy: `${chmod} o-w '${folder}'` };
+    return {
+      what: `every account may write to ${folder}`,
+      remedy: `${chmod} o-w ${quoted(folder)}`,
+    };
   if (hasBit(WRITABLE_BY_GROUP) && isSharedGroup(stats.gid, uid))
     return {
       what: `group ${stats.gid} may write to ${folder}`,
-      remedy: `${chmod} g-w '${folder}'`,
+      remedy: `${chmod} g-w ${quoted(folder)}`,
     };
   return null;
 }

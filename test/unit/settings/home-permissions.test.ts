@@ -121,6 +121,13 @@ describe('a MESHWORK_HOME that exists', () => {
     expect(homeNotice(path)).toContain(`run \`chmod o-w '${open}'\``);
   });
 
+  it('the remedy for a folder with an apostrophe in its name is quoted for a shell', () => {
+    const open = join(folder(), "bob's");
+    mkdirSync(join(open, 'home'), { recursive: true, mode: 0o700 });
+    chmodSync(open, 0o777);
+    expect(homeNotice(join(open, 'home'))).toContain(String.raw`/bob'\''s'`);
+  });
+
   it('a MESHWORK_HOME gets no notice once others may no longer write in the folder above it', () => {
     const { open, path } = homeBelowOpenFolder();
     chmodSync(open, 0o755);
