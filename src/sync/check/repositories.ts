@@ -3,7 +3,7 @@ import { GIT_LISTING_PROTOCOL, type ReportedDifference } from '../../protocol/sy
 import { gitDeltaSchema, OBJECT_BYTES, readAnswerSchema } from '../../protocol/sync/git-calls.ts';
 import { childPath, isWithin } from '../../protocol/sync/tree-path.ts';
 import { AgreedStates } from '../repository/agreed-states.ts';
-import { describeFailure } from '../repository/failure.ts';
+import { ignoreGitOrDiskFailure } from '../repository/failure.ts';
 import { listAfresh } from '../repository/fresh-listing.ts';
 import { GitLink, LinkLost } from '../repository/git-link.ts';
 import { afterOf } from '../repository/git-shelf.ts';
@@ -30,8 +30,6 @@ import {
 import type { RoundRequest } from '../thread/origin-interface.ts';
 
 const NO_PACK_BYTES = 0;
-
-const throwIfBug = (error: unknown): void => void describeFailure(error);
 
 interface ComparedRepositories {
   readonly differences: readonly ReportedDifference[];
@@ -81,7 +79,7 @@ async function readRepository(
   } catch (error) {
     if (error instanceof LinkLost) throw error.cause;
     // A failure of git or of the disk is reported as a difference.
-    throwIfBug(error);
+    ignoreGitOrDiskFailure(error);
     return null;
   }
 }

@@ -13,7 +13,7 @@ import {
   shortName,
   SYMBOLIC,
 } from '../rules/git-state.ts';
-import { ignoreFailure } from './failure.ts';
+import { ignoreGitOrDiskFailure } from './failure.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { type GitChange, shownGit } from './git-shelf.ts';
 import type { Repository } from './repository.ts';
@@ -64,7 +64,7 @@ async function readIfPossible(
   repository: Repository | null,
   ids: string[],
 ): Promise<ReadonlyMap<string, string>> {
-  const contents = await repository?.contentsOf(ids).catch(ignoreFailure);
+  const contents = await repository?.contentsOf(ids).catch(ignoreGitOrDiskFailure);
   return contents ?? new Map();
 }
 

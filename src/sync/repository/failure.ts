@@ -23,6 +23,6 @@ export function describeFailure(error: unknown): string {
 }
 
 /** Drops a failure of git or of the disk. Like `describeFailure`, it rethrows all other errors. */
-export function ignoreFailure(error: unknown): undefined {
+export function ignoreGitOrDiskFailure(error: unknown): undefined {
   describeFailure(error);
 }

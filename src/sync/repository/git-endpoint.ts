@@ -39,7 +39,7 @@ import {
   stashIdsOf,
   withDelta,
 } from '../rules/git-state.ts';
-import { describeFailure, GitFailure, ignoreFailure, MissingGit } from './failure.ts';
+import { describeFailure, GitFailure, ignoreGitOrDiskFailure, MissingGit } from './failure.ts';
 import { listAfresh } from './fresh-listing.ts';
 import { digestOf, readPiece } from './git-files.ts';
 import { applyDelta, endRebase, refreshIndex } from './move-refs.ts';
@@ -127,7 +127,7 @@ export class GitEndpoint {
     // A failure can be ignored: the next `git status` does the same, and the round reports why git
     // fails.
     for (const repository of this.repositories.among(folders))
-      await refreshIndex(repository).catch(ignoreFailure);
+      await refreshIndex(repository).catch(ignoreGitOrDiskFailure);
   }
 
   /**

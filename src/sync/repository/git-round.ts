@@ -10,7 +10,7 @@ import { AgreedStates, type Agreement, type GitAgreed } from './agreed-states.ts
 import type { CommittedFile } from './committed-files.ts';
 import type { Destination, ExchangeContext, ScannedRepository } from './exchange-context.ts';
 import { Exchange } from './exchange.ts';
-import { describeFailure, ignoreFailure, MissingGit } from './failure.ts';
+import { describeFailure, ignoreGitOrDiskFailure, MissingGit } from './failure.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { type GitCall, GitLink, LinkLost } from './git-link.ts';
 import { beforeOf, type GitChange, shownGit } from './git-shelf.ts';
@@ -329,7 +329,7 @@ async function removeOldShelfRefs(
   for (const repository of repositories.among(folders)) {
     if (withoutOldShelfRef.has(repository)) continue;
     const noteRemoved = () => withoutOldShelfRef.add(repository);
-    await removeShelfRef(repository).then(noteRemoved, ignoreFailure);
+    await removeShelfRef(repository).then(noteRemoved, ignoreGitOrDiskFailure);
   }
 }
 

@@ -10,7 +10,7 @@ import { isWithin } from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 import type { Found } from '../check/fresh-walk.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
-import { describeFailure } from '../repository/failure.ts';
+import { ignoreGitOrDiskFailure } from '../repository/failure.ts';
 import type { Repository } from '../repository/repository.ts';
 import { tipsOf } from '../rules/git-state.ts';
 import { remakeableLeftOut } from '../rules/remakeable.ts';
@@ -83,8 +83,6 @@ export function evidenceOfFiles(
   };
 }
 
-const rethrowUnlessOfGitOrDisk = (error: unknown): void => void describeFailure(error);
-
 function evidenceOfRecord(
   record: AgreedRecord,
   dependencies: DependencyRecord,
@@ -101,7 +99,7 @@ function evidenceOfRecord(
         return await holdsNothingNew(repository, agreed);
       } catch (error) {
         // What git can't read is not proved to be a copy.
-        rethrowUnlessOfGitOrDisk(error);
+        ignoreGitOrDiskFailure(error);
         return false;
       }
     },

@@ -19,7 +19,7 @@ import { lstatOrNull, readBytes } from '../../../sync/files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../../../sync/git/index-file.ts';
 import { splitAtGit } from '../../../sync/git/git-folders.ts';
 import { identityOf } from '../../../sync/scan/disk-facts.ts';
-import { describeFailure } from '../../../sync/repository/failure.ts';
+import { ignoreGitOrDiskFailure } from '../../../sync/repository/failure.ts';
 import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
 import { GitLink } from '../../../sync/repository/git-link.ts';
 import { NodeRepository } from '../../../sync/repository/node-repository.ts';
@@ -171,9 +171,6 @@ export class Mirror {
     this.server.scanner.flush();
   }
 }
-
-/** Any other error is a bug, and is thrown again. */
-const ignoreGitOrDiskFailure = (error: unknown): void => void describeFailure(error);
 
 function faultFrameOf(cause: TreeFault): Uint8Array {
   const message = `its copy of the project on this machine failed: ${cause.message}`;
