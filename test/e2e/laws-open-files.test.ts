@@ -64,7 +64,7 @@ describe('a file that is open in a build folder', () => {
       const p = await inProcess.project({ '.gitignore': 'build/\n' });
       await p.here.only(build('old'));
       const job = await p.start('n1');
-      await job.hold(open, 'there\n');
+      await job.appendAndKeepOpen(open, 'there\n');
       await p.here.only(`${build('new')}; ${alsoHere}`);
       const { stdout, notices } = await runThere(p, 'tail -c 3 build/app');
       expect(stdout).toBe('old');
@@ -93,7 +93,7 @@ describe('a starting command', () => {
   it('a starting command is told of a deletion that has to wait for a writer there', async () => {
     const p = await inProcess.project({ a: 'a\n' });
     const job = await p.start('n1');
-    await job.hold('a', '');
+    await job.appendAndKeepOpen('a', '');
     await p.here.only('rm a');
     expect((await runThere(p, 'true')).notices).toContainEqual(
       expect.stringMatching(/^a is missing or older on n1/),

@@ -93,7 +93,7 @@ describe('a secret that is skipped after it was sent', () => {
   it('no command starts while a program there has a skipped secret open for writing', async () => {
     const p = await withSentSecret();
     const job = await p.start('n1');
-    await job.hold('.env', 'B=2\n');
+    await job.appendAndKeepOpen('.env', 'B=2\n');
     await decide(p, 'skip');
     await expect(grepForToken(p)).rejects.toThrow(/\.env .*writing.*nothing was run/);
     await job.close('.env');

@@ -57,10 +57,6 @@ async function runShortWithinLong(
   await job.end();
 }
 
-/** The file stays open for writing until the place closes it, or ends. */
-const appendAndKeepOpen = (place: Place, path: string, text: string): Promise<void> =>
-  place.hold(path, text);
-
 async function addRowsAndClose(place: Place, rows: number, journal?: 'delete'): Promise<void> {
   const database = await Sqlite.open(place, journal);
   await database.add(rows);
@@ -202,10 +198,10 @@ describe('commands at the same time', () => {
     const p = await inProcess.project(LETTERS);
     await p.here.only('echo one > run.log');
     const job = await p.start('n1');
-    await appendAndKeepOpen(job, 'run.log', 'two\n');
+    await job.appendAndKeepOpen('run.log', 'two\n');
     await job.round();
     await p.here.only(String.raw`printf 'zero\none\ntwo\n' > run.log`);
-    await appendAndKeepOpen(job, 'run.log', 'three\n');
+    await job.appendAndKeepOpen('run.log', 'three\n');
     await job.close('run.log');
     expect((await job.end()).changes.conflicts).toEqual([]);
     expect(p.text('run.log')).toBe('zero\none\ntwo\nthree\n');
@@ -374,7 +370,7 @@ describe('files that are open for writing', () => {
   it('a product that a live job keeps open comes home only at its end', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1', LIVE);
-    await appendAndKeepOpen(job, 'build/x', 'half');
+    await job.appendAndKeepOpen('build/x', 'half');
     await job.round();
     expect(p.text('build/x')).toBeNull();
     await job.end();
@@ -385,10 +381,10 @@ describe('files that are open for writing', () => {
   it('a log that a live job keeps open comes home as it grows', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1', LIVE);
-    await appendAndKeepOpen(job, 'run.log', 'one\n');
+    await job.appendAndKeepOpen('run.log', 'one\n');
     await job.round();
     expect(p.text('run.log')).toBe('one\n');
-    await appendAndKeepOpen(job, 'run.log', 'two\n');
+    await job.appendAndKeepOpen('run.log', 'two\n');
     await job.end();
     expect(p.text('run.log')).toBe('one\ntwo\n');
     await p.expectAsIfAllRanHere();
@@ -412,11 +408,11 @@ describe('files that are open for writing', () => {
     const p = await inProcess.project(LETTERS);
     await p.here.line('echo uncommitted >> a');
     const job = await p.start('n1', LIVE);
-    await appendAndKeepOpen(job, 'a', '');
+    await job.appendAndKeepOpen('a', '');
     await job.line(': > a');
     await job.round();
     expect(p.text('a')).toBe('1\nuncommitted\n');
-    await appendAndKeepOpen(job, 'a', 'new\n');
+    await job.appendAndKeepOpen('a', 'new\n');
     await job.close('a');
     await job.end();
     await p.expectAsIfAllRanHere();
@@ -425,17 +421,17 @@ describe('files that are open for writing', () => {
   it('an ignored file that a program here keeps open is there for a command', async () => {
     const p = await inProcess.project(LETTERS);
     await p.run('n1', 'true');
-    await appendAndKeepOpen(p.here, 'build/db', 'x');
+    await p.here.appendAndKeepOpen('build/db', 'x');
     expect((await p.run('n1', 'cat build/db')).stdout).toBe('x');
   });
 
   it('a file that is open there is not replaced under its writer', async () => {
     const p = await inProcess.project(LETTERS);
     const job = await p.start('n1');
-    await appendAndKeepOpen(job, 'a', '');
+    await job.appendAndKeepOpen('a', '');
     await p.here.line('echo here >> a');
     await job.round();
-    await appendAndKeepOpen(job, 'a', 'there\n');
+    await job.appendAndKeepOpen('a', 'there\n');
     await job.close('a');
     await job.end();
     await p.expectAsIfAllRanHere();
@@ -682,7 +678,7 @@ describe('the shelf', () => {
 
   it('a notice names the file in which a job has lost a conflict', async () => {
     const { notices } = await loseConflictInA();
-    expect(notices.join('\n')).toMatch(/\ba\b/);
+    expect(notices.join('\n')).toMatch(/^a changed both here and on n1/m);
   });
 
   it('the shelf gives the loser of a conflict only if `apply` names its path', async () => {

@@ -354,7 +354,7 @@ describe('commands that keep running', () => {
     const job = await p.start('n1');
     let all = 'old\n';
     for (const line of ['one\n', 'two\n']) {
-      await job.hold('run.log', line);
+      await job.appendAndKeepOpen('run.log', line);
       all += line;
       await until(`tail prints ${line}`, () => tail.stdoutSoFar().toString() === all);
     }

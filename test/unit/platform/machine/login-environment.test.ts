@@ -79,7 +79,7 @@ describe('the login environment', () => {
     expect(login.env).toMatchObject({ FROM_CONFIG: 'a b', 'BASH_FUNC_module%%': 'function' });
   });
 
-  it.each<[string, Record<string, string>]>([
+  it.for<[string, Record<string, string>]>([
     ['bash', { '.profile': 'export SEEN=login' }],
     ['zsh', { '.zprofile': 'export SEEN=login' }],
     ['ksh', { '.profile': 'export SEEN=login' }],
@@ -89,12 +89,12 @@ describe('the login environment', () => {
     ['xonsh', { '.xonshrc': "$SEEN = 'login' if $XONSH_LOGIN else 'no'" }],
   ])(
     'the login environment is that of %s as a login shell, where it is installed',
-    async (name, files) => {
+    async ([name, files], { skip }) => {
       const shell = (process.env['PATH'] ?? '')
         .split(':')
         .map((path) => join(path, name))
         .find(existsSync);
-      if (shell === undefined) return;
+      if (shell === undefined) return skip(`${name} is not installed`);
       const home = folder();
       writeTree(home, files);
       const login = await captureLoginEnvironment({
