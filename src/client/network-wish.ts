@@ -13,6 +13,7 @@ const loadWishes = () => import('../settings/network-wish.ts');
 /**
  * Call this before `up` does anything else.
  * @param words its flags, with `--foreground` or `--detached-child` if it has them
+ * @returns what puts back the limits that these flags have lifted, for the case that `up` fails
  */
 export async function noteWishOfUp(home: Home, words: readonly string[]): Promise<CloseAgain> {
   if (await isRunByMeshwork(home, words)) return () => undefined;

@@ -2,7 +2,7 @@
 const ASCII = /^[\0-\x7f]*$/;
 
 /**
- * Decodes a UTF-8 byte string for display. Invalid bytes become U+FFFD, as in the WHATWG decoder.
+ * Decodes a UTF-8 byte string. Invalid bytes become U+FFFD, as in the WHATWG decoder.
  */
 export const textOfBytes = (bytes: string): string => decoded(bytes, () => '\uFFFD');
 

@@ -111,17 +111,24 @@ it('a new token brings a node whose grant has ended back with its key', async ()
   expect(await joinedAgain()).toEqual({ id: atLaptop.local_node, output: 'back\n' });
 });
 
+/**
+ * The first release kept `--submit-only` in the grant alone. So the node has to recover the decision
+ * from that grant when it starts, before a wider one arrives.
+ */
+async function restartWithRosterOfFirstRelease(name: string): Promise<void> {
+  const decision = '"submit_only": true,';
+  await node(name).down();
+  const roster = readFileSync(trustOf(name), 'utf8');
+  expect(roster).toContain(decision);
+  writeFileSync(trustOf(name), roster.replace(decision, ''));
+  await node(name).up();
+}
+
 it('a node that joined to submit only takes no jobs, whatever it is granted since', async () => {
   // All three nodes must be members, and the laptop is none between the steps above.
   await joinedAgain();
   const { local_node: guest } = await node('guest').status();
-  // The first release kept the decision in the grant alone.
-  await node('guest').down();
-  writeFileSync(
-    trustOf('guest'),
-    readFileSync(trustOf('guest'), 'utf8').replace(/"submit_only": true,/, ''),
-  );
-  await node('guest').up();
+  await restartWithRosterOfFirstRelease('guest');
   await node('admin').down();
   const { identity } = await loadOrCreateIdentity(join(node('admin').home, 'identity'), Date.now());
   const roster = loadRoster(trustOf('admin'));

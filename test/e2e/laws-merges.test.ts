@@ -15,7 +15,7 @@ const LIST = '1\n2\n3\n4\n5\n6\n';
 const EDITED = LIST.replace('2', 'two');
 
 describe('a list that is new at its path on both sides', () => {
-  it('a list that is new at its path on both sides gets the edit of one side if both have moved it there', async () => {
+  it('a list that is new at its path on both sides gets the edit of one side if a round during the job finds that both have moved it there', async () => {
     const p = await inProcess.project({ 'list.txt': LIST, a: 'a\n', b: 'b\n' });
     const job = await p.start('n1');
     await job.only('mv list.txt done.txt; perl -pi -e s/2/two/ done.txt');

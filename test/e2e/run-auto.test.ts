@@ -125,7 +125,7 @@ describe('a heavy command', () => {
   it('a heavy command runs here without a daemon', async () => {
     const alone = told(
       await run(join(mesh.root, 'nobody'), ['run', '--auto', '--', 'make'], {
-        cwd: withWrongSettings(),
+        cwd: project('alone', 'all:\n\t@echo made\n'),
       }),
     );
     expect(alone).toMatchObject({ code: 0, out: 'made\n' });

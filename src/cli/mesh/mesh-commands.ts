@@ -138,12 +138,12 @@ export async function upCommand(
   entryPoints: Pick<EntryPoints, 'runDaemon'>,
 ): Promise<number | void> {
   const words = [...modeWords(options), ...flagWords(options)];
-  const closeNetworkAgain = await noteWishOfUp(context.home, words);
+  const restoreNetworkLimits = await noteWishOfUp(context.home, words);
   try {
     if (options.foreground === true) return await entryPoints.runDaemon(context.home, options);
     return await startInBackground(context, options);
   } catch (error) {
-    closeNetworkAgain();
+    restoreNetworkLimits();
     throw error;
   }
 }

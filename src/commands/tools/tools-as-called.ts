@@ -55,7 +55,7 @@ export async function toolsAsCalled(
     tools: [...needed],
     toolsHere: [...found.keys()],
     versionsHere,
-    pins: pinsKeptHere(caller.pins, found),
+    pins: pinsObeyedHere(caller.pins, found),
   };
 }
 
@@ -78,7 +78,7 @@ async function liesBelow(root: string, path: string): Promise<boolean> {
 }
 
 /** If this machine runs the command with another version than the project pins, so may any node. */
-function pinsKeptHere(
+function pinsObeyedHere(
   pins: PlacementRequest['pins'],
   found: ReadonlyMap<string, { readonly version: string }>,
 ): PlacementRequest['pins'] {

@@ -77,7 +77,10 @@ export class HardLinks {
     return outdated;
   }
 
-  /** Ends a scan, and gives `setTwin` each name of the files that have changed. */
+  /**
+   * Ends a scan, and gives `setTwin` each name of the files that have changed. A name's twin is the
+   * first name of the same file; that one has none.
+   */
   finish(setTwin: (scanned: ScannedPath, twin: string | undefined) => void): void {
     if (this.#changedFiles.size === 0) return;
 

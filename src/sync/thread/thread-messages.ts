@@ -98,12 +98,16 @@ export class ThreadCalls {
     const args = sentArgs.map((arg, at) =>
       at === callbackAt ? (...callbackArgs: unknown[]) => this.call(id, callbackArgs) : arg,
     );
-    const isCallBack = typeof op === 'number';
-    const called = isCallBack ? this.#open.contextOf(op) : this.#run;
+    const invokesOurCallback = typeof op === 'number';
+    const called = invokesOurCallback ? this.#open.contextOf(op) : this.#run;
     if (typeof called !== 'function') return;
 
     try {
-      const value: unknown = await Reflect.apply(called, null, isCallBack ? args : [op, args]);
+      const value: unknown = await Reflect.apply(
+        called,
+        null,
+        invokesOurCallback ? args : [op, args],
+      );
       const transfer: ArrayBuffer[] = [];
       this.#post({ t: 'done', id, value: detachable(value, transfer) }, transfer);
     } catch (error) {

@@ -18,7 +18,7 @@ export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
   const secrets = paths.filter((path) => classifySecret(path, asIfIgnored) !== 'plain');
   if (secrets.length === 0) return;
 
-  const all = [...new Set([...notedIn(tree), ...secrets])];
+  const all = [...new Set([...notedBytePaths(tree), ...secrets])];
   tree.writeNote(NOTE, all.slice(-SECRETS_MAX).join('\0'));
 }
 
@@ -39,10 +39,10 @@ export function inheritedSecretDecisions(workspaces: string, root: string): Scan
 
   const rootInTree = relative(tree.root, rootBelowTop);
   const prefix = rootInTree === '' ? '' : `${rootInTree}/`;
-  const inside = notedIn(tree)
+  const inside = notedBytePaths(tree)
     .map(textOfBytes)
     .filter((path) => path.startsWith(prefix));
   return Object.fromEntries(inside.map((path) => [path.slice(prefix.length), 'send']));
 }
 
-const notedIn = (tree: Tree): string[] => tree.readNote(NOTE)?.split('\0') ?? [];
+const notedBytePaths = (tree: Tree): string[] => tree.readNote(NOTE)?.split('\0') ?? [];

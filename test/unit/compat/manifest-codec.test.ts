@@ -250,10 +250,10 @@ describe('manifests in binary', () => {
   });
 
   it('manifests in binary are refused where they announce more entries than they have', () => {
-    const headAlone = Buffer.from(magic('MWMF') + varint(262_143), 'latin1');
+    const headAlone = Buffer.from(magic('MWMF') + varint(1000), 'latin1');
     expect(decodeManifest(headAlone)).toEqual({
       ok: false,
-      error: 'a manifest is malformed: 262143 items in 0 bytes',
+      error: 'a manifest is malformed: 1000 items in 0 bytes',
     });
   });
 

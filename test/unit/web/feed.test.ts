@@ -61,11 +61,13 @@ function watching(jobs: Record<string, JobRecord[]>) {
 async function watchLargeMesh() {
   const names = Array.from({ length: 50 }, (_, at) => `n${at}`);
   const jobs = Object.fromEntries(names.map((name) => [name, [] as JobRecord[]]));
+  const jobsOfBusyNode = 2000;
   for (let at = 0; at < 5000; at++) {
-    const origin = at < 2000 ? 'n0' : `n${at % 50}`;
+    const origin = at < jobsOfBusyNode ? 'n0' : `n${at % 50}`;
     jobs[origin]?.push(jobOf(at, origin, ended(NOW_MS - 50_000)));
   }
   const { poll, hanging } = watching(jobs);
+  // One answer has at most half of these rows.
   await poll();
   const gathered = await poll();
 

@@ -43,7 +43,7 @@ export interface Plan {
 }
 
 export interface PlanContext {
-  /** The origin's request. It lacks `ignored` if the origin sends no ignored files. */
+  /** The origin's request. It lacks `ignored` in protocol 1, which sends no ignored files. */
   readonly open: WsOpen;
   readonly manifest: HashedManifest;
   /** The manifest that was placed before, by path. */
@@ -155,7 +155,8 @@ function canKeepTime(
   const row = planning.ledger.rows.get(path);
   if (isInGit(path) || Math.floor(stat?.mtimeMs ?? -1) === mtimeMs) return true;
 
-  const wasReturnedWithoutTime = planning.open.ignored === undefined && row?.by !== undefined;
+  const isOfProtocol1 = planning.open.ignored === undefined;
+  const wasReturnedWithoutTime = isOfProtocol1 && row?.by !== undefined;
   if (wasReturnedWithoutTime) return true;
   return sentBefore?.kind === 'file' && sentBefore.hash === hash && sentBefore.mtimeMs === mtimeMs;
 }
