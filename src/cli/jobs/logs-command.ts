@@ -6,6 +6,7 @@ import { printError } from '../output/print.ts';
 import { withLiveNotices } from '../run/live-notices.ts';
 import { outputExitCode } from '../run/own-failures.ts';
 import { waitForVerdict } from '../../client/counting-output.ts';
+import { isReturning } from '../../jobs/rules/run-object.ts';
 import { stdoutWaitsNotices } from '../../jobs/rules/tries/try-texts.ts';
 import { offsetOfTail } from '../../client/log-tail.ts';
 import {
@@ -102,7 +103,7 @@ function printNothingYet(record: JobRecord, printer: LogPrinter): number {
 /** If the job's command has not begun, says on stderr why there is no output yet. */
 async function printWaitReason(api: ApiClient, job: string): Promise<void> {
   const record = await api.call('job', { job });
-  if (record.state === 'finished' || record.state === 'running') return;
+  if (record.state === 'finished' || record.state === 'running' || isReturning(record)) return;
   const detail = record.detail === '' ? '' : ` (${record.detail})`;
   printError(`not running yet: ${stateText(record)}${detail}`);
 }

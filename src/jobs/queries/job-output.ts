@@ -5,6 +5,7 @@ import type { ApiParams } from '../../protocol/control-requests.ts';
 import type { JobAnswer, LogRead } from '../../protocol/jobs/job-query.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/streams/stream-mux.ts';
+import { isReturning } from '../rules/run-object.ts';
 import {
   UNREACHABLE_MS_MAX,
   type JobDirectory,
@@ -273,10 +274,6 @@ function unreachableError({ record, position }: Reading): MeshError {
  */
 const hasBegun = ({ executed_on_id: node, attempt, state }: JobRecord): boolean =>
   node !== null && attempt > 0 && state !== 'syncing' && state !== 'preparing';
-
-/** The command has run, and its changes are on their way back. */
-const isReturning = ({ state, duration_ms: durationMs }: JobRecord): boolean =>
-  state === 'syncing' && durationMs > 0;
 
 /**
  * The answer for a job that has written nothing.

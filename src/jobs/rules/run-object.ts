@@ -35,6 +35,10 @@ export const NO_RECORD: Omit<JobRecord, Submitted> = {
   attempt: 0,
 };
 
+/** The command has run, and its changes are on their way back. */
+export const isReturning = ({ state, duration_ms: durationMs }: JobRecord): boolean =>
+  state === 'syncing' && durationMs > 0;
+
 /** Whether the command exited with 0 and nothing of its output and changes was lost. */
 export const hasSucceeded = ({
   reason,

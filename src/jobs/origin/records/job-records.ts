@@ -167,6 +167,8 @@ export function returningRecordOf(ended: JobRecord, detail: string): JobRecord {
     ...ended,
     state: 'syncing',
     detail,
+    // Only a duration tells this state from the sync before a command, and a lost one has none.
+    duration_ms: Math.max(1, ended.duration_ms),
     finished_ms: null,
     return_code: null,
     signal: null,

@@ -833,7 +833,7 @@ describe('output', () => {
   test('output is read on from an offset while the changes of its job come back', async () => {
     const net = new Net('ab');
     const record = jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b'), ...ended });
-    net.node('b').asOrigin = [returningRecordOf({ ...record, duration_ms: 5 }, 'brings changes')];
+    net.node('b').asOrigin = [returningRecordOf({ ...record, duration_ms: 0 }, 'brings changes')];
     net.node('b').log = '0123456789';
 
     const read = await net.node('a').output.read({ ...PLAIN, offset: 4 }, reader().sink, LIVE);
