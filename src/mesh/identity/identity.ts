@@ -21,7 +21,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { DAY_MS, MeshError, messageOf, systemCodeOf } from '../../util/index.ts';
+import { DAY_MS, MeshError, messageOf, quoted, systemCodeOf } from '../../util/index.ts';
 import { fileFault } from '../../platform/files/file-fault.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import { flushPath } from '../../platform/files/replace-file.ts';
@@ -160,13 +160,13 @@ function requireProtectedFolder(directory: string): void {
     directory,
     'is writable by other users',
     undefined,
-    `run: chmod 700 '${directory}'`,
+    `run: chmod 700 ${quoted(directory)}`,
   );
 }
 
 function requirePrivateKeyFile(path: string): void {
   if ((statSync(path).mode & OPEN_TO_OTHERS) === 0) return;
-  const remedy = `if nobody else can have read it, run: chmod 600 '${path}'`;
+  const remedy = `if nobody else can have read it, run: chmod 600 ${quoted(path)}`;
   throw corrupt(path, 'is readable by other users, who may have copied the key', undefined, remedy);
 }
 

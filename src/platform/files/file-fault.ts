@@ -1,7 +1,7 @@
 // Turns file system errors into messages that tell the user the cause and the remedy.
 import { statfsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { MeshError, MIB, systemCodeOf } from '../../util/index.ts';
+import { MeshError, MIB, systemCodeOf, quoted } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from './if-there.ts';
 
 const REMEDIES: Readonly<Record<string, string>> = {
@@ -53,7 +53,7 @@ export function fileFault(error: unknown, place: string): MeshError | null {
 }
 
 function remedyForOwner(deniedPath: string): string {
-  return `a file mode keeps this account out of what it owns: \`chmod u+rwX '${deniedPath}'\` lets it in`;
+  return `a file mode keeps this account out of what it owns: \`chmod u+rwX ${quoted(deniedPath)}\` lets it in`;
 }
 
 export function explainingFaults<T>(place: string, act: () => T): T {
