@@ -5,6 +5,7 @@ import {
   readdirSync,
   readFileSync,
   readlinkSync,
+  realpathSync,
   renameSync,
   rmdirSync,
   rmSync,
@@ -103,7 +104,7 @@ function isSameFolder(one: string, other: string): boolean {
 export function restorePlainPath(folder: string): void {
   const target = targetOf(folder);
   if (target !== null)
-    mkdirSync(resolve(dirname(folder), target), { recursive: true, mode: 0o700 });
+    mkdirSync(resolve(realpathSync(dirname(folder)), target), { recursive: true, mode: 0o700 });
 }
 
 /**
