@@ -108,13 +108,17 @@ function readOverrides(path: string): FactsOverrides {
   return parsed.data;
 }
 
+function kindOf(json: unknown): string {
+  if (json === null) return 'null';
+  return Array.isArray(json) ? 'a list' : typeof json;
+}
+
 function faultIn(error: z.ZodError, json: unknown): string {
   const issue = error.issues[0];
   if (issue === undefined) return 'is not valid';
   const keysHint = `keys are ${Object.keys(overridesSchema.shape).join(', ')}`;
   if (issue.code === 'unrecognized_keys' && issue.path.length === 0)
     return `has the unknown key "${issue.keys[0] ?? ''}"; ${keysHint}`;
-  if (issue.path.length === 0)
-    return `holds ${Array.isArray(json) ? 'a list' : typeof json}, not an object; ${keysHint}`;
+  if (issue.path.length === 0) return `holds ${kindOf(json)}, not an object; ${keysHint}`;
   return `has a bad value at "${issue.path.join('.')}": ${issue.message}`;
 }

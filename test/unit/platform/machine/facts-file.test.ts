@@ -88,6 +88,7 @@ describe('MESHWORK_FACTS_FILE', () => {
     ['{"os": "macos"}', '"os"'],
     ['{"tools": {"git": 2}}', 'tools.git'],
     ['[]', 'a list'],
+    ['null', 'holds null'],
     ['{"os": ', 'not JSON'],
     ['', 'not JSON'],
   ])(
