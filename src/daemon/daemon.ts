@@ -243,6 +243,7 @@ async function serveUntilStopped(
     await (comesBack ? handOver(node, control, why, { home, log }) : shutDown(node, control, why));
     return 0;
   } catch (error) {
+    // The start has failed or, rarely, the handover or shutdown.
     setExitDeadline(EXIT_FAILED);
     // During a restart the jobs stay in the runner, for the daemon that is started in place of this
     // one.

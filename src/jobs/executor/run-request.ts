@@ -100,8 +100,10 @@ export function environmentOf(
 ): Variables {
   const { job, spec } = start;
   const { login, user, config, probe } = node;
-  // Commands need MESHWORK_HOME to find this daemon, unless it uses the default home.
-  const home = user !== null || isDefaultHome(node.home) ? null : node.home.path;
+  // Commands need MESHWORK_HOME to find this daemon, unless it uses the default home. Those of
+  // another account can't enter that folder.
+  const canEnterHome = user === null;
+  const home = canEnterHome && !isDefaultHome(node.home) ? node.home.path : null;
 
   const isOwnAccount = from === node.self() && user === null;
   const ofSubmitter = isOwnAccount ? node.originJobs.environmentOf(job) : null;

@@ -121,13 +121,11 @@ export function withAppliedDelta(
   delta: GitDelta,
   afterwards: GitState,
 ): GitState {
-  const takesValueFromDelta = (key: string): boolean => key === 'stash' || isRef(key);
+  // Others may have moved a ref or the stash since. For the other keys, what git has stored counts.
+  const mayHaveMovedOn = (key: string): boolean => key === 'stash' || isRef(key);
   return withDelta(
     before,
-    delta.map(([key, value]) => [
-      key,
-      takesValueFromDelta(key) ? value : (afterwards.get(key) ?? null),
-    ]),
+    delta.map(([key, value]) => [key, mayHaveMovedOn(key) ? value : (afterwards.get(key) ?? null)]),
   );
 }
 

@@ -43,7 +43,7 @@ export interface Plan {
 }
 
 export interface PlanContext {
-  /** The origin's request. It lacks `ignored` in protocol 1, which sends no ignored files. */
+  /** The origin's request. It lacks `ignored` if no ignored files travel, as in protocol 1. */
   readonly open: WsOpen;
   readonly manifest: HashedManifest;
   /** The manifest that was placed before, by path. */
@@ -155,8 +155,8 @@ function canKeepTime(
   const row = planning.ledger.rows.get(path);
   if (isInGit(path) || Math.floor(stat?.mtimeMs ?? -1) === mtimeMs) return true;
 
-  const isOfProtocol1 = planning.open.ignored === undefined;
-  const wasReturnedWithoutTime = isOfProtocol1 && row?.by !== undefined;
+  const mayBeOfProtocol1 = planning.open.ignored === undefined;
+  const wasReturnedWithoutTime = mayBeOfProtocol1 && row?.by !== undefined;
   if (wasReturnedWithoutTime) return true;
   return sentBefore?.kind === 'file' && sentBefore.hash === hash && sentBefore.mtimeMs === mtimeMs;
 }
