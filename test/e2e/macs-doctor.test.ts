@@ -54,6 +54,8 @@ test('doctor --try leaves nothing', async () => {
 });
 
 test('Ctrl-C of doctor --try leaves nothing', async () => {
+  // The tree of an earlier trial must not be taken for this one's.
+  await expect.poll(left).toEqual([]);
   const doctor = mac.start(['doctor', '--try'], { env });
   await until('the builder has a tree', () => namesIn(treesFolderOf(builder)).length > 0);
   doctor.child.kill('SIGINT');

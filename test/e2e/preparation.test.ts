@@ -142,6 +142,7 @@ describe('node_modules', () => {
 
   it('node_modules is not made where this side has none', async () => {
     const root = npmProject('npm-none');
+    await onPeer(root, 'npm ci');
     rmSync(join(root, 'node_modules'), { recursive: true });
     const without = await onPeer(root, 'ls', '--clean');
     expect(without).toMatchObject({

@@ -122,10 +122,10 @@ describe('a heavy command', () => {
     );
   });
 
-  it('a heavy command runs here without a daemon', async () => {
+  it('a heavy command runs here without a daemon, whatever the settings of its project', async () => {
     const alone = told(
       await run(join(mesh.root, 'nobody'), ['run', '--auto', '--', 'make'], {
-        cwd: project('alone', 'all:\n\t@echo made\n'),
+        cwd: withWrongSettings(),
       }),
     );
     expect(alone).toMatchObject({ code: 0, out: 'made\n' });

@@ -235,9 +235,11 @@ rule link
 
   it("ninja names the fault of a manifest in the user's own file", async () => {
     const project = new CaughtProject({
-      'build.ninja': `${RULES}build a.o: compile\nbuild b: c\n`,
+      'build.ninja': `${RULES}build a.o: compile\nbuild b: no_such_rule\n`,
     });
-    expect(await project.caught('ninja')).toEqual(await project.plain('ninja'));
+    const plain = await project.plain('ninja');
+    expect(JSON.stringify(plain)).toMatch(/build\.ninja:\d+: unknown build rule/);
+    expect(await project.caught('ninja')).toEqual(plain);
   });
 
   it("CMake's make runs many compilations at once, but other steps one at a time", async () => {

@@ -252,17 +252,18 @@ describe('virtual environments', () => {
     expect(await differences({ ...both, ...here }, { ...both, ...there }, PIP)).toBe('');
   });
 
-  it('virtual environments of pip are made like the one here, but for packages that their lists do not name', async () => {
+  it('virtual environments of pip are made like the one here, but get no package that the install there lacks', async () => {
     const here = {
       ...dist('a-1'),
       ...dist('private-1'),
       ...dist('app-1', editable('/project/app')),
       ...dist('far-1', editable('/far')),
     };
+    const installedFromRequirements = { ...dist('a-2'), ...dist('new-1') };
     const line = fixUpCommand(
       PIP,
       (await read(here, { step: PIP })).packages,
-      (await read({ ...dist('a-2'), ...dist('new-1') }, { step: PIP })).packages,
+      (await read(installedFromRequirements, { step: PIP })).packages,
     );
     expect(line).toMatch(/install --no-deps --editable=\.\/app a==1 && .* uninstall --yes new$/);
   });

@@ -151,7 +151,7 @@ test('a standing notice is shown once more after half an hour', () => {
 
 test('the oldest standing notice is shown again once there are too many to remember', () => {
   const notices = new RepeatedNotices();
-  const projects = Array.from({ length: 2 * REMEMBERED_MAX }, (_, at) => `project ${at}`);
+  const projects = Array.from({ length: REMEMBERED_MAX }, (_, at) => `project ${at}`);
   for (const project of ['oldest', ...projects, 'newest'])
     notices.takeDue(jobId(1), make, project, ['x'], 0);
   expect(notices.takeDue(jobId(2), make, 'newest', ['x'], 1)).toEqual([]);

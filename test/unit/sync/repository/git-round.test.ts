@@ -601,7 +601,7 @@ describe('the shelf', () => {
     );
   });
 
-  it.runIf(thorough)('the shelf tells which changes of git are held', async () => {
+  it('the shelf tells which changes of git are held', async () => {
     const { two, change, waits } = await holdBackChanges();
     expect(waits).toBe('held');
     expect(namesOfGitChange(change)).toEqual(
