@@ -60,7 +60,7 @@ function presetsIn(kind: Kind, firstFiles: readonly string[]): Map<string, Prese
   const files = new Set(firstFiles);
   for (const file of files) {
     const text = ifThere(() => readFileSync(file, 'utf8'), UNREADABLE) ?? '';
-    // Trimming removes a byte order mark, which is no JSON.
+    // `trimStart` also removes a byte order mark, which JSON does not allow.
     const content = fileSchema.safeParse(parseJson(text.trimStart())).data;
     for (const other of content?.include ?? []) files.add(resolve(dirname(file), other));
     for (const preset of content?.[kind] ?? []) presets.set(preset.name, preset);

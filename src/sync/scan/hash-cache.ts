@@ -8,7 +8,7 @@ const TEXTS_PER_ROW = 2;
 const IS_CODE_UNKNOWN = -1;
 const ROW_BYTES = NUMBERS_PER_ROW * Float64Array.BYTES_PER_ELEMENT;
 const HEADER_BYTES = 8;
-/** Where the header of a block has its two counts. */
+/** The offsets of the two numbers in a block's header, in bytes. */
 const ROW_COUNT_AT = 0;
 const TEXT_BYTES_AT = 4;
 

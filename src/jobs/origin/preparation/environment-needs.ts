@@ -42,7 +42,7 @@ export function withEnvironments(
   command: ExaminedCommand,
   context: PreparationContext,
 ): PlacementRequest {
-  // If the request has its own reason to stay, that one wins.
+  // A `staysHere` that the request has already takes precedence.
   if (staysHere !== null) return { staysHere, ...request };
   if (used.length === 0) return request;
 

@@ -116,8 +116,8 @@ export class Reservations {
   }
 
   /**
-   * The lender has ended. A job that borrowed its slot now has that slot as the lender had it: as its
-   * own, or borrowed from further up.
+   * Passes the slot of a lender that has ended to the job that borrowed it. If the lender had
+   * borrowed that slot itself, the job now borrows it from the same ancestor.
    */
   onLenderEnded(lender: AttemptKey, lendersGrant: Grant): void {
     const borrower = this.#borrowerOf(lender);

@@ -143,7 +143,7 @@ function causeInTexts(texts: readonly Text[], listed: readonly string[]): KeptCa
   return null;
 }
 
-/** An asked header begins with its `<` or `"`. */
+/** A name from `__has_include` is kept with its opening `<` or `"`. */
 const withoutOpeningMark = (header: string): string => header.slice(1);
 
 /** clang lists each header that `__has_include` has found, but for gcc the text has to tell. */

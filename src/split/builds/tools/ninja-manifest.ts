@@ -37,7 +37,7 @@ interface PoolTerms {
   readonly tree: string;
   /** An empty folder for the copies of the manifest and of all that it includes. */
   readonly folder: string;
-  /** How many steps of the pool may run at once. */
+  /** How many steps may run at once in ninja's pool for local steps. */
   readonly depth: number;
   /** Whether a command stays out of the pool. */
   readonly isSpread: (command: string) => boolean;

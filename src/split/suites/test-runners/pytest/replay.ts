@@ -34,7 +34,7 @@ export function replayOf(call: TestRunnerCall, here: ThisMachine, listing: Listi
 
       const notes = run.notes();
       checkNotRefused(notes);
-      // If a plugin changes the exit code, it may just lack what it learns while tests run.
+      // A plugin has seen no test run in the replay, so an exit code that it sets proves nothing.
       const exitCodeOfReports = notesOf('replayed', notes)[0]?.exit_code;
       if (exitCode > EXIT_TESTS_FAILED || exitCode !== exitCodeOfReports)
         throw new CannotSplit(`pytest ended with exit ${exitCode} on the results of all parts`);
