@@ -92,14 +92,14 @@ export class RunningAttempts {
   }
 
   /** Ends an attempt whose processes this daemon has killed, since the runner is silent. */
-  endWithoutRunner({ key, kind }: Deadline): void {
+  endWithoutRunner({ key, kind, awayMs }: Deadline): void {
     const origin = this.#options.attempts.records.get(key)?.from;
     if (origin === undefined || !this.#isCommandRunning(key)) return;
 
     this.#endedWithoutRunner.add(attemptName(key));
     this.#collaborators.streams.close(key);
     const result = emptyResult({ kind, code: null, signal: null });
-    this.#end({ ...key, by: origin }, { ...result, lost: true });
+    this.#end({ ...key, by: origin }, { ...result, lost: true }, awayMs);
   }
 
   /**
@@ -130,19 +130,19 @@ export class RunningAttempts {
   #onRunnerReportedEnd(attempt: AuditedAttempt, result: RunResult): void {
     const isEndKnown = this.#endedWithoutRunner.delete(attemptName(attempt));
     if (isEndKnown) this.#options.runner()?.acknowledge(attemptKey(attempt));
-    else this.#end(attempt, result);
+    else this.#end(attempt, result, this.#collaborators.deadlines.awayMsOf(attempt));
   }
 
-  #end(attempt: AuditedAttempt, result: RunResult): void {
+  /** @param awayMs how long the origin has stayed away, if the command was cancelled for that */
+  #end(attempt: AuditedAttempt, result: RunResult, awayMs: number | undefined): void {
     const { workspaces, launcher } = this.#options;
     const { memory, contexts, deadlines } = this.#collaborators;
     this.#attempts.set(attemptName(attempt), { job: attempt.job, stage: 'command has ended' });
     const peakBytes = memory.ended(attempt);
     contexts.ended(attempt.job);
     launcher.ended(attempt, result.outcome);
-
-    const awayMs = deadlines.awayMsOf(attempt);
     deadlines.forget(attempt);
+
     const measured = {
       ...result,
       ...(peakBytes === null ? {} : { memory_peak_bytes: peakBytes }),

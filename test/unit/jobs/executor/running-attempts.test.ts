@@ -2,7 +2,10 @@ import { expect, test, vi } from 'vitest';
 import { CommandDeadlines } from '../../../../src/jobs/executor/command-deadlines.ts';
 import type { ExecutorServiceOptions } from '../../../../src/jobs/executor/executor-options.ts';
 import { RunningAttempts } from '../../../../src/jobs/executor/running-attempts.ts';
-import type { ExecutorInput } from '../../../../src/jobs/rules/executor/executor-state.ts';
+import type {
+  AttemptResult,
+  ExecutorInput,
+} from '../../../../src/jobs/rules/executor/executor-state.ts';
 import { emptyResult } from '../../../../src/protocol/jobs/jobs.ts';
 import { NO_CHANGE_PACK } from '../../../../src/protocol/sync/changes.ts';
 import { makeJobId } from '../../../../src/util/ids.ts';
@@ -31,11 +34,10 @@ function attemptsInTree() {
       release: ignore,
     },
   } as unknown as ExecutorServiceOptions;
-  const outcomes: string[] = [];
+  const results: AttemptResult[] = [];
   const deadlines = new CommandDeadlines(options);
   const running = new RunningAttempts(options, {
-    post: (input: ExecutorInput) =>
-      input.kind === 'ended' && outcomes.push(input.result.outcome.kind),
+    post: (input: ExecutorInput) => input.kind === 'ended' && results.push(input.result),
     memory: { started: ignore, ended: () => null },
     items: { ended: () => [] },
     contexts: { ended: ignore },
@@ -43,18 +45,29 @@ function attemptsInTree() {
     retention: { dropExpired: ignore },
     deadlines,
   } as never);
-  return { running, deadlines, outcomes, finishCollecting };
+  return { running, deadlines, results, finishCollecting };
 }
 
 test('a command that has ended keeps its outcome if the runner falls silent while its changes are collected', async () => {
-  const { running, outcomes, finishCollecting } = attemptsInTree();
+  const { running, results, finishCollecting } = attemptsInTree();
   running.follow({ ...KEY, by: ORIGIN }).onEnded(EXITED);
 
   running.endWithoutRunner({ key: KEY, kind: 'timeout', atMs: 0 });
   finishCollecting();
   await running.whenIdle();
 
-  expect(outcomes).toEqual(['exited']);
+  expect(results).toMatchObject([{ outcome: { kind: 'exited' } }]);
+});
+
+test('a command that is ended without its runner still tells how long its origin stayed away', async () => {
+  const { running, results, finishCollecting } = attemptsInTree();
+  running.follow({ ...KEY, by: ORIGIN });
+
+  running.endWithoutRunner({ key: KEY, kind: 'cancelled', atMs: 0, awayMs: 1000 });
+  finishCollecting();
+  await running.whenIdle();
+
+  expect(results).toMatchObject([{ origin_away_ms: 1000 }]);
 });
 
 test('the time limit of a command ends with the command, not with the collection of its changes', () => {
