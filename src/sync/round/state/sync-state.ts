@@ -196,13 +196,14 @@ export class SyncState {
 
   /**
    * Forgets which files were agreed, pending or in doubt, and ends a pause. The facts about the
-   * last round and about restores from a backup are kept.
+   * last round, about restores from a backup and about sent secrets are kept.
    */
   startAnew(): void {
-    const { atMs, lastJobs, lastTerms, count, nextCount, isRestored, restoreNotice } = this.facts;
+    const { atMs, lastJobs, lastTerms, secretsForAudit } = this.facts;
+    const { count, nextCount, isRestored, restoreNotice } = this.facts;
     const lastRound = { atMs, lastJobs, lastTerms };
     const aboutRestores = { count, nextCount, isRestored, restoreNotice };
-    this.#facts.set(FACTS_KEY, { ...NO_FACTS, ...lastRound, ...aboutRestores });
+    this.#facts.set(FACTS_KEY, { ...NO_FACTS, ...lastRound, ...aboutRestores, secretsForAudit });
     this.#facts.flush();
     for (const map of this.#mapsThatStartAnew) map.clear();
   }

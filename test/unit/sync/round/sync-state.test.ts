@@ -63,6 +63,16 @@ test('a sync state that starts anew keeps the notice of a restore that no comman
   });
 });
 
+test('a sync state that starts anew still knows the secrets that were sent', () => {
+  const state = new SyncState(folder);
+  const secretsForAudit = { ever: ['.env'], sinceLastStart: ['.env'], madeThere: [] };
+  state.update({ secretsForAudit });
+
+  state.startAnew();
+
+  expect(new SyncState(folder).facts).toMatchObject({ secretsForAudit });
+});
+
 test('an intention is written and read with the names of release 1.0.0', () => {
   const state = new SyncState(folder);
   const change = { path: 'a', seen: undefined, entry: undefined };
