@@ -193,9 +193,8 @@ function leftThereNotices({
 
   const named = unexplained.slice(0, LEFT_NAMED_MAX).map(leftThereText);
   const more = count > named.length ? ` and ${count - named.length} more` : '';
-  return [
-    `git-ignored products stayed on ${node ?? 'that machine'}: ${named.join(', ')}${more}; outputs brings them`,
-  ];
+  const what = named.length === 0 ? countOf(count, 'path') : `${named.join(', ')}${more}`;
+  return [`git-ignored products stayed on ${node ?? 'that machine'}: ${what}; outputs brings them`];
 }
 
 const leftThereText = ({ path, files, bytes }: LeftThere): string =>

@@ -86,6 +86,13 @@ describe('changes for a model', () => {
     ]);
   });
 
+  it('the notice for what stayed there gives a count if it can name nothing', () => {
+    const more = { returned: 0, deleted: 0, conflicts: 0, held_back: 0, left_there: 2 };
+    expect(documentOf(outcomeOf({ changes: { ...NONE, more } }))['notices']).toEqual([
+      'git-ignored products stayed on desk: 2 paths; outputs brings them',
+    ]);
+  });
+
   it('changes for a model are announced in the instructions', () => {
     expect(INSTRUCTIONS).toContain(
       'files go along, uncommitted edits included, and what the command changes',
