@@ -61,8 +61,10 @@ export class RoundRecords {
     }
 
     const hasReader = request.jobs.length > 0 || demands.some(({ why }) => why === 'end');
-    if (!hasReader && outcome.notices.length > 0)
-      this.#unreported.set(tree, [...unreported, ...outcome.notices].slice(0, NOTICES_MAX));
+    if (!hasReader && outcome.notices.length > 0) {
+      const distinct = [...new Set([...unreported, ...outcome.notices])];
+      this.#unreported.set(tree, distinct.slice(0, NOTICES_MAX));
+    }
     return outcome;
   }
 

@@ -1,4 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
+import { RoundRecords } from '../../../../src/sync/origin/round-records.ts';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
 import { LEASE, PRIVATE_TREE, type RoundsRig, roundsRigs } from './rounds-rig.ts';
 
@@ -38,6 +39,22 @@ describe.each(['away', 'silent'] as const)('with a busy node that is %s', (how) 
       'what commands on gamma have written lately may be missing: that node does not answer',
     ]);
   });
+});
+
+test('a notice that several rounds had nobody to give to reaches the next job once', () => {
+  const records = new RoundRecords({} as never);
+  const tree = { node: 'beta', tree: 'shared', scan: { project: { key: 'project' } } };
+  const passOn = (starting: readonly unknown[], notices: readonly string[]) =>
+    records.passOnUnreportedNotices({
+      request: { ...tree, jobs: [], starting },
+      demands: [],
+      outcome: { fault: null, notices, startNotices: [] },
+    } as never);
+
+  passOn([], ['a.db stays there']);
+  passOn([], ['a.db stays there']);
+
+  expect(passOn([jobId(1)], []).startNotices).toEqual(['a.db stays there']);
 });
 
 test('a job that starts while rounds are paused is told that its files are old', async () => {
