@@ -1,6 +1,6 @@
 import { appendFileSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { holdsPath, KeyedQueue, systemCodeOf } from '../../util/index.ts';
+import { holdsPath, KeyedQueue, parseJson, systemCodeOf } from '../../util/index.ts';
 import { ifThere, NO_ACCESS, UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
 import { replaceFile } from '../../platform/files/replace-file.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
@@ -18,8 +18,19 @@ interface MadePath {
   readonly target?: string | undefined;
 }
 
+/**
+ * Tabs and newlines separate the fields, so a path that has one is written as a string of JSON. No
+ * other field begins with a quote, since the paths are absolute.
+ */
+const fieldOf = (path: string): string => (/[\t\n]/.test(path) ? JSON.stringify(path) : path);
+
+function parseField(field: string): string {
+  const quoted = field.startsWith('"') ? parseJson(field) : null;
+  return typeof quoted === 'string' ? quoted : field;
+}
+
 function parseLine(line: string): MadePath {
-  const [topmostMade = '', path = '', target] = line.split('\t');
+  const [topmostMade = '', path = '', target] = line.split('\t').map(parseField);
   return { topmostMade, path, target };
 }
 
@@ -43,7 +54,7 @@ export class MadePaths {
   }
 
   record({ topmostMade, path, target }: MadePath & { readonly target: string }): void {
-    const line = `${topmostMade}\t${path}\t${target}`;
+    const line = [topmostMade, path, target].map(fieldOf).join('\t');
     this.#isTidyingStopped = true;
     if (!this.#readLines().includes(line)) appendFileSync(this.#listFile, `${line}\n`);
   }
