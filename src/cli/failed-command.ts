@@ -1,6 +1,6 @@
 // Reports a command that has thrown, or whose words could not be parsed.
 import { type Command, CommanderError } from 'commander';
-import { errorCodeOf, MeshError, messageOf } from '../util/index.ts';
+import { MeshError, messageOf, withSequel } from '../util/index.ts';
 import { type SeparatedWords, wantsJson } from './command-words.ts';
 import { shownFolder } from '../platform/files/current-folder.ts';
 import { fileFault } from '../platform/files/file-fault.ts';
@@ -49,9 +49,6 @@ function reportError(error: unknown, typed: SeparatedWords, sequel: string | nul
   if (typed.command?.name() === 'run') return reportRefusal(error, json, shownFolder());
   return reportFailure(error, json);
 }
-
-const withSequel = (error: unknown, sequel: string): MeshError =>
-  new MeshError(errorCodeOf(error), `${messageOf(error).replace(/\.$/, '')}. ${sequel}`, error);
 
 function hasPrintedWhatWasAsked({ code, exitCode }: CommanderError, program: Command): boolean {
   if (exitCode === 0) return true;

@@ -107,6 +107,10 @@ export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
+/** The error with a further sentence, such as one about the state that it leaves. */
+export const withSequel = (error: unknown, sequel: string): MeshError =>
+  new MeshError(errorCodeOf(error), `${messageOf(error).replace(/\.$/, '')}. ${sequel}`, error);
+
 /** The `code` of an error, such as `ENOENT` of a Node.js system error; '' if it has none. */
 export function systemCodeOf(error: unknown): string {
   if (typeof error !== 'object' || error === null || !('code' in error)) return '';

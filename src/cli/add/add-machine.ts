@@ -4,7 +4,7 @@ import { parseSshDestination, type SshDestination } from '../../platform/ssh.ts'
 import { SshSession } from './ssh-session.ts';
 import { NAME_RULE } from '../mesh/up-flags.ts';
 import { type MachineSurvey, surveyMachine } from './survey/machine-survey.ts';
-import { UndoSteps } from './undo-steps.ts';
+import { undoAfter, UndoSteps } from './undo-steps.ts';
 import type { Addition, AddOptions, AddResult, StepsResult } from './shared-steps.ts';
 import { addNewMember } from './new-member.ts';
 import { updateMember } from './update-member.ts';
@@ -97,25 +97,4 @@ async function prepareUndo({ ssh, undo, stop, host }: Addition, say: Caller['say
 
   if (stop.aborted) say(`${host}: undoing what was done there; a second signal ends this at once`);
   await ssh.waitForScript();
-}
-
-/**
- * Undoes the steps that were done.
- * @returns the error for the user, with the state of the machine
- */
-async function undoAfter(
-  fault: unknown,
-  { host, undo, stop }: Pick<Addition, 'host' | 'undo' | 'stop'>,
-): Promise<unknown> {
-  // Ctrl-C also kills each ssh process, which may fail the step first. Report the interruption, not
-  // that failure.
-  const error: unknown = stop.aborted ? stop.reason : fault;
-  const notUndone = await undo.run();
-  if (!(error instanceof MeshError) || (undo.isEmpty && !stop.aborted)) return error;
-
-  const state =
-    notUndone.length === 0
-      ? `${host} is as it was`
-      : `at ${host} this could not be undone: ${notUndone.join(', ')}`;
-  return new MeshError(error.code, `${error.message.replace(/\.$/, '')}. ${state}`, error);
 }

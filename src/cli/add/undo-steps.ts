@@ -1,5 +1,5 @@
 // Keeps how to take back each thing that `meshwork add` has done on the other machine.
-import { messageOf } from '../../util/index.ts';
+import { messageOf, withSequel } from '../../util/index.ts';
 
 interface UndoStep {
   /** What stays there if the step fails, such as `its node`. */
@@ -35,4 +35,29 @@ export class UndoSteps {
       await act().catch((why: unknown) => notUndone.push(`${what} (${messageOf(why)})`));
     return notUndone;
   }
+}
+
+/**
+ * Undoes the steps that were done.
+ * @returns the error for the user, with the state of the machine
+ */
+export async function undoAfter(
+  fault: unknown,
+  {
+    host,
+    undo,
+    stop,
+  }: { readonly host: string; readonly undo: UndoSteps; readonly stop: AbortSignal },
+): Promise<unknown> {
+  // Ctrl-C also kills each ssh process, which may fail the step first. Report the interruption, not
+  // that failure.
+  const error: unknown = stop.aborted ? stop.reason : fault;
+  const notUndone = await undo.run();
+  if (undo.isEmpty && !stop.aborted) return error;
+
+  const state =
+    notUndone.length === 0
+      ? `${host} is as it was`
+      : `at ${host} this could not be undone: ${notUndone.join(', ')}`;
+  return withSequel(error, state);
 }

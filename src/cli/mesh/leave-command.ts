@@ -1,6 +1,6 @@
 // `meshwork leave`: takes this node out of its mesh, and removes the node if that is asked for.
 import { constants, copyFileSync, existsSync } from 'node:fs';
-import { hasCode, MeshError, cliCommand } from '../../util/index.ts';
+import { hasCode, MeshError, cliCommand, withSequel } from '../../util/index.ts';
 import { bringDown, installedService } from '../../client/daemon-control.ts';
 import { type CliContext, withApi, withDaemon } from '../command-context.ts';
 import { printAnswer } from '../output/print.ts';
@@ -90,10 +90,10 @@ async function leaveWithoutDaemon(
 
   if (error.code === 'refused') {
     const stopped = `This node is stopped: \`${cliCommand('up')}\` starts it`;
-    throw new MeshError(error.code, `${error.message}. ${stopped}`, error);
+    throw withSequel(error, stopped);
   }
   const remedy = `\`${cliCommand('leave --purge --force')}\` removes this node without telling the others`;
-  throw new MeshError(error.code, `${error.message.replace(/\.$/, '')}. ${remedy}`, error);
+  throw withSequel(error, remedy);
 }
 
 const isDaemonRunning = (context: CliContext): Promise<boolean> =>

@@ -1,5 +1,5 @@
 // Reports failures of meshwork itself, as opposed to those of a command, and gives their exit codes.
-import { errorCodeOf, messageOf, systemCodeOf } from '../../util/index.ts';
+import { errorCodeOf, messageOf, stackOf, systemCodeOf } from '../../util/index.ts';
 import { refusalReport } from '../../client/run-reports.ts';
 import { EXIT_MESHWORK } from './exit-code.ts';
 import { outputError, printError, printJson } from '../output/print.ts';
@@ -24,10 +24,13 @@ export function reportFailure(error: unknown, json: boolean): number {
   const message = messageOf(error);
   if (json) printJson({ error: { code, message } });
   printError(`${message} [${code}]`);
-  if (code === 'internal' && error instanceof Error && process.env['MESHWORK_DEBUG'] === '1')
-    printError(error.stack ?? '');
+  if (code === 'internal' && process.env['MESHWORK_DEBUG'] === '1')
+    printError(stackOf(firstCauseOf(error)));
   return EXIT_MESHWORK;
 }
+
+const firstCauseOf = (error: unknown): unknown =>
+  error instanceof Error && error.cause instanceof Error ? firstCauseOf(error.cause) : error;
 
 /**
  * Reports output that could not be written here.
