@@ -30,7 +30,9 @@ export const RETRY_MS = 200;
  * A round that lasted this long must have had answers from its node, so the timeout for that node
  * starts again.
  */
-const ACTIVE_ROUND_MS_MIN = 5000;
+const LONG_ROUND_MS_MIN = 5000;
+/** Long rounds may also fail without end, as when a crashed git has left its lock behind. */
+const LONG_ROUNDS_MAX = 20;
 /**
  * An item of a batch that succeeds sooner than this after its start waits, so that several items
  * share one round.
@@ -276,11 +278,12 @@ export class JobEnds {
   }
 
   /**
-   * Repeats a round while its node is unreachable or git holds a lock. Stops after `timeoutMs`
-   * without progress.
+   * Repeats a round while its node is unreachable or git holds a lock. Stops `timeoutMs` after the
+   * first failure, or after the last round that lasted long.
    */
   async #retryRound(demand: Demand, timeoutMs: number, signal: AbortSignal): Promise<RoundOutcome> {
     let stalledSinceMs: number | null = null;
+    let longRounds = 0;
     while (true) {
       const beganMs = nowMs();
       const outcome = await this.#rounds.run({ ...demand, signal });
@@ -288,12 +291,11 @@ export class JobEnds {
       if (!isTransient) return outcome;
       if (signal.aborted) return { ...outcome, fault: GIVEN_UP };
 
-      // The timeout begins at the first failure, and again after each round that made progress.
-      stalledSinceMs ??= nowMs();
-      const hasMadeProgress = nowMs() - beganMs > ACTIVE_ROUND_MS_MIN;
-      if (hasMadeProgress) stalledSinceMs = nowMs();
+      const hasLastedLong = nowMs() - beganMs > LONG_ROUND_MS_MIN;
+      if (hasLastedLong) longRounds += 1;
+      if (hasLastedLong || stalledSinceMs === null) stalledSinceMs = nowMs();
 
-      if (nowMs() - stalledSinceMs > timeoutMs) return outcome;
+      if (nowMs() - stalledSinceMs > timeoutMs || longRounds >= LONG_ROUNDS_MAX) return outcome;
       await pause(RETRY_MS, signal);
     }
   }

@@ -49,6 +49,17 @@ test('the end of a job waits for a node that is away for a while', async () => {
   expect(await awaited(ended)).toMatchObject({ changes: { returned: ['a'] }, missing: null });
 });
 
+test('the end of a job stops waiting for a lock of git, even if each round takes long', async () => {
+  const rig = newRig();
+  await rig.start(1);
+  const roundsMax = 100;
+  const fault = { code: 'locked', message: 'git is at work here (index.lock)' } as const;
+  rig.roundMs = 6000;
+  rig.tell = () => (rig.requests.length < roundsMax ? { fault } : {});
+
+  expect((await awaited(rig.end(1))).missing).toContain('index.lock');
+});
+
 /** Ends a job whose node has gone away for good. */
 async function endWhileAway() {
   const rig = newRig();
