@@ -27,7 +27,7 @@ import { Origin } from '../jobs/rules/scheduling/origin.ts';
 import type { ToolRules } from '../commands/rules/placement-request.ts';
 import { type Facts, sharePlatform } from '../protocol/mesh/facts.ts';
 import type { JobMessage } from '../protocol/jobs/jobs.ts';
-import { type ExplainBasis, ExplainService } from './control/explain.ts';
+import { ExplainService, type PlacementBasis } from './control/explain.ts';
 import {
   AttemptJournal,
   checkJob,
@@ -296,7 +296,7 @@ function preparationContext(services: NodeServices): PreparationContext {
   };
 }
 
-function newOrigin(services: NodeServices, basis: ExplainBasis): Origin {
+function newOrigin(services: NodeServices, basis: PlacementBasis): Origin {
   const { timings, self, mesh, link, loadReporter } = services;
   return new Origin({
     ...basis,

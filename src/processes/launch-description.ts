@@ -201,14 +201,19 @@ async function throughSetpriv(
 }
 
 /**
- * Makes the env(1) call that adds each LOADER_VARIABLE. Null if env(1) is missing or would misread
- * `name`.
+ * Makes the env(1) call that adds each LOADER_VARIABLE. Null if env(1) is missing, or would take the
+ * command that follows for a further variable.
  */
-async function envCallFor(env: RunnerRun['env'], name: string): Promise<readonly string[] | null> {
+async function envCallFor(
+  env: RunnerRun['env'],
+  commandName: string,
+): Promise<readonly string[] | null> {
   const loaderEntries = Object.entries(env).filter(([variable]) => LOADER_VARIABLE.test(variable));
   if (loaderEntries.length === 0) return [];
+
   const envProgram = await lookUpCommand('env', process.env['PATH'], '/');
-  if (envProgram.kind !== 'found' || name.includes('=')) return null;
+  const looksLikeAssignment = commandName.includes('=');
+  if (envProgram.kind !== 'found' || looksLikeAssignment) return null;
   return [
     envProgram.file,
     '--',

@@ -94,6 +94,7 @@ function project(program: string, files: Readonly<Record<string, string>> = {}, 
     ran,
     untilRan: (count: number) => until(`try ${count} has begun`, () => ran().length >= count),
     signal: (name: string): void => writeFileSync(join(notes, name), ''),
+    note: (name: string): string => readFileSync(join(notes, name), 'utf8'),
     text: (path: string): string => readFileSync(join(cwd, path), 'utf8'),
     run: async (...flags: string[]): Promise<RunObject> => {
       const { stdout } = await desk.run(['run', '--json', ...flags, '--', 'make check'], options);
@@ -293,10 +294,11 @@ console.log(fs.readdirSync('.').sort().join(' '), execSync('git log --all --onel
   });
 
   /** Has `make check` fail on tower with half a target, while another job makes a file there. */
-  async function failBesideOtherJob(ignored: string) {
-    const made = project("waitFor('go'); fail();", {
+  async function failBesideOtherJob({ gitignore = '' } = {}) {
+    const noteTime = "fs.writeFileSync(notes + '/time', String(fs.statSync('other').mtimeMs));";
+    const made = project(`waitFor('go'); if (node === 'desk') ${noteTime} fail();`, {
       Makefile: 'check: report\nreport: check.cjs\n\t@node check.cjs > report\n',
-      '.gitignore': ignored,
+      '.gitignore': gitignore,
     });
     const running = made.run();
     await made.untilRan(1);
@@ -306,20 +308,23 @@ console.log(fs.readdirSync('.').sort().join(' '), execSync('git log --all --onel
   }
 
   it.each([
-    { what: 'an ignored', ignored: 'report\n' },
-    { what: 'a new', ignored: '' },
+    { what: 'an ignored', gitignore: 'report\n' },
+    { what: 'a new', gitignore: '' },
   ])('$what target that a failed try has left does not let the second try pass', async (row) => {
-    const { made, result } = await failBesideOtherJob(row.ignored);
+    const { made, result } = await failBesideOtherJob(row);
     expect({ code: result.return_code, ran: made.ran() }).toEqual({
       code: 2,
       ran: ['tower', 'desk'],
     });
   });
 
-  it("another job's file has its own time again after the second try", async () => {
-    const { made } = await failBesideOtherJob('');
+  it("another job's file is dated back only while the second try runs", async () => {
+    const { made } = await failBesideOtherJob();
     const timeOf = (name: string): number => statSync(join(made.cwd, name)).mtimeMs;
-    await expect.poll(() => timeOf('other')).toBeGreaterThanOrEqual(timeOf('Makefile'));
+    const projectMadeMs = timeOf('Makefile');
+
+    expect(Number(made.note('time')), 'during the second try').toBeLessThan(projectMadeMs);
+    await expect.poll(() => timeOf('other')).toBeGreaterThanOrEqual(projectMadeMs);
   });
 });
 

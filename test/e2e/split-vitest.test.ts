@@ -196,8 +196,9 @@ describe('a split suite of vitest', LONG, () => {
     });
   });
 
-  const runWithSecret = sharedRun(() => {
-    // The files do not name the variable, so only their reports show that they need it.
+  const runWithSecretOnlyHere = sharedRun(() => {
+    // The other node is not sent a variable that looks like a secret. The files do not name it, so
+    // only their reports show that they need it.
     const test =
       "import { key } from './key.js';\ntest.skipIf(!key)('pays', () => { throw new Error('declined'); });";
     const project = projectOf({
@@ -211,15 +212,16 @@ describe('a split suite of vitest', LONG, () => {
   });
 
   it('a split suite of vitest runs a file here again whose test skipped itself elsewhere', async () => {
-    const { split } = await runWithSecret();
+    const { split } = await runWithSecretOnlyHere();
+    const otherNode = 'there';
     expect(split.tests).toMatchObject({ passed: 2, failed: 2, skipped: 0 });
     expect(split.notices).toContainEqual(
-      expect.stringContaining('ran here again, since there skipped tests'),
+      expect.stringContaining(`ran here again, since ${otherNode} skipped tests`),
     );
   });
 
   it('a split suite of vitest replays only the run here of a file that has run twice', async () => {
-    const { split } = await runWithSecret();
+    const { split } = await runWithSecretOnlyHere();
     expect(split.stdout.match(/Tests .*/g)).toEqual(['Tests  2 failed | 2 passed (4)']);
   });
 

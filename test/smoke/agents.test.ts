@@ -170,10 +170,10 @@ describe('Codex', () => {
   });
 
   it('a job belongs to the thread that the call names', async () => {
-    const meta = metaOfCodex('thread-2', project);
-    await agent('Codex').call('cluster_bash', { command: 'echo second' }, meta);
+    const meta = metaOfCodex('my-thread', project);
+    await agent('Codex').call('cluster_bash', { command: 'echo mine' }, meta);
     expect((await agent('Codex').call('job_list', { limit: 1 }, meta)).document).toMatchObject({
-      jobs: [{ command: 'echo second', session: 'codex:thread-2', own: true }],
+      jobs: [{ command: 'echo mine', session: 'codex:my-thread', own: true }],
     });
   });
 });

@@ -32,7 +32,8 @@ const RECHECK_MS = 100;
 type Refusals = ReadonlyMap<NodeId, readonly Reason[]>;
 type Candidate = ExplainReport['candidates'][number];
 
-export interface ExplainBasis {
+/** What the scheduler and `explain` share, so that both choose the same node. */
+export interface PlacementBasis {
   readonly rules: ToolRules;
   readonly random: Random;
   readonly historyOf: (submission: Submission) => JobHistory;
@@ -45,13 +46,13 @@ export interface ExplainBasis {
  */
 export class ExplainService {
   readonly #origin: Origin;
-  readonly #basis: ExplainBasis;
+  readonly #basis: PlacementBasis;
   readonly #send: (to: NodeId, message: JobMessage) => boolean;
   readonly #pending = new Pending<string, readonly Reason[]>();
 
   constructor(
     origin: Origin,
-    basis: ExplainBasis,
+    basis: PlacementBasis,
     send: (to: NodeId, message: JobMessage) => boolean,
   ) {
     this.#origin = origin;

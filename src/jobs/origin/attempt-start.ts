@@ -186,12 +186,13 @@ function watchPorts(
   if (node === shared.self()) return;
 
   const portsToTunnelBack = contextForNode(shared, node, stage.context)?.ports?.back ?? [];
+  const tunnelsBothWays = active.spec.ports === undefined;
   shared.ports?.origin.watch({
     job,
     attempt,
     node,
     name,
-    comeHere: active.spec.ports === undefined,
+    comeHere: tunnelsBothWays,
     forward: active.spec.forward,
     back: mayTunnelBack ? portsToTunnelBack : [],
     notify: (notice) => notifyClient(active, 'running', name, notice),
@@ -264,6 +265,7 @@ export function attachAttempt(
   if (active?.stage.at === 'scheduled') {
     const linked = { ...placed, active, stage: active.stage, link };
     connectAttempt(shared, linked, 'attach');
+    // The journal does not say whether the start has opened a tunnel, and an open one must go on.
     watchPorts(shared, linked, { mayTunnelBack: true });
   }
 

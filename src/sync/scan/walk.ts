@@ -415,26 +415,24 @@ export class Walk {
   #visitFile(item: Item, stat: Stats, scope: Scope): void {
     const { classifier, secretFilter, watch } = this.#options;
     const { path } = item;
-    const isFile = stat.isFile();
-    const isLink = !isFile && stat.isSymbolicLink();
-    const target = isLink ? readlinkSync(nativePath(this.#absolute(item)), 'latin1') : null;
-    const isTargetTooLong = target !== null && target.length > TREE_PATH_BYTES_MAX;
-    const isSpecial = (!isFile && !isLink) || isTargetTooLong;
+    const isLink = stat.isSymbolicLink();
+    const target = isLink ? this.#traced(item, readLinkTarget) : null;
 
     const treatment = classifier.file(scope, path, isLink);
-    const listing = isSpecial
+    const listing = isSpecialFile(stat, target)
       ? listingOfSpecialFile(path, scope, treatment)
       : (secretFilter?.check(scope, path, treatment, target) ?? treatment);
 
     const isExcluded = listing.excluded !== null;
     const wasFolder = item.folder !== null;
-    if (wasFolder || !isFile || isExcluded) this.#memory.forget(item, watch);
+    const mayKeepWhatIsKnown = stat.isFile() && !wasFolder && !isExcluded;
+    if (!mayKeepWhatIsKnown) this.#memory.forget(item, watch);
 
     const badName = isExcluded ? null : exclusionForBadName(path);
     if (badName === null) this.#memory.record(item, listing, treatment.isDependency);
     else this.#memory.record(item, badName);
 
-    if (item.excluded === null) {
+    if (!isExcluded && badName === null) {
       const { files } = this.#memory;
       if (target === null) files.setFile(item, stat, listing.ignoredRoot, scope.listsDependencies);
       else files.setLink(item, target, listing.ignoredRoot);
@@ -592,3 +590,9 @@ const refusalOfUnreadable = (path: string, code: string): ScanRefusal => ({
   code: 'unreadable_file',
   message: `${shownPath(path)} cannot be read here (${code}); nothing was sent. Make it readable, or leave it out (.meshworkignore, --exclude).`,
 });
+
+const readLinkTarget = (native: string | Buffer): string => readlinkSync(native, 'latin1');
+
+/** Neither a plain file, nor a link whose target is short enough to travel. */
+const isSpecialFile = (stat: Stats, linkTarget: string | null): boolean =>
+  linkTarget === null ? !stat.isFile() : linkTarget.length > TREE_PATH_BYTES_MAX;
