@@ -54,11 +54,19 @@ describe.skipIf(MOCHA === null)('mocha', LONG, () => {
       setup: "process.on('exit', () => { if (routes.length > 1) process.reallyExit(1); });",
       option: '--file',
     },
-  ])('mocha runs whole if $hook checks what all files did', async ({ hook, setup, option }) => {
-    const project = mesh.project({ ...SAME_ROUTE_TWICE, 'setup.js': setup });
-    const { split } = await project.compare(`mocha ${option} setup.js`);
-    expect(split).toMatchObject({ code: 1, notices: [wholeSince(hook)] });
-  });
+    {
+      hook: "a handler of the process's exit",
+      setup: `exports.mochaHooks = { beforeAll() { process.on('exit', () => { if (routes.length > 1) process.reallyExit(1); }); } };`,
+      option: '--require',
+    },
+  ])(
+    'mocha runs whole if $hook, given by $option, checks what all files did',
+    async ({ hook, setup, option }) => {
+      const project = mesh.project({ ...SAME_ROUTE_TWICE, 'setup.js': setup });
+      const { split } = await project.compare(`mocha ${option} setup.js`);
+      expect(split).toMatchObject({ code: 1, notices: [wholeSince(hook)] });
+    },
+  );
 
   it('mocha is split in spite of a root `after` hook if the project calls its files independent', async () => {
     const files = { ...SAME_ROUTE_TWICE, ...INDEPENDENT, 'test/z.js': 'after(() => {});' };
@@ -162,9 +170,70 @@ def routes(): return seen
 def pytest_sessionfinish(session): session.exitstatus = len(seen) - len(set(seen))`,
       },
     },
+    {
+      what: 'a finalizer of the session checks what all files did',
+      reason: 'a finalizer of the session',
+      files: {
+        ...SAME_ROUTE_TWICE,
+        'conftest.py': `import pytest
+seen = []
+def check(): assert len(seen) == len(set(seen))
+@pytest.fixture
+def routes(request):
+    if not seen: request.session.addfinalizer(check)
+    return seen`,
+      },
+    },
+    {
+      what: 'a hook checks what all files did once no test follows',
+      reason: 'pytest_runtest_teardown in conftest.py',
+      files: {
+        ...SAME_ROUTE_TWICE,
+        'conftest.py': `import pytest
+seen = []
+@pytest.fixture
+def routes(): return seen
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_teardown(nextitem):
+    if nextitem is None: assert len(seen) == len(set(seen))`,
+      },
+    },
   ])('pytest runs whole if $what', async ({ reason, files }) => {
     const { split } = await mesh.project(files).compare('pytest');
     expect(split).toMatchObject({ code: 1, notices: [wholeSince(reason)] });
+  });
+
+  it('pytest with workers runs whole if a plugin skips a test whose dependency lies in another file', async () => {
+    const inOneWorker = 'import pytest\n@pytest.mark.xdist_group("shop")';
+    const project = mesh.project({
+      'site-packages/depending.py': DEPENDENCY_PLUGIN.replace(
+        'report.nodeid',
+        'report.location[2]',
+      ),
+      'pytest.ini':
+        '[pytest]\npythonpath = site-packages\naddopts = -p depending\nmarkers = depends',
+      'test_a.py': `${inOneWorker}\ndef test_login(): pass`,
+      'test_b.py': `${inOneWorker}\n@pytest.mark.depends("test_login")\ndef test_pay(): assert False`,
+    });
+    const { split } = await project.compare('pytest -n 2 --dist loadgroup');
+    expect(split).toMatchObject({ code: 1, notices: [wholeSince('depending skips a test')] });
+  });
+
+  it('pytest with workers runs whole if conftest.py judges what they have gathered', async () => {
+    const conftest = `import pytest
+seen = []
+@pytest.fixture
+def routes(): return seen
+def pytest_testnodedown(node): seen.extend(node.workeroutput["routes"])
+def pytest_sessionfinish(session):
+    if hasattr(session.config, "workeroutput"): session.config.workeroutput["routes"] = seen
+    else: session.exitstatus = len(seen) - len(set(seen))`;
+    const project = mesh.project({ ...SAME_ROUTE_TWICE, 'conftest.py': conftest });
+    const { split } = await project.compare('pytest -n 2');
+    expect(split).toMatchObject({
+      code: 1,
+      notices: [wholeSince('pytest_sessionfinish in conftest.py')],
+    });
   });
 
   it('pytest with plain fixtures and tests that skip themselves is split, and counts what -k deselects', async () => {
@@ -175,6 +244,8 @@ def test_skips(): pytest.skip()
 def test_later(): pass
 def test_slow(): pass`;
     const conftest = `import os, pytest
+def pytest_runtest_teardown(item, nextitem):
+    if item.name == "test_it": os.environ.pop("USER_OF_TEST", None)
 @pytest.fixture(scope="session")
 def db():
     if "DB" not in os.environ: os.environ["DB"] = "memory"
@@ -191,6 +262,15 @@ def db():
       nodes: BOTH,
       stdout: expect.stringContaining('2 passed, 4 skipped, 2 deselected'),
     });
+  });
+
+  it('pytest is split if marks skip all tests of a part', async () => {
+    const project = mesh.project({
+      'test_a.py': 'def test_it(): pass',
+      'test_b.py': 'import pytest\n@pytest.mark.skip\ndef test_later(): pass',
+    });
+    const { split } = await project.compare('pytest');
+    expect(splitOver(split)).toEqual(BOTH);
   });
 
   it('a usage error of pytest is not summed up as a failed test', async () => {
@@ -234,6 +314,17 @@ describe.skipIf(lacksJest)('jest', LONG, () => {
     const body = "console.log(fs.readdirSync('out'));";
     const { split } = await jestProject('globalTeardown', body).compare('./jest');
     expect(splitOver(split)).toEqual(wholeSince('globalTeardown may check the files'));
+  });
+
+  it('jest with a globalTeardown is split, with a notice, if its tests leave no files', async () => {
+    const project = jestProject('globalTeardown', '');
+    const passing = "test('passes', () => {});";
+    project.write({ 'a.test.js': passing, 'b.test.js': passing });
+    const split = await project.split('./jest');
+    expect(splitOver(split)).toEqual(BOTH);
+    expect(split.notices).toContainEqual(
+      expect.stringMatching(/^each part ran globalTeardown for itself.*independent = true/),
+    );
   });
 
   it('jest with a globalSetup that only sets a variable is split', async () => {

@@ -16,7 +16,7 @@ import type { Suite } from '../test-runner.ts';
 import type { CallStreams } from '../this-machine.ts';
 import { hasFailure } from '../verdict.ts';
 import { CountedResults } from './counted-results.ts';
-import type { Dependence } from './dependence.ts';
+import { type Dependence, teardownNotice } from './dependence.ts';
 import { Doubts, type SiftedReport } from './doubts.ts';
 import type { CountedPart, PartFiles } from './part-files.ts';
 import type { PartJobs } from './part-jobs.ts';
@@ -111,8 +111,15 @@ export class Parts {
     if (!runsWhole) await this.#printer.printKept();
 
     const notices = [...this.#notices];
-    if (end.kind === 'judged') notices.push(...this.#doubts.notices(this.#options.suite.noun));
+    if (end.kind === 'judged') notices.push(...this.#noticesOfVerdict());
     return { end, notices, counted: this.#counted, runs: this.#runs, reports: this.#reports };
+  }
+
+  #noticesOfVerdict(): string[] {
+    const doubts = this.#doubts.notices(this.#options.suite.noun);
+    const [hook] = this.#writers.flatMap(({ teardown }) => teardown ?? []);
+    const wasDivided = this.#writers.length > 1;
+    return hook !== undefined && wasDivided ? [...doubts, teardownNotice(hook)] : doubts;
   }
 
   get #hasWork(): boolean {

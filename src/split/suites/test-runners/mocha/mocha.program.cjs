@@ -101,11 +101,21 @@ function noteExitHandler(event) {
   hasExitHandler ||= caller === undefined || !caller.includes('/node_modules/');
 }
 
+/** Hooks and tests may set such a handler, too, which the listing can't see. */
+function watchExitHandlers(runner) {
+  if (runner.isParallelMode()) return;
+  process.on('newListener', noteExitHandler);
+  // Mocha sets its own after the run.
+  runner.on('end', () => process.off('newListener', noteExitHandler));
+}
+
+const exitHandlerName = () => (hasExitHandler ? "a handler of the process's exit" : null);
+
 /** @returns {string | null} the name of what runs after all tests, in their process */
 function hookAfterAll(mocha, { suite }) {
   if (suite['_afterAll'].length > 0) return 'a root `after` hook';
   if (hasGlobalTeardown(mocha)) return 'mochaGlobalTeardown';
-  return hasExitHandler ? "a handler of the process's exit" : null;
+  return exitHandlerName();
 }
 
 function list(mocha) {
@@ -168,7 +178,8 @@ function reportTests(runner, units) {
   runner.on('end', () => (hasEnded = true));
   process.on('exit', () => {
     const isCutShort = !hasEnded || Boolean(runner['_abort']);
-    writeFileSync(report, JSON.stringify({ ran: [...ran], cases, isCutShort, failureOfAll }));
+    const found = { ran: [...ran], cases, isCutShort, failureOfAll };
+    writeFileSync(report, JSON.stringify({ ...found, hookAfterAll: exitHandlerName() }));
   });
 }
 
@@ -197,7 +208,10 @@ function part(mocha) {
   else mocha['_reporter'] = withoutCounts(mocha['_reporter']);
   const unitsThatCountAsRun = parallel && !bail ? mocha.files.map((file) => unitOf({ file })) : [];
   extendRunner(mocha, {
-    prepare: (runner) => reportTests(runner, unitsThatCountAsRun),
+    prepare: (runner) => {
+      reportTests(runner, unitsThatCountAsRun);
+      watchExitHandlers(runner);
+    },
     begin: (runner) => keepTests(runner.suite, units),
   });
 }

@@ -69,6 +69,8 @@ const reportSchema = z.object({
   isCutShort: z.boolean(),
   /** Names a failure that belongs to no file, such as that of a root hook. */
   failureOfAll: z.string().nullable(),
+  /** One that was set only while the tests ran. */
+  hookAfterAll: z.string().nullable(),
 });
 type Listing = z.infer<typeof listingSchema>;
 
@@ -175,7 +177,9 @@ function checkCanSplit(listing: Listing): void {
  *   run
  */
 function readPart(text: string, { bails, hasGlobalTeardown }: Listing): Report {
-  const { ran, cases, isCutShort, failureOfAll } = reportSchema.parse(JSON.parse(text));
+  const { ran, cases, isCutShort, failureOfAll, hookAfterAll } = reportSchema.parse(
+    JSON.parse(text),
+  );
   if (failureOfAll !== null)
     throw new CannotSplit(`${failureOfAll} failed, which belongs to all files`);
   if (isCutShort) throw new Error('mocha did not come to its end');
@@ -184,6 +188,7 @@ function readPart(text: string, { bails, hasGlobalTeardown }: Listing): Report {
     ran: new Map(ran),
     cases,
     hasStoppedEarly: bails && cases.some(({ status }) => status === 'failed'),
+    dependences: hookAfterAll === null ? [] : [{ kind: 'shared memory', hook: hookAfterAll }],
     teardown: hasGlobalTeardown ? 'mochaGlobalTeardown' : undefined,
   };
 }

@@ -1,5 +1,6 @@
 """Collects the tests of a call without running any, and notes them with the settings that pytest has resolved."""
 
+import dis
 import hashlib
 import inspect
 import os
@@ -40,8 +41,10 @@ JUNIT_FIXTURES = {"record_testsuite_property", "record_xml_attribute"}
 # pytest's own plugins reorder tests only to save time.
 REORDERING_BUILTINS = ("funcmanage", "lfplugin", "nfplugin")
 
-# pytest calls these once, and they end after the last test.
-HOOKS_AFTER_ALL = ("pytest_sessionfinish", "pytest_runtestloop", "pytest_terminal_summary", "pytest_unconfigure")
+# These end after the last test. pytest-xdist has the last one, and passes it what a worker has gathered.
+HOOKS_AFTER_ALL = ("pytest_sessionfinish", "pytest_runtestloop", "pytest_terminal_summary", "pytest_unconfigure", "pytest_testnodedown")
+# These can tell the last test by their argument `nextitem`.
+HOOKS_WITH_NEXT_ITEM = ("pytest_runtest_protocol", "pytest_runtest_teardown")
 
 
 class Listing:
@@ -99,8 +102,8 @@ class Listing:
             plugins=plugins_of(config),
             settings=settings_of(config, self.args),
             is_parallel=is_parallel,
-            # The main process of pytest-xdist runs no test, and is not told which its workers deselect.
-            hook_after_all=None if is_parallel else hook_after_all(session),
+            hook_after_all=hook_after_all(session),
+            # The main process of pytest-xdist is not told which tests its workers deselect.
             deselected=[] if is_parallel else self.deselected,
             has_coverage=self.has_cov_plugin or running_coverage() is not None,
         )
@@ -158,20 +161,28 @@ def check_coverage_run(has_cov_plugin):
 def hook_after_all(session):
     """Names a hook that may judge what the tests have left in memory. The replay has only their reports to give it."""
     hooks = session.config.hook
-    for name in HOOKS_AFTER_ALL:
-        for function in implementations_of(getattr(hooks, name)):
-            if is_project_file(function.__code__.co_filename):
-                return f"{name} in {unit_of(function.__code__.co_filename)}"
+    for name in (*HOOKS_AFTER_ALL, *HOOKS_WITH_NEXT_ITEM):
+        for function in implementations_of(hooks, name):
+            code = function.__code__
+            if is_project_file(code.co_filename) and (name in HOOKS_AFTER_ALL or uses_variable(code, "nextitem")):
+                return f"{name} in {unit_of(code.co_filename)}"
     # An installed plugin does not know the project. Tests reach its memory through its fixtures.
     packages_in_use = packages_of_fixtures(session.items) - {"_pytest"}
-    for function in implementations_of(hooks.pytest_sessionfinish):
+    for function in implementations_of(hooks, "pytest_sessionfinish"):
         if package_of(function.__globals__) in packages_in_use:
             return f"the plugin {package_of(function.__globals__)}"
     return None
 
 
-def implementations_of(hook):
-    return [inspect.unwrap(one.function) for one in hook.get_hookimpls()]
+def implementations_of(hooks, name):
+    hook = getattr(hooks, name, None)
+    return [] if hook is None else [inspect.unwrap(one.function) for one in hook.get_hookimpls()]
+
+
+def uses_variable(code, name):
+    # Since Python 3.13, one instruction may load two variables.
+    operands = (one.argval if isinstance(one.argval, tuple) else (one.argval,) for one in dis.get_instructions(code))
+    return any(name in names for names in operands)
 
 
 def packages_of_fixtures(items):

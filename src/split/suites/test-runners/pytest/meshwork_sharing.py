@@ -1,6 +1,7 @@
 """Notes where a part's result may rest on what the tests of other parts would have left in memory.
 
-That is so if a plugin skips a test while it runs, and if the end of a fixture that several files share decides anything.
+That is so if a plugin skips a test while it runs, and if the end of the session, or of a fixture that several files
+share, decides anything.
 """
 
 import ast
@@ -11,7 +12,7 @@ import traceback
 
 import pytest
 
-from meshwork_notes import is_project_file, is_worker, note, package_of, unit_of
+from meshwork_notes import is_project_file, note, package_of, unit_of
 
 SCOPES_ACROSS_FILES = ("session", "package")
 # Code without any of these only cleans up. It does the same whatever the tests have done.
@@ -22,10 +23,9 @@ OWN_PACKAGES = ("_pytest", "pytest", "pluggy")
 
 
 def pytest_configure(config):
-    # Under pytest-xdist no process has all tests in the plain run either.
-    if not is_worker(config):
-        config.pluginmanager.register(SkipWatch(config.pluginmanager), "meshwork_skip_watch")
-        config.pluginmanager.register(FixtureWatch(), "meshwork_fixture_watch")
+    # The workers of pytest-xdist are watched, too, since `--dist loadgroup` gives one of them the tests of several files.
+    config.pluginmanager.register(SkipWatch(config.pluginmanager), "meshwork_skip_watch")
+    config.pluginmanager.register(EndWatch(), "meshwork_end_watch")
 
 
 class SkipWatch:
@@ -79,23 +79,38 @@ def callers_of_skip(tb):
         yield frames.pop()
 
 
-class FixtureWatch:
+class EndWatch:
     @pytest.hookimpl(hookwrapper=True)
     def pytest_fixture_setup(self, fixturedef):
         if fixturedef.scope not in SCOPES_ACROSS_FILES:
             yield
             return
         # Finalizers run last to first, so these two stand around those of the fixture.
-        end = FixtureEnd(fixturedef.argname)
+        end = SharedEnd(f"the end of the fixture {fixturedef.argname}")
         fixturedef.addfinalizer(end.stop_watching)
         yield
         fixturedef.addfinalizer(end.watch)
 
+    @pytest.hookimpl(hookwrapper=True, trylast=True)
+    def pytest_runtest_teardown(self, item, nextitem):
+        # The session is not set up if marks have skipped all tests.
+        ends_session = nextitem is None and item.session in item.session._setupstate.stack
+        if not ends_session:
+            yield
+            return
+        # The session's finalizers run after those of the last test, and this one is the first of them.
+        end = SharedEnd("a finalizer of the session")
+        item.session.addfinalizer(end.watch)
+        yield
+        end.stop_watching()
 
-class FixtureEnd:
+
+class SharedEnd:
+    """Code that runs once the tests of several files have ended."""
+
     def __init__(self, name):
         self.name = name
-        self.profiler = None
+        self.profiler = sys.getprofile()
         # For each function that has run, the line at which it began or went on.
         self.entered = {}
 
@@ -110,7 +125,7 @@ class FixtureEnd:
     def stop_watching(self):
         sys.setprofile(self.profiler)
         if any(may_judge(code, line) for code, line in self.entered.items()):
-            note("shared memory", hook=f"the end of the fixture {self.name}")
+            note("shared memory", hook=self.name)
 
 
 def may_judge(code, first_line):
