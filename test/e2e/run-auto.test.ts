@@ -50,6 +50,12 @@ describe('what is not heavy', () => {
   it('a command of `run --auto` that is not heavy ends as its signal says', async () => {
     expect((await auto('kill -TERM $$')).code).toBe(143);
   });
+
+  it('a command of `run --auto` that goes on after Ctrl-C is not abandoned at the next signal', async () => {
+    const signalsMeshwork = 'kill -INT $PPID; kill -TERM $PPID';
+    const waits = 'for step in $(seq 300); do sleep 0.1; done';
+    expect((await auto(`trap 'exit 7' TERM; ${signalsMeshwork}; ${waits}`)).code).toBe(7);
+  });
 });
 
 describe('a heavy command', () => {

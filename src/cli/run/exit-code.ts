@@ -50,18 +50,24 @@ export function onSignal(
   intercept?: (signal: StopSignal) => boolean,
 ): () => StopSignal | null {
   let first: StopSignal | null = null;
+  onEverySignal((signal) => {
+    if (intercept?.(signal) === true) return;
+
+    if (first !== null) process.exit(signalExitCode(signal));
+    first = signal;
+    act(signal);
+  }, ignoresHangup);
+  return () => first;
+}
+
+/** Calls `act` for each signal that would end this process, which then goes on. */
+export function onEverySignal(act: (signal: StopSignal) => void, ignoresHangup = false): void {
   for (const signal of STOP_SIGNALS) {
     process.on(signal, () => {
       if (signal === 'SIGHUP') process.once('exit', closeStdio);
-      if (signal === 'SIGHUP' && ignoresHangup) return;
-      if (intercept?.(signal) === true) return;
-
-      if (first !== null) process.exit(signalExitCode(signal));
-      first = signal;
-      act(signal);
+      if (signal !== 'SIGHUP' || !ignoresHangup) act(signal);
     });
   }
-  return () => first;
 }
 
 /**

@@ -45,14 +45,14 @@ export async function runJob(call: JobCall, terminal: JobTerminal | null): Promi
     const planned = await planJob(api, asked, call, splitFlags);
     const job = new RelayedJob(api, planned.spec, input, options);
     try {
-      return await followToEnd(api, job, planned, call);
+      return await followOrFallBack(api, job, planned, call);
     } finally {
       job.release();
     }
   });
 }
 
-async function followToEnd(
+async function followOrFallBack(
   api: ApiClient,
   job: RelayedJob,
   planned: PlannedJob,
@@ -65,7 +65,7 @@ async function followToEnd(
 
   const fallback = mayRunInPlace(options) ? await fallbackIfRefused(api, job, asked) : null;
   if (fallback !== null) {
-    job.release();
+    job.giveWayToChild();
     return runInPlace(asked, options, fallback.refusal, { stdinRead: fallback.stdinRead });
   }
 

@@ -36,6 +36,7 @@ export class RelayedJob {
   readonly #closedOutputs = new Set<OutputName>();
   readonly #stopSignal: () => StopSignal | null;
   readonly #endControl: () => void;
+  #isReplaced = false;
 
   constructor(api: ApiClient, spec: JobSpec, input: JobInput, options: JobOptions) {
     const { stdin, terminal } = input;
@@ -50,7 +51,9 @@ export class RelayedJob {
     });
 
     const cancel = (signal: StopSignal): void => this.handle.cancel(signal);
-    this.#stopSignal = onSignal(cancel, options.nohup, terminal?.handleSignal);
+    const isHandledElsewhere = (signal: StopSignal): boolean =>
+      this.#isReplaced || terminal?.handleSignal(signal) === true;
+    this.#stopSignal = onSignal(cancel, options.nohup, isHandledElsewhere);
     this.#endControl = controlJob(this.handle, terminal, options);
   }
 
@@ -64,6 +67,12 @@ export class RelayedJob {
   release(): void {
     this.#endControl();
     this.#waitLine.clear();
+  }
+
+  /** Leaves terminal, screen and signals to a child that runs the command instead. */
+  giveWayToChild(): void {
+    this.release();
+    this.#isReplaced = true;
   }
 
   exitCodeFor(result: RunObject): number {

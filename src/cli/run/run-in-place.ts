@@ -16,7 +16,7 @@ import type { JobSpec } from '../../client/types.ts';
 import { withoutJobServer, withoutWrappers } from '../../protocol/jobs/inherited-variables.ts';
 import { callersLimits, ownLimits } from '../../platform/system/limits.ts';
 import { printRemarks } from './changes-view.ts';
-import { onSignal } from './exit-code.ts';
+import { onEverySignal } from './exit-code.ts';
 import type { JobOptions } from '../job-options.ts';
 import { lendScreen } from '../output/screen.ts';
 import { inOneLine } from './one-line.ts';
@@ -54,8 +54,9 @@ export async function runInPlace(
     stdio: stdioOf(options, stdinRead !== null, openFds),
   });
   if (stdinRead !== null && child.stdin !== null) forwardStdin(stdinRead, child.stdin);
-  // Ctrl-C at the terminal reaches the command by itself.
-  onSignal((signal) => signal !== 'SIGINT' && child.kill(signal), options.nohup);
+  // Ctrl-C at the terminal reaches the command by itself. Only the command decides whether a signal
+  // ends it, since no daemon would clean up after this process.
+  onEverySignal((signal) => signal !== 'SIGINT' && child.kill(signal), options.nohup);
 
   const [code, signal] = (await once(child, 'close')) as [number | null, string | null];
   if (options.trace === true) printTimes(startedMs);
