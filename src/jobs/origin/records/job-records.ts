@@ -34,6 +34,7 @@ import type { AttemptPlace, JobResult, JobStatus } from '../../rules/scheduling/
 import type { OutputBytes } from '../origin-streams.ts';
 import type { JobFacts, Loss, RecordContext } from './record-context.ts';
 import {
+  noticesFromExecutor,
   noticesOfResult,
   withNotices,
   withNoticesOfRounds,
@@ -45,7 +46,7 @@ import { repeatInfoOf } from './repeat-info.ts';
 export function recordOf(result: JobResult, context: RecordContext): JobRecord {
   const place = 'place' in result ? result.place : null;
   const end = endOf(result, context);
-  const ended = result.kind === 'ended' ? result.ended : null;
+  const fromExecutor = result.kind === 'ended' ? result.ended : null;
   const record: JobRecord = {
     ...recordOfSubmission(context),
     finished_ms: context.finishedMs,
@@ -59,14 +60,14 @@ export function recordOf(result: JobResult, context: RecordContext): JobRecord {
     attempts: result.attempts,
     route: bounded(result.route, ROUTE_CHARS_MAX),
     auto_routed: result.automatic,
-    stdout_bytes: ended?.stdout_bytes ?? context.received?.stdout ?? 0,
-    stderr_bytes: ended?.stderr_bytes ?? context.received?.stderr ?? 0,
-    truncated: (ended?.truncated ?? false) || wasOutputLostOnTheWay(result, context),
+    stdout_bytes: fromExecutor?.stdout_bytes ?? context.received?.stdout ?? 0,
+    stderr_bytes: fromExecutor?.stderr_bytes ?? context.received?.stderr ?? 0,
+    truncated: (fromExecutor?.truncated ?? false) || wasOutputLostOnTheWay(result, context),
     queue_ms: Math.round(result.queueMs),
     dispatch_ms: Math.round(result.dispatchMs),
     sync_ms: Math.round(result.syncMs),
-    duration_ms: Math.round(ended?.duration_ms ?? 0),
-    ...pickFields(MEASURED_FIELDS, ended),
+    duration_ms: Math.round(fromExecutor?.duration_ms ?? 0),
+    ...pickFields(MEASURED_FIELDS, fromExecutor),
   };
   return withNotices(record, noticesOfResult(result, context));
 }
@@ -135,17 +136,18 @@ export function lateRecordOf(
   const notice = 'how it ended was unknown at first and came to be known later';
   const end = lateEndOf(ended, place, record.origin, cancelAsked);
   return {
-    ...withNotices(withoutApplyAdvice(record), [notice]),
+    ...withNotices(withoutApplyAdvice(record), [notice, ...noticesFromExecutor(ended, place.name)]),
     finished_ms: finishedMs,
     late: true,
     return_code: end.returnCode,
     signal: end.signal,
     reason: end.reason,
-    error: boundedError(end),
+    error: boundedError(end) ?? diskLossError(ended, place),
     stdout_bytes: ended.stdout_bytes,
     stderr_bytes: ended.stderr_bytes,
     truncated: ended.truncated,
     duration_ms: Math.round(ended.duration_ms),
+    ...pickFields(MEASURED_FIELDS, ended),
   };
 }
 
@@ -298,12 +300,14 @@ const incompleteError = (message: string): JobError => ({
   message: bounded(message, ERROR_CHARS_MAX),
 });
 
-function outputLossError(result: JobResult, context: RecordContext): JobRecord['error'] {
-  if (result.kind === 'ended' && result.ended.lost === true) {
-    return incompleteError(
-      `part of the output was lost: the disk of ${result.place.name} could not keep it`,
-    );
-  }
+function diskLossError({ lost }: JobEnded, { name }: AttemptPlace): JobError | null {
+  const text = `part of the output was lost: the disk of ${name} could not keep it`;
+  return lost === true ? incompleteError(text) : null;
+}
+
+function outputLossError(result: JobResult, context: RecordContext): JobError | null {
+  const onDisk = result.kind === 'ended' ? diskLossError(result.ended, result.place) : null;
+  if (onDisk !== null) return onDisk;
   return wasOutputLostOnTheWay(result, context)
     ? incompleteError('part of the output was lost')
     : null;

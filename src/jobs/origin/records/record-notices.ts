@@ -72,7 +72,7 @@ function withoutRecentlyShown(
   return notices.filter((notice) => !isRecurring(notice) || shownAgain.includes(notice));
 }
 
-function noticesFromExecutor(ended: JobEnded, name: string): string[] {
+export function noticesFromExecutor(ended: JobEnded, name: string): string[] {
   const {
     left_running: leftCount,
     changed_dependencies: changedDependencies,

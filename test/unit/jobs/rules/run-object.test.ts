@@ -390,6 +390,24 @@ test('a late outcome takes the place of the unknown one', () => {
 });
 
 test.each([
+  { what: 'its peak of memory', told: { memory_peak_bytes: 5 }, has: { memory_peak_bytes: 5 } },
+  { what: 'a loss of output', told: { lost: true }, has: { error: { code: 'incomplete' } } },
+  {
+    what: 'the processes that were ended',
+    told: { left_running: 2 },
+    has: { notices: expect.arrayContaining([expect.stringMatching(/^2 processes/)]) },
+  },
+] as const)('a late outcome tells $what, as a timely one does', ({ told, has }) => {
+  const record = recordOf({ ...COMMON, kind: 'unknown', place: PLACE, message: 'lost' }, CONTEXT);
+  const result = ended({ kind: 'exited', code: 0 }, told);
+  if (result.kind !== 'ended') throw new Error('not an end');
+
+  const late = lateRecordOf(record, PLACE, result.ended, { finishedMs: 9, cancelAsked: false });
+
+  expect(late).toMatchObject(has);
+});
+
+test.each([
   ['that it went down', { cancelAsked: false, awayMs: undefined }, /as it went down/],
   // The origin wants every foreground attempt ended that it has given up.
   ['that the origin was away', { cancelAsked: true, awayMs: 90_000 }, /^here was away .* 90 s/],
