@@ -2,21 +2,26 @@
 // machine.
 import { escapeControls } from '../util/index.ts';
 import type { ReasonToStay } from './outside-files.ts';
-import type { Caller } from './tools/tool-calls.ts';
+import type { Caller, ToolCall } from './tools/tool-calls.ts';
 
 const LOCKING_PROGRAM =
   /^(?:flock|lockf|lockfile(?:-create)?|dotlockfile|setlock|shlock|lockrun|lckdo|with-lock-ex|run-(?:this-)?one|sem)$/;
+const CHPST_LOCK = /^chpst (?:.* )?-[lL]/;
+const PARALLEL_SEMAPHORE = /^parallel (?:.* )?--(?:semaphore|id)/;
 /**
- * Options of other programs that take a lock, and calls in the text after `python -c` and the like.
+ * As after `python -c`, `perl -e` or `php -r`. Any program counts, since an unknown one may be an
+ * interpreter, and a command that stays here does no harm.
  */
-const LOCKING_WORDS =
-  /^chpst (?:.* )?-[lL]|^parallel (?:.* )?--(?:semaphore|id)|^\S+ (?:-\S+ )*-[cer] [^]*\b(?:(?:flock|lockf|FileLock)\(|LOCK_EX)/;
+const LOCK_IN_INLINE_CODE = /^\S+ (?:-\S+ )*-[cer] [^]*\b(?:(?:flock|lockf|FileLock)\(|LOCK_EX)/;
+
+function takesLock({ program, words }: ToolCall): boolean {
+  const line = [program, ...words].join(' ');
+  const lockingLines = [CHPST_LOCK, PARALLEL_SEMAPHORE, LOCK_IN_INLINE_CODE];
+  return LOCKING_PROGRAM.test(program) || lockingLines.some((pattern) => pattern.test(line));
+}
 
 export function whatLocks({ calls }: Caller): ReasonToStay | null {
-  const call = calls.find(
-    ({ program, words }) =>
-      LOCKING_PROGRAM.test(program) || LOCKING_WORDS.test([program, ...words].join(' ')),
-  );
+  const call = calls.find(takesLock);
   if (call === undefined) return null;
   const text = `${escapeControls(call.name)} takes a lock, which holds only on one machine`;
   return {

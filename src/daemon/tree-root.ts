@@ -18,7 +18,8 @@ export async function findTreeRoot(
   { cwd, node }: ApiParams<'tree_root'>,
 ): Promise<ApiResults['tree_root']> {
   await whenResponsive(cwd);
-  const found = await files.findProject(cwd, null);
+  const rootNamedByUser = null;
+  const found = await files.findProject(cwd, rootNamedByUser);
   const project = found.ok ? found.value : null;
   if (project === null || !projects.nodesWithTreeOf(project).includes(node)) return { roots: null };
   const there = await jobs.askForTreeRoot(node, project.key);

@@ -17,6 +17,7 @@ import {
 } from '../fixtures/hostile-peer.ts';
 import { daemonPid, logOf } from '../fixtures/node-probes.ts';
 import { isAlive, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { sized } from '../fixtures/soak.ts';
 import { makeTestIdentity, type TestIdentity } from '../fixtures/test-certificate.ts';
 import { until, WAIT_MS_MAX } from '../fixtures/until.ts';
@@ -208,35 +209,61 @@ describe('malformed and huge', () => {
     await unharmed();
   });
 
-  it('a flood of malformed connections does the daemon no harm', async () => {
-    const bomb = Buffer.concat(Array.from({ length: 200 }, () => frame(0x01, Buffer.from('x'))));
-    const attack = async (index: number): Promise<void> => {
-      try {
-        const socket = await openTls(port, index % 3 === 0 ? null : stranger);
-        const text =
-          index % 2 === 0 ? upgradeText(pairing) : withHeader('X-Fill', 'x'.repeat(6000));
-        await say(socket, text, () => true);
-        socket.write(index % 4 === 0 ? bomb : frame(0x81, Buffer.alloc(16 * 1024), 2 ** 31));
-        await say(socket, Buffer.alloc(0));
-      } catch (error) {
-        // Turned away: that is one of the right answers.
-        if (!(error instanceof Error)) throw error;
-      }
-    };
-    const flood = async (waves: number): Promise<void> => {
-      for (let wave = 0; wave < waves; wave++)
-        await Promise.all(Array.from({ length: 50 }, (_, index) => attack(index)));
-    };
-    // The first takes it what it needs for any of them.
-    await flood(sized(25, 4));
-    const linesBefore = logOf(target).split('\n').length;
-    const startedMs = performance.now();
+  const startsWithoutEnd = Buffer.concat(
+    Array.from({ length: 200 }, () => frame(0x01, Buffer.from('x'))),
+  );
+
+  /** @returns false if the daemon has turned the connection away, which is a right answer, too */
+  async function connectBadly(index: number): Promise<boolean> {
+    const key = index % 3 === 0 ? null : stranger;
+    const opensPairing = index % 2 === 0;
+    const request = opensPairing ? upgradeText(pairing) : withHeader('X-Fill', 'x'.repeat(6000));
+    const hugeFrame = frame(0x81, Buffer.alloc(16 * 1024), 2 ** 31);
+    const frames = index % 4 === 0 ? startsWithoutEnd : hugeFrame;
+    try {
+      const socket = await openTls(port, key);
+      await say(socket, request, () => true);
+      socket.write(frames);
+      await say(socket, Buffer.alloc(0));
+      return true;
+    } catch (error) {
+      if (!(error instanceof Error)) throw error;
+      return false;
+    }
+  }
+
+  async function flood(waves: number): Promise<void> {
+    const gotThrough: boolean[] = [];
+    for (let wave = 0; wave < waves; wave++)
+      gotThrough.push(
+        ...(await Promise.all(Array.from({ length: 50 }, (_, at) => connectBadly(at)))),
+      );
+    expect(gotThrough, 'whether each connection of the flood reached the daemon').toContain(true);
+  }
+
+  /** What the daemon allocates once for such connections is no growth. */
+  const warmedUp = sharedRun(() => flood(sized(25, 4)));
+
+  it('a flood of malformed connections leaves the daemon small', async () => {
+    await warmedUp();
     await staysSmall(target, GROWTH_BYTES_MAX, () => flood(sized(10, 4)));
     await unharmed();
+  });
+
+  it('a flood of malformed connections adds few lines to the log', async () => {
+    await warmedUp();
+    const linesBefore = logOf(target).split('\n').length;
+    const startedMs = performance.now();
+
+    await flood(sized(10, 4));
+
     const spans = Math.ceil((performance.now() - startedMs) / REFUSALS_EVERY_MS);
-    expect(logOf(target).split('\n').length - linesBefore).toBeLessThan(
-      OTHER_LINES_MAX + KINDS_MAX * spans,
-    );
+    const linesAdded = logOf(target).split('\n').length - linesBefore;
+    expect(linesAdded).toBeLessThan(OTHER_LINES_MAX + KINDS_MAX * spans);
+  });
+
+  it('an honest key can pair after a flood of malformed connections', async () => {
+    await warmedUp();
     const token = await tokenOf(target);
     expect((await pairRaw(port, honest, honest, token)).reply?.['t']).toBe('pair.granted');
   });

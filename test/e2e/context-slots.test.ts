@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { constants, readFileSync } from 'node:fs';
+import { constants, existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
@@ -183,12 +184,15 @@ describe('descriptors that the client shares', () => {
   );
 
   it('changes come home although the reader has gone', async () => {
-    const line = `meshwork run --on tower -- 'touch made; echo done' | true; echo "\${PIPESTATUS[0]}"; ls made`;
-    expect(await type(peer.project({}), line)).toEqual({
-      code: 0,
-      stdout: expect.stringMatching(/^(?:0|141)\nmade\n$/),
-      stderr: '',
-    });
+    const root = peer.project({});
+    const line = `meshwork run --on tower -- 'touch made; echo done' | true; exit "\${PIPESTATUS[0]}"`;
+    const endedBySigpipe = 141;
+
+    const ran = await type(root, line);
+
+    // The command may end before or after it learns that its reader has gone.
+    expect(ran).toEqual({ code: expect.toBeOneOf([0, endedBySigpipe]), stdout: '', stderr: '' });
+    expect(existsSync(join(root, 'made'))).toBe(true);
   });
 });
 

@@ -7,6 +7,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { LAUNCH_FILES } from '../../src/protocol/jobs/launch-files.ts';
@@ -543,8 +544,11 @@ describe('another launcher', () => {
     ['launcher_options = ["--partition=short"]', 'without exec.launcher'],
     ['launcher = "pbs"', 'exec.launcher'],
     ['launcher = []', 'exec.launcher'],
-    ['launcher = "slurm"\nuser = "nobody"', 'exec.'],
-  ])('a node with another launcher does not start with %s', async (lines, named) => {
+    [
+      `launcher = "slurm"\nuser = "${userInfo().username}"`,
+      'exec.launcher and exec.user exclude each other',
+    ],
+  ])('a node does not start with the settings %s', async (lines, named) => {
     const home = mesh.folder('bad');
     writeFileSync(join(home, 'config.toml'), `[exec]\n${lines}\n`);
     const ran = await run(home, ['up', '--no-mdns', '--listen', '127.0.0.1:0']);

@@ -211,7 +211,7 @@ function newThread(url: URL, announcement: Announcement): Worker {
 }
 
 export const RESTARTS_PER_HOUR_MAX = 10;
-const DELAY_MS_MAX = 60 * MS_PER_SECOND;
+const BACKOFF_MS_MAX = 60 * MS_PER_SECOND;
 
 /**
  * Decides how long to wait before a restart: longer after several in an hour, with at most
@@ -232,12 +232,13 @@ export class RestartBudget {
   next(nowMs: number, random: number): number {
     this.#restartTimesMs = this.#restartTimesMs.filter((atMs) => nowMs - atMs < HOUR_MS);
     const recentCount = this.#restartTimesMs.length;
-    const backoffMs =
-      Math.min(this.#firstDelayMs * 2 ** recentCount, DELAY_MS_MAX) * (0.5 + random);
+    const backoffMs = Math.min(this.#firstDelayMs * 2 ** recentCount, BACKOFF_MS_MAX);
+    const jitter = 0.5 + random;
 
-    const oldest = this.#restartTimesMs[recentCount - RESTARTS_PER_HOUR_MAX];
-    const untilAllowedMs = oldest === undefined ? 0 : oldest + HOUR_MS - nowMs;
-    const delayMs = Math.max(backoffMs, untilAllowedMs);
+    const firstOfFullHourMs = this.#restartTimesMs.at(-RESTARTS_PER_HOUR_MAX);
+    const untilAllowedMs =
+      firstOfFullHourMs === undefined ? 0 : firstOfFullHourMs + HOUR_MS - nowMs;
+    const delayMs = Math.max(backoffMs * jitter, untilAllowedMs);
     this.#restartTimesMs.push(nowMs + delayMs);
     return delayMs;
   }

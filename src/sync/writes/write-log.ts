@@ -55,6 +55,7 @@ export class WriteLog {
 
   /** Records the changes since the last scan. */
   async record(store: ProjectStore, scan: ScanHere, round: EndedRound | null): Promise<void> {
+    // `changes` has its paths as text. Scans and rewrites have them as bytes.
     const conflicts = new Set(round?.changes.conflicts.map(bytesOfText));
     const lostRewrites = new Set(round?.rewrites.lost);
     const rewritesThere = round?.rewrites.there ?? [];

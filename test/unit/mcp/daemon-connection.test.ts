@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { MeshError } from '../../../src/util/errors.ts';
 import { DaemonConnection } from '../../../src/mcp/daemon-connection.ts';
@@ -36,6 +37,8 @@ class ReconnectingDaemon extends FakeDaemon {
   }
 }
 
+const START_AFTER_MS = 5;
+
 function rig(startAgain: (api: ReconnectingDaemon) => FakeDaemon) {
   const api = new ReconnectingDaemon();
   const opened: FakeDaemon[] = [];
@@ -46,7 +49,7 @@ function rig(startAgain: (api: ReconnectingDaemon) => FakeDaemon) {
     return next;
   };
   const connection = new DaemonConnection(open, {
-    startAfterMs: 5,
+    startAfterMs: START_AFTER_MS,
     warn: (text) => warnings.push(text),
   });
   return { api, opened, warnings, connection };
@@ -86,8 +89,12 @@ describe('the connection to the daemon', () => {
     await connection.daemon();
     api.closed = true;
     api.lose();
+
+    // Timers fire in the order of their ends, so that of the connection comes before this one.
+    await delay(2 * START_AFTER_MS);
+    expect(opened, 'before the next call').toHaveLength(1);
     await connection.daemon();
-    expect(opened).toHaveLength(2);
+    expect(opened, 'after it').toHaveLength(2);
   });
 
   it('the connection to the daemon says so if no daemon can be started', async () => {

@@ -7,6 +7,8 @@ import { system } from '../../../src/platform/system/this-system.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 import { until } from '../../fixtures/until.ts';
 
+const TIMEOUT_MS = 60_000;
+
 const folder = temporaryFolders();
 afterEach(() => void vi.useRealTimers());
 const sh = (
@@ -23,7 +25,7 @@ const sh = (
     file: '/bin/sh',
     args: ['-c', line],
     env: { PATH: '/usr/bin:/bin', GIVEN: 'yes' },
-    timeoutMs: 60_000,
+    timeoutMs: TIMEOUT_MS,
     ...limits,
   });
 
@@ -65,7 +67,7 @@ describe('runProgram', () => {
       'it has started',
       () => existsSync(pidFile) && readFileSync(pidFile, 'utf8').endsWith('\n'),
     );
-    vi.advanceTimersByTime(60_000);
+    vi.advanceTimersByTime(TIMEOUT_MS);
     expect((await ending).kind).toBe('timeout');
     vi.useRealTimers();
     await expectGone(pidFile);
@@ -82,7 +84,7 @@ describe('runProgram', () => {
       'both have started',
       () => existsSync(lock) && existsSync(pidFile) && readFileSync(pidFile, 'utf8').endsWith('\n'),
     );
-    vi.advanceTimersByTime(60_000);
+    vi.advanceTimersByTime(TIMEOUT_MS);
     await until('the lock is gone', () => !existsSync(lock));
     vi.advanceTimersByTime(10_000);
     expect((await ending).kind).toBe('timeout');

@@ -219,15 +219,10 @@ function withRoles(words: Argv, roles: readonly string[]): WordWithRole[] {
   const standsForAll = words.length === 1 && words.flatMap(pathsOf).length > 1 && roles.length > 1;
   const operands = standsForAll ? [...words, ...words] : words;
 
-  const starAt = roles.findIndex((role) => role.endsWith('*'));
-  const leftOver = operands.length - (roles.length - 1);
-  const isStarLast = starAt === roles.length - 1;
-  // If further roles follow the one with `*`, that gets an operand before they do.
-  const operandsOfStar = Math.max(leftOver, isStarLast ? 0 : 1);
-
-  return operands.map((word, at) => {
-    const roleAt = at < starAt ? at : Math.max(starAt, at - operandsOfStar + 1);
-    const role = roles[roleAt] ?? 'text';
-    return { word, role: role.replace('*', '') as Role };
-  });
+  // The role with `*` gets an operand before later roles do: `cp a` reads a.
+  const operandsOfStar = Math.max(1, operands.length - (roles.length - 1));
+  const roleOfEach = roles.flatMap((role) =>
+    role.endsWith('*') ? Array.from({ length: operandsOfStar }, () => role.slice(0, -1)) : [role],
+  );
+  return operands.map((word, at) => ({ word, role: (roleOfEach[at] ?? 'text') as Role }));
 }

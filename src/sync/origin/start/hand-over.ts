@@ -27,7 +27,7 @@ export function isReadyOnceFilled(
 }
 
 /**
- * Makes the fields of `ws.filled` that save waits, and has the channel expect `last_look`.
+ * Makes the fields of `ws.filled` that save waits.
  * @param startsIn the command's folder, if the job starts without waiting for `ws.ready`
  */
 export function arrangeShortcuts(
@@ -36,7 +36,7 @@ export function arrangeShortcuts(
   isAloneInTree: boolean,
   startsIn: string | undefined,
 ): Partial<TreeMessageOf<'ws.filled'>> {
-  const { terms, outputs, returns } = record;
+  const { terms, returns } = record;
   // Jobs that run side by side share their rounds.
   const hasOwnRound = returns && isAloneInTree && terms.batch === undefined;
 
@@ -44,11 +44,17 @@ export function arrangeShortcuts(
     // The tree counts as filled once the executor has served this call.
     after_call: channel.lastOpenCall,
     starts_in: startsIn,
-    // The executor scans the tree unasked when the job ends.
-    last_look: hasOwnRound
-      ? { call: channel.expect(attemptName(record)), outputs, wanted: wantedAhead(terms) }
-      : undefined,
+    last_look: hasOwnRound ? expectScanSentAhead(channel, record) : undefined,
   };
+}
+
+/** Asks the executor to scan the tree when the job ends, and reserves a number for that answer. */
+function expectScanSentAhead(
+  channel: TreeChannel,
+  record: TreeJob,
+): TreeMessageOf<'ws.filled'>['last_look'] {
+  const call = channel.expect(attemptName(record));
+  return { call, outputs: record.outputs, wanted: wantedAhead(record.terms) };
 }
 
 /** What a job is told of the round that has filled its tree. */

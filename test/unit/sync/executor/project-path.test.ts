@@ -55,8 +55,10 @@ it.each([
 
 it('an executor makes no directory in a tree that is itself a link', () => {
   const linked = join(temporary(), 'tree');
-  symlinkSync(temporary(), linked);
+  const target = temporary();
+  symlinkSync(target, linked);
   expect(ensureFolder(linked, 'x', null)).toMatchObject({ ok: false });
+  expect(readdirSync(target)).toEqual([]);
 });
 
 it('an executor translates the words that lead through the home to the project, where no view can be made', async () => {
