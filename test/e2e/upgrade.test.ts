@@ -14,17 +14,19 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vitest';
 import { buildHashOf, copyPackage, sha256Of } from '../../src/client/program-folder.ts';
 import type { UpgradeStep } from '../../src/protocol/mesh/upgrade.ts';
 import { type NodeId, VERSION } from '../../src/util/index.ts';
-import { CLI, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { CLI, type StatusJson, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { ownPort } from '../fixtures/own-port.ts';
-import { mockedAccount, realAccount } from '../fixtures/service-managers.ts';
+import { mockedAccount, realAccount, type ServiceAccount } from '../fixtures/service-managers.ts';
+import { sharedRun, stepsInOrder } from '../fixtures/shared-run.ts';
 import { someOf } from '../fixtures/soak.ts';
 
 const OLD = '0.9.0';
+const OWNER_EXECUTES = 0o100;
 /**
  * Has the new build's daemon, and its proof, run the file `fault` of its home first, if there is
  * one.
@@ -43,6 +45,7 @@ const CUT = `if (process.argv.includes('--install')) {
 }`;
 
 let folder: string;
+let newCli: string;
 let mesh: TestMesh;
 let desk: TestNode;
 
@@ -90,11 +93,31 @@ const auditOf = (home: string): string[] =>
     .map((line) => JSON.parse(line) as { event: string; outcome: string })
     .flatMap(({ event, outcome }) => (event === 'upgrade' ? outcome : []));
 
+/** Sends one step of an upgrade from desk, without the command line. */
+async function sendTo(name: string, step: UpgradeStep) {
+  const node = (await mesh.node(name).status()).local_node as NodeId;
+  return desk.call('upgrade', { node, step });
+}
+
+const offerOf = (version: string, id: string): UpgradeStep => ({
+  step: 'offer',
+  id,
+  version,
+  build: sha256Of(''),
+});
+
+/** The names in the folder that holds a node's package, where an upgrade does its work. */
+const namesAround = (name: string): string[] => readdirSync(dirname(packageOf(name)));
+const ONLY_THE_PACKAGE = ['meshwork'];
+
+/** How a job of `jobOn` ends if nothing disturbs it. */
+const RAN_THROUGH = { code: 0, stdout: 'begun\nended\n' };
+
 /**
  * Starts a job there.
- * @returns a function that lets it end, and expects that it ran through
+ * @returns a function that lets it end, and tells how it ended
  */
-async function jobOn(name: string): Promise<() => Promise<void>> {
+async function jobOn(name: string) {
   const gate = join(mesh.root, randomUUID());
   const line = `echo begun; until [ -e ${gate} ]; do sleep 0.1; done; echo ended`;
   const job = desk.start(['run', '--on', name, '--no-sync', '--cwd', '/', '--', line]);
@@ -102,136 +125,241 @@ async function jobOn(name: string): Promise<() => Promise<void>> {
   return async () => {
     writeFileSync(gate, '');
     const { code, stdout, stderr } = await job.done;
-    expect(code, stderr.toString()).toBe(0);
-    expect(stdout.toString()).toBe('begun\nended\n');
+    return { code, stdout: stdout.toString(), stderr: stderr.toString() };
   };
 }
 
-beforeAll(async () => {
+/** Gives the tests of a group a mesh of their own: desk with the new build, and these old nodes. */
+function useMeshWith(oldNodes: readonly string[]): void {
+  beforeAll(async () => {
+    const oldBuilds = Object.fromEntries(oldNodes.map((name) => [name, install(name, 'old')]));
+    mesh = await TestMesh.start(['desk', ...oldNodes], { builds: { desk: newCli, ...oldBuilds } });
+    desk = mesh.node('desk');
+  });
+  afterAll(() => mesh.stop());
+}
+
+beforeAll(() => {
   folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-upgrade-')));
-  const builds = {
-    desk: install('desk', 'new'),
-    tower: install('tower', 'old'),
-    laptop: install('laptop', 'old'),
-  };
-  mesh = await TestMesh.start(['desk', 'tower', 'laptop'], { builds });
-  desk = mesh.node('desk');
+  newCli = install('desk', 'new');
 });
-afterAll(async () => {
-  await mesh.stop();
-  rmSync(folder, { recursive: true });
-});
+afterAll(() => rmSync(folder, { recursive: true }));
 
 describe('upgrade', () => {
+  useMeshWith(['tower', 'laptop']);
+  const step = stepsInOrder();
+
+  const noticesAtFirst = step(async () => (await desk.status()).notices);
+
   it('an upgrade is advised by `status`', async () => {
-    expect((await desk.status()).notices.join()).toMatch(
+    expect((await noticesAtFirst()).join()).toMatch(
       /tower has the older version 0\.9\.0.*`meshwork upgrade tower/,
     );
   });
 
-  it('an upgrade is refused to a member that is no admin, and the node that was asked records that', async () => {
-    expect(await upgrade(mesh.node('tower'), 'laptop')).toMatchObject({
-      code: 125,
-      error: { code: 'not_permitted' },
-    });
-    expect(auditOf(mesh.node('laptop').home)).toEqual(['refused: it is no admin']);
+  const askedByMember = step(async () => ({
+    result: await upgrade(mesh.node('tower'), 'laptop'),
+    audit: auditOf(mesh.node('laptop').home),
+  }));
+
+  it('an upgrade is refused to a member that is no admin', async () => {
+    const { result } = await askedByMember();
+    expect(result).toMatchObject({ code: 125, error: { code: 'not_permitted' } });
   });
 
-  it('an upgrade changes nothing if the package is damaged, or if a second transfer begins', async () => {
-    const node = (await mesh.node('tower').status()).local_node as NodeId;
-    const send = async (step: UpgradeStep) =>
-      desk.ask((api) => api.call('upgrade', { node, step }));
+  it('a node records that it has refused an upgrade to a member that is no admin', async () => {
+    expect((await askedByMember()).audit).toEqual(['refused: it is no admin']);
+  });
+
+  const twoTransfers = step(async () => {
     const first = randomUUID();
     const second = randomUUID();
-    const before = buildHashOf(packageOf('tower'));
-    for (const id of [first, second])
-      await send({ step: 'offer', id, version: VERSION, build: sha256Of('') });
-    expect((await send({ step: 'part', id: first, bytes: 'AAAA' })).message).toContain(
-      'another upgrade began',
-    );
-    expect((await send({ step: 'part', id: second, bytes: 'AAAA' })).outcome).toBe('pending');
-    expect((await send({ step: 'install', id: second, sha256: sha256Of('') })).message).toContain(
-      'damaged',
-    );
-    expect(buildHashOf(packageOf('tower'))).toBe(before);
-    expect(readdirSync(join(folder, 'tower'))).toEqual(['meshwork']);
+    const buildBefore = buildHashOf(packageOf('tower'));
+    for (const id of [first, second]) await sendTo('tower', offerOf(VERSION, id));
+    return {
+      buildBefore,
+      partOfFirst: await sendTo('tower', { step: 'part', id: first, bytes: 'AAAA' }),
+      partOfSecond: await sendTo('tower', { step: 'part', id: second, bytes: 'AAAA' }),
+      damagedInstall: await sendTo('tower', { step: 'install', id: second, sha256: sha256Of('') }),
+      buildAfter: buildHashOf(packageOf('tower')),
+      namesAfter: namesAround('tower'),
+    };
   });
 
-  it.each(
-    someOf(
-      [
-        ['.git', /^refused: runs from the git checkout .*git pull/],
-        ['notes', /^refused: .*more than the package \(notes\)/],
-      ],
-      1,
-    ),
-  )('an upgrade leaves a folder alone that has %s', async (name, said) => {
-    mkdirSync(join(packageOf('tower'), name));
-    expect(await upgrade(desk, 'tower')).toEqual({ code: 1, tower: expect.stringMatching(said) });
-    rmSync(join(packageOf('tower'), name), { recursive: true });
+  it('a second transfer of an upgrade takes the place of the first', async () => {
+    const { partOfFirst, partOfSecond } = await twoTransfers();
+    expect(partOfFirst.message).toContain('another upgrade began');
+    expect(partOfSecond.outcome).toBe('pending');
   });
 
-  it('a running job outlives an upgrade, both on a node that takes it and on one that goes back since its new daemon fails', async () => {
-    const tower = mesh.node('tower');
-    const laptop = mesh.node('laptop');
-    const old = buildHashOf(packageOf('laptop'));
+  it('an upgrade with a damaged package is refused', async () => {
+    expect((await twoTransfers()).damagedInstall.message).toContain('damaged');
+  });
+
+  it('transfers of an upgrade that are dropped or damaged change no file', async () => {
+    const { buildBefore, buildAfter, namesAfter } = await twoTransfers();
+    expect(buildAfter).toBe(buildBefore);
+    expect(namesAfter).toEqual(ONLY_THE_PACKAGE);
+  });
+
+  const foreignEntries = someOf(
+    [
+      { name: '.git', said: /^refused: runs from the git checkout .*git pull/ },
+      { name: 'notes', said: /^refused: .*more than the package \(notes\)/ },
+    ],
+    1,
+  ).map(({ name, said }) => ({
+    name,
+    said,
+    tried: step(async () => {
+      mkdirSync(join(packageOf('tower'), name));
+      const result = await upgrade(desk, 'tower');
+      rmSync(join(packageOf('tower'), name), { recursive: true });
+      return result;
+    }),
+  }));
+
+  it.each(foreignEntries)(
+    'an upgrade leaves a folder alone that has $name',
+    async ({ said, tried }) => {
+      expect(await tried()).toEqual({ code: 1, tower: expect.stringMatching(said) });
+    },
+  );
+
+  /** Both nodes run a job. The new daemon comes up on tower, and finds its port taken on laptop. */
+  const upgradedAll = step(async () => {
+    const oldBuild = buildHashOf(packageOf('laptop'));
     const usedPort = desk.upFlags[desk.upFlags.indexOf('--listen') + 1];
-    writeFileSync(join(laptop.home, 'fault'), `process.argv.push('--listen', '${usedPort}')`);
-    const jobs = await Promise.all([jobOn('tower'), jobOn('laptop')]);
+    writeFileSync(
+      join(mesh.node('laptop').home, 'fault'),
+      `process.argv.push('--listen', '${usedPort}')`,
+    );
+    const [endOnTower, endOnLaptop] = await Promise.all([jobOn('tower'), jobOn('laptop')]);
+    const result = await upgrade(desk);
+    const stateOf = (name: string) => ({
+      build: buildHashOf(packageOf(name)),
+      names: namesAround(name),
+      audit: auditOf(mesh.node(name).home),
+    });
+    return {
+      result,
+      jobOnTower: await endOnTower(),
+      jobOnLaptop: await endOnLaptop(),
+      oldBuild,
+      newBuild: buildHashOf(packageOf('desk')),
+      tower: stateOf('tower'),
+      laptop: stateOf('laptop'),
+      previousOnTower: buildHashOf(join(packageOf('tower'), '.previous')),
+      cliModeOnTower: statSync(join(packageOf('tower'), 'dist/cli.js')).mode,
+    };
+  });
 
-    expect(await upgrade(desk)).toEqual({
+  it('an upgrade of all nodes tells of each whether it took the new build or went back', async () => {
+    expect((await upgradedAll()).result).toEqual({
       code: 1,
       tower: `upgraded: went from version ${OLD} to ${VERSION}; 1 job ran on`,
       laptop: expect.stringMatching(
         /^went_back: went back to version 0\.9\.0, since the new daemon did not come up/,
       ),
     });
-
-    for (const end of jobs) await end();
-    expect(buildHashOf(packageOf('tower'))).toBe(buildHashOf(packageOf('desk')));
-    expect(buildHashOf(join(packageOf('tower'), '.previous'))).toBe(old);
-    expect(buildHashOf(packageOf('laptop'))).toBe(old);
-    expect(statSync(join(packageOf('tower'), 'dist/cli.js')).mode & 0o100).toBe(0o100);
-    for (const name of ['tower', 'laptop'])
-      expect(readdirSync(join(folder, name)), name).toEqual(['meshwork']);
-    expect(auditOf(tower.home).slice(-2).join()).toMatch(/^began: .*,upgraded: /);
-    expect(auditOf(laptop.home).at(-1)).toMatch(/^went_back: /);
   });
 
-  it('an upgrade leaves a node alone that has this build, or a newer one', async () => {
-    // The test before this one has upgraded tower.
-    expect(await upgrade(desk, 'tower')).toEqual({
-      code: 0,
-      tower: 'same: has this build already',
-    });
-    const node = (await mesh.node('tower').status()).local_node as NodeId;
-    const step = { step: 'offer', id: randomUUID(), version: OLD, build: sha256Of('') } as const;
-    expect(await desk.ask((api) => api.call('upgrade', { node, step }))).toMatchObject({
-      outcome: 'newer',
-    });
+  it('a running job outlives an upgrade that succeeds', async () => {
+    expect((await upgradedAll()).jobOnTower).toMatchObject(RAN_THROUGH);
   });
 
-  it.each(
-    someOf(
-      [
-        ['[upgrade]\naccept = "none"', 'upgrade.accept is "none"'],
-        ['[exec]\nmode = "off"', 'it limits what others run there'],
-      ],
-      1,
-    ),
-  )('an upgrade is refused by the setting %j', async (setting, why) => {
-    const laptop = mesh.node('laptop');
-    writeFileSync(join(laptop.home, 'config.toml'), setting);
-    await laptop.must(['restart']);
-    await mesh.linked();
-    expect(await upgrade(desk, 'laptop')).toEqual({
-      code: 1,
-      laptop: expect.stringContaining(why),
-    });
-    expect(auditOf(laptop.home).at(-1)).toContain(why);
+  it('a running job outlives an upgrade that goes back', async () => {
+    expect((await upgradedAll()).jobOnLaptop).toMatchObject(RAN_THROUGH);
   });
 
-  it('an upgrade is mended by the line in the docs after a crash between its two renames', async () => {
+  it('an upgraded node has the build of the node that sent it', async () => {
+    const { tower, newBuild } = await upgradedAll();
+    expect(tower.build).toBe(newBuild);
+  });
+
+  it('an upgraded node keeps its old build in `.previous`', async () => {
+    const { previousOnTower, oldBuild } = await upgradedAll();
+    expect(previousOnTower).toBe(oldBuild);
+  });
+
+  it('the program of an upgraded node is executable', async () => {
+    expect((await upgradedAll()).cliModeOnTower & OWNER_EXECUTES).toBe(OWNER_EXECUTES);
+  });
+
+  it('a node whose new daemon fails has its old build again', async () => {
+    const { laptop, oldBuild } = await upgradedAll();
+    expect(laptop.build).toBe(oldBuild);
+  });
+
+  it('an upgrade leaves nothing beside the package, whether it succeeds or goes back', async () => {
+    const { tower, laptop } = await upgradedAll();
+    expect(tower.names).toEqual(ONLY_THE_PACKAGE);
+    expect(laptop.names).toEqual(ONLY_THE_PACKAGE);
+  });
+
+  it('a node records an upgrade that succeeds from its beginning to its end', async () => {
+    expect((await upgradedAll()).tower.audit.slice(-2).join()).toMatch(/^began: .*,upgraded: /);
+  });
+
+  it('a node records that it went back from an upgrade', async () => {
+    expect((await upgradedAll()).laptop.audit.at(-1)).toMatch(/^went_back: /);
+  });
+
+  const offeredToUpgraded = step(async () => ({
+    sameBuild: await upgrade(desk, 'tower'),
+    olderVersion: await sendTo('tower', offerOf(OLD, randomUUID())),
+  }));
+
+  it('an upgrade leaves a node alone that has this build', async () => {
+    const { sameBuild } = await offeredToUpgraded();
+    expect(sameBuild).toEqual({ code: 0, tower: 'same: has this build already' });
+  });
+
+  it('an upgrade leaves a node alone that has a newer version', async () => {
+    expect((await offeredToUpgraded()).olderVersion).toMatchObject({ outcome: 'newer' });
+  });
+
+  const refusingSettings = someOf(
+    [
+      {
+        setting: 'upgrade.accept',
+        toml: '[upgrade]\naccept = "none"',
+        why: 'upgrade.accept is "none"',
+      },
+      {
+        setting: 'exec.mode',
+        toml: '[exec]\nmode = "off"',
+        why: 'it limits what others run there',
+      },
+    ],
+    1,
+  ).map(({ setting, toml, why }) => ({
+    setting,
+    why,
+    tried: step(async () => {
+      const laptop = mesh.node('laptop');
+      writeFileSync(join(laptop.home, 'config.toml'), toml);
+      await laptop.must(['restart']);
+      await mesh.linked();
+      return { result: await upgrade(desk, 'laptop'), audit: auditOf(laptop.home) };
+    }),
+  }));
+
+  it.each(refusingSettings)(
+    'an upgrade is refused by the setting $setting',
+    async ({ why, tried }) => {
+      expect((await tried()).result).toEqual({ code: 1, laptop: expect.stringContaining(why) });
+    },
+  );
+
+  it.each(refusingSettings)(
+    'a node records that its setting $setting has refused an upgrade',
+    async ({ why, tried }) => {
+      expect((await tried()).audit.at(-1)).toContain(why);
+    },
+  );
+
+  const cutAndMended = step(async () => {
     const laptop = mesh.node('laptop');
     const cli = join(packageOf('laptop'), 'dist/cli.js');
     for (const name of ['fault', 'config.toml']) rmSync(join(laptop.home, name), { force: true });
@@ -240,26 +368,84 @@ describe('upgrade', () => {
     await mesh.linked();
     const whole = readFileSync(cli, 'utf8');
     writeFileSync(cli, whole.replace('\n', `\n${CUT}\n`));
-    expect(await upgrade(desk, 'laptop')).toEqual({
-      code: 1,
-      laptop: expect.stringContaining('SIGKILL'),
-    });
+    const cutUpgrade = await upgrade(desk, 'laptop');
     await laptop.crash();
-    expect(existsSync(packageOf('laptop'))).toBe(false);
+    const hasPackageAfterCut = existsSync(packageOf('laptop'));
 
     const [line = 'false'] = /^mv [^&]*/m.exec(readFileSync('docs/upgrading.md', 'utf8')) ?? [];
     execSync(line, { cwd: dirname(packageOf('laptop')) });
     writeFileSync(cli, whole);
     await laptop.up();
     await mesh.linked();
-    expect(await upgrade(desk, 'laptop')).toEqual({
-      code: 0,
-      laptop: expect.stringMatching(/^upgraded/),
-    });
-    expect(readdirSync(join(folder, 'laptop'))).toEqual(['meshwork']);
+    const nextUpgrade = await upgrade(desk, 'laptop');
+    return { cutUpgrade, hasPackageAfterCut, nextUpgrade, namesAfter: namesAround('laptop') };
   });
 
-  it.for(
+  it('an upgrade whose installer is killed fails with the name of the signal', async () => {
+    const { cutUpgrade } = await cutAndMended();
+    expect(cutUpgrade).toEqual({ code: 1, laptop: expect.stringContaining('SIGKILL') });
+  });
+
+  it('an upgrade is mended by the line in the docs after a crash between its two renames', async () => {
+    const { hasPackageAfterCut, nextUpgrade } = await cutAndMended();
+    expect(hasPackageAfterCut).toBe(false);
+    expect(nextUpgrade).toEqual({ code: 0, laptop: expect.stringMatching(/^upgraded/) });
+  });
+
+  it('an upgrade removes what a crashed one has left beside the package', async () => {
+    expect((await cutAndMended()).namesAfter).toEqual(ONLY_THE_PACKAGE);
+  });
+});
+
+/**
+ * Adds an old node that runs as a service of this account, and upgrades it twice while a job runs
+ * there: with the fault, then without.
+ */
+async function upgradeService(account: ServiceAccount, fault: string) {
+  const port = await ownPort();
+  const name = `served-${port}`;
+  const cli = install(name, 'old');
+  const home = join(account.home, 'node');
+  const there = async (...words: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await account.run([
+      process.execPath,
+      cli,
+      '--home',
+      home,
+      ...words,
+    ]);
+    expect(code, stderr.toString()).toBe(0);
+    return stdout.toString();
+  };
+  try {
+    await there('up', '--name', name, '--listen', `127.0.0.1:${port}`, '--no-mdns');
+    await there('join', await desk.token());
+    await there('service', 'install');
+    await desk.sees(name, ({ nodes }) => nodes.some((one) => one.name === name && one.reachable));
+    const endJob = await jobOn(name);
+    writeFileSync(join(home, 'fault'), fault);
+    const withFault = await upgrade(desk, name);
+    rmSync(join(home, 'fault'));
+    const withoutFault = await upgrade(desk, name);
+    return {
+      name,
+      withFault,
+      withoutFault,
+      job: await endJob(),
+      daemonPid: (JSON.parse(await there('--json', 'status')) as StatusJson).daemon_pid,
+      unit: (await account.run(['systemctl', '--user', 'show', 'meshwork-*'])).stdout.toString(),
+      hasPrevious: existsSync(join(packageOf(name), '.previous')),
+    };
+  } finally {
+    await there('down');
+    await account.close();
+  }
+}
+
+describe('upgrade of a service', () => {
+  useMeshWith([]);
+
+  describe.each(
     someOf(
       [
         {
@@ -283,56 +469,37 @@ describe('upgrade', () => {
       ],
       1,
     ),
-  )(
-    'under $manager, a job outlives an upgrade that goes back from $failure and one that succeeds',
-    async ({ makeAccount, fault }, { skip }) => {
+  )('under $manager, with $failure', ({ makeAccount, failure, fault }) => {
+    const upgradedIfPossible = sharedRun(async () => {
       const account = await makeAccount();
-      if (account === null) return skip('this case needs a systemd that runs');
-      const port = await ownPort();
-      const name = `served-${port}`;
-      const cli = install(name, 'old');
-      const home = join(account.home, 'node');
-      const there = async (...words: string[]): Promise<string> => {
-        const { code, stdout, stderr } = await account.run([
-          process.execPath,
-          cli,
-          '--home',
-          home,
-          ...words,
-        ]);
-        expect(code, stderr.toString()).toBe(0);
-        return stdout.toString();
-      };
-      try {
-        await there('up', '--name', name, '--listen', `127.0.0.1:${port}`, '--no-mdns');
-        await there('join', await desk.token());
-        await there('service', 'install');
-        await desk.sees(name, ({ nodes }) =>
-          nodes.some((one) => one.name === name && one.reachable),
-        );
-        const endJob = await jobOn(name);
-        writeFileSync(join(home, 'fault'), fault);
-        expect(await upgrade(desk, name)).toEqual({
-          code: 1,
-          [name]: expect.stringMatching(/^went_back/),
-        });
-        rmSync(join(home, 'fault'));
-        expect(await upgrade(desk, name)).toEqual({
-          code: 0,
-          [name]: expect.stringMatching(/^upgraded/),
-        });
-        await endJob();
-        const { daemon_pid: pid } = JSON.parse(await there('--json', 'status')) as {
-          daemon_pid: number;
-        };
-        expect(
-          (await account.run(['systemctl', '--user', 'show', 'meshwork-*'])).stdout.toString(),
-        ).toContain(`MainPID=${pid}\n`);
-        expect(existsSync(join(packageOf(name), '.previous'))).toBe(true);
-      } finally {
-        await there('down');
-        await account.close();
-      }
-    },
-  );
+      return account === null ? null : upgradeService(account, fault);
+    });
+    const upgradedTwice = async (skip: TestContext['skip']) =>
+      (await upgradedIfPossible()) ?? skip('this case needs a systemd that runs');
+
+    it(`an upgrade of a service goes back from ${failure}`, async ({ skip }) => {
+      const { name, withFault } = await upgradedTwice(skip);
+      expect(withFault).toEqual({ code: 1, [name]: expect.stringMatching(/^went_back/) });
+    });
+
+    it('an upgrade of a service succeeds after one that went back', async ({ skip }) => {
+      const { name, withoutFault } = await upgradedTwice(skip);
+      expect(withoutFault).toEqual({ code: 0, [name]: expect.stringMatching(/^upgraded/) });
+    });
+
+    it('a job outlives upgrades of a service, whether they go back or succeed', async ({
+      skip,
+    }) => {
+      expect((await upgradedTwice(skip)).job).toMatchObject(RAN_THROUGH);
+    });
+
+    it('the daemon of an upgraded service is the main process of its unit', async ({ skip }) => {
+      const { unit, daemonPid } = await upgradedTwice(skip);
+      expect(unit).toContain(`MainPID=${daemonPid}\n`);
+    });
+
+    it('an upgraded service keeps its old build in `.previous`', async ({ skip }) => {
+      expect((await upgradedTwice(skip)).hasPrevious).toBe(true);
+    });
+  });
 });

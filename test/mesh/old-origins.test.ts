@@ -19,10 +19,12 @@ import { until } from '../fixtures/until.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
 import { isNewer } from '../fixtures/portable-lines.ts';
 import { drawBytes } from '../fixtures/seed.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { someOf } from '../fixtures/soak.ts';
 import { treesFolderOf } from '../fixtures/tree-places.ts';
 
 const MIB = 1024 * 1024;
+const OWNER_EXECUTES = 0o100;
 /** One adapter serves both releases, so they take turns. Under --soak, each test runs with both. */
 const RELEASES = someOf([RELEASED, SECOND_RELEASE].filter(hasCommit), 1);
 const AS_SOMEBODY = '-c user.name=n -c user.email=e@e';
@@ -52,10 +54,9 @@ class Project {
   has = (path: string): boolean => existsSync(join(this.root, path));
   read = (path: string): string => readFileSync(join(this.root, path), 'utf8');
 
-  /** Expects the text of each of these files here, or with null that it is missing. */
-  expectFiles(texts: Readonly<Record<string, string | null>>): void {
-    const found = Object.keys(texts).map((path) => [path, this.has(path) ? this.read(path) : null]);
-    expect(Object.fromEntries(found)).toEqual(texts);
+  /** The text that each of these files has here now, or null if it is missing. */
+  textsOf(...paths: readonly string[]): Record<string, string | null> {
+    return Object.fromEntries(paths.map((path) => [path, this.has(path) ? this.read(path) : null]));
   }
 
   write(path: string, content: string | Buffer): void {
@@ -96,6 +97,13 @@ class Project {
   }
 }
 
+/** Only `desk` is of that release. */
+const startWithOldOrigin = (release: string): Promise<TestMesh> =>
+  TestMesh.start(['desk', 'tower'], {
+    builds: { desk: buildAt(release).cli },
+    env: { desk: PATIENT },
+  });
+
 async function upgradeDesk(mesh: TestMesh): Promise<void> {
   mesh.node('desk').install(null);
   await mesh.node('desk').must(['restart']);
@@ -122,14 +130,11 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
   let mesh: TestMesh;
 
   beforeAll(async () => {
-    mesh = await TestMesh.start(['desk', 'tower'], {
-      builds: { desk: buildAt(release).cli },
-      env: { desk: PATIENT },
-    });
+    mesh = await startWithOldOrigin(release);
   });
   afterAll(() => mesh.stop());
 
-  it('an origin of an earlier release sends its files and gets back what a command makes of them', async () => {
+  const changedAllKinds = sharedRun(async () => {
     const large = drawBytes(3 * MIB);
     const project = new Project(mesh, 'kinds', {
       large,
@@ -140,93 +145,141 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     project.shell('ln -s a.txt link');
     const line = `cat link ä/in.txt; cat large large > twice; echo more >> a.txt; rm b.txt; chmod +x c.txt; : > none
       mkdir hollow; ln -sf c.txt link; rm -r dir empty; echo file > dir; mkdir empty; echo y > empty/y`;
-    expect(await project.run(line)).toMatchObject({
-      stdout: 'a\nin\n',
-      changes: { conflicts: [], held_back: [] },
-    });
-    expect(readFileSync(join(project.root, 'twice')).equals(Buffer.concat([large, large]))).toBe(
-      true,
+    const first = await project.run(line);
+    const cameBack = {
+      isLargeWhole: readFileSync(join(project.root, 'twice')).equals(Buffer.concat([large, large])),
+      texts: project.textsOf('a.txt', 'b.txt', 'none', 'dir', 'empty/y'),
+      hasEmptyFolder: project.has('hollow'),
+      mode: statSync(join(project.root, 'c.txt')).mode,
+      linkTarget: readlinkSync(join(project.root, 'link')),
+    };
+
+    project.shell(
+      'rm -r twice dir empty ä; mkdir dir; echo z > dir/z; echo file > empty; echo edited > a.txt',
     );
-    project.expectFiles({
+    const list = 'find . -name .git -prune -o -print | LC_ALL=C sort; cat a.txt empty dir/z';
+    return { first, cameBack, second: await project.run(list), listHere: project.shell(list) };
+  });
+
+  it('an origin of an earlier release sends its files', async () => {
+    expect((await changedAllKinds()).first.stdout).toBe('a\nin\n');
+  });
+
+  it('an origin of an earlier release gets back every kind of change that a command makes', async () => {
+    const { first, cameBack } = await changedAllKinds();
+    expect(first.changes).toMatchObject({ conflicts: [], held_back: [] });
+    expect(cameBack.isLargeWhole).toBe(true);
+    expect(cameBack.texts).toEqual({
       'a.txt': 'a\nmore\n',
       'b.txt': null,
       none: '',
       dir: 'file\n',
       'empty/y': 'y\n',
     });
-    expect(project.has('hollow')).toBe(true);
-    expect(statSync(join(project.root, 'c.txt')).mode & 0o100).toBe(0o100);
-    expect(readlinkSync(join(project.root, 'link'))).toBe('c.txt');
-
-    project.shell(
-      'rm -r twice dir empty ä; mkdir dir; echo z > dir/z; echo file > empty; echo edited > a.txt',
-    );
-    const list = 'find . -name .git -prune -o -print | LC_ALL=C sort; cat a.txt empty dir/z';
-    const again = await project.run(list);
-    expect(again).toMatchObject({
-      stdout: project.shell(list),
-      changes: { returned: [], deleted: [] },
-    });
+    expect(cameBack.hasEmptyFolder).toBe(true);
+    expect(cameBack.mode & OWNER_EXECUTES).toBe(OWNER_EXECUTES);
+    expect(cameBack.linkTarget).toBe('c.txt');
   });
 
-  it('a source of an old origin keeps its time, and gets a later one if only its content changes', async () => {
+  it('an origin of an earlier release sends what has changed here since its last command', async () => {
+    const { second, listHere } = await changedAllKinds();
+    expect(second).toMatchObject({ stdout: listHere, changes: { returned: [], deleted: [] } });
+  });
+
+  const timesThere = sharedRun(async () => {
     const project = new Project(mesh, 'times');
     const seconds = 1_600_000_000.1235;
-    const writeWithOldTime = (text: string): void => {
+    const sendWithOldTime = async (text: string): Promise<number> => {
       project.write('a.txt', text);
       utimesSync(join(project.root, 'a.txt'), seconds, seconds);
+      return Number((await project.run(`node -p 'fs.statSync("a.txt").mtimeMs'`)).stdout);
     };
-    const timeThere = async (): Promise<number> =>
-      Number((await project.run(`node -p 'fs.statSync("a.txt").mtimeMs'`)).stdout);
-
-    writeWithOldTime('first\n');
-    expect(Math.floor(await timeThere())).toBe(1_600_000_000_123);
-    writeWithOldTime('edited\n');
-    expect(await timeThere()).toBeGreaterThan(1_600_000_001_000);
+    return {
+      firstMs: await sendWithOldTime('first\n'),
+      editedMs: await sendWithOldTime('edited\n'),
+    };
   });
 
-  it('an origin of an earlier release has its repository there, and gets a commit by `apply`', async () => {
+  it('a source of an old origin keeps its time', async () => {
+    expect(Math.floor((await timesThere()).firstMs)).toBe(1_600_000_000_123);
+  });
+
+  it('a source of an old origin gets a later time if only its content changes', async () => {
+    expect((await timesThere()).editedMs).toBeGreaterThan(1_600_000_001_000);
+  });
+
+  const committed = sharedRun(async () => {
     const project = new Project(mesh, 'git');
-    const looked = await project.run(
+    const firstLook = await project.run(
       'git diff-index --quiet HEAD && git status --short && git log --format=%s',
     );
-    expect(looked).toMatchObject({ stdout: 'first\n', changes: { returned: [], held_back: [] } });
     const { job_id: job } = await project.run(
       `echo new > a.txt; git ${AS_SOMEBODY} commit -qam second`,
     );
     await mesh.node('desk').must(['apply', job]);
     const look = 'git fsck 2>&1; git status --short; git log --format=%s';
-    expect(project.shell(look)).toBe('second\nfirst\n');
-    expect((await project.run(look)).stdout).toBe('second\nfirst\n');
+    return { firstLook, logHere: project.shell(look), logThere: (await project.run(look)).stdout };
+  });
+
+  it('an origin of an earlier release has its repository there', async () => {
+    const { firstLook } = await committed();
+    expect(firstLook).toMatchObject({
+      stdout: 'first\n',
+      changes: { returned: [], held_back: [] },
+    });
+  });
+
+  it('an origin of an earlier release gets a commit by `apply`', async () => {
+    const { logHere, logThere } = await committed();
+    expect(logHere).toBe('second\nfirst\n');
+    expect(logThere).toBe('second\nfirst\n');
+  });
+
+  const withSubmodule = sharedRun(async () => {
+    const project = new Project(mesh, 'outer');
+    const library = new Project(mesh, 'library');
+    project.shell(
+      `git -c protocol.file.allow=always submodule -q add ../library lib; git ${AS_SOMEBODY} commit -qm lib`,
+    );
+    const look =
+      'git status --short; git submodule status; git stash list; git -C lib log --format=%s; cat a.txt';
+    const atFirst = { there: (await project.run(look)).stdout, here: project.shell(look) };
+    const stashed = {
+      inItsJob: (await project.run(`echo stashed > a.txt; git ${AS_SOMEBODY} stash -q; ${look}`))
+        .stdout,
+      inNextJob: (await project.run(look)).stdout,
+      here: project.shell(look),
+    };
+    await project.run('git stash pop -q; echo changed > ../library/a.txt', [
+      '--sync',
+      '../library',
+    ]);
+    return { atFirst, stashed, popped: project.read('a.txt'), inLibrary: library.read('a.txt') };
+  });
+
+  it.runIf(bringsProducts)('an origin of an earlier release has its submodules there', async () => {
+    const { atFirst } = await withSubmodule();
+    expect(atFirst.there).toBe(atFirst.here);
   });
 
   it.runIf(bringsProducts)(
-    'an origin of an earlier release has its submodules and stashes there, and a folder that `--sync` names',
+    'an origin of an earlier release shares its stashes with its commands',
     async () => {
-      const project = new Project(mesh, 'outer');
-      const library = new Project(mesh, 'library');
-      project.shell(
-        `git -c protocol.file.allow=always submodule -q add ../library lib; git ${AS_SOMEBODY} commit -qm lib`,
-      );
-      const look =
-        'git status --short; git submodule status; git stash list; git -C lib log --format=%s; cat a.txt';
-      expect((await project.run(look)).stdout).toBe(project.shell(look));
-      const stashed = await project.run(
-        `echo stashed > a.txt; git ${AS_SOMEBODY} stash -q; ${look}`,
-      );
-      const next = await project.run(look);
-      expect(stashed.stdout).toBe(project.shell(look));
-      expect(next.stdout).toBe(project.shell(look));
-      await project.run('git stash pop -q; echo changed > ../library/a.txt', [
-        '--sync',
-        '../library',
-      ]);
-      expect(project.read('a.txt')).toBe('stashed\n');
-      expect(library.read('a.txt')).toBe('changed\n');
+      const { stashed, popped } = await withSubmodule();
+      expect(stashed.inItsJob).toBe(stashed.here);
+      expect(stashed.inNextJob).toBe(stashed.here);
+      expect(popped).toBe('stashed\n');
     },
   );
 
-  it('an origin of an earlier release sends and gets thousands of files, although the command takes permissions away', async () => {
+  it.runIf(bringsProducts)(
+    'an origin of an earlier release gets back changes in a folder that `--sync` names',
+    async () => {
+      expect((await withSubmodule()).inLibrary).toBe('changed\n');
+    },
+  );
+
+  const copiedThousands = sharedRun(async () => {
     const files = Array.from(
       { length: 4200 },
       (_, at) => [`many/${at % 7}/${at}`, drawBytes(3000)] as const,
@@ -235,28 +288,57 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     for (const [path, content] of files) project.write(path, content);
     const sum = (folder: string): string =>
       `find ${folder} -type f | LC_ALL=C sort | xargs cat | cksum`;
-    const { stdout } = await project.run(
+    const { stdout: sumThere } = await project.run(
       `${sum('many')}; cp -R many copy; chmod 0 a.txt; chmod 555 copy/0`,
     );
-    expect(project.shell(sum('many'))).toBe(stdout);
-    expect(project.shell(sum('copy'))).toBe(stdout);
+    const sumHere = project.shell(sum('many'));
+    const sumOfCopy = project.shell(sum('copy'));
     project.shell('rm -r copy; chmod 644 a.txt');
-    expect((await project.run('ls; cat a.txt')).stdout).toBe(project.shell('ls; cat a.txt'));
+    const list = 'ls; cat a.txt';
+    const listThere = (await project.run(list)).stdout;
+    return { sumThere, sumHere, sumOfCopy, listThere, listHere: project.shell(list) };
   });
 
-  it('an origin of an earlier release gets ignored files if its release brings them, or if `--out` names them', async () => {
+  it('an origin of an earlier release sends thousands of files', async () => {
+    const { sumThere, sumHere } = await copiedThousands();
+    expect(sumThere).toBe(sumHere);
+  });
+
+  it('an origin of an earlier release gets thousands of files, although the command takes permissions away', async () => {
+    const { sumOfCopy, sumThere } = await copiedThousands();
+    expect(sumOfCopy).toBe(sumThere);
+  });
+
+  it('an origin of an earlier release sends changes to files whose permissions a command has taken away', async () => {
+    const { listThere, listHere } = await copiedThousands();
+    expect(listThere).toBe(listHere);
+  });
+
+  const built = sharedRun(async () => {
     const project = new Project(mesh, 'products');
-    const made = await project.run(
+    const { changes } = await project.run(
       'mkdir build .cache; cp a.txt build/a.o; echo "*" > .cache/.gitignore',
     );
-    expect(project.has('build/a.o')).toBe(bringsProducts);
-    expect(project.has('.cache')).toBe(false);
-    expect(made.changes?.left_there.map(({ path }) => path)).toEqual(
-      bringsProducts ? [] : ['build'],
-    );
+    const hasProduct = project.has('build/a.o');
+    const hasCache = project.has('.cache');
     project.write('a.txt', 'edited\n');
     await project.run(`${isNewer('a.txt', 'build/a.o')} && test -e .cache`, ['--out', 'build/*']);
-    expect(project.read('build/a.o')).toBe('a\n');
+    const leftThere = changes?.left_there.map(({ path }) => path);
+    return { hasProduct, hasCache, leftThere, namedProduct: project.read('build/a.o') };
+  });
+
+  it('an origin of an earlier release gets ignored files if its release brings them', async () => {
+    const { hasProduct, leftThere } = await built();
+    expect(hasProduct).toBe(bringsProducts);
+    expect(leftThere).toEqual(bringsProducts ? [] : ['build']);
+  });
+
+  it('an origin of an earlier release gets no cache that a command makes', async () => {
+    expect((await built()).hasCache).toBe(false);
+  });
+
+  it('an origin of an earlier release gets ignored files that `--out` names', async () => {
+    expect((await built()).namedProduct).toBe('a\n');
   });
 
   it('an origin of an earlier release keeps a file that a command moves to where it cannot come back from', async () => {
@@ -268,18 +350,31 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect(changes).toMatchObject({ returned: [], deleted: ['c.txt'] });
   });
 
-  it('an origin of an earlier release runs with `--clean` and `--no-return`', async () => {
+  const ranInPrivateTrees = sharedRun(async () => {
     const project = new Project(mesh, 'private');
     await project.run('mkdir build; touch build/x');
-    await project.run('test ! -e build && echo clean > a.txt', ['--clean']);
+    const clean = await project.run('ls && echo clean > a.txt', ['--clean']);
+    const afterClean = project.read('a.txt');
     await project.run('grep clean a.txt && echo lost > a.txt && touch stray', ['--no-return']);
-    expect((await project.run('test ! -e stray && cat a.txt', ['--no-return'])).stdout).toBe(
-      'clean\n',
-    );
-    project.expectFiles({ 'a.txt': 'clean\n', stray: null });
+    const next = await project.run('test ! -e stray && cat a.txt', ['--no-return']);
+    return { clean, afterClean, next, afterNoReturn: project.textsOf('a.txt', 'stray') };
   });
 
-  it('an origin of an earlier release has dependencies prepared once, and sees the project at its own path', async () => {
+  it('an origin of an earlier release runs with `--clean` in a tree without earlier products', async () => {
+    expect((await ranInPrivateTrees()).clean.stdout).toBe('a.txt\nb.txt\nc.txt\n');
+  });
+
+  it('an origin of an earlier release gets the changes of a command with `--clean`', async () => {
+    expect((await ranInPrivateTrees()).afterClean).toBe('clean\n');
+  });
+
+  it('the changes of a command with `--no-return` reach neither an old origin nor its next command', async () => {
+    const { next, afterNoReturn } = await ranInPrivateTrees();
+    expect(next.stdout).toBe('clean\n');
+    expect(afterNoReturn).toEqual({ 'a.txt': 'clean\n', stray: null });
+  });
+
+  const prepared = sharedRun(async () => {
     const settings = '[prepare]\nrun = "mkdir -p node_modules && echo made >> node_modules/runs"\n';
     const project = new Project(mesh, 'prepared', {
       '.gitignore': 'node_modules\n',
@@ -288,11 +383,25 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     project.write('node_modules/own', '');
     await project.run('true');
     const { stdout } = await project.run(`cat ${project.root}/a.txt node_modules/runs`);
-    expect(stdout).toBe('a\nmade\n');
-    expect(project.has('node_modules/runs')).toBe(false);
+    const [atOwnPath, ...preparations] = stdout.split(/(?<=\n)/);
+    return { atOwnPath, preparations, hasPreparedHere: project.has('node_modules/runs') };
   });
 
-  it('an origin of an earlier release runs several jobs in one tree, and loses no version of a file that both sides change', async () => {
+  it('an origin of an earlier release has dependencies prepared once', async () => {
+    expect((await prepared()).preparations).toEqual(['made\n']);
+  });
+
+  it('an origin of an earlier release does not get the dependencies that are prepared there', async () => {
+    expect((await prepared()).hasPreparedHere).toBe(false);
+  });
+
+  it('a command of an old origin sees the project at its own path', async () => {
+    expect((await prepared()).atOwnPath).toBe('a\n');
+  });
+
+  const SHORT_JOBS = ['one', 'two', 'three'];
+  /** No test changes the project that this returns. */
+  const ranSeveralJobs = sharedRun(async () => {
     const project = new Project(mesh, 'several');
     const long = await project.begin(
       'echo job > b.txt; echo early > early',
@@ -300,11 +409,25 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     );
     project.write('a.txt', 'edited\n');
     project.write('b.txt', 'mine\n');
-    const names = ['one', 'two', 'three'];
-    await Promise.all(names.map((name) => project.run(`echo ${name} > ${name}`)));
+    await Promise.all(SHORT_JOBS.map((name) => project.run(`echo ${name} > ${name}`)));
     await long.end();
-    for (const name of [...names, 'early', 'late']) expect(project.read(name)).toBe(`${name}\n`);
-    project.expectFiles({ seen: 'edited\n', 'b.txt': 'mine\n', 'b.txt.meshwork-kept-1': 'job\n' });
+    return project;
+  });
+
+  it('an origin of an earlier release gets the changes of several jobs in one tree', async () => {
+    const project = await ranSeveralJobs();
+    for (const name of [...SHORT_JOBS, 'early', 'late'])
+      expect(project.read(name)).toBe(`${name}\n`);
+  });
+
+  it('a running job of an old origin sees the edits that later jobs bring to its tree', async () => {
+    expect((await ranSeveralJobs()).read('seen')).toBe('edited\n');
+  });
+
+  it('an origin of an earlier release loses no version of a file that both sides change', async () => {
+    const project = await ranSeveralJobs();
+    expect(project.read('b.txt')).toBe('mine\n');
+    expect(project.read('b.txt.meshwork-kept-1')).toBe('job\n');
   });
 
   it.runIf(release !== RELEASED)(
@@ -320,14 +443,22 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     },
   );
 
-  it('an origin of an earlier release gets the changes of a cancelled job by `apply` alone, also after a restart there', async () => {
+  const cancelledAndApplied = sharedRun(async () => {
     const project = new Project(mesh, 'held');
     const job = await project.cancelled('echo half > half; rm b.txt');
-    expect((await project.run('test ! -e half && cat b.txt')).stdout).toBe('b\n');
+    const next = await project.run('test ! -e half && cat b.txt');
     await mesh.node('tower').must(['restart']);
     await mesh.linked();
     await mesh.node('desk').must(['apply', job]);
-    project.expectFiles({ half: 'half\n', 'b.txt': null });
+    return { next, afterApply: project.textsOf('half', 'b.txt') };
+  });
+
+  it('the next command of an old origin does not see the changes of a cancelled job', async () => {
+    expect((await cancelledAndApplied()).next.stdout).toBe('b\n');
+  });
+
+  it('an origin of an earlier release gets the changes of a cancelled job by `apply`, even after a restart there', async () => {
+    expect((await cancelledAndApplied()).afterApply).toEqual({ half: 'half\n', 'b.txt': null });
   });
 
   it('an origin of an earlier release gets the changes of a job during which the executor was restarted', async () => {
@@ -335,20 +466,42 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     const job = await project.begin('echo before > before', 'echo after > a.txt');
     await restartUnderJobs(mesh, release);
     await job.end();
-    project.expectFiles({ before: 'before\n', 'a.txt': 'after\n' });
+    expect(project.textsOf('before', 'a.txt')).toEqual({ before: 'before\n', 'a.txt': 'after\n' });
   });
+});
 
-  it('an origin of an earlier release goes on in the same tree after its own upgrade, and nothing old comes back', async () => {
+describe.each(RELEASES)('an origin of the release %s that is upgraded', (release) => {
+  let mesh: TestMesh;
+
+  beforeAll(async () => {
+    mesh = await startWithOldOrigin(release);
+  });
+  afterAll(() => mesh.stop());
+
+  const upgraded = sharedRun(async () => {
     const project = new Project(mesh, 'upgraded');
     await project.run('echo job > a.txt; echo made > made');
-    const job = await project.cancelled('echo half > half');
+    const cancelledJob = await project.cancelled('echo half > half');
     await upgradeDesk(mesh);
     project.write('a.txt', 'edited\n');
     for (const path of ['made', 'b.txt']) rmSync(join(project.root, path));
     const list = 'ls; cat a.txt; git status --short; git log --format=%s';
-    const before = project.shell(list);
-    expect((await project.run(list)).stdout, job).toBe(before);
-    expect(project.shell(list), job).toBe(before);
+    return {
+      cancelledJob,
+      hereBefore: project.shell(list),
+      there: (await project.run(list)).stdout,
+      hereAfter: project.shell(list),
+    };
+  });
+
+  it('an upgraded origin has its files as they are now in the tree of its earlier release', async () => {
+    const { there, hereBefore } = await upgraded();
+    expect(there).toBe(hereBefore);
+  });
+
+  it('an upgraded origin gets nothing old back from the tree of its earlier release', async () => {
+    const { hereAfter, hereBefore } = await upgraded();
+    expect(hereAfter).toBe(hereBefore);
   });
 });
 
@@ -364,7 +517,11 @@ describe.each(RELEASES)('an executor of the release %s that is upgraded', (relea
   });
   afterAll(() => mesh.stop());
 
-  it('an upgraded executor brings the changes of running jobs and stored packs home, also once the origin is upgraded too', async () => {
+  /**
+   * Upgrades the executor, and later the origin. This is one run, since the `workspaces check` after
+   * its first test looks at both projects only if the origin is of this build by then.
+   */
+  const upgradedInTurn = sharedRun(async () => {
     const project = new Project(mesh, 'running');
     const other = new Project(mesh, 'both');
     const held = await project.cancelled('echo half > half');
@@ -381,27 +538,65 @@ describe.each(RELEASES)('an executor of the release %s that is upgraded', (relea
     await first.end();
     await second.end();
     await mesh.node('desk').must(['apply', held]);
-    project.expectFiles({
-      one: 'one\n',
-      two: 'two\n',
-      late: 'late\n',
-      half: 'half\n',
-      told: 'edited\n',
-      'a.txt': 'changed\n',
-      'b.txt': null,
-    });
-    expect(existsSync(join(mesh.node('desk').home, 'conflicts', first.id))).toBe(false);
-    expect((await project.run('ls')).stdout).toBe(project.shell('ls'));
-    const records = readdirSync(treesFolderOf(mesh.node('tower')), {
-      recursive: true,
-    }).map(String);
-    expect(records.filter((path) => /\/1\.slot\/(manifest-|state|told)/.test(path))).toEqual([]);
+    const afterExecutor = {
+      ofRunningJobs: project.textsOf('one', 'two', 'late', 'a.txt', 'b.txt'),
+      ofStoredPack: project.textsOf('half'),
+      editedHere: project.textsOf('told'),
+      hasConflicts: existsSync(join(mesh.node('desk').home, 'conflicts', first.id)),
+      listThere: (await project.run('ls')).stdout,
+      listHere: project.shell('ls'),
+      oldRecords: readdirSync(treesFolderOf(mesh.node('tower')), { recursive: true })
+        .map(String)
+        .filter((path) => /\/1\.slot\/(manifest-|state|told)/.test(path)),
+    };
 
     await upgradeDesk(mesh);
     other.write('c.txt', 'edited\n');
     await both.end();
-    expect(other.read('a.txt')).toBe('job\n');
-    expect((await other.run('cat early a.txt c.txt')).stdout).toBe('early\njob\nedited\n');
-    other.expectFiles({ early: 'early\n', 'a.txt': 'job\n', 'c.txt': 'edited\n' });
+    const afterOrigin = {
+      ofRunningJob: other.read('a.txt'),
+      textsThere: (await other.run('cat early a.txt c.txt')).stdout,
+      textsHere: other.textsOf('early', 'a.txt', 'c.txt'),
+    };
+    return { afterExecutor, afterOrigin };
+  });
+
+  it('an upgraded executor brings the changes of running jobs home', async () => {
+    expect((await upgradedInTurn()).afterExecutor.ofRunningJobs).toEqual({
+      one: 'one\n',
+      two: 'two\n',
+      late: 'late\n',
+      'a.txt': 'changed\n',
+      'b.txt': null,
+    });
+  });
+
+  it('an upgraded executor hands out a pack that its earlier release has stored', async () => {
+    expect((await upgradedInTurn()).afterExecutor.ofStoredPack).toEqual({ half: 'half\n' });
+  });
+
+  it('an upgraded executor does not bring a change home again that its earlier release has brought', async () => {
+    const { editedHere, hasConflicts } = (await upgradedInTurn()).afterExecutor;
+    expect(editedHere).toEqual({ told: 'edited\n' });
+    expect(hasConflicts).toBe(false);
+  });
+
+  it('an upgraded executor has the files of the origin for the next command', async () => {
+    const { listThere, listHere } = (await upgradedInTurn()).afterExecutor;
+    expect(listThere).toBe(listHere);
+  });
+
+  it('an upgraded executor removes the records that its earlier release has kept of a tree', async () => {
+    expect((await upgradedInTurn()).afterExecutor.oldRecords).toEqual([]);
+  });
+
+  it('a job that outlives the upgrades of both its nodes brings its changes home', async () => {
+    expect((await upgradedInTurn()).afterOrigin.ofRunningJob).toBe('job\n');
+  });
+
+  it('executor and origin have the same files after both were upgraded under a job', async () => {
+    const { textsThere, textsHere } = (await upgradedInTurn()).afterOrigin;
+    expect(textsThere).toBe('early\njob\nedited\n');
+    expect(textsHere).toEqual({ early: 'early\n', 'a.txt': 'job\n', 'c.txt': 'edited\n' });
   });
 });

@@ -1,49 +1,76 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { cleanEnv, CLI, run, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { cleanEnv, CLI, type Ran, run, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, UNRELEASED } from '../fixtures/other-builds.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 const DIRECTIONS = [
   { from: 'fresh', to: 'old' },
   { from: 'old', to: 'fresh' },
 ];
 
-describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
-  const released = buildAt(RELEASED);
+const HAS_RELEASE = hasCommit(RELEASED);
+
+/** A node `fresh` of this build and a node `old` of the released version, not yet paired. */
+const startBothVersions = (): Promise<TestMesh> =>
+  TestMesh.start(['fresh', 'old'], { builds: { old: buildAt(RELEASED).cli }, pair: false });
+
+async function pairForSomeDays(mesh: TestMesh): Promise<void> {
+  // Grants with an end were not made by the released version, but it verifies them.
+  await mesh.node('old').must(['join', await mesh.node('fresh').token(['--for', '90d'])]);
+  await mesh.linked();
+}
+
+/** Runs a command that turns `in.txt` of a new project into `out.txt`, and ends with 3. */
+async function runWithFiles(mesh: TestMesh, from: string, to: string) {
+  const project = mesh.folder(`from-${from}`);
+  writeFileSync(join(project, '.meshworkignore'), '');
+  writeFileSync(join(project, 'in.txt'), 'content\n');
+  const line = 'tr a-z A-Z < in.txt | tee out.txt; exit 3';
+  const ran = await mesh.node(from).run(['run', '--on', to, '--', line], { cwd: project });
+  return { project, ...textsOf(ran) };
+}
+
+const textsOf = ({ code, stdout, stderr }: Ran) => ({
+  code,
+  stdout: stdout.toString(),
+  stderr: stderr.toString(),
+});
+
+describe.runIf(HAS_RELEASE)('a node of the released version', () => {
   let mesh: TestMesh;
 
   beforeAll(async () => {
-    mesh = await TestMesh.start(['fresh', 'old'], { builds: { old: released.cli }, pair: false });
-    // Grants with an end were not made by the released version, but it verifies them.
-    await mesh.node('old').must(['join', await mesh.node('fresh').token(['--for', '90d'])]);
-    await mesh.linked();
+    mesh = await startBothVersions();
+    await pairForSomeDays(mesh);
   });
-  afterAll(async () => {
-    await mesh.stop();
-    released.remove();
-  });
+  afterAll(() => mesh.stop());
 
-  it.each(DIRECTIONS)(
+  const runsWithFiles = DIRECTIONS.map(({ from, to }) => ({
+    from,
+    to,
+    ran: sharedRun(async () => ({
+      ...(await runWithFiles(mesh, from, to)),
+      notices: (await mesh.node(from).status()).notices,
+    })),
+  }));
+
+  it.each(runsWithFiles)(
     '$from runs commands on $to with the files of a project',
-    async ({ from, to }) => {
-      const project = mesh.folder(`from-${from}`);
-      writeFileSync(join(project, '.meshworkignore'), '');
-      writeFileSync(join(project, 'in.txt'), 'content\n');
-      const node = mesh.node(from);
-      const ran = await node.run(
-        ['run', '--on', to, '--', 'tr a-z A-Z < in.txt | tee out.txt; exit 3'],
-        {
-          cwd: project,
-        },
-      );
-      expect(ran.stderr.toString()).not.toContain('protocol');
-      expect(ran.code).toBe(3);
-      expect(ran.stdout.toString()).toBe('CONTENT\n');
+    async ({ ran }) => {
+      const { code, stdout, project } = await ran();
+      expect(code).toBe(3);
+      expect(stdout).toBe('CONTENT\n');
       expect(readFileSync(join(project, 'out.txt'), 'utf8')).toBe('CONTENT\n');
-      expect((await node.status()).notices.join()).not.toContain('speaks protocol');
     },
   );
+
+  it.each(runsWithFiles)('$from does not complain of the protocol of $to', async ({ ran }) => {
+    const { stderr, notices } = await ran();
+    expect(stderr).not.toContain('protocol');
+    expect(notices.join()).not.toContain('speaks protocol');
+  });
 
   it.each(DIRECTIONS)(
     '$from gets output from $to that is long enough for large frames',
@@ -61,7 +88,7 @@ describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
     },
   );
 
-  it("a node of the released version gets its submitter's variables as far as it understands them", async () => {
+  const ranWithVariables = sharedRun(async () => {
     const project = mesh.folder('with-variables');
     writeFileSync(join(project, '.meshworkignore'), '');
     const env = {
@@ -71,58 +98,67 @@ describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
       PATH: `${project}/bin:${cleanEnv()['PATH']}`,
     };
     const words = ['run', '--on', 'old', '--', 'echo "$MODE ${OWN##*/}"; command -v node'];
-    const ran = await mesh.node('fresh').run(words, { cwd: project, env });
-    expect(ran.stdout.toString()).toMatch(/^fast lib\n\/.*\/node\n$/);
-    expect(ran.stderr.toString()).toContain('did not get your a.b');
+    return textsOf(await mesh.node('fresh').run(words, { cwd: project, env }));
   });
 
-  it('a daemon of the released version serves the command line of this build', async () => {
+  it("a node of the released version gets its submitter's variables as far as it understands them", async () => {
+    expect((await ranWithVariables()).stdout).toMatch(/^fast lib\n\/.*\/node\n$/);
+  });
+
+  it('a submitter is told which variable a node of the released version did not get', async () => {
+    expect((await ranWithVariables()).stderr).toContain('did not get your a.b');
+  });
+
+  it('a daemon of the released version serves `run --local` of this build', async () => {
     const ran = await run(mesh.node('old').home, ['run', '--local', '--', 'echo', 'served']);
-    expect(ran.code).toBe(0);
-    expect(ran.stdout.toString()).toBe('served\n');
-    const routed = await run(mesh.node('old').home, [
-      '--json',
-      'run',
-      '--auto',
-      '--',
-      'echo',
-      'served',
-    ]);
-    expect(JSON.parse(routed.stdout.toString())).toMatchObject({
-      return_code: 0,
-      stdout: 'served\n',
-    });
+    expect(textsOf(ran)).toMatchObject({ code: 0, stdout: 'served\n' });
   });
 
-  it('a daemon of the released version serves the command line of this build without the limits of its shell, and says so', async () => {
-    const words = [
-      '-c',
-      'ulimit -s 4096; "$@"',
-      'bash',
-      process.execPath,
-      CLI,
-      '--home',
-      mesh.node('old').home,
-    ];
-    const ran = await startProgram('bash', [...words, 'run', '--local', '--', 'true']).done;
-    expect(ran.code).toBe(0);
-    expect(ran.stderr.toString()).toContain("your shell's `ulimit`");
+  it('a daemon of the released version serves `run --auto` of this build', async () => {
+    const words = ['--json', 'run', '--auto', '--', 'echo', 'served'];
+    const { stdout } = await run(mesh.node('old').home, words);
+    expect(JSON.parse(stdout.toString())).toMatchObject({ return_code: 0, stdout: 'served\n' });
   });
 
-  it('a node of the released version is called the older one by `doctor`, here and by a node of today', async () => {
-    const found = async (home: string): Promise<unknown> =>
-      (JSON.parse((await run(home, ['--json', 'doctor'])).stdout.toString()) as { checks: unknown })
-        .checks;
+  const ranUnderLimit = sharedRun(async () => {
+    const inLimitedShell = ['-c', 'ulimit -s 4096; "$@"', 'bash'];
+    const meshwork = [process.execPath, CLI, '--home', mesh.node('old').home];
+    const words = [...inLimitedShell, ...meshwork, 'run', '--local', '--', 'true'];
+    return textsOf(await startProgram('bash', words).done);
+  });
+
+  it('a daemon of the released version serves the command line of this build in a shell with limits', async () => {
+    expect((await ranUnderLimit()).code).toBe(0);
+  });
+
+  it('the command line says that a daemon of the released version does not take the limits of its shell', async () => {
+    expect((await ranUnderLimit()).stderr).toContain("your shell's `ulimit`");
+  });
+
+  /** What `doctor` of this build finds in the home of that node. */
+  async function checksAt(name: string): Promise<unknown> {
+    const { stdout } = await run(mesh.node(name).home, ['--json', 'doctor']);
+    return (JSON.parse(stdout.toString()) as { checks: unknown }).checks;
+  }
+
+  it('a daemon of the released version is called the older one by `doctor` on its own node', async () => {
     const olderDaemon = {
+      name: 'daemon',
       ok: false,
       remedy: expect.stringMatching(/^meshwork restart/) as string,
       found: expect.stringContaining('is older than this program'),
     };
-    expect(await found(mesh.node('old').home)).toContainEqual(
-      expect.objectContaining({ name: 'daemon', ...olderDaemon }),
-    );
-    const peer = { name: 'version', node: 'old', ok: false, remedy: 'on old: meshwork restart' };
-    expect(await found(mesh.node('fresh').home)).toContainEqual(expect.objectContaining(peer));
+    expect(await checksAt('old')).toContainEqual(expect.objectContaining(olderDaemon));
+  });
+
+  it('a node of the released version is called the older one by `doctor` on a node of this build', async () => {
+    const olderPeer = {
+      name: 'version',
+      node: 'old',
+      ok: false,
+      remedy: 'on old: meshwork restart',
+    };
+    expect(await checksAt('fresh')).toContainEqual(expect.objectContaining(olderPeer));
   });
 
   it('a node of the released version is linked again after a restart of the node of this build', async () => {
@@ -140,33 +176,69 @@ describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
     expect(ran.stderr.toString()).toMatch(/knows no `drain`; nothing was/);
   });
 
-  it('a node of the released version is refused by another node while that is drained', async () => {
+  const drainedForAWhile = sharedRun(async () => {
     const fresh = mesh.node('fresh');
     const old = mesh.node('old');
     await fresh.must(['drain']);
-    const refused = await old.run(['run', '--on', 'fresh', '--', 'true']);
-    expect(refused.code).toBe(125);
-    expect(refused.stderr.toString()).toMatch(/fresh: is drained/);
+    const whileDrained = textsOf(await old.run(['run', '--on', 'fresh', '--', 'true']));
     await fresh.must(['undrain']);
-    expect(await old.must(['run', '--on', 'fresh', '--', 'echo', 'again'])).toBe('again\n');
+    const afterwards = textsOf(await old.run(['run', '--on', 'fresh', '--', 'echo', 'again']));
+    return { whileDrained, afterwards };
   });
 
-  it('a node of the released version keeps its logs, its identity and its mesh when it is updated in place', async () => {
+  it('a node of the released version is refused by another node while that is drained', async () => {
+    const { whileDrained } = await drainedForAWhile();
+    expect(whileDrained.code).toBe(125);
+    expect(whileDrained.stderr).toMatch(/fresh: is drained/);
+  });
+
+  it('a node of the released version is served again by another node after its `undrain`', async () => {
+    expect((await drainedForAWhile()).afterwards).toMatchObject({ code: 0, stdout: 'again\n' });
+  });
+});
+
+describe.runIf(HAS_RELEASE)('a node of the released version that is updated in place', () => {
+  let mesh: TestMesh;
+
+  beforeAll(async () => {
+    mesh = await startBothVersions();
+    await pairForSomeDays(mesh);
+  });
+  afterAll(() => mesh.stop());
+
+  const updated = sharedRun(async () => {
     const old = mesh.node('old');
-    const job = JSON.parse(
-      await old.must(['--json', 'run', '--on', 'old', '--', 'echo', 'before']),
-    ) as {
+    // The new daemon is to find what the released one has stored as an origin and as an executor.
+    for (const { from, to } of DIRECTIONS) await runWithFiles(mesh, from, to);
+    const job = (await old.json(['run', '--on', 'old', '--', 'echo', 'before'])) as {
       job_id: string;
     };
+    const idBefore = old.id;
     await old.down();
     old.install(null);
     await old.up();
     await mesh.linked();
-    expect(await old.must(['logs', job.job_id])).toBe('before\n');
-    expect(await mesh.node('fresh').must(['run', '--on', 'old', '--', 'echo', 'after'])).toBe(
-      'after\n',
-    );
-    expect(existsSync(join(old.home, 'identity'))).toBe(true);
+    return {
+      earlierLog: await old.must(['logs', job.job_id]),
+      laterOutput: await mesh.node('fresh').must(['run', '--on', 'old', '--', 'echo', 'after']),
+      hasIdentity: existsSync(join(old.home, 'identity')),
+      idBefore,
+      idAfter: old.id,
+    };
+  });
+
+  it('a node of the released version keeps its logs when it is updated in place', async () => {
+    expect((await updated()).earlierLog).toBe('before\n');
+  });
+
+  it('a node of the released version keeps its identity when it is updated in place', async () => {
+    const { hasIdentity, idBefore, idAfter } = await updated();
+    expect(hasIdentity).toBe(true);
+    expect(idAfter).toBe(idBefore);
+  });
+
+  it('a node of the released version stays in its mesh when it is updated in place', async () => {
+    expect((await updated()).laterOutput).toBe('after\n');
   });
 });
 
@@ -185,19 +257,26 @@ describe.runIf(hasCommit(UNRELEASED))('a build that speaks no version that this 
     unreleased.remove();
   });
 
-  it('a build that speaks no version that this one knows is told as such by `run` and `status`, with what to do', async () => {
+  const joined = sharedRun(async () => {
     const fresh = mesh.node('fresh');
     await mesh.node('stray').must(['join', await fresh.token()]);
     await fresh.sees('the other node', ({ nodes }) =>
       nodes.some(({ name, reachable }) => name === 'stray' && reachable),
     );
-    const ran = await fresh.run(['--json', 'run', '--on', 'stray', '--', 'true']);
+    return {
+      ran: textsOf(await fresh.run(['--json', 'run', '--on', 'stray', '--', 'true'])),
+      notices: (await fresh.status()).notices,
+    };
+  });
+
+  it('`run` refuses a node whose build speaks no version that this one knows', async () => {
+    const { ran } = await joined();
     expect(ran.code).toBe(125);
-    expect(JSON.parse(ran.stdout.toString())).toMatchObject({
-      error: { code: 'protocol_mismatch' },
-    });
-    const { notices } = await fresh.status();
-    expect(notices.join()).toMatch(
+    expect(JSON.parse(ran.stdout)).toMatchObject({ error: { code: 'protocol_mismatch' } });
+  });
+
+  it('`status` says what to do about a build that speaks no version that this one knows', async () => {
+    expect((await joined()).notices.join()).toMatch(
       /stray .*it is the older one: install the newest meshwork there/,
     );
   });
