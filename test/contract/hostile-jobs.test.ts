@@ -387,38 +387,48 @@ function unlessGone<T>(look: () => T, gone: T): T {
 const bytesOf = (path: string): Buffer => unlessGone(() => readFileSync(path), Buffer.alloc(0));
 const namesIn = (folder: string): string[] => unlessGone(() => readdirSync(folder), []);
 
+/** The files below a folder that have this text in them. */
+function filesHolding(text: string, folder: string): { path: string; mode: number }[] {
+  return namesIn(folder).flatMap((name) => {
+    const path = join(folder, name);
+    // Of a socket, or of a file that goes while we look, there is nothing to read.
+    const stats = statSync(path, { throwIfNoEntry: false });
+    if (stats?.isDirectory() === true) return filesHolding(text, path);
+    return stats?.isFile() === true && bytesOf(path).includes(text)
+      ? [{ path, mode: stats.mode }]
+      : [];
+  });
+}
+
 describe('the disk', () => {
   const GROUP_AND_OTHERS = 0o077;
-  /** It still runs when this returns, so its variable is on the disk. */
-  const startJobWithSecret = () =>
-    target.run(
-      ['run', '--local', '--background', '--env', 'SECRET=hush', '--', 'echo hello; sleep 3'],
-      { cwd: '/' },
-    );
+  const SECRET = 'hush';
 
-  it('a file that holds a variable of a job is for its owner alone', async () => {
-    expect((await startJobWithSecret()).code).toBe(0);
-
-    const visit = (folder: string): void => {
-      for (const name of namesIn(folder)) {
-        const path = join(folder, name);
-        // Of a socket, or of a file that goes while we look, there is nothing to read.
-        const stats = statSync(path, { throwIfNoEntry: false });
-        if (stats?.isDirectory() === true) visit(path);
-        const holds = stats?.isFile() === true && bytesOf(path).includes('hush');
-        if (holds) expect(stats.mode & GROUP_AND_OTHERS, path).toBe(0);
-      }
-    };
-    visit(target.home);
+  /** A variable is on the disk only until its job ends, so the job waits for the search. */
+  const jobWithSecret = sharedRun(async () => {
+    const gate = join(hostile.root, 'gate-of-secret');
+    const waiting = `echo hello; until [ -e '${gate}' ]; do sleep 0.05; done`;
+    const options = ['--local', '--background', '--env', `SECRET=${SECRET}`];
+    const job = (await target.must(['run', ...options, '--', waiting], { cwd: '/' })).trim();
+    const filesWithSecret = filesHolding(SECRET, target.home);
+    writeFileSync(gate, '');
+    await target.must(['wait', job]);
+    return { job, filesWithSecret };
   });
 
-  /** A node makes some of these only for its first job. */
-  const firstJob = sharedRun(startJobWithSecret);
+  it('a file that holds a variable of a job is for its owner alone', async () => {
+    const { job, filesWithSecret } = await jobWithSecret();
+
+    const variableFile = join(target.home, 'jobs', 'values', `${job}.json`);
+    expect(filesWithSecret.map(({ path }) => path)).toContain(variableFile);
+    for (const { path, mode } of filesWithSecret) expect(mode & GROUP_AND_OTHERS, path).toBe(0);
+  });
 
   it.each(['jobs', 'runner-jobs', 'runner.key'])(
     '%s in the home of a node is for its owner alone',
     async (name) => {
-      await firstJob();
+      // A node makes some of these only for its first job.
+      await jobWithSecret();
 
       expect(statSync(join(target.home, name)).mode & GROUP_AND_OTHERS).toBe(0);
     },

@@ -146,26 +146,30 @@ describe('settings of git from a node', () => {
       named: 'branch.new.remote',
     },
     { line: 'git config submodule.s.url https://example.invalid/other', named: 'submodule.s.url' },
-    { line: 'git config --unset submodule.s.url', named: '' },
   ];
+  /** This leads nothing elsewhere, so it is not refused. But the URL here has a password. */
+  const REMOVAL = 'git config --unset submodule.s.url';
 
   const changedThere = sharedRun(async () => {
     const p = await inProcess.project(FILES);
     const before = await p.here.only(`${REMOTES}; ${SETTINGS}`);
-    const redirected = [];
-    for (const { line, named } of REDIRECTIONS) {
+    const runAndUndo = async (line: string) => {
       const { notices, job_id: job } = await there(p, `${line}; echo more >> c`);
       const afterJob = await p.here.only(SETTINGS);
       await p.undo(job);
-      redirected.push({ line, named, notices, afterJob, afterUndo: await p.here.only(SETTINGS) });
-    }
+      return { line, notices, afterJob, afterUndo: await p.here.only(SETTINGS) };
+    };
+    const redirected = [];
+    for (const { line, named } of REDIRECTIONS)
+      redirected.push({ named, ...(await runAndUndo(line)) });
+    const removed = await runAndUndo(REMOVAL);
 
     const { stdout: urlThere } = await there(
       p,
       'git config branch.new.remote origin; git config remote.origin.url',
     );
     const remoteOfNewBranch = await p.here.only('git config branch.new.remote');
-    return { before, redirected, urlThere, remoteOfNewBranch };
+    return { before, redirected, removed, urlThere, remoteOfNewBranch };
   });
 
   it('settings of git from a node lead no push or fetch elsewhere', async () => {
@@ -176,9 +180,20 @@ describe('settings of git from a node', () => {
     }
   });
 
+  it("a submodule's URL with a password stays here when a job removes it there", async () => {
+    const { before, removed } = await changedThere();
+    expect(removed.afterJob).toContain('submodule.s.url https://me:pw@example.invalid/s\n');
+    expect(removed.afterJob).toBe(before);
+  });
+
+  it("a job that removes a submodule's URL is not told of a refusal", async () => {
+    expect((await changedThere()).removed.notices).toEqual([]);
+  });
+
   it('`undo` of a job that has changed remotes there loses no password here', async () => {
-    const { before, redirected } = await changedThere();
-    for (const { line, afterUndo } of redirected) expect(afterUndo, line).toBe(before);
+    const { before, redirected, removed } = await changedThere();
+    for (const { line, afterUndo } of [...redirected, removed])
+      expect(afterUndo, line).toBe(before);
   });
 
   it('a node gets the URL of a remote without its password', async () => {

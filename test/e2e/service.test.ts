@@ -56,7 +56,7 @@ function accountFor(open: () => Promise<ServiceAccount | null>) {
       const real = join(account.home, 'bin');
       writeScript(
         join(bin, 'systemctl'),
-        'case "$*" in *" start "*) echo no >&2; exit 1;; esac',
+        'case "$*" in *" start "*) echo "Job failed to start" >&2; exit 1;; esac',
         `exec '${real}/systemctl' "$@"`,
       );
       return commandOf(account)(args, { PATH: `${bin}:${real}:${barePath}` });
@@ -430,7 +430,9 @@ describe('where the service manager or its folder cannot be reached', () => {
 
   it('a service that cannot be renewed is as it was', async () => {
     const { unitBefore, install, unitAfter } = await notRenewed();
-    expect(install).toEqual(refusalWith(/no.*The service is as it was/));
+    expect(install).toEqual(
+      refusalWith(/Job failed to start\. The service is as it was \[daemon_start_failed\]/),
+    );
     expect(unitAfter).toBe(unitBefore);
   });
 
