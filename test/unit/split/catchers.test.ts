@@ -43,6 +43,7 @@ class CaughtProject {
       writeScript(join(this.sdk, 'real/bin', name), `echo ${name} "$@"`);
     mkdirSync(join(this.sdk, 'links'));
     symlinkSync('../real/bin/avr-gcc-9', join(this.sdk, 'links/avr-gcc'));
+    symlinkSync('arm-gcc', join(this.sdk, 'bin/arm-cc'));
   }
 
   plain(line: string, env: Texts = {}) {
@@ -107,6 +108,8 @@ describe.skipIf(lacks('Linux', 'make'))("what a build takes from a compiler's pa
     { found: '$(shell which arm-gcc)', recipe: 'ln -fs $(FOUND) mine && ./mine -c a.c' },
     { found: '$(realpath $(shell which avr-gcc))', recipe: 'cat $(dir $(FOUND))../lib/start.ld' },
     { found: '$(realpath $(shell which avr-gcc))', recipe: '$(FOUND:gcc-9=size) a' },
+    { found: '$(realpath $(shell which arm-cc))', recipe: 'echo $(notdir $(FOUND))' },
+    { found: '$(realpath $(shell which arm-cc))', recipe: '$(FOUND:gcc=objcopy) a' },
     { found: '$(shell command -v arm-gcc)', recipe: '$(FOUND:gcc=objcopy) a' },
     { found: '$(shell command -v arm-gcc)', recipe: 'cat $(dir $(FOUND))../lib/start.ld' },
     { found: '$(realpath $(shell command -v avr-gcc))', recipe: '$(FOUND) -c a.c' },
@@ -124,6 +127,20 @@ describe.skipIf(lacks('Linux', 'make'))("what a build takes from a compiler's pa
     const project = new CaughtProject();
     await project.caught('$(readlink -f $(which avr-gcc)) -c a.c');
     expect(project.compilations).toHaveLength(1);
+  });
+
+  it('a compiler beside the file that a link leads to is still caught', async () => {
+    const project = new CaughtProject();
+    writeScript(join(project.sdk, 'bin/arm-g++'));
+    await project.caught('$(dirname $(readlink -f $(which arm-cc)))/arm-g++ -c a.cc');
+    expect(project.compilations).toHaveLength(1);
+  });
+
+  it('a compiler that acts by its name, as clang does, is called by the same names as without catchers', async () => {
+    const project = new CaughtProject();
+    writeScript(join(project.sdk, 'bin/arm-gcc'), 'basename "$0"');
+    const line = '$(which arm-cc) && $(readlink -f $(which arm-cc))';
+    expect(await project.caught(line)).toEqual({ code: 0, output: 'arm-cc\narm-gcc\n' });
   });
 
   it('a script outside of make finds objcopy beside the compiler that `command -v` names', async () => {

@@ -40,7 +40,7 @@ export class ProgramLookups {
     return answer;
   }
 
-  /** If the program is a link to another folder, its catcher is a link to a shadow of that one. */
+  /** If the program is a link, its catcher is one too, and leads to a file of the real file's name. */
   #shadowProgram(program: string, env: Variables): string {
     const name = basename(program);
     const folder = realpathSync(dirname(program));
@@ -50,22 +50,27 @@ export class ProgramLookups {
     if (!isPlainPath(root)) return program;
 
     const shadow = makeEmptyShadow(join(root, 'found'), folder);
-    if (dirname(target) !== folder) {
+    const isLink = target !== join(folder, name);
+    if (isLink) {
       const targetShadow = makeEmptyShadow(join(root, 'resolved'), dirname(target));
-      writeIfChanged(join(targetShadow, basename(target)), catcherFor(program, env));
-      addLinks(targetShadow, dirname(target), namesIn(dirname(target)));
-      ifThere(
-        () => symlinkSync(join(targetShadow, basename(target)), join(shadow, name)),
-        ['EEXIST'],
-      );
-    }
+      const linked = join(targetShadow, basename(target));
+      writeIfChanged(linked, catcherFor(program, env, bindingOfLink(program, target)));
+      fillShadow(targetShadow, target, env);
+      ifThere(() => symlinkSync(linked, join(shadow, name)), ['EEXIST']);
+    } else writeIfChanged(join(shadow, name), catcherFor(program, env));
 
-    const names = namesIn(folder);
-    for (const caught of names.filter((one) => needsCatcher(one) && catcherOf(one, env) !== null))
-      writeIfChanged(join(shadow, caught), catcherFor(join(dirname(program), caught), env));
-    addLinks(shadow, folder, names);
+    fillShadow(shadow, program, env);
     return join(shadow, name);
   }
+}
+
+/** Adds a catcher or a link for all that lies beside a program. */
+function fillShadow(shadow: string, program: string, env: Variables): void {
+  const folder = dirname(program);
+  const others = namesIn(folder).filter((name) => name !== basename(program));
+  for (const caught of others.filter((name) => needsCatcher(name) && catcherOf(name, env) !== null))
+    writeIfChanged(join(shadow, caught), catcherFor(join(folder, caught), env));
+  addLinks(shadow, realpathSync(folder), others);
 }
 
 function makeEmptyShadow(root: string, real: string): string {
@@ -84,9 +89,17 @@ function catcherOf(name: string, env: Variables): string | null {
  * The catcher of the program's name, bound to this very program. Its text changes with the program,
  * since `ccache $(which gcc)` tells compilers apart by this file.
  */
-function catcherFor(program: string, env: Variables): string {
+function catcherFor(program: string, env: Variables, binding = bindingOf(program)): string {
   const catcher = readFileSync(catcherOf(basename(program), env) ?? '', 'utf8');
   const stats = statSync(program, { throwIfNoEntry: false });
-  const binding = `mw_stands_for=${quoted(program)} # ${stats?.size} bytes, ${stats?.mtimeMs}`;
-  return catcher.replace(PLACE_OF_BINDING, () => `\n${binding}\n`);
+  const stamp = `${stats?.size} bytes, ${stats?.mtimeMs}`;
+  return catcher.replace(PLACE_OF_BINDING, () => `\n${binding} # ${stamp}\n`);
 }
+
+const bindingOf = (program: string): string => `mw_stands_for=${quoted(program)}`;
+
+/** clang acts by the name that it is called by, so only a call through the link starts the link. */
+const bindingOfLink = (link: string, target: string): string =>
+  COMPILER_NAME.test(basename(target))
+    ? `${bindingOf(link)}; [ -L "$0" ] || ${bindingOf(target)}`
+    : bindingOf(link);
