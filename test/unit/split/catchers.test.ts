@@ -29,6 +29,7 @@ const SLOTS = { freeSlots: 8, slotsHere: 1 };
 class CaughtProject {
   readonly root = newFolder();
   readonly sdk = newFolder();
+  home = newFolder();
   /** No compilation begins before so many have been caught. */
   compilationsAwaited = 1;
   readonly compilations: CaughtProgram[] = [];
@@ -51,7 +52,7 @@ class CaughtProject {
   }
 
   caught(line: string, env: Texts = {}) {
-    const home = homeAt(newFolder());
+    const home = homeAt(this.home);
     const session = join(newFolder(), `${SESSION_PREFIX}test`);
     writeScript(join(session, 'call'));
     const given = { PATH: this.#plainPath };
@@ -121,6 +122,37 @@ describe.skipIf(lacks('Linux', 'make'))("what a build takes from a compiler's pa
     const plain = await project.plain('make');
     expect(plain.code).toBe(0);
     expect(await project.caught('make')).toEqual(plain);
+  });
+
+  it.each([
+    { found: 'which arm-gcc', call: 'arm-gcc a.o -Wl,-rpath,$root/lib:$root/lib64' },
+    { found: 'which arm-gcc', call: 'arm-gcc -c a.c "-DROOT=\\"$root\\"" "" "a  *"' },
+    { found: 'which arm-gcc', call: 'arm-gcc -c a.c -I$(dirname $found)/../include' },
+    { found: 'which avr-gcc', call: 'arm-gcc -L$(dirname $(readlink -f $found))' },
+    { found: 'command -v arm-gcc', call: 'arm-gcc a.o -L$root/lib $found' },
+    { found: 'which arm-gcc', call: 'meson setup -Dsdk=$root' },
+  ])('`$call` gets the real paths for those from `$found`', async ({ found, call }) => {
+    const project = new CaughtProject();
+    for (const name of ['arm-gcc', 'meson'])
+      writeScript(join(project.sdk, 'bin', name), `printf '<%s>' "$@"`);
+    const line = `found=$(${found}); root=$(realpath $(dirname $found)/..); ${call}`;
+    const plain = await project.plain(line);
+    expect(plain.output).toContain(project.sdk);
+    expect(await project.caught(line)).toEqual(plain);
+  });
+
+  it("a compiler gets the real paths although a link leads to meshwork's home", async () => {
+    const project = new CaughtProject();
+    project.home = join(newFolder(), 'link');
+    symlinkSync(newFolder(), project.home);
+    const line = 'arm-gcc $(which arm-gcc) $(realpath $(which arm-gcc))';
+    expect(await project.caught(line)).toEqual(await project.plain(line));
+  });
+
+  it("a compiler that `which` has found for make's command line is still caught", async () => {
+    const project = new CaughtProject({ Makefile: 'all:\n\t$(CC) -c a.c\n' });
+    await project.caught('make CC=$(which arm-gcc)');
+    expect(project.compilations).toHaveLength(1);
   });
 
   it('a compiler that `which` has found is still caught', async () => {

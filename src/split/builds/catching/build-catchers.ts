@@ -15,7 +15,7 @@ import { findInPath, foldersOf, type Variables } from '../../variables.ts';
 import { SESSION_PREFIX } from '../../session.ts';
 import CATCH_BUILD from './catch-build.sh' with { type: 'text' };
 import { type CallKind, CALLS_FOLDER, TOLD_VARIABLES } from './caught-programs.ts';
-import { addLinks, makeShadow, namesIn } from './shadow-folders.ts';
+import { addLinks, makeShadow, namesIn, NOTE_ENDING } from './shadow-folders.ts';
 
 /** Also matches names such as `g++-12` and `aarch64-linux-gnu-gcc`. */
 export const COMPILER_NAME = /^(?:[\w.]+-)*(?:g?cc|[cg]\+\+|clang(?:\+\+)?)(?:-[\d.]+)?$/;
@@ -88,7 +88,7 @@ export function installBuildCatchers(home: Home, env: Variables): BuildCatchers 
     launcher: catchersOfKind(folder, 'launcher'),
     which: catchersOfKind(folder, 'which'),
     stepShell: join(catchersOfKind(folder, 'step'), STEP_SHELL),
-    lookups: join(folder, 'lookups'),
+    lookups: folder,
   };
 }
 
@@ -159,6 +159,7 @@ function scriptsByName(): Record<string, string> {
     catchers: CATCHERS,
     session: SESSION_PREFIX,
     calls: CALLS_FOLDER,
+    note_ending: NOTE_ENDING,
     variables: TOLD_VARIABLES.map((name) => `"\${${name}-}"`).join(' '),
   });
   return {

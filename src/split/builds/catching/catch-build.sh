@@ -47,6 +47,38 @@ if [ "$mw_kind" = launcher ]; then
   esac
   shift
 fi
+
+# Turns each path in mw_word that leads into a shadow folder into the real one (see shadow-folders.ts).
+# It takes the path of the folder that has all catchers, as the word may spell it.
+mw_leave_shadows() {
+  mw_rest=$mw_word mw_word=''
+  while case $mw_rest in *"$1"/*/*) ;; *) false ;; esac do
+    mw_word=$mw_word${mw_rest%%"$1"/*}
+    mw_rest=${mw_rest#*"$1"/}
+    mw_top=${mw_rest#*/}
+    mw_top=${mw_rest%%/*}/${mw_top%%[!A-Za-z0-9_.+-]*}
+    mw_rest=${mw_rest#"$mw_top"}
+    { IFS= read -r mw_entry <"$1/$mw_top@note_ending@"; } 2>/dev/null || mw_entry=$1/$mw_top
+    case $mw_rest in /*) ;; *) mw_entry=${mw_entry:-/} ;; esac
+    mw_word=$mw_word$mw_entry
+  done
+  mw_word=$mw_word$mw_rest
+}
+
+# A path of meshwork must not get into a program or a tree. make, its steps and `cmake -E` keep such
+# paths, since they only pass them on: as the compiler that is caught in its turn, or as a PATH.
+case $mw_kind:$mw_name:${1-} in step:* | tool:make:* | tool:gmake:* | tool:cmake:-E) ;; *)
+  case $* in */@catchers@/*)
+    mw_resolved=$(cd -P "${mw_folder%/*}" && pwd)
+    for mw_word do
+      mw_leave_shadows "$mw_resolved"
+      mw_leave_shadows "${mw_folder%/*}"
+      shift
+      set -- "$@" "$mw_word"
+    done
+  esac
+esac
+
 case $mw_kind in
   compiler | launcher) case " $* " in *" -c "*) ;; *) mw_run_uncaught "$@" ;; esac ;;
   which) [ $# = 1 ] || mw_run_uncaught "$@" ;;

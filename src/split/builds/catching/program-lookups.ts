@@ -49,10 +49,10 @@ export class ProgramLookups {
     // A blank may be in the real path, but it is not meshwork's to add one.
     if (!isPlainPath(root)) return program;
 
-    const shadow = makeEmptyShadow(join(root, 'found'), folder);
+    const shadow = makeEmptyShadow(`${root}-found`, folder);
     const isLink = target !== join(folder, name);
     if (isLink) {
-      const targetShadow = makeEmptyShadow(join(root, 'resolved'), dirname(target));
+      const targetShadow = makeEmptyShadow(`${root}-resolved`, dirname(target));
       const linked = join(targetShadow, basename(target));
       writeIfChanged(linked, catcherFor(program, env, bindingOfLink(program, target)));
       fillShadow(targetShadow, target, env);

@@ -4,9 +4,15 @@
 import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
+import { writeIfChanged } from '../../../platform/pass-through.ts';
 
 /** A folder with more entries, such as /nix/store, is not worth its links. */
 const LINKS_MAX = 10_000;
+/**
+ * Beside the top folder of a shadow lies a note with this ending, which has the real folder without
+ * a last slash. By it, catch-build.sh turns the paths in a program's arguments into the real ones.
+ */
+export const NOTE_ENDING = '.real';
 
 export const namesIn = (folder: string): string[] =>
   ifThere(() => readdirSync(folder), UNREADABLE) ?? [];
@@ -20,12 +26,14 @@ export function addLinks(shadow: string, real: string, names: readonly string[])
 
 /**
  * Makes an empty shadow of a folder, and fills the folders above it with links.
- * @param shadow must be the only shadow in its top folder, or it could be made through a link
+ * @param shadow must be the only shadow in its top folder, or it could be made through a link.
+ *   That top folder must lie right in the folder of catchers
  * @param parentCount how many folders above it stand for those above the real one
  */
 export function makeShadow(shadow: string, real: string, parentCount: number): void {
   mkdirSync(shadow, { recursive: true, mode: 0o700 });
-  if (parentCount === 0) return;
+  if (parentCount === 0)
+    return writeIfChanged(shadow + NOTE_ENDING, `${real.replace(/\/$/, '')}\n`);
 
   makeShadow(dirname(shadow), dirname(real), parentCount - 1);
   const others = namesIn(dirname(real)).filter((name) => name !== basename(shadow));
