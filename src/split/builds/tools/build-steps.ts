@@ -43,11 +43,15 @@ const isTrifleOfCmake = (args: readonly string[]): boolean =>
   (args[0] === '-E' && CMAKE_TRIFLES.includes(args[1] ?? '')) ||
   (args.includes('-f') && CMAKE_MAKEFILE.test(args[args.indexOf('-f') + 1] ?? ''));
 
-function isCaughtCompiler(
-  [program = '', next = '']: readonly string[],
-  catchesByName: boolean,
-): boolean {
-  if (program.split('/').includes('ccache')) return true;
-  if (program === LAUNCHER) return COMPILER_NAME.test(basename(next)) || next.endsWith('ccache');
-  return isCatcher(program) || (catchesByName && COMPILER_NAME.test(program));
+/** These two start the program that follows them, which is then caught if it is a known compiler. */
+const isLauncher = (word: string): boolean => word === LAUNCHER || basename(word) === 'ccache';
+
+function isCaughtCompiler(words: readonly string[], catchesByName: boolean): boolean {
+  const [first = ''] = words;
+  const compiler = words.find((word) => !isLauncher(word)) ?? '';
+  if (!COMPILER_NAME.test(basename(compiler))) return false;
+
+  const isLinkToCcache = compiler.split('/').includes('ccache');
+  const isCaughtByName = catchesByName && !compiler.includes('/');
+  return isLauncher(first) || isLinkToCcache || isCatcher(compiler) || isCaughtByName;
 }
