@@ -21,7 +21,11 @@ const PRESETS = {
 
 describe('a build tool', () => {
   const newFolder = temporaryFolders();
-  const planOf = (line: string, given: Partial<ToldVariables> = {}) => {
+  const planOf = (
+    line: string,
+    given: Partial<ToldVariables> = {},
+    files: Record<string, string> = {},
+  ) => {
     const cwd = newFolder();
     // Of these build trees, only `open` has the launcher by which compilations are caught. The tree
     // `new` does not exist.
@@ -30,6 +34,7 @@ describe('a build tool', () => {
       'CMakePresets.json': JSON.stringify(PRESETS),
       'earlier/CMakeCache.txt': cache,
       'open/CMakeCache.txt': `${cache}CMAKE_C_COMPILER_LAUNCHER:STRING=env\n`,
+      ...files,
     });
     const [program = '', ...args] = line.split(' ');
     const unset = Object.fromEntries(TOLD_VARIABLES.map((name) => [name, ''])) as ToldVariables;
@@ -88,4 +93,21 @@ describe('a build tool', () => {
       expect(planOf(line, given).env.CMAKE_C_COMPILER_LAUNCHER).toBe(launcher);
     },
   );
+
+  const OWN_LAUNCHER = 'set_property(GLOBAL PROPERTY RULE_LAUNCH_COMPILE ccache)\n';
+  it.each([
+    { line: 'cmake -B new', file: 'CMakeLists.txt' },
+    { line: 'cmake --preset new', file: 'tools/cmake/Cache.cmake' },
+    { line: 'cmake -Slib -B new', file: 'lib/CMakeLists.txt' },
+    { line: 'cmake lib', file: 'lib/src/CMakeLists.txt' },
+  ])('`$line` gets no launcher if $file puts its own before the compiler', ({ line, file }) => {
+    const source = file.startsWith('lib/') ? 'lib/' : '';
+    const files = { [`${source}CMakeLists.txt`]: '', [file]: OWN_LAUNCHER };
+    expect(planOf(line, {}, files).env).not.toHaveProperty('CMAKE_C_COMPILER_LAUNCHER');
+  });
+
+  it('CMake gets the launcher if only a comment or another kind of file names one of the project', () => {
+    const files = { 'CMakeLists.txt': `# ${OWN_LAUNCHER}`, 'README.md': OWN_LAUNCHER };
+    expect(planOf('cmake -B new', {}, files).env.CMAKE_C_COMPILER_LAUNCHER).toBe('env');
+  });
 });

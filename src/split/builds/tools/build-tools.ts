@@ -20,6 +20,7 @@ import {
   valuesOf,
 } from './build-trees.ts';
 import { cmakeRemedy, makeRemedy, mesonRemedy } from './path-remedies.ts';
+import { mayHaveOwnLauncher } from './project-launchers.ts';
 import { type Builder, builderOfCmake, builderOfNinja } from './builders.ts';
 import type { ProgramCall, StartChanges } from '../catching/caught-programs.ts';
 
@@ -138,7 +139,8 @@ function cmakeBuildOf({ args, cwd }: ProgramCall): {
 }
 
 function planConfiguring(call: ProgramCall, { canSpread }: ToolContext): ToolPlan {
-  if (!canSpread || !configuresNewTree(call)) return { env: pathWithoutCatchers(call) };
+  const getsLauncher = canSpread && configuresNewTree(call) && !mayHaveOwnLauncher(call);
+  if (!getsLauncher) return { env: pathWithoutCatchers(call) };
   const launchers = CMAKE_LAUNCHERS.map((name) => [name, call.env[name] || LAUNCHER]);
   return { env: { ...pathWithoutCatchers(call), ...Object.fromEntries(launchers) } };
 }
