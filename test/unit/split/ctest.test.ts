@@ -5,6 +5,7 @@ import { delimiter, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { ResultFiles, TestRunnerCall, Suite } from '../../../src/split/suites/test-runner.ts';
 import { ctest } from '../../../src/split/suites/test-runners/ctest/ctest.ts';
+import { uncaughtCtestNotice } from '../../../src/split/suites/test-runners/ctest/uncaught.ts';
 import { ChildPrograms } from '../../../src/split/suites/this-machine.ts';
 import { toolFolder } from '../../fixtures/real-tools.ts';
 import { firstOf } from '../../fixtures/short-run.ts';
@@ -293,3 +294,14 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     },
   );
 });
+
+it.each(['build', 'build/dev', '.out/build/linux/debug'])(
+  'a ctest that the target `test` has run in %s is noticed, although the command does not name that tree',
+  (tree) => {
+    const root = newFolder();
+    writeTree(root, { [`${tree}/Testing/Temporary/LastTest.log`]: '' });
+    const sinceMs = 1;
+    const notice = uncaughtCtestNotice(root, 'cmake --build --preset dev --target test', sinceMs);
+    expect(notice).toContain(`\`ctest --test-dir ${tree}\` can be split`);
+  },
+);
