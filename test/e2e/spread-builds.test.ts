@@ -319,6 +319,27 @@ rule link\n  command = mkdir busy && sleep 0.1 && rmdir busy && touch $out\n`;
     },
   );
 
+  it.skipIf(lacks('cmake'))(
+    "a spread build says that it has added jobs if CMake's make fails",
+    async () => {
+      const project = mesh.project(filesWith('#error broken'));
+      const run = await project.split('cmake -B build && cmake --build build');
+      expect(run).toMatchObject({
+        return_code: 2,
+        notices: expect.arrayContaining([expect.stringMatching(/several jobs.*`-j1`/)]),
+      });
+    },
+  );
+
+  it.skipIf(lacks('cmake'))(
+    'a spread build says nothing of its added jobs if only a later command fails',
+    async () => {
+      const line = 'cmake -B build && cmake --build build && exit 3';
+      const run = await mesh.project(filesWith()).split(line);
+      expect(run).toMatchObject({ return_code: 3, notices: [] });
+    },
+  );
+
   it('a spread build gives the -j to type for a plain make, which stays serial', async () => {
     expect(await mesh.project(filesWith()).split('make')).toMatchObject(onlyHere(/`make -j2`/));
   });

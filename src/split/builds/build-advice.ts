@@ -6,6 +6,8 @@ import type { ToolPlan } from './tools/build-tools.ts';
 const CALLED_BY_PATHS = 'the build runs whole, since it calls its compilers by their paths';
 const ONE_AT_A_TIME =
   'the build compiled one file at a time, so this machine was free for each. To spread it, let it run several jobs';
+const FAILED_WITH_ADDED_JOBS =
+  'the build failed while meshwork let make run several jobs at once. If it works without --split, the project may lack a dependency between its targets. Add `-j1` to `cmake --build` to run one job at a time';
 
 export class BuildAdvice {
   /** Each kind of build that a tool was called for. */
@@ -15,6 +17,7 @@ export class BuildAdvice {
   #lastFile: CaughtProgram | null = null;
   #fileCount = 0;
   #hadFilesAtOnce = false;
+  #hasFailedWithAddedJobs = false;
 
   noteTool({ builds, remedy = null }: ToolPlan): void {
     if (builds !== undefined) this.#buildKinds.add(builds);
@@ -25,6 +28,16 @@ export class BuildAdvice {
     this.#hadFilesAtOnce ||= this.#lastFile?.isOver === false;
     this.#lastFile = file;
     this.#fileCount += 1;
+  }
+
+  /** @param code that of a build which would have been serial without meshwork; null if unknown */
+  noteEndWithAddedJobs(code: number | null): void {
+    this.#hasFailedWithAddedJobs ||= code !== null && code !== 0;
+  }
+
+  /** The notices for a build that may have failed only because it was spread. */
+  onFailure(): string[] {
+    return this.#hasFailedWithAddedJobs ? [FAILED_WITH_ADDED_JOBS] : [];
   }
 
   /** A build tool has run, no compiler was caught, and nothing explains that. */

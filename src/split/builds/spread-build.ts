@@ -112,6 +112,7 @@ export class SpreadBuild {
 
     if (typeof spreading === 'string') this.#noteAll(this.#advice.withoutNodes(spreading));
     else await this.#endSpreading(spreading, isCancelled);
+    if (!isCancelled) this.#noteAll(this.#advice.onFailure());
     if (this.#advice.wasInVain && !isCancelled && noticeIfInVain !== null)
       this.#log.note(noticeIfInVain);
 
@@ -187,8 +188,12 @@ export class SpreadBuild {
     if (nodes === null || builder === null) return tool.start(plan);
 
     await nodes.waitForFreshLoad();
+    // ninja runs several jobs in a plain build, too.
+    const becomesParallel = builder.kind === 'make' && nodes.freeSlots > 1;
     const options = await this.#localSteps.optionsFor(tool, plan, builder, nodes);
-    tool.start(options.length === 0 ? plan : { ...plan, ...builder.place(options) });
+    const start = options.length === 0 ? plan : { ...plan, ...builder.place(options) };
+    if (becomesParallel) this.#advice.noteEndWithAddedJobs(await tool.run(start));
+    else tool.start(start);
   }
 
   async #onCompiler(file: CaughtProgram): Promise<void> {

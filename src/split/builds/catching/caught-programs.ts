@@ -108,9 +108,18 @@ export class CaughtProgram {
   }
 
   /** Has the catcher become the program. */
-  start({ env, firstArgs = [], lastArgs = [] }: StartChanges): void {
-    const args = `${shellWords(firstArgs)} "$@" ${shellWords(lastArgs)}`;
-    this.#answerLast(`${exportsOf(env)} mw_exec "$mw_real" ${args}`);
+  start(changes: StartChanges): void {
+    this.#answerLast(`${exportsOf(changes.env)} ${execOf(changes)}`);
+  }
+
+  /**
+   * Runs the program, and waits for its end.
+   * @returns its exit code; null if the catcher has gone
+   */
+  async run(changes: StartChanges): Promise<number | null> {
+    const code = await this.#run(`${exportsOf(changes.env)} mw_run_and_exit ${execOf(changes)}`);
+    this.#end();
+    return code;
   }
 
   /** Ends the catcher as `which` ends that has found a program. */
@@ -210,6 +219,9 @@ export class CaughtProgram {
     for (const ending of FILE_ENDINGS) rmSync(this.#path + ending, { force: true });
   }
 }
+
+const execOf = ({ firstArgs = [], lastArgs = [] }: StartChanges): string =>
+  `mw_exec "$mw_real" ${shellWords(firstArgs)} "$@" ${shellWords(lastArgs)}`;
 
 const exportsOf = (env: StartChanges['env']): string =>
   Object.entries(env)
