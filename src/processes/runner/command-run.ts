@@ -134,7 +134,7 @@ export class CommandRun {
 
     this.#host.starter.giveUpSearch();
     // If there is no process yet, `#follow` ends it as soon as there is one.
-    if (this.#started !== null) this.#endTree(this.#started);
+    if (this.#started !== null) this.#beginToEndProcesses(this.#started);
   }
 
   /** Called when a reader has taken output, so that the command may write more. */
@@ -185,7 +185,7 @@ export class CommandRun {
     const { launch, stdin } = this.#host;
     const started = this.#noteStart(spawned);
     this.#connectStreams(spawned);
-    if (this.#cause !== null) this.#endTree(started);
+    if (this.#cause !== null) this.#beginToEndProcesses(started);
 
     // The wait in a cluster's queue does not count as running time.
     if (launch !== null) await launch.waitUntilBegun(started.exited);
@@ -242,14 +242,16 @@ export class CommandRun {
     this.#timeLimit = setTimeout(() => this.end('timeout'), Math.min(ms, DURATION_MS_MAX));
   }
 
-  #endTree(started: StartedCommand): void {
+  #beginToEndProcesses(started: StartedCommand): void {
     this.#ending = this.#signalThenKill(started);
     started.steering.close();
-    // `#follow` awaits this only after the command's exit. An earlier failure must not count as
-    // unhandled.
-    this.#ending.catch((error: unknown) =>
-      this.#host.log.error('cannot end a tree', { error: messageOf(error) }),
-    );
+    // `#follow` awaits this only after the command's exit, which would not come without a signal.
+    // The scan fails, for instance, if the command has left no room for a process of `ps`.
+    this.#ending.catch((error: unknown) => {
+      const facts = { job: this.#order.job, error: messageOf(error) };
+      this.#host.log.error('cannot end the processes of a command in order', facts);
+      started.processTree.signalGroup('SIGKILL');
+    });
   }
 
   async #signalThenKill({ processTree, exited }: StartedCommand): Promise<void> {
