@@ -709,20 +709,29 @@ describe('a tree that changes without a job', () => {
     expect(p.notices).toHaveLength(1);
   });
 
-  it('edits and commits that no job has made in a tree wait for the `apply` that one notice names, also past `git gc`', async () => {
+  const PLANT = 'echo "# planted" >> Makefile; git commit -qam planted; echo x > x.log';
+
+  /** Somebody edits and commits in a tree, and then a job runs there. */
+  async function jobAfterPlanting() {
     const p = await inProcess.project(LETTERS);
     await p.run('n1', 'true');
-    const line = 'echo "# planted" >> Makefile; git commit -qam planted; echo x > x.log';
-    await p.stranger('n1', line);
-    expect((await p.run('n1', 'cat Makefile; git gc -q --prune=now')).stdout).not.toContain(
-      'planted',
-    );
-    expect(await p.here.only('git gc -q --prune=now; cat Makefile; git log --all')).not.toContain(
-      'planted',
-    );
+    await p.stranger('n1', PLANT);
+    const { stdout: makefileOfJob } = await p.run('n1', 'cat Makefile; git gc -q --prune=now');
+    return { p, makefileOfJob };
+  }
+
+  it('an edit that no job has made in a tree is seen neither by the next job nor here', async () => {
+    const { p, makefileOfJob } = await jobAfterPlanting();
+    expect(makefileOfJob).not.toContain('planted');
+    expect(await p.here.only('cat Makefile; git log --all')).not.toContain('planted');
+  });
+
+  it('the `apply` that a notice names brings what no job has made in a tree, also past `git gc` at both ends', async () => {
+    const { p } = await jobAfterPlanting();
+    await p.here.only('git gc -q --prune=now');
     await p.settle();
     await p.must('apply', jobToApply(p));
-    await p.inFolder(p.one, line);
+    await p.inFolder(p.one, PLANT);
     await p.expectAsIfAllRanHere();
   });
 

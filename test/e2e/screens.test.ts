@@ -219,6 +219,7 @@ describe('the summary of a split run without a terminal', () => {
 it.each(['printf before', 'printf before >&2'])(
   'without a terminal, the first line about a split call is not joined to `%s`',
   async (before) => {
+    // Only a test runner that the PATH finds is caught in the midst of a line.
     const root = mesh.folder('own-runner');
     writeTree(root, {
       '.meshwork.toml': '[split]\nlist = "echo a; echo b"\nrun = "own-tests {}"\n',

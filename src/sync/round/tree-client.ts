@@ -300,7 +300,7 @@ export class TreeClient implements Endpoint {
     return (await this.#call({ op: 'writtenFiles', paths: asked, sinceMs })).value;
   }
 
-  async countInSiblings(sample: TreeCallOf<'siblings'>['sample']): Promise<number> {
+  async openSiblingsAndCount(sample: TreeCallOf<'siblings'>['sample']): Promise<number> {
     return (await this.#call({ op: 'siblings', sample })).value;
   }
 

@@ -128,10 +128,14 @@ export class NodeReplies {
    * been lost.
    */
   expireOldestRefusals(count: number): void {
-    this.#fullForSlotless.clear();
-    this.locks.unblock();
     for (const node of [...this.#refusedAtMs.keys()].slice(0, count))
       this.#refusedAtMs.delete(node);
+  }
+
+  /** Lets all nodes be asked again for locks, and for jobs that need no slot. */
+  expireLockAndSlotlessRefusals(): void {
+    this.#fullForSlotless.clear();
+    this.locks.unblock();
   }
 
   /**

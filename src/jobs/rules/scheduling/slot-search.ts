@@ -120,6 +120,7 @@ export class SlotSearch {
     if (this.#retryAtMs === null || nowMs < this.#retryAtMs) return;
     this.#retryAtMs = null;
 
+    this.#shared.replies.expireLockAndSlotlessRefusals();
     this.#shared.replies.expireOldestRefusals(NODES_TRIED_MAX);
     this.#queue.reconsiderAll(nowMs);
   }

@@ -28,6 +28,7 @@ export async function filesToOffer(
 
   const step = Math.ceil(newFiles.length / SAMPLE_FILES_MAX);
   const sample = newFiles.filter((_, at) => at % step === 0);
-  const matches = await tree.countInSiblings(sample.map(({ path, size }) => [path, size]));
+  // This call also lets the node take offers, until the round ends.
+  const matches = await tree.openSiblingsAndCount(sample.map(({ path, size }) => [path, size]));
   return matches >= sample.length * MATCHING_SHARE_MIN ? newFiles : [];
 }

@@ -38,7 +38,7 @@ it.each(LINE_TABLE)('the needs of $line are found', ({ line, expected }) => {
   expect(ofLine(line).doubt).toBeNull();
 });
 
-it('no shell reads the words of an argv', () => {
+it('in an argv, ~ and $HOME are not expanded, and a blank splits no word', () => {
   const argv = ['cp', '~/x', '$HOME/y', '../*', '/srv/a b'];
   expect(shown(needs({ kind: 'argv', argv }))).toEqual([
     'r $HOME/y',
