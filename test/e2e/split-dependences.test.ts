@@ -73,6 +73,13 @@ describe.skipIf(MOCHA === null)('mocha', LONG, () => {
     expect(splitOver(await mesh.project(files).split('mocha'))).toEqual(BOTH);
   });
 
+  it('mocha is split if a test removes the handler of the exit that it has set', async () => {
+    const test =
+      "it('shuts down', () => { const end = () => {}; process.on('exit', end).off('exit', end); });";
+    const project = mesh.project({ 'test/a.js': test, 'test/b.js': test });
+    expect(splitOver(await project.split('mocha'))).toEqual(BOTH);
+  });
+
   it('mocha with root hooks around each test is split, and prints one total', async () => {
     const project = mesh.project({
       'test/a.js': "it('passes', () => {}); it('later');",
@@ -244,6 +251,7 @@ def test_skips(): pytest.skip()
 def test_later(): pass
 def test_slow(): pass`;
     const conftest = `import os, pytest
+@pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(item, nextitem):
     if item.name == "test_it": os.environ.pop("USER_OF_TEST", None)
 @pytest.fixture(scope="session")

@@ -36,7 +36,7 @@ export function describeDependence(dependence: Dependence): string {
 
 /** For a split that counts: such a hook may have judged what leaves no trace in the project. */
 export const teardownNotice = (hook: string): string =>
-  `each part ran ${hook} for itself, so no run of it saw all tests. If it only cleans up, \`independent = true\` under [split] in .meshwork.toml ends this notice`;
+  `each part ran ${hook} for itself, where it saw only that part's tests. If it checks nothing, \`independent = true\` under [split] in .meshwork.toml ends this notice`;
 
 function describeClash({ kind, path }: WriteClash): string {
   if (kind === 'deleted older')

@@ -91,25 +91,26 @@ function settingsOf(mocha) {
   };
 }
 
-let hasExitHandler = false;
+const EXIT_EVENTS = ['exit', 'beforeExit'];
+const exitHandlersOfProject = new Set();
 
 /** Compilers and other libraries have such handlers, too, but only to save or remove their files. */
-function noteExitHandler(event) {
-  if (event !== 'exit' && event !== 'beforeExit') return;
+function noteExitHandler(event, handler) {
+  if (!EXIT_EVENTS.includes(event)) return;
   const frames = String(new Error().stack).split('\n').slice(1);
-  const caller = frames.find((frame) => !frame.includes(__filename) && !/[( ]node:/.test(frame));
-  hasExitHandler ||= caller === undefined || !caller.includes('/node_modules/');
+  // Libraries such as nyc wrap `process.emit`, so their frames lie above that of Node.js.
+  const callers = frames.slice(frames.findIndex((frame) => frame.includes('_addListener')) + 1);
+  const caller = callers.find((frame) => !frame.includes(__filename) && !/[( ]node:/.test(frame));
+  if (caller === undefined || !caller.includes('/node_modules/'))
+    exitHandlersOfProject.add(handler);
 }
 
-/** Hooks and tests may set such a handler, too, which the listing can't see. */
-function watchExitHandlers(runner) {
-  if (runner.isParallelMode()) return;
-  process.on('newListener', noteExitHandler);
-  // Mocha sets its own after the run.
-  runner.on('end', () => process.off('newListener', noteExitHandler));
+/** @returns {string | null} null unless such a handler is still set */
+function exitHandlerName() {
+  const handlers = EXIT_EVENTS.flatMap((event) => process.listeners(event));
+  const isAnySet = handlers.some((handler) => exitHandlersOfProject.has(handler));
+  return isAnySet ? "a handler of the process's exit" : null;
 }
-
-const exitHandlerName = () => (hasExitHandler ? "a handler of the process's exit" : null);
 
 /** @returns {string | null} the name of what runs after all tests, in their process */
 function hookAfterAll(mocha, { suite }) {
@@ -155,6 +156,7 @@ function reportTests(runner, units) {
   const ran = new Map(units.map((unit) => [unit, 0]));
   let hasEnded = false;
   let failureOfAll = null;
+  let exitHandler = null;
   let lastMs = now();
   const note = (test) => {
     cases.push(test);
@@ -175,11 +177,14 @@ function reportTests(runner, units) {
       test.unit === '' || (runnable.type !== 'test' && runnable.parent?.root);
     if (belongsToAllFiles) failureOfAll ??= test.name;
   });
-  runner.on('end', () => (hasEnded = true));
+  runner.on('end', () => {
+    hasEnded = true;
+    exitHandler = exitHandlerName();
+  });
   process.on('exit', () => {
     const isCutShort = !hasEnded || Boolean(runner['_abort']);
     const found = { ran: [...ran], cases, isCutShort, failureOfAll };
-    writeFileSync(report, JSON.stringify({ ...found, hookAfterAll: exitHandlerName() }));
+    writeFileSync(report, JSON.stringify({ ...found, hookAfterAll: exitHandler }));
   });
 }
 
@@ -210,7 +215,8 @@ function part(mocha) {
   extendRunner(mocha, {
     prepare: (runner) => {
       reportTests(runner, unitsThatCountAsRun);
-      watchExitHandlers(runner);
+      // Hooks and tests may set a handler of the exit, too, which the listing can't see.
+      if (!parallel) process.on('newListener', noteExitHandler);
     },
     begin: (runner) => keepTests(runner.suite, units),
   });

@@ -41,8 +41,10 @@ JUNIT_FIXTURES = {"record_testsuite_property", "record_xml_attribute"}
 # pytest's own plugins reorder tests only to save time.
 REORDERING_BUILTINS = ("funcmanage", "lfplugin", "nfplugin")
 
-# These end after the last test. pytest-xdist has the last one, and passes it what a worker has gathered.
-HOOKS_AFTER_ALL = ("pytest_sessionfinish", "pytest_runtestloop", "pytest_terminal_summary", "pytest_unconfigure", "pytest_testnodedown")
+# pytest calls these once, and they end after the last test.
+HOOKS_AFTER_ALL = ("pytest_sessionfinish", "pytest_runtestloop", "pytest_terminal_summary", "pytest_unconfigure")
+# pytest-xdist passes this one what a worker has gathered.
+HOOK_AFTER_WORKER = "pytest_testnodedown"
 # These can tell the last test by their argument `nextitem`.
 HOOKS_WITH_NEXT_ITEM = ("pytest_runtest_protocol", "pytest_runtest_teardown")
 
@@ -102,7 +104,7 @@ class Listing:
             plugins=plugins_of(config),
             settings=settings_of(config, self.args),
             is_parallel=is_parallel,
-            hook_after_all=hook_after_all(session),
+            hook_after_all=hook_after_all(session, is_parallel),
             # The main process of pytest-xdist is not told which tests its workers deselect.
             deselected=[] if is_parallel else self.deselected,
             has_coverage=self.has_cov_plugin or running_coverage() is not None,
@@ -158,13 +160,14 @@ def check_coverage_run(has_cov_plugin):
     allow_empty_coverage()
 
 
-def hook_after_all(session):
+def hook_after_all(session, is_parallel):
     """Names a hook that may judge what the tests have left in memory. The replay has only their reports to give it."""
     hooks = session.config.hook
-    for name in (*HOOKS_AFTER_ALL, *HOOKS_WITH_NEXT_ITEM):
+    after_all = (*HOOKS_AFTER_ALL, HOOK_AFTER_WORKER) if is_parallel else HOOKS_AFTER_ALL
+    for name in (*after_all, *HOOKS_WITH_NEXT_ITEM):
         for function in implementations_of(hooks, name):
             code = function.__code__
-            if is_project_file(code.co_filename) and (name in HOOKS_AFTER_ALL or uses_variable(code, "nextitem")):
+            if is_project_file(code.co_filename) and (name in after_all or uses_variable(code, "nextitem")):
                 return f"{name} in {unit_of(code.co_filename)}"
     # An installed plugin does not know the project. Tests reach its memory through its fixtures.
     packages_in_use = packages_of_fixtures(session.items) - {"_pytest"}
@@ -175,8 +178,7 @@ def hook_after_all(session):
 
 
 def implementations_of(hooks, name):
-    hook = getattr(hooks, name, None)
-    return [] if hook is None else [inspect.unwrap(one.function) for one in hook.get_hookimpls()]
+    return [inspect.unwrap(one.function) for one in getattr(hooks, name).get_hookimpls()]
 
 
 def uses_variable(code, name):

@@ -91,18 +91,20 @@ class EndWatch:
         yield
         fixturedef.addfinalizer(end.watch)
 
-    @pytest.hookimpl(hookwrapper=True, trylast=True)
-    def pytest_runtest_teardown(self, item, nextitem):
-        # The session is not set up if marks have skipped all tests.
-        ends_session = nextitem is None and item.session in item.session._setupstate.stack
-        if not ends_session:
-            yield
-            return
-        # The session's finalizers run after those of the last test, and this one is the first of them.
-        end = SharedEnd("a finalizer of the session")
-        item.session.addfinalizer(end.watch)
-        yield
-        end.stop_watching()
+    def pytest_sessionstart(self, session):
+        add_finalizer = session.addfinalizer
+
+        def add_watched_finalizer(finalizer):
+            # By its own finalizers pytest ends the fixtures, which are watched one by one.
+            is_of_pytest = package_of(sys._getframe(1).f_globals) in OWN_PACKAGES
+            if is_of_pytest:
+                add_finalizer(finalizer)
+                return
+            end = SharedEnd("a finalizer of the session")
+            for step in (end.stop_watching, finalizer, end.watch):
+                add_finalizer(step)
+
+        session.addfinalizer = add_watched_finalizer
 
 
 class SharedEnd:
@@ -110,7 +112,7 @@ class SharedEnd:
 
     def __init__(self, name):
         self.name = name
-        self.profiler = sys.getprofile()
+        self.profiler = None
         # For each function that has run, the line at which it began or went on.
         self.entered = {}
 
