@@ -1,4 +1,5 @@
 // Keeps how to take back each thing that `meshwork add` has done on the other machine.
+import { fileFault } from '../../platform/files/file-fault.ts';
 import { messageOf, withSequel } from '../../util/index.ts';
 
 interface UndoStep {
@@ -59,5 +60,5 @@ export async function undoAfter(
     notUndone.length === 0
       ? `${host} is as it was`
       : `at ${host} this could not be undone: ${notUndone.join(', ')}`;
-  return withSequel(error, state);
+  return withSequel(fileFault(error, "MESHWORK_HOME's disk") ?? error, state);
 }
