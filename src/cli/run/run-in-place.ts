@@ -48,15 +48,15 @@ export async function runInPlace(
 
   const [program = '', ...words] = argvOf(spec, options);
   lendScreen();
+  // Ctrl-C at the terminal reaches the command by itself. Only the command decides whether a signal
+  // ends it, since no daemon would clean up after this process. That must hold from its start on.
+  onEverySignal((signal) => signal !== 'SIGINT' && child.kill(signal), options.nohup);
   const child = spawn(program, words, {
     cwd: spec.cwd,
     env: { ...inheritedEnvironment(), ...spec.env },
     stdio: stdioOf(options, stdinRead !== null, openFds),
   });
   if (stdinRead !== null && child.stdin !== null) forwardStdin(stdinRead, child.stdin);
-  // Ctrl-C at the terminal reaches the command by itself. Only the command decides whether a signal
-  // ends it, since no daemon would clean up after this process.
-  onEverySignal((signal) => signal !== 'SIGINT' && child.kill(signal), options.nohup);
 
   const [code, signal] = (await once(child, 'close')) as [number | null, string | null];
   if (options.trace === true) printTimes(startedMs);
