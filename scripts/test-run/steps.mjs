@@ -72,6 +72,7 @@ export class Steps {
       'node_modules/vitest/vitest.mjs',
       'run',
       '--reporter=dot',
+      '--reporter=./scripts/test-run/early-failures.mjs',
       '--reporter=json',
       `--outputFile.json=${report}`,
       `--maxWorkers=${workers}`,
