@@ -169,7 +169,8 @@ class FileJournal {
     this.#isClosed = true;
     // Failures are ignored here: the callers of `rewrite` and `sync` get them.
     await Promise.allSettled([this.#rewriting]);
-    await Promise.allSettled([this.#syncing]);
+    // A `sync` that has waited for one flush begins the next.
+    while (this.#syncing !== null) await Promise.allSettled([this.#syncing]);
     closeSync(this.#fd);
   }
 

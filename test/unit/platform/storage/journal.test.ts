@@ -108,9 +108,32 @@ describe('a journal', () => {
       journal.append({ n });
       return journal.sync();
     });
-    await expect(Promise.all(syncs)).resolves.toHaveLength(200);
-    await journal.sync();
+    const outcomes = await Promise.allSettled(syncs);
     await journal.close();
+
+    expect(outcomes.filter(({ status }) => status === 'rejected')).toEqual([]);
+  });
+
+  it('a journal answers a sync that has nothing new to flush', async () => {
+    const { journal } = openJournal(file());
+    journal.append({ n: 1 });
+    await journal.sync();
+
+    await expect(journal.sync()).resolves.toBeUndefined();
+    await journal.close();
+  });
+
+  it('a journal closes only after a sync that waits for its turn', async () => {
+    const { journal } = openJournal(file());
+    const synced: number[] = [];
+    for (const n of [1, 2]) {
+      journal.append({ n });
+      void journal.sync().then(() => synced.push(n));
+    }
+
+    await journal.close();
+
+    expect(synced).toEqual([1, 2]);
   });
 });
 
