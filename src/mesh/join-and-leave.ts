@@ -111,7 +111,7 @@ export class JoinAndLeave {
    * @throws MeshError `roster_corrupt`, `port_in_use`, `io`
    */
   async start(): Promise<void> {
-    const roster = loadRoster(this.#options.home.trust) ?? this.#meshOfOne();
+    const roster = loadRoster(this.#options.home.trust) ?? this.#makeAndStoreMeshOfOne();
     const isOwnRoster = roster.statements.some(
       ({ statement }) => statement.kind === 'grant' && statement.node === this.id,
     );
@@ -357,7 +357,7 @@ export class JoinAndLeave {
 
     this.#identity = await renewIdentity(this.#options.home.identity, Date.now());
     this.#inviter = this.#newInviter();
-    await this.#enterMesh(this.#meshOfOne(), port);
+    await this.#enterMesh(this.#makeAndStoreMeshOfOne(), port);
     this.#options.audit.append({ event: 'trust', by: this.id, outcome: `left mesh ${leftId}` });
   }
 
@@ -365,8 +365,8 @@ export class JoinAndLeave {
     return new Inviter(this.#identity.identity, () => this.mesh, this.#options.log);
   }
 
-  /** Makes a mesh of this node alone, and stores it so that its id stays. */
-  #meshOfOne(): MeshToEnter {
+  /** It is stored so that its id stays. */
+  #makeAndStoreMeshOfOne(): MeshToEnter {
     const { meshId, genesis } = createGenesis(
       this.#identity.identity,
       this.#options.name,

@@ -173,11 +173,18 @@ describe('projects of any name', () => {
     },
   );
 
+  const STEP = { folder: '', run: 'true', tool: '', inputs: [], makes: [] };
+
+  it('a preparation step whose paths lie in its project is accepted', async () => {
+    const session = await leased();
+    expect(await session.whole(FILES, { prepare: [STEP] })).toMatchObject({ t: 'ws.ready' });
+  });
+
   it.each([{ folder: '../..' }, { inputs: ['/no-such-folder/file'] }, { makes: ['../../.venv'] }])(
-    'projects with a preparation of %j are refused',
-    async (over) => {
+    'a preparation step with a path outside of its project, as in %j, is refused',
+    async (pathOutside) => {
       const session = await leased();
-      const step = { folder: '', run: 'touch ran', tool: '', inputs: [], makes: [], ...over };
+      const step = { ...STEP, ...pathOutside };
       expect(await session.whole(FILES, { prepare: [step] })).toMatchObject({
         t: 'ws.failed',
         code: 'refused',

@@ -40,12 +40,13 @@ beforeAll(async () => {
   expect(code, stderr.toString()).toBe(0);
 });
 
-async function follow({ leftOut }: { readonly leftOut: string }): Promise<void> {
+/** Makes the homes, and returns what runs a script in that of `desk`. */
+async function shellAtDesk(way: string) {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-start-')));
   const home = join(folder, 'desk');
   writeTree(home, PROFILE_FOR_OWN_NODE);
   const tower =
-    leftOut === BY_SSH ? null : await SshMachine.start(join(folder, 'tower'), { env: SETTINGS });
+    way === BY_SSH ? await SshMachine.start(join(folder, 'tower'), { env: SETTINGS }) : null;
   tower?.configureClient([], 'tower');
   if (tower !== null) writeTree(tower.home, PROFILE_FOR_OWN_NODE);
   const env = {
@@ -65,27 +66,42 @@ async function follow({ leftOut }: { readonly leftOut: string }): Promise<void> 
     await until('nothing runs there', () => processesAt(folder).length === 0, TREE_GONE_MS_MAX);
     rmSync(folder, { recursive: true, force: true });
   });
+  return { home, bash };
+}
 
-  const page = BLOCKS.filter((block) => !block.includes(leftOut)).join('');
+function scriptOfGuide(way: string): string {
+  const otherWay = way === BY_SSH ? ON_THIS_MACHINE : BY_SSH;
+  const page = BLOCKS.filter((block) => !block.includes(otherWay)).join('');
   expect(page).toMatch(/^npm ci && npm pack\n/);
-  const script = page.replace('npm ci && npm pack', `cp ${packed}/*.tgz .`);
-  const ran = await bash(`set -ev -o pipefail\n${script}`);
+  return page.replace('npm ci && npm pack', `cp ${packed}/*.tgz .`);
+}
+
+async function followGuide(way: string): Promise<void> {
+  const { home, bash } = await shellAtDesk(way);
+
+  const ran = await bash(`set -ev -o pipefail\n${scriptOfGuide(way)}`);
+
   const said = ran.stdout.toString();
   expect(ran.code, said).toBe(0);
-  expect(said).toMatch(/^ +tower +(alive|overloaded) /m);
-  expect(said).toMatch(/^\.\/hello\nhello$/m);
-  expect(said).toMatch(/^\+\/\/ from tower$/m);
-  expect(readFileSync(join(home, 'hello/hello.c'), 'utf8')).not.toContain('from tower');
-  expect(said).toMatch(/8 files on (desk and tower|tower and desk): 8 passed/);
+  expect(said, '`status` lists tower').toMatch(/^ +tower +(alive|overloaded) /m);
+  expect(said, 'the program from tower runs').toMatch(/^\.\/hello\nhello$/m);
+  expect(said, '`diff` shows the edit').toMatch(/^\+\/\/ from tower$/m);
+  expect(
+    readFileSync(join(home, 'hello/hello.c'), 'utf8'),
+    '`undo` has taken it back',
+  ).not.toContain('from tower');
+  expect(said, 'the suite is split').toMatch(
+    /8 files on (desk and tower|tower and desk): 8 passed/,
+  );
 }
 
 it.skipIf(lacks('make', 'cc', 'sshd'))(
   'the guide to getting started works with a machine that ssh reaches',
-  () => follow({ leftOut: ON_THIS_MACHINE }),
+  () => followGuide(BY_SSH),
   PAGE_MS_MAX,
 );
 it.skipIf(lacks('make', 'cc'))(
   'the guide to getting started works with a second node on this machine',
-  () => follow({ leftOut: BY_SSH }),
+  () => followGuide(ON_THIS_MACHINE),
   PAGE_MS_MAX,
 );

@@ -9,6 +9,7 @@ import type { RunObject } from '../../src/client/types.ts';
 import { lacks } from '../fixtures/needs.ts';
 import type { PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 
 const mesh = new RoundsMesh(['n1']);
 const inProcess = new RoundsInProcess();
@@ -32,23 +33,34 @@ async function followAdvice(p: PlayedProject, { notices }: RunObject, path: stri
 }
 
 describe('what a command wrote and did not bring home', () => {
-  it.each([
+  describe.each([
     ['that leads out', {}],
     ['that .meshworkignore names', { '.meshworkignore': 'results\n' }],
-  ])(
-    'a file that stays there below a link %s comes home by the command that its notice advises',
-    async (_, files) => {
+  ])('a link %s', (kind, files) => {
+    const writtenAndFetched = sharedRun(async () => {
       const p = await mesh.project(files);
       await p.here.only(LINK_OUT);
       const ran = await p.play('n1', WRITE_RESULT);
+      await followAdvice(p, ran, 'results');
+      // The advised command puts the node's name before that of the link.
+      const fetched = { score: p.text('n1-results/run2/score'), isLinkKept: isLink(p, 'results') };
+      return { ran, fetched, ranNext: await p.play('n1', 'true') };
+    });
+
+    it(`a file that stays there below a link ${kind} is reported with its reason`, async () => {
+      const { ran } = await writtenAndFetched();
       expect(ran.changes.left_there).toEqual([{ path: 'results', files: 1, bytes: 3 }]);
       expect(ran.notices.join('\n')).toContain('results stays on n1, since it is a link here');
-      await followAdvice(p, ran, 'results');
-      expect(p.text('n1-results/run2/score')).toBe('42\n');
-      expect(isLink(p, 'results')).toBe(true);
-      expect(leftPaths(await p.play('n1', 'true'))).toEqual([]);
-    },
-  );
+    });
+
+    it(`the advised command brings a file below a link ${kind} home, beside the link`, async () => {
+      expect((await writtenAndFetched()).fetched).toEqual({ score: '42\n', isLinkKept: true });
+    });
+
+    it(`a file below a link ${kind} is not reported again once it was fetched`, async () => {
+      expect(leftPaths((await writtenAndFetched()).ranNext)).toEqual([]);
+    });
+  });
 
   it('a new key that --out matches only by a wildcard replaces the one here only by the advised command, with a way back', async () => {
     const p = await mesh.project({});

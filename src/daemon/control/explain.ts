@@ -112,41 +112,49 @@ export class ExplainService {
 
   /** @returns the reasons against each node: those of the submission, and those that it answers */
   async #askNodes(submission: Submission, placement: Placement): Promise<Refusals> {
-    const candidates = placement.kind === 'candidates' ? placement.ordered : [];
-    const rejected = this.#reachableRejected(submission, new Set(candidates.map(({ id }) => id)));
+    const accepted = placement.kind === 'candidates' ? placement.ordered : [];
+    const rejectedToAsk = this.#reachableRejected(
+      submission,
+      new Set(accepted.map(({ id }) => id)),
+    );
 
     const refusals = new Map(submission.leftOut);
     const addRefusal = (id: NodeId, reasons: readonly Reason[]): void => {
       if (reasons.length > 0) refusals.set(id, [...(refusals.get(id) ?? []), ...reasons]);
     };
     await Promise.all([
-      ...candidates.map(async (node) =>
+      ...accepted.map(async (node) =>
         addRefusal(node.id, await this.#ask(node.id, submission, node)),
       ),
-      ...rejected.map(async (id) => {
-        const answered = await this.#ask(id, submission);
-        const knownReasons = placement.rejected.find((node) => node.id === id)?.reasons ?? [];
-        addRefusal(
-          id,
-          answered.filter((reason) => isFurtherReason(reason, knownReasons, submission)),
-        );
-      }),
+      ...rejectedToAsk.map(async (id) =>
+        addRefusal(id, await this.#askForFurtherReasons(id, submission, placement)),
+      ),
     ]);
     return refusals;
   }
 
+  async #askForFurtherReasons(
+    id: NodeId,
+    submission: Submission,
+    { rejected }: Placement,
+  ): Promise<Reason[]> {
+    const answered = await this.#ask(id, submission);
+    const knownReasons = rejected.find((node) => node.id === id)?.reasons ?? [];
+    return answered.filter((reason) => isFurtherReason(reason, knownReasons, submission));
+  }
+
   /**
-   * Reachable nodes that are not candidates. Empty if the user chose the node, which rules out all
+   * Reachable nodes that placement has not accepted. Empty if the user chose the node, which rules out all
    * others.
    */
-  #reachableRejected(submission: Submission, candidates: ReadonlySet<NodeId>): NodeId[] {
+  #reachableRejected(submission: Submission, accepted: ReadonlySet<NodeId>): NodeId[] {
     const { kind } = submission.placement.target;
     if (kind === 'node' || kind === 'local') return [];
     return this.#origin
       .candidates()
       .filter(
         (node) =>
-          !node.isSelf && node.reachable && node.state === 'alive' && !candidates.has(node.id),
+          !node.isSelf && node.reachable && node.state === 'alive' && !accepted.has(node.id),
       )
       .map((node) => node.id);
   }

@@ -133,6 +133,7 @@ export interface OriginForScheduler {
 export interface OriginForSync {
   /** Gives an input to the scheduler. */
   readonly post: (input: OriginInput) => void;
+  /** Whether the job is unfinished, or has ended as "unknown" and still runs. */
   isOpen(job: JobId): boolean;
   /** Whether the job has its slot, and waits only for its files or for its start. */
   isAboutToStart(job: JobId): boolean;

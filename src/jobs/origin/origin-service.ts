@@ -393,6 +393,7 @@ export class OriginService
   // News and questions of sync.
 
   isOpen(job: JobId): boolean {
+    // Most open jobs are active, and need no list to be built.
     return this.#jobs.has(job) || this.openJobs.includes(job);
   }
 

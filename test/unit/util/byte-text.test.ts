@@ -7,9 +7,11 @@ import { fewer } from '../../fixtures/short-run.ts';
 describe('byte strings', () => {
   it('byte strings are decoded as the platform decodes UTF-8, damage included', () => {
     fc.assert(
-      fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
-        const text = Buffer.from(bytes).toString('latin1');
-        expect(textOfBytes(text)).toBe(new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes));
+      fc.property(fc.uint8Array({ maxLength: 40 }), (array) => {
+        const bytes = Buffer.from(array).toString('latin1');
+        expect(textOfBytes(bytes)).toBe(
+          new TextDecoder('utf-8', { ignoreBOM: true }).decode(array),
+        );
       }),
       { numRuns: fewer(3000) },
     );
