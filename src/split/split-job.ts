@@ -130,7 +130,7 @@ async function whyNotFromHere(
     : 'the options rule out this machine, and the command names no runner that meshwork knows';
 }
 
-function hasDemands({ target, requires }: JobSpec): boolean {
+export function hasDemands({ target, requires }: JobSpec): boolean {
   const { os, arch, capabilities, cpus, memory_bytes: memory } = requires;
   return (
     target.kind === 'node' ||

@@ -7,12 +7,10 @@ import { environmentOf } from '../../client/job-spec.ts';
 import type { Home, JobSpec, StopSignal } from '../../client/types.ts';
 import { STOP_SIGNALS } from '../../platform/shared-signals.ts';
 import { withoutJobServer } from '../../protocol/jobs/inherited-variables.ts';
-import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { MeshError } from '../../util/index.ts';
 import { withoutCatchers } from '../catching.ts';
 import { Session, type SessionOrders } from '../session.ts';
 import { byNameInPath, type Variables } from '../variables.ts';
-import { describeUnsplit } from './call-record.ts';
 import type { CallResult } from './call-result.ts';
 import { CaughtCall } from './caught-call.ts';
 import {
@@ -26,7 +24,7 @@ import type { TestCase, TestRunner, TestRunnerCall } from './test-runner.ts';
 import { CUSTOM_TEST_RUNNER, customTestRunner } from './test-runners/custom/custom.ts';
 import { TEST_RUNNERS } from './test-runners/index.ts';
 import { type CallStreams, ChildPrograms, type LocalCall } from './this-machine.ts';
-import { runAsCaught } from './whole-run.ts';
+import { runUnplanned } from './unplanned-run.ts';
 
 /**
  * A catcher that a signal ends can't pass it on, so this process looks this often whether its
@@ -131,7 +129,7 @@ async function resultOf(
     try {
       prepared = await CaughtCall.prepare({ ...caught, ...ofRun, api: await connecting });
     } catch (error) {
-      if (error instanceof MeshError) return await resultWithoutDaemon(caught, error);
+      if (error instanceof MeshError) return await runUnplanned(caught, ofRun.spec, error.message);
       throw error;
     }
 
@@ -158,22 +156,6 @@ function specOf({ call, here }: LocalCall, orders: SessionOrders): JobSpec {
     ...withInheritance(orders.spec, here.inheritance),
     cwd: call.cwd,
     ...environmentOf(named, call.env, '--env'),
-  };
-}
-
-async function resultWithoutDaemon(caught: LocalCall, error: MeshError): Promise<CallResult> {
-  const { exitCode, report, ranNoTest } = await runAsCaught(caught);
-  return {
-    exitCode,
-    ranNoTest,
-    noun: 'file',
-    units: report?.ran.size ?? 0,
-    cases: report?.cases.map((one) => ({ ...one, node: '' })) ?? null,
-    notices: [describeUnsplit({ kind: 'not possible', why: error.message })],
-    parts: [],
-    places: [],
-    changes: NO_CHANGES,
-    aloneMs: null,
   };
 }
 

@@ -72,6 +72,10 @@ export class ChildPrograms implements ThisMachine {
     if (signal !== 'SIGINT') for (const child of this.#running) child.kill(signal);
   }
 
+  get isStopped(): boolean {
+    return this.#stoppedBy !== null;
+  }
+
   /** @throws CannotSplit if the program prints more than ANSWER_BYTES_MAX */
   async ask(argv: readonly string[], options: ProgramOptions = {}): Promise<Answer> {
     const printed = { stdout: new Array<Buffer>(), stderr: new Array<Buffer>() };

@@ -1,0 +1,43 @@
+// What becomes of a caught call if the daemon can't say where it may run, as after a crash.
+import type { JobSpec } from '../../client/types.ts';
+import { NO_CHANGES } from '../../protocol/sync/changes.ts';
+import { hasDemands } from '../split-job.ts';
+import { describeUnsplit } from './call-record.ts';
+import type { CallResult } from './call-result.ts';
+import type { LocalCall } from './this-machine.ts';
+import { lostVerdict, runAsCaught } from './whole-run.ts';
+
+/** Only the daemon knows the name of this node. */
+const UNKNOWN_NODE = '';
+
+const WITHOUT_JOBS = {
+  noun: 'file',
+  units: 0,
+  notices: [],
+  parts: [],
+  places: [],
+  changes: NO_CHANGES,
+  aloneMs: null,
+} as const;
+
+/**
+ * Runs the call whole on this machine, unless the user's options may rule that out.
+ * @param why what went wrong when the daemon was asked
+ */
+export async function runUnplanned(
+  caught: LocalCall,
+  spec: JobSpec,
+  why: string,
+): Promise<CallResult> {
+  const mayBeRuledOut = hasDemands(spec) || spec.sync?.clean === true;
+  if (mayBeRuledOut) return { ...WITHOUT_JOBS, ...lostVerdict(why) };
+
+  const { exitCode, report, ranNoTest } = await runAsCaught(caught);
+  const notices = [describeUnsplit({ kind: 'not possible', why })];
+  const ran = { ...WITHOUT_JOBS, exitCode, ranNoTest, notices };
+  // A test runner reports the tests that a signal has ended as failed.
+  if (caught.here.isStopped) return { ...ran, cases: null, isCancelled: true };
+
+  const cases = report?.cases.map((one) => ({ ...one, node: UNKNOWN_NODE })) ?? null;
+  return { ...ran, units: report?.ran.size ?? 0, cases };
+}
