@@ -507,11 +507,22 @@ describe("map's log", () => {
     expect({ code, out: stdout.toString() }).toEqual({ code: 0, out: '' });
   });
 
-  it('--bar goes to stderr, a line now and then where that is no terminal', async () => {
-    const ran = await cli('origin', ['map', '--bar', '--', 'exit {}', ':::', '0', '1']);
-    expect(ran.stdout.toString()).toBe('');
-    expect(ran.stderr.toString()).toMatch(/(^|\n)\[#{24}\] 100% 2\/2, 1 failed, [^\n]*\n$/);
-    expect(ran.stderr.toString()).not.toContain('\u001B');
+  const mapWithBar = sharedRun(() =>
+    cli('origin', ['map', '--bar', '--', 'exit {}', ':::', '0', '1']),
+  );
+
+  it('--bar writes nothing to stdout', async () => {
+    expect((await mapWithBar()).stdout.toString()).toBe('');
+  });
+
+  it('--bar ends with a line that counts the jobs and their failures', async () => {
+    expect((await mapWithBar()).stderr.toString()).toMatch(
+      /(^|\n)\[#{24}\] 100% 2\/2, 1 failed, [^\n]*\n$/,
+    );
+  });
+
+  it('--bar writes no escape codes where stderr is no terminal', async () => {
+    expect((await mapWithBar()).stderr.toString()).not.toContain('\u001B');
   });
 
   it('--bar ends with the share that was done when Ctrl-C came', async () => {

@@ -472,12 +472,14 @@ it.runIf(hasCommit(SECOND_RELEASE))(
     await startMesh({ desk: cli, old: cli });
     onTestFinished(() => mesh.stop());
     newProject();
+    // The updated origin makes the spare mirror to put this held change on its shelf.
     await runOld('echo A=1 > .envrc');
     await update(desk);
     await until(
       'it is on the shelf',
       () => readdirSync(join(desk.home, 'workspaces', 'changes')).length === 0,
     );
+
     write('d.txt', 'd\n');
     git('add', '.');
     git('commit', '-qm', 'mine');

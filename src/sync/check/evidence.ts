@@ -18,7 +18,7 @@ import type { InstallEvidence } from '../rules/check/own-installs.ts';
 import type { Evidence } from '../rules/check/proofs.ts';
 import { excludesBeside, PLAIN_EXCLUDES } from '../rules/dependency-recipes.ts';
 import { HEAD_BYTES, isBuildState, isUnportableContent } from '../rules/machine-code.ts';
-import { dependenciesForRecord } from '../rules/remakeable.ts';
+import { dependenciesJudgedByTree } from '../rules/remakeable.ts';
 import type { Budget, RoundScope } from '../rules/round/carried-products.ts';
 import {
   builtFilesIn,
@@ -202,7 +202,7 @@ async function installEvidenceOf(
   return {
     prepared: new Set(prepared),
     recorded: new Map(recorded),
-    dueInRecord: new Set(hasUnfinishedJobs ? [] : dependenciesForRecord(there)),
+    dueInRecord: new Set(hasUnfinishedJobs ? [] : dependenciesJudgedByTree(there)),
     isSentAsFiles: (path) => {
       const folder = here.ignoredRootOf(path, MAY_BE_FOLDER);
       return (

@@ -14,11 +14,12 @@ interface TreeScan {
  * The left-out dependencies of which the tree's own record says who has made each file. Nothing is
  * presumed of these. A node before protocol 6 has no such record.
  */
-export function dependenciesForRecord({
+export function dependenciesJudgedByTree({
   excluded,
   recordedDependencies,
 }: TreeScan & { readonly recordedDependencies?: readonly string[] | undefined }): string[] {
-  if (recordedDependencies === undefined) return [];
+  const treeKeepsRecord = recordedDependencies !== undefined;
+  if (!treeKeepsRecord) return [];
   return pathsWhere(excluded, (why, path) => why === 'dependency' && !isBuildFolder(path));
 }
 

@@ -294,6 +294,11 @@ export class CaughtPrograms {
     // A catcher opens its own pipe before it looks for this one, so none is left waiting.
     rmSync(join(this.#folder, 'news'), { force: true });
     for (const program of this.#byPid.values()) program.runUncaught();
+    this.#releaseUnheardCatchers();
+  }
+
+  /** These have made their pipe, but what they have announced has not been read. */
+  #releaseUnheardCatchers(): void {
     for (const name of ifThere(() => readdirSync(this.#folder)) ?? [])
       if (name.endsWith('.answer')) writeAnswer(join(this.#folder, name), RUN_UNCAUGHT);
   }

@@ -3,7 +3,7 @@
 // the user of it.
 import type { Entries, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { filePathProblem } from '../../../protocol/sync/tree-path.ts';
-import { dependenciesForRecord } from '../../rules/remakeable.ts';
+import { dependenciesJudgedByTree } from '../../rules/remakeable.ts';
 import {
   isRemadeByTool,
   type LeftFiles,
@@ -191,7 +191,7 @@ async function writtenInDependencies(
   const isFolder = true;
   const wholeFolderOf = (path: string): string =>
     rootAmong(path, prepared) ?? here.ignoredRootOf(path, isFolder) ?? path;
-  const folders = [...new Set(dependenciesForRecord(there).map(wholeFolderOf))].filter(
+  const folders = [...new Set(dependenciesJudgedByTree(there).map(wholeFolderOf))].filter(
     (folder) => filePathProblem(folder) === null,
   );
 

@@ -16,7 +16,7 @@ import { OutputGlobs } from '../../patterns/output-globs.ts';
 import { AgreedStates } from '../../repository/agreed-states.ts';
 import { tipsOf } from '../../rules/git-state.ts';
 import { differenceSearch, noteChange } from '../../rules/related-maps.ts';
-import { dependenciesForRecord, remakeableLeftOut } from '../../rules/remakeable.ts';
+import { dependenciesJudgedByTree, remakeableLeftOut } from '../../rules/remakeable.ts';
 import { overBudgetThere } from '../../rules/round/carried-products.ts';
 import { isRemadeByTool } from '../../rules/round/left-there.ts';
 import { foldersAboveAll, hasSameContent, pathsWhere } from '../../rules/round/path-states.ts';
@@ -130,7 +130,7 @@ async function takeNextUpdate(
  * by name are not listed. Dependencies that were sent are recorded file by file.
  */
 function remakeableIn(request: RoundRequest, { scans, states }: Situation): string[] {
-  const judgedByTree = new Set(dependenciesForRecord(scans.there));
+  const judgedByTree = new Set(dependenciesJudgedByTree(scans.there));
   const leftOut = remakeableLeftOut(scans.there, request.prepared).filter(
     (path) => !isSelfChecking(path) && !judgedByTree.has(path),
   );
@@ -154,7 +154,7 @@ function productsOfCleanRun(request: RoundRequest, { scans: { there } }: Situati
     there.entries,
     (entry, path) => ignoredRootOfEntry(entry) === path && !foldersWithLeftOut.has(path),
   );
-  return [...ignoredRoots, ...dependenciesForRecord(there)];
+  return [...ignoredRoots, ...dependenciesJudgedByTree(there)];
 }
 
 /**

@@ -537,11 +537,13 @@ describe('a failure', () => {
     });
   });
 
+  const ANOTHER_NODE_MAY_TRY = 'needs_prepare';
+
   it('a missing tool fails an install on this node alone, so that another may be tried', async () => {
     hasTool = false;
     const error = await failure();
     expect(error).toEqual({
-      code: 'needs_prepare',
+      code: ANOTHER_NODE_MAY_TRY,
       message: '`npm ci` needs npm, which this node has not',
     });
     expect(runs()).toEqual([]);
@@ -550,7 +552,7 @@ describe('a failure', () => {
   it('a step that exec.deny forbids fails an install on this node alone, and is not run', async () => {
     const error = await failure([STEP], { deny: ['npm'] });
     expect(error).toEqual({
-      code: 'needs_prepare',
+      code: ANOTHER_NODE_MAY_TRY,
       message: expect.stringMatching(/^`npm ci` is not run here: .*npm/),
     });
     expect(runs()).toEqual([]);
