@@ -1,5 +1,5 @@
 /** The catchers in a PATH, with real build tools. This process answers them, and no daemon runs. */
-import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { installBuildCatchers } from '../../../src/split/builds/catching/build-catchers.ts';
@@ -146,6 +146,23 @@ describe.skipIf(lacks('Linux', 'make'))("what a build takes from a compiler's pa
     project.home = join(newFolder(), 'link');
     symlinkSync(newFolder(), project.home);
     const line = 'arm-gcc $(which arm-gcc) $(realpath $(which arm-gcc))';
+    expect(await project.caught(line)).toEqual(await project.plain(line));
+  });
+
+  it.each(['which arm-gcc', 'command -v arm-gcc'])(
+    'a compiler gets the path from `%s` as the PATH spells it, so that a tree sees no change',
+    async (lookup) => {
+      const project = new CaughtProject();
+      renameSync(join(project.sdk, 'bin'), join(project.sdk, 'v12'));
+      symlinkSync('v12', join(project.sdk, 'bin'));
+      const line = `arm-gcc -DCOMPILER=$(${lookup})`;
+      expect(await project.caught(line)).toEqual(await project.plain(line));
+    },
+  );
+
+  it('a compiler gets the real file for the resolved path from `command -v`', async () => {
+    const project = new CaughtProject();
+    const line = 'arm-gcc -DCOMPILER=$(readlink -f $(command -v avr-gcc))';
     expect(await project.caught(line)).toEqual(await project.plain(line));
   });
 

@@ -15,7 +15,14 @@ import { findInPath, foldersOf, type Variables } from '../../variables.ts';
 import { SESSION_PREFIX } from '../../session.ts';
 import CATCH_BUILD from './catch-build.sh' with { type: 'text' };
 import { type CallKind, CALLS_FOLDER, TOLD_VARIABLES } from './caught-programs.ts';
-import { addLinks, makeShadow, namesIn, NOTE_ENDING } from './shadow-folders.ts';
+import {
+  addLinks,
+  makeShadow,
+  namesIn,
+  NOTE_ENDING,
+  noteProgram,
+  PROGRAMS_ENDING,
+} from './shadow-folders.ts';
 
 /** Also matches names such as `g++-12` and `aarch64-linux-gnu-gcc`. */
 export const COMPILER_NAME = /^(?:[\w.]+-)*(?:g?cc|[cg]\+\+|clang(?:\+\+)?)(?:-[\d.]+)?$/;
@@ -54,7 +61,9 @@ export interface BuildCatchers {
 /** A folder of the PATH, with those of its programs that no earlier folder hides. */
 interface CompilerFolder {
   readonly path: string;
-  /** For each name, the folder that its links lead to. */
+  /** As the PATH has it, which may be with links. */
+  readonly spelledPath: string;
+  /** For each name, the file that its links lead to. */
   readonly compilers: Readonly<Record<string, string>>;
   readonly toolchain: readonly string[];
 }
@@ -99,10 +108,11 @@ function compilerFoldersIn(env: Variables): CompilerFolder[] {
     const compilers = names.filter((name) => COMPILER_NAME.test(name) && isFoundHere(name));
     if (compilers.length === 0) return [];
 
-    const targetFolders = compilers.map((name) => [name, dirname(realpathSync(join(path, name)))]);
+    const targets = compilers.map((name) => [name, realpathSync(join(path, name))]);
     return {
       path: realpathSync(path),
-      compilers: Object.fromEntries(targetFolders) as Record<string, string>,
+      spelledPath: path,
+      compilers: Object.fromEntries(targets) as Record<string, string>,
       toolchain: names.filter((name) => isOfToolchain(name) && isFoundHere(name)),
     };
   });
@@ -136,13 +146,18 @@ function addCompilers(draft: string, final: string, folder: CompilerFolder, at: 
   makeShadowWithLinks(compilers, folder.path, notedByName);
   makeShadowWithLinks(toolchain, folder.path, folder.toolchain);
 
-  for (const [name, targetFolder] of Object.entries(folder.compilers)) {
+  for (const [name, target] of Object.entries(folder.compilers)) {
+    const targetFolder = dirname(target);
     const resolved = resolvedShadow(draft, name, targetFolder);
     makeShadowWithLinks(resolved, targetFolder, namesIn(targetFolder).filter(isOfToolchain));
     writeIfChanged(join(resolved, LINKED_FILE), starterOf(final, 'compiler', name));
+    noteProgram(dirname(resolved), join(resolved, LINKED_FILE), target);
 
     const linked = join(resolvedShadow(final, name, targetFolder), LINKED_FILE);
-    for (const shadow of [compilers, toolchain]) symlinkSync(linked, join(shadow, name));
+    for (const shadow of [compilers, toolchain]) {
+      symlinkSync(linked, join(shadow, name));
+      noteProgram(dirname(shadow), join(shadow, name), join(folder.spelledPath, name));
+    }
   }
 }
 
@@ -160,6 +175,7 @@ function scriptsByName(): Record<string, string> {
     session: SESSION_PREFIX,
     calls: CALLS_FOLDER,
     note_ending: NOTE_ENDING,
+    programs_ending: PROGRAMS_ENDING,
     variables: TOLD_VARIABLES.map((name) => `"\${${name}-}"`).join(' '),
   });
   return {

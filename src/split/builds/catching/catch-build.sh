@@ -58,8 +58,12 @@ mw_leave_shadows() {
     mw_top=${mw_rest#*/}
     mw_top=${mw_rest%%/*}/${mw_top%%[!A-Za-z0-9_.+-]*}
     mw_rest=${mw_rest#"$mw_top"}
-    { IFS= read -r mw_entry <"$1/$mw_top@note_ending@"; } 2>/dev/null || mw_entry=$1/$mw_top
-    case $mw_rest in /*) ;; *) mw_entry=${mw_entry:-/} ;; esac
+    if { IFS= read -r mw_entry <"$1/$mw_top@programs_ending@$mw_rest"; } 2>/dev/null; then
+      mw_rest=''
+    else
+      { IFS= read -r mw_entry <"$1/$mw_top@note_ending@"; } 2>/dev/null || mw_entry=$1/$mw_top
+      case $mw_rest in /*) ;; *) mw_entry=${mw_entry:-/} ;; esac
+    fi
     mw_word=$mw_word$mw_entry
   done
   mw_word=$mw_word$mw_rest
@@ -70,12 +74,21 @@ mw_leave_shadows() {
 case $mw_kind:$mw_name:${1-} in step:* | tool:make:* | tool:gmake:* | tool:cmake:-E) ;; *)
   case $* in */@catchers@/*)
     mw_resolved=$(cd -P "${mw_folder%/*}" && pwd)
+    # A link may have thousands of words, so they are set once, and not one by one.
+    mw_words='' mw_count=0
     for mw_word do
-      mw_leave_shadows "$mw_resolved"
-      mw_leave_shadows "${mw_folder%/*}"
-      shift
-      set -- "$@" "$mw_word"
+      mw_count=$((mw_count + 1))
+      case $mw_word in
+        */@catchers@/*)
+          mw_leave_shadows "$mw_resolved"
+          mw_leave_shadows "${mw_folder%/*}"
+          eval "mw_word_$mw_count=\$mw_word"
+          mw_words="$mw_words \"\$mw_word_$mw_count\""
+          ;;
+        *) mw_words="$mw_words \"\${$mw_count}\"" ;;
+      esac
     done
+    eval "set -- $mw_words"
   esac
 esac
 

@@ -10,7 +10,7 @@ import { digestOf } from '../../catcher-folders.ts';
 import { findInPath, type Variables } from '../../variables.ts';
 import { isCatcher, withoutCatchers } from '../../catching.ts';
 import { COMPILER_NAME, TOOLS } from './build-catchers.ts';
-import { addLinks, makeShadow, namesIn } from './shadow-folders.ts';
+import { addLinks, makeShadow, namesIn, noteProgram } from './shadow-folders.ts';
 
 /** Node.js and Python are caught from within, so `which` can name the real ones. */
 const RUNNERS_CAUGHT_BY_PATH: readonly string[] = ['cargo', 'ctest', 'go'];
@@ -60,6 +60,7 @@ export class ProgramLookups {
     } else writeIfChanged(join(shadow, name), catcherFor(program, env));
 
     fillShadow(shadow, program, env);
+    noteProgram(`${root}-found`, join(shadow, name), program);
     return join(shadow, name);
   }
 }

@@ -2,7 +2,7 @@
 // or `../lib`. So a catcher lies in a shadow of its program's folder, where links lead to what lies
 // beside and above the real program.
 import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
 import { writeIfChanged } from '../../../platform/pass-through.ts';
 
@@ -13,6 +13,17 @@ const LINKS_MAX = 10_000;
  * a last slash. By it, catch-build.sh turns the paths in a program's arguments into the real ones.
  */
 export const NOTE_ENDING = '.real';
+/** Beside it also lies a folder with this ending, which has a note in the place of each catcher. */
+export const PROGRAMS_ENDING = '.programs';
+
+/**
+ * Notes the path that a plain run has in place of a catcher's. It may lead through links, and CMake
+ * discards a tree's settings if its compiler's path is spelled in another way.
+ * @param top the top folder of the catcher's shadow
+ */
+export function noteProgram(top: string, catcher: string, program: string): void {
+  writeIfChanged(join(top + PROGRAMS_ENDING, relative(top, catcher)), `${program}\n`);
+}
 
 export const namesIn = (folder: string): string[] =>
   ifThere(() => readdirSync(folder), UNREADABLE) ?? [];
