@@ -1,10 +1,11 @@
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { planTool } from '../../../src/split/builds/tools/build-tools.ts';
 import {
   TOLD_VARIABLES,
   type ToldVariables,
 } from '../../../src/split/builds/catching/caught-programs.ts';
-import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
+import { temporaryFolders, writeScript, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const PRESETS = {
   configurePresets: [
@@ -95,6 +96,12 @@ describe('a build tool', () => {
   );
 
   const OWN_LAUNCHER = 'set_property(GLOBAL PROPERTY RULE_LAUNCH_COMPILE ccache)\n';
+  function withCcache() {
+    const folder = newFolder();
+    writeScript(join(folder, 'ccache'));
+    return { PATH: folder };
+  }
+
   it.each([
     { line: 'cmake -B new', file: 'CMakeLists.txt' },
     { line: 'cmake --preset new', file: 'tools/cmake/Cache.cmake' },
@@ -103,11 +110,25 @@ describe('a build tool', () => {
   ])('`$line` gets no launcher if $file puts its own before the compiler', ({ line, file }) => {
     const source = file.startsWith('lib/') ? 'lib/' : '';
     const files = { [`${source}CMakeLists.txt`]: '', [file]: OWN_LAUNCHER };
-    expect(planOf(line, {}, files).env).not.toHaveProperty('CMAKE_C_COMPILER_LAUNCHER');
+    expect(planOf(line, withCcache(), files).env).not.toHaveProperty('CMAKE_C_COMPILER_LAUNCHER');
   });
 
   it('CMake gets the launcher if only a comment or another kind of file names one of the project', () => {
     const files = { 'CMakeLists.txt': `# ${OWN_LAUNCHER}`, 'README.md': OWN_LAUNCHER };
-    expect(planOf('cmake -B new', {}, files).env.CMAKE_C_COMPILER_LAUNCHER).toBe('env');
+    expect(planOf('cmake -B new', withCcache(), files).env.CMAKE_C_COMPILER_LAUNCHER).toBe('env');
+  });
+
+  it("CMake gets the launcher if the PATH has no ccache for the project's own", () => {
+    const plan = planOf('cmake -B new', { PATH: newFolder() }, { 'CMakeLists.txt': OWN_LAUNCHER });
+    expect(plan.env.CMAKE_C_COMPILER_LAUNCHER).toBe('env');
+  });
+
+  it("CMake gets the launcher if only a hidden folder, such as Python's, names another", () => {
+    const files = { 'CMakeLists.txt': '', '.venv/Modules/Launchers.cmake': OWN_LAUNCHER };
+    expect(planOf('cmake -B new', withCcache(), files).env.CMAKE_C_COMPILER_LAUNCHER).toBe('env');
+  });
+
+  it('make gets no advice on a compiler whose path is that of a catcher', () => {
+    expect(planOf('make -j4 CC=/home/build-catchers/1/bin/gcc').remedy).toBeNull();
   });
 });

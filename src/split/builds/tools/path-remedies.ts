@@ -2,7 +2,7 @@
 // call one so, and gives the line that puts the launcher before it. Null means that all is well.
 import { isAbsolute, relative } from 'node:path';
 import { pathWord, quoteWord } from '../../../util/index.ts';
-import { LAUNCHER } from '../../catching.ts';
+import { isCatcher, LAUNCHER } from '../../catching.ts';
 import { line, shellWords } from '../../shell-lines.ts';
 import type { ProgramCall } from '../catching/caught-programs.ts';
 import { CMAKE_CACHE, CMAKE_LAUNCHERS, textOf } from './build-trees.ts';
@@ -26,7 +26,7 @@ export function cmakeRemedy(tree: string, commandFolder: string): string | null 
 }
 
 const isUncaughtPath = (compiler: string): boolean =>
-  isAbsolute(compiler) && !compiler.includes('/ccache');
+  isAbsolute(compiler) && !compiler.includes('/ccache') && !isCatcher(compiler);
 
 /** Assignments of CC and CXX that put the launcher before each compiler which a path names. */
 function behindLauncher(compilerOf: (variable: 'CC' | 'CXX') => string): string {

@@ -3,17 +3,21 @@
 import { type Dirent, existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
+import { findInPath } from '../../variables.ts';
 import type { ProgramCall } from '../catching/caught-programs.ts';
 import { textOf, valuesOf } from './build-trees.ts';
 
 const CMAKE_LISTS = 'CMakeLists.txt';
 const SETS_LAUNCHER = /^[^#\n]*\bRULE_LAUNCH_COMPILE\b/m;
-const NOT_SEARCHED: readonly string[] = ['.git', 'CMakeFiles', 'node_modules'];
+const NOT_SEARCHED: readonly string[] = ['CMakeFiles', 'node_modules', 'site-packages'];
+const COMPILER_CACHES: readonly string[] = ['ccache', 'sccache'];
 /** The upper folders come first, and that is where projects set such things. */
 const FOLDERS_MAX = 2000;
 
 /** Whether the project that this call of CMake configures seems to have a launcher of its own. */
 export function mayHaveOwnLauncher(call: ProgramCall): boolean {
+  if (COMPILER_CACHES.every((name) => findInPath(name, call.env) === null)) return false;
+
   // The loop also visits the folders that it adds.
   const folders = new Set(sourceFoldersOf(call));
   for (const folder of folders) {
@@ -36,4 +40,4 @@ const isCmakeFile = (entry: Dirent): boolean =>
   !entry.isDirectory() && (entry.name === CMAKE_LISTS || entry.name.endsWith('.cmake'));
 
 const isSearchedFolder = (entry: Dirent): boolean =>
-  entry.isDirectory() && !NOT_SEARCHED.includes(entry.name);
+  entry.isDirectory() && !entry.name.startsWith('.') && !NOT_SEARCHED.includes(entry.name);
