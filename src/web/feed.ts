@@ -1,6 +1,7 @@
 // Asks all nodes for their jobs and their load, for the page of `meshwork ui`.
 import { append, MeshError, messageOf, MS_PER_SECOND, namesOf } from '../util/index.ts';
 import { isListed } from '../protocol/jobs/groups.ts';
+import { LINK_CLOSED_MS_MAX } from '../protocol/timings.ts';
 import { waitUpTo } from '../platform/pause.ts';
 import type {
   ApiClient,
@@ -52,6 +53,8 @@ interface StoredRow {
 interface NodeState {
   /** The node has reported all jobs that ended before this time on its own clock. */
   sinceMs: number;
+  /** Its latest ends were not believed, since their origin still seemed to be there. */
+  mustRepeatEnds: boolean;
   /** When it was last asked at all, and when for its load samples. */
   askedMs: number;
   sampledMs: number;
@@ -65,6 +68,7 @@ interface NodeState {
 
 const unseenNode = (): NodeState => ({
   sinceMs: 0,
+  mustRepeatEnds: false,
   askedMs: -Infinity,
   sampledMs: -Infinity,
   asking: null,
@@ -181,6 +185,11 @@ export class Feed {
       this.#nodes.clear();
       this.#firstVersion = ++this.#version;
     }
+
+    const wasReachable = (id: string): boolean =>
+      this.#status?.nodes.some((node) => node.id === id && node.reachable) === true;
+    const hasAnyGoneAway = status.nodes.some(({ id, reachable }) => !reachable && wasReachable(id));
+    if (hasAnyGoneAway) for (const watched of this.#nodes.values()) watched.mustRepeatEnds = true;
     this.#status = status;
 
     const members = new Set(status.nodes.map(({ id }) => id));
@@ -211,6 +220,10 @@ export class Feed {
   }
 
   async #readAnswers(api: FeedApi, node: string, watched: NodeState): Promise<void> {
+    if (watched.mustRepeatEnds && watched.sinceMs > 0)
+      watched.sinceMs = Math.max(1, watched.sinceMs - LINK_CLOSED_MS_MAX);
+    watched.mustRepeatEnds = false;
+
     let lastJob: string | undefined;
     let firstAnswerMs: number | undefined;
     for (let answers = 0; answers < ANSWERS_MAX; answers++) {

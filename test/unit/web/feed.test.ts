@@ -90,26 +90,39 @@ it('the page is told of no job if none has changed', async () => {
   expect((await pollsOfLargeMesh()).withoutNews.changed).toBe(0);
 });
 
+const ENDED_AT_B = 1;
+const GOES_ON = 2;
+
 /** A page that has seen two jobs of `a` run, of which the executor `b` says that one has ended. */
 async function watchingDisagreement() {
   const jobs: Record<string, JobRecord[]> = {
-    a: [jobOf(1, 'a'), jobOf(2, 'a')],
-    b: [jobOf(1, 'a', ended(NOW_MS))],
+    a: [jobOf(ENDED_AT_B, 'a'), jobOf(GOES_ON, 'a')],
+    b: [jobOf(ENDED_AT_B, 'a', ended(NOW_MS))],
   };
   const { poll, away } = watching(jobs);
-  const results = async () => (await poll()).rows.map(({ result }) => result);
+  const results = async () =>
+    Object.fromEntries((await poll()).rows.map(({ id, result }) => [Number(id), result]));
   return { jobs, away, results, firstResults: await results() };
 }
 
 it('the page believes the origin of a job rather than its executor', async () => {
   const { firstResults } = await watchingDisagreement();
-  expect(firstResults).toEqual(['running', 'running']);
+  expect(firstResults).toEqual({ [ENDED_AT_B]: 'running', [GOES_ON]: 'running' });
 });
 
 it('the page believes the executor of a job while its origin is away', async () => {
   const { away, results } = await watchingDisagreement();
   away.add('a');
-  expect(await results()).toEqual(['running', 'ok']);
+  expect(await results()).toEqual({ [ENDED_AT_B]: 'ok', [GOES_ON]: 'running' });
+});
+
+it('the page learns of an end that came while a silent origin still seemed to be there', async () => {
+  const { away, results } = await watchingDisagreement();
+  while (Date.now() < NOW_MS + 10_000) await results();
+
+  away.add('a');
+
+  expect(await results()).toMatchObject({ [ENDED_AT_B]: 'ok' });
 });
 
 it('the page forgets the unfinished job of an origin that has left', async () => {
@@ -118,7 +131,7 @@ it('the page forgets the unfinished job of an origin that has left', async () =>
   await results();
 
   delete jobs['a'];
-  expect(await results()).toEqual(['ok']);
+  expect(await results()).toEqual({ [ENDED_AT_B]: 'ok' });
 });
 
 it("the page lets no member take over another's job by telling its id", async () => {
