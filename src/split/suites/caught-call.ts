@@ -50,7 +50,7 @@ const EARLY_SYNC_BYTES_MIN = MIB;
 const FAULT_CHARS_SHOWN_MAX = 200;
 const NO_NODE = 'no node can take it';
 
-interface CaughtCallOptions extends LocalCall {
+export interface CaughtCallOptions extends LocalCall {
   readonly api: BatchApi;
   readonly home: Home;
   /** The job as the user described it, with the call's folder and variables. */
@@ -261,7 +261,7 @@ export class CaughtCall {
         return this.#runWholeAfterParts(whyUnwatched(end.why));
       case 'no node left':
         if (this.#nodes.mayRunInPlace) return this.#runWholeAfterParts(end.why);
-        return lostVerdict(`${end.why}, and no other node is left`);
+        return lostVerdict(`${end.why}, and the options keep the call from running whole here`);
     }
   }
 

@@ -4,15 +4,15 @@ import { availableParallelism } from 'node:os';
 import { connectNextDaemon } from '../../client/api-client.ts';
 import { resolveHome } from '../../client/daemon-control.ts';
 import { environmentOf } from '../../client/job-spec.ts';
-import type { Home, JobSpec, StopSignal } from '../../client/types.ts';
+import type { ApiClient, Home, JobSpec, StopSignal } from '../../client/types.ts';
 import { STOP_SIGNALS } from '../../platform/shared-signals.ts';
 import { withoutJobServer } from '../../protocol/jobs/inherited-variables.ts';
-import { MeshError } from '../../util/index.ts';
+import { hasCode, MeshError } from '../../util/index.ts';
 import { withoutCatchers } from '../catching.ts';
 import { Session, type SessionOrders } from '../session.ts';
 import { byNameInPath, type Variables } from '../variables.ts';
 import type { CallResult } from './call-result.ts';
-import { CaughtCall } from './caught-call.ts';
+import { CaughtCall, type CaughtCallOptions } from './caught-call.ts';
 import {
   type Inheritance,
   readInheritance,
@@ -123,21 +123,35 @@ async function resultOf(
   const { root, split } = orders;
   const ofRun = { home, root, spec: specOf(caught, orders), isIndependent: split.independent };
 
-  const connecting = connectNextDaemon(home);
+  let connected: ConnectedCall;
   try {
-    let prepared: CaughtCall;
-    try {
-      prepared = await CaughtCall.prepare({ ...caught, ...ofRun, api: await connecting });
-    } catch (error) {
-      if (error instanceof MeshError) return await runUnplanned(caught, ofRun.spec, error.message);
+    connected = await prepareCall({ ...caught, ...ofRun }).catch((error: unknown) => {
+      // A restart of the daemon cuts the requests that are under way.
+      if (hasCode(error, 'lost', 'daemon_restarting')) return prepareCall({ ...caught, ...ofRun });
       throw error;
-    }
+    });
+  } catch (error) {
+    if (error instanceof MeshError) return runUnplanned(caught, ofRun.spec, error.message);
+    throw error;
+  }
 
-    onStop(caught.here.inheritance, (signal) => prepared.cancel(signal));
-    return await prepared.run();
-  } finally {
-    // A failure to connect has been dealt with above.
-    await Promise.allSettled([connecting.then((api) => api.close())]);
+  const { api, prepared } = connected;
+  onStop(caught.here.inheritance, (signal) => prepared.cancel(signal));
+  return prepared.run().finally(() => api.close());
+}
+
+interface ConnectedCall {
+  readonly api: ApiClient;
+  readonly prepared: CaughtCall;
+}
+
+async function prepareCall(options: Omit<CaughtCallOptions, 'api'>): Promise<ConnectedCall> {
+  const api = await connectNextDaemon(options.home);
+  try {
+    return { api, prepared: await CaughtCall.prepare({ ...options, api }) };
+  } catch (error) {
+    api.close();
+    throw error;
   }
 }
 

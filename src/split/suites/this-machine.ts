@@ -72,8 +72,8 @@ export class ChildPrograms implements ThisMachine {
     if (signal !== 'SIGINT') for (const child of this.#running) child.kill(signal);
   }
 
-  get isStopped(): boolean {
-    return this.#stoppedBy !== null;
+  get stoppedBy(): StopSignal | null {
+    return this.#stoppedBy;
   }
 
   /** @throws CannotSplit if the program prints more than ANSWER_BYTES_MAX */

@@ -1,5 +1,6 @@
 // What becomes of a caught call if the daemon can't say where it may run, as after a crash.
 import type { JobSpec } from '../../client/types.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
 import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { hasDemands } from '../split-job.ts';
 import { describeUnsplit } from './call-record.ts';
@@ -29,15 +30,22 @@ export async function runUnplanned(
   spec: JobSpec,
   why: string,
 ): Promise<CallResult> {
+  const { stoppedBy } = caught.here;
+  if (stoppedBy !== null) return cancelledResult(signalExitCode(stoppedBy));
+
   const mayBeRuledOut = hasDemands(spec) || spec.sync?.clean === true;
-  if (mayBeRuledOut) return { ...WITHOUT_JOBS, ...lostVerdict(why) };
+  const notRun = `${why}. The suite was not run, since its options may rule out this machine`;
+  if (mayBeRuledOut) return { ...WITHOUT_JOBS, ...lostVerdict(notRun) };
 
   const { exitCode, report, ranNoTest } = await runAsCaught(caught);
-  const notices = [describeUnsplit({ kind: 'not possible', why })];
-  const ran = { ...WITHOUT_JOBS, exitCode, ranNoTest, notices };
   // A test runner reports the tests that a signal has ended as failed.
-  if (caught.here.isStopped) return { ...ran, cases: null, isCancelled: true };
+  if (caught.here.stoppedBy !== null) return cancelledResult(exitCode);
 
+  const notices = [describeUnsplit({ kind: 'not possible', why })];
   const cases = report?.cases.map((one) => ({ ...one, node: UNKNOWN_NODE })) ?? null;
-  return { ...ran, units: report?.ran.size ?? 0, cases };
+  return { ...WITHOUT_JOBS, exitCode, ranNoTest, notices, units: report?.ran.size ?? 0, cases };
+}
+
+function cancelledResult(exitCode: number): CallResult {
+  return { ...WITHOUT_JOBS, exitCode, cases: null, isCancelled: true };
 }

@@ -216,7 +216,7 @@ function part(mocha) {
     prepare: (runner) => {
       reportTests(runner, unitsThatCountAsRun);
       // Hooks and tests may set a handler of the exit, too, which the listing can't see.
-      if (!parallel) process.on('newListener', noteExitHandler);
+      if (!runner.isParallelMode()) process.on('newListener', noteExitHandler);
     },
     begin: (runner) => keepTests(runner.suite, units),
   });
