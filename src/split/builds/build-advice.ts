@@ -7,7 +7,7 @@ const CALLED_BY_PATHS = 'the build runs whole, since it calls its compilers by t
 const ONE_AT_A_TIME =
   'the build compiled one file at a time, so this machine was free for each. To spread it, let it run several jobs';
 const FAILED_WITH_ADDED_JOBS =
-  'meshwork let make run several jobs at once. If the build failed for a file that it makes later, its targets lack a dependency: add that, or give `cmake --build` a `-j1`';
+  'meshwork let make run several jobs at once. If the build failed because a generated file was missing, add that dependency, or give `cmake --build` a `-j1`';
 
 export class BuildAdvice {
   /** Each kind of build that a tool was called for. */

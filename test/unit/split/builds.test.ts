@@ -123,8 +123,11 @@ describe('a build tool', () => {
     expect(plan.env.CMAKE_C_COMPILER_LAUNCHER).toBe('env');
   });
 
-  it("CMake gets the launcher if only a hidden folder, such as Python's, names another", () => {
-    const files = { 'CMakeLists.txt': '', '.venv/Modules/Launchers.cmake': OWN_LAUNCHER };
+  it('CMake gets the launcher if only a package of Python names another', () => {
+    const files = {
+      'CMakeLists.txt': '',
+      '.venv/lib/site-packages/cmake/Launchers.cmake': OWN_LAUNCHER,
+    };
     expect(planOf('cmake -B new', withCcache(), files).env.CMAKE_C_COMPILER_LAUNCHER).toBe('env');
   });
 

@@ -149,8 +149,8 @@ describe.skipIf(lacks('Linux', 'make'))("what a build takes from a compiler's pa
     expect(await project.caught(line)).toEqual(await project.plain(line));
   });
 
-  it.each(['which arm-gcc', 'command -v arm-gcc'])(
-    'a compiler gets the path from `%s` as the PATH spells it, so that a tree sees no change',
+  it.each(['which arm-gcc', 'command -v arm-gcc', 'realpath $(which arm-gcc)'])(
+    'a compiler gets the path from `%s` as a plain run spells it, so that a tree sees no change',
     async (lookup) => {
       const project = new CaughtProject();
       renameSync(join(project.sdk, 'bin'), join(project.sdk, 'v12'));

@@ -40,7 +40,7 @@ export class ProgramLookups {
     return answer;
   }
 
-  /** If the program is a link, its catcher is one too, and leads to a file of the real file's name. */
+  /** If the program's path has a link, its catcher is one, and leads to a shadow of the real file. */
   #shadowProgram(program: string, env: Variables): string {
     const name = basename(program);
     const folder = realpathSync(dirname(program));
@@ -50,8 +50,8 @@ export class ProgramLookups {
     if (!isPlainPath(root)) return program;
 
     const shadow = makeEmptyShadow(`${root}-found`, folder);
-    const isLink = target !== join(folder, name);
-    if (isLink) {
+    const leadsThroughLink = target !== program;
+    if (leadsThroughLink) {
       const targetShadow = makeEmptyShadow(`${root}-resolved`, dirname(target));
       const linked = join(targetShadow, basename(target));
       writeIfChanged(linked, catcherFor(program, env, bindingOfLink(program, target)));

@@ -9,7 +9,7 @@ import { textOf, valuesOf } from './build-trees.ts';
 
 const CMAKE_LISTS = 'CMakeLists.txt';
 const SETS_LAUNCHER = /^[^#\n]*\bRULE_LAUNCH_COMPILE\b/m;
-const NOT_SEARCHED: readonly string[] = ['CMakeFiles', 'node_modules', 'site-packages'];
+const NOT_SEARCHED: readonly string[] = ['.git', 'CMakeFiles', 'node_modules', 'site-packages'];
 const COMPILER_CACHES: readonly string[] = ['ccache', 'sccache'];
 /** The upper folders come first, and that is where projects set such things. */
 const FOLDERS_MAX = 2000;
@@ -40,4 +40,4 @@ const isCmakeFile = (entry: Dirent): boolean =>
   !entry.isDirectory() && (entry.name === CMAKE_LISTS || entry.name.endsWith('.cmake'));
 
 const isSearchedFolder = (entry: Dirent): boolean =>
-  entry.isDirectory() && !entry.name.startsWith('.') && !NOT_SEARCHED.includes(entry.name);
+  entry.isDirectory() && !NOT_SEARCHED.includes(entry.name);
