@@ -1,5 +1,5 @@
-// A reporter for vitest that names each failure as it happens. The others name them only at the end,
-// which a long run may reach an hour later, and a stopped one never.
+// A reporter for vitest that names each failure as it happens. The others name them only at the
+// end, which a long run may reach an hour later, and a stopped one never.
 
 export default class EarlyFailures {
   onTestCaseResult(test) {

@@ -12,6 +12,7 @@ import { InProcessMesh } from '../fixtures/in-process-mesh.ts';
 import { type MeshOptions, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { OTHER_ARCH, OTHER_OS } from '../fixtures/other-platform.ts';
 import { sh } from '../fixtures/round-trips.ts';
 import { drawBytes } from '../fixtures/seed.ts';
@@ -424,35 +425,60 @@ describe.runIf(hasCommit(FOURTH_RELEASE))('a tree without a record of what was a
     return release.remove;
   });
 
-  it.each(['here', 'there'])(
-    'a tree without a record of what was agreed stays only for its only copies, if it was made while %s ran 1.0.0',
-    async (old) => {
+  const WRITES_LARGE_RESULT =
+    'mkdir results; head -c 2000000 /dev/urandom > results/large; sleep 0.1';
+  const WRITES_NATIVE_BUILD =
+    'mkdir dist build node_modules; echo 1 | tee dist/a build/a.d node_modules/a; printf "\\177ELF" > build/a';
+
+  describe.each(['here', 'there'])('made while %s ran 1.0.0', (nodeOnRelease) => {
+    const afterCleanUp = sharedRun(async () => {
+      // With another architecture, the native build does not come home.
       const nodes = await TwoNodes.forThisTest({
-        builds: { [old]: release.cli },
+        builds: { [nodeOnRelease]: release.cli },
         facts: { there: { arch: OTHER_ARCH } },
       });
-      const kept = nodes.project(LEAVES_OUT_LOGS);
-      const edited = nodes.project();
-      const spare = nodes.project('printf "dist\\nbuild\\nnode_modules\\n" > .gitignore');
-      await nodes.run(kept, WRITES_LOG);
-      await nodes.run(edited, 'true');
-      const linked = nodes.project('echo results > .gitignore; ln -s /tmp results');
+      const withLog = nodes.project(LEAVES_OUT_LOGS);
+      const withHandCommit = nodes.project();
+      const withBuilds = nodes.project('printf "dist\\nbuild\\nnode_modules\\n" > .gitignore');
+      const withLink = nodes.project('echo results > .gitignore; ln -s /tmp results');
+      await nodes.run(withLog, WRITES_LOG);
+      await nodes.run(withHandCommit, 'true');
+      await nodes.run(withLink, WRITES_LARGE_RESULT);
       await nodes.run(
-        linked,
-        'mkdir results; head -c 2000000 /dev/urandom > results/large; sleep 0.1',
+        withBuilds,
+        `${WRITES_NATIVE_BUILD}; echo two > source; ${GIT} commit -qam job`,
       );
-      const builds =
-        'mkdir dist build node_modules; echo 1 | tee dist/a build/a.d node_modules/a; printf "\\177ELF" > build/a';
-      await nodes.run(spare, `${builds}; echo two > source; ${GIT} commit -qam job`);
+
       await nodes.there.down();
-      shell(nodes.treeOf(edited), `echo two > source; ${GIT} commit -qam hand`);
+      shell(nodes.treeOf(withHandCommit), `echo two > source; ${GIT} commit -qam hand`);
       nodes.there.install(null);
       await nodes.there.up();
-      expect(await nodes.cleanUp(spare)).toBe('gone');
-      expect(await nodes.cleanUp(kept)).toContain('logs');
-      expect(await nodes.cleanUp(linked)).toEqual(['results']);
-      expect(await nodes.cleanUp(edited)).toEqual(['.git', 'source']);
-      takeBackEdit(nodes.treeOf(edited));
-    },
-  );
+
+      const found = {
+        withBuilds: await nodes.cleanUp(withBuilds),
+        withLog: await nodes.cleanUp(withLog),
+        withLink: await nodes.cleanUp(withLink),
+        withHandCommit: await nodes.cleanUp(withHandCommit),
+      };
+      takeBackEdit(nodes.treeOf(withHandCommit));
+      return found;
+    });
+    const tree = `a tree that was made while ${nodeOnRelease} ran 1.0.0`;
+
+    it(`${tree} goes if it has only builds and what came home`, async () => {
+      expect((await afterCleanUp()).withBuilds).toBe('gone');
+    });
+
+    it(`${tree} stays for a log that was left there`, async () => {
+      expect((await afterCleanUp()).withLog).toContain('logs');
+    });
+
+    it(`${tree} stays for a folder in the place of an ignored link`, async () => {
+      expect((await afterCleanUp()).withLink).toEqual(['results']);
+    });
+
+    it(`${tree} stays for a commit that no job has made`, async () => {
+      expect((await afterCleanUp()).withHandCommit).toEqual(['.git', 'source']);
+    });
+  });
 });

@@ -191,17 +191,21 @@ export class AllJobEnds extends JobEnds {
     super.finished(job);
   }
 
-  override noticesOnUnknownOutcome(job: JobId, node: NodeId, mayGoOn = false): readonly string[] {
+  override noticesOnUnknownOutcome(
+    job: JobId,
+    node: NodeId,
+    mayStillRun = false,
+  ): readonly string[] {
     const shipped = this.#shipped.get(job);
     if (shipped?.node === node && shipped.returns)
-      return [lostNotice(job, shipped.node_name, mayGoOn)];
+      return [lostNotice(job, shipped.node_name, mayStillRun)];
 
     const link = this.#options.link(node);
     const attemptInTree = this.#options.jobs
       .attemptsOf(job)
       .findLast(({ terms, returns }) => terms.node === node && returns);
     if (attemptInTree === undefined || link === null || !isOldExecutor(link))
-      return super.noticesOnUnknownOutcome(job, node, mayGoOn);
+      return super.noticesOnUnknownOutcome(job, node, mayStillRun);
     return [
       heldNotice(job, attemptInTree.terms.nodeName, downgradedText(attemptInTree.terms.nodeName)),
     ];

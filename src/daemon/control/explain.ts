@@ -144,8 +144,8 @@ export class ExplainService {
   }
 
   /**
-   * Reachable nodes that placement has not accepted. Empty if the user chose the node, which rules out all
-   * others.
+   * Reachable nodes that placement has not accepted. Empty if the user chose the node, which rules
+   * out all others.
    */
   #reachableRejected(submission: Submission, accepted: ReadonlySet<NodeId>): NodeId[] {
     const { kind } = submission.placement.target;

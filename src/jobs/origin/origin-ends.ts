@@ -140,8 +140,8 @@ export class OriginEnds {
     { node, name }: AttemptPlace,
   ): readonly string[] {
     const { projects, jobLinks } = this.#shared;
-    const mayGoOn = runsInBackground(spec);
-    const adviceOnChanges = projects?.returns.noticesOnUnknownOutcome(job, node, mayGoOn) ?? [];
+    const mayStillRun = runsInBackground(spec);
+    const adviceOnChanges = projects?.returns.noticesOnUnknownOutcome(job, node, mayStillRun) ?? [];
     if (adviceOnChanges.length > 0) return adviceOnChanges;
 
     const isNodeInReach = jobLinks.executor(node) !== null;

@@ -55,33 +55,43 @@ export class LocalSteering {
    * it is `barred`.
    */
   async answer(from: NodeId, { job, attempt, steering }: SteerQuestion): Promise<JobAnswer> {
-    const { self, name: nodeName, mesh, executorJobs, audit } = this.#options;
+    const { self, name: nodeName, mesh, executorJobs } = this.#options;
     const [record] = executorJobs.records(job);
     if (record === undefined || (from !== self() && record.mesh !== mesh().id)) {
       return errorAnswer('job_unknown', `${nodeName} knows no job ${job}`);
     }
+
     const why = steeringRefusal(this.#options, from, record.origin_id);
     const barred = why === null ? null : `${nodeName} ${why}`;
     if (barred !== null && steering.act !== 'look') return errorAnswer('not_permitted', barred);
+
     const runner = this.#options.runner();
     if (runner === null)
       return errorAnswer('job_unreachable', `the runner of ${nodeName} is starting again`);
-    if (steering.act === 'type' && this.#audited.get(`${job} ${from}`) === undefined) {
-      this.#audited.set(`${job} ${from}`, true);
-      audit.append({ event: 'typed', job, attempt, by: from });
-    }
+    if (steering.act === 'type') this.#auditFirstTyping({ job, attempt }, from);
+
     const steered = await runner.steer({ job, attempt }, steering);
     if (steered === 'ended')
       return errorAnswer('job_finished', `the command of job ${job} has ended`);
-    if (steered === 'older') {
-      const remedy = '`meshwork down` and `meshwork up` there replace it, and end its jobs';
-      return errorAnswer(
-        'protocol_mismatch',
-        `an earlier release still runs the commands of ${nodeName}: ${remedy}`,
-      );
-    }
+    if (steered === 'older') return olderRunnerAnswer(nodeName);
+
     if (steered.stopped) this.#stopped.set(attemptName({ job, attempt }), true);
     else this.#stopped.delete(attemptName({ job, attempt }));
     return { kind: 'steer', steered: barred === null ? steered : { ...steered, barred } };
   }
+
+  #auditFirstTyping({ job, attempt }: Pick<SteerQuestion, 'job' | 'attempt'>, by: NodeId): void {
+    const jobAndTypist = `${job} ${by}`;
+    if (this.#audited.get(jobAndTypist) !== undefined) return;
+    this.#audited.set(jobAndTypist, true);
+    this.#options.audit.append({ event: 'typed', job, attempt, by });
+  }
+}
+
+function olderRunnerAnswer(nodeName: string): JobAnswer {
+  const remedy = '`meshwork down` and `meshwork up` there replace it, and end its jobs';
+  return errorAnswer(
+    'protocol_mismatch',
+    `an earlier release still runs the commands of ${nodeName}: ${remedy}`,
+  );
 }

@@ -21,8 +21,8 @@ export function whyInterrupted({ kind }: Outcome, isNodeDown = false): string {
   return 'how it ended is not known';
 }
 
-export function lostNotice(job: JobId, name: string, mayGoOn = false): string {
-  const when = `${name} is back${mayGoOn ? ' and the command has ended' : ''}`;
+export function lostNotice(job: JobId, name: string, mayStillRun = false): string {
+  const when = `${name} is back${mayStillRun ? ' and the command has ended' : ''}`;
   return `what it may have changed on ${name} stays there; once ${when}, \`${cliCommand(`apply ${job}`)}\` applies it`;
 }
 

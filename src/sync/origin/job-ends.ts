@@ -184,11 +184,11 @@ export class JobEnds {
    * The notice for a job whose outcome is unknown, if it may have left changes in a tree of that
    * node. Nothing is changed.
    */
-  noticesOnUnknownOutcome(job: JobId, node: NodeId, mayGoOn = false): readonly string[] {
+  noticesOnUnknownOutcome(job: JobId, node: NodeId, mayStillRun = false): readonly string[] {
     const attempt = this.#jobs
       .attemptsOf(job)
       .findLast(({ terms, returns }) => terms.node === node && returns);
-    return attempt === undefined ? [] : [lostNotice(job, attempt.terms.nodeName, mayGoOn)];
+    return attempt === undefined ? [] : [lostNotice(job, attempt.terms.nodeName, mayStillRun)];
   }
 
   /**

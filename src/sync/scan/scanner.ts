@@ -70,7 +70,7 @@ function trustOfWalk({ dependencies, otherFiles }: Trusted): WatcherTrust {
 }
 
 /** Lets the origin add its facts to a scan, or refuse it. */
-type FinishScan<Finished> = (
+export type FinishScan<Finished> = (
   scan: Scan,
   classifier: PathClassifier,
   walked: WalkResult,

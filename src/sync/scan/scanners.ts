@@ -13,7 +13,13 @@ import { type TreeScanOptions, PathClassifier } from './path-classifier.ts';
 import { PathSet } from './path-set.ts';
 import { RepositoryReader } from './repository-reader.ts';
 import type { Scan, ScanHere } from './scan-types.ts';
-import { missingFolder, Scanner, type ScannerOptions, type ScopeIn } from './scanner.ts';
+import {
+  type FinishScan,
+  missingFolder,
+  Scanner,
+  type ScannerOptions,
+  type ScopeIn,
+} from './scanner.ts';
 import { NO_GIT, type Repository, type Scope } from './scope.ts';
 import { SecretFilter } from './secret-filter.ts';
 import { factsOfEntries, summaryOf } from './summaries.ts';
@@ -41,7 +47,7 @@ export function scannerHere(
   const scanRulesOf = (request: ScanRequest): ScanRules =>
     scanRulesHere(root, request, readers, options.env);
 
-  return new Scanner(options, scanRulesOf, (scan, classifier, { scopes, remarks }, scopeIn) => {
+  const finishScan: FinishScan<ScanHere> = (scan, classifier, { scopes, remarks }, scopeIn) => {
     dropUnusedReaders(readers, scopes);
 
     const refusal = refusalOfMissingFolder(root, scan, classifier) ?? refusalOfIgnoreFiles(scopes);
@@ -56,7 +62,8 @@ export function scannerHere(
       secrets,
       ...pathQueries(scan, classifier, scopeIn),
     });
-  });
+  };
+  return new Scanner(options, scanRulesOf, finishScan);
 }
 
 /** A folder at which a repository begins has a scope of its own, so one without needs no reader. */

@@ -74,6 +74,10 @@ describe('a folder that is renamed there while it is edited here', () => {
   });
 
   it('the changes of a job that renames a folder do not list what was made in it here', async () => {
+    expect(JSON.stringify((await outcome()).changes)).not.toContain('mine');
+  });
+
+  it('a renamed folder is listed as deleted at its old paths, and as returned at its new ones', async () => {
     expect((await outcome()).changes).toMatchObject({
       returned: ['web/a.txt', 'web/lib/c'],
       deleted: ['app/a.txt', 'app/b', 'app/lib/c'],

@@ -207,7 +207,7 @@ export class Membership {
       return this.#emit({ kind: 'close_link', peer, reason: 'not trusted' });
     }
     this.#contacts.linkUp(peer, link, instance, this.#nowMs);
-    this.#send(peer, this.#digestMessage({ reply: false }));
+    this.#send(peer, this.#digestMessage({ wantsReply: false }));
     const heartbeat = this.#nextHeartbeat();
     if (heartbeat !== null) this.#send(peer, heartbeat);
     this.#table.linkChanged(peer, 'linked');
@@ -335,7 +335,7 @@ export class Membership {
       // The peer's newest record is missing here, or the peer does not know the records of its own
       // earlier run.
       if (this.#contacts.takeTurnTo('ask', from, ASK_MIN_MS, this.#nowMs))
-        this.#send(from, this.#digestMessage({ reply: true }));
+        this.#send(from, this.#digestMessage({ wantsReply: true }));
       return;
     }
     const { incarnation, state } = known;
@@ -352,7 +352,7 @@ export class Membership {
       if (entry.id === this.#options.self) this.#onAccused(entry.incarnation, entry.state);
       else this.#table.mergeHearsay(entry, this.#nowMs);
     }
-    if (msg.reply) this.#send(from, this.#digestMessage({ reply: false }));
+    if (msg.reply) this.#send(from, this.#digestMessage({ wantsReply: false }));
     this.#sendMissingRecords(from, theirs);
   }
 
@@ -447,7 +447,7 @@ export class Membership {
   #exchangeDigests(): void {
     this.#syncAtMs = this.#nowMs + this.#syncDelayMs();
     const peer = pick(this.#options.random, this.#contacts.linkedPeers());
-    if (peer !== undefined) this.#send(peer, this.#digestMessage({ reply: true }));
+    if (peer !== undefined) this.#send(peer, this.#digestMessage({ wantsReply: true }));
   }
 
   #syncDelayMs(): number {
@@ -472,11 +472,11 @@ export class Membership {
   }
 
   /** `reply`: the receiver is to send its own digest, too. */
-  #digestMessage({ reply }: { readonly reply: boolean }): MemberMessage {
+  #digestMessage({ wantsReply }: { readonly wantsReply: boolean }): MemberMessage {
     const own = this.#self.announced;
     const entries = this.#table.digest(this.#nowMs);
     if (own !== null) entries.unshift(digestEntry(own.record, stateOf(own), 0));
-    return { t: 'member.digest', reply, entries };
+    return { t: 'member.digest', reply: wantsReply, entries };
   }
 
   #selfRow(): Member | null {

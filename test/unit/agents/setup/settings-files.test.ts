@@ -117,18 +117,34 @@ describe('the variables of the server', () => {
     expect(listed(textOf(LATER.add(textOf(SERVER.add('')))))).toEqual(['CC', 'NEW']);
   });
 
-  it.each([
+  const afterTwoSetups = (own: string): string =>
+    textOf(LATER.add(textOf(SERVER.add(`${withoutList}${own}\n`))));
+  const OF_OTHER_SERVER = '[mcp_servers.other]\nenv_vars = ["THEIRS"]';
+  const LISTS_OF_USER = [
     { own: '', after: ['CC', 'NEW'] },
     { own: 'env_vars = ["MINE", "OLD"] # why', after: ['CC', 'NEW', 'MINE', 'OLD'] },
     { own: 'env_vars = [\n  "CC",\n]', after: ['NEW', 'CC'] },
     { own: 'env_vars = [{ name = "CC" }]', after: ['NEW', { name: 'CC' }] },
     // A list in a form that `setup` does not know stays as it is.
     { own: '"env_vars" = ["MINE"]', after: ['MINE'] },
-    { own: '[mcp_servers.other]\nenv_vars = ["THEIRS"]', after: ['CC', 'NEW'] },
-  ])('what the user has listed stays through two runs of `setup`: $own', ({ own, after }) => {
-    const text = textOf(LATER.add(textOf(SERVER.add(`${withoutList}${own}\n`))));
-    expect(listed(text)).toEqual(after);
+    { own: OF_OTHER_SERVER, after: ['CC', 'NEW'] },
+  ];
+
+  it.each(LISTS_OF_USER)(
+    'what the user has listed stays through two runs of `setup`: $own',
+    ({ own, after }) => {
+      expect(listed(afterTwoSetups(own))).toEqual(after);
+    },
+  );
+
+  it.each(LISTS_OF_USER)('a repeated `setup` changes nothing: $own', ({ own }) => {
+    const text = afterTwoSetups(own);
     expect(textOf(LATER.add(text))).toBe(text);
+  });
+
+  it('`setup` leaves the variables of another server alone', () => {
+    const servers = codexSettings(afterTwoSetups(OF_OTHER_SERVER)).mcp_servers;
+    expect(servers?.['other']?.env_vars).toEqual(['THEIRS']);
   });
 
   it('a removal from a shell with other variables restores the file from its backup, which goes', () => {
