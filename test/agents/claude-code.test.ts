@@ -1,6 +1,6 @@
 import { chmodSync, cpSync, existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFailed, onTestFinished } from 'vitest';
 import { AgentMachine } from '../fixtures/agent-machine.ts';
 import { CLAUDE, claudeSession } from '../fixtures/agent-sessions.ts';
 import { buildAt, hasCommit, SECOND_RELEASE } from '../fixtures/other-builds.ts';
@@ -137,6 +137,10 @@ async function outcomeOf(lines: readonly string[], session: Session): Promise<Ou
 }
 
 async function expectOnTower(lines: readonly string[], session: Session): Promise<Outcome> {
+  onTestFailed(async () => {
+    const listed = await machine.mesh.node('desk').must(['jobs', '--all', '--json']);
+    console.error(listed.match(/"(?:command|route)": .*/g)?.join('\n'));
+  });
   const { results: whole, files } = await outcomeOf(lines, session);
   for (const { text } of whole) expect(text).toContain(RAN_THERE);
 
