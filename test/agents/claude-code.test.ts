@@ -18,10 +18,11 @@ let machine: AgentMachine;
 let withoutMeshwork: Outcome;
 
 /**
- * Says on which node it runs, and leaves that in a file, too. It takes a second, since a build that
- * has always been quicker stays even on a busy machine.
+ * Says on which node it runs, and leaves that in a file, too. A build that has always taken under a
+ * second stays even on a busy machine. This one takes two, since a run's time is divided by its
+ * node's load, which may still count the line before.
  */
-const TELL = 'sleep 1; echo "$1 on ${MESHWORK_HOME##*/}${FOO:+ with FOO=$FOO}" | tee -a told.txt';
+const TELL = 'sleep 2; echo "$1 on ${MESHWORK_HOME##*/}${FOO:+ with FOO=$FOO}" | tee -a told.txt';
 
 beforeAll(async () => {
   machine = await AgentMachine.start({ isUnprivileged: true });
