@@ -365,7 +365,7 @@ export class JoinAndLeave {
     return new Inviter(this.#identity.identity, () => this.mesh, this.#options.log);
   }
 
-  /** It is stored so that its id stays. */
+  /** The new mesh is stored so that it keeps its id after a restart. */
   #makeAndStoreMeshOfOne(): MeshToEnter {
     const { meshId, genesis } = createGenesis(
       this.#identity.identity,

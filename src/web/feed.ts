@@ -53,7 +53,7 @@ interface StoredRow {
 interface NodeState {
   /** The node has reported all jobs that ended before this time on its own clock. */
   sinceMs: number;
-  /** Its latest ends were not believed, since their origin still seemed to be there. */
+  /** The node is asked again for its latest ended jobs, since their origin may have gone away. */
   mustRepeatEnds: boolean;
   /** When it was last asked at all, and when for its load samples. */
   askedMs: number;
@@ -189,7 +189,9 @@ export class Feed {
     const wasReachable = (id: string): boolean =>
       this.#status?.nodes.some((node) => node.id === id && node.reachable) === true;
     const hasAnyGoneAway = status.nodes.some(({ id, reachable }) => !reachable && wasReachable(id));
-    if (hasAnyGoneAway) for (const watched of this.#nodes.values()) watched.mustRepeatEnds = true;
+    if (hasAnyGoneAway) {
+      for (const watched of this.#nodes.values()) watched.mustRepeatEnds = true;
+    }
     this.#status = status;
 
     const members = new Set(status.nodes.map(({ id }) => id));

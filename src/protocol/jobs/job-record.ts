@@ -183,7 +183,7 @@ export const jobRecordSchema = z.object({
   /** The outcome was first reported as unknown, and came later. */
   late: z.boolean(),
   error: errorSchema.nullable(),
-  /** The number by which messages name the last attempt. Users are shown the count `attempts`. */
+  /** The number of the job's last attempt, as messages between nodes name it. */
   attempt: z.int().min(0).max(ATTEMPTS_MAX),
   /** Who submitted it: a coding agent's session, a terminal or a process. */
   session: z.string().max(SUBMITTER_CHARS_MAX).optional(),

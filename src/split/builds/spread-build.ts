@@ -1,10 +1,6 @@
 // Spreads the compilations of a split run over the nodes. Begin here; docs/builds.md has the user's
 // view. This lives in the run's first process, and asks the daemon nothing until a catcher calls.
-//
-// `catching` puts the catchers into the PATH, and talks to them. `tools` says how make, ninja and
-// their like start. A compiler's call goes to `compile-queue.ts`, which runs it here or on another
-// node. For that, `compilers` finds the nodes with the same compiler, `sources` gathers the source
-// and its headers, and `slots` has a node compile copies of them.
+// ARCHITECTURE.md follows a spread build through the files of this folder.
 import { realpathSync } from 'node:fs';
 import { basename } from 'node:path';
 import { err, messageOf, type Result } from '../../util/index.ts';
@@ -188,7 +184,7 @@ export class SpreadBuild {
     if (nodes === null || builder === null) return tool.start(plan);
 
     await nodes.waitForFreshLoad();
-    // ninja runs several jobs in a plain build, too.
+    // Only make would be serial without meshwork, so only its failure may come from the added jobs.
     const becomesParallel = builder.kind === 'make' && nodes.freeSlots > 1;
     const options = await this.#localSteps.optionsFor(tool, plan, builder, nodes);
     const start = options.length === 0 ? plan : { ...plan, ...builder.place(options) };

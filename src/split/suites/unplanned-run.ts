@@ -8,7 +8,7 @@ import type { CallResult } from './call-result.ts';
 import type { LocalCall } from './this-machine.ts';
 import { lostVerdict, runAsCaught } from './whole-run.ts';
 
-/** Only the daemon knows the name of this node. */
+/** Tests that ran here get no node's name, since only the daemon could tell that. */
 const UNKNOWN_NODE = '';
 
 const WITHOUT_JOBS = {

@@ -8,7 +8,7 @@ const TEXTS_PER_ROW = 2;
 const IS_CODE_UNKNOWN = -1;
 const ROW_BYTES = NUMBERS_PER_ROW * Float64Array.BYTES_PER_ELEMENT;
 const HEADER_BYTES = 8;
-/** The offsets of the two numbers in a block's header, in bytes. */
+/** A block's header has the count of its rows and the size of its text at these byte offsets. */
 const ROW_COUNT_AT = 0;
 const TEXT_BYTES_AT = 4;
 

@@ -61,7 +61,7 @@ export interface BuildCatchers {
 /** A folder of the PATH, with those of its programs that no earlier folder hides. */
 interface CompilerFolder {
   readonly path: string;
-  /** As the PATH has it, which may be with links. */
+  /** The folder's entry in the PATH. Unlike `path`, it may lead through symbolic links. */
   readonly spelledPath: string;
   /** For each name, the file that its links lead to. */
   readonly compilers: Readonly<Record<string, string>>;

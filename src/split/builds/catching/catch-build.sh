@@ -48,8 +48,8 @@ if [ "$mw_kind" = launcher ]; then
   shift
 fi
 
-# Turns each path in mw_word that leads into a shadow folder into the real one (see shadow-folders.ts).
-# It takes the path of the folder that has all catchers, as the word may spell it.
+# Replaces the paths of shadow folders in mw_word by the real ones, which shadow-folders.ts has noted.
+# $1 is the folder of all catchers, in the spelling to look for.
 mw_leave_shadows() {
   mw_rest=$mw_word mw_word=''
   while case $mw_rest in *"$1"/*/*) ;; *) false ;; esac do

@@ -113,7 +113,7 @@ export class CaughtProgram {
   }
 
   /**
-   * Runs the program, and waits for its end.
+   * Has the catcher run the real program as its child, so that its exit code can be known.
    * @returns its exit code; null if the catcher has gone
    */
   async run(changes: StartChanges): Promise<number | null> {
@@ -297,7 +297,7 @@ export class CaughtPrograms {
     this.#releaseUnheardCatchers();
   }
 
-  /** These have made their pipe, but what they have announced has not been read. */
+  /** Answers the catchers that wait at their pipe, although their call has not been read yet. */
   #releaseUnheardCatchers(): void {
     for (const name of ifThere(() => readdirSync(this.#folder)) ?? [])
       if (name.endsWith('.answer')) writeAnswer(join(this.#folder, name), RUN_UNCAUGHT);

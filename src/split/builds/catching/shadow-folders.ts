@@ -13,7 +13,7 @@ const LINKS_MAX = 10_000;
  * a last slash. By it, catch-build.sh turns the paths in a program's arguments into the real ones.
  */
 export const NOTE_ENDING = '.real';
-/** Beside it also lies a folder with this ending, with a note for each catcher that is looked up. */
+/** The folder with this ending, beside the top folder of a shadow, has the notes of `noteProgram`. */
 export const PROGRAMS_ENDING = '.programs';
 
 /**

@@ -43,7 +43,7 @@ const isTrifleOfCmake = (args: readonly string[]): boolean =>
   (args[0] === '-E' && CMAKE_TRIFLES.includes(args[1] ?? '')) ||
   (args.includes('-f') && CMAKE_MAKEFILE.test(args[args.indexOf('-f') + 1] ?? ''));
 
-/** These two start the program that follows them, which is then caught if it is a known compiler. */
+/** `env` and ccache start the next word, which is then caught if it is a known compiler. */
 const isLauncher = (word: string): boolean => word === LAUNCHER || basename(word) === 'ccache';
 
 function isCaughtCompiler(words: readonly string[], catchesByName: boolean): boolean {

@@ -34,9 +34,13 @@ export function describeDependence(dependence: Dependence): string {
   }
 }
 
-/** For a split that counts: such a hook may have judged what leaves no trace in the project. */
-export const teardownNotice = (hook: string): string =>
-  `each part ran ${hook} for itself, where it saw only that part's tests. If it checks nothing, \`independent = true\` under [split] in .meshwork.toml ends this notice`;
+/** A split with a teardown gets this notice, since the hook may judge more than the project's files. */
+export function teardownNotice(hook: string): string {
+  const fact = `each part ran ${hook} for itself, where it saw only that part's tests`;
+  const remedy =
+    'If it checks nothing, `independent = true` under [split] in .meshwork.toml ends this notice';
+  return `${fact}. ${remedy}`;
+}
 
 function describeClash({ kind, path }: WriteClash): string {
   if (kind === 'deleted older')

@@ -27,7 +27,7 @@ export function isReadyOnceFilled(
 }
 
 /**
- * Makes the fields of `ws.filled` that save waits.
+ * Makes the fields of the message `ws.filled` by which a job's start and end need fewer round trips.
  * @param startsIn the command's folder, if the job starts without waiting for `ws.ready`
  */
 export function arrangeShortcuts(

@@ -105,7 +105,7 @@ function noteExitHandler(event, handler) {
     exitHandlersOfProject.add(handler);
 }
 
-/** @returns {string | null} null unless such a handler is still set */
+/** @returns {string | null} null unless an exit handler of the project is still set */
 function exitHandlerName() {
   const handlers = EXIT_EVENTS.flatMap((event) => process.listeners(event));
   const isAnySet = handlers.some((handler) => exitHandlersOfProject.has(handler));
@@ -215,7 +215,7 @@ function part(mocha) {
   extendRunner(mocha, {
     prepare: (runner) => {
       reportTests(runner, unitsThatCountAsRun);
-      // Hooks and tests may set a handler of the exit, too, which the listing can't see.
+      // The listing runs no hook or test, so it misses the exit handlers that these set.
       if (!runner.isParallelMode()) process.on('newListener', noteExitHandler);
     },
     begin: (runner) => keepTests(runner.suite, units),

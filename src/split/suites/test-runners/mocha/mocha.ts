@@ -69,7 +69,7 @@ const reportSchema = z.object({
   isCutShort: z.boolean(),
   /** Names a failure that belongs to no file, such as that of a root hook. */
   failureOfAll: z.string().nullable(),
-  /** One that was set only while the tests ran. */
+  /** Names a handler of the process's exit that the project has set while the tests ran. */
   hookAfterAll: z.string().nullable(),
 });
 type Listing = z.infer<typeof listingSchema>;

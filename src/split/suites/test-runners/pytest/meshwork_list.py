@@ -43,9 +43,9 @@ REORDERING_BUILTINS = ("funcmanage", "lfplugin", "nfplugin")
 
 # pytest calls these once, and they end after the last test.
 HOOKS_AFTER_ALL = ("pytest_sessionfinish", "pytest_runtestloop", "pytest_terminal_summary", "pytest_unconfigure")
-# pytest-xdist passes this one what a worker has gathered.
+# pytest-xdist passes this hook what a worker has gathered.
 HOOK_AFTER_WORKER = "pytest_testnodedown"
-# These can tell the last test by their argument `nextitem`.
+# These hooks can tell the last test by their argument `nextitem`.
 HOOKS_WITH_NEXT_ITEM = ("pytest_runtest_protocol", "pytest_runtest_teardown")
 
 
@@ -182,9 +182,12 @@ def implementations_of(hooks, name):
 
 
 def uses_variable(code, name):
+    return any(name in operands_of(instruction) for instruction in dis.get_instructions(code))
+
+
+def operands_of(instruction):
     # Since Python 3.13, one instruction may load two variables.
-    operands = (one.argval if isinstance(one.argval, tuple) else (one.argval,) for one in dis.get_instructions(code))
-    return any(name in names for names in operands)
+    return instruction.argval if isinstance(instruction.argval, tuple) else (instruction.argval,)
 
 
 def packages_of_fixtures(items):
