@@ -165,10 +165,10 @@ describe('what only this machine has', () => {
         ),
     },
     {
-      lack: 'a secret that is not sent',
+      lack: 'a secret that no source names',
       way: 'run',
       make: () => {
-        const made = project('if (!process.env.OWN_API_TOKEN) fail();');
+        const made = project("if (!process.env['OWN_API' + '_TOKEN']) fail();");
         return { ...made, options: { ...made.options, env: { ...env, OWN_API_TOKEN: 'hush' } } };
       },
     },
@@ -176,6 +176,19 @@ describe('what only this machine has', () => {
     const made = await make();
     expect(await WAYS[way](made)).toEqual({ code: 0, stdout: 'on desk\n' });
     expect(made.ran()).toEqual(['tower', 'desk']);
+  });
+
+  it('a command whose sources name a secret stays here, and says so, until that is sent', async () => {
+    const { cwd } = project('console.log(process.env.MAPS_KEY);');
+    const options = { cwd, env: { ...env, MESHWORK_HOME: desk.home, MAPS_KEY: 'hush' } };
+    const throughShim = () => startProgram('bash', ['-c', `${shims}\nmake check`], options).done;
+
+    const undecided = await throughShim();
+    expect(undecided.stdout.toString()).toBe('on desk\nhush\n');
+    expect(undecided.stderr.toString()).toContain('ran here: it may use a withheld variable');
+
+    await desk.must(['secrets', 'send', 'MAPS_KEY'], options);
+    expect((await throughShim()).stdout.toString()).toBe('on tower\nhush\n');
   });
 });
 

@@ -8,7 +8,13 @@ import {
   filterEnv,
   variablesThere,
 } from '../../commands/rules/environment/sent-variables.ts';
+import {
+  stayForVariables,
+  undecidedVariables,
+} from '../../commands/rules/environment/undecided-variables.ts';
 import { noticesOf, withheldNames } from '../../commands/rules/environment/variable-notices.ts';
+import { isForBundles } from '../../commands/rules/environment/variable-tables.ts';
+import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
@@ -16,6 +22,7 @@ import { type ProjectService, RepeatedNotices, type SecretDecisions } from '../.
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import {
+  CurrentSources,
   mayBeInProject,
   namesInProject,
   mayNamePrograms,
@@ -46,6 +53,12 @@ interface SubmittedJob {
   readonly environment: ClientEnvironment | null;
   /** What the submitter's shell calls the job's directory. */
   readonly shownCwd?: string | null;
+}
+
+interface SharedSearch {
+  untilMs: number;
+  /** Null if the search has failed. */
+  readonly found: Promise<string | null>;
 }
 
 export type SentVariables = Pick<
@@ -94,9 +107,8 @@ export function lostVariablePhrases(
 export class EnvironmentFilter {
   readonly #options: EnvironmentFilterOptions;
   readonly #recurringNotices = new RepeatedNotices();
-  readonly #searches = new RecentMap<string, { untilMs: number; readonly found: Promise<string> }>(
-    SEARCHES_MAX,
-  );
+  readonly #searches = new RecentMap<string, SharedSearch>(SEARCHES_MAX);
+  readonly #currentSources = new CurrentSources();
   /** The variables that each node's login sets, as its last grant of a slot has named them. */
   readonly #logins = new RecentMap<NodeId, Submitter['loginThere']>(LOGINS_KEPT_MAX);
   #topNames: ReadonlySet<string> = new Set();
@@ -153,26 +165,73 @@ export class EnvironmentFilter {
     };
   }
 
+  /**
+   * Why meshwork chooses no other node for a job: it may use a variable that would be missing there,
+   * and about which the user has not decided. Null if there is none.
+   * @param roots the folders that are sent, the job's own first
+   */
+  async whyStay(submitted: SubmittedJob, roots: readonly string[]): Promise<StaysHere | null> {
+    const { names, wasSearched } = await this.#undecidedInUse(submitted, roots);
+    return stayForVariables(names, submitted.environment ?? {}, wasSearched);
+  }
+
+  /** The undecided variables that a job may use: all of them if its sources can't be searched. */
+  async #undecidedInUse(
+    { job, spec, environment }: SubmittedJob,
+    roots: readonly string[],
+  ): Promise<{ readonly names: readonly string[]; readonly wasSearched: boolean }> {
+    const [root = spec.cwd] = roots;
+    const decided = this.#decisionsOf(root);
+    const decisions = decided instanceof MeshError ? {} : decided;
+    const submitter = { variables: environment ?? {}, named: spec.env, decisions };
+    const undecided = undecidedVariables(submitter, (name) => {
+      const sent = this.#filter([root], { ...submitter, loginThere: [], isOtherPlatform: false });
+      return name in sent.everywhere || name in sent.inProject || name in sent.ifFound;
+    });
+    if (undecided.length === 0) return { names: [], wasSearched: true };
+
+    // An edit may add a name at any time, so only the items of a batch share this search.
+    const subject = ['undecided', spec.batch ?? job, root, ...undecided];
+    const found = await this.#sharedSearch(subject, async (searchPath) => {
+      const ofRoots = await Promise.all(
+        roots.map((folder) => this.#currentSources.namesIn(folder, undecided, searchPath)),
+      );
+      return ofRoots.includes(null) ? null : ofRoots.join('\n');
+    });
+    if (found === null) return { names: undecided, wasSearched: false };
+
+    const mentions = mentionsIn(spec.command, undecided);
+    mentions.read(Buffer.from(found));
+    const names = undecided.filter((name) => isForBundles(name) || mentions.has(name));
+    return { names, wasSearched: true };
+  }
+
   #watchForWithheldNames(
-    { job, spec }: SubmittedJob,
+    submitted: SubmittedJob,
     root: string,
     filtered: PassedOn,
   ): Pick<SentEnvironment, 'notices' | 'onOutput' | 'searchProject'> {
+    const { job, spec } = submitted;
     const { command, batch } = spec;
     // The notices of a failed command name more variables, and this one may yet fail.
     const mayFail = true;
-    const mentions = new VariableMentions(withheldNames(filtered, mayFail));
-    const commandText = command.kind === 'line' ? command.line : command.argv.join(' ');
-    mentions.read(Buffer.from(`${commandText}\n`));
+    const mentions = mentionsIn(command, withheldNames(filtered, mayFail));
 
     return {
       notices: ({ hasFailed }) => {
-        const { notices, onFailure } = noticesOf(filtered, mentions.has);
+        const { notices, aboutSecrets, onFailure } = noticesOf(filtered, mentions.has);
         if (hasFailed) return [...notices, ...onFailure];
-        return this.#recurringNotices.takeDue(job, command, root, notices, nowMs());
+
+        const due = this.#recurringNotices.takeDue(job, command, root, notices, nowMs());
+        return notices.filter((notice) => notice === aboutSecrets || due.includes(notice));
       },
       onOutput: (bytes) => mentions.read(bytes),
       searchProject: async (hasFailed) => {
+        if (filtered.secrets.length > 0) {
+          const inUse = await this.#undecidedInUse(submitted, [root]);
+          mentions.read(Buffer.from(`\n${inUse.names.join('\n')}`));
+        }
+
         const names = withheldNames(filtered, hasFailed).filter((name) => !mentions.has(name));
         if (names.length === 0) return;
 
@@ -181,7 +240,7 @@ export class EnvironmentFilter {
         const found = await this.#sharedSearch([sharedBy, root, ...names], (searchPath) =>
           namesInProject(root, names, searchPath),
         );
-        mentions.read(Buffer.from(`\n${found}`));
+        mentions.read(Buffer.from(`\n${found ?? ''}`));
       },
     };
   }
@@ -222,12 +281,16 @@ export class EnvironmentFilter {
   /** Runs a search of a project, or reuses what a recent one with the same subject has found. */
   async #sharedSearch(
     subject: readonly string[],
-    run: (searchPath: string | undefined) => Promise<string>,
-  ): Promise<string> {
+    run: (searchPath: string | undefined) => SharedSearch['found'],
+  ): SharedSearch['found'] {
     const key = subject.join('\0');
     const earlier = this.#searches.get(key);
     const beganMs = nowMs();
-    if (earlier !== undefined && beganMs < earlier.untilMs) return earlier.found;
+    if (earlier !== undefined && beganMs < earlier.untilMs) {
+      // The searches of single jobs must not push out one that is still in use.
+      this.#searches.set(key, earlier);
+      return earlier.found;
+    }
 
     const search = {
       untilMs: beganMs + SEARCH_SHARED_MS,
@@ -284,6 +347,13 @@ export class EnvironmentFilter {
       throw error;
     }
   }
+}
+
+function mentionsIn(command: JobSpec['command'], names: readonly string[]): VariableMentions {
+  const mentions = new VariableMentions(names);
+  const commandText = command.kind === 'line' ? command.line : command.argv.join(' ');
+  mentions.read(Buffer.from(`${commandText}\n`));
+  return mentions;
 }
 
 /** Sends only the variables that the job's spec names, and says why. */

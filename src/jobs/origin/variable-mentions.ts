@@ -1,6 +1,8 @@
 // Many of a shell's variables are not sent to other nodes, and few of those matter to a command. So
-// notices name only the withheld variables that the command, its output or its project mention.
-import { MIB } from '../../util/index.ts';
+// only those withheld variables count that the command, its output or its project mention.
+import { dirname } from 'node:path';
+import { MIB, RecentMap } from '../../util/index.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import { outputOf, type Program, runProgram } from '../../platform/run-program.ts';
 
 const SEARCH_MS_MAX = 10_000;
@@ -65,23 +67,119 @@ function hasWord(text: Buffer, word: string): boolean {
   return new RegExp(`(?<!\\w)${word.replaceAll(/\W/g, '.')}(?!\\w)`).test(withoutColours);
 }
 
+/** No build reads prose, or the settings of CI services, editors and coding agents. */
+const SKIPPED_FOR_VARIABLES = [
+  '*.md',
+  '*.rst',
+  '.git*',
+  '.mcp.json',
+  ...['.git*', '.circleci', '.devcontainer', '.vscode', '.claude'].map((folder) => `${folder}/**`),
+].map((files) => `:(exclude,glob)**/${files}`);
+const WHOLE_PROJECT = ['.'];
+
 /**
- * Returns the names that occur in a project's sources, one per line. Empty also if git is missing
- * or too slow.
+ * Returns the names that occur in a project's sources, one per line. Null if git is missing or too
+ * slow.
  */
 export async function namesInProject(
   root: string,
   names: readonly string[],
   searchPath = '',
-): Promise<string> {
+  paths: readonly string[] = WHOLE_PROJECT,
+): Promise<string | null> {
+  if (paths.length === 0) return '';
+
   // Prints only the matches of the names as whole words.
   const options = ['-how', ...names.flatMap((name) => ['-e', name])];
-  const found = await outputOf(searchOfSources(root, options, [], searchPath));
-  return [...new Set(found?.split('\n'))].join('\n');
+  const pathspecs = [...paths.map((path) => `:(literal)${path}`), ...SKIPPED_FOR_VARIABLES];
+  const found = await matchesOf(searchOfSources(root, options, pathspecs, searchPath));
+  return found === null ? null : [...new Set(found.split('\n'))].join('\n');
 }
 
 /** The exit code of `git grep` that has searched all, and found nothing. */
 const NOTHING_FOUND = 1;
+
+/** What a `git grep` has printed; null unless it has searched all. */
+async function matchesOf(search: Program): Promise<string | null> {
+  const end = await runProgram(search);
+  const isComplete = end.kind === 'exited' && (end.code === 0 || end.code === NOTHING_FOUND);
+  return isComplete ? end.stdout.toString() : null;
+}
+
+/** What a search of all sources has shown: no other file of this commit has one of the names. */
+interface Baseline {
+  readonly commit: string;
+  readonly pathsToSearch: readonly string[];
+  readonly untilMs: number;
+}
+
+const BASELINES_MAX = 64;
+/** Git reports no change of a file that it was told to assume unchanged, so a baseline expires. */
+const BASELINE_MS = 30 * 60_000;
+/** With more paths than this, the whole project is searched. */
+const PATHS_MAX = 1000;
+
+/**
+ * Searches a project's sources as they are now. Reading them all takes seconds in a large project,
+ * so later searches read only the files that had a name, and those that git reports as changed.
+ */
+export class CurrentSources {
+  readonly #baselines = new RecentMap<string, Baseline>(BASELINES_MAX);
+
+  /** @returns as `namesInProject` */
+  async namesIn(root: string, names: readonly string[], searchPath = ''): Promise<string | null> {
+    const key = [root, ...names].join('\0');
+    const earlier = this.#baselines.get(key);
+    if (earlier !== undefined && nowMs() < earlier.untilMs) {
+      const changed = await changedSince(earlier.commit, root, searchPath);
+      const paths = changed && [...new Set([...earlier.pathsToSearch, ...changed])];
+      if (paths !== null) return namesInProject(root, names, searchPath, paths);
+    }
+
+    // Without a commit, or with very many changes, each search has to read all sources.
+    const head = await outputOf(gitIn(root, ['rev-parse', '--verify', 'HEAD'], searchPath));
+    const commit = head?.trim();
+    const changed = commit === undefined ? null : await changedSince(commit, root, searchPath);
+    if (commit === undefined || changed === null) return namesInProject(root, names, searchPath);
+
+    const options = ['-lzw', ...names.flatMap((name) => ['-e', name])];
+    const pathspecs = [...WHOLE_PROJECT, ...SKIPPED_FOR_VARIABLES];
+    const withNames = pathsIn(
+      await matchesOf(searchOfSources(root, options, pathspecs, searchPath)),
+    );
+    if (withNames === null) return null;
+
+    // A file that is changed now may have a name again once it is as in the commit.
+    const pathsToSearch = [...withNames, ...changed];
+    this.#baselines.set(key, { commit, pathsToSearch, untilMs: nowMs() + BASELINE_MS });
+    return namesInProject(root, names, searchPath, withNames);
+  }
+}
+
+/**
+ * The sources that are untracked, or may differ from those of the commit. A changed submodule is
+ * named as a whole. Null if git can't tell, or if they are too many.
+ */
+async function changedSince(
+  commit: string,
+  root: string,
+  searchPath: string,
+): Promise<string[] | null> {
+  const [tracked, untracked] = await Promise.all(
+    [
+      ['diff-index', '-z', '--name-only', '--ignore-submodules=none', commit, '--'],
+      ['ls-files', '-z', '--others', '--exclude-standard', '--', ...WITHOUT_DEPENDENCIES],
+    ].map((args) => outputOf(gitIn(root, args, searchPath))),
+  );
+  return tracked == null || untracked == null ? null : pathsIn(tracked + untracked);
+}
+
+/** Null if git has listed none, or paths that no command line can hold: too many, or not UTF-8. */
+function pathsIn(listing: string | null): string[] | null {
+  if (listing === null || listing.includes('\uFFFD')) return null;
+  const paths = listing.split('\0').slice(0, -1);
+  return paths.length > PATHS_MAX ? null : paths;
+}
 
 /**
  * Whether a project's sources have a text, in any case. Markdown does not count, since nothing runs
@@ -92,8 +190,8 @@ export async function mayBeInProject(
   text: string,
   searchPath = '',
 ): Promise<boolean> {
-  const search = searchOfSources(root, ['-qi', '-e', text], [':(exclude)*.md'], searchPath);
-  const end = await runProgram(search);
+  const pathspecs = [...WHOLE_PROJECT, ':(exclude)*.md'];
+  const end = await runProgram(searchOfSources(root, ['-qi', '-e', text], pathspecs, searchPath));
   return end.kind !== 'exited' || end.code !== NOTHING_FOUND;
 }
 
@@ -125,7 +223,8 @@ export async function mayNamePrograms(
   searchPath = '',
 ): Promise<boolean> {
   const options = ['-qw', ...programs.flatMap((program) => ['-e', program])];
-  const end = await runProgram(searchOfSources(root, options, SKIPPED_FOR_PROGRAMS, searchPath));
+  const pathspecs = [...WHOLE_PROJECT, ...SKIPPED_FOR_PROGRAMS];
+  const end = await runProgram(searchOfSources(root, options, pathspecs, searchPath));
   return end.kind !== 'exited' || end.code !== NOTHING_FOUND;
 }
 
@@ -133,11 +232,16 @@ export async function mayNamePrograms(
 function searchOfSources(
   root: string,
   options: readonly string[],
-  excludes: readonly string[],
+  pathspecs: readonly string[],
   searchPath: string,
 ): Program {
   const grep = ['grep', '--no-index', '--exclude-standard', '-IF', ...options];
+  return gitIn(root, [...grep, '--', ...pathspecs, ...WITHOUT_DEPENDENCIES], searchPath);
+}
+
+function gitIn(root: string, args: readonly string[], searchPath: string): Program {
+  // A repository around the project may ignore it, and so knows nothing of its changes.
+  const env = { PATH: searchPath, GIT_CEILING_DIRECTORIES: dirname(root), GIT_OPTIONAL_LOCKS: '0' };
   const bounds = { timeoutMs: SEARCH_MS_MAX, outputBytesMax: FOUND_BYTES_MAX, isUrgent: true };
-  const args = ['-C', root, ...grep, '--', '.', ...WITHOUT_DEPENDENCIES, ...excludes];
-  return { file: 'git', args, env: { PATH: searchPath }, ...bounds };
+  return { file: 'git', args: ['-C', root, ...args], env, ...bounds };
 }

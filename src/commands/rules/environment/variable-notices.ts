@@ -24,6 +24,8 @@ export function withheldNames(passed: PassedOn, hasFailed: boolean): string[] {
 interface VariableNotices {
   /** These go with every result. */
   readonly notices: readonly string[];
+  /** The one of them that asks for a decision about secrets, if any. */
+  readonly aboutSecrets: string | null;
   /** These are shown only if the command fails. */
   readonly onFailure: readonly string[];
 }
@@ -50,6 +52,12 @@ export function noticesOf(
   const option = optionThatSends([...withPaths, ...secrets, ...ofPlatform]);
   const remedyByOption = `; ${option} sends one all the same`;
 
+  // A test may skip itself without its key, so a pass is no proof that the command did not need it.
+  const aboutSecrets = notSent(
+    'they are named like secrets',
+    secrets,
+    remedyForSecrets(secrets, option) ?? remedyByOption,
+  );
   const notices = [
     notSent('they name places outside the project', outside.map(withPath), remedyByOption),
     noticeOf(
@@ -60,12 +68,7 @@ export function noticesOf(
     noticeOf('sent only if the node has the places that they name', ifFound, remedyByOption),
     notSent('they are too long or too many', tooMuch, ''),
     notSent('each node has its own', ofMachine.filter(mayBeUserSet), remedyByOption),
-    // A test may skip itself without its key, so a pass is no proof that the command did not need it.
-    notSent(
-      'they are named like secrets',
-      secrets,
-      remedyForSecrets(secrets, option) ?? remedyByOption,
-    ),
+    aboutSecrets,
   ];
   const onFailure = [
     notSent(
@@ -78,6 +81,7 @@ export function noticesOf(
   ];
   return {
     notices: notices.filter((notice) => notice !== null),
+    aboutSecrets,
     onFailure: onFailure.filter((notice) => notice !== null),
   };
 }

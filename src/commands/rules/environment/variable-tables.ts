@@ -78,6 +78,13 @@ const SECRET = [
   'KEY *_KEY *_KEYS *APIKEY *API_KEY* *ACCESS_KEY* *PRIVATE_KEY* *_PAT *_AUTH *_COOKIE',
 ].join(' ');
 
+/**
+ * Bundlers put these into what they build, so a dependency may use one that no source names.
+ * https://github.com/vitejs/vite/blob/main/docs/guide/env-and-mode.md
+ * https://nextjs.org/docs/13/pages/api-reference/next-config-js/env
+ */
+const FOR_BUNDLES = 'VITE_* NEXT_PUBLIC_*';
+
 /** Coding agents and the providers of their models. */
 const OF_AGENTS = [
   '*ANTHROPIC* *OPENAI* *CLAUDE* *CODEX* *GEMINI* *COPILOT* CURSOR_* OPENCODE_* GOOGLE_API_KEY GOOGLE_GENERATIVE_AI_*',
@@ -99,6 +106,7 @@ export const mayBeUserSet = matcherOf(
   '*_ASKPASS GNUPGHOME XDG_*_HOME TMPDIR TMP TEMP ZDOTDIR KRB5CCNAME',
 );
 export const namesToolFolder = matcherOf(TOOL_PLACES);
+export const isForBundles = matcherOf(FOR_BUNDLES);
 
 /**
  * Rust targets for WebAssembly and bare metal. If one were not sent, the node would silently build
@@ -139,6 +147,7 @@ export function providerOf(name: string): string | null {
  * and send its key.
  */
 export function isAgentCredential(name: string, env: Variables): boolean {
+  if (isForBundles(name)) return false;
   if (isOfAgent(name) && (isNamedLikeSecret(name) || describesMachine(name))) return true;
 
   // The keys of a cloud count only if the environment shows that an agent logs in there.

@@ -55,7 +55,7 @@ export interface PreparationContext
   readonly track?: Pick<TrackStore, 'whyHere' | 'leftOutNodes' | 'nodesUnfitForGroup'>;
   /** Without this, the command gets no tunnels back to servers on this machine. */
   readonly servers?: ServerAccess;
-  readonly environments?: Pick<EnvironmentFilter, 'mayStart'>;
+  readonly environments?: Pick<EnvironmentFilter, 'mayStart' | 'whyStay'>;
 }
 
 export interface SubmittedCommand {

@@ -89,16 +89,19 @@ export async function examineProject(
 
 async function scanProject(
   command: ExaminedCommand,
-  { projects }: PreparationContext,
+  { projects, environments }: PreparationContext,
 ): Promise<{ readonly terms: WorkspaceTerms | null; readonly files: FileFindings }> {
   const { job, spec, classified, routing, viewNeeds, caller } = command;
   let files: FileFindings = { scope: { kind: 'not examined' }, reasonToStay: null };
   if (routing.isTooShortToSend || projects === null) return { terms: null, files };
 
+  let stayForVariables: Promise<StaysHere | null> | undefined;
   // `scanForPlacement` may call this once it has found the project, so that it need not scan for a
   // job that stays. If it does not, `files` remains 'not examined'.
   const whyStay = async (roots: readonly string[]): Promise<StaysHere | null> => {
     files = await examineFiles(command, { kind: 'synced', roots });
+    // The search for variables runs beside the scan.
+    if (files.reasonToStay === null) stayForVariables = environments?.whyStay(command, roots);
     return files.reasonToStay?.reason ?? null;
   };
   const needs = {
@@ -108,7 +111,11 @@ async function scanProject(
     calls: caller.calls,
   };
   const terms = await projects.scanForPlacement(job, spec, needs, whyStay);
-  return { terms, files };
+  // On a node that the user has chosen, what the search finds is only a notice at the job's end.
+  if (terms === null || routing.isPlacedByUser) return { terms, files };
+
+  const staysHere = terms.staysHere ?? (await stayForVariables) ?? null;
+  return { terms: { ...terms, staysHere }, files };
 }
 
 function mayGoToSomeNode(

@@ -159,7 +159,7 @@ describe('what goes to another node', () => {
   ])("an agent's %s stays here without a notice", (name, more) => {
     const passed = filterEnv(submitter({ [name]: 'hush', ...more }));
     expect(passed.everywhere).toEqual({});
-    expect(noticesOf(passed)).toEqual({ notices: [], onFailure: [] });
+    expect(noticesOf(passed)).toMatchObject({ notices: [], onFailure: [] });
   });
 
   test('a variable that the user names is always sent', () => {

@@ -1,0 +1,78 @@
+// A build that lacks a variable may end with 0 all the same, and a test may skip itself. So a command
+// that may use a withheld secret stays here until the user has decided, as for a file such as `.env`.
+import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
+import { cliCommand, quoteWord, type Variables } from '../../../util/index.ts';
+import type { StaysHere } from '../placement-request.ts';
+import type { SecretDecision } from '../secret-files.ts';
+import type { Submitter } from './sent-variables.ts';
+import {
+  describesMachine,
+  isAgentCredential,
+  isForBundles,
+  looksSecret,
+} from './variable-tables.ts';
+
+/** The one line that a shim prints has room for a reason of this length. */
+const REASON_CHARS_MAX = 140;
+
+/**
+ * The withheld variables that keep a command here if it may use them. Most of those with a path
+ * outside the project are not among them: they name tools, of which a node has its own.
+ */
+export function undecidedVariables(
+  { variables, named, decisions }: Pick<Submitter, 'variables' | 'named' | 'decisions'>,
+  isSent: (name: string) => boolean,
+): string[] {
+  const isUndecided = ([name, value]: [string, string]): boolean => {
+    if (Object.hasOwn(named, name) || decisions[name] === 'skip') return false;
+    if (isForBundles(name)) return !isSent(name);
+    return decisions[name] !== 'send' && looksSecret(name, value) && !describesMachine(name);
+  };
+  const names = Object.entries(variables)
+    .filter(isUndecided)
+    .map(([name]) => name);
+  // `meshwork secrets` takes no other names.
+  return names.filter((name) => ENV_NAME.test(name)).toSorted();
+}
+
+/**
+ * Null if there are no names. Those for which the line has no room are named after the decision.
+ * @param wasSearched false if the names count only because the search of the sources has failed
+ */
+export function stayForVariables(
+  names: readonly string[],
+  variables: Variables,
+  wasSearched: boolean,
+): StaysHere | null {
+  if (names.length === 0) return null;
+
+  // No agent is told to send its own key, and `secrets send` sends no path outside the project.
+  const secrets = names.filter(
+    (name) => looksSecret(name, variables[name] ?? '') && !isAgentCredential(name, variables),
+  );
+  const decision = secrets.length > 0 ? 'send' : 'skip';
+  const words = (secrets.length > 0 ? secrets : names).map(wordFor);
+
+  const texts = words.flatMap((_, left) =>
+    wordingsOf(decision, words.slice(0, words.length - left), wasSearched),
+  );
+  const fitting = texts.find((text) => text.length <= REASON_CHARS_MAX);
+  return { code: 'secrets', text: fitting ?? texts.at(-1) ?? '' };
+}
+
+/** `meshwork secrets` takes a name with small letters for a file, unless it begins with `$`. */
+const wordFor = (name: string): string =>
+  name === name.toUpperCase() ? name : quoteWord(`$${name}`);
+
+/** The reason with its remedy, in a long form and a short one. */
+function wordingsOf(decision: SecretDecision, words: string[], wasSearched: boolean): string[] {
+  const [what, pronoun] =
+    words.length === 1 ? ['a withheld variable', 'it'] : ['withheld variables', 'them'];
+  const cause = wasSearched ? `it may use ${what}` : 'the search for variables failed';
+  const command = cliCommand(`secrets ${decision} ${words.join(' ')}`);
+  const endings =
+    decision === 'send'
+      ? [` sends ${pronoun}, \`secrets skip\` leaves ${pronoun} out`, ', or `skip`']
+      : [' lets it run elsewhere without', ''];
+  return endings.map((ending) => `${cause} (\`${command}\`${ending})`);
+}

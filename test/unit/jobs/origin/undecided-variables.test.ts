@@ -1,0 +1,205 @@
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { inOneLine } from '../../../../src/cli/run/one-line.ts';
+import type { SecretDecision } from '../../../../src/commands/rules/secret-files.ts';
+import { EnvironmentFilter } from '../../../../src/jobs/origin/sent-environment.ts';
+import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
+import type { JobId, NodeId } from '../../../../src/util/ids.ts';
+import { setCommandHome } from '../../../../src/util/meshwork-command.ts';
+import { gitEnvironment, gitRunner } from '../../../fixtures/git-repositories.ts';
+import { lineSpec } from '../../../fixtures/plain-spec.ts';
+import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { fakeNode } from '../../../fixtures/this-node.ts';
+
+type Texts = Readonly<Record<string, string>>;
+
+interface Setting {
+  readonly files?: Texts;
+  readonly environment?: Texts;
+  readonly login?: Texts;
+  readonly decisions?: Readonly<Record<string, SecretDecision>>;
+  readonly spec?: Partial<JobSpec>;
+  readonly line?: string;
+}
+
+const folder = temporaryFolders();
+const KEY = { MAPS_KEY: 'hush' };
+const USES_KEY = 'show(process.env.MAPS_KEY);';
+const SEND_KEY = '`meshwork secrets send MAPS_KEY`';
+
+/** A repository in which these files are committed. */
+function projectWith(setting: Setting) {
+  const { files, environment = KEY, login, decisions = {}, spec, line = 'make' } = setting;
+  const root = folder();
+  const git = (...args: string[]): string => gitRunner(gitEnvironment(root))(root, ...args);
+  const commit = (): void => {
+    git('add', '-A');
+    git('commit', '-qm', 'A change');
+  };
+  writeTree(root, { 'src/main.js': '', ...files });
+  git('init', '-q');
+  commit();
+
+  const node = fakeNode({ self: () => 'here', hasThisPlatform: () => true });
+  const filter = new EnvironmentFilter({
+    ...node,
+    login: { ...node.login, env: { PATH: process.env['PATH'] ?? '', ...login } },
+    projects: { placeOf: () => null },
+    secrets: { variablesOf: () => decisions },
+  });
+  let jobs = 0;
+  const nextJob = () => ({
+    job: `job${++jobs}` as JobId,
+    spec: lineSpec(line, { cwd: root, ...spec }),
+    environment,
+  });
+  return {
+    root,
+    git,
+    commit,
+    write: (more: Texts): void => writeTree(root, more),
+    whyStay: async (sent = root) => (await filter.whyStay(nextJob(), [sent]))?.text ?? null,
+    noticesOnNamedNode: async () => {
+      const sent = filter.forNode('there' as NodeId, nextJob());
+      await sent?.searchProject?.(false);
+      return sent?.notices({ hasFailed: false });
+    },
+  };
+}
+type Project = ReturnType<typeof projectWith>;
+
+describe('what keeps a command here', () => {
+  const files = { 'src/main.js': USES_KEY };
+
+  it.each<Setting & { what: string; remedy: string }>([
+    { what: 'a secret that a source names', files, remedy: SEND_KEY },
+    { what: 'a secret that its words name', line: 'make KEY=$MAPS_KEY', remedy: SEND_KEY },
+    { what: 'a secret that the login sets, too', files, login: KEY, remedy: SEND_KEY },
+    {
+      what: 'a secret with small letters',
+      line: 'echo $maps_key',
+      environment: { maps_key: 'hush' },
+      remedy: "`meshwork secrets send '$maps_key'`",
+    },
+    {
+      what: 'a secret for a bundle, which only a dependency may name',
+      environment: { VITE_OPENAI_API_KEY: 'hush' },
+      remedy: '`meshwork secrets send VITE_OPENAI_API_KEY`',
+    },
+    {
+      what: 'a variable for a bundle that names a place outside the project',
+      environment: { VITE_BASE: '/var/www/shop' },
+      remedy: '`meshwork secrets skip VITE_BASE`',
+    },
+    {
+      what: "an agent's key that a source names, and is not told to send it",
+      files: { 'vite.config.js': 'process.env.GEMINI_API_KEY' },
+      environment: { GEMINI_API_KEY: 'hush' },
+      remedy: '(`meshwork secrets skip GEMINI_API_KEY` lets it run elsewhere without)',
+    },
+    {
+      what: 'any secret if its sources cannot be searched',
+      login: { PATH: '/no-such-folder' },
+      remedy: `failed (${SEND_KEY}`,
+    },
+  ])('a command stays here for $what', async ({ remedy, ...setting }) => {
+    expect(await projectWith(setting).whyStay()).toContain(remedy);
+  });
+
+  it.each<Setting & { what: string }>([
+    { what: 'a secret that nothing names', files: { 'src/main.js': 'OTHER_MAPS_KEY' } },
+    { what: 'a secret that may be sent', files, decisions: { MAPS_KEY: 'send' } },
+    { what: 'a secret that is to be left out', files, decisions: { MAPS_KEY: 'skip' } },
+    { what: 'a secret that `--env` sends', files, spec: { env: KEY } },
+    { what: 'a variable for a bundle that is sent', environment: { VITE_TITLE: 'Shop' } },
+    {
+      what: 'a secret that only prose and workflows name',
+      files: { 'README.md': USES_KEY, '.github/workflows/ci.yml': USES_KEY },
+    },
+    {
+      what: "a tool's folder that a source names",
+      files: { gradlew: '$JAVA_HOME/bin/java' },
+      environment: { JAVA_HOME: '/var/somebody/java' },
+    },
+  ])('a command may leave with $what', async (setting) => {
+    expect(await projectWith(setting).whyStay()).toBeNull();
+  });
+
+  it.each([
+    { names: ['NEXT_PUBLIC_STRIPE_PUBLISHABLE_TEST_KEY'], home: null },
+    { names: ['A', 'B', 'C'].map((shop) => `VITE_${shop}_SENTRY_AUTH_TOKEN`), home: null },
+    { names: ['VITE_MAPS_KEY'], home: '/var/lib/somebody/nodes/meshwork-at-work' },
+  ])("a shim's one line has both decisions about $names uncut", async ({ names, home }) => {
+    setCommandHome(home);
+    onTestFinished(() => setCommandHome(null));
+    const environment = Object.fromEntries(names.map((name) => [name, 'hush']));
+    const notice = `ran here: ${await projectWith({ environment }).whyStay()}`;
+    expect(inOneLine([notice], '')).toMatch(/`meshwork secrets send .*skip`.*\)$/);
+  });
+});
+
+describe('after an earlier search', () => {
+  it.each<{ how: string; change: (project: Project) => void }>([
+    { how: 'an edit', change: ({ write }) => write({ 'src/main.js': USES_KEY }) },
+    { how: 'an untracked file', change: ({ write }) => write({ 'new/[id].js': USES_KEY }) },
+    {
+      how: 'a commit',
+      change: ({ write, commit }) => {
+        write({ 'src/main.js': USES_KEY });
+        commit();
+      },
+    },
+    {
+      how: 'a repository inside the project',
+      change: ({ write, git }) => {
+        git('init', '-q', 'inner');
+        write({ 'inner/main.js': USES_KEY });
+      },
+    },
+  ])('the next command stays here once $how names a secret', async ({ change }) => {
+    const project = projectWith({});
+    expect(await project.whyStay()).toBeNull();
+    change(project);
+    expect(await project.whyStay()).toContain(SEND_KEY);
+  });
+
+  it('the next command stays here once an edit that had removed a name is taken back', async () => {
+    const project = projectWith({ files: { 'src/main.js': USES_KEY } });
+    project.write({ 'src/main.js': '' });
+    expect(await project.whyStay()).toBeNull();
+    project.git('checkout', '.');
+    expect(await project.whyStay()).toContain(SEND_KEY);
+  });
+
+  it('the next command stays here once a folder that a repository around it ignores names a secret', async () => {
+    const project = projectWith({ files: { '.gitignore': 'inner', 'inner/main.js': '' } });
+    const inner = join(project.root, 'inner');
+    expect(await project.whyStay(inner)).toBeNull();
+    project.write({ 'inner/main.js': USES_KEY });
+    expect(await project.whyStay(inner)).toContain(SEND_KEY);
+  });
+
+  it('the next command may leave if only prose has begun to name a secret', async () => {
+    const project = projectWith({});
+    await project.whyStay();
+    project.write({ 'docs/keys/maps.md': USES_KEY });
+    expect(await project.whyStay()).toBeNull();
+  });
+
+  it('the next command may leave once the source that named a secret is gone', async () => {
+    const project = projectWith({ files: { 'maps/key.js': USES_KEY } });
+    expect(await project.whyStay()).toContain(SEND_KEY);
+    rmSync(join(project.root, 'maps'), { recursive: true });
+    expect(await project.whyStay()).toBeNull();
+  });
+
+  it('each command on a named node is told of a secret, from the edit on that names it', async () => {
+    const project = projectWith({});
+    expect(await project.noticesOnNamedNode()).toEqual([]);
+    project.write({ 'src/main.js': USES_KEY });
+    const told = [expect.stringContaining(SEND_KEY)];
+    expect(await project.noticesOnNamedNode()).toEqual(told);
+    expect(await project.noticesOnNamedNode()).toEqual(told);
+  });
+});
