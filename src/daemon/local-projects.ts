@@ -10,6 +10,7 @@ import {
 } from '../util/index.ts';
 import type { OnlyCopies } from '../protocol/sync/only-copies.ts';
 import type { PathViews } from '../processes/index.ts';
+import { libraryDifference } from '../sync/rules/machine-fit.ts';
 import type { Receiver } from '../sync/rules/sent-dependencies.ts';
 import { whenResponsive } from '../platform/files/user-files.ts';
 import {
@@ -168,12 +169,15 @@ export class LocalProjects implements ProjectSync {
   #receiverOf(node: NodeId): Receiver | null {
     const { link, factsOfNode, probe, hasThisPlatform } = this.#options;
     const linked = link(node);
-    if (!hasThisPlatform(node) || (linked !== null && this.#oldStarts.isOld(linked))) return null;
-    const toolsThere = factsOfNode(node)?.tools ?? {};
+    const isOld = linked !== null && this.#oldStarts.isOld(linked);
+    const here = probe.facts();
+    const there = factsOfNode(node);
+    if (there === null || !hasThisPlatform(node) || isOld) return null;
     return {
       isOwnPath: linked?.ownPaths !== false,
-      toolsHere: probe.facts().tools,
-      toolsThere,
+      libraryDifference: libraryDifference(here, there),
+      toolsHere: here.tools,
+      toolsThere: there.tools,
       programs: null,
     };
   }

@@ -26,6 +26,7 @@ import { Executor } from '../jobs/rules/executor/executor.ts';
 import { Origin } from '../jobs/rules/scheduling/origin.ts';
 import type { ToolRules } from '../commands/rules/placement-request.ts';
 import { type Facts, sharePlatform } from '../protocol/mesh/facts.ts';
+import { homesOf } from '../protocol/mesh/hello.ts';
 import type { JobMessage } from '../protocol/jobs/jobs.ts';
 import { ExplainService, type PlacementBasis } from './control/explain.ts';
 import {
@@ -385,6 +386,7 @@ function meshOptions(services: NodeServices, seed: MeshSeed): MeshOptions {
     ...seed,
     productVersion: VERSION,
     ownPaths: () => views.problem === null,
+    homes: homesOf(services.login.env),
     listen: { host: config.listen.host, port: seed.port ?? config.listen.port },
     peers: config.peers,
     discovery: config.mdns ? new Discovery({ workerUrl: services.mdnsWorkerUrl, log }) : null,

@@ -21,6 +21,8 @@ export interface Peer {
   readonly protocol: number;
   /** Whether commands at the peer see a project at the same path as on its origin. */
   readonly ownPaths: boolean;
+  /** Those of the account that runs commands at the peer, if its release tells them. */
+  readonly homes?: PeerLink['homes'];
   /** Identifies a run of the peer's daemon: grows with every start. */
   readonly instance: number;
   speed(): LinkSpeed;
@@ -412,7 +414,7 @@ export class LinkTable {
 export const targetOf = (address: Address): string => `address ${formatHostPort(address)}`;
 
 function peerOver(link: PeerLink, number: number): Peer {
-  const { protocol, ownPaths, remoteAddress } = link;
+  const { protocol, ownPaths, homes, remoteAddress } = link;
   const side = link.dialledByUs ? 'first' : 'second';
   const remote = parseHostPort(remoteAddress);
   return {
@@ -421,6 +423,7 @@ function peerOver(link: PeerLink, number: number): Peer {
     mux: new StreamMux((header, payload) => link.sendBulk(header, payload), side),
     protocol,
     ownPaths,
+    homes,
     instance: link.peerIncarnation,
     isHere: remote.ok && isOwnHost(remote.value.host),
     remoteAddress,

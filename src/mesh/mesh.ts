@@ -26,6 +26,7 @@ import type {
   Trust,
 } from './transport/link-interface.ts';
 import type { Facts, Load } from '../protocol/mesh/facts.ts';
+import type { Homes } from '../protocol/mesh/hello.ts';
 import type { MemberMessage } from '../protocol/mesh/membership.ts';
 import type { QueryMessage } from '../protocol/jobs/job-query.ts';
 import type { JobMessage } from '../protocol/jobs/jobs.ts';
@@ -72,6 +73,7 @@ export interface MeshOptions {
   readonly productVersion: string;
   /** Whether commands on this node see a project at the same path as on its origin. */
   readonly ownPaths: () => boolean;
+  readonly homes: Homes;
   readonly listen: Address;
   readonly peers: readonly Address[];
   /** Null with `--no-mdns`. */
@@ -182,6 +184,7 @@ export class Mesh {
         incarnation,
         name,
         ownPaths: this.ownPaths,
+        homes: this.#options.homes,
         daemon: this.doubles.self,
       }),
       avoidsEarlierReleases: () => this.doubles.avoidsEarlierReleases,

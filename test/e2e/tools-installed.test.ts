@@ -106,6 +106,13 @@ function installed(
   return root;
 }
 
+it('a build on a node with another C library stays there, and a notice names that library', async () => {
+  const root = project('build', { '.gitignore': 'out\n', program: ELF });
+  const { notices } = await run(root, 'mkdir out; cp program out', 'musl');
+  expect(existsSync(join(root, 'out'))).toBe(false);
+  expect(notices.join()).toContain('out stays on musl, which has musl 1.2 instead of glibc 2.36');
+});
+
 describe('node_modules', () => {
   const changedOnBothSides = sharedRun(async () => {
     const root = installed('npm', 'npm install', {
@@ -285,6 +292,29 @@ describe('node_modules', () => {
       notices: [expect.stringMatching(/node_modules\/there.*meshwork apply/)],
     });
     expect(hasComeHome).toBe(false);
+  });
+
+  const onOtherLibrary = sharedRun(async () => {
+    const state = 'node_modules/.pnpm-workspace-state-v1.json';
+    const ofFolder = 'printf \'{"%s": 1}\' "$(pwd -P)"';
+    const root = installed(
+      'compiles',
+      `npm install; ${ofFolder} > ${state}`,
+      { addon: ELF },
+      'dep.tgz',
+    );
+    const compared = await run(root, `${ofFolder} | cmp - ${state}`, 'musl');
+    const rebuilt = await run(root, 'npm rebuild && cp addon node_modules/dep/addon.node', 'musl');
+    const hasComeHome = existsSync(join(root, 'node_modules/dep/addon.node'));
+    return { compared, install: { code: rebuilt.return_code, hasComeHome } };
+  });
+
+  it("pnpm's state keeps the project's own path on a node with another C library", async () => {
+    expect((await onOtherLibrary()).compared.return_code).toBe(0);
+  });
+
+  it('machine code that an install makes on a node with another C library does not come home', async () => {
+    expect((await onOtherLibrary()).install).toEqual({ code: 0, hasComeHome: false });
   });
 
   it('a new install of npm reaches a node on which a server keeps a cache in the old one', async () => {

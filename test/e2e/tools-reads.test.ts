@@ -164,6 +164,46 @@ describe.skipIf(cargo === null)("rustflags in the user's home", () => {
   });
 });
 
+describe.skipIf(cargo === null)("a crate whose dependency lies in each account's ~/.cargo", () => {
+  const REASON = "has Cargo's packages at ";
+  const compiledBy = (output: string): string[] => output.match(/(?<=Compiling )\w+/g) ?? [];
+
+  const builtInTurns = sharedRun(async () => {
+    const dependency = project({
+      'app/Cargo.toml': '[package]\nname = "dep"\nversion = "0.1.0"\n',
+      'app/src/lib.rs': '',
+    });
+    shell(dependency, 'git add .; git commit -qm first');
+    const manifest = `${CRATE['app/Cargo.toml']}[dependencies]\ndep.git = "file://${dependency}"\n`;
+    const cwd = project({ ...CRATE, 'app/Cargo.toml': manifest });
+    shell(cwd, 'cargo generate-lockfile');
+
+    const routed = await run(cwd, 'cargo build');
+    const named = await run(cwd, 'cargo build', ON_PEER);
+    writeTree(cwd, { 'src/main.rs': 'fn main() {}' });
+    const hereAgain = shell(cwd, 'cargo build 2>&1');
+    const thereAgain = await run(cwd, 'cargo build 2>&1', ON_PEER);
+    return { routed, named, again: { here: hereAgain, there: thereAgain.stdout } };
+  });
+
+  it("routing keeps a build from a node that has Cargo's packages at another path", async () => {
+    expect((await builtInTurns()).routed).toMatchObject(ranOn('here', '', `peer ${REASON}`));
+  });
+
+  it("a named node that has Cargo's packages at another path says that it keeps its build", async () => {
+    const { notices } = (await builtInTurns()).named;
+    expect(notices).toEqual(noticeWith(`target stays on peer, which ${REASON}`));
+  });
+
+  it('neither machine compiles an unchanged dependency again after the other has built', async () => {
+    const { here, there } = (await builtInTurns()).again;
+    expect({ here: compiledBy(here), there: compiledBy(there) }).toEqual({
+      here: ['a'],
+      there: ['a'],
+    });
+  });
+});
+
 it.skipIf(go === null)(
   'routing keeps go with what `go env -w` has set, if that may change its result',
   async () => {

@@ -175,10 +175,10 @@ export interface WorkspaceTerms {
    */
   readonly checksRunAnywhere: boolean;
   /**
-   * True if the command's purpose is to build machine code, and what that node builds could not be
-   * brought back.
+   * If the command's purpose is to build machine code, why what that node builds could not be
+   * brought back; else null. The text completes "the node …".
    */
-  readonly buildsInVain: (node: NodeId) => boolean;
+  readonly whyBuildsInVain: (node: NodeId) => string | null;
 }
 
 /**
@@ -196,7 +196,7 @@ export const NEUTRAL_TERMS: WorkspaceTerms = {
   imagesAt: null,
   runsAnywhere: false,
   checksRunAnywhere: false,
-  buildsInVain: () => false,
+  whyBuildsInVain: () => null,
 };
 
 export interface JobHistory {

@@ -2,6 +2,7 @@
 // pairing.
 import type { MeshId, NodeId } from '../../util/index.ts';
 import type { Daemon } from '../../protocol/mesh/doubles.ts';
+import type { Homes } from '../../protocol/mesh/hello.ts';
 import type { Route } from '../../protocol/mesh/link-causes.ts';
 import type { DialAddress } from '../../protocol/mesh/membership.ts';
 import type { ProtocolRange } from '../../protocol/version.ts';
@@ -25,6 +26,7 @@ export interface PeerLink {
   readonly protocol: number;
   /** Whether commands at the peer see projects at the projects' own paths. */
   readonly ownPaths: boolean;
+  readonly homes?: Homes | undefined;
   readonly peerName: string;
   readonly dialledByUs: boolean;
   /**
@@ -101,6 +103,7 @@ export interface HelloFacts {
   readonly incarnation: number;
   readonly name: string;
   readonly ownPaths: boolean;
+  readonly homes?: Homes;
   readonly daemon?: Daemon;
 }
 

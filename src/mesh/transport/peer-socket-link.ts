@@ -76,6 +76,7 @@ export class PeerSocketLink implements PeerLink {
   readonly peerDaemon: PeerLink['peerDaemon'];
   readonly protocol: number;
   readonly ownPaths: boolean;
+  readonly homes: Hello['homes'];
   readonly peerName: string;
   readonly dialledByUs: boolean;
   readonly remoteAddress: string;
@@ -115,6 +116,7 @@ export class PeerSocketLink implements PeerLink {
     this.peerDaemon = daemon?.node === this.peer ? daemon : null;
     this.protocol = facts.hello.protocol;
     this.ownPaths = facts.hello.own_paths === true;
+    this.homes = facts.hello.homes;
     this.peerName = facts.hello.name;
     this.dialledByUs = facts.dialledByUs;
     this.remoteAddress = facts.remoteAddress;

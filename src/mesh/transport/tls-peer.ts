@@ -27,8 +27,8 @@ export interface LocalPeer {
 
 /** The first message that this node sends on a link's control socket. */
 export function helloOf(local: LocalPeer, linkId: string, protocol: number): Hello {
-  const { mesh, incarnation, name, ownPaths, daemon } = local.hello();
-  const ofPaths = protocol === 1 ? {} : { own_paths: ownPaths };
+  const { mesh, incarnation, name, ownPaths, homes, daemon } = local.hello();
+  const ofPaths = protocol === 1 ? {} : { own_paths: ownPaths, homes };
   const ofDaemon = protocol < DOUBLES_PROTOCOL || daemon === undefined ? {} : { daemon };
   return {
     type: 'hello',

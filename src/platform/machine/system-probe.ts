@@ -17,7 +17,7 @@ import { detectGpus } from './hardware.ts';
 import { LoadSampler } from './load.ts';
 import { KNOWN_TOOLS } from './version-questions.ts';
 import { findExecutable, pathStamp, scanTools } from './path-scan.ts';
-import { isShim, type ToolCaller, ToolVersions } from './tool-versions.ts';
+import { detectCxxLibrary, isShim, type ToolCaller, ToolVersions } from './tool-versions.ts';
 import { InstalledVersions } from './installed-versions.ts';
 import { LaterFolders } from './later-folders.ts';
 import { waitUpTo } from '../pause.ts';
@@ -75,6 +75,7 @@ export class MachineProbe {
   readonly #missed = new Set<string>();
   #memory: MemoryReading | null = null;
   #tools: Record<string, string> = {};
+  #libraries: Record<string, string> = {};
   #gpus: readonly string[] = [];
   #onBattery = false;
   /** The PATH's stamp at the last scan; null before the first, and '' to have the scan repeated. */
@@ -310,6 +311,7 @@ export class MachineProbe {
     // Tools from a facts file replace the real ones. Nodes in tests start faster without running 20
     // programs.
     if (this.#factsFile?.current().tools !== undefined) return;
+    this.#libraries = await detectCxxLibrary();
     if (stamp === this.#pathStamp) return;
 
     const stubs = await system.stubs();
@@ -349,7 +351,7 @@ export class MachineProbe {
       ...this.#platform,
       cores: Math.round(this.#sampler.cores() * 100) / 100,
       memory_bytes: this.#sampler.memoryBytes(),
-      tools: { ...this.#tools },
+      tools: { ...this.#tools, ...this.#libraries },
       labels: { ...this.#options.labels },
       gpus: [...this.#gpus],
       on_battery: this.#onBattery,

@@ -1,3 +1,4 @@
+import { machine } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { z } from 'zod';
 import { type Logger, messageOf, parseJson, RecentMap } from '../../util/index.ts';
@@ -171,6 +172,19 @@ async function versionByFile(name: string, path: string): Promise<string | null>
   if (name === 'npm' || name === 'npx') return packageVersion(root, 'npm');
   if (name === 'tsc') return packageVersion(root, 'typescript');
   return name === 'java' || name === 'javac' ? javaVersion(root) : null;
+}
+
+/** Where Debian, Fedora and the distributions with one folder of libraries have them. */
+const LIBRARY_FOLDERS = [`/usr/lib/${machine()}-linux-gnu`, '/usr/lib64', '/usr/lib'];
+
+/** The system's libstdc++ as an entry for a node's tools, by the name of its real file. */
+export async function detectCxxLibrary(): Promise<Record<string, string>> {
+  for (const folder of LIBRARY_FOLDERS) {
+    const real = await whenThere(userFiles.realpath(`${folder}/libstdc++.so.6`), NO_ACCESS);
+    const version = /\.so\.([\d.]{1,32})$/.exec(real ?? '')?.[1];
+    if (version !== undefined) return { 'libstdc++': version };
+  }
+  return {};
 }
 
 const packageSchema = z.object({

@@ -12,7 +12,7 @@ const CHECKERS = `eslint oxlint biome prettier jest vitest mocha pytest tox nox 
   clang-tidy cppcheck shellcheck shfmt golangci-lint rubocop valgrind gdb lldb strace perf`;
 const SYSTEM = `git git-lfs hg svn gh docker docker-compose podman buildah kubectl helm terraform ansible vagrant ssh rsync
   curl wget jq rg fd tar zip unzip gzip xz zstd ffmpeg convert pandoc latexmk pdflatex sqlite3 psql mysql redis-cli
-  nvidia-smi parallel tmux ldd`;
+  nvidia-smi parallel tmux ldd sw_vers`;
 
 export const KNOWN_TOOLS: ReadonlySet<string> = new Set(
   [COMPILERS, RUNTIMES, PACKAGES, BUILDERS, CHECKERS, SYSTEM].flatMap((group) =>
@@ -41,6 +41,9 @@ const GNU: VersionProbe = { args: ['--version'], pattern: /(?:\) |version )(\d+(
  * something.
  */
 export const VERSION_PROBES: ReadonlyMap<string, VersionProbe> = new Map([
+  // The version of ldd is that of the node's C library. musl's ldd prints `Version 1.2.5`.
+  ['ldd', { args: ['--version'], pattern: /(?:\) |Version )(\d+(?:\.\d+)+)/, code: 1 }],
+  ['sw_vers', { args: ['-productVersion'], pattern: ANY_VERSION }],
   ['node', { args: ['--version'], pattern: /v(\d+(?:\.\d+)+)/ }],
   ['git', DASHED],
   ['python3', DASHED],
@@ -68,8 +71,6 @@ export const VERSION_PROBES: ReadonlyMap<string, VersionProbe> = new Map([
   ['ruby', DASHED],
   ['php', DASHED],
   ['swift', { args: ['--version'], pattern: /Swift version (\d+(?:\.\d+)+)/ }],
-  // The version of ldd is that of the node's C library. musl's ldd prints `Version 1.2.5`.
-  ['ldd', { args: ['--version'], pattern: /(?:\) |Version )(\d+(?:\.\d+)+)/, code: 1 }],
   ['zig', { args: ['version'], pattern: ANY_VERSION }],
 ]);
 

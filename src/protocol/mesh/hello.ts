@@ -1,6 +1,14 @@
 // The handshake of a link between two nodes: WebSocket subprotocols, headers and the first message.
 import { z } from 'zod';
-import { err, isMeshId, type MeshId, ok, parseJson, type Result } from '../../util/index.ts';
+import {
+  err,
+  isMeshId,
+  type MeshId,
+  ok,
+  parseJson,
+  type Result,
+  type Variables,
+} from '../../util/index.ts';
 import { daemonSchema } from './doubles.ts';
 import type { ProtocolRange } from '../version.ts';
 import { nodeNameSchema } from './trust.ts';
@@ -36,6 +44,17 @@ export const HELLO_CHARS_MAX = 4096;
 /** 128 random bits in base32. */
 export const LINK_ID = /^[a-z2-7]{26}$/;
 
+const HOME_CHARS_MAX = 256;
+const homePath = z.string().max(HOME_CHARS_MAX);
+/** The folders of an account that builds may record: its home, and Cargo's. */
+const homesSchema = z.object({ account: homePath, cargo: homePath });
+export type Homes = z.infer<typeof homesSchema>;
+
+export function homesOf({ HOME = '', CARGO_HOME = '' }: Variables): Homes {
+  const cargo = CARGO_HOME === '' ? `${HOME}/.cargo` : CARGO_HOME;
+  return { account: HOME.slice(0, HOME_CHARS_MAX), cargo: cargo.slice(0, HOME_CHARS_MAX) };
+}
+
 /**
  * The first message, from both sides, on a link's control socket (JSON messages; the bulk socket
  * carries bytes).
@@ -55,6 +74,8 @@ export const helloSchema = z.object({
    * release.
    */
   own_paths: z.boolean().optional(),
+  /** Those of the account that runs commands there. Release 1.2.0 and earlier ones don't tell. */
+  homes: homesSchema.optional(),
   /** Since DOUBLES_PROTOCOL. */
   daemon: daemonSchema.optional(),
   /** Chosen by the side that dials, repeated by the other. */

@@ -68,11 +68,19 @@ function sourceOfPackage(root: string, distInfo: string): string {
 /** The beginning of the JSON strings that name the root or a path below it. */
 const jsonPrefix = (root: string): string => JSON.stringify(root).slice(0, -1);
 
-export function readPnpmStates(root: string, files: readonly FileAt[]): UvRecord[] {
+/** No path begins like this, so a state with this prefix is written there as it is here. */
+const UNMATCHED_PREFIX = '"//';
+
+export function readPnpmStates(
+  root: string,
+  files: readonly FileAt[],
+  { isOwnPath = false }: { readonly isOwnPath?: boolean },
+): UvRecord[] {
+  const prefix = isOwnPath ? UNMATCHED_PREFIX : jsonPrefix(root);
   return files.flatMap(({ path, entry: { timeUs } }) => {
     const text = readByteText(`${root}/${path}`);
     if (text === null) return [];
-    return [{ path, text, source: '', times: [], ofPnpm: { root: jsonPrefix(root), timeUs } }];
+    return [{ path, text, source: '', times: [], ofPnpm: { root: prefix, timeUs } }];
   });
 }
 

@@ -5,6 +5,7 @@ import type { Classification } from '../../commands/rules/classify.ts';
 import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
 import { wordsWithoutTask } from '../../commands/rules/purpose.ts';
 import type { SyncSpec } from '../../protocol/jobs/job-spec.ts';
+import type { Homes } from '../../protocol/mesh/hello.ts';
 import {
   PREPARE_STEPS_MAX,
   type PrepareStep,
@@ -48,6 +49,10 @@ export interface JobProject extends Scanned {
    * can't run here.
    */
   readonly acceptsOtherPackages: boolean;
+  /** The command may install packages, and so put machine code into any dependencies. */
+  readonly mayInstall: boolean;
+  /** The submitter's, which a build here would record. */
+  readonly homes: Homes;
   readonly containers: Classification['containers'];
   readonly view?: ViewNeeds | undefined;
   /**
@@ -71,19 +76,18 @@ export interface JobProject extends Scanned {
   readonly outputs: readonly string[];
 }
 
+type DependencyTerms = Pick<
+  JobProject,
+  'survey' | 'settings' | 'sync' | 'installPlan' | 'toolVersions' | 'mayInstall'
+>;
+
 /**
  * Which of a job's dependencies go to a node as they are installed, and the steps that make the
  * others there.
  */
 export function dependenciesTo(
   receiver: Receiver | null,
-  {
-    survey,
-    settings,
-    sync,
-    installPlan,
-    toolVersions,
-  }: Pick<JobProject, 'survey' | 'settings' | 'sync' | 'installPlan' | 'toolVersions'>,
+  { survey, settings, sync, installPlan, toolVersions, mayInstall }: DependencyTerms,
 ): SendingPlan & { readonly prepare: JobProject['installPlan'] } {
   // It is unknown what a custom `prepare.run` installs. So no dependencies are sent then, and it
   // must install all.
@@ -95,7 +99,10 @@ export function dependenciesTo(
 
   const folders = survey.dependencies.map(({ folder }) => bytesOfText(folder));
   const lockfiles = survey.lockfiles.map(bytesOfText);
-  const sending = sendingPlanOf(folders, survey.installed, lockfiles, receiverWithTools);
+  const installed = mayInstall
+    ? survey.installed.map((one) => ({ ...one, hasMachineCode: true }))
+    : survey.installed;
+  const sending = sendingPlanOf(folders, installed, lockfiles, receiverWithTools);
   const { staying, reasons } = sending;
   if (sendsNoDependencies) return { ...sending, prepare: installPlan };
 

@@ -34,8 +34,8 @@ interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
   readonly installDifferences: ReadonlyMap<NodeId, string>;
   /** Describes a node that can receive installed dependencies as files; null for any other. */
   readonly receiverOf: (node: NodeId) => Receiver | null;
-  /** Whether build folders that were made here work on the node. */
-  readonly canUseBuilds: (node: NodeId) => boolean;
+  /** Why build folders can't pass between this machine and the node; null if they can. */
+  readonly placeDifference: (node: NodeId) => string | null;
 }
 
 /** The bytes that a node would be sent, and the ignored files that it would miss as too large. */
@@ -65,7 +65,7 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
     imagesAt,
     runsAnywhere: purpose === 'check' && checksRunAnywhere && settings.ship.ignored.length === 0,
     checksRunAnywhere,
-    buildsInVain: (node) => isBuildWantedHere && !facts.canUseBuilds(node),
+    whyBuildsInVain: (node) => (isBuildWantedHere ? facts.placeDifference(node) : null),
   };
 }
 
@@ -91,9 +91,9 @@ function costsOf({ survey, nodesWithTree }: JobProject, node: NodeId): SendCosts
 const lacksCopy = (scanned: JobProject, node: NodeId): boolean =>
   costsOf(scanned, node).withBuilds.bytes === scanned.survey.costsWithoutTree.withBuilds.bytes;
 
-function transferTo({ scanned, canUseBuilds }: PlacementFacts, node: NodeId): Transfer {
+function transferTo({ scanned, placeDifference }: PlacementFacts, node: NodeId): Transfer {
   const { withBuilds, withoutBuilds } = costsOf(scanned, node);
-  return canUseBuilds(node) ? withBuilds : withoutBuilds;
+  return placeDifference(node) === null ? withBuilds : withoutBuilds;
 }
 
 function dependencyBytesTo({ scanned, receiverOf }: PlacementFacts, node: NodeId): number {
@@ -119,8 +119,11 @@ function whyAvoided(facts: PlacementFacts, node: NodeId, neededBuild?: string): 
     costsOf(facts.scanned, node).pauseReason ?? whyTooLarge(facts, transferTo(facts, node));
   if (whyNotSent !== null) return { text: whyNotSent };
 
-  if (neededBuild !== undefined && !facts.canUseBuilds(node)) {
-    const text = `lacks ${neededBuild}, which the command names and which was built for this machine`;
+  const otherPlace = facts.placeDifference(node);
+  if (neededBuild !== undefined && otherPlace !== null) {
+    // For a build, `whyBuildsInVain` names the difference.
+    const since = facts.purpose === 'build' ? '' : `, since it ${otherPlace}`;
+    const text = `lacks ${neededBuild}, which the command names and which was built for this machine${since}`;
     return { text, grammar: 'predicate' };
   }
 

@@ -12,6 +12,7 @@ import {
   RecentMap,
   type Result,
   textOfBytes,
+  type Variables,
 } from '../../util/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import { isLive } from '../../commands/rules/lasting-jobs.ts';
@@ -29,9 +30,11 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import { userFiles, whenResponsive } from '../../platform/files/user-files.ts';
 import type { ExplainReport } from '../../protocol/control-reports.ts';
 import type { JobSpec, SyncSpec } from '../../protocol/jobs/job-spec.ts';
+import { homesOf } from '../../protocol/mesh/hello.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
-import { BEST_RECEIVER, type Receiver } from '../rules/sent-dependencies.ts';
+import { homeDifference, libraryDifference } from '../rules/machine-fit.ts';
+import { BEST_RECEIVER, managesPackages, type Receiver } from '../rules/sent-dependencies.ts';
 import type { Project, ScanRefusal, ScanRequest } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import type { Survey, SurveyRequest } from '../thread/origin-interface.ts';
@@ -84,6 +87,8 @@ type CommandFacts = ClassifiedCommand &
   Pick<JobProject, 'view'> & {
     /** The folders of these calls are absolute paths. */
     readonly calls?: readonly ProgramCall[];
+    /** The submitter's environment. */
+    readonly env?: Variables;
   };
 
 interface Submission {
@@ -169,20 +174,25 @@ export class ProjectService {
   async #describeUnscanned(project: Project, submission: Submission): Promise<UnscannedProject> {
     const { spec, sync, classified, submittedMs, isPlacedByUser } = submission;
     const canRunHere = classified.mustLeave === undefined;
+    const calls = callsBelow(project, classified.calls ?? []);
+    const live = isLive(spec, classified);
     return {
       project,
       folder: await folderBelow(project, spec.cwd),
       settings: await settingsOf(project),
       typed: classified.typed,
-      calls: callsBelow(project, classified.calls ?? []),
+      calls,
       files: classified.files,
       sync,
       item: spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs },
       budget: this.#budgetOf(sync, { isUnlimited: spec.target.kind === 'node' }),
-      isLive: isLive(spec, classified),
+      isLive: live,
       waitsForInstall: (steps) =>
         spec.shell !== true && needsDependencyInstall(spec.command, classified, steps),
       acceptsOtherPackages: isPlacedByUser || !canRunHere || sync.clean,
+      // Installs are among the commands that are bound to this machine, and so are servers.
+      mayInstall: classified.class === 'bound' && !live && calls.some(managesPackages),
+      homes: homesOf(classified.env ?? {}),
       containers: classified.containers,
       view: classified.view,
       toolVersions: new Map(),
@@ -212,7 +222,7 @@ export class ProjectService {
       productsAt: registry.productsAt(scanned.project),
       imagesAt: registry.imagesAt(scanned.project),
       receiverOf,
-      canUseBuilds: (node) => this.#canUseBuilds(node),
+      placeDifference: (node) => this.placeDifference(scanned, node),
     });
   }
 
@@ -290,12 +300,15 @@ export class ProjectService {
     return { ...report, notices: [...report.notices, ...unsyncedNotices(scanned), ...announced] };
   }
 
-  #withLackedBuilds({ survey, folder }: JobProject, report: ExplainReport): ExplainReport {
+  #withLackedBuilds(scanned: JobProject, report: ExplainReport): ExplainReport {
+    const { survey, folder } = scanned;
     const buildsFromCwd = survey.builds.map(
       (build) => relative(`/${textOfBytes(folder)}`, `/${build}`) || '.',
     );
     const lacksBuilds = (node: NodeId): boolean =>
-      buildsFromCwd.length > 0 && node !== this.#options.self() && !this.#canUseBuilds(node);
+      buildsFromCwd.length > 0 &&
+      node !== this.#options.self() &&
+      this.placeDifference(scanned, node) !== null;
     const candidates = report.candidates.map((candidate) =>
       lacksBuilds(candidate.id as NodeId)
         ? { ...candidate, lacked_builds: buildsFromCwd }
@@ -305,11 +318,27 @@ export class ProjectService {
   }
 
   /**
-   * Whether the node has this platform and shows projects at their own paths, so that build folders
-   * work there.
+   * Why the project's build folders can't pass between this machine and a node, so that each keeps
+   * its own; null if they can. The text completes "the node …".
+   * @param isOwnPath the node shows the project at its own path; without it, what it mostly does
    */
-  #canUseBuilds(node: NodeId): boolean {
-    return this.#options.hasThisPlatform(node) && this.#options.link(node)?.ownPaths !== false;
+  placeDifference(
+    { survey, homes }: JobProject,
+    node: NodeId,
+    isOwnPath = this.#options.link(node)?.ownPaths !== false,
+  ): string | null {
+    const { hasThisPlatform, probe, factsOfNode, link } = this.#options;
+    const there = factsOfNode(node);
+    if (there === null || !hasThisPlatform(node)) return 'has another platform';
+    if (!isOwnPath) return 'has the project at another path';
+
+    // A node without a link has not told its homes, and gets no job anyway.
+    const linked = link(node);
+    const homesThere = linked === null ? homes : (linked.homes ?? null);
+    return (
+      libraryDifference(probe.facts(), there) ??
+      homeDifference(survey.recordedHomes, homes, homesThere)
+    );
   }
 
   /**

@@ -1,12 +1,15 @@
 // Sums up what kind of project a scan shows: its builds, its dependencies and its settings files.
 import { realpathSync } from 'node:fs';
+import { homedir } from 'node:os';
 import { posix } from 'node:path';
 import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
+import type { Homes } from '../../protocol/mesh/hello.ts';
 import { type Entries, ignoredRootOfEntry, type Entry } from '../../protocol/sync/file-entry.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, textOfBytes } from '../../util/index.ts';
 import { nativePath, readByteText } from '../files/byte-files.ts';
 import { isCompiledSource } from '../rules/machine-code.ts';
+import { isBuildTreeFile, mentionsPath, replaceRoot } from '../rules/own-path.ts';
 import { type Installed, isVirtualEnv } from '../rules/sent-dependencies.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import type { Survey } from '../thread/origin-interface.ts';
@@ -40,7 +43,7 @@ const summaries = new WeakMap<Entries, ScanSummary>();
 
 export interface ScanSummary extends Pick<
   Survey,
-  'ignoredFolders' | 'settings' | 'compiles' | 'installed'
+  'ignoredFolders' | 'settings' | 'compiles' | 'installed' | 'recordedHomes'
 > {
   /** The ignored roots that hold machine code or a build tool's state, except dependencies. */
   readonly builds: ReadonlySet<string>;
@@ -54,6 +57,10 @@ export function summaryOfScan(scan: ScanHere, root: string): ScanSummary {
 }
 
 const compiledSourcesIn = pathSearch<Entry>((_, path) => isCompiledSource(path));
+const cargoLocksIn = pathSearch<Entry>(
+  (entry, path) => nameOf(path) === 'Cargo.lock' && (ignoredRootOfEntry(entry) ?? path) === path,
+);
+const buildTreeFilesIn = pathSearch<Entry>((_, path) => isBuildTreeFile(path));
 const linksIn = pathSearch<Entry>(({ kind }) => kind === 'link');
 const settingsAndTestsIn = pathSearch<Entry>((entry, path) => {
   const ignoredRoot = ignoredRootOfEntry(entry);
@@ -86,12 +93,30 @@ function summarize(scan: ScanHere, root: string): ScanSummary {
   return {
     builds,
     installed,
+    recordedHomes: homesRecordedBy(root, entries),
     ignoredFolders: ignoredRootsIn(entries).filter((path) => entries.get(path)?.kind === 'folder'),
     settings: likeliestSettings(settingsAndTestsIn(entries)).map((path) =>
       textOfBytes(`${root}/${path}`),
     ),
     compiles: hasCompiledSources || builds.size > 0,
   };
+}
+
+/**
+ * Cargo notes where the sources of fetched packages lie, and compiles them again if that changes
+ * (github.com/rust-lang/cargo/blob/00b9882b9c/src/cargo/core/compiler/fingerprint/mod.rs).
+ * CMake, configure and Meson note the tools and libraries that they have found, also in the home.
+ */
+function homesRecordedBy(root: string, entries: Entries): Survey['recordedHomes'] {
+  const textOf = (path: string): string => readByteText(`${root}/${path}`) ?? '';
+  const hasFetchedPackages = (lock: string): boolean => /^source = /m.test(textOf(lock));
+  const namesHome = (file: string): boolean =>
+    mentionsPath(replaceRoot(textOf(file), root, '.'), bytesOfText(homedir()));
+
+  const homes: (keyof Homes)[] = [];
+  if (cargoLocksIn(entries).some(hasFetchedPackages)) homes.push('cargo');
+  if (buildTreeFilesIn(entries).some(namesHome)) homes.push('account');
+  return homes;
 }
 
 function absoluteLinksInto(root: string, entries: Entries): string[] {

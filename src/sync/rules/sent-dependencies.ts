@@ -4,6 +4,7 @@ import { compatible } from '../../commands/rules/tools/compatible-versions.ts';
 import { childPath, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import { escapeControls, managedVersions } from '../../util/index.ts';
 import { isBuildFolder, RECIPES, recipesFor } from './dependency-recipes.ts';
+import type { ProgramCall } from './prepare-steps.ts';
 
 /** A folder of dependencies whose files a scan lists. */
 export interface Installed {
@@ -22,6 +23,8 @@ export interface Installed {
 export interface Receiver {
   /** It sees the project at the origin's path. */
   readonly isOwnPath: boolean;
+  /** How its system libraries differ from those here; null if they don't. */
+  readonly libraryDifference: string | null;
   /** The versions of tools, by their names. */
   readonly toolsHere: Readonly<Record<string, string>>;
   readonly toolsThere: Readonly<Record<string, string>>;
@@ -35,6 +38,7 @@ export interface Receiver {
 /** An ideal receiver. If a folder can't be sent to this one, it can't be sent to any node. */
 export const BEST_RECEIVER: Receiver = {
   isOwnPath: true,
+  libraryDifference: null,
   toolsHere: {},
   toolsThere: {},
   programs: null,
@@ -51,6 +55,12 @@ export interface SendingPlan {
 }
 
 const NAMES = [...new Set(RECIPES.flatMap(({ makes, makesFiles }) => (makesFiles ? [] : makes)))];
+
+const PACKAGE_MANAGERS = new Set(['pip', ...RECIPES.map(({ tool }) => tool)]);
+
+/** Whether a package manager is called for something else than to run a script or a program. */
+export const managesPackages = ({ program, operands }: ProgramCall): boolean =>
+  PACKAGE_MANAGERS.has(program) && operands[0] !== 'run';
 
 /** Whether a topmost ignored folder holds dependencies, as far as its name tells. */
 export const hasDependencyName = (ignoredRoot: string): boolean =>
@@ -105,7 +115,7 @@ export function sendingPlanOf(
  */
 function mayTravelOnceMade(name: string, receiver: Receiver, staying: readonly string[]): boolean {
   if (isBuildFolder(name) || isVirtualEnv(name)) return false;
-  if (differingRuntime(receiver, name) !== undefined) return false;
+  if (runtimeDifference(receiver, name) !== null) return false;
 
   const recipesRunThere = staying.flatMap(recipesFor);
   return !recipesFor(name).some((recipe) => recipesRunThere.includes(recipe));
@@ -120,31 +130,17 @@ function whyUnfit(
     return 'works at its own path only, and that node shows the project at another';
   if (interpreter !== null && programs !== null && programs[interpreter.path] !== interpreter.name)
     return `runs on ${escapeControls(interpreter.path)}, which that node lacks, or has in another version`;
-  const runtime = hasMachineCode ? differingRuntime(receiver, folder) : undefined;
-  return runtime === undefined
-    ? null
-    : `holds machine code, and that node has another version of ${runtime}`;
+  const difference = hasMachineCode ? runtimeDifference(receiver, folder) : null;
+  return difference === null ? null : `may hold machine code, and that node ${difference}`;
 }
 
 /**
- * The version of `ldd` is that of the C library: 1.x is musl, and 2.x glibc, which runs older
- * builds.
+ * Why the folder's machine code would not work on both machines; null if it would. Both count,
+ * since what a command compiles into a sent folder comes home.
  */
-function hasUnfitCLibrary({
-  toolsHere: { ldd: here },
-  toolsThere: { ldd: there },
-}: Receiver): boolean {
-  if (!here || !there) return false;
-
-  const [majorHere, minorHere = 0] = here.split('.').map(Number);
-  const [majorThere, minorThere = 0] = there.split('.').map(Number);
-  return majorHere !== majorThere || minorHere > minorThere;
-}
-
-/** Names a runtime that the folder's machine code needs, and that differs there. */
-function differingRuntime(receiver: Receiver, folder: string): string | undefined {
-  const { toolsHere, toolsThere } = receiver;
-  if (hasUnfitCLibrary(receiver)) return 'the C library';
+function runtimeDifference(receiver: Receiver, folder: string): string | null {
+  const { toolsHere, toolsThere, libraryDifference } = receiver;
+  if (libraryDifference !== null) return libraryDifference;
 
   // An environment has an interpreter of its own.
   const runtimes = isVirtualEnv(folder)
@@ -154,9 +150,10 @@ function differingRuntime(receiver: Receiver, folder: string): string | undefine
     toolsThere[tool] ?? '',
     ...managedVersions(toolsThere, tool),
   ];
-  return runtimes.find(
+  const differing = runtimes.find(
     (tool) => !offered(tool).some((version) => compatible(tool, toolsHere[tool] ?? '', version)),
   );
+  return differing === undefined ? null : `has another version of ${differing}`;
 }
 
 /**

@@ -5,6 +5,7 @@ import type { JobId, NodeId } from '../../util/index.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
 import type { JobInTree } from '../rules/round/held-changes.ts';
 import type { Installed } from '../rules/sent-dependencies.ts';
+import type { Homes } from '../../protocol/mesh/hello.ts';
 import type { Changes, LeftThere } from '../../protocol/sync/changes.ts';
 import type { WantedFiles, WsFailure } from '../../protocol/sync/tree-session.ts';
 import type { Project, ProjectFacts, ScanRefusal, ScanRequest } from './executor-interface.ts';
@@ -61,8 +62,10 @@ export interface Survey extends ProjectFacts {
   readonly sharedGit?: { readonly folder: string; readonly isLinked: boolean } | undefined;
   /** The topmost ignored folders, as bytes. */
   readonly ignoredFolders: readonly string[];
-  /** The build folders, as text. They travel only to nodes with this platform and path. */
+  /** The build folders, as text. They travel only to nodes at the same place. */
   readonly builds: readonly string[];
+  /** The folders outside of the project whose paths its builds record. */
+  readonly recordedHomes: readonly (keyof Homes)[];
   /**
    * The absolute paths of sent files that may hold addresses of servers: settings, then tests, the
    * topmost first.
@@ -129,12 +132,12 @@ export interface TreeTerms {
   readonly nodeName: string;
   /** The tree's name at its node. */
   readonly tree: string;
-  /**
-   * The node has this platform and sees the project at the same path, so build folders may travel.
-   */
+  /** What either machine builds fits the other, so build folders may travel. */
   readonly isSamePlace: boolean;
-  /** If `isSamePlace` is false and this is not set, only the project's path differs. */
-  readonly isOtherPlatform?: boolean;
+  /** Why it is not the same place. Jobs that release 1.2.0 has stored lack this and the next field. */
+  readonly placeDifference?: string | null;
+  /** The node sees the project at the same path. */
+  readonly isOwnPath?: boolean;
   /**
    * The limits for ignored files. With null none travel, and an `overwrite` round removes all of
    * them there.
@@ -166,8 +169,8 @@ export interface TreeTerms {
  * Completes the sentence "the node …" with the reason why build folders don't travel to or from
  * that node.
  */
-export const otherPlaceText = ({ isOtherPlatform }: TreeTerms): string =>
-  isOtherPlatform === true ? 'has another platform' : 'has the project at another path';
+export const otherPlaceText = ({ placeDifference }: TreeTerms): string =>
+  placeDifference ?? 'has another platform or path';
 
 /** Which changed files would come home, so that the node may send them before it is asked. */
 export function wantedAhead({ budget, isSamePlace }: TreeTerms): WantedFiles {

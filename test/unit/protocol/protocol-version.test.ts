@@ -74,7 +74,7 @@ const LATER_HERE: readonly string[] = [
   'request:params.spec.keeps_leftovers',
 ];
 /** Later fields of the hello, which is made for the version of the other side. */
-const LATER_IN_HELLO: readonly string[] = ['own_paths', 'daemon'];
+const LATER_IN_HELLO: readonly string[] = ['own_paths', 'homes', 'daemon'];
 /** Later requests of fronts. */
 const LATER_METHODS = new Set<unknown>([
   'classify',

@@ -109,6 +109,7 @@ async function scanProject(
     mustLeave: routing.mustLeave,
     view: viewNeeds,
     calls: caller.calls,
+    env: caller.env,
   };
   const terms = await projects.scanForPlacement(job, spec, needs, whyStay);
   // On a node that the user has chosen, what the search finds is only a notice at the job's end.

@@ -110,11 +110,9 @@ function routingReasons(
 ): Reason[] {
   const reasons = platformReasons(request, self.facts, node.facts, rules);
   if (reasons.length > 0 || request.requires.os === 'any') return reasons;
-  if (request.workspace?.buildsInVain(node.id) !== true) return [];
 
-  const isUnlike = node.facts.os !== self.facts.os || node.facts.arch !== self.facts.arch;
-  const why = isUnlike ? 'has another platform' : 'has the project at another path';
-  return [reasonOf('other', `${why}, so what it builds could not come home`)];
+  const why = request.workspace?.whyBuildsInVain(node.id) ?? null;
+  return why === null ? [] : [reasonOf('other', `${why}, so what it builds could not come home`)];
 }
 
 /** The reasons against sending the project's files to the node. This node has them already. */

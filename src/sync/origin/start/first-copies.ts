@@ -174,16 +174,17 @@ export class FirstCopies {
     leased: LeasedJob,
     grant: TreeGrant,
   ): Promise<Result<SentFiles, string>> {
-    const { rounds, receiverOf, hasThisPlatform } = this.#options;
+    const { rounds, projects, receiverOf, hasThisPlatform } = this.#options;
     if (grant.tree !== SHARED_TREE) return err('it has offered a tree that was not asked for');
 
     const { prepare, ...sending } = dependenciesTo(asGranted(receiverOf(node), grant), scanned);
     if (!prepare.ok) return err(prepare.error.message);
     const steps = [...prepare.value, ...scanned.stepsOnDemand];
     const isOtherPlatform = !hasThisPlatform(node);
+    const placeDifference = projects.placeDifference(scanned, node, grant.is_own_path);
     // `--include` lets a secret go with its command, and that runs here.
     const scan = { ...scanned.scan, typedInclude: [] };
-    const destination = { grant, isOtherPlatform, sending, steps };
+    const destination = { grant, isOtherPlatform, placeDifference, sending, steps };
     const terms = treeTermsOf(leased, { ...scanned, scan }, destination);
 
     const pace = (answering: Promise<Uint8Array>) => this.#pace(answering, signal);

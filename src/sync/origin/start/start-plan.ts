@@ -24,7 +24,11 @@ export interface StartPlan {
  * @param receiver null if the executor can't be sent installed dependencies as files
  */
 export function planStart(
-  { old, hasThisPlatform }: Pick<JobStartsOptions, 'old' | 'hasThisPlatform'>,
+  {
+    old,
+    hasThisPlatform,
+    projects,
+  }: Pick<JobStartsOptions, 'old' | 'hasThisPlatform' | 'projects'>,
   job: LeasedJob,
   scanned: JobProject,
   { grant, receiver }: { readonly grant: TreeGrant; readonly receiver: Receiver | null },
@@ -41,6 +45,7 @@ export function planStart(
   const terms = treeTermsOf(job, scanned, {
     grant,
     isOtherPlatform: !hasThisPlatform(job.node),
+    placeDifference: projects.placeDifference(scanned, job.node, grant.is_own_path),
     sending,
     steps: [...neededSteps, ...scanned.stepsOnDemand],
   });

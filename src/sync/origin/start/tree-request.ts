@@ -118,6 +118,7 @@ export const asGranted = (
 interface Destination {
   readonly grant: TreeGrant;
   readonly isOtherPlatform: boolean;
+  readonly placeDifference: string | null;
   /** Which dependencies are sent as files. */
   readonly sending: SendingPlan;
   /** The steps by which the node would install the others. */
@@ -128,7 +129,7 @@ interface Destination {
 export function treeTermsOf(
   job: LeasedJob,
   { scan, budget, isLive }: JobProject,
-  { grant, isOtherPlatform, sending, steps }: Destination,
+  { grant, isOtherPlatform, placeDifference, sending, steps }: Destination,
 ): TreeTerms {
   const { node, nodeName, spec, link } = job;
   const withholdsIgnored = isOtherPlatform && scan.ship.ignored.length > 0;
@@ -142,8 +143,9 @@ export function treeTermsOf(
     tree: grant.tree,
     scan: withholdsIgnored ? { ...scan, isForOtherPlatform: true } : scan,
     nodeName,
-    isSamePlace: grant.is_own_path && !isOtherPlatform,
-    isOtherPlatform,
+    isSamePlace: placeDifference === null,
+    placeDifference,
+    isOwnPath: grant.is_own_path,
     budget,
     prepared: leftToNode,
     installed: sentFolderNames,

@@ -222,9 +222,9 @@ export function sendInstallRecords(
 ): Promise<void> {
   const caches = pathsWhere(here.excluded, (why) => why === 'cache');
   const root = bytesOfText(request.scan.project.root);
-  const foldersAtOtherPath =
+  const foldersAtOtherPlace =
     request.isSamePlace || !tree.speaks(PNPM_STATE_PROTOCOL) ? [] : dependencyFoldersOf(here);
-  const statePaths = foldersAtOtherPath.map((folder) => childPath(folderOf(folder), PNPM_STATE));
-  const pnpmStates = filesOf(here.entries, statePaths);
-  return tree.writeUvRecords([...readUvRecords(root, caches), ...readPnpmStates(root, pnpmStates)]);
+  const statePaths = foldersAtOtherPlace.map((folder) => childPath(folderOf(folder), PNPM_STATE));
+  const pnpmStates = readPnpmStates(root, filesOf(here.entries, statePaths), request);
+  return tree.writeUvRecords([...readUvRecords(root, caches), ...pnpmStates]);
 }

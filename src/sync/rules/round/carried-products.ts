@@ -57,10 +57,7 @@ export interface Budget {
 }
 
 interface ScopeRules {
-  /**
-   * Both sides have the same platform and see the project at the same real path, so build folders
-   * may travel.
-   */
+  /** What either side builds fits the other, so build folders may travel. */
   readonly isSamePlace: boolean;
   /** Without a budget, no ignored file travels. */
   readonly budget: Budget | null;

@@ -11,6 +11,13 @@ export const lacking = (bytes: number, missed: SendCost['missed'] = []): SendCos
 /** The size of the project of SURVEY, and so what a node without a tree lacks. */
 export const PROJECT_BYTES = 3000;
 
+/** What a node says of its system. Builds pass between two such nodes. */
+export const FACTS = {
+  os: 'linux',
+  tools: { ldd: '2.36', 'libstdc++': '6.0.30' },
+  overridden: false,
+} as const;
+
 /** A small project about which there is nothing to say. */
 export const SURVEY: Survey = {
   withheld: [],
@@ -29,6 +36,7 @@ export const SURVEY: Survey = {
   recurring: [],
   ignoredFolders: [],
   builds: [],
+  recordedHomes: [],
   compiles: false,
   isBuildTreeInBuildFolder: false,
   costsWithoutTree: lacking(PROJECT_BYTES),

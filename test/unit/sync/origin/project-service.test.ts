@@ -23,7 +23,7 @@ import {
 import { SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { specOf } from '../../jobs/origin/origin-rig.ts';
-import { lacking, PROJECT_BYTES, SURVEY } from './plain-survey.ts';
+import { lacking, PROJECT_BYTES, SURVEY, FACTS } from './plain-survey.ts';
 import { typed } from '../../../fixtures/typed.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 
@@ -83,6 +83,8 @@ class Rig {
         mesh: () => ({
           trust: { members: new Map((this.isAlone ? [SELF] : [SELF, WARM]).map((id) => [id, {}])) },
         }),
+        probe: { facts: () => FACTS },
+        factsOfNode: () => FACTS,
         hasThisPlatform: () => this.isAlike,
       }),
       receiverOf: () => null,

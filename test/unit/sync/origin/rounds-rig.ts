@@ -34,7 +34,7 @@ import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { idOf } from '../../jobs/rules/scheduling/nodes.ts';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
 import { JoinedMuxes } from '../../protocol/streams/joined-muxes.ts';
-import { SURVEY } from './plain-survey.ts';
+import { SURVEY, FACTS } from './plain-survey.ts';
 import { typed } from '../../../fixtures/typed.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 
@@ -157,6 +157,8 @@ export class RoundsRig {
         self: () => idOf('here'),
         name: 'here',
         mesh: () => ({ trust: { members: this.#links } }),
+        probe: { facts: () => FACTS },
+        factsOfNode: () => FACTS,
         hasThisPlatform: () => true,
       }),
       secrets: new SecretDecisions(join(home, 'secrets.json')),

@@ -22,17 +22,17 @@ const INSTALLED: readonly Installed[] = [
 const FOLDERS = [...INSTALLED.map(({ folder }) => folder), 'target'];
 const LOCKS = ['pnpm-lock.yaml', 'site/package-lock.json'];
 const WORKSPACE = ['node_modules', 'packages/a/node_modules'];
-const TOOLS = { node: '22.1.0', ldd: '2.36' };
+const TOOLS = { node: '22.1.0' };
 const ALIKE: Receiver = { ...BEST_RECEIVER, toolsHere: TOOLS, toolsThere: TOOLS };
+const NEWER_GLIBC = { libraryDifference: 'has glibc 2.41 instead of glibc 2.36' };
 const withTools = (tools: Record<string, string>): Partial<Receiver> => ({
   toolsThere: { ...TOOLS, ...tools },
 });
 
 test.each<[string, Partial<Receiver>, readonly string[]]>([
   ['is alike', { programs: { [PYTHON.path]: PYTHON.name } }, []],
-  ['has a newer glibc and Node.js', withTools({ ldd: '2.39', node: '22.9.0' }), []],
-  ['has an older glibc', withTools({ ldd: '2.9' }), ['.venv', ...WORKSPACE]],
-  ['has musl', withTools({ ldd: '1.2.5' }), ['.venv', ...WORKSPACE]],
+  ['has a newer Node.js', withTools({ node: '22.9.0' }), []],
+  ['has other system libraries', NEWER_GLIBC, ['.venv', ...WORKSPACE]],
   ['has another Node.js', withTools({ node: '20.1.0' }), WORKSPACE],
   ['has this Node.js in its nvm', withTools({ node: '20.1.0', 'node@22.3.0': '22.3.0' }), []],
   ['has other paths', { isOwnPath: false }, ['.venv']],
@@ -64,6 +64,10 @@ test("Python's environments and Cargo's target do not come home as installs, eve
 
 test('node_modules do not come home from a node with another Node.js', () => {
   expect(namesFrom({ ...ALIKE, ...withTools({ node: '20.1.0' }) })).not.toContain('node_modules');
+});
+
+test('no install comes home from a node with other system libraries', () => {
+  expect(namesFrom({ ...ALIKE, ...NEWER_GLIBC })).toEqual([]);
 });
 
 test('no install comes home from a node to which no dependencies are sent', () => {

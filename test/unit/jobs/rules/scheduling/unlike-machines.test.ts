@@ -137,7 +137,7 @@ describe('a container command whose tool this machine lacks', () => {
 });
 
 describe('what can not bring its products home', () => {
-  const inVain = { buildsInVain: () => true };
+  const inVain = { whyBuildsInVain: () => 'has the project at another path' };
 
   test('a build whose products could not come home stays here, with the reason', () => {
     const { nodes, text } = decide({}, inVain);
