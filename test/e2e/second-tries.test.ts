@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { spawn } from '@lydell/node-pty';
@@ -94,6 +94,7 @@ function project(program: string, files: Readonly<Record<string, string>> = {}, 
     ran,
     untilRan: (count: number) => until(`try ${count} has begun`, () => ran().length >= count),
     signal: (name: string): void => writeFileSync(join(notes, name), ''),
+    takeBackSignal: (name: string): void => rmSync(join(notes, name)),
     note: (name: string): string => readFileSync(join(notes, name), 'utf8'),
     text: (path: string): string => readFileSync(join(cwd, path), 'utf8'),
     run: async (...flags: string[]): Promise<RunObject> => {
@@ -338,6 +339,35 @@ console.log(fs.readdirSync('.').sort().join(' '), execSync('git log --all --onel
 
     expect(Number(made.note('time')), 'during the second try').toBeLessThan(projectMadeMs);
     await expect.poll(() => timeOf('other')).toBeGreaterThanOrEqual(projectMadeMs);
+  });
+});
+
+describe('a build whose products lose', () => {
+  const BUILDS_OUT = `const text = fs.readFileSync('source');
+if (node === 'tower') waitFor('go');
+fs.mkdirSync('out', { recursive: true });
+fs.writeFileSync('out/app', 'built from ' + text);`;
+
+  it('a build whose products lose runs here again, also after a pass on its node, and is not held against that node', async () => {
+    const made = project(BUILDS_OUT, {
+      Makefile: 'build:\n\t@node check.cjs\n',
+      '.gitignore': 'out\n',
+      source: 'first',
+    });
+    const build = (): Promise<unknown> => desk.json(['run', '--', 'make build'], made.options);
+    made.signal('go');
+    await build();
+
+    made.takeBackSignal('go');
+    writeTree(made.cwd, { source: 'second' });
+    const building = build();
+    await made.untilRan(2);
+    writeTree(made.cwd, { source: 'third', 'out/app': 'from a watcher' });
+    made.signal('go');
+
+    expect(await building).toMatchObject({ success: true, attempts: 2, stdout: 'on desk\n' });
+    expect(made.text('out/app')).toBe('built from third');
+    expect(await build()).toMatchObject({ executed_on: 'tower' });
   });
 });
 

@@ -14,14 +14,10 @@ import type {
 import type { EndedResult } from '../../src/jobs/origin/groups.ts';
 import { JobStore } from '../../src/jobs/origin/journal/job-store.ts';
 import { recordOf } from '../../src/jobs/origin/records/job-records.ts';
-import {
-  hasPassed,
-  mayGetSecondTry,
-  needsSecondTry,
-} from '../../src/jobs/rules/tries/first-try.ts';
+import { mayGetSecondTry, needsSecondTry } from '../../src/jobs/rules/tries/first-try.ts';
 import { TrackRecord } from '../../src/jobs/rules/tries/track-record.ts';
 import type { JobSpec } from '../../src/protocol/jobs/job-spec.ts';
-import type { JobMessage } from '../../src/protocol/jobs/jobs.ts';
+import { hasPassed, type JobMessage } from '../../src/protocol/jobs/jobs.ts';
 import { PLAIN_ATTEMPT } from '../fixtures/plain-spec.ts';
 import type { MemoryJournalFile } from '../fixtures/memory-journal.ts';
 import type { ToldOutcome } from './job-ledger.ts';

@@ -48,6 +48,9 @@ export function purposeOfAll(working: readonly WorkingCommand[]): Purpose {
   return purposes.length > 0 && purposes.every((one) => one === 'check') ? 'check' : 'other';
 }
 
+/** Whether a program builds what it needs before it does anything else, as `cargo run` does. */
+export const isToolchain = ({ name }: Invocation): boolean => TOOLCHAINS.has(canonicalName(name));
+
 function purposeOf(command: WorkingCommand): Purpose {
   const { name, args, scripts } = command.invocation;
   const tool = canonicalName(name);

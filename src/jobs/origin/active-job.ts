@@ -6,7 +6,7 @@ import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-rep
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { StopSignal } from '../../protocol/jobs/jobs.ts';
-import type { OpenEntry } from '../../protocol/jobs/journal-entries.ts';
+import type { OpenEntry, PlaceEntry } from '../../protocol/jobs/journal-entries.ts';
 import type { StreamMux } from '../../protocol/streams/stream-mux.ts';
 import type { JobId, NodeId } from '../../util/index.ts';
 import type { OriginStreams } from './origin-streams.ts';
@@ -65,8 +65,6 @@ export type JobStage =
 
 /** An attempt on a node that has never passed the command, see `job-tries.ts`. */
 interface FirstTry {
-  /** An earlier daemon has started it. */
-  readonly isTakenOver: boolean;
   holdsStdout: boolean;
   /** Ends the wait of its stdout. */
   readonly timer: NodeJS.Timeout;
@@ -194,6 +192,10 @@ export function hadPipedInput({ spec, streams, entry }: ActiveJob): boolean {
   // Without a client, as after a restart, only the journal can tell that the input was empty.
   return spec.stdin && entry.stdin_bytes !== 0;
 }
+
+/** Whether an earlier daemon has started the attempt at this place. */
+export const isTakenOver = ({ entry }: ActiveJob, { lease }: Pick<PlaceEntry, 'lease'>): boolean =>
+  entry.place?.lease === lease;
 
 export function addResultNotice(active: ActiveJob, notice: string): void {
   active.resultNotices = [...active.resultNotices, notice];

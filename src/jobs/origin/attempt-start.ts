@@ -13,7 +13,12 @@ import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { type AttemptKey, messageOf } from '../../util/index.ts';
 import type { JobLink } from '../job-links.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
-import type { ActiveJob, ConnectedAttempt, ScheduledStage } from './active-job.ts';
+import {
+  type ActiveJob,
+  type ConnectedAttempt,
+  isTakenOver,
+  type ScheduledStage,
+} from './active-job.ts';
 import { notifyClient } from './client-answers.ts';
 import { beginFirstTry } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
@@ -74,7 +79,7 @@ function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
   watchOutput(active, stage.sentEnvironment);
 
   journalStart(shared, linked);
-  beginFirstTry(shared, active, { node: place.node, isTakenOver: false });
+  beginFirstTry(shared, active, place.node);
   const connected = connectAttempt(shared, linked, 'start');
   announceStart(shared, linked);
   // No tunnel leads to a server here unless the user has been told of it.
@@ -257,8 +262,7 @@ export function attachAttempt(
   if (active !== undefined && runsInBackground(active.spec))
     link.send({ t: 'job.detach', job, attempt });
 
-  const isTakenOver = active?.entry.place?.lease === place.lease;
-  if (isTakenOver) beginFirstTry(shared, active, { node: place.node, isTakenOver });
+  if (active !== undefined && isTakenOver(active, place)) beginFirstTry(shared, active, place.node);
 
   const received = active?.streams?.received ?? NO_OUTPUT;
   const streams = active?.streams?.open(link.mux) ?? null;

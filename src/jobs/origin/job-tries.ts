@@ -1,13 +1,13 @@
 // Takes a job from a first try on another node to its second try here, and notes what both have
 // shown. The rules are in `src/jobs/rules/tries`.
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import { hasPassed } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
 import type { ReturnResult } from '../../sync/index.ts';
 import { assert, bounded, namesOf, type NodeId } from '../../util/index.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
-import type { JobResult } from '../rules/scheduling/origin-job.ts';
+import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
 import {
-  hasPassed,
   mayGetSecondTry,
   needsSecondTry,
   STDOUT_WAIT_BYTES_MAX,
@@ -20,7 +20,7 @@ import {
   noVerdictText,
   wrongFailureText,
 } from '../rules/tries/try-texts.ts';
-import { type ActiveJob, hadPipedInput, newScheduledStage } from './active-job.ts';
+import { type ActiveJob, hadPipedInput, isTakenOver, newScheduledStage } from './active-job.ts';
 import type { EndedResult } from './groups.ts';
 import { restoredOf } from './journal/entry-conversion.ts';
 import type { SharedState, OriginServiceOptions } from './shared-state.ts';
@@ -41,29 +41,31 @@ function mayHaveFirstTry(shared: OriginServiceOptions, active: ActiveJob): boole
   );
 }
 
+/** Whether a second try here could follow an attempt on that node. */
+function mayRunHereAgain(shared: SharedState, active: ActiveJob, node: NodeId): boolean {
+  const { prepared } = active;
+  if (prepared === null || node === shared.self()) return false;
+  return mayHaveFirstTry(shared, active) && shared.origin.canRunHere(prepared.placement);
+}
+
 /**
  * Notes that an attempt is a first try, if it is, and makes its stdout wait. Call this before its
  * streams are opened.
  */
-export function beginFirstTry(
-  shared: SharedState,
-  active: ActiveJob,
-  { node, isTakenOver }: { readonly node: NodeId; readonly isTakenOver: boolean },
-): void {
-  const { spec, prepared, streams } = active;
-  if (active.firstTry !== null || prepared === null || node === shared.self()) return;
-  if (!mayHaveFirstTry(shared, active) || shared.track?.hasPassedOn(spec, node) === true) return;
-  if (!shared.origin.canRunHere(prepared.placement)) return;
+export function beginFirstTry(shared: SharedState, active: ActiveJob, node: NodeId): void {
+  const { spec, streams } = active;
+  if (active.firstTry !== null || !mayRunHereAgain(shared, active, node)) return;
+  streams?.keepUnusedStdin();
+  if (shared.track?.hasPassedOn(spec, node) === true) return;
 
   const endWait = (): void => {
     firstTry.holdsStdout = false;
     active.streams?.releaseStdout();
   };
   const timer = setTimeout(endWait, STDOUT_WAIT_MS_MAX).unref();
-  const firstTry = { isTakenOver, holdsStdout: true, timer };
+  const firstTry = { holdsStdout: true, timer };
   active.firstTry = firstTry;
 
-  streams?.keepUnusedStdin();
   if (spec.terminal === null) streams?.holdStdout(STDOUT_WAIT_BYTES_MAX);
 }
 
@@ -88,28 +90,33 @@ export function firstTryForReaders(
   return mayBecomeFirstTry ? { holds_stdout: true } : undefined;
 }
 
+/** @param returned is given once the attempt's changes have come back */
 export function isDueForSecondTry(
-  { store }: SharedState,
+  shared: SharedState,
   active: ActiveJob,
-  { ended }: EndedResult,
+  { place, ended }: EndedResult,
+  returned?: ReturnResult,
 ): boolean {
   const { job, firstTry, endRequest, streams } = active;
-  if (firstTry === null) return false;
+  const lacksProducts =
+    returned?.lacksProducts === true && mayRunHereAgain(shared, active, place.node);
+  if (firstTry === null && !lacksProducts) return false;
 
   return needsSecondTry({
     attempt: ended.attempt,
     outcome: ended.outcome,
-    mayHaveTakenInput: mayHaveTakenInput(active),
+    lacksProducts,
+    mayHaveTakenInput: mayHaveTakenInput(active, place),
     isGivenUp: endRequest !== null || (streams?.unread.length ?? 0) > 0,
-    mayHaveHadSecondTry: store.mayHaveLostStart(job),
+    mayHaveHadSecondTry: shared.store.mayHaveLostStart(job),
   });
 }
 
-function mayHaveTakenInput(active: ActiveJob): boolean {
-  const { spec, streams, firstTry } = active;
+function mayHaveTakenInput(active: ActiveJob, place: AttemptPlace): boolean {
+  const { spec, streams } = active;
   if (spec.terminal === null) return hadPipedInput(active);
   // This daemon has not seen the keys that went through `attach`, or through an earlier daemon.
-  return streams === null || streams.hasReceivedInput || firstTry?.isTakenOver === true;
+  return streams === null || streams.hasReceivedInput || isTakenOver(active, place);
 }
 
 /**
@@ -203,7 +210,8 @@ export function learnFromTries(
     return [];
   }
 
-  switch (verdictOf(outcome)) {
+  // An attempt that has only lost its products says nothing against its node.
+  switch (hasPassed(failed.outcome) ? 'none' : verdictOf(outcome)) {
     case 'wrong failure':
       track?.noteWrongFailure(spec, failed.node, failed.lockfiles);
       return [wrongFailureText(failed)];

@@ -69,7 +69,7 @@ export class OriginEnds {
 
     const returns = this.#returnsIfRanInTree(result.ended, result.place);
     if (isDueForSecondTry(this.#shared, active, result))
-      void this.#takeBackAndRunHere(active, result, drafts, returns);
+      void this.#holdChangesAndRunHere(active, result, drafts, returns);
     else if (returns === null) this.#closeWithoutChanges(active, result, drafts);
     else this.#bringChangesBack(active, result, drafts, returns);
   }
@@ -162,7 +162,9 @@ export class OriginEnds {
     enterReturningStage(active, drafts.job, result.place.name);
     endFirstTry(active);
     const finalDrafts = withFinalVariableNotices(drafts, sentEnvironment);
-    active.streams?.finish();
+    // The client's streams stay open, since a second try may follow.
+    active.streams?.abortExecutorStreams();
+    active.streams?.releaseStdout();
 
     const outcome =
       outcomeForChanges(this.#unrecordedItems(active, result)) ?? result.ended.outcome;
@@ -171,16 +173,14 @@ export class OriginEnds {
       returns.bringBack({ ...result.ended, outcome, isNodeDown: endedByShutdown(drafts.job) }),
     ]);
     void draftsAndChanges.then(([records, returned]) =>
-      this.#closeWithChanges(active, result, records, returned),
+      isDueForSecondTry(this.#shared, active, result, returned)
+        ? this.#runHereAgain(active, result, records.job, { returned, endedMs: Date.now() })
+        : this.#closeWithChanges(active, result, records, returned),
     );
   }
 
-  /**
-   * Follows a failed first try with a second one. If the job is cancelled before that, or its
-   * files can't be set aside, the first one's result stands. If this daemon is ending, the next
-   * daemon learns of the failure anew.
-   */
-  async #takeBackAndRunHere(
+  /** Has the changes of a failed first try held, before the second one begins. */
+  async #holdChangesAndRunHere(
     active: ActiveJob,
     result: EndedResult,
     { job: draft }: DraftRecords,
@@ -189,9 +189,23 @@ export class OriginEnds {
     const endedMs = Date.now();
     enterReturningStage(active, draft, result.place.name);
     active.streams?.abortExecutorStreams();
-    endPortAdvice(active);
 
     const returned = (await returns?.bringBack({ ...result.ended, isFailedTry: true })) ?? null;
+    await this.#runHereAgain(active, result, draft, { returned, endedMs });
+  }
+
+  /**
+   * Follows an attempt with a second try. If the job is cancelled before that, or its files can't
+   * be set aside, the attempt's result stands. If this daemon is ending, the next daemon learns of
+   * the attempt's end anew.
+   */
+  async #runHereAgain(
+    active: ActiveJob,
+    result: EndedResult,
+    draft: JobRecord,
+    { returned, endedMs }: { readonly returned: ReturnResult | null; readonly endedMs: number },
+  ): Promise<void> {
+    endPortAdvice(active);
     const failedTry = await takeBackFirstTry(this.#shared, active, result, { returned, endedMs });
     if (this.#shared.isDaemonEnding()) return;
 

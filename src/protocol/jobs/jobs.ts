@@ -120,6 +120,9 @@ export type Outcome = z.infer<typeof outcomeSchema>;
 export const endedByItself = ({ kind }: Outcome): boolean =>
   kind === 'exited' || kind === 'signaled';
 
+export const hasPassed = (outcome: Outcome): boolean =>
+  outcome.kind === 'exited' && outcome.code === 0;
+
 const itemEndSchema = z.object({
   outcome: outcomeSchema,
   /** Bytes that the command wrote, including dropped ones. */

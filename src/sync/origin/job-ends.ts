@@ -8,9 +8,10 @@ import {
 } from '../../util/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { pause } from '../../platform/pause.ts';
-import { endedByItself, type JobEnded, type Outcome } from '../../protocol/jobs/jobs.ts';
+import { endedByItself, hasPassed, type JobEnded, type Outcome } from '../../protocol/jobs/jobs.ts';
 import { type Changes, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
+import { applyCommand, namesOfPaths } from '../round/notices/report.ts';
 import type { RoundFault, RoundOutcome } from '../thread/origin-interface.ts';
 import {
   heldNotice,
@@ -20,6 +21,7 @@ import {
   whyInterrupted,
 } from './end-notices.ts';
 import type { RoundQueue } from './round-queue.ts';
+import { awaitsBusyBuild } from './round-records.ts';
 import type { Demand } from './round-request.ts';
 import { hadFinalRound, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 
@@ -65,6 +67,8 @@ export interface ReturnResult {
   readonly missing: string | null;
   /** What has become of the missing changes. Absent if that is not known. */
   readonly fate?: { readonly kind: 'lost' } | { readonly kind: 'waiting'; readonly job: JobId };
+  /** The command has passed, but a program here has kept its products from arriving. */
+  readonly lacksProducts?: true;
   readonly advice?: RoundOutcome['advice'];
   readonly noticeFacts?: RoundOutcome['noticeFacts'];
 }
@@ -130,6 +134,13 @@ export class JobEnds {
     const job = this.#jobs.get(key) ?? beforeEnd;
     const result = resultSoFar(job, outcome);
 
+    this.#jobs.updateInMemory(key, { awaitsProducts: false });
+    if (job.stage === 'done' && awaitsBusyBuild(job, round)) {
+      this.#jobs.update(key, {});
+      const why = `another program is at work in ${namesOfPaths(round.busyBuilds ?? [])}`;
+      return { ...result, ...heldChanges(job.job, job.terms.nodeName, why), lacksProducts: true };
+    }
+
     // Another round may have brought the changes since this one failed.
     if (round.fault === null || job.stage === 'returned') {
       if (round.missing === null) return result;
@@ -148,7 +159,8 @@ export class JobEnds {
     const why = endedByItself(outcome) ? null : whyInterrupted(outcome, isNodeDown);
     const stageBeforeRound = why === null ? 'done' : 'interrupted';
     const stage = job.returns ? stageBeforeRound : 'returned';
-    this.#jobs.updateInMemory(job, { stage, whyInterrupted: why });
+    const awaitsProducts = job.purpose === 'build' && needsProducts(job, outcome);
+    this.#jobs.updateInMemory(job, { stage, whyInterrupted: why, awaitsProducts });
   }
 
   /**
@@ -270,25 +282,32 @@ export class JobEnds {
   async #roundUnlessGivenUp(job: JobId, demand: Demand, timeoutMs: number): Promise<RoundOutcome> {
     const control = new AbortController();
     this.#awaitedJobs.set(job, control);
+    const isUnfinished = (outcome: RoundOutcome): boolean =>
+      this.#jobs.attemptsOf(job).some((attempt) => awaitsBusyBuild(attempt, outcome));
     try {
-      return await this.#retryRound(demand, timeoutMs, control.signal);
+      return await this.#retryRound(demand, timeoutMs, control.signal, isUnfinished);
     } finally {
       this.#awaitedJobs.delete(job);
     }
   }
 
   /**
-   * Repeats a round while its node is unreachable or git holds a lock. Stops `timeoutMs` after the
-   * first failure, or after the last round that lasted long.
+   * Repeats a round while its node is unreachable, git holds a lock, or it is unfinished. Stops
+   * `timeoutMs` after the first failure, or after the last round that lasted long.
    */
-  async #retryRound(demand: Demand, timeoutMs: number, signal: AbortSignal): Promise<RoundOutcome> {
+  async #retryRound(
+    demand: Demand,
+    timeoutMs: number,
+    signal: AbortSignal,
+    isUnfinished: (outcome: RoundOutcome) => boolean = () => false,
+  ): Promise<RoundOutcome> {
     let stalledSinceMs: number | null = null;
     let longRounds = 0;
     while (true) {
       const beganMs = nowMs();
       const outcome = await this.#rounds.run({ ...demand, signal });
       const isTransient = outcome.fault?.code === 'away' || outcome.fault?.code === 'locked';
-      if (!isTransient) return outcome;
+      if (!isTransient && !isUnfinished(outcome)) return outcome;
       if (signal.aborted) return { ...outcome, fault: GIVEN_UP };
 
       const hasLastedLong = nowMs() - beganMs > LONG_ROUND_MS_MIN;
@@ -305,7 +324,7 @@ function demandAtEnd({ terms, sinceMs }: TreeJob, outcome: Outcome): Demand {
   // A batch gives a slow job a second copy, and stops that if the first one ends sooner.
   const isStoppedCopy = terms.isSecondCopy && !endedByItself(outcome);
   // A failure is reported at once, since it may halt its batch.
-  const mayLinger = terms.batch !== undefined && outcome.kind === 'exited' && outcome.code === 0;
+  const mayLinger = terms.batch !== undefined && hasPassed(outcome);
   const lingersUntilMs = sinceMs + LINGERS_MS;
   return {
     terms,
@@ -319,12 +338,25 @@ const resultSoFar = (job: TreeJob, outcome: Outcome): ReturnResult => ({
   notices: [...notSentNotices(job, outcome), ...job.notices],
   noticeFacts: job.noticeFacts,
   missing: null,
+  ...(needsProducts(job, outcome) && lostProductsOf(job)),
 });
+
+/** The exit code of a check, of a live job such as a shell, and of a failure stands without them. */
+const needsProducts = ({ purpose, isLive }: TreeJob, outcome: Outcome): boolean =>
+  hasPassed(outcome) && purpose !== 'check' && !isLive;
+
+function lostProductsOf({ job, terms, lostProducts = [] }: TreeJob): Partial<ReturnResult> {
+  if (lostProducts.length === 0) return {};
+  const missing =
+    `what it made of ${namesOfPaths(lostProducts)} on ${terms.nodeName} is not here but on the shelf, ` +
+    `since that was changed here too: run it again, or take that version with ${applyCommand(job, lostProducts)}`;
+  return { missing, lacksProducts: true };
+}
 
 /** Says in a result where the job's changes are, after the round for them has failed. */
 function withFault(
   result: ReturnResult,
-  { job, terms: { nodeName } }: TreeJob,
+  { job, terms: { nodeName }, awaitsProducts }: TreeJob,
   { code, message, remedyFor }: RoundFault,
 ): ReturnResult {
   if (code === 'gone') return { ...result, ...lostChanges(nodeName, message) };
@@ -335,6 +367,8 @@ function withFault(
     return { ...result, missing, fate: { kind: 'waiting', job } };
   }
 
+  if (code === 'paused' && awaitsProducts === true)
+    return { ...result, ...heldChanges(job, nodeName, message) };
   if (code === 'paused') {
     const notice = `what it changed stays on ${nodeName} for now, since ${message}`;
     const noticeFacts = [...(result.noticeFacts ?? []), { notice, remedyFor }];

@@ -3,7 +3,7 @@ import { join, relative, resolve } from 'node:path';
 import { bytesOfText, err, type NodeId, ok, type Result, textOfBytes } from '../../util/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
-import { wordsWithoutTask } from '../../commands/rules/purpose.ts';
+import { isToolchain, wordsWithoutTask } from '../../commands/rules/purpose.ts';
 import type { SyncSpec } from '../../protocol/jobs/job-spec.ts';
 import type { Homes } from '../../protocol/mesh/hello.ts';
 import {
@@ -19,6 +19,7 @@ import {
   withoutTypedInstall,
 } from '../rules/prepare-steps.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
+import type { JobPurpose } from '../rules/round/job-products.ts';
 import { type Receiver, type SendingPlan, sendingPlanOf } from '../rules/sent-dependencies.ts';
 import type { Project, ScanRequest } from '../thread/executor-interface.ts';
 import type { ProjectSettings } from './project-settings.ts';
@@ -42,6 +43,7 @@ export interface JobProject extends Scanned {
   readonly budget: Budget | null;
   /** The job's changes come home while it runs, as those of a dev server do. */
   readonly isLive: boolean;
+  readonly purpose: JobPurpose | undefined;
   /** Whether the command waits for these install steps, or runs without them. */
   readonly waitsForInstall: (steps: readonly PrepareStep[]) => boolean;
   /**
@@ -136,6 +138,14 @@ export function namedPaths({ invocations }: TypedCommands, root: string, cwd: st
   const words = [ownDirectory, ...invocations.flatMap(wordsWithoutTask)];
   const names = words.flatMap((word) => [word, word.slice(word.indexOf('=') + 1)]);
   return names.map((name) => relative(root, resolve(cwd, name)));
+}
+
+/** For rounds, all heavy work that is no check counts as a build, whatever it makes. */
+export function jobPurposeOf(
+  command: Pick<Classification, 'class' | 'purpose' | 'invocations'>,
+): JobPurpose | undefined {
+  if (command.purpose !== 'other') return command.purpose;
+  return command.class === 'heavy' || command.invocations.some(isToolchain) ? 'build' : undefined;
 }
 
 /** The repository's git folder, if the project is one of its linked work trees. */

@@ -49,7 +49,12 @@ import {
 import { findOutsideInstalls } from './installs/outside-installs.ts';
 import type { ProgramCall } from '../rules/prepare-steps.ts';
 import { Installs } from './installs/installs.ts';
-import { dependenciesTo, type JobProject, stepsBeforeCommand } from './job-project.ts';
+import {
+  dependenciesTo,
+  type JobProject,
+  jobPurposeOf,
+  stepsBeforeCommand,
+} from './job-project.ts';
 import { hashOfFiles } from './lockfile-hash.ts';
 import { cannotBeSent, placementTermsOf, type Refusal } from './placement-terms.ts';
 import { ProducingJobs, staleProductsNotice } from './products-elsewhere.ts';
@@ -183,6 +188,7 @@ export class ProjectService {
       typed: classified.typed,
       calls,
       files: classified.files,
+      purpose: jobPurposeOf(classified),
       sync,
       item: spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs },
       budget: this.#budgetOf(sync, { isUnlimited: spec.target.kind === 'node' }),

@@ -1,7 +1,12 @@
 // Passes the outcome of a round on: to the clients of running jobs, to the records of the tree's
 // jobs, and to what the scheduler knows of the project.
 import { type JobId, namesOf, RecentMap } from '../../util/index.ts';
-import { type Changes, isUnchanged, joinedChanges } from '../../protocol/sync/changes.ts';
+import {
+  type Changes,
+  CHANGES_SHOWN_MAX,
+  isUnchanged,
+  joinedChanges,
+} from '../../protocol/sync/changes.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { pinsProject } from '../rules/newest-products.ts';
 import type { Project } from '../thread/executor-interface.ts';
@@ -121,7 +126,8 @@ export class RoundRecords {
 
     for (const job of round.jobs) {
       // A job that ended during the round needs another round.
-      const isFinalRound = hasSettledTree(round) && !ranDuring(job, outcome);
+      const isFinalRound =
+        hasSettledTree(round) && !ranDuring(job, outcome) && !awaitsBusyBuild(job, outcome);
       if (isFinalRound) {
         const jobUpdate = afterFinalRound(job, outcome, news);
         if (hasNews || outcome.hasPending) jobs.update(job, jobUpdate);
@@ -155,6 +161,9 @@ export class RoundRecords {
 const ranDuring = ({ job, stage }: TreeJob, outcome: RoundOutcome): boolean =>
   stage === 'running' || outcome.running.includes(job);
 
+export const awaitsBusyBuild = (job: TreeJob, { busyBuilds = [] }: RoundOutcome): boolean =>
+  job.awaitsProducts === true && busyBuilds.length > 0;
+
 /** Why the periodic rounds move no files for now, as during a rebase; else null. */
 function whyPaused({ request, outcome: { fault } }: FinishedRound): string | null {
   const isPaused = fault?.code === 'paused' || fault?.code === 'no_project';
@@ -174,16 +183,18 @@ interface News {
   readonly changes: Changes;
   readonly notices: readonly string[];
   readonly noticeFacts: readonly NoticeFact[];
+  readonly lostProducts: readonly string[];
 }
 
 function newsOf(round: FinishedRound): News {
-  const { changes, notices, noticeFacts = [], fault } = round.outcome;
+  const { changes, notices, noticeFacts = [], lostProducts = [], fault } = round.outcome;
   const pauseNotices = pauseNoticesForResults(round);
   const pauseFacts = pauseNotices.map((notice) => ({ notice, remedyFor: fault?.remedyFor }));
   return {
     changes,
     notices: [...notices, ...pauseNotices],
     noticeFacts: [...noticeFacts, ...pauseFacts],
+    lostProducts,
   };
 }
 
@@ -193,7 +204,9 @@ function withNews(job: TreeJob, news: News): Partial<TreeJob> {
   const noticeFacts = notices.flatMap(
     (text) => allFacts.find(({ notice }) => notice === text) ?? [],
   );
-  return { changes: joinedChanges(job.changes, news.changes), notices, noticeFacts };
+  const lost = new Set([...(job.lostProducts ?? []), ...news.lostProducts]);
+  const lostProducts = [...lost].slice(0, CHANGES_SHOWN_MAX);
+  return { changes: joinedChanges(job.changes, news.changes), notices, noticeFacts, lostProducts };
 }
 
 function afterFinalRound(job: TreeJob, outcome: RoundOutcome, news: News): Partial<TreeJob> {

@@ -218,6 +218,8 @@ export function roundJobOf(job: TreeJob): RoundJob {
     asked: job.asked,
     included: job.terms.scan.typedInclude,
     isPreparing: job.isPreparing,
+    purpose: job.purpose,
+    awaitsProducts: job.awaitsProducts,
     stage: hadFinalRound(job.stage) ? 'done' : job.stage,
   };
 }

@@ -11,7 +11,7 @@ import {
 import { fileFault } from '../../platform/files/file-fault.ts';
 import { writeJsonFile } from '../../platform/files/json-file.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
-import type { NoticeFact, RoundJob, TreeTerms } from '../thread/origin-interface.ts';
+import type { NoticeFact, RoundJob, RoundOutcome, TreeTerms } from '../thread/origin-interface.ts';
 
 /**
  * How many job files are read when the daemon starts: as many as the history keeps jobs
@@ -51,6 +51,7 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly changes: Changes;
   readonly notices: readonly string[];
   readonly noticeFacts?: readonly NoticeFact[];
+  readonly lostProducts?: RoundOutcome['lostProducts'];
 }
 
 /** A job in the spelling of its file, which earlier releases read and write, too. */

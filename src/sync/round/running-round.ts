@@ -14,7 +14,13 @@ import { TreeClient } from './tree-client.ts';
 /** What the last completed pass of a round has found out for its jobs. */
 export type Conclusion = Pick<
   RoundOutcome,
-  'hasPending' | 'missing' | 'unmatched' | 'overBudget' | 'startNotices' | 'boundHere'
+  | 'hasPending'
+  | 'missing'
+  | 'unmatched'
+  | 'overBudget'
+  | 'busyBuilds'
+  | 'startNotices'
+  | 'boundHere'
 >;
 
 export const NOTHING_CONCLUDED: Conclusion = {
@@ -77,6 +83,6 @@ export function outcomeOf(
   fault: RoundFault | null,
 ): RoundOutcome {
   const { changes, advice, noticeFacts, sent, runningJobs: running } = report;
-  const notices = [...report.notices];
-  return { atMs, ...conclusion, fault, changes, notices, advice, noticeFacts, sent, running };
+  const lists = { notices: [...report.notices], lostProducts: [...report.lostProducts] };
+  return { atMs, ...conclusion, ...lists, fault, changes, advice, noticeFacts, sent, running };
 }

@@ -442,7 +442,7 @@ function hashAtStamp(path: string, stamp: Stamp): string | null {
  * The first bytes of a file; none if it can't be read. A link or a FIFO may have taken its place by
  * now.
  */
-function readHead(file: string): string {
+export function readHead(file: string): string {
   const fd = ifThere(() => openSync(nativePath(file), READ_FLAGS), UNREADABLE);
   if (fd === null) return '';
   const size = closing(fd, () =>

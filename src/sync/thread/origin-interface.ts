@@ -4,6 +4,7 @@ import type { Redirected } from '../rules/round/merge-kinds.ts';
 import type { JobId, NodeId } from '../../util/index.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
 import type { JobInTree } from '../rules/round/held-changes.ts';
+import type { JobPurpose } from '../rules/round/job-products.ts';
 import type { Installed } from '../rules/sent-dependencies.ts';
 import type { Homes } from '../../protocol/mesh/hello.ts';
 import type { Changes, LeftThere } from '../../protocol/sync/changes.ts';
@@ -120,6 +121,10 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly included?: readonly string[] | undefined;
   /** The job's command has not begun, and its node may be installing dependencies. */
   readonly isPreparing?: boolean | undefined;
+  /** Absent if the command is not known to be a check or a build. */
+  readonly purpose?: JobPurpose | undefined;
+  /** The job is a build that has passed, and its result waits until its products are here. */
+  readonly awaitsProducts?: boolean | undefined;
 }
 
 /**
@@ -288,6 +293,10 @@ export interface RoundOutcome {
    * text.
    */
   readonly overBudget: readonly LeftThere[];
+  /** The products of the jobs that have lost a conflict, as bytes. */
+  readonly lostProducts?: readonly string[];
+  /** The build folders, as bytes, that a job awaits, and in which another program is at work. */
+  readonly busyBuilds?: readonly string[];
   /** Globs of the ended jobs' outputs that match no file. */
   readonly unmatched: readonly string[];
   /** Some changes of jobs remain there for a later round. */

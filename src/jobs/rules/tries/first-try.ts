@@ -1,12 +1,14 @@
 // A failure on another node counts only if that node has passed the command before. Until then an
 // attempt there is a "first try": if it fails, the job gets a "second try" here, whose result counts.
+// So does a build on any node that passes, but whose products don't become the ones here.
 //
 // T1 Only a check or a build whose node meshwork has chosen gets a second try (`mayGetSecondTry`).
-// T2 It gets one only after it has failed by itself, and has taken no input (`needsSecondTry`).
+// T2 It gets one only after it has failed by itself or lost its products, and has taken no input
+//    (`needsSecondTry`).
 // T3 The second try runs here and nowhere else, so there is no third (`placementOfSecondTry`).
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
-import { ATTEMPTS_MAX, type Outcome } from '../../../protocol/jobs/jobs.ts';
+import { ATTEMPTS_MAX, hasPassed, type Outcome } from '../../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../../protocol/jobs/journal-entries.ts';
 import { MIB, MS_PER_SECOND } from '../../../util/index.ts';
 import { isAutomatic } from '../scheduling/node-objections.ts';
@@ -42,6 +44,8 @@ export function mayGetSecondTry(
 export interface EndedTry {
   readonly attempt: number;
   readonly outcome: Outcome;
+  /** It has passed, but a program here has kept its products from arriving. */
+  readonly lacksProducts?: boolean;
   readonly mayHaveTakenInput: boolean;
   /** The job was cancelled meanwhile, or its client has stopped reading. */
   readonly isGivenUp: boolean;
@@ -50,12 +54,10 @@ export interface EndedTry {
 }
 
 export function needsSecondTry(ended: EndedTry): boolean {
-  if (!hasFailedByItself(ended.outcome) || ended.mayHaveTakenInput || ended.isGivenUp) return false;
+  const hasFailed = hasFailedByItself(ended.outcome) || ended.lacksProducts === true;
+  if (!hasFailed || ended.mayHaveTakenInput || ended.isGivenUp) return false;
   return !ended.mayHaveHadSecondTry && ended.attempt < ATTEMPTS_MAX;
 }
-
-export const hasPassed = (outcome: Outcome): boolean =>
-  outcome.kind === 'exited' && outcome.code === 0;
 
 function hasFailedByItself(outcome: Outcome): boolean {
   switch (outcome.kind) {

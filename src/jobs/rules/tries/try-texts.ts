@@ -1,6 +1,6 @@
 // Words what users read about first and second tries.
 import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
-import type { Outcome } from '../../../protocol/jobs/jobs.ts';
+import { hasPassed, type Outcome } from '../../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../../protocol/jobs/journal-entries.ts';
 import { cliCommand } from '../../../util/index.ts';
 
@@ -18,7 +18,9 @@ const failureText = ({ name, outcome }: FailedTry): string =>
 
 /** Completes "stays here because". */
 export const whySecondTryStays = (failed: FailedTry): string =>
-  `${failureText(failed)}, where it has never passed`;
+  hasPassed(failed.outcome)
+    ? `another program has got in the way of what it built on ${failed.name}`
+    : `${failureText(failed)}, where it has never passed`;
 
 /** The line between the outputs of both tries. */
 export const betweenTriesText = (failed: FailedTry): string =>

@@ -168,6 +168,7 @@ export function treeJobOf(
     attempt,
     terms,
     isLive,
+    purpose: scanned.purpose,
     outputs,
     asked: outputs.slice(settings.outputs.length),
     returns: sync.returns,

@@ -151,7 +151,9 @@ export function scopeOfScans(
   scans: Scans,
 ): RoundScope {
   const project = scannedProjectOf(scans.here);
-  const rules = { isSamePlace: request.isSamePlace, budget: budgetForProducts(request, scans) };
+  const budget = budgetForProducts(request, scans);
+  const followsBuild = budget !== null && request.jobs.some(({ awaitsProducts }) => awaitsProducts);
+  const rules = { isSamePlace: request.isSamePlace, budget, followsBuild };
   const inputs = [
     project.entries,
     project.excluded,

@@ -1,8 +1,11 @@
 // Settles the paths that both endpoints have changed. Texts are merged where that is possible, and
 // otherwise one side wins.
 import type { FileEntry } from '../../../protocol/sync/file-entry.ts';
+import { bytesOfText } from '../../../util/index.ts';
+import { isMachineCode } from '../../rules/machine-code.ts';
 import { otherNamesOnBothSides } from '../../rules/round/hard-links.ts';
 import type { HeldChanges } from '../../rules/round/held-changes.ts';
+import { type PrevailingProducts, prevailingProducts } from '../../rules/round/job-products.ts';
 import { countOfEqualLines, mergeKindOf, type Writing } from '../../rules/round/merge-kinds.ts';
 import { type AtomicUnits, type EndpointName, filesOf } from '../../rules/round/path-states.ts';
 import {
@@ -11,11 +14,12 @@ import {
   type Reconciled,
   type ReconcileRules,
 } from '../../rules/round/reconcile.ts';
+import { readHead } from '../../scan/file-entries.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { Fetcher } from '../contents/fetcher.ts';
 import { mergeFile } from '../contents/merge-texts.ts';
 import type { Round } from '../running-round.ts';
-import { type Compared, provenanceOf, type Situation } from '../situation.ts';
+import { type Compared, firstStartMs, provenanceOf, type Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import { appendedAlike, reportEqualLines } from './equal-lines.ts';
 
@@ -26,7 +30,7 @@ interface Merges {
   readonly changedSinceScan: ReadonlySet<string>;
 }
 
-type MergedPlan = Reconciled & Merges;
+type MergedPlan = Reconciled & Merges & Pick<PrevailingProducts, 'editedSources'>;
 
 const NO_MERGES: Merges = { merged: new Map(), changedSinceScan: new Set() };
 
@@ -46,6 +50,23 @@ export function winnerOfConflict(
   return request.isSecondCopy ? 'there' : null;
 }
 
+/** Only a full round brings products, and those of a job that has not got through are in doubt. */
+function productsThatPrevail(
+  { request: { kind, isSecondCopy }, store }: Pick<Round, 'request' | 'store'>,
+  { states, jobs }: Situation,
+  units: AtomicUnits,
+): PrevailingProducts {
+  const makers = (kind === 'full' && !isSecondCopy ? jobs : []).filter(
+    (job) => job.purpose !== undefined && job.stage !== 'interrupted' && job.isFailedTry !== true,
+  );
+  const root = bytesOfText(store.project.root);
+  return prevailingProducts(states, units, {
+    purposes: makers.flatMap(({ purpose }) => purpose ?? []),
+    sinceUs: firstStartMs(makers) * 1000,
+    isMachineCodeHere: (path) => isMachineCode(readHead(`${root}/${path}`)),
+  });
+}
+
 /** Makes the plan, merges the texts that conflict in it, and makes the plan again with those. */
 export async function reconcileAndMerge(
   round: Pick<Round, 'request' | 'store' | 'report'>,
@@ -56,9 +77,11 @@ export async function reconcileAndMerge(
 ): Promise<MergedPlan> {
   const { request } = round;
   const { states } = situation;
+  const { paths: prevailing, editedSources } = productsThatPrevail(round, situation, units);
   const rules: ReconcileRules = {
     units,
     holdReasons,
+    prevailing,
     winnerAt: (path) => winnerOfConflict(request, round.store, states, path),
     merged: new Map(),
   };
@@ -66,12 +89,12 @@ export async function reconcileAndMerge(
   const unmerged = reconcile(states, rules);
   const mergesNothing =
     request.kind === 'outward' || request.isSecondCopy || states.lacksAgreedState;
-  if (mergesNothing) return { ...unmerged, ...NO_MERGES };
+  if (mergesNothing) return { ...unmerged, ...NO_MERGES, editedSources };
 
   const merges = await mergeConflicts(round, situation, rules, unmerged.losers, fetcher);
   const { merged } = merges;
   const reconciled = merged.size === 0 ? unmerged : reconcile(states, { ...rules, merged });
-  return { ...reconciled, ...merges };
+  return { ...reconciled, ...merges, editedSources };
 }
 
 /** Merges the conflicting texts, and those to which each side has appended the same lines. */

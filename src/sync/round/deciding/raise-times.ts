@@ -59,7 +59,7 @@ export function raiseTimes(
   round: Pick<RoundSetup, 'request' | 'store' | 'syncState'>,
   { states, jobs, scans }: Situation,
   plan: Map<string, MaybeEntry>,
-  rules: ProductTimes & Pick<TimeRules, 'held'>,
+  rules: ProductTimes & Pick<TimeRules, 'held' | 'stillToRaise'>,
 ): readonly string[] {
   const { syncState } = round;
   const raisedAboveAllProducts = raiseSources(states, plan, {
@@ -68,7 +68,6 @@ export function raiseTimes(
     isWritten: (path, side) =>
       mayHaveChangedSince(timeOf(states[side].get(path)) / 1000, syncState.facts.sinceMs[side]),
     isLocalEdit: (path) => winnerOfConflict(round.request, round.store, states, path) === 'here',
-    stillToRaise: [...syncState.timesToRaise.all.keys()],
     sentDuringJobs: sentDuringEndedJobs(round.request, syncState, jobs),
   });
 

@@ -5,6 +5,7 @@ import { textOfBytes } from '../../../util/index.ts';
 import { overBudgetThere } from '../../rules/round/carried-products.ts';
 import { isSame, isSource, pathsWhere } from '../../rules/round/path-states.ts';
 import { keepStartScan } from '../notices/left-there.ts';
+import { busyBuildFolders, noteLostProducts } from '../notices/missed-products.ts';
 import { outdatedCopyNotices } from '../notices/outdated-copies.ts';
 import {
   reportAndNoteLeft,
@@ -22,6 +23,8 @@ import { lateDependencyNotices } from '../comparing/kept-dependencies.ts';
 import { bringOutputs } from './out-files.ts';
 import { CHANGED_MEANWHILE } from '../placing/place-there.ts';
 
+const NONE_OPEN = { here: [], there: [] };
+
 export async function concludePass(round: Round, pass: CompletedPass): Promise<Conclusion> {
   const { kind, starting } = round.request;
   const { hasPending } = recordPass(round, pass);
@@ -38,12 +41,17 @@ export async function concludePass(round: Round, pass: CompletedPass): Promise<C
 async function concludeEndedJobs(
   round: Round,
   { situation, decided, placed }: CompletedPass,
-): Promise<Pick<Conclusion, 'missing' | 'unmatched' | 'overBudget'>> {
+): Promise<Pick<Conclusion, 'missing' | 'unmatched' | 'overBudget' | 'busyBuilds'>> {
   const outputs = await bringOutputs(round, situation);
   const missing = whyChangesAreMissing(round, [...placed.unplaced, ...outputs.unplaced]);
 
+  noteLostProducts(round, situation, decided);
+  const busyBuilds = missing === null ? busyBuildFolders(round, situation, decided) : [];
+
   reportPendingGit(round, situation);
-  await reportAndNoteLeft(round, situation, decided, outputs);
+  // Another round follows at once for a busy build, so a notice about open files would be outdated.
+  const toReport = busyBuilds.length === 0 ? decided : { ...decided, open: NONE_OPEN };
+  await reportAndNoteLeft(round, situation, toReport, outputs);
 
   const leftThere = [
     ...overBudgetThere(situation.states, outputs.isTaken),
@@ -51,7 +59,7 @@ async function concludeEndedJobs(
   ];
   const overBudget = leftThere.map((left) => ({ ...left, path: textOfBytes(left.path) }));
   reportClonesLeft(round, situation, situation.repositories);
-  return { missing, unmatched: outputs.unmatched, overBudget };
+  return { missing, unmatched: outputs.unmatched, overBudget, busyBuilds };
 }
 
 function whyChangesAreMissing(

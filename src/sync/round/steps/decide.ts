@@ -2,6 +2,7 @@
 // either endpoint changes yet. The rules are in `src/sync/rules/round`; this step does their I/O.
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import type { HeldChanges } from '../../rules/round/held-changes.ts';
+import type { PrevailingProducts } from '../../rules/round/job-products.ts';
 import { vanishedTexts } from '../../rules/round/merge-kinds.ts';
 import {
   type AtomicUnits,
@@ -62,6 +63,7 @@ export interface Decided extends HeldChanges {
 interface Draft
   extends Reconciled, Omit<Decided, 'plan' | 'losers' | 'postponed' | 'raisedAboveAllProducts'> {
   readonly losersToShelve: readonly Loser[];
+  readonly editedSources: PrevailingProducts['editedSources'];
 }
 
 /** @returns the decision, and the situation with the hashes that were found on the way */
@@ -82,6 +84,7 @@ export async function decide(
   const raisedAboveAllProducts = raiseTimes(round, situation, plan, {
     ...withPostponedProducts(productTimes, states, postponed),
     held: new Set(holdReasons.keys()),
+    stillToRaise: [...round.syncState.timesToRaise.all.keys(), ...draft.editedSources],
   });
   const here = await hashRaisedFiles(round.store, states.here, plan, postponed);
 

@@ -61,6 +61,8 @@ interface ScopeRules {
   readonly isSamePlace: boolean;
   /** Without a budget, no ignored file travels. */
   readonly budget: Budget | null;
+  /** A build has passed there. No budget may leave an older version here of what it has made. */
+  readonly followsBuild?: boolean;
 }
 
 /**
@@ -124,7 +126,7 @@ export function scopeOf(
   }
   const states = { ...scanned, changed };
 
-  const overBudget = dropOverBudget(states, here, rules.budget);
+  const overBudget = dropOverBudget(states, here, rules);
   const collidingNames = dropCollidingNames(states, here, there);
   const unsynced = [...unportable, ...collidingNames, ...overBudget.flatMap(rootsOfSet)];
 
@@ -215,10 +217,13 @@ function wouldBeLeftOutHere(here: ScannedProject, there: ScannedEndpoint, path: 
 function dropOverBudget(
   states: NarrowingStates,
   here: ScannedProject,
-  budget: Budget | null,
+  { budget, followsBuild = false }: ScopeRules,
 ): readonly IgnoredFileSet[] {
+  const isRebuilt = ({ name, paths }: IgnoredFileSet): boolean =>
+    [name, ...paths].some((path) => states.here.has(path)) &&
+    paths.some((path) => !isSame(states.there.get(path), states.agreed.get(path)));
   const fileSets = ignoredFileSetsOf(states, states.changed).filter(
-    ({ name }) => !here.isDependencyFolder(name),
+    (fileSet) => !here.isDependencyFolder(fileSet.name) && !(followsBuild && isRebuilt(fileSet)),
   );
   const overBudget = setsOverBudget(fileSets, budget);
   const paths = overBudget.flatMap((fileSet) => fileSet.paths);

@@ -63,7 +63,7 @@ export interface TimeRules {
   readonly isLocalEdit: (path: string) => boolean;
   /** Paths whose change is reverted in the tree, since the change is held on the shelf. */
   readonly held: ReadonlySet<string>;
-  /** Sources that an earlier round was to raise above all products, and could not. */
+  /** Further sources to raise above all products, such as those that an earlier round could not. */
   readonly stillToRaise: readonly string[];
   /**
    * Sources that were sent while a job ran that has now ended. The job may have built from their

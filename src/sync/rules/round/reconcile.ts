@@ -33,6 +33,7 @@ import { otherEndpoint } from './renames.ts';
  * | here                | there               | both sides get                              | goes on the shelf |
  * |---------------------|---------------------|---------------------------------------------|-------------------|
  * | anything            | a held change       | what is here                                | the change        |
+ * | anything            | a product prevails  | what is there (7)                           | what was here     |
  * | its unit is touched | and they clash (2)  | the whole unit of the side that wins        | the other, whole  |
  * | changed             | changed, and merges | the merged text (`mergeKindOf`) (6)         |                   |
  * | the same content    | the same content    | that, with the time that was changed (5)    |                   |
@@ -58,12 +59,16 @@ import { otherEndpoint } from './renames.ts';
  * 5. If both sides changed the time of one content, the later time holds.
  * 6. Two equal contents merge, too, if each side has appended the same lines: see
  *    `countOfEqualLines`.
+ * 7. See `prevailingProducts`. The other paths of its build folder are decided one by one. What a
+ *    tool here has written into that folder is kept for `undo`, and is no conflict.
  */
 
 export interface ReconcileRules {
   readonly units: AtomicUnits;
   /** The paths whose change there is held on the shelf, as `heldChanges` finds them. */
   readonly holdReasons: Pick<ReadonlySet<string>, 'has'>;
+  /** The products there that beat any change here. */
+  readonly prevailing?: ReadonlySet<string>;
   /**
    * The side that wins a conflict at this path regardless of times. With null, the later change
    * wins.
@@ -118,6 +123,7 @@ function decideClashingUnits(states: States, rules: ReconcileRules): Draft {
 
   for (const unit of new Set(rules.units.values())) {
     const members = unit.members.filter((path) => !rules.holdReasons.has(path));
+    if (members.some((path) => rules.prevailing?.has(path))) continue;
     const winner = winnerOfUnit(states, { ...unit, members }, rules);
     if (winner === null) continue;
 
@@ -197,6 +203,10 @@ function decideContent(
 ): Decision {
   const merged = rules.merged.get(path);
   if (merged !== undefined) return { entry: merged };
+  if (rules.prevailing?.has(path) === true) {
+    const isOwnHere = [undefined, agreed, there].every((other) => !hasSameContent(here, other));
+    return isOwnHere && !rules.units.has(path) ? { entry: there, lost: 'here' } : { entry: there };
+  }
   if (hasSameContent(here, there))
     return { entry: versionWithChangedTime({ agreed, here, there }) };
   if (hasSameContent(there, agreed)) return { entry: here };

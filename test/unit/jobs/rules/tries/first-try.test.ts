@@ -75,6 +75,11 @@ it.each<{ end: string; ended: Partial<EndedTry>; needs: boolean }>([
     needs: true,
   },
   { end: 'passed', ended: { outcome: { kind: 'exited', code: 0 } }, needs: false },
+  {
+    end: 'passed, but lost its products,',
+    ended: { outcome: { kind: 'exited', code: 0 }, lacksProducts: true },
+    needs: true,
+  },
   { end: 'got Ctrl-C', ended: { outcome: { kind: 'signaled', signal: 'SIGINT' } }, needs: false },
   { end: 'timed out', ended: { outcome: { kind: 'timeout', ...STOPPED } }, needs: false },
   { end: 'was cancelled', ended: { outcome: { kind: 'cancelled', ...STOPPED } }, needs: false },

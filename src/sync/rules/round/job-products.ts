@@ -1,0 +1,90 @@
+// What a check or build has made must become what is here, although an editor often builds into the
+// same folders meanwhile. In one folder, the command would overwrite the editor's files, and leave
+// the others alone. So it is here, unless that would replace a build of newer sources.
+import { hasDependencyName } from '../sent-dependencies.ts';
+import { isToolCache } from '../tool-caches.ts';
+import {
+  type AtomicUnits,
+  type EndpointName,
+  hasSameContent,
+  isFileOrLink,
+  isSame,
+  isSource,
+  pathsWhere,
+  roleOf,
+  type States,
+  timeOf,
+} from './path-states.ts';
+
+/** A check is run to pass or fail. A build is run for its products. */
+export type JobPurpose = 'check' | 'build';
+
+interface ProductRules {
+  /** The purposes of the checks and builds whose changes the round brings. */
+  readonly purposes: readonly JobPurpose[];
+  /** When the oldest of these jobs began. */
+  readonly sinceUs: number;
+  readonly isMachineCodeHere: (path: string) => boolean;
+}
+
+export interface PrevailingProducts {
+  /** The products that both sides get as they are there, whatever has happened to them here. */
+  readonly paths: ReadonlySet<string>;
+  /**
+   * The sources that were edited during the jobs, if these replace what was made from them here. A
+   * tool that still runs here would not notice that, so they are raised above all products.
+   */
+  readonly editedSources: readonly string[];
+}
+
+/**
+ * Whether a command may be run for this file. That excludes databases, caches and dependencies, in
+ * which a change here stays as it does in a source.
+ */
+export function isResult(states: States, units: AtomicUnits, path: string): boolean {
+  const unit = units.get(path);
+  if (unit !== undefined) return unit.kind === 'build';
+  if (roleOf(states, path) !== 'product') return false;
+  return !isToolCache(path) && !hasDependencyName(states.ignoredRootOf(path) ?? '');
+}
+
+/**
+ * Finds the results of these jobs that beat changes here. Those of a check do so only in build
+ * folders. After an edit of a source, those in a build folder do so only if no program in it was
+ * made on both sides, and others don't.
+ */
+export function prevailingProducts(
+  states: States,
+  units: AtomicUnits,
+  { purposes, sinceUs, isMachineCodeHere }: ProductRules,
+): PrevailingProducts {
+  if (purposes.length === 0) return { paths: new Set(), editedSources: [] };
+
+  const hasBuild = purposes.includes('build');
+  const written = [...states.changed].filter(
+    (path) =>
+      wasWritten(states, 'there', path) &&
+      states.here.get(path)?.kind !== 'folder' &&
+      isResult(states, units, path) &&
+      (hasBuild || units.has(path)),
+  );
+  const contested = written.filter((path) => wasWritten(states, 'here', path));
+  const editedSources = contested.length === 0 ? [] : sourcesEditedSince(states, sinceUs);
+  if (editedSources.length === 0) return { paths: new Set(written), editedSources };
+
+  const isOtherProgramHere = (path: string): boolean =>
+    !hasSameContent(states.here.get(path), states.there.get(path)) && isMachineCodeHere(path);
+  const rebuiltHere = new Set(contested.filter(isOtherProgramHere).map((path) => units.get(path)));
+  const paths = new Set(
+    written.filter((path) => units.has(path) && !rebuiltHere.has(units.get(path))),
+  );
+  return { paths, editedSources: contested.some((path) => paths.has(path)) ? editedSources : [] };
+}
+
+function wasWritten(states: States, side: EndpointName, path: string): boolean {
+  const entry = states[side].get(path);
+  return isFileOrLink(entry) && !isSame(entry, states.agreed.get(path));
+}
+
+const sourcesEditedSince = (states: States, sinceUs: number): string[] =>
+  pathsWhere(states.here, (entry, path) => timeOf(entry) > sinceUs && isSource(states, path));
