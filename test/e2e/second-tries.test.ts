@@ -72,6 +72,7 @@ const waitFor = (name) => { while (!fs.existsSync(notes + '/' + name)) execSync(
 fs.appendFileSync(notes + '/ran', node + '\\n');
 fs.writeSync(1, 'on ' + node + '\\n');
 `;
+const BUILDS = { Makefile: 'build:\n\t@node check.cjs\n' };
 const FAILS_ON_TOWER = "if (node === 'tower') fail();";
 
 /** A project whose `make check` runs this program, and then this line. */
@@ -166,10 +167,10 @@ describe('what only this machine has', () => {
         ),
     },
     {
-      lack: 'a secret that no source names',
+      lack: 'a secret that is not sent',
       way: 'run',
       make: () => {
-        const made = project("if (!process.env['OWN_API' + '_TOKEN']) fail();");
+        const made = project('if (!process.env.OWN_API_TOKEN) fail();');
         return { ...made, options: { ...made.options, env: { ...env, OWN_API_TOKEN: 'hush' } } };
       },
     },
@@ -179,10 +180,10 @@ describe('what only this machine has', () => {
     expect(made.ran()).toEqual(['tower', 'desk']);
   });
 
-  it('a command whose sources name a secret stays here, and says so, until that is sent', async () => {
-    const { cwd } = project('console.log(process.env.MAPS_KEY);');
+  it('a build whose sources name a secret stays here, and says so, until that is sent', async () => {
+    const { cwd } = project('console.log(process.env.MAPS_KEY);', BUILDS);
     const options = { cwd, env: { ...env, MESHWORK_HOME: desk.home, MAPS_KEY: 'hush' } };
-    const throughShim = () => startProgram('bash', ['-c', `${shims}\nmake check`], options).done;
+    const throughShim = () => startProgram('bash', ['-c', `${shims}\nmake build`], options).done;
 
     const undecided = await throughShim();
     expect(undecided.stdout.toString()).toBe('on desk\nhush\n');
@@ -350,7 +351,7 @@ fs.writeFileSync('out/app', 'built from ' + text);`;
 
   it('a build whose products lose runs here again, also after a pass on its node, and is not held against that node', async () => {
     const made = project(BUILDS_OUT, {
-      Makefile: 'build:\n\t@node check.cjs\n',
+      ...BUILDS,
       '.gitignore': 'out\n',
       source: 'first',
     });

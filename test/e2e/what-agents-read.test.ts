@@ -122,9 +122,9 @@ const withWithheldVariables = sharedRun(async () => {
   };
 });
 
-it('each command that passes names the withheld secrets that the project mentions', async () => {
+it('only the first command that passes names the withheld variables that the project mentions', async () => {
   expect((await withWithheldVariables()).passedTwice).toMatch(
-    /^(?:meshwork: variables not sent, since they are named like secrets: DB_PASSWORD; .*\n){2}$/,
+    /^meshwork: variables not sent, since they are named like secrets: DB_PASSWORD; .*\n$/,
   );
 });
 

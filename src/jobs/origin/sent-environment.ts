@@ -53,6 +53,7 @@ interface SubmittedJob {
   readonly environment: ClientEnvironment | null;
   /** What the submitter's shell calls the job's directory. */
   readonly shownCwd?: string | null;
+  readonly prepared?: { readonly isCheckOrBuild?: boolean } | null;
 }
 
 interface SharedSearch {
@@ -169,9 +170,14 @@ export class EnvironmentFilter {
    * Why meshwork chooses no other node for a job: it may use a variable that would be missing there,
    * and about which the user has not decided. Null if there is none.
    * @param roots the folders that are sent, the job's own first
+   * @param onlyChecks it stays only for variables of bundles, since a failure gets a second try
    */
-  async whyStay(submitted: SubmittedJob, roots: readonly string[]): Promise<StaysHere | null> {
-    const { names, wasSearched } = await this.#undecidedInUse(submitted, roots);
+  async whyStay(
+    submitted: SubmittedJob,
+    roots: readonly string[],
+    onlyChecks = false,
+  ): Promise<StaysHere | null> {
+    const { names, wasSearched } = await this.#undecidedInUse(submitted, roots, onlyChecks);
     return stayForVariables(names, submitted.environment ?? {}, wasSearched);
   }
 
@@ -179,6 +185,7 @@ export class EnvironmentFilter {
   async #undecidedInUse(
     { job, spec, environment }: SubmittedJob,
     roots: readonly string[],
+    onlyChecks = false,
   ): Promise<{ readonly names: readonly string[]; readonly wasSearched: boolean }> {
     const [root = spec.cwd] = roots;
     const decided = this.#decisionsOf(root);
@@ -188,7 +195,8 @@ export class EnvironmentFilter {
       const sent = this.#filter([root], { ...submitter, loginThere: [], isOtherPlatform: false });
       return name in sent.everywhere || name in sent.inProject || name in sent.ifFound;
     });
-    if (undecided.length === 0) return { names: [], wasSearched: true };
+    if (undecided.length === 0 || onlyChecks)
+      return { names: undecided.filter(isForBundles), wasSearched: true };
 
     // An edit may add a name at any time, so only the items of a batch share this search.
     const subject = ['undecided', spec.batch ?? job, root, ...undecided];
@@ -223,7 +231,8 @@ export class EnvironmentFilter {
         if (hasFailed) return [...notices, ...onFailure];
 
         const due = this.#recurringNotices.takeDue(job, command, root, notices, nowMs());
-        return notices.filter((notice) => notice === aboutSecrets || due.includes(notice));
+        const repeated = submitted.prepared?.isCheckOrBuild === true ? aboutSecrets : null;
+        return notices.filter((notice) => notice === repeated || due.includes(notice));
       },
       onOutput: (bytes) => mentions.read(bytes),
       searchProject: async (hasFailed) => {

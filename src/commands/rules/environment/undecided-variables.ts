@@ -1,5 +1,5 @@
-// A build that lacks a variable may end with 0 all the same, and a test may skip itself. So a command
-// that may use a withheld secret stays here until the user has decided, as for a file such as `.env`.
+// A build that lacks a variable may end with 0 all the same. So a command that may use a withheld
+// secret stays here until the user has decided, as for a file such as `.env`.
 import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { cliCommand, quoteWord, type Variables } from '../../../util/index.ts';
 import type { StaysHere } from '../placement-request.ts';

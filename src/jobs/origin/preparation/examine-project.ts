@@ -16,6 +16,7 @@ import {
 import type { NamedPort } from '../../../commands/rules/environment/local-ports.ts';
 import { isChange } from '../../../commands/rules/line-needs.ts';
 import type { StaysHere, WorkspaceTerms } from '../../../commands/rules/placement-request.ts';
+import { onlyChecks } from '../../../commands/rules/purpose.ts';
 import type { JobContext } from '../../../protocol/jobs/job-spec.ts';
 import {
   type ExaminedCommand,
@@ -101,7 +102,8 @@ async function scanProject(
   const whyStay = async (roots: readonly string[]): Promise<StaysHere | null> => {
     files = await examineFiles(command, { kind: 'synced', roots });
     // The search for variables runs beside the scan.
-    if (files.reasonToStay === null) stayForVariables = environments?.whyStay(command, roots);
+    if (files.reasonToStay === null)
+      stayForVariables = environments?.whyStay(command, roots, onlyChecks(classified));
     return files.reasonToStay?.reason ?? null;
   };
   const needs = {

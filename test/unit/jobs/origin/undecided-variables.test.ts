@@ -21,6 +21,7 @@ interface Setting {
   readonly decisions?: Readonly<Record<string, SecretDecision>>;
   readonly spec?: Partial<JobSpec>;
   readonly line?: string;
+  readonly onlyChecks?: boolean;
 }
 
 const folder = temporaryFolders();
@@ -53,13 +54,15 @@ function projectWith(setting: Setting) {
     job: `job${++jobs}` as JobId,
     spec: lineSpec(line, { cwd: root, ...spec }),
     environment,
+    prepared: { isCheckOrBuild: true },
   });
   return {
     root,
     git,
     commit,
     write: (more: Texts): void => writeTree(root, more),
-    whyStay: async (sent = root) => (await filter.whyStay(nextJob(), [sent]))?.text ?? null,
+    whyStay: async (sent = root) =>
+      (await filter.whyStay(nextJob(), [sent], setting.onlyChecks))?.text ?? null,
     noticesOnNamedNode: async () => {
       const sent = filter.forNode('there' as NodeId, nextJob());
       await sent?.searchProject?.(false);
@@ -75,6 +78,12 @@ describe('what keeps a command here', () => {
   it.each<Setting & { what: string; remedy: string }>([
     { what: 'a secret that a source names', files, remedy: SEND_KEY },
     { what: 'a secret that its words name', line: 'make KEY=$MAPS_KEY', remedy: SEND_KEY },
+    {
+      what: 'a secret for a bundle, even if it only checks',
+      environment: { VITE_MAPS_KEY: 'hush' },
+      onlyChecks: true,
+      remedy: '`meshwork secrets send VITE_MAPS_KEY`',
+    },
     { what: 'a secret that the login sets, too', files, login: KEY, remedy: SEND_KEY },
     {
       what: 'a secret with small letters',
@@ -109,6 +118,7 @@ describe('what keeps a command here', () => {
 
   it.each<Setting & { what: string }>([
     { what: 'a secret that nothing names', files: { 'src/main.js': 'OTHER_MAPS_KEY' } },
+    { what: 'a secret that a source names, if it only checks', files, onlyChecks: true },
     { what: 'a secret that may be sent', files, decisions: { MAPS_KEY: 'send' } },
     { what: 'a secret that is to be left out', files, decisions: { MAPS_KEY: 'skip' } },
     { what: 'a secret that `--env` sends', files, spec: { env: KEY } },
