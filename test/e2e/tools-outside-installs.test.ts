@@ -20,11 +20,14 @@ const PATH = [yarn, barePath, poetry].filter((folder) => folder !== null).join('
 const loginOf = (home: string) => ({ HOME: join(scratch, home), SHELL: '/bin/sh', PATH });
 const HERE = loginOf('ada');
 const THERE = loginOf('staff/builder');
+/** The login of the node's user activates this environment. */
+const ACTIVE = join(THERE.HOME, 'active');
 const INSTALLS_MS_MAX = 300_000;
 let mesh: TestMesh;
 
 beforeAll(async () => {
-  for (const { HOME } of [HERE, THERE]) writeTree(HOME, { '.profile': `export PATH='${PATH}'\n` });
+  writeTree(HERE.HOME, { '.profile': `export PATH='${PATH}'\n` });
+  writeTree(THERE.HOME, { '.profile': `export PATH='${PATH}' VIRTUAL_ENV='${ACTIVE}'\n` });
   const tools = { ...MACHINE_TOOLS, poetry: '2.0.0', yarn: '4.0.0' };
   mesh = await TestMesh.start(['origin', 'peer'], {
     facts: { origin: { tools, cpu_percent: 99 }, peer: { tools } },
@@ -37,12 +40,14 @@ afterAll(async () => {
   rmSync(scratch, { recursive: true });
 });
 
-async function here(cwd: string, line: string): Promise<string> {
-  const options = { cwd, env: HERE, timeoutMs: INSTALLS_MS_MAX };
+async function runAs(env: typeof HERE, cwd: string, line: string): Promise<string> {
+  const options = { cwd, env, timeoutMs: INSTALLS_MS_MAX };
   const ran = await startProgram('sh', ['-ec', line], options).done;
   if (ran.code !== 0) throw new Error(`${line}: ${ran.stdout}${ran.stderr}`);
   return ran.stdout.toString();
 }
+
+const here = (cwd: string, line: string): Promise<string> => runAs(HERE, cwd, line);
 
 const COMMIT = 'git add -A; git -c user.name=a -c user.email=a@b commit -qm next';
 
@@ -72,21 +77,29 @@ extra = { path = "wheels/extra-1.0-py3-none-any.whl" }
 `;
   const TEST = 'poetry run python -B test.py';
 
+  /** That user has an older state of the project at the same path, and wants no `.venv` in it. */
+  const INSTALL_OF_NODES_USER = `poetry config virtualenvs.in-project false
+poetry install --no-root
+poetry run python -m venv --without-pip '${ACTIVE}'`;
+
   const installsAndRuns = sharedRun(async () => {
     const root = mesh.folder('poetry');
     writeTree(root, {
-      'pyproject.toml': manifest('1.0'),
+      'pyproject.toml': manifest('0.9'),
       'test.py': 'import dep; print(dep.version)\n',
       Makefile: `test:\n\t@${TEST}\nlint:\n\t@echo clean\n`,
     });
     for (const [name, version] of [
+      ['dep', '0.9'],
       ['dep', '1.0'],
       ['dep', '2.0'],
       ['extra', '1.0'],
     ] as const)
       writeWheel(join(root, 'wheels'), scratch, name, version);
     // The project is no package, so only `--no-root` installs it.
-    await here(root, `git init -q; poetry install --no-root; ${COMMIT}`);
+    await runAs(THERE, root, INSTALL_OF_NODES_USER);
+    writeTree(root, { 'pyproject.toml': manifest('1.0') });
+    await here(root, `git init -q; rm poetry.lock; poetry install --no-root; ${COMMIT}`);
 
     const withoutPoetry = await run(root, 'make lint');
     const first = await run(root, TEST);
@@ -103,7 +116,9 @@ extra = { path = "wheels/extra-1.0-py3-none-any.whl" }
 
     await here(root, 'poetry install --with more');
     const withOptionalGroup = await run(root, TEST);
+    const ofNodesUser = await runAs(THERE, THERE.HOME, 'find . -name dep.py -exec cat {} +');
     return {
+      ofNodesUser,
       withoutPoetry,
       first,
       later,
@@ -125,6 +140,11 @@ extra = { path = "wheels/extra-1.0-py3-none-any.whl" }
     expect(later.withoutPoetry).toMatchObject({ ...passedThere('clean\n'), notices: [] });
     expect(later.test).toMatchObject({ ...passedThere('1.0\n'), notices: [] });
     expect(withNewLockfile).toMatchObject({ ...passedThere('2.0\n'), hasInstalled: true });
+  });
+
+  it("a node's install leaves alone the environments that its own user has, in poetry's cache and active", async () => {
+    const { ofNodesUser } = await installsAndRuns();
+    expect(ofNodesUser).toBe("version = '0.9'\n");
   });
 
   it("nothing of a node's environment of poetry comes home", async () => {

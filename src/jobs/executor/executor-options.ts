@@ -6,7 +6,7 @@ import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import type { ClientEnvironment } from '../../protocol/jobs/job-spec.ts';
 import type { JobMessageOf } from '../../protocol/jobs/jobs.ts';
 import type { ExecutorPorts } from '../../ports/index.ts';
-import type { AttemptTrees, ProjectPlace } from '../../sync/index.ts';
+import type { AttemptTrees, DependencyInstaller, ProjectPlace } from '../../sync/index.ts';
 import type { AttemptJournal } from './attempt-journal.ts';
 import type { GroupItems } from './group-items.ts';
 import type { JobLinks } from '../job-links.ts';
@@ -22,7 +22,10 @@ export interface ExecutorServiceOptions extends ThisNode {
     environmentOf(job: JobId): ClientEnvironment | null;
     keepsLeftovers?(job: JobId): boolean;
   };
-  readonly projects: { placeOfParent(job: JobId): ProjectPlace | null };
+  readonly projects: {
+    placeOfParent(job: JobId): ProjectPlace | null;
+    readonly preparer: Pick<DependencyInstaller, 'environmentAt'>;
+  };
   /** The trees in which attempts of other nodes run. */
   readonly workspaces?: AttemptTrees | undefined;
   readonly ports?: { readonly executor: Pick<ExecutorPorts, 'openBackPorts' | 'ended'> };

@@ -30,7 +30,8 @@ export function runRequestOf(
 ): ResolvedRun {
   const { job, attempt, spec } = effect.start;
   const { place, shownCwd } = projectPlaceOf(node, effect);
-  const env = { ...environmentOf(node, effect, shownCwd), ...applied.variables };
+  const inherited = { ...environmentOf(node, effect, shownCwd), ...applied.variables };
+  const env = place === null ? inherited : node.projects.preparer.environmentAt(place, inherited);
 
   const wrap = (command: Command): Command => {
     const inShell = (): Command => throughShell(command, applied.lines, env);

@@ -7,7 +7,8 @@ import type { Runner } from '../../processes/index.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep, TreeRequest } from '../../protocol/sync/tree-session.ts';
 import type { Config } from '../../settings/config-schema.ts';
-import { err, KeyedQueue, type NodeId, ok } from '../../util/index.ts';
+import { err, KeyedQueue, type NodeId, ok, type Variables } from '../../util/index.ts';
+import { environmentAfter } from '../rules/install-variables.ts';
 import type { OpenedTree } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { InstallReader } from './install-reader.ts';
@@ -78,6 +79,8 @@ export class DependencyInstaller {
    */
   readonly #queue = new KeyedQueue();
   readonly #reader: InstallReader;
+  /** Each attempt has a place of its own, so an entry ends with its attempt. */
+  readonly #stepsAt = new WeakMap<PrepareRequest['place'], readonly PrepareStep[]>();
 
   constructor(options: DependencyInstallerOptions) {
     this.#options = options;
@@ -91,6 +94,7 @@ export class DependencyInstaller {
   async prepare(request: PrepareRequest): Prepared<Ready> {
     const { prepare, builds = [] } = request.wish;
     if (prepare.length + builds.length === 0) return ok({ notices: [], ms: 0 });
+    this.#stepsAt.set(request.place, prepare);
 
     const runner = this.#options.runner();
     if (runner === null)
@@ -99,6 +103,11 @@ export class DependencyInstaller {
     // The empty line reports that preparing has begun, before the wait for the tree's turn.
     request.onProgress('');
     return this.#queue.run(request.openedTree.tree, () => this.#prepareNow(request, runner));
+  }
+
+  /** Changes a command's environment so that its tools use what was prepared for its place. */
+  environmentAt(place: PrepareRequest['place'], env: Variables): Variables {
+    return environmentAfter(this.#stepsAt.get(place) ?? [], env);
   }
 
   async #prepareNow(request: PrepareRequest, runner: Runner): Prepared<Ready> {

@@ -15,6 +15,7 @@ import {
   type Result,
   textOfBytes,
 } from '../../util/index.ts';
+import { environmentOfInstall } from '../rules/install-variables.ts';
 import type { NoteKeeper } from './note-keeper.ts';
 import { runPreparation, type StepRun } from './prepare-run.ts';
 import { labelOf } from './prepare-texts.ts';
@@ -83,13 +84,13 @@ export class StepJobs {
   }
 
   /** @param shownCwd the step's folder, as the line sees it */
-  #launchOf({ folder }: PrepareStep, line: string, shownCwd: string): Omit<StepRun, 'job'> {
+  #launchOf(step: PrepareStep, line: string, shownCwd: string): Omit<StepRun, 'job'> {
     const { user, exec } = this.#node;
     const { tree, place, env, umask } = this.#terms;
     return {
       command: place.enter({ kind: 'line', line }, shownCwd),
-      cwd: join(tree, textOfBytes(folder)),
-      env: { ...env, PWD: shownCwd },
+      cwd: join(tree, textOfBytes(step.folder)),
+      env: { ...environmentOfInstall(step, place.root, env), PWD: shownCwd },
       links: place.links,
       user,
       umask,

@@ -32,7 +32,8 @@ export async function readInstall(
   const inputs = step.inputs.filter(isReadable);
 
   const isMissing = (folder: string): boolean => lstatOrNull(`${root}/${folder}`) === null;
-  const mayHaveOutsideEnvironment = !isTree && step.tool === 'poetry' && folders.some(isMissing);
+  const mayHaveOutsideEnvironment =
+    !isTree && step.tool === 'poetry' && inputs.length > 0 && folders.some(isMissing);
   const outside = mayHaveOutsideEnvironment ? await findPoetryEnvironment(request) : undefined;
   const environments =
     outside === undefined
@@ -59,7 +60,8 @@ export async function readInstall(
 
   const options = step.tool === 'uv' ? uvOptions(folders, context) : [];
   // poetry installs the project itself as a package, unless it is told not to.
-  if (outside !== undefined && !found.some(isProjectItself)) options.push('--no-root');
+  const hasPoetryEnvironment = step.tool === 'poetry' && !environments.some(isMissing);
+  if (hasPoetryEnvironment && !found.some(isProjectItself)) options.push('--no-root');
   const run = npm?.installLine(step.run, packages) ?? [step.run, ...options].join(' ');
   return { run, packages, print: hashOfInstall, changed: hashWithInputTimes, memory, outside };
 }

@@ -5,6 +5,9 @@ import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 
+/** Values for environment variables. Null removes one. */
+export type VariableChanges = Readonly<Record<string, string | null>>;
+
 /**
  * How an executor installs a package manager's folders when they are not sent. Paths are bytes as
  * in TreePath.
@@ -39,6 +42,14 @@ export interface DependencyRecipe {
    * lockfile's folder.
    */
   readonly run: string | ((name: string, beside: readonly string[]) => string) | null;
+  /**
+   * These keep the tool in the tree, whatever the node's own user has set or activated. The install
+   * gets them, and the command that waits for it. `name` is that of the folder, or null if the step
+   * is not known to make it.
+   */
+  readonly variables?: (name: string | null) => VariableChanges;
+  /** Further ones, which would mislead other uses of the tool. `path` is the folder's, absolute. */
+  readonly installVariables?: (path: string) => VariableChanges;
   /**
    * What happens to a copy of the folder at another path: it works, needs a new install, or must be
    * removed first.
@@ -115,17 +126,41 @@ const PYTHON = {
 } as const;
 const PYTHON_PINS = ['pyproject.toml', '.python-version'];
 /**
- * The node makes a `.venv` even if the environment lies in poetry's cache here, and `poetry run`
- * finds it. So it goes when the tree does, and one that the node's own user has for a project at
- * this path is left alone.
+ * pip's variables beat its files: https://red-bean.com/doc/python3-pip/html/topics/configuration.html.
+ * No value undoes a `target` that a file sets, but pip refuses that beside a prefix.
+ */
+const pipVariables = (path: string): VariableChanges => ({
+  PIP_PREFIX: path,
+  PIP_SRC: `${path}/src`,
+  PIP_ROOT: '/',
+  PIP_USER: '0',
+  PIP_TARGET: null,
+});
+/**
+ * Even with `in-project`, poetry takes an active environment, or one that it has for this path in
+ * `virtualenvs.path`, before it makes a `.venv`. See `get` in
+ * https://github.com/python-poetry/poetry/blob/main/src/poetry/utils/env/env_manager.py.
+ * These two settings are in the line for nodes up to release 1.2.0, which know no `variables`.
+ */
+export const POETRY_IN_TREE =
+  'POETRY_VIRTUALENVS_IN_PROJECT=true POETRY_VIRTUALENVS_PATH=.venv poetry';
+/**
+ * The node makes a `.venv` even if the environment lies in poetry's cache here, so that it goes
+ * when the tree does.
  */
 export const POETRY = {
   ...PYTHON,
   tool: 'poetry',
   locks: ['poetry.lock'],
   inputs: ['poetry.lock', 'poetry.toml', ...PYTHON_PINS],
-  run: 'POETRY_VIRTUALENVS_IN_PROJECT=true poetry install --no-interaction',
-  installs: ['install', 'sync'],
+  run: `${POETRY_IN_TREE} install --no-interaction`,
+  variables: () => ({
+    POETRY_VIRTUALENVS_CREATE: 'true',
+    POETRY_VIRTUALENVS_IN_PROJECT: 'true',
+    POETRY_VIRTUALENVS_PATH: '.venv',
+    VIRTUAL_ENV: null,
+    CONDA_PREFIX: null,
+  }),
 } as const;
 const PIP_LISTS_TO_INSTALL =
   /^(?:requirements|(?:(?:dev|test|tests)[-_])requirements|requirements[-_](?:dev|test|tests))\.txt$/;
@@ -160,6 +195,12 @@ export const RECIPES: readonly DependencyRecipe[] = [
     locks: ['pnpm-lock.yaml'],
     inputs: ['package.json', 'pnpm-lock.yaml', 'pnpm-workspace.yaml', '.npmrc', '.pnpmfile.cjs'],
     run: 'pnpm install --frozen-lockfile',
+    // Up to version 10, pnpm reads npm's variables, of which npm would warn in a command.
+    variables: () => ({ pnpm_config_virtual_store_dir: 'node_modules/.pnpm' }),
+    installVariables: () => ({
+      npm_config_virtual_store_dir: 'node_modules/.pnpm',
+      npm_config_modules_dir: 'node_modules',
+    }),
     installs: ['install', 'i', 'ci', 'clean-install', 'install-clean', 'ic'],
     markerFile: 'node_modules/.modules.yaml',
   },
@@ -197,6 +238,8 @@ export const RECIPES: readonly DependencyRecipe[] = [
     locks: ['uv.lock'],
     inputs: ['uv.lock', 'uv.toml', ...PYTHON_PINS],
     run: (name) => `${name === '.venv' ? '' : `UV_PROJECT_ENVIRONMENT=${name} `}uv sync --frozen`,
+    // Only this variable moves the environment: https://github.com/astral-sh/uv/pull/6834.
+    variables: (name) => ({ UV_PROJECT_ENVIRONMENT: name }),
     installs: ['sync'],
   },
   POETRY,
@@ -206,6 +249,9 @@ export const RECIPES: readonly DependencyRecipe[] = [
     locks: ['Pipfile.lock'],
     inputs: ['Pipfile.lock', 'Pipfile', ...PYTHON_PINS],
     run: 'PIPENV_VENV_IN_PROJECT=1 pipenv sync --dev',
+    // See `location` in https://github.com/pypa/pipenv/blob/main/pipenv/utils/venv_locator.py.
+    variables: () => ({ PIPENV_VENV_IN_PROJECT: '1', PIPENV_IGNORE_VIRTUALENVS: '1' }),
+    installVariables: pipVariables,
     installs: ['install', 'sync'],
   },
   {
@@ -223,6 +269,7 @@ export const RECIPES: readonly DependencyRecipe[] = [
         .map((file) => `-r ${quoteWord(file)}`);
       return `python3 -m venv --clear ${name} && ${name}/bin/python -m pip install --disable-pip-version-check ${lists.join(' ')}`;
     },
+    installVariables: pipVariables,
   },
   {
     tool: 'composer',
@@ -232,6 +279,8 @@ export const RECIPES: readonly DependencyRecipe[] = [
     locks: ['composer.lock'],
     inputs: ['composer.json', 'composer.lock'],
     run: 'composer install --no-interaction',
+    // Many projects set `bin-dir` themselves, so it gets no value.
+    variables: (name) => ({ COMPOSER_VENDOR_DIR: name, COMPOSER_BIN_DIR: null }),
     copy: 'works',
     installs: ['install', 'i'],
   },
@@ -255,8 +304,9 @@ export const RECIPES: readonly DependencyRecipe[] = [
     hasEverydayName: true,
     locks: ['Gemfile.lock'],
     inputs: ['Gemfile', 'Gemfile.lock', '.ruby-version'],
-    // The setting stays in .bundle, where `bundle exec` finds it.
+    // The setting stays in .bundle, where `bundle exec` finds it, and beats those of the user.
     run: 'bundle config set --local path vendor/bundle && BUNDLE_FROZEN=true bundle install',
+    variables: () => ({ BUNDLE_APP_CONFIG: '.bundle', BUNDLE_BIN: null }),
     copy: 'is made again',
     installs: ['', 'install'],
   },
@@ -267,6 +317,8 @@ export const RECIPES: readonly DependencyRecipe[] = [
     locks: ['mix.lock'],
     inputs: ['mix.exs', 'mix.lock'],
     run: 'mix deps.get',
+    // A value would be wrong in the folders of an umbrella's applications.
+    variables: () => ({ MIX_DEPS_PATH: null }),
     copy: 'works',
     installs: ['deps.get'],
     onlyBesideLock: true,

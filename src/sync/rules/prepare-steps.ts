@@ -13,6 +13,7 @@ import {
   type DependencyRecipe,
   matchedSuffix,
   POETRY,
+  POETRY_IN_TREE,
   recipeOf,
   recipesFor,
 } from './dependency-recipes.ts';
@@ -139,23 +140,36 @@ export interface ProgramCall {
   readonly folder: string;
 }
 
+/** These subcommands of poetry fill its environment themselves. */
+const POETRY_INSTALLS = ['install', 'sync', 'add', 'remove', 'update'];
 /**
- * Those of the steps whose tool runs something in what they make, as `poetry run` does. The nearest
- * lockfile above a call counts. Other commands of the project don't need the tool on their node.
+ * They need only an empty one in the tree, or they would fill that of the node's own user. A whole
+ * install could fail where they succeed, as with an outdated lockfile.
+ */
+const EMPTY_ENVIRONMENT = { run: `${POETRY_IN_TREE} run true`, inputs: [] };
+
+/**
+ * The steps of `poetryStepOf` whose environment a command uses. The nearest lockfile above a call
+ * counts. Other commands of the project don't need poetry on their node.
  */
 export function stepsCalledFor(
   steps: readonly PrepareStep[],
   calls: readonly ProgramCall[],
 ): readonly PrepareStep[] {
   const innerFirst = steps.toSorted((one, other) => outerFirst(other.folder, one.folder));
-  const called = calls
-    .filter(({ operands }) => operands[0] === 'run')
-    .flatMap(({ program, folder }) => {
-      const servesCall = (step: PrepareStep): boolean =>
-        step.tool === program && holdsPath(`/${step.folder}`, `/${folder}`);
-      return innerFirst.find(servesCall) ?? [];
-    });
-  return [...new Set(called)];
+  const called = new Map<string, PrepareStep>();
+  for (const { program, operands, folder } of calls) {
+    const servesCall = (step: PrepareStep): boolean =>
+      step.tool === program && holdsPath(`/${step.folder}`, `/${folder}`);
+    const step = innerFirst.find(servesCall);
+    if (step === undefined || called.has(step.folder)) continue;
+
+    const [subcommand = ''] = operands;
+    if (subcommand === 'run') called.set(step.folder, step);
+    if (POETRY_INSTALLS.includes(subcommand))
+      called.set(step.folder, { ...step, ...EMPTY_ENVIRONMENT });
+  }
+  return [...called.values()];
 }
 
 type Names = ReadonlyMap<string, ReadonlySet<string>>;
@@ -256,15 +270,15 @@ function configuredStep(
 ): PrepareStep {
   const run = lines.length === 1 ? (lines[0] ?? '') : ['set -e', ...lines].join('\n');
   const walk = walkCommand({ kind: 'line', line: run }, { scripts: () => null });
-  const makes =
-    settings.makes.length > 0
-      ? settings.makes
-      : facts.folders.filter((folder) => !isProduct(folder));
+  const tool = toolsOf(walk.invocations)[0] ?? '';
+  const ofPoetry = tool === POETRY.tool && facts.files.includes('poetry.lock') ? POETRY.makes : [];
+  const found = new Set([...ofPoetry, ...facts.folders.filter((folder) => !isProduct(folder))]);
+  const makes = settings.makes.length > 0 ? settings.makes : [...found];
   const inputs = settings.inputs.length > 0 ? settings.inputs : facts.files;
   return {
     folder: '',
     run,
-    tool: toolsOf(walk.invocations)[0] ?? '',
+    tool,
     inputs: inputs.toSorted(outerFirst).slice(0, PREPARE_INPUTS_MAX),
     makes: makes.toSorted(outerFirst).slice(0, PREPARE_INPUTS_MAX),
   };

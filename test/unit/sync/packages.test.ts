@@ -284,6 +284,11 @@ source = { editable = "lib" }
     expect((await read(here, { step })).run).toBe('uv sync --all-packages --extra old');
   });
 
+  it("a .venv of poetry that lacks the project's own package is made without it", async () => {
+    const step = { ...PIP, tool: 'poetry', run: 'poetry install' };
+    expect((await read(dist('a-1.1'), { step })).run).toBe('poetry install --no-root');
+  });
+
   it('virtual environments of uv get a plain sync if the lockfile cannot be read', async () => {
     const step = { ...PIP, tool: 'uv', run: 'uv sync' };
     const here = {

@@ -161,5 +161,6 @@ function withPackagesHere(
     print: hashOfPackagesAndPatches,
     must_match: isRefusedOnDifference(job),
   }));
-  return steps.map((step, at) => ({ ...step, here: lists[at] }));
+  // A step without inputs follows no lockfile: it leaves the packages to the command.
+  return steps.map((step, at) => (step.inputs.length > 0 ? { ...step, here: lists[at] } : step));
 }

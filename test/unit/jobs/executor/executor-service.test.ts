@@ -167,7 +167,7 @@ class Rig {
       }),
       executor,
       jobLinks: { origin: () => this.#end() },
-      projects: { placeOfParent: () => null },
+      projects: { placeOfParent: () => null, preparer: { environmentAt: (_, env) => env } },
       originJobs: { environmentOf: () => null },
       check: () => Promise.resolve({ ok: true, cwd: '/work', toolsFound: [] }),
       accessRefusal: () => null,

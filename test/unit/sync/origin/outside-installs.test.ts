@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { findOutsideInstalls } from '../../../../src/sync/origin/installs/outside-installs.ts';
+import { POETRY_IN_TREE } from '../../../../src/sync/rules/dependency-recipes.ts';
 import { stepsCalledFor } from '../../../../src/sync/rules/prepare-steps.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
@@ -58,3 +59,19 @@ it.each([
   const steps = stepsCalledFor(stepsOnDemand, [{ program, operands, folder: cwd }]);
   expect(steps.flatMap(({ makes }) => makes)).toEqual(made);
 });
+
+it.each([
+  { subcommands: ['install', 'run'], first: 'run true' },
+  { subcommands: ['lock', 'add'], first: 'run true' },
+  { subcommands: ['run', 'install'], first: 'install --no-interaction' },
+])(
+  "before poetry's $subcommands, a node makes the environment in its tree by `poetry $first`",
+  async ({ subcommands, first }) => {
+    const { stepsOnDemand } = await found(['poetry.lock']);
+    const calls = subcommands.map((word) => ({ program: 'poetry', operands: [word], folder: '' }));
+
+    expect(stepsCalledFor(stepsOnDemand, calls)).toMatchObject([
+      { run: `${POETRY_IN_TREE} ${first}`, makes: ['.venv'] },
+    ]);
+  },
+);

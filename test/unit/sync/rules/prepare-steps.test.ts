@@ -102,7 +102,7 @@ describe('recipes', () => {
       '.venv',
       ['poetry.lock', 'requirements.txt'],
       'poetry',
-      'POETRY_VIRTUALENVS_IN_PROJECT=true poetry install --no-interaction',
+      'POETRY_VIRTUALENVS_IN_PROJECT=true POETRY_VIRTUALENVS_PATH=.venv poetry install --no-interaction',
     ],
     ['Pipenv', '.venv', ['Pipfile.lock'], 'pipenv', 'PIPENV_VENV_IN_PROJECT=1 pipenv sync --dev'],
     [
@@ -395,4 +395,9 @@ describe('a command that installs', () => {
       expect(foldersToPrepare(text)).toEqual(['', 'a']);
     },
   );
+});
+
+it("a project's own line that runs poetry makes a .venv, even if there is none here", () => {
+  const planned = steps([], ['poetry.lock'], { run: ['poetry install --with gpu'] });
+  expect(planned).toMatchObject([{ makes: ['.venv'] }]);
 });
