@@ -1,6 +1,6 @@
 // Words what users read about first and second tries.
 import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
-import { hasPassed, type Outcome } from '../../../protocol/jobs/jobs.ts';
+import type { Outcome } from '../../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../../protocol/jobs/journal-entries.ts';
 import { cliCommand } from '../../../util/index.ts';
 
@@ -13,12 +13,16 @@ function endText(outcome: Outcome): string {
   return outcome.kind === 'signaled' ? outcome.signal : 'it could not be started';
 }
 
+/** A try that has passed is followed by another only if its products did not arrive. */
+const hasOnlyLostProducts = ({ outcome }: FailedTry): boolean =>
+  outcome.kind === 'exited' && outcome.code === 0;
+
 const failureText = ({ name, outcome }: FailedTry): string =>
   `it failed on ${name} (${endText(outcome)})`;
 
 /** Completes "stays here because". */
 export const whySecondTryStays = (failed: FailedTry): string =>
-  hasPassed(failed.outcome)
+  hasOnlyLostProducts(failed)
     ? `another program has got in the way of what it built on ${failed.name}`
     : `${failureText(failed)}, where it has never passed`;
 
