@@ -20,7 +20,7 @@ async function install({ here }, root) {
 
 export async function copyCheckout(bed, name) {
   const root = bed.path(name);
-  await bed.here.run(git('clone', '--quiet', '--depth=1', `file://${CHECKOUT}`, root), {
+  await bed.here.run(git('clone', '--quiet', `file://${CHECKOUT}`, root), {
     env: GIT_ENVIRONMENT,
   });
   return install(bed, root);

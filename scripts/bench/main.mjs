@@ -7,7 +7,8 @@
 //     npm run bench -- --only first-sync --scale 0.02      a trial with small trees, short pauses and few repeats
 //
 // It needs Linux and two cores. A missed target is only reported: it fails if it cannot measure, or
-// a command did not do its work. Its files lie below TMPDIR, and take up to 6 GiB.
+// a command did not do its work. Its files take up to 6 GiB. They lie on a disk, as projects do:
+// below /var/tmp, unless TMPDIR names another folder.
 import { spawnSync } from 'node:child_process';
 import { cpus, loadavg, release, tmpdir, totalmem } from 'node:os';
 import { parseArgs } from 'node:util';
@@ -26,6 +27,7 @@ import { smallProject } from './small-project.mjs';
 import { split } from './split.mjs';
 import { streams } from './streams.mjs';
 import { abandonTestbeds } from './testbed.mjs';
+import { usualProject } from './usual-project.mjs';
 
 /**
  * Each part names its table and the programs that it needs. `measure(options)` returns its rows.
@@ -33,6 +35,7 @@ import { abandonTestbeds } from './testbed.mjs';
 const PARTS = {
   headline,
   streams,
+  'usual-project': usualProject,
   'small-project': smallProject,
   trips: roundTrips,
   'first-command': firstCommand,
@@ -103,6 +106,9 @@ function checkMachine(names) {
     fail(`${missing.join(', ')} not found. On Debian: apt-get install ${packages.join(' ')}`);
 }
 
+const fileSystemOf = (folder) =>
+  spawnSync('findmnt', ['-no', 'FSTYPE', '--target', folder], { encoding: 'utf8' }).stdout?.trim();
+
 function introduction(scale) {
   const machine = [
     new Date().toISOString().slice(0, 10),
@@ -111,11 +117,14 @@ function introduction(scale) {
     `Linux ${release()}`,
     `Node.js ${process.versions.node}`,
     `load ${loadavg()[0].toFixed(1)} before`,
-    `files in ${tmpdir()}`,
+    `files on ${fileSystemOf(tmpdir())}`,
   ];
   const trial = scale === 1 ? '' : `\n**A trial** at ${scale} of the real sizes.`;
   return `${machine.join(', ')}.\nTwo nodes have a core each. The link between them is ${linkKind().description}.${trial}`;
 }
+
+// On many systems /tmp is kept in memory.
+process.env.TMPDIR ??= '/var/tmp';
 
 let options;
 try {

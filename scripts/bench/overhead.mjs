@@ -57,7 +57,7 @@ async function measure(bed, scale) {
     ]),
   ]);
   return [
-    ['one short command', 'a fresh ssh', ...comparison(...single)],
+    ['one short command', 'a fresh ssh', ...comparison(...single, 0.5)],
     [
       `\`map\` of ${count} × \`true\``,
       'GNU parallel over open ssh',

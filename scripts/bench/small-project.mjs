@@ -16,13 +16,15 @@ import { withTestbed } from './testbed.mjs';
 const ROUNDS = 7;
 /** The first sends the project. */
 const WARM_UPS = 2;
+/** The highest ratios to ssh and rsync, by the link's name. */
+const TARGETS = { LAN: 1.2, 'Wi-Fi': 0.5, far: 0.5 };
 
 export const smallProject = {
   needs: DAILY_NEEDS,
   table: {
     title: 'A small project',
     about: `\`make\` compiles one file of a project of ${PROJECT_FILES}. Beside it: rsync, ssh and rsync over an open connection. Medians of ${ROUNDS}.`,
-    columns: ['link', 'meshwork', 'ssh and rsync', 'ratio'],
+    columns: ['link', 'meshwork', 'ssh and rsync', 'ratio', 'target'],
   },
   async measure({ links, scale }) {
     const rows = [];
@@ -33,7 +35,7 @@ export const smallProject = {
           editAndBuild(bed, await makeProject(bed, 'theirs'), bySsh),
         ]),
       );
-      rows.push([titleOf(link), ...comparison(ours, theirs)]);
+      rows.push([titleOf(link), ...comparison(ours, theirs, TARGETS[link.name])]);
     }
     return rows;
   },
