@@ -370,6 +370,32 @@ fs.writeFileSync('out/app', 'built from ' + text);`;
     expect(made.text('out/app')).toBe('built from third');
     expect(await build()).toMatchObject({ executed_on: 'tower' });
   });
+
+  it('a bundle whose machine code does not fit here is built here again, and from then on at once', async () => {
+    const made = project(
+      "fs.mkdirSync('out', { recursive: true }); fs.writeFileSync('out/addon', '\\x7fELF' + node);",
+      {
+        'package.json': JSON.stringify({ scripts: { build: 'node bundle.cjs' } }),
+        'bundle.cjs': "require('./check.cjs');",
+        '.gitignore': 'out\n',
+      },
+    );
+    const line = ['--', 'npm run build'];
+    const explain = async () => JSON.stringify(await desk.json(['explain', ...line], made.options));
+    // `status` shows no versions, so a further tool tells that the new facts have arrived.
+    const hasOtherLibrary = async () =>
+      (await desk.must(['status', '--json'])).includes('tool:zig');
+    mesh.node('tower').setFacts({ ...TOWER, tools: { ...MACHINE_TOOLS, ldd: '2.99', zig: '1.0' } });
+    onTestFinished(async () => {
+      mesh.node('tower').setFacts(TOWER);
+      await until('tower has its own library again', async () => !(await hasOtherLibrary()));
+    });
+    await until('tower has another C library', hasOtherLibrary);
+
+    expect(await desk.json(['run', ...line], made.options)).toMatchObject({ attempts: 2 });
+    expect(made.text('out/addon')).toBe('\x7fELFdesk');
+    expect(await explain()).toContain('so what it builds could not come home');
+  });
 });
 
 describe('what never runs twice', () => {

@@ -48,13 +48,21 @@ export function purposeOfAll(working: readonly WorkingCommand[]): Purpose {
   return purposes.length > 0 && purposes.every((one) => one === 'check') ? 'check' : 'other';
 }
 
-/** Whether a line is a check that runs no package script such as `build` on the way. */
-export const onlyChecks = (line: {
+interface Line {
   readonly purpose: Purpose;
   readonly invocations: readonly Invocation[];
-}): boolean =>
-  line.purpose === 'check' &&
-  !line.invocations.some(({ scripts }) => scripts.some((name) => BUILD_NAME.test(name)));
+}
+
+const runsBuildScript = ({ invocations }: Line): boolean =>
+  invocations.some(({ scripts }) => scripts.some((name) => BUILD_NAME.test(name)));
+
+/** Whether a line is a check that runs no package script such as `build` on the way. */
+export const onlyChecks = (line: Line): boolean =>
+  line.purpose === 'check' && !runsBuildScript(line);
+
+/** Whether a line is run for what it builds, be that machine code or not. */
+export const isRunToBuild = (line: Line): boolean =>
+  line.purpose === 'build' || (line.purpose === 'other' && runsBuildScript(line));
 
 /** Whether a program builds what it needs before it does anything else, as `cargo run` does. */
 export const isToolchain = ({ name }: Invocation): boolean => TOOLCHAINS.has(canonicalName(name));

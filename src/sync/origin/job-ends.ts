@@ -12,7 +12,7 @@ import { endedByItself, hasPassed, type JobEnded, type Outcome } from '../../pro
 import { type Changes, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
 import { applyCommand, namesOfPaths } from '../round/notices/report.ts';
-import type { RoundFault, RoundOutcome } from '../thread/origin-interface.ts';
+import { otherPlaceText, type RoundFault, type RoundOutcome } from '../thread/origin-interface.ts';
 import {
   heldNotice,
   lateNotice,
@@ -67,7 +67,7 @@ export interface ReturnResult {
   readonly missing: string | null;
   /** What has become of the missing changes. Absent if that is not known. */
   readonly fate?: { readonly kind: 'lost' } | { readonly kind: 'waiting'; readonly job: JobId };
-  /** The command has passed, but a program here has kept its products from arriving. */
+  /** The command has passed, but its products have not become the ones here. */
   readonly lacksProducts?: true;
   readonly advice?: RoundOutcome['advice'];
   readonly noticeFacts?: RoundOutcome['noticeFacts'];
@@ -136,7 +136,8 @@ export class JobEnds {
 
     this.#jobs.updateInMemory(key, { awaitsProducts: false });
     if (job.stage === 'done' && awaitsBusyBuild(job, round)) {
-      this.#jobs.update(key, {});
+      // Whatever is built here from now on must not be replaced when these products come at last.
+      this.#jobs.update(key, { purpose: undefined });
       const why = `another program is at work in ${namesOfPaths(round.busyBuilds ?? [])}`;
       return { ...result, ...heldChanges(job.job, job.terms.nodeName, why), lacksProducts: true };
     }
@@ -345,11 +346,18 @@ const resultSoFar = (job: TreeJob, outcome: Outcome): ReturnResult => ({
 const needsProducts = ({ purpose, isLive }: TreeJob, outcome: Outcome): boolean =>
   hasPassed(outcome) && purpose !== 'check' && !isLive;
 
-function lostProductsOf({ job, terms, lostProducts = [] }: TreeJob): Partial<ReturnResult> {
+function lostProductsOf({
+  job,
+  terms,
+  changes,
+  lostProducts = [],
+}: TreeJob): Partial<ReturnResult> {
   if (lostProducts.length === 0) return {};
-  const missing =
-    `what it made of ${namesOfPaths(lostProducts)} on ${terms.nodeName} is not here but on the shelf, ` +
-    `since that was changed here too: run it again, or take that version with ${applyCommand(job, lostProducts)}`;
+  const why =
+    changes.conflicts.length > 0
+      ? `that was changed here too: it is on the shelf, and ${applyCommand(job, lostProducts)} takes it`
+      : `${terms.nodeName} ${otherPlaceText(terms)}: run it with --local`;
+  const missing = `what it made of ${namesOfPaths(lostProducts)} on ${terms.nodeName} is not here, since ${why}`;
   return { missing, lacksProducts: true };
 }
 

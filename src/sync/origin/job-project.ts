@@ -3,7 +3,7 @@ import { join, relative, resolve } from 'node:path';
 import { bytesOfText, err, type NodeId, ok, type Result, textOfBytes } from '../../util/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
-import { isToolchain, wordsWithoutTask } from '../../commands/rules/purpose.ts';
+import { isRunToBuild, isToolchain, wordsWithoutTask } from '../../commands/rules/purpose.ts';
 import type { SyncSpec } from '../../protocol/jobs/job-spec.ts';
 import type { Homes } from '../../protocol/mesh/hello.ts';
 import {
@@ -44,6 +44,8 @@ export interface JobProject extends Scanned {
   /** The job's changes come home while it runs, as those of a dev server do. */
   readonly isLive: boolean;
   readonly purpose: JobPurpose | undefined;
+  /** The job is run for its build, and the user has asked for no node, platform or single files. */
+  readonly wantsBuildHere: boolean;
   /** Whether the command waits for these install steps, or runs without them. */
   readonly waitsForInstall: (steps: readonly PrepareStep[]) => boolean;
   /**
@@ -145,7 +147,8 @@ export function jobPurposeOf(
   command: Pick<Classification, 'class' | 'purpose' | 'invocations'>,
 ): JobPurpose | undefined {
   if (command.purpose !== 'other') return command.purpose;
-  return command.class === 'heavy' || command.invocations.some(isToolchain) ? 'build' : undefined;
+  const isHeavy = command.class === 'heavy' || command.invocations.some(isToolchain);
+  return isHeavy || isRunToBuild(command) ? 'build' : undefined;
 }
 
 /** The repository's git folder, if the project is one of its linked work trees. */

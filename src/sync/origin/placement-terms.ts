@@ -47,7 +47,8 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
   // A job that accepts any platform also accepts a build made there.
   const neededBuild = facts.acceptsAnyPlatform ? undefined : buildsNamedBy(scanned)[0];
   const isBuildWantedHere =
-    purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0;
+    (purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0) ||
+    (scanned.wantsBuildHere && survey.builds.length > 0);
   const checksRunAnywhere = settings.route.os === 'any';
 
   return {

@@ -15,6 +15,7 @@ import {
   type Variables,
 } from '../../util/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
+import { isRunToBuild } from '../../commands/rules/purpose.ts';
 import { isLive } from '../../commands/rules/lasting-jobs.ts';
 import {
   hasRequirements,
@@ -181,6 +182,8 @@ export class ProjectService {
     const canRunHere = classified.mustLeave === undefined;
     const calls = callsBelow(project, classified.calls ?? []);
     const live = isLive(spec, classified);
+    const asksForPlace = isPlacedByUser || spec.requires.os === 'any';
+    const wantsAllBack = sync.returns && !sync.clean && sync.outputs.length === 0;
     return {
       project,
       folder: await folderBelow(project, spec.cwd),
@@ -189,6 +192,7 @@ export class ProjectService {
       calls,
       files: classified.files,
       purpose: jobPurposeOf(classified),
+      wantsBuildHere: isRunToBuild(classified) && wantsAllBack && !asksForPlace,
       sync,
       item: spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs },
       budget: this.#budgetOf(sync, { isUnlimited: spec.target.kind === 'node' }),

@@ -120,11 +120,13 @@ export class RoundRecords {
   #updateJobs(round: FinishedRound): void {
     const { jobs, projects } = this.#options;
     const { terms, outcome } = round;
-    const news = newsOf(round);
-    const hasNews = !isUnchanged(news.changes) || news.notices.length > 0;
+    const ofRound = newsOf(round);
+    const hasNews = !isUnchanged(ofRound.changes) || ofRound.notices.length > 0;
     if (hasNews) projects.noteApplied(terms.scan.project);
 
     for (const job of round.jobs) {
+      const mayHaveMadeProducts = job.purpose === 'build' || round.jobs.length === 1;
+      const news = mayHaveMadeProducts ? ofRound : { ...ofRound, lostProducts: [] };
       // A job that ended during the round needs another round.
       const isFinalRound =
         hasSettledTree(round) && !ranDuring(job, outcome) && !awaitsBusyBuild(job, outcome);

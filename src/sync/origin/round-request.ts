@@ -219,6 +219,7 @@ export function roundJobOf(job: TreeJob): RoundJob {
     included: job.terms.scan.typedInclude,
     isPreparing: job.isPreparing,
     purpose: job.purpose,
+    wantsBuildHere: job.wantsBuildHere,
     awaitsProducts: job.awaitsProducts,
     stage: hadFinalRound(job.stage) ? 'done' : job.stage,
   };

@@ -123,6 +123,8 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly isPreparing?: boolean | undefined;
   /** Absent if the command is not known to be a check or a build. */
   readonly purpose?: JobPurpose | undefined;
+  /** A build folder of the job that does not fit here counts as lost. */
+  readonly wantsBuildHere?: boolean | undefined;
   /** The job is a build that has passed, and its result waits until its products are here. */
   readonly awaitsProducts?: boolean | undefined;
 }
@@ -293,7 +295,7 @@ export interface RoundOutcome {
    * text.
    */
   readonly overBudget: readonly LeftThere[];
-  /** The products of the jobs that have lost a conflict, as bytes. */
+  /** The products of the jobs that have lost a conflict, or don't fit here, as bytes. */
   readonly lostProducts?: readonly string[];
   /** The build folders, as bytes, that a job awaits, and in which another program is at work. */
   readonly busyBuilds?: readonly string[];

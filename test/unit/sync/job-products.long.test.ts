@@ -15,7 +15,7 @@ const temporaryFolder = temporaryFolders();
 const CHECK: JobOptions = { through: './check' };
 const CARGO_RUN: JobOptions = { through: 'true || cargo run; eval "$LINE"' };
 const FILES = {
-  '.gitignore': 'build\ndist\n',
+  '.gitignore': 'build\ndist\n*.tsbuildinfo\n*.ini\n',
   'main.c': 'first\n',
   check: '#!/usr/bin/env bash\neval "$LINE"\n',
 };
@@ -90,6 +90,26 @@ describe('a build folder', () => {
   });
 });
 
+describe('two jobs in one tree', () => {
+  it("a command is not blamed for a build's lost program", async () => {
+    const { p, job } = await startBuilding(BUILD);
+    const other = await p.start('n1');
+    await job.only(link('newer'));
+    await p.here.only(`${SAVE}; ${link('of-newer-sources')}`);
+    await job.end();
+    expect((await other.end()).success).toBe(true);
+  });
+
+  it("a build does not wait for another job's build folder", async () => {
+    const { p, job } = await startBuilding(BUILD);
+    const other = await p.start('n1', BUILD);
+    await other.appendAndKeepOpen('build/.ninja_log', 'other\n');
+    await other.only(link('of-other'));
+    expect((await job.end()).success).toBe(true);
+    await other.end();
+  });
+});
+
 describe('products that lose', () => {
   const rebuilt = sharedRun(async () => {
     const { result, program } = await buildBeside(`${SAVE}; ${link('of-newer-sources')}`);
@@ -104,7 +124,7 @@ describe('products that lose', () => {
     const { success, error, job_id: job } = (await rebuilt()).result;
     expect(success).toBe(false);
     expect(error?.message).toMatch(
-      new RegExp(`build on n1 is .* on the shelf.*apply ${job} build`),
+      new RegExp(`build on n1 is not here.* on the shelf.*apply ${job} build`),
     );
   });
 
@@ -134,6 +154,25 @@ describe('other ignored files', () => {
     expect(result.success).toBe(false);
   });
 
+  it("a build's record does not arrive without the bundle that it describes", async () => {
+    const { p, job } = await startBuilding(BUILD);
+    await job.only('echo built > a.tsbuildinfo');
+    await p.here.only(`${SAVE}; ${WATCHER}`);
+    await job.end();
+    expect(p.text('a.tsbuildinfo')).toBeNull();
+  });
+
+  it.each([
+    { file: 'an ignored file among the sources', path: 'local.ini', head: '' },
+    { file: 'a database without a journal', path: 'dist/dev.db', head: 'SQLite format 3\\0' },
+  ])('a build does not replace $file that was changed here', async ({ path, head }) => {
+    const { p, job } = await startBuilding(BUILD);
+    await job.only(`printf '${head}theirs' > ${path}`);
+    await p.here.only(`printf '${head}mine' > ${path}`);
+    await job.end();
+    expect(p.text(path)).toMatch(/mine$/);
+  });
+
   it.each([
     { job: 'a check', options: CHECK },
     { job: 'an unknown command', options: {} },
@@ -159,7 +198,7 @@ describe('products beyond the limit for ignored files', () => {
     expect(statSync(bundle).size).toBe(5000);
   });
 
-  it('a build beyond the limit stays on its node if none is here', async () => {
-    expect(existsSync(await buildLargeBundleAfter('true'))).toBe(false);
+  it('a build beyond the limit stays on its node if no older one is here', async () => {
+    expect(existsSync(await buildLargeBundleAfter('mkdir dist; touch dist/notes'))).toBe(false);
   });
 });

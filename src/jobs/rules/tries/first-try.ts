@@ -44,7 +44,7 @@ export function mayGetSecondTry(
 export interface EndedTry {
   readonly attempt: number;
   readonly outcome: Outcome;
-  /** It has passed, but a program here has kept its products from arriving. */
+  /** It has passed, but its products have not become the ones here. */
   readonly lacksProducts?: boolean;
   readonly mayHaveTakenInput: boolean;
   /** The job was cancelled meanwhile, or its client has stopped reading. */

@@ -23,7 +23,7 @@ const failureText = ({ name, outcome }: FailedTry): string =>
 /** Completes "stays here because". */
 export const whySecondTryStays = (failed: FailedTry): string =>
   hasOnlyLostProducts(failed)
-    ? `another program has got in the way of what it built on ${failed.name}`
+    ? `what it built on ${failed.name} could not replace what is here`
     : `${failureText(failed)}, where it has never passed`;
 
 /** The line between the outputs of both tries. */

@@ -169,6 +169,7 @@ export function treeJobOf(
     terms,
     isLive,
     purpose: scanned.purpose,
+    wantsBuildHere: scanned.wantsBuildHere,
     outputs,
     asked: outputs.slice(settings.outputs.length),
     returns: sync.returns,

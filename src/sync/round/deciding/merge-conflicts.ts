@@ -2,7 +2,6 @@
 // otherwise one side wins.
 import type { FileEntry } from '../../../protocol/sync/file-entry.ts';
 import { bytesOfText } from '../../../util/index.ts';
-import { isMachineCode } from '../../rules/machine-code.ts';
 import { otherNamesOnBothSides } from '../../rules/round/hard-links.ts';
 import type { HeldChanges } from '../../rules/round/held-changes.ts';
 import { type PrevailingProducts, prevailingProducts } from '../../rules/round/job-products.ts';
@@ -50,20 +49,24 @@ export function winnerOfConflict(
   return request.isSecondCopy ? 'there' : null;
 }
 
-/** Only a full round brings products, and those of a job that has not got through are in doubt. */
+/** No products prevail of a live job, of one that was cut off, or of one that runs here again. */
 function productsThatPrevail(
   { request: { kind, isSecondCopy }, store }: Pick<Round, 'request' | 'store'>,
   { states, jobs }: Situation,
   units: AtomicUnits,
 ): PrevailingProducts {
-  const makers = (kind === 'full' && !isSecondCopy ? jobs : []).filter(
-    (job) => job.purpose !== undefined && job.stage !== 'interrupted' && job.isFailedTry !== true,
+  const makers = jobs.filter(
+    ({ purpose, stage, isLive, isFailedTry = false }) =>
+      purpose !== undefined && stage !== 'interrupted' && !isLive && !isFailedTry,
   );
+  if (kind !== 'full' || isSecondCopy || makers.length === 0)
+    return { paths: new Set(), editedSources: [] };
+
   const root = bytesOfText(store.project.root);
   return prevailingProducts(states, units, {
-    purposes: makers.flatMap(({ purpose }) => purpose ?? []),
     sinceUs: firstStartMs(makers) * 1000,
-    isMachineCodeHere: (path) => isMachineCode(readHead(`${root}/${path}`)),
+    hasBuildPassed: makers.some(({ awaitsProducts }) => awaitsProducts),
+    headHere: (path) => readHead(`${root}/${path}`),
   });
 }
 

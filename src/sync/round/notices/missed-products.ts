@@ -1,6 +1,8 @@
 // Finds the products of jobs that a round has not brought here. A job that has passed without them
 // has not succeeded, since whoever runs its program gets an older one.
+import { isBuildState } from '../../rules/machine-code.ts';
 import { isResult } from '../../rules/round/job-products.ts';
+import type { LeftFiles } from '../../rules/round/left-there.ts';
 import { hasSameContent, isFileOrLink } from '../../rules/round/path-states.ts';
 import type { Round } from '../running-round.ts';
 import type { Situation } from '../situation.ts';
@@ -25,9 +27,19 @@ export function noteLostProducts(
   }
 }
 
+/** Placement can't know that a project's first build will hold machine code, as a bundle may. */
+export function noteUnfitBuilds(
+  { report }: Pick<Round, 'report'>,
+  { jobs }: Situation,
+  left: readonly LeftFiles[],
+): void {
+  if (!jobs.some(({ wantsBuildHere, awaitsProducts }) => wantsBuildHere && awaitsProducts)) return;
+  for (const { path, why } of left) if (why === 'unportable') report.lostProducts.add(path);
+}
+
 /**
  * The build folders for which a build that has passed has to wait, since another program is at work
- * in them. A file that is still open there is none of that build's.
+ * in them. A file that is still open there is another job's, and so is a folder whose state is.
  */
 export function busyBuildFolders(
   { syncState }: Pick<Round, 'syncState'>,
@@ -42,5 +54,6 @@ export function busyBuildFolders(
     !hasSameContent(here.get(path), there.get(path)) &&
     !open.there.includes(path);
   const waitingUnits = new Set([...postponed].filter(isDue).map((path) => units.get(path)));
+  for (const path of open.there.filter(isBuildState)) waitingUnits.delete(units.get(path));
   return [...waitingUnits].flatMap((unit) => (unit?.kind === 'build' ? [unit.name] : []));
 }

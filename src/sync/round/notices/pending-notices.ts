@@ -9,6 +9,7 @@ import type { Scans, Situation } from '../situation.ts';
 import type { Decided } from '../steps/decide.ts';
 import { handedOverMatcher } from './handed-over.ts';
 import { findLeft } from './left-there.ts';
+import { noteUnfitBuilds } from './missed-products.ts';
 import type { Outputs } from '../steps/out-files.ts';
 import { secretsToWithdraw } from '../state/secrets-record.ts';
 import type { SyncState } from '../state/sync-state.ts';
@@ -33,6 +34,7 @@ export async function reportAndNoteLeft(
   reportOpenHere(round, situation, decided);
   const { left, unsearchedForWrites } = await findLeft(round, situation, decided, outputs);
   reportLeftFiles(round, left);
+  noteUnfitBuilds(round, situation, left);
   keepExcludedPending(round.syncState, left);
 
   reportOpenThere(round, decided, left);

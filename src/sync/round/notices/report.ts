@@ -26,7 +26,7 @@ export class Report {
   readonly deleted = new Set<string>();
   readonly conflicts = new Set<string>();
   readonly held = new Set<string>();
-  /** Those of the conflicts that a product of the jobs has lost. */
+  /** The products that the jobs were run for, and that have not become the ones here. */
   readonly lostProducts = new Set<string>();
   /** Only the write logs of split suites are told of these. */
   rewrites = NO_REWRITES;

@@ -219,9 +219,10 @@ function dropOverBudget(
   here: ScannedProject,
   { budget, followsBuild = false }: ScopeRules,
 ): readonly IgnoredFileSet[] {
-  const isRebuilt = ({ name, paths }: IgnoredFileSet): boolean =>
-    [name, ...paths].some((path) => states.here.has(path)) &&
-    paths.some((path) => !isSame(states.there.get(path), states.agreed.get(path)));
+  const isRebuilt = ({ paths }: IgnoredFileSet): boolean =>
+    filesOf(states.there, paths).some(
+      ({ path, entry }) => states.here.has(path) && !isSame(entry, states.agreed.get(path)),
+    );
   const fileSets = ignoredFileSetsOf(states, states.changed).filter(
     (fileSet) => !here.isDependencyFolder(fileSet.name) && !(followsBuild && isRebuilt(fileSet)),
   );

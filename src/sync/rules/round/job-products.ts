@@ -1,6 +1,7 @@
 // What a check or build has made must become what is here, although an editor often builds into the
 // same folders meanwhile. In one folder, the command would overwrite the editor's files, and leave
 // the others alone. So it is here, unless that would replace a build of newer sources.
+import { isMachineCode } from '../machine-code.ts';
 import { hasDependencyName } from '../sent-dependencies.ts';
 import { isToolCache } from '../tool-caches.ts';
 import {
@@ -20,12 +21,16 @@ import {
 export type JobPurpose = 'check' | 'build';
 
 interface ProductRules {
-  /** The purposes of the checks and builds whose changes the round brings. */
-  readonly purposes: readonly JobPurpose[];
-  /** When the oldest of these jobs began. */
+  /** When the oldest of the checks and builds began whose changes the round brings. */
   readonly sinceUs: number;
-  readonly isMachineCodeHere: (path: string) => boolean;
+  /** One of them is a build that has passed. */
+  readonly hasBuildPassed: boolean;
+  /** The first bytes of a file here. */
+  readonly headHere: (path: string) => string;
 }
+
+/** See https://www.sqlite.org/fileformat.html. A database that is at rest may have no journal. */
+const SQLITE_HEAD = 'SQLite format 3\0';
 
 export interface PrevailingProducts {
   /** The products that both sides get as they are there, whatever has happened to them here. */
@@ -49,31 +54,32 @@ export function isResult(states: States, units: AtomicUnits, path: string): bool
 }
 
 /**
- * Finds the results of these jobs that beat changes here. Those of a check do so only in build
- * folders. After an edit of a source, those in a build folder do so only if no program in it was
- * made on both sides, and others don't.
+ * Finds the results of checks and builds that beat changes here: those in build folders, and after
+ * a build has passed, those in other ignored folders. If a source was edited meanwhile, only those
+ * in a build folder do, and only if no program in it was made on both sides.
  */
 export function prevailingProducts(
   states: States,
   units: AtomicUnits,
-  { purposes, sinceUs, isMachineCodeHere }: ProductRules,
+  { sinceUs, hasBuildPassed, headHere }: ProductRules,
 ): PrevailingProducts {
-  if (purposes.length === 0) return { paths: new Set(), editedSources: [] };
-
-  const hasBuild = purposes.includes('build');
+  // An ignored file among the sources is often one that people edit, such as local settings.
+  const isInOutputFolder = (path: string): boolean =>
+    states.ignoredRootOf(path) !== path &&
+    !(wasWritten(states, 'here', path) && headHere(path).startsWith(SQLITE_HEAD));
   const written = [...states.changed].filter(
     (path) =>
       wasWritten(states, 'there', path) &&
       states.here.get(path)?.kind !== 'folder' &&
       isResult(states, units, path) &&
-      (hasBuild || units.has(path)),
+      (units.has(path) || (hasBuildPassed && isInOutputFolder(path))),
   );
   const contested = written.filter((path) => wasWritten(states, 'here', path));
   const editedSources = contested.length === 0 ? [] : sourcesEditedSince(states, sinceUs);
   if (editedSources.length === 0) return { paths: new Set(written), editedSources };
 
   const isOtherProgramHere = (path: string): boolean =>
-    !hasSameContent(states.here.get(path), states.there.get(path)) && isMachineCodeHere(path);
+    !hasSameContent(states.here.get(path), states.there.get(path)) && isMachineCode(headHere(path));
   const rebuiltHere = new Set(contested.filter(isOtherProgramHere).map((path) => units.get(path)));
   const paths = new Set(
     written.filter((path) => units.has(path) && !rebuiltHere.has(units.get(path))),

@@ -3,7 +3,7 @@
 //
 // | the record                                        | is dropped                               |
 // |---------------------------------------------------|------------------------------------------|
-// | was written on both sides                         | on both: neither knows all that is built |
+// | or a product beside it was written on both sides  | on both: neither knows all that is built |
 // | stays on its side, or so does a product beside it | where products beside it are replaced    |
 // | may lie in dependencies that each side installs   | where products beside those are replaced |
 import { folderOf } from '../../../protocol/sync/tree-path.ts';
@@ -14,6 +14,7 @@ import {
   foldersAbove,
   hasSameContent,
   isFileOrLink,
+  isLog,
   isSource,
   type MaybeEntry,
   pathsWhere,
@@ -23,7 +24,7 @@ import {
 } from './path-states.ts';
 
 export interface UnsyncedRecords {
-  /** The records that both sides wrote. */
+  /** The records that both sides wrote, and those that are about products which both wrote. */
   readonly clashing: ReadonlySet<string>;
   /** Whether a file belongs to a record that must not travel. */
   readonly staysBehind: (path: string) => boolean;
@@ -34,7 +35,7 @@ export function unsyncedRecords(
   states: States,
   unsyncedProducts: readonly string[],
 ): UnsyncedRecords {
-  const clashing = recordsWrittenOnBothSides(states);
+  const clashing = clashingRecords(states);
   const incompleteFolders = new Set(
     unsyncedProducts.flatMap((path) => ['', path, ...foldersAbove(path)]),
   );
@@ -54,21 +55,29 @@ export function unsyncedRecords(
 const folderOfProducts = (record: string): string =>
   folderOf(record).replace(/(?:^|\/)(?:\.|node_modules(?:\/|$)).*/, '');
 
-function recordsWrittenOnBothSides(states: States): Set<string> {
+function clashingRecords(states: States): Set<string> {
   const { agreed, here, there, changed } = states;
   const written = { here: new Set<string>(), there: new Set<string>() };
+  const aboveClashingProducts = new Set<string>();
 
   for (const path of changed) {
-    const record = recordOf(path);
-    if (record === null || isSource(states, path)) continue;
-    if (seemsTheSame(here.get(path), there.get(path))) continue;
-
-    for (const side of ['here', 'there'] as const) {
+    const writers = (['here', 'there'] as const).filter((side) => {
       const entry = fileOf(states[side].get(path));
-      if (entry !== undefined && !seemsTheSame(entry, agreed.get(path))) written[side].add(record);
-    }
+      return entry !== undefined && !seemsTheSame(entry, agreed.get(path));
+    });
+    const record = recordOf(path);
+    if (record === null && writers.length < 2) continue;
+    if (isSource(states, path) || seemsTheSame(here.get(path), there.get(path))) continue;
+
+    if (record !== null) for (const side of writers) written[side].add(record);
+    else if (!isLog(path) && !isToolCache(path))
+      for (const folder of ['', ...foldersAbove(path)]) aboveClashingProducts.add(folder);
   }
-  return new Set([...written.here].filter((record) => written.there.has(record)));
+
+  const isClashing = (record: string): boolean =>
+    (written.here.has(record) && written.there.has(record)) ||
+    (isAboutProducts(record) && aboveClashingProducts.has(folderOfProducts(record)));
+  return new Set([...written.here, ...written.there].filter(isClashing));
 }
 
 export interface OutdatedRecords {
