@@ -35,7 +35,7 @@ const loadsLittle = {
  * Modules of Node.js that take milliseconds to load, and that most commands never call a function
  * of.
  */
-const SLOW_BUILTINS = /^node:(child_process|crypto)$/;
+const SLOW_BUILTINS = /^node:(child_process|crypto|fs\/promises|timers\/promises)$/;
 /**
  * Loads each of SLOW_BUILTINS when one of its functions is first called. Its classes and constants
  * are not offered.
