@@ -62,29 +62,6 @@ function compilePatterns(patterns: Partial<ClassPatterns>): Result<PatternTable,
   return ok(table);
 }
 
-/**
- * After this many lookups, indexing the built-in patterns pays off. A coding agent's hook makes
- * fewer lookups.
- */
-const LOOKUPS_BEFORE_INDEX = 32;
-
-/**
- * Makes the table of the built-in patterns that classify commands. A lookup parses only the
- * patterns of its tool, until there have been so many lookups that an index of all patterns is
- * cheaper.
- */
-function builtInTable(): PatternTable {
-  let lookups = 0;
-  let index: PatternTable | null = null;
-  return {
-    get: (tool) => {
-      lookups += 1;
-      if (lookups > LOOKUPS_BEFORE_INDEX) index ??= readBuiltIn();
-      return (index ?? readBuiltIn(tool)).get(tool);
-    },
-  };
-}
-
 /** The patterns of one tool, in a text with a pattern on each line. */
 function patternsOfTool(text: string, tool: string): string[] {
   const patterns: string[] = [];
@@ -95,22 +72,29 @@ function patternsOfTool(text: string, tool: string): string[] {
   return patterns;
 }
 
-/** Parses the built-in patterns of one tool, or else all of them. */
-function readBuiltIn(tool = ''): PatternTable {
-  const patternsIn = (text: string): string[] =>
-    tool === '' ? text.trim().split('\n') : patternsOfTool(text, tool);
-  const byClass = CLASS_ORDER.map((name) => [name, patternsIn(defaultClassTexts[name])] as const);
+/** Holds only tools that have built-in patterns, and so is bounded by their lists. */
+const parsedPatterns = new Map<string, readonly ClassedPattern[]>();
 
+/** Parses the patterns of a tool when it is first looked up, since all of them would take 15 ms. */
+function builtInPatternsOf(tool: string): readonly ClassedPattern[] | undefined {
+  if (tool === '' || parsedPatterns.has(tool)) return parsedPatterns.get(tool);
+
+  const byClass = CLASS_ORDER.map((name) => [name, patternsOfTool(defaultClassTexts[name], tool)]);
   const table = compilePatterns(Object.fromEntries(byClass));
   assert(table.ok, 'a built-in pattern is none');
-  return table.value;
+  const patterns = table.value.get(tool);
+  if (patterns !== undefined) parsedPatterns.set(tool, patterns);
+  return patterns;
 }
 
 /** Whether one of the built-in lists has exactly this pattern. */
 export const isListedAmong = (list: 'checks' | 'builds' | 'live', pattern: string): boolean =>
   defaultClassTexts[list].includes(`\n${pattern}\n`);
 
-export const defaultClassLists: ClassLists = { settings: new Map(), builtIn: builtInTable() };
+export const defaultClassLists: ClassLists = {
+  settings: new Map(),
+  builtIn: { get: builtInPatternsOf },
+};
 
 export function classListsWith(settings: Partial<ClassPatterns>): Result<ClassLists, string> {
   const count = CLASS_ORDER.reduce((sum, name) => sum + (settings[name]?.length ?? 0), 0);

@@ -4,6 +4,7 @@ import {
   classListsWith,
   defaultClassLists,
 } from '../../../../src/commands/rules/classes/class-lists.ts';
+import { defaultClassPatterns } from '../../../../src/commands/rules/classes/default-class-patterns.ts';
 import {
   classify,
   CLASS_REASON_CHARS_MAX,
@@ -437,4 +438,13 @@ describe('commands for devices', () => {
   )('`%s` only builds for a device, and is heavy', (line) =>
     expect(ofLine(line).class).toBe('heavy'),
   );
+});
+
+it('every built-in pattern is valid, and is found by the name of its tool', () => {
+  const patterns = Object.values(defaultClassPatterns).flat();
+  const isFound = (source: string): boolean =>
+    defaultClassLists.builtIn
+      .get(source.split(' ')[0] ?? '')
+      ?.some(({ pattern }) => pattern.source === source) === true;
+  expect(patterns.filter((source) => !isFound(source))).toEqual([]);
 });
