@@ -85,7 +85,10 @@ export interface Survey extends ProjectFacts {
 
 export interface RoundProgress {
   readonly files: number;
+  /** What has crossed the link. */
   readonly bytes: number;
+  /** What the node has taken from files of its own instead. */
+  readonly reusedBytes: number;
   readonly filesInAll: number;
   readonly bytesInAll: number;
 }

@@ -1,6 +1,6 @@
 import { nowMs } from '../../../platform/machine-loop.ts';
 import type { RoundProgress } from '../../thread/origin-interface.ts';
-import { progressText } from './progress-text.ts';
+import { progressText, shareDone } from './progress-text.ts';
 
 const PROGRESS_MS_MIN = 200;
 
@@ -12,13 +12,13 @@ export type ProgressNews = RoundProgress | string | typeof SIGN_OF_LIFE;
 
 /** The line of progress that a starting job shows. */
 export class StartProgress {
-  readonly #beganMs: number;
+  /** The first news of work done. The time before it went into scans, and tells nothing of the pace. */
+  #first = { share: 0, atMs: 0 };
   #detail = '';
   #updatedAtMs: number;
   #changedAtMs: number;
 
   constructor(beganMs: number) {
-    this.#beganMs = beganMs;
     this.#updatedAtMs = beganMs;
     this.#changedAtMs = beganMs;
   }
@@ -41,8 +41,17 @@ export class StartProgress {
     this.#updatedAtMs = atMs;
     if (news === SIGN_OF_LIFE) return;
 
-    const detail = typeof news === 'string' ? news : progressText(news, atMs - this.#beganMs);
+    const detail = typeof news === 'string' ? news : this.#textOf(news, atMs);
     if (detail !== this.#detail) this.#changedAtMs = atMs;
     this.#detail = detail;
+  }
+
+  #textOf(progress: RoundProgress, atMs: number): string {
+    const share = shareDone(progress);
+    const isAnotherPass = share < this.#first.share;
+    if (this.#first.share === 0 || isAnotherPass) this.#first = { share, atMs };
+
+    const pace = { share: share - this.#first.share, spentMs: atMs - this.#first.atMs };
+    return progressText(progress, pace);
   }
 }

@@ -42,8 +42,8 @@ export interface LargeCopy extends Piece {
   readonly name: string;
   /** The receiver's file from which chunks are taken; null if all is to be sent. */
   readonly reusable: ReusableFile | null;
-  /** Is told how many bytes have crossed the link, after each call. */
-  readonly onBytes: (bytes: number) => void;
+  /** Is told after each call how many bytes have crossed the link, and how many the receiver had. */
+  readonly onBytes: (bytes: number, reusedBytes: number) => void;
 }
 
 /** A stretch of the file that is either sent or copied from the receiver's own file. */
@@ -79,7 +79,7 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
     hasher?.update(bytes);
     await writes.add(call, (isStaged) => {
       if (!isStaged) hasFailed = true;
-      onBytes(bytes.length);
+      onBytes(bytes.length, step.isReused ? step.source.size : 0);
     });
   };
 
@@ -309,7 +309,7 @@ class StagedFileWriter {
 
     await this.#calls.add(call, (isStaged) => {
       if (!isStaged) this.hasFailed = true;
-      onBytes(bodyBytes);
+      onBytes(bodyBytes, reusedBytes);
     });
   }
 

@@ -114,7 +114,7 @@ export function comesAsHardLink(
  * Sends one plan. Each file is opened, read and hashed once, and is sent as it is at that moment.
  */
 export class Sender {
-  readonly progress = { files: 0, bytes: 0, filesInAll: 0, bytesInAll: 0 };
+  readonly progress = { files: 0, bytes: 0, reusedBytes: 0, filesInAll: 0, bytesInAll: 0 };
   readonly #request: RoundRequest;
   readonly #store: ProjectStore;
   readonly #syncState: SyncState;
@@ -231,7 +231,7 @@ export class Sender {
         if (result !== true) return;
         placed.add(path);
         if (entry?.kind === 'file') this.progress.files += 1;
-        this.progress.bytesInAll -= sizeOf(this.#plan.get(path));
+        this.progress.reusedBytes += sizeOf(this.#plan.get(path));
       },
     );
     return placed;
@@ -287,8 +287,9 @@ export class Sender {
     const file = this.#open(open, change.path);
     if (file === null) return;
 
-    const onBytes = (bytes: number): void => {
+    const onBytes = (bytes: number, reusedBytes: number): void => {
       this.progress.bytes += bytes;
+      this.progress.reusedBytes += reusedBytes;
     };
     try {
       const placing = await stageLargeFile(

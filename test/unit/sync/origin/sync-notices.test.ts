@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { LeaseId } from '../../../../src/util/ids.ts';
 import type { ProjectSync } from '../../../../src/jobs/origin/shared-state.ts';
-import { progressText } from '../../../../src/sync/origin/start/progress-text.ts';
+import { progressText, shareDone } from '../../../../src/sync/origin/start/progress-text.ts';
 import { RepeatedNotices } from '../../../../src/sync/origin/start/repeated-notices.ts';
 import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
 import type { Command } from '../../../../src/protocol/jobs/job-spec.ts';
@@ -87,19 +87,37 @@ test('the sync is told of an attempt that its node has not started', async () =>
   expect(notStarted).toEqual([`${job}/1`]);
 });
 
-const PROGRESS = { files: 2310, filesInAll: 7500, bytes: 18_000_000, bytesInAll: 58_000_000 };
+const PROGRESS = {
+  files: 2310,
+  filesInAll: 7500,
+  bytes: 18_000_000,
+  reusedBytes: 0,
+  bytesInAll: 58_000_000,
+};
 
 test('in its first second, the progress of a sync only counts files and megabytes', () => {
-  expect(progressText(PROGRESS, 999)).toBe('2,310 of 7,500 files, 18 of 58 MB');
+  expect(progressText(PROGRESS, { share: 0.3, spentMs: 999 })).toBe(
+    '2,310 of 7,500 files, 18 of 58 MB',
+  );
 });
 
 test('after a second, the progress of a sync estimates the time left', () => {
-  expect(progressText(PROGRESS, 1000)).toBe('2,310 of 7,500 files, 18 of 58 MB, 3 s left');
+  expect(progressText(PROGRESS, { share: 0.3, spentMs: 1000 })).toBe(
+    '2,310 of 7,500 files, 18 of 58 MB, 3 s left',
+  );
 });
 
-test('the progress of a sync estimates no time while no byte has been sent', () => {
-  const progress = { files: 2, filesInAll: 6, bytes: 0, bytesInAll: 5_000_000 };
-  expect(progressText(progress, 5000)).toBe('2 of 6 files, 0 of 5 MB');
+test('the progress of a sync estimates no time while nothing has moved', () => {
+  expect(progressText(PROGRESS, { share: 0, spentMs: 5000 })).toBe(
+    '2,310 of 7,500 files, 18 of 58 MB',
+  );
+});
+
+test('what the node has of a changed file counts as done', () => {
+  const progress = { files: 0, filesInAll: 1, bytes: 1e5, reusedBytes: 6e8, bytesInAll: 1e9 };
+  expect(progressText(progress, { share: shareDone(progress), spentMs: 5000 })).toBe(
+    '0 of 1 files, 600 of 1,000 MB (0.1 MB sent), 4 s left',
+  );
 });
 
 const MINUTE_MS = 60_000;
