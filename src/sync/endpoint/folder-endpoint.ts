@@ -31,7 +31,7 @@ import {
 import { filePathProblem, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { waitForDiskClock } from '../../platform/files/disk-clock.ts';
 import { hashSteps, openRegular } from '../files/file-content.ts';
-import { closingAsync, readAt } from '../../platform/files/descriptors.ts';
+import { closingAsync } from '../../platform/files/descriptors.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { Remover } from '../files/remover.ts';
 import { pathIn, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
@@ -47,12 +47,11 @@ import {
   chunksOf,
   contentsOf,
   type FileOpener,
+  hashesOf,
   isUnchanged,
   type OpenFile,
   openInTree,
-  READ_BYTES,
   readPiece,
-  scratch,
   type Segment,
 } from './file-reading.ts';
 import { countWritten } from './written-files.ts';
@@ -247,22 +246,10 @@ export class FolderEndpoint implements Endpoint {
     const presentTimeUs =
       cached?.kind === 'file' ? cached.timeUs : timeUsOf(file.diskPath, file.stat);
 
-    // The prefix is read first, and then the rest, so that one reading gives both hashes.
-    const sum = createHash('sha256');
     const readMs = Date.now();
-    let prefixHash = '';
-    let done = 0;
-    for (const end of [Math.min(prefixBytes, size), size]) {
-      while (done < end) {
-        const bytes = readAt(file.fd, done, Math.min(READ_BYTES, end - done), scratch);
-        if (bytes.length === 0) return null;
-        sum.update(bytes);
-        done += bytes.length;
-        yield;
-      }
-      prefixHash ||= sum.copy().digest('hex');
-    }
-    const hash = sum.digest('hex');
+    const hashes = yield* hashesOf(file.fd, size, Math.min(prefixBytes, size));
+    if (hashes === null) return null;
+    const { hash, prefixHash } = hashes;
 
     const isSteady = presentTimeUs === timeUs && file.stat.size === size && isUnchanged(file);
     if (isSteady) scanCache.noteHash(path, { hash, timeUs, readMs }, file.stat);
@@ -425,7 +412,7 @@ export class FolderEndpoint implements Endpoint {
         latestUsOf,
       });
 
-      const results = await this.#placeEach(placer, placings, body);
+      const results = await this.#placeEach(placer, placings, body, isQuiet);
       this.#newestPlacedMs = Math.max(this.#newestPlacedMs, placer.newestMs);
       return results;
     }, isAlone);
@@ -436,6 +423,7 @@ export class FolderEndpoint implements Endpoint {
     placer: Placer,
     placings: readonly Placing[],
     body: Uint8Array,
+    isQuiet: boolean,
   ): Promise<PlacingResult[]> {
     const slice = new TimeSlice();
     const results: PlacingResult[] = [];
@@ -452,9 +440,14 @@ export class FolderEndpoint implements Endpoint {
       if (content === undefined) this.receipts.mark('doubt');
       const isDamaged = placing.isUnchecked === true && !(await this.#verifyStaged(placing));
       const result = isDamaged ? false : placer.place(placing, bytes);
-      this.receipts.mark(result === true ? 'placed' : 'unplaced');
-
       results.push(result);
+
+      const state = result === true ? 'placed' : 'unplaced';
+      const isNextWrittenDirectly =
+        isQuiet && typeof placings[results.length]?.content === 'number';
+      if (isNextWrittenDirectly) this.receipts.markAndDoubtNext(state);
+      else this.receipts.mark(state);
+
       if (results.length % FILES_PER_SLICE_CHECK === 0 && slice.isOver()) await slice.pause();
     }
     return results;

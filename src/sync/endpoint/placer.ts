@@ -202,7 +202,7 @@ export class Placer {
     if (!this.#isAsSeen(dest, entry)) return false;
 
     const noteDone = this.#removeOld(dest, 'replaced');
-    this.#options.folders.make(dest.path, discardNothing);
+    this.#options.folders.makeInside(nameOf(dest.path));
     noteDone();
     return this.#setFolderMode(dest, entry);
   }
@@ -557,7 +557,6 @@ export class Placer {
 }
 
 const nothingToNote = (): void => undefined;
-const discardNothing = (): void => undefined;
 
 /** False also for a file that can't be read. */
 function beginsAsText(diskPath: Buffer): boolean {

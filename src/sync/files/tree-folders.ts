@@ -124,6 +124,12 @@ export class TreeFolders {
     return prefix;
   }
 
+  /** Makes a folder of this name in the one entered last, where nothing may have that name. */
+  makeInside(name: string): void {
+    const above = this.#lastEntered();
+    this.#makeFolder(pathIn(above.prefix, name), above);
+  }
+
   /**
    * Takes a third of the time of `find`, but follows links in the folders above. Call it only if
    * these are known to be real: a job may have moved one and left a link to it. Undefined if
