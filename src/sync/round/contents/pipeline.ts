@@ -64,11 +64,15 @@ export async function inLanes(
 }
 
 /** Groups items in their order, so that each batch fits one call. A larger item goes alone. */
-export function* batchesOf<T>(items: Iterable<T>, bytesOf: (item: T) => number): Generator<T[]> {
+export function* batchesOf<T>(
+  items: Iterable<T>,
+  bytesOf: (item: T) => number,
+  bytesMax = BATCH_BYTES,
+): Generator<T[]> {
   let batch: T[] = [];
   let bytes = 0;
   for (const item of items) {
-    const isFull = batch.length >= BATCH_ITEMS_MAX || bytes + bytesOf(item) > BATCH_BYTES;
+    const isFull = batch.length >= BATCH_ITEMS_MAX || bytes + bytesOf(item) > bytesMax;
     if (isFull && batch.length > 0) {
       yield batch;
       batch = [];

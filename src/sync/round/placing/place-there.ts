@@ -44,6 +44,9 @@ const READS_MAX = 3;
 /** One transfer alone leaves the link idle while it waits for the node's first and last answers. */
 const TRANSFERS_AT_ONCE_MAX = 3;
 
+/** Offers put no contents on the link, so only the buffers of both nodes limit their calls. */
+const OFFERED_BYTES_PER_CALL = BODY_BYTES_MAX / 2;
+
 /** The protocol from which a node keeps a receipt of each call that places files. */
 export const RECEIPTS_PROTOCOL = 4;
 
@@ -85,7 +88,6 @@ interface ChangeWithoutContent {
 type Change = ChangeWithoutContent | FileToSend;
 
 const bytesInBody = (change: Change): number => (change.kind === 'small file' ? change.size : 0);
-const bytesOfContent = (change: Change): number => (change.kind === 'no content' ? 0 : change.size);
 
 /** What one call of `place` carries. */
 interface Packed {
@@ -237,16 +239,13 @@ export class Sender {
     return placed;
   }
 
-  /** Hashes each large file when its turn comes, while the node copies those before it. */
+  /** Large files keep this node busy, so they are hashed while the other one copies small ones. */
   async *#batchesOfOffers(changes: readonly Change[]): AsyncGenerator<readonly Change[]> {
-    for (const batch of batchesOf(changes, bytesOfContent)) {
-      const [first] = batch;
-      if (first?.kind !== 'large file') {
-        yield batch;
-        continue;
-      }
+    const small = changes.filter(({ kind }) => kind !== 'large file');
+    yield* batchesOf(small, bytesInBody, OFFERED_BYTES_PER_CALL);
 
-      const { path, entry, seen } = first;
+    for (const { kind, path, entry, seen } of changes) {
+      if (kind !== 'large file') continue;
       const hash = entry.hash ?? (await hashIfSteady(this.#store, path, entry));
       if (hash !== null) yield [{ kind: 'no content', path, entry: { ...entry, hash }, seen }];
     }
