@@ -1,16 +1,26 @@
 import { type FSWatcher, watch } from 'node:fs';
-import { setImmediate } from 'node:timers/promises';
+import { setImmediate as endOfTurn } from 'node:timers/promises';
 import { systemCodeOf } from '../../util/index.ts';
 import { NO_ACCESS } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { childPath, nameOf } from '../../protocol/sync/tree-path.ts';
-import { isTemporary, nativePath, readByteText } from '../files/byte-files.ts';
+import { nativePath, readByteText } from '../files/byte-files.ts';
 
 /**
- * After more events, everything counts as changed. Linux drops events beyond 16,384, and Node.js
- * does not say so.
+ * After so many reports without a scan, each folder that reports again is no longer watched. A
+ * program that writes for hours must not keep an idle daemon busy.
  */
-const REPORTS_MAX = 4096;
+export const REPORTS_MAX = 4096;
+/**
+ * Linux drops events while its queue is full. libuv hides that, but always reads the queue until it
+ * is empty (`uv__inotify_read` in github.com/nodejs/node/blob/main/deps/uv/src/unix/linux.c). So
+ * nothing is lost unless very many events come at once. Half of the queue is left for the events of
+ * closed watchers, which nobody sees.
+ */
+const EVENTS_AT_ONCE_MAX =
+  Number(readByteText('/proc/sys/fs/inotify/max_queued_events') ?? 16_384) / 2;
+/** In this time, no busy folder fills that half of the queue. */
+const UNREAD_MS_MAX = 5;
 /**
  * Linux limits the watches of each user, and editors need some, too. So all projects together take
  * at most half.
@@ -24,9 +34,33 @@ const RESTART_MS_MAX = 1000;
 const IN_GIT = /(?:^|\/)\.git\//;
 
 /**
- * Counted per thread, since all its watches share one event queue, which another project can fill.
+ * Counts the events of the last two turns of the event loop, since those of one turn may be read in
+ * the next. All watches of a thread share one queue, which another project can fill.
  */
-let reportsOfThread = 0;
+class EventQueue {
+  /** Grows whenever events may have been dropped. */
+  overflows = 0;
+  #ofThisTurn = 0;
+  #ofLastTurn = 0;
+
+  get mayBeFull(): boolean {
+    return this.#ofLastTurn + this.#ofThisTurn > EVENTS_AT_ONCE_MAX;
+  }
+
+  countEvent(): void {
+    if (this.#ofLastTurn + this.#ofThisTurn === 0) setImmediate(() => this.#endTurn());
+    this.#ofThisTurn += 1;
+    if (this.mayBeFull) this.overflows += 1;
+  }
+
+  #endTurn(): void {
+    this.#ofLastTurn = this.#ofThisTurn;
+    this.#ofThisTurn = 0;
+    if (this.#ofLastTurn > 0) setImmediate(() => this.#endTurn());
+  }
+}
+
+const queue = new EventQueue();
 let watchesOfThread = 0;
 /**
  * On macOS all watchers of a thread share one stream of events. libuv makes it anew, in the
@@ -47,8 +81,11 @@ export class FolderWatch {
   readonly #watchers = new Map<string, FSWatcher>();
   /** The root's path, '', stands for "anything may have changed". */
   #reported = new Set<string>(['']);
-  #reportsOfThreadAtLastTake = reportsOfThread;
-  #ownReportsSinceLastTake = 0;
+  /** Their watches end with this turn of the event loop. */
+  readonly #busyFolders = new Set<string>();
+  #overflowsAtLastTake = queue.overflows;
+  #reportsSinceLastTake = 0;
+  #lastReportMs = 0;
   #lastTakeMs = 0;
   #isStopped = false;
 
@@ -58,7 +95,7 @@ export class FolderWatch {
 
   /** Whether the next scan checks every file in any case. */
   get mayHaveLostEvents(): boolean {
-    const mayHaveOverflowed = reportsOfThread - this.#reportsOfThreadAtLastTake > REPORTS_MAX;
+    const mayHaveOverflowed = queue.overflows > this.#overflowsAtLastTake;
     return this.#isStopped || mayHaveOverflowed || this.#reported.has('');
   }
 
@@ -121,47 +158,39 @@ export class FolderWatch {
     this.#watchers.delete(folder);
     watchesOfThread -= 1;
     // Removing a watch also puts an event into the queue.
-    reportsOfThread += 1;
+    queue.countEvent();
   }
 
   /**
    * Returns the paths at or below which something changed since the last call; '' (the root) if
-   * events may be lost.
+   * events may be lost. A folder that is no longer watched has at least one path among them.
    */
   async takeChanges(): Promise<ReadonlySet<string>> {
-    // Between two `setImmediate` callbacks the event loop polls for I/O, which delivers the pending
-    // events.
-    await setImmediate();
-    await setImmediate();
+    // Between the ends of two turns, the event loop polls for I/O, which delivers the pending events.
+    await endOfTurn();
+    await endOfTurn();
 
     const reported = this.#reported;
     if (this.mayHaveLostEvents) reported.add('');
     this.#reported = new Set();
-    this.#reportsOfThreadAtLastTake = reportsOfThread;
-    this.#ownReportsSinceLastTake = 0;
+    this.#busyFolders.clear();
+    this.#overflowsAtLastTake = queue.overflows;
+    this.#reportsSinceLastTake = 0;
     this.#lastTakeMs = performance.now();
     return reported;
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#removeAll();
-  }
-
-  /** The next scan checks every file, and watches the folders again unless the watch is stopped. */
-  #removeAll(): void {
-    this.#reported = new Set(['']);
     for (const folder of this.#watchers.keys()) this.remove(folder);
   }
 
   #report(folder: string, name: string | null): void {
     if (name !== null && IN_GIT.test(name)) return;
-    reportsOfThread += 1;
-    this.#ownReportsSinceLastTake += 1;
-    // Further reports would tell nothing, and a program that writes for hours must not keep an idle
-    // daemon busy.
-    if (this.#ownReportsSinceLastTake > REPORTS_MAX) {
-      this.#removeAll();
+    queue.countEvent();
+    // All is checked anyway, and a flood could keep libuv reading for as long as it lasts.
+    if (queue.mayBeFull) {
+      this.remove(folder);
       return;
     }
 
@@ -169,7 +198,22 @@ export class FolderWatch {
     // watch to report it.
     const isFolderItself =
       name === null || name === '' || (folder === '' && name === nameOf(this.#root));
-    if (isFolderItself) this.#reported.add(folder);
-    else if (!isTemporary(name)) this.#reported.add(childPath(folder, name));
+    this.#reported.add(isFolderItself ? folder : childPath(folder, name));
+
+    this.#reportsSinceLastTake += 1;
+    if (this.#reportsSinceLastTake <= REPORTS_MAX) return;
+    if (this.#busyFolders.size === 0) setImmediate(() => this.#removeBusyFolders());
+    this.#busyFolders.add(folder);
+    this.#lastReportMs = performance.now();
+  }
+
+  /** Unread events of a closed watcher are not counted, so the queue must just have been read. */
+  #removeBusyFolders(): void {
+    for (const folder of this.#busyFolders) {
+      if (performance.now() - this.#lastReportMs > UNREAD_MS_MAX) break;
+      this.remove(folder);
+      if (system.watchesRecursively) this.#reported.add('');
+    }
+    this.#busyFolders.clear();
   }
 }

@@ -6,8 +6,7 @@ import { isDependencyFolder, RECIPES } from '../rules/dependency-recipes.ts';
 import { classifySecret } from '../../commands/rules/secret-files.ts';
 import { syncThreadPosition } from '../../platform/thread-position.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
-import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
-import { childPath, nameOf, shownPath, filePathProblem } from '../../protocol/sync/tree-path.ts';
+import { childPath, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import { isTemporary, nativePath, readIgnoreFile } from '../files/byte-files.ts';
 import { isSettled, mayHaveChangedSince } from '../../platform/files/disk-clock.ts';
 import { isLocked, OWNER_READS_FOLDER, unlock } from '../files/folder-modes.ts';
@@ -21,7 +20,8 @@ import type { PathClassifier } from './path-classifier.ts';
 import { type Repository, type Scope, tracksBelow } from './scope.ts';
 import type { SecretFilter } from './secret-filter.ts';
 import { isShallowEqual } from './snapshot-map.ts';
-import { excludedAs, type FolderTreatment, type Listing, type Treatment } from './treatment.ts';
+import { exclusionForBadName, isSpecialFile, listingOfSpecialFile } from './special-files.ts';
+import { excludedAs, type FolderTreatment, type Treatment } from './treatment.ts';
 import {
   emptyFolder,
   type Folder,
@@ -104,6 +104,8 @@ interface Parent {
   readonly trustsWatcher: boolean;
   /** The watcher reported this folder or one above it, so those below need new watches. */
   readonly isReported: boolean;
+  /** Changes of the folder's own paths may have gone unreported. Its subfolders have own watches. */
+  readonly isWatchNew: boolean;
   /** Null outside of ignored folders. */
   readonly tally: IgnoredTally | null;
 }
@@ -157,7 +159,8 @@ export class Walk {
     { trustsWatcher }: Pick<Parent, 'trustsWatcher'>,
   ): Promise<void> {
     const scope = this.#options.classifier.outermost;
-    return this.#visitFolder(item, stat, { scope, trustsWatcher, isReported: false, tally: null });
+    const parent = { scope, trustsWatcher, isReported: false, isWatchNew: false, tally: null };
+    return this.#visitFolder(item, stat, parent);
   }
 
   async #visitFolder(item: Item, stat: Stats, parent: Parent): Promise<void> {
@@ -226,7 +229,9 @@ export class Walk {
     // have changed.
     const areTimesReliable = this.#traced(item, (native) => isOnLocalDisk(native, stat));
     if (!areTimesReliable) watch?.stop();
-    const isReported = parent.isReported || reported.has(item.path);
+    const hasChanged = !isSameStamp(item, stat);
+    const mayBeReplacedUnseen = parent.isWatchNew && hasChanged;
+    const isReported = parent.isReported || reported.has(item.path) || mayBeReplacedUnseen;
     const isWatchNew = this.#traced(item, () => watch?.add(item.path, isReported)) === true;
 
     item.folder ??= emptyFolder();
@@ -239,7 +244,7 @@ export class Walk {
       isReported,
       isWatchNew,
     };
-    const mayHaveNewNames = isWatchNew || !areTimesReliable || !isSameStamp(item, stat);
+    const mayHaveNewNames = isWatchNew || !areTimesReliable || hasChanged;
     if (mayHaveNewNames) {
       const couldRead = this.#tryReadNames(open);
       if (!couldRead) return null;
@@ -332,7 +337,7 @@ export class Walk {
    */
   async #descendAndRecord(open: OpenFolder, contents: FolderContents): Promise<Obstacle | null> {
     const { classifier, watch } = this.#options;
-    const { item, folder, parent, treatmentByPath, isReported } = open;
+    const { item, folder, parent, treatmentByPath, isReported, isWatchNew } = open;
     const { path } = item;
     const { treatment, inner } = classifier.enter(
       parent.scope,
@@ -351,6 +356,7 @@ export class Walk {
       scope: inner,
       trustsWatcher: this.#trustsWatcherIn(open, inner),
       isReported,
+      isWatchNew,
       tally: ownTally ?? parent.tally,
     });
 
@@ -359,15 +365,16 @@ export class Walk {
     return obstacle;
   }
 
-  #trustsWatcherIn({ parent, isReported, isWatchNew }: OpenFolder, inner: Scope): boolean {
-    if (isReported || isWatchNew) return false;
+  #trustsWatcherIn({ parent, isReported }: OpenFolder, inner: Scope): boolean {
+    if (isReported) return false;
     const beginsDependencies = inner.listsDependencies && !parent.scope.listsDependencies;
     return parent.trustsWatcher || (beginsDependencies && this.#options.trust !== 'nowhere');
   }
 
   async #visitChildren(folder: Folder, parent: Parent): Promise<void> {
     const { suspects, slice } = this.#options;
-    const { scope, trustsWatcher, tally } = parent;
+    const { scope, tally } = parent;
+    const trustsWatcher = parent.trustsWatcher && !parent.isWatchNew;
     for (const item of folder.children) {
       const filesBefore = tally?.files ?? 0;
       const mayHaveChanged =
@@ -569,30 +576,9 @@ function dependsOnTarget(link: string): boolean {
   return isDependencyFolder(link) || classifySecret(link, asIfIgnored) === 'content';
 }
 
-/** Null if the path can travel under its name. */
-function exclusionForBadName(path: string): Listing | null {
-  const problem = path === '' ? null : filePathProblem(path);
-  if (problem === null) return null;
-  return excludedAs('special', { notice: `left out: ${shownPath(path)} ${problem}` });
-}
-
-/** Excludes a FIFO, a socket, a device, or a link whose target is too long to travel. */
-function listingOfSpecialFile(path: string, { repository }: Scope, treatment: Treatment): Listing {
-  if (treatment.excluded !== null) return treatment;
-  if (nameOf(path) !== '.gitignore' || repository === null) return excludedAs('special');
-
-  const name = repository.folder === '' ? 'the repository' : shownPath(repository.folder);
-  const notice = `${name}: ${shownPath(path)} is no regular file, and git would wait for it: remove it`;
-  return excludedAs('special', { notice });
-}
-
 const refusalOfUnreadable = (path: string, code: string): ScanRefusal => ({
   code: 'unreadable_file',
   message: `${shownPath(path)} cannot be read here (${code}); nothing was sent. Make it readable, or leave it out (.meshworkignore, --exclude).`,
 });
 
 const readLinkTarget = (native: string | Buffer): string => readlinkSync(native, 'latin1');
-
-/** Neither a plain file, nor a link whose target is short enough to travel. */
-const isSpecialFile = (stat: Stats, linkTarget: string | null): boolean =>
-  linkTarget === null ? !stat.isFile() : linkTarget.length > TREE_PATH_BYTES_MAX;

@@ -1,4 +1,5 @@
 import * as fc from 'fast-check';
+import { execSync } from 'node:child_process';
 import {
   appendFileSync,
   chmodSync,
@@ -12,8 +13,10 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { TICK_MS } from '../../../../src/platform/files/disk-clock.ts';
+import { FolderWatch, REPORTS_MAX } from '../../../../src/sync/scan/folder-watch.ts';
 import type { Scan, ScanHere } from '../../../../src/sync/scan/scan-types.ts';
 import { scannerThere } from '../../../../src/sync/scan/scanners.ts';
 import { ifThere, NO_ACCESS } from '../../../../src/platform/files/if-there.ts';
@@ -261,6 +264,73 @@ test.runIf(!system.watchesRecursively)(
     made.scanner.stopWatching();
   },
 );
+
+/** More reports than a watch takes between two scans, but never enough to fill the system's queue. */
+async function keepBusy(made: Bench, files: readonly string[]): Promise<void> {
+  for (let count = 0; count < 3 * REPORTS_MAX; count++) {
+    utimesSync(made.at(files[count % files.length] ?? ''), count, count);
+    if (count % 256 === 0) await setImmediate();
+  }
+  await setImmediate();
+}
+
+describe.runIf(!system.watchesRecursively)('after thousands of reports', () => {
+  const DEPENDENCY = 'app/node_modules/a/index.js';
+  const BUSY = ['one.log', 'app/two.log', 'app/three.log'];
+
+  async function watchedProject(): Promise<Bench> {
+    const files = [DEPENDENCY, 'src/a', ...BUSY].map((file) => [file, '']);
+    const made = new Bench(temporary(), Object.fromEntries(files));
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
+    await tick();
+    await made.scan({}, 'watched');
+    onTestFinished(() => made.scanner.stopWatching());
+    return made;
+  }
+
+  test.each(['this', 'another'])(
+    'in %s project, dependencies are left to the watcher',
+    async (which) => {
+      const made = await watchedProject();
+      const store = join(made.home, 'store');
+      linkSync(made.at(DEPENDENCY), store);
+      appendFileSync(store, 'unreported');
+      await keepBusy(which === 'this' ? made : await watchedProject(), BUSY);
+
+      expect((await made.scan()).entries.get(DEPENDENCY)).toMatchObject({ size: 0 });
+    },
+  );
+
+  test.each([
+    ['a write into a busy folder', `echo more >> app/two.log`],
+    ['a write into a quiet folder', `echo more >> ${DEPENDENCY}`],
+    ['a new folder', 'mkdir new; touch new/a'],
+    ['a removed folder', 'rm -r src'],
+    ['a folder that was made anew', 'rm -r app/node_modules; mkdir -p app/node_modules/a'],
+    ['a busy folder that was replaced', 'mv app old; cp -R old app'],
+  ])('a scan finds %s, and later writes there', async (_, line) => {
+    const made = await watchedProject();
+    await keepBusy(made, BUSY);
+    execSync(line, { cwd: made.root });
+    await tick();
+    expect(comparable(await made.scan({}, 'watched'))).toEqual(comparable(await made.fresh()));
+
+    made.write({ [DEPENDENCY]: 'later', 'app/two.log': 'later' });
+    expect(comparable(await made.scan({}, 'watched'))).toEqual(comparable(await made.fresh()));
+  });
+
+  test('a folder that is still written to is no longer watched', async () => {
+    const made = await watchedProject();
+    const watch = new FolderWatch(made.root);
+    onTestFinished(() => watch.stop());
+    watch.add('app', false);
+    await watch.takeChanges();
+    await keepBusy(made, BUSY.slice(1));
+
+    made.write({ 'app/late': '' });
+    expect(await watch.takeChanges()).toEqual(new Set(BUSY.slice(1)));
+  });
+});
 
 /** A watched project with one dependency. A write to it through a package store is not reported. */
 async function pausedProject({ isLinkedAtFirst = false } = {}) {
