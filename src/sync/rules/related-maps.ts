@@ -1,7 +1,7 @@
 // Lets a round search the file lists of a large project in proportion to what has changed. Most
 // lists are an earlier list with a few changes. Such lists form a family, which knows the paths at
 // which its members may differ. A search tests every path of one member, and only those paths of
-// the others.
+// the others. A list with a few changes also shares the memory of the earlier one.
 
 /** With more changed paths a new family begins, and the next search tests every path again. */
 export const CHANGED_PATHS_MAX = 1024;
@@ -18,22 +18,85 @@ interface Family {
 
 const families = new WeakMap<PathMap<unknown>, Family>();
 
-/** Returns a copy of the map with these changes. Nobody may change the copy afterwards. */
+/** A map with a few changes to another one. To copy a large project's list takes 20 ms and more. */
+class ChangedMap<Value> implements PathMap<Value> {
+  readonly base: PathMap<Value>;
+  readonly changes: PathMap<Value | null>;
+  readonly size: number;
+
+  constructor(base: PathMap<Value>, changes: PathMap<Value | null>) {
+    this.base = base;
+    this.changes = changes;
+    this.size = base.size;
+    for (const [path, value] of changes)
+      this.size += Number(value !== null) - Number(base.has(path));
+  }
+
+  get(path: string): Value | undefined {
+    const changed = this.changes.get(path);
+    return changed === undefined ? this.base.get(path) : (changed ?? undefined);
+  }
+
+  has(path: string): boolean {
+    return this.get(path) !== undefined;
+  }
+
+  forEach(use: (value: Value, path: string, map: PathMap<Value>) => void): void {
+    for (const [path, value] of this) use(value, path, this);
+  }
+
+  /** The order is that of a copy: a changed path keeps its place, and new ones come last. */
+  *entries(): MapIterator<[string, Value]> {
+    for (const pair of this.base) {
+      const changed = this.changes.get(pair[0]);
+      if (changed === undefined) yield pair;
+      else if (changed !== null) yield [pair[0], changed];
+    }
+    for (const [path, value] of this.changes)
+      if (value !== null && !this.base.has(path)) yield [path, value];
+  }
+
+  *keys(): MapIterator<string> {
+    for (const [path] of this) yield path;
+  }
+
+  *values(): MapIterator<Value> {
+    for (const [, value] of this) yield value;
+  }
+
+  [Symbol.iterator](): MapIterator<[string, Value]> {
+    return this.entries();
+  }
+}
+
+/** Returns the map as it is after these changes. Nobody may change either map afterwards. */
 export function withChanges<Value>(
   map: PathMap<Value>,
   changes: Iterable<PathChange<Value>>,
 ): PathMap<Value> {
+  const earlier: Pick<ChangedMap<Value>, 'base' | 'changes'> = map instanceof ChangedMap
+    ? map
+    : { base: map, changes: new Map() };
+  const allChanges = new Map(earlier.changes);
+  let family = families.get(map);
+  for (const [path, value] of changes) {
+    allChanges.set(path, value);
+    family = familyAfterChange(family, path);
+  }
+
+  const changed =
+    family === undefined
+      ? copyWith(earlier.base, allChanges)
+      : new ChangedMap(earlier.base, allChanges);
+  families.set(changed, family ?? { changedPaths: new Set() });
+  return changed;
+}
+
+function copyWith<Value>(map: PathMap<Value>, changes: PathMap<Value | null>): PathMap<Value> {
   const copy = new Map<string, Value>();
   // The constructor would make an array for each pair.
   map.forEach((value, path) => copy.set(path, value));
-
-  let family = families.get(map);
-  for (const [path, value] of changes) {
-    if (value === null) copy.delete(path);
-    else copy.set(path, value);
-    family = familyAfterChange(family, path);
-  }
-  families.set(copy, family ?? { changedPaths: new Set() });
+  changes.forEach((value, path) => (value === null ? copy.delete(path) : copy.set(path, value)));
   return copy;
 }
 

@@ -4,13 +4,20 @@ import { type Entries, ignoredRootOfEntry } from '../../../protocol/sync/file-en
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { NO_BYTES } from '../../endpoint/call-frame.ts';
 import { hashOf } from '../../files/file-content.ts';
+import { withChanges } from '../../rules/related-maps.ts';
 import {
   type Budget,
   type RoundScope,
   type ScannedProject,
   scopeOf,
 } from '../../rules/round/carried-products.ts';
-import { type EndpointName, fileOf, isSame, isSource } from '../../rules/round/path-states.ts';
+import {
+  type EndpointName,
+  fileOf,
+  filesOf,
+  isSame,
+  isSource,
+} from '../../rules/round/path-states.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { type Compared, firstStartMs, type RoundSetup, type Scans } from '../situation.ts';
@@ -204,12 +211,10 @@ function scannedProjectOf(scan: ScanHere): ScannedProject {
 /** Gives secrets the mode that they get there, where only their owner may read them. */
 function withPrivateSecrets({ entries, secrets }: ScanHere): Entries {
   if (secrets.size === 0) return entries;
-  const sent = new Map(entries);
-  for (const path of secrets) {
-    const entry = fileOf(entries.get(path));
-    if (entry !== undefined) sent.set(path, { ...entry, mode: SECRET_MODE });
-  }
-  return sent;
+  return withChanges(
+    entries,
+    filesOf(entries, secrets).map(({ path, entry }) => [path, { ...entry, mode: SECRET_MODE }]),
+  );
 }
 
 /**

@@ -31,7 +31,8 @@ it('a search finds what a test of every path finds, in old and new maps of any h
     const mapAt = (index: number) => maps[index % maps.length] ?? changing;
 
     for (const one of steps) {
-      if (!one.isInPlace) maps.push(withChanges(mapAt(one.from), one.changes));
+      const from = mapAt(one.from) === changing ? new Map(changing) : mapAt(one.from);
+      if (!one.isInPlace) maps.push(withChanges(from, one.changes));
       for (const [path, number] of one.isInPlace ? one.changes : []) {
         if (number === null) changing.delete(path);
         else changing.set(path, number);
@@ -62,6 +63,31 @@ it('`pathSum` gives the sum of all values, in old and new maps of any history', 
       const map = mapAt(one.searched);
       expect(sumOf(map)).toBe([...map.values()].reduce((sum, number) => sum + number, 0));
     }
+  });
+  fc.assert(property, { numRuns: fewer(30) });
+});
+
+it('a map with changes reads like a copy with those changes, and leaves the earlier map as it was', () => {
+  const contentOf = (map: ReadonlyMap<string, number>): string => {
+    const visited: string[] = [];
+    map.forEach((number, path) => visited.push(`${path},${number}`));
+    const lists = [visited, [...map], [...map.keys()], [...map.values()]];
+    const lookups = manyPaths(10, null).map(([path]) => [map.has(path), map.get(path)]);
+    return JSON.stringify([map.size, lookups, lists.map((list) => list.map(String).toSorted())]);
+  };
+  const property = fc.property(fc.array(step, { minLength: 20 }), (steps) => {
+    const first = { map: withChanges<number>(new Map(), []), copy: new Map<string, number>() };
+    const pairs = [first];
+    for (const one of steps) {
+      const from = pairs[one.from % pairs.length] ?? first;
+      const copy = new Map(from.copy);
+      for (const [path, number] of one.changes) {
+        if (number === null) copy.delete(path);
+        else copy.set(path, number);
+      }
+      pairs.push({ map: withChanges(from.map, one.changes), copy });
+    }
+    for (const { map, copy } of pairs) expect(contentOf(map)).toBe(contentOf(copy));
   });
   fc.assert(property, { numRuns: fewer(30) });
 });
