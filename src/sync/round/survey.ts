@@ -20,6 +20,7 @@ import {
   KIB,
   type NodeId,
   ok,
+  RecentMap,
   type Result,
   textOfBytes,
 } from '../../util/index.ts';
@@ -44,7 +45,7 @@ import type { SendCost, SendCosts, Survey, SurveyRequest } from '../thread/origi
 import { type ScanSummary, summaryOfScan } from './scan-summary.ts';
 import type { ProjectStore } from './state/project-store.ts';
 import { hashAgreedAhead } from '../endpoint/list-sections.ts';
-import { pathSearch } from '../rules/related-maps.ts';
+import { pathSearch, pathSums } from '../rules/related-maps.ts';
 import { bytesOfSources } from '../scan/summaries.ts';
 
 /**
@@ -52,6 +53,9 @@ import { bytesOfSources } from '../scan/summaries.ts';
  * many bytes.
  */
 const FILE_COST_BYTES = 4 * KIB;
+
+/** Projects with the same folders of dependencies share one search. */
+const COST_SEARCHES_MAX = 16;
 
 /** What a node has of the project. */
 interface TreeState extends Pick<SendCosts, 'pauseReason'> {
@@ -194,51 +198,62 @@ interface Missing {
   readonly products: readonly string[];
 }
 
-const productsIn = pathSearch<Entry>(isProductEntry);
+/** Dependencies are counted apart from other products, since a node may install them itself. */
+type MissingApart = Missing & Pick<SendCosts, 'installedBytes'>;
 
 const bytesAt = (entries: Entries, paths: readonly string[]): number =>
   paths.reduce((sum, path) => sum + sizeOf(entries.get(path)), 0);
 
-function missingIn(agreed: Entries, entries: Entries): Missing {
-  if (agreed.size === 0)
-    return { sourceBytes: bytesOfSources(entries), products: productsIn(entries) };
-
-  const changed = differencesBetween(agreed, entries).filter(
-    (path) => entries.has(path) && !seemsTheSame(entries.get(path), agreed.get(path)),
+/** Makes the search for what a list costs in a project with these folders of dependencies. */
+function costSearch(folders: readonly string[]): (missing: Entries) => MissingApart {
+  const dependencies = new Set(folders);
+  const productsIn = pathSearch<Entry>(
+    (entry) => isProductEntry(entry) && !dependencies.has(ignoredRootOfEntry(entry) ?? ''),
   );
-  const isProduct = (path: string): boolean => isProductEntry(entries.get(path));
-  const sources = changed.filter((path) => !isProduct(path));
-  return { sourceBytes: bytesAt(entries, sources), products: changed.filter(isProduct) };
+  const bytesIn = pathSums<Entry, string | null>(
+    ignoredRootOfEntry,
+    (entry) => sizeOf(entry) + FILE_COST_BYTES,
+  );
+  return (missing) => {
+    const bytes = bytesIn(missing);
+    return {
+      sourceBytes: bytesOfSources(missing),
+      products: productsIn(missing),
+      installedBytes: new Map(folders.map((folder) => [folder, bytes.get(folder) ?? 0])),
+    };
+  };
 }
 
-/** Dependencies are counted apart, since a node may install them itself. */
+/** A search remembers its results, so it is kept. The key is made of the folders. */
+const costSearches = new RecentMap<string, ReturnType<typeof costSearch>>(COST_SEARCHES_MAX);
+
+function missingIn(agreed: Entries, entries: Entries): Entries {
+  if (agreed.size === 0) return entries;
+
+  const missing = new Map<string, Entry>();
+  for (const path of differencesBetween(agreed, entries)) {
+    const entry = entries.get(path);
+    if (entry !== undefined && !seemsTheSame(entry, agreed.get(path))) missing.set(path, entry);
+  }
+  return missing;
+}
+
 function costsOfTree(
   scan: ScanHere,
   summary: ScanSummary,
   { agreed, pauseReason }: TreeState,
   budget: Budget | null,
 ): SendCosts {
-  const { sourceBytes, products } = missingIn(agreed, scan.entries);
-  const installedBytes = new Map(summary.installed.map(({ folder }) => [folder, 0]));
-  const otherProducts: string[] = [];
-  for (const path of products) {
-    const entry = scan.entries.get(path);
-    const ignoredRoot = ignoredRootOfEntry(entry);
-    const isDependency = ignoredRoot !== null && installedBytes.has(ignoredRoot);
-    if (isDependency) {
-      const bytesSoFar = installedBytes.get(ignoredRoot) ?? 0;
-      installedBytes.set(ignoredRoot, bytesSoFar + sizeOf(entry) + FILE_COST_BYTES);
-    } else {
-      otherProducts.push(path);
-    }
-  }
+  const folders = summary.installed.map(({ folder }) => folder);
+  const costOf = costSearches.getOrCreate(folders.join('\0'), () => costSearch(folders));
+  const { sourceBytes, products, installedBytes } = costOf(missingIn(agreed, scan.entries));
 
   const isPortable = (path: string): boolean => !isInBuild(scan, summary, path);
   const costWith = (sentProducts: readonly string[]): SendCost =>
     costOfPaths(scan, agreed, { sourceBytes, products: sentProducts }, budget);
-  const withBuilds = costWith(otherProducts);
+  const withBuilds = costWith(products);
   const withoutBuilds =
-    summary.builds.size === 0 ? withBuilds : costWith(otherProducts.filter(isPortable));
+    summary.builds.size === 0 ? withBuilds : costWith(products.filter(isPortable));
   return { withBuilds, withoutBuilds, installedBytes, pauseReason };
 }
 

@@ -1,35 +1,63 @@
 // Lets a round search the file lists of a large project in proportion to what has changed. Most
-// lists are an earlier list with a few changes. Such lists form a family, which knows the paths at
-// which its members may differ. A search tests every path of one member, and only those paths of
-// the others. A list with a few changes also shares the memory of the earlier one.
+// lists are an earlier list with some changes. Such lists form a family, in which each knows the
+// changes that have led to it. A search tests every path of the first member that it meets, and then
+// only the paths at which the next one may differ.
 
-/** With more changed paths a new family begins, and the next search tests every path again. */
-export const CHANGED_PATHS_MAX = 1024;
+/** After so many changes a new family begins, and the next search tests every path again. */
+export const CHANGES_MAX = 32_768;
+/** A list shares the memory of an earlier one while they differ in at most so many paths. */
+const UNSHARED_PATHS_MAX = 8192;
 
 type PathMap<Value> = ReadonlyMap<string, Value>;
 
 /** A null value deletes the path. */
 export type PathChange<Value> = readonly [path: string, value: Value | null];
 
-interface Family {
-  /** At every other path, all members have the same value, and always had. */
-  readonly changedPaths: Set<string>;
+type Family = object;
+
+/** A state of a map. It differs from the one before at most at `path`. */
+interface Version {
+  readonly family: Family;
+  /** Null for the first of a family. */
+  readonly before: Version | null;
+  readonly path: string;
+  /** How many versions came before it. */
+  readonly changes: number;
 }
 
-const families = new WeakMap<PathMap<unknown>, Family>();
+const versions = new WeakMap<PathMap<unknown>, Version>();
 
-/** A map with a few changes to another one. To copy a large project's list takes 20 ms and more. */
+const firstVersion = (): Version => ({ family: {}, before: null, path: '', changes: 0 });
+
+function nextVersion(before: Version | undefined, path: string): Version | undefined {
+  if (before === undefined || before.changes >= CHANGES_MAX) return undefined;
+  return { family: before.family, before, path, changes: before.changes + 1 };
+}
+
+/** The paths at which two versions of one family may differ. */
+function pathsBetween(one: Version, other: Version): Set<string> {
+  const paths = new Set<string>();
+  let left = one;
+  let right = other;
+  while (left !== right) {
+    const later = left.changes >= right.changes ? left : right;
+    paths.add(later.path);
+    if (later === left) left = later.before ?? right;
+    else right = later.before ?? left;
+  }
+  return paths;
+}
+
+/** A map with some changes to another one. To copy a large project's list takes 20 ms and more. */
 class ChangedMap<Value> implements PathMap<Value> {
   readonly base: PathMap<Value>;
   readonly changes: PathMap<Value | null>;
   readonly size: number;
 
-  constructor(base: PathMap<Value>, changes: PathMap<Value | null>) {
+  constructor(base: PathMap<Value>, changes: PathMap<Value | null>, size: number) {
     this.base = base;
     this.changes = changes;
-    this.size = base.size;
-    for (const [path, value] of changes)
-      this.size += Number(value !== null) - Number(base.has(path));
+    this.size = size;
   }
 
   get(path: string): Value | undefined {
@@ -78,17 +106,20 @@ export function withChanges<Value>(
     ? map
     : { base: map, changes: new Map() };
   const allChanges = new Map(earlier.changes);
-  let family = families.get(map);
+  let version = versions.get(map);
+  let { size } = map;
   for (const [path, value] of changes) {
+    const wasThere = allChanges.has(path) ? allChanges.get(path) !== null : map.has(path);
+    size += Number(value !== null) - Number(wasThere);
     allChanges.set(path, value);
-    family = familyAfterChange(family, path);
+    version = nextVersion(version, path);
   }
 
-  const changed =
-    family === undefined
-      ? copyWith(earlier.base, allChanges)
-      : new ChangedMap(earlier.base, allChanges);
-  families.set(changed, family ?? { changedPaths: new Set() });
+  const mayShare = allChanges.size <= Math.min(UNSHARED_PATHS_MAX, earlier.base.size);
+  const changed = mayShare
+    ? new ChangedMap(earlier.base, allChanges, size)
+    : copyWith(earlier.base, allChanges);
+  versions.set(changed, version ?? firstVersion());
   return changed;
 }
 
@@ -102,20 +133,12 @@ function copyWith<Value>(map: PathMap<Value>, changes: PathMap<Value | null>): P
 
 /** The owner of a map that changes in place calls this for every change, or never. */
 export function noteChange(map: PathMap<unknown>, path: string): void {
-  const family = familyAfterChange(families.get(map), path);
-  if (family === undefined) beginFamily(map);
+  versions.set(map, nextVersion(versions.get(map), path) ?? firstVersion());
 }
 
 /** Call this in place of `noteChange` after a map was filled or emptied as a whole. */
 export function beginFamily(map: PathMap<unknown>): void {
-  families.set(map, { changedPaths: new Set() });
-}
-
-/** @returns undefined if the changed map can't belong to this family */
-function familyAfterChange(family: Family | undefined, path: string): Family | undefined {
-  if (family === undefined || family.changedPaths.size >= CHANGED_PATHS_MAX) return undefined;
-  family.changedPaths.add(path);
-  return family;
+  versions.set(map, firstVersion());
 }
 
 /**
@@ -126,59 +149,73 @@ function familyAfterChange(family: Family | undefined, path: string): Family | u
 export function pathSearch<Value>(
   test: (value: Value, path: string) => boolean,
 ): (map: PathMap<Value>) => readonly string[] {
-  const foundByFamily = new WeakMap<Family, readonly string[]>();
-
-  return (map) => {
-    const family = families.get(map);
-    const foundEarlier = family && foundByFamily.get(family);
-    if (family !== undefined && foundEarlier !== undefined) {
-      return retested(foundEarlier, family.changedPaths, (path) => {
-        const value = map.get(path);
-        return value !== undefined && test(value, path);
-      });
-    }
-
+  const lastByFamily = new WeakMap<Family, { version: Version; found: readonly string[] }>();
+  const searchWhole = (map: PathMap<Value>): string[] => {
     const found: string[] = [];
     map.forEach((value, path) => {
       if (test(value, path)) found.push(path);
     });
-    if (family !== undefined) foundByFamily.set(family, found);
+    return found;
+  };
+
+  return (map) => {
+    const version = versions.get(map);
+    if (version === undefined) return searchWhole(map);
+
+    const passes = (path: string): boolean => {
+      const value = map.get(path);
+      return value !== undefined && test(value, path);
+    };
+    const last = lastByFamily.get(version.family);
+    const found =
+      last === undefined
+        ? searchWhole(map)
+        : retested(last.found, pathsBetween(last.version, version), passes);
+    lastByFamily.set(version.family, { version, found });
     return found;
   };
 }
 
 /**
- * Makes a sum over all values, which like `pathSearch` reads only one map of a family whole. It is
- * not for maps that change in place.
+ * Makes sums over groups of values, which like `pathSearch` read only one map of a family whole.
+ * They are not for maps that change in place.
  */
-export function pathSum<Value>(
+export function pathSums<Value, Group>(
+  groupOf: (value: Value) => Group,
   amountOf: (value: Value) => number,
-): (map: PathMap<Value>) => number {
+): (map: PathMap<Value>) => ReadonlyMap<Group, number> {
   const lastByFamily = new WeakMap<
     Family,
-    { readonly map: PathMap<Value>; readonly sum: number }
+    { version: Version; map: PathMap<Value>; sums: ReadonlyMap<Group, number> }
   >();
-  const sumAt = (map: PathMap<Value>, paths: Iterable<string>): number => {
-    let sum = 0;
-    for (const path of paths) {
-      const value = map.get(path);
-      if (value !== undefined) sum += amountOf(value);
-    }
-    return sum;
-  };
 
   return (map) => {
-    const family = families.get(map);
-    if (family === undefined) return sumAt(map, map.keys());
+    const version = versions.get(map);
+    const last = version && lastByFamily.get(version.family);
+    const sums = new Map(last?.sums);
+    const add = (value: Value | undefined, sign: 1 | -1): void => {
+      if (value === undefined) return;
+      const group = groupOf(value);
+      sums.set(group, (sums.get(group) ?? 0) + sign * amountOf(value));
+    };
 
-    const last = lastByFamily.get(family);
-    const sum =
-      last === undefined
-        ? sumAt(map, map.keys())
-        : last.sum - sumAt(last.map, family.changedPaths) + sumAt(map, family.changedPaths);
-    lastByFamily.set(family, { map, sum });
-    return sum;
+    if (version === undefined || last === undefined) {
+      map.forEach((value) => add(value, 1));
+    } else {
+      for (const path of pathsBetween(last.version, version)) {
+        add(last.map.get(path), -1);
+        add(map.get(path), 1);
+      }
+    }
+    if (version !== undefined) lastByFamily.set(version.family, { version, map, sums });
+    return sums;
   };
+}
+
+interface Comparison {
+  readonly ofOne: Version;
+  readonly ofOther: Version;
+  readonly found: readonly string[];
 }
 
 /**
@@ -189,25 +226,26 @@ export function pathSum<Value>(
 export function differenceSearch<Value>(
   isSame: (one: Value, other: Value) => boolean,
 ): (one: PathMap<Value>, other: PathMap<Value>) => readonly string[] {
-  const foundByFamilies = new WeakMap<Family, WeakMap<Family, readonly string[]>>();
+  const lastByFamilies = new WeakMap<Family, WeakMap<Family, Comparison>>();
   const differ = (one: Value | undefined, other: Value | undefined): boolean =>
     one === undefined || other === undefined ? one !== other : !isSame(one, other);
 
   return (one, other) => {
-    const oneFamily = families.get(one);
-    const otherFamily = families.get(other);
-    if (oneFamily === undefined || otherFamily === undefined)
-      return compareWhole(one, other, isSame);
+    const ofOne = versions.get(one);
+    const ofOther = versions.get(other);
+    if (ofOne === undefined || ofOther === undefined) return compareWhole(one, other, isSame);
 
-    const foundByOther = foundByFamilies.get(oneFamily) ?? new WeakMap<Family, readonly string[]>();
-    const foundEarlier = foundByOther.get(otherFamily);
-    if (foundEarlier !== undefined) {
-      const changedPaths = new Set([...oneFamily.changedPaths, ...otherFamily.changedPaths]);
-      return retested(foundEarlier, changedPaths, (path) => differ(one.get(path), other.get(path)));
-    }
-
-    const found = compareWhole(one, other, isSame);
-    foundByFamilies.set(oneFamily, foundByOther.set(otherFamily, found));
+    const lastByOther = lastByFamilies.get(ofOne.family) ?? new WeakMap<Family, Comparison>();
+    const last = lastByOther.get(ofOther.family);
+    const found =
+      last === undefined
+        ? compareWhole(one, other, isSame)
+        : retested(
+            last.found,
+            new Set([...pathsBetween(last.ofOne, ofOne), ...pathsBetween(last.ofOther, ofOther)]),
+            (path) => differ(one.get(path), other.get(path)),
+          );
+    lastByFamilies.set(ofOne.family, lastByOther.set(ofOther.family, { ofOne, ofOther, found }));
     return found;
   };
 }

@@ -24,7 +24,7 @@ import { type PathClassifier, mustListAsTracked } from './path-classifier.ts';
 import type { Repository, Scope } from './scope.ts';
 import type { WalkResult } from './walk-memory.ts';
 import { pathsWhere, sizeOf } from '../rules/round/path-states.ts';
-import { pathSearch, pathSum } from '../rules/related-maps.ts';
+import { pathSearch, pathSums } from '../rules/related-maps.ts';
 
 const NOTICES_MAX = 16;
 const OUTWARD_MAX = 16;
@@ -70,8 +70,11 @@ export function clonesAmong(
 
 const isSourceFile = (entry: Entry): boolean => !isProductEntry(entry) && entry.kind !== 'folder';
 
-const countSources = pathSum<Entry>((entry) => (isSourceFile(entry) ? 1 : 0));
-export const bytesOfSources = pathSum<Entry>((entry) => (isSourceFile(entry) ? sizeOf(entry) : 0));
+const countsBySource = pathSums(isSourceFile, () => 1);
+const bytesBySource = pathSums(isSourceFile, sizeOf);
+
+const countSources = (entries: Entries): number => countsBySource(entries).get(true) ?? 0;
+export const bytesOfSources = (entries: Entries): number => bytesBySource(entries).get(true) ?? 0;
 
 export function refusalOfSize(
   entries: Entries,

@@ -2,22 +2,24 @@ import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import {
   beginFamily,
-  CHANGED_PATHS_MAX,
+  CHANGES_MAX,
   differenceSearch,
   noteChange,
   pathSearch,
-  pathSum,
+  pathSums,
   withChanges,
 } from '../../../../src/sync/rules/related-maps.ts';
 import { fewer } from '../../../fixtures/short-run.ts';
 
 const manyPaths = (count: number, value: number | null) =>
   Array.from({ length: count }, (_, index) => [`${index}`, value] as const);
+const changesOfOnePath = (count: number, value: number | null) =>
+  Array.from({ length: count }, () => ['0', value] as const);
 const value = fc.option(fc.nat(3));
 const changes = fc.oneof(
-  { weight: 12, arbitrary: fc.array(fc.tuple(fc.nat(8).map(String), value), { maxLength: 3 }) },
-  { weight: 1, arbitrary: value.map((each) => manyPaths(CHANGED_PATHS_MAX - 2, each)) },
-  { weight: 1, arbitrary: value.map((each) => manyPaths(CHANGED_PATHS_MAX + 2, each)) },
+  { weight: 60, arbitrary: fc.array(fc.tuple(fc.nat(8).map(String), value), { maxLength: 3 }) },
+  { weight: 6, arbitrary: value.map((each) => manyPaths(100, each)) },
+  { weight: 1, arbitrary: value.map((each) => changesOfOnePath(CHANGES_MAX - 2, each)) },
 );
 const step = fc.record({ changes, isInPlace: fc.boolean(), from: fc.nat(), searched: fc.nat() });
 
@@ -52,16 +54,19 @@ it('a search finds what a test of every path finds, in old and new maps of any h
   fc.assert(property, { numRuns: fewer(30) });
 });
 
-it('`pathSum` gives the sum of all values, in old and new maps of any history', () => {
+it('`pathSums` gives the sum of a group of values, in old and new maps of any history', () => {
   const property = fc.property(fc.array(step, { minLength: 20 }), (steps) => {
-    const sumOf = pathSum<number>((number) => number);
+    const isOdd = (number: number): boolean => number % 2 === 1;
+    const sumsOf = pathSums(isOdd, (number) => number);
     const maps: ReadonlyMap<string, number>[] = [new Map()];
     const mapAt = (index: number) => maps[index % maps.length] ?? new Map<string, number>();
 
     for (const one of steps) {
       maps.push(withChanges(mapAt(one.from), one.changes));
       const map = mapAt(one.searched);
-      expect(sumOf(map)).toBe([...map.values()].reduce((sum, number) => sum + number, 0));
+      expect(sumsOf(map).get(true) ?? 0).toBe(
+        [...map.values()].filter(isOdd).reduce((sum, number) => sum + number, 0),
+      );
     }
   });
   fc.assert(property, { numRuns: fewer(30) });
@@ -101,6 +106,19 @@ it('a second search tests only the paths that have changed', () => {
 
   expect(findOnes(withChanges(map, [['7', 1]]))).toEqual(['7']);
   expect(isOne).toHaveBeenCalledTimes(1);
+});
+
+it('thousands of changes cost a search only once', () => {
+  const isOne = vi.fn((number: number) => number === 1);
+  const findOnes = pathSearch(isOne);
+  const first = withChanges(new Map<string, number>(), manyPaths(20_000, 0));
+  const built = withChanges(first, manyPaths(5000, 2));
+  findOnes(first);
+  isOne.mockClear();
+
+  findOnes(built);
+  findOnes(withChanges(built, [['7', 1]]));
+  expect(isOne).toHaveBeenCalledTimes(5001);
 });
 
 it('a map whose owner notes no changes is searched whole each time', () => {

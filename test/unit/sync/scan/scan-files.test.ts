@@ -303,7 +303,7 @@ test('a folder without tracked files is left out here while it cannot be read, w
     expect(scan.facts.notices).toContain("data can't be read: what it holds is left out");
 
     unlock();
-    expect((await made.scan({}, 'watched')).entries).toEqual(whole.entries);
+    expect(new Map((await made.scan({}, 'watched')).entries)).toEqual(new Map(whole.entries));
   });
 });
 
