@@ -1,6 +1,6 @@
 // Lets the nodes that are likely to get a command scan their trees while the project is scanned
-// here. After a pause or a restart, both scans check every file, and the command would otherwise
-// wait for one after the other.
+// here. On macOS, and after a pause or a restart, both scans check every file, and the command
+// would otherwise wait for one after the other.
 import { holdsPath, type NodeId } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';

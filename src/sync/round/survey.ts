@@ -85,6 +85,8 @@ export async function survey(
   if (!scanned.ok) return scanned;
 
   store.repositories = scanned.value.repositories;
+  // Beside other jobs, a round may be changing the project right now.
+  if (!otherJobsRun) store.scanner.noteEarlyScan();
   if (request.isAheadOfCommand)
     for (const node of request.nodesWithTree) prepareFirstRound(store, node);
   return ok(surveyOfScan(store, request, scanned.value));

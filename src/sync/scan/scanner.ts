@@ -46,6 +46,8 @@ const CHECK_AHEAD_AFTER_MS = DEPENDENCIES_TRUSTED_MS - 30_000;
 const CHECKS_AHEAD_END_AFTER_MS = HOUR_MS;
 /** The first scan after so long without one checks the dependencies that have hard links. */
 const IDLE_MS_MIN = 60_000;
+/** A scan that was made for a command serves the round before it, if that follows within this time. */
+const EARLY_SCAN_SERVES_MS = 5000;
 /** Scans and checks of dependencies share one key, so that none overlaps another. */
 const ONLY_QUEUE_KEY = '';
 
@@ -106,6 +108,7 @@ export class Scanner<Rules, Finished extends Scan> {
   #dependenciesTrustedUntilMs = 0;
   #checkAheadTimer: NodeJS.Timeout | undefined;
   #lastScan: ScanMark | null = null;
+  #earlyScan: ScanMark | null = null;
 
   constructor(
     { root, hashFile }: ScannerOptions,
@@ -132,12 +135,33 @@ export class Scanner<Rules, Finished extends Scan> {
     return this.#lastScan;
   }
 
+  /** Call this after a scan that was made for a command, and that was not `hinted`. */
+  noteEarlyScan(): void {
+    this.#earlyScan = this.#lastScan;
+  }
+
+  /** Call this when a round may change the folder. */
+  forgetEarlyScan(): void {
+    this.#earlyScan = null;
+  }
+
   /**
-   * Whether a scan now would make the next `watched` scan cheaper: it would be the first, or renew
-   * the trust in the file watcher.
+   * Whether the last scan has just been made for a command. The round before that command then needs
+   * only a `hinted` one, so that macOS does not check every file twice.
    */
-  get gainsByEarlyScan(): boolean {
-    if (system.watchesRecursively) return this.#lastScan === null;
+  get wasJustScannedEarly(): boolean {
+    const last = this.#lastScan;
+    if (last === null || last !== this.#earlyScan) return false;
+    return performance.now() - last.atMs < EARLY_SCAN_SERVES_MS;
+  }
+
+  /**
+   * Whether a scan now would make the next round's cheaper: it would be the first, take that one's
+   * place, or renew the trust in the file watcher.
+   * @param isAtRest nothing is expected to write into the folder before that round
+   */
+  gainsByEarlyScan(isAtRest: boolean): boolean {
+    if (system.watchesRecursively) return isAtRest || this.#lastScan === null;
     const nowMs = performance.now();
     return nowMs >= this.#dependenciesTrustedUntilMs || nowMs >= this.#otherFilesTrustedUntilMs;
   }

@@ -163,6 +163,7 @@ export class TreeServer {
   /** Follows the round's progress, which decides whether an unrequested scan is safe and valid. */
   #noteCall({ op }: TreeCall): void {
     if (this.#sentList !== null) this.#sentList.calls += 1;
+    if (op !== 'look') this.scanner.forgetEarlyScan();
     if (op === 'stage' || op === 'place') this.#isWriting = true;
     const beginsOrEndsRound = op === 'look' || op === 'finish';
     if (!beginsOrEndsRound) return;
@@ -262,11 +263,15 @@ export class TreeServer {
    */
   async scanEarly(): Promise<void> {
     const request = this.#scanRequest.last;
-    if (request === null || this.#isWriting || !this.scanner.gainsByEarlyScan) return;
+    if (request === null || this.#isWriting) return;
+    if (!this.scanner.gainsByEarlyScan(isAtRest(this.#tree))) return;
     // A failure is dropped here: the origin's own request for a scan follows, and its answer
     // reports why.
     const scanned = await this.scanner.scan(rulesOf(request), 'watched');
-    if (scanned.ok && this.#sentList === null) hashSectionsInAdvance(scanned.value.entries);
+    if (!scanned.ok) return;
+
+    this.scanner.noteEarlyScan();
+    if (this.#sentList === null) hashSectionsInAdvance(scanned.value.entries);
   }
 
   async #read(call: TreeCallOf<'read'>): Promise<Result<Served, TreeFault>> {
@@ -315,7 +320,12 @@ export class TreeServer {
     const marksBefore = this.#git.fingerprints(knownRepositories);
 
     this.#saveForEarlyScans(call);
-    const scanned = await this.scanner.scan(rulesOf(call), call.depth);
+    const isEarlyScanEnough =
+      call.depth === 'watched' && isAtRest(start) && this.scanner.wasJustScannedEarly;
+    const scanned = await this.scanner.scan(
+      rulesOf(call),
+      isEarlyScanEnough ? 'hinted' : call.depth,
+    );
     if (!scanned.ok) return err({ code: 'io', message: scanned.error.message });
     const { identity, entries, excluded, repositories, foldsNames } = scanned.value;
     const marks = this.#noteAndFingerprintRepositories(call, scanned.value);
@@ -489,6 +499,10 @@ export class TreeServer {
 }
 
 const withoutBody = (value: unknown): Result<Served, TreeFault> => ok({ value, body: NO_BYTES });
+
+/** Whether no job runs in a tree, or has run there since its last round. */
+const isAtRest = ({ running, isUnsettled }: Pick<Tree, 'running' | 'isUnsettled'>): boolean =>
+  running.length === 0 && !isUnsettled;
 
 /** Whether no repository's state has changed. One that was not known before does not count. */
 function isGitSteady(before: GitFingerprints, after: GitFingerprints): boolean {

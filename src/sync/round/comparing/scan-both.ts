@@ -92,7 +92,10 @@ const usualDepthOf = (request: RoundRequest): 'hinted' | 'watched' =>
   request.isPeriodic && !hasEndedJob(request) ? 'hinted' : 'watched';
 
 async function scanProject(request: RoundRequest, store: ProjectStore): Promise<ScanHere> {
-  const scanned = await store.scanner.scan(request.scan, usualDepthOf(request));
+  const onlyStartsJobs = request.starting.length > 0 && request.jobs.length === 0;
+  const isSurveyEnough = onlyStartsJobs && store.scanner.wasJustScannedEarly;
+  const depth = isSurveyEnough ? 'hinted' : usualDepthOf(request);
+  const scanned = await store.scanner.scan(request.scan, depth);
   if (!scanned.ok) throw new RoundError(scanned.error.code, scanned.error.message);
 
   store.repositories = scanned.value.repositories;

@@ -83,3 +83,16 @@ test.each(PATHS)('a change of %s is found while another watcher is closed', asyn
   other.made.scanner.stopWatching();
   expect(await project.findsChangeOf(path, 'hinted')).toBe(true);
 });
+
+test.each<[string, (made: Bench) => unknown, boolean]>([
+  ['at once', () => undefined, true],
+  ['after some seconds', () => vi.advanceTimersByTime(TRUST_OF_SMALL_PROJECT_MS), false],
+  ['after another scan', (made) => made.scan({}, 'hinted'), false],
+  ['after a change by a round', (made) => made.scanner.forgetEarlyScan(), false],
+])('whether an early scan serves a round that follows %s', async (_, between, serves) => {
+  const { made } = await watchedProject();
+  await made.scan({}, 'watched');
+  made.scanner.noteEarlyScan();
+  await between(made);
+  expect(made.scanner.wasJustScannedEarly).toBe(serves);
+});
