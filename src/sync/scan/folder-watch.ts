@@ -19,6 +19,7 @@ export const REPORTS_MAX = 4096;
  */
 const EVENTS_AT_ONCE_MAX =
   Number(readByteText('/proc/sys/fs/inotify/max_queued_events') ?? 16_384) / 2;
+const CLOSED_PER_TURN_MAX = 1024;
 /** In this time, no busy folder fills that half of the queue. */
 const UNREAD_MS_MAX = 5;
 /**
@@ -182,7 +183,15 @@ export class FolderWatch {
 
   stop(): void {
     this.#isStopped = true;
-    for (const folder of this.#watchers.keys()) this.remove(folder);
+    void this.#removeAll();
+  }
+
+  /** To close thousands of watchers at once could fill the queue that other projects need. */
+  async #removeAll(): Promise<void> {
+    for (const folder of this.#watchers.keys()) {
+      this.remove(folder);
+      if (this.#watchers.size % CLOSED_PER_TURN_MAX === 0) await endOfTurn();
+    }
   }
 
   #report(folder: string, name: string | null): void {

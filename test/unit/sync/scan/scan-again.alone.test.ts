@@ -332,6 +332,22 @@ describe.runIf(!system.watchesRecursively)('after thousands of reports', () => {
   });
 });
 
+test.runIf(!system.watchesRecursively)(
+  "the end of a large project's watch costs another project no events",
+  async () => {
+    const large = new FolderWatch(temporary());
+    const other = new FolderWatch(temporary());
+    onTestFinished(() => other.stop());
+    // Other spellings of one folder stand for as many folders.
+    for (let count = 0; count < 10_000; count++)
+      large.add(`${'./'.repeat(count / 100)}.${'/'.repeat(count % 100)}`, false);
+    await other.takeChanges();
+
+    large.stop();
+    expect(await other.takeChanges()).toEqual(new Set());
+  },
+);
+
 /** A watched project with one dependency. A write to it through a package store is not reported. */
 async function pausedProject({ isLinkedAtFirst = false } = {}) {
   const made = new Bench(temporary(), { 'node_modules/a/b/linked.js': '' });
