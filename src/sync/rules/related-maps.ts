@@ -15,23 +15,32 @@ export type PathChange<Value> = readonly [path: string, value: Value | null];
 
 type Family = object;
 
-/** A state of a map. It differs from the one before at most at `path`. */
+/** A state of a map. It differs from the one before at most at `paths`. */
 interface Version {
   readonly family: Family;
   /** Null for the first of a family. */
   readonly before: Version | null;
-  readonly path: string;
-  /** How many versions came before it. */
+  readonly paths: readonly string[];
+  /** How many changes have led to it from the first. */
   readonly changes: number;
 }
 
 const versions = new WeakMap<PathMap<unknown>, Version>();
+/** Of a map that changes in place, the paths that have changed since its last version. */
+const notedPaths = new WeakMap<PathMap<unknown>, string[]>();
 
-const firstVersion = (): Version => ({ family: {}, before: null, path: '', changes: 0 });
+function nextVersion(before: Version | undefined, paths: readonly string[]): Version {
+  if (before === undefined || before.changes + paths.length > CHANGES_MAX)
+    return { family: {}, before: null, paths: [], changes: 0 };
+  if (paths.length === 0) return before;
+  return { family: before.family, before, paths, changes: before.changes + paths.length };
+}
 
-function nextVersion(before: Version | undefined, path: string): Version | undefined {
-  if (before === undefined || before.changes >= CHANGES_MAX) return undefined;
-  return { family: before.family, before, path, changes: before.changes + 1 };
+/** Undefined for a map that belongs to no family. */
+function versionOf(map: PathMap<unknown>): Version | undefined {
+  const noted = notedPaths.get(map);
+  if (noted !== undefined) versions.set(map, nextVersion(versions.get(map), noted.splice(0)));
+  return versions.get(map);
 }
 
 /** The paths at which two versions of one family may differ. */
@@ -41,7 +50,7 @@ function pathsBetween(one: Version, other: Version): Set<string> {
   let right = other;
   while (left !== right) {
     const later = left.changes >= right.changes ? left : right;
-    paths.add(later.path);
+    for (const path of later.paths) paths.add(path);
     if (later === left) left = later.before ?? right;
     else right = later.before ?? left;
   }
@@ -106,20 +115,20 @@ export function withChanges<Value>(
     ? map
     : { base: map, changes: new Map() };
   const allChanges = new Map(earlier.changes);
-  let version = versions.get(map);
+  const paths: string[] = [];
   let { size } = map;
   for (const [path, value] of changes) {
     const wasThere = allChanges.has(path) ? allChanges.get(path) !== null : map.has(path);
     size += Number(value !== null) - Number(wasThere);
     allChanges.set(path, value);
-    version = nextVersion(version, path);
+    paths.push(path);
   }
 
   const mayShare = allChanges.size <= Math.min(UNSHARED_PATHS_MAX, earlier.base.size);
   const changed = mayShare
     ? new ChangedMap(earlier.base, allChanges, size)
     : copyWith(earlier.base, allChanges);
-  versions.set(changed, version ?? firstVersion());
+  versions.set(changed, nextVersion(versionOf(map), paths));
   return changed;
 }
 
@@ -133,12 +142,15 @@ function copyWith<Value>(map: PathMap<Value>, changes: PathMap<Value | null>): P
 
 /** The owner of a map that changes in place calls this for every change, or never. */
 export function noteChange(map: PathMap<unknown>, path: string): void {
-  versions.set(map, nextVersion(versions.get(map), path) ?? firstVersion());
+  const noted = notedPaths.get(map);
+  if (noted === undefined || noted.length >= CHANGES_MAX) beginFamily(map);
+  else noted.push(path);
 }
 
 /** Call this in place of `noteChange` after a map was filled or emptied as a whole. */
 export function beginFamily(map: PathMap<unknown>): void {
-  versions.set(map, firstVersion());
+  versions.delete(map);
+  notedPaths.set(map, []);
 }
 
 /**
@@ -159,7 +171,7 @@ export function pathSearch<Value>(
   };
 
   return (map) => {
-    const version = versions.get(map);
+    const version = versionOf(map);
     if (version === undefined) return searchWhole(map);
 
     const passes = (path: string): boolean => {
@@ -190,7 +202,7 @@ export function pathSums<Value, Group>(
   >();
 
   return (map) => {
-    const version = versions.get(map);
+    const version = versionOf(map);
     const last = version && lastByFamily.get(version.family);
     const sums = new Map(last?.sums);
     const add = (value: Value | undefined, sign: 1 | -1): void => {
@@ -231,8 +243,8 @@ export function differenceSearch<Value>(
     one === undefined || other === undefined ? one !== other : !isSame(one, other);
 
   return (one, other) => {
-    const ofOne = versions.get(one);
-    const ofOther = versions.get(other);
+    const ofOne = versionOf(one);
+    const ofOther = versionOf(other);
     if (ofOne === undefined || ofOther === undefined) return compareWhole(one, other, isSame);
 
     const lastByOther = lastByFamilies.get(ofOne.family) ?? new WeakMap<Family, Comparison>();

@@ -414,15 +414,13 @@ function makeFileEntry(
   hash: string | null,
   flags: EntryFlags,
 ): FileEntry {
-  const entry: { -readonly [Name in keyof FileEntry]: FileEntry[Name] } = {
-    kind: 'file',
-    size,
-    mode,
-    timeUs,
-    hash,
-  };
+  const { top } = flags;
+  // Most files have a `top`, and a field that is added later takes 40 bytes more.
+  const entry: { -readonly [Name in keyof FileEntry]: FileEntry[Name] } =
+    top === undefined
+      ? { kind: 'file', size, mode, timeUs, hash }
+      : { kind: 'file', size, mode, timeUs, hash, top };
   if (flags.twin !== undefined) entry.twin = flags.twin;
-  if (flags.top !== undefined) entry.top = flags.top;
   if (flags.isBuilt !== undefined) entry.isBuilt = flags.isBuilt;
   if (flags.isRewritten !== undefined) entry.isRewritten = flags.isRewritten;
   return entry;

@@ -21,8 +21,8 @@ export interface CachedFile extends Stamp {
 }
 
 /**
- * Caches the hashes of files by path, as a log of rows in which the newest row of a path counts.
- * The file has the same rows in blocks: the count of rows and of bytes of text, the numbers, and
+ * Caches the hashes of files, in one row for each path. The file is a log in which the newest row of
+ * a path counts. It has the rows in blocks: the count of rows and of bytes of text, the numbers, and
  * the texts with a NUL between them. An object and a line of JSON for each file would cost ten
  * times as much.
  */
@@ -32,6 +32,7 @@ export class HashCache {
   #numbers: number[] = [];
   /** The path and the hash of each row. */
   #texts: string[] = [];
+  readonly #unwrittenRows = new Set<number>();
   #rowsInFile = 0;
 
   /** Reads the file if there is one. */
@@ -50,14 +51,32 @@ export class HashCache {
     const texts = bytes.toString('latin1', textAt, end).split('\0');
     if (texts.length !== TEXTS_PER_ROW * rows) return null;
 
-    for (let row = 0; row < rows; row++)
-      this.#rowByPath.set(texts[TEXTS_PER_ROW * row] ?? '', this.#rowsInFile + row);
-    this.#rowsInFile += rows;
-    this.#texts.push(...texts);
-
     const alignedCopy = new Uint8Array(bytes.subarray(HEADER_BYTES, textAt));
-    this.#numbers.push(...new Float64Array(alignedCopy.buffer));
+    const numbers = new Float64Array(alignedCopy.buffer);
+    for (let row = 0; row < rows; row++) {
+      const path = texts[TEXTS_PER_ROW * row] ?? '';
+      const hash = texts[TEXTS_PER_ROW * row + 1] ?? '';
+      this.#store(path, hash, numbers, row * NUMBERS_PER_ROW);
+    }
+    this.#rowsInFile += rows;
     return end;
+  }
+
+  /**
+   * Fills the row of a path with the numbers from `from` on.
+   * @returns the row
+   */
+  #store(path: string, hash: string, numbers: ArrayLike<number>, from: number): number {
+    let row = this.#rowByPath.get(path);
+    if (row === undefined) {
+      row = this.#rowCount;
+      this.#rowByPath.set(path, row);
+      this.#texts.push(path);
+    }
+    this.#texts[TEXTS_PER_ROW * row + 1] = hash;
+    for (let at = 0; at < NUMBERS_PER_ROW; at++)
+      this.#numbers[row * NUMBERS_PER_ROW + at] = numbers[from + at] ?? 0;
+    return row;
   }
 
   get(path: string): CachedFile | null {
@@ -83,16 +102,10 @@ export class HashCache {
     hash: string | null,
     isCode: boolean | null,
   ): void {
-    this.#rowByPath.set(path, this.#rowCount);
-    this.#numbers.push(
-      stamp.ino,
-      stamp.size,
-      stamp.mtimeMs,
-      stamp.ctimeMs,
-      timeUs,
-      isCode === null ? IS_CODE_UNKNOWN : Number(isCode),
-    );
-    this.#texts.push(path, hash ?? '');
+    const { ino, size, mtimeMs, ctimeMs } = stamp;
+    const code = isCode === null ? IS_CODE_UNKNOWN : Number(isCode);
+    const numbers = [ino, size, mtimeMs, ctimeMs, timeUs, code];
+    this.#unwrittenRows.add(this.#store(path, hash ?? '', numbers, 0));
   }
 
   /**
@@ -109,47 +122,62 @@ export class HashCache {
    * @throws the system's error, such as for a full disk. The rows are then written by the next call
    */
   flush(): void {
-    const rows = this.#rowCount;
-    if (rows === this.#rowsInFile) return;
+    if (this.#unwrittenRows.size === 0) return;
     if (this.#rowsInFile === 0) this.#file.makeFolder();
 
-    if (this.#file.isTorn || isMostlyOutdated(rows, this.#rowByPath.size)) {
-      this.#dropOutdated();
+    const rows = this.#rowsInFile + this.#unwrittenRows.size;
+    const mustRewrite = this.#file.isTorn || isMostlyOutdated(rows, this.#rowByPath.size);
+    if (mustRewrite) {
+      this.#dropForgotten();
       this.#file.rewrite(this.#unwrittenBlocks());
     } else {
       this.#file.append(this.#unwrittenBlocks());
     }
-    this.#rowsInFile = this.#rowCount;
+    this.#rowsInFile = mustRewrite ? this.#rowCount : rows;
+    this.#unwrittenRows.clear();
   }
 
-  /** The rows in memory, also those that a newer one has replaced. */
+  /** The rows in memory, also those of forgotten paths. */
   get #rowCount(): number {
     return this.#texts.length / TEXTS_PER_ROW;
   }
 
-  #dropOutdated(): void {
-    const kept = [...this.#rowByPath.keys()].map((path) => [path, this.get(path)] as const);
+  /** Afterwards all rows count as unwritten. */
+  #dropForgotten(): void {
+    const kept = [...this.#rowByPath];
+    const numbers = this.#numbers;
+    const texts = this.#texts;
     this.#numbers = [];
     this.#texts = [];
-    this.#rowsInFile = 0;
-    for (const [path, cached] of kept)
-      if (cached !== null) this.set(path, cached, cached.timeUs, cached.hash, cached.isCode);
+    this.#rowByPath.clear();
+    this.#unwrittenRows.clear();
+    for (const [path, row] of kept) {
+      const hash = texts[TEXTS_PER_ROW * row + 1] ?? '';
+      this.#unwrittenRows.add(this.#store(path, hash, numbers, row * NUMBERS_PER_ROW));
+    }
   }
 
   #unwrittenBlocks(): Buffer {
-    const buffers: Uint8Array[] = [];
-    for (let row = this.#rowsInFile; row < this.#rowCount; row += ROWS_PER_BLOCK_MAX) {
-      const end = row + ROWS_PER_BLOCK_MAX;
-      const numbers = new Float64Array(
-        this.#numbers.slice(row * NUMBERS_PER_ROW, end * NUMBERS_PER_ROW),
-      );
-      const texts = this.#texts.slice(row * TEXTS_PER_ROW, end * TEXTS_PER_ROW);
-      const text = Buffer.from(texts.join('\0'), 'latin1');
-      const header = Buffer.alloc(HEADER_BYTES);
-      header.writeUInt32LE(numbers.length / NUMBERS_PER_ROW, ROW_COUNT_AT);
-      header.writeUInt32LE(text.length, TEXT_BYTES_AT);
-      buffers.push(header, new Uint8Array(numbers.buffer), text);
+    const unwritten = [...this.#unwrittenRows];
+    const blocks: Buffer[] = [];
+    for (let at = 0; at < unwritten.length; at += ROWS_PER_BLOCK_MAX)
+      blocks.push(this.#blockOf(unwritten.slice(at, at + ROWS_PER_BLOCK_MAX)));
+    return Buffer.concat(blocks);
+  }
+
+  #blockOf(rows: readonly number[]): Buffer {
+    const numbers = new Float64Array(rows.length * NUMBERS_PER_ROW);
+    const texts: string[] = [];
+    for (const [at, row] of rows.entries()) {
+      const from = row * NUMBERS_PER_ROW;
+      numbers.set(this.#numbers.slice(from, from + NUMBERS_PER_ROW), at * NUMBERS_PER_ROW);
+      texts.push(...this.#texts.slice(row * TEXTS_PER_ROW, (row + 1) * TEXTS_PER_ROW));
     }
-    return Buffer.concat(buffers);
+
+    const text = Buffer.from(texts.join('\0'), 'latin1');
+    const header = Buffer.alloc(HEADER_BYTES);
+    header.writeUInt32LE(rows.length, ROW_COUNT_AT);
+    header.writeUInt32LE(text.length, TEXT_BYTES_AT);
+    return Buffer.concat([header, new Uint8Array(numbers.buffer), text]);
   }
 }
