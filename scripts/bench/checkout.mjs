@@ -4,7 +4,7 @@ import { appendFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CHECKOUT } from '../loopback-mesh.mjs';
 import { byMeshwork } from './daily-work.mjs';
-import { check } from './programs.mjs';
+import { check, inTurns } from './programs.mjs';
 import { git, GIT_ENVIRONMENT } from './projects.mjs';
 
 const EDITED = 'README.md';
@@ -46,6 +46,28 @@ async function bySsh({ here, ssh }, cwd, line, similarProject) {
   const stdout = await here.run(ssh.open(`cd ${copy} && ${line}`));
   await here.run(ssh.rsync(`there:${copy}/`, './'), { cwd });
   return stdout;
+}
+
+/**
+ * Gives each contender the same disk: nothing waits to be written, and the project's files are in
+ * the page cache. Otherwise the first one would read them for the second.
+ */
+function onSettledDisk({ here }, rootOf, contenders) {
+  const line = 'sync && find . -type f -exec cat {} + > /dev/null';
+  return contenders.map((contender) => ({
+    ...contender,
+    async prepare(round) {
+      await here.run(['sh', '-c', line], { cwd: rootOf(round) });
+      await contender.prepare(round);
+    },
+  }));
+}
+
+/** Times the first command in each of these projects. */
+export function timeFirstIn(bed, roots, similarProject) {
+  const rootOf = (round) => roots[round];
+  const contenders = editAndRun(bed, rootOf, similarProject);
+  return inTurns({ rounds: roots.length }, onSettledDisk(bed, rootOf, contenders));
 }
 
 let edits = 0;

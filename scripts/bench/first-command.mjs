@@ -1,8 +1,7 @@
 // The first command in a project that a node has never seen, and the first one in a further work
 // tree of it, such as a coding agent opens for each task.
-import { addWorkTree, copyCheckout, editAndRun } from './checkout.mjs';
+import { addWorkTree, copyCheckout, timeFirstIn } from './checkout.mjs';
 import { LINKS } from './network.mjs';
-import { inTurns } from './programs.mjs';
 import { comparison, scaled } from './report.mjs';
 import { withTestbed } from './testbed.mjs';
 
@@ -15,20 +14,14 @@ export async function timeFirstCommands(bed, rounds) {
   const roots = [];
   for (let round = 0; round < rounds; round++)
     roots.push(await copyCheckout(bed, `project-${round}`));
-  return inTurns(
-    { rounds },
-    editAndRun(bed, (round) => roots[round]),
-  );
+  return timeFirstIn(bed, roots);
 }
 
 async function timeFurtherWorkTrees(bed, project, rounds) {
   const roots = [];
   for (let round = 0; round < rounds; round++)
     roots.push(await addWorkTree(bed, project, `work-tree-${round}`));
-  return inTurns(
-    { rounds },
-    editAndRun(bed, (round) => roots[round], project),
-  );
+  return timeFirstIn(bed, roots, project);
 }
 
 const measure = ({ scale }) =>

@@ -1,6 +1,6 @@
 // A web application of the usual size, while builds write thousands of files into it and into the
 // project beside it.
-import { editAndRun } from './checkout.mjs';
+import { editAndRun, timeFirstIn } from './checkout.mjs';
 import { daemonPids, memoryMib } from './daemon-costs.mjs';
 import { byMeshwork } from './daily-work.mjs';
 import { LINKS } from './network.mjs';
@@ -54,10 +54,7 @@ async function makeApplication(bed, name, scale) {
     ['build.cjs', BUILD_SCRIPT],
     ...sourceFiles(scaled(SOURCES, scale)),
   ]);
-  writeFiles(root, dependencyFiles(scaled(DEPENDENCY_FILES, scale)));
-  // Otherwise the first contender would share the disk with these writes.
-  await bed.here.run(['sync']);
-  return root;
+  return writeFiles(root, dependencyFiles(scaled(DEPENDENCY_FILES, scale)));
 }
 
 /** The two contenders, with a step before each round that is not timed. */
@@ -80,10 +77,7 @@ async function measureOnLinux(bed, scale) {
   const roots = [];
   for (let round = 0; round < rounds; round++)
     roots.push(await makeApplication(bed, `application-${round}`, scale));
-  const first = await inTurns(
-    { rounds },
-    editAndRun(bed, (round) => roots[round]),
-  );
+  const first = await timeFirstIn(bed, roots);
 
   const root = roots.at(-1);
   const contenders = editAndRun(bed, () => root);
@@ -94,7 +88,8 @@ async function measureOnLinux(bed, scale) {
   const buildOther = () => byMeshwork(bed, other, build);
   const otherBuild = await inTurns({ rounds }, after(buildOther, contenders));
 
-  const buildHere = () => bed.here.run(['sh', '-c', build], { cwd: root });
+  // To replace a file costs far more once it is on the disk, as that of an earlier build mostly is.
+  const buildHere = () => bed.here.run(['sh', '-c', `${build} && sync`], { cwd: root });
   const ownBuild = await inTurns({ rounds, warmUps: 1 }, after(buildHere, contenders));
 
   const mib = Math.max(...(await daemonPids(bed.mesh)).map(memoryMib));
