@@ -13,7 +13,7 @@ import type { Git } from './run-git.ts';
 export const GIT_INDEX_BYTES_MAX = 256 * 1024 * 1024;
 
 /** The offsets within an entry, its bits and its types are those of gitformat-index(5). */
-const AT = { mode: 24, owner: 28, id: 40 };
+const AT = { mode: 24, owner: 28, size: 36, id: 40 };
 const BIT = { assumed: 0x8000, extended: 0x4000, skipped: 0x4000, intended: 0x2000 };
 const TYPE = { folder: 0o4, submodule: 0o16 };
 const HEADER_BYTES = 12;
@@ -39,6 +39,8 @@ interface Entry {
   readonly flagsAt: number;
   readonly pathAt: number;
   readonly pathEnd: number;
+  /** The low 32 bits of the size that the file had when git last found it unchanged; 0 if unknown. */
+  readonly size: number;
 }
 
 /**
@@ -90,7 +92,8 @@ function findEntries(
     if (flagsAt + 2 > checksumAt) return err('damaged');
     const flagsBytes = source.readUInt16BE(flagsAt) & BIT.extended ? 4 : 2;
     const pathAt = flagsAt + flagsBytes;
-    const entry = { at: end, flagsAt, pathAt, pathEnd: source.indexOf(0, pathAt) };
+    const size = source.readUInt32BE(end + AT.size);
+    const entry = { at: end, flagsAt, pathAt, pathEnd: source.indexOf(0, pathAt), size };
 
     // An entry ends with 1 to 8 NULs, so that its length is a multiple of eight.
     end += (entry.pathEnd - end + 8) & ~7;
@@ -129,6 +132,24 @@ export function pathsInIndex({ bytes, entries }: GitIndex): string[] {
   return entries
     .map((one) => bytes.toString('latin1', one.pathAt, one.pathEnd) + suffixOf(one))
     .filter((path, at, paths) => path !== paths[at - 1]);
+}
+
+/**
+ * Whether git could find one of these files unchanged. It does not even read a file whose size
+ * differs from the one in its index.
+ * @param sizes by path in the work tree
+ */
+export function mayMatchIndex(
+  { bytes, entries }: GitIndex,
+  sizes: ReadonlyMap<string, number>,
+): boolean {
+  const possible = new Set([0, ...Array.from(sizes.values(), (size) => size % 2 ** 32)]);
+  return entries.some(({ size, pathAt, pathEnd }) => {
+    const actual = possible.has(size)
+      ? sizes.get(bytes.toString('latin1', pathAt, pathEnd))
+      : undefined;
+    return actual !== undefined && (size === 0 || size === actual % 2 ** 32);
+  });
 }
 
 /** Adds the entries to a repository's state, in the form that rules/git-state.ts describes. */

@@ -42,6 +42,8 @@ import {
 import { describeFailure, GitFailure, ignoreGitOrDiskFailure, MissingGit } from './failure.ts';
 import { listAfresh } from './fresh-listing.ts';
 import { digestOf, readPiece } from './git-files.ts';
+import { mayMatchIndex } from '../git/index-file.ts';
+import type { FileAt } from '../rules/round/path-states.ts';
 import { applyDelta, endRebase, refreshIndex } from './move-refs.ts';
 import { readPack, writePack } from './packs.ts';
 import { type GitEndpointOptions, Repositories } from './repositories.ts';
@@ -117,6 +119,21 @@ export class GitEndpoint {
       .filter((path) => path.startsWith(root));
     const paths = new Set(inside.map((path) => path.slice(root.length)));
     return Promise.resolve([...paths].filter((path) => filePathProblem(path) === null));
+  }
+
+  /** Those of the repositories in which git might take one of these files for unchanged. */
+  worthRefreshing(folders: readonly string[], files: readonly FileAt[]): string[] {
+    return folders.filter((folder) => {
+      const prefix = folder === '' ? '' : `${folder}/`;
+      const inside = files.filter(({ path }) => path.startsWith(prefix));
+      if (inside.length === 0) return false;
+
+      const index = this.repositories.find(folder)?.scan().index?.value;
+      const sizes = new Map(
+        inside.map(({ path, entry }) => [path.slice(prefix.length), entry.size]),
+      );
+      return index == null || mayMatchIndex(index, sizes);
+    });
   }
 
   /**

@@ -3,7 +3,7 @@
 import type { PlacingResult, TreeCallOf } from '../../../protocol/sync/tree-calls.ts';
 import { textOfBytes } from '../../../util/index.ts';
 import { overBudgetThere } from '../../rules/round/carried-products.ts';
-import { isSame, isSource, pathsWhere } from '../../rules/round/path-states.ts';
+import { filesOf, isSame, isSource, pathsWhere } from '../../rules/round/path-states.ts';
 import { keepStartScan } from '../notices/left-there.ts';
 import { busyBuildFolders, noteLostProducts } from '../notices/missed-products.ts';
 import { outdatedCopyNotices } from '../notices/outdated-copies.ts';
@@ -129,10 +129,11 @@ function hasChangedSourcesHere({ situation: { states }, decided }: CompletedPass
 /** What the tree has to be told; null if the call can be saved. */
 async function lastCallToTree(
   round: Round,
-  { situation, placed }: CompletedPass,
+  pass: CompletedPass,
   conclusion: Conclusion,
 ): Promise<Omit<TreeCallOf<'finish'>, 'op'> | null> {
-  const { scans, states } = situation;
+  const { situation, placed } = pass;
+  const { scans } = situation;
   const hasSent = placed.sent.length > 0;
   const isSettled = isTreeSettled(round, situation, conclusion);
   if (!hasSent && !isSettled) return null;
@@ -143,13 +144,22 @@ async function lastCallToTree(
   const hasNewsOfAgreedState = newsOfCopies.agreed !== undefined;
   if (!hasSent && !becomesSettled && !hasNewsOfAgreedState) return null;
 
-  const refreshesIndex =
-    isTreeIdle(situation) && placed.sent.some((path) => isSource(states, path));
-  return {
-    isSettled,
-    repositories: refreshesIndex ? scans.here.repositories : [],
-    ...newsOfCopies,
-  };
+  const repositories = isTreeIdle(situation) ? indexesToRefreshThere(round, pass) : [];
+  return { isSettled, repositories, ...newsOfCopies };
+}
+
+/** A refresh checks every tracked file, and changes nothing after the usual edit. */
+function indexesToRefreshThere(
+  { store }: Round,
+  { situation: { scans, states }, decided: { plan }, placed }: CompletedPass,
+): readonly string[] {
+  const sources = placed.sent.filter((path) => isSource(states, path));
+  const entries = new Map(sources.map((path) => [path, plan.get(path) ?? states.here.get(path)]));
+  const hasOnlyFiles = [...entries.values()].every((entry) => (entry?.kind ?? 'file') === 'file');
+  const { repositories } = scans.here;
+  return hasOnlyFiles
+    ? store.git.worthRefreshing(repositories, filesOf(entries, sources))
+    : repositories;
 }
 
 /** Whether all changes of jobs have come home, and no job is about to make more. */

@@ -183,6 +183,21 @@ describe('a repository that goes there', () => {
     expect(Object.keys(two.sides.here.fingerprints(['', 'missing']))).toEqual(['']);
   });
 
+  it.each([
+    { file: 'has the size that git knows', path: 'b', size: 2, worth: [''] },
+    { file: 'has another size', path: 'b', size: 3, worth: [] },
+    { file: 'is not tracked', path: 'new', size: 2, worth: [] },
+    { file: 'has no size in the index', path: 'unsized', size: 2, worth: [''] },
+  ])(
+    'a refresh of the index is worth it in $worth for a file that $file',
+    ({ path, size, worth }) => {
+      const two = new TwoFolders();
+      two.here(`${START}; git update-index --add --cacheinfo 100644,$(git rev-parse :b),unsized`);
+      const entry = { kind: 'file', size, mode: 0o644, timeUs: 0, hash: null } as const;
+      expect(two.sides.here.worthRefreshing([''], [{ path, entry }])).toEqual(worth);
+    },
+  );
+
   it('a refresh of the index makes git see a touched file as unchanged, even after one that met a lock', async () => {
     const two = await TwoFolders.after();
     two.here('touch -t 202001010000 a; ! git diff-index --quiet HEAD; touch .git/index.lock');
