@@ -209,7 +209,8 @@ async function storeContents(
   for (const file of filesThere) fetcher.keep(file);
 
   const filesHere = filesOf(states.here, new Set([...undoPaths, ...lostOn('here')]));
-  return backUpHere(store, filesHere);
+  // Only what goes on the shelf is worth a wait for the disk.
+  return filesHere.length + filesThere.length === 0 ? [] : backUpHere(store, filesHere);
 }
 
 /** Leaves these paths to a later round, each with its whole unit, as far as they are planned. */
