@@ -25,6 +25,8 @@ const repository = z
 /** A fingerprint of a repository's state: its refs, index and settings. */
 const mark = z.string().max(64);
 const count = z.int().nonnegative();
+const objectId = z.string().regex(/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/);
+const packFileName = z.string().regex(/^pack-[0-9a-f]+\.(?:pack|idx|promisor)$/);
 const format = z.enum(['sha1', 'sha256']);
 export type ObjectFormat = z.infer<typeof format>;
 /** The name of an object has this many bytes, and twice as many digits. */
@@ -44,7 +46,7 @@ export type GitFingerprints = z.infer<typeof gitFingerprintsSchema>;
 export const gitDeltaSchema = z
   .array(z.tuple([z.string(), z.string().nullable()]).readonly())
   .readonly();
-export const objectIdsSchema = z.array(z.string().regex(/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/));
+export const objectIdsSchema = z.array(objectId);
 export const packOrderSchema = z.object({ wanted: objectIdsSchema, known: objectIdsSchema });
 export type PackOrder = z.infer<typeof packOrderSchema>;
 
@@ -73,11 +75,12 @@ const requestSchema = z.discriminatedUnion('kind', [
   /** The body is a pack. */
   z.object({ kind: z.literal('unpack'), repository }),
   /** The body is a file for `objects/pack`, which is stored as it is. */
-  z.object({
-    kind: z.literal('store'),
-    repository,
-    name: z.string().regex(/^pack-[0-9a-f]+\.(?:pack|idx|promisor)$/),
-  }),
+  z.object({ kind: z.literal('store'), repository, name: packFileName }),
+  /**
+   * Only for a node that has answered `hasSiblings`. It stores the file of this name from the tree of
+   * another work tree, if that ends with this checksum of its content. The answer says whether it did.
+   */
+  z.object({ kind: z.literal('copy'), repository, name: packFileName, checksum: objectId }),
   /**
    * The body is a delta, applied if the mark is still `from`. `endsRebase` first drops an
    * unfinished rebase.
@@ -124,6 +127,11 @@ export const readAnswerSchema = z.object({
   /** The delta is either the whole state, or its difference from the known one. */
   isWhole: z.boolean(),
   delta: gitDeltaSchema,
+  /**
+   * The repository is empty, and the node has trees of other work trees. Nodes of release 1.2.0 and
+   * earlier never say so, and origins of these pass over it.
+   */
+  hasSiblings: z.boolean().optional(),
 });
 export type ReadAnswer = z.infer<typeof readAnswerSchema>;
 

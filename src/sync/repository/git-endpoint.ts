@@ -27,13 +27,14 @@ import {
   type ReadAnswer,
 } from '../../protocol/sync/git-calls.ts';
 import { type GitSetting, isDiskSetting, writeGitConfig } from '../../protocol/sync/git-config.ts';
-import { filePathProblem } from '../../protocol/sync/tree-path.ts';
+import { childPath, filePathProblem } from '../../protocol/sync/tree-path.ts';
 import { RecentMap, unreachable } from '../../util/index.ts';
 import { bufferOf, lstatOrNull } from '../files/byte-files.ts';
 import {
   CONFIG,
   deltaOf,
   type GitDelta,
+  isEmpty,
   isRef,
   NO_STATE,
   stashIdsOf,
@@ -63,6 +64,13 @@ const IDENTITY_FILE = 'meshwork-identity';
 
 type Served = { value: GitAnswer; body: Uint8Array };
 
+/** The packs in the trees of the repository's other work trees. */
+export interface PackSource {
+  exists(): boolean;
+  /** Copies a pack or its index from that path in such a tree. False if none has it whole. */
+  copy(path: string, checksum: string, to: string): Promise<boolean>;
+}
+
 /**
  * The repositories of the user's folder, or of a tree on an executor. They are named by their
  * folders, in bytes.
@@ -80,8 +88,10 @@ export class GitEndpoint {
   readonly #states = new WeakMap<Repository, RecentMap<string, Snapshot>>();
   /** The id of the last call that has succeeded. A call may say that it has to follow that one. */
   #lastSucceeded: string | undefined;
+  readonly #siblings: PackSource | undefined;
 
-  constructor(options: GitEndpointOptions) {
+  constructor(options: GitEndpointOptions & { readonly siblings?: PackSource }) {
+    this.#siblings = options.siblings;
     this.repositories = new Repositories(options);
   }
 
@@ -216,6 +226,12 @@ export class GitEndpoint {
         return readPack(repository, requestFile);
       case 'store':
         return storePackFile(repository, requestFile, request.name);
+      case 'copy': {
+        const path = childPath(request.repository, `.git/objects/pack/${request.name}`);
+        const isCopied = (await this.#siblings?.copy(path, request.checksum, requestFile)) === true;
+        if (isCopied) await storePackFile(repository, requestFile, request.name);
+        return isCopied;
+      }
       default:
         return unreachable(request);
     }
@@ -254,6 +270,7 @@ export class GitEndpoint {
       isLinked: own !== shared,
       isWhole: base === undefined,
       delta,
+      hasSiblings: isEmpty(state) && this.#siblings?.exists() === true,
     };
   }
 

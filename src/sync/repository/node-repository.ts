@@ -27,6 +27,7 @@ import {
 import { GitFailure } from './failure.ts';
 import type { GitLink } from './git-link.ts';
 import {
+  checksumIfLarge,
   type Needs,
   needsOf,
   packFiles,
@@ -67,6 +68,8 @@ export class NodeRepository {
   readonly #link: GitLink;
   readonly #folder: string;
   readonly #repositoriesHere: Repositories;
+  /** The object format, if the node has offered to look for packs in the trees of other work trees. */
+  #formatOfSiblings: ObjectFormat | null = null;
 
   constructor(link: GitLink, folder: string, repositoriesHere: Repositories) {
     this.#link = link;
@@ -93,6 +96,7 @@ export class NodeRepository {
     } as const;
     const answer = await this.#link.ask(request, null, readAnswerSchema);
     const { mark: fingerprint, identity, format, isLinked, isWhole } = answer;
+    this.#formatOfSiblings = answer.hasSiblings === true ? format : null;
 
     const isSameRepository = agreed?.identity === identity && agreed.format === format;
     const base = isSameRepository ? agreed.state : NO_STATE;
@@ -203,8 +207,19 @@ export class NodeRepository {
       if (await packLooseObjects(source, file))
         await this.#link.sendFile({ kind: 'unpack', repository }, file);
     });
-    for (const [name, path] of packFiles(source))
-      await this.#link.sendFile({ kind: 'store', repository, name }, bufferOf(path));
+    for (const [name, path] of packFiles(source)) {
+      const isCopied = await this.#copyFromSiblings(name, path);
+      if (!isCopied) await this.#link.sendFile({ kind: 'store', repository, name }, bufferOf(path));
+    }
+  }
+
+  /** Work trees share their packs here, so the node may have got this one for another of them. */
+  async #copyFromSiblings(name: string, path: string): Promise<boolean> {
+    const format = this.#formatOfSiblings;
+    const checksum = format === null ? null : checksumIfLarge(path, format);
+    if (checksum === null) return false;
+    const request = { kind: 'copy', repository: this.#folder, name, checksum } as const;
+    return this.#link.ask(request, null, z.boolean());
   }
 
   async #sendObjects(

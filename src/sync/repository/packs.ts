@@ -1,10 +1,12 @@
 // Moves git objects between repositories, as packs, and checks what a node sends. A pack waits as a
 // file in the private folder of its endpoint.
-import { readSync } from 'node:fs';
+import { fstatSync, openSync, readSync } from 'node:fs';
 import { posix } from 'node:path';
-import type { PackOrder } from '../../protocol/sync/git-calls.ts';
+import { closing, readAt } from '../../platform/files/descriptors.ts';
+import { OBJECT_BYTES, type ObjectFormat, type PackOrder } from '../../protocol/sync/git-calls.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
-import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
+import { MIB } from '../../util/index.ts';
+import { bufferOf, listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
 import {
   deltaOf,
   type GitDelta,
@@ -32,6 +34,8 @@ const PACKED_OBJECTS_MIN = 100;
 /** A pack's header ends with the number of its objects, in four bytes. */
 const PACK_HEADER_BYTES = 12;
 const ALTERNATES_MAX = 32;
+/** To send a smaller file takes no longer than to ask whether the node has it. */
+const ASKED_FOR_BYTES_MIN = MIB;
 /** With these options git reuses existing deltas, and searches for no new ones. */
 const PACK = ['pack-objects', '--stdout', '-q', '--window=0', '--delta-base-offset'];
 /** These `git fsck` errors do no harm, and old commits of well-known projects have them. */
@@ -173,6 +177,19 @@ export function packFiles(repository: Repository): Map<string, string> {
     }
   }
   return files;
+}
+
+/**
+ * A pack and its index each end with a hash of all that comes before
+ * (gitformat-pack(5)).
+ * @returns null for a file that is not worth a question
+ */
+export function checksumIfLarge(path: string, format: ObjectFormat): string | null {
+  return closing(openSync(bufferOf(path), 'r'), (fd) => {
+    const { size } = fstatSync(fd);
+    if (size < ASKED_FOR_BYTES_MIN) return null;
+    return readAt(fd, size - OBJECT_BYTES[format], OBJECT_BYTES[format]).toString('hex');
+  });
 }
 
 /**

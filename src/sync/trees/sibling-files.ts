@@ -1,24 +1,30 @@
 // A tree's siblings are the trees of the repository's other work trees. They have most of the files
 // that a new tree needs, at the same paths, so these are copied on the node instead of being sent.
 // A file is always copied and never linked, since a command may write to it in place.
-import { createHash } from 'node:crypto';
+import { createHash, type Hash } from 'node:crypto';
+import { openSync } from 'node:fs';
 import { closing, closingAsync, readAt } from '../../platform/files/descriptors.ts';
 import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import type { FileEntry } from '../../protocol/sync/file-entry.ts';
+import { OBJECT_BYTES } from '../../protocol/sync/git-calls.ts';
 import { BODY_BYTES_MAX, type Placing, type TreeCallOf } from '../../protocol/sync/tree-calls.ts';
 import { MIB } from '../../util/index.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
-import { isUnchanged, type OpenFile } from '../endpoint/file-reading.ts';
+import { isUnchanged, type OpenFile, READ_BYTES, scratch } from '../endpoint/file-reading.ts';
 import type { FolderEndpoint } from '../endpoint/folder-endpoint.ts';
 import { hashOf, openRegular } from '../files/file-content.ts';
+import { writeWithHoles } from '../files/sparse-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
+import type { PackSource } from '../repository/git-endpoint.ts';
 import { isSameStamp } from '../scan/disk-facts.ts';
 import { HashCache } from '../scan/hash-cache.ts';
+import type { TreeQuota } from './tree-quota.ts';
+import type { TreeRegistry } from './tree-registry.ts';
 import type { Tree } from './tree.ts';
 
-/** A larger file is copied to a staged file, in pieces of this size. */
-const PIECE_BYTES = MIB;
+/** A larger file is copied to a staged file. */
+const SMALL_BYTES_MAX = MIB;
 
 /** The paths and sizes of some of the files that the origin is about to offer. */
 type Sample = TreeCallOf<'siblings'>['sample'];
@@ -79,7 +85,7 @@ export class SiblingFiles {
     const placings: Placing[] = [];
     for (const placing of small.placings) {
       const entry = offeredFileOf(placing);
-      const isLarge = entry !== undefined && entry.size > PIECE_BYTES;
+      const isLarge = entry !== undefined && entry.size > SMALL_BYTES_MAX;
       const stagedName = isLarge ? await this.#stage(placing.path, entry, endpoint) : null;
       placings.push(stagedName === null ? placing : { ...placing, content: stagedName });
     }
@@ -95,7 +101,7 @@ export class SiblingFiles {
       withFilesIn(sibling.root, (open) => {
         for (const [at, placing] of placings.entries()) {
           const entry = offeredFileOf(placing);
-          const roomBytes = Math.min(PIECE_BYTES, this.#buffer.length - usedBytes);
+          const roomBytes = Math.min(SMALL_BYTES_MAX, this.#buffer.length - usedBytes);
           if (entry === undefined || entry.size > roomBytes) continue;
 
           const file = originalOf(sibling, placing.path, open(placing.path));
@@ -183,17 +189,51 @@ async function stageIfWanted(
   if (!mayBeWanted(file, entry)) return null;
   const name = endpoint.newStagedName();
   const hasher = file.knownHash === null ? createHash('sha256') : null;
-  const buffer = Buffer.allocUnsafeSlow(PIECE_BYTES);
-  const slice = new TimeSlice();
-
-  for (let offset = 0; offset < entry.size; offset += PIECE_BYTES) {
-    const size = Math.min(PIECE_BYTES, entry.size - offset);
-    const bytes = readAt(file.fd, offset, size, buffer);
-    if (!(await endpoint.stage(name, offset, [size], bytes))) return null;
-    hasher?.update(bytes);
-    if (slice.isOver()) await slice.pause();
-  }
+  await copyAndHash(file, endpoint.stagedPath(name), hasher);
 
   const isWanted = hasher === null ? isUnchanged(file) : hasher.digest('hex') === entry.hash;
   return isWanted ? name : null;
+}
+
+/** @param hashedBytes the hasher gets only this many first bytes */
+function copyAndHash(
+  { fd, stat }: OpenFile,
+  to: string,
+  hasher: Hash | null,
+  hashedBytes = stat.size,
+): Promise<void> {
+  return closingAsync(openSync(to, 'w', 0o600), async (copy) => {
+    const slice = new TimeSlice();
+    for (let offset = 0; offset < stat.size; offset += READ_BYTES) {
+      const bytes = readAt(fd, offset, Math.min(READ_BYTES, stat.size - offset), scratch);
+      writeWithHoles(copy, bytes, offset);
+      if (offset < hashedBytes) hasher?.update(bytes.subarray(0, hashedBytes - offset));
+      if (slice.isOver()) await slice.pause();
+    }
+  });
+}
+
+/** Lets a new repository take its history from siblings. A job may have damaged theirs. */
+export function packsOfSiblings(tree: Tree, trees: TreeRegistry, room: TreeQuota): PackSource {
+  const copyIfWhole = async (file: OpenFile, checksum: string, to: string): Promise<boolean> => {
+    const wanted = Buffer.from(checksum, 'hex');
+    const hashedBytes = file.stat.size - wanted.length;
+    const endsAlike = hashedBytes > 0 && readAt(file.fd, hashedBytes, wanted.length).equals(wanted);
+    if (!endsAlike || (await room.reserve(tree, file.stat.size)) !== null) return false;
+
+    const hasher = createHash(wanted.length === OBJECT_BYTES.sha1 ? 'sha1' : 'sha256');
+    await copyAndHash(file, to, hasher, hashedBytes);
+    return hasher.digest().equals(wanted) && isUnchanged(file);
+  };
+
+  return {
+    exists: () => trees.siblings(tree).length > 0,
+    async copy(path, checksum, to) {
+      for (const { root } of trees.siblings(tree)) {
+        const file = withFilesIn(root, (open) => open(path));
+        if (file && (await closingAsync(file, () => copyIfWhole(file, checksum, to)))) return true;
+      }
+      return false;
+    },
+  };
 }

@@ -47,7 +47,7 @@ import {
 } from './files-ahead.ts';
 import { ScanRequestFile, type TreeScanRequest } from './scan-request-file.ts';
 import { noteSentSecrets } from './sent-secrets.ts';
-import { offeredFileOf, SiblingFiles } from './sibling-files.ts';
+import { offeredFileOf, packsOfSiblings, SiblingFiles } from './sibling-files.ts';
 import { TreeDependencies } from './tree-dependencies.ts';
 import type { TreeQuota } from './tree-quota.ts';
 import type { TreeRegistry } from './tree-registry.ts';
@@ -144,6 +144,7 @@ export class TreeServer {
       scratch: join(meta, 'git'),
       env: context.env,
       side: 'there',
+      siblings: packsOfSiblings(tree, context.trees, context.room),
     });
   }
 

@@ -8,6 +8,7 @@ import { decodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
 import { KIB, MIB } from '../../../src/util/units.ts';
 import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
+import { drawBytes } from '../../fixtures/seed.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
@@ -139,4 +140,51 @@ it.runIf(thorough).each([
   trips.restart();
   await trips.releaseAll();
   await send(root);
+});
+
+const PACK = '.git/objects/pack/*.pack';
+
+/** Two work trees whose history is larger than their files. The node has a tree of the first. */
+async function nodeWithHistory() {
+  const trips = new RoundTrips(temporaryFolder());
+  const first = temporaryFolder();
+  const second = temporaryFolder();
+  writeFileSync(join(first, 'old'), drawBytes(LARGE_BYTES));
+  const commit = 'git add -A; git -c user.name=A -c user.email=a@b commit -qm step';
+  const history = `git init -q; ${commit}; rm old; echo 1 > a; ${commit}; git gc -q`;
+  expect(sh(first, `set -e; ${history}; git worktree add -q '${second}'`).status).toBe(0);
+  const { tree: firstTree } = await trips.run(first, 'true', SAME_REPOSITORY);
+
+  const sendSecond = async () => {
+    let linkBytes = 0;
+    trips.link = (call, serve) => {
+      linkBytes += call.length;
+      return serve(call);
+    };
+    const { tree } = await trips.run(second, 'true', SAME_REPOSITORY);
+    return { tree, linkBytes };
+  };
+  return { firstTree, sendSecond };
+}
+
+it.runIf(thorough)('a further tree copies its history from another one', async () => {
+  const { firstTree, sendSecond } = await nodeWithHistory();
+  const { tree, linkBytes } = await sendSecond();
+  expect(linkBytes).toBeLessThan(MIB);
+
+  sh(firstTree, `chmod u+w ${PACK}; for pack in ${PACK}; do echo > $pack; done`);
+  expect(sh(tree, 'git fsck && git cat-file -e HEAD~:old').status).toBe(0);
+});
+
+it.runIf(thorough).each([
+  {
+    change: 'is damaged',
+    line: `chmod u+w ${PACK}; printf damage | dd of=$(echo ${PACK}) bs=1 seek=99999 conv=notrunc`,
+  },
+  { change: 'is gone', line: `rm -f ${PACK}` },
+])("a further tree is sent its history if the other one's $change", async ({ line }) => {
+  const { firstTree, sendSecond } = await nodeWithHistory();
+  expect(sh(firstTree, line).status).toBe(0);
+  const { tree } = await sendSecond();
+  expect(sh(tree, 'git fsck && git cat-file -e HEAD~:old').status).toBe(0);
 });
