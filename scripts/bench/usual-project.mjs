@@ -6,7 +6,7 @@ import { byMeshwork } from './daily-work.mjs';
 import { LINKS } from './network.mjs';
 import { inTurns } from './programs.mjs';
 import { makeRepository, sourceFiles, sourceText, writeFiles } from './projects.mjs';
-import { comparison, scaled, verdict } from './report.mjs';
+import { comparison, median, scaled, verdict } from './report.mjs';
 import { withTestbed } from './testbed.mjs';
 
 const SOURCES = 6000;
@@ -74,12 +74,9 @@ const timeLoop = (bed, root, scale) =>
 
 async function measureOnLinux(bed, scale) {
   const rounds = scaled(ROUNDS, scale);
-  const roots = [];
-  for (let round = 0; round < rounds; round++)
-    roots.push(await makeApplication(bed, `application-${round}`, scale));
-  const first = await timeFirstIn(bed, roots);
+  const root = await makeApplication(bed, 'application', scale);
+  const firstTimes = [await timeFirstIn(bed, [root])];
 
-  const root = roots.at(-1);
   const contenders = editAndRun(bed, () => root);
   const loop = await timeLoop(bed, root, scale);
 
@@ -93,6 +90,13 @@ async function measureOnLinux(bed, scale) {
   const ownBuild = await inTurns({ rounds, warmUps: 1 }, after(buildHere, contenders));
 
   const mib = Math.max(...(await daemonPids(bed.mesh)).map(memoryMib));
+
+  // The other first commands come last, since their projects stay in memory for a while.
+  while (firstTimes.length < rounds) {
+    const further = await makeApplication(bed, `application-${firstTimes.length}`, scale);
+    firstTimes.push(await timeFirstIn(bed, [further]));
+  }
+  const first = [0, 1].map((contender) => median(firstTimes.map((times) => times[contender])));
   return { loop, otherBuild, ownBuild, first, mib };
 }
 
