@@ -477,6 +477,8 @@ export class FolderEndpoint implements Endpoint {
    */
   async finish(wasRoundCompleted = false): Promise<void> {
     this.receipts.complete();
+    const mayRestoreFiles = !this.#inPlaceWriter.isSettled || !this.#replacedFiles.isEmpty;
+    if (mayRestoreFiles) this.#options.scanCache.forgetEarlyScan();
     if (!this.#inPlaceWriter.isSettled)
       await this.#withFolders((folders) => this.#inPlaceWriter.rollBackAll(folders));
 

@@ -78,6 +78,7 @@ export type ScanCache = Pick<
   | 'expectReads'
   | 'noteHash'
   | 'noteFolderMode'
+  | 'forgetEarlyScan'
 >;
 
 export interface PlacerOptions extends AttributeOptions {

@@ -5,6 +5,7 @@ import {
   type JobId,
   MeshError,
   type NodeId,
+  textOfBytes,
 } from '../../util/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { pause } from '../../platform/pause.ts';
@@ -353,10 +354,9 @@ function lostProductsOf({
   lostProducts = [],
 }: TreeJob): Partial<ReturnResult> {
   if (lostProducts.length === 0) return {};
-  const why =
-    changes.conflicts.length > 0
-      ? `that was changed here too: it is on the shelf, and ${applyCommand(job, lostProducts)} takes it`
-      : `${terms.nodeName} ${otherPlaceText(terms)}: run it with --local`;
+  const why = lostProducts.some((path) => changes.conflicts.includes(textOfBytes(path)))
+    ? `that was changed here too: it is on the shelf, and ${applyCommand(job, lostProducts)} takes it`
+    : `${terms.nodeName} ${otherPlaceText(terms)}: run it with --local`;
   const missing = `what it made of ${namesOfPaths(lostProducts)} on ${terms.nodeName} is not here, since ${why}`;
   return { missing, lacksProducts: true };
 }

@@ -366,7 +366,8 @@ export class Walk {
   }
 
   #trustsWatcherIn({ parent, isReported }: OpenFolder, inner: Scope): boolean {
-    if (isReported) return false;
+    // A watch that has stopped during this walk no longer says which folders it did not cover.
+    if (isReported || this.#options.watch?.mayHaveLostEvents === true) return false;
     const beginsDependencies = inner.listsDependencies && !parent.scope.listsDependencies;
     return parent.trustsWatcher || (beginsDependencies && this.#options.trust !== 'nowhere');
   }

@@ -33,7 +33,10 @@ export function noteUnfitBuilds(
   { jobs }: Situation,
   left: readonly LeftFiles[],
 ): void {
-  if (!jobs.some(({ wantsBuildHere, awaitsProducts }) => wantsBuildHere && awaitsProducts)) return;
+  // Nobody knows which of several builds has made a folder, and one may have been sent there for it.
+  const builds = jobs.filter(({ purpose }) => purpose === 'build');
+  if (!builds.every((job) => job.wantsBuildHere) || !builds.some((job) => job.awaitsProducts))
+    return;
   for (const { path, why } of left) if (why === 'unportable') report.lostProducts.add(path);
 }
 
