@@ -66,6 +66,7 @@ export class PlanPlacer {
         otherNamesOf: () => 'unknown',
         unlistedDependencies: () => [],
         expectReads: () => undefined,
+        forgetEarlyScan: () => undefined,
         noteFolderMode: () => undefined,
         noteHash: (path, _file, stat) => void this.#stats.set(path, stat),
       },
