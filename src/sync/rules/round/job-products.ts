@@ -43,8 +43,8 @@ export interface PrevailingProducts {
 }
 
 /**
- * Whether a command may be run for this file. That excludes databases, caches and dependencies, in
- * which a change here stays as it does in a source.
+ * Whether a file counts as the output of a build. Databases, caches and dependencies don't, so a
+ * change of them here wins a conflict, as that of a source does.
  */
 export function isResult(states: States, units: AtomicUnits, path: string): boolean {
   const unit = units.get(path);
