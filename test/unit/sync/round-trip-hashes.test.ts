@@ -34,3 +34,15 @@ it('a round does not ask for the hash of a file that a command wrote in its last
   await mesh.begin(root);
   expect(calls).toEqual(['look']);
 });
+
+it('files that only have new times count for the progress of a round, but not as sent', async () => {
+  const root = temporaryFolder();
+  sh(root, 'git init -q; echo a > a; echo b > b; git add .');
+  const mesh = new RoundTrips(temporaryFolder());
+  await (await mesh.begin(root)).end();
+
+  sh(root, 'touch a b');
+  const { filled } = await mesh.begin(root);
+  expect(mesh.lastProgress).toMatchObject({ files: 2, filesInAll: 2, bytesInAll: 0 });
+  expect(filled.sent).toEqual({ files: 0, bytes: 0 });
+});

@@ -26,7 +26,7 @@ export function progressText(progress: RoundProgress, { share, spentMs }: Pace):
   const filesDone = `${formatCount(files)} of ${formatCount(filesInAll)} files`;
   const bytesDone = `${megabytes(bytes + reusedBytes)} of ${megabytes(bytesInAll)} MB`;
   const sent = reusedBytes === 0 ? '' : ` (${megabytes(bytes)} MB sent)`;
-  const done = `${filesDone}, ${bytesDone}${sent}`;
+  const done = bytesInAll === 0 ? filesDone : `${filesDone}, ${bytesDone}${sent}`;
 
   const shareLeft = 1 - shareDone(progress);
   const canEstimate = spentMs >= ESTIMATE_MS_MIN && share > 0 && shareLeft > 0;

@@ -117,6 +117,8 @@ export function comesAsHardLink(
  */
 export class Sender {
   readonly progress = { files: 0, bytes: 0, reusedBytes: 0, filesInAll: 0, bytesInAll: 0 };
+  /** Unlike the progress, this leaves out the files that get only a time, a mode or another name. */
+  filesWithContent = 0;
   readonly #request: RoundRequest;
   readonly #store: ProjectStore;
   readonly #syncState: SyncState;
@@ -184,6 +186,7 @@ export class Sender {
     const { agreed, here, there, grewHere } = this.#states;
     if (entry?.kind !== 'file') return { kind: 'no content', path, entry, seen };
 
+    this.progress.filesInAll += 1;
     if (entry.twin !== undefined) this.#hardLinkTargets.set(entry.twin, null);
     if (hasSameContent(entry, seen) || comesAsHardLink(entry, this.#plan, there))
       return { kind: 'no content', path, entry, seen };
@@ -193,7 +196,6 @@ export class Sender {
     const offset = canAppendThere ? sizeOf(seen) : 0;
     const size = entry.size - offset;
 
-    this.progress.filesInAll += 1;
     this.progress.bytesInAll += size;
     return {
       kind: size > BATCH_BYTES ? 'large file' : 'small file',
@@ -232,7 +234,9 @@ export class Sender {
       ({ path, entry }, result) => {
         if (result !== true) return;
         placed.add(path);
-        if (entry?.kind === 'file') this.progress.files += 1;
+        if (entry?.kind !== 'file') return;
+        this.filesWithContent += 1;
+        this.progress.files += 1;
         this.progress.reusedBytes += sizeOf(this.#plan.get(path));
       },
     );
@@ -448,7 +452,8 @@ export class Sender {
   }
 
   #noteResult(placing: Placing, result: PlacingResult): void {
-    if (placing.content !== undefined) this.progress.files += 1;
+    if (placing.entry?.kind === 'file') this.progress.files += 1;
+    if (placing.content !== undefined) this.filesWithContent += 1;
     if (result === true) return;
 
     this.#unplaced.set(placing.path, result);

@@ -93,7 +93,9 @@ async function placeThere(
     isTreeIdle: isTreeIdle(situation),
     whyExpendable: whyExpendableInRound(round.store, round.syncState, decided),
   });
-  const result = await sender.send().finally(() => round.report.countAsSent(sender.progress));
+  const result = await sender.send().finally(() => {
+    round.report.countAsSent({ files: sender.filesWithContent, bytes: sender.progress.bytes });
+  });
 
   // A file is sent as it is when read, so only the agreed state has what was placed.
   const placed = new Map(result.sent.map((path) => [path, round.syncState.agreed.get(path)]));

@@ -120,6 +120,13 @@ test('what the node has of a changed file counts as done', () => {
   );
 });
 
+test('the progress of files that only get new times names no megabytes', () => {
+  const progress = { ...PROGRESS, bytes: 0, bytesInAll: 0 };
+  expect(progressText(progress, { share: shareDone(progress), spentMs: 4000 })).toBe(
+    '2,310 of 7,500 files, 9 s left',
+  );
+});
+
 const MINUTE_MS = 60_000;
 const REPEAT_MS = 30 * MINUTE_MS;
 const REMEMBERED_MAX = 256;
