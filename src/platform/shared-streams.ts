@@ -54,11 +54,11 @@ function sharedStreamOf(fd: number, mayWait: boolean): Readable | Writable {
 }
 
 /**
- * Whether stdin is /dev/null, which Node.js also puts in place of a closed stdin. Opening a stream
- * would take 2 ms.
+ * Whether a descriptor is /dev/null, which Node.js also puts in place of a closed stdin, stdout or
+ * stderr. Opening a stream would take 2 ms.
  */
-export function isStdinNull(): boolean {
-  const stats = orNull(() => fs.fstatSync(STDIN_FD));
+export function isNullDevice(fd: number): boolean {
+  const stats = orNull(() => fs.fstatSync(fd));
   if (stats === null) return true;
   return stats.isCharacterDevice() && stats.rdev === orNull(() => fs.statSync('/dev/null'))?.rdev;
 }

@@ -201,18 +201,37 @@ describe('a heavy command', () => {
     },
   );
 
-  it('a heavy command behind a shim keeps the order of its two outputs where they are one', async () => {
-    expect((await typed('make test-mixes 2>&1 | cat')).out).toBe(
-      `${'out\nerror\n'.repeat(4)}mixes on tower\nmeshwork: ran on tower\n`,
-    );
+  it.each([
+    { way: 'a shim', line: 'make test-mixes 2>&1 | cat' },
+    { way: 'run --auto', line: 'meshwork run --auto -- make test-mixes 2>&1 | cat' },
+    {
+      way: 'run --on',
+      line: 'meshwork run --on tower -- make test-mixes >../both 2>&1; cat ../both',
+    },
+  ])(
+    'a command keeps the order of its two outputs where they are one, by $way',
+    async ({ line }) => {
+      expect((await typed(line)).out).toMatch(
+        /^(?:out\nerror\n){4}mixes on tower\n(?:meshwork: ran on tower\n)?$/,
+      );
+    },
+  );
+
+  it('the log of a command keeps its two outputs apart if both go to /dev/null', async () => {
+    const line =
+      'meshwork run -- make test-mixes >/dev/null 2>&1; meshwork logs --stream stderr 2>&1';
+    expect((await typed(line)).out).toBe('error\n'.repeat(4));
   });
 
-  it('a heavy command behind a shim does not succeed if its reader has gone, and its files come home', async () => {
-    const line =
-      '{ until [ -e ../gone ]; do sleep 0.05; done; make test-marks; } | { exec <&-; touch ../gone; }';
-    expect((await typed(`${line}; echo "\${PIPESTATUS[0]}"`)).out).toBe('141\n');
-    expect(readFileSync(join(project, 'mark.txt'), 'utf8')).toBe('marks on tower\n');
-  });
+  it.each(['make', 'meshwork run --auto -- make'])(
+    'a heavy command does not succeed if its reader has gone, and its files come home: %s',
+    async (make) => {
+      const line = `{ until [ -e ../gone ]; do sleep 0.05; done; ${make} test-marks; } | { exec <&-; touch ../gone; }`;
+      const { out } = await typed(`rm -f ../gone mark.txt; ${line}; echo "\${PIPESTATUS[0]}"`);
+      expect(out).toBe('141\n');
+      expect(readFileSync(join(project, 'mark.txt'), 'utf8')).toBe('marks on tower\n');
+    },
+  );
 
   it('a heavy command behind a shim fails at its next write once its reader has gone', async () => {
     const { out } = await typed('make test-endless | head -1; echo "${PIPESTATUS[0]}"');

@@ -3,6 +3,7 @@
 // meshwork's begins on a row of its own. Nothing is added to a command's output itself: what ends
 // its last line is written only along with a line of meshwork's.
 import { fstatSync } from 'node:fs';
+import { isNullDevice } from '../../platform/shared-streams.ts';
 import { NEWLINE } from '../../util/index.ts';
 import { CursorRow } from './cursor-row.ts';
 import { cutToWidth, displayWidth } from './text-table.ts';
@@ -96,11 +97,11 @@ function inspectStdout(): StdoutKind {
   return stats.isFIFO() || stats.isSocket() ? 'pipe' : 'file';
 }
 
-/** Whether stdout and stderr are one file, as after `2>&1`. */
+/** Whether stdout and stderr are one file, as after `2>&1`, other than /dev/null. */
 export function hasOneOutput(): boolean {
   const out = fstatSync(1, { bigint: true });
   const error = fstatSync(2, { bigint: true });
-  return out.ino !== 0n && out.ino === error.ino && out.dev === error.dev;
+  return out.ino !== 0n && out.ino === error.ino && out.dev === error.dev && !isNullDevice(1);
 }
 
 /**

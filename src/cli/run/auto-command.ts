@@ -21,6 +21,8 @@ const OPTIONS_IN_PLACE: readonly string[] = [
   'auto',
   'cwd',
   'env',
+  'merge',
+  'n',
   'nohup',
   'notify',
   'ports',

@@ -4,7 +4,7 @@ import { shownRun } from '../../jobs/rules/run-object.ts';
 import { readSplitFacts, withSplitFacts } from '../../split/split-facts.ts';
 import { CountingOutput } from '../../client/counting-output.ts';
 import type { ApiClient, JobEvent, JobSpec, RunObject } from '../../client/types.ts';
-import { isStdinNull } from '../../platform/shared-streams.ts';
+import { isNullDevice } from '../../platform/shared-streams.ts';
 import { mayRunInPlace, refusalOf } from './auto-command.ts';
 import { runInPlace } from './run-in-place.ts';
 import { withApi } from '../command-context.ts';
@@ -36,7 +36,9 @@ import { jobSpecOf } from '../job-spec.ts';
 export async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<number> {
   const { connect, options } = call;
   const input = { stdin: terminal === null ? pipedStdin(options) : terminal.keys, terminal };
-  const asked = foregroundSpecOf(call, input);
+  const plain = foregroundSpecOf(call, input);
+  // Two pipes would not keep the order of the lines.
+  const asked = terminal === null && hasOneOutput() ? { ...plain, merge: true } : plain;
   // With pipes, only this process knows when all output has come, and whether its last line is
   // finished. So it prints the last lines of a split run itself.
   const splitFlags = terminal === null ? ['--split-quiet'] : [];
@@ -188,14 +190,11 @@ async function documentOf(
 function foregroundSpecOf({ words, options }: JobCall, { stdin, terminal }: JobInput): JobSpec {
   const plain = jobSpecOf(words, options, stdin !== null);
   const spec = terminal === null ? plain : withTerminal(plain, terminal.stty);
-  // Two pipes would not keep the order of the lines.
-  const needsOnePipe = options.shim === true && terminal === null && hasOneOutput();
 
   return {
     ...spec,
     // What a person has typed survives a lost link as long as a shell does.
     ...(isUserTyped() && { typed: true }),
-    ...(needsOnePipe && { merge: true }),
     // `--auto` stands in for a plain command, so the processes that it leaves go on.
     ...(options.auto === true && { keeps_leftovers: true }),
   };
@@ -206,7 +205,7 @@ function foregroundSpecOf({ words, options }: JobCall, { stdin, terminal }: JobI
  * a terminal.
  */
 function pipedStdin({ n: isWithoutStdin, isShell }: JobOptions): Readable | null {
-  if (isWithoutStdin === true || isStdinNull()) return null;
+  if (isWithoutStdin === true || isNullDevice(0)) return null;
   // A shell without a terminal still reads its commands from the terminal here, as in
   // `meshwork shell | tee log`.
   return process.stdin.isTTY && isShell !== true ? null : process.stdin;

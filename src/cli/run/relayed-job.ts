@@ -77,9 +77,9 @@ export class RelayedJob {
 
   exitCodeFor(result: RunObject): number {
     // A job may end before it learns that its reader has gone. Run locally, the program would have
-    // died of SIGPIPE.
-    const hasPassedAsShim = this.#options.shim === true && exitCodeOf(result) === 0;
-    const isCutShort = result.reason === 'cancelled' || hasPassedAsShim;
+    // died of SIGPIPE. Only `run` without `--auto` promises the command's own exit code even then.
+    const hasPassedUnread = this.#options.auto === true && exitCodeOf(result) === 0;
+    const isCutShort = result.reason === 'cancelled' || hasPassedUnread;
     if (this.#isReaderGone && isCutShort) return signalExitCode('SIGPIPE');
 
     return exitCodeAfterSignal(result, this.#stopSignal());

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { PassThrough } from 'node:stream';
 import { isatty } from 'node:tty';
 import { KeyedQueue, MeshError, TerminalModes, hasCode, messageOf } from '../../util/index.ts';
-import { isStdinNull } from '../../platform/shared-streams.ts';
+import { isNullDevice } from '../../platform/shared-streams.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { isIdInUse } from '../../platform/signals.ts';
 import type { JobEvent, JobHandle, JobSpec, StopSignal, TerminalSize } from '../../client/types.ts';
@@ -37,7 +37,7 @@ const BARE_LINE_FEED = /[^\r]\n/;
  */
 export function getsTerminal({ tty, n: isWithoutStdin }: JobOptions, json: boolean): boolean {
   if (tty !== undefined) return tty;
-  if (isWithoutStdin === true || json || isStdinNull()) return false;
+  if (isWithoutStdin === true || json || isNullDevice(0)) return false;
   return (
     process.stdin.isTTY && process.stdout.isTTY && process.stderr.isTTY && system.isInForeground()
   );
