@@ -1,8 +1,10 @@
 // How do a command's servers get here?
 //
 // A command that listens on localhost at its executor is reached at the same port of localhost at
-// its origin. The other way round, a server at the origin that the command names is reached from
-// the executor. The executor finds out on which ports a job's processes listen
+// its origin, unless it is a check or build that meshwork has sent away. The other way round, a
+// server at the origin that the command names is reached from the executor.
+//
+// The executor finds out on which ports a job's processes listen
 // (`job-listeners.ts`), and admits connections only to those (`executor-ports.ts`). The origin asks
 // for that list, and opens the ports on its own machine (`origin-ports.ts`). Each TCP connection is
 // a `Tunnel`: two streams over the link between the nodes. It keeps its last bytes, so that it

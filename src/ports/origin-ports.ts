@@ -37,6 +37,8 @@ export interface RemoteJob extends AttemptKey {
   readonly name: string;
   /** Whether the ports on which the job listens are opened on this machine automatically. */
   readonly comeHere: boolean;
+  /** The job names ports that nobody serves here, so it matters whether it opens them itself. */
+  readonly mayMissServers?: boolean;
   /** The ports of this machine that the job may reach. */
   readonly back: readonly number[];
   /**
@@ -63,6 +65,8 @@ interface Watched extends RemoteJob {
    * free.
    */
   readonly opened: Map<number, OpenPort | null>;
+  /** The ports on which the job listens there, according to the executor's last report. */
+  listening: readonly number[];
   /** The ports there that the user has closed. They stay closed, even if the job listens anew. */
   readonly closed: Set<number>;
   /** The notices that were sent to the job's client, each with the job's port that it is about. */
@@ -102,12 +106,13 @@ export class OriginPorts {
     this.forget(remote.job);
 
     const usesPorts = remote.comeHere || remote.back.length > 0 || remote.forward !== undefined;
-    if (!usesPorts) return;
+    if (!usesPorts && remote.mayMissServers !== true) return;
 
     this.#jobs.set(remote.job, {
       ...remote,
       sinceMs: nowMs(),
       opened: new Map(),
+      listening: [],
       closed: new Set(),
       notified: new Map(),
       confirmedBack: [],
@@ -165,7 +170,7 @@ export class OriginPorts {
    * `node`, or `node` is this machine.
    */
   isServedAt(node: NodeId, job: JobId, port: number): boolean {
-    const isPortOfJob = this.#jobs.get(job)?.opened.has(port) === true;
+    const isPortOfJob = this.#jobs.get(job)?.listening.includes(port) === true;
     return isPortOfJob || this.isForwardedTo(node, port) || this.#isThisMachine(node);
   }
 
@@ -267,7 +272,8 @@ export class OriginPorts {
 
     const isWanted = (port: number): boolean =>
       watched.comeHere || port === watched.forward?.port_there;
-    const listeningThere = report?.listens.filter(isWanted) ?? [];
+    watched.listening = report?.listens ?? [];
+    const listeningThere = watched.listening.filter(isWanted);
     closeAllBut(watched, listeningThere);
     await this.#openMissing(watched, listeningThere);
 

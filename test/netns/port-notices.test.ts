@@ -12,6 +12,7 @@ const peer = new ForeignPeer({ hasLan: true });
 const FILES = {
   'p.mjs': readFileSync('test/fixtures/port-programs.mjs', 'utf8'),
   'listen.cjs': "require('net').createServer().listen(Number(process.env.PORT), '127.0.0.1');",
+  Makefile: 'test:\n\tnode p.mjs serve 5020\n',
   // Python's complaint names no port.
   'vague.sh': 'echo "OSError: [Errno 98] Address already in use" >&2; exit 1',
 };
@@ -82,6 +83,21 @@ describe('a port that is held for another job', () => {
       `port 5010 is taken here: it leads to desk for job ${job}; it is free when`,
     );
   });
+});
+
+it('a check that meshwork has sent away leaves its port here to the same check of another work tree', async () => {
+  keep('meshwork run -- make test');
+  const connect = 'node -e "net.connect(5020, \'127.0.0.1\', () => process.exit())"';
+  await until(
+    'the check listens there',
+    async () => (await peer.type('tower', '/', connect)).code === 0,
+  );
+  // The node reports the ports of all jobs at once, so it has reported the check's by now.
+  keep('meshwork run --on tower -- node p.mjs serve 5021');
+  await holderOf(5021);
+
+  const listen = 'node -e "net.createServer().listen(5020, () => process.exit())"';
+  expect(await peer.type('desk', root(), listen)).toMatchObject({ code: 0 });
 });
 
 describe('a server that comes up here only after a command has started elsewhere', () => {

@@ -12,6 +12,7 @@ import { STREAM_WINDOW_BYTES } from '../../protocol/streams/stream-mux.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { type AttemptKey, messageOf } from '../../util/index.ts';
 import type { JobLink } from '../job-links.ts';
+import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
 import {
   type ActiveJob,
@@ -191,13 +192,15 @@ function watchPorts(
   if (node === shared.self()) return;
 
   const portsToTunnelBack = contextForNode(shared, node, stage.context)?.ports?.back ?? [];
-  const tunnelsBothWays = active.spec.ports === undefined;
+  // The ports of a check or build are its own affair, and the same command may need them here.
+  const wasSentAway = isAutomatic(active.spec) && active.prepared?.isCheckOrBuild === true;
   shared.ports?.origin.watch({
     job,
     attempt,
     node,
     name,
-    comeHere: tunnelsBothWays,
+    comeHere: active.spec.ports === undefined && !wasSentAway,
+    mayMissServers: active.portAdvice?.lateServers.isAwaiting === true,
     forward: active.spec.forward,
     back: mayTunnelBack ? portsToTunnelBack : [],
     notify: (notice) => notifyClient(active, 'running', name, notice),

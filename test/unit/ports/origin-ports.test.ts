@@ -42,6 +42,19 @@ it.each([
   },
 );
 
+it("a job whose ports don't come here is known to serve itself on a port that it names", async () => {
+  const ports = new OriginPorts(new Tunnels({ log, link: () => null, admit: () => null }), log);
+  onTestFinished(() => ports.stop());
+  const attempt = { job: 'job' as JobId, attempt: 1, back: [] };
+  const node = 'tower' as NodeId;
+  const notify = (): void => undefined;
+  ports.watch({ ...attempt, node, name: 'tower', comeHere: false, mayMissServers: true, notify });
+
+  await ports.receive(node, { t: 'port.list', jobs: [{ ...attempt, listens: [3000] }] });
+
+  expect(ports.isServedAt(node, attempt.job, 3000)).toBe(true);
+});
+
 it('an origin admits a node to a port that leads back while any of its jobs has that port, whichever job it names', () => {
   const ports = new OriginPorts(new Tunnels({ log, link: () => null, admit: () => null }), log);
   onTestFinished(() => ports.stop());
