@@ -157,6 +157,7 @@ export const LATER_FIELDS: LaterFields = {
       'answer.records.error.kind',
       'answer.records.port_notice',
       'answer.records.notice_facts',
+      'answer.records.changes.summary',
       'answer.log_bytes',
     ],
     'ws.ready': ['package_notices'],

@@ -8,6 +8,7 @@ import {
   countOf,
   namesOf,
   quoted,
+  summedCounts,
 } from '../../util/index.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import { changeCounts } from '../../client/run-reports.ts';
@@ -32,6 +33,8 @@ const NO_FILES: SomeFiles = { count: 0, names: [] };
 interface ChangeTotals {
   readonly returned: SomeFiles;
   readonly deleted: SomeFiles;
+  /** The number of changed products in each folder. The two lists above lack these. */
+  readonly ignored: Readonly<Record<string, number>>;
   readonly conflicts: SomeFiles;
   readonly heldBack: SomeFiles;
   /** Files and folders that stayed on other nodes. One that several jobs name is listed once. */
@@ -42,6 +45,7 @@ interface ChangeTotals {
 export const EMPTY_TOTALS: ChangeTotals = {
   returned: NO_FILES,
   deleted: NO_FILES,
+  ignored: {},
   conflicts: NO_FILES,
   heldBack: NO_FILES,
   left: [],
@@ -54,10 +58,11 @@ export const EMPTY_TOTALS: ChangeTotals = {
  */
 export function addChanges(
   totals: ChangeTotals,
-  changes: Changes,
+  all: Changes,
   node: string | null,
   explainedPaths: readonly string[] = [],
 ): ChangeTotals {
+  const changes = { ignored: {}, ...all, ...all.summary };
   const counts = changeCounts(changes);
   const isListed = (left: LeftThere): boolean =>
     totals.left.some((one) => one.path === left.path && one.node === node);
@@ -69,6 +74,7 @@ export function addChanges(
   return {
     returned: withFiles(totals.returned, changes.returned, counts.returned),
     deleted: withFiles(totals.deleted, changes.deleted, counts.deleted),
+    ignored: summedCounts([...Object.entries(totals.ignored), ...Object.entries(changes.ignored)]),
     conflicts: withFiles(totals.conflicts, changes.conflicts, counts.conflicts),
     heldBack: withFiles(totals.heldBack, changes.held_back, counts.heldBack),
     left: [...totals.left, ...newlyLeft].slice(0, NAMES_KEPT_MAX),
@@ -97,15 +103,24 @@ function clauseOf({ count, names }: SomeFiles, what: string): string[] {
   return [count === 1 ? `${listed} ${what}` : `${filesText(count)} ${what} (${listed})`];
 }
 
+/** Such as `ignored files changed in target/ (312), dist/ (4)`, or nothing. */
+function ignoredClause(ignored: ChangeTotals['ignored']): string[] {
+  const folders = Object.entries(ignored).map(([folder, count]) => `${folder} (${count})`);
+  if (folders.length === 0) return [];
+  return [`ignored files changed in ${namesOf(folders, folders.length, NAMES_SHOWN_MAX)}`];
+}
+
 export function returnedLine({
   returned,
   deleted,
+  ignored,
   conflicts,
   heldBack,
 }: ChangeTotals): string | null {
   const clauses = [
     ...clauseOf(returned, 'came back'),
     ...clauseOf(deleted, 'deleted'),
+    ...ignoredClause(ignored),
     ...clauseOf(conflicts, 'changed here too').map(
       (clause) => `${clause}: one version was kept aside`,
     ),

@@ -80,10 +80,11 @@ export function runObjectOf(
 }
 
 /** A run object as users and their scripts get it. */
-export const shownRun = <Run extends Pick<RunObject, 'notice_facts'>>({
-  notice_facts: _noticeFacts,
-  ...shown
-}: Run) => shown;
+export function shownRun<Run extends Pick<RunObject, 'changes' | 'notice_facts'>>(run: Run) {
+  const { notice_facts: _noticeFacts, ...shown } = run;
+  const { summary: _summary, ...changes } = run.changes;
+  return { ...shown, changes };
+}
 
 /** An error as users and their scripts get it. */
 export const shownError = ({ code, message }: JobError) => ({ code, message });

@@ -42,8 +42,6 @@ interface BatchOptions extends ResultTerms {
   /** Makes the file for all results if some are not shown completely. */
   readonly openFile: () => OutputFile;
   readonly notices?: readonly string[];
-  /** Makes the form in which the client gets an entry, so that only what it gets is counted. */
-  readonly shorten?: Shorten | undefined;
 }
 
 /**

@@ -2,6 +2,7 @@
 // errors, changes and lists.
 import { changeCounts, type RunReport } from '../../client/run-reports.ts';
 import type { Changes, LeftThere } from '../../client/types.ts';
+import { summaryOfChanges } from '../../protocol/sync/changes.ts';
 import { fitText, withToolArgs, jsonChars, type JsonDocument } from './shown-text.ts';
 
 export const NOTICES_MAX = 12;
@@ -39,6 +40,18 @@ export const briefPath = (text: string): string =>
  * further entries.
  */
 export function briefChanges(changes: Changes, listedMax = LISTED_MAX): Changes {
+  const lists = briefLists(changes, listedMax);
+  const { summary } = changes;
+  if (summary === undefined) return lists;
+
+  const { returned, deleted, more } = briefLists({ ...changes, ...summary }, listedMax);
+  const counts = Object.entries(summary.ignored).map(
+    ([path, count]) => [briefPath(path), count] as const,
+  );
+  return { ...lists, summary: summaryOfChanges({ ...lists, returned, deleted, more }, counts) };
+}
+
+function briefLists(changes: Changes, listedMax: number): Changes {
   const firstOf = (names: readonly string[]): string[] => names.slice(0, listedMax).map(briefPath);
   const leftThere = changes.left_there
     .slice(0, Math.min(listedMax, LEFT_LISTED_MAX))

@@ -32,6 +32,10 @@ const changes = z
     left_there: z
       .array(z.looseObject({ path: text, files: count, bytes: count }))
       .describe('Files that are on that machine only; a notice says how to get them.'),
+    ignored: z
+      .record(text, count)
+      .optional()
+      .describe('How many git-ignored files, not listed, changed in each folder.'),
     more: z
       .record(text, count)
       .optional()

@@ -50,6 +50,8 @@ export interface ResultTerms {
   readonly charsMax: number;
   /** The `wait_s` to suggest for following unfinished jobs. */
   readonly waitS: number;
+  /** Makes the form in which the client gets a run object, so that only what it gets is counted. */
+  readonly shorten?: ((run: JsonDocument) => JsonDocument) | undefined;
 }
 
 export interface BatchEntry {
@@ -87,15 +89,16 @@ export function boundedRun(run: RunReport): RunReport {
 /**
  * The result of one command: the run object with as much output as fits, and how to read the rest.
  */
-export function runDocument(outcome: JobOutcome, { charsMax, waitS }: ResultTerms): JsonDocument {
+export function runDocument(outcome: JobOutcome, terms: ResultTerms): JsonDocument {
+  const { charsMax, waitS, shorten = (whole) => whole } = terms;
   const run = boundedRun(outcome.run);
   const next = nextStep(outcome.run, waitS);
   const bare = next === null ? run : { ...run, next };
 
-  let charsLeft = charsMax - jsonChars(bare);
+  let charsLeft = charsMax - jsonChars(shorten(bare));
   for (let tries = 1; ; tries++) {
     const document = withOutputs(bare, outcome, charsLeft);
-    const excess = jsonChars(document) - charsMax;
+    const excess = jsonChars(shorten(document)) - charsMax;
     if (excess <= 0 || tries > FITTING_TRIES_MAX) return document;
 
     // Notices about cut output need space as well, so less is left for the output. The last try

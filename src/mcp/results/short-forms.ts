@@ -28,6 +28,7 @@ const OMITTED_IN_TEXT: Omissions = {
   sync_ms: isShortTime,
   attempts: (count) => count === 1,
   truncated: (isCut) => isCut === false,
+  more: (counts) => isTable(counts) && Object.values(counts).every((count) => count === 0),
 };
 
 const hasPassed = (_: unknown, run: JsonDocument): boolean => run['success'] === true;
@@ -87,7 +88,7 @@ function condensed(document: JsonDocument, omitted: Omissions): JsonDocument {
  * changes.
  */
 function condensedValue(key: string, value: unknown, omitted: Omissions): unknown {
-  if (key === 'changes' && isTable(value)) return condensed(value, omitted);
+  if (key === 'changes' && isTable(value)) return condensed(summedUp(value), omitted);
   if (key === 'job_id' && typeof value === 'string') return value.slice(0, JOB_ID_CHARS);
   if (key === 'local_node' || key === 'id') return String(value ?? '').slice(0, NODE_ID_CHARS);
   if (key === 'next' || key === 'notices') return shortIds(value);
@@ -98,6 +99,9 @@ function condensedValue(key: string, value: unknown, omitted: Omissions): unknow
     ? value.map((item: unknown) => (isTable(item) ? condensed(item, omitted) : item))
     : value;
 }
+
+const summedUp = ({ summary, ...changes }: JsonDocument): JsonDocument =>
+  isTable(summary) ? { ...changes, ...summary } : changes;
 
 const shortIds = (value: unknown): unknown =>
   Array.isArray(value)

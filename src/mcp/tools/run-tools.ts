@@ -26,7 +26,7 @@ import {
   type ResultTerms,
   runDocument,
 } from '../results/run-report.ts';
-import { entryForModels } from '../results/short-forms.ts';
+import { entryForModels, formForModels } from '../results/short-forms.ts';
 import { shortSplitFactsOf } from '../results/split-facts.ts';
 import { defineTool, type ToolCall, type ToolResult } from '../tool.ts';
 
@@ -108,8 +108,9 @@ async function resultOfOne(
 
   const run = { ...reported, notices };
   const unfinishedJob = run.state === 'finished' ? null : run.job_id;
+  const shorten = call.client.showsResultsToModel ? formForModels : undefined;
   return {
-    document: runDocument({ ...entry.outcome, run }, plan.terms),
+    document: runDocument({ ...entry.outcome, run }, { ...plan.terms, shorten }),
     isError: meshworkFailed(run),
     ...(unfinishedJob !== null && { job: unfinishedJob }),
   };

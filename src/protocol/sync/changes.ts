@@ -1,5 +1,6 @@
 // The schemas for what a job changed in its project, as results and messages report it.
 import { z } from 'zod';
+import { summedCounts } from '../../util/index.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../limits.ts';
 import { manifestHashSchema } from './manifest.ts';
 
@@ -12,6 +13,8 @@ export const LEFT_THERE_MAX = 50;
 export const CHANGES_SHOWN_CHARS_MAX = 16 * 1024;
 export const CHANGE_PROBLEM_CHARS_MAX = 1000;
 export const CHANGES_NAMED_MAX = 50;
+const COUNTED_FOLDERS_MAX = 8;
+const OTHER_FOLDERS = 'other folders';
 const PATH_CHARS_MAX = 8192;
 const count = z.int().nonnegative();
 const shownPath = z.string().max(PATH_CHARS_MAX);
@@ -75,6 +78,15 @@ export const NO_CHANGE_PACK: ChangePack = {
   problem: null,
 };
 
+/** How many entries were cut from each list of changes. */
+const moreSchema = z.object({
+  returned: count,
+  deleted: count,
+  conflicts: count,
+  held_back: count,
+  left_there: count,
+});
+
 /**
  * The `changes` of the run object. Paths are relative to the project's root, as text (U+FFFD where
  * not UTF-8).
@@ -90,14 +102,18 @@ export const changesSchema = z.object({
   /** Changes that only `meshwork apply JOB` applies. */
   held_back: paths,
   left_there: z.array(leftThereSchema).max(LEFT_THERE_MAX),
-  /** How many entries were cut from each list. Absent if all are complete. */
-  more: z
+  /** Absent if all lists are complete. */
+  more: moreSchema.optional(),
+  /**
+   * What people and models are shown in the place of the fields of these names: lists without
+   * products, and in `ignored` the number of products that have changed in each folder.
+   */
+  summary: z
     .object({
-      returned: count,
-      deleted: count,
-      conflicts: count,
-      held_back: count,
-      left_there: count,
+      returned: paths,
+      deleted: paths,
+      more: moreSchema,
+      ignored: z.record(shownPath, count),
     })
     .optional(),
 });
@@ -145,11 +161,35 @@ export function cappedChanges(all: Changes): Changes {
 }
 
 /**
+ * Makes the `summary` of some changes.
+ * @param shown the changes without the products that are counted
+ */
+export function summaryOfChanges(
+  { returned, deleted, more = NONE_OMITTED }: Changes,
+  counts: readonly (readonly [folder: string, files: number])[],
+): NonNullable<Changes['summary']> {
+  const largestFirst = Object.entries(summedCounts(counts)).toSorted(([, a], [, b]) => b - a);
+  const bounded = largestFirst.map(
+    ([folder, files], at) => [at < COUNTED_FOLDERS_MAX ? folder : OTHER_FOLDERS, files] as const,
+  );
+  return { returned, deleted, more, ignored: summedCounts(bounded) };
+}
+
+/**
  * Joins the changes of two rounds. A path that the later one has returned or deleted leaves the
  * lists of the earlier one, except its conflicts. `left_there` is that of the later round alone.
  */
 export function joinedChanges(earlier: Changes, later: Changes): Changes {
   if (isUnchanged(earlier)) return later;
+  const joined = joinedLists(earlier, later);
+  if (earlier.summary === undefined && later.summary === undefined) return joined;
+
+  const shown = joinedLists({ ...earlier, ...earlier.summary }, { ...later, ...later.summary });
+  const counts = [earlier, later].flatMap(({ summary }) => Object.entries(summary?.ignored ?? {}));
+  return { ...joined, summary: summaryOfChanges(shown, counts) };
+}
+
+function joinedLists(earlier: Changes, later: Changes): Changes {
   const placedLater = new Set([...later.returned, ...later.deleted]);
   const joined = { ...later, more: { ...NONE_OMITTED, ...later.more } };
   for (const list of PATH_LISTS) {

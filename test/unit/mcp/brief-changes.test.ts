@@ -3,6 +3,8 @@ import { bareEntry, batchDocument } from '../../../src/mcp/results/batch-report.
 import { RESULT_CHARS_MAX } from '../../../src/mcp/callers/clients.ts';
 import { briefChanges } from '../../../src/mcp/results/brief-fields.ts';
 import { INSTRUCTIONS } from '../../../src/mcp/sdk-server.ts';
+import { formForModels } from '../../../src/mcp/results/short-forms.ts';
+import { NONE_OMITTED } from '../../../src/protocol/sync/changes.ts';
 import { jsonChars } from '../../../src/mcp/results/shown-text.ts';
 import type { Changes } from '../../../src/client/types.ts';
 import { documentOf, outcomeOf, TERMS } from './fixtures.ts';
@@ -19,6 +21,26 @@ const HUGE: Changes = {
   left_there: many(50, 8000).map((path) => ({ path, files: 1, bytes: 2 })),
   more: { returned: 1000, deleted: 0, conflicts: 0, held_back: 0, left_there: 0 },
 };
+
+describe('the products of a build', () => {
+  const returned = ['a.c', ...many(100, 0)];
+  const summary = { returned: ['a.c'], deleted: [], more: NONE_OMITTED, ignored: { 'out/': 100 } };
+  const document = documentOf(outcomeOf({ changes: { ...NONE, returned, summary } }));
+
+  it('a model gets the sources, and a count of the products for each folder', () => {
+    expect(formForModels(document)['changes']).toEqual({
+      returned: ['a.c'],
+      ignored: { 'out/': 100 },
+    });
+  });
+
+  it('a program still finds the products among the returned files', () => {
+    expect(document['changes']).toMatchObject({
+      returned: returned.slice(0, 25),
+      more: { returned: 76 },
+    });
+  });
+});
 
 describe('changes for a model', () => {
   it('changes for a model are as they are where they are short', () => {

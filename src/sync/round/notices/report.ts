@@ -1,4 +1,9 @@
-import { cappedChanges, type Changes, type LeftThere } from '../../../protocol/sync/changes.ts';
+import {
+  cappedChanges,
+  type Changes,
+  type LeftThere,
+  summaryOfChanges,
+} from '../../../protocol/sync/changes.ts';
 import { type Entry, ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
 import { folderOf } from '../../../protocol/sync/tree-path.ts';
 import { cliCommand, type JobId, namesOf, pathWord, textOfBytes } from '../../../util/index.ts';
@@ -15,6 +20,8 @@ const ADVISED_PATHS_MAX = 8;
  * they crowd out no source.
  */
 const PATHS_PER_INSTALL_MAX = 20;
+/** If more products change, people and models are told only how many. */
+const NAMED_PRODUCTS_MAX = 3;
 
 /**
  * Collects what a round, `apply` or `undo` did, for people and for the `changes` of jobs. Paths
@@ -50,6 +57,7 @@ export class Report {
   readonly #existedAtFirst = new Map<string, boolean>();
   readonly #foldersWithNewMode = new Set<string>();
   readonly #placedByIgnoredRoot = new Map<string, Set<string>>();
+  readonly #placedFolders = new Set<string>();
 
   countAsSent({ files, bytes }: Report['sent']): void {
     this.sent = { files: this.sent.files + files, bytes: this.sent.bytes + bytes };
@@ -93,6 +101,7 @@ export class Report {
       const placed = this.#placedByIgnoredRoot.get(ignoredRoot) ?? new Set<string>();
       this.#placedByIgnoredRoot.set(ignoredRoot, placed.add(path));
     }
+    if (!isFileOrLink(after ?? before)) this.#placedFolders.add(path);
     if (!this.#existedAtFirst.has(path)) this.#existedAtFirst.set(path, before !== undefined);
 
     this.returned.delete(path);
@@ -118,8 +127,36 @@ export class Report {
   }
 
   get changes(): Changes {
+    const changes = this.#listsWith(this.#withInstallsSummedUp());
+    const summary = this.#summary();
+    return summary === null ? changes : { ...changes, summary };
+  }
+
+  /**
+   * Counts the products for each folder, and leaves out ignored folders that hold no changed file,
+   * such as a tool's temporary one. Null if the lists can be shown as they are.
+   */
+  #summary(): Changes['summary'] | null {
+    const products = [...this.#placedByIgnoredRoot]
+      .flatMap(([root, paths]) => [...paths].map((path) => ({ root, path })))
+      .filter(({ path }) => this.returned.has(path) || this.deleted.has(path));
+    const files = products.filter(({ path }) => !this.#placedFolders.has(path));
+    const counted = files.length > NAMED_PRODUCTS_MAX ? files : [];
+    const folders = products.filter(({ path }) => this.#placedFolders.has(path));
+    const hidden = new Set([...counted, ...folders].map(({ path }) => path));
+    if (hidden.size === 0) return null;
+
+    const shownOf = (paths: Set<string>) => new Set([...paths].filter((path) => !hidden.has(path)));
+    const counts = counted.map(({ root, path }) => {
+      const folder = root === path ? folderOf(path) : root;
+      return [`${textOfBytes(folder) || '.'}/`, 1] as const;
+    });
+    const shown = { returned: shownOf(this.returned), deleted: shownOf(this.deleted) };
+    return summaryOfChanges(this.#listsWith(shown), counts);
+  }
+
+  #listsWith({ returned, deleted }: Pick<Report, 'returned' | 'deleted'>): Changes {
     const sorted = (paths: ReadonlySet<string>): string[] => [...paths].sort().map(textOfBytes);
-    const { returned, deleted } = this.#withInstallsSummedUp();
     return cappedChanges({
       returned: sorted(returned),
       deleted: sorted(deleted),

@@ -10,6 +10,7 @@ import {
 } from '../../../../src/cli/run/changes-view.ts';
 import { secretsView, workspacesView } from '../../../../src/cli/project/project-commands.ts';
 import type { Changes } from '../../../../src/client/types.ts';
+import { NONE_OMITTED } from '../../../../src/protocol/sync/changes.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { applyView } from '../../../../src/cli/project/shelf-views.ts';
 
@@ -68,6 +69,13 @@ describe('what became of the files, on a terminal', () => {
     const left = { ...NONE, left_there: ['a', 'b', 'c', 'd'].map((path) => ({ ...build, path })) };
     const ofTwoJobs = addChanges(addChanges(EMPTY_TOTALS, left, 'b'), left, 'b');
     expect(leftLines(ofTwoJobs, '').slice(3)).toEqual(['1 more stayed there']);
+  });
+
+  test('the summary of changes names sources, and counts the products of all jobs for each folder', () => {
+    const summary = { returned: ['a.c'], deleted: [], more: NONE_OMITTED, ignored: { 'out/': 5 } };
+    const changes = { ...NONE, returned: ['a.c', 'out/a.o'], summary };
+    const ofTwoJobs = addChanges(addChanges(EMPTY_TOTALS, changes, 'b'), changes, 'c');
+    expect(returnedLine(ofTwoJobs)).toBe('a.c came back; ignored files changed in out/ (10)');
   });
 
   test('the summary of changes names the one file that came back', () => {
