@@ -126,6 +126,10 @@ function clearStatData(bytes: Buffer, entryAt: number): void {
 
 const typeOf = (bytes: Buffer, { at }: Entry): number => bytes.readUInt32BE(at + AT.mode) >>> 12;
 
+/** The id that git gives to a file with this content, as bytes. */
+export const blobIdOf = (text: string, format: ObjectFormat): string =>
+  hash(format, bufferOf(`blob ${text.length}\0${text}`), 'hex');
+
 /** Lists each tracked path once, also one in conflict. Submodules end with a slash. */
 export function pathsInIndex({ bytes, entries }: GitIndex): string[] {
   const suffixOf = (entry: Entry): string => (typeOf(bytes, entry) === TYPE.submodule ? '/' : '');

@@ -1,14 +1,13 @@
 // Tracked files are sent without asking the user, so a node could obtain a secret by adding it to
 // the index. Such paths are noted in the git folder, so that the note lasts as long as the index
 // does, wherever the project is moved.
-import { createHash } from 'node:crypto';
 import { appendFileSync, readFileSync } from 'node:fs';
 import { ifThere } from '../../platform/files/if-there.ts';
 import { foldedPath } from '../../protocol/sync/tree-path.ts';
 import { bufferOf, readByteText } from '../files/byte-files.ts';
 import { INDEX, objectsOf } from '../rules/git-state.ts';
 import type { GitDirs } from './git-folders.ts';
-import { addIndex, type GitIndex, pathsInIndex } from './index-file.ts';
+import { addIndex, blobIdOf, type GitIndex, pathsInIndex } from './index-file.ts';
 
 /**
  * If more paths than this are noted, their files are not read, and all of them count as untracked.
@@ -70,8 +69,6 @@ function notedAmong(tracked: readonly string[], gitDirs: GitDirs): string[] {
 
 function holdsBlob(file: string, blobId: string): boolean {
   const text = readByteText(file);
-  if (text === null) return false;
-
-  const sum = createHash(blobId.length === SHA1_DIGITS ? 'sha1' : 'sha256');
-  return sum.update(`blob ${text.length}\0${text}`, 'latin1').digest('hex') === blobId;
+  const format = blobId.length === SHA1_DIGITS ? 'sha1' : 'sha256';
+  return text !== null && blobIdOf(text, format) === blobId;
 }

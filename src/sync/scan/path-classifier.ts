@@ -131,6 +131,13 @@ export class PathClassifier {
     return hasExcludingRules && this.file(scope, path).excluded !== null;
   }
 
+  /** Whether the `.git` of the scope's nearest repository travels. */
+  sendsGit(scope: Scope): boolean {
+    const { repository, excluded } = scope;
+    if (!this.rules.git || repository?.syncsGit !== true || excluded !== null) return false;
+    return !this.leavesOutGit(scope, childPath(repository.folder, '.git'));
+  }
+
   /**
    * Whether the rules keep this `.git` from being synced. Git's own ignore files don't apply to
    * `.git`.

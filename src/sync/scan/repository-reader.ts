@@ -8,11 +8,12 @@ import {
   err,
   escapeControls,
   isUtf8,
-  ok,
+  RecentMap,
   type Result,
   textOfBytes,
   type Variables,
 } from '../../util/index.ts';
+import type { ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import { type GitSetting, parseGitConfigList } from '../../protocol/sync/git-config.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { childPath, shownPath } from '../../protocol/sync/tree-path.ts';
@@ -20,7 +21,7 @@ import { statOrNull, readByteText, readIgnoreFile, resolveLinks } from '../files
 import { mayHaveChangedSince } from '../../platform/files/disk-clock.ts';
 import { createGit, type Git } from '../git/run-git.ts';
 import { filterNotice, filtersInUse } from '../git/filters.ts';
-import { readGitIndex } from '../git/index-file.ts';
+import { blobIdOf, type GitIndex, readGitIndex } from '../git/index-file.ts';
 import { trustedTrackedPaths } from '../git/node-entries.ts';
 import { type GitDirs, gitDirsOf, TABLES_LIST } from '../git/git-folders.ts';
 import { Patterns, patternsBelow } from '../patterns/ignore-matcher.ts';
@@ -38,6 +39,7 @@ const FAILED_GIT_RETRY_MS = 300_000;
 /** A ctime this far ahead comes from a wrong clock, and does not show a recent change. */
 const FAR_FUTURE_MS = 300_000;
 const PARTIAL_CLONE_KEY = /^(?:extensions\.partialclone|remote\..*\.promisor)$/i;
+const ANSWERS_MAX = 1024;
 const TRUE = /^(?:true|yes|on|1)$/i;
 
 /**
@@ -113,6 +115,9 @@ export class RepositoryReader {
   /** The files behind `#last`, besides those behind the settings. */
   #inputs: InputStamps | null = null;
   #last: Repository | null = null;
+  #indexBytes: Buffer = Buffer.alloc(0);
+  /** What `hasContent` of `#last` has answered, by the id of the content. */
+  readonly #answers = new RecentMap<string, boolean>(ANSWERS_MAX);
 
   constructor(root: string, folder: string, env: Variables) {
     this.#folder = folder;
@@ -159,8 +164,9 @@ export class RepositoryReader {
       return this.#unusableRepository(why, excludes);
     }
 
-    const tracked = await readTrackedPaths(settings, inputs);
-    const paths = tracked.ok ? tracked.value : [];
+    const index = await readIndex(settings, inputs);
+    const paths = index.ok ? trackedPathsIn(index.value, workTree, inputs) : [];
+    this.#noteIndex(index.ok ? index.value.bytes : Buffer.alloc(0));
     if (paths.length === 0 && isIgnoredByOuterFiles(workTree, ignoreFiles)) {
       const noExcludes = '';
       const why = 'its folder is ignored by the repository around it';
@@ -168,18 +174,39 @@ export class RepositoryReader {
     }
 
     const isSubfolder = workTree.names.length > 0;
-    const syncsGit = !isSubfolder && tracked.ok;
+    const syncsGit = !isSubfolder && index.ok;
     const filterNotices = syncsGit ? this.#readFilterNotices(config, paths, inputs) : [];
     const found = {
       excludes,
       foldsCase: TRUE.test(valueOf(config, 'core.ignorecase') ?? ''),
       syncsGit,
-      notices: this.#notices(settings, tracked, syncsGit),
+      hasContent: this.#hasContent,
+      notices: this.#notices(settings, index, syncsGit),
       recurringNotices: isSubfolder ? [noticeOfSubfolder(workTree.root)] : filterNotices,
     };
     const trackedFromRoot =
       this.#folder === '' ? paths : paths.map((path) => childPath(this.#folder, path));
     return this.#reuseIfSame(found, trackedFromRoot);
+  }
+
+  /** If the new index changes an answer, a new `Repository` has the files classified again. */
+  #noteIndex(bytes: Buffer): void {
+    this.#indexBytes = bytes;
+    if ([...this.#answers].every(([id, answer]) => this.#hasId(id) === answer)) return;
+    this.#answers.clear();
+    this.#last = null;
+  }
+
+  readonly #hasContent = (text: string): boolean => {
+    const id = blobIdOf(text, formatOf(this.#settings?.config ?? []));
+    const answer = this.#hasId(id);
+    this.#answers.set(id, answer);
+    return answer;
+  };
+
+  /** An id is too long to be among the bytes of the index by chance. */
+  #hasId(id: string): boolean {
+    return this.#indexBytes.includes(id, 0, 'hex');
   }
 
   #unusableRepository(why: string, excludes: string): Repository {
@@ -336,30 +363,34 @@ function hasWorkTreeElsewhere(
   return resolveLinks(absolute) !== resolveLinks(root);
 }
 
+const formatOf = (config: readonly GitSetting[]): ObjectFormat =>
+  valueOf(config, 'extensions.objectformat')?.toLowerCase() === 'sha256' ? 'sha256' : 'sha1';
+
+async function readIndex(
+  { workTree: { gitDirs }, config, git }: Settings,
+  inputs: InputStamps,
+): Promise<Result<GitIndex, string>> {
+  inputs.add(`${gitDirs.own}/index`);
+  const index = await readGitIndex(gitDirs.own, git, formatOf(config));
+  if (!index.ok) inputs.expireLater();
+  return index;
+}
+
 /**
  * The tracked paths, relative to the folder, without doubtful ones that a node added. Submodules
  * end with a slash.
  */
-async function readTrackedPaths(
-  { workTree, config, git }: Settings,
+function trackedPathsIn(
+  index: GitIndex,
+  { root, gitDirs, names }: WorkTree,
   inputs: InputStamps,
-): Promise<Result<string[], string>> {
-  const { root, gitDirs, names } = workTree;
-  const format =
-    valueOf(config, 'extensions.objectformat')?.toLowerCase() === 'sha256' ? 'sha256' : 'sha1';
-  inputs.add(`${gitDirs.own}/index`);
-  const index = await readGitIndex(gitDirs.own, git, format);
-  if (!index.ok) {
-    inputs.expireLater();
-    return index;
-  }
-
-  const paths = trustedTrackedPaths(index.value, root, gitDirs, (file) => inputs.add(file));
-  if (names.length === 0) return ok(paths);
+): string[] {
+  const paths = trustedTrackedPaths(index, root, gitDirs, (file) => inputs.add(file));
+  if (names.length === 0) return paths;
 
   const prefix = `${names.join('/')}/`;
   const within = paths.filter((path) => path.startsWith(prefix) && path !== prefix);
-  return ok(within.map((path) => path.slice(prefix.length)));
+  return within.map((path) => path.slice(prefix.length));
 }
 
 /**

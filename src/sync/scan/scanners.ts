@@ -153,7 +153,7 @@ function scanRulesHere(
     );
   };
 
-  const secretFilter = new SecretFilter(root, request, decided);
+  const secretFilter = new SecretFilter(root, request, decided, classifier);
   return {
     side: 'here',
     classifier,

@@ -14,6 +14,8 @@ export interface Repository {
   readonly foldsCase: boolean;
   /** The paths in git's index, from the project's root. */
   readonly tracked: PathSet;
+  /** Whether git's index has a file with this content, as bytes. Only the origin knows. */
+  readonly hasContent?: (text: string) => boolean;
   /** The repository has a `.git` that rounds can sync. */
   readonly syncsGit: boolean;
   readonly notices: readonly string[];

@@ -1,5 +1,6 @@
 // The last check of a scan here. An untracked file that looks like a secret, such as `.env`, is
-// excluded until the user decides to send it. So is a symbolic link that leads out of the project.
+// excluded until the user decides to send it, unless it is a copy of a tracked file. A symbolic link
+// that leads out of the project is excluded, too.
 import { posix } from 'node:path';
 import { bytesOfText } from '../../util/index.ts';
 import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-recipes.ts';
@@ -17,7 +18,7 @@ import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { folderOf, isPortableLink, shownPath } from '../../protocol/sync/tree-path.ts';
 import { statOrNull, readByteText } from '../files/byte-files.ts';
 import type { Patterns } from '../patterns/ignore-matcher.ts';
-import { patternsOf } from './path-classifier.ts';
+import { type PathClassifier, patternsOf } from './path-classifier.ts';
 import { AS_FILE, isTracked, type Scope } from './scope.ts';
 import { excludedAs, type Listing, type Treatment } from './treatment.ts';
 
@@ -60,6 +61,7 @@ export class SecretConsent {
 export class SecretFilter {
   readonly #decided: DecidedSecrets;
   readonly #root: string;
+  readonly #classifier: PathClassifier;
   readonly #consent: SecretConsent;
   readonly #shippedIgnored: Patterns | null;
   /** The absolute paths of the project's folders, each with a slash at its end. */
@@ -69,8 +71,10 @@ export class SecretFilter {
     root: string,
     { typedInclude = [], ship, project }: ScanRequest,
     decided: DecidedSecrets,
+    classifier: PathClassifier,
   ) {
     this.#root = root;
+    this.#classifier = classifier;
     this.#projectFolders = (project.parts ?? [{ folder: '' }]).map(({ folder }) =>
       posix.join(root, bytesOfText(folder), '/'),
     );
@@ -156,6 +160,8 @@ export class SecretFilter {
     if (this.#consent.sends(path))
       return { excluded: null, ignoredRoot: null, remark: 'sent secret' };
 
+    if (decision === null && this.#isCopyOfTracked(scope, path)) return treatment;
+
     const isInIgnoredFolder = this.#isInIgnoredFolder(path, treatment);
     if (decision === 'skip')
       return excludedAs('secret', isInIgnoredFolder ? undefined : 'skipped secret');
@@ -163,6 +169,17 @@ export class SecretFilter {
       'secret',
       isInIgnoredFolder ? 'secret in ignored folder' : 'undecided secret',
     );
+  }
+
+  /**
+   * Whether the node gets the same content with git's index anyway, as that of a `.env` which was
+   * copied from `.env.example`. An edit of the example that is not staged may be a real key, so it
+   * does not count. Nor does an empty file, which is a copy of nothing.
+   */
+  #isCopyOfTracked(scope: Scope, path: string): boolean {
+    if (!this.#classifier.sendsGit(scope)) return false;
+    const text = readByteText(`${this.#root}/${path}`) ?? '';
+    return text !== '' && scope.repository?.hasContent?.(text) === true;
   }
 
   /** Dependencies that `[ship] ignored` sends as sources count as an ignored folder, too. */

@@ -39,15 +39,9 @@ const repositoriesIn = (scopes: Scopes): Repository[] =>
 
 /** The folders whose `.git` travels, for `Scan.repositories`. */
 export function syncedRepositories(classifier: PathClassifier, scopes: Scopes): string[] {
-  if (!classifier.rules.git) return [];
-
-  const travels = ({ folder, syncsGit }: Repository): boolean => {
+  const travels = ({ folder }: Repository): boolean => {
     const scope = scopes.get(folder);
-    return (
-      syncsGit &&
-      scope?.excluded === null &&
-      !classifier.leavesOutGit(scope, childPath(folder, '.git'))
-    );
+    return scope !== undefined && classifier.sendsGit(scope);
   };
   return repositoriesIn(scopes)
     .filter(travels)

@@ -56,3 +56,20 @@ describe.runIf(thorough)('a skipped secret', () => {
     expect((await mesh.run(root, 'cat .env', { ignored })).stdout).toBe('');
   });
 });
+
+it.runIf(thorough)(
+  'a copy of a tracked example travels until it gains a key, and is then taken out of the tree',
+  async () => {
+    const root = temporaryFolder();
+    const mesh = new RoundTrips(temporaryFolder());
+    sh(
+      root,
+      'git init -q; echo .env > .gitignore; echo KEY= > .env.example; git add -A; cp .env.example .env',
+    );
+    expect((await mesh.run(root, 'cat .env', { ignored })).stdout).toBe('KEY=\n');
+
+    sh(root, 'echo REAL=1 >> .env');
+    expect((await mesh.run(root, 'cat .env', { ignored })).stdout).toBe('');
+    expect(sh(root, 'cat .env').stdout).toBe('KEY=\nREAL=1\n');
+  },
+);

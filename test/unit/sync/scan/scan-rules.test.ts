@@ -1,10 +1,12 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
+import { mkdirSync, statSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import type { ScanHere } from '../../../../src/sync/scan/scan-types.ts';
 import { lacksByteNames } from '../../../fixtures/needs.ts';
 import { SAVED_FORMS, UNCLEAR_FORMS } from '../../../fixtures/saved-texts.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { until } from '../../../fixtures/until.ts';
+import { isSettled } from '../../../../src/platform/files/disk-clock.ts';
 import { type Asked, Bench, outOf, sourcesOf, topsOf } from './bench.ts';
 
 const temporary = temporaryFolders();
@@ -492,3 +494,38 @@ test.each(UNCLEAR_FORMS)(
     });
   },
 );
+
+describe('a file that is named like a secret, and may be a copy of a tracked one', () => {
+  const EXAMPLE = 'KEY=fill-me-in\n';
+  const withCopy = (): Bench =>
+    project({ 'docs/settings.txt': EXAMPLE, 'app/.env': EXAMPLE }, ['docs/settings.txt']);
+
+  test('a copy of a tracked file is no secret, whatever their names', async () => {
+    expect(sourcesOf(await scanBoth(withCopy()))).toContain('app/.env');
+  });
+
+  test.each<{ when: string; asked: Asked }>([
+    { when: 'the user has skipped it', asked: { secrets: { 'app/.env': 'skip' } } },
+    { when: 'the user has skipped its folder', asked: { secrets: { 'app/': 'skip' } } },
+    { when: 'the repository stays here', asked: { ship: { git: false } } },
+  ])('a copy of a tracked file is withheld if $when', async ({ asked }) => {
+    expect((await withCopy().scan(asked)).facts.withheld).toEqual(['app/.env']);
+  });
+
+  test('a copy of a tracked file stays no secret while that file has edits that are not staged', async () => {
+    const made = withCopy();
+    made.write({ 'docs/settings.txt': 'KEY=other\n' });
+    expect((await made.scan()).facts.undecided).toEqual([]);
+  });
+
+  test('a copy of an edited file is a secret until that edit is staged', async () => {
+    const made = withCopy();
+    made.write({ 'docs/settings.txt': 'KEY=real\n', 'app/.env': 'KEY=real\n' });
+    // A file of this clock tick would be classified again in any case.
+    await until('the copy is settled', () => isSettled(statSync(made.at('app/.env')), Date.now()));
+    expect((await made.scan()).facts.undecided).toEqual(['app/.env']);
+
+    made.git('add', 'docs');
+    expect((await made.scan()).facts.undecided).toEqual([]);
+  });
+});
