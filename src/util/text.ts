@@ -16,13 +16,7 @@ export function namesOf(
   return rest > 0 ? `${shown.join(', ')} and ${rest} more` : shown.join(', ');
 }
 
-/** Escapes control characters, and cuts out the middle of a long name. */
-function shownName(name: string): string {
-  const text = escapeControls(name);
-  if (text.length <= NAME_CHARS_MAX) return text;
-  const half = Math.floor(NAME_CHARS_MAX / 2);
-  return `${text.slice(0, half)}…${text.slice(-half)}`;
-}
+const shownName = (name: string): string => bounded(escapeControls(name), NAME_CHARS_MAX);
 
 /**
  * The Levenshtein distance: how many characters must be inserted, deleted or replaced to turn `a`
@@ -49,9 +43,15 @@ export const withoutBom = (text: string): string =>
 export const shortened = (text: string, charsMax: number): string =>
   text.length > charsMax ? `${text.slice(0, charsMax)}…` : text;
 
-/** Like `shortened`, but the `…` counts, too: for texts whose length a schema bounds. */
-export const bounded = (text: string, charsMax: number): string =>
-  text.length > charsMax ? shortened(text, charsMax - 1) : text;
+/**
+ * Cuts out the middle of a text that is too long, since a message ends with its remedy. Unlike in
+ * `shortened`, the `…` counts, too: for texts whose length a schema bounds.
+ */
+export function bounded(text: string, charsMax: number): string {
+  if (text.length <= charsMax) return text;
+  const endChars = Math.floor(charsMax / 2);
+  return `${text.slice(0, charsMax - endChars - 1)}…${text.slice(text.length - endChars)}`;
+}
 
 export const countOf = (count: number, one: string, several = `${one}s`): string =>
   `${count} ${count === 1 ? one : several}`;

@@ -445,7 +445,9 @@ it('a command stays with ignored files that are too large to be sent unasked, an
   expect(JSON.parse(ran.stdout.toString())).toMatchObject({
     executed_on: 'origin',
     stdout: `${300 * 2 ** 20}\n`,
-    notices: ['ran here: build (300.0 MiB) is ignored by git and too large to be sent unasked'],
+    notices: [
+      expect.stringMatching(/^ran here: build \(300\.0 MiB\) .* too large .*\.meshworkignore/),
+    ],
   });
 });
 

@@ -47,6 +47,12 @@ describe('what is not heavy', () => {
     });
   });
 
+  it('a command of `run --auto -n` that is not heavy runs without a job, and without input', async () => {
+    const words = ['run', '--auto', '-n', '--', 'echo "<$MESHWORK_JOB_ID>"; cat'];
+    const ran = await mesh.node('desk').run(words, { cwd: folder, input: 'typed' });
+    expect(told(ran).out).toBe('<>\n');
+  });
+
   it('a command of `run --auto` that is not heavy ends as its signal says', async () => {
     expect((await auto('kill -TERM $$')).code).toBe(143);
   });
@@ -78,7 +84,7 @@ describe('a heavy command', () => {
     });
   });
 
-  it('a heavy command tells a pipe of conflicts and held changes in one line, which says where to read all', async () => {
+  it('a heavy command tells a pipe of conflicts and held changes in one line, with the remedy for each', async () => {
     const gate = mesh.folder('gate');
     const cwd = project('clash', 'all:\n\t@echo there > a.txt; echo x > .envrc; perl gate.pl\n');
     // A script of sh that wrote outside the project would keep the command here.
@@ -101,12 +107,9 @@ describe('a heavy command', () => {
     writeFileSync(join(cwd, 'a.txt'), 'here\n');
     writeFileSync(join(gate, 'go'), '');
     const { said } = told(await running);
-    const line =
-      /^meshwork: ran on tower; 1 conflict and 1 change held back \(a\.txt, \.envrc\): `meshwork wait (\w+)` says more\n$/;
-    expect(said).toMatch(line);
-    expect(told(await desk.run(['wait', line.exec(said)?.[1] ?? ''])).said).toMatch(
-      /^(?=[^]*a\.txt)(?=[^]*\.envrc)/,
-    );
+    expect(said).toMatch(/^meshwork: ran on tower; .*\n$/);
+    expect(said).toMatch(/`meshwork apply \w+ a\.txt[ `]/);
+    expect(said).toMatch(/\.envrc; `meshwork apply [^`]+` applies it/);
   });
 
   it('a heavy command is no job where MESHWORK=off says so', async () => {

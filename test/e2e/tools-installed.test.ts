@@ -244,12 +244,12 @@ describe('node_modules', () => {
     expect(stayed.route).toMatch(/node_modules\/dep leads out of the project.*--sync/);
   });
 
-  it('a linked package is told of once, and again when a command fails', async () => {
+  it('a linked package is told of once, even if a later command fails here', async () => {
     const { stayed, again, failed } = await withLinkedPackage();
     const told = [expect.stringMatching(/^ran here: node_modules\/dep leads out/)];
     expect(stayed.notices).toEqual(told);
     expect(again.notices).toEqual([]);
-    expect(failed.notices).toEqual(told);
+    expect(failed.notices).toEqual([]);
   });
 
   it('a command on a named node fails for want of a linked package, which a notice names', async () => {

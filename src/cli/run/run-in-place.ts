@@ -22,9 +22,6 @@ import { lendScreen } from '../output/screen.ts';
 import { inOneLine } from './one-line.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 
-/** The longest explanation of why a command got no job, if stderr is not a terminal. */
-const CAUSE_CHARS_MAX = 135;
-
 /** What the command gets from this process besides its usual streams. */
 interface Handover {
   /** What this process has read of its stdin already. The command gets it first. */
@@ -70,9 +67,7 @@ function printCause(why: string): void {
   const cause = why.replace(REFUSAL_ENDING, '');
   if (cause === '') return;
 
-  const shown = process.stderr.isTTY
-    ? cause
-    : inOneLine([cause], '`meshwork explain` says more', CAUSE_CHARS_MAX);
+  const shown = process.stderr.isTTY ? cause : inOneLine([cause]);
   printRemarks([`${shown}. So the command runs here, without waiting for a slot`]);
 }
 

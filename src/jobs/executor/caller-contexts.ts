@@ -1,7 +1,15 @@
 // A command should behave as in the shell where it was typed. So a job brings its submitter's
 // context: limits, locale, shell functions, git identity, and local ports to forward to the origin.
 // This file checks that context when a slot is asked for, and applies it at the start.
-import { err, type JobId, messageOf, type NodeId, ok, type Result } from '../../util/index.ts';
+import {
+  bounded,
+  err,
+  type JobId,
+  messageOf,
+  type NodeId,
+  ok,
+  type Result,
+} from '../../util/index.ts';
 import { reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
 import {
   type JobMessageOf,
@@ -61,7 +69,7 @@ export class CallerContexts {
     if (refusals.length > 0)
       return { ok: false, reasons: refusals.map((text) => reasonOf('not_accepted', text)) };
 
-    const ofContext = notices.map((text) => text.slice(0, REASON_CHARS_MAX));
+    const ofContext = notices.map((text) => bounded(text, REASON_CHARS_MAX));
     const differs = [...ofContext, ...(ofJob.differs ?? [])].slice(0, SETTINGS_MAX);
     return { ...ofJob, differs, ...(tunnelPhrase !== undefined && { tunnelPhrase }) };
   }
@@ -75,7 +83,7 @@ export class CallerContexts {
       return ok(await this.#applyOrThrow(effect, env));
     } catch (error) {
       const text = `cannot give the command its caller's context: ${messageOf(error)}`;
-      return err({ code: 'other', text: text.slice(0, REASON_CHARS_MAX) });
+      return err({ code: 'other', text: bounded(text, REASON_CHARS_MAX) });
     }
   }
 

@@ -8,7 +8,7 @@ import type { LocalDirectories } from '../../platform/machine/directory-proofs.t
 import { type JobMessageOf, type Reason, REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
 import { drainedReason, missingToolReason, reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
-import { err, namesOf, type NodeId, ok, type Result } from '../../util/index.ts';
+import { bounded, err, namesOf, type NodeId, ok, type Result } from '../../util/index.ts';
 import type { CheckResult, Place } from '../rules/executor/executor-state.ts';
 import { groupRefusals } from './group-request.ts';
 import { whyNotAccepted } from './peer-access.ts';
@@ -160,7 +160,7 @@ async function compareSettings(
 
   return {
     reasons: isNodeChosenByUser ? [] : differences.map((text) => reasonOf('tool_version', text)),
-    differs: differences.map((text) => `${text}: ${SETTINGS_REMEDY}`.slice(0, REASON_CHARS_MAX)),
+    differs: differences.map((text) => bounded(`${text}: ${SETTINGS_REMEDY}`, REASON_CHARS_MAX)),
   };
 }
 

@@ -277,7 +277,7 @@ export class OriginEnds {
       notices: noticesOf(active),
       noticesOnPackages: scheduledStageOf(active)?.noticesOnPackages,
       notShownRecently: (notices) =>
-        this.#recurringNotices.takeDue(job, spec.command, projectAndNode, notices, nowMs()),
+        this.#recurringNotices.takeDue(job, spec, projectAndNode, notices, nowMs()),
       staysHere: scheduledStageOf(active)?.staysHere ?? null,
       cancelAsked: endRequest !== null,
       lostBecause: endRequest?.kind === 'cancelled' ? null : endRequest,

@@ -230,7 +230,7 @@ export class EnvironmentFilter {
         const { notices, aboutSecrets, onFailure } = noticesOf(filtered, mentions.has);
         if (hasFailed) return [...notices, ...onFailure];
 
-        const due = this.#recurringNotices.takeDue(job, command, root, notices, nowMs());
+        const due = this.#recurringNotices.takeDue(job, spec, root, notices, nowMs());
         const repeated = submitted.prepared?.isCheckOrBuild === true ? aboutSecrets : null;
         return notices.filter((notice) => notice === repeated || due.includes(notice));
       },

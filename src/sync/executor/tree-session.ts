@@ -1,5 +1,6 @@
 import { basename } from 'node:path';
 import {
+  bounded,
   attemptKey,
   err,
   HOUR_MS,
@@ -182,7 +183,7 @@ export class TreeSession {
 
   #announceFailure(refusal: TreeRefusal): void {
     this.#options.post({ kind: 'unlease', ...this.key, wasted: false });
-    const message = refusal.message.slice(0, REFUSAL_CHARS_MAX);
+    const message = bounded(refusal.message, REFUSAL_CHARS_MAX);
     this.#link.send({ t: 'ws.failed', ...attemptKey(this.key), ...refusal, message });
   }
 
@@ -460,4 +461,4 @@ function oldJobOf({ returns, outputs, prepare, ignored, rules, is_git: isGit }: 
 }
 
 const boundedNotices = (notices: readonly string[]): string[] =>
-  notices.slice(0, NOTICES_MAX).map((notice) => notice.slice(0, REASON_CHARS_MAX));
+  notices.slice(0, NOTICES_MAX).map((notice) => bounded(notice, REASON_CHARS_MAX));

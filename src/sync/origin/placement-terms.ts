@@ -212,7 +212,6 @@ function outwardText(links: readonly string[], dependencies: Survey['dependencie
   return `${shown} ${verb} out of the project, and what is behind ${pronoun} would be missing there (${remedy})`;
 }
 
-/** The text must fit the one line that a shim prints, so that both decisions are seen. */
 function undecidedText(files: readonly string[]): string {
   const shown = files.slice(0, NAMES_SHOWN_MAX);
   const [verb, pronoun] = files.length === 1 ? ['is', 'it'] : ['are', 'them'];

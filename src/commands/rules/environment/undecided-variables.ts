@@ -3,7 +3,6 @@
 import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { cliCommand, quoteWord, type Variables } from '../../../util/index.ts';
 import type { StaysHere } from '../placement-request.ts';
-import type { SecretDecision } from '../secret-files.ts';
 import type { Submitter } from './sent-variables.ts';
 import {
   describesMachine,
@@ -12,8 +11,7 @@ import {
   looksSecret,
 } from './variable-tables.ts';
 
-/** The one line that a shim prints has room for a reason of this length. */
-const REASON_CHARS_MAX = 140;
+const NAMES_SHOWN_MAX = 5;
 
 /**
  * The withheld variables that keep a command here if it may use them. Most of those with a path
@@ -36,7 +34,7 @@ export function undecidedVariables(
 }
 
 /**
- * Null if there are no names. Those for which the line has no room are named after the decision.
+ * Null if there are no names. Of many, the further ones are named after the decision.
  * @param wasSearched false if the names count only because the search of the sources has failed
  */
 export function stayForVariables(
@@ -51,28 +49,19 @@ export function stayForVariables(
     (name) => looksSecret(name, variables[name] ?? '') && !isAgentCredential(name, variables),
   );
   const decision = secrets.length > 0 ? 'send' : 'skip';
-  const words = (secrets.length > 0 ? secrets : names).map(wordFor);
+  const words = (secrets.length > 0 ? secrets : names).slice(0, NAMES_SHOWN_MAX).map(wordFor);
 
-  const texts = words.flatMap((_, left) =>
-    wordingsOf(decision, words.slice(0, words.length - left), wasSearched),
-  );
-  const fitting = texts.find((text) => text.length <= REASON_CHARS_MAX);
-  return { code: 'secrets', text: fitting ?? texts.at(-1) ?? '' };
+  const [what, pronoun] =
+    words.length === 1 ? ['a withheld variable', 'it'] : ['withheld variables', 'them'];
+  const cause = wasSearched ? `it may use ${what}` : 'the search for variables failed';
+  const command = cliCommand(`secrets ${decision} ${words.join(' ')}`);
+  const effect =
+    decision === 'send'
+      ? `sends ${pronoun}, \`secrets skip\` leaves ${pronoun} out`
+      : 'lets it run elsewhere without';
+  return { code: 'secrets', text: `${cause} (\`${command}\` ${effect})` };
 }
 
 /** `meshwork secrets` takes a name with small letters for a file, unless it begins with `$`. */
 const wordFor = (name: string): string =>
   name === name.toUpperCase() ? name : quoteWord(`$${name}`);
-
-/** The reason with its remedy, in a long form and a short one. */
-function wordingsOf(decision: SecretDecision, words: string[], wasSearched: boolean): string[] {
-  const [what, pronoun] =
-    words.length === 1 ? ['a withheld variable', 'it'] : ['withheld variables', 'them'];
-  const cause = wasSearched ? `it may use ${what}` : 'the search for variables failed';
-  const command = cliCommand(`secrets ${decision} ${words.join(' ')}`);
-  const endings =
-    decision === 'send'
-      ? [` sends ${pronoun}, \`secrets skip\` leaves ${pronoun} out`, ', or `skip`']
-      : [' lets it run elsewhere without', ''];
-  return endings.map((ending) => `${cause} (\`${command}\`${ending})`);
-}

@@ -1,6 +1,5 @@
 // Decides which notices the record of a job has, and keeps their list within its bounds.
 import { homedir } from 'node:os';
-import type { StaysHere } from '../../../commands/rules/placement-request.ts';
 import {
   type JobRecord,
   NOTICE_CHARS_MAX,
@@ -41,30 +40,30 @@ const isFailure = (outcome: Outcome): boolean =>
 
 const withInstallRemedy = (notice: string): string => `${notice}. ${INSTALL_REMEDY}`;
 
-function whyItRanHere({ wasKeptHere }: JobResult, { staysHere }: RecordContext): string[] {
+/** A failure does not bring this notice again, since a command that ran here has missed nothing. */
+function whyItRanHere(
+  { wasKeptHere }: JobResult,
+  { staysHere, notShownRecently }: RecordContext,
+): string[] {
   // If the command's own words keep it here, there is nothing for the user to decide, and `route`
   // is enough.
-  if (staysHere === null || staysHere.code === 'files') return [];
-  return wasKeptHere === true ? [staysNotice(staysHere)] : [];
-}
+  if (wasKeptHere !== true || staysHere === null || staysHere.code === 'files') return [];
 
-/**
- * The first sentence is enough for a notice. `route` has the whole text, such as the largest
- * folders.
- */
-const staysNotice = ({ text }: StaysHere): string => `ran here: ${text.split('. ')[0] ?? text}`;
+  // That a large folder has grown is no news.
+  const withoutSizes = staysHere.text.replaceAll(/\b\d[\d.,]*/g, '');
+  return notShownRecently?.([withoutSizes]).length === 0 ? [] : [`ran here: ${staysHere.text}`];
+}
 
 /** Drops the notices that apply to every command of the project and were shown recently. */
 function withoutRecentlyShown(
   notices: readonly string[],
   place: AttemptPlace,
-  { staysHere, noticesOnPackages = [], notShownRecently }: RecordContext,
+  { noticesOnPackages = [], notShownRecently }: RecordContext,
 ): string[] {
   const aboutNode = (place.differs ?? [])
     .filter((text) => text !== place.tunnelPhrase)
     .map((text) => `${place.name} ${text}`);
-  const aboutSync = staysHere?.code === 'sync' ? [staysNotice(staysHere)] : [];
-  const aboutProject = [...aboutNode, ...aboutSync, ...noticesOnPackages.map(withInstallRemedy)];
+  const aboutProject = [...aboutNode, ...noticesOnPackages.map(withInstallRemedy)];
   const isRecurring = (notice: string): boolean => aboutProject.includes(notice);
 
   const recurring = notices.filter(isRecurring);

@@ -1,13 +1,13 @@
 import { type JobId, RecentMap } from '../../../util/index.ts';
-import type { Command } from '../../../protocol/jobs/job-spec.ts';
+import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 
 /** Notices that hold for every job of a project are repeated after this time. */
 const REPEAT_MS = 30 * 60_000;
 const KEPT_MAX = 256;
 
 /**
- * Limits how often a project's recurring notices are shown, or a batch would repeat each for every
- * job.
+ * Limits how often a project's recurring notices are shown. Each session of an agent and each
+ * terminal gets them once, since it has not read what another was told.
  */
 export class RepeatedNotices {
   readonly #reported = new RecentMap<string, { readonly job: JobId; readonly atMs: number }>(
@@ -20,14 +20,16 @@ export class RepeatedNotices {
    */
   takeDue(
     job: JobId,
-    command: Command,
+    { command, submitter }: Pick<JobSpec, 'command' | 'submitter'>,
     projectKey: string,
     notices: readonly string[],
     atMs: number,
   ): string[] {
     const isGit = /\bgit\b/.test(command.kind === 'line' ? command.line : command.argv.join(' '));
+    // A caller without a session is named by its shell, which may be a new one for each command.
+    const reader = submitter.startsWith('cli:') ? '' : submitter;
     return notices.filter((text) => {
-      const key = `${projectKey}\0${text}`;
+      const key = `${reader}\0${projectKey}\0${text}`;
       const reported = this.#reported.get(key);
       // This job's files are being sent a second time, so the job keeps the notice that it got the
       // first time.

@@ -31,13 +31,7 @@ export function takeNoticesOfProject(
   scanned: JobProject,
 ): string[] {
   const { project, survey } = scanned;
-  const due = recurringNotices.takeDue(
-    key.job,
-    spec.command,
-    project.key,
-    survey.recurring,
-    nowMs(),
-  );
+  const due = recurringNotices.takeDue(key.job, spec, project.key, survey.recurring, nowMs());
   return [...survey.notices, ...due, ...unsyncedNotices(scanned)];
 }
 

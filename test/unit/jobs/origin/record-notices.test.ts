@@ -20,6 +20,12 @@ test('the last line of too many notices counts all that had no room, also later 
   expect(notices).toEqual([...oneTooMany.slice(0, NOTICES_MAX - 1), 'and 3 more notices']);
 });
 
+test('a notice that is too long for a record keeps the remedy at its end', () => {
+  const { notices } = withNotices(RECORD, [`a cause ${'long '.repeat(500)}: \`fix\` mends it`]);
+
+  expect(notices).toEqual([expect.stringMatching(/^a cause .*….*: `fix` mends it$/)]);
+});
+
 test("after apply a record loses its own job's remedies, however they are worded", () => {
   const told = withNoticesOfRounds(RECORD, {
     notices: ['own remedy', 'remedy of another job', 'no remedy'],

@@ -1,12 +1,10 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
-import { inOneLine } from '../../../../src/cli/run/one-line.ts';
+import { describe, expect, it } from 'vitest';
 import type { SecretDecision } from '../../../../src/commands/rules/secret-files.ts';
 import { EnvironmentFilter } from '../../../../src/jobs/origin/sent-environment.ts';
 import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import type { JobId, NodeId } from '../../../../src/util/ids.ts';
-import { setCommandHome } from '../../../../src/util/meshwork-command.ts';
 import { gitEnvironment, gitRunner } from '../../../fixtures/git-repositories.ts';
 import { lineSpec } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
@@ -136,16 +134,11 @@ describe('what keeps a command here', () => {
     expect(await projectWith(setting).whyStay()).toBeNull();
   });
 
-  it.each([
-    { names: ['NEXT_PUBLIC_STRIPE_PUBLISHABLE_TEST_KEY'], home: null },
-    { names: ['A', 'B', 'C'].map((shop) => `VITE_${shop}_SENTRY_AUTH_TOKEN`), home: null },
-    { names: ['VITE_MAPS_KEY'], home: '/var/lib/somebody/nodes/meshwork-at-work' },
-  ])("a shim's one line has both decisions about $names uncut", async ({ names, home }) => {
-    setCommandHome(home);
-    onTestFinished(() => setCommandHome(null));
-    const environment = Object.fromEntries(names.map((name) => [name, 'hush']));
-    const notice = `ran here: ${await projectWith({ environment }).whyStay()}`;
-    expect(inOneLine([notice], '')).toMatch(/`meshwork secrets send .*skip`.*\)$/);
+  it('the reason for which a command stays has both decisions about its variables', async () => {
+    const environment = { VITE_A_TOKEN: 'hush', VITE_B_TOKEN: 'hush' };
+    expect(await projectWith({ environment }).whyStay()).toMatch(
+      /`meshwork secrets send VITE_A_TOKEN VITE_B_TOKEN` sends them, `secrets skip`/,
+    );
   });
 });
 

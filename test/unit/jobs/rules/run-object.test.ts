@@ -10,6 +10,7 @@ import {
   liveRecordOf,
   recordOf,
 } from '../../../../src/jobs/origin/records/job-records.ts';
+import { RepeatedNotices } from '../../../../src/sync/origin/start/repeated-notices.ts';
 import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
 import { jobRecordSchema } from '../../../../src/protocol/jobs/job-record.ts';
 import {
@@ -432,8 +433,29 @@ test('a notice says what of the project kept a job here, if that alone did', () 
   const noticesFor = (route: { readonly wasKeptHere: boolean }): readonly string[] =>
     recordOf({ ...ended({ kind: 'exited', code: 0 }), ...route }, { ...CONTEXT, staysHere })
       .notices;
-  expect(noticesFor({ wasKeptHere: true })).toEqual(['ran here: the project has 9 files']);
+  expect(noticesFor({ wasKeptHere: true })).toEqual([`ran here: ${staysHere.text}`]);
   expect(noticesFor({ wasKeptHere: false })).toEqual([]);
+});
+
+test.each([
+  { next: 'passes', exitCode: 0, size: '300.0 MiB' },
+  { next: 'fails', exitCode: 1, size: '300.0 MiB' },
+  { next: 'finds the folder larger', exitCode: 0, size: '310.5 MiB' },
+])('what keeps jobs here is not said again to a job that $next', ({ exitCode, size }) => {
+  const repeated = new RepeatedNotices();
+  const spec = { ...CONTEXT.spec, submitter: 'claude:one' };
+  const noticesOf = (job: string, code: number, text: string): readonly string[] =>
+    recordOf(
+      { ...ended({ kind: 'exited', code }), wasKeptHere: true },
+      {
+        ...CONTEXT,
+        staysHere: { code: 'products', text },
+        notShownRecently: (notices) => repeated.takeDue(job as JobId, spec, 'app', notices, 0),
+      },
+    ).notices;
+
+  expect(noticesOf('first', 0, 'cache (300.0 MiB) is too large')).toHaveLength(1);
+  expect(noticesOf('next', exitCode, `cache (${size}) is too large`)).toEqual([]);
 });
 
 test('only a notice on differing packages gets the remedy of installing anew', () => {

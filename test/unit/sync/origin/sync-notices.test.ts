@@ -4,7 +4,6 @@ import type { ProjectSync } from '../../../../src/jobs/origin/shared-state.ts';
 import { progressText, shareDone } from '../../../../src/sync/origin/start/progress-text.ts';
 import { RepeatedNotices } from '../../../../src/sync/origin/start/repeated-notices.ts';
 import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
-import type { Command } from '../../../../src/protocol/jobs/job-spec.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { LOAD } from '../../jobs/rules/scheduling/nodes.ts';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
@@ -130,7 +129,7 @@ test('the progress of files that only get new times names no megabytes', () => {
 const MINUTE_MS = 60_000;
 const REPEAT_MS = 30 * MINUTE_MS;
 const REMEMBERED_MAX = 256;
-const make: Command = { kind: 'argv', argv: ['make'] };
+const make = specOf({ submitter: 'cli:100' });
 
 const STANDING = ['one', 'two'];
 
@@ -149,6 +148,13 @@ test('a standing notice is not repeated for the next job', () => {
   expect(shownOnce().takeDue(jobId(2), make, 'p', STANDING, 1000)).toEqual([]);
 });
 
+test.each([
+  { to: 'a new session of an agent', submitter: 'claude:new', shown: STANDING },
+  { to: 'the next shell of a caller without a session', submitter: 'cli:101', shown: [] },
+])('$to is shown these standing notices again: $shown', ({ submitter, shown }) => {
+  expect(shownOnce().takeDue(jobId(2), { ...make, submitter }, 'p', STANDING, 1000)).toEqual(shown);
+});
+
 test('a standing notice stays with its job when the files are sent to another node', () => {
   const notices = shownOnce();
   notices.takeDue(jobId(2), make, 'p', STANDING, 1000);
@@ -156,7 +162,7 @@ test('a standing notice stays with its job when the files are sent to another no
 });
 
 test('a standing notice is repeated for a command that asks git', () => {
-  const askingGit: Command = { kind: 'line', line: 'cd x && git status' };
+  const askingGit = specOf({ ...make, command: { kind: 'line', line: 'cd x && git status' } });
   expect(shownOnce().takeDue(jobId(2), askingGit, 'p', STANDING, 3000)).toEqual(STANDING);
 });
 
