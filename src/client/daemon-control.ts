@@ -70,7 +70,9 @@ export async function checkSettings(home: Home, flags: ConfigFlags): Promise<voi
  * this file.
  */
 export const saveName = async (file: string, name: string): Promise<void> =>
-  (await import('../settings/save-name.ts')).saveName(file, name);
+  (await import('../settings/save-settings.ts')).saveName(file, name);
+export const saveAnyOs = async (file: string): Promise<void> =>
+  (await import('../settings/save-settings.ts')).saveAnyOs(file);
 
 /**
  * The command line of a daemon, as `up` or a service manager starts it. The capture group is its

@@ -11,7 +11,7 @@ import type { SettingsReport } from '../protocol/control-reports.ts';
 import type { Facts, Load } from '../protocol/mesh/facts.ts';
 import type { LoadHistoryReport } from '../protocol/jobs/job-query.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
-import { slotCount } from '../settings/load-config.ts';
+import { currentRouteOs, slotCount } from '../settings/load-config.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { LoadHistory } from './load-history.ts';
 import type { ThisNode } from '../mesh/index.ts';
@@ -154,12 +154,13 @@ export class OwnLoad {
   });
 
   settings(): SettingsReport {
-    const { config, name } = this.#options;
+    const { config, name, home } = this.#options;
     return {
       name,
       listen: formatHostPort(config.listen),
       peers: config.peers.map(formatHostPort),
       mdns: config.mdns,
+      route_os: currentRouteOs(home.config, config),
       notify: config.notify,
       slots: this.facts().slots,
       labels: config.labels,

@@ -311,6 +311,7 @@ export interface SettingsReport {
   readonly listen: string;
   readonly peers: readonly string[];
   readonly mdns: boolean;
+  readonly route_os?: 'same' | 'any';
   /** Whether `run` and `map` send the terminal a notification. */
   readonly notify?: boolean;
   readonly slots: number;

@@ -180,6 +180,7 @@ const sections = {
     other: patterns('words that a command begins with'),
     light: patterns('words that a command begins with'),
   }),
+  route: section({ os: choice(['same', 'any'], 'same') }),
   mcp: section({
     allow_destructive: flag(false),
     roots: list(pathText.refine(isAbsolutePath), MCP_ROOTS_MAX, 'absolute paths of folders'),

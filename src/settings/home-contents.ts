@@ -35,6 +35,7 @@ const NODE_FILES = new Set([
   KEY,
   'agents.log',
   'audit.log',
+  // Only earlier releases write this one.
   'builder-hint-given',
   'control.sock',
   'daemon.log',

@@ -61,8 +61,6 @@ const HOME_PATHS = {
   lineage: 'lineage.json',
   service: 'service.json',
   drained: 'drained',
-  /** Exists once `status` has said why a Linux builder stands idle. */
-  builderHintGiven: 'builder-hint-given',
   /** The folders around its files that meshwork has made, and may remove once they are empty. */
   madeFolders: 'made-folders',
 };

@@ -9,7 +9,7 @@
 //
 // `home-paths.ts` names every file of a node. `ensure-home.ts` makes their folder, `remove-home.ts`
 // removes it, and `daemon-lock.ts` lets one daemon at a time use it.
-import { isNodeName, MeshError, NODE_NAME_CHARS_MAX } from '../util/index.ts';
+import { hasCode, isNodeName, MeshError, NODE_NAME_CHARS_MAX } from '../util/index.ts';
 import {
   type Config,
   configSchema,
@@ -58,6 +58,20 @@ export function loadConfig(file: string, env: NodeJS.ProcessEnv, flags: ConfigFl
 
   const merged = mergeFlags(merge(fromFile, fromEnv), flags);
   return { config: check(merged, (key) => FLAG_NAMES[key] ?? key), warnings };
+}
+
+/**
+ * `route.os` as it is set now. It is the one setting that needs no restart, since `add`, `join` and
+ * the route of a job advise it in the middle of work.
+ * @param atStart holds while the settings have a fault
+ */
+export function currentRouteOs(file: string, atStart: Config): Config['route']['os'] {
+  try {
+    return loadConfig(file, process.env).config.route.os;
+  } catch (error) {
+    if (!hasCode(error, 'bad_config')) throw error;
+    return atStart.route.os;
+  }
 }
 
 /**

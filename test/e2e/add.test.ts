@@ -12,9 +12,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { copyPackage } from '../../src/client/program-folder.ts';
+import { atTerminal } from '../fixtures/at-terminal.ts';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, isAlive, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { OTHER_OS } from '../fixtures/other-platform.ts';
 import { stepsInOrder } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
@@ -333,6 +335,21 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     const { code, said, hasLocal } = await uninstalled();
     expect(code, said).toBe(0);
     expect(hasLocal, said).toBe(false);
+  });
+});
+
+describe.skipIf(lacks('sshd'))('add, at a terminal', () => {
+  const made = machineAndNode({ alone: false });
+
+  it('`add` offers to send checks to a node of another platform, and notes a yes', async () => {
+    const { box, desk } = made;
+    desk.setFacts({ os: OTHER_OS });
+    await desk.sees('its other system', ({ nodes }) => nodes[0]?.['os'] === OTHER_OS);
+
+    const env = { PATH: box.path };
+    const { code } = await atTerminal(desk, ['add', 'box'], [['[y/N]', 'y\r']], { env });
+    const settings = readFileSync(join(desk.home, 'config.toml'), 'utf8');
+    expect({ code, settings }).toEqual({ code: 0, settings: '[route]\nos = "any"\n' });
   });
 });
 

@@ -1,60 +1,144 @@
-import { rmSync } from 'node:fs';
-import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
-import { writtenPaths } from '../../src/settings/home-contents.ts';
-import { resolveHome } from '../../src/settings/home-paths.ts';
+// A Mac and a Linux builder: how the user learns that the builder gets no work, and allows it.
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import type { ExplainReport } from '../../src/protocol/control-reports.ts';
+import type { Check } from '../../src/protocol/doctor.ts';
+import { atTerminal } from '../fixtures/at-terminal.ts';
 import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
 
-const HINT = 'stands idle';
+const ANY = '[route]\nos = "any"\n';
+const SAME = '[route]\nos = "same"\n';
+const QUESTION = '[y/N]';
 
 let mesh: TestMesh;
 let mac: TestNode;
+let builder: TestNode;
+let projects = 0;
+
+const settingsOf = (node: TestNode): string => join(node.home, 'config.toml');
 
 beforeAll(async () => {
   mesh = await TestMesh.start(['mac', 'builder'], {
     facts: { mac: { os: 'darwin', arch: 'arm64' }, builder: { os: 'linux', arch: 'x64' } },
   });
   mac = mesh.node('mac');
+  builder = mesh.node('builder');
 });
-beforeEach(async () => {
-  rmSync(resolveHome(mac.home, {}).builderHintGiven, { force: true });
-  await mesh.linked();
+beforeEach(() => {
+  for (const node of mesh.nodes) rmSync(settingsOf(node), { force: true });
 });
 afterAll(() => mesh.stop());
 
-it('`status` on a Mac says once that the Linux builder stands idle, and how to use it', async () => {
-  expect(await mac.must(['status'])).toMatch(
-    /^! builder stands idle.*\[route\] os = "any".*meshwork run --os linux/m,
+async function explained(ofProject: string, line = './check.sh'): Promise<ExplainReport> {
+  const cwd = mesh.folder(`app${(projects += 1)}`);
+  writeTree(cwd, { '.meshwork.toml': ofProject, 'check.sh': '', 'render.sh': '' });
+  return (await mac.json(['explain', '--', line], { cwd })) as ExplainReport;
+}
+
+const mayGoToBuilder = ({ candidates }: ExplainReport): boolean =>
+  candidates.some(({ name }) => name === 'builder');
+
+describe('[route] os', () => {
+  it.each([
+    { machine: '', project: '', goes: false },
+    { machine: ANY, project: '', goes: true },
+    { machine: ANY, project: SAME, goes: false },
+    { machine: SAME, project: ANY, goes: true },
+    { machine: 'a fault', project: '', goes: false },
+  ])(
+    'with $machine for the machine and $project for the project, a check may go to the builder without a restart: $goes',
+    async ({ machine, project, goes }) => {
+      writeFileSync(settingsOf(mac), machine);
+      expect(mayGoToBuilder(await explained(project))).toBe(goes);
+    },
   );
-  expect(await mac.must(['status'])).not.toContain(HINT);
-});
 
-it('the note that the hint about a builder was given is among the files that go with the node', async () => {
-  await mac.must(['status']);
-  const isOfNode = true;
-  const removedWithNode = writtenPaths(mac.home, isOfNode);
-  expect(removedWithNode).toContain('builder-hint-given');
-});
-
-it('`status --json` and `status --short` neither give nor use up the hint about a builder', async () => {
-  expect(JSON.stringify(await mac.json(['status']))).not.toContain(HINT);
-  expect(await mac.must(['status', '--short'])).not.toContain(HINT);
-  expect(await mac.must(['status'])).toContain(HINT);
-});
-
-it('`status` on Linux gives no hint about a builder', async () => {
-  expect(await mesh.node('builder').must(['status'])).not.toContain(HINT);
-});
-
-it('`status` does not advise a builder that is drained', async () => {
-  await mesh.node('builder').must(['drain']);
-  onTestFinished(async () => {
-    await mesh.node('builder').must(['undrain']);
-    await mac.sees('the end of the drain', ({ nodes }) =>
-      nodes.every((node) => node['draining'] !== true),
-    );
+  it('the setting of the machine lets nothing but checks go to another platform', async () => {
+    writeFileSync(settingsOf(mac), ANY);
+    expect(mayGoToBuilder(await explained('', './render.sh'))).toBe(false);
   });
-  await mac.sees('the drained builder', ({ nodes }) =>
-    nodes.some((node) => node['draining'] === true),
+
+  it.each([
+    { project: '', line: './check.sh', end: " in .meshwork.toml or this machine's config.toml)" },
+    { project: SAME, line: './check.sh', end: '[route] os = "any" in .meshwork.toml)' },
+    { project: '', line: './render.sh', end: '(--os any would allow it)' },
+  ])(
+    'the route of $line names only the places where the setting would help, if the project has $project',
+    async ({ project, line, end }) => {
+      expect((await explained(project, line)).route).toContain(end);
+    },
   );
-  expect(await mac.must(['status'])).not.toContain(HINT);
+});
+
+describe('doctor', () => {
+  async function platformChecks(): Promise<Check[]> {
+    const { stdout } = await mac.run(['--json', 'doctor']);
+    const { checks } = JSON.parse(stdout.toString()) as { checks: Check[] };
+    return checks.filter(({ name }) => name === 'platform');
+  }
+
+  it('`doctor` names a node that gets no work for its platform, with the step and as no fault', async () => {
+    const remedy = expect.stringContaining(`[route] os = "any" into ${settingsOf(mac)}`);
+    expect(await platformChecks()).toMatchObject([{ node: 'builder', ok: true, remedy }]);
+  });
+
+  it('`doctor` says nothing of platforms once the machine allows others', async () => {
+    writeFileSync(settingsOf(mac), ANY);
+    expect(await platformChecks()).toEqual([]);
+  });
+});
+
+describe('join', () => {
+  /** Takes the node out of the mesh, and gives the token by which it can come back. */
+  async function tokenAfterLeaving(node: TestNode): Promise<string> {
+    await mesh.linked();
+    const other = node === mac ? builder : mac;
+    await node.must(['leave', '--force']);
+    await other.must(['leave', '--force']);
+    return other.token();
+  }
+
+  it('`join` at a terminal offers other platforms after a pasted token, and a yes holds at once', async () => {
+    const token = await tokenAfterLeaving(mac);
+    writeFileSync(settingsOf(mac), '# mine\n');
+    const { code } = await atTerminal(
+      mac,
+      ['join'],
+      [
+        ['Token', `${token}\r`],
+        [QUESTION, 'y\r'],
+      ],
+    );
+    await mesh.linked();
+    expect({ code, settings: readFileSync(settingsOf(mac), 'utf8') }).toEqual({
+      code: 0,
+      settings: `# mine\n\n${ANY}`,
+    });
+    expect(mayGoToBuilder(await explained(''))).toBe(true);
+  });
+
+  it.each([
+    { key: 'Enter', keys: '\r' },
+    { key: 'Ctrl-C', keys: '\x03' },
+  ])(
+    '`join` on the builder says what to do on the Mac, and sets nothing after $key',
+    async ({ keys }) => {
+      const token = await tokenAfterLeaving(builder);
+      const { code, shown } = await atTerminal(builder, ['join', token], [[QUESTION, keys]]);
+      expect(shown).toMatch(/To let mac .* send tests and checks to builder, write .* there/);
+      expect({ code, isSet: existsSync(settingsOf(builder)) }).toEqual({ code: 0, isSet: false });
+    },
+  );
+
+  it('`join --json` at a terminal asks nothing', async () => {
+    const { shown } = await atTerminal(mac, ['--json', 'join', await tokenAfterLeaving(mac)]);
+    expect(JSON.parse(shown)).toMatchObject({ inviter: 'builder' });
+  });
+
+  it('`join` without a terminal says nothing of platforms', async () => {
+    const { stdout, stderr } = await mac.run(['join', await tokenAfterLeaving(mac)]);
+    expect(`${stdout}${stderr}`).not.toContain('[route]');
+  });
 });

@@ -13,6 +13,7 @@ import { type CliContext, askDaemon, withDaemon } from '../command-context.ts';
 import { printAnswer, printReport, nameAndId } from '../output/print.ts';
 import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
 import { flagWords } from './up-flags.ts';
+import { offerOtherPlatforms } from './platform-offer.ts';
 import { restartDaemon } from './restart-command.ts';
 import { tokenOf } from './token-input.ts';
 
@@ -113,6 +114,7 @@ export async function joinCommand(
   if (name !== undefined) await takeName(context, name);
   const done = `joined the mesh of ${nameAndId(joined.inviter, joined.inviter_id)}`;
   printAnswer(context, joined, [done, ...joined.notices]);
+  await offerOtherPlatforms(context, null);
 }
 
 function checkPeers(peers: readonly string[]): void {

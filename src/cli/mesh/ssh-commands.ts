@@ -15,6 +15,7 @@ import { reportFailure } from '../run/own-failures.ts';
 import { nameAndId, printAnswer } from '../output/print.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 import type { AddOptions, AddResult } from '../add/shared-steps.ts';
+import { offerOtherPlatforms } from './platform-offer.ts';
 
 export function addAddCommand(program: CliCommand): void {
   program
@@ -65,6 +66,7 @@ async function addCommand(context: CliContext, host: string, options: AddOptions
   }
 
   printAnswer(context, added, [addedText(added), ...added.notices]);
+  if (added.change === 'added') await offerOtherPlatforms(context, added.node);
   return 0;
 }
 

@@ -38,7 +38,8 @@ async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string>
 
   let text = '';
   let readChars = 0;
-  for await (const chunk of stdin) {
+  // A question may follow at a terminal, so that stays open.
+  for await (const chunk of stdin.iterator({ destroyOnReturn: stdin.isTTY !== true })) {
     readChars += String(chunk).length;
     text = `${text}${String(chunk)}`.trimStart();
     // At a terminal nothing more comes after an empty line.

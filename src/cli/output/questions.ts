@@ -8,11 +8,8 @@ import { MeshError } from '../../util/index.ts';
  */
 const ABORTED = '\x03';
 
-/**
- * Asks the person at the terminal once.
- * @throws MeshError `refused` unless the answer is yes
- */
-export async function requireYes(question: string): Promise<void> {
+/** Asks the person at the terminal once. */
+export async function saysYes(question: string): Promise<boolean> {
   const { createInterface } = await import('node:readline/promises');
   const lines = createInterface({ input: process.stdin, output: process.stderr });
   try {
@@ -23,10 +20,15 @@ export async function requireYes(question: string): Promise<void> {
       () => ABORTED,
     );
     if (answer === ABORTED) process.stderr.write('\n');
-    if (!/^y(?:es)?$/i.test(answer.trim())) throw new MeshError('refused', 'nothing was changed');
+    return /^y(?:es)?$/i.test(answer.trim());
   } finally {
     lines.close();
   }
+}
+
+/** @throws MeshError `refused` unless the answer is yes */
+export async function requireYes(question: string): Promise<void> {
+  if (!(await saysYes(question))) throw new MeshError('refused', 'nothing was changed');
 }
 
 /**

@@ -12,7 +12,6 @@ import {
   printText,
   terminalColumns,
 } from '../output/print.ts';
-import { withIdleBuilderHint } from './idle-builder-hint.ts';
 import { statusView, shortStatus } from './status-view.ts';
 
 const WATCH_MS = 1000;
@@ -49,12 +48,8 @@ async function showShort({ connect }: CliContext, node?: string): Promise<void> 
   printLine(shortStatus(status, only));
 }
 
-async function showOnce(api: ApiClient, { json, home }: CliContext, node?: string): Promise<void> {
-  const mesh = await api.call('status', {});
-  // A hint that is given only once must not be spent on a script, or on the view of one node.
-  const isOverview = !json && node === undefined;
-  const shown = isOverview ? withIdleBuilderHint(mesh, home.builderHintGiven) : mesh;
-  await printStatus(api, shown, json ? 'json' : 'text', node);
+async function showOnce(api: ApiClient, { json }: CliContext, node?: string): Promise<void> {
+  await printStatus(api, await api.call('status', {}), json ? 'json' : 'text', node);
 }
 
 type Form = 'json' | 'json lines' | 'text' | 'redrawn screen';

@@ -167,13 +167,10 @@ export interface WorkspaceTerms {
    * none.
    */
   readonly imagesAt: NodeId | null;
-  /** The project's settings let this command run on any platform. */
+  /** The settings let this command run on any platform. */
   readonly runsAnywhere: boolean;
-  /**
-   * The project's settings let tests and checks run on any platform, whether this command is one or
-   * not.
-   */
-  readonly checksRunAnywhere: boolean;
+  /** The setting that would let it, and where to write that. Absent if there is none. */
+  readonly routeSetting?: string;
   /**
    * If the command's purpose is to build machine code, why what that node builds could not be
    * brought back; else null. The text completes "the node …".
@@ -195,7 +192,6 @@ export const NEUTRAL_TERMS: WorkspaceTerms = {
   productsAt: null,
   imagesAt: null,
   runsAnywhere: false,
-  checksRunAnywhere: false,
   whyBuildsInVain: () => null,
 };
 

@@ -29,6 +29,7 @@ import {
   settingsFindings,
 } from './stored-files.ts';
 import { TRIAL, trialChecks } from './trial.ts';
+import { platformChecks } from './platforms.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import { holderOf } from '../../settings/daemon-lock.ts';
 import { programHash } from '../../platform/program-hash.ts';
@@ -57,7 +58,7 @@ export async function examine(
 
     const ofMachine = await machineFindings(home, config, daemon, checkAgents);
     const own = [nodeVersionFinding(), daemon.finding, ...settings.findings, ...ofMachine];
-    const ofMesh = await meshChecks(daemon, ownName);
+    const ofMesh = await meshChecks(daemon, ownName, home);
     const tried = trial === null ? [] : await tryNodes(daemon, ownName, config, trial);
     return groupedByNode([...own.map((one) => checkOf(ownName, one)), ...ofMesh, ...tried]);
   } finally {
@@ -101,14 +102,21 @@ async function machineFindings(
   return found.flat();
 }
 
-async function meshChecks({ api, report }: DaemonReport, ownName: string): Promise<Check[]> {
+async function meshChecks(
+  { api, report }: DaemonReport,
+  ownName: string,
+  home: Home,
+): Promise<Check[]> {
   if (api === null || report === null) return [];
 
-  const peers = await peerChecks(api, report);
-  const builds = await buildChecks(api).catch((error: unknown) => [
-    checkOf(ownName, failedCheck('builds', error)),
-  ]);
-  return [...doubleChecks(report), ...peers, ...builds];
+  const orFault = (name: string, checks: Promise<Check[]>): Promise<Check[]> =>
+    checks.catch((error: unknown) => [checkOf(ownName, failedCheck(name, error))]);
+  return [
+    ...doubleChecks(report),
+    ...(await peerChecks(api, report)),
+    ...(await orFault('platform', platformChecks(api, home.config))),
+    ...(await orFault('builds', buildChecks(api))),
+  ];
 }
 
 async function tryNodes(

@@ -28,6 +28,8 @@ interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
   readonly scanned: JobProject;
   readonly purpose: Purpose;
   readonly acceptsAnyPlatform: boolean;
+  /** `route.os` of config.toml. */
+  readonly machinesRouteOs: () => 'same' | 'any';
   /** The newest products of the project, if they are on another node. */
   readonly productsAt: ProductsAt | null;
   /** By node, how its install of the dependencies has lately differed from the one here. */
@@ -43,13 +45,12 @@ type Transfer = SendCosts['withBuilds'];
 
 export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
   const { scanned, purpose, productsAt, imagesAt } = facts;
-  const { project, survey, settings, sync } = scanned;
+  const { project, survey, sync } = scanned;
   // A job that accepts any platform also accepts a build made there.
   const neededBuild = facts.acceptsAnyPlatform ? undefined : buildsNamedBy(scanned)[0];
   const isBuildWantedHere =
     (purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0) ||
     (scanned.wantsBuildHere && survey.builds.length > 0);
-  const checksRunAnywhere = settings.route.os === 'any';
 
   return {
     staysHere:
@@ -64,10 +65,24 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
     whyAvoided: (node) => whyAvoided(facts, node, neededBuild),
     productsAt,
     imagesAt,
-    runsAnywhere: purpose === 'check' && checksRunAnywhere && settings.ship.ignored.length === 0,
-    checksRunAnywhere,
+    ...platformTermsOf(facts),
     whyBuildsInVain: (node) => (isBuildWantedHere ? facts.placeDifference(node) : null),
   };
+}
+
+/** What `[route] os` means for the command. The project's setting wins over the machine's. */
+function platformTermsOf({
+  scanned: { settings },
+  purpose,
+  machinesRouteOs,
+}: PlacementFacts): Pick<WorkspaceTerms, 'runsAnywhere' | 'routeSetting'> {
+  if (purpose !== 'check' || settings.ship.ignored.length > 0) return { runsAnywhere: false };
+
+  const { os } = settings.route;
+  if ((os ?? machinesRouteOs()) === 'any') return { runsAnywhere: true };
+  const files =
+    os === undefined ? ".meshwork.toml or this machine's config.toml" : '.meshwork.toml';
+  return { runsAnywhere: false, routeSetting: `[route] os = "any" in ${files}` };
 }
 
 export type Refusal = ScanRefusal | { readonly code: 'needs_prepare'; readonly message: string };

@@ -57,6 +57,7 @@ import {
   stepsBeforeCommand,
 } from './job-project.ts';
 import { hashOfFiles } from './lockfile-hash.ts';
+import { currentRouteOs } from '../../settings/load-config.ts';
 import { cannotBeSent, placementTermsOf, type Refusal } from './placement-terms.ts';
 import { ProducingJobs, staleProductsNotice } from './products-elsewhere.ts';
 import { decisionsOf, patternOf, rootsOf, settingsOf } from './joined-folders.ts';
@@ -222,12 +223,13 @@ export class ProjectService {
     scanned: JobProject,
     { spec, classified }: Submission,
   ): Promise<WorkspaceTerms> {
-    const { registry, receiverOf } = this.#options;
+    const { registry, receiverOf, home, config } = this.#options;
     const installDifferences = await this.installs.differences(scanned);
     return placementTermsOf({
       scanned,
       purpose: classified.purpose,
       acceptsAnyPlatform: spec.requires.os === 'any',
+      machinesRouteOs: () => currentRouteOs(home.config, config),
       installDifferences,
       productsAt: registry.productsAt(scanned.project),
       imagesAt: registry.imagesAt(scanned.project),

@@ -98,7 +98,8 @@ const locks = z
 const sections = {
   prepare: { run, inputs: paths, makes: paths },
   route: {
-    os: z.enum(['same', 'any']).default('same').register(accepts, { text: '"same" or "any"' }),
+    // If it is absent, the setting of the machine holds.
+    os: z.enum(['same', 'any']).optional().register(accepts, { text: '"same" or "any"' }),
   },
   split: {
     auto: z.boolean().default(false).register(accepts, { text: 'true or false' }),

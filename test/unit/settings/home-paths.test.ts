@@ -15,7 +15,7 @@ import { ensureHome } from '../../../src/settings/ensure-home.ts';
 import { homeAt, resolveHome } from '../../../src/settings/home-paths.ts';
 import { removeHome } from '../../../src/settings/remove-home.ts';
 import { SOCKET_PATH_BYTES_MAX, socketAddress } from '../../../src/settings/socket-address.ts';
-import { saveName } from '../../../src/settings/save-name.ts';
+import { saveName } from '../../../src/settings/save-settings.ts';
 import { filesBelow, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -65,10 +65,8 @@ function whyLeftOut({ request, nodes, rejected }: Findings, hasProductsNote: boo
       ...node,
       name: calledInRoute({ name: node.name, isSelf: node.id === self }),
     }));
-  const settingHint =
-    request.workspace?.checksRunAnywhere === false
-      ? ', and so would [route] os = "any" in .meshwork.toml for tests and checks'
-      : '';
+  const setting = request.workspace?.routeSetting;
+  const settingHint = setting === undefined ? '' : `, and so would ${setting}`;
   return leftOutText(leftOut, `--os any would allow it${settingHint}`);
 }
 

@@ -15,7 +15,7 @@ const DEFAULTS = {
   outputs: [],
   locks: {},
   prepare: { run: null, inputs: [], makes: [] },
-  route: { os: 'same' },
+  route: {},
   split: { auto: false, independent: false, list: null, run: null, junit: null, command: null },
   ship: { ignored: [], include: [], exclude: [], git: true },
 };

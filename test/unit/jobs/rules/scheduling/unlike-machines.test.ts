@@ -160,7 +160,7 @@ describe('what can not bring its products home', () => {
 
   test('a check stays on its platform, with a route that names the setting for others', () => {
     expect(decide({}).nodes).toEqual(['here', 'laptop']);
-    expect(decide({}).text).toContain('[route] os = "any" in .meshwork.toml');
+    expect(decide({}, { routeSetting: 'a setting' }).text).toContain('and so would a setting');
   });
 
   test('a check goes to other platforms if the project says so', () => {

@@ -1,7 +1,7 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { saveName } from '../../../src/settings/save-name.ts';
+import { saveAnyOs, saveName } from '../../../src/settings/save-settings.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -39,4 +39,40 @@ it.each([
   writeFileSync(file, text);
   expect(() => saveName(file, 'new')).toThrow(fault);
   expect(readFileSync(file, 'utf8')).toBe(text);
+});
+
+it.each([
+  ['no file', null, '[route]\nos = "any"\n'],
+  ['other settings', '# mine\n[log]\n', '# mine\n[log]\n\n[route]\nos = "any"\n'],
+  ['no last line feed', 'slots = 2 # two', 'slots = 2 # two\n\n[route]\nos = "any"\n'],
+  [
+    'the default',
+    '[route]\n  os = "same" # same\n[log]\n',
+    '[route]\n  os = "any" # same\n[log]\n',
+  ],
+  ['a dotted key', "route.os = 'same'\n", "route.os = 'any'\n"],
+  [
+    'an empty section',
+    '[route] # mine\n# os = "same"\n',
+    '[route] # mine\nos = "any"\n# os = "same"\n',
+  ],
+  ['its words elsewhere', 'name = "same-route"\n', 'name = "same-route"\n\n[route]\nos = "any"\n'],
+  ['line ends of Windows', '[route]\r\n[log]\r\n', '[route]\r\nos = "any"\r\n[log]\r\n'],
+])(
+  'other platforms are allowed in settings with %s, and all else stays',
+  (_what, before, after) => {
+    const file = join(folder(), 'config.toml');
+    if (before !== null) writeFileSync(file, before);
+    saveAnyOs(file);
+    expect(readFileSync(file, 'utf8')).toBe(after);
+  },
+);
+
+it('a setting is saved in the file that config.toml links to', () => {
+  const file = join(folder(), 'config.toml');
+  const target = join(folder(), 'dotfile.toml');
+  writeFileSync(target, '');
+  symlinkSync(target, file);
+  saveAnyOs(file);
+  expect(readFileSync(target, 'utf8')).toContain('os = "any"');
 });
