@@ -39,7 +39,7 @@ export async function explainCommand(
       ? await explainWithOpenFiles(connect, spec, openFds)
       : await askDaemon(connect, 'explain', { spec });
 
-  if (json) printJson({ ...report, kept_here_by: undefined });
+  if (json) printJson({ ...report, kept_here_by: undefined, steps: undefined });
   else printLine(explainView(report));
   return report.error === undefined ? 0 : EXIT_MESHWORK;
 }

@@ -200,6 +200,11 @@ export class LocalNode {
         const isOverloaded = self?.load?.overloaded === true;
         return classOf(spec, this.#services, environment, isOverloaded);
       },
+      ran_long: async ({ spec: { cwd, command }, seconds, busy_share: busyShare }) => {
+        await history.loadProject(cwd);
+        history.record(cwd, command, this.#services.self(), seconds, busyShare);
+        return {};
+      },
       estimate: async ({ cwd, commands }) => ({ seconds: await history.estimates(cwd, commands) }),
     } satisfies Partial<ApiHandlers>;
   }

@@ -177,7 +177,11 @@ export function buildServices(setup: NodeSetup, daemon: NodeServices['daemon']):
 
   const basis = { rules: TOOL_RULES, random, historyOf: history.of };
   services.origin = newOrigin(services, basis);
-  services.originJobs = new OriginService({ ...services, store: openJobStore(setup) });
+  services.originJobs = new OriginService({
+    ...services,
+    store: openJobStore(setup),
+    busyShareOf: (job) => services.executorJobs.memory.busyShareOf(job),
+  });
   services.explain = new ExplainService(services.origin, basis, services.originJobs.send);
 
   services.executor = newExecutor(services);

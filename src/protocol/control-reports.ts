@@ -236,6 +236,8 @@ export interface ExplainReport {
    * this field.
    */
   readonly kept_here_by?: string | undefined;
+  /** What would let one of the rejected nodes take the command. Only `doctor` shows it. */
+  readonly steps?: readonly string[] | undefined;
   /**
    * Expected duration on this node when idle, from earlier runs or by its class; null if no node
    * can run it.
@@ -441,6 +443,7 @@ export interface ApiResults {
     readonly job: string;
   };
   readonly run_in_place: { readonly notices: readonly string[] };
+  readonly ran_long: Readonly<Record<string, never>>;
   /** By the id of each other node; null if `jobs.second_try` is off. */
   readonly circumstances: {
     readonly by_node: Readonly<

@@ -89,6 +89,12 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
    * or has ended.
    */
   request('run_in_place', { spec: jobSpecSchema, exit_code: z.int().nullable() }),
+  /** Reports a long and successful run of a command that needed no job. */
+  request('ran_long', {
+    spec: jobSpecSchema,
+    seconds: z.number().positive().max(1e9),
+    busy_share: z.number().min(0).max(1),
+  }),
   /**
    * Removes the mark that keeps a command on this machine (jobs/origin/history/command-marks.ts),
    * and forgets its failures, so it can be sent again.

@@ -2,11 +2,13 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { LONG_WORK_S } from '../../src/protocol/limits.ts';
 import type { ExplainReport } from '../../src/protocol/control-reports.ts';
 import type { Check } from '../../src/protocol/doctor.ts';
 import { atTerminal } from '../fixtures/at-terminal.ts';
 import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
-import { writeTree } from '../fixtures/temporary-folder.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
+import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 const ANY = '[route]\nos = "any"\n';
 const SAME = '[route]\nos = "same"\n';
@@ -72,21 +74,69 @@ describe('[route] os', () => {
   );
 });
 
-describe('doctor', () => {
-  async function platformChecks(): Promise<Check[]> {
-    const { stdout } = await mac.run(['--json', 'doctor']);
-    const { checks } = JSON.parse(stdout.toString()) as { checks: Check[] };
-    return checks.filter(({ name }) => name === 'platform');
-  }
+async function checksNamed(wanted: string): Promise<Check[]> {
+  const { stdout } = await mac.run(['--json', 'doctor']);
+  const { checks } = JSON.parse(stdout.toString()) as { checks: Check[] };
+  return checks.filter(({ name }) => name === wanted);
+}
 
+describe('doctor', () => {
   it('`doctor` names a node that gets no work for its platform, with the step and as no fault', async () => {
     const remedy = expect.stringContaining(`[route] os = "any" into ${settingsOf(mac)}`);
-    expect(await platformChecks()).toMatchObject([{ node: 'builder', ok: true, remedy }]);
+    expect(await checksNamed('platform')).toMatchObject([{ node: 'builder', ok: true, remedy }]);
   });
 
   it('`doctor` says nothing of platforms once the machine allows others', async () => {
     writeFileSync(settingsOf(mac), ANY);
-    expect(await platformChecks()).toEqual([]);
+    expect(await checksNamed('platform')).toEqual([]);
+  });
+});
+
+describe('commands that take long on the Mac', () => {
+  const MS = (LONG_WORK_S + 1) * 1000;
+  const WORKS = `node -e 'while (performance.now() < ${MS});'`;
+  const WAITS = `node -e 'setTimeout(() => {}, ${MS})'`;
+
+  const afterOneRun = sharedRun(async () => {
+    const cwd = mesh.folder('long');
+    writeTree(cwd, { '.meshwork.toml': '' });
+    const scripts = { 'in-place': WORKS, 'as-job': WORKS, waits: WAITS, 'check.sh': WAITS };
+    for (const [name, line] of Object.entries(scripts)) writeScript(join(cwd, name), line);
+    await Promise.all([
+      mac.must(['run', '--auto', '--', './in-place'], { cwd }),
+      mac.must(['run', '--auto', '--', './waits'], { cwd }),
+      mac.must(['run', '--local', '--', './as-job'], { cwd }),
+      mac.must(['run', '--', './check.sh'], { cwd }),
+    ]);
+    return cwd;
+  });
+
+  it.each([
+    { line: './in-place', jobClass: 'heavy' },
+    { line: './as-job', jobClass: 'heavy' },
+    { line: './waits', jobClass: 'other' },
+  ])('$line is $jobClass after one long run', async ({ line, jobClass }) => {
+    const cwd = await afterOneRun();
+    expect(await mac.json(['explain', '--auto', '--', line], { cwd })).toMatchObject({
+      class: jobClass,
+    });
+  });
+
+  it('a command that has worked for long without a slot becomes a job', async () => {
+    const cwd = await afterOneRun();
+    writeScript(join(cwd, 'in-place'), 'echo "job $MESHWORK_JOB_ID"');
+    expect(await mac.must(['run', '--auto', '--', './in-place'], { cwd })).toMatch(/^job \w+/);
+  });
+
+  it('`doctor` names a long check that stayed for its platform, with that step', async () => {
+    await afterOneRun();
+    expect(await checksNamed('time here')).toMatchObject([
+      {
+        ok: true,
+        found: expect.stringContaining('`./check.sh`'),
+        remedy: expect.stringMatching(/^set \[route\] os = "any"/),
+      },
+    ]);
   });
 });
 
@@ -132,13 +182,16 @@ describe('join', () => {
     },
   );
 
-  it('`join --json` at a terminal asks nothing', async () => {
-    const { shown } = await atTerminal(mac, ['--json', 'join', await tokenAfterLeaving(mac)]);
-    expect(JSON.parse(shown)).toMatchObject({ inviter: 'builder' });
+  it('`join --json` at a terminal asks for nothing but the token', async () => {
+    const token = await tokenAfterLeaving(mac);
+    const { code, shown } = await atTerminal(mac, ['--json', 'join'], [['Token', `${token}\r`]]);
+    expect(code).toBe(0);
+    expect(shown).not.toContain('[route]');
   });
 
   it('`join` without a terminal says nothing of platforms', async () => {
-    const { stdout, stderr } = await mac.run(['join', await tokenAfterLeaving(mac)]);
+    const { code, stdout, stderr } = await mac.run(['join', await tokenAfterLeaving(mac)]);
+    expect(code).toBe(0);
     expect(`${stdout}${stderr}`).not.toContain('[route]');
   });
 });

@@ -1,8 +1,11 @@
 // `run --auto`, which shims and hooks use: a command that needs no job, or can't get one, simply
 // runs here.
+import { isatty } from 'node:tty';
 import { MeshError, messageOf, MS_PER_SECOND, nullOn } from '../../util/index.ts';
 import type { ApiClient, JobHandle, JobSpec } from '../../client/types.ts';
-import { deadline } from '../../platform/pause.ts';
+import { LONG_WORK_S } from '../../protocol/limits.ts';
+import { deadline, pause } from '../../platform/pause.ts';
+import { busyShareOf } from '../../client/busy-share.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import { askDaemon, type Connect, withApi } from '../command-context.ts';
 import type { JobCall, JobOptions } from '../job-options.ts';
@@ -15,6 +18,9 @@ import { jobSpecOf } from '../job-spec.ts';
  * most.
  */
 const ANSWER_MS_MAX = 5000;
+
+/** A command that ends sooner costs neither a question to the daemon nor a scan of processes. */
+const WATCHED_AFTER_MS = 1000;
 
 /** Options of a command that may run here without a job. Any other option needs a job. */
 const OPTIONS_IN_PLACE: readonly string[] = [
@@ -121,9 +127,40 @@ export async function runWithoutJob(
   const tellOfStart = () => tellDaemon(null);
 
   const daemonKnowsOfStart = isSwitchedOff() && (await tellOfStart()) !== null;
-  const exitCode = await runInPlace(spec, options, why);
+  const isByClass = why === '' && !isSwitchedOff();
+  const exitCode = await (isByClass
+    ? runAndLearn(connect, spec, options)
+    : runInPlace(spec, options, why));
 
   const answer = daemonKnowsOfStart ? await tellDaemon(exitCode) : null;
   for (const notice of answer?.notices ?? []) printError(notice);
+  return exitCode;
+}
+
+/**
+ * Runs a command that needs no slot by its class. If it is in no list and passes after long work,
+ * the daemon is told, and gives it a slot the next time.
+ */
+async function runAndLearn(connect: Connect, spec: JobSpec, options: JobOptions): Promise<number> {
+  const ended = new AbortController();
+  const watch = async (pid: number): Promise<number | null> => {
+    await pause(WATCHED_AFTER_MS, ended.signal);
+    if (ended.signal.aborted) return null;
+    const classified = await askInTime(connect, (api) => api.call('classify', { spec }));
+    if (classified.class !== 'other' || classified.serves === true) return null;
+    return busyShareOf(pid, ended.signal);
+  };
+
+  let watching = Promise.resolve<number | null>(null);
+  const startedMs = performance.now();
+  const onStarted = (pid: number): void => void (watching = watch(pid).catch(nullIfRefused));
+  const exitCode = await runInPlace(spec, options, '', { onStarted }).finally(() => ended.abort());
+  const seconds = (performance.now() - startedMs) / MS_PER_SECOND;
+
+  const busyShare = exitCode === 0 && seconds >= LONG_WORK_S ? await watching : null;
+  // Nobody sees what is typed at a terminal, so any pause may have been a question.
+  if (busyShare === null || (isatty(0) && busyShare < 1)) return exitCode;
+  const report = { spec, seconds, busy_share: busyShare };
+  await askInTime(connect, (api) => api.call('ran_long', report)).catch(nullIfRefused);
   return exitCode;
 }

@@ -28,6 +28,8 @@ interface Handover {
   readonly stdinRead?: readonly Uint8Array[] | null;
   /** Further descriptors that the command inherits. */
   readonly openFds?: readonly number[];
+  /** Is told the pid of the command. */
+  readonly onStarted?: (pid: number) => void;
 }
 
 /**
@@ -38,7 +40,7 @@ export async function runInPlace(
   spec: JobSpec,
   options: JobOptions,
   why: string,
-  { stdinRead = null, openFds = [] }: Handover = {},
+  { stdinRead = null, openFds = [], onStarted }: Handover = {},
 ): Promise<number> {
   const startedMs = performance.now();
   printCause(why);
@@ -53,6 +55,7 @@ export async function runInPlace(
     env: { ...inheritedEnvironment(), ...spec.env },
     stdio: stdioOf(options, stdinRead !== null, openFds),
   });
+  if (child.pid !== undefined) onStarted?.(child.pid);
   if (stdinRead !== null && child.stdin !== null) forwardStdin(stdinRead, child.stdin);
 
   const [code, signal] = (await once(child, 'close')) as [number | null, string | null];

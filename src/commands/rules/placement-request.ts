@@ -120,6 +120,8 @@ export interface StaysHere {
    * sentences.
    */
   readonly text: string;
+  /** What the user can do to end this reason, as `doctor` shows it. Absent if no one step does. */
+  readonly step?: string;
   /**
    * Even a node that the user names is refused: the command would seem to succeed there, so a
    * notice is not enough.

@@ -14,6 +14,7 @@ import {
 } from '../../jobs/rules/scheduling/placement.ts';
 import { isKnownReason, reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
 import type { Expectation } from '../../jobs/rules/scheduling/score.ts';
+import { stepsToLeave } from '../../jobs/rules/scheduling/steps-to-leave.ts';
 import { pause } from '../../platform/pause.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 import type { ExplainReport } from '../../protocol/control-reports.ts';
@@ -233,6 +234,7 @@ function reportOf(
     would_run_on_id: chosen?.id ?? null,
     route: withCandidates?.route ?? '',
     ...(whyKept === null ? {} : { kept_here_by: reasonOf(whyKept.code, whyKept.text).text }),
+    steps: stepsToLeave(submission.placement, placement.rejected),
     candidates: ordered.map((one) => candidateOf(one, one === chosen, nodes)),
     expected: withCandidates && expectedOf(withCandidates.expected),
     rejected: placement.rejected.map(({ id, name, reasons }) => ({

@@ -19,6 +19,7 @@ import { buildChecks } from './builds.ts';
 import { advice, checkOf, commandIn, fault, type Finding, pass } from './check.ts';
 import { claudeFinding } from './claude-code.ts';
 import { clusterFinding, controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
+import { costlyFindings } from './costly-commands.ts';
 import { localNetworkFinding, multicastFinding, portFinding } from './network.ts';
 import { peerChecks } from './peers.ts';
 import {
@@ -95,6 +96,7 @@ async function machineFindings(
     ['home', () => homeFindings(home)],
     ['audit log', () => auditFinding(home, report)],
     ['admins', () => report && adminFinding(report)],
+    ['time here', () => api && report && costlyFindings(api, report.id, home.config)],
     ['Claude Code', () => claudeFinding(process.env['HOME'] ?? '', process.env['PATH'] ?? '')],
     ['agents', checkAgents],
   ];

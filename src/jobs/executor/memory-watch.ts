@@ -3,8 +3,10 @@ import {
   attemptKey,
   type AttemptKey,
   attemptName,
+  type JobId,
   type Logger,
   messageOf,
+  RecentMap,
 } from '../../util/index.ts';
 import { environmentOf } from '../../platform/system/linux.ts';
 import type { ProcessTable } from '../../platform/system/system-interface.ts';
@@ -15,6 +17,8 @@ const SCAN_MS_MIN = 1000;
 const AGE_MS_MIN = 250;
 /** Reading a large process table is slow, so at most a fiftieth of the time is spent on it. */
 const SCAN_COST_FACTOR = 50;
+/** The origin asks for the busy share of its job right after the end. */
+const BUSY_SHARES_MAX = 256;
 
 interface Watched extends AttemptKey {
   /** Null for an attempt that an earlier daemon started, until its processes are found. */
@@ -24,14 +28,18 @@ interface Watched extends AttemptKey {
   readonly isWatchedFromStart: boolean;
   currentBytes: number;
   peakBytes: number | null;
+  scans: number;
+  busyScans: number;
 }
 
 /**
- * Measures about every second how much memory each command here takes, with all of its processes.
+ * Measures about every second how much memory each command here takes, with all of its processes,
+ * and whether it works or only waits.
  */
 export class MemoryWatch {
   readonly #log: Logger;
   readonly #watched = new Map<string, Watched>();
+  readonly #busyShares = new RecentMap<JobId, number>(BUSY_SHARES_MAX);
   #isScanPlanned = false;
 
   constructor(log: Logger) {
@@ -50,6 +58,8 @@ export class MemoryWatch {
       isWatchedFromStart: leaderPid !== null,
       currentBytes: 0,
       peakBytes: null,
+      scans: 0,
+      busyScans: 0,
     });
     if (!this.#isScanPlanned) this.#planScan(SCAN_MS_MIN);
   }
@@ -79,9 +89,15 @@ export class MemoryWatch {
    */
   ended(attempt: AttemptKey): number | null {
     const name = attemptName(attempt);
-    const peakBytes = this.#watched.get(name)?.peakBytes ?? null;
+    const { peakBytes = null, scans = 0, busyScans = 0 } = this.#watched.get(name) ?? {};
     this.#watched.delete(name);
+    if (scans > 0) this.#busyShares.set(attempt.job, busyScans / scans);
     return peakBytes;
+  }
+
+  /** The share of the scans at which a job that has just ended here was busy; 0 if it had none. */
+  busyShareOf(job: JobId): number {
+    return this.#busyShares.get(job) ?? 0;
   }
 
   #planScan(pauseMs: number): void {
@@ -120,6 +136,8 @@ function measure(watched: Watched, table: ProcessTable): void {
   const recogniseNone = (): boolean => false;
   const members = membersOf(table.rows, watched.leaderPid, noneKnownFromEarlier, recogniseNone);
   watched.currentBytes = members.reduce((sum, { pid }) => sum + table.bytesOf(pid), 0);
+  watched.scans += 1;
+  if (members.some(({ pid }) => table.isBusy(pid))) watched.busyScans += 1;
   if (watched.isWatchedFromStart)
     watched.peakBytes = Math.max(watched.peakBytes ?? 0, watched.currentBytes);
 }

@@ -147,14 +147,15 @@ function answerOf(
 
 /** Adds the run to the history of durations, and answers those who wait for the job. */
 function onRecorded(
-  { history, answerWaits }: SharedState,
+  { history, busyShareOf, answerWaits }: SharedState,
   { spec, streams }: ActiveJob,
   record: JobRecord,
   loadFactor: number | undefined,
 ): void {
   const hadInput = streams?.hasReceivedInput === true;
   // The items of a group enter the history one by one, so the group itself does not.
-  if (spec.group === undefined) history?.onFinished(record, spec, hadInput, loadFactor);
+  if (spec.group === undefined)
+    history?.onFinished(record, spec, hadInput, loadFactor, busyShareOf?.(record.job));
 
   answerWaits(record.job);
 }

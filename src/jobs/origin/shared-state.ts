@@ -63,6 +63,8 @@ export interface OriginServiceOptions extends ThisNode {
   readonly isNewCopy?: boolean;
   readonly jobLinks: Pick<JobLinks, 'executor'>;
   readonly history?: Pick<HistoryStore, 'projectOf' | 'onFinished'>;
+  /** The share of its time in which a job that has just ended here did not only wait. */
+  readonly busyShareOf?: (job: JobId) => number;
   /**
    * Finds out what placement needs to know, see `prepareJob`. Throws a MeshError if the job can't
    * be placed.

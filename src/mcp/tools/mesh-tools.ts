@@ -139,7 +139,15 @@ function without(node: NodeReport, keys: readonly (keyof NodeReport)[]): Partial
 
 /** The result of `explain_route`: every reason of every node, or of as many nodes as fit. */
 export function explainDocument(report: ExplainReport, charsMax: number): JsonDocument {
-  const { candidates, rejected, error, notices, kept_here_by: _keptHereBy, ...rest } = report;
+  const {
+    candidates,
+    rejected,
+    error,
+    notices,
+    kept_here_by: _keptHereBy,
+    steps: _steps,
+    ...rest
+  } = report;
   return asManyAsFit([...candidates, ...rejected], charsMax, ({ length: shownCount }) => {
     const candidatesShown = candidates.slice(0, shownCount);
     const rejectedShown = rejected.slice(0, shownCount - candidatesShown.length);

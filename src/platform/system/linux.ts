@@ -10,7 +10,7 @@ import {
   socketsOf,
 } from './linux-sockets.ts';
 import { writtenInodes } from './linux-writers.ts';
-import { allPids, readProc, readProcAsync, statOf } from './proc-files.ts';
+import { allPids, hasBusyThread, readProc, readProcAsync, statOf } from './proc-files.ts';
 import type { FileIdentity, ProcessRow, ProcessTable, System } from './system-interface.ts';
 import { portsNotFree } from './tried-ports.ts';
 
@@ -75,6 +75,7 @@ export class Linux implements System {
     return {
       rows: pids.flatMap((pid) => this.process(pid) ?? []),
       bytesOf: anonymousMemoryOf,
+      isBusy: hasBusyThread,
     };
   }
 

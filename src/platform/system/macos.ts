@@ -125,7 +125,7 @@ export class Macos implements System {
       this.#nextTable = null;
       this.#cooldown = pause(LIST_EVERY_MS_MIN);
       const output = await this.#run(PS, '-ax', ...PS_COLUMNS);
-      if (output === null) throw new Error(`${PS} has failed`);
+      if (output === null) throw new MeshError('io', `${PS} has failed`);
       return tableIn(output);
     });
     return this.#nextTable;
@@ -310,6 +310,7 @@ const commandLinesIn = (text: string): { pid: number; line: string }[] =>
 function tableIn(text: string): ProcessTable {
   const rows: ProcessRow[] = [];
   const bytes = new Map<number, number>();
+  const busy = new Set<number>();
   for (const line of text.split('\n')) {
     const [pid, ppid, pgid, kib, state, ...start] = line.trim().split(/\s+/);
     if (state === undefined || state.startsWith('Z')) continue;
@@ -322,8 +323,9 @@ function tableIn(text: string): ProcessTable {
       startTag,
     });
     bytes.set(Number(pid), Number(kib) * KIB);
+    if (state.startsWith('R')) busy.add(Number(pid));
   }
-  return { rows, bytesOf: (pid) => bytes.get(pid) ?? 0 };
+  return { rows, bytesOf: (pid) => bytes.get(pid) ?? 0, isBusy: (pid) => busy.has(pid) };
 }
 
 /**

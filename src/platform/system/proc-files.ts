@@ -19,7 +19,7 @@ export const allPids = (): number[] =>
   readdirSync('/proc').flatMap((name) => (DIGITS.test(name) ? [Number(name)] : []));
 
 /** Fields of `/proc/PID/stat`, see proc(5). All are undefined if the process is gone. */
-export function statOf(pid: number | 'self') {
+export function statOf(pid: number | 'self' | `${number}/task/${string}`) {
   const stat = readProc(`/proc/${pid}/stat`);
   // The name before the state may hold any byte.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
@@ -38,4 +38,10 @@ export function statOf(pid: number | 'self') {
     startTicks: fields[19],
     virtualBytes: fields[20],
   };
+}
+
+/** The state of a process is that of its first thread, which may only wait for the others. */
+export function hasBusyThread(pid: number): boolean {
+  const threads = ifThere(() => readdirSync(`/proc/${pid}/task`), NO_ACCESS) ?? [];
+  return threads.some((thread) => statOf(`${pid}/task/${thread}`).state === 'R');
 }

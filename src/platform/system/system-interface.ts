@@ -21,6 +21,8 @@ export interface ProcessTable {
    * both.
    */
   readonly bytesOf: (pid: number) => number;
+  /** Whether a thread of the process is on a core or waits for one: its state is `R`. */
+  readonly isBusy: (pid: number) => boolean;
 }
 
 export interface MemoryReading {

@@ -173,11 +173,11 @@ function whySecretsOrLinksKeepHere(
   { undecided: secrets, outward, dependencies }: Survey,
   project: Project,
 ): StaysHere | null {
-  if (secrets.length > 0)
-    return {
-      code: 'secrets',
-      text: undecidedText(secrets.map((path) => fromOwnFolder(project, path))),
-    };
+  if (secrets.length > 0) {
+    const files = secrets.map((path) => fromOwnFolder(project, path));
+    const step = `in the project, run \`${sendCommand(files)}\` or \`${skipCommand(files)}\``;
+    return { code: 'secrets', text: undecidedText(files), step };
+  }
   return outward.length > 0 ? { code: 'sync', text: outwardText(outward, dependencies) } : null;
 }
 

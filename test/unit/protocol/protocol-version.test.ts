@@ -79,6 +79,7 @@ const LATER_IN_HELLO: readonly string[] = ['own_paths', 'homes', 'daemon'];
 const LATER_METHODS = new Set<unknown>([
   'classify',
   'run_in_place',
+  'ran_long',
   'unmark',
   'circumstances',
   'writes_open',

@@ -69,9 +69,9 @@ export class CommandMarks {
   whyHere(spec: JobSpec): StaysHere | null {
     const id = this.#options.history.idOf(spec);
     const why = this.#marks.get(id);
-    return why === undefined
-      ? null
-      : { code: 'files', text: `${why} (\`${cliCommand(`unmark ${id}`)}\` lets it go)` };
+    if (why === undefined) return null;
+    const step = cliCommand(`unmark ${id}`);
+    return { code: 'files', text: `${why} (\`${step}\` lets it go)`, step };
   }
 
   async onFailedThere(spec: JobSpec, { node, name }: AttemptPlace): Promise<void> {

@@ -56,8 +56,15 @@ export class HistoryStore {
    * and are skipped.
    * @param loadFactor how many times longer the job took because of its node's load. The duration
    *   is divided by it, since estimates add the load anew
+   * @param busyShare see `record`
    */
-  onFinished(record: JobRecord, spec: JobSpec, hadInput: boolean, loadFactor = 1): void {
+  onFinished(
+    record: JobRecord,
+    spec: JobSpec,
+    hadInput: boolean,
+    loadFactor = 1,
+    busyShare = 0,
+  ): void {
     const { executed_on_id: node, duration_ms: durationMs, memory_peak_bytes: peakBytes } = record;
     const hasPassed = record.reason === 'exited' && record.return_code === 0;
 
@@ -68,15 +75,15 @@ export class HistoryStore {
 
     const wasInteractive = spec.terminal !== null && hadInput;
     if (!hasPassed || wasInteractive || node === null || durationMs <= 0) return;
-    this.record(spec.cwd, spec.command, node, durationMs / MS_PER_SECOND / loadFactor);
+    this.record(spec.cwd, spec.command, node, durationMs / MS_PER_SECOND / loadFactor, busyShare);
   }
 
-  record(cwd: string, command: Command, node: NodeId, seconds: number): void {
-    this.#durations.record(
-      this.#keyOf(cwd, command),
-      node,
-      Number(seconds.toPrecision(KEPT_DIGITS)),
-    );
+  /** @param busyShare for a run on this node: the share of its time in which it did not only wait */
+  record(cwd: string, command: Command, node: NodeId, exactS: number, busyShare = 0): void {
+    const key = this.#keyOf(cwd, command);
+    const seconds = Number(exactS.toPrecision(KEPT_DIGITS));
+    this.#durations.record(key, node, seconds);
+    if (node === this.#self()) this.#durations.recordWork(key, { node, seconds }, busyShare);
     this.#writeSoon();
   }
 
@@ -114,6 +121,11 @@ export class HistoryStore {
    */
   longestS(cwd: string, command: Command): number | null {
     return this.#durations.longestS(this.#keyOf(cwd, command));
+  }
+
+  /** How many seconds the command usually keeps this node busy; null unless that is long. */
+  longWorkS(cwd: string, command: Command): number | null {
+    return this.#durations.longWorkS(this.#keyOf(cwd, command));
   }
 
   /** Estimates for many commands in one directory, in seconds; null for unknown ones. */

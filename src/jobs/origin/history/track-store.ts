@@ -8,7 +8,7 @@ import type { ApiResults } from '../../../protocol/control-reports.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { ProjectService } from '../../../sync/index.ts';
-import { isNodeId, type NodeId, tryOrWarn } from '../../../util/index.ts';
+import { cliCommand, isNodeId, type NodeId, tryOrWarn } from '../../../util/index.ts';
 import type { Refusals } from '../../rules/scheduling/origin-job.ts';
 import {
   type Circumstances,
@@ -67,7 +67,7 @@ export class TrackStore {
   whyHere(spec: CommandInFolder): StaysHere | null {
     const id = this.#idOf(spec);
     if (!this.isRuleOn || !this.#record.failsHere(id)) return null;
-    return { code: 'files', text: whyFailingStays(id) };
+    return { code: 'files', text: whyFailingStays(id), step: cliCommand(`unmark ${id}`) };
   }
 
   /** The nodes that automatic routing leaves out for the command, each with the reason. */

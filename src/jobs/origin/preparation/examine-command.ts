@@ -29,7 +29,7 @@ import type { CommandMarks } from '../history/command-marks.ts';
 import type { HistoryStore } from '../history/history-store.ts';
 import type { TrackStore } from '../history/track-store.ts';
 import type { EnvironmentFilter } from '../sent-environment.ts';
-import { classifyInProject, whyItMustLeave } from './job-class.ts';
+import { classifyWithExperience, whyItMustLeave } from './job-class.ts';
 import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
 
 export interface PreparationContext
@@ -50,7 +50,10 @@ export interface PreparationContext
     | 'noteVersions'
     | 'hasProductsElsewhere'
   > | null;
-  readonly history?: Pick<HistoryStore, 'loadProject' | 'memoryOf' | 'estimate' | 'longestS'>;
+  readonly history?: Pick<
+    HistoryStore,
+    'loadProject' | 'memoryOf' | 'estimate' | 'longestS' | 'longWorkS'
+  >;
   readonly marks?: Pick<CommandMarks, 'whyHere'>;
   readonly track?: Pick<TrackStore, 'whyHere' | 'leftOutNodes' | 'nodesUnfitForGroup'>;
   /** Without this, the command gets no tunnels back to servers on this machine. */
@@ -110,11 +113,7 @@ export async function examineCommand(
   const reader = sharedOrNewReader(spec);
   const variables = variablesOf(submitted);
 
-  const [classified] = await Promise.all([
-    classifyInProject(spec, context.lists, environment, reader),
-    // The history answers for the right project only once it has found that project.
-    context.history?.loadProject(spec.cwd),
-  ]);
+  const classified = await classifyWithExperience(spec, context, environment, reader);
   const routing = await decideRouting(submitted, classified, context);
 
   const directInvocations = classified.invocations;

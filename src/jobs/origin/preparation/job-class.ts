@@ -1,7 +1,7 @@
 // Finds the class of a job's command, and whether this machine could run it at all.
 import { directoryFrom, readScripts, toolsAsCalled } from '../../../commands/index.ts';
 import { type Classification, classify, mayBeHeavy } from '../../../commands/rules/classify.ts';
-import type { ClassLists } from '../../../commands/rules/classes/class-lists.ts';
+import { type ClassLists, matchClass } from '../../../commands/rules/classes/class-lists.ts';
 import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
 import { isParallelBuild } from '../../../commands/rules/parallel-builds.ts';
 import { hasRequirements, type MustLeave } from '../../../commands/rules/placement-request.ts';
@@ -9,10 +9,16 @@ import { isTestRunner } from '../../../commands/rules/test-runners.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
 import { SmallFileReader } from '../../../platform/files/small-file-reader.ts';
 import type { ApiResults } from '../../../protocol/control-reports.ts';
-import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import {
+  type ClientEnvironment,
+  type JobSpec,
+  leavesOnlyIfWorthIt,
+} from '../../../protocol/jobs/job-spec.ts';
+import { formatDuration, MS_PER_SECOND } from '../../../util/index.ts';
 import { requiredTools, toolsHere } from '../../executor/tools-here.ts';
 import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
 import { requirementReasons } from '../../rules/scheduling/requirements.ts';
+import type { HistoryStore } from '../history/history-store.ts';
 import { locksOf } from './job-locks.ts';
 
 const SCRIPT_FOLDERS_MAX = 16;
@@ -57,6 +63,40 @@ export async function classifyInProject(
   for (const folder of [...askedFolders].slice(0, SCRIPT_FOLDERS_MAX))
     scriptsByFolder.set(folder, await readScripts(folder, reader));
   return classifyWithKnownScripts();
+}
+
+export interface ClassSources {
+  readonly lists: ClassLists;
+  readonly history?: Pick<HistoryStore, 'loadProject' | 'longWorkS'>;
+}
+
+/**
+ * Like `classifyInProject`, but a command that is in no list counts as heavy once it has kept this
+ * machine busy for long. Afterwards the history answers for the job's project.
+ */
+export async function classifyWithExperience(
+  spec: JobSpec,
+  { lists, history }: ClassSources,
+  environment: ClientEnvironment | null,
+  reader: SmallFileReader,
+): Promise<Classification> {
+  const [classified] = await Promise.all([
+    classifyInProject(spec, lists, environment, reader),
+    history?.loadProject(spec.cwd),
+  ]);
+  // Any other job takes a slot and may leave anyway, and the items of a group must have one class.
+  const classDecides = leavesOnlyIfWorthIt(spec) && spec.group === undefined;
+  if (!classDecides || classified.class !== 'other' || classified.servesOrWatches)
+    return classified;
+
+  const workS = history?.longWorkS(spec.cwd, spec.command) ?? null;
+  const isOtherBySettings = classified.invocations.some(
+    ({ name, args }) => matchClass(lists.settings, name, args)?.class === 'other',
+  );
+  if (workS === null || isOtherBySettings) return classified;
+
+  const reason = `it has kept this machine busy for ${formatDuration(workS * MS_PER_SECOND)}, so it counts as heavy`;
+  return { ...classified, class: 'heavy', reason };
 }
 
 /**
@@ -107,14 +147,14 @@ async function findToolsHere(
  */
 export async function classOf(
   spec: JobSpec,
-  { lists, probe }: { readonly lists: ClassLists; readonly probe: NodeProbe },
+  sources: ClassSources & { readonly probe: NodeProbe },
   environment: ClientEnvironment | null,
   isOverloaded: boolean,
 ): Promise<ApiResults['classify']> {
   const reader = new SmallFileReader();
-  const classified = await classifyInProject(spec, lists, environment, reader);
+  const classified = await classifyWithExperience(spec, sources, environment, reader);
   const { locks, settingsFault } = await locksOf(spec, reader, async () => classified);
-  const mustLeave = await whyItMustLeave(spec, classified, probe, LOGIN_ENVIRONMENT);
+  const mustLeave = await whyItMustLeave(spec, classified, sources.probe, LOGIN_ENVIRONMENT);
 
   const jobClass = classified.class;
   const isLight =

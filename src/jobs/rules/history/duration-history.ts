@@ -1,3 +1,4 @@
+import { LONG_WORK_S } from '../../../protocol/limits.ts';
 import type { Command } from '../../../protocol/jobs/job-spec.ts';
 import { assert, median, type NodeId } from '../../../util/index.ts';
 
@@ -34,6 +35,9 @@ export function commandKey(place: ProjectLocation, command: Command): CommandKey
   const folder = `${place.id}\n${place.prefix}\n`;
   return { exact: fingerprint(`${folder}=${exact}`), general: fingerprint(`${folder}~${general}`) };
 }
+
+/** A third hash, under which the time is kept for which the command has kept this node busy. */
+const workKeyOf = ({ exact }: CommandKey): string => fingerprint(`work ${exact}`);
 
 /** The command without quotes, temporary paths, digests and the project's root. */
 function normalised(command: Command, root: string): string {
@@ -95,6 +99,8 @@ const GENERAL_SAMPLES_MIN = 3;
 export const GENERAL_SPREAD_MAX = 2;
 /** Fewer runs than this don't show how long a command may take. */
 const LONGEST_SAMPLES_MIN = 3;
+/** A run that was busy for less of its time has mostly waited: for a person, a job or the network. */
+const BUSY_SHARE_MIN = 0.5;
 
 export interface Sample {
   readonly node: NodeId;
@@ -128,12 +134,21 @@ export class DurationHistory {
   /** Adds a successful run. Compared with runs elsewhere, it also tells how slow the node is. */
   record(key: CommandKey, node: NodeId, seconds: number): void {
     this.#compare(key, node, seconds);
-    for (const name of [key.exact, key.general]) {
-      const samples = [...(this.#runs.get(name) ?? []), { node, seconds }].slice(-SAMPLES_MAX);
-      this.#runs.delete(name);
-      this.#runs.set(name, samples);
-    }
-    dropOldest(this.#runs, KEYS_MAX);
+    for (const name of [key.exact, key.general]) this.#add(name, { node, seconds });
+  }
+
+  /** Notes how long a successful run has kept this node busy, from the first long one on. */
+  recordWork(key: CommandKey, { node, seconds }: Sample, busyShare: number): void {
+    const workS = busyShare >= BUSY_SHARE_MIN ? seconds : 0;
+    if (workS >= LONG_WORK_S || this.#runs.has(workKeyOf(key)))
+      this.#add(workKeyOf(key), { node, seconds: workS });
+  }
+
+  /** How many seconds the command usually keeps this node busy; null unless that is long. */
+  longWorkS(key: CommandKey): number | null {
+    const samples = this.#runs.get(workKeyOf(key));
+    const usualS = samples === undefined ? 0 : median(samples.map(({ seconds }) => seconds));
+    return usualS >= LONG_WORK_S ? usualS : null;
   }
 
   /** The expected time on an ordinary node, or null if too little is known. */
@@ -161,6 +176,13 @@ export class DurationHistory {
       runs: [...this.#runs].map(([key, samples]) => ({ key, samples })),
       nodes: [...this.#comparisons].map(([node, comparisons]) => ({ node, comparisons })),
     };
+  }
+
+  #add(name: string, sample: Sample): void {
+    const samples = [...(this.#runs.get(name) ?? []), sample].slice(-SAMPLES_MAX);
+    this.#runs.delete(name);
+    this.#runs.set(name, samples);
+    dropOldest(this.#runs, KEYS_MAX);
   }
 
   #ordinarySecondsOf(name: string): number[] {

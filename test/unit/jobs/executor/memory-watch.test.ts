@@ -56,3 +56,17 @@ test.runIf(thorough && process.platform === 'linux')(
     expect(watch.ended(attempt)).toBeNull();
   },
 );
+
+test.runIf(thorough)('a command is busy although its first thread only waits', async () => {
+  const script = `new (require('node:worker_threads').Worker)('for (;;);', { eval: true }).on('online', console.log)`;
+  const child = spawn(process.execPath, ['-e', script], { detached: true });
+  children.push(child);
+  await once(child.stdout, 'data');
+
+  const attempt = { job: '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId, attempt: 1 };
+  const watch = new MemoryWatch(silentLogger);
+  watch.started(attempt, child.pid ?? 0);
+  await until('it was looked at', () => watch.currentBytes(attempt) || null);
+  watch.ended(attempt);
+  expect(watch.busyShareOf(attempt.job)).toBe(1);
+});

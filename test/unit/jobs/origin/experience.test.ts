@@ -1,0 +1,69 @@
+// When a command that is in no list counts as heavy, by what it has done here.
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { jobTemplateOf } from '../../../../src/client/job-spec.ts';
+import { classListsWith } from '../../../../src/commands/rules/classes/class-lists.ts';
+import { HistoryStore } from '../../../../src/jobs/origin/history/history-store.ts';
+import { classifyWithExperience } from '../../../../src/jobs/origin/preparation/job-class.ts';
+import { SmallFileReader } from '../../../../src/platform/files/small-file-reader.ts';
+import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
+import { assert, type NodeId, silentLogger } from '../../../../src/util/index.ts';
+import { ended, jobRecord } from '../../../fixtures/job-record.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+
+const folder = temporaryFolders();
+const HERE = jobRecord().origin_id;
+
+const LONG_WORK = { seconds: 60, busyShare: 1, node: HERE, code: 0, isTypedInto: false };
+type Run = Partial<typeof LONG_WORK>;
+
+async function classAfter(line: string, runs: readonly Run[], other: string[] = []) {
+  const cwd = folder();
+  const template = jobTemplateOf({ cwd, env: {}, submitter: 'test', requires: {}, sync: {} });
+  const spec: JobSpec = { ...template, target: { kind: 'bash' }, command: { kind: 'line', line } };
+  const open = () => new HistoryStore(join(cwd, 'history.json'), () => HERE, silentLogger);
+
+  const earlier = open();
+  await earlier.loadProject(cwd);
+  for (const run of runs) {
+    const { seconds, busyShare, node, code, isTypedInto } = { ...LONG_WORK, ...run };
+    const end = { ...ended, return_code: code, duration_ms: seconds * 1000, executed_on_id: node };
+    const terminal = isTypedInto ? { columns: 80, rows: 24 } : null;
+    earlier.onFinished(jobRecord(end), { ...spec, terminal }, isTypedInto, 1, busyShare);
+  }
+  await earlier.close();
+
+  const history = open();
+  onTestFinished(() => history.close());
+  const lists = classListsWith({ other });
+  assert(lists.ok, 'the patterns are good');
+  const sources = { lists: lists.value, history };
+  return (await classifyWithExperience(spec, sources, null, new SmallFileReader())).class;
+}
+
+test('a command in no list is heavy once it has worked for long here, also after a restart', async () => {
+  expect(await classAfter('./simulate', [{}])).toBe('heavy');
+});
+
+test.each<{ what: string; runs: Run[] }>([
+  { what: 'has never run', runs: [] },
+  { what: 'was short', runs: [{ seconds: 2 }] },
+  { what: 'has mostly waited', runs: [{ busyShare: 0.3 }] },
+  { what: 'has failed', runs: [{ code: 1 }] },
+  { what: 'was typed into', runs: [{ isTypedInto: true }] },
+  { what: 'was long only on another node', runs: [{ node: 'b'.repeat(52) as NodeId }] },
+  { what: 'has become short', runs: [{}, { seconds: 2 }, { seconds: 2 }] },
+])('a command in no list that $what is not heavy', async ({ runs }) => {
+  expect(await classAfter('./simulate', runs)).toBe('other');
+});
+
+test.each(['git push', 'sleep 60', './simulate && npm install', 'npm run dev', 'vim'])(
+  '`%s` does not become heavy by long work',
+  async (line) => {
+    expect(await classAfter(line, [{}])).not.toBe('heavy');
+  },
+);
+
+test('a command that the settings have as other stays so after long work', async () => {
+  expect(await classAfter('./simulate', [{}], ['simulate'])).toBe('other');
+});

@@ -1,0 +1,67 @@
+import { expect, test } from 'vitest';
+import {
+  NEUTRAL_TERMS,
+  type WorkspaceTerms,
+} from '../../../../../src/commands/rules/placement-request.ts';
+import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
+import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
+import { stepsToLeave } from '../../../../../src/jobs/rules/scheduling/steps-to-leave.ts';
+import { seededRandom } from '../../../../../src/util/random.ts';
+import { candidate, request, RULES, self } from './nodes.ts';
+
+const MAC = { os: 'darwin', arch: 'arm64', tools: { make: '4.3' } } as const;
+const laptop = candidate('laptop', { facts: MAC });
+const builder = candidate('builder', { facts: { tools: { make: '4.3' } } });
+const bareBuilder = candidate('bare', { facts: { tools: {} } });
+
+const CHECK = { routeSetting: 'the setting' };
+const SECRET = { staysHere: { code: 'secrets', text: 'a secret', step: 'decide it' } } as const;
+const SERVER = { staysHere: { code: 'files', text: 'a server of this machine' } } as const;
+
+test.each<{ what: string; terms: Partial<WorkspaceTerms>; nodes: Candidate[]; steps: string[] }>([
+  {
+    what: 'a check beside another platform',
+    terms: CHECK,
+    nodes: [builder],
+    steps: ['set the setting'],
+  },
+  { what: 'a build beside another platform', terms: {}, nodes: [builder], steps: [] },
+  {
+    what: 'a missing tool',
+    terms: { runsAnywhere: true },
+    nodes: [bareBuilder],
+    steps: ['install make on bare'],
+  },
+  {
+    what: 'a missing tool on a node that would get no build',
+    terms: {},
+    nodes: [bareBuilder],
+    steps: [],
+  },
+  {
+    what: 'two obstacles',
+    terms: { ...CHECK, ...SECRET },
+    nodes: [builder],
+    steps: ['decide it', 'set the setting'],
+  },
+  {
+    what: 'a node with fewer obstacles',
+    terms: { ...CHECK, ...SECRET },
+    nodes: [builder, laptop],
+    steps: ['decide it'],
+  },
+  {
+    what: 'a command that must stay',
+    terms: { ...CHECK, ...SERVER },
+    nodes: [builder, laptop],
+    steps: [],
+  },
+])('the steps for $what are $steps', ({ terms, nodes, steps }) => {
+  const asked = request({ workspace: { ...NEUTRAL_TERMS, ...terms } });
+  const context = {
+    nodes: [self({ facts: MAC }), ...nodes],
+    rules: RULES,
+    random: seededRandom(1),
+  };
+  expect(stepsToLeave(asked, place(asked, context).rejected)).toEqual(steps);
+});
