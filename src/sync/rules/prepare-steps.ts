@@ -87,7 +87,7 @@ function stepsByLockfiles(
     steps.set(key, { ...step, makes: bounded([...step.makes, folder]) });
   }
 
-  if (withoutLockfile.length > 0) return refuseFoldersWithoutLock(withoutLockfile);
+  if (withoutLockfile.length > 0) return refuseFoldersWithoutLock(withoutLockfile, namesInFolders);
   if (steps.size <= PREPARE_STEPS_MAX) return ok([...steps.values()]);
   const message = `${steps.size} folders have dependencies of their own; at most ${PREPARE_STEPS_MAX} are prepared. Say in .meshwork.toml what to run for all of them: [prepare] run = "COMMAND"`;
   return err({ code: 'needs_prepare', message });
@@ -287,14 +287,26 @@ function configuredStep(
 const bounded = (paths: readonly string[]): string[] =>
   [...new Set(paths)].slice(0, PREPARE_INPUTS_MAX);
 
-function refuseFoldersWithoutLock(folders: readonly string[]): Result<never, PrepareRefusal> {
+function refuseFoldersWithoutLock(
+  folders: readonly string[],
+  namesInFolders: Names,
+): Result<never, PrepareRefusal> {
+  const [first = ''] = folders;
+  const beside = namesInFolders.get(folderOf(first));
+  const locks = new Set(recipesFor(first).flatMap((one) => (one.isForAllBelow ? one.locks : [])));
+  const rivals = [...locks].filter((lock) => beside?.has(lock) === true);
+  const lack =
+    rivals.length > 1
+      ? `it is not clear which of ${rivals.join(' and ')}`
+      : 'no lockfile beside or above';
+
   const names = folders.map(textOfBytes);
   const are = names.length === 1 ? 'is' : 'are';
   const them = names.length === 1 ? 'it' : 'them';
   const example = JSON.stringify(names.slice(0, SHOWN_FOLDERS_MAX));
   return err({
     code: 'needs_prepare',
-    message: `${namesOf(names, names.length, SHOWN_FOLDERS_MAX)} ${are} ignored, so not sent, and no lockfile beside or above tells how to make ${them} on another node. Say it in .meshwork.toml: [prepare] run = "COMMAND" makes ${them}, run = false does without; [ship] ignored = ${example} sends ${them} to nodes of this platform`,
+    message: `${namesOf(names, names.length, SHOWN_FOLDERS_MAX)} ${are} ignored, so not sent, and ${lack} tells how to make ${them} on another node. Say it in .meshwork.toml: [prepare] run = "COMMAND" makes ${them}, run = false does without; [ship] ignored = ${example} sends ${them} to nodes of this platform`,
   });
 }
 

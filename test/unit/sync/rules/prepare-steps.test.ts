@@ -293,7 +293,9 @@ describe('which package manager', () => {
   );
 
   it('a preparation is refused where there are several lockfiles and no marks', () => {
-    expect(refusal(['node_modules'], both)).toMatch(/^node_modules is ignored/);
+    expect(refusal(['node_modules'], both)).toMatch(
+      /^node_modules is ignored, so not sent, and it is not clear which of \S+ and \S+ tells/,
+    );
   });
 });
 
