@@ -6,6 +6,7 @@ import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import type { ToolCaller } from '../../platform/machine/tool-versions.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
 import { exportedFunctions } from '../../protocol/jobs/inherited-variables.ts';
+import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { familyOf } from '../../util/index.ts';
 import type { PlacementRequest } from '../rules/placement-request.ts';
 import { pinSatisfied } from '../rules/tools/compatible-versions.ts';
@@ -37,18 +38,13 @@ export async function toolsAsCalled(
     tools.filter((name) => found.has(name) || !Object.hasOwn(functions, name)),
   );
 
-  for (const [name, { path, version }] of found) {
+  for (const [name, { path }] of found) {
     if (root === null || path === null || !needed.has(name)) continue;
 
-    if (await liesBelow(root, path)) {
-      needed.delete(name);
-    } else if (name === 'python' && (await liesBelow(root, dirname(path)))) {
-      // A virtualenv's `python` links to an interpreter that the other node needs too, but may have
-      // only as `python3`.
-      needed.delete(name);
-      needed.add('python3');
-      versionsHere['python3'] = version;
-    }
+    // A virtualenv's `python` is a link out of the project. It comes with the other dependencies,
+    // as `pytest` beside it does, so the Python in the node's PATH does not matter.
+    const place = canonicalName(name) === 'python' ? dirname(path) : path;
+    if (await liesBelow(root, place)) needed.delete(name);
   }
 
   return {

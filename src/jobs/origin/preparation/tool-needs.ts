@@ -41,11 +41,18 @@ export async function toolNeedsOf(
   if (command.environment === null)
     return { tools, pins, toolsHere: await toolsHere(probe, [...tools, ...required]) };
 
-  const innerTools = managedToolsOf(caller).filter((tool) => !tools.includes(tool));
+  const inner = managedToolsOf(caller).filter((tool) => !tools.includes(tool));
   const platformTools = chosen.ofPlatform.filter((tool) => !directTools.includes(tool));
   const search = { probe, caller: { env: caller.env, cwd: spec.cwd, pins }, root };
+  const found = await toolsAsCalled(
+    [...tools, ...inner],
+    [...tools, ...required, ...inner],
+    search,
+  );
+  const innerTools = found.tools.filter((tool) => inner.includes(tool));
   return {
-    ...(await toolsAsCalled(tools, [...tools, ...required, ...innerTools], search)),
+    ...found,
+    tools: found.tools.filter((tool) => !inner.includes(tool)),
     ...(innerTools.length > 0 && { innerTools }),
     ...(platformTools.length > 0 && { platformTools }),
   };

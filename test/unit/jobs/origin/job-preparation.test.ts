@@ -1,3 +1,5 @@
+import { mkdirSync, realpathSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { InstalledVersions } from '../../../../src/platform/machine/installed-versions.ts';
 import type { LocalDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
@@ -14,7 +16,11 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 import { checkCommand } from '../../../../src/jobs/origin/preparation/check-command.ts';
-import type { PreparationContext } from '../../../../src/jobs/origin/preparation/examine-command.ts';
+import {
+  examineCommand,
+  type PreparationContext,
+} from '../../../../src/jobs/origin/preparation/examine-command.ts';
+import { toolNeedsOf } from '../../../../src/jobs/origin/preparation/tool-needs.ts';
 import { reserveMessage } from '../../../../src/jobs/rules/scheduling/reserve-message.ts';
 
 const folder = temporaryFolders();
@@ -122,6 +128,25 @@ test.each([
 
     expect(job.placement.jobClass).toBe(jobClass);
     expect(asked).toEqual([{ git: asksGit }]);
+  },
+);
+
+test.each(['python -m pytest', 'python3 -m unittest', 'python scripts/test.py', 'sh test.sh'])(
+  "`%s` in the project's active virtualenv asks for no Python in a node's PATH",
+  async (typed) => {
+    const root = realpathSync(folder());
+    const bin = join(root, '.venv/bin');
+    writeTree(root, { 'test.sh': 'python3 -m pytest\n' });
+    mkdirSync(bin, { recursive: true });
+    for (const name of ['python', 'python3']) symlinkSync(process.execPath, join(bin, name));
+    const toolsOf = async (names: readonly string[]) =>
+      new Map(names.map((name) => [name, { path: join(bin, name), version: '3.13.1' }]));
+    const { context } = preparation({ ...probe, toolsOf });
+
+    const submitted = { job: JOB, spec: specOf(line(typed), root), environment: { PATH: bin } };
+    const needs = await toolNeedsOf(await examineCommand(submitted, context), root, context);
+
+    expect([...needs.tools, ...(needs.innerTools ?? [])].join(' ')).not.toContain('python');
   },
 );
 
