@@ -1,7 +1,7 @@
 #!/bin/sh
 # shellcheck disable=SC2086,SC2141
 # Codex runs this before each command of its shell, and waits for it. Starting Node.js takes as long as a hundred light
-# commands, so it is started only if the command names a program that may be heavy, or if the project has settings.
+# commands, so it is started only if the command names a program or a file that may be heavy, or if the project has settings.
 # The build fills in the lists.
 programs=' @programs@ '
 # These tools are heavy only if one of the goals appears anywhere in the command.
@@ -71,7 +71,7 @@ for command in $text; do
   set -- $command
   # These programs are skipped, since they start no other program.
   case $unsure$1 in
-    cat | cd | echo | git | grep | head | ls | printf | pwd | rg | sed | tail | wc) continue ;;
+    cat | cd | echo | git | grep | head | ls | mkdir | nl | printf | pwd | rg | sed | tail | wc) continue ;;
   esac
   IFS=' $<>=,:/#*?[]~%^@!'
   for word in $command; do
@@ -81,6 +81,7 @@ for command in $text; do
       @crossTools@ | *.[Ee][Xx][Ee] | *.[Cc][Mm][Dd] | *.[Bb][Aa][Tt]) ask_node ;;
       @versioned@) word=${word%%[0-9-]*} ;;
     esac
+    case -$word- in @verbs@) ask_node ;; esac
     case $programs in *" $word "*) ask_node ;; esac
     case $tools in *" $word "*) tool=1 ;; esac
     case $goals in *" $word "*) goal=1 ;; esac

@@ -10,6 +10,7 @@ import {
 import { quoted } from '../util/index.ts';
 import { commandMayBeHeavy } from '../commands/rules/classify.ts';
 import { defaultClassLists } from '../commands/rules/classes/class-lists.ts';
+import { saysCheckOrBuild } from '../commands/rules/classes/names.ts';
 import { takesLock } from './project-locks.ts';
 
 export interface PlainCommand {
@@ -218,7 +219,10 @@ function folderOf(text: string, cwd: string): string {
 
 /**
  * Classifies by the built-in lists alone. package.json scripts are judged by name; `run --auto`
- * reads them later.
+ * reads them later. So `build:dev` gets an empty text, without which it would be bound in doubt.
  */
 const mayBeHeavy = (line: string): boolean =>
-  commandMayBeHeavy({ kind: 'line', line }, { lists: defaultClassLists, scripts: () => null });
+  commandMayBeHeavy(
+    { kind: 'line', line },
+    { lists: defaultClassLists, scripts: (name) => (saysCheckOrBuild(name) ? ':' : null) },
+  );

@@ -26,6 +26,7 @@ const FILES: Readonly<Record<string, string>> = {
   '.meshwork.toml': '',
   where: WHERE,
   gradlew: WHERE,
+  'scripts/test': WHERE,
   '.venv/bin/pytest': WHERE,
   'package.json': JSON.stringify({
     scripts: { build: './gradlew build', test: '.venv/bin/pytest test$FOO' },
@@ -104,6 +105,8 @@ describe.concurrent.each(SHELLS)('in %s', (shell) => {
       const callsByPath = [
         { line: './gradlew build', prints: 'build' },
         { line: '.venv/bin/pytest -q', prints: '-q' },
+        { line: 'scripts/test unit', prints: 'unit' },
+        { line: 'bash scripts/test slow', prints: 'slow' },
       ];
       const calls = [
         ...(shell === 'fish' ? [] : callsByPath),

@@ -13,6 +13,7 @@ import {
   writeIfChanged,
 } from '../../platform/pass-through.ts';
 import { ensureHome, folderForPath, type Home, homeAt } from '../../client/home-paths.ts';
+import { classOfFileName } from '../../commands/rules/classes/names.ts';
 import { lockedPrograms } from './lock-notes.ts';
 import type { BuiltShims } from './rules.ts';
 
@@ -30,6 +31,8 @@ const PROJECT_FOLDERS = ['.venv/bin', 'venv/bin', 'node_modules/.bin'];
  * Without one, `./configure` would write the paths of shims into makefiles.
  */
 const USUAL_PATHS = ['./gradlew', './mvnw', './configure', '.venv/bin/pytest', '.venv/bin/python'];
+/** The scripts in these folders get one if their names say check or build. */
+const SCRIPT_FOLDERS = ['.', 'scripts', 'script', 'bin'];
 
 export interface Shims {
   readonly folder: string;
@@ -112,15 +115,22 @@ function programsCalledByPath(locked: readonly string[], rules: Rules): string[]
   const inProject = PROJECT_FOLDERS.flatMap((folder) =>
     programsIn(folder, rules).map((name) => `${folder}/${name}`),
   );
-  const paths = [...USUAL_PATHS, ...inProject, ...locked.filter((path) => path.includes('/'))];
+  const scripts = SCRIPT_FOLDERS.flatMap((folder) =>
+    namesIn(folder)
+      .filter((name) => classOfFileName(name) === 'heavy')
+      .map((name) => `${folder}/${name}`)
+      .filter((path) => path.endsWith('.sh') || isProgram(path)),
+  );
+  const lockedPaths = locked.filter((path) => path.includes('/'));
+  const paths = [...USUAL_PATHS, ...inProject, ...scripts, ...lockedPaths];
   const spellings = paths.flatMap((path) => (path.startsWith('./') ? path : [path, `./${path}`]));
   return [...new Set(spellings)];
 }
 
-function programsIn(folder: string, rules: Rules): string[] {
-  const names = ifThere(() => readdirSync(folder), UNREADABLE) ?? [];
-  return names.filter((name) => rules.has(canonicalName(name)) && isProgram(join(folder, name)));
-}
+const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder), UNREADABLE) ?? [];
+
+const programsIn = (folder: string, rules: Rules): string[] =>
+  namesIn(folder).filter((name) => rules.has(canonicalName(name)) && isProgram(join(folder, name)));
 
 /** Fills into shim.sh the paths of this MESHWORK_HOME, its socket, Node.js and meshwork. */
 function shimScriptFor(template: string, home: Home, cliPath: string): string {

@@ -11,7 +11,8 @@ import {
   defaultClassPatterns,
   smallSteps,
 } from '../../commands/rules/classes/default-class-patterns.ts';
-import { heavyWords } from '../../commands/rules/classes/heavy-words.ts';
+import { heavyWords, VERB_PATTERN } from '../../commands/rules/classes/heavy-words.ts';
+import { FILE_RUNNERS } from '../../commands/rules/classes/named-work.ts';
 import { projectLaunchers } from '../../commands/rules/shell/wrappers.ts';
 
 /** The build derives these from the class lists, so that `meshwork shims` starts quickly. */
@@ -22,7 +23,7 @@ export interface BuiltShims {
    */
   readonly rules: Readonly<Record<string, string>>;
   /**
-   * The rule for `bash -lc`. Bash is wrapped by a shell function instead of a shim, so scripts
+   * The rule for `bash -lc` and for a project's scripts. Bash is wrapped by a shell function instead of a shim, so scripts
    * start as usual.
    */
   readonly shellRule: string;
@@ -80,7 +81,8 @@ function ruleOfHeavyProgram(name: string): string {
 /** The rule for a program that is heavy only with certain words, such as `npm`. */
 function ruleOfTool(name: string, isLauncher: boolean): string {
   const heavyCalls = branch(longerPatternsOf(name, HEAVY).map(anywhere), 'true');
-  return caseRule(name, [heavyCalls], isLauncher ? LAUNCHER_RULE : 'false');
+  const ofOtherCalls = FILE_RUNNERS.has(name) ? 'mw_runs_check "$@"' : 'false';
+  return caseRule(name, [heavyCalls], isLauncher ? LAUNCHER_RULE : ofOtherCalls);
 }
 
 /**
@@ -128,11 +130,12 @@ export function builtShims(template: string): BuiltShims {
     // Their shims leave the PATH unchanged; shim.sh says why.
     keepers: ['node', TIMEOUT].flatMap(spellings).join(' | '),
     versioned: VERSIONED.map((name) => `${name}[0-9]* | ${name}-[0-9]*`).join(' | '),
+    verbs: VERB_PATTERN,
     names: names.flatMap(spellings).join(' '),
   };
   const script = template.replaceAll(
     /@(\w+)@/g,
     (placeholder, name: string) => lists[name] ?? placeholder,
   );
-  return { rules, shellRule: LAUNCHER_RULE, script };
+  return { rules, shellRule: 'mw_names_one "$mw_program" "$@"', script };
 }

@@ -22,7 +22,7 @@ const quotedForFish = (text: string): string => `'${text.replaceAll(/['\\]/g, St
 
 /**
  * The startup code for bash and zsh. It wraps `bash` in a function, since a login shell drops the
- * shims from PATH.
+ * shims from PATH, and for the sake of `bash scripts/test`.
  */
 function forBashAndZsh({ folder, program, paths, command }: Shims): string {
   const shim = quoted(program);
@@ -31,9 +31,11 @@ function forBashAndZsh({ folder, program, paths, command }: Shims): string {
 
   const isLogin =
     '( ${1-} == -lc || ${1-} == -cl || ${2-} == -c && ( $1 == -l || $1 == --login ) )';
+  const listed = quoted(` ${paths.join(' ')} `);
+  const runsPath = `${listed} == *" \${1:-/} "* || ${listed} == *" ./\${1-} "*`;
   const functions = [
     ...paths.map((path) => functionFor(path, `-x ${path}`)),
-    `typeset -f bash >/dev/null || ${functionFor('bash', isLogin)}`,
+    `typeset -f bash >/dev/null || ${functionFor('bash', `( ${isLogin} || ${runsPath} )`)}`,
     `typeset -f hash >/dev/null || ${hashFunction(shim, command)}`,
   ];
 

@@ -103,7 +103,7 @@ case $#:$1 in 1:--version | 1:--help | 1:-version | 1:-[Vh]) mw_run_real "$@" ;;
 # A job would have neither the pipe of make's job server nor a file such as that of `<(…)`.
 case "$MAKEFLAGS $*" in *--jobserver-* | */dev/fd/* | */proc/self/fd/*) mw_run_real "$@" ;; esac
 
-# This succeeds if one of the words names a program that may be heavy, as in `npx vitest`.
+# This succeeds if one of the words names a program or a file that may be heavy, as in `npx vitest`.
 mw_names_one() {
   set -f
   IFS=' ;&|()"'\''
@@ -112,6 +112,15 @@ mw_names_one() {
     mw_word=${mw_word##*/}
     case $mw_word in @versioned@) mw_word=${mw_word%%[0-9-]*} ;; esac
     case ' @names@ ' in *" ${mw_word%@*} "*) return 0 ;; esac
+    case -$mw_word- in @verbs@) return 0 ;; esac
+  done
+  return 1
+}
+
+# This succeeds if an interpreter's file may be a check or a build, as in `node scripts/build.js`.
+mw_runs_check() {
+  for mw_word; do
+    case $mw_word in -[cep]) break ;; -*) ;; *.*) mw_names_one "$mw_word"; return ;; esac
   done
   return 1
 }

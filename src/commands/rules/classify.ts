@@ -127,11 +127,17 @@ function classOfStrictestCommand(
   { lists, isAttended }: ClassContext,
 ): ClassWithReason {
   let strictest: ClassWithReason | null = null;
+  // What a script runs says more than its name.
+  let isOfCaller = false;
   for (const invocation of invocations) {
     const found = classifyInvocation(invocation, lists, isAttended);
     if (found === null) continue;
     if (found.class === 'bound') return found;
-    if (strictest === null || isStricter(found.class, strictest.class)) strictest = found;
+
+    const saysMore = isOfCaller && found.class === strictest?.class;
+    if (strictest !== null && !isStricter(found.class, strictest.class) && !saysMore) continue;
+    strictest = found;
+    isOfCaller = invocation.onlyRunsOthers;
   }
   return strictest ?? { class: 'light', reason: 'it runs no command' };
 }

@@ -4,6 +4,9 @@ import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.
 import { isListedAmong } from './classes/class-lists.ts';
 import { CONTAINER_TOOLS, MAKES_IMAGES } from './classes/containers.ts';
 import type { WorkingCommand } from './classes/invocation-class.ts';
+import { fileRunBy } from './classes/named-work.ts';
+import { saysBuild, saysCheck } from './classes/names.ts';
+import { tasksOf } from './classes/tasks.ts';
 import { type Invocation, isCalledByPath } from './shell/command-walk.ts';
 import { scriptCallOf } from './shell/package-scripts.ts';
 import { wordSet } from './word-lists.ts';
@@ -34,16 +37,14 @@ const BUILD_SUBCOMMANDS = wordSet(
 );
 const BUILD_SCRIPT = /^(?:build|compile|make|bootstrap|autogen)(?:$|[-_.])/;
 
-const CHECK_NAME =
-  /(?:^|[-_:./])(?:tests?|checks?|lint|typecheck|spec|unit|integration|e2e|verify|validate|coverage|cov|clippy|vet|nextest|runtest|analyze)(?:$|[-_:./A-Z])/;
-const BUILD_NAME = /(?:^|[-_:.])(?:build|compile)(?:$|[-_:.])/;
-const isCheckName = (name: string): boolean => CHECK_NAME.test(name) && !BUILD_NAME.test(name);
-/** Arguments of make that are not goals: `CC=gcc`, and the number in `-j 4`. */
-const NO_GOAL = /=|^\d+$/;
+/** A task may have the name of the checker that it runs, as in `make mypy`. */
+const isCheckTask = (task: string): boolean => saysCheck(task) || isListedAmong('checks', task);
 
 /** A line is a build if any of its commands is, and a check if all are. Light ones don't count. */
 export function purposeOfAll(working: readonly WorkingCommand[]): Purpose {
-  const purposes = working.filter((one) => one.class !== 'light').map(purposeOf);
+  const purposes = working
+    .filter((one) => one.class !== 'light')
+    .flatMap((one) => purposeOf(one) ?? []);
   if (purposes.includes('build')) return 'build';
   return purposes.length > 0 && purposes.every((one) => one === 'check') ? 'check' : 'other';
 }
@@ -54,9 +55,9 @@ interface Line {
 }
 
 const runsBuildScript = ({ invocations }: Line): boolean =>
-  invocations.some(({ scripts }) => scripts.some((name) => BUILD_NAME.test(name)));
+  invocations.some((one) => [...one.scripts, fileRunBy(one) ?? ''].some(saysBuild));
 
-/** Whether a line is a check that runs no package script such as `build` on the way. */
+/** Whether a line is a check that runs no script such as `build` on the way. */
 export const onlyChecks = (line: Line): boolean =>
   line.purpose === 'check' && !runsBuildScript(line);
 
@@ -67,16 +68,21 @@ export const isRunToBuild = (line: Line): boolean =>
 /** Whether a program builds what it needs before it does anything else, as `cargo run` does. */
 export const isToolchain = ({ name }: Invocation): boolean => TOOLCHAINS.has(canonicalName(name));
 
-function purposeOf(command: WorkingCommand): Purpose {
-  const { name, args, scripts } = command.invocation;
+/** Null for the call of a package script whose commands decide. */
+function purposeOf(command: WorkingCommand): Purpose | null {
+  const { name, args, scripts, onlyRunsOthers } = command.invocation;
   const tool = canonicalName(name);
 
   const calledScript = scriptCallOf(tool, args)?.name ?? '';
-  if ([...scripts, calledScript].some(isCheckName)) return 'check';
+  if ([...scripts, calledScript].some(saysCheck)) return 'check';
+  if (calledScript !== '' && onlyRunsOthers) return null;
   if (COMPILERS.has(tool)) return 'build';
 
   const { operands } = operandsOf(tool, args);
-  if (GOAL_BUILDERS.has(tool)) return purposeOfGoals(operands);
+  const tasks = tasksOf(command.invocation) ?? (GOAL_BUILDERS.has(tool) ? operands : []);
+  const goals = tasks.filter((task) => task !== 'clean');
+  if (goals.length > 0 && goals.every(isCheckTask)) return 'check';
+  if (GOAL_BUILDERS.has(tool)) return 'build';
   if (TOOLCHAINS.has(tool) && BUILD_SUBCOMMANDS.has(operands[0] ?? ''))
     return tool === 'zig' && operands[1] === 'test' ? 'check' : 'build';
 
@@ -85,14 +91,9 @@ function purposeOf(command: WorkingCommand): Purpose {
   return BUILDERS.has(tool) || isBuildScript ? 'build' : 'other';
 }
 
-function purposeOfGoals(operands: readonly string[]): Purpose {
-  const goals = operands.filter((word) => !NO_GOAL.test(word) && word !== 'clean');
-  return goals.length > 0 && goals.every(isCheckName) ? 'check' : 'build';
-}
-
 function looksLikeCheck({ invocation, pattern }: WorkingCommand): boolean {
   if (pattern !== null && isListedAmong('checks', pattern)) return true;
-  if (isCalledByPath(invocation) && isCheckName(invocation.name)) return true;
+  if (saysCheck(fileRunBy(invocation) ?? '')) return true;
 
   const tool = canonicalName(invocation.name);
   const { operands, options } = operandsOf(tool, invocation.args);
@@ -101,7 +102,7 @@ function looksLikeCheck({ invocation, pattern }: WorkingCommand): boolean {
   if (tool === 'cargo' && (operands[0] === 't' || operands[0] === 'c')) return true;
 
   const tasks = operands.filter((_, at) => at === 0 || operands[at - 1] === 'clean');
-  return takesTasks(tool) && tasks.some(isCheckName);
+  return takesTasks(tool) && tasks.some(saysCheck);
 }
 
 /**

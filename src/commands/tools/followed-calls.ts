@@ -109,7 +109,8 @@ async function makefileOf(call: ToolCall, reader: SmallFileReader): Promise<Sour
   };
 }
 
-const SHELL_SCRIPT = /^#!.*\b(?:ba|da|z|k)?sh\b/;
+/** A text without a `#!` line is run by a shell, too. Machine code holds NUL. */
+const SHELL_SCRIPT = /^#!.*\b(?:ba|da|z|k)?sh\b|^(?!#!)[^\0]*$/;
 /** How a script asks for its own folder: `$(dirname "$0")`. */
 const SCRIPT_FOLDER = /\$\(dirname (?:-- )?"?\$\{?(?:0|BASH_SOURCE(?:\[0\])?)\}?"?\)/g;
 
@@ -126,7 +127,7 @@ async function scriptOf(call: ToolCall, reader: SmallFileReader): Promise<Source
 }
 
 /** A name without an extension, or with that of a shell script. */
-const NAME_OF_SCRIPT = /^[^.]*(?:\.(?:ba)?sh)?$/;
+const NAME_OF_SCRIPT = /^[^.]*$|\.(?:ba|z)?sh$/;
 
 function pathOfPossibleScript({ program, invocation }: ToolCall): string | null {
   const [path = '', operand = ''] = invocation.argv.map(({ text }) => text);

@@ -115,6 +115,18 @@ it.runIf(thorough)(
   },
 );
 
+it('the hook and its filter hand over what a name calls a check or a build', () => {
+  const lines = [
+    'node scripts/build.js',
+    'scripts/test',
+    './runTests.sh | tail',
+    'bash script/ci.sh',
+    'npm run build:dev',
+    'npx nest build',
+  ];
+  expect(asked(lines.filter(isRewritten))).toEqual(lines);
+});
+
 it('the filter for Codex does not start Node.js for light commands', () => {
   const light = [
     'git status',

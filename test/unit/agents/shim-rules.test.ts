@@ -12,12 +12,12 @@ const { rules, script } = builtShims(readFileSync('src/agents/shims/shim.sh', 'u
 
 /** Those of the calls that their shim would hand to meshwork. */
 function handedOn(calls: readonly string[]): string[] {
-  const [namesOne] = /^mw_names_one\(\) \{$[^]*?^\}$/m.exec(script) ?? [];
+  const functions = script.match(/^mw_(?:names_one|runs_check)\(\) \{$[^]*?^\}$/gm) ?? [];
   const tries = calls.map((call) => {
     const [name = '', ...args] = call.split(' ');
     return `set -- ${args.join(' ')}; ${rules[canonicalName(name)] ?? 'false'} && echo '${call}'`;
   });
-  const input = [namesOne, ...tries, 'true'].join('\n');
+  const input = [...functions, ...tries, 'true'].join('\n');
   return execFileSync('sh', { input, encoding: 'utf8' }).split('\n').slice(0, -1);
 }
 
@@ -37,6 +37,18 @@ it('a shim hands on what launchers and options lead to', () => {
   expect(handedOn(calls)).toEqual(calls);
 });
 
+it('a shim hands on a file whose name says check or build', () => {
+  const calls = [
+    'node scripts/build.js',
+    'node --import tsx runTests.ts',
+    'python3 -u test/run-tests.py',
+    'timeout 60 ./test.sh',
+    'uv run bash scripts/lint.sh',
+    'npx nest build',
+  ];
+  expect(handedOn(calls)).toEqual(calls);
+});
+
 it('a shim keeps light and bound calls from starting meshwork', () => {
   const calls = [
     'npm run',
@@ -46,6 +58,8 @@ it('a shim keeps light and bound calls from starting meshwork', () => {
     'python3 -m pip list',
     'timeout 5 ls',
     'mise which go',
+    'node latest.js test.json',
+    'python3 -c print test.py',
   ];
   expect(handedOn(calls)).toEqual([]);
 });

@@ -80,6 +80,8 @@ beforeAll(() => {
     'sub/Makefile': 'all:\n\tsudo true\n',
     'with-database.sh': 'psql app\n',
     'plain.sh': "./server & pid=$!\ntrap 'kill $pid' EXIT\npytest\nkill $pid\n",
+    'scripts/test': 'psql app\n',
+    'test.db.sh': 'psql app\n',
     'go.sh': 'make migrate\n',
     justfile: JUSTFILE,
     'hello.c': '',
@@ -125,6 +127,9 @@ describe('tasks', () => {
     'rake test',
     'ninja -C build tool',
     'cmake --build build --target tool',
+    'cmake --build build --target some_library',
+    'nx run web:build:production',
+    'tox -e typing',
   ])('`%s` is a check or a build, and may leave', async (line) => {
     expect(await judged(line)).toEqual({ unasked: null, byRun: null, mayRepeat: true });
   });
@@ -146,7 +151,10 @@ describe('tasks', () => {
     { line: './gradlew update', task: 'gradlew update' },
     { line: 'mvn versions:set', task: 'mvn versions:set' },
     { line: 'ninja -C build report', task: 'ninja report' },
-    { line: 'cmake --build build --target report', task: 'cmake report' },
+    { line: 'cmake --build build --target deploy', task: 'cmake deploy' },
+    { line: 'cmake --build build --target flash_app', task: 'cmake flash_app' },
+    { line: 'cmake --build build --target run', task: 'cmake run' },
+    { line: 'nx run test:report', task: 'nx report' },
   ])('`$line` has an unknown task, and leaves only by a plain `run`', async ({ line, task }) => {
     expect(await judged(line)).toEqual({
       unasked: expect.stringContaining(`\`${task}\` is not known to be a check or a build`),
@@ -209,7 +217,7 @@ describe('tasks', () => {
 });
 
 describe('shell scripts', () => {
-  it.each(['./with-database.sh', './go.sh', 'npm test'])(
+  it.each(['./with-database.sh', './go.sh', 'npm test', 'bash scripts/test', './test.db.sh'])(
     '`%s` is seen to run psql, so it stays and never runs twice',
     async (line) => {
       const reason = expect.stringContaining('psql');

@@ -4,6 +4,7 @@ import type { Invocation, OtherWord, Walk } from '../shell/command-walk.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
 import { isListedAmong } from './class-lists.ts';
 import type { WorkingCommand } from './invocation-class.ts';
+import { classOfUnknownProgram } from './named-work.ts';
 import { namesCheckOrBuild, tasksOf } from './tasks.ts';
 
 /** The tasks of make and their like pass here. Whether they are known is a question of its own. */
@@ -33,7 +34,8 @@ function checksOrBuilds({ invocation, pattern }: WorkingCommand): boolean {
 
   const isListed =
     pattern !== null && (isListedAmong('checks', pattern) || isListedAmong('builds', pattern));
-  return isListed || isInKnownScript(scripts);
+  const isNamed = classOfUnknownProgram(invocation)?.class === 'heavy';
+  return isListed || isNamed || isInKnownScript(scripts);
 }
 
 const APPEND_OPTION = /^-\w*a|^--append$/;

@@ -5,7 +5,8 @@ import {
   operandsOf,
 } from '../../../settings/rules/command-pattern.ts';
 import { byNames, itemsBefore } from '../word-lists.ts';
-import { classOfScriptName } from './script-names.ts';
+import { isListedAmong } from './class-lists.ts';
+import { classOfName, saysCheckOrBuild } from './names.ts';
 
 /**
  * A class that follows from a command's arguments rather than from the class lists, with a reason
@@ -73,8 +74,13 @@ export const GOAL_TOOLS: ReadonlyMap<string, readonly string[]> = byNames({
  */
 function classOfGoalTool(name: string, args: readonly CommandArg[]): ClassWithReason | null {
   const goals = goalsAmong(name, args);
+  const classOf = (goal: string): CommandClass => {
+    const byName = classOfName(goal);
+    const isWork = saysCheckOrBuild(goal) || isListedAmong('checks', goal);
+    return byName === 'other' && isWork ? 'heavy' : byName;
+  };
   for (const wanted of ['bound', 'heavy'] as const) {
-    const goal = goals.find((operand) => classOfScriptName(operand) === wanted);
+    const goal = goals.find((operand) => classOf(operand) === wanted);
     if (goal !== undefined)
       return { class: wanted, reason: `\`${name} ${goal}\` is ${wanted}, by its name` };
   }

@@ -233,7 +233,7 @@ const bound = [
   // publish and deploy
   ...list(`twine upload, poetry publish, flit publish, gem push, goreleaser, vsce publish, ovsx publish, changeset publish
     changeset version, semantic-release, release-it, np, lerna publish, lerna version, nx release, standard-version
-    mix hex.publish, cap, capistrano, mina, deploy.sh, publish.sh, release.sh, install.sh, deploy, jreleaser
+    mix hex.publish, cap, capistrano, mina, deploy, jreleaser
     hugo deploy, mkdocs gh-deploy, ng deploy, truffle migrate, forge create, anchor deploy, ko, dagger`),
   ...live,
   // the other commands of programs that also serve or watch
@@ -245,9 +245,8 @@ const bound = [
     dropdb, pg_dump, pg_restore, psql, mysql, mysqldump, mysqladmin, mongosh, mongo, mongodump, cqlsh, clickhouse
     rabbitmqctl, kafka-topics, etcdctl, mc, prisma migrate, prisma db, drizzle-kit push, knex migrate:latest
     sequelize db:migrate, typeorm migration:run, alembic upgrade, alembic downgrade, flyway, liquibase, dbmate, goose
-    sqlx database, sqlx migrate, diesel, rake db:migrate, rake db:create, rake db:drop, rake db:seed, rake db:setup
-    rake db:reset, wasm-pack publish, swift package-registry publish, just deploy, just publish, just release
-    just install, task deploy, rake install, rake release, rake deploy, ollama`),
+    sqlx database, sqlx migrate, diesel, rake db:create, rake db:drop, rake db:setup
+    rake db:reset, wasm-pack publish, swift package-registry publish, ollama`),
   ...of(
     'python manage.py',
     'migrate, createsuperuser, shell, dbshell, flush, loaddata, collectstatic',
@@ -328,15 +327,7 @@ const builds = [
   ...list(
     'python manage.py test, manage.py test, php artisan test, rails test, rails spec, rails assets:precompile',
   ),
-  ...of('rake', 'test, spec, build, compile, assets:precompile, lint, rubocop, check'),
-  ...of(
-    'just',
-    'build, test, check, lint, fmt, format, ci, bench, all, compile, typecheck, coverage, clippy',
-  ),
-  ...of(
-    'task',
-    'build, test, check, lint, fmt, format, ci, bench, all, compile, typecheck, coverage',
-  ),
+  'rake assets:precompile',
   ...list(
     'mage, wasm-pack build, wasm-pack test, wasm-opt, trunk build, tauri build, electron-builder, dx build',
   ),
@@ -359,11 +350,8 @@ const builds = [
     rsbuild build, rolldown, storybook build, build-storybook, sass, lessc, postcss, tailwindcss, uglifyjs, terser
     cssnano, svgo, imagemin, workbox, snowpack build, expo export, metro build, wrangler types, api-extractor, ng-packagr`),
   // several packages at once
-  ...list('turbo, turbo run, turbo build, turbo test, turbo lint'),
-  ...list('nx, nx run, nx run-many, nx affected, nx build, nx test'),
-  ...list(
-    'nx lint, lerna run, lage, rush build, rush rebuild, rush test, wireit, moon run, moon check, moon ci',
-  ),
+  ...list(`turbo, nx, lerna run, lage, rush build, rush rebuild, rush test, wireit, moon run
+    moon check, moon ci`),
   ...list('meson compile, meson setup, gcovr, lcov, genhtml'),
 ];
 

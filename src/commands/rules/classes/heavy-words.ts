@@ -5,6 +5,7 @@ import { programsThatRunScripts } from '../shell/package-scripts.ts';
 import { programsThatRunTasks } from '../shell/wrappers.ts';
 import { GOAL_TOOLS } from './class-by-operands.ts';
 import { defaultClassPatterns } from './default-class-patterns.ts';
+import { VERBS } from './names.ts';
 
 /**
  * A line can be heavy by the built-in lists only if it has one of `programs`, or one of `tools` and
@@ -18,6 +19,13 @@ export interface HeavyWords {
 
 /** The weight of a pattern that is only a program's name. */
 const WEIGHT_OF_NAME_ALONE = 1;
+
+const capitalized = (word: string): string => word.charAt(0).toUpperCase() + word.slice(1);
+
+/** A shell's `case` pattern for a word between two dashes, if it may say check or build. */
+export const VERB_PATTERN = [...VERBS, 'ci']
+  .map((verb) => `*[![:lower:]]${verb}[![:lower:]]*|*${capitalized(verb)}[![:lower:]]*`)
+  .join('|');
 
 export function heavyWords(): HeavyWords {
   const patterns = defaultClassPatterns.heavy

@@ -1,13 +1,15 @@
 // Finds the class of one call of a program, and the reason for it.
 import type { CommandClass } from '../../../settings/rules/command-pattern.ts';
-import type { Invocation, Walk } from '../shell/command-walk.ts';
+import { type Invocation, isOwnFile, type Walk } from '../shell/command-walk.ts';
 import { asksForHelpOrVersion, type ClassWithReason } from './class-by-operands.ts';
-import { type ClassLists, isStricter, matchClass } from './class-lists.ts';
+import { type ClassLists, type ClassMatch, isStricter, matchClass } from './class-lists.ts';
+import { classOfScriptCall, classOfUnknownProgram } from './named-work.ts';
 import { hasWatchOption, watchesAtTerminal } from './servers-and-watchers.ts';
 
 /**
  * The class of one command; null if it only runs other commands, which then decide, as with `env`.
  * The user's settings win over what its arguments say, and that wins over the built-in lists.
+ * Names decide where the lists know nothing.
  * @param isAttended a person sits at the command's terminal
  */
 export function classifyInvocation(
@@ -15,12 +17,24 @@ export function classifyInvocation(
   lists: ClassLists,
   isAttended = false,
 ): ClassWithReason | null {
-  return (
-    classBySettings(invocation, lists) ??
+  const bySettings = classBySettings(invocation, lists);
+  if (bySettings !== null) return bySettings;
+
+  const found =
     invocation.classByArguments ??
     classOfHelpOrVersion(invocation) ??
-    classByBuiltInLists(invocation, lists, isAttended)
-  );
+    classByBuiltInLists(invocation, lists, isAttended);
+  const mayLeave = found?.class === 'heavy' || found?.class === 'other';
+  if (!mayLeave || !hasWatchOption(invocation)) return found;
+  return { class: 'bound', reason: `\`${invocation.name} --watch\` is bound` };
+}
+
+/** A file of the project, such as `scripts/test`, is not the system's light program of its name. */
+function builtInMatchOf(invocation: Invocation, lists: ClassLists): ClassMatch | null {
+  const { name, args } = invocation;
+  const match = matchClass(lists.builtIn, name, args);
+  const isNamesake = match?.class === 'light' && match.pattern === name && isOwnFile(invocation);
+  return isNamesake ? null : match;
 }
 
 function classBySettings({ name, args }: Invocation, lists: ClassLists): ClassWithReason | null {
@@ -39,16 +53,20 @@ function classByBuiltInLists(
   lists: ClassLists,
   isAttended: boolean,
 ): ClassWithReason | null {
-  const { name, args, onlyRunsOthers } = invocation;
-  const match = matchClass(lists.builtIn, name, args);
+  const match = builtInMatchOf(invocation, lists);
   // A wrapper has a class of its own only if that is a strict one, as that of `sudo` is.
-  if (onlyRunsOthers && (match === null || !isStricter(match.class, 'other'))) return null;
+  if (invocation.onlyRunsOthers && (match === null || !isStricter(match.class, 'other')))
+    return classOfScriptCall(invocation);
+
+  const isUnknown = match === null || match.class === 'other';
+  const byName = isUnknown
+    ? (classOfUnknownProgram(invocation) ?? classOfScriptCall(invocation))
+    : null;
+  if (byName !== null) return byName;
   if (match === null)
-    return { class: 'other', reason: reasonOf(invocation, name, 'is in no list') };
+    return { class: 'other', reason: reasonOf(invocation, invocation.name, 'is in no list') };
 
   const { pattern } = match;
-  if (match.class === 'heavy' && hasWatchOption(invocation))
-    return { class: 'bound', reason: `\`${pattern} --watch\` is bound` };
   if (isAttended && watchesAtTerminal(invocation)) {
     const reason = `\`${pattern}\` watches at a terminal, unless it is told \`run\``;
     return { class: 'bound', reason };
@@ -75,7 +93,7 @@ export function workingCommandsOf({ invocations }: Walk, lists: ClassLists): Wor
     const found = classifyInvocation(invocation, lists);
     if (found === null) return [];
 
-    const match = matchClass(lists.builtIn, invocation.name, invocation.args);
-    return { invocation, class: found.class, pattern: match?.pattern ?? null };
+    const pattern = builtInMatchOf(invocation, lists)?.pattern ?? null;
+    return { invocation, class: found.class, pattern };
   });
 }

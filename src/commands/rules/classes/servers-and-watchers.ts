@@ -4,7 +4,7 @@ import type { Variables } from '../../../util/index.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 import { asksForHelpOrVersion, GOAL_TOOLS } from './class-by-operands.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
-import { servesByName } from './script-names.ts';
+import { saysLive } from './names.ts';
 import { type ClassLists, isListedAmong, matchClass } from './class-lists.ts';
 
 interface Circumstances {
@@ -24,13 +24,12 @@ export function servesOrWatches(
 
   const tool = canonicalName(name);
   const script = scriptCallOf(tool, args);
-  if (script !== null) return servesByName(script.name);
-  if (GOAL_TOOLS.has(tool) && operandsOf(tool, args).operands.some(servesByName)) return true;
+  if (script !== null) return saysLive(script.name);
+  if (GOAL_TOOLS.has(tool) && operandsOf(tool, args).operands.some(saysLive)) return true;
 
   const match = matchClass(lists.builtIn, name, args);
-  if (match === null) return false;
-  if (match.class === 'bound') return isLivePattern(match.pattern);
-  if (match.class === 'heavy' && hasWatchOption(invocation)) return true;
+  if (match?.class === 'bound') return isLivePattern(match.pattern);
+  if (match?.class !== 'light' && hasWatchOption(invocation)) return true;
   return isAttended && watchesAtTerminal(invocation);
 }
 
@@ -59,5 +58,8 @@ export function watchesAtTerminal({ name, args }: Invocation): boolean {
   return !runsOnce && operands[0] !== 'run' && operands[0] !== 'list';
 }
 
-export const hasWatchOption = ({ name, args }: Invocation): boolean =>
-  operandsOf(name, args).options.has('--watch');
+/** The option also counts after `--`, where it is for a script or a task. */
+export function hasWatchOption({ name, args }: Invocation): boolean {
+  const words = args.filter(({ text }) => text !== '--');
+  return operandsOf(name, words).options.has('--watch');
+}

@@ -4,7 +4,7 @@ import type { Invocation, Walk } from '../shell/command-walk.ts';
 import type { Argv } from '../shell/shell-scope.ts';
 import { type ClassLists, matchClass } from './class-lists.ts';
 import { classifyInvocation } from './invocation-class.ts';
-import { namesCheckOrBuild, tasksOf } from './tasks.ts';
+import { isKnownTask, tasksOf } from './tasks.ts';
 
 export interface TaskCall {
   readonly invocation: Invocation;
@@ -38,7 +38,7 @@ function taskCallOf(invocation: Invocation, tasks: readonly string[], lists: Cla
   const runsDefaultTask = distinct.size === 0;
   return {
     invocation,
-    unknownTasks: tasks.filter((task) => !namesCheckOrBuild(task)),
+    unknownTasks: tasks.filter((task) => !isKnownTask(name, task)),
     listedTasks,
     isClassedBySetting: runsDefaultTask ? hasSetting(args) : listedTasks.length === distinct.size,
   };

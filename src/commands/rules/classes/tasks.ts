@@ -8,8 +8,8 @@ import {
 import { splitMakeOption } from '../recipes/recipes.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 import { byNames, itemsBefore, wordSet } from '../word-lists.ts';
-import { isListedAmong } from './class-lists.ts';
-import { classOfScriptName } from './script-names.ts';
+import { defaultClassLists, isListedAmong, matchClass } from './class-lists.ts';
+import { saysCheckOrBuild, saysMore } from './names.ts';
 
 /** Picks the tasks from a tool's words. None means its default task, and null another use of it. */
 type TaskReader = (tool: string, args: readonly CommandArg[]) => readonly string[] | null;
@@ -85,7 +85,9 @@ const TASK_READERS: ReadonlyMap<string, TaskReader> = byNames<TaskReader>({
   nx: (tool, args) => {
     const targets = valuesOf(NX_TARGET, args);
     if (targets.length > 0) return targets;
-    return taskAfter('run')(tool, args) ?? firstOperand(tool, args);
+    // `run` takes a project, its target, and maybe a configuration: `web:build:production`.
+    const paths = taskAfter('run')(tool, args);
+    return paths?.map((path) => path.slice(path.indexOf(':') + 1)) ?? firstOperand(tool, args);
   },
   'lerna moon': taskAfter('run'),
   mise: taskAfter('run', 'r'),
@@ -109,22 +111,10 @@ export function tasksOf({
   return tasks?.length === 0 && isInputAppended ? [FROM_INPUT] : tasks;
 }
 
-/** These say what a task does if they begin or end its name: `test-api`, `spotlessCheck`. */
-const VERBS = wordSet(`test tests check checks lint typecheck spec unit integration e2e verify
-  validate coverage cov clippy vet analyze bench benchmark fmt format build rebuild compile assemble`);
-/** These say so only as the whole name, unlike in `reset-all` or `clean-db`. */
-const WHOLE_NAMES = wordSet(`all default ci types type-check dist distcheck unittests bundle package
-  jar classes docs doc html javadoc clean distclean`);
-/** In `build-release` or `test-server`, these say what is built or tested. */
-const VARIANTS = wordSet('release dev server android ios electron storybook');
+/** Tasks that do no harm by custom, although their names don't say check or build. */
+const USUAL_TASKS = wordSet('default jar classes docs doc html javadoc clean distclean');
 /** The environments of tox that run the tests with one Python: `py`, `py312-django5`, `3.12`. */
 const PYTHON_VERSION = /^(?:(?:py){1,2}[\d.]*|\d\.\d+)(?:-|$)/;
-
-const wordsOf = (name: string): string[] =>
-  name
-    .replaceAll(/(?<=[a-z]{2})(?=[A-Z])/g, '-')
-    .toLowerCase()
-    .match(/[a-z][a-z\d]*/g) ?? [];
 
 /** Whether the name of a task or of a package script says that it checks or builds, and no more. */
 export function namesCheckOrBuild(name: string): boolean {
@@ -134,15 +124,13 @@ export function namesCheckOrBuild(name: string): boolean {
   // Gradle puts a project before the task, as in `:app:jar`.
   const task = name.replace(/^:(?:.*:)?/, '');
   const isChecker = isListedAmong('checks', task);
-  if (isChecker || WHOLE_NAMES.has(task) || PYTHON_VERSION.test(task)) return true;
+  return isChecker || USUAL_TASKS.has(task) || PYTHON_VERSION.test(task) || saysCheckOrBuild(task);
+}
 
-  const words = wordsOf(task);
-  const isBoundWord = (word: string, at: number): boolean =>
-    classOfScriptName(word) === 'bound' && (at === 0 || !VARIANTS.has(word));
-  if (words.some(isBoundWord)) return false;
-
-  const steps = words.join(' ').split(' and ');
-  return steps
-    .map((step) => step.split(' '))
-    .every((step) => VERBS.has(step[0] ?? '') || VERBS.has(step.at(-1) ?? ''));
+/** `cmake --build` says itself that it builds, so its target only has to say nothing else. */
+export function isKnownTask(tool: string, task: string): boolean {
+  if (namesCheckOrBuild(task)) return true;
+  if (tool !== 'cmake' || !/^(?!run)\w[\w.+/-]*$/i.test(task) || saysMore(task)) return false;
+  const asGoal = [{ text: task, dynamic: false }];
+  return matchClass(defaultClassLists.builtIn, 'make', asGoal)?.class !== 'bound';
 }

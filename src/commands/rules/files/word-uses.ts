@@ -5,6 +5,7 @@ import { splitAtEquals } from '../../../util/index.ts';
 import {
   type Invocation,
   isCalledByPath,
+  isOwnFile,
   type OtherWord,
   type Walk,
 } from '../shell/command-walk.ts';
@@ -129,7 +130,7 @@ function usesOfArguments(name: string, args: Argv, invocation: Invocation): Use[
   if (name === 'find') return usesOfFind(args, invocation.folders);
   if (name === 'mktemp' && args.some(({ text }) => IN_TEMPORARY_FOLDER.test(text))) return [];
 
-  const utility = UTILITIES.get(name);
+  const utility = isOwnFile(invocation) ? undefined : UTILITIES.get(name);
   if (utility !== undefined) return usesOfUtility(name, utility, args, invocation);
   return usesOfTool(TOOLS.get(name) ?? UNLISTED_TOOL, args, invocation);
 }

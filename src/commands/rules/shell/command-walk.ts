@@ -17,7 +17,7 @@ import {
 } from '../../../settings/rules/command-pattern.ts';
 import { quoteWord } from '../../../util/index.ts';
 import type { ClassWithReason } from '../classes/class-by-operands.ts';
-import { classOfScriptName } from '../classes/script-names.ts';
+import { classOfName } from '../classes/names.ts';
 import { type InnerCommands, type Input, seeThroughWrappers, SHELLS } from './inner-commands.ts';
 import { RUN_ALL_PROGRAMS, type ScriptCall, scriptCallOf } from './package-scripts.ts';
 import { type PathsFromInput, pathsFromInputOf, withPathsFromInput } from './printed-paths.ts';
@@ -100,6 +100,10 @@ export interface Invocation {
 /** Whether the program is named by a path, as in `./build.sh`, and not by a bare name. */
 export const isCalledByPath = ({ argv }: Invocation): boolean =>
   argv[0]?.text.includes('/') === true;
+
+/** Whether it is called by a path, and is no installed program such as `/usr/bin/test`. */
+export const isOwnFile = (invocation: Invocation): boolean =>
+  isCalledByPath(invocation) && !/^[/~](?:.*\/)?s?bin\/[^/]+$/.test(invocation.argv[0]?.text ?? '');
 
 /**
  * A word that belongs to no command: a redirection's target, a variable's value, an item of a `for`
@@ -380,7 +384,7 @@ class Walker implements Walk {
     this.followInnerCommands(name, args, innerCommands, scope);
 
     const argvInThisShell = (IN_SAME_SHELL.has(name) ? innerCommands.argvs[0] : undefined) ?? argv;
-    applyBuiltin(nameOfProgram(argvInThisShell), argvInThisShell.slice(1), scope);
+    applyBuiltin(argvInThisShell[0]?.text ?? '', argvInThisShell.slice(1), scope);
 
     if (RUN_ALL_PROGRAMS.includes(name)) this.followScriptNames(args, scope);
   }
@@ -470,7 +474,7 @@ class Walker implements Walk {
       return this.followScript(call, text, scope);
     }
 
-    const byName = classOfScriptName(call.name);
+    const byName = classOfName(call.name);
     if (byName !== 'other') {
       const reason = `\`${call.label}\` is ${byName}, by the script's name`;
       return this.addInvocation(argv, scope, { classByArguments: { class: byName, reason } });

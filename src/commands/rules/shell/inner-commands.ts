@@ -7,7 +7,7 @@ import {
   classByOperands,
   type ClassWithReason,
 } from '../classes/class-by-operands.ts';
-import { classOfScriptName } from '../classes/script-names.ts';
+import { classOfName } from '../classes/names.ts';
 import { byNames, itemsBefore } from '../word-lists.ts';
 import { literal } from './word-paths.ts';
 import { PARALLEL } from './wrapper-table.ts';
@@ -56,7 +56,7 @@ export interface Input {
 }
 
 export const SHELLS = new Set(['sh', 'bash', 'zsh', 'dash', 'ksh', 'ash', 'fish', 'mksh', 'rbash']);
-const INTERPRETERS = new Set(['python', 'node', 'ruby', 'perl', 'php', 'deno', 'bun']);
+export const INTERPRETERS = new Set(['python', 'node', 'ruby', 'perl', 'php', 'deno', 'bun']);
 /** Programs that search for files, with the options that a command for each file follows. */
 const FINDERS = byNames({
   find: new Set(['-exec', '-execdir', '-ok', '-okdir']),
@@ -134,7 +134,7 @@ function classOfTask(wrapper: string, word: string): ClassWithReason | null {
   // Nix puts a flake before the task, as in `nix run .#serve`.
   const task = word.replace(/^.*#/, '');
   const isFile = /\.\w+$/.test(task);
-  const byName = classOfScriptName(task);
+  const byName = classOfName(task);
   if (isFile || byName === 'other') return null;
   return { class: byName, reason: `\`${wrapper} ${task}\` is ${byName}, by its name` };
 }

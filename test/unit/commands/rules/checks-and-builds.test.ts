@@ -64,7 +64,7 @@ describe('checks and builds', () => {
     'rake db:test:load',
     'mvn versions:set',
     'tox -ebump',
-    'cmake --build . -t bump',
+    'cmake --build . -t deploy',
     'bazel run //:tool',
     'cargo xtask bump',
     'make test >> log',

@@ -298,6 +298,7 @@ npm run deploy
 npm run start:prod
 npm --prefix sub run dev
 cd sub && npm start
+npm start
 npm test && git push
 concurrently "npm:test" "vite"
 concurrently 'tsc -w' 'node x.js'
@@ -858,9 +859,9 @@ tsx x.ts
 npx tsx x.ts
 npx degit x/y
 npx create-react-app x
-./build.sh
+./report.sh
 ./run --fast
-bash build.sh
+bash report.sh
 sh ./x.sh
 source x.sh
 . ./env.sh
@@ -871,7 +872,6 @@ $CMD x
 ${'${EDITOR:-vi}'} x
 $(which make) all
 {git,push}
-npm start
 npm run gen
 npm run unknown
 yarn gen

@@ -22,7 +22,8 @@ test.each(
   lines(`make test; make -j 4 check CC=clang; make clean test; ninja -C out test; cargo test; cargo t; cargo clippy
     cargo +nightly nextest run; go vet ./...; go test ./...; swift test; ctest; meson test; bazel test //...; pytest -q
     python -m pytest; python3 test_app.py; node --test; npm test; npm run all; yarn lint:css; npx eslint .; tsc --noEmit
-    ./run-tests.sh; sh scripts/test.sh; mvn clean verify; ./gradlew :app:testDebugUnitTest; cd sub && nice make check | tail`),
+    ./run-tests.sh; sh scripts/test.sh; mvn clean verify; ./gradlew :app:testDebugUnitTest; cd sub && nice make check | tail
+    make fmt; make mypy; just format; nx run web:test; scripts/test`),
 )('%s is a check', (line) => {
   expect(classified(line).purpose).toBe('check');
 });

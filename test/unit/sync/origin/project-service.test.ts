@@ -1,6 +1,8 @@
 import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
+import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
+import { classify } from '../../../../src/commands/rules/classify.ts';
 import { readInstall } from '../../../../src/sync/packages/read-install.ts';
 import { base32, makeJobId, type NodeId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
@@ -20,6 +22,7 @@ import {
   PATH_CHARS_MAX,
   type SyncSpec,
 } from '../../../../src/protocol/jobs/job-spec.ts';
+import type { Homes } from '../../../../src/protocol/mesh/hello.ts';
 import { SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { specOf } from '../../jobs/origin/origin-rig.ts';
@@ -52,6 +55,8 @@ class Rig {
   scanMs = 0;
   isAlone = false;
   isAlike = true;
+  /** What the other nodes have told of themselves. */
+  link: { readonly homes: Homes } | null = null;
 
   constructor() {
     this.service = new ProjectService({
@@ -79,7 +84,7 @@ class Rig {
         },
         self: () => SELF,
         name: 'here',
-        link: () => null,
+        link: () => this.link,
         mesh: () => ({
           trust: { members: new Map((this.isAlone ? [SELF] : [SELF, WARM]).map((id) => [id, {}])) },
         }),
@@ -388,6 +393,26 @@ test.each<{ target: JobSpec['target']; scans: number }>([
 
     expect(terms).toMatchObject({ staysHere: outside, refused: null });
     expect(rig.scans).toHaveLength(scans);
+  },
+);
+
+test.each([
+  { line: 'make fmt', objection: null },
+  { line: 'make', objection: 'has its home folder at /Users/bob instead of /Users/ann' },
+])(
+  'the objection to `$line` on a Mac with another home is $objection',
+  async ({ line, objection }) => {
+    const rig = new Rig();
+    rig.scan = ok({ ...SURVEY, compiles: true, builds: ['build'], recordedHomes: ['account'] });
+    rig.link = { homes: { account: '/Users/bob', cargo: '/Users/bob/.cargo' } };
+    const command = { kind: 'line', line } as const;
+    const classified = classify(command, { lists: defaultClassLists, scripts: () => null });
+
+    const spec = specOf({ cwd: rig.root, target: { kind: 'bash' }, sync: SHIPPED, command });
+    const env = { HOME: '/Users/ann' };
+    const terms = await rig.service.scanForPlacement(JOB, spec, { ...classified, env });
+
+    expect(terms?.whyBuildsInVain(WARM)).toBe(objection);
   },
 );
 
