@@ -44,7 +44,7 @@ function start(cwd: string, line: string, env: Readonly<Record<string, string>> 
 const typed = async (...words: Parameters<typeof start>): Promise<string> =>
   (await start(...words).done).stdout.toString().replaceAll(/^make: .*\n| --home [^`]*/gm, '');
 
-const FAILED = 'this failed on tower, not on this machine; `MESHWORK=off make check` runs it here';
+const FAILED = 'this ran on tower; `MESHWORK=off make check` runs it here';
 
 const failedOnTowerOnly = sharedRun(async () => {
   const cwd = project(
@@ -214,7 +214,7 @@ it('job_output knows the id that job_diff gives for a batch', async () => {
 
 it('cluster_bash says how a command that failed elsewhere runs here', async () => {
   expect((await sessionOfAgent()).failed).toMatchObject({
-    notices: ['this failed on tower, not on this machine; auto_route false runs it here'],
+    notices: ['this ran on tower; auto_route false runs it here'],
   });
 });
 

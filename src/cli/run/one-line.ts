@@ -20,8 +20,8 @@ export const inOneLine = (remarks: readonly string[]): string =>
   escapeControls(remarks.join('; ').replaceAll(/\s+/g, ' '));
 
 /**
- * Says that a command failed on a node that the user did not choose, and how to run it here: the
- * node may be why.
+ * For a command that has failed on a node which the user did not choose: where it ran, and how to
+ * run it here. Nobody knows yet whether the node is the cause.
  */
 export function failedThereText(
   node: string,
@@ -36,7 +36,7 @@ export function failedThereText(
   const canBeShown =
     line.length <= COMMAND_CHARS_MAX && escapeControls(line) === line && !line.includes('`');
   const remedy = canBeShown ? `\`${prefix} ${words}\`` : `\`${prefix}\` before the command`;
-  return `this failed on ${escapeControls(node)}, not on this machine; ${remedy} runs it here`;
+  return `this ran on ${escapeControls(node)}; ${remedy} runs it here`;
 }
 
 /** What to type to run a command here, as a job that holds these locks. */

@@ -213,7 +213,7 @@ function failedElsewhereNotices(run: RunReport, ownName: string): string[] {
   const hasFailed = (reason === 'exited' || reason === 'signaled') && code !== 0;
   // Each failure of a split suite names its own node.
   if (!hasFailed || isRouted !== true || node === ownName || 'tests' in run) return [];
-  return [`this failed on ${node}, not on this machine; auto_route false runs it here`];
+  return [`this ran on ${node}; auto_route false runs it here`];
 }
 
 function missingDirectoryNotices({ error }: RunReport, { sync, target }: JobTemplate): string[] {

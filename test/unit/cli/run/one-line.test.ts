@@ -8,7 +8,7 @@ const ENDED = { job_id: JOB } as RunObject;
 
 it('the one line of a shim keeps the lock of a command when it advises to run that here', () => {
   expect(failedThereText('tower', { kind: 'line', line: 'make check' }, ['db'])).toBe(
-    "this failed on tower, not on this machine; `meshwork run --local --lock db -- 'make check'` runs it here",
+    "this ran on tower; `meshwork run --local --lock db -- 'make check'` runs it here",
   );
 });
 
