@@ -27,8 +27,9 @@ export interface ProtocolRange {
  *   hard links in them, and copies files from the trees of other work trees. Heartbeats tell
  *   of missing links. Messages name the kinds of those sentences on which their receiver acts.
  *   Daemons tell of doubles.
+ * - 7: an executor tells the exit codes of the checks in a line.
  */
-export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 6 };
+export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 7 };
 /**
  * Before version 4, nodes accept no `odd_env` and compare fewer tool settings. A link to itself has
  * no version.
@@ -39,6 +40,8 @@ export const isBeforeProtocol4 = (link: { readonly protocol?: number } | null): 
 export const ENVIRONMENTS_PROTOCOL = 6;
 /** The first version whose nodes say in heartbeats whether they see a member that a peer misses. */
 export const SIGHTINGS_PROTOCOL = 6;
+/** The first version whose nodes know `notes_codes`. */
+export const CHECK_CODES_PROTOCOL = 7;
 const FIRST_RELEASE: ProtocolRange = { oldest: 1, newest: 1 };
 
 export const PROTOCOLS_HEADER = 'x-meshwork-protocols';
@@ -161,6 +164,10 @@ export const LATER_FIELDS: LaterFields = {
       'answer.log_bytes',
     ],
     'ws.ready': ['package_notices'],
+  },
+  7: {
+    'job.start': ['spec.notes_codes'],
+    'job.ended': ['check_codes'],
   },
 };
 

@@ -72,6 +72,7 @@ const DRAFT_ENDING = /\.(tmp|[0-9a-f]{12}\.tmp|tmp-[0-9a-f]{12})$/;
 
 /** The folders that a node of any release makes for itself alone. */
 const NODE_FOLDERS = new Set([
+  'check-codes',
   'git-identities',
   'jobs/build-catchers',
   'jobs/mcp-output',

@@ -43,6 +43,8 @@ const HOME_PATHS = {
   secrets: 'secrets.json',
   /** Git config files that give commands their submitters' `user.name` and `user.email`. */
   gitIdentities: 'git-identities',
+  /** For each attempt whose line hides the exit codes of its checks, those codes. */
+  checkCodes: 'check-codes',
   auditLog: 'audit.log',
   daemonLog: 'daemon.log',
   /** A log of the input that the hooks of coding agents did not understand. */

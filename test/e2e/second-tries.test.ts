@@ -11,6 +11,7 @@ import { spawn } from '@lydell/node-pty';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { STDOUT_WAIT_BYTES_MAX } from '../../src/jobs/rules/tries/first-try.ts';
 import type { ExplainReport, RunObject } from '../../src/protocol/control-reports.ts';
+import { MIB } from '../../src/util/index.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import {
@@ -24,7 +25,7 @@ import {
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
-import { writeTree } from '../fixtures/temporary-folder.ts';
+import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
 
 const TOWER = { cpu_percent: 1 };
@@ -102,6 +103,8 @@ function project(program: string, files: Readonly<Record<string, string>> = {}, 
       const { stdout } = await desk.run(['run', '--json', ...flags, '--', 'make check'], options);
       return JSON.parse(stdout.toString()) as RunObject;
     },
+    /** Runs a line as an agent does. */
+    call: async (command: string) => (await agent.call('cluster_bash', { command, cwd })).document,
     explain: () => desk.json(['explain', '--', 'make check'], options) as Promise<ExplainReport>,
   };
 }
@@ -234,6 +237,7 @@ describe('what is learned', () => {
       state: 'red',
     });
     const firstRed = await made.run();
+    await made.call('make check | tail');
     await made.run();
     const nodesWhileRed = made.ran();
 
@@ -253,14 +257,86 @@ describe('what is learned', () => {
         'it failed on tower (exit 2) and then here too, so it stays here until it has passed once',
       ],
     });
-    expect(nodesWhileRed).toEqual(['tower', 'desk', 'desk']);
+    expect(nodesWhileRed).toEqual(['tower', 'desk', 'desk', 'desk']);
     expect(firstGreen).toMatchObject({ return_code: 0, executed_on: 'desk' });
     expect(secondGreen).toMatchObject({ return_code: 0, stdout: 'on tower\n' });
+  });
+
+  it('a build that has changed nothing earns its node no trust', async () => {
+    const made = project("if (node === 'tower' && fs.existsSync('edited')) fail();", BUILDS);
+    await made.call('make build');
+    writeTree(made.cwd, { edited: '' });
+    await made.call('make build');
+    expect(made.ran()).toEqual(['tower', 'tower', 'desk']);
+  });
+
+  it('a build that has made an ignored file earns its node trust', async () => {
+    const program = "if (fs.existsSync('app')) fail(); fs.writeFileSync('app', '');";
+    const made = project(program, { ...BUILDS, '.gitignore': 'app\n' });
+    await made.call('make build');
+    await made.call('make build');
+    expect(made.ran()).toEqual(['tower', 'tower']);
   });
 
   it('a check gets no second try if it fails on a node where it has passed', async () => {
     const { redAgain } = await redThenGreenThenRed();
     expect(redAgain).toMatchObject({ return_code: 2, executed_on: 'tower', attempts: 1 });
+  });
+});
+
+describe('a line that hides the exit code of its check', () => {
+  const failedOnTowerOnly = sharedRun(async () => {
+    const made = project(FAILS_ON_TOWER);
+    const first = await made.call('make check 2>&1 | tail -30');
+    await made.call('make check; echo $?');
+    return { first, ran: made.ran() };
+  });
+
+  it('a piped check that fails only on its node ends as it does here', async () => {
+    const { first } = await failedOnTowerOnly();
+    expect(first).toMatchObject({ return_code: 0, stdout: 'on desk\n', notices: [LEFT_OUT] });
+  });
+
+  it('a node that has failed a piped check wrongly is left out for its other forms', async () => {
+    expect((await failedOnTowerOnly()).ran).toEqual(['tower', 'desk', 'desk']);
+  });
+
+  it("the node's audit log has a piped check as it was typed", async () => {
+    await failedOnTowerOnly();
+    const log = readFileSync(join(mesh.node('tower').home, 'audit.log'), 'utf8');
+    expect(log).toContain('"make check 2>&1 | tail -30"');
+  });
+
+  it('a check that passes earns its node trust, although its line fails', async () => {
+    const made = project("if (fs.existsSync('red')) fail();");
+    await made.call('make check | grep FAIL');
+    writeTree(made.cwd, { red: '' });
+    await made.call('make check 2>&1 | tail -50');
+    expect(made.ran()).toEqual(['tower', 'tower']);
+  });
+});
+
+describe('a time limit', () => {
+  /** macOS has no timeout(1). Its stand-in runs the command without a limit, and then this line. */
+  function withTimeout(program: string, line: string): Project {
+    const made = project(program);
+    writeScript(join(made.cwd, 'timeout'), 'shift; "$@"', line);
+    return made;
+  }
+
+  it('a check that timeout(1) ends runs once, and here from then on', async () => {
+    const made = withTimeout('', 'exit 124');
+    const line = './timeout 600 make check';
+    expect(await made.call(line)).toMatchObject({ return_code: 124, executed_on: 'tower' });
+    expect(await made.call(line)).toMatchObject({ executed_on: 'desk' });
+  });
+
+  it('meshwork ends a second try when the limit of timeout(1) is used up', async () => {
+    const made = withTimeout(`${FAILS_ON_TOWER} waitFor('never');`, 'exit');
+    expect(await made.call('./timeout 5 make check')).toMatchObject({
+      reason: 'timeout',
+      attempts: 2,
+    });
   });
 });
 
@@ -402,7 +478,7 @@ describe('what never runs twice', () => {
   it.each([
     { what: 'on a named node', words: ['--on', 'tower', '--', 'make check'] },
     { what: 'that is no check or build', words: ['--', 'node check.cjs'] },
-    { what: 'that has taken input', words: ['--', 'make check'], input: 'given' },
+    { what: 'that has taken much input', words: ['--', 'make check'], input: 'x'.repeat(4 * MIB) },
     { what: 'whose changes are not wanted', words: ['--no-return', '--', 'make check'] },
   ])('a command $what fails where it ran', async ({ words, input }) => {
     const made = project('fs.readFileSync(0); fail();');
@@ -447,6 +523,12 @@ describe('who sees which try', () => {
       stdout: `on tower\n${STDOUT_WAIT_BYTES_MAX}on desk\n`,
     });
     expect(stderr.toString()).toContain('only what follows counts');
+  });
+
+  it('input that the first try has got, as from a hook of git, goes to the second too', async () => {
+    const made = project(`${FAILS_ON_TOWER} fs.writeSync(1, execSync('cat', { stdio: [0] }));`);
+    const ran = await desk.run(['run', '--', 'make check'], { ...made.options, input: 'refs' });
+    expect(ran.stdout.toString()).toBe('on desk\nrefs');
   });
 
   it('input that comes only after the first try goes to the second', async () => {

@@ -3,9 +3,13 @@
 import { attemptKey } from '../../util/index.ts';
 import type { AttemptFacts } from '../rules/executor/attempt-records.ts';
 import type { ExecutorInput } from '../rules/executor/executor-state.ts';
+import { removeCheckCodes } from './check-codes.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
 
-type RetentionOptions = Pick<ExecutorServiceOptions, 'attempts' | 'runner'>;
+type RetentionOptions = Pick<
+  ExecutorServiceOptions,
+  'attempts' | 'runner' | 'home' | 'user' | 'log'
+>;
 
 export class AttemptRetention {
   readonly #options: RetentionOptions;
@@ -28,6 +32,7 @@ export class AttemptRetention {
   drop(attempt: AttemptFacts): void {
     const key = attemptKey(attempt);
     this.#options.runner()?.drop(key);
+    removeCheckCodes(this.#options, key);
     this.#options.attempts.record({ e: 'dropped', ...key, at_ms: Date.now(), mesh: attempt.mesh });
     this.#post({ kind: 'dropped', ...key });
   }

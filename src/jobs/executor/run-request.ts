@@ -13,6 +13,7 @@ import {
 } from '../../util/index.ts';
 import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
 import type { ResolvedRun } from './attempt-pipes.ts';
+import { commandToRun } from './check-codes.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
 import { groupRequest } from './group-request.ts';
 
@@ -39,7 +40,9 @@ export function runRequestOf(
     return needsShellWithoutPlace(command, applied.lines, env) ? inShell() : command;
   };
   const commandAndItems =
-    spec.group === undefined ? { command: wrap(spec.command) } : groupRequest(spec.group, wrap);
+    spec.group === undefined
+      ? { command: wrap(commandToRun(node, effect.start)) }
+      : groupRequest(spec.group, wrap);
 
   return {
     job,

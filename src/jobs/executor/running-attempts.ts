@@ -9,6 +9,7 @@ import type { AttemptResult, ExecutorInput } from '../rules/executor/executor-st
 import type { AttemptRetention } from './attempt-retention.ts';
 import { type AuditedAttempt, endEntry } from './audit-entries.ts';
 import type { CallerContexts } from './caller-contexts.ts';
+import { readCheckCodes } from './check-codes.ts';
 import type { CommandDeadlines, Deadline } from './command-deadlines.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
 import type { ExecutorStreams } from './executor-streams.ts';
@@ -178,7 +179,9 @@ export class RunningAttempts {
     audit.append(endEntry(attempt, result));
     const isJournaled = attempts.record(endedEntry(attempt, result, Date.now()));
     workspaces?.release(key);
-    post({ kind: 'ended', ...key, result });
+    // The journal does without the codes, since earlier releases would take the entry for damaged.
+    const codes = readCheckCodes(this.#options, key);
+    post({ kind: 'ended', ...key, result: { ...result, ...(codes && { check_codes: codes }) } });
 
     // The origin was told first, because it waits for the end. Acknowledging it to the runner is
     // not urgent.

@@ -236,6 +236,8 @@ function attemptSpecOf(
     shell,
     unrecorded,
     serves,
+    timeout_ms: active.leftMs ?? active.spec.timeout_ms,
+    ...(active.prepared?.checks?.codes === 'noted' && { notes_codes: true }),
     reconnect_ms: active.longWaitMs,
     stdin: streams !== null && streams.stdin !== null,
     nesting: active.entry.nesting,

@@ -2,9 +2,11 @@
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { RunObject } from '../../protocol/control-reports.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
-import { type JobSpec, runsInBackground } from '../../protocol/jobs/job-spec.ts';
+import { runsInBackground } from '../../protocol/jobs/job-spec.ts';
+import { hasPassed } from '../../protocol/jobs/jobs.ts';
 import { runObjectOf } from '../rules/run-object.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
+import { outcomeOfChecks, trackedSpecOf } from '../rules/tries/first-try.ts';
 import { type ActiveJob, hadPipedInput } from './active-job.ts';
 import { type EndedResult, itemOf } from './groups.ts';
 import { endFirstTry, learnFromTries } from './job-tries.ts';
@@ -72,8 +74,8 @@ function completeRecord(
   const hasRun = result.kind === 'ended';
   const lateNotices =
     hasRun && active.client !== null ? takeLateResultNotices(draft.project, shared.store) : [];
-  const tryNotices = learnFromTries(shared, active, result);
-  const markNotices = hasRun ? learnWhetherToStay(shared, active.spec, draft, result) : [];
+  const tryNotices = learnFromTries(shared, active, result, draft);
+  const markNotices = hasRun ? learnWhetherToStay(shared, active, result) : [];
 
   const record = {
     ...withNotices(draft, [...tryNotices, ...markNotices, ...lateNotices]),
@@ -88,21 +90,21 @@ function completeRecord(
  */
 function learnWhetherToStay(
   { marks, self }: SharedState,
-  spec: JobSpec,
-  record: JobRecord,
+  { spec, prepared }: ActiveJob,
   { place, ended }: EndedResult,
 ): string[] {
   if (marks === undefined) return [];
 
-  const hasPassed = record.return_code === 0;
-  if (place.node === self()) return marks.onEndedHere(spec, { hasPassed });
+  const tracked = trackedSpecOf(spec, prepared?.checks);
+  const isPass = hasPassed(outcomeOfChecks(ended, prepared?.checks));
+  if (place.node === self()) return marks.onEndedHere(tracked, { hasPassed: isPass });
 
   const wasTypedWithoutMeshwork = spec.keeps_leftovers === true;
   if (wasTypedWithoutMeshwork && ended.left_running > 0)
     return marks.onLeftRunning(spec, place.name);
 
   // If the job failed there, `marks.onFailedThere` was called when its changes came back.
-  if (hasPassed) marks.onPassedThere(spec);
+  if (isPass) marks.onPassedThere(tracked);
   return [];
 }
 

@@ -5,6 +5,7 @@ import { reportIfBlocked, userFiles } from '../../platform/files/user-files.ts';
 import type { RunObject } from '../../protocol/control-reports.ts';
 import { runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import { errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
+import { trackedSpecOf } from '../rules/tries/first-try.ts';
 import { type ActiveJob, addResultNotice, newScheduledStage } from './active-job.ts';
 import { answerUnfinished, waitWhileReserving } from './client-answers.ts';
 import { termsOf } from './journal/entry-conversion.ts';
@@ -78,8 +79,10 @@ async function examineJob(shared: SharedState, active: ActiveJob): Promise<Prepa
     if (realPwd === spec.cwd) active.shownCwd = pwd;
   }
 
-  if (spec.target.kind === 'local') await shared.marks?.onBeginsHere(spec);
-  return shared.prepare(job, spec, environment);
+  const prepared = await shared.prepare(job, spec, environment);
+  if (spec.target.kind === 'local')
+    await shared.marks?.onBeginsHere(trackedSpecOf(spec, prepared.checks));
+  return prepared;
 }
 
 function reportSlowDisk(shared: SharedState, active: ActiveJob, detail: string): void {

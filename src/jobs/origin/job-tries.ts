@@ -1,8 +1,9 @@
 // Takes a job from a first try on another node to its second try here, and notes what both have
 // shown. The rules are in `src/jobs/rules/tries`.
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
-import { hasPassed } from '../../protocol/jobs/jobs.ts';
+import { hasPassed, type JobEnded } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
+import { isUnchanged } from '../../protocol/sync/changes.ts';
 import type { ReturnResult } from '../../sync/index.ts';
 import { assert, bounded, namesOf, type NodeId } from '../../util/index.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
@@ -10,8 +11,10 @@ import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts'
 import {
   mayGetSecondTry,
   needsSecondTry,
+  outcomeOfChecks,
   STDOUT_WAIT_BYTES_MAX,
   STDOUT_WAIT_MS_MAX,
+  trackedSpecOf,
   verdictOf,
 } from '../rules/tries/first-try.ts';
 import {
@@ -53,10 +56,10 @@ function mayRunHereAgain(shared: SharedState, active: ActiveJob, node: NodeId): 
  * streams are opened.
  */
 export function beginFirstTry(shared: SharedState, active: ActiveJob, node: NodeId): void {
-  const { spec, streams } = active;
+  const { spec, streams, prepared } = active;
   if (active.firstTry !== null || !mayRunHereAgain(shared, active, node)) return;
-  streams?.keepUnusedStdin();
-  if (shared.track?.hasPassedOn(spec, node) === true) return;
+  streams?.keepStdin();
+  if (shared.track?.hasPassedOn(trackedSpecOf(spec, prepared?.checks), node) === true) return;
 
   const endWait = (): void => {
     firstTry.holdsStdout = false;
@@ -67,6 +70,12 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   active.firstTry = firstTry;
 
   if (spec.terminal === null) streams?.holdStdout(STDOUT_WAIT_BYTES_MAX);
+}
+
+/** What an attempt has left of the job's time limit, or of those that its line sets. */
+function leftMsAfter({ spec, prepared }: ActiveJob, ended: JobEnded): number {
+  const limitMs = Math.min(spec.timeout_ms ?? Infinity, prepared?.checks?.limitMs ?? Infinity);
+  return Math.floor(limitMs - ended.duration_ms);
 }
 
 /** Call this when an attempt is over, or did not start. */
@@ -104,7 +113,8 @@ export function isDueForSecondTry(
 
   return needsSecondTry({
     attempt: ended.attempt,
-    outcome: ended.outcome,
+    outcome: outcomeOfChecks(ended, active.prepared?.checks),
+    leftMs: leftMsAfter(active, ended),
     lacksProducts,
     mayHaveTakenInput: mayHaveTakenInput(active, place),
     isGivenUp: endRequest !== null || (streams?.unread.length ?? 0) > 0,
@@ -114,7 +124,8 @@ export function isDueForSecondTry(
 
 function mayHaveTakenInput(active: ActiveJob, place: AttemptPlace): boolean {
   const { spec, streams } = active;
-  if (spec.terminal === null) return hadPipedInput(active);
+  const isInputKept = streams?.hasStdin === true && streams.canRestart;
+  if (spec.terminal === null) return hadPipedInput(active) && !isInputKept;
   // This daemon has not seen the keys that went through `attach`, or through an earlier daemon.
   return streams === null || streams.hasReceivedInput || isTakenOver(active, place);
 }
@@ -127,10 +138,11 @@ function mayHaveTakenInput(active: ActiveJob, place: AttemptPlace): boolean {
  */
 export async function takeBackFirstTry(
   { projects, track }: SharedState,
-  { job, spec }: ActiveJob,
+  active: ActiveJob,
   { place, ended }: EndedResult,
   { returned, endedMs }: { readonly returned: ReturnResult | null; readonly endedMs: number },
 ): Promise<FailedTry | null> {
+  const { job, spec, prepared } = active;
   const cameHome = [...(returned?.changes.returned ?? []), ...(returned?.changes.deleted ?? [])];
   const takenBack = cameHome.length === 0 ? [] : ((await projects?.takeBack(job, endedMs)) ?? []);
   const leftInProject = cameHome.filter((path) => !takenBack.includes(path));
@@ -143,11 +155,14 @@ export async function takeBackFirstTry(
     (await projects?.outdateUntilEnd(job, spec, leftInProject)) !== true;
   if (mayMisleadBuilds) return null;
 
+  const leftMs = leftMsAfter(active, ended);
+  if (Number.isSafeInteger(leftMs)) active.leftMs = leftMs;
+
   return {
     attempt: ended.attempt,
     node: place.node,
     name: place.name,
-    outcome: ended.outcome,
+    outcome: outcomeOfChecks(ended, prepared?.checks),
     lockfiles: (await track?.hashOfLockfiles(spec)) ?? '',
     kept: leftInProject.length === 0 ? null : keptNames,
   };
@@ -181,14 +196,32 @@ export function queueSecondTry(shared: SharedState, active: ActiveJob, failed: F
   shared.post({ kind: 'restore', job: restoredOf(entry, prepared) });
 }
 
-function noteIfPassed(
-  { track, self }: SharedState,
-  { spec, prepared }: ActiveJob,
+/** A build that has changed nothing may have had nothing to do, and then proves nothing. */
+const mayHaveDoneNothing = ({ prepared }: ActiveJob, { changes }: JobRecord): boolean =>
+  prepared?.isRunToBuild === true && changes !== null && isUnchanged(changes);
+
+function learnFromOnlyTry(
+  shared: SharedState,
+  active: ActiveJob,
   { place, ended }: EndedResult,
+  record: JobRecord,
 ): void {
-  if (!hasPassed(ended.outcome) || spec.group !== undefined) return;
-  // A pass here adds no entry. It counts in any case, since makefiles are not read for `--local`.
-  if (place.node === self() || prepared?.isCheckOrBuild === true) track?.notePass(spec, place.node);
+  const { track, self } = shared;
+  const { spec, prepared, endRequest } = active;
+  if (track === undefined || spec.group !== undefined) return;
+  const tracked = trackedSpecOf(spec, prepared?.checks);
+
+  if (hasPassed(outcomeOfChecks(ended, prepared?.checks))) {
+    const isProof = prepared?.isCheckOrBuild === true && !mayHaveDoneNothing(active, record);
+    // A pass here adds no entry. It counts in any case, since makefiles are not read for `--local`.
+    if (place.node === self() || isProof) track.notePass(tracked, place.node);
+    return;
+  }
+
+  const wasFirstTry =
+    mayRunHereAgain(shared, active, place.node) && !track.hasPassedOn(tracked, place.node);
+  const mayBeEndedByUser = endRequest !== null || spec.terminal !== null;
+  if (wasFirstTry && !mayBeEndedByUser) track.noteNoVerdict(spec);
 }
 
 /**
@@ -199,26 +232,28 @@ export function learnFromTries(
   shared: SharedState,
   active: ActiveJob,
   result: JobResult,
+  record: JobRecord,
 ): string[] {
   const { track } = shared;
-  const { spec } = active;
-  const outcome = result.kind === 'ended' ? result.ended.outcome : null;
+  const { spec, prepared, endRequest } = active;
 
   const failed = failedTryOf(shared, active);
   if (failed === undefined) {
-    if (result.kind === 'ended') noteIfPassed(shared, active, result);
+    if (result.kind === 'ended') learnFromOnlyTry(shared, active, result, record);
     return [];
   }
 
-  // An attempt that has only lost its products says nothing against its node.
-  switch (hasPassed(failed.outcome) ? 'none' : verdictOf(outcome)) {
+  const tracked = trackedSpecOf(spec, prepared?.checks);
+  const outcome = result.kind === 'ended' ? outcomeOfChecks(result.ended, prepared?.checks) : null;
+  switch (verdictOf(failed.outcome, outcome)) {
     case 'wrong failure':
-      track?.noteWrongFailure(spec, failed.node, failed.lockfiles);
+      track?.noteWrongFailure(tracked, failed.node, failed.lockfiles);
       return [wrongFailureText(failed)];
     case 'fails here too':
-      track?.noteFailureHere(spec);
+      track?.noteFailureHere(tracked);
       return [failsHereTooText(failed)];
     case 'none':
+      if (endRequest === null && !hasPassed(failed.outcome)) track?.noteNoVerdict(spec);
       return [noVerdictText(failed)];
   }
 }

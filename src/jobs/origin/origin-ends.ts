@@ -11,6 +11,7 @@ import { shownCommand } from '../executor/job-end.ts';
 import { endedByShutdown } from '../rules/node-away-text.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
+import { hasFailedByItself, outcomeOfChecks, trackedSpecOf } from '../rules/tries/first-try.ts';
 import { type ActiveJob, noticesOf, scheduledStageOf } from './active-job.ts';
 import { closeItems, closeJob } from './close-job.ts';
 import {
@@ -240,9 +241,11 @@ export class OriginEnds {
     const { marks, projects, isDaemonEnding } = this.#shared;
     const draft = drafts.job;
 
-    const hasExitedWithError = draft.reason === 'exited' && draft.return_code !== 0;
+    const checks = active.prepared?.checks;
+    const hasExitedWithError =
+      draft.reason === 'exited' && hasFailedByItself(outcomeOfChecks(result.ended, checks));
     if (hasExitedWithError && mayBeRepeatedByHand(active))
-      await marks?.onFailedThere(active.spec, result.place);
+      await marks?.onFailedThere(trackedSpecOf(active.spec, checks), result.place);
     if (isDaemonEnding()) return;
 
     const items = drafts.items.map((item) => withChanges(item, returned));

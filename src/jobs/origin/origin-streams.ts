@@ -153,9 +153,9 @@ export class OriginStreams {
     release(this.#stdout);
   }
 
-  /** Lets stdin stay open for another attempt, if this one ends without having got any of it. */
-  keepUnusedStdin(): void {
-    this.#stdin?.keepIfUnused();
+  /** Lets stdin stay open for another attempt, as long as that could get all of it. */
+  keepStdin(): void {
+    this.#stdin?.keepForRestart();
   }
 
   /** The outputs that the client has stopped reading, as in `run … | head`. */

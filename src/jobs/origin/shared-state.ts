@@ -84,6 +84,7 @@ export interface OriginServiceOptions extends ThisNode {
     | 'notePass'
     | 'noteWrongFailure'
     | 'noteFailureHere'
+    | 'noteNoVerdict'
     | 'close'
   >;
   /** Learns which commands must stay on this machine. */

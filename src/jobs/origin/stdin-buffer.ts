@@ -54,7 +54,7 @@ export class StdinBuffer {
   #input: 'open' | 'ended' | 'aborted' = 'open';
   /** The process exists, so bytes go to the present sink as they come. */
   #isFlowing = false;
-  #isKeptIfUnused = false;
+  #isKeptForRestart = false;
 
   constructor(source: StdinSource, onEnded: (bytes: number) => void) {
     this.#onEnded = onEnded;
@@ -88,9 +88,9 @@ export class StdinBuffer {
     return this.#keptFrom === 0 && this.#input !== 'aborted';
   }
 
-  /** From now on, a command that closes its stdin before any byte has come does not end the input. */
-  keepIfUnused(): void {
-    this.#isKeptIfUnused = true;
+  /** From now on, a command that closes its stdin does not end the input while all of it is kept. */
+  keepForRestart(): void {
+    this.#isKeptForRestart = true;
   }
 
   /** Opens the stream to an attempt. No bytes are sent before `sendFrom`. */
@@ -225,7 +225,7 @@ export class StdinBuffer {
   }
 
   #onCommandClosed(): void {
-    if (this.#isKeptIfUnused && this.#receivedBytes === 0) this.drop('abort');
+    if (this.#isKeptForRestart && this.#keptFrom === 0) this.drop('abort');
     else this.#stopReading();
   }
 

@@ -398,5 +398,7 @@ export const attemptSpecSchema = z.object({
    * locale.
    */
   named_locales: z.array(z.string().regex(ENV_NAME)).max(ENV_NAMES_MAX).optional(),
+  /** The line hides the exit codes of its checks, so `job.ended` is to have `check_codes`. */
+  notes_codes: z.boolean().optional(),
 });
 export type AttemptSpec = z.infer<typeof attemptSpecSchema>;

@@ -168,7 +168,12 @@ export const emptyResult = (outcome: Outcome): RunResult => ({
   duration_ms: 0,
 });
 
+export const CHECK_CODES_MAX = 1024;
+export const checkCodesSchema = z.array(exitCode).max(CHECK_CODES_MAX);
+
 export const attemptResultSchema = runResultSchema.extend({
+  /** With `notes_codes`: the exit codes of the line's checks, in the order of their ends. */
+  check_codes: checkCodesSchema.optional(),
   /** What the attempt changed in its tree; null if no project was sent. */
   changes: changePackSchema.nullable(),
   ...mapFields(MEASURED_FIELDS, () => z.number().nonnegative().optional()),

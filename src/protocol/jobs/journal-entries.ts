@@ -51,6 +51,7 @@ const failedTrySchema = z.strictObject({
   attempt: attemptShape.attempt,
   node: nodeIdSchema,
   name: z.string().max(63),
+  /** That of its checks, which may differ from that of its line. */
   outcome: outcomeSchema,
   /** A hash of the project's lockfiles at that time. */
   lockfiles: z.string().max(64),

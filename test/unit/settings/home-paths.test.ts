@@ -80,6 +80,7 @@ describe('MESHWORK_HOME', () => {
       home.trees,
       home.conflicts,
       home.gitIdentities,
+      home.checkCodes,
       home.shims,
     ])
       mkdirSync(path, { recursive: true });

@@ -187,8 +187,8 @@ function queuedAfterFailedTry(open: OpenEntry, tried: Extract<Change, { e: 'trie
   const { failed_try, stdout_before, stderr_before } = tried;
   return {
     ...queuedAfter(open, failed_try.attempt),
-    // The first try has taken no input. So if stdin has ended, it is empty for the second one, too.
-    stdin_bytes: open.stdin_bytes,
+    // An empty stdin is empty for the second try, too. Any other has to be sent again.
+    stdin_bytes: open.stdin_bytes === 0 ? 0 : null,
     failed_try,
     stdout_before,
     stderr_before,

@@ -10,6 +10,7 @@ import {
 } from '../../../commands/index.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
 import type { ClassLists } from '../../../commands/rules/classes/class-lists.ts';
+import { type LineChecks, lineChecksOf } from '../../../commands/rules/line-checks.ts';
 import { isUserPlaced, type MustLeave } from '../../../commands/rules/placement-request.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { NO_ACCESS, whenThere } from '../../../platform/files/if-there.ts';
@@ -25,6 +26,7 @@ import type { ProjectService } from '../../../sync/index.ts';
 import type { JobId } from '../../../util/index.ts';
 import { requiredTools } from '../../executor/tools-here.ts';
 import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
+import type { Origin } from '../../rules/scheduling/origin.ts';
 import type { CommandMarks } from '../history/command-marks.ts';
 import type { HistoryStore } from '../history/history-store.ts';
 import type { TrackStore } from '../history/track-store.ts';
@@ -55,7 +57,11 @@ export interface PreparationContext
     'loadProject' | 'memoryOf' | 'estimate' | 'longestS' | 'longWorkS'
   >;
   readonly marks?: Pick<CommandMarks, 'whyHere'>;
-  readonly track?: Pick<TrackStore, 'whyHere' | 'leftOutNodes' | 'nodesUnfitForGroup'>;
+  readonly track?: Pick<
+    TrackStore,
+    'whyHere' | 'leftOutNodes' | 'nodesUnfitForFirstTry' | 'nodesUnfitForGroup'
+  >;
+  readonly origin?: Pick<Origin, 'canRunHere'>;
   /** Without this, the command gets no tunnels back to servers on this machine. */
   readonly servers?: ServerAccess;
   readonly environments?: Pick<EnvironmentFilter, 'mayStart' | 'whyStay'>;
@@ -96,6 +102,8 @@ export interface ExaminedCommand extends SubmittedCommand {
   readonly viewNeeds: ViewNeeds;
   /** Null if meshwork does not choose among nodes for the job. */
   readonly tasks: TaskFindings | null;
+  /** Undefined for a group, and for a command that is surely no check or build. */
+  readonly checks: LineChecks | undefined;
 }
 
 export const mayRunElsewhere = (routing: Routing): boolean =>
@@ -128,6 +136,8 @@ export async function examineCommand(
   const isChosenByMeshwork = routing.mayLeaveAutomatically && !routing.isPlacedByUser;
   const tasks = isChosenByMeshwork ? await examineTasks(classified, caller, context.lists) : null;
   const isCheckOrBuild = tasks?.isCheckOrBuild ?? classified.isCheckOrBuild;
+  // A run with `--local` is judged like any other, although its makefiles are not read.
+  const mayBeCheck = classified.isCheckOrBuildButForTasks && spec.group === undefined;
 
   return {
     ...submitted,
@@ -137,6 +147,7 @@ export async function examineCommand(
     caller,
     viewNeeds,
     tasks,
+    checks: mayBeCheck ? lineChecksOf(spec.command) : undefined,
   };
 }
 

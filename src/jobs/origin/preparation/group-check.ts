@@ -1,6 +1,7 @@
 // Commands may run as a group only if that changes nothing for any of them.
 import { callsOf, examineTasks, type ReasonToStay } from '../../../commands/index.ts';
 import type { ClassLists } from '../../../commands/rules/classes/class-lists.ts';
+import { lineChecksOf } from '../../../commands/rules/line-checks.ts';
 import type { Command } from '../../../protocol/jobs/job-spec.ts';
 import { MeshError } from '../../../util/index.ts';
 import type { Refusals } from '../../rules/scheduling/origin-job.ts';
@@ -14,7 +15,7 @@ const notAlike = (): MeshError =>
 /**
  * Checks that each item, submitted alone, would be placed like its group. One item may constrain
  * all others, and the bounded analysis of the whole group could miss a late item.
- * @returns the items that are checks or builds
+ * @returns the items that are checks or builds, as the track record knows them
  * @throws MeshError `refused`
  */
 export async function checkItemsAreAlike(
@@ -28,7 +29,7 @@ export async function checkItemsAreAlike(
     const classified = await classifyInProject(item, lists, environment, caller.reader);
     const tasks = group.tasks && (await examineTasks(classified, caller, lists));
     if (!(await isLikeGroup({ classified, tasks }, group, project))) throw notAlike();
-    return (tasks ?? classified).isCheckOrBuild ? [command] : [];
+    return (tasks ?? classified).isCheckOrBuild ? [lineChecksOf(command).command] : [];
   };
   return (await Promise.all((spec.group?.commands ?? []).map(checkItem))).flat();
 }

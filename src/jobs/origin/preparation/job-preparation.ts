@@ -14,6 +14,7 @@ import {
   type StaysHere,
   whatKeepsHere,
 } from '../../../commands/rules/placement-request.ts';
+import { isRunToBuild } from '../../../commands/rules/purpose.ts';
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import {
   type ClientEnvironment,
@@ -25,6 +26,7 @@ import { VARIABLE_CHARS_MAX, VARIABLES_MAX } from '../../../protocol/jobs/jobs.t
 import { isBeforeProtocol4 } from '../../../protocol/version.ts';
 import type { JobId, NodeId } from '../../../util/index.ts';
 import type { Refusals, Submission } from '../../rules/scheduling/origin-job.ts';
+import { mayGetSecondTry, trackedSpecOf } from '../../rules/tries/first-try.ts';
 import { checkCommand } from './check-command.ts';
 import { environmentNeedsOf, withEnvironments } from './environment-needs.ts';
 import {
@@ -44,6 +46,8 @@ export interface PreparedJob extends Submission {
   readonly notices?: readonly string[];
   readonly silentPorts?: ExaminedProject['silentPorts'];
   readonly isCheckOrBuild?: boolean;
+  readonly isRunToBuild?: boolean;
+  readonly checks?: ExaminedCommand['checks'];
 }
 
 interface Findings {
@@ -88,6 +92,8 @@ export async function prepareJob(
     placement: withEnvironments(placement, environments, command, context),
     ...sentContext,
     ...(command.classified.isCheckOrBuild && { isCheckOrBuild: true }),
+    ...(isRunToBuild(command.classified) && { isRunToBuild: true }),
+    ...(command.checks !== undefined && { checks: command.checks }),
     ...(leftOut.size > 0 && { leftOut }),
     ...(notices.length > 0 && { notices }),
     ...(project.silentPorts.length > 0 && { silentPorts: project.silentPorts }),
@@ -141,11 +147,11 @@ const placementByWords = (spec: JobSpec, classified: Classification) => ({
 
 /** What earlier runs have shown to keep the command here. Only automatic routing heeds it. */
 function whyMarkedToStay(
-  { spec, routing }: ExaminedCommand,
+  { spec, routing, checks }: ExaminedCommand,
   { marks, track }: PreparationContext,
 ): StaysHere | null {
   if (!routing.mayLeaveAutomatically || routing.mustLeave !== undefined) return null;
-  return marks?.whyHere(spec) ?? track?.whyHere(spec) ?? null;
+  return marks?.whyHere(spec) ?? track?.whyHere(trackedSpecOf(spec, checks)) ?? null;
 }
 
 /** The nodes that earlier runs speak against. Only automatic routing heeds that. */
@@ -155,12 +161,18 @@ async function leftOutNodes(
   checksOfGroup: readonly Command[],
   context: PreparationContext,
 ): Promise<Refusals> {
-  const { spec, routing } = command;
+  const { spec, routing, classified, checks } = command;
+  const { track, origin } = context;
   const isFreeToChoose = routing.mayLeaveAutomatically && routing.mustLeave === undefined;
   if (!isFreeToChoose || whatKeepsHere(placement) !== null) return new Map();
 
   if (spec.group !== undefined) return nodesUnfitForGroup(command, checksOfGroup, context);
-  return (await context.track?.leftOutNodes(spec)) ?? new Map();
+
+  const mayRunHere =
+    mayGetSecondTry(spec, placement, classified) && origin?.canRunHere(placement) === true;
+  const unfit = mayRunHere && checks ? track?.nodesUnfitForFirstTry(spec, checks) : undefined;
+  const failedWrongly = await track?.leftOutNodes(trackedSpecOf(spec, checks));
+  return new Map([...(unfit ?? []), ...(failedWrongly ?? [])]);
 }
 
 /** Null for a job whose files are sent: its reasons to stay are part of its `syncTerms`. */

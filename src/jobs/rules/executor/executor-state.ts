@@ -13,6 +13,7 @@ import type { TerminalSize } from '../../../protocol/jobs/job-spec.ts';
 
 /** How an attempt ended. `changes` is absent or null if it had no workspace. */
 export type AttemptResult = RunResult & {
+  readonly check_codes?: number[] | undefined;
   readonly changed_dependencies?: string | undefined;
   readonly origin_away_ms?: number | undefined;
   readonly changes?: ChangePack | null;

@@ -3,12 +3,19 @@
 // So does a build on any node that passes, but whose products don't become the ones here.
 //
 // T1 Only a check or a build whose node meshwork has chosen gets a second try (`mayGetSecondTry`).
-// T2 It gets one only after it has failed by itself or lost its products, and has taken no input
+// T2 It gets one only after its checks have failed by themselves, or have not told how they ended,
+//    or have lost their products; and only if its input and some of its time limit are left
 //    (`needsSecondTry`).
 // T3 The second try runs here and nowhere else, so there is no third (`placementOfSecondTry`).
+import type { LineChecks } from '../../../commands/rules/line-checks.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
-import { ATTEMPTS_MAX, hasPassed, type Outcome } from '../../../protocol/jobs/jobs.ts';
+import {
+  ATTEMPTS_MAX,
+  hasPassed,
+  type JobEnded,
+  type Outcome,
+} from '../../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../../protocol/jobs/journal-entries.ts';
 import { MIB, MS_PER_SECOND } from '../../../util/index.ts';
 import { isAutomatic } from '../scheduling/node-objections.ts';
@@ -40,12 +47,47 @@ export function mayGetSecondTry(
   return placement.mustLeave === undefined && !needsPrivateTree && !hasProductsElsewhere;
 }
 
+/** The job as the track record knows it. */
+export const trackedSpecOf = (spec: JobSpec, checks: LineChecks | undefined): JobSpec =>
+  checks === undefined ? spec : { ...spec, command: checks.command };
+
+/** timeout(1) ends with this code when it has ended its command. */
+const TIMEOUT_CODE = 124;
+/** A shell gives this code to a command that SIGPIPE has ended. */
+const SIGPIPE_CODE = 141;
+/** The line has ended, but not all of its checks have told how they did. */
+const UNTOLD: Outcome = { kind: 'unknown', message: 'its checks have not told how they ended' };
+
+/**
+ * How the checks of a line have ended, whatever the line has made of that. Every try is judged by
+ * this, wherever it ran.
+ * @param checks undefined if the line is not known to be a check or build
+ */
+export function outcomeOfChecks(
+  { outcome, check_codes: noted = [] }: Pick<JobEnded, 'outcome' | 'check_codes'>,
+  checks: Pick<LineChecks, 'codes' | 'count'> | undefined,
+): Outcome {
+  if (outcome.kind !== 'exited') return outcome;
+
+  const isHidden = checks !== undefined && checks.codes !== 'shown';
+  const codes = isHidden ? noted : [outcome.code];
+  if (codes.includes(TIMEOUT_CODE)) return { kind: 'timeout', code: TIMEOUT_CODE, signal: null };
+
+  const code = codes.find((one) => one !== 0) ?? 0;
+  if (code === SIGPIPE_CODE) return { kind: 'signaled', signal: 'SIGPIPE' };
+  return isHidden && code === 0 && codes.length < checks.count ? UNTOLD : { kind: 'exited', code };
+}
+
 /** What is known of a first try that has ended. */
 export interface EndedTry {
   readonly attempt: number;
+  /** As `outcomeOfChecks` gives it. */
   readonly outcome: Outcome;
+  /** What it has left of the time limit, which holds for both tries together. */
+  readonly leftMs?: number;
   /** It has passed, but its products have not become the ones here. */
   readonly lacksProducts?: boolean;
+  /** It may have got input that a second try could not get. */
   readonly mayHaveTakenInput: boolean;
   /** The job was cancelled meanwhile, or its client has stopped reading. */
   readonly isGivenUp: boolean;
@@ -54,12 +96,13 @@ export interface EndedTry {
 }
 
 export function needsSecondTry(ended: EndedTry): boolean {
-  const hasFailed = hasFailedByItself(ended.outcome) || ended.lacksProducts === true;
-  if (!hasFailed || ended.mayHaveTakenInput || ended.isGivenUp) return false;
+  const { outcome, lacksProducts = false, leftMs = Infinity } = ended;
+  const isInDoubt = hasFailedByItself(outcome) || outcome === UNTOLD || lacksProducts;
+  if (!isInDoubt || leftMs <= 0 || ended.mayHaveTakenInput || ended.isGivenUp) return false;
   return !ended.mayHaveHadSecondTry && ended.attempt < ATTEMPTS_MAX;
 }
 
-function hasFailedByItself(outcome: Outcome): boolean {
+export function hasFailedByItself(outcome: Outcome): boolean {
   switch (outcome.kind) {
     case 'exited':
       return outcome.code !== 0;
@@ -77,11 +120,12 @@ function hasFailedByItself(outcome: Outcome): boolean {
 /** What a second try has shown of the node on which the first one failed. */
 type Verdict = 'wrong failure' | 'fails here too' | 'none';
 
-/** @param outcome null if the second try did not run, or if nobody knows how it ended */
-export function verdictOf(outcome: Outcome | null): Verdict {
-  if (outcome === null) return 'none';
-  if (hasPassed(outcome)) return 'wrong failure';
-  return hasFailedByItself(outcome) ? 'fails here too' : 'none';
+/** @param second null if the second try did not run, or if nobody knows how it ended */
+export function verdictOf(first: Outcome, second: Outcome | null): Verdict {
+  // An attempt that has only lost its products or its codes says nothing against its node.
+  if (second === null || !hasFailedByItself(first)) return 'none';
+  if (hasPassed(second)) return 'wrong failure';
+  return hasFailedByItself(second) ? 'fails here too' : 'none';
 }
 
 export function placementOfSecondTry(first: PlacementRequest, failed: FailedTry): PlacementRequest {

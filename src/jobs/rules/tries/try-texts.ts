@@ -18,7 +18,9 @@ const hasOnlyLostProducts = ({ outcome }: FailedTry): boolean =>
   outcome.kind === 'exited' && outcome.code === 0;
 
 const failureText = ({ name, outcome }: FailedTry): string =>
-  `it failed on ${name} (${endText(outcome)})`;
+  outcome.kind === 'unknown'
+    ? `its check left no exit code on ${name}`
+    : `it failed on ${name} (${endText(outcome)})`;
 
 /** Completes "stays here because". */
 export const whySecondTryStays = (failed: FailedTry): string =>
@@ -50,6 +52,14 @@ export const leftOutText = (name: string): string =>
 /** Follows the name of a node. */
 export const whyLeftOut = (id: string): string =>
   `has failed this command, which then passed here, and is left out ${UNTIL_CHANGE} ${unmarkHint(id)}`;
+
+/** Follows the name of a node. */
+export const whyUnproven = (id: string): string =>
+  `has never passed this check, and a try of this line has told neither a pass nor a failure ${unmarkHint(id)}`;
+
+/** Follows the name of a node. */
+export const CODE_WOULD_BE_LOST =
+  'could not tell the exit code of the check, which this line hides';
 
 /** Completes "stays here because". */
 export const whyFailingStays = (id: string): string =>

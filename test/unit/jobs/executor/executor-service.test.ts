@@ -162,7 +162,7 @@ class Rig {
         facts: () => FACTS,
         nameIfKnown: () => 'other',
         mesh: () => ({ id: 'm'.repeat(52) }),
-        home: { path: home, gitIdentities: '/nowhere' },
+        home: { path: home, gitIdentities: '/nowhere', checkCodes: '/nowhere' },
         probe: { managers: { loginFor: (_job: string, login: object) => login } },
       }),
       executor,

@@ -24,7 +24,7 @@ function attemptsInTree() {
     finishCollecting = () => void resolve(NO_CHANGE_PACK);
   });
   const options = {
-    ...fakeNode({ runner: () => null }),
+    ...fakeNode({ runner: () => null, home: { checkCodes: '/nowhere' } }),
     audit: { append: ignore },
     attempts: { record: () => true, records: { get: () => ({ from: ORIGIN }) } },
     workspaces: {

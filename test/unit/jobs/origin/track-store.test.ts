@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { lineChecksOf } from '../../../../src/commands/rules/line-checks.ts';
 import { TrackStore } from '../../../../src/jobs/origin/history/track-store.ts';
 import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import { type NodeId, silentLogger } from '../../../../src/util/index.ts';
@@ -24,7 +25,7 @@ function storeIn(jobs: string): TrackStore {
       log: silentLogger,
       self: () => DESK,
       mesh: () => ({ trust: { members: new Map([DESK, TOWER, ATTIC].map((id) => [id, {}])) } }),
-      link: () => ({}),
+      link: (node: NodeId) => ({ protocol: node === ATTIC ? 6 : 7 }),
       hasThisPlatform: () => true,
     }),
     history: { idOf: ({ command }) => JSON.stringify(command) },
@@ -64,4 +65,27 @@ it('a damaged track record counts as empty', () => {
   const jobs = folder();
   writeFileSync(join(jobs, 'track-record.json'), '{"passed": 7');
   expect(storeIn(jobs).hasPassedOn(CHECKS[0], TOWER)).toBe(false);
+});
+
+function unfitFor(store: TrackStore, text: string): NodeId[] {
+  const line = commandOf(text);
+  return [...store.nodesUnfitForFirstTry(line, lineChecksOf(line.command)).keys()];
+}
+
+it.each([
+  { line: 'make check', unfit: [] },
+  { line: 'make check | tail', unfit: [ATTIC] },
+  { line: "sh -c 'make check | tail'", unfit: [TOWER, ATTIC] },
+])('$line gets no first try where its code would be lost: $unfit', ({ line, unfit }) => {
+  expect(unfitFor(storeIn(folder()), line)).toEqual(unfit);
+});
+
+it('a node of an earlier release gets a piped check once it has passed the plain one', () => {
+  expect(unfitFor(withPasses(ATTIC, CHECKS), 'make check | tail')).toEqual([]);
+});
+
+it('a line whose try came to no verdict goes only to nodes that have passed its check', () => {
+  const store = withPasses(ATTIC, CHECKS);
+  store.noteNoVerdict(commandOf('make check | head'));
+  expect(unfitFor(store, 'make check | head')).toEqual([TOWER]);
 });

@@ -8,6 +8,8 @@ import {
   type EndedTry,
   mayGetSecondTry,
   needsSecondTry,
+  outcomeOfChecks,
+  verdictOf,
 } from '../../../../../src/jobs/rules/tries/first-try.ts';
 import type { JobSpec } from '../../../../../src/protocol/jobs/job-spec.ts';
 import type { NodeId } from '../../../../../src/util/index.ts';
@@ -85,8 +87,47 @@ it.each<{ end: string; ended: Partial<EndedTry>; needs: boolean }>([
   { end: 'was cancelled', ended: { outcome: { kind: 'cancelled', ...STOPPED } }, needs: false },
   { end: 'was lost', ended: { outcome: { kind: 'unknown', message: '' } }, needs: false },
   { end: 'failed, and may have taken input,', ended: { mayHaveTakenInput: true }, needs: false },
+  { end: 'failed and left some of its time limit', ended: { leftMs: 1 }, needs: true },
+  { end: 'failed and left nothing of its time limit', ended: { leftMs: 0 }, needs: false },
   { end: 'failed as it was cancelled', ended: { isGivenUp: true }, needs: false },
   { end: 'is in a damaged journal', ended: { mayHaveHadSecondTry: true }, needs: false },
 ])('a first try that $end needs a second: $needs', ({ ended, needs }) => {
   expect(needsSecondTry({ ...FAILED, ...ended })).toBe(needs);
+});
+
+const exited = (code: number) => ({ kind: 'exited', code }) as const;
+
+interface EndedLine {
+  line: string;
+  code: number;
+  noted?: number[];
+  count?: number;
+}
+function outcomeOf({ line, code, noted, count = 1 }: EndedLine) {
+  const codes = /[|;]/.test(line) ? 'noted' : 'shown';
+  return outcomeOfChecks({ outcome: exited(code), check_codes: noted }, { codes, count });
+}
+
+it.each<EndedLine & { end: string; needs: boolean }>([
+  { line: 'make | tail', end: 'fails', code: 0, noted: [2], needs: true },
+  { line: 'make | grep x', end: 'passes', code: 1, noted: [0], needs: false },
+  { line: 'make | head', end: 'gets SIGPIPE', code: 0, noted: [141], needs: false },
+  { line: 'make | tail', end: 'leaves no code', code: 0, needs: true },
+  { line: 'make a; make b', end: 'fails at first', code: 0, noted: [2, 0], count: 2, needs: true },
+  { line: 'make a; exit; make b', end: 'runs in part', code: 0, noted: [0], count: 2, needs: true },
+  { line: 'timeout 6 make', end: 'hangs', code: 124, needs: false },
+  { line: 'timeout 6 make | tail', end: 'hangs', code: 0, noted: [124], needs: false },
+])('$line needs a second try if its check $end: $needs', (row) => {
+  expect(needsSecondTry({ ...FAILED, outcome: outcomeOf(row) })).toBe(row.needs);
+});
+
+it.each([
+  { there: [2], here: [0], verdict: 'wrong failure' },
+  { there: [2], here: [2], verdict: 'fails here too' },
+  { there: [2], here: [141], verdict: 'none' },
+  { there: [2], here: [], verdict: 'none' },
+  { there: [], here: [0], verdict: 'none' },
+])('a piped check with the codes $there there and $here here: $verdict', (row) => {
+  const piped = (noted: number[]) => outcomeOf({ line: 'make | tail', code: 0, noted });
+  expect(verdictOf(piped(row.there), piped(row.here))).toBe(row.verdict);
 });

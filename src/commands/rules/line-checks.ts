@@ -1,0 +1,167 @@
+// A line such as `make test 2>&1 | tail` hides the exit code of its check behind that of another
+// command. This finds the checks and builds of a line, and has them write their own codes to a file.
+import { type Command as SimpleCommand, forEachChild, type SyntaxNode } from 'unbash';
+import type { Command } from '../../protocol/jobs/job-spec.ts';
+import { durationMs, quoted } from '../../util/index.ts';
+import { defaultClassLists } from './classes/class-lists.ts';
+import { workingCommandsOf } from './classes/invocation-class.ts';
+import { type Invocation, type Walk, walkCommand } from './shell/command-walk.ts';
+import { seeThroughWrappers } from './shell/inner-commands.ts';
+import { parseShellLine, readWord } from './shell/shell-line.ts';
+
+/** With more, `withCodesNoted` could make a line too long for one argument. */
+const CHECKS_MAX = 64;
+
+export interface LineChecks {
+  /**
+   * The command by which the track record knows the line. If the line hides a code, it ends with the
+   * words of its last check, so that all ways to filter the output share one record.
+   */
+  readonly command: Command;
+  /**
+   * `shown`: the line fails if a check does. `noted`: only `withCodesNoted` tells their codes.
+   * `lost`: not even that does, as in a function or within `bash -c`.
+   */
+  readonly codes: 'shown' | 'noted' | 'lost';
+  readonly count: number;
+  /** The sum of the limits that timeout(1) sets for the checks; Infinity if one has none. */
+  readonly limitMs: number;
+}
+
+/** What the syntax around a command means for it. */
+interface Surroundings {
+  /** The line may end with 0 although the command fails. */
+  readonly isHidden: boolean;
+  /** Braces around the command might change what the line does, or have no known place in it. */
+  readonly mustStayBare: boolean;
+  readonly isInLoop: boolean;
+}
+
+interface Check extends Surroundings {
+  readonly node: SimpleCommand;
+  readonly walk: Walk;
+}
+
+const AT_TOP: Surroundings = { isHidden: false, mustStayBare: false, isInLoop: false };
+
+/** @param command is known to consist of checks, builds and light commands */
+export function lineChecksOf(command: Command): LineChecks {
+  const checks = checksIn(lineOf(command));
+  const count = checks.length;
+  const limitMs = count === 0 ? Infinity : checks.reduce((sum, one) => sum + limitMsOf(one), 0);
+  const whole = { command, count, limitMs };
+
+  if (checks.some(hidesCodeWithin)) return { ...whole, codes: 'lost' };
+  if (!checks.some(({ isHidden }) => isHidden)) return { ...whole, codes: 'shown' };
+  if (count > CHECKS_MAX || checks.some((one) => one.mustStayBare))
+    return { ...whole, codes: 'lost' };
+
+  const end = Math.max(...checks.map(({ node }) => (node.args.at(-1) ?? node.name ?? node).end));
+  const upToLastCheck = lineOf(command).slice(0, end);
+  const line = upToLastCheck.replace(/^[\s({]+/, '');
+  return { ...whole, command: { kind: 'line', line }, codes: 'noted' };
+}
+
+/** The redirection keeps the call out of what `set -x` prints, and silences a failed write. */
+const NOTE = '{ mw_note_code; } 2>/dev/null';
+
+/**
+ * The line with each check in braces, which append its exit code to the file and then end with that
+ * code. So `$?`, PIPESTATUS, pipefail and `set -e` see what they would have seen. The check stands
+ * before `&&`, since `set -e` would otherwise end the shell before the code is written.
+ */
+export function withCodesNoted(typed: string, file: string): string {
+  if (lineChecksOf({ kind: 'line', line: typed }).codes !== 'noted') return typed;
+
+  const insertions = checksIn(typed).flatMap(({ node }) => [
+    { at: node.pos, text: '{ ' },
+    { at: node.end, text: ` && ${NOTE} || ${NOTE}; }` },
+  ]);
+  let line = typed;
+  for (const { at, text } of insertions.toSorted((one, other) => other.at - one.at))
+    line = line.slice(0, at) + text + line.slice(at);
+
+  const body = `set -- "$?"; echo "$1" >>${quoted(file)} || :; return "$1"`;
+  return `mw_note_code() { ${body}; }; ${line}`;
+}
+
+const lineOf = (command: Command): string =>
+  command.kind === 'line' ? command.line : command.argv.map(quoted).join(' ');
+
+function checksIn(line: string): Check[] {
+  const script = parseShellLine(line);
+  return script === null || script.errors !== undefined ? [] : checksBelow(script, AT_TOP);
+}
+
+function checksBelow(node: SyntaxNode, around: Surroundings): Check[] {
+  const found = node.type === 'Command' ? asCheck(node, around) : [];
+  forEachChild(node, (child) => {
+    const surroundings = {
+      isHidden: around.isHidden || hidesCodeOf(node, child),
+      mustStayBare: around.mustStayBare || allowsNoBraces(node),
+      isInLoop: around.isInLoop || ['For', 'ArithmeticFor', 'While'].includes(node.type),
+    };
+    found.push(...checksBelow(child, surroundings));
+  });
+  return found;
+}
+
+/**
+ * Each command that is not light counts as a check. The settings and package scripts are left out of
+ * this, so that origin and executor find the same ones.
+ */
+function asCheck(node: SimpleCommand, around: Surroundings): Check[] {
+  if (node.name === undefined) return [];
+  const argv = [node.name, ...node.args].map((word) => readWord(word).text);
+  const walk = walkCommand({ kind: 'argv', argv }, { scripts: () => null });
+  if (workingCommandsOf(walk, defaultClassLists).every((one) => one.class === 'light')) return [];
+
+  const hasHereDoc = node.redirects.some(({ type }) => type === 'HereDoc');
+  return [{ ...around, mustStayBare: around.mustStayBare || hasHereDoc, node, walk }];
+}
+
+/** Whether a part of a line may end with 0 although this child of it has failed. */
+function hidesCodeOf(node: SyntaxNode, child: SyntaxNode): boolean {
+  switch (node.type) {
+    case 'Script':
+    case 'CompoundList':
+      return child !== node.commands.at(-1);
+    case 'Pipeline':
+      return child !== node.commands.at(-1) || node.prefixes.some(({ type }) => type !== 'Time');
+    case 'AndOr':
+      return node.operators.includes(
+        '||',
+        node.commands.findIndex((one) => one === child),
+      );
+    case 'Statement':
+      return node.background === true;
+    default:
+      return !['Subshell', 'BraceGroup', 'Redirected'].includes(node.type);
+  }
+}
+
+function allowsNoBraces(node: SyntaxNode): boolean {
+  // `$!` would name the shell of the braces.
+  if (node.type === 'Statement') return node.background === true;
+  // Within nested backquotes, positions are not those of the line.
+  if (node.type === 'Script') return node.source !== undefined;
+  return ['Function', 'Coproc', 'HereDoc'].includes(node.type);
+}
+
+const innerCommandsOf = ({ name, args, hereDoc }: Invocation) =>
+  seeThroughWrappers(name, args, { isPiped: false, hereDoc });
+
+/** Whether a check has a shell read a line that hides a code, as `sh -c 'make | tail'` does. */
+function hidesCodeWithin({ walk }: Check): boolean {
+  const innerLines = walk.invocations.flatMap((invocation) => innerCommandsOf(invocation).lines);
+  return innerLines.flatMap(checksIn).some(({ isHidden }) => isHidden);
+}
+
+function limitMsOf({ walk, isInLoop }: Check): number {
+  const [first] = walk.invocations;
+  if (isInLoop || (first?.name !== 'timeout' && first?.name !== 'gtimeout')) return Infinity;
+
+  const [limited = []] = innerCommandsOf(first).argvs;
+  const limitMs = durationMs(first.args.at(-limited.length - 1)?.text ?? '');
+  return limitMs === null || limitMs === 0 ? Infinity : limitMs;
+}
