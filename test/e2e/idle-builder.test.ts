@@ -1,7 +1,7 @@
 // A Mac and a Linux builder: how the user learns that the builder gets no work, and allows it.
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { LONG_WORK_S } from '../../src/protocol/limits.ts';
 import type { ExplainReport } from '../../src/protocol/control-reports.ts';
 import type { Check } from '../../src/protocol/doctor.ts';
@@ -181,6 +181,19 @@ describe('join', () => {
       expect({ code, isSet: existsSync(settingsOf(builder)) }).toEqual({ code: 0, isSet: false });
     },
   );
+
+  it('`join` on a second Mac offers the builder, and has no advice for other machines', async () => {
+    const facts = { laptop: { os: 'darwin', arch: 'arm64' } };
+    const other = await TestMesh.start(['laptop'], { facts });
+    onTestFinished(() => other.stop());
+    const token = await tokenAfterLeaving(mac);
+    await mac.must(['join', token]);
+
+    const words = ['join', await builder.token()];
+    const { shown } = await atTerminal(other.node('laptop'), words, [[QUESTION, '\r']]);
+    expect(shown).toContain('none goes to builder');
+    expect(shown).not.toContain('To let');
+  });
 
   it('`join --json` at a terminal asks for nothing but the token', async () => {
     const token = await tokenAfterLeaving(mac);

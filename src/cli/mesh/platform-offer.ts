@@ -35,7 +35,8 @@ async function offer({ connect, home }: CliContext, added: string | null): Promi
   // The setting counts on the machine that sends a command, and no node can change another's.
   const newNode = nodes.find((node) => node.id === newId && takesJobs(node));
   const senders = unlike(newId).filter(({ id }) => id !== ownId);
-  if (newNode !== undefined && senders.length > 0) {
+  const isFirstOfPlatform = unlike(newId).length === nodes.length - 1;
+  if (newNode !== undefined && isFirstOfPlatform && senders.length > 0) {
     const step = `write ${SETTING} into config.toml there; \`meshwork doctor\` there names the file`;
     say(`To let ${listed(senders)} send tests and checks to ${newNode.name}, ${step}.`);
   }
