@@ -1,5 +1,5 @@
 #!/bin/sh
-# shellcheck disable=SC2086,SC2141
+# shellcheck disable=SC2086,SC2141,SC2195
 # Codex runs this before each command of its shell, and waits for it. Starting Node.js takes as long as a hundred light
 # commands, so it is started only if the command names a program or a file that may be heavy, or if the project has settings.
 # The build fills in the lists.

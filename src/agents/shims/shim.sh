@@ -1,5 +1,5 @@
 #!/bin/sh
-# shellcheck disable=SC1090,SC2048,SC2154,SC2194,SC3045
+# shellcheck disable=SC1090,SC2048,SC2154,SC2194,SC2195,SC3045
 # This program has many names (make, npm, cargo …), under which a shell finds it before the real ones. It hands a call
 # that may be heavy to `meshwork run --auto`, and any other call to the real program, without forking.
 # On Linux, pass-through.ts replaces the first line so that bash runs it. It must work in any other POSIX shell, too.
