@@ -477,7 +477,7 @@ fs.writeFileSync('out/app', 'built from ' + text);`;
 describe('what never runs twice', () => {
   it.each([
     { what: 'on a named node', words: ['--on', 'tower', '--', 'make check'] },
-    { what: 'that is no check or build', words: ['--', 'node check.cjs'] },
+    { what: 'that is no check or build', words: ['--', 'node -r ./check.cjs -e 0'] },
     { what: 'that has taken much input', words: ['--', 'make check'], input: 'x'.repeat(4 * MIB) },
     { what: 'whose changes are not wanted', words: ['--no-return', '--', 'make check'] },
   ])('a command $what fails where it ran', async ({ words, input }) => {
