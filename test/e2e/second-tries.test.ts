@@ -317,23 +317,23 @@ describe('a line that hides the exit code of its check', () => {
 });
 
 describe('a time limit', () => {
-  /** macOS has no timeout(1). Its stand-in runs the command without a limit, and then this line. */
+  /** A stand-in for timeout(1), which macOS lacks. It sets no limit, and ends with this line. */
   function withTimeout(program: string, line: string): Project {
     const made = project(program);
-    writeScript(join(made.cwd, 'timeout'), 'shift; "$@"', line);
+    writeScript(join(made.cwd, 'timeout'), 'shift 3; "$@"', line);
     return made;
   }
 
   it('a check that timeout(1) ends runs once, and here from then on', async () => {
     const made = withTimeout('', 'exit 124');
-    const line = './timeout 600 make check';
+    const line = './timeout -k 1 600 make check';
     expect(await made.call(line)).toMatchObject({ return_code: 124, executed_on: 'tower' });
     expect(await made.call(line)).toMatchObject({ executed_on: 'desk' });
   });
 
   it('meshwork ends a second try when the limit of timeout(1) is used up', async () => {
     const made = withTimeout(`${FAILS_ON_TOWER} waitFor('never');`, 'exit');
-    expect(await made.call('./timeout 5 make check')).toMatchObject({
+    expect(await made.call('./timeout -k 1 5 make check')).toMatchObject({
       reason: 'timeout',
       attempts: 2,
     });

@@ -159,7 +159,7 @@ function hidesCodeWithin({ walk }: Check): boolean {
 
 function limitMsOf({ walk, isInLoop }: Check): number {
   const [first] = walk.invocations;
-  if (isInLoop || (first?.name !== 'timeout' && first?.name !== 'gtimeout')) return Infinity;
+  if (isInLoop || first?.name !== 'timeout') return Infinity;
 
   const [limited = []] = innerCommandsOf(first).argvs;
   const limitMs = durationMs(first.args.at(-limited.length - 1)?.text ?? '');
