@@ -7,7 +7,7 @@ import { diskClockMovedOn } from '../fixtures/disk-clock.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { cleanEnv, type Ran, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
-import { TestSlurm } from '../fixtures/slurm.ts';
+import { SLURM_NEEDS, TestSlurm } from '../fixtures/slurm.ts';
 import { someOf } from '../fixtures/soak.ts';
 
 /**
@@ -195,7 +195,7 @@ const CASES: readonly (readonly [string, Readonly<Record<string, string>>, reado
 /** What each case prints in one folder, which is the same for a machine and for a cluster. */
 const inOneFolder = new Map<string, string[]>();
 
-describe.each(['a machine', ...(lacks('root', 'Slurm') ? [] : ['a cluster'])])(
+describe.each(['a machine', ...(lacks(...SLURM_NEEDS) ? [] : ['a cluster'])])(
   'a project is one folder here and on %s',
   (place) => {
     let mesh: TestMesh;

@@ -24,7 +24,7 @@ import {
 } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
-import { TestSlurm } from '../fixtures/slurm.ts';
+import { SLURM_NEEDS, TestSlurm } from '../fixtures/slurm.ts';
 import { drawBytes } from '../fixtures/seed.ts';
 import { sharedRun, stepsInOrder } from '../fixtures/shared-run.ts';
 
@@ -33,7 +33,7 @@ const ON = ['--on', 'hpc'];
 const FILLER_NAME = 'wrap';
 const FILES = { 'a.txt': 'one\n', 'sub/b.txt': 'two\n' };
 
-describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
+describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
   let slurm: TestSlurm;
   let mesh: TestMesh;
   let project: TypedLine;
@@ -51,6 +51,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
           MESHWORK_EXEC_LAUNCHER_OPTIONS: '--partition=short,--mem-per-cpu=10M',
         },
       },
+      homes: { hpc: slurm.nodeHome },
       upFlags: { hpc: ['--slots', '2'] },
       facts: { desk: { cpu_percent: 95 }, hpc: { cores: 1, cpu_percent: 99, load_1m: 50 } },
     });
@@ -98,7 +99,8 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     const id = await slurm.ask(
       'sbatch',
       '--parsable',
-      '-c4',
+      '--nodes=2',
+      '--exclusive',
       '-o',
       '/dev/null',
       '--wrap',
@@ -238,9 +240,9 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     const mcp = await McpSession.start(desk().home, project.root);
     const call = async (name: string, args: object) =>
       (await mcp.call(name, { cwd: project.root, ...args })).text;
-    const command = 'echo on $SLURMD_NODENAME';
+    const command = 'echo on $(uname -n)';
     expect((await mcp.call('cluster_status', {})).text).toContain('hpc');
-    expect(await call('offload_to', { node_id: 'hpc', command })).toContain('on c1');
+    expect(await call('offload_to', { node_id: 'hpc', command })).toMatch(/on c[12]/);
     expect(await call('cluster_bash', { command, requires: ['gpu'] })).toContain('on c1');
     const all = await call('parallel_execute', {
       commands: [1, 2, 3].map((at) => `${command} ${at}`),
@@ -467,7 +469,7 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     it('a Slurm node runs commands once its home is moved as it advises', async () => {
       const { doctorAfter, output } = await withUnseenHome();
       expect(doctorAfter).toContain('Slurm offers 4 CPUs');
-      expect(output).toBe('c1\n');
+      expect(output).toMatch(/^c[12]\n$/);
     });
 
     const withoutController = fault(async () => {
