@@ -31,7 +31,14 @@ export function classByOperands(name: string, args: readonly CommandArg[]): Clas
   if (GOAL_TOOLS.has(name)) return classOfGoalTool(name, args);
   if (name === 'rsync') return classOfRsync(args);
   if (name === 'kill') return classOfKill(args);
+  if (name === 'source' || name === '.') return classOfSourced(args);
   return classOfBrowserTest(name, args);
+}
+
+/** The script that activates a virtualenv only sets variables. Any other may do anything. */
+function classOfSourced([file]: readonly CommandArg[]): ClassWithReason | null {
+  if (file?.text.endsWith('/bin/activate') !== true) return null;
+  return { class: 'light', reason: 'activating a virtualenv is light' };
 }
 
 const FETCHERS = new Set(['curl', 'wget', 'http', 'https', 'xh', 'httpie']);

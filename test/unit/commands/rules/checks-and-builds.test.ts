@@ -20,6 +20,7 @@ describe('checks and builds', () => {
   it.each([
     'pytest -x',
     'python -m pytest',
+    'source .venv/bin/activate && pytest -q 2>&1 | tail',
     'cargo nextest run',
     'go build ./...',
     'gcc -c a.c',
@@ -50,6 +51,7 @@ describe('checks and builds', () => {
   it.each([
     'ls',
     './script.sh',
+    'source setup.sh && pytest',
     'python train.py',
     'tar czf a.tgz src',
     'ffmpeg -i a.mov a.mp4',
