@@ -4,7 +4,14 @@ import { type Invocation, isOwnFile } from '../shell/command-walk.ts';
 import { INTERPRETERS } from '../shell/inner-commands.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
 import type { ClassWithReason } from './class-by-operands.ts';
-import { classOfFileName, classOfName, saysCheckOrBuild, saysMore, VERBS } from './names.ts';
+import {
+  classOfFileName,
+  classOfName,
+  mayStartServer,
+  saysCheckOrBuild,
+  saysMore,
+  VERBS,
+} from './names.ts';
 
 export const FILE_RUNNERS: ReadonlySet<string> = new Set([...INTERPRETERS, 'tsx', 'ts-node']);
 
@@ -32,7 +39,8 @@ const isToldMore = ({ args }: Invocation): boolean =>
 /** The class of a call such as `npm test`, whatever its text runs; null if its name says nothing. */
 export function classOfScriptCall(invocation: Invocation): ClassWithReason | null {
   const call = scriptCallOf(canonicalName(invocation.name), invocation.args);
-  const isHeavy = call !== null && saysCheckOrBuild(call.name) && !isToldMore(invocation);
+  if (call === null || mayStartServer(call.name)) return null;
+  const isHeavy = saysCheckOrBuild(call.name) && !isToldMore(invocation);
   return isHeavy ? byName(call.label, 'heavy') : null;
 }
 

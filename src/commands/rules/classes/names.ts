@@ -58,6 +58,10 @@ export const saysBuild = (name: string): boolean => wordsOf(name).some((word) =>
 export const saysCheck = (name: string): boolean =>
   wordsOf(name).some((word) => CHECKS.has(word)) && !saysBuild(name);
 
+/** `test-server` may test a server or start one for tests, so only what it runs can tell. */
+export const mayStartServer = (name: string): boolean =>
+  wordsOf(name).includes('server') && !saysBuild(name);
+
 /** `dev` and `test:watch` serve or watch, and `build:dev` does not. */
 export function saysLive(name: string): boolean {
   const words = decisiveWordsOf(name);
@@ -86,5 +90,6 @@ export function classOfName(name: string): CommandClass {
 export function classOfFileName(file: string): CommandClass {
   const stem = /^([\w.-]+?)(?:\.\w+)?$/.exec(file)?.[1] ?? '';
   if (/^(?:deploy|publish|release|install)$/.test(stem)) return 'bound';
-  return stem === 'ci' || (hasVerbs(stem) && !saysMore(stem)) ? 'heavy' : 'other';
+  if (saysMore(stem) || mayStartServer(stem)) return 'other';
+  return stem === 'ci' || hasVerbs(stem) ? 'heavy' : 'other';
 }

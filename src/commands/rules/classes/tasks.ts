@@ -130,7 +130,8 @@ export function namesCheckOrBuild(name: string): boolean {
 /** `cmake --build` says itself that it builds, so its target only has to say nothing else. */
 export function isKnownTask(tool: string, task: string): boolean {
   if (namesCheckOrBuild(task)) return true;
-  if (tool !== 'cmake' || !/^(?!run)\w[\w.+/-]*$/i.test(task) || saysMore(task)) return false;
+  const saysRun = /^run|[-_]run(?:$|[-_])/i.test(task);
+  if (tool !== 'cmake' || !/^\w[\w.+/-]*$/.test(task) || saysRun || saysMore(task)) return false;
   const asGoal = [{ text: task, dynamic: false }];
   return matchClass(defaultClassLists.builtIn, 'make', asGoal)?.class !== 'bound';
 }

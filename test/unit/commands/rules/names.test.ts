@@ -15,6 +15,9 @@ const SCRIPTS: Readonly<Record<string, string>> = {
   'build-watch': 'node make.js',
   'test:e2e:ui': 'node e2e.js',
   'test:upload': 'jest upload',
+  'test-server': 'node fake-api.js',
+  'test:server': 'jest server',
+  'build:server': 'node make.js',
   'start:dev': 'nest start',
   'migration:run': 'node orm.js',
   compile: 'node make.js --watch',
@@ -32,6 +35,8 @@ test.each([
   'npm test',
   'npm run lint',
   'npm run test:upload',
+  'npm run test:server',
+  'npm run build:server',
   'npx nest build',
   'node scripts/build.js',
   'python3 -u test/run-tests.py',
@@ -72,6 +77,7 @@ test.each([
   './build_push.sh',
   './build.sh deploy',
   'node build',
+  'node test-server.js',
   'node dist/bundle.js',
   'python infer.py',
   'python seed.py',
@@ -81,8 +87,15 @@ test.each([
   expect(classified(line)).toMatchObject({ class: 'other', isCheckOrBuild: false });
 });
 
-test.each(['npm run docs', 'npm run clean'])('the name of `%s` does not make it heavy', (line) => {
-  expect(classified(line).class).toBe('other');
+test.each(['npm run docs', 'npm run clean', 'npm run test-server'])(
+  'the name of `%s` does not make it heavy',
+  (line) => {
+    expect(classified(line).class).toBe('other');
+  },
+);
+
+test('a target of CMake that says `run` anywhere is no known build', () => {
+  expect(classified('cmake --build build --target app_run').isCheckOrBuild).toBe(false);
 });
 
 test.each(['test -f a', '/usr/bin/test -f a', '.venv/bin/pip list'])('`%s` is light', (line) => {
