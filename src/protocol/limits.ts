@@ -13,5 +13,5 @@ export const LOCKS_MAX = 32;
 export const LOCK_NAME = /^\w[\w.:/@+-]{0,63}$/;
 export const LOCK_NAME_TEXT = 'a name of at most 64 letters, digits and _.:/@+-, such as test-db';
 
-/** A command in no list counts as heavy once it keeps this machine busy for so many seconds. */
+/** A command in no list takes a slot once it keeps this machine busy for so many seconds. */
 export const LONG_WORK_S = 5;

@@ -111,21 +111,22 @@ describe('commands that take long on the Mac', () => {
     return cwd;
   });
 
-  it.each([
-    { line: './in-place', jobClass: 'heavy' },
-    { line: './as-job', jobClass: 'heavy' },
-    { line: './waits', jobClass: 'other' },
-  ])('$line is $jobClass after one long run', async ({ line, jobClass }) => {
+  it('long work does not let an unknown command leave a calm machine', async () => {
     const cwd = await afterOneRun();
-    expect(await mac.json(['explain', '--auto', '--', line], { cwd })).toMatchObject({
-      class: jobClass,
+    expect(await mac.json(['explain', '--auto', '--', './as-job'], { cwd })).toMatchObject({
+      class: 'other',
     });
   });
 
-  it('a command that has worked for long without a slot becomes a job', async () => {
+  it.each([
+    { line: './in-place', place: 'in a slot' },
+    { line: './as-job', place: 'in a slot' },
+    { line: './waits', place: 'without a slot' },
+  ])('$line runs $place after one long run', async ({ line, place }) => {
     const cwd = await afterOneRun();
-    writeScript(join(cwd, 'in-place'), 'echo "job $MESHWORK_JOB_ID"');
-    expect(await mac.must(['run', '--auto', '--', './in-place'], { cwd })).toMatch(/^job \w+/);
+    const says = '[ -n "$MESHWORK_JOB_ID" ] && echo in a slot || echo without a slot';
+    writeScript(join(cwd, line), says);
+    expect(await mac.must(['run', '--auto', '--', line], { cwd })).toContain(place);
   });
 
   it('`doctor` names a long check that stayed for its platform, with that step', async () => {

@@ -123,9 +123,9 @@ export class HistoryStore {
     return this.#durations.longestS(this.#keyOf(cwd, command));
   }
 
-  /** How many seconds the command usually keeps this node busy; null unless that is long. */
-  longWorkS(cwd: string, command: Command): number | null {
-    return this.#durations.longWorkS(this.#keyOf(cwd, command));
+  /** Whether the command usually keeps this node busy for long. */
+  worksLong(cwd: string, command: Command): boolean {
+    return this.#durations.worksLong(this.#keyOf(cwd, command));
   }
 
   /** Estimates for many commands in one directory, in seconds; null for unknown ones. */

@@ -31,7 +31,7 @@ import type { CommandMarks } from '../history/command-marks.ts';
 import type { HistoryStore } from '../history/history-store.ts';
 import type { TrackStore } from '../history/track-store.ts';
 import type { EnvironmentFilter } from '../sent-environment.ts';
-import { classifyWithExperience, whyItMustLeave } from './job-class.ts';
+import { classifyInProject, whyItMustLeave } from './job-class.ts';
 import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
 
 export interface PreparationContext
@@ -52,10 +52,7 @@ export interface PreparationContext
     | 'noteVersions'
     | 'hasProductsElsewhere'
   > | null;
-  readonly history?: Pick<
-    HistoryStore,
-    'loadProject' | 'memoryOf' | 'estimate' | 'longestS' | 'longWorkS'
-  >;
+  readonly history?: Pick<HistoryStore, 'loadProject' | 'memoryOf' | 'estimate' | 'longestS'>;
   readonly marks?: Pick<CommandMarks, 'whyHere'>;
   readonly track?: Pick<
     TrackStore,
@@ -121,7 +118,11 @@ export async function examineCommand(
   const reader = sharedOrNewReader(spec);
   const variables = variablesOf(submitted);
 
-  const classified = await classifyWithExperience(spec, context, environment, reader);
+  const [classified] = await Promise.all([
+    classifyInProject(spec, context.lists, environment, reader),
+    // The history answers for the right project only once it has found that project.
+    context.history?.loadProject(spec.cwd),
+  ]);
   const routing = await decideRouting(submitted, classified, context);
 
   const directInvocations = classified.invocations;

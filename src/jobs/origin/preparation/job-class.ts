@@ -9,12 +9,7 @@ import { isTestRunner } from '../../../commands/rules/test-runners.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
 import { SmallFileReader } from '../../../platform/files/small-file-reader.ts';
 import type { ApiResults } from '../../../protocol/control-reports.ts';
-import {
-  type ClientEnvironment,
-  type JobSpec,
-  leavesOnlyIfWorthIt,
-} from '../../../protocol/jobs/job-spec.ts';
-import { formatDuration, MS_PER_SECOND } from '../../../util/index.ts';
+import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { requiredTools, toolsHere } from '../../executor/tools-here.ts';
 import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
 import { requirementReasons } from '../../rules/scheduling/requirements.ts';
@@ -65,38 +60,27 @@ export async function classifyInProject(
   return classifyWithKnownScripts();
 }
 
-export interface ClassSources {
+interface ClassSources {
   readonly lists: ClassLists;
-  readonly history?: Pick<HistoryStore, 'loadProject' | 'longWorkS'>;
+  readonly history: Pick<HistoryStore, 'loadProject' | 'worksLong'>;
 }
 
 /**
- * Like `classifyInProject`, but a command that is in no list counts as heavy once it has kept this
- * machine busy for long. Afterwards the history answers for the job's project.
+ * Whether a command that is in no list has kept this machine busy for long, and so deserves a slot.
+ * Its class stays, since its time does not tell whether it acts on this machine.
  */
-export async function classifyWithExperience(
-  spec: JobSpec,
+export async function hasEarnedSlot(
+  { cwd, command }: JobSpec,
+  classified: Classification,
   { lists, history }: ClassSources,
-  environment: ClientEnvironment | null,
-  reader: SmallFileReader,
-): Promise<Classification> {
-  const [classified] = await Promise.all([
-    classifyInProject(spec, lists, environment, reader),
-    history?.loadProject(spec.cwd),
-  ]);
-  // Any other job takes a slot and may leave anyway, and the items of a group must have one class.
-  const classDecides = leavesOnlyIfWorthIt(spec) && spec.group === undefined;
-  if (!classDecides || classified.class !== 'other' || classified.servesOrWatches)
-    return classified;
-
-  const workS = history?.longWorkS(spec.cwd, spec.command) ?? null;
+): Promise<boolean> {
   const isOtherBySettings = classified.invocations.some(
     ({ name, args }) => matchClass(lists.settings, name, args)?.class === 'other',
   );
-  if (workS === null || isOtherBySettings) return classified;
+  if (classified.class !== 'other' || classified.servesOrWatches || isOtherBySettings) return false;
 
-  const reason = `it has kept this machine busy for ${formatDuration(workS * MS_PER_SECOND)}, so it counts as heavy`;
-  return { ...classified, class: 'heavy', reason };
+  await history.loadProject(cwd);
+  return history.worksLong(cwd, command);
 }
 
 /**
@@ -152,13 +136,13 @@ export async function classOf(
   isOverloaded: boolean,
 ): Promise<ApiResults['classify']> {
   const reader = new SmallFileReader();
-  const classified = await classifyWithExperience(spec, sources, environment, reader);
+  const classified = await classifyInProject(spec, sources.lists, environment, reader);
   const { locks, settingsFault } = await locksOf(spec, reader, async () => classified);
   const mustLeave = await whyItMustLeave(spec, classified, sources.probe, LOGIN_ENVIRONMENT);
 
   const jobClass = classified.class;
-  const isLight =
-    jobClass === 'light' || (jobClass === 'other' && !isOverloaded && !mayBeHeavy(classified));
+  const needsSlot = mayBeHeavy(classified) || (await hasEarnedSlot(spec, classified, sources));
+  const isLight = jobClass === 'light' || (jobClass === 'other' && !isOverloaded && !needsSlot);
   const belongsHere =
     jobClass === 'bound' ? mustLeave === undefined : isLight && !hasRequirements(spec.requires);
   // Only a job can hold a lock, or tell of a fault in the project's settings.

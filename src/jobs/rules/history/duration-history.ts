@@ -144,11 +144,10 @@ export class DurationHistory {
       this.#add(workKeyOf(key), { node, seconds: workS });
   }
 
-  /** How many seconds the command usually keeps this node busy; null unless that is long. */
-  longWorkS(key: CommandKey): number | null {
+  /** Whether the command usually keeps this node busy for long. */
+  worksLong(key: CommandKey): boolean {
     const samples = this.#runs.get(workKeyOf(key));
-    const usualS = samples === undefined ? 0 : median(samples.map(({ seconds }) => seconds));
-    return usualS >= LONG_WORK_S ? usualS : null;
+    return samples !== undefined && median(samples.map(({ seconds }) => seconds)) >= LONG_WORK_S;
   }
 
   /** The expected time on an ordinary node, or null if too little is known. */

@@ -1,10 +1,13 @@
-// When a command that is in no list counts as heavy, by what it has done here.
+// When a command that is in no list takes a slot, by what it has done here.
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { jobTemplateOf } from '../../../../src/client/job-spec.ts';
 import { classListsWith } from '../../../../src/commands/rules/classes/class-lists.ts';
 import { HistoryStore } from '../../../../src/jobs/origin/history/history-store.ts';
-import { classifyWithExperience } from '../../../../src/jobs/origin/preparation/job-class.ts';
+import {
+  classifyInProject,
+  hasEarnedSlot,
+} from '../../../../src/jobs/origin/preparation/job-class.ts';
 import { SmallFileReader } from '../../../../src/platform/files/small-file-reader.ts';
 import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import { assert, type NodeId, silentLogger } from '../../../../src/util/index.ts';
@@ -17,7 +20,7 @@ const HERE = jobRecord().origin_id;
 const LONG_WORK = { seconds: 60, busyShare: 1, node: HERE, code: 0, isTypedInto: false };
 type Run = Partial<typeof LONG_WORK>;
 
-async function classAfter(line: string, runs: readonly Run[], other: string[] = []) {
+async function hasSlotAfter(line: string, runs: readonly Run[], other: string[] = []) {
   const cwd = folder();
   const template = jobTemplateOf({ cwd, env: {}, submitter: 'test', requires: {}, sync: {} });
   const spec: JobSpec = { ...template, target: { kind: 'bash' }, command: { kind: 'line', line } };
@@ -37,12 +40,12 @@ async function classAfter(line: string, runs: readonly Run[], other: string[] = 
   onTestFinished(() => history.close());
   const lists = classListsWith({ other });
   assert(lists.ok, 'the patterns are good');
-  const sources = { lists: lists.value, history };
-  return (await classifyWithExperience(spec, sources, null, new SmallFileReader())).class;
+  const classified = await classifyInProject(spec, lists.value, null, new SmallFileReader());
+  return hasEarnedSlot(spec, classified, { lists: lists.value, history });
 }
 
-test('a command in no list is heavy once it has worked for long here, also after a restart', async () => {
-  expect(await classAfter('./simulate', [{}])).toBe('heavy');
+test('a command in no list earns a slot once it has worked for long here, also after a restart', async () => {
+  expect(await hasSlotAfter('./simulate', [{}])).toBe(true);
 });
 
 test.each<{ what: string; runs: Run[] }>([
@@ -53,17 +56,17 @@ test.each<{ what: string; runs: Run[] }>([
   { what: 'was typed into', runs: [{ isTypedInto: true }] },
   { what: 'was long only on another node', runs: [{ node: 'b'.repeat(52) as NodeId }] },
   { what: 'has become short', runs: [{}, { seconds: 2 }, { seconds: 2 }] },
-])('a command in no list that $what is not heavy', async ({ runs }) => {
-  expect(await classAfter('./simulate', runs)).toBe('other');
+])('a command in no list that $what earns no slot', async ({ runs }) => {
+  expect(await hasSlotAfter('./simulate', runs)).toBe(false);
 });
 
 test.each(['git push', 'sleep 60', './simulate && npm install', 'npm run dev', 'vim'])(
-  '`%s` does not become heavy by long work',
+  '`%s` earns no slot by long work',
   async (line) => {
-    expect(await classAfter(line, [{}])).not.toBe('heavy');
+    expect(await hasSlotAfter(line, [{}])).toBe(false);
   },
 );
 
-test('a command that the settings have as other stays so after long work', async () => {
-  expect(await classAfter('./simulate', [{}], ['simulate'])).toBe('other');
+test('a command that the settings have as other earns no slot by long work', async () => {
+  expect(await hasSlotAfter('./simulate', [{}], ['simulate'])).toBe(false);
 });
