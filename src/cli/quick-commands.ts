@@ -157,10 +157,7 @@ function addWaitAndCancelCommands(program: CliCommand): void {
     .example('meshwork wait 01JD8Z3K')
     .runs(waitCommand);
   program
-    .subcommand(
-      'cancel',
-      'end a job; returns once its process tree is gone; also `stop` and `kill`',
-    )
+    .subcommand('cancel', 'end a job; returns once it has ended; also `stop` and `kill`')
     .aliases(['stop', 'kill'])
     .argument('<job>', JOB_ID_HELP, givenJobId)
     .example('meshwork cancel 01JD8Z3K')

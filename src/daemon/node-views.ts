@@ -222,6 +222,7 @@ function nodeReport(
     roles: trust.members.get(id)?.roles ?? [],
     ...(facts?.overridden === true ? { facts: 'overridden' as const } : {}),
     ...(load?.draining === true ? { draining: true as const } : {}),
+    ...(load?.cluster === undefined ? {} : { is_cluster: true as const }),
     ...(link.reachable && !ownPaths ? { other_paths: true as const } : {}),
     ...link,
   };

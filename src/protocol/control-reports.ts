@@ -172,6 +172,8 @@ export interface NodeReport extends ReportedLoad, ReportedSpeed {
    * there.
    */
   readonly other_paths?: true;
+  /** Present only if a launcher starts its commands on other machines. */
+  readonly is_cluster?: true;
   /**
    * Present only if its daemon was told to stop, and said so. `state` is `suspect` or `dead` then.
    */

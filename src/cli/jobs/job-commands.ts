@@ -2,7 +2,14 @@
 import { escapeControls, MeshError } from '../../util/index.ts';
 import { requireNode } from '../../client/nodes.ts';
 import { runObjectOf, shownError, shownRun } from '../../jobs/rules/run-object.ts';
-import type { ApiClient, JobRecord, JobsReport, RunObject, ListedJob } from '../../client/types.ts';
+import type {
+  ApiClient,
+  JobRecord,
+  JobsReport,
+  RunObject,
+  ListedJob,
+  StatusReport,
+} from '../../client/types.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
 import { shownFolder } from '../../platform/files/current-folder.ts';
 import { withApi, type CliContext } from '../command-context.ts';
@@ -121,7 +128,7 @@ async function withLogs(api: ApiClient, result: RunObject): Promise<RunObject> {
 }
 
 /**
- * `cancel`: waits until the job's process tree is gone.
+ * `cancel`: waits until the job has ended.
  * @returns 0, unless the job was lost or its end is unknown
  */
 export async function cancelCommand({ connect, json }: CliContext, job: string): Promise<number> {
@@ -131,19 +138,23 @@ export async function cancelCommand({ connect, json }: CliContext, job: string):
     const result = runObjectOf(record);
 
     if (json) printJson(shownRun(result));
-    else reportCancelled(record);
+    else reportCancelled(record, await api.call('status', {}));
 
     const isEndUnknown = record.reason === 'unknown' || record.reason === 'lost';
     return isEndUnknown ? exitCodeOf(result) : 0;
   });
 }
 
-function reportCancelled(record: JobRecord): void {
+function reportCancelled(record: JobRecord, { nodes }: StatusReport): void {
   const { job, executed_on: node } = record;
+  // Only the job's process group gets a signal there. What becomes of others is up to the cluster.
+  const ofProcesses = nodes.some(({ name, is_cluster }) => name === node && is_cluster)
+    ? 'a process that it has detached may still run on the cluster'
+    : 'its process tree is gone';
   if (record.reason !== 'cancelled') {
     // The job ended by itself just as it was cancelled, or its node is gone.
     printLine(`ended (${escapeControls(stateText(record))}): ${job}`);
   } else if (node === null) printLine(`cancelled before it ran: ${job}`);
-  else printLine(`cancelled on ${escapeControls(node)}: ${job}; its process tree is gone`);
+  else printLine(`cancelled on ${escapeControls(node)}: ${job}; ${ofProcesses}`);
   for (const notice of record.notices) printError(notice);
 }
