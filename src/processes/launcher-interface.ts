@@ -40,8 +40,9 @@ export interface Launcher {
   refusals(reserve: Reserve): readonly Reason[];
   /**
    * Rewrites a request for the runner, so that the runner starts the command through this launcher.
+   * @param changeList of the command's tree, if it has one
    */
-  adaptRun<T extends Launchable>(request: T): T;
+  adaptRun<T extends Launchable>(request: T, changeList?: string): T;
   /**
    * Why a started command is still waiting to run, in a few words; undefined if it runs or the
    * reason is unknown.

@@ -88,6 +88,8 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
         folder: z.string().min(1),
         command: commandSchema,
         env: z.record(z.string(), z.string()),
+        /** The real path of the file that lists what has changed in the command's tree. */
+        change_list: z.string().min(1).optional(),
       })
       .optional(),
   }),

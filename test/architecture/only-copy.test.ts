@@ -20,7 +20,7 @@ const MAY_DESTROY: Record<string, string> = {
   'whole trees, by the limits of their node': 'sync/trees/tree-registry',
   'the folder of a project whose last tree the registry has removed': 'sync/trees/project-folders',
   'mirrors, which are copies of trees on older nodes': 'compat/executors/thread/*',
-  'records, contents and staged files in MESHWORK_HOME': `sync/thread/origin-operations sync/files/appended-file sync/files/chunk-lists
+  'records, contents and staged files in MESHWORK_HOME': `sync/thread/origin-operations sync/files/appended-file sync/files/change-list sync/files/chunk-lists
     sync/shelf/* sync/trees/tree sync/trees/replaced-dependencies sync/trees/scan-request-file sync/trees/sibling-files sync/round/contents/fetcher sync/endpoint/receipts sync/round/contents/merge-texts sync/round/state/project-store sync/round/shelving/conflict-copies
     compat/origins/thread/object-spool compat/origins/thread/pack-writer compat/origins/thread/tree-state compat/origins/thread/earlier-records compat/origins/thread/old-trees`,
   'a file of their own, to learn about the disk': 'sync/scan/disk-facts',

@@ -1,6 +1,7 @@
 import {
   existsSync,
   mkdirSync,
+  mkdtempSync,
   readdirSync,
   readFileSync,
   renameSync,
@@ -26,12 +27,26 @@ import { until } from '../fixtures/until.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
 import { SLURM_NEEDS, TestSlurm } from '../fixtures/slurm.ts';
 import { drawBytes } from '../fixtures/seed.ts';
+import { sized } from '../fixtures/soak.ts';
 import { sharedRun, stepsInOrder } from '../fixtures/shared-run.ts';
 
 const ON = ['--on', 'hpc'];
 /** The name that `sbatch --wrap` gives the job with which tests fill the cluster. */
 const FILLER_NAME = 'wrap';
 const FILES = { 'a.txt': 'one\n', 'sub/b.txt': 'two\n' };
+const ON_C1 = ['--need', 'label:fast'];
+const ON_C2 = ['--need', 'label:slow'];
+
+/** Makes the files in the folder $1 that `CHANGE` changes. */
+const MAKE = `mkdir $1; cd $1; mkdir moved swapped spare folder; : > empty; chmod +x empty; ln -s edited link
+  for f in edited deleted renamed replaced file moved/f spare/f swapped/f; do echo $f > $f; done`;
+const CHANGE = `cd $1; echo more | tee -a edited empty > 'new é'; rm deleted; mv renamed name; mv moved place
+  echo other > x; mv x replaced; rm -r swapped; mv spare swapped; ln -sf name link
+  rm file; mkdir file; echo inner > file/f; rmdir folder; echo plain > folder`;
+/** Asks for each name in the folder $1, as `make` does. It lists no folder and opens no file. */
+const LOOK = `cd $1; for f in edited empty 'new é' deleted renamed name moved/f place/f replaced swapped/f spare link file/f folder
+  do if [ -f "$f" ]; then LC_ALL=C stat -c '%N %s' "$f"; elif [ -d "$f" ]; then echo "$f/"; fi; done`;
+const inFolder = (folder: string, script: string): string => `(set -- ${folder}; ${script})`;
 
 describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
   let slurm: TestSlurm;
@@ -132,16 +147,9 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
   });
 
   it('a Slurm node tells signals from exit codes', async () => {
-    expect(await record('kill -SEGV $$')).toMatchObject({
-      reason: 'signaled',
-      signal: 'SIGSEGV',
-      stderr: '',
-    });
-    expect(await record('exit 139')).toMatchObject({
-      reason: 'exited',
-      return_code: 139,
-      stderr: '',
-    });
+    const [signaled, exited] = await Promise.all([record('kill -SEGV $$'), record('exit 139')]);
+    expect(signaled).toMatchObject({ reason: 'signaled', signal: 'SIGSEGV', stderr: '' });
+    expect(exited).toMatchObject({ reason: 'exited', return_code: 139, stderr: '' });
   });
 
   it('a Slurm node begins a line of its own for what Slurm says of the end', async () => {
@@ -225,15 +233,63 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
     }
   });
 
+  it('a Slurm node builds each edit, although its hosts cache attributes', async () => {
+    const { root } = new TypedLine(mesh, 'built', {
+      '.gitignore': 'product\n',
+      // A read of the source ends its time in this cache, so the test looks at it once more.
+      Makefile:
+        'test: product\n\t@cat product; test -e source\nproduct: source\n\t@cp source product\n',
+    });
+    const edits = Array.from({ length: sized(20, 3) }, (_, at) => `edit ${at}\n`);
+    const results: string[] = [];
+    for (const edit of edits) {
+      writeFileSync(join(root, 'source'), edit);
+      results.push(await desk().must(['run', ...ON, ...ON_C1, '--', 'make test'], { cwd: root }));
+    }
+    expect(results).toEqual(edits);
+  });
+
+  /** Each writer changes a folder of its own, after `c1` has cached all of them. */
+  const changedByAll = sharedRun(async () => {
+    const install = `echo prepared$SLURM_JOB_ID > dep; if [ -d installed ]; then ${inFolder('installed', CHANGE)}; else ${inFolder('installed', MAKE)}; fi`;
+    const { root } = new TypedLine(mesh, 'cached', {
+      '.gitignore': 'dep\ninstalled\n',
+      '.meshwork.toml': `[prepare]\nrun = ["sh install"]\ninputs = ["install"]\n`,
+      install,
+    });
+    const here = async (line: string) =>
+      String((await startProgram('bash', ['-c', line], { cwd: root }).done).stdout);
+    const on = (host: readonly string[], line: string) =>
+      desk().must(['run', ...ON, ...host, '--', line], { cwd: root });
+    // No round carries or scans a folder in `.git`.
+    const folders = ['desk', 'installed', 'c2', '.git/c2'];
+    const lookAtAll = folders.map((folder) => inFolder(folder, LOOK)).join('; echo; ');
+
+    await here(`${inFolder('desk', MAKE)}; ${inFolder('c2', MAKE)}`);
+    await on(ON_C1, `make -v; ${inFolder('.git/c2', MAKE)}; ${lookAtAll}`);
+    await here(`${inFolder('desk', CHANGE)}; echo >> install`);
+    await on(ON_C2, `make -v; ${inFolder('c2', CHANGE)}; ${inFolder('.git/c2', CHANGE)}`);
+    const seen = await on(ON_C1, `${lookAtAll}; echo; cat dep; make -v > /dev/null`);
+
+    const [ofDesk, ofInstall, ofHost, unscanned, dep] = seen.split(/(?<=\n)\n/);
+    const returned = await here(inFolder('c2', LOOK));
+    const right = await here(inFolder('desk', LOOK));
+    return { views: { ofDesk, ofInstall, ofHost, unscanned, returned }, right, dep };
+  });
+
+  it.each([
+    ['a command sees what the round has changed', 'ofDesk'],
+    ['a command sees what an install has changed', 'ofInstall'],
+    ['a command sees what another host has changed', 'ofHost'],
+    ['a command sees what another host has changed where no round looks', 'unscanned'],
+    ['the round sees what a command has changed', 'returned'],
+  ] as const)('on a Slurm node whose hosts cache names, %s', async (_, view) => {
+    const { views, right } = await changedByAll();
+    expect(views[view]).toBe(right);
+  });
+
   it('a Slurm node prepares dependencies on the login machine', async () => {
-    const settings = '[prepare]\nrun = ["echo prepared$SLURM_JOB_ID > dep"]\n';
-    const files = {
-      '.gitignore': 'dep\n',
-      '.meshwork.toml': settings,
-      Makefile: 'all:\n\t@cat dep\n',
-    };
-    const { root } = new TypedLine(mesh, 'prepared', files);
-    expect(await desk().must(['run', ...ON, '--', 'make'], { cwd: root })).toBe('prepared\n');
+    expect((await changedByAll()).dep).toBe('prepared\n');
   });
 
   it('a Slurm node serves the MCP tools', async () => {
@@ -242,13 +298,15 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
       (await mcp.call(name, { cwd: project.root, ...args })).text;
     const command = 'echo on $(uname -n)';
     expect((await mcp.call('cluster_status', {})).text).toContain('hpc');
-    expect(await call('offload_to', { node_id: 'hpc', command })).toMatch(/on c[12]/);
-    expect(await call('cluster_bash', { command, requires: ['gpu'] })).toContain('on c1');
-    const all = await call('parallel_execute', {
-      commands: [1, 2, 3].map((at) => `${command} ${at}`),
-      requires: ['gpu'],
-    });
-    for (const at of [1, 2, 3]) expect(all).toContain(`on c1 ${at}`);
+    const commands = [`${command} 1`, `${command} 2`];
+    const [named, routed, all] = await Promise.all([
+      call('offload_to', { node_id: 'hpc', command }),
+      call('cluster_bash', { command, requires: ['gpu'] }),
+      call('parallel_execute', { commands, requires: ['label:slow'] }),
+    ]);
+    expect(named).toMatch(/on c[12]/);
+    expect(routed).toContain('on c1');
+    for (const at of [1, 2]) expect(all).toContain(`on c2 ${at}`);
     await mcp.close();
   });
 
@@ -262,17 +320,21 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
       'it runs',
       () => /^(\w+)\n/.exec(running.stdoutSoFar().toString())?.[1],
     );
-    await desk().must(['cancel', job]);
+    const said = await desk().must(['cancel', job]);
     const { code } = await running.done;
     const log = await desk().must(['logs', job]);
     await emptied();
-    return { job, code, log, launches: readdirSync(join(mesh.node('hpc').home, 'launches')) };
+    return { job, said, code, log, launches: readdirSync(join(mesh.node('hpc').home, 'launches')) };
   });
 
   it('a Slurm node lets a command that is cancelled end by itself', async () => {
     const { job, code, log } = await cancelled();
     expect(code).toBe(130);
     expect(log).toBe(`${job}\nbye\n`);
+  });
+
+  it('`cancel` does not say that all processes on a cluster are gone', async () => {
+    expect((await cancelled()).said).toContain('may still run');
   });
 
   it('a Slurm node leaves nothing of a command that is cancelled', async () => {
@@ -508,7 +570,7 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
   });
 });
 
-describe('another launcher', () => {
+describe.concurrent('another launcher', () => {
   let mesh: TestMesh;
   beforeAll(async () => {
     mesh = await TestMesh.start(['grid', 'typo'], {
@@ -551,7 +613,7 @@ describe('another launcher', () => {
       'exec.launcher and exec.user exclude each other',
     ],
   ])('a node does not start with the settings %s', async (lines, named) => {
-    const home = mesh.folder('bad');
+    const home = mkdtempSync(join(mesh.folder('bad'), 'home-'));
     writeFileSync(join(home, 'config.toml'), `[exec]\n${lines}\n`);
     const ran = await run(home, ['up', '--no-mdns', '--listen', '127.0.0.1:0']);
     expect(ran.code, ran.stderr.toString()).toBe(125);

@@ -57,13 +57,14 @@ export function launchRequest<T extends Launchable>(
   words: readonly string[],
   folder: string,
   login: Variables,
+  changeList: string | undefined,
 ): T {
   const env = { ...withoutClusterVariables(request.env), MESHWORK_HOME: NO_HOME };
   return {
     ...request,
     command: { kind: 'argv', argv: [...words, '/bin/sh', join(folder, LAUNCH_FILES.script)] },
     env: withoutClusterVariables(login),
-    launch: { folder, command: request.command, env },
+    launch: { folder, command: request.command, env, change_list: changeList },
   };
 }
 
@@ -90,6 +91,7 @@ export function genericLauncher(
     }),
     // The slots limit how many jobs the cluster is given, and the cluster finds memory for them.
     adaptReserve: ({ slotless: _slotless, memory_peak_bytes: _peak, ...reserve }) => reserve,
-    adaptRun: (request) => launchRequest(request, words, folderOf(home, request), login),
+    adaptRun: (request, changeList) =>
+      launchRequest(request, words, folderOf(home, request), login, changeList),
   };
 }

@@ -112,14 +112,14 @@ export class Slurm implements Launcher {
     return [reasonOf('capability', `has no single machine with ${needsText(needs)}`)];
   }
 
-  adaptRun<T extends Launchable>(request: T): T {
+  adaptRun<T extends Launchable>(request: T, changeList?: string): T {
     const { home, login } = this.#options;
     const folder = folderOf(home, attemptKey(request));
     const needs = this.#needs.get(attemptName(request)) ?? NO_NEEDS;
     const words = srunWords(request, needs, this.#site(), folder);
 
     this.#watch.onStarted();
-    return launchRequest(request, words, folder, login);
+    return launchRequest(request, words, folder, login, changeList);
   }
 
   whyWaiting(attempt: AttemptKey): string | undefined {

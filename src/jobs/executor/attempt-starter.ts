@@ -205,7 +205,7 @@ export class AttemptStarter {
   ): void {
     const { from, start, cwd } = effect;
     const { spec } = start;
-    const { login, launcher, audit } = this.#options;
+    const { login, launcher, audit, workspaces } = this.#options;
     const { running, items, streams } = this.#collaborators;
     const attempt: AuditedAttempt = { ...attemptKey(start), by: from };
     const handlers = running.follow(attempt);
@@ -213,7 +213,7 @@ export class AttemptStarter {
     const request = runRequestOf(this.#options, effect, applied);
     const where = { cwd, user: login.user };
     if (spec.group !== undefined) items.started(attempt, spec.group.commands, where);
-    streams.run(link, runner, launcher.adaptRun(request), start, {
+    streams.run(link, runner, launcher.adaptRun(request, workspaces?.changeListOf(start)), start, {
       onStarted: (pid) => running.onStarted(attempt, pid, request.timeout_ms),
       ...handlers,
     });

@@ -96,7 +96,14 @@ const isOrder = tagged<ToRunner, 't'>('t', {
     links: orAbsent(listOf(objectWith({ path: isNonEmptyText, real: isNonEmptyText }), 0)),
     user: orNull(isUser),
     items: orAbsent(objectWith({ commands: listOf(isCommand, 1), halts: isFlag })),
-    launch: orAbsent(objectWith({ folder: isNonEmptyText, command: isCommand, env: isTexts })),
+    launch: orAbsent(
+      objectWith({
+        folder: isNonEmptyText,
+        command: isCommand,
+        env: isTexts,
+        change_list: orAbsent(isNonEmptyText),
+      }),
+    ),
   },
   'runner.expect': {},
   'runner.cancel': { ...keyFields, signal: orAbsent(oneOf('SIGINT', 'SIGHUP', 'SIGTERM')) },

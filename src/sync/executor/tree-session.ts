@@ -83,6 +83,8 @@ export interface LeasedTree {
   readonly openedTree: OpenedTree;
   place: ProjectPlace | null;
   old?: OldJob | undefined;
+  /** With a launcher: the file by which the command's host checks that it sees the newest files. */
+  changeList?: string;
   /** Names the packages that have changed since the dependencies were installed for the attempt. */
   changesSince?: (() => Promise<string | null>) | undefined;
   /** Sends the origin a scan of the tree ahead of its round, once the command has ended. */
@@ -317,7 +319,7 @@ export class TreeSession {
     asked,
     viewBlocker,
   }: FilledTree): Promise<TreeRefusal | null> {
-    const { files, preparer, user } = this.#options;
+    const { files, preparer, user, launcher } = this.#options;
     const { openedTree, old } = leased;
     const wish = this.#wish;
     const cwdInTree = ensureFolder(openedTree.tree, wish.folder, user);
@@ -346,6 +348,8 @@ export class TreeSession {
       onProgress: (line) => this.#notePreparing(line.slice(-LINE_CHARS_MAX)),
     });
     if (!prepared.ok) return prepared.error;
+    if (launcher.elsewhere !== null)
+      leased.changeList = await files.listChanges(openedTree.id, 'this host');
     if (this.#isClosed) return null;
 
     const { changesSince, notices, noticesOnPackages = [], ms, hasRun } = prepared.value;

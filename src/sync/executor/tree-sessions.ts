@@ -58,6 +58,7 @@ export type AttemptTrees = Pick<
   | 'begin'
   | 'release'
   | 'placeOf'
+  | 'changeListOf'
   | 'isInUse'
   | 'collect'
   | 'changedDependencies'
@@ -195,6 +196,10 @@ export class TreeSessions {
     return this.#inUse.get(attemptName(key))?.place ?? null;
   }
 
+  changeListOf(key: AttemptKey): string | undefined {
+    return this.#inUse.get(attemptName(key))?.changeList;
+  }
+
   placeOfJob(job: string): ProjectPlace | null {
     for (const [attempt, leased] of this.#inUse)
       if (attempt.startsWith(`${job}.`)) return leased?.place ?? null;
@@ -261,24 +266,25 @@ export class TreeSessions {
   }
 
   /**
-   * Packs a job's changes for an origin of protocol 1 or 2. Returns null for newer ones (rounds).
-   * Never throws.
+   * Makes this host see what a job has written on another one. For an origin of protocol 1 or 2, it
+   * then packs the job's changes. Returns null for newer ones (rounds). Never throws.
    */
   async collect(key: AttemptKey, outcome: Outcome): Promise<ChangePack | null> {
     const leased = this.#inUse.get(attemptName(key));
     if (leased === null) return { ...NO_CHANGE_PACK, problem: 'its workspace there is gone' };
-    if (leased?.old === undefined) return null;
+    if (leased === undefined) return null;
+    const { files, launcher } = this.#options;
+    const { openedTree, old } = leased;
     try {
-      return await this.#options.files.collectOld(
-        leased.openedTree.id,
-        leased.old,
-        !endedByItself(outcome),
-      );
+      if (launcher.elsewhere !== null) await files.listChanges(openedTree.id, 'any host');
+      if (old === undefined) return null;
+      return await files.collectOld(openedTree.id, old, !endedByItself(outcome));
     } catch (error) {
       this.#options.log.error('what a job changed could not be collected', {
         ...key,
         error: messageOf(error),
       });
+      if (old === undefined) return null;
       const problem = `what it changed could not be collected: ${messageOf(error)}`;
       return { ...NO_CHANGE_PACK, problem: problem.slice(0, CHANGE_PROBLEM_CHARS_MAX) };
     }

@@ -29,6 +29,7 @@ import {
   type TreeFault,
 } from '../../protocol/sync/tree-calls.ts';
 import { type ScanAheadRequest, SHARED_TREE } from '../../protocol/sync/tree-session.ts';
+import type { Writer } from '../files/change-list.ts';
 import { isDiskFull } from '../files/file-content.ts';
 import { readInstall } from '../packages/read-install.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-frame.ts';
@@ -220,6 +221,12 @@ export class ExecutorOperations {
       if (tree.name !== SHARED_TREE) tree.setThrowaway(!changesGoHome);
       tree.begin(attemptOf(id), note, changesGoHome);
     });
+  }
+
+  /** See `ChangeList.update`. Only a node whose commands run on other hosts needs this. */
+  async listChanges(id: string, writer: Writer): Promise<string> {
+    const tree = this.treeOf(id);
+    return this.queue.run(tree.id, () => this.#serverOf(tree).changeList.update(writer));
   }
 
   /**

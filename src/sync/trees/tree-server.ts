@@ -32,6 +32,7 @@ import { writeUvRecords } from '../endpoint/install-records.ts';
 import { renameAll } from '../endpoint/renamer.ts';
 import { TreeList } from '../endpoint/tree-list.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
+import { ChangeList } from '../files/change-list.ts';
 import { unlockPermanently } from '../files/folder-modes.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { GitEndpoint } from '../repository/git-endpoint.ts';
@@ -92,6 +93,7 @@ export class TreeServer {
   readonly scanner: Scanner<RulesThere, Scan>;
   readonly endpoint: FolderEndpoint;
   readonly dependencies: TreeDependencies;
+  readonly changeList: ChangeList;
   readonly #tree: Tree;
   readonly #context: ServerContext;
   readonly #git: GitEndpoint;
@@ -119,6 +121,7 @@ export class TreeServer {
     this.#tree = tree;
     this.#context = context;
     this.#agreed = new AgreedRecord(meta);
+    this.changeList = new ChangeList(root, meta);
     this.#scanRequest = new ScanRequestFile(meta);
     this.scanner = scannerThere({ root, hashFile });
     const isQuiet = (): boolean => tree.running.length === 0;

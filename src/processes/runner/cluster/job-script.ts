@@ -1,9 +1,11 @@
+import { dirname, join } from 'node:path';
 import { droppedByShell, fillScript, quoted, wrapInShell } from '../../../util/index.ts';
 import { cookieOf } from '../../attempt-cookie.ts';
 import { IGNORE_SIGNALS } from '../../views/view-scripts.ts';
 import type { RunnerRun } from '../../../protocol/runner.ts';
 import { optionLines } from '../../launch-description.ts';
 import BEGIN from './begin.sh' with { type: 'text' };
+import CHECK_TREE from './check-tree.sh' with { type: 'text' };
 
 /**
  * The script makes this folder before it starts the command. `mkdir` succeeds only once, on
@@ -15,6 +17,10 @@ export const BEGUN = 'begun';
  * signal's name.
  */
 export const SIGNAL_PREFIX = 'signal.';
+/** The launch's own copy of the tree's list of changes. No host has cached a file of a new name. */
+export const CHANGES = 'changes';
+/** In this file, the script says why it has not started the command. */
+export const REFUSAL = 'refusal';
 const NAMES = { begun: BEGUN, signalPrefix: SIGNAL_PREFIX, ignoreSignals: IGNORE_SIGNALS };
 
 /**
@@ -24,17 +30,25 @@ const NAMES = { begun: BEGUN, signalPrefix: SIGNAL_PREFIX, ignoreSignals: IGNORE
  */
 export function jobScript(
   order: RunnerRun,
-  { folder, command, env: commandEnv }: NonNullable<RunnerRun['launch']>,
+  { folder, command, env: commandEnv, change_list: changeList }: NonNullable<RunnerRun['launch']>,
 ): string {
   const env = { ...commandEnv, ...cookieOf(order) };
   const words = wrapInShell(command, { carried: droppedByShell(env) });
   return [
+    ...(changeList === undefined ? [] : [treeCheck(folder, changeList)]),
     fillScript(BEGIN, { folder: quoted(folder), cwd: quoted(order.cwd), ...NAMES }),
     ...linesToReplaceEnvironment(order.env, env),
     ...optionLines(order, 'script'),
     `exec ${words.map(quoted).join(' ')}\n`,
   ].join('\n');
 }
+
+const treeCheck = (folder: string, changeList: string): string =>
+  fillScript(CHECK_TREE, {
+    records: quoted(dirname(changeList)),
+    list: quoted(join(folder, CHANGES)),
+    refusal: quoted(join(folder, REFUSAL)),
+  });
 
 /**
  * The script inherits the launcher's environment, and keeps of it only Slurm's variables. The prefix

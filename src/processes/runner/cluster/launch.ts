@@ -1,4 +1,4 @@
-import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Exit } from '../../spawn.ts';
 import { type Logger, messageOf, systemCodeOf } from '../../../util/index.ts';
@@ -8,7 +8,7 @@ import { pause } from '../../../platform/pause.ts';
 import { userFiles } from '../../../platform/files/user-files.ts';
 import type { StopSignal } from '../../../protocol/jobs/jobs.ts';
 import type { RunnerRun } from '../../../protocol/runner.ts';
-import { BEGUN, jobScript, SIGNAL_PREFIX } from './job-script.ts';
+import { BEGUN, CHANGES, jobScript, REFUSAL, SIGNAL_PREFIX } from './job-script.ts';
 import { type LaunchedEnd, launchedEnd } from './launched-end.ts';
 
 /**
@@ -44,6 +44,8 @@ export class ClusterLaunch {
     try {
       await rm(this.#spec.folder, { recursive: true, force: true });
       await mkdir(this.#spec.folder, { recursive: true, mode: 0o700 });
+      const { change_list: changeList } = this.#spec;
+      if (changeList !== undefined) await copyFile(changeList, this.#path(CHANGES));
       // The path may lead through a link that the other machines do not have.
       const order = { ...this.#order, cwd: await userFiles.realpath(this.#order.cwd) };
       await writeFile(this.#path(LAUNCH_FILES.script), jobScript(order, this.#spec), {
@@ -82,8 +84,9 @@ export class ClusterLaunch {
   async end(exit: Exit): Promise<LaunchedEnd> {
     const srunOutput = await whenThere(readFile(this.#path(LAUNCH_FILES.said), 'utf8'));
     const hasBegun = await this.#hasBegunElsePrevent();
+    const refusal = await whenThere(readFile(this.#path(REFUSAL), 'utf8'));
     const sharedFolders = `${this.#order.cwd} and ${dirname(this.#spec.folder)}`;
-    return launchedEnd({ exit, hasBegun, srunOutput, sharedFolders });
+    return launchedEnd({ exit, hasBegun, refusal, srunOutput, sharedFolders });
   }
 
   /** Removes the launch's folder, after which the command can no longer begin. Never rejects. */

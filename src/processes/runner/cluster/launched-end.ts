@@ -21,6 +21,8 @@ export interface LaunchedEnd {
 interface LauncherExit {
   readonly exit: Exit;
   readonly hasBegun: boolean;
+  /** Why the script has not started the command, if it says so. */
+  readonly refusal: string | null;
   /**
    * The messages of srun itself; null for another launcher, which writes its messages to the
    * command's stderr.
@@ -36,7 +38,7 @@ export function launchedEnd(launcher: LauncherExit): LaunchedEnd {
   const complaints = complaintsIn(srunOutput ?? '');
   if (!hasBegun) {
     const why = complaints === '' ? guessWhyNotBegun(launcher) : `Slurm says: ${complaints}`;
-    const message = `Nothing was run: ${why}`.slice(0, MESSAGE_CHARS_MAX);
+    const message = `Nothing was run: ${launcher.refusal ?? why}`.slice(0, MESSAGE_CHARS_MAX);
     return { outcome: { kind: 'spawn_failed', message } };
   }
 

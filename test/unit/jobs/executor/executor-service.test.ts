@@ -473,6 +473,7 @@ describe('a daemon that starts again', () => {
         begin: () => false,
         release: () => void calls.push(`release ${ended()}`),
         placeOf: () => null,
+        changeListOf: () => undefined,
         isInUse: () => true,
         changedDependencies: async () => ({}),
         collect: async () => (calls.push(`collect ${ended()}`), changes),
