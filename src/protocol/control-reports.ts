@@ -216,6 +216,8 @@ export interface ExplainCandidate extends ReportedSpeed {
    * Present if the command would wait for memory there: how much the running commands leave free.
    */
   readonly memory_room_bytes?: number;
+  /** Present if the node is a cluster: the CPUs that one job should ask of it at most. */
+  readonly cluster_job_cpus?: number;
   /**
    * Present if the project has build folders that don't travel to that node. They are relative to
    * the job's directory.

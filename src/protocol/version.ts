@@ -27,7 +27,8 @@ export interface ProtocolRange {
  *   hard links in them, and copies files from the trees of other work trees. Heartbeats tell
  *   of missing links. Messages name the kinds of those sentences on which their receiver acts.
  *   Daemons tell of doubles.
- * - 7: an executor tells the exit codes of the checks in a line.
+ * - 7: an executor tells the exit codes of the checks in a line. A cluster tells how many CPUs
+ *   suit one job, and withdraws a job that has not begun.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 7 };
 /**
@@ -166,6 +167,10 @@ export const LATER_FIELDS: LaterFields = {
     'ws.ready': ['package_notices'],
   },
   7: {
+    'member.heartbeat': ['load.cluster_job_cpus'],
+    'job.reserved': ['load.cluster_job_cpus'],
+    'job.refused': ['load.cluster_job_cpus'],
+    'job.slot_free': ['load.cluster_job_cpus'],
     'job.start': ['spec.notes_codes'],
     'job.ended': ['check_codes'],
   },

@@ -12,6 +12,7 @@ import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { LAUNCH_FILES } from '../../src/protocol/jobs/launch-files.ts';
+import { barePath } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import {
@@ -56,7 +57,7 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
   let isSpoiled = false;
 
   async function startCluster(): Promise<void> {
-    slurm = new TestSlurm();
+    slurm = new TestSlurm({ PATH: barePath, HOME: '/nonexistent' });
     await slurm.start();
     mesh = await TestMesh.start(['desk', 'hpc'], {
       env: {
@@ -286,6 +287,25 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
   ] as const)('on a Slurm node whose hosts cache names, %s', async (_, view) => {
     const { views, right } = await changedByAll();
     expect(views[view]).toBe(right);
+  });
+
+  it('a split suite has several parts in Slurm at once, each with a worker for each of its CPUs', async () => {
+    const marks = mesh.folder('parts');
+    // No file ends before all four have begun.
+    const test = `const fs = require('fs');
+      const { SLURMD_NODENAME: host, SLURM_CPUS_PER_TASK: cpus } = process.env;
+      fs.writeFileSync('${marks}/' + require('path').basename(__filename), host + ' ' + cpus);
+      const timer = setInterval(() => fs.readdirSync('${marks}').length === 4 && clearInterval(timer), 20);`;
+    const files = ['a', 'b', 'c', 'd'].map((name) => [`${name}.test.js`, test] as const);
+    const { root } = new TypedLine(mesh, 'suite', Object.fromEntries(files));
+    await desk().sees('an idle cluster', ({ nodes }) =>
+      nodes.some(({ name, cpu_percent: taken }) => name === 'hpc' && taken === 0),
+    );
+
+    await desk().must(['run', '--split', ...ON, '--', 'node', '--test'], { cwd: root });
+
+    const places = readdirSync(marks).map((name) => readFileSync(join(marks, name), 'utf8'));
+    expect(places.sort()).toEqual(['c1 2', 'c1 2', 'c2 2', 'c2 2']);
   });
 
   it('a Slurm node prepares dependencies on the login machine', async () => {

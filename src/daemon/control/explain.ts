@@ -272,6 +272,8 @@ function candidateOf(
     slownessSource,
     usableMemoryBytes,
   } = score;
+  const view = nodes.find((node) => node.id === id);
+  const { cluster, cluster_job_cpus: jobCpus = 1 } = view?.load ?? {};
   return {
     id,
     name,
@@ -280,8 +282,9 @@ function candidateOf(
     slowness,
     slowness_source: slownessSource,
     sync_bytes: syncBytes,
-    ...speedFields(nodes.find((node) => node.id === id) ?? {}),
+    ...speedFields(view ?? {}),
     chosen,
     ...(usableMemoryBytes === null ? {} : { memory_room_bytes: usableMemoryBytes }),
+    ...(cluster === undefined ? {} : { cluster_job_cpus: jobCpus }),
   };
 }

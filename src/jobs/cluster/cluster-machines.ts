@@ -13,6 +13,12 @@ export const totalOf = (
   field: 'cpus' | 'taken' | 'idle' | 'memoryBytes',
 ): number => machines.reduce((sum, machine) => sum + machine[field], 0);
 
+/** The most CPUs that every machine has, and that one of them has idle; at least 1. */
+export function jobCpusOf(machines: readonly Machine[]): number {
+  const mostIdle = machines.reduce((most, { idle }) => Math.max(most, idle), 1);
+  return machines.reduce((least, { cpus }) => Math.min(least, cpus), mostIdle);
+}
+
 /** The features that can be labels of a node. */
 function featuresOf(machines: readonly Machine[]): string[] {
   const all = new Set(machines.flatMap(({ features }) => features));

@@ -16,7 +16,14 @@ import {
   type Logger,
   RecentMap,
 } from '../../util/index.ts';
-import { clusterFacts, meetsNeeds, needsOf, needsText, totalOf } from './cluster-machines.ts';
+import {
+  clusterFacts,
+  jobCpusOf,
+  meetsNeeds,
+  needsOf,
+  needsText,
+  totalOf,
+} from './cluster-machines.ts';
 import { withoutOwnLoad } from './idle-probe.ts';
 import { folderOf, genericLauncher, launchRequest } from './launcher.ts';
 import { SlurmClient } from './slurm-client.ts';
@@ -93,6 +100,7 @@ export class Slurm implements Launcher {
       // Slurm lets a command wait for memory, so none is refused for that.
       memory_available_bytes: totalOf(machines, 'memoryBytes'),
       overloaded: own.overloaded || problem !== null || idle === 0,
+      cluster_job_cpus: jobCpusOf(machines),
       ...(note !== null && { cluster: note.slice(0, LOAD_TEXT_CHARS_MAX) }),
     };
   }

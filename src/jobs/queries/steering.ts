@@ -1,7 +1,12 @@
 import { hasCode, type JobId, MeshError, type NodeId, RecentMap } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
-import { type Steered, type Steering, STEERING_PROTOCOL } from '../../protocol/jobs/steering.ts';
+import {
+  type Steered,
+  type Steering,
+  STEERING_PROTOCOL,
+  WITHDRAW_PROTOCOL,
+} from '../../protocol/jobs/steering.ts';
 import { errorOf } from './peer-questions.ts';
 import { endText } from './merge-lists.ts';
 import type { LocalSteering } from './own-steering.ts';
@@ -97,10 +102,11 @@ export class JobSteering {
     const { self, localSteering, questions, link } = this.#options;
     const question = { kind: 'steer', job, attempt, steering } as const;
     const isHere = node === self();
-    const protocol = isHere ? STEERING_PROTOCOL : (link(node)?.protocol ?? null);
+    const needed = steering.act === 'withdraw' ? WITHDRAW_PROTOCOL : STEERING_PROTOCOL;
+    const protocol = isHere ? needed : (link(node)?.protocol ?? null);
     if (protocol === null)
       throw new MeshError('job_unreachable', `${name}, where job ${job} runs, is unreachable`);
-    if (protocol < STEERING_PROTOCOL) {
+    if (protocol < needed) {
       const text = `${name} has an earlier release of meshwork, whose jobs can't be attached to or stopped: update it`;
       throw new MeshError('protocol_mismatch', text);
     }

@@ -99,10 +99,13 @@ export class Attempt {
   }
 
   /**
-   * Serves `attach` and Ctrl-Z. Never rejects. Until there is a process, it only reports the state,
-   * as `look` does.
+   * Serves `attach`, Ctrl-Z and split runs. Never rejects. Until there is a process, it only reports
+   * the state, as `look` does.
    */
   async steer(steering: Steering): Promise<Steered> {
+    if (steering.act === 'withdraw')
+      return { ...this.#steeredState(), has_begun: await this.#command.hasBegunElsePrevent() };
+
     const submitterSize = this.output.isBackground ? null : this.#terminalSize;
     await this.#command.steering?.steer(steering, submitterSize);
 

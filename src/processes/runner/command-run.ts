@@ -137,6 +137,12 @@ export class CommandRun {
     if (this.#started !== null) this.#beginToEndProcesses(this.#started);
   }
 
+  /** A command that still waits in a cluster can never begin after this. */
+  async hasBegunElsePrevent(): Promise<boolean> {
+    if (this.#started === null) return false;
+    return (await this.#host.launch?.hasBegunElsePrevent()) ?? true;
+  }
+
   /** Called when a reader has taken output, so that the command may write more. */
   onCapacity(): void {
     for (const pump of this.#pumps) pump.onCapacity();

@@ -70,6 +70,7 @@ const isSteering = tagged<Steering, 'act'>('act', {
   suspend: {},
   stop: {},
   continue: {},
+  withdraw: {},
 });
 const keyFields = { job: isJob, attempt: intAtLeast(1) };
 

@@ -86,6 +86,7 @@ export class CommandSteering {
   async steer(steering: Steering, submitterSize: TerminalSize | null): Promise<void> {
     switch (steering.act) {
       case 'look':
+      case 'withdraw':
         return;
       case 'type':
         return this.#type(steering);

@@ -1,9 +1,10 @@
-// What `attach` and Ctrl-Z ask of a running attempt. It goes unchanged from the client to the
-// executor's runner.
+// What `attach`, Ctrl-Z and split runs ask of a running attempt. It goes unchanged from the client
+// to the executor's runner.
 import { z } from 'zod';
 import { terminalSizeSchema } from './job-spec.ts';
 
 export const STEERING_PROTOCOL = 3;
+export const WITHDRAW_PROTOCOL = 7;
 const KEYS_CHARS_MAX = 32_768;
 const NAME_CHARS_MAX = 64;
 const MODES_MAX = 32;
@@ -37,6 +38,11 @@ export const steeringSchema = z.discriminatedUnion('act', [
   z.object({ act: z.literal('suspend') }),
   z.object({ act: z.literal('stop') }),
   z.object({ act: z.literal('continue') }),
+  /**
+   * Keeps a command that still waits in a cluster from ever beginning, so that it can be cancelled
+   * without cutting any work short. The answer has `has_begun`.
+   */
+  z.object({ act: z.literal('withdraw') }),
 ]);
 export type Steering = z.infer<typeof steeringSchema>;
 
@@ -52,6 +58,8 @@ export const steeredSchema = z.object({
   stopped: z.boolean(),
   /** False only if the command certainly wants no keys now. Earlier releases leave it out. */
   is_reading: z.boolean().optional(),
+  /** It is too late to withdraw the command, which goes on. */
+  has_begun: z.boolean().optional(),
   /** Why the asker may only watch, as a message for the user. The executor's daemon adds it. */
   barred: z.string().max(TEXT_CHARS_MAX).optional(),
 });

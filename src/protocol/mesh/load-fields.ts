@@ -50,6 +50,8 @@ export const LOAD_FIELDS = {
    * without a cluster.
    */
   cluster: { kind: 'text', later: true },
+  /** The CPUs that one job should ask of the node's cluster at most. Absent if that is unknown. */
+  cluster_job_cpus: { kind: 'count', later: true },
 } as const satisfies Record<string, LoadField>;
 
 type Fields = typeof LOAD_FIELDS;

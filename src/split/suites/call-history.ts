@@ -32,6 +32,8 @@ const callSchema = z.object({
   track: trackSnapshotSchema.optional(),
   /** Why the call runs whole for as long as the hash of its settings is this one. */
   stays_whole: z.object({ settings: z.string(), why: z.string() }).optional(),
+  /** While the hash of its settings is this one, no two parts of the call share a tree. */
+  changes_files: z.string().optional(),
 });
 export type CallHistory = z.infer<typeof callSchema>;
 

@@ -79,8 +79,13 @@ export class CallNodes {
   /**
    * The fields that pin a job to a node.
    * @param ownFiles globs of files that must not travel
+   * @param cpus asked of another node, unless the user has named a number
    */
-  specOn(id: string, ownFiles: readonly string[] = []): Partial<JobSpec> {
+  specOn(
+    id: string,
+    ownFiles: readonly string[] = [],
+    cpus: number | null = null,
+  ): Partial<JobSpec> {
     const { sync, requires, locks } = this.#spec;
     const isHere = id === this.status.local_node;
     if (isHere && sync?.clean !== true) return this.#specInPlace();
@@ -91,7 +96,11 @@ export class CallNodes {
     return {
       target: { kind: 'node', node: id },
       sync: this.syncWithout(ownFiles),
-      requires: { ...requires, capabilities: [...new Set([...requires.capabilities, ...tools])] },
+      requires: {
+        ...requires,
+        cpus: requires.cpus ?? cpus,
+        capabilities: [...new Set([...requires.capabilities, ...tools])],
+      },
       // The split run's own job holds the locks of this node.
       locks: isHere ? undefined : locks,
     };

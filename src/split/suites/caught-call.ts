@@ -172,11 +172,17 @@ export class CaughtCall {
 
     const history = await this.#historyFile.read();
     const { stays_whole: staysWhole } = history;
-    if (staysWhole?.settings === this.#settingsHashOf(suite))
+    const settings = this.#settingsHashOf(suite);
+    if (staysWhole?.settings === settings)
       throw new CannotSplit(`${staysWhole.why}. It is not split again until its settings change`);
 
     const holdsLock = spec.locks !== undefined;
-    return planSuite({ suite, call, history, listingMs, holdsLock }, this.#nodes);
+    const terms = {
+      holdsLock,
+      cpus: spec.requires.cpus,
+      changesFiles: history.changes_files === settings,
+    };
+    return planSuite({ suite, call, history, listingMs, ...terms }, this.#nodes);
   }
 
   async #listSuite(): Promise<{ suite: Suite; listingMs: number }> {
@@ -231,7 +237,7 @@ export class CaughtCall {
     }
     if (this.#stoppedBy !== null) return this.#cancelled();
 
-    const specOn = ({ id }: SuiteNode) => this.#nodes.specOn(id, ownFiles);
+    const specOn = ({ id }: SuiteNode, cpus?: number) => this.#nodes.specOn(id, ownFiles, cpus);
     const files = this.#files;
     this.#parts = new Parts({ ...planned, api, jobs, streams, files, isIndependent, specOn });
     const { end, counted, runs, reports, notices } = await this.#parts.run();
@@ -304,6 +310,12 @@ export class CaughtCall {
    */
   async #runDependentWhole(planned: PlannedSuite, dependence: Dependence): Promise<Verdict> {
     const why = describeDependence(dependence);
+    if (dependence.kind === 'shared tree') {
+      const { history, suite } = planned;
+      await this.#store({ ...history, changes_files: this.#settingsHashOf(suite) });
+      return this.#runWholeAfterParts(why);
+    }
+
     const stampOfClash = (): string | undefined =>
       dependence.kind === 'files' ? this.#files?.stampOf(dependence.clash) : undefined;
 

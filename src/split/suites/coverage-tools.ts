@@ -30,8 +30,10 @@ export function underCoverageTool(
   return {
     ...suite,
     needsOwnPath: true,
-    partLine: (ids, isHere) =>
-      isHere === true ? suite.partLine(ids, isHere) : line(...checks, suite.partLine(ids, isHere)),
+    // The files of coverage would look like those of parts that depend on each other.
+    needsNodeAlone: true,
+    partLine: (ids, isHere, workers) =>
+      line(...(isHere === true ? [] : checks), suite.partLine(ids, isHere, workers)),
   };
 }
 

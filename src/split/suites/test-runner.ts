@@ -154,8 +154,10 @@ export interface Merge {
 export interface Suite {
   readonly noun: 'file' | 'package' | 'test' | 'program' | 'unit';
   readonly units: readonly Unit[];
-  /** Whether the test runner keeps all cores of a node busy. */
-  readonly isParallel: boolean;
+  /** How many units the test runner runs at once here; Infinity if it goes by the cores alone. */
+  readonly workers: number;
+  /** Two parts at once would use the same files of a tree, or the same ports of a machine. */
+  readonly needsNodeAlone?: boolean;
   /**
    * Any text that changes when the test runner's version or its resolved settings do, and not from
    * run to run.
@@ -165,8 +167,10 @@ export interface Suite {
    * The shell line that runs these units in the call's folder, on any node. It has a temporary
    * folder "$mw", and leaves its results in "$mw/out". If that node can't run them, it writes the
    * reason to "$mw/out/unfit".
+   * @param workers how many the test runner is to use, if not as many as it would choose. They are
+   *   no more than the suite's own
    */
-  partLine(ids: readonly string[], isHere?: boolean): string;
+  partLine(ids: readonly string[], isHere?: boolean, workers?: number): string;
   /**
    * @throws CannotSplit if the part has found a reason to run whole, and any other error if it has
    *   left no report that can be read

@@ -10,7 +10,7 @@ const UNIT: Unit = { id: 'a.test.js' };
 const SUITE: Suite = {
   noun: 'file',
   units: [UNIT],
-  isParallel: false,
+  workers: 1,
   settings: '',
   partLine: () => '',
   read: () => ({ ran: new Map(), cases: [] }),

@@ -27,7 +27,8 @@ function imitatedJobs(slowNode: string | null) {
     return { output, ended };
   };
 
-  const cancel = async (_: string, { job }: { job: string }) => cancellers.get(job)?.();
+  const cancel = async (method: string, { job }: { job: string }) =>
+    method === 'cancel' ? cancellers.get(job)?.() : { has_begun: false };
   return {
     api: { call: vi.fn().mockImplementation(cancel) },
     jobs: { start, stop: () => Promise.resolve() },

@@ -76,14 +76,14 @@ export class ClusterLaunch {
    * @returns false if the command has not begun; it is then kept from ever beginning
    */
   async signal(signal: StopSignal | 'SIGPIPE'): Promise<boolean> {
-    if (!(await this.#hasBegunElsePrevent())) return false;
+    if (!(await this.hasBegunElsePrevent())) return false;
     await writeFile(this.#path(`${SIGNAL_PREFIX}${signal}`), '').catch(this.#warn);
     return true;
   }
 
   async end(exit: Exit): Promise<LaunchedEnd> {
     const srunOutput = await whenThere(readFile(this.#path(LAUNCH_FILES.said), 'utf8'));
-    const hasBegun = await this.#hasBegunElsePrevent();
+    const hasBegun = await this.hasBegunElsePrevent();
     const refusal = await whenThere(readFile(this.#path(REFUSAL), 'utf8'));
     const sharedFolders = `${this.#order.cwd} and ${dirname(this.#spec.folder)}`;
     return launchedEnd({ exit, hasBegun, refusal, srunOutput, sharedFolders });
@@ -98,7 +98,7 @@ export class ClusterLaunch {
    * Makes BEGUN, so that a script that has not begun gives up.
    * @returns true if the script made it, or may have
    */
-  #hasBegunElsePrevent(): Promise<boolean> {
+  hasBegunElsePrevent(): Promise<boolean> {
     this.#hasBegun ??= mkdir(this.#path(BEGUN)).then(
       () => false,
       (error: unknown) => {

@@ -15,6 +15,8 @@ export type Dependence =
    * A hook that runs after all tests, in another process. It may judge the files that they wrote.
    */
   | { readonly kind: 'teardown'; readonly hook: string; readonly path: string }
+  /** No round can tell which of the parts in a cluster's tree has done what to a file. */
+  | { readonly kind: 'shared tree'; readonly path: string }
   | { readonly kind: 'files'; readonly clash: WriteClash };
 
 const IF_INDEPENDENT =
@@ -29,6 +31,8 @@ export function describeDependence(dependence: Dependence): string {
       return `${dependence.plugin} skips a test of ${dependence.unit}, perhaps for want of a test in another part. ${IF_INDEPENDENT}`;
     case 'teardown':
       return `${dependence.hook} may check the files of all tests, such as ${dependence.path}. ${IF_INDEPENDENT}`;
+    case 'shared tree':
+      return `parts that shared a cluster's disk changed ${dependence.path}, and may have destroyed each other's files. From now on a cluster runs one part at a time. If you don't need that file, naming it in .meshworkignore allows more`;
     case 'files':
       return `${describeClash(dependence.clash)}. If you don't need that file, naming it in .meshworkignore allows a split`;
   }

@@ -4,6 +4,7 @@ import { append, countOf, namesOf } from '../../../util/index.ts';
 import { idsOf, type Piece, unitsOf } from '../planning/pieces.ts';
 import type { SuiteNode } from '../planning/suite-nodes.ts';
 import type { Report, Suite, TestCase, Unit } from '../test-runner.ts';
+import { hasFailure } from '../verdict.ts';
 import type { KnownHere, UnitResult } from './known-here.ts';
 import { resultsByPiece } from './part-results.ts';
 import type { UnitTries } from './unit-tries.ts';
@@ -36,7 +37,7 @@ export class Doubts {
   /** Whether a failure of one of these pieces would not count on that node. */
   hasFirstTries(node: SuiteNode, pieces: readonly Piece[]): boolean {
     const isFirstTry = (unit: Unit): boolean => this.#tries.isFirstTry(unit, node.id);
-    return this.#mayDoubt(node) && unitsOf(pieces).some(isFirstTry);
+    return this.#mayDoubt(node) && (node.isShared || unitsOf(pieces).some(isFirstTry));
   }
 
   /** Also remembers each doubt, for the notices and for the second try. */
@@ -92,6 +93,10 @@ export class Doubts {
   #whyInDoubt(node: SuiteNode, result: UnitResult): string | null {
     const isFailedTry = this.#tries.takeFailedTry(result, node.id);
     const whyUnlikeHere = this.#knownHere.whyInDoubt(result);
-    return whyUnlikeHere ?? (isFailedTry ? 'failed what it has never passed' : null);
+    if (whyUnlikeHere !== null) return whyUnlikeHere;
+    if (isFailedTry) return 'failed what it has never passed';
+
+    // The tests of another part may have used the same port or file.
+    return node.isShared && hasFailure(result.cases) ? 'failed beside other parts' : null;
   }
 }

@@ -8,7 +8,7 @@ import { ignoreFailure } from '../../../client/connection.ts';
 import type { RunReport } from '../../../client/types.ts';
 import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
 import type { SyncSpec } from '../../../protocol/jobs/job-spec.ts';
-import type { WriteClash, WritingPart } from '../../../protocol/sync/part-writes.ts';
+import type { PartWrites, WriteClash, WritingPart } from '../../../protocol/sync/part-writes.ts';
 import { cliCommand, type JobId, makeJobId, messageOf } from '../../../util/index.ts';
 import type { Dependence } from './dependence.ts';
 import { jobOf } from './part-results.ts';
@@ -18,6 +18,8 @@ type Api = Pick<BatchApi, 'call'>;
 export interface CountedPart extends WritingPart {
   /** As in `Report`. */
   readonly teardown: string | undefined;
+  /** As in `SuiteNode`. */
+  readonly isShared: boolean;
 }
 
 /** `watch`, `endPartHere` and `findDependence` throw MeshError if the daemon can't keep the log. */
@@ -48,11 +50,11 @@ export class PartFiles {
   async findDependence(counted: readonly CountedPart[]): Promise<Dependence | null> {
     if (counted.length < 2) return null;
 
-    const parts = counted.map(({ job, isRepeated }) => ({ job, isRepeated }));
-    const { clash, changedPath } = await this.#api.call('writes_judge', {
-      log: this.#logId,
-      parts,
-    });
+    const sharing = counted.filter(({ isShared }) => isShared);
+    const sharedPath = sharing.length < 2 ? null : (await this.#judge(sharing)).changedPath;
+    if (sharedPath !== null) return { kind: 'shared tree', path: sharedPath };
+
+    const { clash, changedPath } = await this.#judge(counted);
     if (clash !== null) return { kind: 'files', clash };
 
     const [hook] = counted.flatMap(({ teardown }) => teardown ?? []);
@@ -69,7 +71,7 @@ export class PartFiles {
     const jobs = runs.flatMap((run) => jobOf(run) ?? []);
     const parts = jobs.map((job) => ({ job, isRepeated: false }));
     try {
-      const { changedOnlyHere } = await this.#api.call('writes_judge', { log, parts });
+      const { changedOnlyHere } = await this.#judge(parts);
       const closed = await this.#api.call('writes_close', { log, take_back: jobs });
 
       const notices = closed.taken_back ? [takenBackNotice(log)] : [];
@@ -78,6 +80,11 @@ export class PartFiles {
     } catch (error) {
       return [`the changes of its parts can't be taken back: ${messageOf(error)}`];
     }
+  }
+
+  #judge(writers: readonly WritingPart[]): Promise<PartWrites> {
+    const parts = writers.map(({ job, isRepeated }) => ({ job, isRepeated }));
+    return this.#api.call('writes_judge', { log: this.#logId, parts });
   }
 
   /** A log that stays open is dropped in time. */

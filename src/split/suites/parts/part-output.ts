@@ -1,6 +1,7 @@
 // Collects the output of the job of a part, and the files that its shell line leaves in "$mw/out".
 // The job prints those to stdout after a random delimiter, since a file in the project would count
-// as a change by the user, and would not come back under `--no-return`.
+// as a change by the user, and would not come back under `--no-return`. It also prints the delimiter
+// when it begins, since a cluster's job counts as running while it waits in the queue.
 import { randomBytes } from 'node:crypto';
 import { isAbsolute, normalize, relative } from 'node:path';
 import { gunzipSync } from 'node:zlib';
@@ -22,13 +23,15 @@ export class PartOutput implements JobOutput {
   readonly delimiter = `\u001Emeshwork-files-${randomBytes(8).toString('hex')}\n`;
   /** `performance.now()` when the command began; null until then. */
   beganMs: number | null = null;
+  /** Since when it waits for a slot or for its launcher; null while its files are prepared. */
+  queuedMs: number | null = null;
   job: string | null = null;
   readonly #live: Write | null;
   readonly #kept: (readonly [Stream, Uint8Array])[] = [];
   #keptBytes = 0;
   /** The last bytes of stdout, withheld because they may be the beginning of the delimiter. */
   #held = Buffer.alloc(0);
-  /** What has followed the delimiter; null until that has come. */
+  /** What has followed the second delimiter; null until that has come. */
   #packed: Buffer[] | null = null;
   #packedBytes = 0;
 
@@ -39,7 +42,9 @@ export class PartOutput implements JobOutput {
 
   readonly onEvent = (event: JobEvent): void => {
     if (event.kind === 'accepted') this.job = event.job;
-    else if (event.state === 'running') this.beganMs ??= performance.now();
+    else if (event.state === 'running' || event.state === 'queued')
+      this.queuedMs ??= performance.now();
+    else this.queuedMs = null;
   };
 
   readonly onStderr = (bytes: Uint8Array): void | Promise<void> => this.add('stderr', bytes);
@@ -54,9 +59,15 @@ export class PartOutput implements JobOutput {
     const all = Buffer.concat([this.#held, bytes]);
     const delimiterAt = all.indexOf(this.delimiter);
     if (delimiterAt >= 0) {
-      this.#packed = [all.subarray(delimiterAt + this.delimiter.length)];
+      const before = all.subarray(0, delimiterAt);
+      const after = all.subarray(delimiterAt + this.delimiter.length);
       this.#held = Buffer.alloc(0);
-      return this.add('stdout', all.subarray(0, delimiterAt));
+      if (this.beganMs === null) {
+        this.beganMs = performance.now();
+        return this.onStdout(Buffer.concat([before, after]));
+      }
+      this.#packed = [after];
+      return this.add('stdout', before);
     }
 
     const separatorAt = all.lastIndexOf(RECORD_SEPARATOR);
@@ -118,15 +129,17 @@ export class PartOutput implements JobOutput {
 }
 
 /**
- * Wraps a shell line: makes the temporary folder "$mw", then prints the delimiter and the files of
- * "$mw/out".
+ * Wraps a shell line: prints the delimiter and makes the temporary folder "$mw" before it, and
+ * prints the delimiter and the files of "$mw/out" after it.
  */
 export function withPrintedFiles(text: string, delimiter: string): string {
   const withoutSeparatorAndNewline = delimiter.slice(1, -1);
+  const printDelimiter = `printf '\\036${withoutSeparatorAndNewline}\\n'`;
   return [
+    printDelimiter,
     `mw=$(mktemp -d) && mkdir "$mw/out" || exit 125; trap 'rm -rf "$mw"' EXIT`,
     `({ pwd; pwd -P; } >"$mw/out/folders" && { ${text}\n}); code=$?`,
-    `printf '\\036${withoutSeparatorAndNewline}\\n'`,
+    printDelimiter,
     `for f in "$mw"/out/*; do [ -f "$f" ] && echo "#\${f##*/}" && gzip -c <"$f" | base64; done; exit $code`,
   ].join('\n');
 }

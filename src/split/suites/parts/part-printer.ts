@@ -52,8 +52,10 @@ export class PartPrinter {
     const leftMs = lanes.endMs(lanes.active, pending);
     texts.push(canEstimate ? `about ${formatDuration(leftMs)} left` : 'time left not known yet');
 
+    const busy = new Map<string, number>();
     for (const { name, part } of lanes.active)
-      if (part !== null) texts.push(`${unitsOf(part.pieces).length} on ${name}`);
+      if (part !== null) busy.set(name, (busy.get(name) ?? 0) + unitsOf(part.pieces).length);
+    for (const [name, count] of busy) texts.push(`${count} on ${name}`);
     this.#streams.showProgress(texts.join(', '));
   }
 

@@ -33,12 +33,12 @@ export const jobOf = ({ job_id: job }: RunReport): JobId | null =>
   job !== null && isJobId(job) ? job : null;
 
 /** @returns null if the part ran to its end on a node that suits it */
-export function whyNodeDropsOut({ isReclaimed, output }: Part, run: RunReport): string | null {
+export function whyNodeDropsOut({ reclaimedMs, output }: Part, run: RunReport): string | null {
   // A part whose output or changes are incomplete runs again, unless it has failed: a second try
   // must not hide that.
   const isIncomplete = run.error !== undefined && exitCodeOf(run) === 0;
   if (!ranToEnd(run) || isIncomplete) {
-    if (isReclaimed === true) return 'it was not ready in time';
+    if (reclaimedMs !== undefined) return 'it was not ready in time';
     return run.error?.message ?? `its part is ${run.reason}`;
   }
 

@@ -3,6 +3,7 @@
 // alone if its result is in doubt.
 import type { BatchApi } from '../../../client/batch/batch-job.ts';
 import { ignoreFailure } from '../../../client/connection.ts';
+import { nullIfRefused } from '../../../client/run-reports.ts';
 import type { JobSpec, RunReport, StopSignal } from '../../../client/types.ts';
 import { pause } from '../../../platform/pause.ts';
 import { COMMAND_CHARS_MAX } from '../../../protocol/jobs/job-spec.ts';
@@ -23,8 +24,8 @@ import type { PartJobs } from './part-jobs.ts';
 import { PartPrinter } from './part-printer.ts';
 import { jobOf, readReport, type ReportedPart, whyNodeDropsOut } from './part-results.ts';
 
-/** A part that has not begun after this time goes to a node that has nothing left to do. */
-const RECLAIM_MS = 20 * MS_PER_SECOND;
+/** Planning waits this long for reclaimed parts, so that their units can go into one new part. */
+const COMING_BACK_MS_MAX = 3 * MS_PER_SECOND;
 const PLAN_AGAIN_MS = 500;
 /** `PartJobs` adds a title and a few lines to a part's own. */
 const PART_LINE_CHARS_MAX = COMMAND_CHARS_MAX - 1000;
@@ -39,8 +40,8 @@ interface PartsOptions extends Omit<PlannedSuite, 'history'> {
   readonly files: WatchedFiles | null;
   /** The project says that no hook or plugin makes its test files depend on each other. */
   readonly isIndependent: boolean;
-  /** What pins a job to a node. */
-  readonly specOn: (node: SuiteNode) => Partial<JobSpec>;
+  /** What pins a job to a node, and asks for these CPUs. */
+  readonly specOn: (node: SuiteNode, cpus?: number) => Partial<JobSpec>;
 }
 
 export type PartsEnd =
@@ -75,6 +76,8 @@ export class Parts {
   readonly #runs: RunReport[] = [];
   readonly #reports: PartReport[] = [];
   readonly #notices = new Set<string>();
+  /** By the name of a node, why it has dropped out, and the pieces that it has given back. */
+  readonly #dropped = new Map<string, { why: string; pieces: readonly Piece[] }>();
   #pending: readonly Piece[];
   #startedParts = 0;
   /** Once this is set, no part starts, and no result counts. */
@@ -97,8 +100,10 @@ export class Parts {
 
   async run(): Promise<PartsOutcome> {
     while (this.#hasWork) {
-      this.#startParts();
-      this.#reclaimWaitingParts();
+      if (!this.#lanes.all.some(isComingBack)) {
+        this.#startParts();
+        this.#reclaimWaitingParts();
+      }
       this.#printer.showProgress(this.#counted, this.#lanes, this.#pending);
       await this.#takeNextEnd();
     }
@@ -111,6 +116,10 @@ export class Parts {
     if (!runsWhole) await this.#printer.printKept();
 
     const notices = [...this.#notices];
+    for (const [name, { why, pieces }] of this.#dropped)
+      notices.push(
+        `${name} dropped out, so its ${this.#unitsTextOf(pieces)} ran elsewhere: ${why}`,
+      );
     if (end.kind === 'judged') notices.push(...this.#noticesOfVerdict());
     return { end, notices, counted: this.#counted, runs: this.#runs, reports: this.#reports };
   }
@@ -143,7 +152,8 @@ export class Parts {
     if (pieces.length === 0) return;
 
     const unitsText = this.#unitsTextOf(pieces);
-    const text = shellLineOf(suite, node, pieces);
+    const workers = node.isCluster ? Math.min(node.width, unitsOf(pieces).length) : undefined;
+    const text = shellLineOf(suite, node, pieces, workers);
     if (text.length > PART_LINE_CHARS_MAX) {
       const why = `${unitsText} can't run apart, and their names fit into no command`;
       return this.#endEarly({ kind: 'no verdict', why });
@@ -158,27 +168,31 @@ export class Parts {
       what: `part ${++this.#startedParts}, ${unitsText}`,
       text,
       live: isLive ? streams.write : null,
-      spec: specOn(node),
+      spec: specOn(node, workers),
     });
     node.part = { ...started, pieces, submittedMs: performance.now() };
   }
 
-  /**
-   * Cancels the parts that still wait for other nodes, once a node has nothing left to do. A part
-   * here only waits for the slot that another call of the same command has borrowed, and without
-   * this node the call would have to run whole.
-   */
+  /** Asks parts back that wait for other nodes. Their units are pending again once they have ended. */
   #reclaimWaitingParts(): void {
-    const { active } = this.#lanes;
-    const isAnyNodeDone = active.some(({ part, done }) => part === null && done.length > 0);
-    if (!isAnyNodeDone) return;
-
-    for (const { part, isHere } of active) {
-      if (isHere || part?.output.job == null || !hasWaitedTooLong(part)) continue;
-      part.isReclaimed = true;
+    for (const part of this.#lanes.partsToReclaim()) {
+      if (part.output.job === null) continue;
+      part.reclaimedMs = performance.now();
       // If the job can't be cancelled, it has ended, and its result counts.
-      ignoreFailure(this.#options.api.call('cancel', { job: part.output.job }));
+      ignoreFailure(this.#cancelUnlessBegun(part.output.job));
     }
+  }
+
+  /**
+   * A part may begin at this very moment, so its node decides. There is no answer for a job that has
+   * not reached its node, nor from a node of an earlier release.
+   */
+  async #cancelUnlessBegun(job: string): Promise<void> {
+    const { api } = this.#options;
+    const answer = await api
+      .call('steer', { job, steering: { act: 'withdraw' } })
+      .catch(nullIfRefused);
+    if (answer?.has_begun !== true) await api.call('cancel', { job });
   }
 
   /** Waits for a part to end, but only until it is time to plan again. */
@@ -200,7 +214,7 @@ export class Parts {
     this.#runs.push(run);
     this.#reports.push(partReportOf(node, part, run));
 
-    const isCancelledByUser = run.reason === 'cancelled' && part.isReclaimed !== true;
+    const isCancelledByUser = run.reason === 'cancelled' && part.reclaimedMs === undefined;
     if (isCancelledByUser) this.#endEarly({ kind: 'cancelled' });
     const job = jobOf(run);
     if (node.isHere && job !== null) await this.#askAboutFiles((files) => files.endPartHere(job));
@@ -247,10 +261,11 @@ export class Parts {
     );
   }
 
-  #noteWriter({ run, report }: ReportedPart, { superseded }: SiftedReport): void {
+  #noteWriter({ node, run, report }: ReportedPart, { superseded }: SiftedReport): void {
     const job = jobOf(run);
     const teardown = this.#options.isIndependent ? undefined : report.teardown;
-    if (job !== null) this.#writers.push({ job, teardown, isRepeated: superseded.length > 0 });
+    const isRepeated = superseded.length > 0;
+    if (job !== null) this.#writers.push({ job, teardown, isRepeated, isShared: node.isShared });
   }
 
   #requeue(pieces: readonly Piece[]): void {
@@ -268,8 +283,8 @@ export class Parts {
       return this.#endEarly({ kind: 'no node left', why: `${node.name} dropped out: ${why}` });
 
     this.#requeue(pieces);
-    const unitsText = this.#unitsTextOf(pieces);
-    this.#notices.add(`${node.name} dropped out, so its ${unitsText} ran elsewhere: ${why}`);
+    const earlier = this.#dropped.get(node.name) ?? { why, pieces: [] };
+    this.#dropped.set(node.name, { why: earlier.why, pieces: [...earlier.pieces, ...pieces] });
   }
 
   #checkFiles(): Promise<void> {
@@ -300,9 +315,14 @@ export class Parts {
   }
 }
 
-function shellLineOf(suite: Suite, node: SuiteNode, pieces: readonly Piece[]): string {
+function shellLineOf(
+  suite: Suite,
+  node: SuiteNode,
+  pieces: readonly Piece[],
+  workers: number | undefined,
+): string {
   const guards = node.lackedBuilds.map(lineAgainstOwnBuild);
-  return [...guards, suite.partLine(idsOf(pieces), node.isHere)].join('\n');
+  return [...guards, suite.partLine(idsOf(pieces), node.isHere, workers)].join('\n');
 }
 
 /**
@@ -314,9 +334,9 @@ function lineAgainstOwnBuild(build: string): string {
   return `[ ! -e ${quoteWord(build)} ] || { printf %s ${quoteWord(why)} >"$mw/out/unfit"; exit 1; }`;
 }
 
-function hasWaitedTooLong({ output, submittedMs, isReclaimed }: Part): boolean {
-  const isWaiting = output.beganMs === null && isReclaimed !== true;
-  return isWaiting && performance.now() - submittedMs >= RECLAIM_MS;
+function isComingBack({ part }: SuiteNode): boolean {
+  if (part?.reclaimedMs === undefined || part.output.beganMs !== null) return false;
+  return performance.now() - part.reclaimedMs < COMING_BACK_MS_MAX;
 }
 
 function partReportOf(node: SuiteNode, { pieces }: Part, run: RunReport): PartReport {

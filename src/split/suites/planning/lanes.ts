@@ -3,7 +3,7 @@
 import type { CallHistory } from '../call-history.ts';
 import { costOf, idsOf, type Piece, sumOf } from './pieces.ts';
 import { divide, type Lane, nextPart } from './shares.ts';
-import type { SuiteNode } from './suite-nodes.ts';
+import type { Part, SuiteNode } from './suite-nodes.ts';
 
 /** An overdue part is assumed to need this fraction of its delay so far to finish. */
 const OVERDUE_SHARE = 0.5;
@@ -17,6 +17,12 @@ const WORK_SHARE_MIN = 0.2;
  * trusted.
  */
 const SAMPLE_UNITS_MIN = 8;
+/** The time that even an idle cluster is assumed to need to begin a part. */
+const CLUSTER_START_MS = 1000;
+/** A part that is this late in a queue is not counted on any more. */
+const QUEUED_MS_MAX = 2000;
+/** The same for a part whose node is still getting files or installing dependencies. */
+const PREPARING_MS_MAX = 20_000;
 
 export class Lanes {
   readonly all: readonly SuiteNode[];
@@ -46,9 +52,12 @@ export class Lanes {
     this.#active = this.all.filter((node) => node.isHere || this.#active.includes(node));
   }
 
-  /** If that was the last active node, the first one that has not been tried takes its place. */
+  /**
+   * A cluster also loses its free places, where the units would meet the same trouble. If no node
+   * is left, the first one that has not been tried takes their place.
+   */
   drop(node: SuiteNode, triedNames: ReadonlySet<string>): void {
-    const others = this.#active.filter((other) => other !== node);
+    const others = this.#active.filter(({ id, part }) => id !== node.id || part !== null);
     const untried = this.all.filter(({ name }) => !triedNames.has(name));
     this.#active = others.length > 0 ? others : untried.slice(0, 1);
   }
@@ -58,7 +67,8 @@ export class Lanes {
     const nowMs = performance.now();
     const speed = this.#speedOf(node);
     const hasBegun = node.done.length > 0 || part?.output.beganMs != null;
-    const waitMs = hasBegun ? 0 : Math.max(0, node.readyMs - nowMs);
+    const launchMs = node.isCluster && part?.output.beganMs == null ? CLUSTER_START_MS : 0;
+    const waitMs = launchMs + (hasBegun ? 0 : Math.max(0, node.readyMs - nowMs));
     if (part === null) return { speed, width, isHere, freeInMs: waitMs };
 
     const costMs = costOf(part.pieces);
@@ -82,10 +92,32 @@ export class Lanes {
 
   nextPart(node: SuiteNode, pending: readonly Piece[]): Piece[] {
     const others = this.#active
-      .filter((other) => other !== node)
+      .filter((other) => other !== node && !isStuck(other))
       .map((other) => this.laneOf(other));
     const isMeasured = this.areCostsKnown && (node.done.length > 0 || node.isSpeedMeasured);
-    return nextPart(pending, this.laneOf(node), others, { startMs: this.startMs, isMeasured });
+    const startMs = this.startMs + (node.isCluster ? CLUSTER_START_MS : 0);
+    return nextPart(pending, this.laneOf(node), others, { startMs, isMeasured });
+  }
+
+  /**
+   * The parts that have not begun in time, and that the free machines at hand should take over.
+   * These take one part, or as much work as they do in the time that has been waited. So the others
+   * keep their place in the queue, and a long wait still needs only a few starts here.
+   */
+  partsToReclaim(): Part[] {
+    const free = this.#active.filter(({ part, isCluster }) => part === null && !isCluster);
+    const takers = free.filter(({ isHere, done }) => isHere || done.length > 0);
+    if (takers.length === 0) return [];
+    const speed = sumOf(takers, (node) => this.#speedOf(node));
+
+    // The last parts to be submitted are the last in the queue.
+    const stuck = this.#active.filter(isStuck).flatMap(({ part }) => part ?? []);
+    const candidates = stuck.filter(({ reclaimedMs }) => reclaimedMs === undefined).toReversed();
+    let costMs = 0;
+    return candidates.filter(({ pieces, submittedMs }, at) => {
+      costMs += costOf(pieces);
+      return at === 0 || costMs / speed <= performance.now() - submittedMs;
+    });
   }
 
   /**
@@ -111,7 +143,7 @@ export class Lanes {
 
     for (const node of this.all) {
       const speed = this.#speedOf(node) / this.#speedOf(first ?? node);
-      learned.speeds[node.id] = speed;
+      learned.speeds[node.id] = node.isCluster ? speed / node.width : speed;
       for (const [id, ms] of node.done.flatMap(({ msByUnit }) => [...msByUnit]))
         learned.costs_ms.push([id, Math.ceil(ms * speed)]);
     }
@@ -130,6 +162,19 @@ export class Lanes {
     if (expectedCostMs === 0) return expectedSpeed;
     return (expectedSpeed * sumOf(this.all, doneCostMsOf)) / expectedCostMs;
   }
+}
+
+/**
+ * Whether the node's part should have begun by now. A part here only waits for the slot that
+ * another call of the same command has borrowed, and without this node the call would have to run
+ * whole.
+ */
+function isStuck({ part, isHere, readyMs }: SuiteNode): boolean {
+  if (isHere || part === null || part.output.beganMs !== null) return false;
+
+  const nowMs = performance.now();
+  const lateInQueueMs = nowMs - Math.max(part.output.queuedMs ?? nowMs, readyMs);
+  return lateInQueueMs >= QUEUED_MS_MAX || nowMs - part.submittedMs >= PREPARING_MS_MAX;
 }
 
 const doneCostMsOf = ({ done }: SuiteNode): number => sumOf(done, ({ costMs }) => costMs);

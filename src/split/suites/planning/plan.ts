@@ -11,10 +11,8 @@ import type { UnitTries } from '../parts/unit-tries.ts';
 import type { Suite, Unit } from '../test-runner.ts';
 import { Lanes } from './lanes.ts';
 import { byPriority, costOf, groupsOf, idsOf, type Piece, sumOf } from './pieces.ts';
-import type { SuiteNode } from './suite-nodes.ts';
+import { type SuiteNode, UNKNOWN_SUITE_MS } from './suite-nodes.ts';
 
-/** The assumed duration of a suite that has never run. */
-const UNKNOWN_SUITE_MS = 60 * MS_PER_SECOND;
 /**
  * Caps the test runner's start-up time, which is estimated from the listing: some test runners load
  * all tests to list.
@@ -107,7 +105,9 @@ function piecesOf(
 function singleNodeOf(inputs: PlanInputs, lanes: Lanes, pieces: readonly Piece[]): Plan['single'] {
   const aloneMsOn = (node: SuiteNode): number => lanes.endMs([node], pieces);
   const here = lanes.all.find(({ isHere }) => isHere);
-  const fastest = lanes.all.reduce((least, node) =>
+  // Nobody could take over a whole suite that waits in a cluster's queue.
+  const atHand = lanes.all.filter(({ isCluster }) => !isCluster || here === undefined);
+  const fastest = atHand.reduce((least, node) =>
     aloneMsOn(node) < aloneMsOn(least) ? node : least,
   );
   const isTiedToHere = inputs.holdsLock || pieces.some(({ staysHere }) => staysHere);
@@ -146,8 +146,9 @@ function whyNoGain(
   const unready = lanes.all.filter(
     (other) => other !== node && lanes.laneOf(other).freeInMs > GAIN_MS_MIN,
   );
+  const oneOfEach = [...new Map(unready.map((other) => [other.id, other])).values()];
   if (unready.length > 0)
-    return `${listOfNames(unready)} would first need the project's files or a free slot`;
+    return `${listOfNames(oneOfEach)} would first need the project's files or a free slot`;
 
   return `it takes about ${formatDuration(aloneMs)}, ${whyNoShorter(inputs, pieces)}`;
 }

@@ -34,13 +34,18 @@ interface ListedSuite {
   /** How long the test runner has taken to list it. */
   readonly listingMs: number;
   readonly holdsLock: boolean;
+  /** The user's `--cpus`. */
+  readonly cpus: number | null;
+  /** With today's settings, parts that shared a tree have changed files of the project. */
+  readonly changesFiles: boolean;
 }
 
 /** @throws CannotSplit */
 export function planSuite(listed: ListedSuite, callNodes: CallNodes): PlannedSuite {
-  const { suite, call, history, listingMs, holdsLock } = listed;
+  const { suite, call, history, listingMs, holdsLock, cpus, changesFiles } = listed;
   const { explained, status, secrets, circumstances } = callNodes;
-  const nodes = suiteNodesOf(explained, status, suite, history);
+  const mayShare = !holdsLock && !changesFiles && suite.needsNodeAlone !== true;
+  const nodes = suiteNodesOf(explained, status, { suite, history, mayShare, cpus });
   if (nodes.length === 0) throw new CannotSplit(NEEDS_SAME_PATHS);
   const route = nodes.length < explained.candidates.length ? NEEDS_SAME_PATHS : explained.route;
 
@@ -94,6 +99,7 @@ export function historyAfterRun(
     longest_ms: longestUnitMs,
     seen_here: known.toStore(suite.units),
     track: tries.snapshot(),
+    changes_files: history.changes_files,
   };
 }
 

@@ -4,17 +4,21 @@ import { MS_PER_SECOND } from '../../../util/index.ts';
 import type { CallHistory } from '../call-history.ts';
 import type { StartedPart } from '../parts/part-jobs.ts';
 import type { Suite } from '../test-runner.ts';
-import type { Piece } from './pieces.ts';
+import { type Piece, sumOf } from './pieces.ts';
 
 /** From this use of its processor on, a node is not expected to be as fast as in earlier runs. */
 const BUSY_PERCENT = 50;
+/** The assumed duration of a suite that has never run. */
+export const UNKNOWN_SUITE_MS = 60 * MS_PER_SECOND;
+/** A cluster gets one part at once for this much of a suite's time, since each costs a start. */
+const CLUSTER_PART_MS_MIN = 2 * MS_PER_SECOND;
 
 /** A part that has been submitted to a node. */
 export interface Part extends StartedPart {
   readonly pieces: readonly Piece[];
   readonly submittedMs: number;
-  /** It has waited too long for its node, and is being cancelled. */
-  isReclaimed?: boolean;
+  /** When it was asked back, since it had waited too long for its node. */
+  reclaimedMs?: number;
 }
 
 /** The times of a part that ran to its end. */
@@ -27,10 +31,15 @@ interface DonePart {
   readonly msByUnit: ReadonlyMap<string, number>;
 }
 
+/** A place for one part at a time. A cluster may have several, which differ only in `part`. */
 export interface SuiteNode {
   readonly id: string;
   readonly name: string;
   readonly isHere: boolean;
+  /** Its parts wait in a queue, ask for their CPUs, and are told how many workers to use. */
+  readonly isCluster: boolean;
+  /** Other parts may run in the same tree at the same time, and on the same machine. */
+  readonly isShared: boolean;
   /** How many units the test runner runs at once on that node. */
   readonly width: number;
   /** Relative to the first node. It is known from earlier runs, or else from the node's cores. */
@@ -52,13 +61,25 @@ type Member = StatusReport['nodes'][number];
 export const hereFirst = (one: SuiteNode, other: SuiteNode): number =>
   Number(other.isHere) - Number(one.isHere);
 
+/** What decides how a suite uses a cluster. */
+export interface SuiteTerms {
+  readonly suite: Suite;
+  readonly history: CallHistory;
+  /** Whether several of its parts may run in one tree at once. */
+  readonly mayShare: boolean;
+  /** The user's `--cpus`, which each part gets. */
+  readonly cpus: number | null;
+}
+
 /** The nodes that automatic routing would take, this one first. */
 export function suiteNodesOf(
-  { candidates }: ExplainReport,
-  status: StatusReport,
-  suite: Suite,
-  { speeds }: CallHistory,
+  { candidates }: Pick<ExplainReport, 'candidates'>,
+  status: Pick<StatusReport, 'nodes' | 'local_node'>,
+  terms: SuiteTerms,
 ): SuiteNode[] {
+  const { suite, history } = terms;
+  const { speeds } = history;
+  const coresHere = status.nodes.find(({ id }) => id === status.local_node)?.cores ?? 1;
   // If the user has ruled this node out, the other nodes' own builds are the ones that were asked
   // for.
   const usesBuildsHere =
@@ -72,11 +93,13 @@ export function suiteNodesOf(
     if (suite.needsOwnPath === true && member?.other_paths === true && !isHere) continue;
 
     const isBusy = member !== undefined && hasOtherWork(member, isHere);
-    nodes.push({
+    const node: SuiteNode = {
       id,
       name,
       isHere,
-      width: suite.isParallel ? (member?.cores ?? 1) : 1,
+      isCluster: false,
+      isShared: false,
+      width: suite.workers > 1 ? (member?.cores ?? 1) : 1,
       expectedSpeed: speeds[id] ?? speedByRouting(candidate, suite),
       isSpeedMeasured: id in speeds && !isBusy,
       // A part that runs here borrows the slot of the split run's own job.
@@ -84,9 +107,44 @@ export function suiteNodesOf(
       lackedBuilds: usesBuildsHere ? (lackedBuilds ?? []) : [],
       part: null,
       done: [],
-    });
+    };
+    const { cluster_job_cpus: jobCpus } = candidate;
+    if (jobCpus === undefined || member === undefined || isHere) {
+      nodes.push(node);
+      continue;
+    }
+
+    // The history has a cluster's speed for one worker, since its parts differ from run to run.
+    const { count, width } = clusterPartsOf(member, jobCpus, terms);
+    const expectedSpeed = width * (speeds[id] ?? 1 / Math.min(suite.workers, coresHere));
+    const ofCluster = { isCluster: true, isShared: count > 1, width, expectedSpeed };
+    nodes.push(...Array.from({ length: count }, () => ({ ...node, ...ofCluster })));
   }
   return nodes.toSorted(hereFirst);
+}
+
+/**
+ * How many parts a cluster gets at once, and how many workers each has. Many small parts find room
+ * sooner than a few large ones, so parts grow only to use the idle CPUs that the slots leave over.
+ * The count ignores the load: a part that waits may yet begin, and is taken over if it does not.
+ */
+function clusterPartsOf(
+  { cores, slots, cpu_percent: takenPercent }: Member,
+  jobCpus: number,
+  { suite, history, mayShare, cpus }: SuiteTerms,
+): { readonly count: number; readonly width: number } {
+  const wholeNumberUpTo = (...limits: number[]): number =>
+    Math.max(1, Math.floor(Math.min(...limits)));
+  const allCpus = cores ?? 1;
+  const units = suite.units.length;
+
+  const suiteMs = sumOf(history.costs_ms, ([, ms]) => ms) || UNKNOWN_SUITE_MS;
+  const worthStarting = Math.min(units, suiteMs / CLUSTER_PART_MS_MIN);
+  const count = mayShare ? wholeNumberUpTo(slots ?? 1, allCpus / (cpus ?? 1), worthStarting) : 1;
+
+  const idleCpus = Math.round(allCpus * (1 - (takenPercent ?? 0) / 100));
+  const cpusOfPart = cpus ?? Math.min(jobCpus, idleCpus / count);
+  return { count, width: wholeNumberUpTo(cpusOfPart, suite.workers, Math.ceil(units / count)) };
 }
 
 /** On this node, one job and some use of the processor are the split run's own. */
@@ -100,7 +158,7 @@ function hasOtherWork(
 
 /** Without a history, routing goes by cores, which don't help a suite that uses only one. */
 function speedByRouting({ slowness, slowness_source: source }: Candidate, suite: Suite): number {
-  return suite.isParallel || source === 'history' ? 1 / slowness : 1;
+  return suite.workers > 1 || source === 'history' ? 1 / slowness : 1;
 }
 
 const waitMsOf = ({ terms }: Candidate): number =>

@@ -93,7 +93,9 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
     noun: 'program',
     units,
     // Cargo runs one program after the other.
-    isParallel: false,
+    workers: 1,
+    // Each part builds in the same folder.
+    needsNodeAlone: true,
     buildsOnEachNode: true,
     settings: version,
     partLine,

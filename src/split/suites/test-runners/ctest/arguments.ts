@@ -40,8 +40,10 @@ export class CtestArguments {
     return this.otherMode ?? this.#forCtest.find((word) => FOR_WHOLE_RUN.test(word));
   }
 
-  get isParallel(): boolean {
-    return this.#forCtest.some((word) => /^(?:-j|--parallel)/.test(word));
+  /** The number of the last `-j`; '' if it has none, and undefined without that option. */
+  get parallelLevel(): string | undefined {
+    const found = this.#forCtest.join(' ').matchAll(/(?:^| )(?:-j|--parallel)[ =]?(\d*)/g);
+    return [...found].at(-1)?.[1];
   }
 
   has(flag: string): boolean {

@@ -61,9 +61,11 @@ async function resolveSuite(call: TestRunnerCall, here: ThisMachine): Promise<Su
   return {
     noun: 'test',
     units,
-    isParallel: args.isParallel || call.env['CTEST_PARALLEL_LEVEL'] !== undefined,
+    workers: Number(args.parallelLevel ?? call.env['CTEST_PARALLEL_LEVEL'] ?? 1) || Infinity,
+    // All parts write the same logs.
+    needsNodeAlone: true,
     settings: `${version.stdout}${buildFolder}`,
-    partLine: (ids) => partLineOf(args, call.cwd, listing, ids),
+    partLine: (ids, _, workers) => partLineOf(args, call.cwd, listing, ids, workers),
     read: ({ report }, ids) => reportOfPart(report(), ids, args),
     merge: {
       name: 'logs',
@@ -86,6 +88,7 @@ function partLineOf(
   cwd: string,
   listing: Listing,
   ids: readonly string[],
+  workers: number | undefined,
 ): string {
   const numbers = ids.flatMap((id) => listing.numbers.get(id) ?? []);
   // The first three numbers are a range, which is empty. A part may have only disabled tests, which
@@ -94,7 +97,9 @@ function partLineOf(
   const build = quoted(`./${relative(cwd, listing.buildFolder)}`);
   return fillScript(KEEP_LOGS, {
     build,
-    ctest: args.without({ valued: [JUNIT] }).lineWith(options),
+    ctest: args
+      .without({ valued: [JUNIT] })
+      .lineWith(workers === undefined ? options : `${options} -j ${workers}`),
   });
 }
 

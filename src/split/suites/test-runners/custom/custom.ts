@@ -73,7 +73,8 @@ async function resolve(
     ...way,
     noun: 'unit',
     units: ids.map((id) => ({ id })),
-    isParallel: false,
+    workers: 1,
+    needsNodeAlone: junit !== null,
     settings: JSON.stringify([list, run, junit]),
   };
 }

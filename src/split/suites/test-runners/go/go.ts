@@ -177,9 +177,9 @@ function suiteOf(resolved: ResolvedCall, settings: string, here: ThisMachine): S
       sources: testFilesOf(one).map((name) => join(one.Dir, name)),
       ...(isTied ? { tie: 'all' } : {}),
     })),
-    isParallel: !isTied,
+    workers: isTied ? 1 : Number(valueOf(flags, 'p')) || Infinity,
     settings,
-    partLine: (ids) => partLineOf(resolved, ids),
+    partLine: (ids, _, workers) => partLineOf(resolved, ids, workers),
     read: (files) => reportOf(resolved, files),
     merge: mergeOf(resolved, here),
   };
@@ -188,7 +188,9 @@ function suiteOf(resolved: ResolvedCall, settings: string, here: ThisMachine): S
 function partLineOf(
   { call, typed, flags, packages }: ResolvedCall,
   ids: readonly string[],
+  workers: number | undefined,
 ): string {
+  const replaced = workers === undefined ? FLAGS_OF_REPORTS : [...FLAGS_OF_REPORTS, 'p'];
   const hasAllPackages = ids.length === packages.length;
   const named = hasAllPackages ? typed.packages : ids;
   const listing = `${shellWords(listingWords(call, typed, named))} >"$mw/out/packages" 2>/dev/null;`;
@@ -197,7 +199,8 @@ function partLineOf(
     listing,
     shellWords([...call.program, 'test', ...typed.folderWords, ...named, '-json']),
     isOn(flags, 'coverprofile') ? '-coverprofile="$mw/out/coverage"' : '',
-    shellWords(wordsWithout(typed.flags, FLAGS_OF_REPORTS)),
+    workers === undefined ? '' : `-p=${workers}`,
+    shellWords(wordsWithout(typed.flags, replaced)),
     `>${REPORT}`,
   );
 }

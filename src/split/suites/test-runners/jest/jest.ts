@@ -45,7 +45,7 @@ const settingsSchema = z.object({
   hasTeardown: z.boolean(),
   coversByV8: z.boolean(),
   bail: z.number(),
-  isParallel: z.boolean(),
+  workers: z.number(),
   resolved: z.string(),
 });
 type Settings = z.infer<typeof settingsSchema>;
@@ -119,11 +119,11 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
   return {
     noun: 'file',
     units: units.map((id) => ({ id })),
-    isParallel: settings.isParallel,
+    workers: settings.workers,
     settings: `${settings.version} ${settings.resolved}`,
     // V8 counts by offsets in transformed code, which may contain the file's absolute path.
     needsOwnPath: settings.coversByV8,
-    partLine: (ids) => partLine(call, { task: 'record', units: ids, seed }),
+    partLine: (ids, _, workers) => partLine(call, { task: 'record', units: ids, seed, workers }),
     read: (files) => ({ ...readJestReport(files.report(), bail), teardown }),
     merge: { name: "jest's coverage or reporters", run: merge },
   };

@@ -65,7 +65,7 @@ function list({ globalConfig, configs }, requireFromJest) {
     hasTeardown: [globalConfig, ...configs].some((config) => config.globalTeardown),
     coversByV8: globalConfig.collectCoverage && globalConfig.coverageProvider === 'v8',
     bail: globalConfig.bail,
-    isParallel: globalConfig.maxWorkers > 1,
+    workers: globalConfig.maxWorkers,
     resolved: JSON.stringify([{ ...globalConfig, seed: undefined }, configs]),
   };
   writeFileSync(outFile('settings'), JSON.stringify(settings));
@@ -107,6 +107,7 @@ function record({ globalConfig, configs }) {
     testResultsProcessor: undefined,
     json: false,
     notify: false,
+    maxWorkers: orders.workers ?? globalConfig.maxWorkers,
     // Otherwise a part of one file would be verbose, and print what the replay is to print.
     verbose: globalConfig.verbose ?? false,
   };

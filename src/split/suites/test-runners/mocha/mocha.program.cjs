@@ -79,7 +79,7 @@ function settingsOf(mocha) {
   return {
     reporter: names.find((name) => name === name.toLowerCase()) ?? String(options.reporter),
     output: options.reporterOption?.output ?? null,
-    isParallel: Boolean(options.parallel),
+    workers: options.parallel ? (options.jobs ?? null) : 1,
     isWatching: Boolean(options.watch),
     bails: Boolean(options.bail),
     hasGlobalTeardown: hasGlobalTeardown(mocha),
@@ -127,7 +127,7 @@ function list(mocha) {
     process.removeAllListeners('exit');
     process.exit(0);
   };
-  if (settings.isParallel || settings.isWatching)
+  if (mocha.options.parallel || settings.isWatching)
     answer(mocha.files.map((file) => ({ id: unitOf({ file }) })));
   mocha.reporter(SilentReporter).enableGlobalSetup(false);
   extendRunner(mocha, { begin: (runner) => answer(testsOf(runner), hookAfterAll(mocha, runner)) });
@@ -209,6 +209,7 @@ function part(mocha) {
   const units = new Set(orders.files);
   const { parallel, bail } = mocha.options;
   if (parallel) mocha.files = mocha.files.filter((file) => units.has(unitOf({ file })));
+  if (orders.workers !== undefined) mocha.options.jobs = orders.workers;
   if (orders.isSilent) mocha.reporter(SilentReporter);
   else mocha['_reporter'] = withoutCounts(mocha['_reporter']);
   const unitsThatCountAsRun = parallel && !bail ? mocha.files.map((file) => unitOf({ file })) : [];

@@ -53,7 +53,7 @@ const listingSchema = z.object({
   reporter: z.string(),
   /** The reporter's option `output`. */
   output: z.string().nullable(),
-  isParallel: z.boolean(),
+  workers: z.number().nullable(),
   isWatching: z.boolean(),
   bails: z.boolean(),
   hasGlobalTeardown: z.boolean(),
@@ -148,12 +148,13 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
   return {
     noun: 'file',
     units: listing.units,
-    isParallel: listing.isParallel,
+    workers: listing.workers ?? Infinity,
     settings: listing.settings,
     needsOwnPath: namesAbsolutePath([...call.program.slice(1, -1), ...call.args]),
     hookAfterAll: listing.hookAfterAll ?? undefined,
     junit,
-    partLine: (files) => line(preloadInPart(PROGRAM, { mode: 'part', files, isSilent }), command),
+    partLine: (files, _, workers) =>
+      line(preloadInPart(PROGRAM, { mode: 'part', files, isSilent, workers }), command),
     read: ({ report }) => readPart(report(), listing),
     merge: { name: 'mocha', run: merge },
   };

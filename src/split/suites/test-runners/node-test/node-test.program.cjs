@@ -217,7 +217,7 @@ function list(settings) {
   const files = [];
   const resolved = {
     unsplittable,
-    isSerial: getOptionValue('--test-concurrency') === 1,
+    workers: getOptionValue('--test-concurrency') || null,
     isCovered: settings.coverage,
     hasGlobalSetup: Boolean(settings.globalSetupPath),
     settings: JSON.stringify([process.version, process.execArgv.slice(OWN_OPTIONS), settings]),

@@ -41,7 +41,7 @@ const listingSchema = z.object({
   files: z.array(z.string()),
   /** An option that holds only for the suite as a whole. */
   unsplittable: z.string().nullable(),
-  isSerial: z.boolean(),
+  workers: z.number().nullable(),
   isCovered: z.boolean(),
   hasGlobalSetup: z.boolean(),
   settings: z.string(),
@@ -99,10 +99,15 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
   return {
     noun: 'file',
     units: listing.files.map((id) => ({ id })),
-    isParallel: !listing.isSerial,
+    workers: listing.workers ?? Infinity,
     settings: listing.settings,
     needsOwnPath: listing.isCovered || namesAbsolutePath(options),
-    partLine: (files) => line(preloadInPart(PROGRAM, { mode: 'record', files }), command),
+    partLine: (files, _, workers) =>
+      line(
+        preloadInPart(PROGRAM, { mode: 'record', files }),
+        command,
+        workers === undefined ? '' : `--test-concurrency=${workers}`,
+      ),
     read: ({ report }) => ({ ...readReport(report()), teardown }),
     merge: {
       name: listing.isCovered ? 'coverage or a reporter' : 'a reporter',

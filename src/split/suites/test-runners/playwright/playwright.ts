@@ -115,10 +115,13 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
   return {
     noun: 'file',
     units: unitsOf(listing),
-    isParallel: settings.workers > 1,
+    workers: settings.workers,
+    needsNodeAlone: settings.servers.length > 0,
     settings: JSON.stringify(settings),
-    partLine: (ids, isHere) =>
-      isHere ? runLine(call, settings, ids, 'run here') : lineElsewhere(call, here, settings, ids),
+    partLine: (ids, isHere, workers) =>
+      isHere
+        ? runLine(call, settings, ids, 'run here', workers)
+        : lineElsewhere(call, here, settings, ids, workers),
     read: (files) => ({ ...resultsOf(parseReport(files.report())), teardown }),
     merge: { name: "Playwright's reporters", run: merge },
   };
@@ -180,8 +183,9 @@ function lineElsewhere(
   here: ThisMachine,
   settings: Settings,
   ids: readonly string[],
+  workers: number | undefined,
 ): string {
-  const run = runLine(call, settings, ids, 'run elsewhere');
+  const run = runLine(call, settings, ids, 'run elsewhere', workers);
   if (settings.servers.length === 0) return run;
 
   const urls = settings.servers.filter((url) => url !== null);
@@ -199,6 +203,7 @@ function runLine(
   { rootDir }: Settings,
   ids: readonly string[],
   task: 'run here' | 'run elsewhere',
+  workers: number | undefined,
 ): string {
   const { node, script } = installedScriptOf(call);
   const { own, rest } = divideArguments(call.args);
@@ -211,6 +216,7 @@ function runLine(
     shellWords([...node, script, ...own]),
     `--test-list="$mw/tests" --output="$mw/output" --reporter="blob,$mw/${REPORTER_FILE}"`,
     task === 'run here' ? '' : '--update-snapshots=none',
+    workers === undefined ? '' : `--workers=${workers}`,
     `${shellWords(rest)}; mw_code=$?;`,
     // On a Mac, tar would add a file with the attributes of each.
     'mkdir -p "$mw/output" && COPYFILE_DISABLE=1 tar -cf "$mw/out/output.tar" -C "$mw/output" .; exit $mw_code',

@@ -96,14 +96,15 @@ class Listing:
     def pytest_runtestloop(self, session):
         config = session.config
         units = self.units_of(session.items)
-        is_parallel = bool(getattr(config.option, "tx", None))
+        workers = len(getattr(config.option, "tx", None) or [])
+        is_parallel = workers > 0
         note(
             "listed",
             units=list(units.values()),
             files_without_tests=sorted(self.files - set(units)),
             plugins=plugins_of(config),
             settings=settings_of(config, self.args),
-            is_parallel=is_parallel,
+            workers=max(1, workers),
             hook_after_all=hook_after_all(session, is_parallel),
             # The main process of pytest-xdist is not told which tests its workers deselect.
             deselected=[] if is_parallel else self.deselected,

@@ -36,6 +36,8 @@ def check_plugins(config):
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
 def pytest_cmdline_main(config):
     leave_results_to_the_replay(config)
+    if "workers" in ORDERS and getattr(config.option, "numprocesses", None):
+        config.option.numprocesses = ORDERS["workers"]
     yield
 
 

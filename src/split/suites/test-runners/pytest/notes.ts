@@ -24,7 +24,7 @@ const noteSchema = z.discriminatedUnion('kind', [
     files_without_tests: words,
     plugins: words,
     settings: z.string(),
-    is_parallel: z.boolean(),
+    workers: z.number(),
     has_coverage: z.boolean(),
     hook_after_all: z.string().nullable(),
     /** The ids of the tests that `-k`, `-m` or a plugin has left out. */

@@ -94,10 +94,11 @@ function suiteOf(call: TestRunnerCall, here: ThisMachine, listing: NoteOf<'liste
       skips,
       makeup: makeupOf(functions),
     })),
-    isParallel: listing.is_parallel,
+    workers: listing.workers,
     settings: listing.settings,
     hookAfterAll: listing.hook_after_all ?? undefined,
-    partLine: (ids) => partLineOf(call, { files: filesOf(ids), plugins }, hasCoverage),
+    partLine: (ids, _, workers) =>
+      partLineOf(call, { files: filesOf(ids), plugins, workers }, hasCoverage),
     read: (files, ids) => partReportOf(notesIn(files.report()), ids),
     merge: replayOf(call, here, listing),
     needsOwnPath: hasCoverage,

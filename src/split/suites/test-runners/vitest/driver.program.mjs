@@ -149,7 +149,7 @@ async function list(vitest, start) {
   const facts = {
     settings: digestOfSettings(vitest),
     hasCoverage: Boolean(vitest.config.coverage.enabled),
-    isParallel: Number(vitest.config.maxWorkers) !== 1,
+    workers: Number(vitest.config.maxWorkers) || null,
     roots: [vitest, ...vitest.projects].map(({ config }) => unitOf(config.root)),
   };
   const leaveListing = (specifications) => {
@@ -253,6 +253,14 @@ function namePoolOfTypeTests(modules) {
   for (const { task } of modules) if (task.meta?.typecheck) task.pool ??= 'typescript';
 }
 
+/** Before version 4, vitest refuses a maximum below its minimum, which goes by the cores. */
+function limitWorkers(vitest, workers) {
+  for (const { config } of [vitest, ...vitest.projects]) {
+    config.maxWorkers = Math.min(config.maxWorkers || workers, workers);
+    config.minWorkers = 1;
+  }
+}
+
 /** A part prints nothing and writes no report of the user's. The replay does that for all parts. */
 function runPart(vitest, start) {
   const blob = vitest.reporters.find(isBlobReporter);
@@ -264,6 +272,7 @@ function runPart(vitest, start) {
   // Parts would overwrite each other's record of durations and failures.
   if (UPDATE_CACHE in vitest.cache) vitest.cache[UPDATE_CACHE] = doNothing;
   else vitest.cache.results.writeToCache = doNothing;
+  if (order.workers !== undefined) limitWorkers(vitest, order.workers);
   const units = new Set(order.units);
   const isOwn = ({ moduleId }) => units.has(unitOf(moduleId));
   const runFiles = vitest.runFiles.bind(vitest);

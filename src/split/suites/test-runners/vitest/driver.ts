@@ -12,7 +12,11 @@ export type Order =
   /** Leaves `listing`, and runs no test. */
   | { readonly step: 'list' }
   /** Runs these files, and leaves `report` and `blob`. */
-  | { readonly step: 'part'; readonly units: readonly string[] }
+  | {
+      readonly step: 'part';
+      readonly units: readonly string[];
+      readonly workers: number | undefined;
+    }
   /**
    * Hands the blob reports in this folder to the user's reporters. Leaves `replayed`: true, or an
    * error's message.
@@ -53,10 +57,14 @@ export function localDriver(call: TestRunnerCall, here: ThisMachine, order: Orde
   };
 }
 
-export function partLineOf(call: TestRunnerCall, units: readonly string[]): string {
+export function partLineOf(
+  call: TestRunnerCall,
+  units: readonly string[],
+  workers?: number,
+): string {
   return line(
     writeFile('driver.mjs', DRIVER),
-    writeFile('order.json', orderText(call, { step: 'part', units })),
+    writeFile('order.json', orderText(call, { step: 'part', units, workers })),
     shellWords(nodeOf(call)),
     '"$mw/driver.mjs" "$mw/order.json"',
     shellWords(call.args),

@@ -28,7 +28,7 @@ const OPTIONS_WITHOUT_TESTS: ReadonlySet<string> = new Set(['-h', '--help', '-v'
 const listingSchema = z.object({
   settings: z.string(),
   hasCoverage: z.boolean(),
-  isParallel: z.boolean(),
+  workers: z.number().nullable(),
   /** The root folders of its projects, from the call's folder. */
   roots: z.array(z.string()),
   /** A file is listed once for each project that includes it. */
@@ -63,11 +63,11 @@ export const vitest: TestRunner = {
     return {
       noun: 'file',
       units: unitsOf(listing),
-      isParallel: listing.isParallel,
+      workers: listing.workers ?? Infinity,
       settings: listing.settings,
       // Coverage may name any file of the project, also one that lies above `top`.
       needsOwnPath: listing.hasCoverage,
-      partLine: (ids) => partLineOf(call, ids),
+      partLine: (ids, _, workers) => partLineOf(call, ids, workers),
       read: (files) => reportOfPart(parseRun(files.report())),
       merge: {
         name: listing.hasCoverage ? 'coverage' : 'reporters',
