@@ -7,9 +7,11 @@ import type { ApiClient } from '../../client/api-client.ts';
 import {
   type Comparison,
   compareCompiler,
+  compileJobOf,
   type Compiler,
   identifyHere,
   installCommandFor,
+  NO_CLUSTERS,
 } from '../../split/builds/compilers/compilers.ts';
 import { findInPath } from '../../split/variables.ts';
 import type { NodeReport } from '../../client/types.ts';
@@ -39,6 +41,10 @@ async function findingOf(
   node: NodeReport,
   compilers: readonly Compiler[],
 ): Promise<Finding> {
+  const spec = compileJobOf(node, { submitter: 'doctor' }, ['true']);
+  const { candidates } = await api.call('explain', { spec });
+  if (candidates[0]?.cluster_job_cpus !== undefined) return pass(NAME, NO_CLUSTERS);
+
   const compare = async (compiler: Compiler): Promise<Comparison> => {
     const asked = compareCompiler(api, node, { submitter: 'doctor' }, compiler);
     await waitUpTo(asked, ANSWER_MS_MAX);

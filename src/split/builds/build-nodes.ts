@@ -5,7 +5,7 @@ import { pollFor } from '../../platform/pause.ts';
 import { requireNode } from '../../client/nodes.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import type { ApiClient, JobSpec, NodeReport } from '../../client/types.ts';
-import { compileJobOf } from './compilers/compilers.ts';
+import { compileJobOf, NO_CLUSTERS } from './compilers/compilers.ts';
 
 /** A node measures its load once a second, and sends it within another. */
 const LOAD_AGE_MS_MAX = 2 * MS_PER_SECOND;
@@ -95,8 +95,11 @@ export class BuildNodes {
   async #consider(node: NodeReport): Promise<void> {
     const spec = compileJobOf(node, this.#run, ['true']);
     const { candidates, rejected, error } = await this.#api.call('explain', { spec });
-    if (candidates.length > 0) return void this.others.push(node);
+    const isCluster = candidates[0]?.cluster_job_cpus !== undefined;
+    if (candidates.length > 0 && !isCluster) return void this.others.push(node);
+
     const reasons = rejected.find(({ id }) => id === node.id)?.reasons ?? [];
-    this.refusals.push(`${node.name} compiled nothing: ${reasonsText(reasons) || error?.message}`);
+    const why = isCluster ? NO_CLUSTERS : reasonsText(reasons) || error?.message;
+    this.refusals.push(`${node.name} compiled nothing: ${why}`);
   }
 }

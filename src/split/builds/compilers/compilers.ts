@@ -53,6 +53,10 @@ export type Comparison =
 /** What the jobs on other nodes take over from the user's. */
 export type JobTerms = Pick<JobSpec, 'submitter'> & Partial<Pick<JobSpec, 'requires' | 'priority'>>;
 
+/** srun passes output on in whole lines, so a slot would keep back the end of each object for ever. */
+export const NO_CLUSTERS =
+  'a cluster takes no part in a spread build, but `--on` runs a whole build there';
+
 export const installCommandFor = (os: string | null): string =>
   os === 'darwin' ? 'brew install distcc' : 'sudo apt install distcc';
 
