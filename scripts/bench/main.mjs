@@ -14,6 +14,7 @@ import { cpus, loadavg, release, tmpdir, totalmem } from 'node:os';
 import { parseArgs } from 'node:util';
 import { leaveCleanly } from '../loopback-mesh.mjs';
 import { builds } from './builds.mjs';
+import { cluster } from './cluster.mjs';
 import { estimates } from './estimates.mjs';
 import { firstCommand } from './first-command.mjs';
 import { headline } from './headline.mjs';
@@ -46,6 +47,7 @@ const PARTS = {
   overhead,
   estimates,
   split,
+  cluster,
 };
 
 /** Debian's package of each program that is not named like it. */
@@ -53,7 +55,9 @@ const PACKAGES = {
   cc: 'gcc',
   distccd: 'distcc',
   ip: 'iproute2',
+  munged: 'munge',
   ninja: 'ninja-build',
+  srun: 'slurm-client',
   ssh: 'openssh-client',
   sshd: 'openssh-server',
 };

@@ -112,15 +112,27 @@ async function build(mesh, programs, { slots = 'auto', mdns = false, isMac = fal
  * @param settings a link, and perhaps the `slots` of each node, whether it uses `mdns`, and whether
  *   it `isMac`
  */
-export async function withTestbed(settings, use) {
+export const withTestbed = (settings, use) =>
+  withMesh(async (mesh, programs) => use(await build(mesh, programs, settings)));
+
+/**
+ * Calls `use` with a mesh that has no nodes yet, and removes it afterwards.
+ *
+ * @param removeMore is called once the nodes are gone
+ */
+export async function withMesh(use, removeMore) {
   check(!isAbandoned, 'the benchmark is ending');
   const mesh = new LoopbackMesh('mw-bench-');
   const programs = new Programs();
   let removal;
-  const remove = () => (removal ??= programs.end().then(() => mesh.remove()));
+  const remove = () =>
+    (removal ??= programs
+      .end()
+      .then(() => mesh.remove())
+      .finally(removeMore));
   removals.add(remove);
   try {
-    return await use(await build(mesh, programs, settings));
+    return await use(mesh, programs);
   } finally {
     for (const problem of await remove()) {
       console.error(`npm run bench: ${problem}`);
