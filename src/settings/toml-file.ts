@@ -99,11 +99,20 @@ function describeSyntaxError(
   lines: readonly string[],
 ): string {
   const [what = ''] = message.split('\n');
+  const faulty = lines[line - 1] ?? '';
   // The parser's errors have no code, so only its message tells that a key is there twice.
   const remedy = what.includes('redefine')
     ? '. This is set above already: remove one of the two'
-    : quotesRemedy(lines[line - 1] ?? '');
+    : spaceRemedy(faulty) || quotesRemedy(faulty);
   return `line ${line}, column ${column}: ${what}${remedy}`;
+}
+
+const TEXT_OR_COMMENT = /"(?:[^"\\]|\\.)*"|'[^']*'|#.*/g;
+
+/** A Mac types this space for Option and the space bar, and editors show it as a plain one. */
+function spaceRemedy(line: string): string {
+  if (!line.replace(TEXT_OR_COMMENT, '').includes('\u00A0')) return '';
+  return '. The line has a no-break space (U+00A0): type a plain space in its place';
 }
 
 /** Word processors write these in the place of plain quotes. */

@@ -199,6 +199,18 @@ describe('settings', () => {
     expect(failure(toml)).toMatch(message);
   });
 
+  it.each(['mdns =\u00A0true', 'mdns\u00A0= true', 'name =\u00A0"desk"', 'slots = 4\u00A0# mine'])(
+    'a no-break space is named, and gets no advice about quotes: %j',
+    (toml) => {
+      expect(failure(toml)).toMatch(/line 1, .*has a no-break space \(U\+00A0\)/);
+      expect(failure(toml)).not.toContain('needs quotes');
+    },
+  );
+
+  it('a no-break space in a comment is not blamed for the fault of its line', () => {
+    expect(failure('name = desk # my\u00A0own')).toContain('needs quotes');
+  });
+
   it('a setting that is true or false may be given as a text such as "off"', () => {
     expect(load('mdns = "off"').config.mdns).toBe(false);
   });
