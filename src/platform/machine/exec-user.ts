@@ -58,7 +58,10 @@ export async function resolveExecUser(
   const entry = system.hasAccountFiles ? await passwdEntry(name) : await darwinEntry(name);
   if (entry === null) throw badUser(name, 'names no account of this machine');
 
-  const listedGroups = (await runIdProgram('/usr/bin/id', ['-G', name])) ?? '';
+  const listedGroups = await runIdProgram('/usr/bin/id', ['-G', name]);
+  if (listedGroups === null)
+    throw badUser(name, `would lack its groups, since \`id -G ${name}\` has failed`);
+
   const groups = listedGroups.split(/\s+/).filter(Boolean).map(Number);
   const needsSetpriv = groups.some((group) => group !== entry.gid);
   if (needsSetpriv && (await findExecutable('setpriv', env['PATH'] ?? '')) === null) {

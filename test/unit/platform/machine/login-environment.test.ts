@@ -204,4 +204,9 @@ describe('exec.user', () => {
       );
     },
   );
+
+  it.skipIf(lacks('root'))('exec.user refuses an account whose groups are unknown', async () => {
+    const withoutAnswer = resolveExecUser('nobody', {}, () => Promise.resolve(null));
+    await expect(withoutAnswer).rejects.toThrow('`id -G nobody` has failed');
+  });
 });
