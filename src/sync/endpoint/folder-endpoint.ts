@@ -537,7 +537,10 @@ const isWorthResuming = (stagedFile: string): boolean =>
   basename(stagedFile).startsWith(RESUMABLE) &&
   statSync(stagedFile).mtimeMs > Date.now() - RESUMABLE_MS_MAX;
 
-/** What can't be removed stays, and so does its folder. The round tolerates that. */
+/**
+ * What can't be removed stays, and so does its folder. The round tolerates that. On macOS, Node.js 23
+ * and later report only that the folder is not empty (github.com/nodejs/node/pull/57103).
+ */
 function removeIfPossible(diskPath: Buffer): void {
-  ifThere(() => rmSync(diskPath, { recursive: true, force: true }), NO_ACCESS);
+  ifThere(() => rmSync(diskPath, { recursive: true, force: true }), [...NO_ACCESS, 'ENOTEMPTY']);
 }

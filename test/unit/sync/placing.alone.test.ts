@@ -28,6 +28,11 @@ vi.mock('node:fs', async (original) => {
   };
   return {
     ...fs,
+    // So it ends on macOS with Node.js 23 or newer, if a folder's mode protects its files.
+    rmSync: (path: Fs.PathLike, options?: Fs.RmOptions) => {
+      if (!String(path).endsWith('/protected')) return fs.rmSync(path, options);
+      throw Object.assign(new Error('Directory not empty'), { code: 'ENOTEMPTY', syscall: 'rm' });
+    },
     ftruncateSync: (fd: number, size: number) => (change(fd), fs.ftruncateSync(fd, size)),
     futimesSync: (fd: number, atime: number, mtime: number) => {
       if (disk.isDead) throw new Error('the process is dead');
@@ -49,14 +54,14 @@ afterEach(() => void Object.assign(disk, { ino: 0, isDead: false }));
 
 const temporary = temporaryFolders();
 
-function folderWith(files: Record<string, string>) {
+function folderWith(files: Record<string, string>, where: 'here' | 'there' = 'there') {
   const root = temporary();
   const own = temporary();
   writeTree(root, files);
   const start = (): FolderEndpoint => {
     const memory = scannerThere({ root, hashFile: join(own, 'look') });
     return new FolderEndpoint({
-      side: 'there',
+      side: where,
       root,
       privateFolder: own,
       scanCache: memory,
@@ -72,6 +77,12 @@ function folderWith(files: Record<string, string>) {
   };
   return { root, side, start, placingOf };
 }
+
+it('a folder here that cannot be emptied stays, whichever error the system gives', async () => {
+  const { root, side } = folderWith({ 'protected/a': 'a', 'cache/b': 'b' }, 'here');
+  await clearOn(side, ['protected', 'cache'], () => 'agreed');
+  expect(readTree(root)).toEqual({ 'protected/a': 'a' });
+});
 
 it('the placer changes every path but those that may hold an only copy', async () => {
   const { root, side, placingOf } = folderWith({
