@@ -131,6 +131,10 @@ it('`status NODE` shows that node alone, in any case of letters', async () => {
   });
 });
 
+it('`status --short --json` prints the JSON of `status`', async () => {
+  expect(JSON.parse((await said('status', '--short', '--json')).out)).toHaveProperty('mesh_id');
+});
+
 it('`status` suggests a node for a mistyped name', async () => {
   expect((await said('status', 'towr')).err).toContain('did you mean tower?');
 });

@@ -37,8 +37,9 @@ export async function statusCommand(
   node: string | undefined,
   options: StatusOptions,
 ): Promise<void> {
-  if (options.short === true) return showShort(context, node);
-  if (options.watch === true) return watchStatus(context, node);
+  const isShort = options.short === true;
+  if (isShort && !context.json) return showShort(context, node);
+  if (options.watch === true && !isShort) return watchStatus(context, node);
   return withApi(context.connect, (api) => showOnce(api, context, node));
 }
 
