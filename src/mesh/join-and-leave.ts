@@ -1,3 +1,4 @@
+import { rmSync } from 'node:fs';
 import { renewIdentity, type LoadedIdentity } from './identity/identity.ts';
 import { keepFormerIdentity } from './identity/former-identity.ts';
 import { loadRoster, saveRoster } from './identity/roster-file.ts';
@@ -355,7 +356,11 @@ export class JoinAndLeave {
     const { id: leftId, port } = this.mesh;
     await this.mesh.stop(reason);
 
-    this.#identity = await renewIdentity(this.#options.home.identity, Date.now());
+    // A node does not start with the roster of another key, but it does without any. So the roster
+    // goes first, in case this process ends before the new one is written.
+    const { home } = this.#options;
+    rmSync(home.trust, { force: true });
+    this.#identity = await renewIdentity(home.identity, Date.now());
     this.#inviter = this.#newInviter();
     await this.#enterMesh(this.#makeAndStoreMeshOfOne(), port);
     this.#options.audit.append({ event: 'trust', by: this.id, outcome: `left mesh ${leftId}` });
