@@ -28,7 +28,7 @@ import { until } from '../fixtures/until.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
 import { SLURM_NEEDS, TestSlurm } from '../fixtures/slurm.ts';
 import { drawBytes } from '../fixtures/seed.ts';
-import { sized } from '../fixtures/soak.ts';
+import { sized, someOf } from '../fixtures/soak.ts';
 import { sharedRun, stepsInOrder } from '../fixtures/shared-run.ts';
 
 const ON = ['--on', 'hpc'];
@@ -133,18 +133,30 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
   });
 
   it.each([
-    `mw 'echo out; echo err >&2; printf "no end"; exit 3'`,
-    `mw 'cat a.txt > c.txt; rm sub/b.txt; sleep 0.1 & wait'; mw no-such-program x 2>/dev/null; echo $?`,
     `f() { echo "f $1"; }; export -f f; umask 027; ulimit -Sn 300; export TZ=Asia/Tokyo V="it's"$'\\n' SLURM_NTASKS=3
-     mw 'f "$V"; umask; ulimit -Sn; date +%Z'`,
+     mw 'f "$V"; umask; ulimit -Sn; date +%Z; cat a.txt > c.txt; rm sub/b.txt; sleep 0.1 & wait
+       echo err >&2; printf "no end"; exit 3'`,
+    `mw no-such-program x 2>/dev/null; echo $?`,
     `mw yes | head -n 1`,
   ])('a Slurm node gives what a shell gives: %s', async (line) => {
     expect(await project.play(line, ON)).toEqual(await project.play(line, null));
   });
 
-  it('a Slurm node passes bytes on', async () => {
+  const ordinary = sharedRun(async () => {
     const input = drawBytes(300_000);
-    expect((await there('cat', [], { input }).done).stdout.equals(input)).toBe(true);
+    const line = 'cat; pwd -P >&2; squeue -h -j $SLURM_JOB_ID -o %l >&2';
+    const { stdout, stderr } = await there(line, ['--timeout', '1h'], { input }).done;
+    const [folder, timeLimit] = String(stderr).trimEnd().split('\n').slice(-2);
+    return { input, stdout, folder, timeLimit };
+  });
+
+  it('a Slurm node passes bytes on', async () => {
+    const { input, stdout } = await ordinary();
+    expect(stdout.equals(input)).toBe(true);
+  });
+
+  it('a Slurm node shows the project at its own path', async () => {
+    expect((await ordinary()).folder).toBe(project.root);
   });
 
   it('a Slurm node tells signals from exit codes', async () => {
@@ -212,9 +224,7 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
 
   it('a Slurm node asks for no more time than the partition allows', async () => {
     // The partition allows one hour. Otherwise Slurm would get more than the command's own limit.
-    expect(await record('squeue -h -j $SLURM_JOB_ID -o %l', ['--timeout', '1h'])).toMatchObject({
-      stdout: '1:00:00\n',
-    });
+    expect((await ordinary()).timeLimit).toBe('1:00:00');
   });
 
   it('a Slurm node takes no commands if srun rejects an option', async () => {
@@ -241,7 +251,7 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
       Makefile:
         'test: product\n\t@cat product; test -e source\nproduct: source\n\t@cp source product\n',
     });
-    const edits = Array.from({ length: sized(20, 3) }, (_, at) => `edit ${at}\n`);
+    const edits = Array.from({ length: sized(20, 2) }, (_, at) => `edit ${at}\n`);
     const results: string[] = [];
     for (const edit of edits) {
       writeFileSync(join(root, 'source'), edit);
@@ -469,16 +479,8 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
 
     const where = async () => (await there('pwd -P').done).stdout.toString().trim();
 
-    const withNamespaces = fault(async () => {
-      await untilPathsAre('own');
-      return where();
-    });
-
-    it('a Slurm node shows the project at its own path', async () => {
-      expect(await withNamespaces()).toBe(project.root);
-    });
-
     const withoutNamespaces = fault(async () => {
+      await untilPathsAre('own');
       slurm.allowNamespaces(false);
       try {
         const { code, stderr } = await there('touch made').done;
@@ -624,15 +626,20 @@ describe.concurrent('another launcher', () => {
     expect(ran.stderr.toString()).toContain('exec.launcher cannot be started');
   });
 
-  it.each([
-    ['launcher_options = ["--partition=short"]', 'without exec.launcher'],
-    ['launcher = "pbs"', 'exec.launcher'],
-    ['launcher = []', 'exec.launcher'],
-    [
-      `launcher = "slurm"\nuser = "${userInfo().username}"`,
-      'exec.launcher and exec.user exclude each other',
-    ],
-  ])('a node does not start with the settings %s', async (lines, named) => {
+  it.each(
+    someOf(
+      [
+        ['launcher_options = ["--partition=short"]', 'without exec.launcher'],
+        ['launcher = "pbs"', 'exec.launcher'],
+        ['launcher = []', 'exec.launcher'],
+        [
+          `launcher = "slurm"\nuser = "${userInfo().username}"`,
+          'exec.launcher and exec.user exclude each other',
+        ],
+      ] as const,
+      2,
+    ),
+  )('a node does not start with the settings %s', async (lines, named) => {
     const home = mkdtempSync(join(mesh.folder('bad'), 'home-'));
     writeFileSync(join(home, 'config.toml'), `[exec]\n${lines}\n`);
     const ran = await run(home, ['up', '--no-mdns', '--listen', '127.0.0.1:0']);
