@@ -3,7 +3,7 @@
 // paths before it starts a command: see `src/processes/runner/cluster/check-tree.sh`.
 // What NFS promises: "Data and metadata coherence" in nfs(5).
 import { type BigIntStats, linkSync, lstatSync, readdirSync, realpathSync } from 'node:fs';
-import { join, relative } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import { replaceFile } from '../../platform/files/replace-file.ts';
 import { syncThreadPosition } from '../../platform/thread-position.ts';
@@ -20,6 +20,7 @@ interface Version {
   readonly ctimeNs: bigint;
   readonly size: bigint;
   readonly isGone: boolean;
+  readonly isLink: boolean;
   /** When a walk first found it so. */
   readonly foundMs: number;
 }
@@ -53,8 +54,16 @@ export class ChangeList {
     const found = new Map<string, Version>();
     await new TimeSlice().runInSlices(this.#walk(this.#root, writer, found));
 
+    // Below a link, a host would show the files of its target.
+    const belowLinks = new Set<string>();
     for (const [path, last] of this.#versions) {
       if (found.has(path)) continue;
+      const folder = dirname(path);
+      if (found.get(folder)?.isLink === true || belowLinks.has(folder)) {
+        belowLinks.add(path);
+        continue;
+      }
+
       if (!last.isGone && writer === 'any host') lookUpAnew(nativePath(path));
       const gone = last.isGone ? last : { ...last, isGone: true, foundMs: this.#walkedMs };
       if (this.#isRecent(gone.foundMs)) found.set(path, gone);
@@ -77,13 +86,15 @@ export class ChangeList {
     for (const name of names) yield* this.#walk(`${path}/${name}`, writer, found);
   }
 
-  #versionOf(path: string, { ctimeNs, ctimeMs, size }: BigIntStats): Version {
+  #versionOf(path: string, stat: BigIntStats): Version {
+    const { ctimeNs, ctimeMs, size } = stat;
     const last = this.#versions.get(path);
     if (last?.isGone === false && last.ctimeNs === ctimeNs && last.size === size) return last;
 
     // The first walk, as after a restart, has nothing to compare with.
     const isOld = this.#versions.size === 0 && !this.#isRecent(Number(ctimeMs));
-    return { ctimeNs, size, isGone: false, foundMs: isOld ? 0 : this.#walkedMs };
+    const foundMs = isOld ? 0 : this.#walkedMs;
+    return { ctimeNs, size, isGone: false, isLink: stat.isSymbolicLink(), foundMs };
   }
 
   #isRecent(timeMs: number): boolean {

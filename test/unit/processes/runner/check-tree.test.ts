@@ -1,9 +1,17 @@
 /** The check of a tree on a cluster's machine. Caches are in `test/e2e/slurm.test.ts`. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { beforeEach, expect, it, onTestFinished } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { ClusterLaunch } from '../../../../src/processes/runner/cluster/launch.ts';
 import { LAUNCH_FILES } from '../../../../src/protocol/jobs/launch-files.ts';
 import type { RunnerRun } from '../../../../src/protocol/runner.ts';
@@ -45,29 +53,41 @@ function postdate(list: string, name: string): void {
   writeFileSync(list, changed.join('\n'));
 }
 
-it('a host that still shows an old version of a file runs nothing, and names the file', async () => {
-  const list = await changes.update('this host');
-  postdate(list, NAME);
-  expect(await launch(list)).toEqual({
-    outcome: { kind: 'spawn_failed', message: expect.stringContaining(`version of ${NAME} on`) },
-    stdout: '',
+// The check needs the `stat` of Linux.
+describe.runIf(process.platform === 'linux')('the check of a tree', () => {
+  it('a host that still shows an old version of a file runs nothing, and names the file', async () => {
+    const list = await changes.update('this host');
+    postdate(list, NAME);
+    expect(await launch(list)).toEqual({
+      outcome: { kind: 'spawn_failed', message: expect.stringContaining(`version of ${NAME} on`) },
+      stdout: '',
+    });
   });
-});
 
-it('a host runs a command although another job has changed the tree since it was listed', async () => {
-  await changes.update('this host');
-  rmSync(join(root, 'other'));
-  const list = await changes.update('any host');
-  rmSync(join(root, NAME));
-  await diskClockMovedOn(project);
-  writeFileSync(join(root, 'other'), 'made again');
-  expect((await launch(list)).stdout).toBe('ran\n');
-});
+  it('a host runs a command although another job has changed the tree since it was listed', async () => {
+    await changes.update('this host');
+    rmSync(join(root, 'other'));
+    const list = await changes.update('any host');
+    rmSync(join(root, NAME));
+    await diskClockMovedOn(project);
+    writeFileSync(join(root, 'other'), 'made again');
+    expect((await launch(list)).stdout).toBe('ran\n');
+  });
 
-it('a host checks only what has changed since its last command', async () => {
-  await launch(await changes.update('this host'));
-  writeFileSync(join(root, 'other'), 'edited');
-  const list = await changes.update('this host');
-  postdate(list, NAME);
-  expect((await launch(list)).stdout).toBe('ran\n');
+  it('a host checks only what has changed since its last command', async () => {
+    await launch(await changes.update('this host'));
+    writeFileSync(join(root, 'other'), 'edited');
+    const list = await changes.update('this host');
+    postdate(list, NAME);
+    expect((await launch(list)).stdout).toBe('ran\n');
+  });
+
+  it('a host runs a command after a folder was moved, and a link to it has taken its place', async () => {
+    mkdirSync(join(root, 'out', 'deep'), { recursive: true });
+    writeFileSync(join(root, 'out', 'deep', 'file'), '');
+    await changes.update('this host');
+    renameSync(join(root, 'out'), join(root, 'out.1'));
+    symlinkSync('out.1', join(root, 'out'));
+    expect((await launch(await changes.update('this host'))).stdout).toBe('ran\n');
+  });
 });
