@@ -8,6 +8,7 @@ import {
   MeshError,
   messageOf,
   ok,
+  sharedRuns,
 } from '../../util/index.ts';
 import type {
   CopiesBeside,
@@ -85,6 +86,11 @@ export class ExecutorOperations {
   /** The least recently used comes first. */
   readonly #servers = new Map<Tree, TreeServer>();
   protected readonly queue = new KeyedQueue();
+  /** The jobs of a batch that begin or end during one walk of their tree share the next. */
+  readonly #sharedWalks = {
+    'this host': sharedRuns((id) => this.#walkForChanges(id, 'this host')),
+    'any host': sharedRuns((id) => this.#walkForChanges(id, 'any host')),
+  };
 
   constructor(settings: ThreadSettings) {
     this.settings = settings;
@@ -224,7 +230,11 @@ export class ExecutorOperations {
   }
 
   /** See `ChangeList.update`. Only a node whose commands run on other hosts needs this. */
-  async listChanges(id: string, writer: Writer): Promise<string> {
+  listChanges(id: string, writer: Writer): Promise<string> {
+    return this.#sharedWalks[writer](id);
+  }
+
+  async #walkForChanges(id: string, writer: Writer): Promise<string> {
     const tree = this.treeOf(id);
     return this.queue.run(tree.id, () => this.#serverOf(tree).changeList.update(writer));
   }
