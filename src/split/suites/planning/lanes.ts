@@ -19,9 +19,9 @@ const WORK_SHARE_MIN = 0.2;
 const SAMPLE_UNITS_MIN = 8;
 /** The time that even an idle cluster is assumed to need to begin a part. */
 const CLUSTER_START_MS = 1000;
-/** A part that is this late in a queue is not counted on any more. */
+/** A part that is this late in a cluster's queue is not counted on any more. */
 const QUEUED_MS_MAX = 2000;
-/** The same for a part whose node is still getting files or installing dependencies. */
+/** The same for any other wait, as for a slot, for files or for dependencies. */
 const PREPARING_MS_MAX = 20_000;
 
 export class Lanes {
@@ -169,12 +169,13 @@ export class Lanes {
  * another call of the same command has borrowed, and without this node the call would have to run
  * whole.
  */
-function isStuck({ part, isHere, readyMs }: SuiteNode): boolean {
+function isStuck({ part, isHere, isCluster, readyMs }: SuiteNode): boolean {
   if (isHere || part === null || part.output.beganMs !== null) return false;
 
   const nowMs = performance.now();
   const lateInQueueMs = nowMs - Math.max(part.output.queuedMs ?? nowMs, readyMs);
-  return lateInQueueMs >= QUEUED_MS_MAX || nowMs - part.submittedMs >= PREPARING_MS_MAX;
+  const isLateInQueue = isCluster && lateInQueueMs >= QUEUED_MS_MAX;
+  return isLateInQueue || nowMs - part.submittedMs >= PREPARING_MS_MAX;
 }
 
 const doneCostMsOf = ({ done }: SuiteNode): number => sumOf(done, ({ costMs }) => costMs);
