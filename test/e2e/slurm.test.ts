@@ -308,11 +308,10 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
       const timer = setInterval(() => fs.readdirSync('${marks}').length === 4 && clearInterval(timer), 20);`;
     const files = ['a', 'b', 'c', 'd'].map((name) => [`${name}.test.js`, test] as const);
     const { root } = new TypedLine(mesh, 'suite', Object.fromEntries(files));
-    await desk().sees('an idle cluster', ({ nodes }) =>
-      nodes.some(({ name, cpu_percent: taken }) => name === 'hpc' && taken === 0),
-    );
 
-    await desk().must(['run', '--split', ...ON, '--', 'node', '--test'], { cwd: root });
+    await desk().must(['run', '--split', '--cpus', '2', ...ON, '--', 'node', '--test'], {
+      cwd: root,
+    });
 
     const places = readdirSync(marks).map((name) => readFileSync(join(marks, name), 'utf8'));
     expect(places.sort()).toEqual(['c1 2', 'c1 2', 'c2 2', 'c2 2']);

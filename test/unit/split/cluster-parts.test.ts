@@ -85,10 +85,13 @@ interface Cluster {
   readonly isOfEarlierRelease?: boolean;
   /** The units that fail there. */
   readonly fails?: readonly string[];
+  /** The user has ruled this machine out. */
+  readonly isOnlyNode?: boolean;
 }
 
 /** Runs the suite on a virtual clock. */
-async function play({ roomAtMs, newsMs = 0, isOfEarlierRelease = false, fails = [] }: Cluster) {
+async function play(cluster: Cluster) {
+  const { roomAtMs, newsMs = 0, isOfEarlierRelease = false, fails = [], isOnlyNode } = cluster;
   const beganMs = performance.now();
   const begunUnits: string[] = [];
   const jobs = new Map<string, { hasBegun: boolean; cancel: () => void }>();
@@ -132,7 +135,8 @@ async function play({ roomAtMs, newsMs = 0, isOfEarlierRelease = false, fails = 
     return { has_begun: jobs.get(job)?.hasBegun };
   });
 
-  const planned = planPassingSuite(IDS, nodesOf({ workers: 1 }), {
+  const nodes = nodesOf({ workers: 1 }).filter(({ isHere }) => !isHere || isOnlyNode !== true);
+  const planned = planPassingSuite(IDS, nodes, {
     costs_ms: IDS.map((id) => [id, UNIT_MS]),
   });
   const read: Suite['read'] = (files, ids) => {
@@ -205,6 +209,11 @@ describe('a split run beside a cluster', () => {
   it('a failure beside other parts in the same tree does not count', async () => {
     const { counted } = await play({ roomAtMs: 0, fails: IDS });
     expect(counted.cases.map(({ status }) => status)).toEqual(IDS.map(() => 'passed'));
+  });
+
+  it('such a failure is no verdict either if this machine is ruled out', async () => {
+    const { end } = await play({ roomAtMs: 0, fails: ['f3'], isOnlyNode: true });
+    expect(end).toEqual({ kind: 'no verdict', why: expect.stringContaining('beside other parts') });
   });
 });
 

@@ -234,6 +234,11 @@ export class Parts {
     const sifted = this.#doubts.sift(node, part.pieces, report);
     const dependence = this.#dependenceIn(reported, sifted);
     if (dependence !== undefined) return this.#endEarly({ kind: 'dependent', dependence });
+    // Another part may have used the same port or file, and the failure could not be tried here.
+    if (node.isShared && hasFailure(sifted.cases)) {
+      const why = `a test failed on ${node.name} beside other parts`;
+      return this.#endEarly({ kind: 'no verdict', why });
+    }
 
     this.#counted.add(reported, sifted);
     this.#doubts.learn(node, sifted.counted);
