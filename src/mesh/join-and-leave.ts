@@ -1,7 +1,6 @@
-import { rmSync } from 'node:fs';
 import { renewIdentity, type LoadedIdentity } from './identity/identity.ts';
 import { keepFormerIdentity } from './identity/former-identity.ts';
-import { loadRoster, saveRoster } from './identity/roster-file.ts';
+import { loadRoster, removeRoster, saveRoster } from './identity/roster-file.ts';
 import { createGenesis } from './identity/signatures.ts';
 import {
   countOf,
@@ -359,7 +358,7 @@ export class JoinAndLeave {
     // A node does not start with the roster of another key, but it does without any. So the roster
     // goes first, in case this process ends before the new one is written.
     const { home } = this.#options;
-    rmSync(home.trust, { force: true });
+    removeRoster(home.trust);
     this.#identity = await renewIdentity(home.identity, Date.now());
     this.#inviter = this.#newInviter();
     await this.#enterMesh(this.#makeAndStoreMeshOfOne(), port);

@@ -1,4 +1,5 @@
 // The roster (`trust.json`) has the signed statements that say who belongs to the mesh.
+import { rmSync } from 'node:fs';
 import { z } from 'zod';
 import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
 import {
@@ -75,6 +76,10 @@ export function saveRoster(
       error,
     );
   }
+}
+
+export function removeRoster(path: string): void {
+  rmSync(path, { force: true });
 }
 
 function corrupt(path: string, what: string, cause?: unknown): MeshError {
