@@ -72,6 +72,7 @@ class Rig {
       registry: this.registry,
       secrets: this.secrets,
       ...fakeNode({
+        home: { config: join(this.home, 'config.toml') },
         config: {
           sync: { ignored_bytes_max: 1e9, ignored_files_max: 1e5 },
           workspaces: {
