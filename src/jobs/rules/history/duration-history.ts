@@ -137,7 +137,10 @@ export class DurationHistory {
     for (const name of [key.exact, key.general]) this.#add(name, { node, seconds });
   }
 
-  /** Notes how long a successful run has kept this node busy, from the first long one on. */
+  /**
+   * Notes how long a successful run has kept this node busy. A command gets such a record only once
+   * one of its runs has been long.
+   */
   recordWork(key: CommandKey, { node, seconds }: Sample, busyShare: number): void {
     const workS = busyShare >= BUSY_SHARE_MIN ? seconds : 0;
     if (workS >= LONG_WORK_S || this.#runs.has(workKeyOf(key)))

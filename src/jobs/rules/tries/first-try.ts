@@ -83,7 +83,7 @@ export interface EndedTry {
   readonly attempt: number;
   /** As `outcomeOfChecks` gives it. */
   readonly outcome: Outcome;
-  /** What it has left of the time limit, which holds for both tries together. */
+  /** The time that remains for a second try, since both tries share one time limit. */
   readonly leftMs?: number;
   /** It has passed, but its products have not become the ones here. */
   readonly lacksProducts?: boolean;

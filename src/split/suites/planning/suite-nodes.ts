@@ -17,7 +17,7 @@ const CLUSTER_PART_MS_MIN = 2 * MS_PER_SECOND;
 export interface Part extends StartedPart {
   readonly pieces: readonly Piece[];
   readonly submittedMs: number;
-  /** When it was asked back, since it had waited too long for its node. */
+  /** When the part was asked back, since it had waited too long for its node. */
   reclaimedMs?: number;
 }
 

@@ -40,7 +40,7 @@ export class CtestArguments {
     return this.otherMode ?? this.#forCtest.find((word) => FOR_WHOLE_RUN.test(word));
   }
 
-  /** The number of the last `-j`; '' if it has none, and undefined without that option. */
+  /** The number after ctest's last `-j`. It is '' for a bare `-j`, and undefined without one. */
   get parallelLevel(): string | undefined {
     const found = this.#forCtest.join(' ').matchAll(/(?:^| )(?:-j|--parallel)[ =]?(\d*)/g);
     return [...found].at(-1)?.[1];
