@@ -21,7 +21,7 @@ const drainedFileContent = (): string =>
   `This node takes no new jobs of others. \`${cliCommand('undrain')}\` removes this file.\n`;
 
 export interface DrainControlOptions extends ThisNode {
-  readonly jobs: { readonly questions: Pick<PeerQuestions, 'ask'> };
+  readonly ask: PeerQuestions['ask'];
   readonly origin: Pick<Origin, 'countStrandedBy'>;
   readonly loadReporter: Pick<OwnLoad, 'reportLoad'>;
 }
@@ -99,7 +99,7 @@ export class DrainControl {
   }
 
   async #changeOther(id: NodeId, name: string, drain: boolean): Promise<boolean> {
-    const { mesh, self, jobs } = this.#options;
+    const { mesh, self, ask } = this.#options;
     const command = drain ? 'drain' : 'undrain';
     requireAdmin(mesh(), self(), `${command} another node`);
     const link = mesh().links.get(id);
@@ -112,7 +112,7 @@ export class DrainControl {
       throw new MeshError('protocol_mismatch', text);
     }
 
-    const answer = await jobs.questions.ask(id, { kind: 'drain', drain }, REQUEST_MS_MAX);
+    const answer = await ask(id, { kind: 'drain', drain }, REQUEST_MS_MAX);
     if (answer.kind === 'drain') return answer.changed;
 
     const isRefusal = answer.kind === 'error' && answer.code !== 'job_unreachable';
@@ -132,14 +132,12 @@ export class DrainControl {
    * left out.
    */
   async #countStranded(id: NodeId): Promise<number> {
-    const { mesh, jobs, origin } = this.#options;
+    const { mesh, ask, origin } = this.#options;
     const others = mesh().links.peers.filter(
       (peer) => peer.id !== id && peer.protocol >= DRAIN_PROTOCOL,
     );
     const answers = await Promise.all(
-      others.map((peer) =>
-        jobs.questions.ask(peer.id, { kind: 'stranded', node: id }, STRANDED_MS_MAX),
-      ),
+      others.map((peer) => ask(peer.id, { kind: 'stranded', node: id }, STRANDED_MS_MAX)),
     );
     const own = origin.countStrandedBy(id, nowMs());
     return answers.reduce(

@@ -61,8 +61,8 @@ export interface LocalProjectsOptions extends ThisNode {
   readonly files: CompatFiles & ProjectFiles & ExecutorFiles;
   readonly views: PathViews;
   readonly executor: Pick<Executor, 'holdsLease'>;
-  readonly originJobs: OriginForSync & Pick<OriginRecords, 'parentOf'>;
-  readonly executorJobs: Pick<ExecutorService, 'runningJobs' | 'post'>;
+  readonly originJobs: () => OriginForSync & Pick<OriginRecords, 'parentOf'>;
+  readonly executorJobs: () => Pick<ExecutorService, 'runningJobs' | 'post'>;
 }
 
 /** Connects the services of this node that sync project files, as an origin and as an executor. */
@@ -107,7 +107,7 @@ export class LocalProjects implements ProjectSync {
       secrets: this.secrets,
       conflictsFolder: home.conflicts,
       exec: options.config.exec,
-      isOpen: (job: JobId) => options.originJobs.isOpen(job),
+      isOpen: (job: JobId) => options.originJobs().isOpen(job),
       receiverOf: (node: NodeId) => this.#receiverOf(node),
     };
 
@@ -116,14 +116,14 @@ export class LocalProjects implements ProjectSync {
     const rounds = new RoundQueue({
       ...shared,
       projects,
-      tell: (job, text) => options.originJobs.showNotice(job, text),
+      tell: (job, text) => options.originJobs().showNotice(job, text),
     });
     this.rounds = rounds;
     this.temporary = new TemporaryProjects({ ...shared, projects });
     this.#liveRounds = new LiveRounds({
       ...shared,
       rounds,
-      isAboutToStart: (job) => options.originJobs.isAboutToStart(job),
+      isAboutToStart: (job) => options.originJobs().isAboutToStart(job),
     });
 
     const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
@@ -136,9 +136,9 @@ export class LocalProjects implements ProjectSync {
       projects,
       rounds,
       old: this.#oldStarts,
-      post: (input) => options.originJobs.post(input),
-      notify: (...news) => options.originJobs.noteSync(...news),
-      announce: (job, notice) => options.originJobs.announce(job, notice),
+      post: (input) => options.originJobs().post(input),
+      notify: (...news) => options.originJobs().noteSync(...news),
+      announce: (job, notice) => options.originJobs().announce(job, notice),
       pathForSubmitter: (job, path) => this.placeOfParent(job)?.fromTree(path) ?? path,
       onStarted: () => this.#liveRounds.wake(),
     });
@@ -146,7 +146,7 @@ export class LocalProjects implements ProjectSync {
       ...shared,
       projects,
       rounds,
-      isRunningCommands: () => options.executorJobs.runningJobs.length > 0,
+      isRunningCommands: () => options.executorJobs().runningJobs.length > 0,
     });
 
     this.preparer = new DependencyInstaller(shared);
@@ -158,7 +158,7 @@ export class LocalProjects implements ProjectSync {
       visible: [home.path, login.home],
       accountHome: login.home,
       holdsLease: (from, key) => options.executor.holdsLease(from, key, nowMs()),
-      post: (input) => options.executorJobs.post(input),
+      post: (input) => options.executorJobs().post(input),
     });
   }
 
@@ -195,7 +195,7 @@ export class LocalProjects implements ProjectSync {
    * submitted `job`.
    */
   placeOfParent(job: JobId): ProjectPlace | null {
-    const parent = this.#options.originJobs.parentOf(job);
+    const parent = this.#options.originJobs().parentOf(job);
     return parent === null ? null : this.placeIn(parent);
   }
 
@@ -398,7 +398,7 @@ export class LocalProjects implements ProjectSync {
     // Commands that install dependencies are not jobs, but they too need the folders that
     // `views.tidy` removes.
     const { executorJobs, views } = this.#options;
-    if (this.sessions.isIdle && executorJobs.runningJobs.length === 0) await views.tidy();
+    if (this.sessions.isIdle && executorJobs().runningJobs.length === 0) await views.tidy();
   }
 
   /**

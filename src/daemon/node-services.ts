@@ -44,6 +44,7 @@ import {
   MeshJobs,
   OriginService,
   type OriginServiceOptions,
+  type PeerQuestions,
   type PreparationContext,
   prepareJob,
   ToolSearch,
@@ -100,107 +101,160 @@ export interface NodeSetup extends Pick<ThisNode, Opened> {
   readonly startedWith: { readonly flags: readonly string[]; readonly detached: boolean };
 }
 
-/** All services of this node, in the order in which they are made. */
-export interface NodeServices extends NodeSetup, Omit<ThisNode, 'audit'> {
-  readonly daemon: { readonly isGoingDown: boolean };
-  readonly prepare: OriginServiceOptions['prepare'];
-  /** Has this node's facts and load. */
-  loadReporter: OwnLoad;
-  drain: DrainControl;
-  upgrades: UpgradeControl;
+/** What exists before the first service, and is given to all of them. */
+type Shared = NodeSetup & Omit<ThisNode, keyof NodeSetup>;
+
+/** The services of this node, in the order in which they are made. */
+export interface NodeServices extends Shared {
   /** Has this node's id and its mesh, which change when it joins or leaves one. */
-  joinAndLeave: JoinAndLeave;
-  runnerHost: RunnerHost;
-  jobLinks: JobLinks;
-  syncThread: SyncThread<CompatFiles>;
-  files: SyncThread<CompatFiles>['files'];
-  views: PathViews;
-  projects: LocalProjects;
-  environments: EnvironmentFilter;
+  readonly joinAndLeave: JoinAndLeave;
+  readonly runnerHost: RunnerHost;
+  /** The pure scheduler, whose decisions `originJobs` carries out. */
+  readonly origin: Origin;
+  /** The pure rules of slots and attempts, whose decisions `executorJobs` carries out. */
+  readonly executor: Executor;
+  /** Has this node's facts and load. */
+  readonly loadReporter: OwnLoad;
+  readonly drain: DrainControl;
+  readonly upgrades: UpgradeControl;
+  readonly syncThread: SyncThread<CompatFiles>;
+  readonly files: SyncThread<CompatFiles>['files'];
+  readonly views: PathViews;
+  readonly projects: LocalProjects;
+  readonly environments: EnvironmentFilter;
   /** Remembers where commands have passed, and where they have failed wrongly. */
-  track: TrackStore;
+  readonly track: TrackStore;
   /** Remembers the commands that proved to need this machine, so that they stay here. */
-  marks: CommandMarks;
-  ports: PortService;
-  /** The pure scheduler, and the service that carries out what it decides. */
-  origin: Origin;
-  originJobs: OriginService;
-  explain: ExplainService;
-  /** The pure rules of slots and attempts, and the service that carries out what they decide. */
-  executor: Executor;
-  attempts: AttemptJournal;
-  executorJobs: ExecutorService;
-  jobs: MeshJobs;
-  toolSearch: ToolSearch;
-  /**
-   * Why an origin may no longer reach into its jobs that run here, by ports or input; null if it
-   * may.
-   */
-  accessRefusal: (origin: NodeId) => string | null;
+  readonly marks: CommandMarks;
+  readonly ports: PortService;
+  readonly prepare: OriginServiceOptions['prepare'];
+  readonly originJobs: OriginService;
+  readonly explain: ExplainService;
+  readonly attempts: AttemptJournal;
+  readonly executorJobs: ExecutorService;
+  readonly jobs: MeshJobs;
+  readonly toolSearch: ToolSearch;
 }
 
+/** Returns all services. Only for callbacks, which run after `buildServices` has returned. */
+type Later = () => NodeServices;
+
 /**
- * Builds and connects the services of a node. They need each other, so each gets the same object,
- * and its options type names what it uses. A constructor, or a copy of that object, sees only the
- * services built earlier. A stored reference later sees all.
+ * Builds and connects the services of a node. Each is given the earlier services that it uses, so
+ * a wrong order does not compile. A service that is made later, it reaches only by a callback.
  */
-export function buildServices(setup: NodeSetup, daemon: NodeServices['daemon']): NodeServices {
+export function buildServices(
+  setup: NodeSetup,
+  daemon: { readonly isGoingDown: boolean },
+): NodeServices {
   const { home, log, user, launcher, random, history } = setup;
-  const shared = sharedByAll(setup, (): NodeServices => services);
-  const services = { ...setup, ...shared, daemon } as NodeServices;
+  const later: Later = () => services;
+  const node: Shared = { ...setup, ...sharedByAll(setup, later) };
 
-  services.loadReporter = new OwnLoad(services);
-  services.drain = new DrainControl(services);
-  services.upgrades = new UpgradeControl(services);
-  services.joinAndLeave = newJoinAndLeave(services);
-  services.runnerHost = new RunnerHost({
-    ...services,
-    onLost: (message) => services.executorJobs.runnerLost(message),
+  const joinAndLeave = newJoinAndLeave(node, later);
+  const runnerHost = new RunnerHost({
+    ...node,
+    onLost: (message) => later().executorJobs.runnerLost(message),
   });
-  services.jobLinks = new JobLinks(services, (from, message) =>
-    receiveJobMessage(services, from, message),
-  );
-
-  services.syncThread = newSyncThread(setup);
-  services.files = services.syncThread.files;
-  const madeList = join(home.workspaces, 'folders-made');
-  services.views = new PathViews({ user, madeList, elsewhere: launcher.elsewhere, log });
-  services.projects = new LocalProjects(services);
-
-  const { service: projects, secrets } = services.projects;
-  services.environments = new EnvironmentFilter({ ...services, projects, secrets });
-  services.track = new TrackStore({ ...services, projects });
-  services.marks = new CommandMarks({ ...services, projects });
-
-  services.accessRefusal = (origin) => steeringRefusal(services, origin, origin);
-  services.ports = newPortService(services);
+  const jobLinks = new JobLinks(node, (from, message) => receiveJobMessage(later(), from, message));
 
   const basis = { rules: TOOL_RULES, random, historyOf: history.of };
-  services.origin = newOrigin(services, basis);
-  services.originJobs = new OriginService({
-    ...services,
-    store: openJobStore(setup),
-    busyShareOf: (job) => services.executorJobs.memory.busyShareOf(job),
+  const origin = newOrigin(node, basis, later);
+  const executor = newExecutor(node, later);
+
+  const isDrained = (): boolean => later().drain.isDrained;
+  const loadReporter = new OwnLoad({ ...node, origin, executor, isDrained });
+  const ask: PeerQuestions['ask'] = (...question) => later().jobs.questions.ask(...question);
+  const drain = new DrainControl({ ...node, origin, loadReporter, ask });
+  const upgrades = new UpgradeControl({ ...node, ask });
+
+  const syncThread = newSyncThread(setup);
+  const { files } = syncThread;
+  const madeList = join(home.workspaces, 'folders-made');
+  const views = new PathViews({ user, madeList, elsewhere: launcher.elsewhere, log });
+  const projects = new LocalProjects({
+    ...node,
+    files,
+    views,
+    executor,
+    originJobs: () => later().originJobs,
+    executorJobs: () => later().executorJobs,
   });
-  services.explain = new ExplainService(services.origin, basis, services.originJobs.send);
 
-  services.executor = newExecutor(services);
-  services.attempts = openAttemptJournal(setup);
-  services.executorJobs = newExecutorService(services);
+  const { service, secrets } = projects;
+  const environments = new EnvironmentFilter({ ...node, projects: service, secrets });
+  const track = new TrackStore({ ...node, projects: service });
+  const marks = new CommandMarks({ ...node, projects: service, track });
 
-  services.jobs = new MeshJobs(services);
-  services.toolSearch = new ToolSearch(services, TOOL_RULES);
+  const accessRefusal = (from: NodeId): string | null => steeringRefusal(node, from, from);
+  const ports = newPortService(node, accessRefusal, later);
+
+  const prepare: NodeServices['prepare'] = async (job, spec, environment) => {
+    const prepared = await prepareJob(job, spec, preparationContext(later()), environment);
+    await later().toolSearch.askNodesThatLackTools(prepared.placement, spec.batch);
+    return prepared;
+  };
+  const originJobs = new OriginService({
+    ...node,
+    origin,
+    jobLinks,
+    projects,
+    environments,
+    track,
+    marks,
+    ports,
+    prepare,
+    store: openJobStore(setup),
+    busyShareOf: (job) => later().executorJobs.memory.busyShareOf(job),
+  });
+  const explain = new ExplainService(origin, basis, originJobs.send);
+
+  const attempts = openAttemptJournal(setup);
+  const checking = { ...node, daemon, drain };
+  const executorJobs = new ExecutorService({
+    ...node,
+    executor,
+    attempts,
+    jobLinks,
+    originJobs,
+    projects,
+    ports,
+    accessRefusal,
+    check: (from, reserve) => checkJob(checking, from, reserve, jobLinks.origin(from)),
+    workspaces: projects.sessions,
+  });
+
+  const answering = { originJobs, executorJobs, projects, loadReporter, drain, upgrades };
+  const jobs = new MeshJobs({ ...node, ...answering });
+  const toolSearch = new ToolSearch({ ...node, origin, jobs }, TOOL_RULES);
+
+  const services: NodeServices = {
+    ...node,
+    ...answering,
+    joinAndLeave,
+    runnerHost,
+    origin,
+    executor,
+    syncThread,
+    files,
+    views,
+    environments,
+    track,
+    marks,
+    ports,
+    prepare,
+    explain,
+    attempts,
+    jobs,
+    toolSearch,
+  };
   return services;
 }
 
-/** @param built returns the services, which do not exist yet when this is called */
-function sharedByAll(
-  { config, log }: NodeSetup,
-  built: () => NodeServices,
-): Omit<ThisNode, keyof NodeSetup> & Pick<NodeServices, 'prepare'> {
-  const self = (): NodeId => built().joinAndLeave.id;
-  const mesh = (): Mesh => built().joinAndLeave.mesh;
-  const facts = (): Facts => built().loadReporter.facts();
+function sharedByAll({ config, log }: NodeSetup, later: Later): Omit<ThisNode, keyof NodeSetup> {
+  const self = (): NodeId => later().joinAndLeave.id;
+  const mesh = (): Mesh => later().joinAndLeave.mesh;
+  const facts = (): Facts => later().loadReporter.facts();
   const factsOfNode = (id: NodeId): Facts | null =>
     id === self() ? facts() : (mesh().member(id)?.facts ?? null);
 
@@ -212,25 +266,20 @@ function sharedByAll(
     self,
     mesh,
     link: (id) => mesh().links.get(id),
-    runner: () => built().runnerHost.runner,
+    runner: () => later().runnerHost.runner,
     facts,
     factsOfNode,
     nameIfKnown: (id) => mesh().member(id)?.facts?.name ?? '',
     hasThisPlatform: (id) => sharePlatform(facts(), factsOfNode(id)),
-    prepare: async (job, spec, environment) => {
-      const prepared = await prepareJob(job, spec, preparationContext(built()), environment);
-      await built().toolSearch.askNodesThatLackTools(prepared.placement, spec.batch);
-      return prepared;
-    },
   };
 }
 
-function newJoinAndLeave(services: NodeServices): JoinAndLeave {
+function newJoinAndLeave(node: Shared, later: Later): JoinAndLeave {
   return new JoinAndLeave({
-    ...services,
-    startMesh: meshStarter(services),
+    ...node,
+    startMesh: meshStarter(later),
     settleDataLeftBehind: (purge, givesUpOnlyCopies) =>
-      settleDataLeftBehind(services, purge, givesUpOnlyCopies),
+      settleDataLeftBehind(later(), purge, givesUpOnlyCopies),
   });
 }
 
@@ -247,15 +296,21 @@ function newSyncThread(setup: NodeSetup): SyncThread<CompatFiles> {
   });
 }
 
-function newPortService(services: NodeServices): PortService {
+/** @param accessRefusal why an origin may no longer reach into its jobs here; null if it may */
+function newPortService(
+  node: Shared,
+  accessRefusal: (origin: NodeId) => string | null,
+  later: Later,
+): PortService {
   return new PortService({
-    ...services,
-    running: () => services.executorJobs.processTrees,
-    knownJob: (job) => knownJobOf(services, job),
+    ...node,
+    accessRefusal,
+    running: () => later().executorJobs.processTrees,
+    knownJob: (job) => knownJobOf(later(), job),
     shownCommand,
     ancestorsOf: (job) => {
-      const parent = services.originJobs.parentOf(job);
-      return parent === null ? [] : [parent, ...services.executor.ancestorsOf(parent)];
+      const parent = later().originJobs.parentOf(job);
+      return parent === null ? [] : [parent, ...later().executor.ancestorsOf(parent)];
     },
   });
 }
@@ -301,35 +356,35 @@ function preparationContext(services: NodeServices): PreparationContext {
   };
 }
 
-function newOrigin(services: NodeServices, basis: PlacementBasis): Origin {
-  const { timings, self, mesh, link, loadReporter } = services;
+function newOrigin(node: Shared, basis: PlacementBasis, later: Later): Origin {
+  const { timings, self, mesh, link, facts } = node;
   return new Origin({
     ...basis,
-    ancestorsOf: (job) => services.executor.ancestorsOf(job),
+    ancestorsOf: (job) => later().executor.ancestorsOf(job),
     timings,
-    nodes: () => nodeViews(mesh(), self(), loadReporter.facts(), loadReporter.load(), nowMs()),
+    nodes: () => nodeViews(mesh(), self(), facts(), later().loadReporter.load(), nowMs()),
     unseen: () => unseenMembers(mesh(), self()),
     settledAtMs: () => mesh().settledAtMs,
-    isMember: (node) => node === self() || mesh().trust.members.has(node),
-    heardAtMs: (node) => link(node)?.heardAtMs() ?? null,
-    rerunObstacle: (job) => services.originJobs.rerunObstacle(job),
-    endsWithClient: (job) => services.originJobs.endsWithClient(job),
-    longWaitMs: (job) => services.originJobs.longWaitMs(job),
-    returningJobs: () => services.originJobs.returningJobs,
+    isMember: (id) => id === self() || mesh().trust.members.has(id),
+    heardAtMs: (id) => link(id)?.heardAtMs() ?? null,
+    rerunObstacle: (job) => later().originJobs.rerunObstacle(job),
+    endsWithClient: (job) => later().originJobs.endsWithClient(job),
+    longWaitMs: (job) => later().originJobs.longWaitMs(job),
+    returningJobs: () => later().originJobs.returningJobs,
   });
 }
 
-function newExecutor(services: NodeServices): Executor {
-  const { config, timings, runner, loadReporter } = services;
+function newExecutor(node: Shared, later: Later): Executor {
+  const { config, timings, runner } = node;
   return new Executor({
-    ...services,
+    ...node,
     // `slots_changed` brings the number once the machine has been probed.
     slots: 0,
-    load: () => loadReporter.load(),
+    load: () => later().loadReporter.load(),
     instance: () => runner()?.instance ?? 'none',
     reconnectMs: timings.reconnectMs,
     share: { onBattery: config.share.on_battery, yieldToOwner: config.share.yield_to_owner },
-    memoryOf: (attempt) => services.executorJobs.memory.currentBytes(attempt),
+    memoryOf: (attempt) => later().executorJobs.memory.currentBytes(attempt),
   });
 }
 
@@ -341,14 +396,6 @@ function openAttemptJournal({ home, config: { jobs }, log }: NodeSetup): Attempt
     logBytesMax: jobs.output_max_bytes,
   };
   return AttemptJournal.open(home.executorJournal, bounds, log);
-}
-
-function newExecutorService(services: NodeServices): ExecutorService {
-  return new ExecutorService({
-    ...services,
-    check: (from, reserve) => checkJob(services, from, reserve, services.jobLinks.origin(from)),
-    workspaces: services.projects.sessions,
-  });
 }
 
 function receiveJobMessage(
@@ -364,9 +411,10 @@ function receiveJobMessage(
  * Returns a function that starts this node's `Mesh`, and ends the jobs that run here for
  * non-members.
  */
-function meshStarter(services: NodeServices): (seed: MeshSeed) => Promise<Mesh> {
+function meshStarter(later: Later): (seed: MeshSeed) => Promise<Mesh> {
   let previousOwnId: NodeId | null = null;
   return async (seed) => {
+    const services = later();
     const { self, loadReporter, originJobs } = services;
     const mesh = await Mesh.start(
       meshOptions(services, seed),

@@ -19,7 +19,7 @@ import type { ThisNode } from '../mesh/index.ts';
 export interface OwnLoadOptions extends ThisNode {
   readonly origin: Origin;
   readonly executor: Executor;
-  readonly drain: { readonly isDrained: boolean };
+  readonly isDrained: () => boolean;
 }
 
 const SAMPLE_MS = 1000;
@@ -115,7 +115,7 @@ export class OwnLoad {
   }
 
   load(): Load {
-    const { origin, executor, drain, launcher } = this.#options;
+    const { origin, executor, isDrained, launcher } = this.#options;
     const measured = this.#measureLoadAndDiskSpace();
     const { isMemoryShort: _, ...machine } = measured.machine;
     const usableMemory = executor.usableMemory(machine.memory_available_bytes);
@@ -128,7 +128,7 @@ export class OwnLoad {
       jobs_queued: origin.jobsQueued,
       slots_free: executor.slotsFree,
       overloaded: this.#isOverloaded(measured),
-      ...(drain.isDrained ? { draining: true } : {}),
+      ...(isDrained() ? { draining: true } : {}),
       ...(usableMemory === null ? {} : { memory_room_bytes: usableMemory }),
     });
   }
@@ -173,8 +173,8 @@ export class OwnLoad {
    * now.
    */
   reportLoad(): void {
-    const { mesh, executor, drain } = this.#options;
-    const slotsFree = drain.isDrained ? 0 : executor.slotsFreeFor(null, nowMs());
+    const { mesh, executor, isDrained } = this.#options;
+    const slotsFree = isDrained() ? 0 : executor.slotsFreeFor(null, nowMs());
     mesh().loadSampled({ ...this.load(), slots_free: slotsFree });
   }
 

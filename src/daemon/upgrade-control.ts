@@ -33,7 +33,7 @@ const PROGRAM_HASH_AT_START = programHash();
 const PENDING: UpgradeResult = { outcome: 'pending', message: '' };
 
 export interface UpgradeControlOptions extends ThisNode {
-  readonly jobs: { readonly questions: Pick<PeerQuestions, 'ask'> };
+  readonly ask: PeerQuestions['ask'];
   readonly runnerPath: string;
 }
 
@@ -72,7 +72,7 @@ export class UpgradeControl {
    * @throws MeshError if it is silent, or this node is no admin there
    */
   async send(to: NodeId, step: UpgradeStep): Promise<UpgradeResult> {
-    const { link, jobs, audit, self, mesh } = this.#node;
+    const { link, ask, audit, self, mesh } = this.#node;
     if ((link(to)?.protocol ?? 0) < UPGRADE_PROTOCOL)
       throw new MeshError('node_unreachable', 'it is not linked');
     if (step.step === 'install')
@@ -82,7 +82,7 @@ export class UpgradeControl {
         outcome: `sent to ${mesh().nameOf(to)} (${to})`,
       });
 
-    const answer = await jobs.questions.ask(to, { kind: 'upgrade', step }, STEP_MS_MAX);
+    const answer = await ask(to, { kind: 'upgrade', step }, STEP_MS_MAX);
     if (answer.kind === 'upgrade') return { outcome: answer.outcome, message: answer.message };
     throw answer.kind === 'error'
       ? errorOf(answer)

@@ -49,13 +49,9 @@ function rig(
       members: [...NAMES].map(([id, name]) => ({ id, facts: { name }, state: 'alive' })),
       links: { peers: links, get: (node: NodeId) => links.find(({ id }) => id === node) ?? null },
     }),
-    jobs: {
-      questions: {
-        ask: (node: NodeId, question: DrainQuestion) => {
-          asked.push(`${question.kind} ${NAMES.get(node)}`);
-          return Promise.resolve(answer(node, question));
-        },
-      },
+    ask: (node: NodeId, question: DrainQuestion) => {
+      asked.push(`${question.kind} ${NAMES.get(node)}`);
+      return Promise.resolve(answer(node, question));
     },
     origin: { countStrandedBy: () => 1 },
     loadReporter: { reportLoad: () => (loadReports += 1) },
