@@ -1,3 +1,6 @@
+// Lists the fields of a node's load in one table. The load's schema and type, the test for a change,
+// and the columns of `meshwork status` all derive from it.
+
 /**
  * A field of a node's load. By its `kind`, `loadSchema` sets its limits and `loadChangedMuch`
  * detects a change.
