@@ -16,7 +16,7 @@ import {
   systemCodeOf,
   withoutShims,
 } from '../util/index.ts';
-import { eventWithKinds, responseWithKinds } from '../compat/earlier-sentences.ts';
+import { responseWithKinds } from '../compat/earlier-sentences.ts';
 import { FrameSocket } from '../processes/frame-socket.ts';
 import { withoutJobServer } from '../protocol/jobs/inherited-variables.ts';
 import { fileFault } from '../platform/files/file-fault.ts';
@@ -131,8 +131,7 @@ export class ApiConnection {
       this.canReconnect = message.comes_back;
       if (message.comes_back) this.#lastHandledId = message.last_request ?? Infinity;
     } else if (message.t === 'event') {
-      const event = this.#hello.kinds === true ? message.event : eventWithKinds(message.event);
-      this.#pending.contextOf(message.id)?.onEvent(event);
+      this.#pending.contextOf(message.id)?.onEvent(message.event);
     } else {
       this.#onResponse(message);
     }

@@ -3,21 +3,12 @@
 // to the records that their releases have stored, and to what their daemons answer a newer client.
 // The texts here are theirs, and never change. Clients load this file, so it imports nothing else of
 // `compat`, and nothing of `sync`.
-import type {
-  ApiErrorBody,
-  ApiResponse,
-  ApiResults,
-  ExplainReport,
-  GroupEvent,
-  JobEvent,
-  RunObject,
-} from '../protocol/control-reports.ts';
+import type { ApiErrorBody, ApiResponse, ApiResults } from '../protocol/control-reports.ts';
 import type { ApiMethod } from '../protocol/control-requests.ts';
 import type { QueryMessage } from '../protocol/jobs/job-query.ts';
-import type { JobError, JobRecord, NoticeFacts } from '../protocol/jobs/job-record.ts';
+import type { JobError, JobRecord } from '../protocol/jobs/job-record.ts';
 import type { JobMessage, Reason } from '../protocol/jobs/jobs.ts';
 import type { TreeMessage } from '../protocol/sync/tree-session.ts';
-import { namesOf } from '../util/index.ts';
 
 const FIRST_PROTOCOL_WITH_KINDS = 6;
 
@@ -30,9 +21,6 @@ const TUNNEL_END = 'back to this machine while the command runs';
 const DIFFERING_PACKAGES_START = 'dependencies there, made by';
 const LOG_SIZE = / has (\d+) bytes?;/;
 const PORT_NOTICE = /^localhost:|is not open here|opens no port/;
-const NAMES_THAT_STAY = /^(.+?)(?: and \d+ more)? stays? on /;
-const OMITTED_NOTICES = /^and ([1-9]\d*) more notices$/;
-const STAYS_HERE = ', but stays here because ';
 const MISSING_TOOL = /^has no (.+), which the command runs$/s;
 const BEGINS_WITH_VERB =
   /^(?:has|is|was|runs|takes|lacks|lets|gives|needs|speaks|said|does|did|could|cannot|can't) /;
@@ -41,7 +29,7 @@ const CODES_OF_BOTH_GRAMMARS: readonly Reason['code'][] = ['files', 'cwd_missing
 const VIOLATION = 'protocol violation';
 
 export const recordWithKinds = (record: JobRecord): JobRecord =>
-  withNoticeFacts(withErrorKind(record), record.job);
+  withRemedies(withErrorKind(record));
 
 function withErrorKind(record: JobRecord): JobRecord {
   const { error } = record;
@@ -62,30 +50,15 @@ function kindOfError(
   return message.startsWith(MISSING_CHANGES_START) ? 'changes_missing' : undefined;
 }
 
-function withNoticeFacts<Result extends JobRecord | RunObject>(
-  result: Result,
-  job: string,
-): Result {
-  if (result.notice_facts !== undefined) return result;
-  const { notices, changes } = result;
-  const facts: NoticeFacts = {};
+function withRemedies(record: JobRecord): JobRecord {
+  if (record.notice_facts !== undefined) return record;
+  const { job, notices } = record;
 
   const remedies = notices.filter(
     (text) => text.includes(`apply ${job}`) || text.includes(`wait ${job}`),
   );
-  if (remedies.length > 0) facts.remedies = remedies;
-
-  const names = notices.flatMap((text) => NAMES_THAT_STAY.exec(text)?.[1]?.split(', ') ?? []);
-  const explained = changes?.left_there.filter(({ path }) => names.includes(namesOf([path]))) ?? [];
-  if (explained.length > 0) facts.explained_paths = explained.map(({ path }) => path);
-
-  const omitted = OMITTED_NOTICES.exec(notices.at(-1) ?? '')?.[1];
-  if (omitted !== undefined) facts.omitted = Number(omitted);
-
-  return Object.keys(facts).length === 0 ? result : { ...result, notice_facts: facts };
+  return remedies.length === 0 ? record : { ...record, notice_facts: { remedies } };
 }
-
-const runWithKinds = (run: RunObject): RunObject => withNoticeFacts(run, run.job_id);
 
 export function queryMessageWithKinds(message: QueryMessage, protocol: number): QueryMessage {
   if (protocol >= FIRST_PROTOCOL_WITH_KINDS || message.t !== 'query.answer') return message;
@@ -110,17 +83,10 @@ export function responseWithKinds(response: ApiResponse, method: ApiMethod): Api
   return { ...response, error: { ...response.error, ...logSizeIn(response.error) } };
 }
 
-/** Like `responseWithKinds`. The results of a group's items come as events. */
-export function eventWithKinds(event: JobEvent | GroupEvent): JobEvent | GroupEvent {
-  return event.kind === 'item' ? { ...event, run: runWithKinds(event.run) } : event;
-}
-
 function resultWithKinds(result: unknown, method: ApiMethod): unknown {
   // The casts are safe: the daemon is this user's own, and each method has its kind of result.
   if (method === 'job') return withPortNotice(recordWithKinds(result as ApiResults['job']));
   if (method === 'wait') return recordWithKinds(result as ApiResults['wait']);
-  if (method === 'submit' || method === 'attach') return runWithKinds(result as RunObject);
-  if (method === 'explain') return withWhatKeepsHere(result as ExplainReport);
   if (method === 'jobs') {
     const report = result as ApiResults['jobs'];
     return { ...report, jobs: report.jobs.map(recordWithKinds) };
@@ -135,15 +101,6 @@ function resultWithKinds(result: unknown, method: ApiMethod): unknown {
 function withPortNotice(record: JobRecord): JobRecord {
   const notice = record.notices.find((text) => PORT_NOTICE.test(text));
   return notice === undefined ? record : { ...record, port_notice: notice };
-}
-
-/** Finds the reason that the route quotes by its first sentence: other words may follow that. */
-function withWhatKeepsHere(report: ExplainReport): ExplainReport {
-  const reasons = report.rejected.flatMap((node) => node.reasons);
-  const quoted = reasons.find(({ text }) =>
-    report.route.includes(STAYS_HERE + text.split('. ')[0]),
-  );
-  return quoted === undefined ? report : { ...report, kept_here_by: quoted.text };
 }
 
 export function jobMessageWithKinds(message: JobMessage, protocol: number): JobMessage {

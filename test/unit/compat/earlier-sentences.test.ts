@@ -1,16 +1,13 @@
 import { expect, test } from 'vitest';
 import {
-  eventWithKinds,
   jobMessageWithKinds,
   queryMessageWithKinds,
   recordWithKinds,
   responseWithKinds,
   treeMessageWithKinds,
 } from '../../../src/compat/earlier-sentences.ts';
-import { runObjectOf } from '../../../src/jobs/rules/run-object.ts';
 import type { QueryMessage } from '../../../src/protocol/jobs/job-query.ts';
 import type { JobMessage } from '../../../src/protocol/jobs/jobs.ts';
-import { NO_CHANGES } from '../../../src/protocol/sync/changes.ts';
 import type { TreeMessage } from '../../../src/protocol/sync/tree-session.ts';
 import { makeJobId } from '../../../src/util/ids.ts';
 import { jobRecord } from '../../fixtures/job-record.ts';
@@ -126,51 +123,13 @@ test('the notice of an earlier node on differing packages is recognised', () => 
   });
 });
 
-const leftThere = (...paths: string[]) => ({
-  ...NO_CHANGES,
-  left_there: paths.map((path) => ({ path, files: 1, bytes: 1 })),
-});
-
 test.each([
   { notice: held(JOB), facts: { remedies: [held(JOB)] } },
   { notice: held(OTHER_JOB), facts: undefined },
-  { notice: 'a, b and 2 more stay on tower for now', facts: { explained_paths: ['a', 'b'] } },
-  { notice: 'and 7 more notices', facts: { omitted: 7 } },
 ])('the facts of the earlier notice $notice are found', ({ notice, facts }) => {
-  const record = jobRecord({ job: JOB, notices: [notice], changes: leftThere('a', 'b', 'c') });
+  const record = jobRecord({ job: JOB, notices: [notice] });
 
   expect(recordWithKinds(record).notice_facts).toEqual(facts);
-});
-
-const RUN_WITH_REMEDY = runObjectOf(jobRecord({ job: JOB, notices: [held(JOB)] }));
-
-test.each(['submit', 'attach'] as const)(
-  "an earlier daemon's answer to %s gets the facts of its notices",
-  (method) => {
-    const response = { t: 'response', id: 1, ok: true, result: RUN_WITH_REMEDY } as const;
-
-    expect(responseWithKinds(response, method)).toMatchObject({
-      result: { notice_facts: { remedies: [held(JOB)] } },
-    });
-  },
-);
-
-test("an earlier daemon's result of an item gets the facts of its notices", () => {
-  expect(eventWithKinds({ kind: 'item', index: 0, run: RUN_WITH_REMEDY })).toMatchObject({
-    run: { notice_facts: { remedies: [held(JOB)] } },
-  });
-});
-
-test("an earlier daemon's answer to explain tells which reason keeps the command here", () => {
-  const text = 'data is too large. Leave it out';
-  const result = {
-    route: `here: \`make\` is heavy, but stays here because ${text}`,
-    rejected: [{ reasons: [{ text: 'is full' }, { text }] }],
-  };
-
-  expect(responseWithKinds({ t: 'response', id: 1, ok: true, result }, 'explain')).toMatchObject({
-    result: { kept_here_by: text },
-  });
 });
 
 test.each([
