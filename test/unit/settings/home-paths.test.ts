@@ -1,16 +1,7 @@
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
-import { connect, createServer } from 'node:net';
+import { chmodSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it, type TestContext } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { ensureHome } from '../../../src/settings/ensure-home.ts';
 import { homeAt, resolveHome } from '../../../src/settings/home-paths.ts';
 import { removeHome } from '../../../src/settings/remove-home.ts';
@@ -150,79 +141,18 @@ describe('MESHWORK_HOME', () => {
   );
 });
 
-const listenAt = (address: string) =>
-  new Promise<ReturnType<typeof createServer>>((resolve, reject) => {
-    const server = createServer((socket) => socket.end('hello'));
-    server.once('error', reject);
-    server.listen(address, () => resolve(server));
-  });
-const readFrom = (address: string) =>
-  new Promise<string>((resolve, reject) => {
-    let text = '';
-    const socket = connect(address);
-    socket.on('data', (chunk) => (text += String(chunk)));
-    socket.once('error', reject);
-    socket.once('close', () => resolve(text));
-  });
-
-const long = (root: string): string => join(root, 'a'.repeat(100), 'é'.repeat(20), 'control.sock');
-
 describe('socketAddress', () => {
   it('socketAddress is the path itself where that fits', () => {
     const longest = `/${'x'.repeat(SOCKET_PATH_BYTES_MAX - 1)}`;
     expect(socketAddress(longest)).toBe(longest);
   });
 
-  /** A socket's path that is too long, in a folder that exists. */
-  function longPathOnLinux(context: TestContext): string {
-    if (process.platform !== 'linux') context.skip('only Linux has /proc/self/fd');
-    const path = long(folder());
-    mkdirSync(join(path, '..'), { recursive: true });
-    return path;
-  }
-
-  const close = (server: ReturnType<typeof createServer>) =>
-    new Promise((resolve) => server.close(resolve));
-
-  it('socketAddress reaches a socket whose path is too long, on Linux', async (context) => {
-    const path = longPathOnLinux(context);
-    const server = await listenAt(socketAddress(path));
-    expect(statSync(path).isSocket()).toBe(true);
-    expect(await readFrom(socketAddress(path))).toBe('hello');
-    await close(server);
-  });
-
-  it('socketAddress is the same each time for a path that is too long', (context) => {
-    const path = longPathOnLinux(context);
-    expect(socketAddress(path)).toBe(socketAddress(path));
-  });
-
-  it('a socket whose path is too long is removed when its server closes', async (context) => {
-    const path = longPathOnLinux(context);
-    await close(await listenAt(socketAddress(path)));
-    expect(() => statSync(path)).toThrow('ENOENT');
-  });
-
-  it('socketAddress leads into the new folder if the old one was removed and made again', async (context) => {
-    const path = longPathOnLinux(context);
-    socketAddress(path);
-    rmSync(join(path, '..'), { recursive: true });
-    mkdirSync(join(path, '..'), { recursive: true });
-
-    const server = await listenAt(socketAddress(path));
-    expect(statSync(path).isSocket()).toBe(true);
-    await close(server);
-  });
-
-  it('socketAddress is an error for a long path whose folder is not there', () => {
-    const code = process.platform === 'linux' ? 'daemon_not_running' : 'limit';
-    expect(() => socketAddress(long(folder()))).toThrow(expect.objectContaining({ code }));
-  });
-
-  it('socketAddress is an error for a socket whose own name is too long', (context) => {
-    if (process.platform !== 'linux') return context.skip('only Linux takes long folders');
-    expect(() => socketAddress(join(folder(), 'x'.repeat(150)))).toThrow(
-      expect.objectContaining({ code: 'limit' }),
+  it('socketAddress says that no daemon can run at a path that is too long', () => {
+    expect(() => socketAddress(`/${'é'.repeat(SOCKET_PATH_BYTES_MAX - 1)}`)).toThrow(
+      expect.objectContaining({
+        code: 'daemon_not_running',
+        message: expect.stringContaining('Give a shorter folder'),
+      }),
     );
   });
 });
