@@ -403,7 +403,7 @@ export class Mesh {
     discovery?.start(announcement, {
       onHint: (hint) => this.#onHint(hint),
       onGone: (id) => this.nearby.forget(id),
-      onState: (state) => this.#noteDiscoveryState(state),
+      onState: (state) => (this.#discoveryState = state),
     });
   }
 
@@ -416,13 +416,6 @@ export class Mesh {
     const claimed = hint.claimedId as NodeId;
     if (this.trust.members.has(claimed)) this.links.want(claimed, [hint]);
     else this.nearby.add(hint, nowMs());
-  }
-
-  #noteDiscoveryState(state: DiscoveryState): void {
-    const was = this.#discoveryState;
-    this.#discoveryState = state;
-    if (state.kind === 'failed') this.#options.log.warn('mDNS failed', { message: state.message });
-    else if (was.kind !== state.kind) this.#options.log.info('mDNS', { state: state.kind });
   }
 
   #trustIn(peer: NodeId): Trust {

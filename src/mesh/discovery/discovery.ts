@@ -1,5 +1,5 @@
 import { Worker } from 'node:worker_threads';
-import { assert, HOUR_MS, type Logger, messageOf, MS_PER_SECOND } from '../../util/index.ts';
+import { assert, type Logger, messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import type { Announcement, DiscoveryHandlers, DiscoveryState } from './discovery-interface.ts';
 import { fromThreadSchema, MESSAGE_CHARS_MAX, type ToThread } from './worker-messages.ts';
 import { waitUpTo } from '../../platform/pause.ts';
@@ -13,6 +13,8 @@ const TIMING = {
   stopMsMax: 1500,
 };
 const UNANSWERED_PINGS_MAX = 2;
+/** Each restart waits longer than the last, so a thread that keeps failing has at most ten an hour. */
+const RESTART_BACKOFF = { factor: 4, msMax: 600 * MS_PER_SECOND };
 /**
  * Heap limits of the mDNS thread, enough for a busy network. If it needs more, the thread ends, not
  * the daemon.
@@ -35,7 +37,7 @@ export class Discovery {
   readonly #workerUrl: URL;
   readonly #log: Logger;
   readonly #timing: typeof TIMING;
-  readonly #restarts: RestartBudget;
+  #nextRestartMs: number;
   #started: { readonly announcement: Announcement; readonly handlers: DiscoveryHandlers } | null =
     null;
   #thread: Worker | null = null;
@@ -48,7 +50,7 @@ export class Discovery {
     this.#workerUrl = options.workerUrl;
     this.#log = options.log;
     this.#timing = { ...TIMING, ...options.timing };
-    this.#restarts = new RestartBudget(this.#timing.firstRestartMs);
+    this.#nextRestartMs = this.#timing.firstRestartMs;
   }
 
   start(announcement: Announcement, handlers: DiscoveryHandlers): void {
@@ -173,8 +175,9 @@ export class Discovery {
   }
 
   #scheduleRestart(reason: string): void {
-    const delayMs = this.#restarts.next(performance.now(), Math.random());
-    this.#log.debug('mdns: will be started again', { restart_ms: Math.round(delayMs) });
+    const delayMs = this.#nextRestartMs;
+    this.#nextRestartMs = Math.min(delayMs * RESTART_BACKOFF.factor, RESTART_BACKOFF.msMax);
+    this.#log.debug('mdns: will be started again', { restart_ms: delayMs });
     this.#setState({ kind: 'failed', message: reason.slice(0, MESSAGE_CHARS_MAX) });
     this.#setTimer(delayMs, () => this.#startThread());
   }
@@ -208,38 +211,4 @@ function newThread(url: URL, announcement: Announcement): Worker {
     env: {},
     execArgv: [],
   });
-}
-
-export const RESTARTS_PER_HOUR_MAX = 10;
-const BACKOFF_MS_MAX = 60 * MS_PER_SECOND;
-
-/**
- * Decides how long to wait before a restart: longer after several in an hour, with at most
- * RESTARTS_PER_HOUR_MAX.
- */
-export class RestartBudget {
-  readonly #firstDelayMs: number;
-  #restartTimesMs: number[] = [];
-
-  constructor(firstDelayMs: number) {
-    this.#firstDelayMs = firstDelayMs;
-  }
-
-  /**
-   * @param random in [0, 1)
-   * @returns the delay in milliseconds; a restart at that time is counted
-   */
-  next(nowMs: number, random: number): number {
-    this.#restartTimesMs = this.#restartTimesMs.filter((atMs) => nowMs - atMs < HOUR_MS);
-    const recentCount = this.#restartTimesMs.length;
-    const backoffMs = Math.min(this.#firstDelayMs * 2 ** recentCount, BACKOFF_MS_MAX);
-    const jitter = 0.5 + random;
-
-    const firstOfFullHourMs = this.#restartTimesMs.at(-RESTARTS_PER_HOUR_MAX);
-    const untilAllowedMs =
-      firstOfFullHourMs === undefined ? 0 : firstOfFullHourMs + HOUR_MS - nowMs;
-    const delayMs = Math.max(backoffMs * jitter, untilAllowedMs);
-    this.#restartTimesMs.push(nowMs + delayMs);
-    return delayMs;
-  }
 }

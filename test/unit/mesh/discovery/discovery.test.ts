@@ -2,11 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import {
-  Discovery,
-  RESTARTS_PER_HOUR_MAX,
-  RestartBudget,
-} from '../../../../src/mesh/discovery/discovery.ts';
+import { Discovery } from '../../../../src/mesh/discovery/discovery.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import type {
   DiscoveryState,
@@ -169,29 +165,5 @@ describe('Discovery', () => {
     );
     await vi.waitFor(() => expect(messageOf(states.at(-1))).toBe('eth0: port 5353 is held'), POLL);
     expect(states).toHaveLength(2);
-  });
-});
-
-describe('RestartBudget', () => {
-  it('RestartBudget doubles its delay, and scales it by 0.5 plus a random share', () => {
-    const firstDelayMs = 1000;
-    const random = { lowest: 0, middle: 0.5 };
-    const budget = new RestartBudget(firstDelayMs);
-    expect(budget.next(0, random.lowest)).toBe(firstDelayMs / 2);
-    expect(budget.next(1000, random.middle)).toBe(2 * firstDelayMs);
-  });
-
-  it('RestartBudget allows a bounded number of restarts in an hour', () => {
-    const budget = new RestartBudget(1000);
-    let nowMs = 0;
-    const restarts: number[] = [];
-    for (let n = 0; n < 100; n++) {
-      nowMs += budget.next(nowMs, 0.5);
-      restarts.push(nowMs);
-    }
-    for (const atMs of restarts) {
-      const inHour = restarts.filter((other) => other >= atMs && other < atMs + 3_600_000);
-      expect(inHour.length).toBeLessThanOrEqual(RESTARTS_PER_HOUR_MAX);
-    }
   });
 });
