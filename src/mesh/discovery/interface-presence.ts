@@ -17,16 +17,6 @@ const SERVICE_NAME = '_meshwork._tcp.local';
  */
 const EARLY_WAIT_MS_MAX = 10 * MS_PER_SECOND;
 /**
- * Our query is left out if another node asked this recently: answers reach everybody (RFC 6762
- * §7.3).
- */
-const QUESTION_FRESH_MS = 10 * MS_PER_SECOND;
-/**
- * Offset of the answer count in a DNS header. A query lists the answers its sender knows; nobody
- * repeats those.
- */
-const KNOWN_ANSWERS_AT = 6;
-/**
  * Multicast echoes our own queries. If no packet arrives after more than this many, multicast seems
  * blocked.
  */
@@ -103,8 +93,6 @@ export class InterfacePresence {
   isNoRoute = false;
   #hasReceived = false;
   #unechoedQueries = 0;
-  #foreignQueryMs = Number.NEGATIVE_INFINITY;
-  #skippedLastQuery = false;
   readonly #timers: NodeJS.Timeout[] = [];
 
   constructor(options: PresenceOptions) {
@@ -157,17 +145,9 @@ export class InterfacePresence {
     );
   }
 
-  /**
-   * Sends a query if one is due. Skips it if another node has just asked, but never skips two in a
-   * row.
-   */
   queryIfDue(): void {
-    const nowMs = performance.now();
-    if (this.#isClosed || !this.#isReady || !this.#options.schedule.isDue(nowMs)) return;
-    const shouldSkip = !this.#skippedLastQuery && nowMs - this.#foreignQueryMs < QUESTION_FRESH_MS;
-    this.#skippedLastQuery = shouldSkip;
-    if (shouldSkip) this.#scheduleNextQuery();
-    else this.#query();
+    if (this.#isClosed || !this.#isReady) return;
+    if (this.#options.schedule.isDue(performance.now())) this.#query();
   }
 
   /** @param saysGoodbye false leaves the node announced, as when only the socket is replaced */
@@ -240,12 +220,9 @@ export class InterfacePresence {
     if (names.length > 0) this.#options.onGoodbye(names);
   }
 
-  /**
-   * Whether the library may get a packet. Also notes that multicast works, and which queries others
-   * have sent.
-   */
+  /** Whether the library may get a packet. Also notes that multicast works. */
   #admits(datagram: Buffer, source: string): boolean {
-    const { gate, isForeignSource, lan } = this.#options;
+    const { gate, isForeignSource } = this.#options;
     if (this.#isClosed || isForeignSource(source)) return false;
 
     this.#unechoedQueries = 0;
@@ -256,9 +233,6 @@ export class InterfacePresence {
 
     const { kind } = gate.check(datagram, source, performance.now());
     if (kind === 'excess') this.#options.onExcess();
-    const isForeignQuery = kind === 'query' && !lan.addresses.includes(source);
-    const asksForAllAnswers = isForeignQuery && datagram.readUInt16BE(KNOWN_ANSWERS_AT) === 0;
-    if (asksForAllAnswers) this.#foreignQueryMs = performance.now();
     return kind === 'query' || kind === 'response';
   }
 
@@ -291,10 +265,7 @@ export class InterfacePresence {
     });
   }
 
-  /**
-   * Begins the wait for the next query, after one was sent or left out. Sets a timer if the wait is
-   * short.
-   */
+  /** Begins the wait for the next query. Sets a timer if the wait is short. */
   #scheduleNextQuery(): void {
     const { schedule } = this.#options;
     schedule.noteQuery(performance.now());
