@@ -21,7 +21,7 @@ const MAY_TOUCH: Record<string, string> = {
   'descriptors, terminals and control groups': `processes/control-group* processes/pipe-pool
     platform/files/descriptors processes/spawn processes/terminal processes/terminal-keys`,
   'the system, and the account that runs commands': `platform/process-table platform/system/* platform/run-program platform/machine/cgroup
-    platform/machine/facts-file platform/machine/hardware platform/machine/listening-ports platform/machine/load
+    platform/machine/hardware platform/machine/listening-ports platform/machine/load
     platform/machine/login-environment platform/machine/exec-user platform/machine/system-probe jobs/origin/sent-environment`,
   'the package that runs': 'client/program-folder',
   'the current directory, for fronts only': 'platform/files/current-folder',
@@ -33,7 +33,7 @@ const LENT: Record<string, string> = {
   readSettingsFile: 'settings/*',
   '(?:read|write)JsonFile(?:Async)?': `platform/files/json-file split/history mesh/identity/* mesh/stored-state jobs/origin/history/history-file jobs/origin/journal/variable-files
     sync/origin/project-registry sync/origin/secret-decisions sync/origin/tree-jobs compat/executors/* client/system-service
-    jobs/origin/history/command-marks jobs/origin/history/track-store settings/network-wish`,
+    jobs/origin/history/command-marks jobs/origin/history/track-store settings/network-wish platform/machine/facts-file`,
   'lstatOrNull|statOrNull|readBytes|readByteText|resolveLinks':
     'sync/files/* sync/executor/preparation',
 };

@@ -1,9 +1,9 @@
 // MESHWORK_FACTS_FILE: a file whose values override the detected facts and load of this machine,
 // mostly for tests.
 import { isDeepStrictEqual } from 'node:util';
-import { readFileSync, statSync } from 'node:fs';
 import { z } from 'zod';
-import { type Logger, MeshError, messageOf, systemCodeOf } from '../../util/index.ts';
+import { type Logger, MeshError, messageOf } from '../../util/index.ts';
+import { readJsonFile } from '../files/json-file.ts';
 import type { DetectedFacts, MeasuredLoad } from './machine-interface.ts';
 import { factsSchema, loadSchema } from '../../protocol/mesh/facts.ts';
 
@@ -89,36 +89,10 @@ export function overrideLoad(
 }
 
 function readOverrides(path: string): FactsOverrides {
-  const badFacts = (what: string, cause?: unknown): MeshError =>
-    new MeshError(
-      'bad_config',
-      `MESHWORK_FACTS_FILE ${path} ${what}. Correct the file or unset the variable.`,
-      cause,
-    );
-  let json: unknown;
-  try {
-    if (statSync(path).size <= FACTS_FILE_BYTES_MAX) json = JSON.parse(readFileSync(path, 'utf8'));
-  } catch (error) {
-    const what = error instanceof SyntaxError ? 'is not JSON' : 'cannot be read';
-    throw badFacts(`${what} (${systemCodeOf(error) || messageOf(error)})`, error);
-  }
-  if (json === undefined) throw badFacts(`is larger than ${FACTS_FILE_BYTES_MAX} bytes`);
-  const parsed = overridesSchema.safeParse(json);
-  if (!parsed.success) throw badFacts(faultIn(parsed.error, json));
-  return parsed.data;
-}
+  const read = readJsonFile(path, overridesSchema, FACTS_FILE_BYTES_MAX);
+  if (read.ok && read.value !== null) return read.value;
 
-function kindOf(json: unknown): string {
-  if (json === null) return 'null';
-  return Array.isArray(json) ? 'a list' : typeof json;
-}
-
-function faultIn(error: z.ZodError, json: unknown): string {
-  const issue = error.issues[0];
-  if (issue === undefined) return 'is not valid';
-  const keysHint = `keys are ${Object.keys(overridesSchema.shape).join(', ')}`;
-  if (issue.code === 'unrecognized_keys' && issue.path.length === 0)
-    return `has the unknown key "${issue.keys[0] ?? ''}"; ${keysHint}`;
-  if (issue.path.length === 0) return `holds ${kindOf(json)}, not an object; ${keysHint}`;
-  return `has a bad value at "${issue.path.join('.')}": ${issue.message}`;
+  const what = read.ok ? 'does not exist' : read.error.what;
+  const text = `MESHWORK_FACTS_FILE ${path} ${what}. Correct the file or unset the variable.`;
+  throw new MeshError('bad_config', text);
 }

@@ -87,8 +87,8 @@ describe('MESHWORK_FACTS_FILE', () => {
     ['{"cpus": 4}', '"cpus"'],
     ['{"os": "macos"}', '"os"'],
     ['{"tools": {"git": 2}}', 'tools.git'],
-    ['[]', 'a list'],
-    ['null', 'holds null'],
+    ['[]', 'expected object'],
+    ['null', 'expected object'],
     ['{"os": ', 'not JSON'],
     ['', 'not JSON'],
   ])(
@@ -103,7 +103,9 @@ describe('MESHWORK_FACTS_FILE', () => {
   );
 
   it('at the start, a missing facts file is an error', () => {
-    expect(() => openFactsFile('/nowhere/facts.json', silentLogger, () => 0)).toThrow('ENOENT');
+    expect(() => openFactsFile('/nowhere/facts.json', silentLogger, () => 0)).toThrow(
+      'does not exist',
+    );
   });
 
   it('MESHWORK_FACTS_FILE is read again when it changes, in place or by rename', () => {
