@@ -55,7 +55,14 @@ export async function resolveExecUser(
   if (own.uid !== 0)
     throw badUser(name, `needs a daemon that runs as root; this one runs as ${own.name}`);
 
-  const entry = system.hasAccountFiles ? await passwdEntry(name) : await darwinEntry(name);
+  // On macOS every account is in several groups, and there is no setpriv to give them to a command.
+  if (!system.hasAccountFiles)
+    throw badUser(
+      name,
+      'needs Linux: start the daemon as that user, by UserName in the launchd plist',
+    );
+
+  const entry = await passwdEntry(name);
   if (entry === null) throw badUser(name, 'names no account of this machine');
 
   const listedGroups = await runIdProgram('/usr/bin/id', ['-G', name]);
@@ -65,8 +72,7 @@ export async function resolveExecUser(
   const groups = listedGroups.split(/\s+/).filter(Boolean).map(Number);
   const needsSetpriv = groups.some((group) => group !== entry.gid);
   if (needsSetpriv && (await findExecutable('setpriv', env['PATH'] ?? '')) === null) {
-    const remedy =
-      'install it, or start the daemon as that user. macOS has none: set UserName in the launchd plist';
+    const remedy = 'install it, or start the daemon as that user';
     throw badUser(
       name,
       `is in several groups, which only setpriv (util-linux) can give to its commands: ${remedy}`,
@@ -96,24 +102,6 @@ export function parsePasswd(text: string, name: string): AccountEntry | null {
     return { name, uid, gid, home: home || '/', shell: shell || '/bin/sh' };
   }
   return null;
-}
-
-async function darwinEntry(name: string): Promise<AccountEntry | null> {
-  const keys = ['UniqueID', 'PrimaryGroupID', 'NFSHomeDirectory', 'UserShell'];
-  const text = (await runLookup('/usr/bin/dscl', ['.', '-read', `/Users/${name}`, ...keys])) ?? '';
-  const field = (key: string): string =>
-    new RegExp(`^${key}:\\s*(.+)$`, 'm').exec(text)?.[1]?.trim() ?? '';
-
-  const uid = Number(field('UniqueID') || Number.NaN);
-  const gid = Number(field('PrimaryGroupID') || Number.NaN);
-  if (!Number.isInteger(uid) || !Number.isInteger(gid)) return null;
-  return {
-    name,
-    uid,
-    gid,
-    home: field('NFSHomeDirectory') || '/',
-    shell: field('UserShell') || '/bin/sh',
-  };
 }
 
 const runLookup = (file: string, args: readonly string[]): Promise<string | null> =>

@@ -192,7 +192,7 @@ describe('exec.user', () => {
   });
 
   it.skipIf(lacks('root'))(
-    'without setpriv in the PATH, as on macOS, exec.user may name only an account with one group',
+    'without setpriv in the PATH, exec.user may name only an account with one group',
     async () => {
       const { gid } = await resolveExecUser('nobody', {});
       // The last argument stands in for `id -G`.
