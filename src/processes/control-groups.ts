@@ -23,12 +23,6 @@ import { ControlGroup, enterGroup, foldersIn, PROCESS_LIST_FILE } from './contro
  */
 const BASE_PATH_FILE = 'runner-groups';
 const TRIAL_NAME = 'trial';
-/**
- * Entering a cgroup takes 12 to 15 ms (measured). After several moves in a row above this, cgroups
- * are turned off.
- */
-const SLOW_MS = 100;
-const SLOW_COUNT_MAX = 10;
 
 type Availability =
   | { readonly kind: 'not probed' | 'off' }
@@ -43,7 +37,6 @@ export class ControlGroups {
   readonly #home: string;
   readonly #log: Logger;
   #state: Availability = { kind: 'not probed' };
-  #slowCount = 0;
 
   constructor(home: string, log: Logger) {
     this.#home = home;
@@ -76,15 +69,11 @@ export class ControlGroups {
    */
   forkInside<T>(group: ControlGroup, fork: () => T, onStuck: () => void): T {
     const state = this.#state;
-    const startMs = performance.now();
     if (state.kind !== 'on' || !this.#enter(group)) return fork();
-    const enteringTookMs = performance.now() - startMs;
     try {
       return fork();
     } finally {
-      const leavingSinceMs = performance.now();
       if (!this.#leave(state.own, group)) onStuck();
-      this.#disableIfSlow(enteringTookMs + performance.now() - leavingSinceMs);
     }
   }
 
@@ -146,13 +135,6 @@ export class ControlGroups {
       this.#state = { kind: 'off' };
       return false;
     }
-  }
-
-  #disableIfSlow(tookMs: number): void {
-    this.#slowCount = tookMs > SLOW_MS ? this.#slowCount + 1 : 0;
-    if (this.#slowCount < SLOW_COUNT_MAX || this.#state.kind !== 'on') return;
-    this.#log.warn('control groups are slow here: new attempts have none', { tookMs });
-    this.#state = { kind: 'off' };
   }
 }
 
