@@ -41,7 +41,6 @@ import { ProjectStores, type StoreWork } from './project-stores.ts';
 import type { LoadedProject } from './projects-in-use.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { folderBytes } from '../trees/tree-quota.ts';
-import { inheritedSecretDecisions } from '../trees/sent-secrets.ts';
 import { WriteLogs } from '../writes/write-logs.ts';
 import { removeConflictCopies } from '../round/shelving/conflict-copies.ts';
 import { PROJECT_FILE } from '../round/state/store-paths.ts';
@@ -86,9 +85,7 @@ export class OriginOperations {
 
   /** Scans a project, for the choice of a node. No content is read or sent. */
   survey(request: SurveyRequest): Promise<Result<Survey, ScanRefusal>> {
-    return this.#stores.read(request.scan.project, (store) =>
-      survey(store, { ...request, scan: this.#withInheritedSecrets(request.scan) }),
-    );
+    return this.#stores.read(request.scan.project, (store) => survey(store, request));
   }
 
   /**
@@ -104,8 +101,7 @@ export class OriginOperations {
       if (request.isRetry === true) store.git.lastEventMs.clear();
 
       const onCounted = (count: string | null): void => this.#confirmCount(request, count);
-      const scan = this.#withInheritedSecrets(request.scan);
-      const { rewrites, ...outcome } = await runRound(store, { ...request, scan }, ask, onCounted);
+      const { rewrites, ...outcome } = await runRound(store, request, ask, onCounted);
 
       const jobs = request.jobs.map(({ job }) => job);
       await this.#writeLogs.afterRound(store, { jobs, changes: outcome.changes, rewrites });
@@ -118,8 +114,7 @@ export class OriginOperations {
    * @returns as `checkTree`
    */
   check(request: CheckRequest, ask: CallTree): Promise<Result<TreeCheck | null, string>> {
-    const scan = this.#withInheritedSecrets(request.scan);
-    return this.enqueue(scan.project, (store) => checkTree(store, { ...request, scan }, ask));
+    return this.enqueue(request.scan.project, (store) => checkTree(store, request, ask));
   }
 
   /**
@@ -148,7 +143,7 @@ export class OriginOperations {
    */
   openWriteLog(id: string, scan: ScanRequest, folderOfCall: string): Promise<void> {
     return this.enqueue(scan.project, (store) =>
-      this.#writeLogs.open(store, id, this.#withInheritedSecrets(scan), folderOfCall),
+      this.#writeLogs.open(store, id, scan, folderOfCall),
     );
   }
 
@@ -336,15 +331,6 @@ export class OriginOperations {
 
   loaded(): LoadedProject[] {
     return this.#stores.idle();
-  }
-
-  /**
-   * If a command from another node itself runs `meshwork run`, secrets that were sent with it may
-   * travel on.
-   */
-  #withInheritedSecrets(scan: ScanRequest): ScanRequest {
-    const inherited = inheritedSecretDecisions(this.#settings.folder, scan.project.root);
-    return { ...scan, secrets: { ...inherited, ...scan.secrets } };
   }
 }
 
