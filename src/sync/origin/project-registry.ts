@@ -22,17 +22,13 @@ const WHAT_CHARS_MAX = 500;
 const PRODUCTS_MAX = 64;
 const PRODUCTS_NAMED_MAX = 3;
 
-/** A folder's device, and the inode of the folder above it. */
-const diskIdentitySchema = z.strictObject({ device: z.number(), parent: z.number() });
-export type DiskIdentity = z.infer<typeof diskIdentitySchema>;
-
 const factsSchema = z.strictObject({
   key: projectKeySchema,
   root: z.string().max(PATH_CHARS_MAX),
   /** The git folder of the repository, if this is one of its linked work trees. */
   repository: z.string().max(PATH_CHARS_MAX).optional(),
-  /** Where a linked work tree was last seen. */
-  place: diskIdentitySchema.optional(),
+  /** Only earlier releases wrote this. */
+  place: z.unknown().optional(),
   /**
    * An entry for each node that has a tree of the project, in the order in which they were noted.
    * Only earlier releases wrote `manifest`.
@@ -114,12 +110,6 @@ export class ProjectRegistry {
     return this.all.flatMap(({ repository, ...facts }) =>
       repository === undefined || facts.warm.length === 0 ? [] : { ...facts, repository },
     );
-  }
-
-  noteDiskIdentity({ key }: ProjectRef, place: DiskIdentity): void {
-    const facts = this.#projects.get(key);
-    if (facts !== undefined && JSON.stringify(facts.place) !== JSON.stringify(place))
-      this.#save({ ...facts, place });
   }
 
   noteTreeRemoved({ key }: ProjectRef, node: NodeId): void {

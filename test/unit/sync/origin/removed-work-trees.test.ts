@@ -1,8 +1,8 @@
-import { mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync, statSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { lookFor, reportRemoved } from '../../../../src/sync/origin/removed-work-trees.ts';
+import { reportRemoved } from '../../../../src/sync/origin/removed-work-trees.ts';
 import { writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const RECORD = 'app/.git/worktrees/work';
@@ -11,8 +11,6 @@ interface Case {
   readonly gone: readonly string[];
   /** An empty folder takes the place of `disk`, as after an unmount. */
   readonly isCovered?: true;
-  /** The work tree was on another device than what is left of its path. */
-  readonly wasElsewhere?: true;
   readonly isRemoved: boolean;
 }
 
@@ -20,6 +18,10 @@ it.each<[string, Case]>([
   ['is there', { gone: [], isRemoved: false }],
   ['git has removed', { gone: ['disk/work', RECORD], isRemoved: true }],
   ['was deleted by hand', { gone: ['disk/work'], isRemoved: true }],
+  [
+    'git has removed with all beside it',
+    { gone: ['disk/work', 'disk/other', RECORD], isRemoved: true },
+  ],
   [
     'git has removed, and whose folder above is deleted',
     { gone: ['disk', RECORD], isRemoved: true },
@@ -29,29 +31,32 @@ it.each<[string, Case]>([
     { gone: ['disk'], isRemoved: false },
   ],
   ['lies on a bind mount that is not mounted', { gone: [], isCovered: true, isRemoved: false }],
-  [
-    'git pruned while its disk was not mounted',
-    { gone: ['disk/work', RECORD], wasElsewhere: true, isRemoved: false },
-  ],
   ['is missing with its repository', { gone: ['disk/work', 'app'], isRemoved: false }],
 ])(
   'a work tree counts as removed only if it is gone for good: one that %s',
-  async (_, { gone, isCovered, wasElsewhere, isRemoved }) => {
+  async (_, { gone, isCovered, isRemoved }) => {
     const top = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-test-')));
     onTestFinished(() => rmSync(top, { recursive: true }));
     const tree = { root: join(top, 'disk/work'), repository: join(top, 'app/.git') };
-    writeTree(top, { 'disk/work/.git': '', [`${RECORD}/gitdir`]: `${tree.root}/.git\n` });
-    const found = await lookFor(tree);
-    if (found.kind !== 'present') throw new Error('the work tree was not found');
-    const { device, parent } = found.diskIdentity;
-    const place = { device: wasElsewhere ? device + 1 : device, parent };
+    writeTree(top, {
+      'disk/work/.git': '',
+      'disk/other': '',
+      [`${RECORD}/gitdir`]: `${tree.root}/.git\n`,
+    });
     for (const path of gone) rmSync(join(top, path), { recursive: true });
     if (isCovered) {
       renameSync(join(top, 'disk'), join(top, 'away'));
       mkdirSync(join(top, 'disk'));
     }
-    const { kind } = await lookFor({ ...tree, place });
-    expect(kind === 'removed').toBe(isRemoved);
+    const registry = {
+      workTrees: [{ ...tree, warm: [{ node: 'tower' }] }],
+      noteTreeRemoved: vi.fn(),
+    };
+    const link = { protocol: 4, send: vi.fn(() => true) };
+
+    await reportRemoved(registry as never, { link: () => link } as never);
+
+    expect(link.send).toHaveBeenCalledTimes(isRemoved ? 1 : 0);
   },
 );
 
@@ -60,8 +65,7 @@ it('a work tree whose check fails keeps no other from being reported as removed'
   onTestFinished(() => rmSync(top, { recursive: true }));
   const repository = join(top, 'app/.git');
   mkdirSync(repository, { recursive: true });
-  const { dev: device, ino: parent } = statSync(top);
-  const shared = { repository, place: { device, parent }, warm: [{ node: 'tower' }] };
+  const shared = { repository, warm: [{ node: 'tower' }] };
   const unusablePath = join(top, 'a\0b');
   const registry = {
     workTrees: [
