@@ -1,64 +1,31 @@
-import { shownPath } from '../../protocol/sync/tree-path.ts';
+// Words the refusal of a project that is too large, with the folders that make it so.
+import { folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import { formatSize, MIB, formatCount } from '../../util/index.ts';
 
 const SHOWN_MAX = 10;
+/** Deeper folders count towards the one above them at this depth. */
+const DEPTH_MAX = 2;
 
 interface Weighed {
   readonly path: string;
   readonly weight: number;
 }
 
-interface Folder extends Weighed {
-  weight: number;
-  readonly below: Map<string, Folder>;
-}
-
 /**
  * Finds the folders that make a project large, the largest first. No file counts in two of them.
  */
 export function largestFolders(files: Iterable<Weighed>): Weighed[] {
-  const root: Folder = { path: '', weight: 0, below: new Map() };
-  for (const file of files) addFile(root, file);
-
-  let shown = [root];
-  let toSplit: Folder | undefined = root;
-  while (toSplit !== undefined) {
-    const next: Folder[] = [...shown.toSpliced(shown.indexOf(toSplit), 1), ...splitUp(toSplit)];
-    // Stop splitting when the list gets long: one folder's name says more than its many small
-    // subfolders.
-    if (toSplit !== root && (next.length > 2 * SHOWN_MAX || shown.length >= SHOWN_MAX)) break;
-    shown = next.toSorted(heaviestFirst);
-    toSplit = shown.find(({ below }) => below.size > 0);
+  const weights = new Map<string, number>();
+  for (const { path, weight } of files) {
+    const folder = folderOf(path).split('/', DEPTH_MAX).join('/');
+    weights.set(folder, (weights.get(folder) ?? 0) + weight);
   }
-
-  return shown.slice(0, SHOWN_MAX).map(({ path, weight }) => ({ path, weight }));
+  const folders = [...weights].map(([path, weight]) => ({ path, weight }));
+  return folders.toSorted(heaviestFirst).slice(0, SHOWN_MAX);
 }
 
 const heaviestFirst = (one: Weighed, other: Weighed): number =>
   other.weight - one.weight || (one.path < other.path ? -1 : 1);
-
-/** A folder's subfolders, and the folder itself with the weight of only its own files. */
-function splitUp({ path, weight, below }: Folder): Folder[] {
-  const subfolders = [...below.values()];
-  const ownWeight = subfolders.reduce((rest, subfolder) => rest - subfolder.weight, weight);
-  return ownWeight > 0
-    ? [...subfolders, { path, weight: ownWeight, below: new Map() }]
-    : subfolders;
-}
-
-/** Adds a file's weight to the root and to each folder above the file. */
-function addFile(root: Folder, { path, weight }: Weighed): void {
-  let folder = root;
-  for (let slash = path.indexOf('/'); ; slash = path.indexOf('/', slash + 1)) {
-    folder.weight += weight;
-    if (slash === -1) return;
-
-    const nextPath = path.slice(0, slash);
-    const next = folder.below.get(nextPath) ?? { path: nextPath, weight: 0, below: new Map() };
-    folder.below.set(nextPath, next);
-    folder = next;
-  }
-}
 
 const mib = (bytes: number): string => `${formatCount(Math.ceil(bytes / MIB))} MiB`;
 
