@@ -1,16 +1,11 @@
-import { lstatSync, readdirSync, statfsSync } from 'node:fs';
+import { statfsSync } from 'node:fs';
 import { DAY_MS, formatSize, MIB, type NodeId } from '../../util/index.ts';
 import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
-import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
-import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import type { TreeFault } from '../../protocol/sync/tree-calls.ts';
-import { childPath } from '../../protocol/sync/tree-path.ts';
-import { pathIn, TreeFolders } from '../files/tree-folders.ts';
-import { TimeSlice } from '../files/time-slice.ts';
+import { walkAfresh } from '../check/fresh-walk.ts';
 import type { SpareTrees } from './spare-trees.ts';
 import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
-import { closingAsync } from '../../platform/files/descriptors.ts';
 
 /**
  * Writing into trees must leave this much of the disk free, or a sixteenth of the disk if that is
@@ -139,40 +134,12 @@ function hasFreeSpace({ meta }: Tree, bytes: number): boolean {
   return freeAfterWriting >= Math.min(FREE_BYTES_MIN, blocks * bsize * FREE_SHARE_MIN);
 }
 
+/** What can't be read counts as empty, and so does a link that a job has put in the root's place. */
 export async function folderBytes(root: string): Promise<number> {
-  // The tree is gone, or a job has replaced it by a link.
-  if (lstatSync(root, { throwIfNoEntry: false })?.isDirectory() !== true) return 0;
-
-  const folders = new TreeFolders(root, null);
-  const slice = new TimeSlice();
   let bytes = 0;
-  await closingAsync(folders, async () => {
-    const waiting = [''];
-    for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
-      if (slice.isOver()) await slice.pause();
-
-      const { fileBytes, subfolders } = measureOneLevel(folders, folder);
-      bytes += fileBytes;
-      if (folder.length <= TREE_PATH_BYTES_MAX) for (const path of subfolders) waiting.push(path);
-    }
+  await walkAfresh(root, 'tree', (found) => {
+    if (found.kind !== 'folder' && found.kind !== 'unreadable') bytes += found.stat.size;
+    return 'go on';
   });
   return bytes;
-}
-
-/** What can't be read counts as empty. */
-function measureOneLevel(
-  folders: TreeFolders,
-  folder: string,
-): { fileBytes: number; subfolders: string[] } {
-  const prefix = folders.enter(folder) ?? '';
-  if (prefix === '') return { fileBytes: 0, subfolders: [] };
-
-  let fileBytes = 0;
-  const subfolders: string[] = [];
-  for (const name of ifThere(() => readdirSync(pathIn(prefix, ''), 'latin1'), NO_ACCESS) ?? []) {
-    const stat = ifThere(() => lstatSync(pathIn(prefix, name)), NO_ACCESS);
-    if (stat?.isDirectory() === true) subfolders.push(childPath(folder, name));
-    else fileBytes += stat?.size ?? 0;
-  }
-  return { fileBytes, subfolders };
 }
