@@ -50,8 +50,9 @@ export const KEY_CHARS_SHOWN = 8;
 const IDLE_SERVED_MAX = 8;
 const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as const;
 const TOO_MANY_PROJECTS: TreeRefusal = {
-  code: 'busy',
-  message: 'there are too many of your projects there, and all are in use or hold only copies',
+  code: 'refused',
+  message:
+    'there are too many of your projects there: `meshwork workspaces rm` on that node removes the spare ones',
 };
 const TOO_MANY_TREES: TreeRefusal = {
   code: 'busy',
@@ -112,8 +113,8 @@ export class ExecutorOperations {
   }
 
   async #open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
-    const hasRoom = await this.room.makeRoomForProject(request.origin, request.project);
-    if (!hasRoom) return err(TOO_MANY_PROJECTS);
+    if (!this.room.hasRoomForProject(request.origin, request.project))
+      return err(TOO_MANY_PROJECTS);
 
     let tree: Tree | null;
     try {

@@ -19,8 +19,8 @@ const PROJECTS_MAX = 1024;
 const UNCOUNTED_BYTES_MAX = 64 * MIB;
 
 /**
- * Enforces each origin's limits, of bytes and of projects, by removing spare trees: those that are
- * unused and hold nothing unique.
+ * Enforces each origin's limits of bytes and of projects. It makes room for bytes by removing spare
+ * trees: those that are unused and hold nothing unique.
  */
 export class TreeQuota {
   readonly #trees: TreeRegistry;
@@ -60,25 +60,9 @@ export class TreeQuota {
     return null;
   }
 
-  /**
-   * At the limit of projects, removes the origin's least recently used one.
-   * @returns false if none is spare
-   */
-  async makeRoomForProject(origin: NodeId, project: string): Promise<boolean> {
+  hasRoomForProject(origin: NodeId, project: string): boolean {
     const projects = this.#trees.projects(origin);
-    if (projects.includes(project) || projects.length < PROJECTS_MAX) return true;
-    const lastUsedMs = (trees: readonly Tree[]): number =>
-      Math.max(0, ...trees.map(({ record }) => record.usedMs));
-    const idleOldestFirst = projects
-      .map((each) => this.#trees.of(origin, each))
-      .filter((trees) => trees.every(({ isIdle }) => isIdle))
-      .sort((one, other) => lastUsedMs(one) - lastUsedMs(other));
-
-    for (const trees of idleOldestFirst) {
-      for (const tree of trees) await this.#spare.removeIfSpare(tree);
-      if (trees.every((tree) => this.#trees.find(tree.id) === null)) return true;
-    }
-    return false;
+    return projects.includes(project) || projects.length < PROJECTS_MAX;
   }
 
   /**
