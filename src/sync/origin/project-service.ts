@@ -2,7 +2,6 @@
 // job has finished. The scheduler learns from it what the job's files mean for its placement.
 import { join, relative } from 'node:path';
 import {
-  bytesOfText,
   err,
   type JobId,
   MeshError,
@@ -12,15 +11,11 @@ import {
   RecentMap,
   type Result,
   textOfBytes,
-  type Variables,
 } from '../../util/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
-import { isRunToBuild } from '../../commands/rules/purpose.ts';
-import { isLive } from '../../commands/rules/lasting-jobs.ts';
 import {
   hasRequirements,
   isUserPlaced,
-  type PlacementRequest,
   NEUTRAL_TERMS,
   type StaysHere,
   type WorkspaceTerms,
@@ -28,14 +23,12 @@ import {
 import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { userFiles, whenResponsive } from '../../platform/files/user-files.ts';
+import { whenResponsive } from '../../platform/files/user-files.ts';
 import type { ExplainReport } from '../../protocol/control-reports.ts';
 import type { JobSpec, SyncSpec } from '../../protocol/jobs/job-spec.ts';
-import { homesOf } from '../../protocol/mesh/hello.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
-import type { Budget } from '../rules/round/carried-products.ts';
 import { homeDifference, libraryDifference } from '../rules/machine-fit.ts';
-import { BEST_RECEIVER, managesPackages, type Receiver } from '../rules/sent-dependencies.ts';
+import { BEST_RECEIVER, type Receiver } from '../rules/sent-dependencies.ts';
 import type { Project, ScanRefusal, ScanRequest } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import type { Survey, SurveyRequest } from '../thread/origin-interface.ts';
@@ -44,18 +37,11 @@ import { requestEarlyScans, wakeNamedNodeWithoutTree } from './early-scans.ts';
 import {
   installFingerprint,
   installNotice,
-  needsDependencyInstall,
   planDependencyInstall,
 } from './installs/install-plan.ts';
 import { findOutsideInstalls } from './installs/outside-installs.ts';
-import type { ProgramCall } from '../rules/prepare-steps.ts';
 import { Installs } from './installs/installs.ts';
-import {
-  dependenciesTo,
-  type JobProject,
-  jobPurposeOf,
-  stepsBeforeCommand,
-} from './job-project.ts';
+import { dependenciesTo, type JobProject, stepsBeforeCommand } from './job-project.ts';
 import { hashOfFiles } from './lockfile-hash.ts';
 import { currentRouteOs } from '../../settings/load-config.ts';
 import { cannotBeSent, placementTermsOf, type Refusal } from './placement-terms.ts';
@@ -63,9 +49,17 @@ import { ProducingJobs, staleProductsNotice } from './products-elsewhere.ts';
 import { decisionsOf, patternOf, rootsOf, settingsOf } from './joined-folders.ts';
 import { type ProjectRegistry, PROJECTS_MAX } from './project-registry.ts';
 import type { ProjectSettings } from './project-settings.ts';
-import { type Scanned, ScanQueue } from './scan-queue.ts';
+import { ScanQueue } from './scan-queue.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import { checkSyncGlobs, outputGlobsOf } from './typed-globs.ts';
+import {
+  budgetOf,
+  type ClassifiedCommand,
+  type CommandFacts,
+  describeUnscanned,
+  type Submission,
+  type UnscannedProject,
+} from './unscanned-project.ts';
 import { unsyncedNotices } from './unsynced-paths.ts';
 
 /**
@@ -85,34 +79,6 @@ export interface ProjectServiceOptions extends ThisNode {
   /** Describes a node that can receive installed dependencies as files; null for any other node. */
   readonly receiverOf: (node: NodeId) => Receiver | null;
 }
-
-type ClassifiedCommand = Pick<Classification, 'class' | 'typed'> &
-  Pick<PlacementRequest, 'mustLeave'>;
-
-type CommandFacts = ClassifiedCommand &
-  Pick<Classification, 'invocations' | 'files' | 'servesOrWatches' | 'purpose' | 'containers'> &
-  Pick<JobProject, 'view'> & {
-    /** The folders of these calls are absolute paths. */
-    readonly calls?: readonly ProgramCall[];
-    /** The submitter's environment. */
-    readonly env?: Variables;
-  };
-
-interface Submission {
-  readonly spec: JobSpec;
-  readonly sync: SyncSpec;
-  readonly classified: CommandFacts;
-  /** By the monotonic clock. */
-  readonly submittedMs: number;
-  /** The user has decided where the job runs, and not automatic routing. */
-  readonly isPlacedByUser: boolean;
-}
-
-/** What is known of a job's project before it is scanned. */
-type UnscannedProject = Omit<
-  JobProject,
-  keyof Scanned | 'scan' | 'nodesWithTree' | 'installPlan' | 'stepsOnDemand' | 'outputs'
->;
 
 export class ProjectService {
   readonly installs: Installs;
@@ -162,7 +128,7 @@ export class ProjectService {
     }
 
     const submission = { spec, sync, classified, submittedMs, isPlacedByUser };
-    const unscanned = await this.#describeUnscanned(project, submission);
+    const unscanned = await describeUnscanned(project, submission, this.#options.config);
     const scanned = await this.#scanProject(unscanned, spec, submittedMs);
     if (!scanned.ok) return cannotBeSent(scanned.error);
     this.#jobs.set(job, isPlacedByUser ? this.#withLargeProducts(scanned.value) : scanned.value);
@@ -178,45 +144,14 @@ export class ProjectService {
     return found.value;
   }
 
-  async #describeUnscanned(project: Project, submission: Submission): Promise<UnscannedProject> {
-    const { spec, sync, classified, submittedMs, isPlacedByUser } = submission;
-    const canRunHere = classified.mustLeave === undefined;
-    const calls = callsBelow(project, classified.calls ?? []);
-    const live = isLive(spec, classified);
-    const asksForPlace = isPlacedByUser || spec.requires.os === 'any';
-    const wantsAllBack = sync.returns && !sync.clean && sync.outputs.length === 0;
-    return {
-      project,
-      folder: await folderBelow(project, spec.cwd),
-      settings: await settingsOf(project),
-      typed: classified.typed,
-      calls,
-      files: classified.files,
-      purpose: jobPurposeOf(classified),
-      wantsBuildHere: isRunToBuild(classified) && wantsAllBack && !asksForPlace,
-      sync,
-      item: spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs },
-      budget: this.#budgetOf(sync, { isUnlimited: spec.target.kind === 'node' }),
-      isLive: live,
-      waitsForInstall: (steps) =>
-        spec.shell !== true && needsDependencyInstall(spec.command, classified, steps),
-      acceptsOtherPackages: isPlacedByUser || !canRunHere || sync.clean,
-      // Installs are among the commands that are bound to this machine, and so are servers.
-      mayInstall: classified.class === 'bound' && !live && calls.some(managesPackages),
-      homes: homesOf(classified.env ?? {}),
-      containers: classified.containers,
-      view: classified.view,
-      toolVersions: new Map(),
-    };
-  }
-
   /**
    * Lifts the limit for ignored files if a node without a tree would miss some. If none would be
    * missed, the limit stays, since it also applies to what comes home.
    */
   #withLargeProducts(scanned: JobProject): JobProject {
     if (scanned.survey.costsWithoutTree.withBuilds.missed.length === 0) return scanned;
-    return { ...scanned, budget: this.#budgetOf(scanned.sync, { isUnlimited: true }) };
+    const budget = budgetOf(scanned.sync, this.#options.config, { isUnlimited: true });
+    return { ...scanned, budget };
   }
 
   async #placementTerms(
@@ -482,18 +417,6 @@ export class ProjectService {
     };
   }
 
-  /** The limit for ignored files. With `--clean` it is null, and none are synced. */
-  #budgetOf(
-    { clean }: SyncSpec,
-    { isUnlimited }: { readonly isUnlimited: boolean },
-  ): Budget | null {
-    if (clean) return null;
-    if (isUnlimited)
-      return { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
-    const { ignored_bytes_max: bytesMax, ignored_files_max: filesMax } = this.#options.config.sync;
-    return { bytesMax, filesMax };
-  }
-
   /**
    * Gets a scan that began after `afterMs`, and plans the job's installs and outputs.
    * @throws MeshError `bad_argument`, `limit` for bad globs
@@ -566,36 +489,4 @@ async function planInstalls(
 
   const installPlan = await planDependencyInstall(root, survey, settings, typed, folder);
   return { survey, installPlan, stepsOnDemand };
-}
-
-/** Makes the folders of these calls relative to the project's root, as bytes. */
-function callsBelow({ root }: Project, calls: readonly ProgramCall[]): ProgramCall[] {
-  return calls.map(({ program, operands, folder }) => ({
-    program,
-    operands,
-    folder: bytesOfText(relative(root, folder)),
-  }));
-}
-
-/**
- * The job's directory below the project's root, as bytes.
- * @throws MeshError `no_project`, `cwd_missing`
- */
-async function folderBelow(project: Project, cwd: string): Promise<string> {
-  const real = await userFiles.realpath(cwd).catch((error: unknown) => {
-    // U+FFFD stands for bytes that a decoder could not read.
-    const why = cwd.includes('\uFFFD')
-      ? 'its name is not UTF-8: meshwork passes paths on as text'
-      : messageOf(error);
-    throw new MeshError('cwd_missing', `${cwd} cannot be found (${why}); nothing was run`, error);
-  });
-
-  const below = relative(project.root, real);
-  if (below === '..' || below.startsWith('../')) {
-    throw new MeshError(
-      'no_project',
-      `${cwd} does not lie in ${project.root}, which --sync names; nothing was run`,
-    );
-  }
-  return bytesOfText(below);
 }

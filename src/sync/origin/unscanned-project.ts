@@ -1,0 +1,128 @@
+// Works out what a job asks of its project, from its options, its command and the settings. None of
+// that needs a scan.
+import { relative } from 'node:path';
+import { bytesOfText, MeshError, messageOf, type Variables } from '../../util/index.ts';
+import type { Classification } from '../../commands/rules/classify.ts';
+import { isLive } from '../../commands/rules/lasting-jobs.ts';
+import type { PlacementRequest } from '../../commands/rules/placement-request.ts';
+import { isRunToBuild } from '../../commands/rules/purpose.ts';
+import { userFiles } from '../../platform/files/user-files.ts';
+import type { JobSpec, SyncSpec } from '../../protocol/jobs/job-spec.ts';
+import { homesOf } from '../../protocol/mesh/hello.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import type { ProgramCall } from '../rules/prepare-steps.ts';
+import type { Budget } from '../rules/round/carried-products.ts';
+import { managesPackages } from '../rules/sent-dependencies.ts';
+import type { Project } from '../thread/executor-interface.ts';
+import { needsDependencyInstall } from './installs/install-plan.ts';
+import { type JobProject, jobPurposeOf } from './job-project.ts';
+import { settingsOf } from './joined-folders.ts';
+import type { Scanned } from './scan-queue.ts';
+
+export type ClassifiedCommand = Pick<Classification, 'class' | 'typed'> &
+  Pick<PlacementRequest, 'mustLeave'>;
+
+export type CommandFacts = ClassifiedCommand &
+  Pick<Classification, 'invocations' | 'files' | 'servesOrWatches' | 'purpose' | 'containers'> &
+  Pick<JobProject, 'view'> & {
+    /** The folders of these calls are absolute paths. */
+    readonly calls?: readonly ProgramCall[];
+    /** The submitter's environment. */
+    readonly env?: Variables;
+  };
+
+export interface Submission {
+  readonly spec: JobSpec;
+  readonly sync: SyncSpec;
+  readonly classified: CommandFacts;
+  /** By the monotonic clock. */
+  readonly submittedMs: number;
+  /** The user has decided where the job runs, and not automatic routing. */
+  readonly isPlacedByUser: boolean;
+}
+
+/** What is known of a job's project before it is scanned. */
+export type UnscannedProject = Omit<
+  JobProject,
+  keyof Scanned | 'scan' | 'nodesWithTree' | 'installPlan' | 'stepsOnDemand' | 'outputs'
+>;
+
+export async function describeUnscanned(
+  project: Project,
+  submission: Submission,
+  config: Config,
+): Promise<UnscannedProject> {
+  const { spec, sync, classified, submittedMs, isPlacedByUser } = submission;
+  const canRunHere = classified.mustLeave === undefined;
+  const calls = callsBelow(project, classified.calls ?? []);
+  const live = isLive(spec, classified);
+  const asksForPlace = isPlacedByUser || spec.requires.os === 'any';
+  const wantsAllBack = sync.returns && !sync.clean && sync.outputs.length === 0;
+  return {
+    project,
+    folder: await folderBelow(project, spec.cwd),
+    settings: await settingsOf(project),
+    typed: classified.typed,
+    calls,
+    files: classified.files,
+    purpose: jobPurposeOf(classified),
+    wantsBuildHere: isRunToBuild(classified) && wantsAllBack && !asksForPlace,
+    sync,
+    item: spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs },
+    budget: budgetOf(sync, config, { isUnlimited: spec.target.kind === 'node' }),
+    isLive: live,
+    waitsForInstall: (steps) =>
+      spec.shell !== true && needsDependencyInstall(spec.command, classified, steps),
+    acceptsOtherPackages: isPlacedByUser || !canRunHere || sync.clean,
+    // Installs are among the commands that are bound to this machine, and so are servers.
+    mayInstall: classified.class === 'bound' && !live && calls.some(managesPackages),
+    homes: homesOf(classified.env ?? {}),
+    containers: classified.containers,
+    view: classified.view,
+    toolVersions: new Map(),
+  };
+}
+
+/** The limit for ignored files. With `--clean` it is null, and none are synced. */
+export function budgetOf(
+  { clean }: SyncSpec,
+  config: Config,
+  { isUnlimited }: { readonly isUnlimited: boolean },
+): Budget | null {
+  if (clean) return null;
+  if (isUnlimited) return { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
+  const { ignored_bytes_max: bytesMax, ignored_files_max: filesMax } = config.sync;
+  return { bytesMax, filesMax };
+}
+
+/** Makes the folders of these calls relative to the project's root, as bytes. */
+function callsBelow({ root }: Project, calls: readonly ProgramCall[]): ProgramCall[] {
+  return calls.map(({ program, operands, folder }) => ({
+    program,
+    operands,
+    folder: bytesOfText(relative(root, folder)),
+  }));
+}
+
+/**
+ * The job's directory below the project's root, as bytes.
+ * @throws MeshError `no_project`, `cwd_missing`
+ */
+async function folderBelow(project: Project, cwd: string): Promise<string> {
+  const real = await userFiles.realpath(cwd).catch((error: unknown) => {
+    // U+FFFD stands for bytes that a decoder could not read.
+    const why = cwd.includes('\uFFFD')
+      ? 'its name is not UTF-8: meshwork passes paths on as text'
+      : messageOf(error);
+    throw new MeshError('cwd_missing', `${cwd} cannot be found (${why}); nothing was run`, error);
+  });
+
+  const below = relative(project.root, real);
+  if (below === '..' || below.startsWith('../')) {
+    throw new MeshError(
+      'no_project',
+      `${cwd} does not lie in ${project.root}, which --sync names; nothing was run`,
+    );
+  }
+  return bytesOfText(below);
+}
