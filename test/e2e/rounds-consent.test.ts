@@ -186,8 +186,10 @@ describe('settings of git from a node', () => {
     expect(removed.afterJob).toBe(before);
   });
 
-  it("a job that removes a submodule's URL is not told of a refusal", async () => {
-    expect((await changedThere()).removed.notices).toEqual([]);
+  it("a job that removes a submodule's URL with a password is told that it stays here", async () => {
+    expect((await changedThere()).removed.notices).toEqual([
+      expect.stringMatching(/stayed as it was here: submodule\.s\.url$/),
+    ]);
   });
 
   it('`undo` of a job that has changed remotes there loses no password here', async () => {

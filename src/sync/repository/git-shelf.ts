@@ -21,7 +21,7 @@ import {
 } from '../rules/git-state.ts';
 import { describeFailure, GitFailure } from './failure.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
-import { applyDelta } from './move-refs.ts';
+import { applyDelta, noticesOfKeptSettings } from './move-refs.ts';
 import { pin } from './pinned-objects.ts';
 import { reconcile } from './reconcile-refs.ts';
 import type { Repository, Snapshot } from './repository.ts';
@@ -98,9 +98,7 @@ export async function prepareGitChange(
 
   const carryOut = async (): Promise<GitChange | null> => {
     try {
-      const made = await carryOutPlan(plan.value, change.repository, direction);
-      if (made !== null) for (const notice of plan.value.notices) notify(notice);
-      return made;
+      return await carryOutPlan(plan.value, change.repository, direction, notify);
     } catch (error) {
       notify(`${name} was not changed: ${describeFailure(error)}`);
       return null;
@@ -149,13 +147,15 @@ async function planChange(
 }
 
 async function carryOutPlan(
-  { repository, now, delta }: GitPlan,
+  { repository, now, delta, notices }: GitPlan,
   folder: string,
   direction: Direction,
+  notify: (notice: string) => void,
 ): Promise<GitChange | null> {
   await pinChange(repository, changeOf(folder, now.state, withDelta(now.state, delta)));
   const moved = await applyDelta(repository, now, delta, direction);
   if (moved === null) return null;
+  for (const notice of [...notices, ...noticesOfKeptSettings(now, delta, moved)]) notify(notice);
 
   const result = withAppliedDelta(now.state, delta, moved.state);
   return direction === 'apply'

@@ -23,7 +23,7 @@ import { isUntouchedCopy, noteCopy } from './clone-copies.ts';
 import type { Destination, ExchangeContext } from './exchange-context.ts';
 import { GitFailure } from './failure.ts';
 import { changeOf, isWorthKeeping, pinChange } from './git-shelf.ts';
-import { applyDelta } from './move-refs.ts';
+import { applyDelta, noticesOfKeptSettings } from './move-refs.ts';
 import type { NodeSnapshot } from './node-repository.ts';
 import { entriesOf, reconcile } from './reconcile-refs.ts';
 import { noteNewIndexEntries, withoutRefused } from './refused-changes.ts';
@@ -137,7 +137,10 @@ export class IncomingChanges {
       const inputs = { ...current, there: withoutRefused(this.#context, current) };
       const { delta, notices } = await reconcile(repository, inputs, nodeName, isOnOtherBranch);
       const applied = await this.#applyWithUndo(repository, here, delta);
-      if (applied !== null) return { ...applied, repository, inputs, notices };
+      if (applied !== null) {
+        notices.push(...noticesOfKeptSettings(here, delta, applied.here));
+        return { ...applied, repository, inputs, notices };
+      }
 
       if (tries === RECONCILINGS_MAX || repository.scan().busy !== null) return null;
     }

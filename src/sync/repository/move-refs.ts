@@ -22,6 +22,7 @@ import {
   withDelta,
 } from '../rules/git-state.ts';
 import { OBJECT_BYTES } from '../../protocol/sync/git-calls.ts';
+import { shownPath } from '../../protocol/sync/tree-path.ts';
 import { listNames, lstatOrNull, bufferOf } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX } from '../git/index-file.ts';
 import { GitFailure } from './failure.ts';
@@ -95,6 +96,18 @@ export async function applyDelta(
     };
     return repository.inTurn(() => underLock(repository, move));
   });
+}
+
+/** Names the settings of a delta that `applyDelta` has left as they were: see `writeSetting`. */
+export function noticesOfKeptSettings(from: Snapshot, delta: GitDelta, moved: Snapshot): string[] {
+  const kept = delta
+    .filter(([key]) => key.startsWith(CONFIG) && moved.state.get(key) === from.state.get(key))
+    .map(([key]) => shownPath(key.slice(CONFIG.length)));
+  if (kept.length === 0) return [];
+  return [
+    "meshwork changes no setting of git that has a password or several values, or is not the repository's own, " +
+      `so this stayed as it was here: ${kept.join(', ')}`,
+  ];
 }
 
 /**

@@ -162,6 +162,16 @@ describe('a repository that goes there', () => {
     },
   );
 
+  it.runIf(thorough)('`apply` names a URL with a password that it does not remove', async () => {
+    const two = await TwoFolders.after(
+      `${START}; git config submodule.s.url https://me:pw@example.invalid/s`,
+    );
+    two.there('git config --unset submodule.s.url');
+    await two.round({ isHeld: true });
+    await two.take(two.shelf[0]?.change, 'apply');
+    expect(two.told).toEqual([expect.stringMatching(/stayed as it was here: submodule\.s\.url$/)]);
+  });
+
   it('a round needs no call after `git status`', async () => {
     const two = await TwoFolders.after();
     for (const side of [two.here, two.there]) side('touch a; git status');
