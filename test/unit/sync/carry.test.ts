@@ -32,7 +32,7 @@ async function copiedOver(linkBytes: number): Promise<number[][]> {
       read: async (pieces) =>
         pieces.map(({ size }) => ((left -= size) < 0 ? null : ZEROS.subarray(0, size))),
     };
-    const file = { path: 'a', offset: 0, size: FILE_BYTES, name: 'a', reusable: null };
+    const file = { path: 'a', offset: 0, size: FILE_BYTES, name: 'a', reusesOld: false };
     await copyLarge({
       ...file,
       from: from as Endpoint,

@@ -351,19 +351,6 @@ describe('what changes under a round', () => {
     };
   }
 
-  it.runIf(thorough)(
-    'a copy of a large file arrives right although its original there changes during the round',
-    async () => {
-      const { root, mesh } = setUp('head -c 3000000 /dev/urandom > a.bin');
-      const job = await mesh.begin(root);
-      sh(root, 'cp a.bin copy.bin');
-      before(mesh, 'stage', () => sh(job.tree, 'echo changed | dd of=a.bin conv=notrunc 2>&1'));
-      await job.tick();
-      await job.end();
-      expect(seenIn(job.tree)).toEqual(seenIn(root));
-    },
-  );
-
   it('a log that is rewritten during a round does not come home with an old beginning and a new end', async () => {
     const { root, mesh } = setUp("echo '*.log' >> .gitignore; echo old > a.log");
     const job = await mesh.begin(root, { ignored });

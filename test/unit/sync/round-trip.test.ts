@@ -374,6 +374,20 @@ describe.runIf(thorough)('any commands, one after the other, with edits in betwe
     },
   );
 
+  it.each(['touch big.bin', 'mv big.bin moved.bin'])(
+    'a round does not send a large file again after `%s` here',
+    async (line) => {
+      const here = newProject({ hasLargeFile: true });
+      const trips = new RoundTrips(temporaryFolder());
+      await trips.run(here, 'true');
+      sh(here, line);
+      const sum = 'git hash-object *.bin';
+      const trip = await trips.run(here, sum);
+      expect(trip.stdout).toBe(sh(here, sum).stdout);
+      expect(trip.sentBytes).toBeLessThan(10_000);
+    },
+  );
+
   it('a round does not send there again what was made there, be it small or large', async () => {
     const here = newProject({ hasLargeFile: true });
     const trips = new RoundTrips(temporaryFolder());

@@ -50,7 +50,7 @@ export async function hashChanges(
 
 /**
  * Picks the files to hash here. A new file, or a large one that changed only here, is instead
- * hashed while it is sent, unless the tree may have its content already.
+ * hashed while it is sent, unless it may only have been renamed or touched.
  */
 function toHashHere({ agreed, here, there, changed }: RoundScope): string[] {
   // A renamed file keeps its stamp, which is its size and time.
@@ -58,12 +58,6 @@ function toHashHere({ agreed, here, there, changed }: RoundScope): string[] {
   const deletedStamps = new Set(deleted.map((path) => stampOf(agreed.get(path))));
   const mayBeRenamed = (entry: FileEntry): boolean =>
     deletedStamps.size > 0 && deletedStamps.has(stampOf(entry));
-
-  let sizesThere: ReadonlySet<number> | undefined;
-  const treeHasFileOfSize = (size: number): boolean => {
-    sizesThere ??= new Set(Array.from(there.values(), sizeOf));
-    return sizesThere.has(size);
-  };
 
   return [...changed].filter((path) => {
     const entry = fileOf(here.get(path));
@@ -79,7 +73,7 @@ function toHashHere({ agreed, here, there, changed }: RoundScope): string[] {
     const canHashWhileSending =
       isNew || (isLarge && !isLog(path) && isSame(there.get(path), agreedEntry));
     if (!canHashWhileSending) return true;
-    return mayBeRenamed(entry) || (isLarge && treeHasFileOfSize(entry.size));
+    return mayBeRenamed(entry) || (isLarge && entry.size === sizeOf(there.get(path)));
   });
 }
 

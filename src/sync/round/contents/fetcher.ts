@@ -1,20 +1,20 @@
 // A round downloads all that it needs before it changes the project. The contents wait in a staging
 // folder, from which they are placed, merged or put on the shelf.
 import { readFileSync, rmSync, statfsSync } from 'node:fs';
-import { type Entries, type FileEntry, isProductEntry } from '../../../protocol/sync/file-entry.ts';
+import { type Entries, isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import type { Piece, Placing } from '../../../protocol/sync/tree-calls.ts';
 import { formatSize } from '../../../util/index.ts';
 import { resumableName } from '../../endpoint/folder-endpoint.ts';
 import { hashOf } from '../../files/file-content.ts';
 import { writeFileWithHoles } from '../../files/sparse-files.ts';
 import { isText, TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
-import { type FileAt, sizeOf } from '../../rules/round/path-states.ts';
+import type { FileAt } from '../../rules/round/path-states.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { Report } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import type { TreeClient } from '../tree-client.ts';
-import { copyLarge, type ReusableFile } from './large-files.ts';
+import { copyLarge, isWorthReusing } from './large-files.ts';
 import { BATCH_BYTES, batchesOf, Pipeline } from './pipeline.ts';
 
 export interface Wanted extends FileAt {
@@ -154,7 +154,7 @@ export class Fetcher {
       from: this.#tree,
       to: endpoint,
       name,
-      reusable: isAppend ? null : findReusableFile(path, entry, this.#entriesHere),
+      reusesOld: !isAppend && isWorthReusing(this.#entriesHere.get(path)),
       onBytes: () => undefined,
     });
     if (copied === null) return;
@@ -219,25 +219,4 @@ const isLarge = (file: Wanted): boolean => bytesToFetch(file) > BATCH_BYTES;
 
 function pieceToFetch(file: Wanted): Piece {
   return { path: file.path, offset: file.offset ?? 0, size: bytesToFetch(file) };
-}
-
-/**
- * Finds a file that the receiver of a large transfer has, and whose chunks need not be sent: one
- * with the wanted content at any path, or else the old version at `path`.
- */
-export function findReusableFile(
-  path: string,
-  wanted: FileEntry,
-  receiverEntries: Entries,
-): ReusableFile | null {
-  if (wanted.hash !== null) {
-    for (const [candidatePath, entry] of receiverEntries) {
-      const hasWantedContent = entry.kind === 'file' && entry.hash === wanted.hash;
-      if (hasWantedContent) return { path: candidatePath, hasWantedContent: true };
-    }
-  }
-
-  // An old version that fits into one call could save no more than that call.
-  const isOldVersionWorthReusing = sizeOf(receiverEntries.get(path)) > BATCH_BYTES;
-  return isOldVersionWorthReusing ? { path, hasWantedContent: false } : null;
 }

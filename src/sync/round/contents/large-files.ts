@@ -11,6 +11,7 @@ import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
 import type { ChunkLists } from '../../files/chunk-lists.ts';
 import { Chunker, offsetsOf } from '../../files/chunker.ts';
 import { TimeSlice } from '../../files/time-slice.ts';
+import { type MaybeEntry, sizeOf } from '../../rules/round/path-states.ts';
 import { BATCH_BYTES, Pipeline } from './pipeline.ts';
 
 /** How many pieces of one file may be in flight at once. */
@@ -28,23 +29,19 @@ const REUSED_BYTES_MAX = 32 * MIB;
 /** The chunk list of a smaller file is not cached, since a node can compute it again quickly. */
 const LISTED_BYTES_MIN = 8 * MIB;
 
-/** A file that the receiver has, and whose chunks need not be sent. */
-export interface ReusableFile {
-  readonly path: string;
-  /** It has the very content that is wanted. Otherwise it is an earlier version. */
-  readonly hasWantedContent: boolean;
-}
-
 export interface LargeCopy extends Piece {
   readonly from: Endpoint;
   readonly to: Endpoint;
   /** The name of the staged file at the receiver. */
   readonly name: string;
-  /** The receiver's file from which chunks are taken; null if all is to be sent. */
-  readonly reusable: ReusableFile | null;
+  /** Chunks are taken from the receiver's old version at `path`. Otherwise all is sent. */
+  readonly reusesOld: boolean;
   /** Is told after each call how many bytes have crossed the link, and how many the receiver had. */
   readonly onBytes: (bytes: number, reusedBytes: number) => void;
 }
+
+/** An old version that fits into one call could save no more than that call. */
+export const isWorthReusing = (old: MaybeEntry): boolean => sizeOf(old) > BATCH_BYTES;
 
 /** A stretch of the file that is either sent or copied from the receiver's own file. */
 interface Run {
@@ -98,16 +95,11 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
 }
 
 /** Plans which stretches of the file are sent, and which the receiver has. */
-async function planRuns({ from, to, path, offset, size, reusable }: LargeCopy): Promise<Run[]> {
+async function planRuns({ from, to, path, offset, size, reusesOld }: LargeCopy): Promise<Run[]> {
   const sendAll = [{ source: { path, offset, size }, isReused: false }];
-  if (reusable === null) return sendAll;
-  if (reusable.hasWantedContent)
-    return [{ source: { path: reusable.path, offset, size }, isReused: true }];
+  if (!reusesOld) return sendAll;
 
-  const [senderChunks, receiverChunks] = await Promise.all([
-    from.chunks(path),
-    to.chunks(reusable.path),
-  ]);
+  const [senderChunks, receiverChunks] = await Promise.all([from.chunks(path), to.chunks(path)]);
   if (!areValidChunks(senderChunks, size)) return sendAll;
 
   const receiverOffsets = offsetsOf(receiverChunks);
@@ -116,10 +108,8 @@ async function planRuns({ from, to, path, offset, size, reusable }: LargeCopy): 
   for (const chunk of senderChunks) {
     const receiverOffset = receiverOffsets.get(chunk.hash);
     const isReused = receiverOffset !== undefined;
-    const source = isReused
-      ? { path: reusable.path, offset: receiverOffset }
-      : { path, offset: senderOffset };
-    appendRun(runs, { source: { ...source, size: chunk.size }, isReused });
+    const source = { path, offset: receiverOffset ?? senderOffset, size: chunk.size };
+    appendRun(runs, { source, isReused });
     senderOffset += chunk.size;
   }
   return runs;
@@ -199,7 +189,7 @@ function pieceBytesAfter(sentBytes: number): number {
  *   shorter
  */
 export async function sendLarge(
-  copy: Omit<LargeCopy, 'reusable'>,
+  copy: Omit<LargeCopy, 'reusesOld'>,
   fd: number,
   receiverChunks: readonly Chunk[],
   chunkLists: ChunkLists | null,
@@ -262,13 +252,13 @@ class StagedFileWriter {
   hasFailed = false;
   /** How many bytes were given to the link. Reused ones don't count. */
   sentBytes = 0;
-  readonly #copy: Omit<LargeCopy, 'reusable'>;
+  readonly #copy: Omit<LargeCopy, 'reusesOld'>;
   readonly #receiverOffsets: ReadonlyMap<string, number>;
   readonly #calls = new Pipeline(PIECES_AHEAD_MAX);
   #nextCall = emptyCall();
   #stagedOffset = 0;
 
-  constructor(copy: Omit<LargeCopy, 'reusable'>, receiverChunks: readonly Chunk[]) {
+  constructor(copy: Omit<LargeCopy, 'reusesOld'>, receiverChunks: readonly Chunk[]) {
     this.#copy = copy;
     this.#receiverOffsets = offsetsOf(receiverChunks);
   }

@@ -262,8 +262,8 @@ export class Sender {
   }
 
   /**
-   * Large files are staged first, since the tree may have their parts in files that are about to be
-   * deleted. They keep this node busy and small files the other one, so both go at once if they may.
+   * Large files are staged before they are placed. They keep this node busy and small files the
+   * other one, so both go at once if they may.
    */
   async #sendContents(changes: readonly Change[]): Promise<void> {
     const { endpoint } = this.#store;
@@ -295,12 +295,7 @@ export class Sender {
       this.progress.reusedBytes += reusedBytes;
     };
     try {
-      const placing = await stageLargeFile(
-        this.#store,
-        this.#tree,
-        { ...change, file, onBytes },
-        this.#states.there,
-      );
+      const placing = await stageLargeFile(this.#store, this.#tree, { ...change, file, onBytes });
       if (placing === null) this.#unplaced.set(change.path, CHANGED_MEANWHILE);
       else this.#staged.set(change.path, placing);
     } finally {

@@ -1,10 +1,6 @@
 // Copies a large file to a staged file on the tree's node, from which a later call places it. What
 // the node has already, in an older version or from an interrupted round, is not sent again.
-import {
-  type Entries,
-  type FileEntry,
-  ignoredRootOfEntry,
-} from '../../../protocol/sync/file-entry.ts';
+import { type FileEntry, ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
 import type { Chunk } from '../../../protocol/sync/manifest.ts';
 import type { Placing } from '../../../protocol/sync/tree-calls.ts';
 import { isUnchanged, type OpenFile } from '../../endpoint/file-reading.ts';
@@ -12,8 +8,7 @@ import { resumableName } from '../../endpoint/folder-endpoint.ts';
 import { fileOf, type MaybeEntry } from '../../rules/round/path-states.ts';
 import { hasDependencyName } from '../../rules/sent-dependencies.ts';
 import { timeUsOf } from '../../scan/disk-facts.ts';
-import { findReusableFile } from '../contents/fetcher.ts';
-import { copyLarge, type LargeCopy, sendLarge } from '../contents/large-files.ts';
+import { copyLarge, isWorthReusing, type LargeCopy, sendLarge } from '../contents/large-files.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import type { TreeClient } from '../tree-client.ts';
 
@@ -49,11 +44,10 @@ export function stageLargeFile(
   store: ProjectStore,
   tree: TreeClient,
   upload: Upload,
-  there: Entries,
 ): Promise<Placing | null> {
   return upload.offset > 0
     ? stageAppendedPart(store, tree, upload)
-    : stageWholeFile(store, tree, upload, there);
+    : stageWholeFile(store, tree, upload);
 }
 
 async function stageAppendedPart(
@@ -75,19 +69,13 @@ async function stageWholeFile(
   store: ProjectStore,
   tree: TreeClient,
   upload: Upload,
-  there: Entries,
 ): Promise<Placing | null> {
   const { path, seen, file } = upload;
   const entry = currentEntry(store, upload, file);
-  const copy = largeCopyOf(
-    store,
-    tree,
-    { ...upload, size: entry.size },
-    findReusableFile(path, entry, there),
-  );
+  const copy = largeCopyOf(store, tree, { ...upload, size: entry.size });
 
   let staged = await sendMissingParts(store, tree, upload, copy);
-  const hasReuseFailed = staged === null && copy.reusable !== null;
+  const hasReuseFailed = staged === null && copy.reusesOld;
   // If the file changed here during the copy, the mixed pieces match no known hash.
   const mayBeMixed = staged?.hash === null && !isUnchanged(file);
   if (hasReuseFailed || mayBeMixed) {
@@ -107,8 +95,7 @@ async function stageWholeFile(
 function largeCopyOf(
   store: ProjectStore,
   tree: TreeClient,
-  { path, offset, size, file, onBytes }: Upload,
-  reusable: LargeCopy['reusable'] = null,
+  { path, seen, offset, size, file, onBytes }: Upload,
 ): LargeCopy {
   const { ino, mtimeMs, ctimeMs } = file.stat;
   const name = resumableName(path, offset, size, ino, mtimeMs, ctimeMs);
@@ -119,7 +106,7 @@ function largeCopyOf(
     from: store.endpoint,
     to: tree,
     name,
-    reusable,
+    reusesOld: offset === 0 && isWorthReusing(seen),
     onBytes,
   };
 }
@@ -130,23 +117,15 @@ async function sendMissingParts(
   upload: Upload,
   copy: LargeCopy,
 ): Promise<StagedFile | null> {
-  if (copy.reusable?.hasWantedContent === true) return completeFromNode(copy, NO_CHUNKS);
-
   const cachedOrAskedChunks = () =>
     store.chunkLists.get(fileOf(upload.seen)?.hash) ?? tree.chunks(copy.path);
   const [stagedBytes, chunksThere] = await Promise.all([
     tree.stagedBytes(copy.name),
-    copy.reusable === null ? NO_CHUNKS : cachedOrAskedChunks(),
+    copy.reusesOld ? cachedOrAskedChunks() : NO_CHUNKS,
   ]);
   if (stagedBytes === 0) return sendFromStart(store, upload, copy, chunksThere);
-  return completeFromNode(copy, chunksThere);
-}
 
-/** Builds on what the node has: an equal file at another path, or the start of the staged file. */
-async function completeFromNode(
-  copy: LargeCopy,
-  chunksThere: readonly Chunk[],
-): Promise<StagedFile | null> {
+  // An interrupted round has left the start of the staged file.
   const copied = await copyLarge(copy);
   if (copied === null) return null;
   return {
