@@ -18,7 +18,6 @@ import {
   type GitStates,
   isAcceptable,
   isEmpty,
-  linesOf,
   NO_STATE,
   onlyGoesThere,
   tipsOf,
@@ -43,13 +42,6 @@ import type { Repository, Snapshot } from './repository.ts';
  * another branch.
  */
 const BLOBS_UNASKED_MAX = 32;
-const COMMITS_ASKED_MAX = 256;
-const LIST_NEWEST_COMMITS = [
-  'rev-list',
-  `--max-count=${COMMITS_ASKED_MAX}`,
-  '--ignore-missing',
-  '--stdin',
-];
 
 export interface NodeSnapshot extends Snapshot {
   /** It changes if a job replaces the repository. */
@@ -178,7 +170,7 @@ export class NodeRepository {
   ): Promise<NodeSnapshot | null> {
     const delta = deltaOf(there.state, to);
     if (isEmpty(there.state)) await this.sendAllObjects(source);
-    else await this.#sendObjects(source, needsOf(there.state, to, delta), overwrites);
+    else await this.#sendObjects(source, needsOf(there.state, to, delta));
 
     const request = {
       kind: 'move',
@@ -222,32 +214,19 @@ export class NodeRepository {
     return this.#link.ask(request, null, z.boolean());
   }
 
-  async #sendObjects(
-    source: Repository,
-    { blobs, tips, known }: Needs,
-    overwrites: boolean,
-  ): Promise<void> {
-    // The commits of a tree that is overwritten are not known here, so they don't tell which
-    // history it has.
-    const isHistoryUnknown = overwrites && tips.length > 0 && known.length > 0;
-    const newestCommits = isHistoryUnknown
-      ? linesOf(await source.run(LIST_NEWEST_COMMITS, { input: tips }))
-      : [];
-    const blobsToAskFor = blobs.length > BLOBS_UNASKED_MAX ? blobs : [];
-    const present = await this.#askWhichArePresent([...newestCommits, ...blobsToAskFor]);
-
+  async #sendObjects(source: Repository, { blobs, tips, known }: Needs): Promise<void> {
+    const present =
+      blobs.length > BLOBS_UNASKED_MAX ? await this.#askWhichArePresent(blobs) : new Set();
     const wanted = [...tips, ...blobs].filter((id) => !present.has(id));
     if (wanted.length === 0) return;
 
-    const commitsThere = newestCommits.filter((id) => present.has(id));
     await this.#repositoriesHere.withScratchFile(async (file) => {
-      await writePack(source, { wanted, known: [...known, ...commitsThere] }, file);
+      await writePack(source, { wanted, known }, file);
       await this.#link.sendFile({ kind: 'unpack', repository: this.#folder }, file);
     });
   }
 
   async #askWhichArePresent(ids: readonly string[]): Promise<Set<string>> {
-    if (ids.length === 0) return new Set();
     const request = { kind: 'has', repository: this.#folder } as const;
     return new Set(await this.#link.ask(request, ids, objectIdsSchema));
   }

@@ -231,24 +231,18 @@ describe('a repository that goes there', () => {
     },
   );
 
-  /** Overwrites a tree that has a commit of its own. The history is too large for one call. */
+  /** Overwrites a tree that has a commit of its own. */
   async function overwriteOwnCommit(): Promise<TwoFolders> {
-    const two = await TwoFolders.after(
-      `${START}; head -c 3000000 /dev/urandom > big; git add .; git commit -qm big`,
-    );
+    const two = await TwoFolders.after();
     two.there('git commit -q --allow-empty -m there');
     two.here('git commit -q --allow-empty -m here');
     await two.round({ mode: 'overwrite' });
     return two;
   }
 
-  it.runIf(thorough)(
-    'a round overwrites a tree that has a commit of its own without sending the history again',
-    async () => {
-      const { calls } = await overwriteOwnCommit();
-      expect(calls, 'a large body is sent in pieces, by `put`').not.toContain('put');
-    },
-  );
+  it.runIf(thorough)('a round overwrites a tree that has a commit of its own', async () => {
+    await (await overwriteOwnCommit()).expectAlike();
+  });
 
   it.runIf(thorough)('a round overwrites a tree whose index is damaged', async () => {
     const two = await overwriteOwnCommit();
