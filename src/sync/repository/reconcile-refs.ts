@@ -9,10 +9,9 @@ import {
   type GitStates,
   INDEX,
   linesOf,
-  objectsOf,
+  namesOfKeys,
   plainEntry,
   shortId,
-  shortName,
   stagesOf,
   TAGS,
 } from '../rules/git-state.ts';
@@ -39,7 +38,7 @@ export async function reconcile(
   isOnOtherBranch: boolean,
 ): Promise<{ delta: GitDelta; notices: string[] }> {
   const notices: string[] = [];
-  const replays: Replays = { repository, notices, newIds: new Map() };
+  const replays: Replays = { repository, notices, hasReplayed: false };
   const takenBranches = new Set(await repository.branchesOfOthers());
   if (isOnOtherBranch) takenBranches.add(branchOf(states.here) ?? '');
 
@@ -52,7 +51,11 @@ export async function reconcile(
     merge: (agreed, here, there) => mergeEntries(repository, [agreed, here, there]),
     notify: (notice) => notices.push(notice),
   });
-  return { delta: await withTagsMoved(replays, delta), notices };
+
+  const tags = delta.flatMap(([key, value]) => (key.startsWith(TAGS) && value !== null ? key : []));
+  if (replays.hasReplayed && tags.length > 0)
+    notices.push(`as in a rebase, no tag follows its commit: ${namesOfKeys(tags).join(', ')}`);
+  return { delta, notices };
 }
 
 /** Lists the files of a commit, as the keys and values of an index. */
@@ -126,8 +129,7 @@ async function mergeTexts(
 interface Replays {
   readonly repository: Repository;
   readonly notices: string[];
-  /** The new id of each commit, by its old one. */
-  readonly newIds: Map<string, string>;
+  hasReplayed: boolean;
 }
 
 /**
@@ -179,76 +181,34 @@ function parseListedCommit(line: string): ListedCommit {
  * @returns the new tip; null if a commit is signed or conflicts
  */
 async function pickAll(
-  { repository, notices, newIds }: Replays,
+  replays: Replays,
   commits: readonly ListedCommit[],
   onto: string,
 ): Promise<string | null> {
+  const { repository, notices } = replays;
   const contents = await repository.contentsOf(commits.map(({ id }) => id));
 
-  const picked: { oldId: string; newId: string; isNewCommit: boolean }[] = [];
+  const noticesOfIds: string[] = [];
   let tip = onto;
   for (const { id, parents } of commits) {
     const text = contents.get(id) ?? '';
     if (isSignedCommit(text)) return null;
     const changes = await changesOnTop(repository, parents[0] ?? '', tip, id);
     if (changes === 'conflict') return null;
+    if (changes === 'already there') continue;
 
-    const isNewCommit = changes !== 'already there';
-    if (isNewCommit) tip = await commitLike(repository, text, tip, changes);
-    picked.push({ oldId: id, newId: tip, isNewCommit });
+    tip = await commitLike(repository, text, tip, changes);
+    noticesOfIds.push(`commit ${shortId(id)} is now ${shortId(tip)}`);
   }
 
-  for (const { oldId, newId, isNewCommit } of picked) {
-    newIds.set(oldId, newId);
-    if (isNewCommit) notices.push(`commit ${shortId(oldId)} is now ${shortId(newId)}`);
-  }
+  notices.push(...noticesOfIds);
+  replays.hasReplayed = true;
   return tip;
 }
 
 function isSignedCommit(text: string): boolean {
   const [header = ''] = text.split('\n\n', 1);
   return /^gpgsig/m.test(header);
-}
-
-/**
- * Points the node's tags at the replayed commits. A signed tag stays, since its signature covers
- * the old commit.
- */
-async function withTagsMoved(
-  { repository, notices, newIds }: Replays,
-  delta: GitDelta,
-): Promise<GitDelta> {
-  if (newIds.size === 0) return delta;
-
-  const tags = delta.flatMap(([key, value]) =>
-    key.startsWith(TAGS) ? objectsOf(key, value).map((id) => ({ key, id })) : [],
-  );
-  const contents = await repository.contentsOf(tags.map(({ id }) => id));
-
-  const moved = new Map(delta);
-  for (const { key, id } of tags) {
-    // An annotated tag is an object that names its commit. Any other tag is the commit itself.
-    const text = contents.get(id) ?? '';
-    const oldCommit = /^object (\w+)\ntype commit\n/.exec(text)?.[1] ?? id;
-    const isAnnotated = oldCommit !== id;
-    const newCommit = newIds.get(oldCommit);
-    if (newCommit === undefined) continue;
-
-    const tag = `the tag ${shortName(key)}`;
-    const isSigned = isAnnotated && /^-----BEGIN /m.test(text);
-    if (isSigned) {
-      const remedy = `make it anew on ${shortId(newCommit)}`;
-      notices.push(`${tag} stays on ${shortId(oldCommit)}, since it is signed: ${remedy}`);
-      continue;
-    }
-
-    const target = isAnnotated
-      ? await repository.writeObject('tag', text.replace(oldCommit, newCommit))
-      : newCommit;
-    moved.set(key, target);
-    notices.push(`${tag} is now on ${shortId(newCommit)}`);
-  }
-  return [...moved];
 }
 
 /**
