@@ -47,6 +47,7 @@ const NODE_FILES = new Set([
   'identity.ssh',
   'identity.ssh.pub',
   'identity/cert.pem',
+  'jobs/back-ports.json',
   'jobs/history.json',
   'jobs/load',
   'jobs/marks.json',

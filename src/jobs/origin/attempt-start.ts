@@ -84,7 +84,9 @@ function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
   const connected = connectAttempt(shared, linked, 'start');
   announceStart(shared, linked);
   // No tunnel leads to a server here unless the user has been told of it.
-  watchPorts(shared, linked, { mayTunnelBack: tunnelNoticeOf(place) !== null });
+  const backPorts = tunnelNoticeOf(place) === null ? [] : (inheritance.context?.ports?.back ?? []);
+  shared.backPorts?.note(place.lease, backPorts);
+  watchPorts(shared, linked, backPorts);
 
   if (!runsInBackground(active.spec)) return sendStart(shared, linked, inheritance);
 
@@ -184,14 +186,13 @@ function tunnelNoticeOf({ name, tunnelPhrase }: AttemptPlace): string | null {
 
 function watchPorts(
   shared: SharedState,
-  { active, stage, job, attempt, place }: LinkedAttempt,
-  { mayTunnelBack }: { readonly mayTunnelBack: boolean },
+  { active, job, attempt, place }: LinkedAttempt,
+  back: readonly number[],
 ): void {
   const { node, name } = place;
   beginPortAdvice(shared, active, place);
   if (node === shared.self()) return;
 
-  const portsToTunnelBack = contextForNode(shared, node, stage.context)?.ports?.back ?? [];
   // The ports of a check or build are its own affair, and the same command may need them here.
   const wasSentAway = isAutomatic(active.spec) && active.prepared?.isCheckOrBuild === true;
   shared.ports?.origin.watch({
@@ -202,7 +203,7 @@ function watchPorts(
     comeHere: active.spec.ports === undefined && !wasSentAway,
     mayMissServers: active.portAdvice?.lateServers.isAwaiting === true,
     forward: active.spec.forward,
-    back: mayTunnelBack ? portsToTunnelBack : [],
+    back,
     notify: (notice) => notifyClient(active, 'running', name, notice),
   });
 }
@@ -274,8 +275,9 @@ export function attachAttempt(
   if (active?.stage.at === 'scheduled') {
     const linked = { ...placed, active, stage: active.stage, link };
     connectAttempt(shared, linked, 'attach');
-    // The journal does not say whether the start has opened a tunnel, and an open one must go on.
-    watchPorts(shared, linked, { mayTunnelBack: true });
+    // The ports that an earlier release has led back can only be found anew.
+    const foundAnew = contextForNode(shared, place.node, active.stage.context)?.ports?.back ?? [];
+    watchPorts(shared, linked, shared.backPorts?.of(place.lease) ?? foundAnew);
   }
 
   link.send({

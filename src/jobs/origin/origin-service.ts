@@ -40,6 +40,7 @@ import { receiveFromExecutor } from './incoming-messages.ts';
 import { addJobWithClient, openClientStreams, stopReadingOutput } from './job-clients.ts';
 import { acceptBackgroundJob, acceptForegroundJob } from './job-intake.ts';
 import { JobWaits } from './job-waits.ts';
+import { BackPortsFile } from './journal/back-ports-file.ts';
 import { backgroundEntryOf, openEntryOf, type ParentJob } from './journal/entry-conversion.ts';
 import { asReported } from './late-ends.ts';
 import { outlastsClient } from './long-waits.ts';
@@ -101,6 +102,7 @@ export class OriginService
       jobs: this.#jobs,
       acks: new Acknowledgements(options),
       copyLeases: new CopyLeases(this.send, newJobId),
+      backPorts: options.ports && new BackPortsFile(options),
       post: this.post,
       isDaemonEnding: () => this.#isDaemonEnding,
       answerWaits: (job) => this.#answerWaits(job),

@@ -19,6 +19,7 @@ import type { CopyLeases } from './copy-leases.ts';
 import type { CommandMarks } from './history/command-marks.ts';
 import type { HistoryStore } from './history/history-store.ts';
 import type { TrackStore } from './history/track-store.ts';
+import type { BackPortsFile } from './journal/back-ports-file.ts';
 import type { JobStore } from './journal/job-store.ts';
 import type { PreparedJob } from './preparation/job-preparation.ts';
 import type { JobFacts } from './records/record-context.ts';
@@ -105,6 +106,8 @@ export interface SharedState extends OriginServiceOptions {
   readonly jobs: Map<JobId, ActiveJob>;
   readonly acks: Acknowledgements;
   readonly copyLeases: CopyLeases;
+  /** Undefined without `ports`. */
+  readonly backPorts: BackPortsFile | undefined;
   /** Gives an input to the scheduler. */
   readonly post: (input: OriginInput) => void;
   /**

@@ -8,7 +8,7 @@ import { OriginService } from '../../../../src/jobs/origin/origin-service.ts';
 import type { ClientStreams } from '../../../../src/jobs/origin/origin-streams.ts';
 import type { RunObject } from '../../../../src/protocol/control-reports.ts';
 import type { JobMessage, JobMessageOf, Outcome } from '../../../../src/protocol/jobs/jobs.ts';
-import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
+import type { JobContext, JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import {
   STREAM_WINDOW_BYTES,
   type OutgoingStream,
@@ -19,7 +19,10 @@ import { candidate, FACTS, idOf, LOAD, RULES, self } from '../rules/scheduling/n
 import { submissionOf } from '../rules/scheduling/origin-world.ts';
 import { JoinedMuxes } from '../../protocol/streams/joined-muxes.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
-import type { ProjectSync } from '../../../../src/jobs/origin/shared-state.ts';
+import type {
+  OriginServiceOptions,
+  ProjectSync,
+} from '../../../../src/jobs/origin/shared-state.ts';
 
 export const BETA = idOf('beta');
 export const HERE = idOf('here');
@@ -89,6 +92,10 @@ export class OriginRig {
       readonly projects?: ProjectSync;
       /** Before a job is placed. */
       readonly preparing?: () => Promise<void>;
+      /** What each job inherits from its submitter. */
+      readonly context?: JobContext;
+      /** Further parts of the daemon. */
+      readonly services?: Partial<OriginServiceOptions>;
     } = {},
   ) {
     const loop = new MachineLoop((error) => this.faults.push(error));
@@ -130,10 +137,12 @@ export class OriginRig {
       },
       prepare: async (job, spec) => {
         await options.preparing?.();
-        return { ...submissionOf(1, { target: spec.target }), job, command: spec.command };
+        const submission = submissionOf(1, { target: spec.target });
+        return { ...submission, job, command: spec.command, context: options.context };
       },
       history: { projectOf: (cwd) => cwd, onFinished: (record) => this.finished.push(record.job) },
       ...(options.projects === undefined ? {} : { projects: options.projects }),
+      ...options.services,
     });
   }
 
@@ -178,10 +187,11 @@ export class OriginRig {
    */
   async run(
     job: JobId,
+    grant: Partial<JobMessageOf<'job.reserved'>> = {},
   ): Promise<{ readonly stdout: OutgoingStream | null; readonly stderr: OutgoingStream | null }> {
     await this.settle();
     const { attempt } = this.last('job.reserve');
-    const terms = { instance: 'i', ttl_ms: 10_000, cwd: '/there', load: LOAD };
+    const terms = { instance: 'i', ttl_ms: 10_000, cwd: '/there', load: LOAD, ...grant };
     this.receive({ t: 'job.reserved', job, attempt, lease: 'a'.repeat(26) as LeaseId, ...terms });
     await this.settle();
     const outputs = this.outputs(this.last('job.start'));
