@@ -207,21 +207,14 @@ function learnFromOnlyTry(
   record: JobRecord,
 ): void {
   const { track, self } = shared;
-  const { spec, prepared, endRequest } = active;
+  const { spec, prepared } = active;
   if (track === undefined || spec.group !== undefined) return;
-  const tracked = trackedSpecOf(spec, prepared?.checks);
+  if (!hasPassed(outcomeOfChecks(ended, prepared?.checks))) return;
 
-  if (hasPassed(outcomeOfChecks(ended, prepared?.checks))) {
-    const isProof = prepared?.isCheckOrBuild === true && !mayHaveDoneNothing(active, record);
-    // A pass here adds no entry. It counts in any case, since makefiles are not read for `--local`.
-    if (place.node === self() || isProof) track.notePass(tracked, place.node);
-    return;
-  }
-
-  const wasFirstTry =
-    mayRunHereAgain(shared, active, place.node) && !track.hasPassedOn(tracked, place.node);
-  const mayBeEndedByUser = endRequest !== null || spec.terminal !== null;
-  if (wasFirstTry && !mayBeEndedByUser) track.noteNoVerdict(spec);
+  const isProof = prepared?.isCheckOrBuild === true && !mayHaveDoneNothing(active, record);
+  // A pass here adds no entry. It counts in any case, since makefiles are not read for `--local`.
+  if (place.node === self() || isProof)
+    track.notePass(trackedSpecOf(spec, prepared?.checks), place.node);
 }
 
 /**
@@ -235,7 +228,7 @@ export function learnFromTries(
   record: JobRecord,
 ): string[] {
   const { track } = shared;
-  const { spec, prepared, endRequest } = active;
+  const { spec, prepared } = active;
 
   const failed = failedTryOf(shared, active);
   if (failed === undefined) {
@@ -253,7 +246,6 @@ export function learnFromTries(
       track?.noteFailureHere(tracked);
       return [failsHereTooText(failed)];
     case 'none':
-      if (endRequest === null && !hasPassed(failed.outcome)) track?.noteNoVerdict(spec);
       return [noVerdictText(failed)];
   }
 }

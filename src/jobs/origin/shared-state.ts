@@ -85,7 +85,6 @@ export interface OriginServiceOptions extends ThisNode {
     | 'notePass'
     | 'noteWrongFailure'
     | 'noteFailureHere'
-    | 'noteNoVerdict'
     | 'close'
   >;
   /** Learns which commands must stay on this machine. */

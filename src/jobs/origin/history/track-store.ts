@@ -10,7 +10,7 @@ import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import { CHECK_CODES_PROTOCOL } from '../../../protocol/version.ts';
 import type { ProjectService } from '../../../sync/index.ts';
-import { cliCommand, isNodeId, type NodeId, RecentMap, tryOrWarn } from '../../../util/index.ts';
+import { cliCommand, isNodeId, type NodeId, tryOrWarn } from '../../../util/index.ts';
 import type { Refusals } from '../../rules/scheduling/origin-job.ts';
 import {
   type Circumstances,
@@ -18,18 +18,11 @@ import {
   TrackRecord,
   trackSnapshotSchema,
 } from '../../rules/tries/track-record.ts';
-import {
-  CODE_WOULD_BE_LOST,
-  whyFailingStays,
-  whyLeftOut,
-  whyUnproven,
-} from '../../rules/tries/try-texts.ts';
+import { CODE_WOULD_BE_LOST, whyFailingStays, whyLeftOut } from '../../rules/tries/try-texts.ts';
 import type { HistoryStore } from './history-store.ts';
 
 /** A batch may bring hundreds of first passes in a second. They share one write in this time. */
 const WRITE_INTERVAL_MS = 1000;
-
-const UNDECIDED_LINES_MAX = 1024;
 
 const NOT_PASSED_ALL = reasonOf('other', 'has not passed all commands of this group yet');
 
@@ -47,8 +40,6 @@ export class TrackStore {
   readonly #options: TrackStoreOptions;
   readonly #path: string;
   readonly #record: TrackRecord;
-  /** The lines whose first try came to no verdict. A restart costs each of them one more. */
-  readonly #undecided = new RecentMap<string, true>(UNDECIDED_LINES_MAX);
   #writeTimer: NodeJS.Timeout | null = null;
   #hasUnwrittenNews = false;
 
@@ -99,18 +90,15 @@ export class TrackStore {
   nodesUnfitForFirstTry(line: CommandInFolder, { command, codes }: LineChecks): Refusals {
     if (!this.isRuleOn) return new Map();
 
-    const id = this.#idOf(line);
-    const isUndecided = this.#undecided.has(id);
     const isTooOld = (node: NodeId): boolean =>
       (this.#options.link(node)?.protocol ?? CHECK_CODES_PROTOCOL) < CHECK_CODES_PROTOCOL;
     const isUnfit = (node: NodeId): boolean => {
       // Earlier releases have recorded passes of such lines by the exit code of the whole.
       if (codes === 'lost') return true;
-      if (this.hasPassedOn({ ...line, command }, node)) return false;
-      return isUndecided || (codes === 'noted' && isTooOld(node));
+      return codes === 'noted' && isTooOld(node) && !this.hasPassedOn({ ...line, command }, node);
     };
 
-    const reasons = [reasonOf('other', isUndecided ? whyUnproven(id) : CODE_WOULD_BE_LOST)];
+    const reasons = [reasonOf('other', CODE_WOULD_BE_LOST)];
     return new Map(this.#otherNodes.filter(isUnfit).map((node) => [node, reasons]));
   }
 
@@ -172,16 +160,11 @@ export class TrackStore {
     this.#write();
   }
 
-  /** A first try of this line has neither passed nor failed, or a second one has not. */
-  noteNoVerdict(line: CommandInFolder): void {
-    this.#undecided.set(this.#idOf(line), true);
-  }
-
   /** @returns false if no failure kept the command from any node */
   forgetFailures(id: string): boolean {
     const hadFailures = this.#record.forgetFailures(id);
     if (hadFailures) this.#write();
-    return this.#undecided.delete(id) || hadFailures;
+    return hadFailures;
   }
 
   close(): void {

@@ -54,10 +54,6 @@ export const whyLeftOut = (id: string): string =>
   `has failed this command, which then passed here, and is left out ${UNTIL_CHANGE} ${unmarkHint(id)}`;
 
 /** Follows the name of a node. */
-export const whyUnproven = (id: string): string =>
-  `has never passed this check, and a try of this line has told neither a pass nor a failure ${unmarkHint(id)}`;
-
-/** Follows the name of a node. */
 export const CODE_WOULD_BE_LOST =
   'could not tell the exit code of the check, which this line hides';
 

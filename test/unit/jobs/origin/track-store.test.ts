@@ -83,9 +83,3 @@ it.each([
 it('a node of an earlier release gets a piped check once it has passed the plain one', () => {
   expect(unfitFor(withPasses(ATTIC, CHECKS), 'make check | tail')).toEqual([]);
 });
-
-it('a line whose try came to no verdict goes only to nodes that have passed its check', () => {
-  const store = withPasses(ATTIC, CHECKS);
-  store.noteNoVerdict(commandOf('make check | head'));
-  expect(unfitFor(store, 'make check | head')).toEqual([TOWER]);
-});
