@@ -1,12 +1,13 @@
-// A failure on another node counts only if that node has passed the command before. Until then an
-// attempt there is a "first try": if it fails, the job gets a "second try" here, whose result counts.
-// So does a build on any node that passes, but whose products don't become the ones here.
+// Decides whether a job that has ended on another node runs here again, and what the two runs show.
 //
-// T1 Only a check or a build whose node meshwork has chosen gets a second try (`mayGetSecondTry`).
+// A failure elsewhere counts only if that node has passed the command before. Until then, the
+// origin answers a failure by running the job here, and only that result counts. It does the same
+// for a build on any node that passes, but whose products don't become the ones here.
+//
+// T1 Only a check or a build whose node meshwork has chosen gets a second try.
 // T2 It gets one only after its checks have failed by themselves, or have not told how they ended,
-//    or have lost their products; and only if its input and some of its time limit are left
-//    (`needsSecondTry`).
-// T3 The second try runs here and nowhere else, so there is no third (`placementOfSecondTry`).
+//    or have lost their products; and only if its input and some of its time limit are left.
+// T3 The second try runs here and nowhere else, so there is no third.
 import type { LineChecks } from '../../../commands/rules/line-checks.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
@@ -31,7 +32,7 @@ export const STDOUT_WAIT_BYTES_MAX = 8 * MIB;
 /** These signals say that somebody has ended the command, or has stopped reading its output. */
 const ENDING_SIGNALS: readonly string[] = ['SIGHUP', 'SIGINT', 'SIGPIPE', 'SIGQUIT', 'SIGTERM'];
 
-/** Whether the job's command and options allow a second try. */
+/** Whether the job's command and options allow a second try (T1). */
 export function mayGetSecondTry(
   { sync, group }: Pick<JobSpec, 'sync' | 'group'>,
   placement: PlacementRequest,
@@ -95,6 +96,7 @@ export interface EndedTry {
   readonly mayHaveHadSecondTry: boolean;
 }
 
+/** Whether the way in which a try has ended calls for another (T2). */
 export function needsSecondTry(ended: EndedTry): boolean {
   const { outcome, lacksProducts = false, leftMs = Infinity } = ended;
   const isInDoubt = hasFailedByItself(outcome) || outcome === UNTOLD || lacksProducts;
@@ -128,6 +130,7 @@ export function verdictOf(first: Outcome, second: Outcome | null): Verdict {
   return hasFailedByItself(second) ? 'fails here too' : 'none';
 }
 
+/** Keeps the job here (T3). */
 export function placementOfSecondTry(first: PlacementRequest, failed: FailedTry): PlacementRequest {
   const { workspace: _notSent, mustLeave: _notObeyed, ...placement } = first;
   return { ...placement, staysHere: { code: 'files', text: whySecondTryStays(failed) } };
