@@ -125,8 +125,6 @@ type ConnectionState = 'alive' | 'closing' | 'closed' | 'dying' | 'dead';
 export class RunnerClient {
   /** Attempts of earlier daemons. Pass each to `adopt` or `cancel`. */
   readonly kept: KeptAttempt[] = [];
-  /** When the runner's last message came, on the clock of performance.now(). */
-  receivedAtMs = performance.now();
   readonly #frames: FrameSocket;
   readonly #process: WatchedProcess;
   readonly #options: ClientOptions;
@@ -372,7 +370,6 @@ export class RunnerClient {
    * the connection.
    */
   #onControl(json: string): string | null {
-    this.receivedAtMs = performance.now();
     const parsed = fromRunnerSchema.safeParse(parseJson(json));
     if (!parsed.success)
       return `it sent a malformed message: ${parsed.error.issues[0]?.message ?? ''}`;

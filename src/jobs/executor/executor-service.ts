@@ -319,7 +319,6 @@ export class ExecutorService implements ExecutorJobs {
    * except of dry runs.
    */
   async #check(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<void> {
-    if (!reserve.dry_run) this.#heartbeat.pingAhead();
     const checkResult = await checkSlotRequest(this.#options, this.#contexts, from, reserve);
 
     if (!checkResult.ok && !reserve.dry_run)

@@ -1,7 +1,6 @@
 import { type AttemptKey, makeJobId } from '../../util/index.ts';
 import { every } from '../../platform/intervals.ts';
 import type { Runner } from '../../processes/index.ts';
-import { nowMs } from '../../platform/machine-loop.ts';
 
 const BEAT_MS = 1000;
 /**
@@ -9,11 +8,6 @@ const BEAT_MS = 1000;
  * answers sooner.
  */
 const SILENT_BEATS = 5;
-/**
- * How long an answer to `pingAhead` stays valid: the usual time from `job.reserve` to `job.start`
- * without a sync.
- */
-const FRESH_MS = 50;
 const DUMMY_ATTEMPT: AttemptKey = { job: makeJobId(0, new Uint8Array(16)), attempt: 1 };
 
 /**
@@ -28,9 +22,6 @@ export class RunnerHeartbeat {
   /** The runner whose answer to a ping is outstanding. */
   #pinged: Runner | null = null;
   #beatsWithoutAnswer = 0;
-  #isPingAhead = false;
-  /** Until then, `whenAnswered` needs no new ping. */
-  #freshUntilMs = 0;
   readonly #waiting: ((answers: boolean) => void)[] = [];
 
   /** @param onBeat called each second while the runner is silent, and once when it answers again */
@@ -44,30 +35,9 @@ export class RunnerHeartbeat {
     return this.#beatsWithoutAnswer < SILENT_BEATS;
   }
 
-  /**
-   * Pings the runner in advance when a job is about to start, so that `whenAnswered` need not wait
-   * then.
-   */
-  pingAhead(): void {
-    const heardAtMs = this.#runner()?.receivedAtMs ?? Number.NEGATIVE_INFINITY;
-    if (this.#pinged === null && nowMs() - heardAtMs < FRESH_MS / 2) {
-      // Any recent message of the runner counts as an answer. In a batch, that saves two messages
-      // per job.
-      this.#freshUntilMs = heardAtMs + FRESH_MS;
-      return;
-    }
-
-    this.#isPingAhead = true;
-    this.#ping();
-  }
-
-  /**
-   * Calls back with true once the runner answers (at once if it just has), or with false if it
-   * stays silent.
-   */
+  /** Calls back with true once the runner answers, or with false if it stays silent. */
   whenAnswered(callback: (answers: boolean) => void): void {
     if (!this.isResponsive) return callback(false);
-    if (this.#pinged === null && nowMs() < this.#freshUntilMs) return callback(true);
     this.#waiting.push(callback);
     this.#ping();
   }
@@ -96,10 +66,8 @@ export class RunnerHeartbeat {
 
   #onAnswer(): void {
     const wasSilent = !this.isResponsive;
-    if (this.#isPingAhead) this.#freshUntilMs = nowMs() + FRESH_MS;
     this.#pinged = null;
     this.#beatsWithoutAnswer = 0;
-    this.#isPingAhead = false;
 
     this.#callWaiting();
     if (wasSilent) this.#onBeat(true);

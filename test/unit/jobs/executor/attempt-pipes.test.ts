@@ -85,7 +85,6 @@ function rig({ windowBytes = STREAM_WINDOW_BYTES }: { readonly windowBytes?: num
     };
     const runner: Runner = {
       instance: 'i',
-      receivedAtMs: 0,
       mux: runnerWire.first,
       run: (request, handlers) => Object.assign(run, { request, handlers }),
       cancel: () => undefined,

@@ -52,7 +52,6 @@ const RESULT: RunResult = {
 /** A runner that does nothing by itself; what it is told is in `calls`. */
 class StubRunner implements Runner {
   readonly instance = 'runner-1';
-  readonly receivedAtMs = Number.NEGATIVE_INFINITY;
   readonly wire = new JoinedMuxes();
   readonly calls: string[] = [];
   readonly handlers = new Map<JobId, RunHandlers>();

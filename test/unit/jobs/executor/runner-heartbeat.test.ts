@@ -5,15 +5,12 @@ import type { Runner } from '../../../../src/processes/runner-client.ts';
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-/** After this time, what the runner has said no longer proves that it is there. */
-const STALE_MS = 60;
-
 /** The heartbeat of a runner that answers only when the test says so. */
-function watched(runnerFacts: Partial<Runner> = {}) {
+function watched() {
   const openQuestions: (() => void)[] = [];
   const resumeStdin: Runner['resumeStdin'] = (_name, _stream, onOffset) =>
     void openQuestions.push(() => onOffset(null));
-  const runner = { mux: { nextId: () => 1 }, resumeStdin, ...runnerFacts } as unknown as Runner;
+  const runner = { mux: { nextId: () => 1 }, resumeStdin } as unknown as Runner;
 
   const beats: string[] = [];
   const toldToCallers: string[] = [];
@@ -33,55 +30,6 @@ function watched(runnerFacts: Partial<Runner> = {}) {
     answer: () => openQuestions.shift()?.(),
   };
 }
-
-/** A runner that was asked ahead, and has answered the one caller that waited. */
-function afterAnswerAhead() {
-  const runner = watched();
-  runner.heartbeat.pingAhead();
-  runner.ask();
-  runner.answer();
-  return runner;
-}
-
-test('a caller that asked the runner ahead waits while the answer is missing', () => {
-  const { heartbeat, toldToCallers, ask, answer } = watched();
-  heartbeat.pingAhead();
-  ask();
-  expect(toldToCallers).toEqual([]);
-  answer();
-  expect(toldToCallers).toEqual(['answers']);
-});
-
-test('a caller that asked the runner ahead need not wait while the answer is fresh', () => {
-  const { openQuestions, toldToCallers, ask } = afterAnswerAhead();
-  ask();
-  expect(openQuestions).toHaveLength(0);
-  expect(toldToCallers).toEqual(['answers', 'answers']);
-});
-
-test('a caller waits for a new answer of the runner once the last one is old', () => {
-  const { openQuestions, toldToCallers, ask } = afterAnswerAhead();
-  vi.advanceTimersByTime(STALE_MS);
-  ask();
-  expect(openQuestions).toHaveLength(1);
-  expect(toldToCallers).toEqual(['answers']);
-});
-
-test('a runner is not asked ahead for a moment after it has spoken', () => {
-  const { heartbeat, openQuestions, toldToCallers, ask } = watched({
-    receivedAtMs: performance.now(),
-  });
-  heartbeat.pingAhead();
-  ask();
-  expect(openQuestions).toHaveLength(0);
-  expect(toldToCallers).toEqual(['answers']);
-
-  vi.advanceTimersByTime(STALE_MS);
-  heartbeat.pingAhead();
-  ask();
-  expect(openQuestions).toHaveLength(1);
-  expect(toldToCallers).toEqual(['answers']);
-});
 
 test('a runner gets one question at a time, however many callers wait', () => {
   const { openQuestions, toldToCallers, ask, answer } = watched();
