@@ -134,8 +134,7 @@ export class SimulatedExecutorSync {
   receive(from: NodeId, { t, job, attempt, lease }: SyncMessage): void {
     const key = { job, attempt, lease };
     if (t === 'sync.close') {
-      if (this.#sessions.delete(lease))
-        this.#around.step({ kind: 'unlease', ...key, wasted: false });
+      if (this.#sessions.delete(lease)) this.#around.step({ kind: 'unlease', ...key });
       return;
     }
     const { machine, nowMs, send, random, later } = this.#around;
@@ -182,7 +181,7 @@ export class SimulatedExecutorSync {
       return send(from, { t: 'sync.ready', ...key, cwd: session.cwd });
     }
     this.#sessions.delete(key.lease);
-    step({ kind: 'unlease', ...key, wasted: random.next() < 0.2 });
+    step({ kind: 'unlease', ...key });
     send(from, { t: 'sync.failed', ...key, final: fate > 0.95 });
   }
 }

@@ -184,7 +184,7 @@ export class TreeSession {
   }
 
   #announceFailure(refusal: TreeRefusal): void {
-    this.#options.post({ kind: 'unlease', ...this.key, wasted: false });
+    this.#options.post({ kind: 'unlease', ...this.key });
     const message = bounded(refusal.message, REFUSAL_CHARS_MAX);
     this.#link.send({ t: 'ws.failed', ...attemptKey(this.key), ...refusal, message });
   }

@@ -352,10 +352,7 @@ export class TreeSessions {
     link: TreeLink,
     { code, message, leavesLeaseAlone }: SessionRefusal,
   ): void {
-    // A wasted lease counts against the origin.
-    const wasted = code === 'refused';
-    if (leavesLeaseAlone !== true)
-      this.#options.post({ kind: 'unlease', job, attempt, lease, wasted });
+    if (leavesLeaseAlone !== true) this.#options.post({ kind: 'unlease', job, attempt, lease });
     link.send({ t: 'ws.failed', job, attempt, code, message });
   }
 

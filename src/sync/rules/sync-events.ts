@@ -48,8 +48,4 @@ export type LeaseInput =
   /** The files are in place. The attempt may be started within `ttlMs`, and runs in `cwd`. */
   | (LeaseKey & { readonly kind: 'ready'; readonly cwd: string; readonly ttlMs: number })
   /** The files will not come, so the slot is free. */
-  | (LeaseKey & {
-      readonly kind: 'unlease';
-      /** The origin fell silent, which counts against it. */
-      readonly wasted: boolean;
-    });
+  | (LeaseKey & { readonly kind: 'unlease' });

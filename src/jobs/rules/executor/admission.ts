@@ -1,4 +1,4 @@
-import { assert, type AttemptKey, type NodeId, RecentMap } from '../../../util/index.ts';
+import { assert, type AttemptKey, type NodeId } from '../../../util/index.ts';
 import type { AttemptOf, AttemptTable } from './attempt-table.ts';
 import type { Grant, CheckResult } from './executor-state.ts';
 import { usableMemory, shortOfMemory } from './available-memory.ts';
@@ -49,11 +49,6 @@ export class Admission {
   readonly #options: AdmissionOptions;
   readonly #reservations: Reservations;
   readonly #owner = new OwnerShare();
-  /**
-   * When each origin's last unused leases expired. A broken or hostile origin must not block all
-   * slots with leases.
-   */
-  readonly #wastedAtMs = new RecentMap<NodeId, readonly number[]>(WASTERS_MAX);
   slots: number;
   /**
    * While the runner does not answer, no slot is free: it might accept a command and run it much
@@ -93,14 +88,6 @@ export class Admission {
     );
   }
 
-  /** Notes that the origin has not used a lease. See WASTED_LEASES_MAX. */
-  noteWasted(origin: NodeId, nowMs: number): void {
-    this.#wastedAtMs.set(
-      origin,
-      [...(this.#wastedAtMs.get(origin) ?? []), nowMs].slice(-WASTED_LEASES_MAX),
-    );
-  }
-
   /** Whether slots are withheld from other nodes because the machine's owner is using the CPU. */
   isYielding(nowMs: number): boolean {
     return this.#slotsForOthers(nowMs) < this.slots;
@@ -134,16 +121,6 @@ export class Admission {
     if (reasons.length > 0) return { kind: 'impossible', reasons };
     if (!this.runnerAnswers) return refuseAsFull(RUNNER_SILENT, 'slot');
 
-    const self = this.#options.self();
-    const wasted = this.#wastedAtMs.get(from)?.filter((atMs) => atMs > nowMs - WASTED_FOR_MS) ?? [];
-    const getsOneLeaseAtATime = from !== self && wasted.length >= WASTED_LEASES_MAX;
-    if (getsOneLeaseAtATime && this.#reservations.hasLease(from)) {
-      return refuseAsFull(
-        `has one slot at a time for a node that let ${WASTED_LEASES_MAX} go unused`,
-        'resources',
-      );
-    }
-
     const noLender = null;
     const hasSlot = this.slotsFreeFor(from, nowMs) - slotsPromisedToOthers > 0;
     const shortage =
@@ -153,7 +130,7 @@ export class Admission {
       return this.#admit({ ...grantOf(reserve, noLender), slotless: true });
     if (hasSlot && shortage === null) return this.#admit(grantOf(reserve, noLender));
 
-    const lender = this.#reservations.lenderFor(reserve, from, self);
+    const lender = this.#reservations.lenderFor(reserve, from, this.#options.self());
     if (lender !== null && lender !== 'lent') {
       const shortageAfterLoan = this.#reservations.shortage(reserve, lender, facts);
       return shortageAfterLoan === null
@@ -248,14 +225,6 @@ export class Admission {
     );
   }
 }
-
-/**
- * Once an origin has let this many leases expire unused within WASTED_FOR_MS, it gets only one
- * lease at a time.
- */
-export const WASTED_LEASES_MAX = 3;
-export const WASTED_FOR_MS = 60_000;
-const WASTERS_MAX = 1024;
 
 /**
  * Below this CPU pressure (Linux PSI `some avg10`, percent) there is enough CPU for the owner and

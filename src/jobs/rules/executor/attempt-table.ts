@@ -47,11 +47,6 @@ export type Attempt =
       readonly expiresAtMs: number;
       /** The project's files are in place, or none are sent. */
       readonly isReady: boolean;
-      /**
-       * The lease was prolonged while files were sent. If it expires, that does not count against
-       * the origin.
-       */
-      readonly isRenewed: boolean;
       readonly grant: Grant;
     })
   | (GivenAttempt & {

@@ -441,7 +441,6 @@ export class Executor {
     const leased = this.#leaseWithFiles(input, nowMs);
     if (leased === null) return;
     if (input.kind !== 'unlease') return this.#attempts.put(renewedLease(leased, input, nowMs));
-    if (input.wasted) this.#admission.noteWasted(leased.from, nowMs);
     this.#endLease(leased, nowMs);
   }
 
@@ -458,7 +457,6 @@ export class Executor {
       const awayMs = attempt.reconnectMs ?? this.#reconnectMs;
       return this.#kill(attempt, 'SIGTERM', awayMs);
     }
-    if (!attempt.isRenewed) this.#admission.noteWasted(attempt.from, nowMs);
     this.#endLease(attempt, nowMs);
   }
 

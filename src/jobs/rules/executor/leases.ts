@@ -25,14 +25,10 @@ export function newLease(
     kind: 'leased',
     expiresAtMs: nowMs + LEASE_TTL_MS,
     isReady: !waitsForFiles,
-    isRenewed: false,
   };
 }
 
-/**
- * Extends a lease while files are sent. If a renewed lease expires, that does not count against the
- * origin.
- */
+/** Extends a lease while files are sent. */
 export function renewedLease(
   leased: Leased,
   input: Extract<LeaseInput, { ttlMs: number }>,
@@ -40,7 +36,6 @@ export function renewedLease(
 ): Leased {
   const renewed = {
     ...leased,
-    isRenewed: true,
     expiresAtMs: Math.max(leased.expiresAtMs, nowMs + input.ttlMs),
   };
   return input.kind === 'ready'

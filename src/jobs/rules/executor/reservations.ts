@@ -111,10 +111,6 @@ export class Reservations {
     return null;
   }
 
-  hasLease(origin: NodeId): boolean {
-    return this.#table.all('leased').some(({ from }) => from === origin);
-  }
-
   /**
    * Passes the slot of a lender that has ended to the job that borrowed it. If the lender had
    * borrowed that slot itself, the job now borrows it from the same ancestor.

@@ -6,11 +6,7 @@ import {
   type LeaseId,
   type NodeId,
 } from '../../../../../src/util/ids.ts';
-import {
-  ENDED_SHOWS_MS,
-  OwnerShare,
-  WASTED_FOR_MS,
-} from '../../../../../src/jobs/rules/executor/admission.ts';
+import { ENDED_SHOWS_MS, OwnerShare } from '../../../../../src/jobs/rules/executor/admission.ts';
 import { Executor } from '../../../../../src/jobs/rules/executor/executor.ts';
 import { LEASE_TTL_MS } from '../../../../../src/jobs/rules/executor/leases.ts';
 import type {
@@ -411,41 +407,12 @@ describe('another attempt of a job that still runs here', () => {
   });
 });
 
-/** `A` has let three leases run out, and has then asked for two more slots. */
-function afterWastedLeases() {
+test('slots that an origin has let go unused are free again once their leases have run out', () => {
   const world = new World(4);
   for (const number of [1, 2, 3]) expect(world.ask(number)).toBe('yes');
   world.nowMs += LEASE_TTL_MS;
   world.timer();
-  return { world, first: world.ask(4), second: world.ask(5) };
-}
-
-test('an origin that lets slots go unused gets one at a time', () => {
-  const { first, second } = afterWastedLeases();
-  expect(first).toBe('yes');
-  expect(second).toBe('full: has one slot at a time for a node that let 3 go unused');
-});
-
-test('an origin that lets slots go unused costs other origins nothing', () => {
-  const { world } = afterWastedLeases();
-  expect(world.ask(6, { from: B })).toBe('yes');
-  expect(world.ask(7, { from: B })).toBe('yes');
-});
-
-test('an origin that lets slots go unused is not told of free ones while it holds one', () => {
-  const { world } = afterWastedLeases();
-  expect(world.timer()).toEqual([]);
-  world.nowMs += LEASE_TTL_MS;
-  expect(world.timer()).toEqual([A]);
-});
-
-test('an origin that let slots go unused gets several again after a while', () => {
-  const { world } = afterWastedLeases();
-  world.nowMs += LEASE_TTL_MS;
-  world.timer();
-  world.nowMs += WASTED_FOR_MS;
-  expect(world.ask(8)).toBe('yes');
-  expect(world.ask(9)).toBe('yes');
+  expect(world.executor.slotsFree).toBe(4);
 });
 
 describe('a lease for which files are sent', () => {
@@ -469,14 +436,6 @@ describe('a lease for which files are sent', () => {
     world.nowMs += LEASE_TTL_MS;
     world.timer();
     expect(world.executor.slotsFree).toBe(4);
-  });
-
-  test('a lease for which files were sent is not held against its origin when it runs out', () => {
-    const world = afterLongSending();
-    world.nowMs += LEASE_TTL_MS;
-    world.timer();
-    expect(world.ask(4)).toBe('yes');
-    expect(world.ask(5)).toBe('yes');
   });
 
   test('a lease for which files are sent is not made shorter by a renewal', () => {
@@ -503,31 +462,9 @@ describe('a lease for which files are sent', () => {
         kind,
         ...world.leaseOf(1),
         ttlMs: 10 * LEASE_TTL_MS,
-        wasted: false,
       } as ExecutorInput);
     expect(world.executor.slotsFree).toBe(0);
     expect(world.executor.nextDeadlineMs()).toBe(LEASE_TTL_MS);
-  });
-
-  function endThreeLeases(world: World, { wasted }: { readonly wasted: boolean }): void {
-    for (const number of [1, 2, 3]) {
-      expect(world.ask(number, { workspace: true })).toBe('yes');
-      world.step({ kind: 'unlease', ...world.leaseOf(number), wasted });
-    }
-  }
-
-  test('a lease for files that fails here does not count as unused', () => {
-    const world = new World(4);
-    endThreeLeases(world, { wasted: false });
-    expect(world.ask(10)).toBe('yes');
-    expect(world.ask(11)).toBe('yes');
-  });
-
-  test('a lease for files whose origin falls silent counts as unused', () => {
-    const world = new World(4);
-    expect(world.ask(10)).toBe('yes');
-    endThreeLeases(world, { wasted: true });
-    expect(world.ask(11)).toBe('full: has one slot at a time for a node that let 3 go unused');
   });
 });
 

@@ -306,9 +306,8 @@ const HAPPEN: Record<Event, (world: World) => string> = {
   ready: (world) => world.step({ kind: 'ready', ...key, lease: LEASE, ...PLACED }),
   'ready, other lease': (world) =>
     world.step({ kind: 'ready', ...key, lease: OTHER_LEASE, ...PLACED }),
-  unlease: (world) => world.step({ kind: 'unlease', ...key, lease: LEASE, wasted: false }),
-  'unlease, other lease': (world) =>
-    world.step({ kind: 'unlease', ...key, lease: OTHER_LEASE, wasted: false }),
+  unlease: (world) => world.step({ kind: 'unlease', ...key, lease: LEASE }),
+  'unlease, other lease': (world) => world.step({ kind: 'unlease', ...key, lease: OTHER_LEASE }),
   'lease time passes': (world) => {
     world.nowMs += LEASE_TTL_MS;
     return world.step({ kind: 'timer' });
