@@ -9,7 +9,7 @@ import { daemonRestarting } from '../client/connection.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import type { StatusReport } from '../protocol/control-reports.ts';
 import type { ApiHandlers } from './control/server.ts';
-import { classOf, newJobId, unknownEndNotices } from '../jobs/index.ts';
+import { classOf, newJobId } from '../jobs/index.ts';
 import { nodesWithNames, statusReport } from './node-views.ts';
 import { refuseToLoseOnlyCopies } from './data-left-behind.ts';
 import { doctorReportOf } from './doctor-report.ts';
@@ -339,7 +339,7 @@ export class LocalNode {
       executorJobs.notice,
     ];
     const own = candidates.filter((notice) => notice !== null);
-    return [...own, ...originJobs.notices, ...unknownEndNotices(originJobs.records(), Date.now())];
+    return [...own, ...originJobs.notices];
   }
 
   get #openJobCount(): number {

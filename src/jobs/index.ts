@@ -39,7 +39,6 @@ export { newJobId, OriginService } from './origin/origin-service.ts';
 export type { ClientStreams } from './origin/origin-streams.ts';
 export { EnvironmentFilter } from './origin/sent-environment.ts';
 export { ToolSearch } from './origin/preparation/tool-search.ts';
-export { unknownEndNotices } from './queries/merge-lists.ts';
 export { MeshJobs } from './queries/mesh-jobs.ts';
 export type { LogsTarget } from './queries/output-sink.ts';
 export { errorAnswer } from './queries/own-jobs.ts';

@@ -1,10 +1,8 @@
 // Passes the messages of executors on to the scheduler, and keeps a job's streams in step with
 // them.
 import type { JobEnded, JobMessage, JobMessageOf } from '../../protocol/jobs/jobs.ts';
-import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { AttemptKey, NodeId } from '../../util/index.ts';
-import { type ActiveJob, addResultNotice, connectedAttemptOf } from './active-job.ts';
-import { olderLimitNotice } from './long-waits.ts';
+import { type ActiveJob, connectedAttemptOf } from './active-job.ts';
 import type { SharedStateWithEnds } from './origin-ends.ts';
 import { endAsLost, isStillConnected, type SharedState } from './shared-state.ts';
 
@@ -94,11 +92,6 @@ function onEnded(shared: SharedStateWithEnds, from: NodeId, ended: JobEnded): vo
 
   if (active.streams === null) return tellScheduler(shared, from, ended);
 
-  // A node before protocol 4 does not say why it ended a command, so a notice names its limit on
-  // lost links.
-  if (wasEndedWhileLinkWasLost(active, ended) && isBeforeProtocol4(shared.jobLinks.executor(from)))
-    addResultNotice(active, olderLimitNotice(shared.nameIfKnown(from), shared.name));
-
   const attempt = connectedAttemptOf(active);
   active.streams.whenOutputsClosed(() => {
     // If the link was lost, the output is read over the next one, and the executor repeats the end.
@@ -114,12 +107,6 @@ function isAlreadyRecorded({ jobs, store }: SharedState, { job, attempt }: Attem
 
 const hasFailed = ({ outcome }: JobMessageOf<'job.ended'>): boolean =>
   outcome.kind !== 'exited' || outcome.code !== 0;
-
-/** A guess: the attempt was reattached, and is cancelled although nobody here asked for that. */
-function wasEndedWhileLinkWasLost(active: ActiveJob, { outcome }: JobEnded): boolean {
-  const wasReattached = connectedAttemptOf(active)?.request === 'attach';
-  return wasReattached && outcome.kind === 'cancelled' && active.endRequest === null;
-}
 
 function tellScheduler({ post }: SharedState, from: NodeId, message: JobMessage): void {
   post({ kind: 'message', from, message });

@@ -1,14 +1,13 @@
 // An attempt that the origin has given up may end after all. This records such an end, and tells
 // the user of it with the next job of the same project.
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
-import type { JobEnded, Outcome } from '../../protocol/jobs/jobs.ts';
+import type { JobEnded } from '../../protocol/jobs/jobs.ts';
 import { lateText } from '../rules/node-away-text.ts';
 import type { UnresolvedAttempt } from '../rules/scheduling/origin-job.ts';
-import { addResultNotice } from './active-job.ts';
 import type { JobStore } from './journal/job-store.ts';
 import type { SharedState } from './shared-state.ts';
 import { lateRecordOf } from './records/job-records.ts';
-import { withNotices, withRemedies } from './records/record-notices.ts';
+import { withRemedies } from './records/record-notices.ts';
 
 const REPORTED_AT_ONCE_MAX = 3;
 
@@ -29,16 +28,13 @@ export function recordLateEnd(
   shared.acks.sendOnceJournalIsOnDisk(unresolved.place.node, unresolved);
 }
 
-/** Notes the late end in the job's record or, if a later attempt is under way, in its notices. */
+/** Notes the late end in the job's record, unless a later attempt is under way. */
 function updateJob(
-  { jobs, store }: SharedState,
+  { store }: SharedState,
   unresolved: UnresolvedAttempt,
   ended: JobEnded,
   heldChangesNotice: string | null,
 ): void {
-  const active = jobs.get(unresolved.job);
-  if (active !== undefined) return addResultNotice(active, supersededNotice(unresolved, ended));
-
   const record = store.finished.get(unresolved.job);
   if (record === undefined) return;
 
@@ -55,30 +51,10 @@ function withLateOutcome(
   ended: JobEnded,
 ): JobRecord {
   const isSuperseded = record.attempts > unresolved.attempt || record.reason !== 'unknown';
-  if (isSuperseded) return withNotices(record, [supersededNotice(unresolved, ended)]);
+  if (isSuperseded) return record;
 
   const facts = { finishedMs: Date.now(), cancelAsked: unresolved.mustBeEnded };
   return asUnreported(lateRecordOf(record, unresolved.place, ended, facts));
-}
-
-function supersededNotice({ attempt, place }: UnresolvedAttempt, { outcome }: JobEnded): string {
-  return `attempt ${attempt} on ${place.name} ended after all (${outcomeText(outcome)}); it does not count`;
-}
-
-function outcomeText(outcome: Outcome): string {
-  switch (outcome.kind) {
-    case 'exited':
-      return `exit ${outcome.code}`;
-    case 'signaled':
-      return outcome.signal;
-    case 'timeout':
-      return 'timed out';
-    case 'cancelled':
-      return 'ended on request';
-    case 'spawn_failed':
-    case 'unknown':
-      return outcome.message;
-  }
 }
 
 /** Notices about a project's late results that were never reported. Marks these as reported. */

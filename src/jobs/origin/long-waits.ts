@@ -27,7 +27,7 @@ export function longWaitMsAt(
     : undefined;
 }
 
-export function olderLimitNotice(node: string, origin: string): string {
+function olderLimitNotice(node: string, origin: string): string {
   const isLongWait = false;
   return `${node} has an earlier release, which also ends a shell or command if ${origin} is away for a minute: update it. There, ${limitAdvice(isLongWait)}`;
 }

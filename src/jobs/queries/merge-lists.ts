@@ -6,14 +6,7 @@ import {
   type WatchQuestion,
 } from '../../protocol/jobs/job-query.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
-import {
-  append,
-  cliCommand,
-  compareTexts,
-  DAY_MS,
-  type JobId,
-  type NodeId,
-} from '../../util/index.ts';
+import { append, compareTexts, type JobId, type NodeId } from '../../util/index.ts';
 
 /**
  * Size of a list of records as JSON. It leaves room for the rest of the message in a frame of 1
@@ -21,9 +14,6 @@ import {
  */
 const RECORDS_BYTES_MAX = 640 * 1024;
 const ENDED_LISTED = 20;
-
-/** How long `status` mentions a job whose outcome is unknown. */
-const UNKNOWN_REPORTED_MS = DAY_MS;
 
 interface RecordList {
   readonly records: JobRecord[];
@@ -138,22 +128,6 @@ export function withinBytes(
     fitting.push(record);
   }
   return { records: fitting, more: records.length - fitting.length };
-}
-
-/**
- * One line for `status` about jobs submitted here whose outcome has become unknown lately; empty if
- * there are none.
- */
-export function unknownEndNotices(records: readonly JobRecord[], wallMs: number): string[] {
-  const isRecent = ({ finished_ms: atMs }: JobRecord): boolean =>
-    atMs !== null && wallMs - atMs < UNKNOWN_REPORTED_MS;
-  const unknown = records.filter((record) => record.reason === 'unknown' && isRecent(record));
-  const [newest] = sortRecords(unknown);
-  if (newest === undefined) return [];
-  const jobs = unknown.length === 1 ? 'a job' : `${unknown.length} jobs`;
-  return [
-    `${jobs} submitted here ended with an unknown outcome within the last day: what they ran may be done wholly, in part or not at all. The latest is ${newest.job} (\`${cliCommand('jobs --all')}\`)`,
-  ];
 }
 
 /** Says how a job ended, to follow "job ID" in a sentence. */

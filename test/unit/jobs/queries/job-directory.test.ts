@@ -3,7 +3,6 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { JobId, NodeId } from '../../../../src/util/ids.ts';
 import { PeerAnswers } from '../../../../src/jobs/queries/peer-answers.ts';
 import { JobDirectory } from '../../../../src/jobs/queries/job-directory.ts';
-import { unknownEndNotices } from '../../../../src/jobs/queries/merge-lists.ts';
 import { JobOutput } from '../../../../src/jobs/queries/job-output.ts';
 import { PeerQuestions } from '../../../../src/jobs/queries/peer-questions.ts';
 import type { ExecutorJobs } from '../../../../src/jobs/executor/executor-options.ts';
@@ -960,26 +959,4 @@ test('the open questions of a member end with its link', async () => {
   for (const answer of await Promise.all(open)) {
     expect(answer).toMatchObject({ kind: 'error', code: 'job_unreachable' });
   }
-});
-
-const DAY_MS = 24 * 3_600_000;
-const UNKNOWN_END = { ...ended, reason: 'unknown', return_code: null, finished_ms: 10 } as const;
-const TWO_UNKNOWN_OF_THREE = [
-  jobRecord({ ...UNKNOWN_END, job: J1 }),
-  jobRecord({ ...UNKNOWN_END, job: J2 }),
-  jobRecord(ended),
-];
-
-test('status has one notice for the unknown outcomes, with their number and the newest id', () => {
-  const notices = unknownEndNotices(TWO_UNKNOWN_OF_THREE, DAY_MS);
-  expect(notices).toEqual([expect.stringContaining('2 jobs submitted here')]);
-  expect(notices[0]).toContain(J2);
-});
-
-test('status no longer tells of an unknown outcome after a day', () => {
-  expect(unknownEndNotices(TWO_UNKNOWN_OF_THREE, UNKNOWN_END.finished_ms + DAY_MS)).toEqual([]);
-});
-
-test('status has no notice for a known outcome', () => {
-  expect(unknownEndNotices([jobRecord(ended)], DAY_MS)).toEqual([]);
 });
