@@ -16,7 +16,7 @@ import type { AuditLog } from '../mesh/index.ts';
 import { JobListeners } from './job-listeners.ts';
 import { isOfOwnAccount, listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
 import type { HeldPort } from './taken-ports.ts';
-import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
+import { type Destination, type Tunnels } from './tunnels.ts';
 
 /**
  * Origins ask at least once a second. If none has asked for this long, the executor checks the
@@ -140,24 +140,13 @@ export class ExecutorPorts {
     return this.#whyNoForwarding(origin) === null ? this.#forwards.get(job) : undefined;
   }
 
+  /** The origin resets the connections that are left. */
   ended(job: JobId): void {
     this.#forwards.delete(job);
     if (!this.#jobsWithTriedPorts.delete(job)) return;
 
-    const portsOfJob = [...this.#backPorts].filter(([, { jobs }]) => jobs.has(job));
-    for (const [, { jobs }] of portsOfJob) jobs.delete(job);
+    for (const { jobs } of this.#backPorts.values()) jobs.delete(job);
     this.#closeUnused();
-
-    for (const [port, { origin }] of portsOfJob)
-      if (!this.#backPorts.has(port)) this.#resetConnectionsLater(origin, port);
-  }
-
-  /** The connections of a closed port get time for their last bytes, and stay if it opens again. */
-  #resetConnectionsLater(origin: NodeId, port: number): void {
-    setTimeout(() => {
-      const isOpenAgain = this.#backPorts.get(port)?.origin === origin;
-      if (!isOpenAgain) this.#tunnels.resetPort(origin, port, { wereOffered: true });
-    }, LAST_BYTES_MS).unref();
   }
 
   /** The ports that lead back from here to origins, each with the first of its jobs. */

@@ -19,7 +19,7 @@ import { nowMs } from '../platform/machine-loop.ts';
 import { EPHEMERAL_PORT_MIN, listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
 import { portNotice, portsToTry } from './rules/origin-port.ts';
 import type { HeldPort } from './taken-ports.ts';
-import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
+import { type Destination, type Tunnels } from './tunnels.ts';
 
 /**
  * Executors are polled at a twentieth of the youngest job's age, within these bounds: servers
@@ -29,6 +29,8 @@ const POLL_MS_MIN = 200;
 const POLL_MS_MAX = 1000;
 const AGE_PER_POLL = 20;
 const NOTICES_MAX = 8;
+/** How long connections through a port that leads back may go on after its last job has ended. */
+const LAST_BYTES_MS = 5000;
 
 /** An attempt of this origin that runs on another node. */
 export interface RemoteJob extends AttemptKey {

@@ -1,17 +1,9 @@
 // Finds out who listens on a port of this machine: a job that runs here, this daemon for a job on
 // another node, or somebody else.
 import { system } from '../platform/system/this-system.ts';
-import { nowMs } from '../platform/machine-loop.ts';
 import type { JobTree } from '../processes/index.ts';
-import { type JobId, RecentMap, sharedRuns } from '../util/index.ts';
+import { type JobId, sharedRuns } from '../util/index.ts';
 import { searchListeners } from './job-listeners.ts';
-
-/**
- * A search reads all processes, so its result is kept for as long as the socket is the same. Where
- * the system does not tell sockets apart, this bounds how long it may be wrong.
- */
-const KEPT_MS_MAX = 5000;
-const PORTS_KEPT_MAX = 256;
 
 export type Holder =
   /** A process of these jobs listens, or the port leads to such a process on another node. */
@@ -26,19 +18,11 @@ interface PortHoldersOptions {
   readonly tunnelAt: (port: number) => Holder | null;
 }
 
-interface Searched {
-  /** What tells the listening socket from a later one at the same port. */
-  readonly socket: string;
-  readonly jobs: readonly JobId[];
-  readonly atMs: number;
-}
-
 const holderOf = (jobs: readonly JobId[]): Holder =>
   jobs.length === 0 ? { kind: 'no job' } : { kind: 'jobs', jobs };
 
 export class PortHolders {
   readonly #options: PortHoldersOptions;
-  readonly #searched = new RecentMap<number, Searched>(PORTS_KEPT_MAX);
   readonly #search = sharedRuns(() => searchListeners(this.#options.running()));
 
   constructor(options: PortHoldersOptions) {
@@ -58,12 +42,9 @@ export class PortHolders {
     const socketsToSearch = new Map<number, string>();
     for (const port of ports) {
       const socket = sockets.get(port);
-      if (socket === undefined) {
-        this.#searched.delete(port);
-        continue;
-      }
+      if (socket === undefined) continue;
       const tunnel = tunnelAt(port) ?? tunnelsBefore.get(port);
-      const holder = tunnel ?? (mayBeOfJob ? this.#remembered(port, socket) : holderOf([]));
+      const holder = tunnel ?? (mayBeOfJob ? null : holderOf([]));
       if (holder === null) socketsToSearch.set(port, socket);
       else holders.set(port, holder);
     }
@@ -71,14 +52,6 @@ export class PortHolders {
 
     const found = await this.#find(socketsToSearch);
     return new Map([...holders, ...found]);
-  }
-
-  #remembered(port: number, socket: string): Holder | null {
-    const last = this.#searched.get(port);
-    if (last?.socket !== socket || nowMs() - last.atMs > KEPT_MS_MAX) return null;
-
-    const runningJobs = this.#options.running().map(({ job }) => job);
-    return last.jobs.every((job) => runningJobs.includes(job)) ? holderOf(last.jobs) : null;
   }
 
   async #find(sockets: ReadonlyMap<number, string>): Promise<ReadonlyMap<number, Holder>> {
@@ -92,7 +65,6 @@ export class PortHolders {
       );
       // Tests open and close their ports all the time, and the search misses a socket that closes.
       if (jobs.length === 0 && socketsAfter.get(port) !== socket) continue;
-      this.#searched.set(port, { socket, jobs, atMs: nowMs() });
       holders.set(port, holderOf(jobs));
     }
     return holders;

@@ -23,11 +23,6 @@ const TUNNELS_MAX = 512;
  * link anyway.
  */
 const WIDE_TUNNELS_MAX = 32;
-/**
- * How long connections through a port that is forwarded to the origin may go on after its last job
- * has ended.
- */
-export const LAST_BYTES_MS = 5000;
 
 export type TunnelLink = Pick<Peer, 'mux' | 'send' | 'protocol'> & Partial<Pick<Peer, 'isHere'>>;
 
