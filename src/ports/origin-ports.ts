@@ -185,13 +185,6 @@ export class OriginPorts {
     );
   }
 
-  /** The ports that another node leads back here. */
-  heldThere(node: NodeId): HeldPort[] {
-    return this.#jobsOn(node).flatMap(({ job, confirmedBack }) =>
-      confirmedBack.map((port) => ({ port, job, leadsTo: 'this machine', isOwn: true })),
-    );
-  }
-
   /**
    * Answers the request `ports`.
    * @throws MeshError `bad_argument` if the port to close is not open

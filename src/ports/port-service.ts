@@ -8,7 +8,6 @@ import { type Destination, type TunnelLink, Tunnels } from './tunnels.ts';
 import { UsersServers, type UsersServersOptions } from './users-servers.ts';
 
 interface PortServiceOptions extends ExecutorPortsOptions, UsersServersOptions {
-  readonly self: () => NodeId;
   readonly nameIfKnown: (node: NodeId) => string;
   readonly link: (node: NodeId) => TunnelLink | null;
 }
@@ -48,14 +47,9 @@ export class PortService {
     else this.tunnels.receive(from, message);
   }
 
-  /**
-   * The ports that a node's daemon holds for jobs. Of another node, only those for jobs of this one
-   * are known.
-   */
-  heldOn(node: NodeId): HeldPort[] {
-    const { self, nameIfKnown } = this.#options;
-    if (node !== self()) return this.origin.heldThere(node);
-    return [...this.origin.heldHere(), ...this.executor.held(nameIfKnown)];
+  /** The ports that this daemon holds for jobs, in either direction. */
+  held(): HeldPort[] {
+    return [...this.origin.heldHere(), ...this.executor.held(this.#options.nameIfKnown)];
   }
 
   stop(): void {

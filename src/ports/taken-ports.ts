@@ -1,7 +1,6 @@
 // A port that meshwork holds for one job is taken for all other programs of that machine. A command
 // that fails on it says "Address already in use", and its user finds no server to end. This file
 // names the port and the job.
-import { localPortsInWords } from '../commands/rules/environment/local-ports.ts';
 import { cliCommand, escapeControls, JOB_ID_CHARS, type JobId, shortened } from '../util/index.ts';
 import { EPHEMERAL_PORT_MIN } from './loopback.ts';
 
@@ -26,20 +25,17 @@ export interface HeldPort {
 }
 
 interface Attempt {
-  /** The ports that are held now for other jobs, on the machine where the attempt runs. */
+  /** The ports of this machine that are held now for other jobs. */
   readonly held: () => readonly HeldPort[];
-  /** `here` or `on NODE`. */
-  readonly where: string;
   /** The command of a job of this node; null for any other. */
   readonly commandOf: (job: JobId) => string | null;
   readonly isOutputRead: boolean;
 }
 
 /**
- * Finds the held ports on which an attempt may have failed. No system tells which port a process
- * has tried to open, and most failures have other causes. So a port is named if the command has its
- * number, or is the very command that holds it. For a port that only a script or a default knows,
- * the output is the one witness. Where nobody reads that, every held port is named.
+ * Finds the held ports on which an attempt on this machine may have failed. No system tells which
+ * port a process has tried to open, and most failures have other causes. So the output is the one
+ * witness. Where nobody reads that, every held port is named.
  */
 export class TakenPorts {
   readonly #attempt: Attempt;
@@ -72,35 +68,20 @@ export class TakenPorts {
     }
   }
 
-  /**
-   * The notices for the attempt if it has failed.
-   * @param command as lists of jobs show it
-   */
-  notices(command: string): string[] {
-    const held = this.#attempt.held();
-    const named = this.#namedPorts(held, command);
-    const suspects = named.length > 0 ? named : this.#guessedPorts(held, command);
-    return [...new Set(suspects.map((one) => this.#noticeOf(one)))].slice(0, NOTICES_MAX);
+  /** The notices for the attempt if it has failed. */
+  notices(): string[] {
+    return this.#suspects.slice(0, NOTICES_MAX).map((one) => this.#noticeOf(one));
   }
 
-  /** The held ports whose numbers stand in the command, or in a complaint of its output. */
-  #namedPorts(held: readonly HeldPort[], command: string): HeldPort[] {
-    const inCommand = held.filter(({ port }) => mayListenOn(command, port));
+  /** The held ports that a complaint has named, or else all that may have been meant. */
+  get #suspects(): HeldPort[] {
+    const { isOutputRead, held } = this.#attempt;
     const atComplaint = [...this.#heldAtComplaint.values()];
-    return [...inCommand, ...atComplaint.filter(({ port }) => this.#complainedOf.has(port))];
-  }
+    if (this.#hasComplaintNamedPort)
+      return atComplaint.filter(({ port }) => this.#complainedOf.has(port));
 
-  /** The held ports that the command may have tried to open without saying so. */
-  #guessedPorts(held: readonly HeldPort[], command: string): HeldPort[] {
-    if (this.#hasComplaintNamedPort) return [];
-
-    const { isOutputRead, commandOf } = this.#attempt;
-    const evenWithoutComplaint = isOutputRead
-      ? held.filter(({ job }) => commandOf(job) === command)
-      : held;
-    const possible = [...evenWithoutComplaint, ...this.#heldAtComplaint.values()];
     // Nobody asks for an ephemeral port by default, and a test suite may hold dozens.
-    return possible.filter(({ port }) => port < EPHEMERAL_PORT_MIN);
+    return (isOutputRead ? atComplaint : held()).filter(({ port }) => port < EPHEMERAL_PORT_MIN);
   }
 
   #noticeOf({ port, job, leadsTo, isOwn }: HeldPort): string {
@@ -111,14 +92,6 @@ export class TakenPorts {
       ? `\`${cliCommand(`ports close ${port}`)}\` frees it`
       : 'it is free when that job has ended';
     const holder = `job ${job.slice(0, JOB_ID_CHARS)}${what}`;
-    return `port ${port} is taken ${this.#attempt.where}: it leads to ${escapeControls(leadsTo)} for ${holder}; ${remedy}`;
+    return `port ${port} is taken here: it leads to ${escapeControls(leadsTo)} for ${holder}; ${remedy}`;
   }
-}
-
-/** Whether a command has the port's number, other than in an address to connect to. */
-function mayListenOn(command: string, port: number): boolean {
-  const isKnownServer = false;
-  const connectedTo = localPortsInWords('', [command], isKnownServer);
-  const isClient = connectedTo.some((named) => named.port === port);
-  return !isClient && new RegExp(String.raw`(?<![\w.])${port}(?![\w.])`).test(command);
 }

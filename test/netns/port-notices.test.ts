@@ -47,11 +47,7 @@ describe('a port that is held for another job', () => {
   it('a port that is held for another job is named with that job when a command fails on it here, and after no other failure', async () => {
     keep('meshwork run --on tower -- node p.mjs serve 5000');
     const taken = `port 5000 is taken here: it leads to tower for job ${await holderOf(5000)} (\`node p.mjs serve 5000\`); \`meshwork ports close 5000`;
-    for (const line of [
-      'node p.mjs serve 5000 > /dev/null',
-      'PORT=$((4999 + 1)) node listen.cjs',
-      'sh vague.sh',
-    ])
+    for (const line of ['PORT=$((4999 + 1)) node listen.cjs', 'sh vague.sh'])
       expect(await noticesHere(line), line).toEqual([expect.stringContaining(taken)]);
     const inBackground = 'meshwork wait $(meshwork run --local --background -- sh vague.sh)';
     expect((await peer.type('desk', root(), inBackground)).stderr).toContain(taken);
@@ -66,15 +62,10 @@ describe('a port that is held for another job', () => {
       expect(await noticesHere(line), line).toEqual([]);
   });
 
-  it('a port that is held for another job is named on the node from which it leads back, whichever of the two nodes submits the command', async () => {
+  it('a port that is held for another job is named to the user of the node from which it leads back', async () => {
     await keep('node p.mjs serve 5010').says('listens');
     keep('meshwork run --on tower -- sleep 600', { env: { API: 'http://localhost:5010' } });
     const job = await holderOf(5010);
-    expect((await peer.run(root(), 'node p.mjs serve 5010', '--on tower')).notices).toEqual([
-      expect.stringContaining(
-        `port 5010 is taken on tower: it leads to this machine for job ${job} (\`sleep 600\`)`,
-      ),
-    ]);
     const listen = ['node', '-e', 'net.createServer().listen(5010, "127.0.0.1")'];
     const { stderr } = await peer
       .node('tower')

@@ -7,7 +7,6 @@ import { leavesOnlyIfWorthIt, runsInBackground } from '../../protocol/jobs/job-s
 import type { ItemEnd } from '../../protocol/jobs/jobs.ts';
 import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
 import { type AttemptKey, cliCommand, type JobId } from '../../util/index.ts';
-import { shownCommand } from '../executor/job-end.ts';
 import { endedByShutdown } from '../rules/node-away-text.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
@@ -312,7 +311,7 @@ function mayBeRepeatedByHand({ spec, prepared }: ActiveJob): boolean {
 function possibleCausesOfFailure(active: ActiveJob): string[] {
   const withheldVariables =
     scheduledStageOf(active)?.sentEnvironment?.notices({ hasFailed: true }) ?? [];
-  const takenPorts = active.portAdvice?.takenPorts.notices(shownCommand(active.spec.command)) ?? [];
+  const takenPorts = active.portAdvice?.takenPorts.notices() ?? [];
   return [...withheldVariables, ...takenPorts];
 }
 

@@ -2,12 +2,7 @@
 // localhost.
 import { LateServers, TakenPorts } from '../../ports/index.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
-import {
-  type ActiveJob,
-  addResultNotice,
-  isFromEarlierDaemon,
-  portsTunnelledBack,
-} from './active-job.ts';
+import { type ActiveJob, addResultNotice, isFromEarlierDaemon } from './active-job.ts';
 import { notifyFollowers, recordOfActive } from './client-answers.ts';
 import type { SharedState } from './shared-state.ts';
 
@@ -31,18 +26,14 @@ export function beginPortAdvice(shared: SharedState, active: ActiveJob, place: A
   active.portAdvice = { takenPorts, lateServers };
 }
 
-/** Explains that the command could not open a port because another job's tunnel holds it. */
+/** Explains that a command here could not open a port because another job's tunnel holds it. */
 function takenPortsOf(
   shared: SharedStateWithPorts,
   active: ActiveJob,
-  { node, name }: AttemptPlace,
+  { node }: AttemptPlace,
 ): TakenPorts {
-  const isHere = node === shared.self();
-  const portsOfOwnTunnels = isHere ? [] : portsTunnelledBack(active);
-
   return new TakenPorts({
-    held: () => shared.ports.heldOn(node).filter(({ port }) => !portsOfOwnTunnels.includes(port)),
-    where: isHere ? 'here' : `on ${name}`,
+    held: () => (node === shared.self() ? shared.ports.held() : []),
     commandOf: (job) => {
       const holder = shared.jobs.get(job);
       return holder === undefined ? null : recordOfActive(shared, holder).command;

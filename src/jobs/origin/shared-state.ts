@@ -94,7 +94,7 @@ export interface OriginServiceOptions extends ThisNode {
   >;
   /** If missing, other nodes get only the variables that a job's spec names. */
   readonly environments?: Pick<EnvironmentFilter, 'forNode' | 'noteLogin'>;
-  readonly ports?: Pick<PortService, 'heldOn' | 'servers'> & {
+  readonly ports?: Pick<PortService, 'held' | 'servers'> & {
     readonly origin: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'isForwardedTo' | 'isServedAt'>;
   };
 }

@@ -7,12 +7,11 @@ const HELD = { port: 5173, job: '01JD8Z3K4M5N6P' as JobId, leadsTo: 'tower', isO
 function noticesAfter(output: string): string[] {
   const taken = new TakenPorts({
     held: () => [HELD],
-    where: 'here',
     commandOf: () => null,
     isOutputRead: true,
   });
   taken.read(Buffer.from(output));
-  return taken.notices('npm test');
+  return taken.notices();
 }
 
 it.each(['OSError: Address already in use', 'Port 5173 is in use.', 'Error: listen EADDRINUSE'])(

@@ -22,7 +22,7 @@ function daemonWith(servers: number[], journal: MemoryJournalFile, home: string)
     context: { ports: { back: servers, required: false } },
     services: {
       home: homeAt(home),
-      ports: { origin: ports, heldOn: () => [], servers: {} as never },
+      ports: { origin: ports, held: () => [], servers: {} as never },
     },
   });
   const admitted = (): number[] =>
