@@ -29,7 +29,6 @@ import {
   VariableMentions,
 } from './variable-mentions.ts';
 
-const TOP_NAMES_MS = 1000;
 /**
  * For this long, successful commands and the items of a batch reuse one search of their project for
  * variable names.
@@ -112,16 +111,6 @@ export class EnvironmentFilter {
   readonly #currentSources = new CurrentSources();
   /** The variables that each node's login sets, as its last grant of a slot has named them. */
   readonly #logins = new RecentMap<NodeId, Submitter['loginThere']>(LOGINS_KEPT_MAX);
-  #topNames: ReadonlySet<string> = new Set();
-  #topNamesReadAtMs = Number.NEGATIVE_INFINITY;
-  /**
-   * A cache for batches, whose jobs share one environment. Filtering it takes half a millisecond.
-   */
-  #lastFiltered: {
-    readonly submitter: Submitter;
-    readonly key: string;
-    readonly result: PassedOn;
-  } | null = null;
 
   constructor(options: EnvironmentFilterOptions) {
     this.#options = options;
@@ -313,38 +302,13 @@ export class EnvironmentFilter {
     return found;
   }
 
-  /** The names of everything that lies directly in `/`, at most TOP_NAMES_MS old. */
-  #topLevelNames(): ReadonlySet<string> {
-    if (nowMs() - this.#topNamesReadAtMs >= TOP_NAMES_MS) {
-      this.#topNames = new Set(readdirSync('/'));
-      this.#topNamesReadAtMs = nowMs();
-    }
-    return this.#topNames;
-  }
-
   #filter(
     projectPaths: readonly string[],
     request: Omit<Submitter, 'login' | 'roots' | 'topNames'>,
   ): PassedOn {
     const roots = [...new Set(projectPaths)].filter((path) => path !== '/' && path !== '');
-    const submitter = {
-      ...request,
-      roots,
-      login: this.#options.login.env,
-      topNames: this.#topLevelNames(),
-    };
-
-    // The two environments are large, so they are compared by identity, and the rest by its text.
-    const { variables, login, topNames, ...rest } = submitter;
-    const key = JSON.stringify([rest, ...topNames]);
-    const last = this.#lastFiltered;
-    const hasSameEnvironments =
-      last?.submitter.variables === variables && last.submitter.login === login;
-    if (hasSameEnvironments && last.key === key) return last.result;
-
-    const result = filterEnv(submitter);
-    this.#lastFiltered = { submitter, key, result };
-    return result;
+    const topNames = new Set(readdirSync('/'));
+    return filterEnv({ ...request, roots, login: this.#options.login.env, topNames });
   }
 
   /** Which secrets the user lets travel with this project, or why that can't be read. */

@@ -6,7 +6,6 @@ import {
   MeshError,
   nullOn,
   cliCommand,
-  RecentMap,
   shortened,
 } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
@@ -51,11 +50,6 @@ const PREFIX_CHARS_MIN = 4;
 const JOB_ID_PREFIX = /^[0-9A-HJKMNP-TV-Z]{4,26}$/;
 const MATCHES_SHOWN_MAX = 8;
 const COMMAND_SHOWN_CHARS = 60;
-/**
- * How many origins of recently found jobs are cached. The cached origin is asked first about its
- * job.
- */
-const ORIGINS_KNOWN_MAX = 4096;
 
 export interface JobDirectoryOptions extends ThisNode {
   readonly own: LocalJobs;
@@ -78,7 +72,6 @@ interface MeshAnswers {
  */
 export class JobDirectory {
   readonly #options: JobDirectoryOptions;
-  readonly #origins = new RecentMap<JobId, NodeId>(ORIGINS_KNOWN_MAX);
 
   constructor(options: JobDirectoryOptions) {
     this.#options = options;
@@ -136,19 +129,14 @@ export class JobDirectory {
     const question = { kind: 'find', prefix } as const;
     const hasOriginReported = (reported: readonly ReportedRecord[]): boolean =>
       isJobId(prefix) && reported.some(({ record, by }) => record.origin_id === by);
-    const cachedOrigin = isJobId(prefix) ? this.#origins.get(prefix) : undefined;
-    const fromCachedOrigin =
-      cachedOrigin === undefined ? [] : await this.#askOne(cachedOrigin, question, signal);
-    const answers = hasOriginReported(fromCachedOrigin)
-      ? { reported: fromCachedOrigin, more: 0, dropped: null, silent: [] }
-      : await this.#askAll(question, signal, hasOriginReported);
+    const answers = await this.#askAll(question, signal, hasOriginReported);
+
     const [found, ...others] = mergeReported(answers.reported);
     if (found === undefined) throw notFound(prefix, answers);
     if (others.length > 0) throw ambiguous(prefix, [found, ...others], answers.more);
     const claimants = contestedJobs(answers.reported, this.#options.self()).get(found.record.job);
     if (claimants !== undefined)
       throw new MeshError('job_ambiguous', this.#contestedText(found.record.job, claimants));
-    this.#origins.set(found.record.job, found.record.origin_id);
     return found;
   }
 

@@ -14,7 +14,6 @@ import { type LineChecks, lineChecksOf } from '../../../commands/rules/line-chec
 import { isUserPlaced, type MustLeave } from '../../../commands/rules/placement-request.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { NO_ACCESS, whenThere } from '../../../platform/files/if-there.ts';
-import { nowMs } from '../../../platform/machine-loop.ts';
 import type { LocalDirectories } from '../../../platform/machine/directory-proofs.ts';
 import type { LoginEnvironment } from '../../../platform/machine/machine-interface.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
@@ -115,7 +114,7 @@ export async function examineCommand(
   context: PreparationContext,
 ): Promise<ExaminedCommand> {
   const { spec, environment } = submitted;
-  const reader = sharedOrNewReader(spec);
+  const reader = new SmallFileReader();
   const variables = variablesOf(submitted);
 
   const [classified] = await Promise.all([
@@ -191,19 +190,4 @@ async function followCalls(
 
   const calls = await callsOf(invocations, cwd, reader, env);
   return { cwd, env: { HOME: homedir(), ...env }, reader, machine, calls };
-}
-
-/** For this long, the items of a batch share one cache of the files that were read. */
-const READER_SHARED_MS = 1000;
-let lastReader: {
-  readonly batch: string;
-  readonly atMs: number;
-  readonly reader: SmallFileReader;
-} | null = null;
-
-function sharedOrNewReader({ batch }: JobSpec): SmallFileReader {
-  if (batch === undefined) return new SmallFileReader();
-  if (lastReader?.batch !== batch || nowMs() - lastReader.atMs > READER_SHARED_MS)
-    lastReader = { batch, atMs: nowMs(), reader: new SmallFileReader() };
-  return lastReader.reader;
 }
