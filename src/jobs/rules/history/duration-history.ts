@@ -1,6 +1,6 @@
 import { LONG_WORK_S } from '../../../protocol/limits.ts';
 import type { Command } from '../../../protocol/jobs/job-spec.ts';
-import { assert, median, type NodeId } from '../../../util/index.ts';
+import { assert, median, type NodeId, RecentMap } from '../../../util/index.ts';
 
 export interface ProjectLocation {
   /** The same for all work trees of one repository. */
@@ -121,14 +121,13 @@ export interface HistorySnapshot {
  * an ordinary node.
  */
 export class DurationHistory {
-  readonly #runs = new Map<string, readonly Sample[]>();
-  readonly #comparisons = new Map<NodeId, readonly number[]>();
-  readonly #slowness = new Map<NodeId, number>();
+  readonly #runs = new RecentMap<string, readonly Sample[]>(KEYS_MAX);
+  readonly #comparisons = new RecentMap<NodeId, readonly number[]>(NODES_MAX);
+  readonly #slowness = new RecentMap<NodeId, number>(NODES_MAX);
 
   constructor(snapshot: HistorySnapshot = { runs: [], nodes: [] }) {
     for (const { key, samples } of snapshot.runs) this.#runs.set(key, samples.slice(-SAMPLES_MAX));
     for (const { node, comparisons } of snapshot.nodes) this.#setComparisons(node, comparisons);
-    dropOldest(this.#runs, KEYS_MAX);
   }
 
   /** Adds a successful run. Compared with runs elsewhere, it also tells how slow the node is. */
@@ -182,9 +181,7 @@ export class DurationHistory {
 
   #add(name: string, sample: Sample): void {
     const samples = [...(this.#runs.get(name) ?? []), sample].slice(-SAMPLES_MAX);
-    this.#runs.delete(name);
     this.#runs.set(name, samples);
-    dropOldest(this.#runs, KEYS_MAX);
   }
 
   #ordinarySecondsOf(name: string): number[] {
@@ -227,21 +224,9 @@ export class DurationHistory {
    */
   #setComparisons(node: NodeId, comparisons: readonly number[]): void {
     const kept = comparisons.slice(-COMPARISONS_MAX);
-    this.#comparisons.delete(node);
     this.#comparisons.set(node, kept);
     if (kept.length >= COMPARISONS_MIN) this.#slowness.set(node, 2 ** median(kept));
-    for (const dropped of dropOldest(this.#comparisons, NODES_MAX)) this.#slowness.delete(dropped);
   }
-}
-
-export function dropOldest<K>(map: Map<K, unknown>, sizeMax: number): K[] {
-  const dropped: K[] = [];
-  for (const key of map.keys()) {
-    if (map.size <= sizeMax) break;
-    map.delete(key);
-    dropped.push(key);
-  }
-  return dropped;
 }
 
 /** The third quartile divided by the first. There must be values, all of them positive. */

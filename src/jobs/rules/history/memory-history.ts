@@ -1,11 +1,5 @@
-import { MIB } from '../../../util/index.ts';
-import {
-  type CommandKey,
-  dropOldest,
-  GENERAL_SPREAD_MAX,
-  KEYS_MAX,
-  spreadOf,
-} from './duration-history.ts';
+import { MIB, RecentMap } from '../../../util/index.ts';
+import { type CommandKey, GENERAL_SPREAD_MAX, KEYS_MAX, spreadOf } from './duration-history.ts';
 
 export const PEAKS_MAX = 5;
 /**
@@ -22,11 +16,10 @@ export type MemorySnapshot = readonly { readonly key: string; readonly peaks: re
  * are not kept.
  */
 export class MemoryHistory {
-  readonly #peaks = new Map<string, readonly number[]>();
+  readonly #peaks = new RecentMap<string, readonly number[]>(KEYS_MAX);
 
   constructor(snapshot: MemorySnapshot = []) {
-    for (const { key, peaks } of snapshot.slice(-KEYS_MAX))
-      this.#peaks.set(key, peaks.slice(-PEAKS_MAX));
+    for (const { key, peaks } of snapshot) this.#peaks.set(key, peaks.slice(-PEAKS_MAX));
   }
 
   /**
@@ -41,7 +34,6 @@ export class MemoryHistory {
       this.#peaks.delete(name);
       if (Math.max(...peaks) >= MEMORY_NOTED_BYTES_MIN) this.#peaks.set(name, peaks);
     }
-    dropOldest(this.#peaks, KEYS_MAX);
   }
 
   /**
