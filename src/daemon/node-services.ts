@@ -34,7 +34,7 @@ import {
   checkJob,
   shownCommand,
   steeringRefusal,
-  CommandMarks,
+  TriesByHand,
   EnvironmentFilter,
   ExecutorService,
   type HistoryStore,
@@ -124,8 +124,8 @@ export interface NodeServices extends Shared {
   readonly environments: EnvironmentFilter;
   /** Remembers where commands have passed, and where they have failed wrongly. */
   readonly track: TrackStore;
-  /** Remembers the commands that proved to need this machine, so that they stay here. */
-  readonly marks: CommandMarks;
+  /** Learns from the user's own run here of a command that has failed elsewhere. */
+  readonly triesByHand: TriesByHand;
   readonly ports: PortService;
   readonly prepare: OriginServiceOptions['prepare'];
   readonly originJobs: OriginService;
@@ -184,7 +184,7 @@ export function buildServices(
   const { service, secrets } = projects;
   const environments = new EnvironmentFilter({ ...node, projects: service, secrets });
   const track = new TrackStore({ ...node, projects: service });
-  const marks = new CommandMarks({ ...node, projects: service, track });
+  const triesByHand = new TriesByHand({ ...node, projects: service, track });
 
   const accessRefusal = (from: NodeId): string | null => steeringRefusal(node, from, from);
   const ports = newPortService(node, accessRefusal, later);
@@ -201,7 +201,7 @@ export function buildServices(
     projects,
     environments,
     track,
-    marks,
+    triesByHand,
     ports,
     prepare,
     store: openJobStore(setup),
@@ -240,7 +240,7 @@ export function buildServices(
     views,
     environments,
     track,
-    marks,
+    triesByHand,
     ports,
     prepare,
     explain,

@@ -1,5 +1,5 @@
 // Answers the requests of clients that are about projects and their trees.
-import type { AttemptJournal, CommandMarks, TrackStore } from '../jobs/index.ts';
+import type { AttemptJournal, TriesByHand, TrackStore } from '../jobs/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 import type { ApiResults } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
@@ -17,8 +17,8 @@ import { writeLogHandlers } from './write-log-requests.ts';
 export interface ProjectRequestsOptions extends ThisNode, ShelfRequestsOptions {
   readonly files: ProjectFiles & Pick<ExecutorFiles, 'list' | 'remove' | 'onlyCopies'>;
   readonly jobs: OnlyCopiesOptions['jobs'] & TreeRootOptions['jobs'];
-  readonly marks: CommandMarks;
-  readonly track: Pick<TrackStore, 'circumstances'>;
+  readonly triesByHand: TriesByHand;
+  readonly track: Pick<TrackStore, 'circumstances' | 'unmark'>;
   readonly attempts: AttemptJournal;
 }
 
@@ -34,10 +34,10 @@ export function projectHandlers(options: ProjectRequestsOptions) {
     workspaces_check: (params) => checkWorkspaces(options, params),
     tree_root: (params) => findTreeRoot(options, params),
     secrets: (params, _signal, environment) => answerSecrets(options, params, environment),
-    run_in_place: (params) => noteRunInPlace(options.marks, params),
+    run_in_place: (params) => noteRunInPlace(options.triesByHand, params),
     circumstances: ({ spec }) => options.track.circumstances(spec),
     unmark: ({ id }) => {
-      options.marks.unmark(id);
+      options.track.unmark(id);
       return { unmarked: id };
     },
   } satisfies Partial<ApiHandlers>;
@@ -48,11 +48,11 @@ export function projectHandlers(options: ProjectRequestsOptions) {
  * now passes on the same files, that node is left out for it.
  */
 async function noteRunInPlace(
-  marks: CommandMarks,
+  triesByHand: TriesByHand,
   { spec, exit_code: code }: ApiParams<'run_in_place'>,
 ): Promise<ApiResults['run_in_place']> {
-  if (code !== null) return { notices: marks.onEndedHere(spec, { hasPassed: code === 0 }) };
-  await marks.onBeginsHere(spec);
+  if (code !== null) return { notices: triesByHand.onEndedHere(spec, { hasPassed: code === 0 }) };
+  await triesByHand.onBeginsHere(spec);
   return { notices: [] };
 }
 

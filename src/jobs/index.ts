@@ -31,7 +31,7 @@ export type { ParentJob } from './origin/journal/entry-conversion.ts';
 export type { PreparationContext } from './origin/preparation/examine-command.ts';
 export { classOf } from './origin/preparation/job-class.ts';
 export { type PreparedJob, prepareJob } from './origin/preparation/job-preparation.ts';
-export { CommandMarks } from './origin/history/command-marks.ts';
+export { TriesByHand } from './origin/history/tries-by-hand.ts';
 export { TrackStore } from './origin/history/track-store.ts';
 export { HistoryStore } from './origin/history/history-store.ts';
 export { JobStore } from './origin/journal/job-store.ts';

@@ -96,7 +96,7 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
     busy_share: z.number().min(0).max(1),
   }),
   /**
-   * Removes the mark that keeps a command on this machine (jobs/origin/history/command-marks.ts),
+   * Removes the mark that keeps a command on this machine (jobs/origin/history/track-store.ts),
    * and forgets its failures, so it can be sent again.
    */
   request('unmark', { id: z.string().max(64) }),

@@ -84,23 +84,6 @@ it('`unmark` lets a command go again to the node that was left out', async () =>
   );
 });
 
-it('a mark of an earlier release keeps its command here until `unmark`', async () => {
-  const desk = mesh.node('desk');
-  const cwd = project('marked', 'test $${MESHWORK_HOME##*/} = desk');
-  const explain = () => typed(cwd, 'meshwork explain -- make check');
-  await typed(cwd, 'make check');
-  const [id = ''] = /(?<=unmark )\w+/.exec(await explain()) ?? [];
-
-  const why = 'it failed on tower and passed here on the same files';
-  writeFileSync(join(desk.home, 'jobs/marks.json'), JSON.stringify({ [id]: why }));
-  await desk.must(['restart']);
-  await mesh.linked();
-  expect(await explain()).toContain(`stays here because ${why}`);
-
-  await desk.must(['unmark', id]);
-  expect(await explain()).toMatch(/runs on +tower/);
-});
-
 const withWithheldVariables = sharedRun(async () => {
   const files = {
     'app.js': 'process.env.DB_PASSWORD + process.env.ANTHROPIC_API_KEY + NO_OTHER_TOKEN',

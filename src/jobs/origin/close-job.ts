@@ -85,26 +85,30 @@ function completeRecord(
 }
 
 /**
- * Reports the end to `CommandMarks`, which learns from it whether the command needs this machine.
- * @returns a notice if the command stays here from now on
+ * Marks a command that has left processes running on another node, or reports the end to
+ * `TriesByHand`.
+ * @returns a notice if the command stays here, or a node is left out, from now on
  */
 function learnWhetherToStay(
-  { marks, self }: SharedState,
+  { triesByHand, track, self }: SharedState,
   { spec, prepared }: ActiveJob,
   { place, ended }: EndedResult,
 ): string[] {
-  if (marks === undefined) return [];
+  if (triesByHand === undefined) return [];
 
   const tracked = trackedSpecOf(spec, prepared?.checks);
   const isPass = hasPassed(outcomeOfChecks(ended, prepared?.checks));
-  if (place.node === self()) return marks.onEndedHere(tracked, { hasPassed: isPass });
+  if (place.node === self()) return triesByHand.onEndedHere(tracked, { hasPassed: isPass });
 
   const wasTypedWithoutMeshwork = spec.keeps_leftovers === true;
-  if (wasTypedWithoutMeshwork && ended.left_running > 0)
-    return marks.onLeftRunning(spec, place.name);
+  if (wasTypedWithoutMeshwork && ended.left_running > 0) {
+    const why = `it leaves processes running, which end on ${place.name}`;
+    track?.mark(spec, why);
+    return [`${why}, so it stays here from now on`];
+  }
 
-  // If the job failed there, `marks.onFailedThere` was called when its changes came back.
-  if (isPass) marks.onPassedThere(tracked);
+  // If the job failed there, `triesByHand.onFailedThere` was called when its changes came back.
+  if (isPass) triesByHand.onPassedThere(tracked);
   return [];
 }
 

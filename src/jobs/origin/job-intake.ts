@@ -81,7 +81,7 @@ async function examineJob(shared: SharedState, active: ActiveJob): Promise<Prepa
 
   const prepared = await shared.prepare(job, spec, environment);
   if (spec.target.kind === 'local')
-    await shared.marks?.onBeginsHere(trackedSpecOf(spec, prepared.checks));
+    await shared.triesByHand?.onBeginsHere(trackedSpecOf(spec, prepared.checks));
   return prepared;
 }
 

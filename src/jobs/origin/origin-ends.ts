@@ -237,14 +237,14 @@ export class OriginEnds {
     drafts: DraftRecords,
     returned: ReturnResult,
   ): Promise<void> {
-    const { marks, projects, isDaemonEnding } = this.#shared;
+    const { triesByHand, projects, isDaemonEnding } = this.#shared;
     const draft = drafts.job;
 
     const checks = active.prepared?.checks;
     const hasExitedWithError =
       draft.reason === 'exited' && hasFailedByItself(outcomeOfChecks(result.ended, checks));
     if (hasExitedWithError && mayBeRepeatedByHand(active))
-      await marks?.onFailedThere(trackedSpecOf(active.spec, checks), result.place);
+      await triesByHand?.onFailedThere(trackedSpecOf(active.spec, checks), result.place);
     if (isDaemonEnding()) return;
 
     const items = drafts.items.map((item) => withChanges(item, returned));

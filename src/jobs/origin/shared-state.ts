@@ -16,7 +16,7 @@ import {
   requestEnd,
 } from './active-job.ts';
 import type { CopyLeases } from './copy-leases.ts';
-import type { CommandMarks } from './history/command-marks.ts';
+import type { TriesByHand } from './history/tries-by-hand.ts';
 import type { HistoryStore } from './history/history-store.ts';
 import type { TrackStore } from './history/track-store.ts';
 import type { BackPortsFile } from './journal/back-ports-file.ts';
@@ -85,12 +85,12 @@ export interface OriginServiceOptions extends ThisNode {
     | 'notePass'
     | 'noteWrongFailure'
     | 'noteFailureHere'
+    | 'mark'
     | 'close'
   >;
-  /** Learns which commands must stay on this machine. */
-  readonly marks?: Pick<
-    CommandMarks,
-    'onFailedThere' | 'onBeginsHere' | 'onEndedHere' | 'onPassedThere' | 'onLeftRunning'
+  readonly triesByHand?: Pick<
+    TriesByHand,
+    'onFailedThere' | 'onBeginsHere' | 'onEndedHere' | 'onPassedThere'
   >;
   /** If missing, other nodes get only the variables that a job's spec names. */
   readonly environments?: Pick<EnvironmentFilter, 'forNode' | 'noteLogin'>;

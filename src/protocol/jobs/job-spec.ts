@@ -324,7 +324,7 @@ export const jobSpecSchema = z.object({
   /**
    * The command was typed without meshwork. Processes that it leaves running on the origin are not
    * ended. If it leaves some on another node, it is marked to stay on the origin in future
-   * (jobs/origin/history/command-marks.ts).
+   * (jobs/origin/history/track-store.ts).
    */
   keeps_leftovers: z.boolean().optional(),
   /**

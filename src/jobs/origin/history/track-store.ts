@@ -1,6 +1,7 @@
 // Keeps the track record of this node's commands in `jobs/track-record.json`, by hashes of the
 // commands, and tells placement what follows from it.
 import { join } from 'node:path';
+import { z } from 'zod';
 import type { LineChecks } from '../../../commands/rules/line-checks.ts';
 import type { StaysHere } from '../../../commands/rules/placement-request.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
@@ -10,12 +11,13 @@ import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import { CHECK_CODES_PROTOCOL } from '../../../protocol/version.ts';
 import type { ProjectService } from '../../../sync/index.ts';
-import { cliCommand, isNodeId, type NodeId, tryOrWarn } from '../../../util/index.ts';
+import { cliCommand, isNodeId, MeshError, type NodeId, tryOrWarn } from '../../../util/index.ts';
 import type { Refusals } from '../../rules/scheduling/origin-job.ts';
 import {
   type Circumstances,
   NO_TRACK,
   TrackRecord,
+  type TrackSnapshot,
   trackSnapshotSchema,
 } from '../../rules/tries/track-record.ts';
 import { CODE_WOULD_BE_LOST, whyFailingStays, whyLeftOut } from '../../rules/tries/try-texts.ts';
@@ -53,7 +55,9 @@ export class TrackStore {
       const details = { path: this.#path, error: read.error.what };
       options.log.warn('the record of where commands have passed begins anew', details);
     }
-    this.#record = new TrackRecord((read.ok ? read.value : null) ?? NO_TRACK);
+    const stored = (read.ok ? read.value : null) ?? NO_TRACK;
+    const marks = stored.marks ?? earlierMarksIn(options.home.jobs);
+    this.#record = new TrackRecord({ ...stored, marks });
   }
 
   /** If not, a failure counts wherever it happens, and earlier ones keep nothing from a node. */
@@ -65,11 +69,19 @@ export class TrackStore {
     return this.#record.hasPassedOn(this.#idOf(spec), node);
   }
 
-  /** Why automatic routing keeps the command here; null if its failures give no reason. */
-  whyHere(spec: CommandInFolder): StaysHere | null {
-    const id = this.#idOf(spec);
+  /**
+   * Why automatic routing keeps the command here; null if neither a mark nor its failures do.
+   * @param checks the checks of the line, by which its passes and failures are known
+   */
+  whyHere(line: CommandInFolder, checks = line): StaysHere | null {
+    const mark = this.#record.markOf(this.#idOf(line));
+    const id = this.#idOf(mark === undefined ? checks : line);
+    const step = cliCommand(`unmark ${id}`);
+    if (mark !== undefined)
+      return { code: 'files', text: `${mark} (\`${step}\` lets it go)`, step };
+
     if (!this.isRuleOn || !this.#record.failsHere(id)) return null;
-    return { code: 'files', text: whyFailingStays(id), step: cliCommand(`unmark ${id}`) };
+    return { code: 'files', text: whyFailingStays(id), step };
   }
 
   /** The nodes that automatic routing leaves out for the command, each with the reason. */
@@ -160,11 +172,20 @@ export class TrackStore {
     this.#write();
   }
 
-  /** @returns false if no failure kept the command from any node */
-  forgetFailures(id: string): boolean {
-    const hadFailures = this.#record.forgetFailures(id);
-    if (hadFailures) this.#write();
-    return hadFailures;
+  /** Keeps the command here until `unmark`. */
+  mark(line: CommandInFolder, why: string): void {
+    this.#record.mark(this.#idOf(line), why);
+    this.#write();
+  }
+
+  /**
+   * Removes the command's mark, and forgets its failures.
+   * @throws MeshError `bad_argument` if it had neither
+   */
+  unmark(id: string): void {
+    if (this.#record.unmark(id)) return this.#write();
+    const remedy = `\`${cliCommand('explain -- COMMAND')}\` names the mark of a command`;
+    throw new MeshError('bad_argument', `there is no such mark: ${remedy}; nothing was changed`);
   }
 
   close(): void {
@@ -205,4 +226,10 @@ export class TrackStore {
       writeJsonFile(this.#path, this.#record.snapshot(), { makesFolder: true }),
     );
   }
+}
+
+/** Releases up to 1.2.0 keep their marks in a file of their own, which is left to them. */
+function earlierMarksIn(folder: string): TrackSnapshot['marks'] {
+  const read = readJsonFile(join(folder, 'marks.json'), z.record(z.string(), z.string()));
+  return Object.entries((read.ok ? read.value : null) ?? {});
 }

@@ -26,7 +26,6 @@ import type { JobId } from '../../../util/index.ts';
 import { requiredTools } from '../../executor/tools-here.ts';
 import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
 import type { Origin } from '../../rules/scheduling/origin.ts';
-import type { CommandMarks } from '../history/command-marks.ts';
 import type { HistoryStore } from '../history/history-store.ts';
 import type { TrackStore } from '../history/track-store.ts';
 import type { EnvironmentFilter } from '../sent-environment.ts';
@@ -52,7 +51,6 @@ export interface PreparationContext
     | 'hasProductsElsewhere'
   > | null;
   readonly history?: Pick<HistoryStore, 'loadProject' | 'memoryOf' | 'estimate' | 'longestS'>;
-  readonly marks?: Pick<CommandMarks, 'whyHere'>;
   readonly track?: Pick<
     TrackStore,
     'whyHere' | 'leftOutNodes' | 'nodesUnfitForFirstTry' | 'nodesUnfitForGroup'

@@ -148,10 +148,10 @@ const placementByWords = (spec: JobSpec, classified: Classification) => ({
 /** What earlier runs have shown to keep the command here. Only automatic routing heeds it. */
 function whyMarkedToStay(
   { spec, routing, checks }: ExaminedCommand,
-  { marks, track }: PreparationContext,
+  { track }: PreparationContext,
 ): StaysHere | null {
   if (!routing.mayLeaveAutomatically || routing.mustLeave !== undefined) return null;
-  return marks?.whyHere(spec) ?? track?.whyHere(trackedSpecOf(spec, checks)) ?? null;
+  return track?.whyHere(spec, trackedSpecOf(spec, checks)) ?? null;
 }
 
 /** The nodes that earlier runs speak against. Only automatic routing heeds that. */

@@ -1,5 +1,6 @@
 // What experience has shown of commands: where each has passed, which nodes have failed it wrongly,
-// and whether it fails here. A command is known by a key, which may also stand for a unit of a suite.
+// whether it fails here, and whether it is marked to stay here. A command is known by a key, which
+// may also stand for a unit of a suite.
 import { z } from 'zod';
 import { RecentMap } from '../../../util/index.ts';
 
@@ -7,6 +8,7 @@ import { RecentMap } from '../../../util/index.ts';
 export const PASSED_KEYS_MAX = 8192;
 export const LEFT_OUT_MAX = 512;
 const FAILING_KEYS_MAX = 1024;
+const MARKS_MAX = 1024;
 const NODES_PER_KEY_MAX = 32;
 
 /** What a wrong failure on a node may be due to, as far as the origin can see it. */
@@ -26,6 +28,8 @@ export const trackSnapshotSchema = z.object({
   passed: z.array(z.tuple([z.string(), z.array(z.string())])),
   left_out: z.array(leftOutSchema),
   failing: z.array(z.string()),
+  /** Absent in the records of releases up to 1.2.0. */
+  marks: z.array(z.tuple([z.string(), z.string()])).optional(),
 });
 export type TrackSnapshot = z.infer<typeof trackSnapshotSchema>;
 
@@ -36,11 +40,14 @@ export class TrackRecord {
   readonly #passed = new RecentMap<string, readonly string[]>(PASSED_KEYS_MAX);
   /** The commands that have failed both on another node and here, and have not passed since. */
   readonly #failing = new RecentMap<string, true>(FAILING_KEYS_MAX);
+  /** By key, why the command stays here, whatever passes later. */
+  readonly #marks = new RecentMap<string, string>(MARKS_MAX);
   #leftOut: readonly LeftOut[];
 
-  constructor({ passed, left_out: leftOut, failing }: TrackSnapshot = NO_TRACK) {
+  constructor({ passed, left_out: leftOut, failing, marks = [] }: TrackSnapshot = NO_TRACK) {
     for (const [key, nodes] of passed) this.#passed.set(key, nodes);
     for (const key of failing) this.#failing.set(key, true);
+    for (const [key, why] of marks) this.#marks.set(key, why);
     this.#leftOut = leftOut.slice(-LEFT_OUT_MAX);
   }
 
@@ -50,6 +57,10 @@ export class TrackRecord {
 
   failsHere(key: string): boolean {
     return this.#failing.has(key);
+  }
+
+  markOf(key: string): string | undefined {
+    return this.#marks.get(key);
   }
 
   /** Whether `leftOutNodes` could name a node, so that the circumstances are worth finding out. */
@@ -96,14 +107,19 @@ export class TrackRecord {
     this.#failing.set(key, true);
   }
 
+  mark(key: string, why: string): void {
+    this.#marks.set(key, why);
+  }
+
   /**
    * Forgets all that keeps the command from other nodes.
    * @returns false if nothing did
    */
-  forgetFailures(key: string): boolean {
+  unmark(key: string): boolean {
     const hadWrongFailures = this.hasWrongFailures(key);
     this.#leftOut = this.#leftOut.filter((entry) => entry.key !== key);
-    return this.#failing.delete(key) || hadWrongFailures;
+    const wasMarked = this.#marks.delete(key);
+    return this.#failing.delete(key) || wasMarked || hadWrongFailures;
   }
 
   snapshot(): TrackSnapshot {
@@ -111,6 +127,7 @@ export class TrackRecord {
       passed: [...this.#passed].map(([key, nodes]) => [key, [...nodes]]),
       left_out: [...this.#leftOut],
       failing: [...this.#failing.keys()],
+      marks: [...this.#marks],
     };
   }
 

@@ -83,3 +83,44 @@ it.each([
 it('a node of an earlier release gets a piped check once it has passed the plain one', () => {
   expect(unfitFor(withPasses(ATTIC, CHECKS), 'make check | tail')).toEqual([]);
 });
+
+const MOCK = commandOf('make mock');
+const MOCK_ID = JSON.stringify(MOCK.command);
+const WHY = 'it leaves processes running, which end on tower';
+
+/** The folder `jobs` as 1.2.0 leaves it, with one mark and one pass. */
+function leftByEarlierRelease(): string {
+  const jobs = folder();
+  const passed = [[JSON.stringify(CHECKS[0].command), [TOWER]]];
+  const record = { passed, left_out: [], failing: [] };
+  writeFileSync(join(jobs, 'track-record.json'), JSON.stringify(record));
+  writeFileSync(join(jobs, 'marks.json'), JSON.stringify({ [MOCK_ID]: WHY }));
+  return jobs;
+}
+
+it('a mark keeps its command here although it passes, also after a restart', () => {
+  const jobs = folder();
+  const earlier = storeIn(jobs);
+  earlier.mark(MOCK, WHY);
+  earlier.notePass(MOCK, TOWER);
+  earlier.close();
+  expect(storeIn(jobs).whyHere(MOCK)?.text).toContain(WHY);
+});
+
+it('the marks and passes of 1.2.0 still hold once the record has been written anew', () => {
+  const jobs = leftByEarlierRelease();
+  storeIn(jobs).noteFailureHere(CHECKS[1]);
+  const later = storeIn(jobs);
+  expect(later.whyHere(MOCK)?.text).toContain(WHY);
+  expect(later.hasPassedOn(CHECKS[0], TOWER)).toBe(true);
+});
+
+it('a mark of 1.2.0 does not come back after `unmark` and a restart', () => {
+  const jobs = leftByEarlierRelease();
+  storeIn(jobs).unmark(MOCK_ID);
+  expect(storeIn(jobs).whyHere(MOCK)).toBeNull();
+});
+
+it('`unmark` refuses an id that keeps no command from any node', () => {
+  expect(() => storeIn(folder()).unmark(MOCK_ID)).toThrow('there is no such mark');
+});
