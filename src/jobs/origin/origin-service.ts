@@ -46,16 +46,7 @@ import { asReported } from './late-ends.ts';
 import { outlastsClient } from './long-waits.ts';
 import { carryOutEffect } from './origin-effects.ts';
 import { OriginEnds, type SharedStateWithEnds } from './origin-ends.ts';
-import type {
-  OriginForClients,
-  OriginForLinks,
-  OriginForOwnExecutor,
-  OriginForScheduler,
-  OriginForSync,
-  OriginLifetime,
-  OriginRecords,
-  SubmittedJob,
-} from './origin-interfaces.ts';
+import type { OriginForSync, OriginRecords, SubmittedJob } from './origin-interfaces.ts';
 import { isUnfinished, type SharedState, type OriginServiceOptions } from './shared-state.ts';
 import { type ClientStreams, OriginStreams, type OutputBytes } from './origin-streams.ts';
 import { sendToExecutor } from './outgoing-messages.ts';
@@ -66,18 +57,9 @@ import { OriginRestore } from './restore-jobs.ts';
 
 /**
  * Manages the jobs that were submitted at this node, from the client's request to the record that
- * is kept. Each public member is explained in the interface of its user.
+ * is kept. The members for records and for sync are explained in their interfaces.
  */
-export class OriginService
-  implements
-    OriginLifetime,
-    OriginForClients,
-    OriginRecords,
-    OriginForScheduler,
-    OriginForSync,
-    OriginForOwnExecutor,
-    OriginForLinks
-{
+export class OriginService implements OriginRecords, OriginForSync {
   readonly #jobs = new Map<JobId, ActiveJob>();
   readonly #waits = new JobWaits((job) => this.record(job));
   readonly #idleCallbacks: (() => void)[] = [];
@@ -117,6 +99,10 @@ export class OriginService
     return this.#shared.store.notices;
   }
 
+  /**
+   * The unfinished jobs, including restored ones that wait for their clients, and "unknown" ones
+   * that still run.
+   */
   get openJobs(): readonly JobId[] {
     return [
       ...this.#jobs.keys(),
@@ -125,6 +111,10 @@ export class OriginService
     ];
   }
 
+  /**
+   * Takes over an earlier daemon's jobs. Call it once, after the local executor's restore; links
+   * may be up or not.
+   */
   restore(): void {
     this.#restore.begin();
   }
@@ -146,10 +136,15 @@ export class OriginService
     for (const callback of this.#idleCallbacks.splice(0)) callback();
   }
 
+  /** Ends every job of this origin for `down`. Nobody cancelled them, so their result is `lost`. */
   cancelAll(): void {
     for (const job of this.openJobs) endJob(this.#shared, this.#restore, job, { kind: 'shutdown' });
   }
 
+  /**
+   * Called when the daemon ends, with or without its jobs: from now on nothing is cancelled or
+   * written here.
+   */
   async release(): Promise<void> {
     this.#isDaemonEnding = true;
     clearInterval(this.#compaction);
@@ -159,6 +154,10 @@ export class OriginService
 
   // Requests of clients.
 
+  /**
+   * Submits a job. A background job is answered once it is on the disk and the first nodes have
+   * answered.
+   */
   submit(
     requestedSpec: JobSpec,
     client: ClientStreams,
@@ -191,6 +190,10 @@ export class OriginService
     return { job, result };
   }
 
+  /**
+   * Connects a client again after this daemon restarted.
+   * @param received how much of both outputs the client has
+   */
   attach(
     job: JobId,
     client: ClientStreams,
@@ -218,6 +221,11 @@ export class OriginService
     return { job, result };
   }
 
+  /**
+   * Leaves a foreground job in the background. Its `submit` is answered with the unfinished job.
+   * @returns false if the job is unknown or has finished
+   * @throws MeshError `io`; it then stays in the foreground
+   */
   async detach(job: JobId): Promise<boolean> {
     const active = this.#jobs.get(job);
     if (active === undefined) return false;
@@ -236,6 +244,10 @@ export class OriginService
     return true;
   }
 
+  /**
+   * Ends a foreground job whose client is gone. A shell that has been sent goes to the background
+   * instead.
+   */
   clientGone(job: JobId): void {
     if (!this.#isRunningShell(job)) {
       this.cancel(job);
@@ -259,6 +271,10 @@ export class OriginService
     );
   }
 
+  /**
+   * Keeps the new size of the submitter's terminal, and passes it on.
+   * @returns false if no attempt could be told
+   */
   resize(job: JobId, size: TerminalSize): boolean {
     const active = this.#jobs.get(job);
     if (active === undefined || active.spec.terminal === null) return false;
@@ -270,6 +286,10 @@ export class OriginService
     return link?.send({ t: 'job.resize', job, attempt: connected.attempt, size }) ?? false;
   }
 
+  /**
+   * Cancels the job. The id of a group's running last item cancels that group.
+   * @returns false if it is unknown or has finished
+   */
   cancel(job: JobId): boolean {
     const group = this.#runningGroupWithLastItem(job);
     return endJob(this.#shared, this.#restore, group?.job ?? job, { kind: 'cancelled' });
@@ -280,6 +300,10 @@ export class OriginService
     return group?.runningLastItem === itemIndexOf(item) ? group : undefined;
   }
 
+  /**
+   * Sets the signal that a later `cancel` sends first. The job keeps running.
+   * @returns false if it has ended
+   */
   setStopSignal(job: JobId, signal: StopSignal): boolean {
     const active = this.#jobs.get(job);
     if (active !== undefined) active.stopSignal = signal;
@@ -368,6 +392,7 @@ export class OriginService
 
   // Questions of the scheduler.
 
+  /** Why a job can't be run again: its variables or part of its stdin are gone. Null if it can. */
   rerunObstacle(job: JobId): string | null {
     const streams = this.#jobs.get(job)?.streams ?? null;
     if (this.#shared.store.hasLostVariables(job))
@@ -380,10 +405,12 @@ export class OriginService
     return active !== undefined && !runsInBackground(active.spec);
   }
 
+  /** How long the job's executor waits if the link is lost; undefined if for its usual time. */
   longWaitMs(job: JobId): number | undefined {
     return this.#jobs.get(job)?.longWaitMs;
   }
 
+  /** The jobs whose changes are being brought back, with the nodes that they come from. */
   get returningJobs(): WatchedJob[] {
     return [...this.#jobs.values()].flatMap(({ job, stage }) => {
       if (stage.at !== 'returning') return [];
@@ -432,6 +459,7 @@ export class OriginService
 
   // Questions of this node's executor.
 
+  /** The submitter's environment. It has PWD only if that names the job's directory. */
   environmentOf(job: JobId): ClientEnvironment | null {
     const active = this.#jobs.get(job);
     if (active === undefined || active.environment === null) return null;
@@ -442,6 +470,7 @@ export class OriginService
     return withoutPwd;
   }
 
+  /** Whether processes that the job's command leaves running on this machine may go on. */
   keepsLeftovers(job: JobId): boolean {
     return this.#jobs.get(job)?.spec.keeps_leftovers === true;
   }
@@ -452,9 +481,17 @@ export class OriginService
     receiveFromExecutor(this.#shared, from, message);
   }
 
+  /**
+   * Sends a message as the scheduler does. `explain` uses it, so that a dry run asks what a real
+   * job would ask.
+   */
   readonly send = (to: NodeId, message: JobMessage): boolean =>
     sendToExecutor(this.#shared, to, message);
 
+  /**
+   * Tells the scheduler, and repeats acknowledgements that may have been lost with the earlier
+   * link.
+   */
   linkUp(node: NodeId): void {
     this.#shared.acks.repeatTo(node);
     this.post({ kind: 'link_up', node });
