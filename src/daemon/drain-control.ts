@@ -11,7 +11,6 @@ import { requireAdmin, type ThisNode } from '../mesh/index.ts';
 import type { Origin } from '../jobs/rules/scheduling/origin.ts';
 import { nodesWithNames } from './node-views.ts';
 import type { OwnLoad } from './own-load.ts';
-import { nowMs } from '../platform/machine-loop.ts';
 
 /** The protocol version since which nodes understand `DrainQuestion`. */
 const DRAIN_PROTOCOL = 2;
@@ -71,7 +70,7 @@ export class DrainControl {
   answer(from: NodeId, question: DrainQuestion): JobAnswer {
     const { origin, mesh } = this.#options;
     if (question.kind === 'stranded')
-      return { kind: 'stranded', jobs: origin.countStrandedBy(question.node, nowMs()) };
+      return { kind: 'stranded', jobs: origin.countStrandedBy(question.node) };
 
     const isAdmin = mesh().trust.members.get(from)?.roles.includes('admin') === true;
     if (!isAdmin) return errorAnswer('not_permitted', 'it does not know this node as an admin');
@@ -139,7 +138,7 @@ export class DrainControl {
     const answers = await Promise.all(
       others.map((peer) => ask(peer.id, { kind: 'stranded', node: id }, STRANDED_MS_MAX)),
     );
-    const own = origin.countStrandedBy(id, nowMs());
+    const own = origin.countStrandedBy(id);
     return answers.reduce(
       (sum, answer) => sum + (answer.kind === 'stranded' ? answer.jobs : 0),
       own,

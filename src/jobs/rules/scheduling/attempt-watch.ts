@@ -437,7 +437,7 @@ export class AttemptWatch {
       { ...job, reruns: [...job.reruns, text], lostPlace: at, attempt: job.attempt + 1 },
       at.node,
     );
-    if (!isPlaceable(this.#shared, next, nowMs)) return false;
+    if (!isPlaceable(this.#shared, next)) return false;
     const unresolved = { job: id, attempt: job.attempt, place: at, mustBeEnded: true };
     if (!hasEnded) this.#addUnresolved(unresolved);
     this.#shared.emit({ kind: 'rerun', unresolved, over: hasEnded, text });

@@ -12,7 +12,6 @@ export function placementOf(
   shared: OriginState,
   job: OriginJob,
   nodes: readonly Candidate[],
-  nowMs: number,
 ): Placement {
   const { rules, random, historyOf } = shared.options;
   const { submission, refusals } = job;
@@ -22,41 +21,30 @@ export function placementOf(
     rules,
     random,
     refusals,
-    backlog: backlogOf(shared, job, nowMs),
     ...(historyOf !== undefined && { history: historyOf(submission) }),
   });
-}
-
-/** How many other jobs wait, and how long this one has been waiting for a faster node. */
-function backlogOf({ table }: OriginState, job: OriginJob, nowMs: number) {
-  const isQueued = table.get(job.submission.job)?.state.kind === 'queued';
-  return {
-    jobs: isQueued ? table.queuedCount - 1 : table.queuedCount,
-    passedOverMs: nowMs - (job.passedOverSinceMs ?? nowMs),
-  };
 }
 
 /** Like `placementOf`, for many jobs: those with the same signature share one placement. */
 export function sharedPlacements(
   shared: OriginState,
   nodes: readonly Candidate[],
-  nowMs: number,
 ): (job: OriginJob) => Placement {
   const bySignature = new Map<string, Placement>();
   return (job) => {
-    const placement = bySignature.get(job.signature) ?? placementOf(shared, job, nodes, nowMs);
+    const placement = bySignature.get(job.signature) ?? placementOf(shared, job, nodes);
     bySignature.set(job.signature, placement);
     return placement;
   };
 }
 
-export const isPlaceable = (shared: OriginState, job: OriginJob, nowMs: number): boolean =>
-  placementOf(shared, job, shared.candidates(), nowMs).kind === 'candidates';
+export const isPlaceable = (shared: OriginState, job: OriginJob): boolean =>
+  placementOf(shared, job, shared.candidates()).kind === 'candidates';
 
 /** How many queued jobs only that node could take, whether it is drained already or not. */
-export function countStrandedBy(shared: OriginState, id: NodeId, nowMs: number): number {
+export function countStrandedBy(shared: OriginState, id: NodeId): number {
   const nodes = shared.candidates().map((node) => (node.id === id ? asDrained(node) : node));
-  const placementIfDrained = sharedPlacements(shared, nodes, nowMs);
+  const placementIfDrained = sharedPlacements(shared, nodes);
 
   const queued = shared.table.inState('queued');
   return queued.filter((job) => waitsForUndrainOf(id, placementIfDrained(job))).length;

@@ -50,11 +50,6 @@ export interface OriginJob {
   /** At some time, a node could have taken the job. */
   readonly wasPlaceable: boolean;
   /**
-   * Since when the job has waited for a faster node although a slow one is free; null if it has
-   * not.
-   */
-  readonly passedOverSinceMs: number | null;
-  /**
    * When the job first had to wait for memory although a slot was free; null if it never had to.
    */
   readonly lowMemorySinceMs: number | null;

@@ -3,7 +3,6 @@ import type { NodeId, Random } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import { type Candidate, isDrained, type UnseenMember } from './candidate.ts';
 import { fitVersions } from './fitting-versions.ts';
-import type { Backlog } from './ranking.ts';
 import {
   type JobHistory,
   type PlacementRequest,
@@ -27,8 +26,6 @@ export interface PlacementContext {
   readonly random: Random;
   readonly refusals?: ReadonlyMap<NodeId, readonly Reason[]>;
   readonly history?: JobHistory;
-  /** Set for a job that waits for a slot. Without it, no node is skipped for being slow. */
-  readonly backlog?: Backlog;
 }
 
 export interface Assessment {

@@ -74,8 +74,8 @@ export class Origin {
   }
 
   /** How many queued jobs could run only on that node, and so would be stuck if it were drained. */
-  countStrandedBy(node: NodeId, nowMs: number): number {
-    return countStrandedBy(this.#shared, node, nowMs);
+  countStrandedBy(node: NodeId): number {
+    return countStrandedBy(this.#shared, node);
   }
 
   /** Whether this node takes such a job, and has its programs. */

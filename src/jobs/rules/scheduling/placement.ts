@@ -1,14 +1,7 @@
 // Picks the nodes to ask for a slot. It collects each node's reasons against the job
 // (`node-objections.ts`), narrows the rest by the command's class (`eligible-nodes.ts`), orders
 // them by estimated finish (`ranking.ts`), and says why each was chosen (`routes.ts`).
-import {
-  type ErrorCode,
-  type NodeId,
-  assert,
-  formatDuration,
-  ID_CHARS_SHOWN,
-  MS_PER_SECOND,
-} from '../../../util/index.ts';
+import { type ErrorCode, type NodeId, assert, ID_CHARS_SHOWN } from '../../../util/index.ts';
 import { type Candidate, isDrained, type Rejection, type UnseenMember } from './candidate.ts';
 import { chooseNodes } from './eligible-nodes.ts';
 import { fitVersions } from './fitting-versions.ts';
@@ -25,7 +18,7 @@ import {
   NO_HISTORY,
   optionalTools,
 } from '../../../commands/rules/placement-request.ts';
-import { findPassedOver, type PassedOver, rank, type Scored } from './ranking.ts';
+import { rank, type Scored } from './ranking.ts';
 import { reasonOf, reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
 import { toolDifferences } from './requirements.ts';
 import { noNodeText } from './route-text.ts';
@@ -63,7 +56,6 @@ export type Placement =
       readonly rejected: readonly Rejection[];
       readonly route: string;
       readonly expected: Expectation;
-      readonly passedOver: readonly PassedOver[];
       /** Those of `ordered` that come after this node only because they lack the project. */
       readonly missingCopies: readonly RankedCandidate[];
     }
@@ -157,7 +149,6 @@ function placeOn(
     rejected: others,
     route: routeOfBest(ordered),
     expected,
-    passedOver: [],
     missingCopies: [],
   };
 }
@@ -190,27 +181,24 @@ function placeAutomatically(
     return { kind: 'impossible', code, message: impossibleMessage(rejected, self.id), rejected };
   }
   const scored = rank(request.jobClass, choice.nodes, expected, context.random);
-  const slow = context.backlog === undefined ? [] : findPassedOver(scored, context.backlog);
-  const fastEnough = scored.filter(({ node }) => !slow.some((item) => item.node.id === node.id));
-  const missingCopies = findMissingCopies(request, fastEnough, expected);
+  const missingCopies = findMissingCopies(request, scored, expected);
   const sentenceFor = routeSentences({
     request,
     choice,
-    ranked: fastEnough,
+    ranked: scored,
     missingCopies,
     rejected,
     nodes: context.nodes,
     expected,
   });
-  const ranked = toRankedCandidates(fastEnough, self, request, context, sentenceFor);
+  const ranked = toRankedCandidates(scored, self, request, context, sentenceFor);
   const ordered = choice.explanation.kind === 'kept here' ? ranked.map(asKeptHere) : ranked;
   return {
     kind: 'candidates',
     ordered,
-    rejected: [...rejected, ...slow.map(slowRejection)],
+    rejected,
     route: routeOfBest(ordered),
     expected,
-    passedOver: slow,
     missingCopies: ordered.filter(({ id }) => missingCopies.some(({ node }) => node.id === id)),
   };
 }
@@ -241,19 +229,6 @@ function expectedOf(
   return {
     ...expectationOf(jobClass, self.facts.cores, history, bytesTo, memoryPeakBytes),
     slotless,
-  };
-}
-
-function slowRejection({ node, faster, thereS, fasterS }: PassedOver): Rejection {
-  const there = formatDuration(thereS * MS_PER_SECOND);
-  const sooner = formatDuration(fasterS * MS_PER_SECOND);
-  const text = `is slow (about ${there} there, ${sooner} with the wait for ${faster.name})`;
-  return {
-    id: node.id,
-    name: node.name,
-    reasons: [reasonOf('other', text)],
-    fitsWithAnyOs: false,
-    isTemporary: true,
   };
 }
 

@@ -50,7 +50,7 @@ export class QueueWatch {
       return this.#shared.refuse(job, 'queue_full', message, [], nowMs);
     }
 
-    const placement = placementOf(this.#shared, job, this.#shared.candidates(), nowMs);
+    const placement = placementOf(this.#shared, job, this.#shared.candidates());
     if (placement.kind === 'candidates') table.put({ ...job, wasPlaceable: true });
     else if (this.#waitsForLinks(job, placement, nowMs)) this.#noteWaitReason(job, placement);
     else this.#refuse(job, placement, nowMs);
@@ -75,7 +75,6 @@ export class QueueWatch {
       patientUntilMs: nowMs,
       impossibleSinceMs: null,
       wasPlaceable: false,
-      passedOverSinceMs: null,
       lowMemorySinceMs: null,
       route: '',
       ...restored,
@@ -89,12 +88,12 @@ export class QueueWatch {
   reconsider(id: JobId, nowMs: number): void {
     const job = this.#shared.table.get(id);
     if (job?.state.kind !== 'queued') return;
-    this.review(job, placementOf(this.#shared, job, this.#shared.candidates(), nowMs), nowMs);
+    this.review(job, placementOf(this.#shared, job, this.#shared.candidates()), nowMs);
   }
 
   /** Reviews all queued jobs, and reports the positions of the first ones. */
   reconsiderAll(nowMs: number): void {
-    const placementNow = sharedPlacements(this.#shared, this.#shared.candidates(), nowMs);
+    const placementNow = sharedPlacements(this.#shared, this.#shared.candidates());
     for (const job of this.#shared.table.inState('queued')) {
       const placement = placementNow(job);
       if (shouldSplitGroup(job, placement, nowMs)) this.#refuseGroup(job, nowMs);

@@ -1,4 +1,4 @@
-import { MS_PER_SECOND, pick, type Random } from '../../../util/index.ts';
+import { pick, type Random } from '../../../util/index.ts';
 import { type Candidate, committedSlots } from './candidate.ts';
 import type { JobClass } from '../../../commands/rules/placement-request.ts';
 import { type Expectation, scoreOf, type ScoreTerms } from './score.ts';
@@ -80,45 +80,4 @@ function order(items: readonly Scored[], random: Random): Scored[] {
     rest.splice(rest.indexOf(chosen), 1);
   }
   return [...ordered, ...rest];
-}
-
-export interface Backlog {
-  /** How many other jobs wait at this origin. */
-  readonly jobs: number;
-  /** For how long this job has been waiting for a faster node although a slow one is free. */
-  readonly passedOverMs: number;
-}
-
-/** A node whose free slot is not used, and the faster one for which the job waits instead. */
-export interface PassedOver {
-  readonly node: Candidate;
-  readonly faster: Candidate;
-  readonly thereS: number;
-  readonly fasterS: number;
-}
-
-/**
- * Finds slow nodes whose free slots should stay unused, because the job is estimated to end sooner
- * if it waits for a faster node, which is full. Otherwise a whole batch might wait for its last job
- * on a slow node. This needs earlier runs on both nodes. The job waits no longer than the time that
- * the wait should save.
- */
-export function findPassedOver(scored: readonly Scored[], backlog: Backlog): PassedOver[] {
-  const measured = scored.filter(({ score }) => score.slownessSource === 'history');
-  const full = measured.filter(
-    ({ node, score }) => score.slots <= 0 && node.load?.overloaded !== true,
-  );
-  return measured.flatMap((item): PassedOver[] => {
-    if (item.score.slots <= 0) return [];
-    const faster = full.filter(({ score }) => score.runS < item.score.runS);
-    const [best] = allWithLeast(faster, ({ score }) => score.finishS);
-    if (best === undefined) return [];
-    const fasterSlots = faster.reduce((sum, { node }) => sum + Math.max(1, node.facts.slots), 0);
-    const backlogS = (backlog.jobs * best.score.runS) / fasterSlots;
-    const fasterS = best.score.finishS + backlogS;
-    const thereS = item.score.finishS;
-    const gainS = thereS - fasterS;
-    const isWorthWaiting = gainS > 0 && backlog.passedOverMs < gainS * MS_PER_SECOND;
-    return isWorthWaiting ? [{ node: item.node, faster: best.node, thereS, fasterS }] : [];
-  });
 }

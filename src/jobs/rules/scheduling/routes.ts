@@ -12,10 +12,7 @@ export interface Findings {
   readonly request: PlacementRequest;
   readonly nodes: readonly Candidate[];
   readonly choice: Choice;
-  /**
-   * The chosen nodes in the order in which they are asked, without those that are passed over as
-   * slow.
-   */
+  /** The chosen nodes in the order in which they are asked. */
   readonly ranked: readonly Scored[];
   /** The ranked nodes that come after this one only because they lack the project. */
   readonly missingCopies: readonly Scored[];

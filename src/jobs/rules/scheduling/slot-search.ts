@@ -169,7 +169,7 @@ export class SlotSearch {
     const askable = this.#askableNodes(placeable, nodes).filter(({ id }) => !tried.includes(id));
     const best = askable.find(hasEnoughMemory);
     if (best === undefined) {
-      this.#noteWait(placeable, { lacksMemory: askable.length > 0 }, nowMs);
+      if (askable.length > 0) this.#noteWaitForMemory(job, nowMs);
       return false;
     }
 
@@ -228,7 +228,7 @@ export class SlotSearch {
     nodes: readonly Candidate[],
     nowMs: number,
   ): PlaceableJob | null {
-    const placement = placementOf(this.#shared, queued, nodes, nowMs);
+    const placement = placementOf(this.#shared, queued, nodes);
     const job = this.#queue.review(queued, placement, nowMs);
     return job === null || placement.kind === 'impossible' ? null : { job, placement };
   }
@@ -237,27 +237,11 @@ export class SlotSearch {
     return this.#shared.replies.locks.isBlocked(node, submission, this.#shared.table);
   }
 
-  /**
-   * Notes that a job waits for a faster node or for memory, although a slot is free. Ends a long
-   * wait for memory.
-   */
-  #noteWait(
-    { job, placement }: PlaceableJob,
-    { lacksMemory }: { readonly lacksMemory: boolean },
-    nowMs: number,
-  ): void {
-    const waitsForFasterNode = placement.passedOver.length > 0;
-    const passedOverSinceMs = waitsForFasterNode ? (job.passedOverSinceMs ?? nowMs) : null;
-    const lowMemorySinceMs = job.lowMemorySinceMs ?? (lacksMemory ? nowMs : null);
-    const waiting = { ...job, passedOverSinceMs, lowMemorySinceMs };
-
-    const memoryWaitMs = nowMs - (lowMemorySinceMs ?? nowMs);
-    if (lacksMemory && memoryWaitMs >= MEMORY_WAIT_MS_MAX)
-      return this.#shared.table.put(withoutMemoryNeed(waiting));
-
-    const hasChanged =
-      passedOverSinceMs !== job.passedOverSinceMs || lowMemorySinceMs !== job.lowMemorySinceMs;
-    if (hasChanged) this.#shared.table.put(waiting);
+  /** Notes that a job waits for memory although a slot is free, and ends a long wait of that kind. */
+  #noteWaitForMemory(job: OriginJob, nowMs: number): void {
+    const { table } = this.#shared;
+    if (job.lowMemorySinceMs === null) table.put({ ...job, lowMemorySinceMs: nowMs });
+    else if (nowMs - job.lowMemorySinceMs >= MEMORY_WAIT_MS_MAX) table.put(withoutMemoryNeed(job));
   }
 }
 

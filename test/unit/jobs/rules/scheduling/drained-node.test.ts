@@ -127,7 +127,7 @@ test('only jobs that no other node can take are counted as stranded by a node', 
   world.submit(2, {}, ON_BETA);
   world.refuse('gamma', world.submit(3), 'full');
   expect(world.origin.jobsQueued).toBe(3);
-  const count = (name: string): number => world.origin.countStrandedBy(idOf(name), world.nowMs);
+  const count = (name: string): number => world.origin.countStrandedBy(idOf(name));
   expect(count('beta')).toBe(2);
   expect(count('gamma')).toBe(0);
   expect(count('here')).toBe(0);

@@ -2,7 +2,6 @@ import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../../../src/util/ids.ts';
 import { seededRandom } from '../../../../../src/util/random.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
-import type { Backlog } from '../../../../../src/jobs/rules/scheduling/ranking.ts';
 import { place, type Placement } from '../../../../../src/jobs/rules/scheduling/placement.ts';
 import { candidate, idOf, request, RULES, self } from './nodes.ts';
 
@@ -10,7 +9,6 @@ interface Known {
   readonly durationS?: number;
   /** By name. */
   readonly slowness?: Readonly<Record<string, number>>;
-  readonly backlog?: Backlog;
 }
 
 function decide(
@@ -29,7 +27,6 @@ function decide(
       durationS: known.durationS ?? null,
       slownessOf: (node) => slowness.get(node) ?? null,
     },
-    ...(known.backlog === undefined ? {} : { backlog: known.backlog }),
   });
 }
 
@@ -119,53 +116,18 @@ describe('the score', () => {
   });
 });
 
-describe('late in a batch', () => {
-  const nodes = [self(FULL), candidate('quick', FULL), candidate('slow')];
+describe('a node that is known to be slow', () => {
   const any = { ...HEAVY, target: { kind: 'any' } } as const;
-  const slowness = { here: 1, quick: 1, slow: 5 };
-  const last: Backlog = { jobs: 0, passedOverMs: 0 };
+  const known = { durationS: 10, slowness: { here: 1, quick: 1, slow: 5 } };
 
-  test('late in a batch, a slow node is passed over where waiting for a faster one ends sooner', () => {
-    const placement = decide(any, nodes, { durationS: 10, slowness, backlog: last });
-    expect(names(placement).sort()).toEqual(['here', 'quick']);
-    expect(why(placement, 'slow')).toMatch(
-      /^is slow \(about 5\d\.\d s there, \d\d\.\d s with the wait for (here|quick)\)$/,
-    );
-    expect(placement).toMatchObject({ passedOver: [{ node: { name: 'slow' } }] });
+  test('a slow node comes after a faster one with a free slot', () => {
+    const nodes = [self(FULL), candidate('quick'), candidate('slow')];
+    expect(names(decide(any, nodes, known))[0]).toBe('quick');
   });
 
-  test.each([
-    [
-      'so much waits that the faster ones take longer for it',
-      { backlog: { jobs: 200, passedOverMs: 0 } },
-    ],
-    [
-      'the job has waited for longer than waiting could save',
-      { backlog: { jobs: 0, passedOverMs: 60_000 } },
-    ],
-    ['it is not known to be slow', { slowness: { here: 1, quick: 1 } }],
-    ['the faster ones are not known to be fast', { slowness: { slow: 5 } }],
-    ['it is hardly slower', { slowness: { here: 1, quick: 1, slow: 1.2 } }],
-  ])('late in a batch, a slow node is taken where %s', (_, changed) => {
-    const placement = decide(any, nodes, { durationS: 10, slowness, backlog: last, ...changed });
-    expect(names(placement)[0]).toBe('slow');
-    expect(placement).toMatchObject({ passedOver: [] });
-  });
-
-  test('a faster node with a free slot is simply first', () => {
-    const placement = decide(any, [self(FULL), candidate('quick'), candidate('slow')], {
-      slowness,
-      backlog: last,
-    });
-    expect(names(placement)[0]).toBe('quick');
-  });
-
-  test('a named node is never passed over', () => {
-    const placement = decide({ ...any, target: { kind: 'node', node: 'slow' } }, nodes, {
-      slowness,
-      backlog: last,
-    });
-    expect(names(placement)).toEqual(['slow']);
+  test('a slow node gets the job if the faster ones are full', () => {
+    const nodes = [self(FULL), candidate('quick', FULL), candidate('slow')];
+    expect(names(decide(any, nodes, known))[0]).toBe('slow');
   });
 });
 
