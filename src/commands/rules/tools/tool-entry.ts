@@ -2,7 +2,7 @@
 import type { UserSettings } from './tool-settings.ts';
 
 /**
- * What a tool reads, writes and runs beyond its arguments (docs/reference/placement.md, "What tools
+ * What a tool reads and writes beyond its arguments (docs/reference/placement.md, "What tools
  * read besides").
  */
 export interface ToolReads {
@@ -26,8 +26,6 @@ export interface ToolReads {
   readonly store?: 'node_modules' | 'maven' | 'mavenLocal' | 'lfs' | 'go by ssh';
   /** The places to which the tool writes its products. */
   readonly outputs?: readonly ToolChoice[];
-  /** The compilers and wrappers of compilers that the tool runs. */
-  readonly programs?: readonly ToolChoice[];
 }
 
 /**

@@ -1,4 +1,4 @@
-// A table of the config files, output folders and compilers that each tool uses without its
+// A table of the config files and output folders that each tool uses without its
 // arguments naming them.
 import { append } from '../../../util/index.ts';
 import { wordsIn } from '../word-lists.ts';
@@ -73,10 +73,6 @@ const ofClang = (names: string): Search => ({
 const eachVariable = (names: string, more: ToolChoice = {}): ToolChoice[] =>
   names.split(' ').map((variables) => ({ ...more, variables }));
 
-/** The variables that name a program to makefiles, and to scripts that run `$CC`. */
-export const COMPILERS: readonly ToolChoice[] = eachVariable(
-  'CC CXX CPP FC AS AR LD OBJCOPY RANLIB STRIP PKG_CONFIG',
-);
 const INSTALLS = /(?:^| )(?:--|un|--target=)?install(?![a-z])/;
 
 const CARGO_BUILDS =
@@ -107,16 +103,6 @@ const CARGO_OUTPUTS: readonly ToolChoice[] = [
     finds: quotedValueOf('root'),
     defaultValue: '${CARGO_HOME:-~/.cargo}/bin',
   },
-];
-const CARGO_PROGRAMS: readonly ToolChoice[] = [
-  ...['rustc', 'rustc-wrapper', 'rustc-workspace-wrapper'].map((key) => {
-    const name = key.toUpperCase().replaceAll('-', '_');
-    return { ...CARGO_FILES, variables: `${name} CARGO_BUILD_${name}`, finds: quotedValueOf(key) };
-  }),
-  ...eachVariable('CC CXX', {
-    onlyForWords: CARGO_BUILDS,
-    onlyWithFiles: { 'Cargo.lock': /^name = "cc"$/m, 'build.rs': ANY_TEXT },
-  }),
 ];
 
 /** In a pom.xml, `<directory>` means the folder of the build only outside of these elements. */
@@ -174,7 +160,6 @@ export const TOOL_READS: readonly ToolReads[] = [
     },
     settings: [CARGO_SETTINGS],
     outputs: CARGO_OUTPUTS,
-    programs: CARGO_PROGRAMS,
   },
   {
     readBy: 'cargo rustc',
@@ -195,7 +180,6 @@ export const TOOL_READS: readonly ToolReads[] = [
     settings: [GO_SETTINGS],
     store: 'go by ssh',
   },
-  { readBy: 'go:build go:test go:run go:install go:vet', programs: eachVariable('CC') },
   {
     readBy: 'go:install',
     outputs: [
@@ -382,16 +366,6 @@ export const TOOL_READS: readonly ToolReads[] = [
       ...eachVariable('PREFIX', { onlyForWords: INSTALLS }),
       ...eachVariable('KBUILD_OUTPUT', { onlyWithFiles: named('Kbuild') }),
     ],
-  },
-  { readBy: 'configure autogen.sh meson:setup node-gyp', programs: COMPILERS },
-  {
-    readBy: 'cmake',
-    programs: eachVariable(
-      'CC CXX CMAKE_C_COMPILER CMAKE_CXX_COMPILER CMAKE_C_COMPILER_LAUNCHER CMAKE_CXX_COMPILER_LAUNCHER',
-      {
-        onlyForWords: /^(?!-[EP] |--(?:install|version|help))/,
-      },
-    ),
   },
   {
     readBy: 'cmake ctest cpack',

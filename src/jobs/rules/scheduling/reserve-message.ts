@@ -18,7 +18,6 @@ interface ReserveOptions {
   readonly isSelf: boolean;
   /** The tool versions that the node's version managers (nvm, pyenv, …) are to provide. */
   readonly installed?: readonly string[] | undefined;
-  readonly spared?: readonly string[] | undefined;
   readonly ancestors?: readonly JobId[] | undefined;
 }
 
@@ -28,7 +27,7 @@ interface ReserveOptions {
  */
 export function reserveMessage(
   submission: Submission,
-  { attempt, dryRun, isSelf, installed = [], spared = [], ancestors = [] }: ReserveOptions,
+  { attempt, dryRun, isSelf, installed = [], ancestors = [] }: ReserveOptions,
 ): JobMessageOf<'job.reserve'> {
   const { memoryPeakBytes, slotless, locks } = submission.placement;
   return {
@@ -38,7 +37,7 @@ export function reserveMessage(
     dry_run: dryRun,
     command: submission.command,
     requires: submission.placement.requires,
-    tools: toolsWanted(submission, installed).filter((tool) => !spared.includes(tool)),
+    tools: toolsWanted(submission, installed),
     ...(submission.variables === undefined ? {} : { variables: [...submission.variables] }),
     ...(submission.settings === undefined || isSelf ? {} : { settings: submission.settings }),
     ...(submission.context === undefined ? {} : { context: submission.context }),
@@ -60,9 +59,9 @@ export function reserveMessage(
  */
 export function reserveForCopy(
   submission: Submission,
-  { installed, spared }: Pick<ReserveOptions, 'installed' | 'spared'>,
+  { installed }: Pick<ReserveOptions, 'installed'>,
 ): JobMessageOf<'job.reserve'> {
-  const options = { attempt: 1, dryRun: false, isSelf: false, installed, spared };
+  const options = { attempt: 1, dryRun: false, isSelf: false, installed };
   const {
     locks: _locks,
     memory_peak_bytes: _peak,
