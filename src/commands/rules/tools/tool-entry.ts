@@ -23,7 +23,7 @@ export interface ToolReads {
   /**
    * Which of the tool's stores on this machine to check; see `src/commands/tools/tool-stores.ts`.
    */
-  readonly store?: 'node_modules' | 'maven' | 'mavenLocal' | 'lfs' | 'go by ssh';
+  readonly store?: 'node_modules' | 'maven' | 'mavenLocal';
   /** The places to which the tool writes its products. */
   readonly outputs?: readonly ToolChoice[];
 }
@@ -100,6 +100,4 @@ export interface Manifest {
   readonly leadsTo?: string;
   /** A path that is found may name the next manifest itself, rather than its folder. */
   readonly namesFiles?: true;
-  /** Finds a dependency that git fetches by ssh. */
-  readonly ssh?: RegExp;
 }
