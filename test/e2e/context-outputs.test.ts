@@ -37,12 +37,12 @@ describe('a place of output outside the project', () => {
     }
   });
 
-  it('a variable with a place of output outside the project keeps only the commands here whose tool reads it', async () => {
+  it('of the goals of make, only the one that installs into GOBIN stays here', async () => {
     const root = machines.project({ Makefile: 'tools:\n\tgo install .\ntest:\n\tgo test\n' });
     const env = { GOBIN: '/opt/go-bin' };
     expect((await machines.run(root, 'make test', '', { env })).executed_on).toBe('tower');
     const ran = await machines.run(root, 'make tools', '--env GOBIN=/opt/go-bin');
-    expect(ran.route).toContain('go writes to /opt/go-bin (set by GOBIN), outside the project');
+    expect(ran.route).toContain('`go install` is bound');
     expect(await existenceOf('/opt/go-bin/app')).toEqual(HERE_AND_NOT_THERE);
   });
 

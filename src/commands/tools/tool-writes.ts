@@ -1,6 +1,6 @@
 // Finds what a command changes outside the project through its tools' settings, its makefiles and its
 // scripts.
-import { join, relative, resolve } from 'node:path';
+import { isAbsolute, join, relative, resolve } from 'node:path';
 import { realPathOf } from '../../platform/files/small-file-reader.ts';
 import { holdsPath, namesOf, type Variables } from '../../util/index.ts';
 import {
@@ -13,8 +13,8 @@ import {
 import type { NamedFile } from '../rules/line-needs.ts';
 import { OWN_FOLDER } from '../rules/tools/setting-values.ts';
 import { readsOf } from '../rules/tools/tool-reads.ts';
+import { type OutputPlace, outputPlaces } from './output-places.ts';
 import type { Caller, ToolCall } from './tool-calls.ts';
-import { type Chosen, chosenFor } from './tool-choices.ts';
 
 const OUTPUTS_SHOWN_MAX = 3;
 const LEADS_OUT = /^[~/]|^(?:[^*]*\/)?\.\.(?:\/|$)/;
@@ -60,7 +60,7 @@ function changesThatLeadOut({ folder, changes = [] }: ToolCall, cwd: string): Na
 interface Output {
   readonly tool: string;
   readonly path: string;
-  readonly setBy: Chosen['setBy'];
+  readonly setBy: OutputPlace['setBy'];
 }
 
 async function outputsOutside(job: JobFolders, caller: Omit<Caller, 'machine'>): Promise<Output[]> {
@@ -76,19 +76,17 @@ async function outputsOutside(job: JobFolders, caller: Omit<Caller, 'machine'>):
 
 async function outputsOf(
   call: ToolCall,
-  { roots }: JobFolders,
+  job: JobFolders,
   caller: Pick<Caller, 'reader' | 'env'>,
 ): Promise<Output[]> {
-  const choices = readsOf(call.program, call.operands[0]).flatMap(({ outputs = [] }) => outputs);
-  if (choices.length === 0) return [];
+  const entries = readsOf(call.program, call.operands[0]).flatMap(({ outputs = [] }) => outputs);
+  if (entries.length === 0) return [];
 
   const env = { ...caller.env, ...call.variables };
-  const isSet = (name: string): boolean => (env[name] ?? '') !== '';
-  const context = { reader: caller.reader, env, roots, isSet };
-
+  const search = { job, env, reader: caller.reader };
   const outputs: Output[] = [];
-  for (const choice of choices) {
-    for (const { value, setBy, from } of await chosenFor(choice, call, context)) {
+  for (const entry of entries) {
+    for (const { value, setBy, from } of await outputPlaces(entry, call, search)) {
       const path = expandPath(value, call.folder, env);
       if (path !== null) outputs.push({ tool: call.name, path: resolve(from, path), setBy });
     }
@@ -97,13 +95,9 @@ async function outputsOf(
 }
 
 function describeOutput({ tool, path, setBy }: Output, job: JobFolders): string {
-  const writes = `${tool} writes to ${namesOf([path])}`;
-  if (setBy.kind === 'default') return `${writes}, outside the project`;
-
-  const shownFile = (file: string): string =>
-    isInProject(job, file) ? relative(job.cwd, file) : file;
-  const source = setBy.kind === 'variable' ? setBy.name : shownFile(setBy.path);
-  return `${writes} (set by ${namesOf([source])}), outside the project`;
+  const isFileOfProject = isAbsolute(setBy) && isInProject(job, setBy);
+  const source = isFileOfProject ? relative(job.cwd, setBy) : setBy;
+  return `${tool} writes to ${namesOf([path])} (set by ${namesOf([source])}), outside the project`;
 }
 
 /** The user's home folder in the files of Maven and Gradle. */

@@ -24,46 +24,26 @@ export interface ToolReads {
    * Which of the tool's stores on this machine to check; see `src/commands/tools/tool-stores.ts`.
    */
   readonly store?: 'node_modules' | 'maven' | 'mavenLocal';
-  /** The places to which the tool writes its products. */
-  readonly outputs?: readonly ToolChoice[];
+  /** The places to which the tool writes its products. Installs need no entry: they are bound. */
+  readonly outputs?: readonly ToolOutput[];
 }
 
-/**
- * A value that a tool takes from an option, else a variable, else the nearest settings file, else
- * the user's file.
- */
-export interface ToolChoice {
-  /** The choice counts only if the words of the call, joined by spaces, match. */
+/** The variables and settings by which a tool is told where to put its products. */
+export interface ToolOutput {
+  /** They count only if the words of the call, joined by spaces, match. */
   readonly onlyForWords?: RegExp;
-  /**
-   * The choice counts only if the project has one of these files, in the tool's folder or above.
-   */
-  readonly onlyWithFiles?: Files;
-  /**
-   * Finds the option in the call's words. If it is given, the choice is skipped: `needsOf` checks
-   * its value.
-   */
-  readonly overridingOption?: RegExp;
   /** Names of variables, with spaces between them. The first that is set gives the value. */
   readonly variables?: string;
-  /**
-   * Settings files, relative to the tool's folder or a folder above it. Relative paths in a file
-   * begin at that same folder. Files that are joined by `+` are read as one text.
-   */
+  /** Settings files, relative to the tool's folder or a folder of the project above it. */
   readonly files?: string;
   /** Finds an option that names the file, or its folder, in the first group. */
   readonly fileOption?: RegExp;
-  /** The settings in the user's home, which count if no folder's file has a value. */
+  /** The settings in the user's home, which count if no file of the project has a value. */
   readonly userSettings?: UserSettings;
-  /**
-   * Finds the values in a file without its comments. For these patterns see `paths` of Manifest.
-   */
-  readonly finds?: RegExp | ((text: string, words: string) => readonly string[]);
-  /** Finds the files whose value counts if this file has none. A later file wins. */
-  readonly inherits?: RegExp;
+  /** Finds the values in a file. For these patterns see `paths` of Manifest. */
+  readonly finds?: readonly RegExp[] | ((text: string) => readonly string[]);
   /** Finds the files, or their folders, whose values count as well. */
-  readonly members?: RegExp;
-  readonly defaultValue?: string;
+  readonly leadsTo?: readonly RegExp[];
 }
 
 /** File names, each with a pattern that the file's text must match for the file to count. */

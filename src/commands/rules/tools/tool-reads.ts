@@ -2,8 +2,8 @@
 // arguments naming them.
 import { append } from '../../../util/index.ts';
 import { wordsIn } from '../word-lists.ts';
-import { plainValueOf, presetFolder, quotedValueOf, valuesIn } from './setting-values.ts';
-import type { Files, Manifest, Search, ToolChoice, ToolReads } from './tool-entry.ts';
+import { plainValueOf, quotedValueOf, valuesIn } from './setting-values.ts';
+import type { Files, Manifest, Search, ToolOutput, ToolReads } from './tool-entry.ts';
 import {
   CARGO_SETTINGS,
   GO_SETTINGS,
@@ -39,8 +39,9 @@ const MAKEFILE: Manifest = {
   paths: [/(?:^[-s]?include[ \t]+|[ \t=]-[CIL][ \t]*(?=\.\.\/\w|\$))([^\s#]+)/gm],
   namesFiles: true,
 };
+const OTHER_TSCONFIGS = /"(?:extends|path)"\s*:\s*("[^"\n]+"|\[[^[\]]*\])/g;
 const TSCONFIG: Manifest = {
-  paths: [/"(\.\.\/[^"\n]+)"/g, /"(?:extends|path)"\s*:\s*("[^"\n]+"|\[[^[\]]*\])/g],
+  paths: [/"(\.\.\/[^"\n]+)"/g, OTHER_TSCONFIGS],
   namesFiles: true,
 };
 const GRADLE: Manifest = {
@@ -66,54 +67,23 @@ const ofClang = (names: string): Search => ({
     names.split(' ').map((name) => [name, /^(?![^]*InheritParentConfig(?!: *false))/]),
   ),
 });
-const eachVariable = (names: string, more: ToolChoice = {}): ToolChoice[] =>
+const eachVariable = (names: string, more: ToolOutput = {}): ToolOutput[] =>
   names.split(' ').map((variables) => ({ ...more, variables }));
 
-const INSTALLS = /(?:^| )(?:--|un|--target=)?install(?![a-z])/;
-
-const CARGO_BUILDS =
-  /^(?!(?:\+\S+ )?(?:fmt|tree|metadata|update|fetch|add|remove|new|init|search|help|version|-V|--version)\b)/;
-const CARGO_FILES = {
-  onlyForWords: CARGO_BUILDS,
+const CARGO_FILES: ToolOutput = {
+  onlyForWords:
+    /^(?!(?:\+\S+ )?(?:fmt|tree|metadata|update|fetch|add|remove|new|init|search|help|version|-V|--version)\b)/,
   files: '.cargo/config.toml .cargo/config',
   userSettings: CARGO_SETTINGS,
 };
-const CARGO_OUTPUTS: readonly ToolChoice[] = [
+const CARGO_OUTPUTS: readonly ToolOutput[] = [
   {
     ...CARGO_FILES,
-    overridingOption: /--target-dir\b|\bbuild\.target-dir\b/,
     variables: 'CARGO_TARGET_DIR CARGO_BUILD_TARGET_DIR',
-    finds: quotedValueOf('target-dir'),
+    finds: [quotedValueOf('target-dir')],
   },
-  {
-    ...CARGO_FILES,
-    overridingOption: /\bbuild\.build-dir\b/,
-    variables: 'CARGO_BUILD_BUILD_DIR',
-    finds: quotedValueOf('build-dir'),
-  },
-  {
-    ...CARGO_FILES,
-    onlyForWords: /^(?:\+\S+ )?(?:un)?install (?!--list)/,
-    overridingOption: /--root\b/,
-    variables: 'CARGO_INSTALL_ROOT',
-    finds: quotedValueOf('root'),
-    defaultValue: '${CARGO_HOME:-~/.cargo}/bin',
-  },
+  { ...CARGO_FILES, variables: 'CARGO_BUILD_BUILD_DIR', finds: [quotedValueOf('build-dir')] },
 ];
-
-/** In a pom.xml, `<directory>` means the folder of the build only outside of these elements. */
-const MAVEN_INPUTS = /<(resources|testResources|filesets|configuration)>[^]*?(?:<\/\1>|$)/g;
-/** Folders named in this element lie within an archive or an image. */
-const MAVEN_ARCHIVE = /<assembly>[^]*?(?:<\/assembly>|$)/g;
-
-function outputsOfPom(text: string): string[] {
-  const ofBuild = valuesIn([/<directory>\s*([^<]+)/g], text.replaceAll(MAVEN_INPUTS, ''));
-  const ofPlugins = valuesIn(
-    [/<(?:outputDirectory|testOutputDirectory)>\s*([^<]+)/g],
-    text.replaceAll(MAVEN_ARCHIVE, ''),
-  );
-  return [...ofBuild, ...ofPlugins];
-}
 
 /** A plain path begins at `root`, and one in a call such as `resolve(__dirname, …)` at the file. */
 function outputsOfVite(text: string): string[] {
@@ -122,14 +92,6 @@ function outputsOfVite(text: string): string[] {
   const inCalls = valuesIn([quotedValueOf(String.raw`outDir(?=\s*:\s*\w)`)], text);
   return [...plain.map((path) => (path.startsWith('/') ? path : `${root}/${path}`)), ...inCalls];
 }
-
-const TSC_FILES: ToolChoice = {
-  onlyForWords: /^(?!.*--noEmit(?! false))/,
-  files: 'tsconfig.json',
-  fileOption: /(?:^| )(?:-p|--project|-b|--build)[ =]([^-\s]\S*)/,
-  inherits: /"extends"\s*:\s*("[^"\n]+"|\[[^[\]]*\])/g,
-  members: /"path"\s*:\s*"([^"\n]+)"/g,
-};
 
 const DOTNET_FILES =
   'global.json Directory.Build.props Directory.Build.targets Directory.Packages.props';
@@ -171,17 +133,6 @@ export const TOOL_READS: readonly ToolReads[] = [
     },
     settings: [GO_SETTINGS],
   },
-  {
-    readBy: 'go:install',
-    outputs: [
-      {
-        variables: 'GOBIN',
-        userSettings: GO_SETTINGS,
-        finds: plainValueOf('GOBIN'),
-        defaultValue: '${GOPATH:-~/go}/bin',
-      },
-    ],
-  },
   { readBy: 'golangci-lint', above: [nearest(endings('.golangci', 'yml yaml toml json'))] },
   {
     readBy: 'node npm npx pnpm yarn bun tsc tsx vite vitest jest mocha eslint prettier',
@@ -212,31 +163,21 @@ export const TOOL_READS: readonly ToolReads[] = [
     settings: [NPM_SETTINGS],
   },
   {
-    readBy: 'npm:install npm:i npm:add npm:update npm:uninstall npm:rm npm:link',
+    readBy: 'tsc vue-tsc tsgo',
     outputs: [
       {
-        onlyForWords: /^link| (?:-g|--global|--location=global)\b|^-g/,
-        overridingOption: /--prefix\b/,
-        variables: 'npm_config_prefix NPM_CONFIG_PREFIX',
-        files: '.npmrc',
-        userSettings: NPM_SETTINGS,
-        finds: plainValueOf('prefix'),
+        onlyForWords: /^(?!.*--noEmit(?! false))/,
+        files: 'tsconfig.json',
+        fileOption: /(?:^| )(?:-p|--project|-b|--build)[ =]([^-\s]\S*)/,
+        finds: [quotedValueOf('(?:outDir|outFile|declarationDir|tsBuildInfoFile)')],
+        leadsTo: [OTHER_TSCONFIGS],
       },
     ],
-  },
-  {
-    readBy: 'tsc vue-tsc tsgo',
-    outputs: ['outDir', 'outFile', 'declarationDir', 'tsBuildInfoFile'].map((key) => ({
-      ...TSC_FILES,
-      overridingOption: new RegExp(`--${key}\\b`),
-      finds: quotedValueOf(key),
-    })),
   },
   {
     readBy: 'vite:build astro:build',
     outputs: [
       {
-        overridingOption: /--outDir\b/,
         files: `${endings('vite.config', SCRIPTS)} ${endings('astro.config', SCRIPTS)}`,
         fileOption: /(?:^| )(?:-c|--config)[ =](\S+)/,
         finds: outputsOfVite,
@@ -248,28 +189,22 @@ export const TOOL_READS: readonly ToolReads[] = [
     outputs: [
       {
         files: endings('webpack.config', SCRIPTS),
-        finds: quotedValueOf(String.raw`output\s*:\s*\{[^{}]{0,400}?\bpath`),
+        finds: [quotedValueOf(String.raw`output\s*:\s*\{[^{}]{0,400}?\bpath`)],
       },
     ],
   },
   { readBy: 'react-scripts:build', outputs: eachVariable('BUILD_PATH') },
-  {
-    readBy: 'mkdocs:build',
-    outputs: [
-      { overridingOption: /-d\b|--site-dir/, files: 'mkdocs.yml', finds: plainValueOf('site_dir') },
-    ],
-  },
+  { readBy: 'mkdocs:build', outputs: [{ files: 'mkdocs.yml', finds: [plainValueOf('site_dir')] }] },
   {
     readBy: 'hugo',
     outputs: [
       {
         variables: 'HUGO_PUBLISHDIR',
         files: 'hugo.toml config.toml',
-        finds: quotedValueOf('publishDir'),
+        finds: [quotedValueOf('publishDir')],
       },
     ],
   },
-  { readBy: 'pip:install', outputs: eachVariable('PIP_TARGET PIP_PREFIX PIP_ROOT') },
   { readBy: 'coverage', outputs: eachVariable('COVERAGE_FILE') },
   { readBy: 'pytest', outputs: eachVariable('COVERAGE_FILE', { onlyForWords: /--cov\b/ }) },
   {
@@ -344,25 +279,14 @@ export const TOOL_READS: readonly ToolReads[] = [
       },
     },
   },
-  {
-    readBy: 'make ninja cmake meson',
-    outputs: eachVariable('DESTDIR', { onlyForWords: INSTALLS }),
-  },
-  {
-    readBy: 'make',
-    outputs: [
-      ...eachVariable('PREFIX', { onlyForWords: INSTALLS }),
-      ...eachVariable('KBUILD_OUTPUT', { onlyWithFiles: named('Kbuild') }),
-    ],
-  },
+  { readBy: 'make', outputs: eachVariable('KBUILD_OUTPUT') },
   {
     readBy: 'cmake ctest cpack',
     outputs: [
       {
         onlyForWords: /--preset\b/,
-        overridingOption: /(?:^| )-B/,
-        files: 'CMakeUserPresets.json+CMakePresets.json',
-        finds: presetFolder,
+        files: 'CMakeUserPresets.json CMakePresets.json',
+        finds: [quotedValueOf('binaryDir')],
       },
     ],
   },
@@ -383,8 +307,8 @@ export const TOOL_READS: readonly ToolReads[] = [
     outputs: [
       {
         files: 'pom.xml',
-        finds: outputsOfPom,
-        members: /<module>\s*([^<\s]+)/g,
+        finds: [/<(?:directory|outputDirectory|testOutputDirectory)>\s*([^<]+)/g],
+        leadsTo: [/<module>\s*([^<\s]+)/g],
       },
     ],
   },
@@ -397,13 +321,14 @@ export const TOOL_READS: readonly ToolReads[] = [
     outputs: [
       {
         files: 'build.gradle build.gradle.kts',
-        finds:
+        finds: [
           /\b(?:buildDir|buildDirectory|destinationDirectory)(?:\.set)?[ \t]*[=(][^"'\n]{0,80}("[^"\n]+"|'[^'\n]+')/g,
+        ],
       },
       {
         files: 'gradle.properties',
         userSettings: GRADLE_SETTINGS,
-        finds: plainValueOf('buildDir'),
+        finds: [plainValueOf('buildDir')],
       },
     ],
   },
@@ -413,7 +338,7 @@ export const TOOL_READS: readonly ToolReads[] = [
     outputs: [
       {
         files: 'Directory.Build.props',
-        finds: /<(?:(?:Base)?OutputPath|OutDir|ArtifactsPath)>([^<]+)/g,
+        finds: [/<(?:(?:Base)?OutputPath|OutDir|ArtifactsPath)>([^<]+)/g],
       },
     ],
   },
