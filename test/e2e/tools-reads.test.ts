@@ -285,7 +285,7 @@ it.skipIf(mvn === null)('routing keeps Maven with a snapshot that is installed h
   const cwd = project({
     'app/pom.xml': pom(`<parent>${named}</parent><artifactId>a</artifactId>`),
   });
-  const reason = 'mvn needs org.x:up:1-SNAPSHOT as it is installed in';
+  const reason = 'mvn needs org.x:up as it is installed in';
   expect(await run(cwd, 'mvn -o -B validate')).toMatchObject(
     ranOn('here', 'BUILD SUCCESS', reason),
   );

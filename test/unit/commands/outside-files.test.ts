@@ -437,19 +437,20 @@ const TIED: readonly (readonly [line: string, reason: string, files: Files])[] =
   ],
   [
     'mvn -o verify',
-    'needs org.x:lib:1-SNAPSHOT',
+    'needs org.x:lib',
     { ...SNAPSHOT, 'app/pom.xml': pom('a', needsLib('1-SNAPSHOT')) },
   ],
   [
     './mvnw test',
-    'needs org.x:lib:2.0',
+    'needs org.x:lib',
     { ...INSTALLED, 'app/pom.xml': pom('a', `<v>2.0</v>${needsLib('${v}')}`) },
   ],
-  ['mvn test -pl sub', 'needs org.x:lib:1-SNAPSHOT', REACTOR],
-  ['cd sub && mvn test', 'needs org.x:lib:1-SNAPSHOT', REACTOR],
+  ['mvn test', 'needs org.x:lib', { ...INSTALLED, 'app/pom.xml': pom('a', needsLib('1.0')) }],
+  ['mvn test -pl sub', 'needs org.x:lib', REACTOR],
+  ['cd sub && mvn test', 'needs org.x:lib', REACTOR],
   [
     './gradlew test',
-    'needs org.x:lib:2.0',
+    'needs org.x:lib',
     {
       ...INSTALLED,
       'app/settings.gradle': "include ':sub'",
@@ -511,7 +512,7 @@ const FREE: readonly (readonly [line: string, why: string, files: Files])[] = [
     'mvn test',
     'a downloaded version, and another pom above',
     {
-      ...INSTALLED,
+      [`${REPOSITORY}/1.0/lib-1.0.jar`]: '',
       'pom.xml': pom('other'),
       'app/pom.xml': `<parent>${named('up', '1')}</parent>${needsLib('1.0')}`,
     },
