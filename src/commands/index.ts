@@ -54,5 +54,5 @@ export { type Caller, directoryFrom } from './tools/tool-calls.ts';
 export { whatIsOutside } from './tools/tool-needs.ts';
 export { whatToolsChange } from './tools/tool-writes.ts';
 export { toolsAsCalled } from './tools/tools-as-called.ts';
-export { otherSettings, settingsForOlder, toolSettings } from './tools/user-settings.ts';
+export { otherSettings, toolSettings } from './tools/user-settings.ts';
 export { viewNeedsOf } from './view-needs.ts';

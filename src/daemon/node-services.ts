@@ -220,7 +220,7 @@ export function buildServices(
     projects,
     ports,
     accessRefusal,
-    check: (from, reserve) => checkJob(checking, from, reserve, jobLinks.origin(from)),
+    check: (from, reserve) => checkJob(checking, from, reserve),
     workspaces: projects.sessions,
   });
 

@@ -31,10 +31,7 @@ export interface ProtocolRange {
  *   suit one job, and withdraws a job that has not begun.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 7 };
-/**
- * Before version 4, nodes accept no `odd_env` and compare fewer tool settings. A link to itself has
- * no version.
- */
+/** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */
 export const isBeforeProtocol4 = (link: { readonly protocol?: number } | null): boolean =>
   (link?.protocol ?? 4) < 4;
 /** The first version whose nodes know `context.environments`, `login_names` and `env_if_found`. */

@@ -26,8 +26,6 @@ export interface Subject {
   readonly env: Variables;
   readonly machine: Pick<Facts, 'os' | 'arch'>;
   readonly words: readonly string[];
-  /** Whether the other node speaks protocol 3, and so compares fewer settings. */
-  readonly isForOlder?: boolean;
 }
 
 /**
@@ -163,25 +161,11 @@ export async function readSettings(
     : settingsIn(settings, texts[foundAt] ?? '', whose);
 
   const [file] = settings.places;
-  const all = { file, words: [...whose.words], hashes: Object.fromEntries(hashes) };
-  return whose.isForOlder === true ? settingsForOlder(all) : all;
+  return { file, words: [...whose.words], hashes: Object.fromEntries(hashes) };
 }
 
 const settingsNamed = (file: string): UserSettings | undefined =>
   TOOL_READS.flatMap(({ settings = [] }) => settings).find(({ places }) => places[0] === file);
-
-/**
- * Leaves out the settings that a node of protocol 3 does not read. Each of them would look like a
- * difference.
- */
-export function settingsForOlder(all: ToolSettings): ToolSettings {
-  const isRead = (key: string): boolean =>
-    key === UNREAD || settingsNamed(all.file)?.olderKeys?.test(key) !== false;
-  return {
-    ...all,
-    hashes: Object.fromEntries(Object.entries(all.hashes).filter(([key]) => isRead(key))),
-  };
-}
 
 /**
  * Says, per file, which of this node's settings differ from a submitter's. Only files in TOOL_READS

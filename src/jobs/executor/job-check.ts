@@ -7,7 +7,6 @@ import type { ThisNode } from '../../mesh/index.ts';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
 import { type JobMessageOf, type Reason, REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
 import { drainedReason, missingToolReason, reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
-import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { bounded, err, namesOf, type NodeId, ok, type Result } from '../../util/index.ts';
 import type { CheckResult, Place } from '../rules/executor/executor-state.ts';
 import { groupRefusals } from './group-request.ts';
@@ -24,7 +23,6 @@ export interface JobCheckContext extends ThisNode {
 }
 
 type SlotRequest = JobMessageOf<'job.reserve'>;
-type OriginLink = { readonly protocol?: number } | null;
 
 /** How the settings of the command's tools, such as `~/.npmrc`, differ from the origin's. */
 interface SettingsComparison {
@@ -38,26 +36,19 @@ export async function checkJob(
   node: JobCheckContext,
   from: NodeId,
   request: SlotRequest,
-  link: OriginLink = null,
 ): Promise<CheckResult> {
-  return from === node.self()
-    ? checkOwnJob(node, request, link)
-    : checkJobOfPeer(node, from, request, link);
+  return from === node.self() ? checkOwnJob(node, request) : checkJobOfPeer(node, from, request);
 }
 
 /**
  * The policy binds only other nodes. Nor is a missing tool a reason: the shell reports it, as
  * without meshwork.
  */
-async function checkOwnJob(
-  node: JobCheckContext,
-  request: SlotRequest,
-  link: OriginLink,
-): Promise<CheckResult> {
+async function checkOwnJob(node: JobCheckContext, request: SlotRequest): Promise<CheckResult> {
   const againstLaunch = launchReasons(node, request);
   const toolsFound = await toolsHere(node.probe, wantedTools(request));
   if (!request.dry_run) node.probe.managers.choose(request.job, NO_MANAGED_VERSIONS);
-  const settings = await compareSettings(node, request, link);
+  const settings = await compareSettings(node, request);
   const directory = await findDirectory(node, request, { mayBeOther: false });
 
   const reasons = [...againstLaunch, ...settings.reasons];
@@ -68,7 +59,6 @@ async function checkJobOfPeer(
   node: JobCheckContext,
   peer: NodeId,
   request: SlotRequest,
-  link: OriginLink,
 ): Promise<CheckResult> {
   // A peer that may not submit here learns nothing else about this machine.
   const refusal = whyPeerIsTurnedAway(node, peer);
@@ -77,7 +67,7 @@ async function checkJobOfPeer(
   const againstPolicy = policyReasons(node, request);
   const againstLaunch = launchReasons(node, request);
   const toolsFound = await findToolsForPeer(node, request);
-  const settings = await compareSettings(node, request, link);
+  const settings = await compareSettings(node, request);
   const directory = await findDirectoryForPeer(node, request);
 
   const missingTools = missingToolReasons(request, toolsFound);
@@ -153,10 +143,8 @@ function missingToolReasons(request: SlotRequest, toolsFound: readonly string[])
 async function compareSettings(
   { login, probe }: ThisNode,
   { settings = [], explicit: isNodeChosenByUser }: SlotRequest,
-  link: OriginLink,
 ): Promise<SettingsComparison> {
-  const reader = { env: login.env, machine: probe.facts(), isForOlder: isBeforeProtocol4(link) };
-  const differences = await otherSettings(settings, reader);
+  const differences = await otherSettings(settings, { env: login.env, machine: probe.facts() });
 
   return {
     reasons: isNodeChosenByUser ? [] : differences.map((text) => reasonOf('tool_version', text)),

@@ -1,5 +1,5 @@
 // Completes the scheduler's messages with what only the daemon knows, and sends them to executors.
-import { knowsContext, neededOf, settingsForOlder } from '../../commands/index.ts';
+import { knowsContext, neededOf } from '../../commands/index.ts';
 import { namedFunctions } from '../../commands/rules/environment/shell-functions.ts';
 import type { JobContext } from '../../protocol/jobs/job-spec.ts';
 import {
@@ -8,7 +8,7 @@ import {
   TOOL_CHARS_MAX,
   TOOLS_WANTED_MAX,
 } from '../../protocol/jobs/jobs.ts';
-import { ENVIRONMENTS_PROTOCOL, isBeforeProtocol4 } from '../../protocol/version.ts';
+import { ENVIRONMENTS_PROTOCOL } from '../../protocol/version.ts';
 import type { NodeId } from '../../util/index.ts';
 import type { JobLink } from '../job-links.ts';
 import type { SharedState } from './shared-state.ts';
@@ -49,7 +49,7 @@ function adaptedToRelease(
   link: JobLink,
   context: JobContext | undefined,
 ): JobMessage {
-  const { command, settings } = reserve;
+  const { command } = reserve;
   // An older node can't receive shell functions. Requiring them as programs makes that node refuse
   // the job.
   const unsendableFunctions = knowsContext(link)
@@ -72,7 +72,6 @@ function adaptedToRelease(
     ...reserve,
     tools: tools.slice(0, TOOLS_WANTED_MAX),
     ...(context && { context }),
-    ...(settings && isBeforeProtocol4(link) && { settings: settings.map(settingsForOlder) }),
   };
 }
 

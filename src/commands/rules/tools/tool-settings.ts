@@ -18,8 +18,6 @@ export interface UserSettings {
    * @param value absent where only hashes are compared
    */
   readonly counts: (key: string, words: readonly string[], value?: string) => boolean;
-  /** The keys that nodes of protocol 3 compare, if that is not all of them. */
-  readonly olderKeys?: RegExp;
 }
 
 /** Makes a `form` from a pattern with the groups `key` and `value`. */
@@ -70,8 +68,6 @@ export const CARGO_SETTINGS: UserSettings = {
     '$CARGO_HOME/config',
   ],
   form: 'toml',
-  olderKeys:
-    /^(?:build\.(?:rust|target|build-dir)|alias|target|source|env|profile|pat[ch]|unstable|resolver|include)/,
   counts: (key, words) => {
     const [section = '', name = ''] = key.split('.');
     if (section === 'alias' || section === 'target')
@@ -91,7 +87,6 @@ const OF_SAVING = /^(?:save|omit-lockfile-)/;
 export const NPM_SETTINGS: UserSettings = {
   places: ['~/.npmrc', '$NPM_CONFIG_USERCONFIG', '$npm_config_userconfig'],
   form: assignments,
-  olderKeys: /^(?:script-shell|node-options|shell-emulator|enable-pre-post-scripts)$/,
   counts: (key, words) =>
     OF_SAVING.test(key)
       ? words.some((word) => /^(?:i|install|add|up\w*)$/.test(word))
@@ -113,7 +108,6 @@ const GRADLE_HARMLESS =
 export const GRADLE_SETTINGS: UserSettings = {
   places: ['~/.gradle/gradle.properties', '$GRADLE_USER_HOME/gradle.properties'],
   form: assignments,
-  olderKeys: /^(?!org\.gradle|kotlin\.daemon)[\w.-]+$/,
   // The arguments of a daemon's JVM mostly give it memory, but may set properties.
   // A value that is not known counts as setting one.
   counts: (key, _, value = '-D') =>
@@ -129,8 +123,6 @@ export const MAVEN_SETTINGS: UserSettings = {
     pairs(/<(?<key>[\w.-]+)>(?<value>[^<]*)<\/\1>/g)(
       withoutComments(text).replaceAll(MAVEN_HARMLESS, ''),
     ),
-  olderKeys:
-    /^(?!(?:offline|\w*[pP]lugin(?:Group|Registry)|active\w+|jdk|name|value|family|arch|exists|missing)$)/,
   counts: (key) => key !== 'interactiveMode' && !OF_A_LOGIN.test(key),
 };
 

@@ -5,13 +5,10 @@ import { SmallFileReader } from '../../../../src/platform/files/small-file-reade
 import {
   otherSettings,
   readSettings,
-  settingsForOlder,
   settingsIn,
 } from '../../../../src/commands/tools/user-settings.ts';
 import { folderOfRun } from '../../../fixtures/run-folder.ts';
-import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
-
-const temporary = temporaryFolders();
+import { writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const settingsOf = (tool: string) => readsOf(tool).flatMap((reads) => reads.settings ?? []);
 const accountAt = (HOME: string) =>
@@ -136,59 +133,4 @@ it('a login in the address of a setting is not compared', () => {
   expect(hashesOf('pip', 'extra-index-url = https://me:hunter2@a/')).toEqual(
     hashesOf('pip', 'extra-index-url = https://a/'),
   );
-});
-
-describe.each([
-  {
-    tool: 'npm',
-    file: '.npmrc',
-    text: 'ignore-scripts=true\nscript-shell=zsh',
-    known: 'script-shell',
-  },
-  {
-    tool: 'cargo',
-    file: '.cargo/config.toml',
-    text: '[host]\nlinker = "a"\n[build]\nwarnings = "deny"\ntarget = "b"',
-    known: 'build.target',
-  },
-  {
-    tool: 'gradle',
-    file: '.gradle/gradle.properties',
-    text: 'org.gradle.jvmargs=-Da=1\nflavor=b',
-    known: 'flavor',
-  },
-  {
-    tool: 'mvn',
-    file: '.m2/settings.xml',
-    text: `<activeProfile>a</activeProfile>${properties('<flavor>b</flavor>')}`,
-    known: 'flavor',
-  },
-])('the settings of $tool and protocol 3', ({ tool, file, text, known }) => {
-  let home: string;
-  beforeAll(() => {
-    home = folderOfRun('settings-');
-    writeTree(home, { [file]: text });
-  });
-
-  const sentAsOlder = async (from: string) => (await sentFrom(from, tool)).map(settingsForOlder);
-  const forOlderOrigin = () => ({ ...accountAt(home), isForOlder: true });
-
-  it(`a node of protocol 3 is sent only the settings of ${tool} that it compares`, async () => {
-    const sent = await sentAsOlder(home);
-    expect(sent.flatMap(({ hashes }) => Object.keys(hashes))).toEqual([known]);
-  });
-
-  it(`an origin of protocol 3 with the same settings of ${tool} has no difference`, async () => {
-    expect(await otherSettings(await sentAsOlder(home), forOlderOrigin())).toEqual([]);
-  });
-
-  it(`a newer origin that sends only those settings of ${tool} has a difference`, async () => {
-    expect(await otherSettings(await sentAsOlder(home), accountAt(home))).toHaveLength(1);
-  });
-
-  it(`an origin of protocol 3 without settings of ${tool} is told which one differs`, async () => {
-    expect(await otherSettings(await sentAsOlder(temporary()), forOlderOrigin())).toEqual([
-      expect.stringContaining(`(${known})`),
-    ]);
-  });
 });
