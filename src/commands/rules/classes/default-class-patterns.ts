@@ -1,5 +1,6 @@
-// The built-in class lists: word-prefix patterns (see CommandPattern) by class. `[classes]` of
-// config.toml has the same shape and wins over them.
+// Says which well-known commands must stay on this machine, which are worth sending, and which are
+// too quick for that. Each class is a list of patterns (see CommandPattern). The user's `[classes]`
+// in config.toml wins over these lists. Some choices are not obvious:
 //
 // - Installing dependencies (`npm ci`) and filling a local repository (`mvn install`,
 //   `go mod download`) are bound, because the result would stay on the other node.
