@@ -47,6 +47,9 @@ const NEEDS_ENVIRONMENT: ReadonlySet<ApiMethod> = new Set([
   'secrets',
 ]);
 
+/** A daemon from before release 1.0.0 would carry these out as if they lacked newer options. */
+const NEEDS_VERSION_ONE: ReadonlySet<ApiMethod> = new Set(['submit', 'explain', 'apply']);
+
 type DaemonHello = Extract<ApiDaemonMessage, { t: 'hello' }>;
 
 interface OpenRequest {
@@ -105,7 +108,8 @@ export class ApiConnection {
     onEvent: OpenRequest['onEvent'] = () => undefined,
     addedVariables?: ClientEnvironment,
   ): Promise<unknown> {
-    if (this.#wouldIgnoreOptions(method, params))
+    const isBeforeVersionOne = this.#hello.locks !== true;
+    if (isBeforeVersionOne && NEEDS_VERSION_ONE.has(method))
       return Promise.reject(olderDaemonError(this.daemon));
 
     const isEnvironmentDue = !this.#isEnvironmentSent || addedVariables !== undefined;
@@ -115,9 +119,7 @@ export class ApiConnection {
       this.#sendEnvironment(own, addedVariables);
     }
 
-    return this.#hello.rounds === true
-      ? this.#send(method, params, onEvent)
-      : this.#sendToDaemonBeforeRounds(method, params, onEvent);
+    return this.#send(method, params, onEvent);
   }
 
   /** Closes the connection for good: ApiClient does not reconnect. */
@@ -158,29 +160,12 @@ export class ApiConnection {
     this.#settleClosed(reason);
   }
 
-  /** An older daemon would carry out some requests as if they lacked their newer options. */
-  #wouldIgnoreOptions(method: ApiMethod, params: unknown): boolean {
-    const { rounds: knowsRounds = false, locks: knowsLocks = false } = this.#hello;
-    if (!knowsRounds && needsRounds(method, params)) return true;
-    return !knowsLocks && needsLockSupport(method, params);
-  }
-
   #sendEnvironment(own: ClientEnvironment, added: ClientEnvironment | undefined): void {
     // Added variables are for one request, so the next one sends the environment again.
     this.#isEnvironmentSent = added === undefined;
     // An older daemon refuses the `environment` request, which is harmless: it treats the
     // environment as before.
     ignoreFailure(this.request('environment', { variables: { ...own, ...added } }));
-  }
-
-  #sendToDaemonBeforeRounds(
-    method: ApiMethod,
-    params: unknown,
-    onEvent: OpenRequest['onEvent'],
-  ): Promise<unknown> {
-    const answer = this.#send(method, withoutNewFields(params), onEvent);
-    const losesContext = method === 'submit' && 'context' in (params as ApiParams<'submit'>).spec;
-    return losesContext ? answer.then(withNoticeOfLostLimits) : answer;
   }
 
   #send(method: ApiMethod, params: unknown, onEvent: OpenRequest['onEvent']): Promise<unknown> {
@@ -230,53 +215,6 @@ export const connectionLost = (reason: string): MeshError =>
  */
 export const daemonRestarting = (): MeshError =>
   new MeshError('daemon_restarting', "this machine's daemon is being restarted; nothing was run");
-
-/**
- * Whether a request has an option that a daemon from before rounds (no `rounds` in its hello) would
- * ignore.
- */
-function needsRounds(method: ApiMethod, params: unknown): boolean {
-  if (method === 'apply') return (params as ApiParams<'apply'>).paths !== undefined;
-  if (method !== 'submit' && method !== 'explain') return false;
-  const { sync, shell, durable, terminal, group } = (params as ApiParams<'explain'>).spec;
-  return (
-    sync?.live === true || shell === true || group !== undefined || (durable && terminal !== null)
-  );
-}
-
-/**
- * Whether a job uses locks, `shell --no-record` or `ports open`, which a daemon without `locks` in
- * hello ignores.
- */
-function needsLockSupport(method: ApiMethod, params: unknown): boolean {
-  const { locks, unrecorded, forward } = (params as Partial<ApiParams<'submit'>>).spec ?? {};
-  return (
-    method === 'submit' && (locks !== undefined || unrecorded === true || forward !== undefined)
-  );
-}
-
-/**
- * Removes newer fields from a job's spec, since the daemon of the first release refuses fields it
- * does not know.
- */
-function withoutNewFields(params: unknown): unknown {
-  const { spec } = params as Partial<ApiParams<'explain'>>;
-  const newFieldsUnset = {
-    context: undefined,
-    typed: undefined,
-    keeps_leftovers: undefined,
-    in_home: undefined,
-  };
-  return spec === undefined
-    ? params
-    : { ...(params as object), spec: { ...spec, ...newFieldsUnset } };
-}
-
-function withNoticeOfLostLimits(result: unknown): ApiResults['submit'] {
-  const ran = result as ApiResults['submit'];
-  const notice = `the command did not get your shell's \`ulimit\` or niceness, since the running daemon is older than this program: run \`${cliCommand('restart')}\``;
-  return { ...ran, notices: [...ran.notices, notice] };
-}
 
 export function olderDaemonError(
   { version, pid }: ApiConnection['daemon'],

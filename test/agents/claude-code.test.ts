@@ -396,8 +396,6 @@ it.runIf(hasCommit(SECOND_RELEASE))(
     await on.setup('claude');
     expect(await check({ permissions: ALLOWED })).toMatch(ON_TOWER);
     on.upgrade();
-    // The daemons are still those of the release.
-    expect(await check({ permissions: ALLOWED })).toMatch(ON_TOWER);
     for (const node of on.mesh.nodes) await node.must(['restart']);
     await on.mesh.linked();
     await on.passOnTower();

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { cleanEnv, CLI, type Ran, run, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { cleanEnv, type Ran, run, TestMesh } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, UNRELEASED } from '../fixtures/other-builds.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 
@@ -109,30 +109,18 @@ describe.runIf(HAS_RELEASE)('a node of the released version', () => {
     expect((await ranWithVariables()).stderr).toContain('did not get your a.b');
   });
 
-  it('a daemon of the released version serves `run --local` of this build', async () => {
+  it('a daemon of the released version gets no job from this build, which advises a restart', async () => {
     const ran = await run(mesh.node('old').home, ['run', '--local', '--', 'echo', 'served']);
+    expect(textsOf(ran)).toMatchObject({
+      code: 125,
+      stdout: '',
+      stderr: expect.stringMatching(/is older than this program.*`meshwork restart/) as string,
+    });
+  });
+
+  it('`run --auto` of this build runs a command beside a daemon of the released version', async () => {
+    const ran = await run(mesh.node('old').home, ['run', '--auto', '--', 'echo', 'served']);
     expect(textsOf(ran)).toMatchObject({ code: 0, stdout: 'served\n' });
-  });
-
-  it('a daemon of the released version serves `run --auto` of this build', async () => {
-    const words = ['--json', 'run', '--auto', '--', 'echo', 'served'];
-    const { stdout } = await run(mesh.node('old').home, words);
-    expect(JSON.parse(stdout.toString())).toMatchObject({ return_code: 0, stdout: 'served\n' });
-  });
-
-  const ranUnderLimit = sharedRun(async () => {
-    const inLimitedShell = ['-c', 'ulimit -s 4096; "$@"', 'bash'];
-    const meshwork = [process.execPath, CLI, '--home', mesh.node('old').home];
-    const words = [...inLimitedShell, ...meshwork, 'run', '--local', '--', 'true'];
-    return textsOf(await startProgram('bash', words).done);
-  });
-
-  it('a daemon of the released version serves the command line of this build in a shell with limits', async () => {
-    expect((await ranUnderLimit()).code).toBe(0);
-  });
-
-  it('the command line says that a daemon of the released version does not take the limits of its shell', async () => {
-    expect((await ranUnderLimit()).stderr).toContain("your shell's `ulimit`");
   });
 
   /** What `doctor` of this build finds in the home of that node. */

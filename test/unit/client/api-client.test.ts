@@ -16,11 +16,10 @@ import type { JobEvent, RunObject } from '../../../src/protocol/control-reports.
 import { PROTOCOL_VERSION } from '../../../src/protocol/version.ts';
 import { FakeDaemon, JOB } from '../../fixtures/fake-daemon.ts';
 import { ended, jobRecord } from '../../fixtures/job-record.ts';
-import { lineSpec, SHIPPED } from '../../fixtures/plain-spec.ts';
+import { lineSpec } from '../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 import type { JobIo } from '../../../src/client/job-session.ts';
 import type { LogsRequest } from '../../../src/client/logs.ts';
-import type { JobSpec } from '../../../src/client/types.ts';
 
 const folder = temporaryFolders();
 const SPEC = lineSpec('make');
@@ -125,24 +124,11 @@ async function askEarlierDaemon(ask: (client: ApiClient) => Promise<unknown>) {
   return { outcome, received };
 }
 
-const LIVE = { ...SPEC, sync: { ...SHIPPED, live: true } };
-const submitting = (spec: JobSpec) => (client: ApiClient) =>
-  client.submit(spec, collect().io).result;
-
 test.each([
-  {
-    option: 'the paths of `apply`',
-    ask: (client: ApiClient) => client.call('apply', { job: JOB, paths: ['/p/a'] }),
-  },
-  {
-    option: '--live of `explain`',
-    ask: (client: ApiClient) => client.call('explain', { spec: LIVE }),
-  },
-  { option: '--live', ask: submitting(LIVE) },
-  { option: 'a lock', ask: submitting({ ...SPEC, locks: ['db'] }) },
-  { option: '--no-record', ask: submitting({ ...SPEC, unrecorded: true }) },
-  { option: 'a forwarded port', ask: submitting({ ...SPEC, forward: { port_there: 80 } }) },
-])('a daemon that would drop $option is not asked', async ({ ask }) => {
+  { method: 'apply', ask: (client: ApiClient) => client.call('apply', { job: JOB }) },
+  { method: 'explain', ask: (client: ApiClient) => client.call('explain', { spec: SPEC }) },
+  { method: 'submit', ask: (client: ApiClient) => client.submit(SPEC, collect().io).result },
+])('a daemon from before 1.0.0, which would drop options, gets no $method', async ({ ask }) => {
   const { outcome, received } = await askEarlierDaemon(ask);
   expect(outcome).toMatchObject({
     status: 'rejected',
