@@ -83,13 +83,9 @@ async function runOne(
 
   const commands = [args.command];
   const ran = await runCommands({ ...plan, commands, halt: null, specOf: () => job.spec }, call);
-  try {
-    const [entry] = ran.entries;
-    assert(entry !== undefined, 'every command has an entry');
-    return await resultOfOne(entry, job, plan, call);
-  } finally {
-    ran.closeOutputs();
-  }
+  const [entry] = ran.entries;
+  assert(entry !== undefined, 'every command has an entry');
+  return resultOfOne(entry, job, plan, call);
 }
 
 async function resultOfOne(
@@ -130,13 +126,9 @@ async function runBatch(
     { ...plan, commands, halt, specOf: (command) => specInBatch(command, plan) },
     call,
   );
-  try {
-    const haltNotices = keepHalting(plan.daemon.api, halt, ran, call);
-    const variableNotices = await lackingVariableNotices(ran.entries, plan, call);
-    return resultOfBatch(ran.entries, [...haltNotices, ...variableNotices], plan, call);
-  } finally {
-    ran.closeOutputs();
-  }
+  const haltNotices = keepHalting(plan.daemon.api, halt, ran, call);
+  const variableNotices = await lackingVariableNotices(ran.entries, plan, call);
+  return resultOfBatch(ran.entries, [...haltNotices, ...variableNotices], plan, call);
 }
 
 function resultOfBatch(
@@ -150,7 +142,7 @@ function resultOfBatch(
     notices,
     wallMs: performance.now() - startedMs,
     shorten: client.showsResultsToModel ? entryForModels : undefined,
-    openFile: () => files.create(newBatchFileName()),
+    saveFile: (lines) => files.save(newBatchFileName(), lines),
   });
   return { document, isError: entries.every(({ outcome }) => meshworkFailed(outcome.run)) };
 }

@@ -83,11 +83,11 @@ describe('changes for a model', () => {
         { stdout: 'x'.repeat(2000) },
       ),
     }));
-    const openFile = () => {
+    const saveFile = () => {
       throw new Error('a full disk');
     };
     expect(
-      jsonChars(batchDocument(entries, { ...TERMS, wallMs: 1, openFile })),
+      jsonChars(batchDocument(entries, { ...TERMS, wallMs: 1, saveFile })),
     ).toBeLessThanOrEqual(RESULT_CHARS_MAX);
   });
 
