@@ -181,12 +181,6 @@ test.each([
     /^desk: login environment: the login shell .* ended with 3.* → meshwork restart --home /,
   ],
   [
-    'a login shell that prints',
-    'echo Welcome',
-    {},
-    /^desk: login environment: .* prints "Welcome" to stdout.* → null$/,
-  ],
-  [
     'a missing git',
     'PATH=/nowhere; export PATH',
     NO_GIT,

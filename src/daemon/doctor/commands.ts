@@ -8,7 +8,7 @@ import { captureLoginEnvironment } from '../../platform/machine/login-environmen
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { cgroupsProblem } from '../../processes/control-groups.ts';
 import { PathViews } from '../../processes/views/path-views.ts';
-import { formatDuration, cliCommand, silentLogger } from '../../util/index.ts';
+import { cliCommand, silentLogger } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { outputOf } from '../../platform/run-program.ts';
 import { system } from '../../platform/system/this-system.ts';
@@ -20,9 +20,6 @@ import { lookUpCommand } from '../../processes/program-search.ts';
 import { notSharedText, SlurmClient } from '../../jobs/cluster/slurm-client.ts';
 import type { Config } from '../../settings/config-schema.ts';
 
-/** A login shell that takes longer delays each start of the daemon. */
-const LOGIN_MS_MAX = 3000;
-const PRINTED_CHARS_MAX = 60;
 const GIT_MS_MAX = 10_000;
 
 /**
@@ -105,28 +102,17 @@ export function controlGroupFinding(report: DoctorReport | null): Finding {
   return pass('control groups', problem === null ? 'each command gets one' : without);
 }
 
-type TimedLogin = LoginEnvironment & { readonly tookMs: number };
-
 /** Checks the login environment that a daemon would get if it started now, and the git in it. */
 export async function loginFindings(
   execUser: string,
   report: DoctorReport | null,
 ): Promise<Finding[]> {
   const user = await resolveExecUser(execUser, process.env);
-  const capture = async (): Promise<TimedLogin> => {
-    const startMs = performance.now();
-    const login = await captureLoginEnvironment({ user, daemonEnv: process.env });
-    return { ...login, tookMs: performance.now() - startMs };
-  };
-  const first = await capture();
-  // A slow first result is measured again, since the machine may have been busy with something
-  // else.
-  const login = first.warning === null && first.tookMs > LOGIN_MS_MAX ? await capture() : first;
+  const login = await captureLoginEnvironment({ user, daemonEnv: process.env });
   return [loginFinding(login, report), await gitFinding(login.env)];
 }
 
-function loginFinding(login: TimedLogin, report: DoctorReport | null): Finding {
-  const { warning, printed = '', user, tookMs } = login;
+function loginFinding({ warning, user }: LoginEnvironment, report: DoctorReport | null): Finding {
   const name = 'login environment';
   if (warning !== null) return fault(name, warning, cliCommand('restart'));
   if (report !== null && report.login !== null) {
@@ -136,15 +122,7 @@ function loginFinding(login: TimedLogin, report: DoctorReport | null): Finding {
       cliCommand('restart'),
     );
   }
-  if (tookMs > LOGIN_MS_MAX) {
-    const found = `the login shell of ${user} takes ${formatDuration(tookMs)}, and each start of the daemon waits for it: see what its start files run`;
-    return fault(name, found);
-  }
-  if (printed.trim() !== '') {
-    const found = `the login shell of ${user} prints ${JSON.stringify(printed.trim().slice(0, PRINTED_CHARS_MAX))} to stdout, which breaks scp and rsync to this machine: print it only where \`[ -t 1 ]\` holds`;
-    return fault(name, found);
-  }
-  return pass(name, `is that of ${user}, read within ${formatDuration(tookMs)}`);
+  return pass(name, `is that of ${user}`);
 }
 
 const INSTALLERS = ['apt-get install', 'dnf install', 'pacman -S', 'zypper install', 'apk add'];

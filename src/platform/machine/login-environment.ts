@@ -60,14 +60,7 @@ export async function captureLoginEnvironment(options: LoginOptions): Promise<Lo
   // shadow other tools.
   const PATH = joinPaths(login.env['PATH'] ?? DEFAULT_PATH, daemonPath);
   const env = { ...login.env, HOME: user.home, PATH };
-  return {
-    env,
-    home: user.home,
-    user: user.name,
-    warning: login.warning,
-    printed: login.printed,
-    locales,
-  };
+  return { env, home: user.home, user: user.name, warning: login.warning, locales };
 }
 
 /** macOS 13 has no C.UTF-8. */
@@ -93,7 +86,7 @@ async function runLoginShell(
   shell: string,
   env: Record<string, string>,
   options: LoginOptions,
-): Promise<Required<Pick<LoginEnvironment, 'env' | 'warning' | 'printed'>>> {
+): Promise<Pick<LoginEnvironment, 'env' | 'warning'>> {
   const { user, timeoutMs = LOGIN_SHELL_TIMEOUT_MS } = options;
   const marker = `meshwork-${randomBytes(12).toString('hex')}`;
   const hasHome = (await whenThere(stat(user.home), NO_ACCESS))?.isDirectory() === true;
@@ -115,14 +108,11 @@ async function runLoginShell(
 
   const output = end.kind === 'exited' ? end.stdout.toString('utf8') : '';
   const found = betweenMarkers(output, marker);
-  if (found !== null) {
-    const printed = output.slice(0, output.indexOf(marker));
-    return { env: parseEnvironment(found), warning: null, printed };
-  }
+  if (found !== null) return { env: parseEnvironment(found), warning: null };
 
   const remedy = `jobs here get a minimal environment. Check what ${shell} runs at login, then start the daemon again`;
   const warning = `the login shell ${shell} of ${user.name} ${whyNoEnvironment(end, timeoutMs)}: ${remedy}`;
-  return { env, warning, printed: '' };
+  return { env, warning };
 }
 
 function whyNoEnvironment(end: ProgramEnd, timeoutMs: number): string {

@@ -25,10 +25,6 @@ export interface LoginEnvironment {
   readonly user: string;
   /** Set if the login shell failed or hung, and a minimal environment is used instead. */
   readonly warning: string | null;
-  /**
-   * What the shell's start files print to stdout, which breaks scp and rsync. Jobs do not notice.
-   */
-  readonly printed?: string;
   /** What `locale -a` lists; empty on a machine without that program. */
   readonly locales?: readonly string[];
 }
