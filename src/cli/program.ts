@@ -56,7 +56,7 @@ export async function runCli(argv: readonly string[], entryPoints: EntryPoints):
     invocation.exitCode = await reportFailedCommand(thrown, program, typed, context);
   }
 
-  const hint = await misplacedWordHint(typed, invocation.exitCode !== 0, context);
+  const hint = invocation.exitCode === 0 ? null : await misplacedWordHint(typed, context);
   if (hint !== null) printError(hint);
   return reportOutputError() ?? invocation.exitCode;
 }
@@ -97,20 +97,11 @@ function refuseVersionWithCommand({ own, words }: SeparatedWords): void {
   throw new MeshError('bad_argument', text);
 }
 
-/**
- * A hint for a command with a word which was probably meant for meshwork; null if there is none.
- */
+/** A hint for a failed command with a word that was probably meant for meshwork; else null. */
 async function misplacedWordHint(
   typed: SeparatedWords,
-  hasFailed: boolean,
   context: () => CliContext,
 ): Promise<string | null> {
   if (typed.words.length === 0 || typed.isMarked === true) return null;
-
-  const connect = async (): Promise<ApiClient> => context().connect();
-  if (hasFailed) return misplacedOption(typed) ?? misplacedNode(typed, connect);
-
-  // These exit with 0 even if the program is missing, since they don't see it run.
-  const isEndUnseen = typed.command?.name() === 'explain' || typed.own.includes('--background');
-  return isEndUnseen ? misplacedNode(typed, connect) : null;
+  return misplacedOption(typed) ?? misplacedNode(typed, async () => context().connect());
 }

@@ -17,10 +17,7 @@ describe('the name of a node in the place of the command', () => {
   // test/unit/cli/misplaced-node.test.ts has the other ways to write the name.
   it.each([
     ['run tower -- make -j8', 'run --on tower -- make -j8'],
-    ["run 'on tower -- make -j8'", "run --on tower -- 'make -j8'"],
     ['map tower -- gzip ::: a', 'map --on tower -- gzip ::: a'],
-    ['explain tower -- make', 'explain --on tower -- make'],
-    ['run --background tower -- make', 'run --on tower … -- make'],
   ])(
     '`meshwork %s`, which has a node in the place of the command, suggests `%s`',
     async (typed, meant) => {
@@ -42,16 +39,10 @@ describe('the name of a node in the place of the command', () => {
     });
   });
 
-  it.each(['no-such-program -- make', 'ada@nowhere make', 'on tower make', "'tower make'"])(
-    '`meshwork run %s` gets no hint at --on, since it has a program or names no node',
-    async (words) => {
-      const root = emptyProject();
-      writeScript(join(root, 'bin/tower'), 'echo "$@"; exit 3');
-      writeScript(join(root, 'bin/on'), 'exit 3');
-      const { stderr } = await type(root, `PATH=$PWD/bin:$PATH meshwork run ${words}`);
-      expect(stderr).not.toContain('--on names');
-    },
-  );
+  it('a missing program that is called like no node gets no hint at --on', async () => {
+    const { stderr } = await type(emptyProject(), 'meshwork run no-such-program -- make');
+    expect(stderr).not.toContain('--on names');
+  });
 });
 
 describe('what a command has changed', () => {

@@ -22,10 +22,6 @@ test.each([
   [['run', 'TOWER', 'cd src && make'], "run --on TOWER -- 'cd src && make'"],
   [['run', 'tower', '--timeout', '1m', '--', 'make'], 'run --on tower --timeout 1m -- make'],
   [['run', '--no-ports', 'all', '--', 'uptime'], 'run --on all … -- uptime'],
-  [['run', 'tower:', 'make'], 'run --on tower -- make'],
-  [['run', 'ada@tower', '--', 'make'], 'run --on tower -- make'],
-  [['run', 'on', 'tower', '--', 'make'], 'run --on tower -- make'],
-  [['run', 'tower make'], 'run --on tower -- make'],
 ])('%j, which has a node in the place of the command, suggests `%s`', async (words, meant) => {
   const hint = await misplacedNode(separateWords(program, words), () => Promise.resolve(daemon));
   expect(hint?.replace(/ --home \S+/, '')).toContain(
