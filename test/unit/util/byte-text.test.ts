@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { bytesOfText, isUtf8, textOfBytes } from '../../../src/util/byte-text.ts';
+import { bytesOfText, isUtf8, losslessText, textOfBytes } from '../../../src/util/byte-text.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
 import { fewer } from '../../fixtures/short-run.ts';
 
@@ -27,6 +27,15 @@ describe('byte strings', () => {
       }),
       { numRuns: fewer(3000) },
     );
+  });
+
+  it.each([
+    { flaw: 'none', bytes: 'caf\xc3\xa9\xef\xbf\xbd', text: 'caf\u00e9\ufffd' },
+    { flaw: 'a cut character', bytes: '\xe2\x82\xc3\xa9', text: '\udce2\udc82\u00e9' },
+    { flaw: 'a surrogate', bytes: '\xed\xa0\x80', text: '\udced\udca0\udc80' },
+    { flaw: 'a long form', bytes: '\xe0\x80\xafa', text: '\udce0\udc80\udcafa' },
+  ])('the lossless text of bytes with the flaw $flaw keeps each byte', ({ bytes, text }) => {
+    expect(losslessText(bytes)).toBe(text);
   });
 
   it('bytes that are not UTF-8 are recognised', () => {
