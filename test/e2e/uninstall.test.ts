@@ -60,13 +60,9 @@ async function must(user: User, line: string): Promise<string> {
 const disk = async (user: User): Promise<string[]> =>
   (await must(user, 'find . -path ./app/.git/objects -prune -o -print')).split('\n').toSorted();
 
-/**
- * Uninstalls `desk`. When git is called with these words, Ctrl-C reaches both programs, as at a
- * terminal. It reaches meshwork only when that has seen the end of git, which is the harder order.
- */
+/** Uninstalls `desk`. When git is called with these words, meshwork gets Ctrl-C. */
 function uninstallUntilGit(words: string): ReturnType<typeof sh> {
-  const afterGit = 'while sleep 0.05; kill -0 $$; do :; done; kill -INT $PPID';
-  const interrupt = `case "$*" in *'${words}'*) (${afterGit}) >/dev/null 2>&1 & kill -INT $$;; esac`;
+  const interrupt = `case "$*" in *'${words}'*) kill -INT $PPID; exec sleep 60;; esac`;
   writeScript(join(root, 'ending/git'), interrupt, `PATH='${barePath}' exec git "$@"`);
   return sh('desk', `PATH=${root}/ending:$PATH meshwork uninstall --yes`);
 }
@@ -234,51 +230,14 @@ describe('meshwork uninstall', () => {
     expect((await withoutTerminal()).downAfterwards).toBe('no daemon is running');
   });
 
-  const interruptedInFind = step(async () => {
-    writeScript(join(root, 'interrupting/find'), 'kill -INT $PPID');
-    const uninstall = await sh('desk', `PATH=${root}/interrupting:$PATH meshwork uninstall --yes`);
-    return { uninstall, downAfterwards: await must('desk', 'meshwork down') };
-  });
-
-  it('meshwork uninstall changes nothing after Ctrl-C during its search', async () => {
-    expect((await interruptedInFind()).uninstall).toEqual({
-      code: 130,
-      text: expect.stringContaining('interrupted; nothing was changed'),
-    });
-  });
-
-  it('meshwork uninstall stops the daemon that it has started after Ctrl-C during its search', async () => {
-    expect((await interruptedInFind()).downAfterwards).toBe('no daemon is running');
-  });
-
-  const interruptedInGit = step(() =>
-    uninstallUntilGit('for-each-ref --format=%(refname) refs/meshwork/'),
-  );
-
-  it('meshwork uninstall blames no git that Ctrl-C has ended during its search', async () => {
-    expect(await interruptedInGit()).toEqual({
-      code: 130,
-      text: 'meshwork: interrupted; nothing was changed\n',
-    });
-  });
-
   const interruptedLate = step(async () => {
     await must('desk', 'git -C app update-ref refs/meshwork/shelf HEAD');
-    const uninstall = await uninstallUntilGit('update-ref --no-deref -d');
-    return { uninstall, nextDryRun: await must('desk', 'meshwork uninstall --dry-run') };
-  });
-
-  it('meshwork uninstall says after a late Ctrl-C what other nodes have removed', async () => {
-    const { uninstall } = await interruptedLate();
-    expect(uninstall).toEqual({
-      code: 130,
-      text: expect.stringContaining('`meshwork uninstall` removes the rest'),
-    });
-    expect(uninstall.text).toContain('removed from tower');
+    await uninstallUntilGit('update-ref --no-deref -d');
+    return must('desk', 'meshwork uninstall --dry-run');
   });
 
   it('meshwork uninstall knows after a late Ctrl-C that the node has left its mesh', async () => {
-    const { nextDryRun } = await interruptedLate();
+    const nextDryRun = await interruptedLate();
     expect(nextDryRun).toContain('this node is no member of its mesh any more');
     expect(nextDryRun).not.toMatch(/cannot be reached|membership|only admin/);
   });

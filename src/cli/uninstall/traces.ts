@@ -9,7 +9,6 @@ import { namesBesidePackage } from '../../client/program-folder.ts';
 import { FILES_BY_HAND } from '../../agents/setup/by-hand.ts';
 import { backupOf, fileChange, type Entry } from '../../agents/setup/settings-file.ts';
 import { agentClients } from '../../agents/setup/setup.ts';
-import { waitForSharedSignal } from '../../platform/shared-signals.ts';
 
 export interface Trace {
   /** A description of the item for the user. */
@@ -69,53 +68,35 @@ export function userLineNotices(): string[] {
 }
 
 /**
- * Runs a program, and returns its result even if it fails.
- * @throws the reason of `interrupt` after Ctrl-C, which may have cut the program's output short
- */
-async function runUnlessInterrupted(
-  program: string,
-  words: readonly string[],
-  interrupt: AbortSignal,
-) {
-  const ran = await execa(program, words, { reject: false });
-  await waitForSharedSignal(ran, () => interrupt.aborted);
-  interrupt.throwIfAborted();
-  return ran;
-}
-
-/**
  * The shelf's refs and notes in the repositories at and below these folders, submodules included.
  */
-export async function repositoryTraces(
-  roots: readonly string[],
-  interrupt: AbortSignal,
-): Promise<Trace[]> {
+export async function repositoryTraces(roots: readonly string[]): Promise<Trace[]> {
   // Work trees of one repository share its folder.
   const gitFolders = new Set<string>();
   for (const root of new Set(roots))
-    for (const folder of await gitFoldersBelow(root, interrupt)) gitFolders.add(folder);
+    for (const folder of await gitFoldersBelow(root)) gitFolders.add(folder);
 
   const traces: Trace[] = [];
   for (const folder of gitFolders) {
-    const trace = await traceInRepository(folder, interrupt);
+    const trace = await traceInRepository(folder);
     if (trace !== null) traces.push(trace);
   }
   return traces;
 }
 
-async function gitFoldersBelow(root: string, interrupt: AbortSignal): Promise<string[]> {
+async function gitFoldersBelow(root: string): Promise<string[]> {
   // A project may be gone, or have folders that can't be read. Then `find` fails, and prints what
   // it has found.
   const skipDependencies = ['-name', 'node_modules', '-prune'];
   const printGit = ['-name', '.git', '-prune', '-print0'];
   const search = [root, ...skipDependencies, '-o', ...printGit];
-  const { stdout = '' } = await runUnlessInterrupted('find', search, interrupt);
+  const { stdout = '' } = await execa('find', search, { reject: false });
 
   const folders: string[] = [];
   for (const found of stdout.split('\0').filter((path) => path !== '')) {
     // Git refuses a `.git` that is no repository, which then has nothing of ours.
     const question = ['--git-dir', found, 'rev-parse', '--git-common-dir'];
-    const answer = await runUnlessInterrupted('git', question, interrupt);
+    const answer = await execa('git', question, { reject: false });
     if (!answer.failed) folders.push(realpathSync(answer.stdout));
   }
   return folders;
@@ -128,12 +109,10 @@ const OWN_PATHS_IN_GIT = [
   'meshwork-copy',
 ];
 
-async function traceInRepository(folder: string, interrupt: AbortSignal): Promise<Trace | null> {
+async function traceInRepository(folder: string): Promise<Trace | null> {
   const git = async (...words: string[]): Promise<string> => {
     const options = ['--git-dir', folder, '-c', 'core.hooksPath=/dev/null'];
-    const ran = await runUnlessInterrupted('git', [...options, ...words], interrupt);
-    if (ran.failed) throw ran;
-    return ran.stdout;
+    return (await execa('git', [...options, ...words])).stdout;
   };
 
   const paths = OWN_PATHS_IN_GIT.map((name) => join(folder, name));

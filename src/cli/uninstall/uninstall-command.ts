@@ -14,7 +14,7 @@ import { linkNotices } from '../../client/link-reports.ts';
 import type { CliCommand, CliContext } from '../command-context.ts';
 import { removeNode, NO_LISTEN_FLAGS } from '../mesh/leave-command.ts';
 import { handOver } from '../mesh/restart-command.ts';
-import { printAnswer, printError, printLine } from '../output/print.ts';
+import { printAnswer, printLine } from '../output/print.ts';
 import type { Trace } from './traces.ts';
 import {
   hasNode,
@@ -24,7 +24,6 @@ import {
   resolveHome,
 } from '../../client/home-paths.ts';
 import type { ApiClient, Home } from '../../client/types.ts';
-import { signalExitCode } from '../../platform/shared-signals.ts';
 import {
   type NodeFindings,
   storedFindings,
@@ -78,12 +77,11 @@ export function addUninstallCommand(program: CliCommand): void {
 
 /**
  * `uninstall`. Starts a stopped daemon, which alone can tell the other nodes, and stops it if the
- * node is kept.
+ * node is kept. Ctrl-C ends it at once: the next run finds what is left.
  */
 async function uninstallCommand(context: CliContext, options: UninstallOptions): Promise<number> {
   const { home, cliPath } = context;
-  const interrupt = catchInterrupt();
-  const uninstallWith = (node: LeavingNode) => uninstall(context, options, node, interrupt);
+  const uninstallWith = (node: LeavingNode) => uninstall(context, options, node);
   if (!hasNode(home)) return uninstallWith({ api: null, find: () => findingsWithoutKey(home) });
 
   // A daemon that is started only for this should accept no links. But an installed service would
@@ -102,18 +100,6 @@ async function uninstallCommand(context: CliContext, options: UninstallOptions):
     if (started && !api.closed) await endStartedDaemon(api, home, flags);
     api.close();
   }
-}
-
-/**
- * Catches Ctrl-C, which would otherwise leave a daemon running that was started only for this. A
- * second one exits at once.
- */
-function catchInterrupt(): AbortSignal {
-  const interrupt = new AbortController();
-  process.on('SIGINT', () =>
-    interrupt.signal.aborted ? process.exit(signalExitCode('SIGINT')) : interrupt.abort(),
-  );
-  return interrupt.signal;
 }
 
 async function nodeThatCannotStart(home: Home, why: string): Promise<LeavingNode> {
@@ -136,17 +122,9 @@ async function uninstall(
   context: CliContext,
   { yes = false, dryRun = false, force = false }: UninstallOptions,
   { api, find }: LeavingNode,
-  interrupt: AbortSignal,
 ): Promise<number> {
-  // Ctrl-C also ends the programs that this one runs, such as git, which is no fault of theirs.
-  const nullIfInterrupted = (error: unknown): null => {
-    if (interrupt.aborted) return null;
-    throw error;
-  };
-
   const found = await find();
-  const onMachine = await tracesOf(context, found.roots, interrupt).catch(nullIfInterrupted);
-  if (onMachine === null || interrupt.aborted) return reportInterruption('nothing was changed');
+  const onMachine = await tracesOf(context, found.roots);
 
   const plan = planOf(found, onMachine);
   if (!context.json) printPlan(plan);
@@ -158,21 +136,16 @@ async function uninstall(
     // Check again, since a job may have started while the user was being asked.
     if (!force) refuseLosses(await find(), { namesThem: true });
   }
-  if (interrupt.aborted) return reportInterruption('nothing was changed');
 
   const meshNotices = api === null ? [] : await leaveMesh(api, found.jobs, force);
   // Stop the service, or it would restart a daemon that failed during shutdown, which would
   // recreate its files.
-  await stopService(context.home).catch(nullIfInterrupted);
-  const removal = await removeTraces(onMachine.traces, context.home, interrupt);
-
-  const done = [...meshNotices, ...removal.messages];
-  if (removal.wasInterrupted)
-    return reportInterruption(`\`${cliCommand('uninstall')}\` removes the rest`, done);
+  await stopService(context.home);
+  const { messages, faults } = await removeTraces(onMachine.traces, context.home);
 
   // This process writes to the code cache when it exits, so the cache is deleted after that.
   process.on('exit', () => rmSync(codeCacheFolder() ?? '', { recursive: true, force: true }));
-  return reportRemoval(context, plan, done, removal.faults);
+  return reportRemoval(context, plan, [...meshNotices, ...messages], faults);
 }
 
 function planOf(found: NodeFindings, { traces, notices, npm }: MachineTraces): Plan {
@@ -193,15 +166,14 @@ function printPlan({ removes, losses, notices }: Plan): void {
   for (const line of lines) printLine(escapeControls(line));
 }
 
-/** Goes on after a trace that can't be removed, but not after Ctrl-C. */
-async function removeTraces(traces: readonly Trace[], home: Home, interrupt: AbortSignal) {
+/** Goes on after a trace that can't be removed. */
+async function removeTraces(traces: readonly Trace[], home: Home) {
   // The record of these goes with the node.
   const madeFolders = readMadeFolders(home);
 
   const messages: string[] = [];
   const faults: string[] = [];
   for (const { what, remove } of traces) {
-    if (interrupt.aborted) return { messages, faults, wasInterrupted: true };
     try {
       const message = await remove();
       if (typeof message === 'string') messages.push(message);
@@ -210,7 +182,7 @@ async function removeTraces(traces: readonly Trace[], home: Home, interrupt: Abo
       faults.push(`! not removed: ${what}: ${messageOf(error)}`);
     }
   }
-  return { messages, faults, wasInterrupted: false };
+  return { messages, faults };
 }
 
 function reportDryRun(context: CliContext, plan: Plan): number {
@@ -239,12 +211,6 @@ function reportRemoval(
 const programAdvice = ({ npm }: Plan): string[] =>
   npm === null ? [] : ['To remove the program itself, run:', npm];
 
-/** @param reported what has been done so far, which the next run can't find out */
-function reportInterruption(state: string, reported: readonly string[] = []): number {
-  for (const line of [...reported, `interrupted; ${state}`]) printError(escapeControls(line));
-  return signalExitCode('SIGINT');
-}
-
 const listed = (title: string, items: readonly string[]): string[] =>
   items.length === 0 ? [] : [title, ...items.map((item) => `  ${item}`)];
 
@@ -266,15 +232,11 @@ function refuseLosses(
  * What to remove on this machine, in order. The program and agents' settings stay if another node
  * is the default.
  */
-async function tracesOf(
-  context: CliContext,
-  roots: readonly string[],
-  interrupt: AbortSignal,
-): Promise<MachineTraces> {
+async function tracesOf(context: CliContext, roots: readonly string[]): Promise<MachineTraces> {
   const { userLineNotices, programTraces, removalLine, repositoryTraces, settingsTraces } =
     await import('./traces.ts');
   const ofNode = await nodeTraces(context);
-  const ofThisHome = [...(await repositoryTraces(roots, interrupt)), ...ofNode];
+  const ofThisHome = [...(await repositoryTraces(roots)), ...ofNode];
 
   const defaultHome = resolveHome(undefined, process.env);
   if (defaultHome.path !== context.home.path && existsSync(defaultHome.identity)) {
