@@ -1,4 +1,4 @@
-// `jobs`, `wait` and `cancel`: the commands for jobs that were submitted before.
+// Lists the jobs of the mesh, waits for the end of one, or ends it, from any node.
 import { escapeControls, MeshError } from '../../util/index.ts';
 import { requireNode } from '../../client/nodes.ts';
 import { runObjectOf, shownError, shownRun } from '../../jobs/rules/run-object.ts';

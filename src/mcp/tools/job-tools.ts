@@ -162,7 +162,7 @@ async function jobsOfBatch(
 export const jobCancel = defineTool({
   name: 'job_cancel',
   title: 'End a job',
-  description: `Ends a job that runs or waits on any machine, with all its processes, and says how it ended. Its output stays readable.`,
+  description: `Ends a job that runs or waits on any machine, and says how it ended. On a cluster, a process that it has detached may run on. Its output stays readable.`,
   arguments: z.strictObject({ job_id: jobId }),
   outputSchema: jobSchema,
   readOnly: false,
