@@ -131,7 +131,7 @@ const MAY_USE: Record<string, RegExp> = {
   client: /^zod$/,
   split: /^(zod|@rgrove\/parse-xml)$/,
   agents: /^(diff|execa|jsonc-parser|smol-toml|zod)$/,
-  cli: /^(commander|diff|execa|zod)$/,
+  cli: /^(commander|diff|execa|get-east-asian-width|zod)$/,
   mcp: /^(zod|@modelcontextprotocol\/sdk.*)$/,
   web: /^(anser|preact.*|zod)$/,
 };

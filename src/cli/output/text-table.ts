@@ -1,4 +1,5 @@
 // Lays out tables and wrapped text for a terminal, by the display width of their characters.
+import { eastAsianWidth } from 'get-east-asian-width';
 
 /** The numbers of the terminal's SGR sequence. */
 const COLOURS = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33 } as const;
@@ -165,9 +166,6 @@ function charactersOf(text: string): string[] {
  */
 function cellsOf(character: string): number {
   if (/^[\p{Mark}\p{Cf}]/u.test(character)) return 0;
-  // Wide and fullwidth characters as far as names and commands have them (UAX #11), and emoji.
-  const wide =
-    /^(?:[\p{Script=Han}\p{Script=Hiragana}\p{Script=Katakana}\p{Script=Hangul}\u3000-\u303E\uFF01-\uFF60\uFFE0-\uFFE6]|\p{Emoji_Presentation}|.\uFE0F)/u;
-  const halfWidth = /^[\uFF61-\uFFDC]/u;
-  return wide.test(character) && !halfWidth.test(character) ? 2 : 1;
+  const isEmoji = /^(?:\p{Emoji_Presentation}|.\uFE0F)/u.test(character);
+  return isEmoji ? 2 : eastAsianWidth(character.codePointAt(0) ?? 0);
 }
