@@ -238,8 +238,8 @@ export class CaughtCall {
     if (this.#stoppedBy !== null) return this.#cancelled();
 
     const specOn = ({ id }: SuiteNode, cpus?: number) => this.#nodes.specOn(id, ownFiles, cpus);
-    const files = this.#files;
-    this.#parts = new Parts({ ...planned, api, jobs, streams, files, isIndependent, specOn });
+    const terms = { files: this.#files, isIndependent, mayRunInPlace: this.#nodes.mayRunInPlace };
+    this.#parts = new Parts({ ...planned, ...terms, api, jobs, streams, specOn });
     const { end, counted, runs, reports, notices } = await this.#parts.run();
 
     this.#record.runs.push(...runs);

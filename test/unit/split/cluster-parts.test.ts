@@ -155,6 +155,7 @@ async function play(cluster: Cluster) {
     specOn: ({ name }) => ({ cwd: name }),
     streams: SILENT,
     files: null,
+    mayRunInPlace: true,
     isIndependent: false,
   });
 

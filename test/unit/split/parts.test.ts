@@ -3,6 +3,7 @@ import { refusalReport, type RunReport } from '../../../src/client/run-reports.t
 import type { PartRequest, StartedPart } from '../../../src/split/suites/parts/part-jobs.ts';
 import { PartOutput } from '../../../src/split/suites/parts/part-output.ts';
 import { Parts } from '../../../src/split/suites/parts/parts.ts';
+import { reportOfCases } from '../../../src/split/suites/test-runner.ts';
 import { planPassingSuite, suiteNodeOf } from '../../fixtures/planned-suite.ts';
 import { thorough } from '../../fixtures/soak.ts';
 
@@ -46,6 +47,7 @@ async function runOnTwoNodes(ids: readonly string[], { slowNode }: { slowNode: s
     streams: SILENT,
     files: null,
     isIndependent: false,
+    mayRunInPlace: true,
   });
 
   const running = parts.run();
@@ -73,6 +75,48 @@ it('a part that waits long for its slot here, as behind other packages, does not
     end: 'judged',
     nodes: ['there', 'here'],
   });
+});
+
+/** @returns what the parts print if the one of the other node fails, and then the one here is lost */
+async function printedWhenDroppingOut(mayRunInPlace: boolean): Promise<string> {
+  vi.useFakeTimers({ toFake: ['performance', 'setTimeout', 'clearTimeout'] });
+  const planned = planPassingSuite(['a', 'b'], [suiteNodeOf('here'), suiteNodeOf('there')]);
+  const failed = { name: 't', status: 'failed', ms: 1, message: '' } as const;
+  const start = ({ spec }: PartRequest): StartedPart => {
+    const output = new PartOutput(null);
+    if (spec.cwd === 'here') {
+      const lost: RunReport = { ...passedRun(), reason: 'lost', return_code: null };
+      return { output, ended: new Promise((resolve) => setTimeout(resolve, WAIT_MS, lost)) };
+    }
+    void output.add('stdout', Buffer.from('a test has failed'));
+    return { output, ended: Promise.resolve({ ...passedRun(), return_code: 1 }) };
+  };
+
+  let printed = '';
+  const running = new Parts({
+    ...planned,
+    ...imitatedJobs(null),
+    suite: {
+      ...planned.suite,
+      read: (_, ids) => reportOfCases(ids.map((unit) => ({ ...failed, unit, file: unit }))),
+    },
+    jobs: { start, stop: () => Promise.resolve() },
+    streams: { ...SILENT, write: (_, bytes) => void (printed += Buffer.from(bytes).toString()) },
+    files: null,
+    isIndependent: false,
+    mayRunInPlace,
+  }).run();
+  await vi.advanceTimersByTimeAsync(2 * WAIT_MS);
+  await running;
+  return printed;
+}
+
+it('if this node drops out, the parts leave it to the whole run to print the failures', async () => {
+  expect(await printedWhenDroppingOut(true)).toBe('');
+});
+
+it('if this node drops out and no whole run can follow, the parts print their failures', async () => {
+  expect(await printedWhenDroppingOut(false)).toBe('a test has failed');
 });
 
 it.runIf(thorough)(

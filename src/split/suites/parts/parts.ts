@@ -40,6 +40,8 @@ interface PartsOptions extends Omit<PlannedSuite, 'history'> {
   readonly files: WatchedFiles | null;
   /** The project says that no hook or plugin makes its test files depend on each other. */
   readonly isIndependent: boolean;
+  /** As in `CallNodes`. */
+  readonly mayRunInPlace: boolean;
   /** What pins a job to a node, and asks for these CPUs. */
   readonly specOn: (node: SuiteNode, cpus?: number) => Partial<JobSpec>;
 }
@@ -112,8 +114,7 @@ export class Parts {
     const end = this.#earlyEnd ?? { kind: 'judged' };
 
     // If the call runs whole now, it shows its failures itself.
-    const runsWhole = ['no verdict', 'dependent', 'unwatched'].includes(end.kind);
-    if (!runsWhole) await this.#printer.printKept();
+    if (!this.#runsWholeAfter(end)) await this.#printer.printKept();
 
     const notices = [...this.#notices];
     for (const [name, { why, pieces }] of this.#dropped)
@@ -122,6 +123,11 @@ export class Parts {
       );
     if (end.kind === 'judged') notices.push(...this.#noticesOfVerdict());
     return { end, notices, counted: this.#counted, runs: this.#runs, reports: this.#reports };
+  }
+
+  #runsWholeAfter({ kind }: PartsEnd): boolean {
+    if (kind === 'no node left') return this.#options.mayRunInPlace;
+    return kind !== 'judged' && kind !== 'cancelled';
   }
 
   #noticesOfVerdict(): string[] {
