@@ -1,3 +1,4 @@
+import { strFromU8, unzipSync, zipSync } from 'fflate';
 import { describe, expect, it } from 'vitest';
 import { blobForMerge } from '../../../src/split/suites/test-runners/playwright/blob.ts';
 import { valueOf } from '../../../src/split/suites/test-runners/playwright/call.ts';
@@ -7,7 +8,6 @@ import {
   resultsOf,
   unitsOf,
 } from '../../../src/split/suites/test-runners/playwright/report.ts';
-import { readZip, writeZip } from '../../../src/split/suites/test-runners/playwright/zip.ts';
 import { jsonLines } from '../../../src/split/shell-lines.ts';
 
 const testOf = (id: string, more: Partial<ReportedTest> = {}): ReportedTest => ({
@@ -91,9 +91,9 @@ describe('the blob report of a part', () => {
   /** The events as they go into the merge, if the failed test `b` has run here again. */
   function forMerge(...events: readonly object[]): unknown[] {
     const text = events.map((event) => JSON.stringify(event)).join('\n');
-    const blob = writeZip(new Map([['report.jsonl', Buffer.from(text)]]));
-    const files = readZip(blobForMerge(blob, { report, counted: [kept], rootDir: '/here' }));
-    return jsonLines(String(files.get('report.jsonl')));
+    const blob = zipSync({ 'report.jsonl': Buffer.from(text) });
+    const files = unzipSync(blobForMerge(blob, { report, counted: [kept], rootDir: '/here' }));
+    return jsonLines(strFromU8(files['report.jsonl'] ?? new Uint8Array()));
   }
 
   it("the blob report of a part names this machine's folder of tests", () => {
@@ -118,7 +118,7 @@ describe('the blob report of a part', () => {
   });
 
   it('a part with an error outside of its tests does not pass once its failed test has run here again', () => {
-    const blob = writeZip(new Map([['report.jsonl', Buffer.from('{"method":"onEnd"}')]]));
+    const blob = zipSync({ 'report.jsonl': Buffer.from('{"method":"onEnd"}') });
     const withError = { ...report, errors: ['the teardown of a worker has thrown'] };
     expect(() =>
       blobForMerge(blob, { report: withError, counted: [kept], rootDir: '/here' }),

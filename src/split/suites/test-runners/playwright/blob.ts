@@ -1,12 +1,12 @@
 // Prepares the blob report of a part for `playwright merge-reports`. A blob is a zip archive with
 // the attached files, and with one line of JSON for each event of the run.
 import { relative } from 'node:path';
+import { strFromU8, unzipSync, zipSync } from 'fflate';
 import { z } from 'zod';
 import { holdsPath } from '../../../../util/index.ts';
 import { jsonLines } from '../../../shell-lines.ts';
 import { CannotSplit } from '../../test-runner.ts';
 import { hasFailed, type PlaywrightReport, type ReportedTest } from './report.ts';
-import { readZip, writeZip } from './zip.ts';
 
 const EVENTS_FILE = 'report.jsonl';
 
@@ -46,34 +46,36 @@ export interface BlobChanges {
  * that folder. If the blob is merged in the output folder here, reporters thus name the same files
  * as after a whole run.
  */
-export function blobForMerge(blob: Buffer, changes: BlobChanges): Buffer {
-  const files = readZip(blob);
+export function blobForMerge(blob: Uint8Array, changes: BlobChanges): Uint8Array {
+  const files = new Map(Object.entries(unzipSync(blob)));
   const lines = files.get(EVENTS_FILE);
   if (lines === undefined) throw new CannotSplit("Playwright's blob report has an unknown form");
 
   const rewriter = new EventRewriter(files, changes);
-  const events = z.array(eventSchema).parse(jsonLines(lines.toString()));
+  const events = z.array(eventSchema).parse(jsonLines(strFromU8(lines)));
   const newLines = events
     .filter(({ params }) => rewriter.isCounted(params.testId ?? params.test?.testId))
     .map(
       (event) => `${JSON.stringify({ method: event.method, params: rewriter.paramsOf(event) })}\n`,
     );
 
-  return writeZip(rewriter.keptFiles.set(EVENTS_FILE, Buffer.from(newLines.join(''))));
+  const newFiles = rewriter.keptFiles.set(EVENTS_FILE, Buffer.from(newLines.join('')));
+  // The blob is unpacked again at once, so it is not compressed.
+  return zipSync(Object.fromEntries(newFiles), { level: 0 });
 }
 
 /** Rewrites the events of one blob, which it has to be given in their order. */
 class EventRewriter {
   /** The attachments that the rewritten events still name within the blob. */
-  readonly keptFiles = new Map<string, Buffer>();
-  readonly #files: ReadonlyMap<string, Buffer>;
+  readonly keptFiles = new Map<string, Uint8Array>();
+  readonly #files: ReadonlyMap<string, Uint8Array>;
   readonly #changes: BlobChanges;
   /**
    * For each test that counts, the original paths of the attachments whose events are yet to come.
    */
   readonly #attachmentsLeft: Map<string, string[]>;
 
-  constructor(files: ReadonlyMap<string, Buffer>, changes: BlobChanges) {
+  constructor(files: ReadonlyMap<string, Uint8Array>, changes: BlobChanges) {
     this.#files = files;
     this.#changes = changes;
     this.#attachmentsLeft = new Map(

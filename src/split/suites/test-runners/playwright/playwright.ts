@@ -26,7 +26,6 @@ import {
   valueOf,
 } from './call.ts';
 import FREE_PORTS from './free-ports.program.cjs' with { type: 'text' };
-import { mergeParts } from './merge.ts';
 import {
   parseReport,
   type PlaywrightReport,
@@ -103,10 +102,13 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
   if (why !== null) throw new CannotSplit(why);
 
   const [outputDir = ''] = settings.outputDirs;
-  const merge: Merge['run'] = (parts, partsExitCode) => {
+  const merge: Merge['run'] = async (parts, partsExitCode) => {
     const whyInDoubt = partsExitCode === 0 ? null : whyFailureMayBeOfSplit(call, settings);
     if (whyInDoubt !== null)
       throw new CannotSplit(`a test failed, which may be because ${whyInDoubt}`);
+
+    // The library for zip archives takes milliseconds to load, and no other test runner needs it.
+    const { mergeParts } = await import('./merge.ts');
     return mergeParts({ call, here, settings, outputDir, beganMs }, parts);
   };
 
