@@ -21,12 +21,6 @@ export const typedWordsOf = (command: Command): readonly string[] =>
 /** Keeps a program from taking a file's name for an option. */
 export const asOperand = (path: string): string => (path.startsWith('-') ? `./${path}` : path);
 
-/**
- * Writes a small file to "$mw". The result ends with `&&`, so more of the shell line must follow.
- */
-export const writeFile = (name: string, text: string): string =>
-  `printf %s ${quoteWord(text)} >"$mw/${name}" &&`;
-
 /** A regular expression that matches this very text. */
 export const literalPattern = (text: string): string =>
   text.replaceAll(/[\\^$.*+?()[\]{}|]/g, String.raw`\$&`);

@@ -10,7 +10,7 @@ import type { TestRunnerCall } from '../test-runner.ts';
  */
 function isInstalledAround(script: string, cwd: string): boolean {
   const at = script.indexOf('/node_modules/');
-  return at > 0 && holdsPath(script.slice(0, at), cwd);
+  return at >= 0 && holdsPath(script.slice(0, at) || '/', cwd);
 }
 
 /**

@@ -1,15 +1,11 @@
 // What the adapters of `node --test` and mocha share. Neither test runner can list its files or run
 // only some of them, so each gets a small program to preload. That program finds its orders in
 // `orders.json` beside it, and answers in `out/report`.
-import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { z } from 'zod';
-import { ifThere } from '../../../platform/files/if-there.ts';
-import { line, writeFile } from '../../shell-lines.ts';
 import { CannotSplit, type ThisMachine } from '../test-runner.ts';
+import { placeHere, placeInPart, type ProgramFiles } from './program-files.ts';
 
 const PROGRAM = 'preload.cjs';
-const ORDERS = 'orders.json';
 
 /** The program's path, as a word of a part's shell line. */
 export const PRELOAD_IN_PART = `"$mw/${PROGRAM}"`;
@@ -33,22 +29,19 @@ export interface Preload {
   report(): string | null;
 }
 
-/** Puts a program and its orders into a folder of their own on this machine. */
+const filesOf = (program: string, orders: object): ProgramFiles => ({
+  [PROGRAM]: program,
+  'orders.json': JSON.stringify(orders),
+});
+
 export function preloadHere(here: ThisMachine, program: string, orders: object): Preload {
-  // Tools for coverage and compilers pass over what lies in a folder of this name.
-  const folder = join(mkdtempSync(join(here.scratch, 'preload-')), 'node_modules');
-  mkdirSync(join(folder, 'out'), { recursive: true });
-  writeFileSync(join(folder, PROGRAM), program);
-  writeFileSync(join(folder, ORDERS), JSON.stringify(orders));
-  return {
-    path: join(folder, PROGRAM),
-    report: () => ifThere(() => readFileSync(join(folder, 'out', 'report'), 'utf8')) || null,
-  };
+  const { pathOf, result } = placeHere(here, filesOf(program, orders));
+  return { path: pathOf(PROGRAM), report: () => result('report') || null };
 }
 
 /** The beginning of a part's shell line, which writes a program and its orders. */
 export const preloadInPart = (program: string, orders: object): string =>
-  line(writeFile(PROGRAM, program), writeFile(ORDERS, JSON.stringify(orders)));
+  placeInPart(filesOf(program, orders));
 
 /**
  * Runs a test runner whose preload only lists.

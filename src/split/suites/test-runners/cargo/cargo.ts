@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fillScript, quoteWord } from '../../../../util/index.ts';
-import { line, shellWords, writeFile } from '../../../shell-lines.ts';
+import { line, shellWords } from '../../../shell-lines.ts';
 import {
   CannotSplit,
   type Report,
@@ -15,6 +15,7 @@ import {
   type ThisMachine,
 } from '../../test-runner.ts';
 import { hasFailure } from '../../verdict.ts';
+import { placeInPart } from '../program-files.ts';
 import {
   type CargoArguments,
   cargoArgumentsOf,
@@ -84,8 +85,7 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
   const partLine = (ids: readonly string[]): string =>
     line(
       `command -v bash >/dev/null || { echo 'it has no bash' >"$mw/out/unfit"; exit 1; };`,
-      writeFile('part', unitListOf(units, new Set(ids))),
-      isQuiet ? writeFile('quiet', '') : '',
+      placeInPart({ part: unitListOf(units, new Set(ids)), ...(isQuiet && { quiet: '' }) }),
       lineWithStandIn(call, typed, []),
     );
 
@@ -122,7 +122,7 @@ function lineWithStandIn(
   moreOptions: readonly string[],
 ): string {
   return line(
-    writeFile('stand-in', fillScript(STAND_IN, { marker: END_MARKER })),
+    placeInPart({ 'stand-in': fillScript(STAND_IN, { marker: END_MARKER }) }),
     'chmod +x "$mw/stand-in" &&',
     shellWords([...program, ...typed.toolchain, 'test', '--quiet', ...moreOptions]),
     `--config "target.'${EVERY_TARGET}'.runner=['$mw/stand-in', 'program']"`,

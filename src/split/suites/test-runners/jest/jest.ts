@@ -1,17 +1,10 @@
 // Splits a call of jest by test files. Parts record their results and print nothing. Here, jest
 // then gets the call once more and is fed those results, so that its reporters, coverage and exit
 // code are those of a whole run.
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { z } from 'zod';
-import {
-  asOperand,
-  line,
-  linesOf,
-  literalPattern,
-  shellWords,
-  writeFile,
-} from '../../../shell-lines.ts';
+import { asOperand, line, linesOf, literalPattern, shellWords } from '../../../shell-lines.ts';
 import {
   CannotSplit,
   type EndedPart,
@@ -24,6 +17,7 @@ import {
   type WholeRun,
 } from '../../test-runner.ts';
 import { installedScriptOf, typedScriptOf } from '../installed-script.ts';
+import { type PlacedFiles, placeHere, placeInPart, type ProgramFiles } from '../program-files.ts';
 import RECORDING from './recording.program.cjs' with { type: 'text' };
 import { readJestReport } from './report.ts';
 import START from './start.program.cjs' with { type: 'text' };
@@ -57,11 +51,9 @@ interface Orders {
 }
 
 /** A task of start.program.cjs on this machine. */
-interface Task {
+interface Task extends PlacedFiles {
   /** The words that take the place of the call's program. */
   readonly program: readonly string[];
-  /** Reads a file that the task has left; null if there is none. */
-  readonly result: (name: string) => string | null;
 }
 
 export const jest: TestRunner = {
@@ -170,7 +162,7 @@ function whyWhole({
 function partLine(call: TestRunnerCall, orders: Orders): string {
   const { node, script } = installedScriptOf(call);
   return line(
-    ...Object.entries(filesOf(orders)).map(([name, text]) => writeFile(name, text)),
+    placeInPart(filesOf(orders)),
     shellWords(node),
     '"$mw/start.program.cjs" "$mw/orders.json"',
     shellWords([script, ...call.args]),
@@ -196,24 +188,15 @@ async function replay(
   return exitCode;
 }
 
-const filesOf = (orders: Orders): Record<string, string> => ({
+const filesOf = (orders: Orders): ProgramFiles => ({
   'start.program.cjs': START,
   'recording.program.cjs': RECORDING,
   'orders.json': JSON.stringify(orders),
 });
 
 function prepareTask(call: TestRunnerCall, here: ThisMachine, orders: Orders): Task {
-  const folder = join(here.scratch, orders.task);
-  mkdirSync(join(folder, 'out'), { recursive: true });
-  for (const [name, text] of Object.entries(filesOf(orders)))
-    writeFileSync(join(folder, name), text);
-
+  const placed = placeHere(here, filesOf(orders));
   const { node, script } = installedScriptOf(call);
-  return {
-    program: [...node, join(folder, 'start.program.cjs'), join(folder, 'orders.json'), script],
-    result(name) {
-      const file = join(folder, 'out', name);
-      return existsSync(file) ? readFileSync(file, 'utf8') : null;
-    },
-  };
+  const start = [placed.pathOf('start.program.cjs'), placed.pathOf('orders.json')];
+  return { ...placed, program: [...node, ...start, script] };
 }

@@ -1,9 +1,8 @@
 // mocha. Every process gets the call's own arguments, and mocha.program.cjs asks the running mocha
 // for its settings and tests. Each part prints its own report, since mocha can't replay results,
 // and the counts of all parts follow.
-import { relative } from 'node:path';
 import { z } from 'zod';
-import { holdsPath, MS_PER_SECOND } from '../../../../util/index.ts';
+import { MS_PER_SECOND } from '../../../../util/index.ts';
 import { line, literalPattern, shellWords } from '../../../shell-lines.ts';
 import { findInPath } from '../../../variables.ts';
 import {
@@ -19,6 +18,7 @@ import {
   type WholeRun,
 } from '../../test-runner.ts';
 import { countsOf } from '../../verdict.ts';
+import { installedScriptOf, typedScriptOf } from '../installed-script.ts';
 import {
   askPreload,
   namesAbsolutePath,
@@ -82,28 +82,19 @@ export const mocha: TestRunner = {
   runWhole,
 };
 
-/** Whether mocha's script lies in `node_modules` of the call's folder, or of one above. */
-function isInstalledInProject({ program, cwd }: TestRunnerCall): boolean {
-  const script = program.at(-1) ?? '';
-  const at = script.indexOf('/node_modules/');
-  return at >= 0 && holdsPath(script.slice(0, at) || '/', cwd);
+/** A mocha from outside of the project is called by its name, since its path may differ elsewhere. */
+function isCalledByName(call: TestRunnerCall): boolean {
+  const { node, script } = installedScriptOf(call);
+  return node.length === 1 && findInPath('mocha', call.env) === script;
 }
 
-/**
- * The call's program, as another node can start it, which may have the project and its tools at
- * other paths.
- */
 function portableProgramOf(call: TestRunnerCall): readonly string[] {
-  const { program, cwd, env } = call;
-  const script = program.at(-1) ?? '';
-  if (isInstalledInProject(call)) return [...program.slice(0, -1), relative(cwd, script)];
-  return !hasNodeOptions(call) && findInPath('mocha', env) === script ? ['mocha'] : program;
+  const { node, script } = installedScriptOf(call);
+  return isCalledByName(call) ? ['mocha'] : [...node, script];
 }
-
-const hasNodeOptions = ({ program }: TestRunnerCall): boolean => program.length > 2;
 
 const typedProgramOf = (call: TestRunnerCall): readonly string[] =>
-  isInstalledInProject(call) && !hasNodeOptions(call) ? ['npx', 'mocha'] : portableProgramOf(call);
+  isCalledByName(call) ? ['mocha'] : typedScriptOf(call, 'mocha');
 
 /**
  * The operands stay, since a test may need the hooks and globals of other files. A hook runs with

@@ -1,9 +1,8 @@
 // What the steps of a split call of Playwright Test share: its arguments, its settings and
 // meshwork's reporter.
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { z } from 'zod';
 import type { ThisMachine } from '../../test-runner.ts';
+import { placeHere, type PlacedFiles, type ProgramFiles } from '../program-files.ts';
 import REPORTER from './reporter.program.cjs' with { type: 'text' };
 
 export const settingsSchema = z.object({
@@ -28,29 +27,14 @@ type Task = 'list' | 'run here' | 'run elsewhere' | 'merge' | 'observe';
 
 export const REPORTER_FILE = 'reporter.program.cjs';
 
-/** The files of the reporter, by their names. */
-export const reporterFiles = (task: Task): [string, string][] => [
-  [REPORTER_FILE, REPORTER],
-  ['task.json', JSON.stringify({ task })],
-];
+export const reporterFiles = (task: Task): ProgramFiles => ({
+  [REPORTER_FILE]: REPORTER,
+  'task.json': JSON.stringify({ task }),
+});
 
-export interface PlacedReporter {
-  readonly path: string;
-  /** Reads a file that the reporter has left; null if there is none. */
-  readonly result: (name: string) => string | null;
-}
-
-export function placeReporter({ scratch }: ThisMachine, task: Task): PlacedReporter {
-  const folder = join(scratch, task);
-  mkdirSync(join(folder, 'out'), { recursive: true });
-  for (const [name, text] of reporterFiles(task)) writeFileSync(join(folder, name), text);
-  return {
-    path: join(folder, REPORTER_FILE),
-    result(name) {
-      const file = join(folder, 'out', name);
-      return existsSync(file) ? readFileSync(file, 'utf8') : null;
-    },
-  };
+export function placeReporter(here: ThisMachine, task: Task): PlacedFiles & { path: string } {
+  const placed = placeHere(here, reporterFiles(task));
+  return { ...placed, path: placed.pathOf(REPORTER_FILE) };
 }
 
 /**

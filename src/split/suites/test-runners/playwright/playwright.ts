@@ -4,7 +4,7 @@
 // writes snapshots.
 import { relative, resolve as resolvePath } from 'node:path';
 import { quoteWord } from '../../../../util/index.ts';
-import { line, literalPattern, shellWords, writeFile } from '../../../shell-lines.ts';
+import { line, literalPattern, shellWords } from '../../../shell-lines.ts';
 import {
   CannotSplit,
   type Merge,
@@ -16,6 +16,7 @@ import {
   type WholeRun,
 } from '../../test-runner.ts';
 import { installedScriptOf, typedScriptOf } from '../installed-script.ts';
+import { placeInPart } from '../program-files.ts';
 import {
   divideArguments,
   placeReporter,
@@ -194,7 +195,7 @@ function lineElsewhere(
   return line(
     `if [ -d ${quoteWord(here.scratch)} ]; then`,
     `echo 'it is on this machine, where only one part can run the webServer' >"$mw/out/unfit"; exit 1; fi;`,
-    writeFile('free-ports.cjs', FREE_PORTS),
+    placeInPart({ 'free-ports.cjs': FREE_PORTS }),
     `${quoteWord(call.program[0] ?? '')} "$mw/free-ports.cjs" "$mw/out/unfit" ${shellWords(urls)} || exit 1;`,
     run,
   );
@@ -212,8 +213,7 @@ function runLine(
   const testList = ids.map((id) => relative(rootDir, resolvePath(call.cwd, id))).join('\n');
 
   return line(
-    ...reporterFiles(task).map(([name, text]) => writeFile(name, text)),
-    writeFile('tests', testList),
+    placeInPart({ ...reporterFiles(task), tests: testList }),
     'PLAYWRIGHT_BLOB_OUTPUT_FILE="$mw/out/blob.zip"',
     shellWords([...node, script, ...own]),
     `--test-list="$mw/tests" --output="$mw/output" --reporter="blob,$mw/${REPORTER_FILE}"`,

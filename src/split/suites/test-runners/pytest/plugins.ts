@@ -1,10 +1,10 @@
 // Starts pytest with meshwork's plugins, on this machine or in a part. The plugins lie in a folder
 // of their own, find their orders beside them, and leave their notes in `../out/report`.
-import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
-import { delimiter, isAbsolute, join, relative } from 'node:path';
-import { line, REPORT, shellWords, writeFile } from '../../../shell-lines.ts';
+import { delimiter, isAbsolute, relative } from 'node:path';
+import { line, REPORT, shellWords } from '../../../shell-lines.ts';
 import type { Variables } from '../../../variables.ts';
 import type { TestRunnerCall, ThisMachine } from '../../test-runner.ts';
+import { type PlacedFiles, placeHere, placeInPart, type ProgramFiles } from '../program-files.ts';
 import GUARD from './meshwork_guard.py' with { type: 'text' };
 import LIST from './meshwork_list.py' with { type: 'text' };
 import LOADER from './meshwork_loader.py' with { type: 'text' };
@@ -36,11 +36,9 @@ type Plugin = keyof typeof PLUGINS;
 type Orders = Readonly<Record<string, unknown>>;
 
 /** A start of pytest on this machine that has yet to happen. */
-export interface PreparedRun {
+export interface PreparedRun extends PlacedFiles {
   readonly argv: readonly string[];
   readonly env: Variables;
-  /** A private folder of this run. */
-  readonly folder: string;
   /** What the plugins have noted so far. */
   readonly notes: () => Note[];
 }
@@ -62,19 +60,15 @@ const commandOf = (call: TestRunnerCall): string[] => [
   ...call.args,
 ];
 
-function filesFor(
-  plugins: readonly Plugin[],
-  orders: Orders,
-): (readonly [name: string, text: string])[] {
+function filesFor(plugins: readonly Plugin[], orders: Orders): ProgramFiles {
   const modules = [
     ...Object.entries(LIBRARIES),
     ...plugins.map((name) => [name, PLUGINS[name]] as const),
   ];
-  const allOrders = { ...orders, modules: plugins };
-  return [
-    ...modules.map(([name, text]) => [`${name}.py`, text] as const),
-    ['orders.json', JSON.stringify(allOrders)],
-  ];
+  return {
+    ...Object.fromEntries(modules.map(([name, text]) => [`${FOLDER}/${name}.py`, text])),
+    [`${FOLDER}/orders.json`]: JSON.stringify({ ...orders, modules: plugins }),
+  };
 }
 
 export function prepareRun(
@@ -83,19 +77,13 @@ export function prepareRun(
   plugin: Plugin,
   orders: Orders = {},
 ): PreparedRun {
-  const folder = mkdtempSync(join(here.scratch, 'pytest-'));
-  const report = join(folder, 'out', 'report');
-  for (const name of [FOLDER, 'out']) mkdirSync(join(folder, name));
-  for (const [name, text] of filesFor([plugin], orders))
-    writeFileSync(join(folder, FOLDER, name), text);
-  writeFileSync(report, '');
-
-  const pythonPath = [call.env['PYTHONPATH'] ?? [], join(folder, FOLDER)].flat();
+  const placed = placeHere(here, filesFor([plugin], orders));
+  const pythonPath = [call.env['PYTHONPATH'] ?? [], placed.pathOf(FOLDER)].flat();
   return {
+    ...placed,
     argv: commandOf(call),
     env: { PYTHONPATH: pythonPath.join(delimiter) },
-    folder,
-    notes: () => notesIn(readFileSync(report, 'utf8')),
+    notes: () => notesIn(placed.result('report') ?? ''),
   };
 }
 
@@ -107,9 +95,7 @@ export function partLineOf(call: TestRunnerCall, orders: Orders, hasCoverage: bo
   const plugins: readonly Plugin[] = ['meshwork_observe', 'meshwork_part', 'meshwork_sharing'];
   const start = line(
     `mkdir "$mw/${FOLDER}" &&`,
-    ...filesFor(plugins, { ...orders, is_replayed: true }).map(([name, text]) =>
-      writeFile(`${FOLDER}/${name}`, text),
-    ),
+    placeInPart(filesFor(plugins, { ...orders, is_replayed: true })),
     `PYTHONPATH="\${PYTHONPATH:+$PYTHONPATH:}$mw/${FOLDER}"`,
     hasCoverage ? `COVERAGE_FILE="$mw/out/${COVERAGE_DATA}"` : '',
     shellWords(commandOf(call)),

@@ -1,7 +1,6 @@
 // The adapter for pytest. Plugins of meshwork's own, in this folder, list a call's files, limit a
 // part to some of them, and replay the results here. So pytest resolves all its settings itself,
 // and the call's arguments are never taken apart.
-import { join } from 'node:path';
 import {
   CannotSplit,
   reportOfCases,
@@ -69,7 +68,7 @@ async function runWhole(call: TestRunnerCall, here: ThisMachine): Promise<WholeR
 async function listingOf(call: TestRunnerCall, here: ThisMachine): Promise<NoteOf<'listed'>> {
   const run = prepareRun(call, here, 'meshwork_list');
   const { exitCode } = await here.ask(run.argv, {
-    env: { ...run.env, COVERAGE_FILE: join(run.folder, COVERAGE_DATA) },
+    env: { ...run.env, COVERAGE_FILE: run.pathOf(COVERAGE_DATA) },
   });
 
   const notes = run.notes();

@@ -1,0 +1,38 @@
+// Each adapter gives its test runner a small program, whose orders lie beside it. This puts such
+// files into a folder, on this machine or in a part. The program answers in `out` of that folder.
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { ifThere } from '../../../platform/files/if-there.ts';
+import { quoteWord } from '../../../util/index.ts';
+import { line } from '../../shell-lines.ts';
+import type { ThisMachine } from '../test-runner.ts';
+
+/** The texts of files, by their paths within the folder. */
+export type ProgramFiles = Readonly<Record<string, string>>;
+
+export interface PlacedFiles {
+  readonly pathOf: (name: string) => string;
+  /** Reads a file that the program has left in `out`; null if there is none. */
+  readonly result: (name: string) => string | null;
+}
+
+export function placeHere({ scratch }: ThisMachine, files: ProgramFiles): PlacedFiles {
+  // Tools for coverage and compilers pass over what lies in a folder of this name.
+  const folder = join(mkdtempSync(join(scratch, 'program-')), 'node_modules');
+  const pathOf = (name: string): string => join(folder, name);
+
+  mkdirSync(pathOf('out'), { recursive: true });
+  for (const [name, text] of Object.entries(files)) {
+    mkdirSync(dirname(pathOf(name)), { recursive: true });
+    writeFileSync(pathOf(name), text);
+  }
+  return { pathOf, result: (name) => ifThere(() => readFileSync(pathOf(`out/${name}`), 'utf8')) };
+}
+
+/** Shell text that writes the files to "$mw". It ends with `&&`, so more of the line must follow. */
+export const placeInPart = (files: ProgramFiles): string =>
+  line(
+    ...Object.entries(files).map(
+      ([name, text]) => `printf %s ${quoteWord(text)} >"$mw/${name}" &&`,
+    ),
+  );
