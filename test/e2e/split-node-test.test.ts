@@ -9,7 +9,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/split/suites/junit.ts';
 import { bareHome } from '../fixtures/bare-machine.ts';
 import { installInto } from '../fixtures/installed-tool.ts';
-import { lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { BOTH, type Files, LONG, SplitMesh, type SplitRan } from '../fixtures/split-mesh.ts';
@@ -41,6 +40,7 @@ const COVERING = {
   'lib.js': 'exports.a = () => {\n  return 1;\n};\nexports.b = () => {\n  return 2;\n};\n',
   ...filesOf(['a', 'b'], (name) => `test('${name}', () => { require('../lib.js').${name}(); });`),
 };
+const WHOLE_FOR_COVERAGE = /^the suite runs whole: --experimental-test-coverage/;
 /** Node.js can't run an enum by itself. */
 const WITH_ENUM =
   "import { test } from 'node:test';\nenum Kind { One }\ntest('t', () => void Kind.One);";
@@ -162,18 +162,11 @@ function testEachVersion(mesh: SplitMesh): void {
     expect(failedNames(split)).toEqual(['a reporter']);
   });
 
-  it.skipIf(lacks('views'))(
-    'a split run of `node --test` reports the coverage of all parts together',
-    async () => {
-      const { split, plainOutput } = await mesh
-        .project(COVERING)
-        .compare('node --test --experimental-test-coverage');
-      expect(splitOver(split)).toEqual(BOTH);
-      const tableOf = (output: string) => output.slice(output.indexOf('start of coverage report'));
-      expect(tableOf(split.stdout)).toBe(tableOf(plainOutput));
-      expect(split.stdout).toMatch(/lib\.js +\| 100\.00 \| +100\.00 \| +100\.00/);
-    },
-  );
+  it('a suite of `node --test` runs whole if it measures its own coverage', async () => {
+    const split = await mesh.project(COVERING).split('node --test --experimental-test-coverage');
+    expect(split.notices).toEqual([expect.stringMatching(WHOLE_FOR_COVERAGE)]);
+    expect(split.stdout).toMatch(/lib\.js +\| 100\.00 \| +100\.00 \| +100\.00/);
+  });
 
   it('a split run of `node --test` breaks no process of Node.js that is no test runner', async () => {
     const project = mesh.project({
@@ -252,24 +245,15 @@ describe.runIf(newest !== null)('a suite of the newest `node --test`', LONG, () 
   const mesh = new SplitMesh({ path: [newest ?? ''], tools: { node: versionIn(newest) } });
   testEachVersion(mesh);
 
-  /** Compares a run whose config file demands that all functions are covered. */
-  const compareWithThreshold = (files: Files) => {
+  it('a suite of the newest `node --test` runs whole and fails if it misses the threshold of a config file', async () => {
     const test = { 'experimental-test-coverage': true, 'test-coverage-functions': 100 };
-    const project = mesh.project({ ...files, 'settings.json': JSON.stringify({ test }) });
-    return project.compare('node --experimental-config-file=settings.json --test');
-  };
-
-  it('a suite of the newest `node --test` passes if only all parts together reach the threshold of a config file', async () => {
-    const { split } = await compareWithThreshold(COVERING);
-    expect(split.code).toBe(0);
-    expect(splitOver(split)).toEqual(BOTH);
-  });
-
-  it('a suite of the newest `node --test` fails if all parts together miss the threshold of a config file', async () => {
-    const lib = `${COVERING['lib.js']}exports.c = () => 3;`;
-    const { split } = await compareWithThreshold({ ...COVERING, 'lib.js': lib });
-    expect(splitOver(split)).toEqual(BOTH);
-    expect(failedNames(split)).toEqual(['coverage or a reporter']);
+    const project = mesh.project({
+      ...COVERING,
+      'lib.js': `${COVERING['lib.js']}exports.c = () => 3;`,
+      'settings.json': JSON.stringify({ test }),
+    });
+    const split = await project.split('node --experimental-config-file=settings.json --test');
+    expect(split).toMatchObject({ code: 1, notices: [expect.stringMatching(WHOLE_FOR_COVERAGE)] });
   });
 
   it('a suite of the newest `node --test` brings the snapshots of all parts home', async () => {

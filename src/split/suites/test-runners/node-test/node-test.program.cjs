@@ -2,13 +2,13 @@
 // reports what those send. This program stands between the two. Its orders have one of these modes:
 //   list    starts no process, and reports the files and the resolved settings
 //   record  runs the given files, and reports their tests and all that their processes sent
-//   replay  starts no process, and gives the runner the recordings, so that reporters and thresholds see the whole suite
+//   replay  starts no process, and gives the runner the recordings, so that reporters see the whole suite
 //   observe changes nothing, and reports the tests
 // Node.js has no public way to its resolved settings, so the process is started with
 // --expose-internals.
 'use strict';
 const { ChildProcess } = require('node:child_process');
-const { mkdtempSync, readdirSync, readFileSync, writeFileSync } = require('node:fs');
+const { readFileSync, writeFileSync } = require('node:fs');
 const { join, relative, resolve } = require('node:path');
 const { Readable } = require('node:stream');
 const { finished } = require('node:stream/promises');
@@ -22,7 +22,7 @@ const FIRST_VERSION_WITH_GLOBS = 21;
 const STDERR_CHARS_MAX = 4000;
 /** Node.js 20 reports the tests that a filter leaves out as skipped, for these reasons. */
 const FILTERED = new Set(['test name does not match pattern', "'only' option not set"]);
-const NOTHING_SENT = { stdout: '', stderr: '', code: 0, signal: null, coverage: {} };
+const NOTHING_SENT = { stdout: '', stderr: '', code: 0, signal: null };
 
 const cwd = process.cwd();
 const unitOf = (file) => relative(cwd, resolve(cwd, file));
@@ -35,8 +35,7 @@ function reportAtExit(makeReport) {
 
 /**
  * Has `handle(child, unit, start)` decide about each process that the runner starts for a test
- * file. `start(variables)` starts it as it would be without this program, with further variables as
- * `NAME=value`.
+ * file. `start()` starts it as it would be without this program.
  */
 function onTestProcess(handle) {
   const { spawn } = ChildProcess.prototype;
@@ -46,20 +45,13 @@ function onTestProcess(handle) {
   ChildProcess.prototype.spawn = function (options) {
     if (!options.envPairs.includes('NODE_TEST_CONTEXT=child-v8')) return spawn.call(this, options);
     const args = options.args.filter((word) => !isOwn(word));
-    const start = (variables = []) => {
-      const isReplaced = (pair) =>
-        variables.some((one) => one.split('=')[0] === pair.split('=')[0]);
-      const envPairs = [...options.envPairs.filter((pair) => !isReplaced(pair)), ...variables];
-      return spawn.call(this, { ...options, args, envPairs });
-    };
+    const start = () => spawn.call(this, { ...options, args });
     return handle(this, unitOf(args.at(-1)), start);
   };
 }
 
 /** Makes a process that was never started send what a recording holds. */
-function pretend(child, { stdout, stderr, code, signal, coverage }) {
-  for (const [name, text] of Object.entries(coverage))
-    writeFileSync(join(process.env.NODE_V8_COVERAGE, name), text);
+function pretend(child, { stdout, stderr, code, signal }) {
   child.stdout = Readable.from(stdout === '' ? [] : [Buffer.from(stdout, 'base64')]);
   child.stderr = Readable.from(stderr === '' ? [] : [Buffer.from(stderr, 'base64')]);
   void Promise.all([finished(child.stdout), finished(child.stderr)]).then(() =>
@@ -67,11 +59,10 @@ function pretend(child, { stdout, stderr, code, signal, coverage }) {
   );
 }
 
-/** The user's reporters and thresholds are for the whole suite, so only the replay has them. */
+/** The user's reporters are for the whole suite, so only the replay has them. */
 function withholdReports(settings) {
   settings.reporters.splice(0, Infinity, 'dot');
   settings.destinations.splice(0, Infinity, join(__dirname, 'dots'));
-  settings.coverage = false;
 }
 
 function messageOf(error) {
@@ -171,9 +162,8 @@ function observeTests() {
 }
 
 /** @returns a function that gives what the process has sent until then */
-function startRecorded(child, start, isCovered) {
-  const folder = mkdtempSync(join(__dirname, 'coverage-'));
-  start(isCovered ? [`NODE_V8_COVERAGE=${folder}`] : []);
+function startRecorded(child, start) {
+  start();
   const stdout = [];
   const stderr = [];
   child.stdout.on('data', (chunk) => stdout.push(chunk));
@@ -183,18 +173,6 @@ function startRecorded(child, start, isCovered) {
     stderr: Buffer.concat(stderr).toString('base64'),
     code: child.exitCode,
     signal: child.signalCode,
-    coverage: Object.fromEntries(
-      readdirSync(folder).map((name) => [name, coverageOfFiles(join(folder, name))]),
-    ),
-  });
-}
-
-/** Most of what V8 writes is about the modules of Node.js itself, which no report shows. */
-function coverageOfFiles(file) {
-  const coverage = JSON.parse(readFileSync(file, 'utf8'));
-  return JSON.stringify({
-    ...coverage,
-    result: coverage.result.filter(({ url }) => !url.startsWith('node:')),
   });
 }
 
@@ -208,6 +186,7 @@ function list(settings) {
   const { getOptionValue } = require('internal/options');
   const optionsForWholeSuite = [
     '--watch',
+    '--experimental-test-coverage',
     '--test-shard',
     '--test-rerun-failures',
     '--test-randomize',
@@ -218,7 +197,6 @@ function list(settings) {
   const resolved = {
     unsplittable,
     workers: getOptionValue('--test-concurrency') || null,
-    isCovered: settings.coverage,
     hasGlobalSetup: Boolean(settings.globalSetupPath),
     settings: JSON.stringify([process.version, process.execArgv.slice(OWN_OPTIONS), settings]),
   };
@@ -233,13 +211,10 @@ function list(settings) {
 }
 
 function record(settings, { files }) {
-  const isCovered = settings.coverage;
   withholdReports(settings);
   process.argv.splice(1, Infinity, ...files.map(operandOf));
   const recordings = new Map();
-  onTestProcess((child, unit, start) =>
-    recordings.set(unit, startRecorded(child, start, isCovered)),
-  );
+  onTestProcess((child, unit, start) => recordings.set(unit, startRecorded(child, start)));
   reportAtExit(observeTests());
   process.on('exit', () => {
     const sent = [...recordings].map(([unit, sentSoFar]) => [unit, sentSoFar()]);

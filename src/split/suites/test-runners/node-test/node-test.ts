@@ -1,7 +1,7 @@
 // `node --test`. Parts record what the processes of their files send to the test runner. The call
-// itself then runs here on those recordings, so its output, report files, coverage and exit code
-// are the test runner's own. See node-test.program.cjs. The catcher passes the options of Node.js
-// as the call's program, and only the operands as its arguments.
+// itself then runs here on those recordings, so its output, report files and exit code are the
+// test runner's own. See node-test.program.cjs. The catcher passes the options of Node.js as the
+// call's program, and only the operands as its arguments.
 import { z } from 'zod';
 import { asOperand, line, literalPattern, shellWords } from '../../../shell-lines.ts';
 import {
@@ -42,7 +42,6 @@ const listingSchema = z.object({
   /** An option that holds only for the suite as a whole. */
   unsplittable: z.string().nullable(),
   workers: z.number().nullable(),
-  isCovered: z.boolean(),
   hasGlobalSetup: z.boolean(),
   settings: z.string(),
 });
@@ -101,7 +100,7 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
     units: listing.files.map((id) => ({ id })),
     workers: listing.workers ?? Infinity,
     settings: listing.settings,
-    needsOwnPath: listing.isCovered || namesAbsolutePath(options),
+    needsOwnPath: namesAbsolutePath(options),
     partLine: (files, _, workers) =>
       line(
         preloadInPart(PROGRAM, { mode: 'record', files }),
@@ -109,10 +108,7 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
         workers === undefined ? '' : `--test-concurrency=${workers}`,
       ),
     read: ({ report }) => ({ ...readReport(report()), teardown }),
-    merge: {
-      name: listing.isCovered ? 'coverage or a reporter' : 'a reporter',
-      run: (parts) => replay(call, here, parts, beganMs),
-    },
+    merge: { name: 'a reporter', run: (parts) => replay(call, here, parts, beganMs) },
   };
 }
 
