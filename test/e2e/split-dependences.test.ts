@@ -360,17 +360,6 @@ const writingTestsWith = (test: string): Files =>
   );
 const LISTS_OUT = "() => console.log(require('node:fs').readdirSync('out'))";
 
-it.skipIf(MOCHA === null)(
-  '`mocha --parallel` runs whole if mochaGlobalTeardown may check the files of all tests',
-  LONG,
-  async () => {
-    const hook = `exports.mochaGlobalTeardown = ${LISTS_OUT};`;
-    const project = mesh.project({ ...writingTestsWith('it'), 'hook.js': hook });
-    const { split } = await project.compare('mocha --parallel --require hook.js *.test.js');
-    expect(splitOver(split)).toEqual(wholeSince('mochaGlobalTeardown may check the files'));
-  },
-);
-
 it.skipIf(lacksPlaywright)(
   'Playwright runs whole if globalTeardown may check the files of all tests',
   LONG,

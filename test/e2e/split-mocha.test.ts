@@ -111,23 +111,18 @@ function testEachVersion(mesh: SplitMesh): void {
     expect(splitOver(split)).toEqual(BOTH);
   });
 
-  const parallelRun = sharedRun(() => {
+  it('a suite of mocha runs whole under --parallel', async () => {
+    const split = await mesh.project(PASSING).split('mocha --parallel --jobs 2');
+    expect(split).toMatchObject({ code: 0, tests: { passed: 3 } });
+    expect(split.notices).toEqual([expect.stringMatching(/^the suite runs whole: .*--parallel/)]);
+  });
+
+  it('a split run of mocha leaves one report of xunit', async () => {
     const project = mesh.project({
       ...PASSING,
       'test/d.js': testFile("it('d', () => assert.fail());"),
     });
-    const command = 'mocha --parallel --jobs 2 -R xunit -O output=out/all.xml';
-    return project.compare(command, { differing: /all\.xml/ });
-  });
-
-  it('a suite of mocha is split under --parallel', async () => {
-    const { split } = await parallelRun();
-    expect(split.tests).toMatchObject({ passed: 3, failed: 1 });
-    expect(splitOver(split)).toEqual(BOTH);
-  });
-
-  it('a split run of mocha leaves one report of xunit', async () => {
-    const { project } = await parallelRun();
+    expect(splitOver(await project.split('mocha -R xunit -O output=out/all.xml'))).toEqual(BOTH);
     expect(readJunit(project.text('out/all.xml'))).toHaveLength(4);
   });
 }

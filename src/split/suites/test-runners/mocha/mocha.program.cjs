@@ -4,8 +4,7 @@
 //   part     runs the tests of the given files, and reports them
 //   observe  changes nothing, and reports the tests
 // A part loads all files, as the plain run does. So `.only`, and the hooks and globals that one
-// file sets up for the others, hold in every part. Under `--parallel` files share nothing, and only
-// those of the part are loaded.
+// file sets up for the others, hold in every part.
 'use strict';
 const { openSync, readFileSync, writeFileSync } = require('node:fs');
 const { join, relative } = require('node:path');
@@ -65,8 +64,6 @@ function testsOf(runner) {
   return [...byUnit.values()];
 }
 
-const hasGlobalTeardown = ({ options }) => (options.globalTeardown ?? []).length > 0;
-
 function settingsOf(mocha) {
   const { options } = mocha;
   const isChosen = ([, reporter]) => reporter === mocha['_reporter'];
@@ -79,10 +76,9 @@ function settingsOf(mocha) {
   return {
     reporter: names.find((name) => name === name.toLowerCase()) ?? String(options.reporter),
     output: options.reporterOption?.output ?? null,
-    workers: options.parallel ? (options.jobs ?? null) : 1,
+    isParallel: Boolean(options.parallel),
     isWatching: Boolean(options.watch),
     bails: Boolean(options.bail),
-    hasGlobalTeardown: hasGlobalTeardown(mocha),
     exitCodeIsOne: process.argv.includes('--posix-exit-codes'),
     settings: JSON.stringify(
       [mocha.version, process.version, { ...options, require: required }],
@@ -115,7 +111,7 @@ function exitHandlerName() {
 /** @returns {string | null} the name of what runs after all tests, in their process */
 function hookAfterAll(mocha, { suite }) {
   if (suite['_afterAll'].length > 0) return 'a root `after` hook';
-  if (hasGlobalTeardown(mocha)) return 'mochaGlobalTeardown';
+  if ((mocha.options.globalTeardown ?? []).length > 0) return 'mochaGlobalTeardown';
   return exitHandlerName();
 }
 
@@ -127,8 +123,7 @@ function list(mocha) {
     process.removeAllListeners('exit');
     process.exit(0);
   };
-  if (mocha.options.parallel || settings.isWatching)
-    answer(mocha.files.map((file) => ({ id: unitOf({ file }) })));
+  if (settings.isParallel || settings.isWatching) answer([]);
   mocha.reporter(SilentReporter).enableGlobalSetup(false);
   extendRunner(mocha, { begin: (runner) => answer(testsOf(runner), hookAfterAll(mocha, runner)) });
 }
@@ -146,26 +141,19 @@ function caseOf(runnable, status, error) {
   };
 }
 
-/**
- * Reports a runner's tests when the process ends.
- * @param units these count as run even without a test
- */
-function reportTests(runner, units) {
+/** Reports a runner's tests when the process ends. */
+function reportTests(runner) {
   const report = openReport();
   const cases = [];
-  const ran = new Map(units.map((unit) => [unit, 0]));
+  const ran = new Map();
   let hasEnded = false;
   let failureOfAll = null;
   let exitHandler = null;
   let lastMs = now();
   const note = (test) => {
     cases.push(test);
-    // Hooks take time, too. Workers send their results in batches, so only the tests' own durations
-    // are known of them.
-    ran.set(
-      test.unit,
-      (ran.get(test.unit) ?? 0) + (runner.isParallelMode() ? test.ms : now() - lastMs),
-    );
+    // Hooks take time, too, which a test's own duration leaves out.
+    ran.set(test.unit, (ran.get(test.unit) ?? 0) + now() - lastMs);
     lastMs = now();
   };
   runner.on('pass', (test) => note(caseOf(test, 'passed')));
@@ -207,25 +195,20 @@ function withoutCounts(Reporter) {
 
 function part(mocha) {
   const units = new Set(orders.files);
-  const { parallel, bail } = mocha.options;
-  if (parallel) mocha.files = mocha.files.filter((file) => units.has(unitOf({ file })));
-  if (orders.workers !== undefined) mocha.options.jobs = orders.workers;
   if (orders.isSilent) mocha.reporter(SilentReporter);
   else mocha['_reporter'] = withoutCounts(mocha['_reporter']);
-  const unitsThatCountAsRun = parallel && !bail ? mocha.files.map((file) => unitOf({ file })) : [];
   extendRunner(mocha, {
     prepare: (runner) => {
-      reportTests(runner, unitsThatCountAsRun);
+      reportTests(runner);
       // The listing runs no hook or test, so it misses the exit handlers that these set.
-      if (!runner.isParallelMode()) process.on('newListener', noteExitHandler);
+      process.on('newListener', noteExitHandler);
     },
     begin: (runner) => keepTests(runner.suite, units),
   });
 }
 
 function observe(mocha) {
-  const files = mocha.options.parallel ? mocha.files.map((file) => unitOf({ file })) : [];
-  extendRunner(mocha, { prepare: (runner) => reportTests(runner, files) });
+  extendRunner(mocha, { prepare: reportTests });
 }
 
 // A mocha that this program does not know runs unchanged. It must not run for a listing, though.

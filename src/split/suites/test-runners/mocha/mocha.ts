@@ -44,20 +44,13 @@ const NAME_FILTERS = /^(?:-[gf]|--f?grep)$/;
 const FOR_PEOPLE = new Set(['spec', 'dot', 'list', 'min', 'progress', 'landing', 'nyan']);
 
 const listingSchema = z.object({
-  units: z.array(
-    z.union([
-      z.object({ id: z.string(), tests: z.number(), skips: z.array(z.string()) }),
-      z.object({ id: z.string() }),
-    ]),
-  ),
+  units: z.array(z.object({ id: z.string(), tests: z.number(), skips: z.array(z.string()) })),
   reporter: z.string(),
   /** The reporter's option `output`. */
   output: z.string().nullable(),
-  workers: z.number().nullable(),
+  isParallel: z.boolean(),
   isWatching: z.boolean(),
   bails: z.boolean(),
-  hasGlobalTeardown: z.boolean(),
-  /** Null under `--parallel`, where each file has its own root hooks and process. */
   hookAfterAll: z.string().nullable(),
   exitCodeIsOne: z.boolean(),
   settings: z.string(),
@@ -139,13 +132,12 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
   return {
     noun: 'file',
     units: listing.units,
-    workers: listing.workers ?? Infinity,
+    workers: 1,
     settings: listing.settings,
     needsOwnPath: namesAbsolutePath([...call.program.slice(1, -1), ...call.args]),
     hookAfterAll: listing.hookAfterAll ?? undefined,
     junit,
-    partLine: (files, _, workers) =>
-      line(preloadInPart(PROGRAM, { mode: 'part', files, isSilent, workers }), command),
+    partLine: (files) => line(preloadInPart(PROGRAM, { mode: 'part', files, isSilent }), command),
     read: ({ report }) => readPart(report(), listing),
     merge: { name: 'mocha', run: merge },
   };
@@ -156,7 +148,8 @@ const junitFileOf = ({ reporter, output }: Listing): string | undefined =>
 
 /** @throws CannotSplit */
 function checkCanSplit(listing: Listing): void {
-  const { reporter, units, isWatching } = listing;
+  const { reporter, units, isWatching, isParallel } = listing;
+  if (isParallel) throw new CannotSplit('mocha is split only without --parallel');
   if (isWatching) throw new CannotSplit('it is in watch mode');
   if (junitFileOf(listing) === undefined && !FOR_PEOPLE.has(reporter))
     throw new CannotSplit(`mocha can't merge the results of parts for the reporter ${reporter}`);
@@ -168,7 +161,7 @@ function checkCanSplit(listing: Listing): void {
  * @throws if something has gone wrong that would have touched the files of other parts in the plain
  *   run
  */
-function readPart(text: string, { bails, hasGlobalTeardown }: Listing): Report {
+function readPart(text: string, { bails }: Listing): Report {
   const { ran, cases, isCutShort, failureOfAll, hookAfterAll } = reportSchema.parse(
     JSON.parse(text),
   );
@@ -181,7 +174,6 @@ function readPart(text: string, { bails, hasGlobalTeardown }: Listing): Report {
     cases,
     hasStoppedEarly: bails && cases.some(({ status }) => status === 'failed'),
     dependences: hookAfterAll === null ? [] : [{ kind: 'shared memory', hook: hookAfterAll }],
-    teardown: hasGlobalTeardown ? 'mochaGlobalTeardown' : undefined,
   };
 }
 
