@@ -158,6 +158,7 @@ const SAME: readonly Input[] = [
     files: { 'system/b.h': 'int b;\n' },
     setup: 'ln -s b.h system/longer.h',
     args: ['-isystem', '@/system', 'a.c'],
+    compilers: CLANG,
   },
   {
     what: '__has_include of headers that it does not include',
@@ -341,6 +342,15 @@ const KEPT: readonly (Input & { readonly kind: KeptCause['kind'] })[] = [
     source: '#include "b.h"\n#include "c.h"\n',
     files: { 'b.h': 'int b;\n' },
     setup: 'ln b.h c.h',
+    compilers: GCC,
+  },
+  {
+    what: 'a header of the system that is listed by the target of its link',
+    kind: 'failure there',
+    source: '#include <longer.h>\n',
+    files: { 'system/b.h': 'int b;\n' },
+    setup: 'ln -s b.h system/longer.h',
+    args: ['-isystem', '@/system', 'a.c'],
     compilers: GCC,
   },
   {

@@ -1,12 +1,10 @@
 // Gathers all that a slot must have for a compilation to find there what it finds here: the
 // listed files, the folders and links on their paths, and the headers whose mere existence counts.
-import { readdirSync, readFileSync, realpathSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { basename, dirname, isAbsolute } from 'node:path';
 import { err, MIB, ok, RecentMap, type Result } from '../../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
 import {
   type Compilation,
-  named,
   pathFrom,
   valuesOf,
   withRole,
@@ -21,7 +19,6 @@ import { findingsIn, type TextFindings } from './source-text.ts';
 
 const SOURCES_BYTES_MAX = 512 * MIB;
 const TEXTS_REMEMBERED_MAX = 50_000;
-const FOLDERS_REMEMBERED_MAX = 1000;
 
 /** A listed file, or the macros of the command line. */
 interface Text extends TextFindings {
@@ -34,15 +31,9 @@ interface Gathered {
   readonly textWithClock: string | null;
 }
 
-interface Link {
-  readonly path: string;
-  readonly target: string | null;
-}
-
 /** Remembers what it has read, since the files of a build share most of their headers. */
 export class SourceFiles {
   readonly #findings = new RecentMap<string, TextFindings>(TEXTS_REMEMBERED_MAX);
-  readonly #links = new RecentMap<string, Link[]>(FOLDERS_REMEMBERED_MAX);
 
   /** @param listed the source and its headers, as the compiler spells them */
   gather(
@@ -63,8 +54,7 @@ export class SourceFiles {
 
     if (!isClang(compiler)) {
       const neighbours = listed.map((path) => dirname(pathFrom(compilation.cwd, path)));
-      const links = this.#linksTo(files.value, systemFolders(compilation, compiler));
-      for (const path of [...askedPaths(texts, folders, neighbours), ...links]) walk.follow(path);
+      for (const path of askedPaths(texts, folders, neighbours)) walk.follow(path);
     }
 
     const { pathAboveRoot, entries } = walk;
@@ -77,14 +67,6 @@ export class SourceFiles {
     const findings = stamp === null ? read() : this.#findings.getOrCreate(stamp, read);
     return { ...findings, name: basename(path) };
   }
-
-  /** gcc lists a header of the system by the target of its link, as curses.h for ncurses.h. */
-  #linksTo(files: readonly FileEntry[], folders: readonly string[]): string[] {
-    const targets = new Set(files.map(({ path }) => path));
-    return folders
-      .flatMap((folder) => this.#links.getOrCreate(folder, () => linksIn(folder)))
-      .flatMap(({ path, target }) => (target !== null && targets.has(target) ? path : []));
-  }
 }
 
 const searchedFolders = ({ cwd, options }: Compilation, compiler: OwnCompiler): string[] =>
@@ -92,17 +74,6 @@ const searchedFolders = ({ cwd, options }: Compilation, compiler: OwnCompiler): 
     ...valuesOf(withRole(options, 'header folder')),
     ...compiler.headerFolders.map(({ path }) => path),
   ].map((folder) => pathFrom(cwd, folder));
-
-const systemFolders = (compilation: Compilation, compiler: OwnCompiler): string[] =>
-  searchedFolders({ ...compilation, options: named(compilation.options, '-isystem') }, compiler);
-
-function linksIn(folder: string): Link[] {
-  const entries = ifThere(() => readdirSync(folder, { withFileTypes: true }), UNREADABLE) ?? [];
-  return entries
-    .filter((entry) => entry.isSymbolicLink())
-    .map(({ name }) => `${folder}/${name}`)
-    .map((path) => ({ path, target: ifThere(() => realpathSync.native(path), UNREADABLE) }));
-}
 
 function followFiles(
   walk: PathWalk,
