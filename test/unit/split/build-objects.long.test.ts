@@ -210,16 +210,6 @@ const SAME: readonly Input[] = [
   { what: '-pipe', source: 'int a;\n', args: ['-pipe', '-MD', 'a.c'] },
   { what: '-nostdinc++', source: 'int a;\n', args: ['-x', 'c++', '-nostdinc++', 'a.c'] },
   {
-    what: 'an unused macro for the date in a header',
-    source: '#include "b.h"\nint a;\n',
-    files: { 'b.h': '#define BUILT __DATE__\n' },
-  },
-  {
-    what: 'a date that -D has fixed',
-    source: 'char *built = __DATE__;\n',
-    args: ['-Wno-builtin-macro-redefined', '-D__DATE__="never"', 'a.c'],
-  },
-  {
     what: '__has_include behind a byte order mark',
     source: '\uFEFF#if __has_include("b.h")\nint found;\n#endif\nint any;\n',
     files: { 'b.h': '' },
@@ -249,6 +239,13 @@ const SAME: readonly Input[] = [
 
 const KEPT: readonly (Input & { readonly kind: KeptCause['kind'] })[] = [
   { what: '__TIME__', kind: 'clock', source: 'char *built = __TIME__;\n', compilers: GCC },
+  {
+    what: 'an unused macro for the date in a header',
+    kind: 'clock',
+    source: '#include "b.h"\nint a;\n',
+    files: { 'b.h': '#define BUILT __DATE__\n' },
+    compilers: GCC,
+  },
   {
     what: '__DATE__ in -D',
     kind: 'clock',

@@ -10,7 +10,6 @@ import {
   withEnding,
   wordsOf,
 } from '../compilers/compiler-arguments.ts';
-import { CLOCK_MACROS, namesClock } from './source-text.ts';
 import { isClang } from '../compilers/compilers.ts';
 import type { KeptCause } from '../kept-causes.ts';
 import { readMakeRule } from '../compilers/make-rule.ts';
@@ -43,17 +42,6 @@ export async function listFiles(
 
   const rule = readMakeRule(readFileSync(pathFrom(compilation.cwd, listings[0].file), 'utf8'));
   return rule === null ? err({ kind: 'not listed' }) : ok(rule.files);
-}
-
-/** Many projects define a macro for the date in a common header, and use it in one file. */
-export async function readsClock(place: CallPlace, compilation: Compilation): Promise<boolean> {
-  const { program, source } = compilation;
-  // A macro that stands for itself stays in the preprocessed text wherever it is used.
-  const selfDefinitions = CLOCK_MACROS.map((name) => `-D${name}=${name}`);
-  const words = [program, ...selfDefinitions, ...preprocessingOptions(compilation), source];
-
-  const ran = await place.runAside([...words, '-o', place.scratchFile]);
-  return ran?.code !== 0 || namesClock(readFileSync(place.scratchFile, 'latin1'));
 }
 
 const includesPrecompiled = ({ cwd, options }: Compilation): boolean =>

@@ -5,7 +5,7 @@ import { err, ok, type Result } from '../../../util/index.ts';
 import type { Compilation } from '../compilers/compiler-arguments.ts';
 import type { CallPlace, OwnCompiler } from '../compilers/own-compiler.ts';
 import type { KeptCause } from '../kept-causes.ts';
-import { listFiles, readsClock } from './header-list.ts';
+import { listFiles } from './header-list.ts';
 import type { Entry } from './path-walk.ts';
 import type { SourceFiles } from './source-files.ts';
 
@@ -32,14 +32,10 @@ export async function makeParcel(
   const listed = await listFiles(place, compilation, compiler);
   if (!listed.ok) return listed;
 
-  const gathered = sources.gather(compilation, compiler, listed.value);
-  if (!gathered.ok) return gathered;
+  const entries = sources.gather(compilation, compiler, listed.value);
+  if (!entries.ok) return entries;
 
-  const { entries, textWithClock } = gathered.value;
-  if (textWithClock !== null && (await readsClock(place, compilation)))
-    return err({ kind: 'clock', subject: textWithClock });
-
-  return ok({ compilation, compiler, listed: listed.value, entries });
+  return ok({ compilation, compiler, listed: listed.value, entries: entries.value });
 }
 
 /** A script that stands for the compiler may add what no table of options has seen. */

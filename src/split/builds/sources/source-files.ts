@@ -25,12 +25,6 @@ interface Text extends TextFindings {
   readonly name: string;
 }
 
-interface Gathered {
-  readonly entries: readonly Entry[];
-  /** The name of a text that has a macro such as `__DATE__`, which the source need not use. */
-  readonly textWithClock: string | null;
-}
-
 /** Remembers what it has read, since the files of a build share most of their headers. */
 export class SourceFiles {
   readonly #findings = new RecentMap<string, TextFindings>(TEXTS_REMEMBERED_MAX);
@@ -40,7 +34,7 @@ export class SourceFiles {
     compilation: Compilation,
     compiler: OwnCompiler,
     listed: readonly string[],
-  ): Result<Gathered, KeptCause> {
+  ): Result<Entry[], KeptCause> {
     const walk = new PathWalk();
     const folders = searchedFolders(compilation, compiler);
     for (const folder of [compilation.cwd, ...folders]) walk.follow(folder);
@@ -59,7 +53,7 @@ export class SourceFiles {
 
     const { pathAboveRoot, entries } = walk;
     if (pathAboveRoot !== null) return err({ kind: 'odd path', subject: pathAboveRoot });
-    return ok({ entries, textWithClock: texts.find(({ namesClock }) => namesClock)?.name ?? null });
+    return ok(entries);
   }
 
   #textOf({ path, stamp }: FileEntry): Text {
@@ -106,7 +100,8 @@ function macrosOf({ options }: Compilation): Text {
 }
 
 function causeInTexts(texts: readonly Text[], listed: readonly string[]): KeptCause | null {
-  for (const { name, readsFileInAssembly, absoluteIncludes } of texts) {
+  for (const { name, namesClock, readsFileInAssembly, absoluteIncludes } of texts) {
+    if (namesClock) return { kind: 'clock', subject: name };
     if (readsFileInAssembly) return { kind: 'file in assembly' };
     if (absoluteIncludes.some((path) => listed.includes(path)))
       return { kind: 'absolute include', subject: name };

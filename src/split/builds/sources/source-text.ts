@@ -16,8 +16,7 @@ export interface TextFindings {
   readonly askedHeaders: readonly string[] | null;
 }
 
-export const CLOCK_MACROS: readonly string[] = ['__DATE__', '__TIME__', '__TIMESTAMP__'];
-const CLOCK = new RegExp(String.raw`\b(?:${CLOCK_MACROS.join('|')})\b`);
+const CLOCK = /\b__(?:DATE|TIME|TIMESTAMP)__\b/;
 const LITERAL_OR_COMMENT = /("(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*')|\/\*[^]*?\*\/|\/\/.*/g;
 /** A directive may be put together from several strings, as in `".inc" "bin"`. */
 const inPieces = (word: string): string => ['', ...word.split('')].join(String.raw`(?:"\s*")?`);
@@ -43,14 +42,11 @@ const NO_QUESTIONS = [
 const OTHER_QUESTION = new RegExp(String.raw`\b__has_(?:include|embed)|\b${ASKER}\s*\(`, 'i');
 
 export const findingsIn = (text: string): TextFindings => ({
-  namesClock: namesClock(text),
+  namesClock: CLOCK.test(text) && CLOCK.test(withoutComments(text)),
   readsFileInAssembly: FILE_IN_ASSEMBLY.test(text),
   absoluteIncludes: [...text.matchAll(ABSOLUTE_INCLUDE)].map(([, path = '']) => path),
   askedHeaders: /has_(?:include|embed)/i.test(text) ? headersAskedIn(text) : [],
 });
-
-export const namesClock = (text: string): boolean =>
-  CLOCK.test(text) && CLOCK.test(withoutComments(text));
 
 const withoutComments = (text: string): string =>
   text.replaceAll(LITERAL_OR_COMMENT, (_, literal?: string) => literal ?? ' ');
