@@ -1,7 +1,7 @@
 // Answers `which NAME` in a split run. That names the real program, so all that a build takes from
-// its path is as in a plain run. Only a build tool has to stay caught, or it would note the catchers
-// of compilers in its tree. For one of these, `which` names a second catcher outside of the PATH, in
-// a shadow with links to all that lies beside the real tool.
+// its path is as in a plain run. Only a build tool has to stay caught, or it would note the
+// catchers of compilers in its tree. For one of these, `which` names a second catcher outside of
+// the PATH, in a shadow with links to all that lies beside the real tool.
 import { realpathSync } from 'node:fs';
 import { dirname, isAbsolute, join } from 'node:path';
 import { isPlainPath } from '../../../util/index.ts';

@@ -29,7 +29,7 @@ export function placeHere({ scratch }: ThisMachine, files: ProgramFiles): Placed
   return { pathOf, result: (name) => ifThere(() => readFileSync(pathOf(`out/${name}`), 'utf8')) };
 }
 
-/** Shell text that writes the files to "$mw". It ends with `&&`, so more of the line must follow. */
+/** Shell text that writes the files to "$mw". It ends with `&&`, so more must follow. */
 export const placeInPart = (files: ProgramFiles): string =>
   line(
     ...Object.entries(files).map(

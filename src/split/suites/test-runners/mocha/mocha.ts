@@ -75,7 +75,7 @@ export const mocha: TestRunner = {
   runWhole,
 };
 
-/** A mocha from outside of the project is called by its name, since its path may differ elsewhere. */
+/** A mocha outside of the project is called by its name, since its path may differ elsewhere. */
 function isCalledByName(call: TestRunnerCall): boolean {
   const { node, script } = installedScriptOf(call);
   return node.length === 1 && findInPath('mocha', call.env) === script;
