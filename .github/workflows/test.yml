@@ -27,7 +27,7 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, macos-26]
-        node: ['20.19.0', '24']
+        node: ['20.19.0', '26']
     runs-on: ${{ matrix.os }}
     timeout-minutes: 20
     steps:
@@ -48,7 +48,7 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, macos-26]
-        node: ['20.19.0', '24']
+        node: ['20.19.0', '26']
         mode:
           - ${{ (github.event_name == 'schedule' || inputs.soak) && 'soak' || 'all' }}
         part: [1/4, 2/4, 3/4, 4/4]

@@ -1,7 +1,7 @@
 // The programs that the longer runs fetch from npm and conda-forge. Each table maps the folder in
 // which test/fixtures/real-tools.ts looks for a tool to the packages that it holds.
 
-export const NODE_NEWEST = '24.21.0';
+export const NODE_NEWEST = '26.15.1';
 
 export const NPM_TOOLS = {
   pnpm: ['pnpm@10.33.0'],
