@@ -214,6 +214,7 @@ export function buildServices(
   const executorJobs = new ExecutorService({
     ...node,
     executor,
+    runnerHost,
     attempts,
     jobLinks,
     originJobs,
@@ -225,7 +226,7 @@ export function buildServices(
   });
 
   const answering = { originJobs, executorJobs, projects, loadReporter, drain, upgrades };
-  const jobs = new MeshJobs({ ...node, ...answering });
+  const jobs = new MeshJobs({ ...node, ...answering, runnerHost });
   const toolSearch = new ToolSearch({ ...node, origin, jobs }, TOOL_RULES);
 
   const services: NodeServices = {

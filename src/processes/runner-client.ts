@@ -89,7 +89,7 @@ export type KeptAttempt =
  */
 export type Runner = Omit<
   RunnerClient,
-  'pid' | 'authenticate' | 'refuse' | 'onDied' | 'release' | 'close'
+  'pid' | 'isOutdated' | 'isIdle' | 'authenticate' | 'refuse' | 'onDied' | 'release' | 'close'
 >;
 
 export interface ClientOptions {
@@ -125,6 +125,8 @@ type ConnectionState = 'alive' | 'closing' | 'closed' | 'dying' | 'dead';
 export class RunnerClient {
   /** Attempts of earlier daemons. Pass each to `adopt` or `cancel`. */
   readonly kept: KeptAttempt[] = [];
+  /** True for a runner that a daemon of another build has started. */
+  isOutdated = false;
   readonly #frames: FrameSocket;
   readonly #process: WatchedProcess;
   readonly #options: ClientOptions;
@@ -166,6 +168,11 @@ export class RunnerClient {
 
   get pid(): number {
     return this.#hello?.pid ?? 0;
+  }
+
+  /** True if the runner has no attempt, and nobody reads a log from it. */
+  get isIdle(): boolean {
+    return this.#openAttempts.size + this.#reads.size + this.mux.size === 0;
   }
 
   /** The daemon's end of all streams that requests name. Stream ids come from its `nextId`. */

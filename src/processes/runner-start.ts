@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import path from 'node:path';
-import { MeshError, messageOf, systemCodeOf } from '../util/index.ts';
+import { BUILD, MeshError, messageOf, systemCodeOf } from '../util/index.ts';
 import { deadline, pause, waitUpTo } from '../platform/pause.ts';
 import { DEFAULT_TIMEOUTS, type BaseTimeouts } from '../protocol/timings.ts';
 import { lockHolder } from '../platform/storage/instance-lock.ts';
@@ -51,6 +51,11 @@ export interface RunnerOptions extends ClientOptions {
    * (DEFAULT_TIMEOUTS).
    */
   readonly patience?: BaseTimeouts;
+  /**
+   * The instance of an idle runner that a new one takes over from. No attempt is lost between them,
+   * so origins can still be told for certain that an attempt never began.
+   */
+  readonly instance?: string | undefined;
 }
 
 /**
@@ -77,7 +82,9 @@ async function connectToEarlierRunner(options: RunnerOptions): Promise<RunnerCli
   // A stopped runner would not answer, although it has jobs.
   runner.kill('SIGCONT');
   try {
-    return await handshake(options, runner, ANSWER_DEADLINE_MS);
+    const client = await handshake(options, runner, ANSWER_DEADLINE_MS);
+    client.isOutdated = !keyOf(options).startsWith(`${BUILD} `);
+    return client;
   } catch (error) {
     options.log.warn('the runner of an earlier daemon is of no use: ending it', {
       pid: runner.pid,
@@ -97,7 +104,7 @@ async function end(runner: WatchedProcess): Promise<void> {
 }
 
 async function spawnRunner(options: RunnerOptions): Promise<RunnerClient> {
-  const { runnerPath, socketPath, logPath, patience = DEFAULT_TIMEOUTS } = options;
+  const { runnerPath, socketPath, logPath, patience = DEFAULT_TIMEOUTS, instance } = options;
   const logFd = openLog(logPath);
   const env = Object.fromEntries(INHERITED_NAMES.map((name) => [name, process.env[name]]));
   const args = [
@@ -106,6 +113,7 @@ async function spawnRunner(options: RunnerOptions): Promise<RunnerClient> {
     socketPath,
     String(patience.reconnectMs),
     String(patience.stopGraceMs),
+    ...(instance === undefined ? [] : [instance]),
   ];
   const child = spawn(process.execPath, args, {
     cwd: '/',
@@ -129,6 +137,9 @@ function openLog(logPath: string): number {
   return openSync(logPath, size > LOG_BYTES_MAX ? 'w' : 'a', 0o600);
 }
 
+const keyOf = ({ socketPath }: RunnerOptions): string =>
+  readFileSync(path.join(path.dirname(socketPath), 'runner.key'), 'utf8');
+
 /** Connects, sends the key, and waits until the runner has listed its attempts. */
 async function handshake(
   options: RunnerOptions,
@@ -137,7 +148,7 @@ async function handshake(
 ): Promise<RunnerClient> {
   const socket = await connectOnceReady(options.socketPath, runner, withinMs);
   // The runner writes the key before it opens the socket.
-  const key = readFileSync(path.join(path.dirname(options.socketPath), 'runner.key'), 'utf8');
+  const key = keyOf(options);
   return new Promise((resolve, reject) => {
     const answerTimer = deadline(
       () => client.refuse(`${withinMs / 1000} s passed without an answer`),

@@ -5,6 +5,8 @@ declare const BUILD_COMMIT: string | undefined;
 /** The product's version, from package.json. */
 export const VERSION = typeof BUILD_VERSION === 'string' ? BUILD_VERSION : '0.0.0';
 export const COMMIT = typeof BUILD_COMMIT === 'string' ? BUILD_COMMIT : 'unknown';
+/** Tells this program from other releases, and from other commits of one version. */
+export const BUILD = `${VERSION}+${COMMIT}`;
 
 /**
  * Compares versions by their numbers. A prerelease, such as 1.1.0-rc.1, is older than its release.

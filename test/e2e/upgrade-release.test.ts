@@ -1,5 +1,5 @@
 /**
- * Takes two nodes from release 1.1.0 to this build by the steps of docs/upgrading.md, while jobs run
+ * Takes two nodes from release 1.2.0 to this build by the steps of docs/upgrading.md, while jobs run
  * in both directions.
  */
 import { execFileSync } from 'node:child_process';
@@ -8,8 +8,9 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { copyPackage } from '../../src/client/program-folder.ts';
 import { VERSION } from '../../src/util/index.ts';
+import { lockHolder } from '../../src/platform/storage/instance-lock.ts';
 import { CLI, PATIENT, type Ran, TestMesh, type TestNode } from '../fixtures/nodes.ts';
-import { buildAt, FIFTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
+import { buildAt, hasCommit, SIXTH_RELEASE } from '../fixtures/other-builds.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
@@ -122,9 +123,11 @@ async function versionsSeenBy(node: TestNode): Promise<Record<string, unknown>> 
   return Object.fromEntries(nodes.map((one) => [one.name, one['version']]));
 }
 
+const runnerOf = (node: TestNode): number | null => lockHolder(join(node.home, 'runner.lock'));
+
 const upgradeOfMesh = sharedRun(async () => {
   const prefixes = realpathSync(folderOfRun('prefixes-'));
-  const release = packageOf(buildAt(FIFTH_RELEASE).cli);
+  const release = packageOf(buildAt(SIXTH_RELEASE).cli);
   const builds = {
     desk: install(release, join(prefixes, 'desk')),
     tower: install(release, join(prefixes, 'tower')),
@@ -135,6 +138,7 @@ const upgradeOfMesh = sharedRun(async () => {
   const desk = mesh.node('desk');
   const tower = mesh.node('tower');
 
+  const runnersOfRelease = [desk, tower].map(runnerOf);
   const gate = join(mesh.root, 'gate');
   const startLongJobs = (begun: LongJob['begun']) =>
     Promise.all(
@@ -153,17 +157,28 @@ const upgradeOfMesh = sharedRun(async () => {
   await mesh.linked();
   const besideLongJobs = await runShortJobs(mesh, 'beside');
 
+  const runnersUnderJobs = [desk, tower].map(runnerOf);
   writeFileSync(gate, '');
   const longJobs = new Map<string, Awaited<ReturnType<typeof followUp>>>();
   for (const started of [...earlyJobs, ...lateJobs])
     longJobs.set(nameOf(started.job), await followUp(mesh, started));
 
+  const runners = { runnersOfRelease, runnersUnderJobs, runnersAtEnd: [desk, tower].map(runnerOf) };
   const versions = {
     seenByDesk: await versionsSeenBy(desk),
     seenByTower: await versionsSeenBy(tower),
   };
   const commandOfTower = await tower.must(['--version']);
-  return { inMixedMesh, notices, upgrade, besideLongJobs, longJobs, versions, commandOfTower };
+  return {
+    inMixedMesh,
+    notices,
+    upgrade,
+    besideLongJobs,
+    longJobs,
+    runners,
+    versions,
+    commandOfTower,
+  };
 });
 
 async function outcomeOf(job: LongJob) {
@@ -172,35 +187,45 @@ async function outcomeOf(job: LongJob) {
   return outcome;
 }
 
-describe.runIf(hasCommit(FIFTH_RELEASE))('the upgrade of a mesh of 1.1.0', () => {
+describe.runIf(hasCommit(SIXTH_RELEASE))('the upgrade of a mesh of 1.2.0', () => {
   it.each(DIRECTIONS)(
-    '$from runs a command with files on $to while only desk is upgraded from 1.1.0',
+    '$from runs a command with files on $to while only desk is upgraded from 1.2.0',
     async ({ from }) => {
       const { inMixedMesh } = await upgradeOfMesh();
       expect(inMixedMesh[from]).toMatchObject({ code: 0, stdout: 'first\n', answer: 'EDITED\n' });
     },
   );
 
-  it('`status` advises the upgrade of a node of 1.1.0', async () => {
+  it('`status` advises the upgrade of a node of 1.2.0', async () => {
     expect((await upgradeOfMesh()).notices).toContainEqual(
-      expect.stringMatching(/tower has the older version 1\.1\.0.*`meshwork .*upgrade tower/),
+      expect.stringMatching(/tower has the older version 1\.2\.0.*`meshwork .*upgrade tower/),
     );
   });
 
-  it('`upgrade` takes a node of 1.1.0 to this version while its jobs run', async () => {
+  it('`upgrade` takes a node of 1.2.0 to this version while its jobs run', async () => {
     expect((await upgradeOfMesh()).upgrade).toMatchObject({
       code: 0,
-      stdout: `tower went from version 1.1.0 to ${VERSION}; ${LONG_JOBS.length} jobs ran on\n`,
+      stdout: `tower went from version 1.2.0 to ${VERSION}; ${LONG_JOBS.length} jobs ran on\n`,
     });
   });
 
-  it('both nodes see this version everywhere after the upgrade from 1.1.0', async () => {
+  it('a runner of 1.2.0 stays for as long as it has jobs', async () => {
+    const { runnersOfRelease, runnersUnderJobs } = (await upgradeOfMesh()).runners;
+    expect(runnersUnderJobs).toEqual(runnersOfRelease);
+  });
+
+  it('a runner of 1.2.0 is replaced once it is idle', async () => {
+    const { runnersOfRelease, runnersAtEnd } = (await upgradeOfMesh()).runners;
+    for (const pid of runnersAtEnd) expect([null, ...runnersOfRelease]).not.toContain(pid);
+  });
+
+  it('both nodes see this version everywhere after the upgrade from 1.2.0', async () => {
     const upgraded = { desk: VERSION, tower: VERSION };
     const { versions } = await upgradeOfMesh();
     expect(versions).toEqual({ seenByDesk: upgraded, seenByTower: upgraded });
   });
 
-  it('the command that npm has installed for 1.1.0 has this version after `upgrade`', async () => {
+  it('the command that npm has installed for 1.2.0 has this version after `upgrade`', async () => {
     expect((await upgradeOfMesh()).commandOfTower.split('\n')[0]).toBe(VERSION);
   });
 

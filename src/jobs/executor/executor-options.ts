@@ -9,12 +9,14 @@ import type { ExecutorPorts } from '../../ports/index.ts';
 import type { AttemptTrees, DependencyInstaller, ProjectPlace } from '../../sync/index.ts';
 import type { AttemptJournal } from './attempt-journal.ts';
 import type { GroupItems } from './group-items.ts';
+import type { RunnerHost } from './runner-host.ts';
 import type { JobLinks } from '../job-links.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
 export interface ExecutorServiceOptions extends ThisNode {
   readonly executor: Executor;
   readonly attempts: AttemptJournal;
+  readonly runnerHost: Pick<RunnerHost, 'replaceIfOutdated' | 'settledRunner'>;
   readonly jobLinks: Pick<JobLinks, 'origin'>;
   readonly check: (from: NodeId, reserve: JobMessageOf<'job.reserve'>) => Promise<CheckResult>;
   readonly accessRefusal: (origin: NodeId) => string | null;

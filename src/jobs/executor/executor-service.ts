@@ -39,6 +39,8 @@ import { checkSlotRequest } from './slot-checks.ts';
 
 /** How often records of old attempts are deleted. That is also done whenever an attempt ends. */
 const RETENTION_MS = 600_000;
+/** How often it is checked whether a runner of another release has become idle. */
+const RUNNER_RENEWAL_MS = 5000;
 /** How long the jobs of an origin that leaves may take to end. */
 const FORGET_MS_MAX = 15_000;
 /** How often a wait for the ends of attempts looks at their records. */
@@ -68,6 +70,7 @@ export class ExecutorService implements ExecutorJobs {
   readonly #starter: AttemptStarter;
   readonly #retentionTimer = setInterval(() => this.#retention.dropExpired(), RETENTION_MS).unref();
   readonly #compactionTimer = setInterval(() => this.compact(), COMPACTION_MS).unref();
+  readonly #renewalTimer = setInterval(() => void this.#renewRunner(), RUNNER_RENEWAL_MS).unref();
 
   constructor(options: ExecutorServiceOptions) {
     this.#options = options;
@@ -244,6 +247,7 @@ export class ExecutorService implements ExecutorJobs {
       follow: (attempt) => this.#running.adopt(attempt),
     });
     this.#retention.dropExpired();
+    await this.#renewRunner();
   }
 
   compact(): void {
@@ -253,9 +257,17 @@ export class ExecutorService implements ExecutorJobs {
   async close(): Promise<void> {
     clearInterval(this.#retentionTimer);
     clearInterval(this.#compactionTimer);
+    clearInterval(this.#renewalTimer);
     this.#heartbeat.stop();
     this.#starter.stop();
     await this.#options.attempts.close();
+  }
+
+  /** Has an idle runner of another release replaced, and waits until there is a runner again. */
+  async #renewRunner(): Promise<void> {
+    const { executor, runnerHost } = this.#options;
+    if (executor.isIdle) runnerHost.replaceIfOutdated();
+    await runnerHost.settledRunner();
   }
 
   #onHeartbeat(runnerAnswers: boolean): void {
@@ -320,6 +332,7 @@ export class ExecutorService implements ExecutorJobs {
    */
   async #check(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<void> {
     const checkResult = await checkSlotRequest(this.#options, this.#contexts, from, reserve);
+    await this.#renewRunner();
 
     if (!checkResult.ok && !reserve.dry_run)
       this.#refusals.append(from, refusalEntry(from, reserve, reasonsText(checkResult.reasons)));

@@ -13,13 +13,17 @@ export interface RunnerHostOptions extends ThisNode {
   readonly onLost: (message: string) => void;
 }
 
-/** Starts the runner (the separate process that owns all commands), and restarts it if it dies. */
+/**
+ * Starts the runner (the separate process that owns all commands), restarts it if it dies, and
+ * replaces one that has outlived an upgrade.
+ */
 export class RunnerHost {
   readonly #options: RunnerHostOptions;
   #runner: RunnerClient | null = null;
   #isStopped = false;
   #failuresInRow = 0;
   #restartTimer: NodeJS.Timeout | undefined;
+  #replacement: Promise<void> = Promise.resolve();
 
   constructor(options: RunnerHostOptions) {
     this.#options = options;
@@ -38,10 +42,27 @@ export class RunnerHost {
     await this.#connect();
   }
 
+  /** The runner, once any replacement is over; null while one that has died is started again. */
+  async settledRunner(): Promise<Runner | null> {
+    await this.#replacement;
+    return this.#runner;
+  }
+
+  /** Call this only while no slot is granted, and grant none before `settledRunner` resolves. */
+  replaceIfOutdated(): void {
+    const runner = this.#runner;
+    if (runner === null || !runner.isOutdated || !runner.isIdle) return;
+
+    this.#options.log.info('the idle runner of another release is replaced', { pid: runner.pid });
+    this.#runner = null;
+    this.#replacement = runner.close().then(() => this.#replaceRunner(runner.instance));
+  }
+
   /** Ends every process tree, then the runner. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     clearTimeout(this.#restartTimer);
+    await this.#replacement;
     await this.#runner?.close();
     this.#runner = null;
   }
@@ -55,9 +76,9 @@ export class RunnerHost {
   }
 
   /** Null if this host was stopped meanwhile. */
-  async #connect(): Promise<Runner | null> {
+  async #connect(instance?: string): Promise<Runner | null> {
     const startedMs = performance.now();
-    const runner = await findOrStartRunner(this.#options);
+    const runner = await findOrStartRunner(this.#options, instance);
     if (this.#isStopped) {
       await runner.close();
       return null;
@@ -84,9 +105,9 @@ export class RunnerHost {
     this.#restartTimer = setTimeout(() => void this.#replaceRunner(), waitMs);
   }
 
-  async #replaceRunner(): Promise<void> {
+  async #replaceRunner(instance?: string): Promise<void> {
     try {
-      const runner = await this.#connect();
+      const runner = await this.#connect(instance);
       if (runner !== null) dismissInheritedAttempts(runner);
     } catch (error) {
       this.#options.log.error('the runner cannot be started', { error: messageOf(error) });
@@ -95,7 +116,7 @@ export class RunnerHost {
   }
 }
 
-function findOrStartRunner(options: RunnerHostOptions): Promise<RunnerClient> {
+function findOrStartRunner(options: RunnerHostOptions, instance?: string): Promise<RunnerClient> {
   const { log, home, runnerPath, config, timings } = options;
   return startRunner({
     runnerPath,
@@ -105,6 +126,7 @@ function findOrStartRunner(options: RunnerHostOptions): Promise<RunnerClient> {
     logBytesMax: config.jobs.output_max_bytes,
     contain: config.exec.contain === 'auto',
     patience: timings,
+    instance,
   });
 }
 

@@ -6,6 +6,7 @@ import { PeerAnswers, type JobAnswersOptions } from './peer-answers.ts';
 import { JobDirectory } from './job-directory.ts';
 import { OutputSink, type LogsTarget } from './output-sink.ts';
 import { JobOutput, type LogsParams } from './job-output.ts';
+import type { RunnerHost } from '../executor/runner-host.ts';
 import { LocalJobs, RunnerOutput, type LocalJobsOptions } from './own-jobs.ts';
 import { errorOf, PeerQuestions } from './peer-questions.ts';
 import { LocalSteering } from './own-steering.ts';
@@ -29,7 +30,7 @@ const TREE_ROOT_PROTOCOL = 5;
 export type MeshJobsOptions = Omit<
   LocalJobsOptions & JobAnswersOptions,
   'own' | 'localSteering' | 'output' | 'only'
->;
+> & { readonly runnerHost: Pick<RunnerHost, 'settledRunner'> };
 
 /** Answers this node's clients about any job of the mesh, and other members about the jobs here. */
 export class MeshJobs {
@@ -47,7 +48,7 @@ export class MeshJobs {
     const parts = {
       ...options,
       localSteering: this.#localSteering,
-      output: new RunnerOutput(options.runner),
+      output: new RunnerOutput(() => options.runnerHost.settledRunner()),
     };
     const jobsOfThisMesh = new LocalJobs({ ...parts, only: () => options.mesh().id });
     this.#answers = new PeerAnswers({ ...parts, own: jobsOfThisMesh });

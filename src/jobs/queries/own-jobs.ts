@@ -231,19 +231,19 @@ export type LocalOutput = Pick<RunnerOutput, 'read'>;
 
 /** Reads output logs through this node's runner, which writes them. */
 export class RunnerOutput {
-  readonly #runner: () => Runner | null;
+  readonly #runner: () => Promise<Runner | null>;
 
-  /** @param runner returns null while the runner is being restarted */
-  constructor(runner: () => Runner | null) {
+  /** @param runner gives null while a runner that has died is started again */
+  constructor(runner: () => Promise<Runner | null>) {
     this.#runner = runner;
   }
 
   /**
    * Leaves `sink` open, and ends early if its reader leaves. The job does not wait for this reader.
    */
-  read(request: OutputRequest, sink: OutputSink): Promise<ReadEnd> {
-    const runner = this.#runner();
-    if (runner === null) return Promise.resolve(ioFailure('the runner is starting again'));
+  async read(request: OutputRequest, sink: OutputSink): Promise<ReadEnd> {
+    const runner = await this.#runner();
+    if (runner === null) return ioFailure('the runner is starting again');
     const { mux } = runner;
     const streamId = mux.nextId();
     const transfer = sink.switchTo(mux, streamId);

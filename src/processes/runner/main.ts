@@ -8,7 +8,7 @@ import path from 'node:path';
 import { ControlGroups, leftoverGroups } from '../control-groups.ts';
 import { type LockResult, takeLock } from '../../platform/storage/instance-lock.ts';
 import { PipePool } from '../pipe-pool.ts';
-import { type LogFields, type Logger, messageOf, tryOrWarn } from '../../util/index.ts';
+import { BUILD, type LogFields, type Logger, messageOf, tryOrWarn } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { DEFAULT_TIMEOUTS } from '../../protocol/timings.ts';
 import { dieIfBlocked } from '../../platform/files/held-threads.ts';
@@ -83,19 +83,20 @@ async function waitForLock(file: string): Promise<Extract<LockResult, { ok: true
 
 /**
  * The key keeps commands from using the socket by mistake. They can read it, so it is no security
- * boundary.
+ * boundary. It also names the runner's build, since a daemon of the first release would refuse that
+ * as a field of `runner.hello`.
  */
 function makeKey(file: string): string {
-  const key = randomBytes(32).toString('hex');
+  const key = `${BUILD} ${randomBytes(32).toString('hex')}`;
   rmSync(file, { force: true });
   writeFileSync(file, key, { mode: 0o600, flag: 'wx' });
   return key;
 }
 
 async function main(log: Logger): Promise<void> {
-  const [socketPath, reconnectMs, stopGraceMs] = process.argv.slice(2);
+  const [socketPath, reconnectMs, stopGraceMs, instance] = process.argv.slice(2);
   const usage =
-    'usage: runner SOCKET (absolute) [MILLISECONDS WITHOUT A DAEMON [MILLISECONDS FROM SIGTERM TO SIGKILL]]';
+    'usage: runner SOCKET (absolute) [MILLISECONDS WITHOUT A DAEMON [MILLISECONDS FROM SIGTERM TO SIGKILL [INSTANCE]]]';
   if (socketPath === undefined || !path.isAbsolute(socketPath)) throw new Error(usage);
   closeInherited(log);
 
@@ -109,7 +110,7 @@ async function main(log: Logger): Promise<void> {
   const connection = new DaemonConnection({
     socketPath,
     key: makeKey(keyFile),
-    instance: randomBytes(16).toString('hex'),
+    instance: instance ?? randomBytes(16).toString('hex'),
     daemonGraceMs: Number(reconnectMs ?? DEFAULT_TIMEOUTS.reconnectMs),
     pool,
     groups,

@@ -106,6 +106,11 @@ export class Executor {
     return this.#attempts.all('running').filter(({ grant }) => grant.slotless).length;
   }
 
+  /** True if no attempt runs, or has a lease. */
+  get isIdle(): boolean {
+    return this.#attempts.grantHolders().length === 0;
+  }
+
   get worksForOthers(): boolean {
     const self = this.#options.self();
     return this.#attempts.grantHolders().some(({ from }) => from !== self);

@@ -123,6 +123,8 @@ class Rig {
     throw error;
   });
   link: JoinedMuxes | null = new JoinedMuxes();
+  offersToReplace = 0;
+  replacement = Promise.resolve();
   readonly executors: ExecutorService;
   readonly attempts: AttemptJournal;
   readonly runner: StubRunner;
@@ -165,6 +167,10 @@ class Rig {
         probe: { managers: { loginFor: (_job: string, login: object) => login } },
       }),
       executor,
+      runnerHost: {
+        replaceIfOutdated: () => void (this.offersToReplace += 1),
+        settledRunner: () => this.replacement.then(() => runner),
+      },
       jobLinks: { origin: () => this.#end() },
       projects: { placeOfParent: () => null, preparer: { environmentAt: (_, env) => env } },
       originJobs: { environmentOf: () => null },
@@ -251,6 +257,28 @@ describe('the executor service', () => {
     await rig.start({ durable: true });
     return rig;
   }
+
+  test('no slot is granted while the runner is being replaced', async () => {
+    const rig = new Rig(folder(), new StubRunner());
+    let finish = (): void => undefined;
+    rig.replacement = new Promise((resolve) => (finish = resolve));
+    rig.receive(reserve);
+    await nextTurn();
+    const meanwhile = rig.told();
+    finish();
+    await nextTurn();
+    expect([meanwhile, rig.told()]).toEqual([[], ['reserved']]);
+  });
+
+  test('the runner is not replaced while an attempt has a lease', async () => {
+    const rig = new Rig(folder(), new StubRunner());
+    rig.receive(reserve);
+    await nextTurn();
+    const { offersToReplace } = rig;
+    rig.receive({ ...reserve, attempt: 2 });
+    await nextTurn();
+    expect(rig.offersToReplace).toBe(offersToReplace);
+  });
 
   test('a daemon that has closed its journal gives the runner no attempt that was pending', async () => {
     const runner = new StubRunner();

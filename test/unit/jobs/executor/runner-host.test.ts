@@ -1,0 +1,52 @@
+/** A real runner of one build, under the host of a daemon of another. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { RunnerHost } from '../../../../src/jobs/executor/runner-host.ts';
+import { DEFAULT_TIMINGS } from '../../../../src/protocol/timings.ts';
+import { homeAt } from '../../../../src/settings/home-paths.ts';
+import { BUILD } from '../../../../src/util/index.ts';
+import { lacks } from '../../../fixtures/needs.ts';
+import { fakeNode } from '../../../fixtures/this-node.ts';
+import { makeRig, run } from '../../processes/runner/rig.ts';
+
+/** @param line what the runner is running when the host finds it */
+async function hostAfter(build: string, line?: string) {
+  const usual = await makeRig();
+  await usual.runner.close();
+  const runnerPath = join(usual.home, 'earlier.mjs');
+  const code = readFileSync(usual.runnerPath, 'utf8');
+  writeFileSync(runnerPath, code.replace(/\bBUILD = .*/, `BUILD = '${build}';`));
+
+  const { home, runner: earlier } = await makeRig(usual.home, { runnerPath });
+  if (line !== undefined) await run(earlier, line).started;
+  earlier.release();
+
+  const host = new RunnerHost({
+    ...fakeNode({ home: homeAt(home), timings: DEFAULT_TIMINGS }),
+    runnerPath: usual.runnerPath,
+    onLost: (message) => expect.fail(message),
+  });
+  onTestFinished(() => host.stop().finally(usual.close));
+  await host.start();
+  host.replaceIfOutdated();
+  return { earlier, runner: await host.settledRunner() };
+}
+
+describe.skipIf(lacks('Linux'))('the runner of an earlier daemon', () => {
+  it('an idle runner of another release is replaced by one with the same instance', async () => {
+    const { earlier, runner } = await hostAfter('0.9.0+abc');
+    expect(runner).toMatchObject({ instance: earlier.instance, isOutdated: false });
+    expect(runner).not.toMatchObject({ pid: earlier.pid });
+  });
+
+  it('a runner of another release stays while it has an attempt', async () => {
+    const { earlier, runner } = await hostAfter('0.9.0+abc', 'exec sleep 600');
+    expect(runner).toMatchObject({ pid: earlier.pid, isOutdated: true });
+  });
+
+  it('an idle runner of this build stays', async () => {
+    const { earlier, runner } = await hostAfter(BUILD);
+    expect(runner).toMatchObject({ pid: earlier.pid });
+  });
+});
