@@ -48,6 +48,7 @@ export {
   findOutsideEnvironments,
   NO_ENVIRONMENTS,
 } from './tools/outside-environments.ts';
+export { programsChosen } from './tools/chosen-programs.ts';
 export { callsOf } from './tools/followed-calls.ts';
 export { readPins, readScripts } from './tools/project-files.ts';
 export { type Caller, directoryFrom } from './tools/tool-calls.ts';

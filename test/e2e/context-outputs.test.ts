@@ -83,13 +83,30 @@ describe('a place of output outside the project', () => {
   });
 });
 
-it('a build gets a second try here if CC names a wrapper that only this machine has', async () => {
-  writeScript(join(machines.homes.desk, 'bin/desk-cache'), 'exec "$@"');
-  const root = machines.project({ Makefile: 'all:\n\t$(CC) a.c\n' });
-  expect(await machines.run(root, 'make', '', { env: { CC: 'desk-cache true' } })).toMatchObject({
-    executed_on: 'desk',
-    return_code: 0,
-    attempts: 2,
+describe('a wrapper of the compiler that only this machine has', () => {
+  const env = { CC: 'desk-cache true' };
+  const files = { Makefile: 'app:\n\t$(CC) a.c\ntest:\n\ttrue\n' };
+  beforeAll(() => writeScript(join(machines.homes.desk, 'bin/desk-cache'), 'exec "$@"'));
+
+  it('a wrapper of the compiler that only this machine has keeps the commands here that would run it', async () => {
+    const root = machines.project(files);
+    expect(await machines.run(root, 'make', '', { env })).toMatchObject({
+      executed_on: 'desk',
+      return_code: 0,
+    });
+    expect(await machines.run(root, 'make CC=desk-cache\\ true')).toMatchObject({
+      executed_on: 'desk',
+      return_code: 0,
+    });
+    expect(await machines.run(root, 'make test', '', { env })).toMatchObject({
+      executed_on: 'tower',
+      return_code: 0,
+    });
+  });
+
+  it('a wrapper of the compiler that only this machine has is why a named node refuses', async () => {
+    const { error } = await machines.run(machines.project(files), 'make', '--on tower', { env });
+    expect(error?.message).toContain('has no desk-cache');
   });
 });
 

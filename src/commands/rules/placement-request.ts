@@ -1,5 +1,6 @@
 // `PlacementRequest`: everything that placement needs to know about a command in order to choose
 // its node.
+import { type Facts, sharePlatform } from '../../protocol/mesh/facts.ts';
 import type { Requirements, Target } from '../../protocol/jobs/job-spec.ts';
 import type { Reason } from '../../protocol/jobs/jobs.ts';
 import type { CommandClass } from '../../settings/rules/command-pattern.ts';
@@ -44,8 +45,13 @@ export interface PlacementRequest {
   /** The command's own executables, without shell builtins. */
   readonly tools: readonly string[];
   /**
-   * Version-managed tools that the command's makefile or script calls, and the compilers that CC and
-   * CXX name. Versions must fit, but a node may lack them.
+   * Those of `tools` named only by platform-specific variables such as CC. Other platforms' nodes
+   * may lack them.
+   */
+  readonly platformTools?: readonly string[];
+  /**
+   * Version-managed tools that the command's makefile or script calls. Versions must fit, but a
+   * node may lack them.
    */
   readonly innerTools?: readonly string[];
   /** Those of `tools`, and of the tools that `requires` names, that are on the PATH here. */
@@ -97,6 +103,13 @@ export const hasRequirements = ({
 export const whatKeepsHere = (
   request: Pick<PlacementRequest, 'workspace' | 'staysHere'>,
 ): StaysHere | null => request.workspace?.staysHere ?? request.staysHere ?? null;
+
+/** The tools of a request that a node with these facts need not have. */
+export const optionalTools = (
+  { platformTools = [] }: PlacementRequest,
+  here: Facts,
+  there: Facts,
+): readonly string[] => (sharePlatform(here, there) ? [] : platformTools);
 
 /** A reason why automatic routing keeps a job on the machine where it was submitted. */
 export interface StaysHere {

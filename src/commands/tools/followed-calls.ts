@@ -64,7 +64,7 @@ export async function callsOf(
 
     followedKeys.add(source.key);
     const followed = await follow(source, call.folder, reader, { ...env, ...call.variables });
-    calls.push({ ...call, changes: followed.changes, goalKinds: followed.goalKinds });
+    calls.push(withFindings(call, followed));
 
     const ofSource = { cwd: call.folder, inherited: { ...call.variables, ...followed.exported } };
     const inner = followed.invocations.slice(0, CALLS_MAX - queue.length);
@@ -72,6 +72,13 @@ export async function callsOf(
   }
   return calls;
 }
+
+const withFindings = (call: ToolCall, followed: Followed): ToolCall => ({
+  ...call,
+  changes: followed.changes,
+  goalKinds: followed.goalKinds,
+  usedVariables: new Set([...call.usedVariables, ...followed.usedVariables]),
+});
 
 /** Null if the call runs no makefile and no shell script. */
 const sourceOf = (call: ToolCall, reader: SmallFileReader): Promise<Source | null> =>
@@ -175,6 +182,7 @@ function walkSource(
 
 const asOneRecipe = (script: string): Recipes => ({
   lines: [script],
+  usedVariables: new Set(),
   exported: {},
   goalKinds: new Map(),
 });

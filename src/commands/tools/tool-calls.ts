@@ -38,6 +38,11 @@ export interface ToolCall {
    * `${UNKNOWN}`.
    */
   readonly variables: Variables;
+  /**
+   * The variables that the call's makefile uses, that its words set, or that name its program, as
+   * in `$CC x.c`.
+   */
+  readonly usedVariables: ReadonlySet<string>;
 }
 
 /** All that a command runs, with the environment and the machine of its submitter. */
@@ -66,13 +71,14 @@ export interface LineStart {
 }
 
 export function callOf(invocation: Invocation, start: LineStart, home: string): ToolCall {
-  const { name, assigned } = invocation;
+  const { name, assigned, argv } = invocation;
   const program = canonicalName(name);
   const args = program === 'make' ? invocation.args.flatMap(splitMakeOption) : invocation.args;
   const words = args.map(({ text }) => text);
 
   const inWords = ACCEPTS_VARIABLES.has(program) ? variablesAmong(args) : {};
   const own = withoutPlaceholders({ ...assigned, ...inWords }, start.cwd, home);
+  const variableOfProgram = /^\$\{?(\w+)/.exec(argv[0]?.written ?? '')?.slice(1) ?? [];
 
   return {
     name,
@@ -82,6 +88,7 @@ export function callOf(invocation: Invocation, start: LineStart, home: string): 
     folder: folderOf(program, words, directoryOf(invocation, start.cwd)),
     invocation,
     variables: { ...start.inherited, ...own },
+    usedVariables: new Set([...Object.keys(inWords), ...variableOfProgram]),
   };
 }
 

@@ -13,7 +13,7 @@ import {
 import type { NamedFile } from '../rules/line-needs.ts';
 import { OWN_FOLDER } from '../rules/tools/setting-values.ts';
 import { readsOf } from '../rules/tools/tool-reads.ts';
-import { type OutputPlace, outputPlaces } from './output-places.ts';
+import { type Chosen, chosenFor } from './tool-choices.ts';
 import type { Caller, ToolCall } from './tool-calls.ts';
 
 const OUTPUTS_SHOWN_MAX = 3;
@@ -60,7 +60,7 @@ function changesThatLeadOut({ folder, changes = [] }: ToolCall, cwd: string): Na
 interface Output {
   readonly tool: string;
   readonly path: string;
-  readonly setBy: OutputPlace['setBy'];
+  readonly setBy: Chosen['setBy'];
 }
 
 async function outputsOutside(job: JobFolders, caller: Omit<Caller, 'machine'>): Promise<Output[]> {
@@ -83,10 +83,10 @@ async function outputsOf(
   if (entries.length === 0) return [];
 
   const env = { ...caller.env, ...call.variables };
-  const search = { job, env, reader: caller.reader };
+  const search = { roots: job.roots, env, reader: caller.reader };
   const outputs: Output[] = [];
   for (const entry of entries) {
-    for (const { value, setBy, from } of await outputPlaces(entry, call, search)) {
+    for (const { value, setBy, from } of await chosenFor(entry, call, search)) {
       const path = expandPath(value, call.folder, env);
       if (path !== null) outputs.push({ tool: call.name, path: resolve(from, path), setBy });
     }

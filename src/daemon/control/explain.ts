@@ -171,7 +171,7 @@ export class ExplainService {
   ): Promise<readonly Reason[]> {
     // The tool versions that the node's version managers are to provide, and the tools that it need
     // not have.
-    const { installed } = ranked;
+    const { installed, spared } = ranked;
     if (this.#pending.size >= PENDING_MAX)
       return [{ code: 'other', text: 'too many questions at once', grammar: 'clause' }];
 
@@ -185,6 +185,7 @@ export class ExplainService {
       dryRun: true,
       isSelf,
       installed,
+      spared,
     });
     if (!this.#send(node, dryRun))
       this.#pending.settle(key, [{ code: 'unreachable', text: 'has no link to this node' }]);

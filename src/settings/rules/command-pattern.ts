@@ -18,6 +18,8 @@ export interface CommandArg {
   readonly text: string;
   /** A shell would still change the word, as it does with `$X` and `*.c`. */
   readonly dynamic: boolean;
+  /** The word as it was typed, if it names a program by a variable: `$CC`. */
+  readonly written?: string;
   /**
    * The word's possible expansions, if a shell reads it. NUL and a sign stand for text that the
    * shell fills in.

@@ -39,6 +39,12 @@ export interface Makefile {
   readonly shellCommands: readonly string[];
 }
 
+interface Expansion {
+  readonly text: string;
+  /** The variables that the makefile does not set, and that were looked up in the environment. */
+  readonly ofEnvironment: readonly string[];
+}
+
 /** Expands the variables of a makefile, with those of the environment as a fallback. */
 export class MakeVariables {
   readonly values = new Map(Object.entries(BUILT_IN));
@@ -65,9 +71,12 @@ export class MakeVariables {
   }
 
   /** @param budget is reduced by the characters that are filled in, so several calls may share one */
-  expand(line: string, budget = { chars: ADDED_CHARS_MAX.line }): string {
+  expand(line: string, budget = { chars: ADDED_CHARS_MAX.line }): Expansion {
+    const ofEnvironment: string[] = [];
     const fill = (reference: string, maybePrefixed: string): string => {
       const name = maybePrefixed.replace(OF_ENVIRONMENT, '');
+      if (!this.values.has(maybePrefixed)) ofEnvironment.push(name);
+
       const value = this.values.get(maybePrefixed) ?? this.#inherited(name);
       if (value === undefined || value.length > budget.chars) return reference;
       budget.chars -= value.length;
@@ -78,7 +87,7 @@ export class MakeVariables {
     let text = line.replace(CALL, '$$($1)');
     for (let pass = 0; pass < EXPANSIONS_MAX && text.includes('$'); pass++)
       text = text.replace(VARIABLE, fill);
-    return text;
+    return { text, ofEnvironment };
   }
 
   #inherited(name: string): string | undefined {
@@ -151,6 +160,6 @@ class MakefileReader implements Makefile {
   }
 
   #wordsOf(list: string): string[] {
-    return this.variables.expand(list, this.#budgetOfRules).match(/\S+/g) ?? [];
+    return this.variables.expand(list, this.#budgetOfRules).text.match(/\S+/g) ?? [];
   }
 }

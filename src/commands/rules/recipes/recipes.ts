@@ -11,12 +11,22 @@ import {
 } from './makefile.ts';
 
 const LINES_MAX = 256;
+/**
+ * Targets that make may build by a built-in rule: objects, programs without an extension, and
+ * computed names.
+ */
+const BY_BUILT_IN_RULE = /\.o$|\$|^[^.]+$/;
 const OUTSIDE_PATH = /^[~/]/;
 const SOURCE = /\.(?:[co]|cc|cpp|cxx)$/;
 
 export interface Recipes {
   /** The shell lines that may run. */
   readonly lines: readonly string[];
+  /**
+   * The variables of the environment that the lines use, or that make's built-in rules for
+   * compiling may use.
+   */
+  readonly usedVariables: ReadonlySet<string>;
   /** What the makefile and the operands add to the environment of these lines. */
   readonly exported: Variables;
   /** What the makefile says of the goals. One for which it has no rule is absent. */
@@ -45,13 +55,17 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
   const makefile = readMakefile(text, assignments, env);
   const { variables, rules, shellCommands } = makefile;
 
-  const lines = linesFor(goals.length > 0 ? goals : [defaultGoalOf(makefile)], rules);
+  const { lines, mayCompile } = linesFor(
+    goals.length > 0 ? goals : [defaultGoalOf(makefile)],
+    rules,
+  );
   const distinctLines = [...new Set([...shellCommands, ...lines])].slice(0, LINES_MAX);
+  const expanded = distinctLines.map((line) => variables.expand(line));
+  const ofBuiltInRules = mayCompile ? [variables.expand('$(CC) $(CXX)')] : [];
 
   return {
-    lines: distinctLines.map((line) =>
-      withChangedPath(forShell(variables.expand(line)), variables),
-    ),
+    lines: expanded.map((line) => withChangedPath(forShell(line.text), variables)),
+    usedVariables: new Set([...ofBuiltInRules, ...expanded].flatMap((one) => one.ofEnvironment)),
     goalKinds: kindsOf(goals, rules),
     exported: exportedOf(variables),
   };
@@ -61,7 +75,7 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
 function defaultGoalOf({ variables, rules }: Makefile): string {
   const firstTarget = [...rules.keys()].find((target) => !/^\.|%/.test(target));
   const goal = variables.values.get('.DEFAULT_GOAL') ?? firstTarget ?? '';
-  return variables.expand(goal).trim();
+  return variables.expand(goal).text.trim();
 }
 
 /**
@@ -80,13 +94,16 @@ function exportedOf(variables: MakeVariables): Variables {
   const names = [...variables.exported]
     .filter((name) => variables.values.has(name))
     .slice(0, LINES_MAX);
-  return Object.fromEntries(names.map((name) => [name, variables.expand(`$(${name})`)]));
+  return Object.fromEntries(names.map((name) => [name, variables.expand(`$(${name})`).text]));
 }
+
+const phonyTargetsOf = (rules: RulesByTarget): ReadonlySet<string> =>
+  new Set(rules.get('.PHONY')?.flatMap(({ prerequisites }) => prerequisites));
 
 const EXTENSION = /\.\w+$/;
 
 function kindsOf(goals: readonly string[], rules: RulesByTarget): Map<string, GoalKind> {
-  const phony = new Set(rules.get('.PHONY')?.flatMap(({ prerequisites }) => prerequisites));
+  const phony = phonyTargetsOf(rules);
   const kinds = new Map<string, GoalKind>();
   for (const goal of goals) {
     const fitting = [...rules].flatMap(([target, own]) =>
@@ -136,27 +153,49 @@ function mayMake(pattern: string, target: string): boolean {
 const outsideGlobOf = (pattern: string): string | null =>
   OUTSIDE_PATH.test(pattern) ? `${startOf(pattern)}*` : null;
 
-/** The recipes of these goals and their prerequisites. */
-function linesFor(goals: readonly string[], rules: RulesByTarget): string[] {
+/**
+ * The recipes of these goals and their prerequisites, and whether make may compile by a built-in
+ * rule.
+ */
+function linesFor(
+  goals: readonly string[],
+  rules: RulesByTarget,
+): { readonly lines: readonly string[]; readonly mayCompile: boolean } {
   const patterns = [...rules.keys()].filter((target) => /[%$]/.test(target)).slice(0, LINES_MAX);
+  const phony = phonyTargetsOf(rules);
 
   // The loop also reaches the targets that it adds.
   const wanted = new Set(goals);
   // A rule with many targets is followed only once.
   const followed = new Set<Rule>();
   const lines: string[] = [];
+  let mayCompile = false;
   for (const target of wanted) {
     for (const pattern of patterns) if (mayMake(pattern, target)) wanted.add(pattern);
 
+    const own = rules.get(target) ?? [];
+    const unfollowed = new Set(own.filter((rule) => !followed.has(rule)));
+    mayCompile ||= !phony.has(target) && isLeftToBuiltInRule(target, own, [...unfollowed]);
+
     const file = patterns.includes(target) ? outsideGlobOf(target) : target;
-    for (const rule of rules.get(target) ?? []) {
-      if (followed.has(rule)) continue;
+    for (const rule of unfollowed) {
       followed.add(rule);
       for (const prerequisite of rule.prerequisites) wanted.add(prerequisite);
       for (const line of rule.lines) lines.push(withTargetFile(line, file));
     }
   }
-  return lines;
+  return { lines, mayCompile };
+}
+
+/** Whether no recipe makes a target that looks like something which a compiler makes. */
+function isLeftToBuiltInRule(
+  target: string,
+  rules: readonly Rule[],
+  unfollowed: readonly Rule[],
+): boolean {
+  if (rules.length === 0) return BY_BUILT_IN_RULE.test(target);
+  if (rules.some(({ lines }) => lines.length > 0)) return false;
+  return unfollowed.some(({ prerequisites }) => prerequisites.some((one) => SOURCE.test(one)));
 }
 
 /** Fills in make's `$@`, if the file is known. */

@@ -441,7 +441,7 @@ class Walker implements Walk {
   /** Adds a command whose name is known only when it runs, such as `$X`. */
   private addUnknownProgram(program: CommandArg, args: Argv, scope: Scope): void {
     // It gets a path for its name, so that no node is asked to have it on its PATH.
-    const standIn = { ...program, text: './unknown' };
+    const standIn = { ...program, written: program.text, text: './unknown' };
     const reason = `\`${program.text}\` is known only when it runs`;
     this.addInvocation([standIn, ...args], scope, { classByArguments: { class: 'other', reason } });
   }

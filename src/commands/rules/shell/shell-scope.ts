@@ -140,7 +140,7 @@ export function expandProgram(words: Argv, scope: Scope): Argv {
   if (value === undefined || value === LAST_BACKGROUND) return words;
 
   const expanded = value.split(/\s+/).filter((word) => word !== '');
-  return [...expanded.map(literal), ...args];
+  return [...expanded.map((text) => ({ ...literal(text), written: program.text })), ...args];
 }
 
 /** The plain value of a variable, if the word is only that variable, such as `$CC`. */

@@ -2,7 +2,7 @@
 import type { UserSettings } from './tool-settings.ts';
 
 /**
- * What a tool reads and writes beyond its arguments (docs/reference/placement.md, "What tools
+ * What a tool reads, writes and runs beyond its arguments (docs/reference/placement.md, "What tools
  * read besides").
  */
 export interface ToolReads {
@@ -25,11 +25,13 @@ export interface ToolReads {
    */
   readonly store?: 'node_modules' | 'maven' | 'mavenLocal';
   /** The places to which the tool writes its products. Installs need no entry: they are bound. */
-  readonly outputs?: readonly ToolOutput[];
+  readonly outputs?: readonly ToolChoice[];
+  /** The compilers and wrappers of compilers that the tool runs. */
+  readonly programs?: readonly ToolChoice[];
 }
 
-/** The variables and settings by which a tool is told where to put its products. */
-export interface ToolOutput {
+/** The variables and settings by which a tool is told a value, such as a folder or a compiler. */
+export interface ToolChoice {
   /** They count only if the words of the call, joined by spaces, match. */
   readonly onlyForWords?: RegExp;
   /** Names of variables, with spaces between them. The first that is set gives the value. */

@@ -1,9 +1,9 @@
-// A table of the config files and output folders that each tool uses without its
+// A table of the config files, output folders and compilers that each tool uses without its
 // arguments naming them.
 import { append } from '../../../util/index.ts';
 import { wordsIn } from '../word-lists.ts';
 import { plainValueOf, quotedValueOf, valuesIn } from './setting-values.ts';
-import type { Files, Manifest, Search, ToolOutput, ToolReads } from './tool-entry.ts';
+import type { Files, Manifest, Search, ToolChoice, ToolReads } from './tool-entry.ts';
 import {
   CARGO_SETTINGS,
   GO_SETTINGS,
@@ -67,16 +67,21 @@ const ofClang = (names: string): Search => ({
     names.split(' ').map((name) => [name, /^(?![^]*InheritParentConfig(?!: *false))/]),
   ),
 });
-const eachVariable = (names: string, more: ToolOutput = {}): ToolOutput[] =>
+const eachVariable = (names: string, more: ToolChoice = {}): ToolChoice[] =>
   names.split(' ').map((variables) => ({ ...more, variables }));
 
-const CARGO_FILES: ToolOutput = {
+/** The variables that name a program to makefiles, and to scripts that run `$CC`. */
+export const COMPILERS: readonly ToolChoice[] = eachVariable(
+  'CC CXX CPP FC AS AR LD OBJCOPY RANLIB STRIP PKG_CONFIG',
+);
+
+const CARGO_FILES: ToolChoice = {
   onlyForWords:
     /^(?!(?:\+\S+ )?(?:fmt|tree|metadata|update|fetch|add|remove|new|init|search|help|version|-V|--version)\b)/,
   files: '.cargo/config.toml .cargo/config',
   userSettings: CARGO_SETTINGS,
 };
-const CARGO_OUTPUTS: readonly ToolOutput[] = [
+const CARGO_OUTPUTS: readonly ToolChoice[] = [
   {
     ...CARGO_FILES,
     variables: 'CARGO_TARGET_DIR CARGO_BUILD_TARGET_DIR',
@@ -84,6 +89,10 @@ const CARGO_OUTPUTS: readonly ToolOutput[] = [
   },
   { ...CARGO_FILES, variables: 'CARGO_BUILD_BUILD_DIR', finds: [quotedValueOf('build-dir')] },
 ];
+const CARGO_PROGRAMS = ['rustc', 'rustc-wrapper', 'rustc-workspace-wrapper'].map((key) => {
+  const name = key.toUpperCase().replaceAll('-', '_');
+  return { ...CARGO_FILES, variables: `${name} CARGO_BUILD_${name}`, finds: [quotedValueOf(key)] };
+});
 
 /** A plain path begins at `root`, and one in a call such as `resolve(__dirname, …)` at the file. */
 function outputsOfVite(text: string): string[] {
@@ -114,6 +123,7 @@ export const TOOL_READS: readonly ToolReads[] = [
     },
     settings: [CARGO_SETTINGS],
     outputs: CARGO_OUTPUTS,
+    programs: CARGO_PROGRAMS,
   },
   {
     readBy: 'cargo rustc',
@@ -133,6 +143,7 @@ export const TOOL_READS: readonly ToolReads[] = [
     },
     settings: [GO_SETTINGS],
   },
+  { readBy: 'go:build go:test go:run go:install go:vet', programs: eachVariable('CC') },
   { readBy: 'golangci-lint', above: [nearest(endings('.golangci', 'yml yaml toml json'))] },
   {
     readBy: 'node npm npx pnpm yarn bun tsc tsx vite vitest jest mocha eslint prettier',
@@ -280,6 +291,14 @@ export const TOOL_READS: readonly ToolReads[] = [
     },
   },
   { readBy: 'make', outputs: eachVariable('KBUILD_OUTPUT') },
+  { readBy: 'configure autogen.sh meson:setup node-gyp', programs: COMPILERS },
+  {
+    readBy: 'cmake',
+    programs: eachVariable(
+      'CC CXX CMAKE_C_COMPILER CMAKE_CXX_COMPILER CMAKE_C_COMPILER_LAUNCHER CMAKE_CXX_COMPILER_LAUNCHER',
+      { onlyForWords: /^(?!-[EP] |--(?:install|version|help))/ },
+    ),
+  },
   {
     readBy: 'cmake ctest cpack',
     outputs: [

@@ -1,9 +1,8 @@
 // Finds the tools that a job needs, with their versions here and those that its project pins.
-import { type Caller, readPins, toolsAsCalled } from '../../../commands/index.ts';
+import { type Caller, programsChosen, readPins, toolsAsCalled } from '../../../commands/index.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import { projectPins } from '../../../commands/rules/tools/compatible-versions.ts';
 import { toolsOf } from '../../../commands/rules/tools/needed-tools.ts';
-import { canonicalName, CROSS_TOOLS } from '../../../settings/rules/command-pattern.ts';
 import { familyOf, MANAGED_TOOLS } from '../../../util/index.ts';
 import { requiredTools, toolsHere } from '../../executor/tools-here.ts';
 import {
@@ -14,7 +13,7 @@ import {
 
 type ToolNeeds = Pick<
   PlacementRequest,
-  'tools' | 'toolsHere' | 'versionsHere' | 'innerTools' | 'pins'
+  'tools' | 'toolsHere' | 'versionsHere' | 'innerTools' | 'platformTools' | 'pins'
 >;
 
 /**
@@ -25,22 +24,25 @@ type ToolNeeds = Pick<
 export async function toolNeedsOf(
   command: ExaminedCommand,
   root: string | null,
-  { probe }: PreparationContext,
+  { probe, login }: PreparationContext,
 ): Promise<ToolNeeds> {
   const { spec, caller } = command;
-  const tools = directToolsOf(command);
+  const directTools = directToolsOf(command);
   const required = requiredTools(spec.requires);
   if (!mayRunElsewhere(command.routing)) {
-    const found = await toolsHere(probe, [...tools, ...required]);
-    return { tools, pins: {}, toolsHere: found };
+    const found = await toolsHere(probe, [...directTools, ...required]);
+    return { tools: directTools, pins: {}, toolsHere: found };
   }
 
+  const variables = { named: spec.env, login: login?.env ?? {} };
+  const chosen = await programsChosen(caller, root ?? spec.cwd, variables);
+  const tools = [...new Set([...directTools, ...chosen.tools])];
   const pins = projectPins(await readPins(spec.cwd, caller.reader));
   if (command.environment === null)
     return { tools, pins, toolsHere: await toolsHere(probe, [...tools, ...required]) };
 
-  const unnamed = new Set([...managedToolsOf(caller), ...chosenCompilersOf(caller)]);
-  const inner = [...unnamed].filter((tool) => !tools.includes(tool));
+  const inner = managedToolsOf(caller).filter((tool) => !tools.includes(tool));
+  const platformTools = chosen.ofPlatform.filter((tool) => !directTools.includes(tool));
   const search = { probe, caller: { env: caller.env, cwd: spec.cwd, pins }, root };
   const found = await toolsAsCalled(
     [...tools, ...inner],
@@ -52,6 +54,7 @@ export async function toolNeedsOf(
     ...found,
     tools: found.tools.filter((tool) => !inner.includes(tool)),
     ...(innerTools.length > 0 && { innerTools }),
+    ...(platformTools.length > 0 && { platformTools }),
   };
 }
 
@@ -68,15 +71,4 @@ function directToolsOf({ classified, routing }: ExaminedCommand): string[] {
 function managedToolsOf({ calls }: Caller): string[] {
   const called = new Set(calls.flatMap(({ invocation }) => toolsOf([invocation])));
   return [...called].filter((tool) => MANAGED_TOOLS.has(familyOf(tool)));
-}
-
-const READS_CC = new Set(['make', 'cmake', 'meson', 'configure']);
-
-/** The compilers that CC and CXX name to a build tool, as `CC="ccache clang -m32"` names clang. */
-function chosenCompilersOf({ calls, env }: Caller): string[] {
-  const values = calls
-    .filter(({ program }) => READS_CC.has(program))
-    .flatMap(({ variables }) => ['CC', 'CXX'].map((name) => variables[name] ?? env[name] ?? ''));
-  const words = values.flatMap((value) => value.split(/\s+/));
-  return words.filter((word) => CROSS_TOOLS.includes(canonicalName(word)));
 }

@@ -8,6 +8,7 @@ import {
   type PlacementRequest,
   type ToolRules,
   isUserPlaced,
+  optionalTools,
   whatKeepsHere,
 } from '../../../commands/rules/placement-request.ts';
 import { missingToolReasons, platformReasons, requirementReasons } from './requirements.ts';
@@ -74,7 +75,11 @@ export function assessNode(
   }
   exclusions.push(...filesReasons(node, request), ...imagesReasons(node, request, context));
 
-  const missingTools = missingToolReasons(request, hasTool);
+  const spared = optionalTools(request, self.facts, node.facts);
+  const missingTools = missingToolReasons(
+    request,
+    (tool) => spared.includes(tool) || hasTool(tool),
+  );
 
   // An executor's refusal repeats the reasons that follow from its facts, so duplicates are
   // dropped.

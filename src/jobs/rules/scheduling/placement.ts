@@ -13,7 +13,11 @@ import {
   reasonsOf,
 } from './node-objections.ts';
 import { lookupNode } from '../../../mesh/rules/node-lookup.ts';
-import { type PlacementRequest, NO_HISTORY } from '../../../commands/rules/placement-request.ts';
+import {
+  type PlacementRequest,
+  NO_HISTORY,
+  optionalTools,
+} from '../../../commands/rules/placement-request.ts';
 import { rank, type Scored } from './ranking.ts';
 import { reasonOf, reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
 import { toolDifferences } from './requirements.ts';
@@ -37,6 +41,11 @@ export interface RankedCandidate {
    */
   readonly installed?: readonly string[];
   readonly differs?: readonly string[];
+  /**
+   * Tools that the node need not have, since only this platform's variables name them. Absent if
+   * there are none.
+   */
+  readonly spared?: readonly string[];
 }
 
 export type Placement =
@@ -269,9 +278,15 @@ function toRankedCandidates(
 ): RankedCandidate[] {
   const versionsAt = ({
     facts,
-  }: Candidate): Pick<RankedCandidate, 'tools' | 'installed' | 'differs'> => {
+  }: Candidate): Pick<RankedCandidate, 'tools' | 'installed' | 'differs' | 'spared'> => {
     const { facts: fitted, installed, differs } = fitVersions(request, self.facts, facts, rules);
-    return { installed, differs, tools: toolDifferences(request, self.facts, fitted) };
+    const spared = optionalTools(request, self.facts, facts);
+    return {
+      installed,
+      differs,
+      tools: toolDifferences(request, self.facts, fitted),
+      ...(spared.length > 0 ? { spared } : {}),
+    };
   };
   return scored.map((item) => {
     const { node, score } = item;

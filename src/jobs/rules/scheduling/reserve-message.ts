@@ -18,6 +18,7 @@ interface ReserveOptions {
   readonly isSelf: boolean;
   /** The tool versions that the node's version managers (nvm, pyenv, …) are to provide. */
   readonly installed?: readonly string[] | undefined;
+  readonly spared?: readonly string[] | undefined;
   readonly ancestors?: readonly JobId[] | undefined;
 }
 
@@ -27,7 +28,7 @@ interface ReserveOptions {
  */
 export function reserveMessage(
   submission: Submission,
-  { attempt, dryRun, isSelf, installed = [], ancestors = [] }: ReserveOptions,
+  { attempt, dryRun, isSelf, installed = [], spared = [], ancestors = [] }: ReserveOptions,
 ): JobMessageOf<'job.reserve'> {
   const { memoryPeakBytes, slotless, locks } = submission.placement;
   return {
@@ -37,7 +38,7 @@ export function reserveMessage(
     dry_run: dryRun,
     command: submission.command,
     requires: submission.placement.requires,
-    tools: toolsWanted(submission, installed),
+    tools: toolsWanted(submission, installed).filter((tool) => !spared.includes(tool)),
     ...(submission.variables === undefined ? {} : { variables: [...submission.variables] }),
     ...(submission.settings === undefined || isSelf ? {} : { settings: submission.settings }),
     ...(submission.context === undefined ? {} : { context: submission.context }),
@@ -59,9 +60,9 @@ export function reserveMessage(
  */
 export function reserveForCopy(
   submission: Submission,
-  { installed }: Pick<ReserveOptions, 'installed'>,
+  { installed, spared }: Pick<ReserveOptions, 'installed' | 'spared'>,
 ): JobMessageOf<'job.reserve'> {
-  const options = { attempt: 1, dryRun: false, isSelf: false, installed };
+  const options = { attempt: 1, dryRun: false, isSelf: false, installed, spared };
   const {
     locks: _locks,
     memory_peak_bytes: _peak,

@@ -113,10 +113,10 @@ export class SlotExchange {
     if (job.submission.placement.slotless) replies.noteFullForSlotless(node);
   }
 
-  #requestMessage(job: OriginJob, { isSelf, installed }: RankedCandidate) {
+  #requestMessage(job: OriginJob, { isSelf, installed, spared }: RankedCandidate) {
     const { parent } = termsOf(job);
     const ancestors = parent === null ? [] : this.#shared.options.ancestorsOf?.(parent);
-    const terms = { attempt: job.attempt, dryRun: false, isSelf, installed, ancestors };
+    const terms = { attempt: job.attempt, dryRun: false, isSelf, installed, spared, ancestors };
     return reserveMessage(job.submission, terms);
   }
 

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
 import { callsOf } from '../../../../src/commands/tools/followed-calls.ts';
+import { programsChosen } from '../../../../src/commands/tools/chosen-programs.ts';
 import { whatToolsChange } from '../../../../src/commands/tools/tool-writes.ts';
 import { SmallFileReader } from '../../../../src/platform/files/small-file-reader.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
@@ -236,5 +237,64 @@ describe('a recipe or a script', () => {
     ],
   ])('a recipe or a script of `%s` lets it go', async (line, given) => {
     expect(await outputsOf(line, given)).toBe('');
+  });
+});
+
+describe('programs that variables and settings name', () => {
+  const CACHED = { CC: 'ccache gcc -m32', RUSTC_WRAPPER: 'sccache' };
+  const MIXED = {
+    ...CACHED,
+    Makefile: 'app:\n\t$(CC) a.c\nlint: README.md\n\teslint .\nall: lint\nb: a.o\n\ttrue',
+  };
+  const programsOf = async (
+    line: string,
+    given: Given,
+    { named = {}, login = {} }: { named?: Given; login?: Given } = {},
+  ) => {
+    const { root, ...caller } = await callerOf(line, given);
+    return programsChosen(caller, root, { named, login });
+  };
+
+  it.each<[string, string, Given]>([
+    ['make', 'ccache gcc', MIXED],
+    ['make b', 'ccache gcc', MIXED],
+    ['make hello', 'ccache gcc', CACHED],
+    ['make lint all; npm test; cargo fmt; cmake -E echo; echo $CC', '', MIXED],
+    ['make', '', { ...CACHED, Makefile: 'CC = cc\napp: a.o\n\t$(CC) a.o' }],
+    ['make', 'ccache gcc', { ...CACHED, Makefile: 'CC ?= cc\napp:\n\t$(CC) a.c' }],
+    ['make CC=clang-19', 'clang-19', MIXED],
+    ['CC="distcc clang" make', 'distcc clang', MIXED],
+    ['export CXX=/opt/bin/c++; ./configure', '/opt/bin/c++', {}],
+    ['env CC=./own-cc make', '', MIXED],
+    ['$CC a.c', 'ccache gcc', CACHED],
+    ['./b.sh', 'ccache gcc', { ...CACHED, 'b.sh': 'CC=${CC:-cc}\n"${CC}" a.c' }],
+    ['cmake -B b -DCMAKE_C_COMPILER_LAUNCHER:STRING=ccache', 'ccache', {}],
+    ['cmake -B b', 'sccache', { CMAKE_CXX_COMPILER_LAUNCHER: 'sccache' }],
+    ['cargo test', 'sccache', CACHED],
+    ['cargo test', 'sccache', { [CARGO]: '[build]\nrustc-wrapper = "sccache"' }],
+    ['RUSTC_WRAPPER= cargo test', '', { [CARGO]: '[build]\nrustc-wrapper = "sccache"' }],
+    ['cargo test', '', { [`../home/${CARGO}`]: '[build]\nrustc-wrapper = "sccache"' }],
+  ])('programs that variables and settings name for `%s` are "%s"', async (line, tools, given) => {
+    expect((await programsOf(line, given)).tools.join(' ')).toBe(tools);
+  });
+
+  it("a compiler that the caller's variable names counts only on nodes of this platform", async () => {
+    expect((await programsOf('make; cargo b', MIXED)).ofPlatform).toEqual(['ccache', 'gcc']);
+  });
+
+  it('a compiler that `--env` names counts on every node', async () => {
+    expect(
+      (await programsOf('make; cargo b', MIXED, { named: { CC: CACHED.CC } })).ofPlatform,
+    ).toEqual([]);
+  });
+
+  it("a compiler that the command's words name counts on every node", async () => {
+    expect((await programsOf('make CC=clang', MIXED)).ofPlatform).toEqual([]);
+  });
+
+  it("programs that the login's variables name count only on nodes of this platform", async () => {
+    const { tools, ofPlatform } = await programsOf('make; cargo b', MIXED, { login: CACHED });
+    expect(tools.toSorted()).toEqual(['ccache', 'gcc', 'sccache']);
+    expect(ofPlatform).toEqual(tools);
   });
 });

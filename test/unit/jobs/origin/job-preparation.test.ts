@@ -150,24 +150,6 @@ test.each(['python -m pytest', 'python3 -m unittest', 'python scripts/test.py', 
   },
 );
 
-test.each([
-  { typed: 'make', compilers: ['clang-19'] },
-  { typed: 'make CC=gcc', compilers: ['gcc'] },
-  { typed: 'eslint .', compilers: [] },
-])(
-  'with CC set, `$typed` has the versions of $compilers compared',
-  async ({ typed, compilers }) => {
-    const root = realpathSync(folder());
-    const { context } = preparation({ ...probe, toolsOf: async () => new Map() });
-    const environment = { CC: 'ccache clang-19 -m32' };
-
-    const submitted = { job: JOB, spec: specOf(line(typed), root), environment };
-    const needs = await toolNeedsOf(await examineCommand(submitted, context), root, context);
-
-    expect(needs.innerTools ?? []).toEqual(compilers);
-  },
-);
-
 test('the nodes that a job is to avoid are passed on to its placement', async () => {
   const avoid = ['b'.repeat(52) as NodeId];
   const spec = { ...specOf(line('true'), folder()), avoid };

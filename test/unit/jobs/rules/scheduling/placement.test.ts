@@ -195,6 +195,21 @@ describe('the same platform', () => {
     expect(reasons(placement, 'mac')).toEqual(['tool_missing', 'os']);
   });
 
+  test('a tool that only a variable such as CC names is required only of the nodes of this platform', () => {
+    const asked = {
+      tools: ['make', 'ccache'],
+      platformTools: ['ccache'],
+      requires: { os: 'any' },
+    } as const;
+    const placement = decide(asked, [
+      self(),
+      candidate('beta'),
+      candidate('mac', { facts: { os: 'darwin' } }),
+    ]);
+    expect(reasons(placement, 'beta')).toEqual(['tool_missing']);
+    expect(placement).toMatchObject({ ordered: [{ name: 'mac', spared: ['ccache'] }] });
+  });
+
   test('a pin leaves out only the nodes that are known to have another version', () => {
     const nodes = [
       self(),

@@ -1,19 +1,19 @@
-// Finds the places that a tool's variables and settings name for its products. Which of a project's
-// files or presets wins is not worked out: all of them count, and no option overrides them.
+// Finds the values that a tool's variables and settings give it, such as the folder of its products.
+// Which of a project's files or presets wins is not worked out: all count, and no option overrides them.
 import { dirname, join, resolve } from 'node:path';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { valuesIn } from '../rules/tools/setting-values.ts';
-import type { ToolOutput } from '../rules/tools/tool-entry.ts';
+import type { ToolChoice } from '../rules/tools/tool-entry.ts';
 import { withoutComments } from '../rules/tools/tool-settings.ts';
 import { wordsIn } from '../rules/word-lists.ts';
-import { type NeedSearch, projectFoldersFrom } from './outside-needs.ts';
-import type { ToolCall } from './tool-calls.ts';
+import { projectFoldersFrom } from './outside-needs.ts';
+import type { Caller, ToolCall } from './tool-calls.ts';
 import { settingsPaths } from './user-settings.ts';
 
 const FILES_MAX = 512;
 const COMMENT_LINE = /^[ \t]*(?:#|\/\/).*/gm;
 
-export interface OutputPlace {
+export interface Chosen {
   readonly value: string;
   /** The name of a variable, or the absolute path of a file. */
   readonly setBy: string;
@@ -22,12 +22,12 @@ export interface OutputPlace {
 }
 
 /** What a variable says, else what the project's files say, else what the user's file says. */
-export async function outputPlaces(
-  output: ToolOutput,
+export async function chosenFor(
+  choice: ToolChoice,
   { words, folder }: ToolCall,
-  { job, env, reader }: Omit<NeedSearch, 'machine'>,
-): Promise<OutputPlace[]> {
-  const { onlyForWords, variables = '', files = '', fileOption, userSettings } = output;
+  { roots, env, reader }: Pick<Caller, 'env' | 'reader'> & { readonly roots: readonly string[] },
+): Promise<Chosen[]> {
+  const { onlyForWords, variables = '', files = '', fileOption, userSettings } = choice;
   const line = words.join(' ');
   if (onlyForWords?.test(line) === false) return [];
 
@@ -39,30 +39,30 @@ export async function outputPlaces(
   const namedFile = fileOption?.exec(line)?.[1];
   const ofProject =
     namedFile === undefined
-      ? projectFoldersFrom(folder, job).flatMap((above) => filesIn(above, output))
-      : filesAt(resolve(folder, namedFile), output);
-  const places = await placesIn(ofProject, output, reader);
-  if (places.length > 0 || userSettings === undefined) return places;
-  return placesIn(settingsPaths(userSettings, env), output, reader);
+      ? projectFoldersFrom(folder, { roots }).flatMap((above) => filesIn(above, choice))
+      : filesAt(resolve(folder, namedFile), choice);
+  const chosen = await valuesInFiles(ofProject, choice, reader);
+  if (chosen.length > 0 || userSettings === undefined) return chosen;
+  return valuesInFiles(settingsPaths(userSettings, env), choice, reader);
 }
 
-const filesIn = (folder: string, { files = '' }: ToolOutput): string[] =>
+const filesIn = (folder: string, { files = '' }: ToolChoice): string[] =>
   wordsIn(files).map((name) => join(folder, name));
 
 /** @param place a settings file, maybe without its extension, or its folder */
-const filesAt = (place: string, output: ToolOutput): string[] => [
+const filesAt = (place: string, choice: ToolChoice): string[] => [
   place,
   `${place}.json`,
-  ...filesIn(place, output),
+  ...filesIn(place, choice),
 ];
 
-async function placesIn(
+async function valuesInFiles(
   paths: readonly string[],
-  output: ToolOutput,
+  choice: ToolChoice,
   reader: SmallFileReader,
-): Promise<OutputPlace[]> {
-  const { finds = [], leadsTo = [] } = output;
-  const places: OutputPlace[] = [];
+): Promise<Chosen[]> {
+  const { finds = [], leadsTo = [] } = choice;
+  const chosen: Chosen[] = [];
 
   // The loop also reaches the files that it adds.
   const files = new Set(paths);
@@ -72,12 +72,12 @@ async function placesIn(
     const from = dirname(file).replace(/\/\.cargo$/, '');
 
     const values = typeof finds === 'function' ? finds(text) : valuesIn(finds, text);
-    places.push(...values.slice(0, FILES_MAX).map((value) => ({ value, setBy: file, from })));
+    chosen.push(...values.slice(0, FILES_MAX).map((value) => ({ value, setBy: file, from })));
     for (const next of valuesIn(leadsTo, text).flatMap((one) =>
-      filesAt(resolve(from, one), output),
+      filesAt(resolve(from, one), choice),
     )) {
       if (files.size < FILES_MAX) files.add(next);
     }
   }
-  return places;
+  return chosen;
 }
