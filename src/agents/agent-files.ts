@@ -1,7 +1,7 @@
 // Reads files that any coding agent keeps, and that may be missing or out of reach.
-import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
+import { ifThere, namesIn, NO_ACCESS, textIn } from '../platform/files/if-there.ts';
 import type { SessionShell } from './shell-call.ts';
 
 /**
@@ -10,8 +10,7 @@ import type { SessionShell } from './shell-call.ts';
  */
 export function readSessionShell(folder: string, shell: string): SessionShell {
   const newest = newestSnapshot(folder);
-  const text =
-    newest === null ? '' : (ifThere(() => readFileSync(join(folder, newest), 'utf8')) ?? '');
+  const text = newest === null ? '' : (textIn(join(folder, newest)) ?? '');
 
   return {
     isZsh: (newest ?? shell).includes('zsh'),
@@ -23,7 +22,7 @@ export function readSessionShell(folder: string, shell: string): SessionShell {
 }
 
 function newestSnapshot(folder: string): string | null {
-  const names = (ifThere(() => readdirSync(folder)) ?? []).filter((name) => name.endsWith('.sh'));
+  const names = namesIn(folder).filter((name) => name.endsWith('.sh'));
   const [newest] = names
     .map((name) => ({ name, atMs: ifThere(() => statSync(join(folder, name)).mtimeMs) ?? 0 }))
     .toSorted((a, b) => b.atMs - a.atMs);
@@ -31,8 +30,7 @@ function newestSnapshot(folder: string): string | null {
 }
 
 /** The text of an agent's file; '' if the file is missing or out of this process's reach. */
-export const textOrEmpty = (file: string): string =>
-  ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '';
+export const textOrEmpty = (file: string): string => textIn(file, NO_ACCESS) ?? '';
 
 /** A folder with all links followed; null if there is none. */
 export const realFolder = (folder: string): string | null =>

@@ -1,8 +1,8 @@
 // Reads the permission rules and the sandbox from Claude Code's settings files.
-import { readdirSync, readFileSync, statSync, existsSync } from 'node:fs';
+import { readFileSync, statSync, existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { withoutBom } from '../util/index.ts';
-import { ifThere } from '../platform/files/if-there.ts';
+import { ifThere, namesIn, textIn } from '../platform/files/if-there.ts';
 import { withParents } from '../platform/files/with-parents.ts';
 
 export type ClaudePaths = ReturnType<typeof claudePaths>;
@@ -127,13 +127,12 @@ function readAllSettings({ config, project, managed }: ClaudePaths): AllSettings
   return { ofUser, ofProject, ofOrganization, checkout };
 }
 
-const readJson = (file: string): unknown =>
-  JSON.parse(withoutBom(ifThere(() => readFileSync(file, 'utf8')) ?? '{}'));
+const readJson = (file: string): unknown => JSON.parse(withoutBom(textIn(file) ?? '{}'));
 const readSettings = (file: string): Settings => readJson(file) as Settings;
 
 const managedSettingsFiles = (folder: string): string[] => [
   join(folder, 'managed-settings.json'),
-  ...(ifThere(() => readdirSync(join(folder, 'managed-settings.d'))) ?? [])
+  ...namesIn(join(folder, 'managed-settings.d'))
     .filter((name) => name.endsWith('.json'))
     .map((name) => join(folder, 'managed-settings.d', name)),
 ];

@@ -1,8 +1,8 @@
 // The hook that Codex asks before each command of its shell.
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseJson } from '../util/index.ts';
-import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
+import { ifThere, namesIn, NO_ACCESS } from '../platform/files/if-there.ts';
 import { withParents } from '../platform/files/with-parents.ts';
 import { resolveHome } from '../client/home-paths.ts';
 import { allowChanged, hookCommand } from './hook-command.ts';
@@ -78,7 +78,7 @@ function hasFailedThere(line: string, env: NodeJS.ProcessEnv): boolean {
  */
 function hasUserRule(names: readonly string[], folders: readonly string[]): boolean {
   const filesIn = (folder: string): string[] =>
-    (ifThere(() => readdirSync(folder), NO_ACCESS) ?? []).map((name) => join(folder, name));
+    namesIn(folder, NO_ACCESS).map((name) => join(folder, name));
   const texts = folders.flatMap((folder) => filesIn(join(folder, 'rules'))).map(textOrEmpty);
   return names.some((name) => texts.some((text) => text.includes(`"${name}"`)));
 }

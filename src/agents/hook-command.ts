@@ -1,7 +1,7 @@
 // What the hooks of all agents share: how an event is read, and how it is answered.
 import { readFileSync, writeSync, appendFileSync } from 'node:fs';
 import { messageOf, KIB } from '../util/index.ts';
-import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
+import { ifThere, NO_ACCESS, textIn } from '../platform/files/if-there.ts';
 import { resolveHome } from '../client/home-paths.ts';
 
 /**
@@ -59,7 +59,7 @@ export const noteUnknown =
   (field: string): void => {
     const line = `${agent} gives its hook \`${field}\` in a shape that this version of meshwork does not know. Such commands stay as they were typed`;
     const note = (): void => {
-      const logged = ifThere(() => readFileSync(file, 'utf8')) ?? '';
+      const logged = textIn(file) ?? '';
       if (logged.includes(line) || logged.length > LOG_BYTES_MAX) return;
       appendFileSync(file, `${new Date().toISOString()} ${line}\n`, { mode: 0o600 });
     };

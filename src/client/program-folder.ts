@@ -15,7 +15,7 @@ import {
 import { basename, dirname, join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { hasCode, managerOf, MeshError, MIB, namesOf } from '../util/index.ts';
-import { ifThere } from '../platform/files/if-there.ts';
+import { ifThere, textIn } from '../platform/files/if-there.ts';
 import { acquireLock, type Lock } from '../settings/daemon-lock.ts';
 
 /**
@@ -106,7 +106,7 @@ export const buildHashOf = (root: string): string => hashOfFiles(filesAt(root, '
  * @throws MeshError `refused` if it lacks a file of its build
  */
 export function requireWholePackage(root: string): void {
-  const list = ifThere(() => readFileSync(join(root, FILE_LIST), 'utf8'));
+  const list = textIn(join(root, FILE_LIST));
   const paths = list === null ? [FILE_LIST] : (JSON.parse(list) as string[]);
   const missing = paths.filter((path) => !existsSync(join(root, path)));
   if (missing.length > 0)

@@ -1,7 +1,7 @@
-import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DAY_MS } from '../util/index.ts';
-import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
+import { ifThere, namesIn, NO_ACCESS } from '../platform/files/if-there.ts';
 import type { Home } from './home-paths.ts';
 
 /**
@@ -61,7 +61,7 @@ export class SeenEnds {
 
   /** Deletes the old notes of all sessions. */
   sweep(): void {
-    for (const name of ifThere(() => readdirSync(this.#folder), NO_ACCESS) ?? []) {
+    for (const name of namesIn(this.#folder, NO_ACCESS)) {
       const madeMs = statSync(join(this.#folder, name), { throwIfNoEntry: false })?.mtimeMs ?? 0;
       if (Date.now() - madeMs > SEEN_KEPT_MS) rmSync(join(this.#folder, name), { force: true });
     }

@@ -1,6 +1,6 @@
 // Lets systemd or launchd start this node's daemon, and records how that service was installed.
 import { createHash } from 'node:crypto';
-import { chmodSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { delimiter, dirname } from 'node:path';
 import { isShimFolder, KIB, MeshError, messageOf, cliCommand } from '../util/index.ts';
 import { isVersionedPath, stablePath } from '../platform/service/lasting-path.ts';
@@ -13,7 +13,7 @@ import type {
 } from '../platform/service/service-host.ts';
 import { Systemd } from '../platform/service/systemd.ts';
 import { fileFault } from '../platform/files/file-fault.ts';
-import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
+import { NO_ACCESS, textIn } from '../platform/files/if-there.ts';
 import { replaceFile, temporaryOf, writeTemporary } from '../platform/files/replace-file.ts';
 import { system } from '../platform/system/this-system.ts';
 import { daemonArguments, MALLOC_ARENAS } from '../settings/daemon-flags.ts';
@@ -75,7 +75,7 @@ export function stableSearchPath(path: string): string {
 }
 
 function readRecord(home: Home): ServiceRecord | null {
-  const text = ifThere(() => readFileSync(home.service, 'utf8'));
+  const text = textIn(home.service);
   if (text === null) return null;
 
   try {
@@ -249,7 +249,7 @@ export class SystemService {
   }
 
   #fileText(): string | null {
-    return ifThere(() => readFileSync(this.file, 'utf8'), NO_ACCESS);
+    return textIn(this.file, NO_ACCESS);
   }
 
   /**

@@ -5,14 +5,13 @@ import {
   constants,
   existsSync,
   mkdirSync,
-  readFileSync,
   renameSync,
   statSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { fillScript } from '../util/index.ts';
-import { ifThere, UNREADABLE } from './files/if-there.ts';
+import { ifThere, textIn, UNREADABLE } from './files/if-there.ts';
 import SHARED_FUNCTIONS from './pass-through.sh' with { type: 'text' };
 
 const PRIVATE_MODE = 0o700;
@@ -55,7 +54,7 @@ export function starterScript(words: { script: string } & Record<string, string>
  * write or run it. A link is replaced, and never written through.
  */
 export function writeIfChanged(path: string, text: string): void {
-  if (ifThere(() => readFileSync(path, 'utf8')) === text) return;
+  if (textIn(path) === text) return;
   mkdirSync(dirname(path), { recursive: true, mode: PRIVATE_MODE });
   writeFileSync(`${path}.${process.pid}`, text, { mode: PRIVATE_MODE });
   renameSync(`${path}.${process.pid}`, path);

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { type Logger, tryOrWarn } from '../util/index.ts';
-import { ifThere } from '../platform/files/if-there.ts';
+import { ifThere, textIn } from '../platform/files/if-there.ts';
 import { pause } from '../platform/pause.ts';
 
 const NESTED_MAX = 1000;
@@ -43,10 +43,7 @@ export class ControlGroup {
 
   /** Whether the group has no processes. Returns false if the group does not exist. */
   isEmpty(): boolean {
-    const events = ifThere(
-      () => readFileSync(path.join(this.folder, 'cgroup.events'), 'utf8'),
-      GONE,
-    );
+    const events = textIn(path.join(this.folder, 'cgroup.events'), GONE);
     return events?.includes('populated 0') ?? false;
   }
 

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import path from 'node:path';
 import { type Logger, messageOf, systemCodeOf, tryOrWarn } from '../util/index.ts';
-import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
+import { ifThere, NO_ACCESS, textIn } from '../platform/files/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 import { ControlGroup, enterGroup, foldersIn, PROCESS_LIST_FILE } from './control-group.ts';
 
@@ -166,7 +166,7 @@ export function leftoverGroups(home: string, log: Logger): ReadonlyMap<string, C
  * will be killed.
  */
 function readBasePath(home: string): string | null {
-  const base = ifThere(() => readFileSync(path.join(home, BASE_PATH_FILE), 'utf8'));
+  const base = textIn(path.join(home, BASE_PATH_FILE));
   if (base === null) return null;
   return path.isAbsolute(base) && path.basename(base) === baseGroupName(home) ? base : null;
 }

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
-import { readdirSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import path from 'node:path';
-import { ifThere } from '../platform/files/if-there.ts';
+import { namesIn } from '../platform/files/if-there.ts';
 import { type Logger, systemCodeOf, tryOrWarn } from '../util/index.ts';
 import { parseResult } from './runner/orders.ts';
 import { OutputLog } from './runner/output-log.ts';
@@ -23,7 +23,7 @@ export async function forgetCopiedRunner(socketPath: string, log: Logger): Promi
   // The next runner ends the processes of each attempt in its journal that has no result. One that
   // has a result stays, since the home may only have been moved, and nobody else could report it.
   const journal = path.join(home, 'runner-jobs');
-  for (const name of ifThere(() => readdirSync(journal)) ?? []) {
+  for (const name of namesIn(journal)) {
     if (!hasResult(path.join(home, 'jobs', name), log))
       rmSync(path.join(journal, name), { recursive: true, force: true });
   }

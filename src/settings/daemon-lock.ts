@@ -7,20 +7,12 @@
 //   that file (`takeOver`). So nobody removes a file that a newcomer has just put there.
 // - L3: A holder releases only its own file (`removeLockFileOf`).
 import { randomBytes } from 'node:crypto';
-import {
-  linkSync,
-  readFileSync,
-  rmSync,
-  statfsSync,
-  statSync,
-  unlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { linkSync, rmSync, statfsSync, statSync, unlinkSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { z } from 'zod';
 import { fileFault } from '../platform/files/file-fault.ts';
-import { ifThere, UNREADABLE } from '../platform/files/if-there.ts';
+import { ifThere, textIn, UNREADABLE } from '../platform/files/if-there.ts';
 import { readPidNamespace } from '../platform/system/linux.ts';
 import { system } from '../platform/system/this-system.ts';
 import {
@@ -162,7 +154,7 @@ function createLockFile(path: string, self: Holder): boolean {
 
 /** The process that the lock file names, which may be dead. Null if the file is gone. */
 function readHolder(path: string): Holder | null {
-  const text = ifThere(() => readFileSync(path, 'utf8'));
+  const text = textIn(path);
   if (text === null) return null;
   const parsed = holderSchema.safeParse(parseJson(text));
   if (parsed.success) return parsed.data;

@@ -4,9 +4,9 @@
 // Two rules work together. A node begins only in a folder in which none of the names below is
 // taken, so whatever bears one later was written by it. And nothing is removed that does not bear
 // one. A new file of a node needs its name here.
-import { existsSync, lstatSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere } from '../platform/files/if-there.ts';
+import { ifThere, namesIn, textIn } from '../platform/files/if-there.ts';
 
 /**
  * Folders whose names the user may use, too. Each entry is judged by itself, and the folder goes
@@ -121,7 +121,6 @@ const AUDIT_SEGMENT = /^audit\.log\.([1-9]\d{0,2}|1000)$/;
 const ONLY_A_NAME = /^name = "[\w.-]+"\n$/;
 
 const MISSING = ['ENOENT', 'ENOTDIR'];
-const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder), MISSING) ?? [];
 const isFolder = (path: string): boolean =>
   ifThere(() => lstatSync(path).isDirectory(), MISSING) === true;
 const isNodeFile = (path: string): boolean => NODE_FILES.has(path.replace(DRAFT_ENDING, ''));
@@ -139,7 +138,7 @@ export const isTreeOrShelf = (path: string): boolean => /^workspaces\/(for|proje
 
 /** The names at the top of the home that a node has to read and write. */
 export const topNamesInUse = (home: string): string[] =>
-  namesIn(home).filter(
+  namesIn(home, MISSING).filter(
     (name) =>
       isNodePath(name) ||
       SHARED_FOLDERS.includes(name) ||
@@ -152,7 +151,7 @@ export const topNamesInUse = (home: string): string[] =>
  * the home.
  */
 function entriesOf(home: string, folder = ''): string[] {
-  return namesIn(join(home, folder))
+  return namesIn(join(home, folder), MISSING)
     .map((name) => join(folder, name))
     .flatMap((path) =>
       SHARED_FOLDERS.includes(path) && canList(join(home, path)) ? entriesOf(home, path) : [path],
@@ -174,7 +173,8 @@ export function hasRunIn(home: string): boolean {
  * What a new node would overwrite, or take for its own, in a folder that has not been a home yet.
  */
 export function takenPaths(home: string): string[] {
-  const isEmptyFolder = (path: string): boolean => isFolder(path) && namesIn(path).length === 0;
+  const isEmptyFolder = (path: string): boolean =>
+    isFolder(path) && namesIn(path, MISSING).length === 0;
   return entriesOf(home).filter((path) => isNodePath(path) && !isEmptyFolder(join(home, path)));
 }
 
@@ -228,8 +228,7 @@ function writtenInHomeOfNode(home: string, entries: readonly string[]): string[]
 }
 
 const holdsOnlyAName = (file: string): boolean =>
-  lstatSync(file).isFile() &&
-  ONLY_A_NAME.test(ifThere(() => readFileSync(file, 'utf8'), ['EACCES']) ?? '');
+  lstatSync(file).isFile() && ONLY_A_NAME.test(textIn(file, ['EACCES']) ?? '');
 
 function removalRankOf(path: string): number {
   if (path.startsWith('identity')) return 0;

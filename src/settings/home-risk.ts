@@ -1,7 +1,7 @@
 // Finds out whether another account could replace MESHWORK_HOME through a folder above it.
-import { readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
+import { realpathSync, type Stats, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
+import { ifThere, NO_ACCESS, textIn } from '../platform/files/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 import { withParents } from '../platform/files/with-parents.ts';
 import { cliCommand, quoted } from '../util/index.ts';
@@ -120,6 +120,6 @@ function isSharedGroup(gid: number, uid: number): boolean {
 }
 
 function fieldsOfLines(file: string): string[][] {
-  const text = ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '';
+  const text = textIn(file, NO_ACCESS) ?? '';
   return text.split('\n').map((line) => line.split(':'));
 }

@@ -1,8 +1,8 @@
 // Stores and reads what a node is named after, so that its name stays the same across restarts.
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { isNodeName } from '../util/index.ts';
-import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
+import { NO_ACCESS, textIn } from '../platform/files/if-there.ts';
 import { replaceFile } from '../platform/files/replace-file.ts';
 import type { Home } from './home-paths.ts';
 
@@ -11,11 +11,11 @@ import type { Home } from './home-paths.ts';
  * name must not.
  */
 export const firstHostName = (home: Home, ignoredCodes?: string[]): string =>
-  ifThere(() => readFileSync(home.hostName, 'utf8'), ignoredCodes)?.trim() || hostname();
+  textIn(home.hostName, ignoredCodes)?.trim() || hostname();
 
 /** The last `--name` of `up` or `restart`; null if there was none. */
 export function givenName(home: Home): string | null {
-  const name = ifThere(() => readFileSync(home.givenName, 'utf8'), NO_ACCESS)?.trim() ?? '';
+  const name = textIn(home.givenName, NO_ACCESS)?.trim() ?? '';
   return isNodeName(name) ? name : null;
 }
 

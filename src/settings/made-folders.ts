@@ -1,10 +1,10 @@
 // The record of the folders that meshwork has made around its files, such as ~/.local/share for the
 // node's home or ~/.codex for `setup`. Only these are ever removed, and only while they are empty:
 // any other one is the user's.
-import { appendFileSync, existsSync, readdirSync, readFileSync, rmdirSync, rmSync } from 'node:fs';
+import { appendFileSync, existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { dirname, isAbsolute } from 'node:path';
 import { holdsPath } from '../util/index.ts';
-import { ifThere, NO_ACCESS, UNREADABLE } from '../platform/files/if-there.ts';
+import { ifThere, NO_ACCESS, textIn, UNREADABLE } from '../platform/files/if-there.ts';
 import { replaceFile } from '../platform/files/replace-file.ts';
 import { withParents } from '../platform/files/with-parents.ts';
 
@@ -29,7 +29,7 @@ export function noteMadeFolders({ madeFolders }: WithRecord, wereMissing: readon
 }
 
 export function readMadeFolders({ madeFolders }: WithRecord): string[] {
-  const text = ifThere(() => readFileSync(madeFolders, 'utf8'), NO_ACCESS) ?? '';
+  const text = textIn(madeFolders, NO_ACCESS) ?? '';
   return [...new Set(text.split('\n'))].filter((line) => isAbsolute(line));
 }
 

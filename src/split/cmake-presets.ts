@@ -1,9 +1,8 @@
 // Reads the few settings of CMake's presets that neither cmake nor ctest tells.
-import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { z } from 'zod';
 import { parseJson } from '../util/index.ts';
-import { ifThere, UNREADABLE } from '../platform/files/if-there.ts';
+import { textIn, UNREADABLE } from '../platform/files/if-there.ts';
 
 const USUAL_FILES: readonly string[] = ['CMakePresets.json', 'CMakeUserPresets.json'];
 
@@ -59,7 +58,7 @@ function presetsIn(kind: Kind, firstFiles: readonly string[]): Map<string, Prese
   // The loop also visits the files that it adds.
   const files = new Set(firstFiles);
   for (const file of files) {
-    const text = ifThere(() => readFileSync(file, 'utf8'), UNREADABLE) ?? '';
+    const text = textIn(file, UNREADABLE) ?? '';
     // `trimStart` also removes a byte order mark, which JSON does not allow.
     const content = fileSchema.safeParse(parseJson(text.trimStart())).data;
     for (const other of content?.include ?? []) files.add(resolve(dirname(file), other));

@@ -25,12 +25,14 @@ const MAY_TOUCH: Record<string, string> = {
     platform/machine/login-environment platform/machine/exec-user platform/machine/system-probe jobs/origin/sent-environment`,
   'the package that runs': 'client/program-folder',
   'the current directory, for fronts only': 'platform/files/current-folder',
+  'what the files of this table name': 'platform/files/if-there',
   'any path, on other threads': 'platform/files/file-calls',
 };
 /** These functions of the files above take any path, so only the named files may call them. */
 const LENT: Record<string, string> = {
   directoryAsShown: 'platform/files/current-folder',
   readSettingsFile: 'settings/*',
+  'namesIn|textIn': Object.values(MAY_TOUCH).join(' '),
   '(?:read|write)JsonFile(?:Async)?': `platform/files/json-file split/history mesh/identity/* mesh/stored-state jobs/origin/history/history-file jobs/origin/journal/variable-files
     sync/origin/project-registry sync/origin/secret-decisions sync/origin/tree-jobs compat/executors/* client/system-service
     jobs/origin/history/track-store jobs/origin/journal/back-ports-file settings/network-wish platform/machine/facts-file`,

@@ -4,7 +4,6 @@ import {
   chmodSync,
   copyFileSync,
   mkdirSync,
-  readFileSync,
   readlinkSync,
   realpathSync,
   renameSync,
@@ -14,7 +13,7 @@ import {
 import { dirname, resolve } from 'node:path';
 import { createTwoFilesPatch } from 'diff';
 import { BYTE_ORDER_MARK, MeshError, ok, type Result, withoutBom } from '../../util/index.ts';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { ifThere, textIn } from '../../platform/files/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/files/replace-file.ts';
 import type { Change } from './agent-interface.ts';
 
@@ -37,7 +36,7 @@ const NEW_FILE_MODE = 0o600;
 const CONTEXT_LINES = 3;
 
 export const backupOf = (file: string): string => `${file}.before-meshwork`;
-const textOf = (file: string): string => ifThere(() => readFileSync(file, 'utf8')) ?? '';
+const textOf = (file: string): string => textIn(file) ?? '';
 
 /** Wraps an edit so that it does not see a byte-order mark, and the file keeps that mark. */
 const keepingBom =

@@ -1,10 +1,10 @@
 // Creates the folder of shims: scripts that send heavy calls to meshwork.
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import { isShimFolder, quoted, SHIM_FOLDER_PREFIX } from '../../util/index.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
-import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
+import { ifThere, namesIn, textIn, UNREADABLE } from '../../platform/files/if-there.ts';
 import { shownFolder } from '../../platform/files/current-folder.ts';
 import {
   isProgram,
@@ -116,7 +116,7 @@ function programsCalledByPath(locked: readonly string[], rules: Rules): string[]
     programsIn(folder, rules).map((name) => `${folder}/${name}`),
   );
   const scripts = SCRIPT_FOLDERS.flatMap((folder) =>
-    namesIn(folder)
+    namesIn(folder, UNREADABLE)
       .filter((name) => classOfFileName(name) === 'heavy')
       .map((name) => `${folder}/${name}`)
       .filter((path) => path.endsWith('.sh') || isProgram(path)),
@@ -127,10 +127,10 @@ function programsCalledByPath(locked: readonly string[], rules: Rules): string[]
   return [...new Set(spellings)];
 }
 
-const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder), UNREADABLE) ?? [];
-
 const programsIn = (folder: string, rules: Rules): string[] =>
-  namesIn(folder).filter((name) => rules.has(canonicalName(name)) && isProgram(join(folder, name)));
+  namesIn(folder, UNREADABLE).filter(
+    (name) => rules.has(canonicalName(name)) && isProgram(join(folder, name)),
+  );
 
 /** Fills into shim.sh the paths of this MESHWORK_HOME, its socket, Node.js and meshwork. */
 function shimScriptFor(template: string, home: Home, cliPath: string): string {
@@ -173,7 +173,7 @@ function makeFolderOfShims(parent: string, script: string, names: readonly strin
  * calls.
  */
 export function neededByShims(folder: string): string[] {
-  const script = ifThere(() => readFileSync(join(folder, GENERIC_SHIM), 'utf8'), UNREADABLE) ?? '';
+  const script = textIn(join(folder, GENERIC_SHIM), UNREADABLE) ?? '';
   const paths = / mw_node='(.*)' mw_cli='(.*)'$/m.exec(script)?.slice(1) ?? [];
   return paths.map((path) => path.replaceAll(String.raw`'\''`, "'"));
 }

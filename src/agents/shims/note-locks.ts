@@ -1,6 +1,6 @@
 // `meshwork shim-locks HOME ROOT`, which only shims call: prints the programs to which a project
 // gives locks, and writes the note that lock-notes.ts describes.
-import { mkdirSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { escapeControls } from '../../util/index.ts';
 import {
@@ -9,7 +9,7 @@ import {
   canonicalName,
   parsePattern,
 } from '../../settings/rules/command-pattern.ts';
-import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
+import { ifThere, namesIn, UNREADABLE } from '../../platform/files/if-there.ts';
 import { resolveHome } from '../../client/home-paths.ts';
 import { checkProjectSettings } from '../../client/project-settings.ts';
 import { contentOf, noteFileOf, settingsFileOf } from './lock-notes.ts';
@@ -61,8 +61,7 @@ function wordsFor(source: string): string[] {
 /** The write is atomic, since other shims may write or read the note. */
 function writeNote(noteFile: string, content: string): void {
   const folder = dirname(noteFile);
-  if ((ifThere(() => readdirSync(folder)) ?? []).length >= NOTES_MAX)
-    rmSync(folder, { recursive: true, force: true });
+  if (namesIn(folder).length >= NOTES_MAX) rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   writeFileSync(`${noteFile}.${process.pid}`, content, { encoding: 'latin1', mode: 0o600 });
   renameSync(`${noteFile}.${process.pid}`, noteFile);

@@ -1,11 +1,11 @@
 // Shows that the build which runs here works: two scratch nodes of it pair on loopback, and one
 // runs a job with files for the other. They have homes and settings of their own, so the real
 // node's slots, limits and load play no part.
-import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { MeshError, MS_PER_SECOND, withoutShims } from '../../util/index.ts';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { ifThere, textIn } from '../../platform/files/if-there.ts';
 import { PROOF_MS_MAX } from '../../client/program-folder.ts';
 import { daemonsOf, resolveHome, waitForExit } from '../../client/daemon-control.ts';
 
@@ -133,7 +133,7 @@ export async function proveBuild(cliPath: string): Promise<void> {
     await mesh.run('executor', ['join'], deadline, token);
 
     await mesh.run('origin', ['run', '--on', 'executor', '--', 'cat sent > returned'], deadline);
-    if (ifThere(() => readFileSync(join(mesh.project, 'returned'), 'utf8')) !== CONTENT)
+    if (textIn(join(mesh.project, 'returned')) !== CONTENT)
       throw new MeshError('refused', 'the file that the job wrote did not come back');
   } finally {
     await mesh.remove();

@@ -1,10 +1,10 @@
 // What meshwork has put outside of MESHWORK_HOME, and how each piece is removed.
-import { existsSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { existsSync, realpathSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { execa } from 'execa';
 import { managerOf, ok, PNPM, quoteWord } from '../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
+import { ifThere, textIn, UNREADABLE } from '../../platform/files/if-there.ts';
 import { namesBesidePackage } from '../../client/program-folder.ts';
 import { FILES_BY_HAND } from '../../agents/setup/by-hand.ts';
 import { backupOf, fileChange, type Entry } from '../../agents/setup/settings-file.ts';
@@ -17,8 +17,7 @@ export interface Trace {
   readonly remove: () => unknown;
 }
 
-const textOf = (file: string): string =>
-  ifThere(() => readFileSync(file, 'utf8'), UNREADABLE) ?? '';
+const textOf = (file: string): string => textIn(file, UNREADABLE) ?? '';
 const removeAll = (path: string): void => rmSync(path, { recursive: true, force: true });
 
 /** The line of `meshwork add --link-key` in ~/.ssh/authorized_keys. */

@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import {
@@ -8,7 +8,7 @@ import {
   type Logger,
   messageOf,
 } from '../../util/index.ts';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { namesIn } from '../../platform/files/if-there.ts';
 import { replaceFile } from '../../platform/files/replace-file.ts';
 import type { Project } from '../../sync/thread/executor-interface.ts';
 import { attemptShape } from '../../protocol/jobs/jobs.ts';
@@ -78,9 +78,8 @@ export class ShippedJobs {
   constructor(folder: string, log: Logger) {
     this.#folder = folder;
 
-    const names = ifThere(() => readdirSync(folder)) ?? [];
-    const records = names.filter((name) => name.endsWith('.json')).sort();
-    for (const name of records) {
+    const records = namesIn(folder).filter((name) => name.endsWith('.json'));
+    for (const name of records.sort()) {
       const path = join(folder, name);
       try {
         const shipped = shippedJobSchema.parse(JSON.parse(readFileSync(path, 'utf8')));

@@ -1,4 +1,4 @@
-import { closeSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { closeSync, openSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   type AttemptKey,
@@ -9,7 +9,7 @@ import {
   messageOf,
   systemCodeOf,
 } from '../../util/index.ts';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { namesIn } from '../../platform/files/if-there.ts';
 import {
   STREAM_CREDIT_BYTES_MAX,
   STREAM_WINDOW_BYTES,
@@ -136,8 +136,6 @@ export class ChangePacks {
     sendMore();
   }
 }
-
-const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder)) ?? [];
 
 function newestPacksFirst(folder: string): { path: string; bytes: number; atMs: number }[] {
   const packs = namesIn(folder).flatMap((name) => {

@@ -1,8 +1,8 @@
 // `doctor`'s check of the MCP server in the settings of Claude Code.
-import { existsSync, lstatSync, readFileSync } from 'node:fs';
+import { existsSync, lstatSync } from 'node:fs';
 import { join } from 'node:path';
 import { cliCommand, messageOf } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { NO_ACCESS, textIn } from '../../platform/files/if-there.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { tableOf } from '../../settings/toml-file.ts';
 import { fault, type Finding, pass } from './check.ts';
@@ -16,7 +16,7 @@ const ADD = 'claude mcp add meshwork -s user -- meshwork mcp';
  */
 export async function claudeFinding(userHome: string, searchPath: string): Promise<Finding | null> {
   const file = join(userHome, '.claude.json');
-  const text = ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS);
+  const text = textIn(file, NO_ACCESS);
   if (text === null) return null;
   let settings: unknown;
   try {

@@ -1,6 +1,5 @@
 // `doctor`'s checks of how this node runs commands: views ("own paths"), cgroups, login
 // environment, git and cluster.
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { realpath } from 'node:fs/promises';
 import { resolveExecUser } from '../../platform/machine/exec-user.ts';
@@ -9,7 +8,7 @@ import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { cgroupsProblem } from '../../processes/control-groups.ts';
 import { PathViews } from '../../processes/views/path-views.ts';
 import { cliCommand, silentLogger } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { NO_ACCESS, textIn } from '../../platform/files/if-there.ts';
 import { outputOf } from '../../platform/run-program.ts';
 import { system } from '../../platform/system/this-system.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
@@ -46,7 +45,7 @@ const MISSING_PROGRAMS =
   /BusyBox|unrecognized option|unknown capability|ENOENT|not (found|installed)/;
 
 const kernelSetting = (key: string): string | undefined =>
-  ifThere(() => readFileSync(join('/proc/sys', ...key.split('.')), 'utf8'), NO_ACCESS)?.trim();
+  textIn(join('/proc/sys', ...key.split('.')), NO_ACCESS)?.trim();
 
 /**
  * Whether commands that other nodes send here see their project at the path that it has on those

@@ -1,19 +1,11 @@
 // `doctor`'s checks of the settings files, MESHWORK_HOME, the audit log, free disk space and
 // limits.
-import {
-  accessSync,
-  constants,
-  existsSync,
-  readFileSync,
-  realpathSync,
-  statfsSync,
-  statSync,
-} from 'node:fs';
+import { accessSync, constants, existsSync, realpathSync, statfsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { countOf, formatSize, messageOf, MIB, cliCommand, quoteWord } from '../../util/index.ts';
 import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
 import { fileFault } from '../../platform/files/file-fault.ts';
-import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { ifThere, NO_ACCESS, textIn } from '../../platform/files/if-there.ts';
 import { checkProjectSettings, SETTINGS_REMEDY } from '../../sync/origin/project-settings.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { loadConfig } from '../../settings/load-config.ts';
@@ -158,7 +150,7 @@ function diskFinding(place: string): Finding {
  * tell.
  */
 export function limitsFinding(pid: number): Finding {
-  const text = ifThere(() => readFileSync(`/proc/${pid}/limits`, 'utf8'), NO_ACCESS);
+  const text = textIn(`/proc/${pid}/limits`, NO_ACCESS);
   if (text === null) return pass('limits', 'are not told by this system');
   const limitOf = (name: string): number => {
     const soft = new RegExp(`^${name} +(\\S+)`, 'm').exec(text)?.[1];

@@ -10,7 +10,7 @@ import {
   type Variables,
 } from '../../util/index.ts';
 import { LAUNCH_FILES, NO_HOME } from '../../protocol/jobs/launch-files.ts';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { namesIn } from '../../platform/files/if-there.ts';
 import { LOCAL_LAUNCHER, type Launchable, type Launcher } from '../../processes/index.ts';
 import type { Home } from '../../settings/home-paths.ts';
 
@@ -42,7 +42,7 @@ export const openLaunches = (home: Pick<Home, 'path'>): Promise<string[]> =>
 export function removeOldLaunches(home: Pick<Home, 'path'>): void {
   mkdirSync(launchesFolder(home), { recursive: true, mode: 0o700 });
   const found = readdirSync(launchesFolder(home)).filter(isAttemptName);
-  const inRunner = ifThere(() => readdirSync(join(home.path, 'runner-jobs'))) ?? [];
+  const inRunner = namesIn(join(home.path, 'runner-jobs'));
   for (const name of found.filter((one) => !inRunner.includes(one)))
     rmSync(join(launchesFolder(home), name), { recursive: true, force: true });
 }

@@ -1,8 +1,8 @@
 // Opens and reads the files ("segments") of the audit log, which the daemon may rotate meanwhile.
-import { closeSync, fstatSync, openSync, readdirSync, statSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { KIB, MeshError, MIB, NEWLINE, cliCommand } from '../../util/index.ts';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { ifThere, namesIn } from '../../platform/files/if-there.ts';
 import { explainingFaults } from '../../platform/files/file-fault.ts';
 import { readAt } from '../../platform/files/descriptors.ts';
 
@@ -69,7 +69,7 @@ export function closeSegments(segments: readonly Segment[]): void {
 /** File names, the oldest first; that of `path` itself comes last, even if it is missing. */
 function segmentNames(path: string): string[] {
   const name = basename(path);
-  const numbers = (ifThere(() => readdirSync(dirname(path)), MISSING) ?? [])
+  const numbers = namesIn(dirname(path), MISSING)
     .filter((one) => one.startsWith(`${name}.`) && SEGMENT_NUMBER.test(one.slice(name.length + 1)))
     .map((one) => Number(one.slice(name.length + 1)));
   return [...numbers.sort((a, b) => b - a).map((number) => `${name}.${number}`), name];

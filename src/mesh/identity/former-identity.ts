@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, readFileSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { explainingFaults } from '../../platform/files/file-fault.ts';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { textIn } from '../../platform/files/if-there.ts';
 import { replaceFile } from '../../platform/files/replace-file.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import { CERT_FILE, KEY_FILE } from './identity.ts';
@@ -18,7 +18,7 @@ export function keepFormerIdentity(home: Home): string {
   for (const file of [...keyFiles, home.trust, home.members, home.lineage]) {
     const kept = join(folder, relative(home.path, file));
     explainingFaults(kept, () => {
-      const text = ifThere(() => readFileSync(file, 'utf8'));
+      const text = textIn(file);
       mkdirSync(dirname(kept), { recursive: true, mode: 0o700 });
       if (text !== null) replaceFile(kept, text, { flush: true });
     });

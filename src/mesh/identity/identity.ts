@@ -23,7 +23,7 @@ import {
 import { dirname, join } from 'node:path';
 import { DAY_MS, MeshError, messageOf, quoted, systemCodeOf } from '../../util/index.ts';
 import { fileFault } from '../../platform/files/file-fault.ts';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { namesIn } from '../../platform/files/if-there.ts';
 import { flushPath } from '../../platform/files/replace-file.ts';
 import { type Identity, nodeIdOf } from './signatures.ts';
 
@@ -78,9 +78,7 @@ export async function renewIdentity(directory: string, nowWallMs: number): Promi
   }
 
   // Whatever else lay beside the old key is the user's.
-  const others = (ifThere(() => readdirSync(old)) ?? []).filter(
-    (name) => name !== KEY_FILE && name !== CERT_FILE,
-  );
+  const others = namesIn(old).filter((name) => name !== KEY_FILE && name !== CERT_FILE);
   for (const name of others) renameSync(join(old, name), join(directory, name));
   rmSync(old, { recursive: true, force: true });
   return made ?? loadIdentity(directory);

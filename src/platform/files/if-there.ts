@@ -1,4 +1,5 @@
 // Runs a file operation and turns expected errors, such as a missing file, into null.
+import { readdirSync, readFileSync } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 
 /** Error codes to tolerate for meshwork's own files: only that the file is missing. */
@@ -52,3 +53,11 @@ export async function whenThere<T>(read: Promise<T>, codes = ABSENT): Promise<T 
     throw error;
   }
 }
+
+/** Reads a file as UTF-8; null if that fails with one of these codes. */
+export const textIn = (file: string, codes = ABSENT): string | null =>
+  ifThere(() => readFileSync(file, 'utf8'), codes);
+
+/** Lists a folder; empty if that fails with one of these codes. */
+export const namesIn = (folder: string, codes = ABSENT): string[] =>
+  ifThere(() => readdirSync(folder), codes) ?? [];

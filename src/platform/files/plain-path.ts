@@ -3,7 +3,6 @@ import {
   lstatSync,
   mkdirSync,
   readdirSync,
-  readFileSync,
   readlinkSync,
   realpathSync,
   renameSync,
@@ -14,7 +13,7 @@ import {
   unlinkSync,
 } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { ifThere, NO_ACCESS } from './if-there.ts';
+import { ifThere, namesIn, NO_ACCESS, textIn } from './if-there.ts';
 import { replaceFile } from './replace-file.ts';
 
 /** Makefiles break at spaces, and web servers refuse files below hidden folders. */
@@ -58,15 +57,14 @@ function unusedPlainPath(folder: string, plainRoot: string): string {
   const usual = join(plainRoot, usualNameOf(folder));
   // Trees that lie there are those of a MESHWORK_HOME that was moved or removed by hand, and may
   // hold the only results.
-  const isTaken = (ifThere(() => readdirSync(usual)) ?? []).length > 0;
+  const isTaken = namesIn(usual).length > 0;
   return isTaken ? join(plainRoot, randomBytes(NAME_CHARS / 2).toString('hex')) : usual;
 }
 
 /** This file names the link whose node uses the trees. */
 const ownerFileOf = (plain: string): string => join(dirname(plain), `.${basename(plain)}.owner`);
 
-const ownerOf = (plain: string): string | null =>
-  ifThere(() => readFileSync(ownerFileOf(plain), 'utf8'), NO_ACCESS);
+const ownerOf = (plain: string): string | null => textIn(ownerFileOf(plain), NO_ACCESS);
 
 function noteOwner(folder: string): void {
   const plain = plainPathOf(folder);

@@ -1,5 +1,5 @@
 import { linkSync, readFileSync, renameSync, unlinkSync, writeFileSync } from 'node:fs';
-import { ifThere } from '../files/if-there.ts';
+import { ifThere, textIn } from '../files/if-there.ts';
 import { system } from '../system/this-system.ts';
 
 const ATTEMPTS_MAX = 10;
@@ -25,7 +25,7 @@ export function takeLock(file: string): LockResult {
       // The file is written under another name and then hard-linked, so it appears with its whole
       // content.
       if (tryLink(draft, file)) return { ok: true, release };
-      const foundContent = readIfThere(file);
+      const foundContent = textIn(file);
       if (foundContent === null) continue;
       const holder = livingHolder(foundContent);
       if (holder !== null) return { ok: false, holder };
@@ -38,12 +38,10 @@ export function takeLock(file: string): LockResult {
 }
 
 /** The pid of the living process that holds the lock; null if there is none. */
-export const lockHolder = (file: string): number | null => livingHolder(readIfThere(file) ?? '');
+export const lockHolder = (file: string): number | null => livingHolder(textIn(file) ?? '');
 
 const tryLink = (from: string, to: string): boolean =>
   ifThere(() => linkSync(from, to), ['EEXIST']) !== null;
-
-const readIfThere = (file: string): string | null => ifThere(() => readFileSync(file, 'utf8'));
 
 function livingHolder(content: string): number | null {
   const [pidText = '', ...tag] = content.trim().split(' ');

@@ -1,8 +1,7 @@
 // Reads the resource limits (`ulimit`) of processes, so that a command can get the limits that its
 // submitter has set.
-import { readFileSync } from 'node:fs';
 import { type Limits, ULIMITS, limitsToCarry, UNLIMITED } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../files/if-there.ts';
+import { NO_ACCESS, textIn } from '../files/if-there.ts';
 import { system } from './this-system.ts';
 
 const amountOf = (text: unknown): number =>
@@ -10,7 +9,7 @@ const amountOf = (text: unknown): number =>
 
 /** The limits of a process by /proc; null if the system does not tell them. */
 export function limitsOf(pid: number | 'self'): Limits | null {
-  const text = ifThere(() => readFileSync(`/proc/${pid}/limits`, 'utf8'), NO_ACCESS) ?? '';
+  const text = textIn(`/proc/${pid}/limits`, NO_ACCESS) ?? '';
   if (text === '') return null;
 
   // A row reads `Max open files    1024    524288    files`.

@@ -1,6 +1,6 @@
 // Reads the TCP sockets of Linux from /proc.
-import { readdirSync, readlinkSync } from 'node:fs';
-import { ifThere, NO_ACCESS } from '../files/if-there.ts';
+import { readlinkSync } from 'node:fs';
+import { ifThere, namesIn, NO_ACCESS } from '../files/if-there.ts';
 import { readProcAsync } from './proc-files.ts';
 import type { Listener } from './system-interface.ts';
 
@@ -58,7 +58,7 @@ export async function findOwnConnections(): Promise<ReadonlySet<string>> {
 
 /** The inodes of the sockets that a process has open. */
 export function socketsOf(pid: number): string[] {
-  const fds = ifThere(() => readdirSync(`/proc/${pid}/fd`), NO_ACCESS) ?? [];
+  const fds = namesIn(`/proc/${pid}/fd`, NO_ACCESS);
   return fds.flatMap((fd) => {
     const target = ifThere(() => readlinkSync(`/proc/${pid}/fd/${fd}`), NO_ACCESS) ?? '';
     return /^socket:\[(\d+)/.exec(target)?.[1] ?? [];

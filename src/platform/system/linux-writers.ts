@@ -1,7 +1,7 @@
 // Finds out which files other processes are writing on Linux, through descriptors or through memory.
-import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
+import { readFileSync, readlinkSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
-import { ifThere, UNREADABLE } from '../files/if-there.ts';
+import { ifThere, namesIn, textIn, UNREADABLE } from '../files/if-there.ts';
 import { allPids, readProc, statOf } from './proc-files.ts';
 import type { FileIdentity } from './system-interface.ts';
 
@@ -50,7 +50,7 @@ export function writtenInodes(files: readonly FileIdentity[]): ReadonlySet<numbe
 /** The files that a process has open for writing, among those whose paths pass `mayBeWanted`. */
 function openedForWriting(pid: number, mayBeWanted: (path: string) => boolean): Inode[] {
   const opened: Inode[] = [];
-  for (const fd of ifThere(() => readdirSync(`/proc/${pid}/fd`), UNREADABLE) ?? []) {
+  for (const fd of namesIn(`/proc/${pid}/fd`, UNREADABLE)) {
     const link = `/proc/${pid}/fd/${fd}`;
     const path = ifThere(() => readlinkSync(link, 'latin1'), UNREADABLE) ?? '';
     if (!path.startsWith('/') || !mayBeWanted(path) || !isForWriting(pid, fd)) continue;
@@ -62,7 +62,7 @@ function openedForWriting(pid: number, mayBeWanted: (path: string) => boolean): 
 }
 
 function isForWriting(pid: number, fd: string): boolean {
-  const info = ifThere(() => readFileSync(`/proc/${pid}/fdinfo/${fd}`, 'utf8'), UNREADABLE) ?? '';
+  const info = textIn(`/proc/${pid}/fdinfo/${fd}`, UNREADABLE) ?? '';
   const flags = Number.parseInt(/^flags:\s*(\d+)/m.exec(info)?.[1] ?? '0', 8);
   return (flags & WRITING) !== 0;
 }

@@ -1,6 +1,6 @@
 // Reads the files of /proc, which may vanish or be closed to this account at any time.
-import { promises, readdirSync, readFileSync } from 'node:fs';
-import { ifThere, NO_ACCESS, UNREADABLE, whenThere } from '../files/if-there.ts';
+import { promises, readdirSync } from 'node:fs';
+import { namesIn, NO_ACCESS, textIn, UNREADABLE, whenThere } from '../files/if-there.ts';
 
 const DIGITS = /^[0-9]+$/;
 
@@ -8,8 +8,7 @@ const DIGITS = /^[0-9]+$/;
  * A file of /proc, or '' if it can't be read. Invalid UTF-8 becomes U+FFFD; other encodings are
  * slow.
  */
-export const readProc = (file: string): string =>
-  ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '';
+export const readProc = (file: string): string => textIn(file, NO_ACCESS) ?? '';
 
 /** For the files of /proc and /sys that the kernel is slow to make. '' if one can't be read. */
 export const readProcAsync = async (file: string): Promise<string> =>
@@ -42,6 +41,6 @@ export function statOf(pid: number | 'self' | `${number}/task/${string}`) {
 
 /** The state of a process is that of its first thread, which may only wait for the others. */
 export function hasBusyThread(pid: number): boolean {
-  const threads = ifThere(() => readdirSync(`/proc/${pid}/task`), NO_ACCESS) ?? [];
+  const threads = namesIn(`/proc/${pid}/task`, NO_ACCESS);
   return threads.some((thread) => statOf(`${pid}/task/${thread}`).state === 'R');
 }

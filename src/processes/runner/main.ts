@@ -3,7 +3,7 @@
  * daemon.
  */
 import { randomBytes } from 'node:crypto';
-import { closeSync, readdirSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
+import { closeSync, readdirSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import path from 'node:path';
 import { ControlGroups, leftoverGroups } from '../control-groups.ts';
 import { type LockResult, takeLock } from '../../platform/storage/instance-lock.ts';
@@ -14,7 +14,7 @@ import { DEFAULT_TIMEOUTS } from '../../protocol/timings.ts';
 import { dieIfBlocked } from '../../platform/files/held-threads.ts';
 import { pause } from '../../platform/pause.ts';
 import { DaemonConnection } from './daemon-connection.ts';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { textIn } from '../../platform/files/if-there.ts';
 
 /** An earlier runner may still be ending its process trees (SIGTERM, 5 s, SIGKILL). */
 const LOCK_DEADLINE_MS = 8000;
@@ -62,7 +62,7 @@ function closeInherited(log: Logger): void {
     if (fd <= STDERR_FD) continue;
     tryOrWarn(log, 'cannot look at a descriptor', { fd }, () => {
       // The descriptor that read the folder itself is closed by now.
-      const info = ifThere(() => readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8')) ?? '';
+      const info = textIn(`/proc/self/fdinfo/${fd}`) ?? '';
       const flags = /^flags:\s*([0-7]+)$/m.exec(info)?.[1];
       if (flags !== undefined && (Number.parseInt(flags, 8) & O_CLOEXEC) === 0) closeSync(fd);
     });

@@ -1,7 +1,13 @@
-import { appendFileSync, readFileSync, realpathSync } from 'node:fs';
+import { appendFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { holdsPath, KeyedQueue, parseJson, systemCodeOf } from '../../util/index.ts';
-import { ifThere, NO_ACCESS, UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
+import {
+  ifThere,
+  NO_ACCESS,
+  textIn,
+  UNREADABLE,
+  whenThere,
+} from '../../platform/files/if-there.ts';
 import { replaceFile } from '../../platform/files/replace-file.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
@@ -145,7 +151,7 @@ export class MadePaths {
   }
 
   #readLines(): string[] {
-    const text = ifThere(() => readFileSync(this.#listFile, 'utf8')) ?? '';
+    const text = textIn(this.#listFile) ?? '';
     return text.split('\n').filter((line) => line !== '');
   }
 }

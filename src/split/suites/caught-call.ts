@@ -2,11 +2,10 @@
 // safe and pays, and otherwise whole. Whatever is unknown leads to the whole run, whose result is
 // the one that the user would have got.
 import { hash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { BatchApi } from '../../client/batch/batch-job.ts';
 import type { Home, JobSpec, StopSignal } from '../../client/types.ts';
-import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
+import { textIn, UNREADABLE } from '../../platform/files/if-there.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 import { MeshError, messageOf, MIB } from '../../util/index.ts';
 import type { HistoryFile } from '../history.ts';
@@ -391,10 +390,7 @@ export class CaughtCall {
   /** Covers the test runner's settings, and those of the project that may allow a split. */
   #settingsHashOf({ settings }: Suite): string {
     const { root, isIndependent } = this.#options;
-    const ignoreRules = ifThere(
-      () => readFileSync(join(root, '.meshworkignore'), 'utf8'),
-      UNREADABLE,
-    );
+    const ignoreRules = textIn(join(root, '.meshworkignore'), UNREADABLE);
     return hash('sha256', JSON.stringify([settings, isIndependent, ignoreRules]), 'hex');
   }
 

@@ -7,7 +7,6 @@ import {
   lstatSync,
   mkdirSync,
   openSync,
-  readdirSync,
   readlinkSync,
   rmSync,
   type Stats,
@@ -15,7 +14,7 @@ import {
 } from 'node:fs';
 import { basename, join } from 'node:path';
 import { bytesOfText, HOUR_MS, MeshError } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { ifThere, namesIn, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { type Entry, FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
@@ -508,7 +507,7 @@ export class FolderEndpoint implements Endpoint {
   #clearStaging(wasRoundCompleted = false): void {
     this.#runningHashes.clear();
 
-    const names = ifThere(() => readdirSync(this.#staging)) ?? [];
+    const names = namesIn(this.#staging);
     const paths = names.map((name) => join(this.#staging, name));
     const toRemove = wasRoundCompleted ? paths : paths.filter((path) => !isWorthResuming(path));
     for (const path of toRemove) rmSync(path, { force: true });

@@ -10,15 +10,13 @@ import {
   ftruncateSync,
   mkdirSync,
   openSync,
-  readdirSync,
-  readFileSync,
   rmSync,
   writeFileSync,
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { bytesOfText } from '../../util/index.ts';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { ifThere, namesIn, textIn } from '../../platform/files/if-there.ts';
 import { RECEIPT } from '../../protocol/sync/tree-calls.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { writeWhole } from '../../platform/files/descriptors.ts';
@@ -160,10 +158,10 @@ export class Receipts {
   }
 
   #ids(): string[] {
-    return ifThere(() => readdirSync(this.#folder)) ?? [];
+    return namesIn(this.#folder);
   }
 
   #lines(id: string): string[] {
-    return ifThere(() => readFileSync(join(this.#folder, id), 'utf8'))?.split('\n') ?? [];
+    return textIn(join(this.#folder, id))?.split('\n') ?? [];
   }
 }

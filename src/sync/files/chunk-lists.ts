@@ -1,6 +1,6 @@
-import { readdirSync, rmSync, statSync } from 'node:fs';
+import { rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { ifThere, namesIn } from '../../platform/files/if-there.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
 import { TREE_ANSWERS } from '../../protocol/sync/tree-calls.ts';
@@ -36,8 +36,7 @@ export class ChunkLists {
   }
 
   #makeRoomForOne(): void {
-    const names = ifThere(() => readdirSync(this.#folder)) ?? [];
-    const newestFirst = names
+    const newestFirst = namesIn(this.#folder)
       .map((name) => join(this.#folder, name))
       .toSorted((one, other) => statSync(other).mtimeMs - statSync(one).mtimeMs);
     for (const path of newestFirst.slice(LISTS_MAX - 1)) rmSync(path);

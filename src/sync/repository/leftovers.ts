@@ -2,9 +2,9 @@
 // MESHWORK_HOME before it is made, with what proves it to be ours: a random name, or its content.
 // Anybody else's lock has other content.
 import { hash, randomUUID } from 'node:crypto';
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { namesIn } from '../../platform/files/if-there.ts';
 import { GIT_LEFTOVERS_FOLDER } from '../../protocol/sync/git-calls.ts';
 import { folderOf } from '../../protocol/sync/tree-path.ts';
 import { MIB } from '../../util/index.ts';
@@ -52,8 +52,7 @@ export function removeLeftovers(): void {
   const folder = notesFolder;
   if (folder === null) return;
 
-  const names = ifThere(() => readdirSync(folder)) ?? [];
-  for (const name of names) {
+  for (const name of namesIn(folder)) {
     const note = join(folder, name);
     try {
       for (const leftover of readNote(note)) if (isOurs(leftover)) removeLeftover(leftover);

@@ -1,10 +1,10 @@
 // What the sync thread does for this node's own projects: it runs their rounds, serves the commands
 // that work on the shelf, and looks after what is stored about them.
-import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { existsSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { bytesOfText, DAY_MS, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { namesIn } from '../../platform/files/if-there.ts';
 import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-reports.ts';
 import type { TreeCheck } from '../../protocol/sync/check.ts';
 import type { PartWrites, WritingPart } from '../../protocol/sync/part-writes.ts';
@@ -279,7 +279,7 @@ export class OriginOperations {
   /** The project's store, and its mirrors. */
   #foldersOf(project: Project): string[] {
     const mirrors = mirrorsIn(this.#settings.folder);
-    const names = ifThere(() => readdirSync(mirrors)) ?? [];
+    const names = namesIn(mirrors);
     const ofProject = names.filter((name) => name.startsWith(`${project.key}.`));
     return [this.#stores.folderOf(project), ...ofProject.map((name) => join(mirrors, name))];
   }

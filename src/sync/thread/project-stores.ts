@@ -1,8 +1,7 @@
 // The stores of this node's projects: which exist, which are in memory, and whose turn it is on
 // each.
-import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { namesIn, textIn } from '../../platform/files/if-there.ts';
 import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
 import { KeyedQueue } from '../../util/index.ts';
 import { ProjectStore, SHELF_FILE } from '../round/state/project-store.ts';
@@ -42,7 +41,7 @@ export class ProjectStores {
   /** The projects that have a store on the disk. */
   projects(): Project[] {
     // The user may keep folders of their own here, with a file of the same name.
-    const names = ifThere(() => readdirSync(this.#folder)) ?? [];
+    const names = namesIn(this.#folder);
     const keys = names.filter((name) => projectKeySchema.safeParse(name).success);
     return keys.flatMap((key) => readProject(join(this.#folder, key)) ?? []);
   }
@@ -146,9 +145,6 @@ export class ProjectStores {
 
 /** Null if this folder is no store, or if the description of its project is not whole. */
 function readProject(folder: string): Project | null {
-  const text = ifThere(
-    () => readFileSync(join(folder, PROJECT_FILE), 'utf8'),
-    ['ENOENT', 'ENOTDIR'],
-  );
+  const text = textIn(join(folder, PROJECT_FILE), ['ENOENT', 'ENOTDIR']);
   return text?.endsWith('}') === true ? (JSON.parse(text) as Project) : null;
 }

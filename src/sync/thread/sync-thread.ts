@@ -1,4 +1,3 @@
-import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import {
@@ -9,7 +8,7 @@ import {
   getCommandHome,
 } from '../../util/index.ts';
 import { pause, waitUpTo } from '../../platform/pause.ts';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { namesIn } from '../../platform/files/if-there.ts';
 import { syncThreadPosition } from '../../platform/thread-position.ts';
 import { holdingThread } from '../../platform/files/held-threads.ts';
 import type { ProjectFiles } from './origin-operations.ts';
@@ -76,7 +75,7 @@ export class SyncThread<MoreFiles = object> {
   async removeOwnLocks(): Promise<void> {
     const { folder, log } = this.#options;
     const removing = async (): Promise<void> => {
-      const leftovers = ifThere(() => readdirSync(join(folder, GIT_LEFTOVERS_FOLDER))) ?? [];
+      const leftovers = namesIn(join(folder, GIT_LEFTOVERS_FOLDER));
       if (leftovers.length > 0) await this.#call('started', []);
     };
     const failed = (error: unknown): void =>

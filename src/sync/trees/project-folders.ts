@@ -5,18 +5,10 @@
 // `ORIGIN/PROJECT` is a link to it, through which earlier releases find its trees, too. A project
 // that an earlier release has made stays where it is, since its builds have noted their paths.
 import { hash } from 'node:crypto';
-import {
-  chmodSync,
-  lstatSync,
-  mkdirSync,
-  readdirSync,
-  readlinkSync,
-  rmSync,
-  symlinkSync,
-} from 'node:fs';
+import { chmodSync, lstatSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { isNodeId, type NodeId } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { ifThere, namesIn, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { restorePlainPath } from '../../platform/files/plain-path.ts';
 import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
 import { NO_LINKS } from '../endpoint/replaced-files.ts';
@@ -35,11 +27,11 @@ export class ProjectFolders {
   }
 
   origins(): NodeId[] {
-    return namesIn(this.top).filter(isNodeId);
+    return namesIn(this.top, NO_ACCESS).filter(isNodeId);
   }
 
   projects(origin: NodeId): string[] {
-    return namesIn(join(this.top, origin)).filter(
+    return namesIn(join(this.top, origin), NO_ACCESS).filter(
       (name) => projectKeySchema.safeParse(name).success,
     );
   }
@@ -96,7 +88,7 @@ export class ProjectFolders {
     const linked = this.origins().flatMap((each) =>
       this.projects(each).map((other) => basename(this.folderOf(each, other))),
     );
-    const taken = new Set([...namesIn(this.top), ...linked]);
+    const taken = new Set([...namesIn(this.top, NO_ACCESS), ...linked]);
 
     const wholeName = `p${hash('sha256', `${origin}/${project}`, 'hex')}`;
     for (let chars = SHORT_NAME_CHARS_MIN; chars < wholeName.length; chars++)
@@ -104,6 +96,3 @@ export class ProjectFolders {
     return wholeName;
   }
 }
-
-export const namesIn = (folder: string): string[] =>
-  ifThere(() => readdirSync(folder), NO_ACCESS) ?? [];

@@ -9,8 +9,9 @@ import { isLocked, OWNER_ALL } from '../files/folder-modes.ts';
 import { Remover } from '../files/remover.ts';
 import { chownAll, ownerFor, type TreeOwner } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
-import { namesIn, ProjectFolders, TRAVERSABLE_FOLDER_MODE } from './project-folders.ts';
+import { ProjectFolders, TRAVERSABLE_FOLDER_MODE } from './project-folders.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, Tree } from './tree.ts';
+import { namesIn, NO_ACCESS } from '../../platform/files/if-there.ts';
 
 /** This is more than any machine has job slots. */
 export const TREES_PER_PROJECT_MAX = 1024;
@@ -51,7 +52,7 @@ export class TreeRegistry {
   }
 
   of(origin: NodeId, project: string): Tree[] {
-    return namesIn(this.#folders.folderOf(origin, project)).flatMap(
+    return namesIn(this.#folders.folderOf(origin, project), NO_ACCESS).flatMap(
       (name) => this.find(`${origin}/${project}/${name}`) ?? [],
     );
   }
@@ -89,7 +90,7 @@ export class TreeRegistry {
    */
   #salvage(key: Pick<Tree, 'origin' | 'project' | 'name'>): Tree | null {
     const projectFolder = this.#folders.folderOf(key.origin, key.project);
-    if (!namesIn(projectFolder).includes(key.name)) return null;
+    if (!namesIn(projectFolder, NO_ACCESS).includes(key.name)) return null;
 
     const label = this.recordOf(key.origin, key.project)?.label ?? '';
     const rootName = rootNameIn(join(projectFolder, key.name), folderNameOf(label));
@@ -241,10 +242,10 @@ export class TreeRegistry {
       // While this call waited for its turn, the project may have got another folder.
       const folder = this.#folders.folderOf(origin, project);
       const trash = join(folder, 'trash');
-      if (namesIn(trash).length > 0)
+      if (namesIn(trash, NO_ACCESS).length > 0)
         await new Remover(trash, 'kept').emptyInSlices(new TimeSlice());
 
-      const isEmpty = treeNamesIn(folder).length === 0 && namesIn(trash).length === 0;
+      const isEmpty = treeNamesIn(folder).length === 0 && namesIn(trash, NO_ACCESS).length === 0;
       if (isEmpty) this.#folders.remove(origin, project);
     });
   }
@@ -266,7 +267,7 @@ export class TreeRegistry {
 
 /** Tells which entry of a tree's parent folder is its root, if no record says so. */
 function rootNameIn(parentFolder: string, expected: string): string {
-  const names = namesIn(parentFolder);
+  const names = namesIn(parentFolder, NO_ACCESS);
   const isServerFolder = (name: string): boolean =>
     names.some((other) => serverFolderOf(other) === name);
   const candidates = names.filter((name) => !isServerFolder(name));
@@ -306,4 +307,4 @@ function folderNameOf(label: string): string {
 }
 
 const treeNamesIn = (folder: string): string[] =>
-  namesIn(folder).filter((name) => treeNameSchema.safeParse(name).success);
+  namesIn(folder, NO_ACCESS).filter((name) => treeNameSchema.safeParse(name).success);

@@ -1,18 +1,9 @@
 import { hash } from 'node:crypto';
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { attemptName, isJobId, type NodeId, parseJson } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { ifThere, namesIn, NO_ACCESS, textIn } from '../../platform/files/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/files/replace-file.ts';
 import { onlyCopiesSchema } from '../../protocol/sync/only-copies.ts';
 import { isDiskFull } from '../files/file-content.ts';
@@ -113,7 +104,7 @@ export class Tree {
     if (ofFirstRelease)
       this.#leases.set(attemptName(ofFirstRelease), { hasBegun: true, note: null });
 
-    for (const file of ifThere(() => readdirSync(this.meta), NO_ACCESS) ?? []) {
+    for (const file of namesIn(this.meta, NO_ACCESS)) {
       const attempt = LEASE_FILE.exec(file)?.[1];
       if (attempt === undefined) continue;
       const lease = readRecord(join(this.meta, LEASE + attempt), leaseSchema);
@@ -253,7 +244,7 @@ export class Tree {
   }
 
   readNote(name: string): string | null {
-    return ifThere(() => readFileSync(this.#noteFile(name), 'utf8'));
+    return textIn(this.#noteFile(name));
   }
 
   /** When a note was last changed; 0 if there is none. */
@@ -305,8 +296,7 @@ export function replaceRecord(path: string, content: string | Uint8Array): void 
  * temporary file.
  */
 export function readRecord<T>(path: string, schema: z.ZodType<T>): T | null {
-  const read = (file: string): string | null =>
-    ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS);
+  const read = (file: string): string | null => textIn(file, NO_ACCESS);
   const text = read(path) ?? read(temporaryOf(path)) ?? 'null';
   return schema.safeParse(parseJson(text)).data ?? null;
 }
@@ -319,7 +309,7 @@ export function readRecord<T>(path: string, schema: z.ZodType<T>): T | null {
  */
 export function countRound(meta: string, { last, next }: RoundCounts): string | null {
   const file = join(meta, 'rounds');
-  const own = roundCountSchema.safeParse(ifThere(() => readFileSync(file, 'utf8'))).data ?? null;
+  const own = roundCountSchema.safeParse(textIn(file)).data ?? null;
   const differsFromOrigin = own !== null && last !== null && own !== last;
   if (differsFromOrigin) return own;
 

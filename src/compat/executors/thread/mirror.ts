@@ -1,12 +1,4 @@
-import {
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  utimesSync,
-  writeFileSync,
-} from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { bytesOfText, err, messageOf } from '../../../util/index.ts';
 import { sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
@@ -32,7 +24,7 @@ import { TreeRegistry } from '../../../sync/trees/tree-registry.ts';
 import type { MirrorKey } from '../../thread-interface.ts';
 import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
 import { decodeManifest, type Manifest } from '../../packs/manifest-codec.ts';
-import { ifThere } from '../../../platform/files/if-there.ts';
+import { ifThere, namesIn } from '../../../platform/files/if-there.ts';
 import { replaceFile } from '../../../platform/files/replace-file.ts';
 import { hashOf } from '../../../sync/files/file-content.ts';
 
@@ -224,7 +216,7 @@ export class SentStore {
 }
 
 export function removeOlder(folder: string, beforeMs: (name: string) => number): void {
-  for (const name of ifThere(() => readdirSync(folder)) ?? []) {
+  for (const name of namesIn(folder)) {
     const path = join(folder, name);
     if (statSync(path).mtimeMs < beforeMs(name)) rmSync(path, { recursive: true });
   }

@@ -1,9 +1,9 @@
 // Reads the record files that an executor of the first or second release left beside a tree before
 // its upgrade.
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { ifThere, NO_ACCESS } from '../../../platform/files/if-there.ts';
+import { ifThere, namesIn, NO_ACCESS } from '../../../platform/files/if-there.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import { manifestHashSchema } from '../../../protocol/sync/manifest.ts';
 import { ignoreRulesSchema } from '../../../protocol/sync/tree-session.ts';
@@ -110,7 +110,7 @@ export function takeOverEarlierRecords(ledger: Ledger): void {
 }
 
 export function removeEarlierRecords({ meta }: Tree): void {
-  for (const name of ifThere(() => readdirSync(meta), NO_ACCESS) ?? []) {
+  for (const name of namesIn(meta, NO_ACCESS)) {
     if (RECORD_FILE.test(name)) rmSync(join(meta, name), { recursive: true, force: true });
   }
 }

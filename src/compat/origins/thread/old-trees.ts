@@ -1,4 +1,4 @@
-import { readdirSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { foldersAboveAll } from '../../../sync/rules/round/path-states.ts';
 import {
@@ -11,7 +11,7 @@ import {
   KeyedQueue,
   messageOf,
 } from '../../../util/index.ts';
-import { ifThere } from '../../../platform/files/if-there.ts';
+import { namesIn } from '../../../platform/files/if-there.ts';
 import type { OldJob, TreeRefusal } from '../../../sync/thread/executor-interface.ts';
 import {
   attemptOf,
@@ -232,7 +232,7 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
   }
 
   #packNamesOf(tree: Tree): string[] {
-    return ifThere(() => readdirSync(this.#packFolderOf(tree))) ?? [];
+    return namesIn(this.#packFolderOf(tree));
   }
 
   /** The folder with the change packs that wait for the tree's origin. */

@@ -1,12 +1,12 @@
 // Keeps the variables of jobs out of the journal. They may be secrets, and a file of their own can
 // be deleted when the job ends.
-import { mkdirSync, readdirSync, rmSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { isJobId, type JobId } from '../../../util/index.ts';
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
-import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
+import { namesIn, UNREADABLE } from '../../../platform/files/if-there.ts';
 import { temporaryOf } from '../../../platform/files/replace-file.ts';
 import { clientEnvironmentSchema } from '../../../protocol/jobs/job-spec.ts';
 import { jobIdSchema } from '../../../protocol/jobs/jobs.ts';
@@ -146,7 +146,7 @@ export class VariableFiles {
   }
 
   jobs(): readonly JobId[] {
-    const names = ifThere(() => readdirSync(this.#folder), UNREADABLE) ?? [];
+    const names = namesIn(this.#folder, UNREADABLE);
     return names.map((name) => name.replace(EXTENSIONS, '')).filter(isJobId);
   }
 

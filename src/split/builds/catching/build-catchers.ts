@@ -17,12 +17,12 @@ import CATCH_BUILD from './catch-build.sh' with { type: 'text' };
 import { type CallKind, CALLS_FOLDER, TOLD_VARIABLES } from './caught-programs.ts';
 import {
   makeShadow,
-  namesIn,
   NOTE_ENDING,
   noteProgram,
   PROGRAMS_ENDING,
   shadowIn,
 } from './shadow-folders.ts';
+import { namesIn, UNREADABLE } from '../../../platform/files/if-there.ts';
 
 /** Also matches names such as `g++-12` and `aarch64-linux-gnu-gcc`. */
 export const COMPILER_NAME = /^(?:[\w.]+-)*(?:g?cc|[cg]\+\+|clang(?:\+\+)?)(?:-[\d.]+)?$/;
@@ -103,7 +103,7 @@ export function installBuildCatchers(home: Home, env: Variables): BuildCatchers 
 
 function compilerFoldersIn(env: Variables): CompilerFolder[] {
   return [...new Set(foldersOf(env['PATH']).filter(isAbsolute))].flatMap((path) => {
-    const names = namesIn(path).toSorted();
+    const names = namesIn(path, UNREADABLE).toSorted();
     const isFoundHere = (name: string): boolean => findInPath(name, env) === join(path, name);
     const compilers = names.filter((name) => COMPILER_NAME.test(name) && isFoundHere(name));
     if (compilers.length === 0) return [];
@@ -140,7 +140,7 @@ function addCompilers(draft: string, final: string, folder: CompilerFolder, at: 
   for (const [name, target] of Object.entries(folder.compilers)) {
     const targetFolder = dirname(target);
     const resolved = resolvedShadow(draft, name, targetFolder);
-    makeShadow(resolved, targetFolder, namesIn(targetFolder).filter(isOfToolchain));
+    makeShadow(resolved, targetFolder, namesIn(targetFolder, UNREADABLE).filter(isOfToolchain));
     writeIfChanged(join(resolved, LINKED_FILE), starterOf(final, 'compiler', name));
     noteProgram(resolved, LINKED_FILE, target);
 

@@ -4,21 +4,13 @@
 // a shell, and no start of Node.js.
 import { execFileSync } from 'node:child_process';
 import { hash } from 'node:crypto';
-import {
-  constants,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { constants, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { basename, delimiter, join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { KIB, quoted } from '../../../util/index.ts';
 import { closing } from '../../../platform/files/descriptors.ts';
-import { ifThere } from '../../../platform/files/if-there.ts';
+import { ifThere, namesIn } from '../../../platform/files/if-there.ts';
 import { shellWords } from '../../shell-lines.ts';
 import CATCH_BUILD from './catch-build.sh' with { type: 'text' };
 
@@ -299,7 +291,7 @@ export class CaughtPrograms {
 
   /** Answers the catchers that wait at their pipe, although their call has not been read yet. */
   #releaseUnheardCatchers(): void {
-    for (const name of ifThere(() => readdirSync(this.#folder)) ?? [])
+    for (const name of namesIn(this.#folder))
       if (name.endsWith('.answer')) writeAnswer(join(this.#folder, name), RUN_UNCAUGHT);
   }
 

@@ -10,7 +10,8 @@ import { digestOf } from '../../catcher-folders.ts';
 import { findInPath, type Variables } from '../../variables.ts';
 import { isCatcher, withoutCatchers } from '../../catching.ts';
 import { starterOf, TOOLS } from './build-catchers.ts';
-import { makeShadow, namesIn, noteProgram, shadowIn } from './shadow-folders.ts';
+import { makeShadow, noteProgram, shadowIn } from './shadow-folders.ts';
+import { namesIn, UNREADABLE } from '../../../platform/files/if-there.ts';
 
 /**
  * @param root the folder of the build's catchers
@@ -24,7 +25,7 @@ export function answerToWhich(name: string, env: Variables, root: string): strin
 
   const folder = realpathSync(dirname(program));
   const shadow = shadowIn(root, `found-${digestOf([dirname(program), folder])}`, folder);
-  const names = namesIn(folder);
+  const names = namesIn(folder, UNREADABLE);
   for (const tool of TOOLS.filter((one) => names.includes(one))) {
     const real = join(dirname(program), tool);
     writeIfChanged(join(shadow, tool), starterOf(root, 'tool', tool, real));

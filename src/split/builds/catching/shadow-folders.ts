@@ -1,10 +1,10 @@
 // A build that has found a compiler in the PATH takes more from that path: `$(dir $(CC))objcopy`,
 // or `../lib`. So a catcher lies in a shadow of its program's folder, where links lead to what lies
 // beside and above the real program.
-import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
+import { mkdirSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { isPlainPath } from '../../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
+import { ifThere, namesIn, UNREADABLE } from '../../../platform/files/if-there.ts';
 import { writeIfChanged } from '../../../platform/pass-through.ts';
 
 /** A folder with more entries, such as /nix/store, is not worth its links. */
@@ -34,12 +34,9 @@ export function noteProgram(shadow: string, name: string, program: string): void
 export const shadowIn = (root: string, top: string, real: string): string =>
   join(root, top, isPlainPath(real) ? basename(real) || 'bin' : 'bin');
 
-export const namesIn = (folder: string): string[] =>
-  ifThere(() => readdirSync(folder), UNREADABLE) ?? [];
-
 /** Adds the links that a shadow lacks. Other runs may do the same meanwhile. */
 function addLinks(shadow: string, real: string, names: readonly string[]): void {
-  const present = new Set(namesIn(shadow));
+  const present = new Set(namesIn(shadow, UNREADABLE));
   for (const name of names.filter((one) => !present.has(one)))
     ifThere(() => symlinkSync(join(real, name), join(shadow, name)), ['EEXIST']);
 }
@@ -50,6 +47,6 @@ export function makeShadow(shadow: string, real: string, links: readonly string[
   writeIfChanged(dirname(shadow) + NOTE_ENDING, `${dirname(real).replace(/\/$/, '')}\n`);
   addLinks(shadow, real, links);
 
-  const others = namesIn(dirname(real)).filter((name) => name !== basename(shadow));
+  const others = namesIn(dirname(real), UNREADABLE).filter((name) => name !== basename(shadow));
   if (others.length <= LINKS_MAX) addLinks(dirname(shadow), dirname(real), others);
 }

@@ -1,10 +1,9 @@
 // Reads a compiler's arguments, and tells whether its object depends on nothing but the source and
 // its headers. The tables list the options of which that is known. With any other, a file compiles
 // here: the option may read or write a further file, or look at the machine.
-import { readFileSync } from 'node:fs';
 import { basename, extname, isAbsolute } from 'node:path';
 import { err, ok, type Result } from '../../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
+import { textIn, UNREADABLE } from '../../../platform/files/if-there.ts';
 import { wordSet } from '../../../commands/rules/word-lists.ts';
 import type { KeptCause } from '../kept-causes.ts';
 
@@ -216,7 +215,7 @@ export function readCompilation(call: CompilerCall): Result<Compilation, KeptCau
 /** The words that `@file` stands for. Null for any other word, and for all but plain quoting. */
 function argumentsInFile(word: string, cwd: string): string[] | null {
   if (!word.startsWith('@')) return null;
-  const text = ifThere(() => readFileSync(pathFrom(cwd, word.slice(1)), 'utf8'), UNREADABLE);
+  const text = textIn(pathFrom(cwd, word.slice(1)), UNREADABLE);
   if (text === null || QUOTE_OR_ESCAPE.test(text.replaceAll(PLAINLY_QUOTED, ''))) return null;
   return (text.match(WORD_IN_FILE) ?? []).map((one) => one.replaceAll('"', ''));
 }

@@ -1,7 +1,7 @@
 // Finds the tree in which a build tool works, and reads its files.
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { ifThere, UNREADABLE } from '../../../platform/files/if-there.ts';
+import { textIn, UNREADABLE } from '../../../platform/files/if-there.ts';
 import type { ProgramCall } from '../catching/caught-programs.ts';
 
 export const CMAKE_CACHE = 'CMakeCache.txt';
@@ -21,6 +21,6 @@ export const treeOf = ({ cwd, args }: ProgramCall): string =>
   resolve(cwd, ...valuesOf(args, '-C'), ...valuesOf(args, '--directory'));
 
 export const textOf = (tree: string, name: string): string =>
-  ifThere(() => readFileSync(join(tree, name), 'utf8'), UNREADABLE) ?? '';
+  textIn(join(tree, name), UNREADABLE) ?? '';
 
 export const isCmakeTree = (tree: string): boolean => existsSync(join(tree, 'CMakeFiles'));

@@ -1,8 +1,8 @@
 // Each adapter gives its test runner a small program, whose orders lie beside it. This puts such
 // files into a folder, on this machine or in a part. The program answers in `out` of that folder.
-import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { ifThere } from '../../../platform/files/if-there.ts';
+import { textIn } from '../../../platform/files/if-there.ts';
 import { quoteWord } from '../../../util/index.ts';
 import { line } from '../../shell-lines.ts';
 import type { ThisMachine } from '../test-runner.ts';
@@ -26,7 +26,7 @@ export function placeHere({ scratch }: ThisMachine, files: ProgramFiles): Placed
     mkdirSync(dirname(pathOf(name)), { recursive: true });
     writeFileSync(pathOf(name), text);
   }
-  return { pathOf, result: (name) => ifThere(() => readFileSync(pathOf(`out/${name}`), 'utf8')) };
+  return { pathOf, result: (name) => textIn(pathOf(`out/${name}`)) };
 }
 
 /** Shell text that writes the files to "$mw". It ends with `&&`, so more must follow. */

@@ -1,9 +1,9 @@
 // What an origin keeps on its disk about one project: the hash cache, the shelf, stored contents,
 // and a sync state for each of the project's trees.
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { RecentMap } from '../../../util/index.ts';
-import { ifThere } from '../../../platform/files/if-there.ts';
+import { namesIn, textIn } from '../../../platform/files/if-there.ts';
 import { replaceFile } from '../../../platform/files/replace-file.ts';
 import type { Project, ScanRequest } from '../../thread/executor-interface.ts';
 import { ChunkLists } from '../../files/chunk-lists.ts';
@@ -140,7 +140,7 @@ export function identitiesIn(folder: string): string[] {
 }
 
 function syncStateNames(folder: string): string[] {
-  return ifThere(() => readdirSync(join(folder, SYNC_STATES_FOLDER))) ?? [];
+  return namesIn(join(folder, SYNC_STATES_FOLDER));
 }
 
 /**
@@ -150,7 +150,7 @@ function syncStateNames(folder: string): string[] {
 function writeProjectFile(folder: string, project: Project): void {
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   const file = join(folder, PROJECT_FILE);
-  const stored = ifThere(() => readFileSync(file, 'utf8'));
+  const stored = textIn(file);
   // Unlike `writeJsonFile`, this adds no newline: all releases take the closing brace as the sign
   // that the file is whole.
   const text = JSON.stringify(project);

@@ -1,9 +1,8 @@
 // Joins the units that cargo has started in a listing with what its JSON messages say about their
 // targets.
-import { readFileSync } from 'node:fs';
 import { basename, dirname, relative, resolve } from 'node:path';
 import { z } from 'zod';
-import { ifThere, UNREADABLE } from '../../../../platform/files/if-there.ts';
+import { textIn, UNREADABLE } from '../../../../platform/files/if-there.ts';
 import { CannotSplit, type Unit } from '../../test-runner.ts';
 import { linesOf } from '../../../shell-lines.ts';
 import type { Started } from './report.ts';
@@ -93,7 +92,7 @@ function programOf(
  * read. The first is the target's own file, which shows the folder that they are relative to.
  */
 function sourcesOf({ executable, target }: Artifact): string[] {
-  const rules = ifThere(() => readFileSync(`${executable}.d`, 'utf8'), UNREADABLE) ?? '';
+  const rules = textIn(`${executable}.d`, UNREADABLE) ?? '';
   const files = [...rules.matchAll(/^([^#].*):$/gm)].map(([, file = '']) =>
     file.replaceAll('\\ ', ' '),
   );

@@ -1,10 +1,9 @@
 // Asks ctest which tests a call would run, where, and by which numbers it selects them. A unit is a
 // name of a test: tests of different folders may have the same, and neither ctest's report nor
 // DEPENDS tells them apart.
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { ifThere, UNREADABLE } from '../../../../platform/files/if-there.ts';
+import { textIn, UNREADABLE } from '../../../../platform/files/if-there.ts';
 import { append } from '../../../../util/index.ts';
 import { linesOf } from '../../../shell-lines.ts';
 import { CannotSplit, type ThisMachine, type Unit } from '../../test-runner.ts';
@@ -81,7 +80,7 @@ async function askForTests(
 /** ctest runs these steps around every call, and has no way to ask for them. */
 function checkCustomSteps(buildFolder: string): void {
   for (const name of ['CTestCustom.cmake', 'CTestCustom.ctest']) {
-    const text = ifThere(() => readFileSync(join(buildFolder, name), 'utf8'), UNREADABLE) ?? '';
+    const text = textIn(join(buildFolder, name), UNREADABLE) ?? '';
     if (/CTEST_CUSTOM_(?:PRE|POST)_TEST/.test(text))
       throw new CannotSplit(`${name} has commands that run once, before or after all tests`);
   }
