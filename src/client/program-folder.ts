@@ -1,6 +1,6 @@
 // The folder of the installed package: how `add` and `upgrade` pack it, recognise its build, and
 // replace it.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import {
   accessSync,
   constants,
@@ -79,8 +79,7 @@ function filesAt(root: string, path: string): PackedFile[] {
     .flatMap((name) => filesAt(root, join(path, name)));
 }
 
-export const sha256Of = (bytes: string | Buffer): string =>
-  createHash('sha256').update(bytes).digest('hex');
+export const sha256Of = (bytes: string | Buffer): string => hash('sha256', bytes, 'hex');
 
 /** The files and folders of which a package consists, relative to its root. */
 const packagePaths = (root: string): string[] => [

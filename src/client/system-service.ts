@@ -1,5 +1,5 @@
 // Lets systemd or launchd start this node's daemon, and records how that service was installed.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { delimiter, dirname } from 'node:path';
 import { isShimFolder, KIB, MeshError, messageOf, cliCommand } from '../util/index.ts';
@@ -58,10 +58,10 @@ interface ServiceStart {
   readonly path?: string;
 }
 
-const sha256Of = (text: string): string => createHash('sha256').update(text).digest('hex');
-
 const serviceNameOf = (home: Home): string =>
-  isDefaultHome(home) ? 'meshwork' : `meshwork-${sha256Of(home.path).slice(0, HASH_CHARS)}`;
+  isDefaultHome(home)
+    ? 'meshwork'
+    : `meshwork-${hash('sha256', home.path, 'hex').slice(0, HASH_CHARS)}`;
 
 /** Turns a shell's PATH into one for a daemon that starts with the machine. */
 export function stableSearchPath(path: string): string {
@@ -133,7 +133,7 @@ export class SystemService {
    */
   get hasForeignFile(): boolean {
     const text = this.#fileText();
-    return text !== null && sha256Of(text) !== this.#record?.sum;
+    return text !== null && hash('sha256', text, 'hex') !== this.#record?.sum;
   }
 
   /**
@@ -189,7 +189,7 @@ export class SystemService {
   async write(start: ServiceStart): Promise<void> {
     const record = this.#recordOf(start);
     const text = this.host.textOf(this.#commandOf(record, start.cliPath));
-    await this.#writeAndLoad(text, { ...record, sum: sha256Of(text) });
+    await this.#writeAndLoad(text, { ...record, sum: hash('sha256', text, 'hex') });
   }
 
   /**

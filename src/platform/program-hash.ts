@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { ifThere, NO_ACCESS } from './files/if-there.ts';
 
@@ -8,5 +8,5 @@ import { ifThere, NO_ACCESS } from './files/if-there.ts';
  */
 export function programHash(path = process.argv[1] ?? ''): string {
   const bytes = ifThere(() => readFileSync(path), NO_ACCESS);
-  return bytes === null ? '' : createHash('sha256').update(bytes).digest('hex');
+  return bytes === null ? '' : hash('sha256', bytes, 'hex');
 }

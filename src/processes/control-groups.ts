@@ -1,7 +1,7 @@
 // Finds the place for the control groups (cgroups) of attempts, and starts commands inside of them:
 //
 //     the runner's own cgroup / one "base" cgroup for each MESHWORK_HOME / one for each attempt
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import {
   accessSync,
   constants,
@@ -192,7 +192,7 @@ const OF_A_JOB = /^(.*?)\/meshwork-[0-9a-f]{12}\/[^/]+(?:\/|$)/;
  * one machine.
  */
 export const baseGroupName = (home: string): string =>
-  `meshwork-${createHash('sha256').update(home).digest('hex').slice(0, HASH_CHARS)}`;
+  `meshwork-${hash('sha256', home, 'hex').slice(0, HASH_CHARS)}`;
 
 /** Folder of this process's own cgroup v2 group; null if it can't be found. */
 export const ownGroup = (): string | null =>

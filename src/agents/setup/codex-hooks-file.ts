@@ -1,5 +1,5 @@
 // Reads Codex's `hooks.json`, and keeps meshwork's hook in it.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { JSONPath } from 'jsonc-parser';
 import { err, isTable, ok, type Result } from '../../util/index.ts';
 import type { Entry } from './settings-file.ts';
@@ -89,7 +89,7 @@ export function hashOf({ async, command, matcher, statusMessage, timeout }: OwnH
     type: 'command',
   };
   const text = JSON.stringify({ event_name: 'pre_tool_use', hooks: [handler], matcher });
-  return `sha256:${createHash('sha256').update(text).digest('hex')}`;
+  return `sha256:${hash('sha256', text, 'hex')}`;
 }
 
 /**

@@ -1,5 +1,5 @@
 // Creates the folder of shims: scripts that send heavy calls to meshwork.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import { isShimFolder, quoted, SHIM_FOLDER_PREFIX } from '../../util/index.ts';
@@ -151,7 +151,7 @@ function shimScriptFor(template: string, home: Home, cliPath: string): string {
  */
 function makeFolderOfShims(parent: string, script: string, names: readonly string[]): string {
   const folderNameFor = (text: string): string =>
-    SHIM_FOLDER_PREFIX + createHash('sha256').update(text).digest('hex').slice(0, HASH_CHARS);
+    SHIM_FOLDER_PREFIX + hash('sha256', text, 'hex').slice(0, HASH_CHARS);
   writeIfChanged(join(parent, GENERIC_SHIM), script);
 
   const starter = starterScript({ script: quoted(join(parent, GENERIC_SHIM)) });

@@ -1,6 +1,6 @@
 // Carries the submitter's git identity (`user.name` and `user.email`) to commands that run on
 // another node.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import {
   chmodSync,
   existsSync,
@@ -128,9 +128,7 @@ async function hashOfConditions(
     `${folder}/.git/config`,
   ]);
   const texts = await Promise.all(files.map(async (file) => reader.text(file)));
-  return createHash('sha256')
-    .update(JSON.stringify([cwd, settings, texts]))
-    .digest('hex');
+  return hash('sha256', JSON.stringify([cwd, settings, texts]), 'hex');
 }
 
 /** @param forget is called if git has not answered in time, so that it is asked again */
@@ -233,7 +231,7 @@ export class IdentityFiles {
 
   /** A file with this text. It is written anew once a day, so that no sweep takes it for unused. */
   #sharedFile(text: string): string {
-    const file = join(this.#folder, createHash('sha256').update(text).digest('hex'));
+    const file = join(this.#folder, hash('sha256', text, 'hex'));
     if (Date.now() - (this.#writtenMs.get(file) ?? 0) > DAY_MS || !existsSync(file)) {
       this.#write(file, text);
       this.#writtenMs.set(file, Date.now());

@@ -1,6 +1,6 @@
 // Finds the virtualenv or conda environment that a program comes from, and says what that holds.
 // Origin and executor both do this by reading files: no program of an environment is run.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { basename, dirname, join, resolve } from 'node:path';
 import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
 import { findExecutable, pathDirectories } from '../../platform/machine/path-scan.ts';
@@ -152,7 +152,7 @@ export async function contentsOf(
     pathsInLinks.filter((path) => !isSystemPath(path)).map(realPathOf),
   );
   return {
-    hash: createHash('sha256').update(evidence).digest('hex').slice(0, ENVIRONMENT_HASH_CHARS),
+    hash: hash('sha256', evidence, 'hex').slice(0, ENVIRONMENT_HASH_CHARS),
     linkedFolders: linked.filter((path) => !holdsPath(realFolder, path)),
   };
 }

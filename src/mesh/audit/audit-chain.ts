@@ -1,5 +1,5 @@
 // The hash chain of the audit log: writes chained lines, and verifies a whole log.
-import { createHash } from 'node:crypto';
+import { hash as digest } from 'node:crypto';
 import { fstatSync } from 'node:fs';
 import {
   closeSegments,
@@ -23,8 +23,7 @@ const START_MISSING = 'is the first one here, but others were written before it:
 const END_MISSING =
   'is the last one here, but the running daemon wrote others after it: they are missing';
 
-export const hashOf = (line: string | Uint8Array): string =>
-  createHash('sha256').update(line).digest('hex');
+export const hashOf = (line: string | Uint8Array): string => digest('sha256', line, 'hex');
 
 const sumOf = (line: string | Uint8Array): string => hashOf(line).slice(0, SUM_CHARS);
 

@@ -1,6 +1,6 @@
 // Records the folders through which a node's key has come here, so that a copy of MESHWORK_HOME can
 // be told from its original. Neither a machine's id nor a path could tell that: both may be equal.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { z } from 'zod';
 import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
@@ -72,8 +72,5 @@ export function saveLineage(
  */
 function idOfFolder(folder: string): string {
   const { ino, birthtimeNs } = statSync(folder, { bigint: true });
-  return createHash('sha256')
-    .update(`${ino} ${birthtimeNs}`)
-    .digest('hex')
-    .slice(0, OPAQUE_ID_CHARS);
+  return hash('sha256', `${ino} ${birthtimeNs}`, 'hex').slice(0, OPAQUE_ID_CHARS);
 }

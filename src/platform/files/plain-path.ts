@@ -1,4 +1,4 @@
-import { createHash, randomBytes } from 'node:crypto';
+import { hash, randomBytes } from 'node:crypto';
 import {
   lstatSync,
   mkdirSync,
@@ -50,8 +50,7 @@ function moveIfAwkward(folder: string, home: string): void {
   else symlinkSync(plain, folder);
 }
 
-const usualNameOf = (folder: string): string =>
-  createHash('sha256').update(folder).digest('hex').slice(0, NAME_CHARS);
+const usualNameOf = (folder: string): string => hash('sha256', folder, 'hex').slice(0, NAME_CHARS);
 
 function unusedPlainPath(folder: string, plainRoot: string): string {
   const usual = join(plainRoot, usualNameOf(folder));

@@ -1,6 +1,6 @@
 // Before a job is given to a node, the scheduler needs to know what sending the project would cost.
 // A survey scans the project once, and works out the bytes that each node is missing.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { posix } from 'node:path';
@@ -146,7 +146,7 @@ function stampOf(entries: Entries): string {
       entry.kind === 'link' ? entry.target : `${entry.size} ${entry.mode} ${entry.timeUs}`;
     lines.push(`${path}\0${state}`);
   }
-  return createHash('sha256').update(lines.toSorted().join('\0')).digest('hex');
+  return hash('sha256', lines.toSorted().join('\0'), 'hex');
 }
 
 /** The user's home folder, by its real path if only that leads to the project. */

@@ -1,6 +1,6 @@
 // Finds the project that a command's directory belongs to, and refuses folders that must never be
 // synced whole.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { homedir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import {
@@ -146,8 +146,7 @@ function projectAt(root: string, homes: ReadonlySet<string>): Project {
   };
 }
 
-const keyOf = (name: string): string =>
-  createHash('sha256').update(name).digest('hex').slice(0, KEY_CHARS);
+const keyOf = (name: string): string => hash('sha256', name, 'hex').slice(0, KEY_CHARS);
 
 const insideGitFolder = (path: string): boolean => path.split('/').includes('.git');
 
