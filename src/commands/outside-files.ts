@@ -3,7 +3,7 @@
 import { tmpdir } from 'node:os';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { UNREADABLE, whenThere } from '../platform/files/if-there.ts';
-import { userFiles } from '../platform/files/user-files.ts';
+import { realPathOrNull, userFiles } from '../platform/files/user-files.ts';
 import { escapeControls, holdsPath, namesOf } from '../util/index.ts';
 import { isChange, type LineNeeds, type NamedFile } from './rules/line-needs.ts';
 import type { StaysHere } from './rules/placement-request.ts';
@@ -54,7 +54,7 @@ export async function filesOutside(
 ): Promise<string[]> {
   const candidates = files.filter(mayLieOutside);
   if (candidates.length === 0) return [];
-  const realCwd = (await whenThere(userFiles.realpath(job.cwd), UNREADABLE)) ?? job.cwd;
+  const realCwd = (await realPathOrNull(job.cwd)) ?? job.cwd;
 
   const found = new Set<string>();
   let checks = 0;
@@ -139,7 +139,7 @@ async function nearestExisting(
   path: string,
   linksFollowed = 0,
 ): Promise<{ readonly real: string; readonly missing: string[] }> {
-  const real = path === '/' ? path : await whenThere(userFiles.realpath(path), UNREADABLE);
+  const real = path === '/' ? path : await realPathOrNull(path);
   if (real !== null) return { real, missing: [] };
 
   const above = await nearestExisting(dirname(path), linksFollowed);

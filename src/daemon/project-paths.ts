@@ -1,9 +1,9 @@
 // Finds the project, and the paths in it, that a user means by what was typed.
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { bytesOfText, type ErrorCode, MeshError } from '../util/index.ts';
-import { UNREADABLE, whenThere } from '../platform/files/if-there.ts';
+import { bytesOfText, type ErrorCode, holdsPath, MeshError } from '../util/index.ts';
 import { userFiles, whenResponsive } from '../platform/files/user-files.ts';
 import type { Project, ProjectFiles, ShelvedJob } from '../sync/index.ts';
+import { realPathOf } from '../platform/files/small-file-reader.ts';
 
 export const unchangedError = (code: ErrorCode, why: string): MeshError =>
   new MeshError(code, `${why}; nothing was changed`);
@@ -28,19 +28,14 @@ export async function pathInProject(
   { job, project: { root } }: ShelvedJob,
   path: string,
 ): Promise<string> {
-  const realPathOf = async (one: string): Promise<string> =>
-    (await whenThere(userFiles.realpath(one), UNREADABLE)) ??
-    join(await realPathOf(dirname(one)), basename(one));
   const spellings = [
     path,
     join(await realPathOf(dirname(path)), basename(path)),
     await realPathOf(path),
   ];
 
-  const inside = spellings
-    .map((one) => relative(root, one))
-    .find((one) => one !== '..' && !one.startsWith('../'));
-  if (inside !== undefined) return bytesOfText(inside);
+  const inside = spellings.find((one) => holdsPath(root, resolve(one)));
+  if (inside !== undefined) return bytesOfText(relative(root, inside));
   throw unchangedError(
     'bad_argument',
     `${path} does not lie in ${root}, the project of job ${job}`,
@@ -62,7 +57,7 @@ export async function pathBelow({ root }: Project, cwd: string, file: string): P
       'bad_argument',
       `${file} is the whole project: name files or folders in it`,
     );
-  if (below === '..' || below.startsWith('../'))
+  if (!holdsPath(root, absolute))
     throw unchangedError('bad_argument', `${file} does not lie in ${root}: decide there`);
 
   const isHere = await userFiles.exists(absolute);

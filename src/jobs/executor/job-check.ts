@@ -1,13 +1,21 @@
 // Checks a request for a slot against this node: trust, the `exec.*` policy, tools and directory.
 // Whether a slot is free is not asked here: the state machine decides that afterwards.
-import { relative } from 'node:path';
+import { resolve } from 'node:path';
 import { maySet, otherSettings } from '../../commands/index.ts';
 import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
 import { type JobMessageOf, type Reason, REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
 import { drainedReason, missingToolReason, reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
-import { bounded, err, namesOf, type NodeId, ok, type Result } from '../../util/index.ts';
+import {
+  bounded,
+  err,
+  holdsPath,
+  namesOf,
+  type NodeId,
+  ok,
+  type Result,
+} from '../../util/index.ts';
 import type { CheckResult, Place } from '../rules/executor/executor-state.ts';
 import { groupRefusals } from './group-request.ts';
 import { whyNotAccepted } from './peer-access.ts';
@@ -181,8 +189,5 @@ async function findDirectory(
 }
 
 /** True also for `root` itself, and for every path if `root` is empty. */
-function isWithinRoot(root: string, path: string): boolean {
-  if (root === '') return true;
-  const between = relative(root, path);
-  return between !== '..' && !between.startsWith('../');
-}
+const isWithinRoot = (root: string, path: string): boolean =>
+  root === '' || holdsPath(resolve(root), resolve(path));

@@ -1,7 +1,6 @@
 // Takes a submitted job to the scheduler. A failure or a cancellation on the way finishes the job.
 import { whatKeepsHere } from '../../commands/rules/placement-request.ts';
-import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
-import { reportIfBlocked, userFiles } from '../../platform/files/user-files.ts';
+import { realPathOrNull, reportIfBlocked } from '../../platform/files/user-files.ts';
 import type { RunObject } from '../../protocol/control-reports.ts';
 import { runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import { errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
@@ -75,7 +74,7 @@ async function examineJob(shared: SharedState, active: ActiveJob): Promise<Prepa
   const pwd = environment?.['PWD'];
   const mayLeadThroughLinks = pwd !== undefined && pwd.startsWith('/') && pwd !== spec.cwd;
   if (mayLeadThroughLinks) {
-    const realPwd = await whenThere(userFiles.realpath(pwd), UNREADABLE);
+    const realPwd = await realPathOrNull(pwd);
     if (realPwd === spec.cwd) active.shownCwd = pwd;
   }
 

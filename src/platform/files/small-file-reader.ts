@@ -2,7 +2,7 @@ import { basename, dirname, join } from 'node:path';
 import { isSettled } from './disk-clock.ts';
 import { MIB, RecentMap } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
-import { userFiles } from './user-files.ts';
+import { realPathOrNull, userFiles } from './user-files.ts';
 
 /** At most this much of a file is read. Real manifests and settings have a few kilobytes. */
 const FILE_BYTES_MAX = MIB;
@@ -91,7 +91,7 @@ const withPlainLineEnds = (text: string): string =>
 
 /** Resolves the links in an absolute path, of which the last parts need not exist yet. */
 export async function realPathOf(path: string): Promise<string> {
-  const found = path === '/' ? path : await whenThere(userFiles.realpath(path), UNREADABLE);
+  const found = path === '/' ? path : await realPathOrNull(path);
   return found ?? join(await realPathOf(dirname(path)), basename(path));
 }
 

@@ -86,6 +86,10 @@ export const userFiles: UserFiles = {
     (await Promise.all(names.map((name) => userFiles.exists(join(folder, name))))).includes(true),
 };
 
+/** Resolves the links in a path; null if this process can't see anything there. */
+export const realPathOrNull = (path: string): Promise<string | null> =>
+  whenThere(userFiles.realpath(path), UNREADABLE);
+
 /**
  * Waits until opening a folder succeeds or fails. Call this before the sync thread accesses the
  * folder: there is only one such thread, so a folder that hangs would block all projects.

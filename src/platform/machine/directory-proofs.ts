@@ -2,9 +2,8 @@
 // user named the node, that directory must provably have the same files as the one at the origin.
 import { isAbsolute, join, relative } from 'node:path';
 import { err, MeshError, ok, type Result, systemCodeOf } from '../../util/index.ts';
-import { UNREADABLE, whenThere } from '../files/if-there.ts';
 import type { CwdEvidence } from '../../protocol/jobs/job-spec.ts';
-import { userFiles } from '../files/user-files.ts';
+import { realPathOrNull, userFiles } from '../files/user-files.ts';
 import { system } from '../system/this-system.ts';
 import { GitCheckouts, type GitOptions } from './git-checkouts.ts';
 
@@ -205,11 +204,10 @@ function describeFault(code: string, path: string): string | null {
 /** The path relative to `parent`, '' for `parent` itself; null if it lies elsewhere. */
 function below(parent: string, path: string): string | null {
   const rest = relative(parent, path);
-  return rest === '..' || rest.startsWith('../') || isAbsolute(rest) ? null : rest;
+  return rest === '..' || rest.startsWith('../') ? null : rest;
 }
 
-const realOf = async (path: string): Promise<string> =>
-  (await whenThere(userFiles.realpath(path), UNREADABLE)) ?? path;
+const realOf = async (path: string): Promise<string> => (await realPathOrNull(path)) ?? path;
 
 const refuse = (code: 'files' | 'cwd_missing', message: string): Resolved => ({
   ok: false,

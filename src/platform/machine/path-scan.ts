@@ -2,7 +2,7 @@ import { constants } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { isShimFolder } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../files/if-there.ts';
-import { userFiles } from '../files/user-files.ts';
+import { realPathOrNull, userFiles } from '../files/user-files.ts';
 import { TOOLS_MAX } from '../../protocol/mesh/facts.ts';
 import { KNOWN_TOOLS } from './version-questions.ts';
 
@@ -39,7 +39,7 @@ export async function scanTools(path: string): Promise<ReadonlyMap<string, strin
   let entriesLeft = PATH_ENTRIES_MAX;
   for (const dir of pathDirectories(path)) {
     // /bin is often a link to /usr/bin. Each directory is read only once.
-    const real = await orNull(userFiles.realpath(dir));
+    const real = await realPathOrNull(dir);
     if (real === null || seen.has(real)) continue;
     seen.add(real);
     const all = ((await orNull(userFiles.readdir(dir))) ?? []).slice(0, entriesLeft);

@@ -1,8 +1,7 @@
 import { existsSync } from 'node:fs';
 import { type Logger, MeshError, messageOf, sharedRuns } from '../../util/index.ts';
-import { UNREADABLE, whenThere } from '../files/if-there.ts';
 import type { MemoryReading } from '../system/system-interface.ts';
-import { userFiles } from '../files/user-files.ts';
+import { realPathOrNull } from '../files/user-files.ts';
 import { system } from '../system/this-system.ts';
 import type { DetectedFacts, MeasuredLoad } from './machine-interface.ts';
 import {
@@ -378,9 +377,7 @@ export class MachineProbe {
  */
 async function isSameFile(one: string | null, other: string | null): Promise<boolean> {
   if (one === null || other === null || one === other) return one === other;
-  const realOf = (path: string): Promise<string | null> =>
-    whenThere(userFiles.realpath(path), UNREADABLE);
-  const [real, otherReal] = await Promise.all([realOf(one), realOf(other)]);
+  const [real, otherReal] = await Promise.all([realPathOrNull(one), realPathOrNull(other)]);
   return real !== null && real === otherReal;
 }
 

@@ -1,8 +1,7 @@
 // The paths at which a command finds its tree, and the proof that links at those paths still lead
 // there.
 import { holdsPath } from '../../util/index.ts';
-import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
-import { userFiles } from '../../platform/files/user-files.ts';
+import { realPathOrNull } from '../../platform/files/user-files.ts';
 
 /** A path that leads into the tree for a command. */
 export interface ShownPlace {
@@ -29,11 +28,8 @@ export const lostPlaceMessage = (path: string): string =>
  */
 export async function whyNotLinked(links: readonly ShownPlace[]): Promise<string | null> {
   for (const { path, real } of links) {
-    const [reached, wanted] = await Promise.all([realPathOf(path), realPathOf(real)]);
+    const [reached, wanted] = await Promise.all([realPathOrNull(path), realPathOrNull(real)]);
     if (reached === null || reached !== wanted) return lostPlaceMessage(path);
   }
   return null;
 }
-
-const realPathOf = (path: string): Promise<string | null> =>
-  whenThere(userFiles.realpath(path), UNREADABLE);

@@ -19,7 +19,7 @@ import {
 } from '../rules/own-path.ts';
 import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
 import { ifThere, UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
-import { userFiles } from '../../platform/files/user-files.ts';
+import { realPathOrNull, userFiles } from '../../platform/files/user-files.ts';
 import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { parseTreePath } from '../../protocol/sync/tree-path.ts';
 import type { TreeRequest, ViewNeeds } from '../../protocol/sync/tree-session.ts';
@@ -102,7 +102,7 @@ async function extraPathsInHome(
     const path = join(accountHome, rest);
 
     // A mount follows symbolic links, so the checks below need the real path.
-    const real = (await whenThere(userFiles.realpath(path), UNREADABLE)) ?? path;
+    const real = (await realPathOrNull(path)) ?? path;
     const overlaps = taken.some((other) => holdsPath(other, real) || holdsPath(real, other));
     if (overlaps || whyNotShown(real, visible) !== null) continue;
 

@@ -10,8 +10,7 @@ import {
   type Result,
 } from '../../util/index.ts';
 import type { PathViews } from '../../processes/index.ts';
-import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
-import { reportIfBlocked, userFiles } from '../../platform/files/user-files.ts';
+import { realPathOrNull, reportIfBlocked } from '../../platform/files/user-files.ts';
 import type { LeaseInput, LeaseKey } from '../rules/sync-events.ts';
 import { SYNC_PROGRESS_MS } from '../../protocol/timings.ts';
 import type { OldJob, OpenedTree, TreeRefusal } from '../thread/executor-interface.ts';
@@ -443,9 +442,7 @@ export async function programsOf(
   const hasShellAccess = exec.mode === 'shell' && user === null;
   const paths = hasShellAccess ? asked : asked.filter((path) => SYSTEM_PYTHON.test(path));
 
-  const real = await Promise.all(
-    paths.map((path) => whenThere(userFiles.realpath(path), UNREADABLE)),
-  );
+  const real = await Promise.all(paths.map((path) => realPathOrNull(path)));
   return Object.fromEntries(
     paths.flatMap((path, at) => (real[at] ? [[path, basename(real[at])]] : [])),
   );

@@ -1,6 +1,6 @@
 // Checks the globs of `--include`, `--exclude` and `--out`, and relates them to the project's root.
 import { posix } from 'node:path';
-import { literalGlob, MeshError } from '../../util/index.ts';
+import { holdsPath, literalGlob, MeshError } from '../../util/index.ts';
 import type { SyncSpec } from '../../protocol/jobs/job-spec.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/limits.ts';
 import type { Project } from '../thread/executor-interface.ts';
@@ -65,8 +65,7 @@ function globBelow(place: JobPlace, glob: string): string {
 
 /** An absolute prefix is stripped as plain text, since it may contain special glob characters. */
 function relativeToRoot({ root, cwd, folder }: JobPlace, glob: string): string {
-  const beginsWith = (prefix: string): boolean => glob === prefix || glob.startsWith(`${prefix}/`);
-  if (beginsWith(cwd)) return posix.join(literalGlob(folder), `.${glob.slice(cwd.length)}`);
-  if (beginsWith(root)) return posix.normalize(`.${glob.slice(root.length)}`);
+  if (holdsPath(cwd, glob)) return posix.join(literalGlob(folder), `.${glob.slice(cwd.length)}`);
+  if (holdsPath(root, glob)) return posix.normalize(`.${glob.slice(root.length)}`);
   return posix.join(literalGlob(folder), glob);
 }

@@ -1,4 +1,5 @@
-import { foldedPath, folderOf } from '../../protocol/sync/tree-path.ts';
+import { foldedPath } from '../../protocol/sync/tree-path.ts';
+import { foldersAboveAll } from '../rules/round/path-states.ts';
 
 /**
  * A set of paths that can also tell which folders hold any of them. Paths of folders end with a
@@ -21,15 +22,7 @@ export class PathSet {
   }
 
   hasBelow(folder: string): boolean {
-    this.#folders ??= foldersAbove(this.#set);
+    this.#folders ??= foldersAboveAll(this.#set);
     return this.#folders.has(this.#fold(folder));
   }
-}
-
-function foldersAbove(paths: Iterable<string>): Set<string> {
-  const folders = new Set<string>();
-  for (const path of paths) {
-    for (let at = folderOf(path); at !== '' && !folders.has(at); at = folderOf(at)) folders.add(at);
-  }
-  return folders;
 }

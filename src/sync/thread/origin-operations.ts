@@ -1,7 +1,7 @@
 // What the sync thread does for this node's own projects: it runs their rounds, serves the commands
 // that work on the shelf, and looks after what is stored about them.
 import { existsSync, rmSync, statSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { basename, join } from 'node:path';
 import { bytesOfText, DAY_MS, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { namesIn } from '../../platform/files/if-there.ts';
@@ -44,6 +44,7 @@ import { folderBytes } from '../trees/tree-quota.ts';
 import { WriteLogs } from '../writes/write-logs.ts';
 import { removeConflictCopies } from '../round/shelving/conflict-copies.ts';
 import { PROJECT_FILE } from '../round/state/store-paths.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
 
 /**
  * Mirrors are local trees that stand in for executors of protocols 1 and 2. They are part of a
@@ -193,7 +194,8 @@ export class OriginOperations {
    * keep their key.
    */
   async followRenamed(cwd: string): Promise<readonly Project[]> {
-    const cwdAndAbove = foldersUpToRoot(textOfBytes(resolveLinks(bytesOfText(cwd)) ?? '/'));
+    const realCwd = textOfBytes(resolveLinks(bytesOfText(cwd)) ?? '/');
+    const cwdAndAbove = withParents(realCwd).filter((folder) => folder !== '/');
     const folderByIdentity = new Map(cwdAndAbove.map((folder) => [identityAt(folder), folder]));
 
     const renamed = this.#stores.projects().flatMap((project) => {
@@ -339,9 +341,6 @@ function hasTopFolder(project: Project, path: string): boolean {
   const joined = (project.parts ?? []).map(({ folder }) => folder);
   return ['', ...joined].some((folder) => join(project.root, folder) === path);
 }
-
-const foldersUpToRoot = (path: string): string[] =>
-  path === dirname(path) ? [] : [path, ...foldersUpToRoot(dirname(path))];
 
 function identityAt(folder: string): string | null {
   const stat = lstatOrNull(bytesOfText(folder));

@@ -1,5 +1,5 @@
 import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, rmSync, statSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { z } from 'zod';
 import { attemptName, bytesOfText, isNodeId, KeyedQueue, type NodeId } from '../../util/index.ts';
 import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
@@ -12,6 +12,7 @@ import { TimeSlice } from '../files/time-slice.ts';
 import { ProjectFolders, TRAVERSABLE_FOLDER_MODE } from './project-folders.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, Tree } from './tree.ts';
 import { namesIn, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
 
 /** This is more than any machine has job slots. */
 export const TREES_PER_PROJECT_MAX = 1024;
@@ -210,12 +211,12 @@ export class TreeRegistry {
   blockedAt({ parentFolder }: Tree): string | null {
     if (this.owner === null) return null;
 
-    for (let folder = parentFolder; ; folder = dirname(folder)) {
+    for (const folder of withParents(parentFolder)) {
       const { uid, mode } = statSync(folder);
       const neededBit = uid === this.owner.uid ? OWNER_MAY_PASS : OTHERS_MAY_PASS;
       if ((mode & neededBit) === 0) return folder;
-      if (folder === dirname(folder)) return null;
     }
+    return null;
   }
 
   /**

@@ -9,7 +9,7 @@ import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { OutputGlobs } from '../../../sync/patterns/output-globs.ts';
 import type { SyncState } from '../../../sync/round/state/sync-state.ts';
 import { TEXT_BYTES_MAX } from '../../../sync/rules/round/merge-kinds.ts';
-import { fileOf, foldersAbove } from '../../../sync/rules/round/path-states.ts';
+import { fileOf, foldersAbove, foldersAboveAll } from '../../../sync/rules/round/path-states.ts';
 import type { Manifest, ManifestEntry } from '../../packs/manifest-codec.ts';
 import type { FetchedPack } from '../../thread-interface.ts';
 import type { ChangePackFile } from './change-pack-file.ts';
@@ -95,7 +95,7 @@ export class PackApplier {
     const changed = all.filter((entry) => !this.#isBeginningOfReported(entry));
     const keepingAgreedState = this.#pathsThatFollowReported(changed, deleted);
     const paths = [...deleted, ...changed.map(({ path }) => path)];
-    const neededFolders = new Set(paths.flatMap(foldersAbove));
+    const neededFolders = foldersAboveAll(paths);
     const inTheWay = this.#agreedPathsInTheWay(changed, neededFolders);
 
     // The agreed state is stored before the files are written. Otherwise a crash could make an edit

@@ -1,10 +1,11 @@
 // Finds the project of a directory, so that a command has the same history in all work trees of a
 // repository.
 import { homedir } from 'node:os';
-import { dirname, join, relative } from 'node:path';
+import { join, relative } from 'node:path';
 import { userFiles } from '../../../platform/files/user-files.ts';
-import { RecentMap, systemCodeOf } from '../../../util/index.ts';
+import { holdsPath, RecentMap, systemCodeOf } from '../../../util/index.ts';
 import type { ProjectLocation } from '../../rules/history/duration-history.ts';
+import { withParents } from '../../../platform/files/with-parents.ts';
 
 const LEVELS_UP_MAX = 32;
 const SEARCHES_KEPT_MAX = 512;
@@ -52,17 +53,14 @@ export class ProjectLocator {
 
 async function locateProject(cwd: string): Promise<ProjectLocation> {
   const home = homedir();
-  let root = cwd;
-  for (let level = 0; level < LEVELS_UP_MAX; level += 1) {
-    const above = dirname(root);
+  for (const root of withParents(cwd).slice(0, LEVELS_UP_MAX)) {
     // Home directories and folders above them are no projects.
-    if (root === above || root === home || home.startsWith(`${root}/`)) break;
+    if (holdsPath(root, home)) break;
 
     const repository = await repositoryOf(root);
     if (repository !== null || (await userFiles.hasAny(root, PROJECT_MARKERS))) {
       return { id: repository ?? root, root, prefix: relative(root, cwd) };
     }
-    root = above;
   }
   return asOwnProject(cwd);
 }

@@ -4,7 +4,7 @@
 import { join } from 'node:path';
 import { escapeControls } from '../../../util/index.ts';
 import { UNREADABLE, whenThere } from '../../../platform/files/if-there.ts';
-import { userFiles } from '../../../platform/files/user-files.ts';
+import { realPathOrNull, userFiles } from '../../../platform/files/user-files.ts';
 import type { JobProject } from '../job-project.ts';
 
 const WILDCARD = /[*?[{\\]/;
@@ -35,7 +35,7 @@ async function linkLeadingOut(root: string, glob: string): Promise<string | null
     if (stat === null) return null;
     if (!stat.isSymbolicLink()) continue;
 
-    const target = await whenThere(userFiles.realpath(join(root, path)), UNREADABLE);
+    const target = await realPathOrNull(join(root, path));
     const staysInside = target !== null && `${target}/`.startsWith(`${root}/`);
     if (!staysInside) return path;
   }

@@ -14,6 +14,7 @@ import {
   filesOf,
   FOLDER,
   foldersAbove,
+  foldersAboveAll,
   hasSameContent,
   isEquivalent,
   type MaybeEntry,
@@ -112,7 +113,7 @@ async function linksAbove(
   store: ProjectStore,
   paths: readonly string[],
 ): Promise<Map<string, string>> {
-  const onDisk = await store.endpoint.entriesAt(new Set(paths.flatMap(foldersAbove)));
+  const onDisk = await store.endpoint.entriesAt(foldersAboveAll(paths));
   const links = new Map<string, string>();
   for (const path of paths) {
     const link = foldersAbove(path).find((folder) => onDisk.get(folder)?.kind === 'link');

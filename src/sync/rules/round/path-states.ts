@@ -6,6 +6,7 @@ import {
   type FileEntry,
   ignoredRootOfEntry,
 } from '../../../protocol/sync/file-entry.ts';
+import { folderOf } from '../../../protocol/sync/tree-path.ts';
 import { differenceSearch, pathSearch } from '../related-maps.ts';
 
 /** What lies at a path. It is undefined if nothing does. */
@@ -129,8 +130,13 @@ export function foldersAbove(path: string): string[] {
  * The folders above any of these paths. A path that ends with a slash is itself included, without
  * the slash.
  */
-export const foldersAboveAll = (paths: Iterable<string>): Set<string> =>
-  new Set([...paths].flatMap(foldersAbove));
+export function foldersAboveAll(paths: Iterable<string>): Set<string> {
+  const folders = new Set<string>();
+  for (const path of paths) {
+    for (let at = folderOf(path); at !== '' && !folders.has(at); at = folderOf(at)) folders.add(at);
+  }
+  return folders;
+}
 
 /**
  * Finds the deletions there that belong to a move to one of these paths.
