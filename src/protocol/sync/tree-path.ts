@@ -188,7 +188,7 @@ function foldedName(name: string): string {
 }
 
 /** What follows the first `.git` in the path: '' for `.git` itself, null if there is none. */
-function insideGit(path: string): string | null {
+export function insideGit(path: string): string | null {
   const git = /(?:^|\/)\.git(?:\/|$)/.exec(path);
   return git === null ? null : path.slice(git.index + git[0].length);
 }
@@ -197,6 +197,8 @@ const isSentInGit = (inside: string): boolean =>
   inside === STASH_LOG ||
   [GIT_FILE, GIT_OBJECT, GIT_REF, GIT_INFO, GIT_FOLDER].some((sent) => sent.test(inside));
 
+export const isGitObject = (path: string): boolean =>
+  insideGit(path)?.startsWith('objects/') === true;
 export const isStashLog = (path: string): boolean => insideGit(path) === STASH_LOG;
 
 /**

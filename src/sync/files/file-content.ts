@@ -98,12 +98,6 @@ export function withReadable<T>(where: Buffer, mode: number, use: () => T): T {
   }
 }
 
-/**
- * Converts ms to seconds, plus 0.5 µs: `node:fs` truncates times, so a rounding error could change
- * the millisecond.
- */
-export const secondsOf = (ms: number): number => (ms + 0.0005) / 1000;
-
 /** Follows no link. Null if there is no regular file, or a larger one than `bytesMax`. */
 export function readRegular(where: Buffer, bytesMax: number): Buffer | null {
   const file = openRegular(where);

@@ -42,14 +42,3 @@ function ownGitFolderOf(workTree: string): string | null {
 
 const resolvedFrom = (folder: string, path: string): string | null =>
   resolveLinks(isAbsolute(path) ? path : childPath(folder, path));
-
-/** Splits a path that leads into a `.git` folder into the repository's folder and the rest. */
-export function splitAtGit(
-  path: string,
-): { readonly repository: string; readonly inside: string } | null {
-  if (path.startsWith('.git/')) return { repository: '', inside: path.slice('.git/'.length) };
-
-  const at = path.indexOf('/.git/');
-  if (at === -1) return null;
-  return { repository: path.slice(0, at), inside: path.slice(at + '/.git/'.length) };
-}

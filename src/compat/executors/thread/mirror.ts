@@ -9,7 +9,6 @@ import {
 } from '../../../protocol/sync/tree-calls.ts';
 import { lstatOrNull, readBytes } from '../../../sync/files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../../../sync/git/index-file.ts';
-import { splitAtGit } from '../../../sync/git/git-folders.ts';
 import { identityOf } from '../../../sync/scan/disk-facts.ts';
 import { ignoreGitOrDiskFailure } from '../../../sync/repository/failure.ts';
 import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
@@ -27,6 +26,7 @@ import { decodeManifest, type Manifest } from '../../packs/manifest-codec.ts';
 import { ifThere, namesIn } from '../../../platform/files/if-there.ts';
 import { replaceFile } from '../../../platform/files/replace-file.ts';
 import { hashOf } from '../../../sync/files/file-content.ts';
+import { insideGit, isGitObject } from '../../../protocol/sync/tree-path.ts';
 
 /**
  * If a node damages `.git`, git must not take the project's files for a bare repository and obey
@@ -95,8 +95,6 @@ export class Mirror {
 
   /** Whether the mirror has every file of `.git/objects` that this manifest lists. */
   hasObjectsOf({ entries }: Manifest): boolean {
-    const isGitObject = (path: string): boolean =>
-      splitAtGit(path)?.inside.startsWith('objects/') === true;
     return entries.every(
       ({ kind, path }) =>
         kind !== 'file' || !isGitObject(path) || lstatOrNull(`${this.rootBytes}/${path}`),
@@ -152,7 +150,7 @@ export class Mirror {
     const content = readBytes(`${this.rootBytes}/${path}`, GIT_INDEX_BYTES_MAX);
     if (content === null) return null;
 
-    const inside = splitAtGit(path)?.inside;
+    const inside = insideGit(path);
     if (inside === 'index') return normalisedIndex(content) ?? content;
     return inside === 'config' ? safeConfig(content) : content;
   }
@@ -175,7 +173,7 @@ export const safeConfig = (content: Buffer): Buffer =>
 
 /** Whether a path in `.git` holds state, such as a ref or the index, and no objects. */
 export const isGitState = (path: string): boolean =>
-  splitAtGit(path)?.inside.startsWith('objects/') === false;
+  insideGit(path)?.startsWith('objects/') === false;
 
 /**
  * What was sent to old executors, by its hash: manifests in `workspaces/sent`, and the files with

@@ -12,7 +12,7 @@ import { closing, writeWhole } from '../../../platform/files/descriptors.ts';
 import { ifThere } from '../../../platform/files/if-there.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { bufferOf } from '../../../sync/files/byte-files.ts';
-import { secondsOf } from '../../../sync/files/file-content.ts';
+import { secondsToSet } from '../../../sync/files/file-time.ts';
 import { pathIn, TreeFolders } from '../../../sync/files/tree-folders.ts';
 
 const OWNER_READS = 0o400;
@@ -81,8 +81,9 @@ export class TreeWriter {
     closing(openSync(this.#makeRoomFor(path), 'wx', 0o600), (fd) => {
       for (const piece of pieces) writeWhole(fd, piece);
       fchmodSync(fd, mode | OWNER_READS);
-      if (mtimeMs !== null && mtimeMs < Date.now())
-        futimesSync(fd, secondsOf(mtimeMs), secondsOf(mtimeMs));
+      if (mtimeMs === null || mtimeMs >= Date.now()) return;
+      const seconds = secondsToSet(mtimeMs * 1000);
+      futimesSync(fd, seconds, seconds);
     });
   }
 

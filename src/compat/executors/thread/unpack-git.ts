@@ -6,6 +6,8 @@ import {
 } from '../../../protocol/sync/git-config.ts';
 import {
   childPath,
+  folderOf,
+  insideGit,
   shownPath,
   STASH_LOG,
   treePathProblem,
@@ -13,7 +15,6 @@ import {
 import { bufferOf } from '../../../sync/files/byte-files.ts';
 import { hashOf } from '../../../sync/files/file-content.ts';
 import type { TimeSlice } from '../../../sync/files/time-slice.ts';
-import { splitAtGit } from '../../../sync/git/git-folders.ts';
 import { AgreedStates } from '../../../sync/repository/agreed-states.ts';
 import { describeFailure } from '../../../sync/repository/failure.ts';
 import { namesOfPaths } from '../../../sync/round/notices/report.ts';
@@ -240,9 +241,10 @@ export class GitApplier {
   }
 }
 
-const repositoryOf = (path: string): string => splitAtGit(path)?.repository ?? '';
+const repositoryOf = (path: string): string =>
+  folderOf(path.slice(0, -`/${insideOf(path)}`.length));
 /** The rest of a path behind `.git/`. */
-const insideOf = (path: string): string => splitAtGit(path)?.inside ?? '';
+const insideOf = (path: string): string => insideGit(path) ?? '';
 
 function isAccepted(path: string): boolean {
   const inside = insideOf(path);

@@ -4,7 +4,7 @@ import { append, textOfBytes } from '../../../util/index.ts';
 import { isToolCache } from '../../../sync/rules/tool-caches.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
-import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
+import { insideGit, isGitObject, isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { mayHaveChangedSince } from '../../../platform/files/disk-clock.ts';
 import { OutputGlobs } from '../../../sync/patterns/output-globs.ts';
 import {
@@ -17,14 +17,7 @@ import {
   type Stamp,
   stampOf,
 } from './tree-state.ts';
-import {
-  type Found,
-  insideGit,
-  isDependency,
-  isInGit,
-  startInsideGit,
-  type TreeReader,
-} from './tree-reader.ts';
+import { type Found, isDependency, isInGit, type TreeReader } from './tree-reader.ts';
 
 /**
  * Files of `.git` that are not sent: temporary files, reflogs (except the stash's), and `info/refs`
@@ -34,10 +27,9 @@ const GIT_NOISE =
   /(?:^|\/)(?:[^/]*\.lock|gc\.(?:log|pid)|tmp_obj_[^/]*|\.tmp-[^/]*)$|^info\/refs$|^logs\/(?!refs\/stash$)|^fsmonitor--daemon/;
 
 /** The `.git/` that a path lies in, with its slash. */
-const dotGitOf = (path: string): string => path.slice(0, startInsideGit(path));
-const isGitObject = (path: string): boolean =>
-  isInGit(path) && insideGit(path).startsWith('objects/');
-const isGitNoise = (path: string): boolean => isInGit(path) && GIT_NOISE.test(insideGit(path));
+const dotGitOf = (path: string): string =>
+  path.slice(0, path.length - (insideGit(path) ?? '').length);
+const isGitNoise = (path: string): boolean => GIT_NOISE.test(insideGit(path) ?? '');
 
 /** Identifies a file by the metadata that stays the same when the file is moved. */
 const identityOf = ({ size, mtimeMs, ino }: Pick<Stats, 'size' | 'mtimeMs' | 'ino'>): string =>

@@ -6,7 +6,7 @@ import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../protocol/sync/
 import type { TreeRefusal } from '../../../sync/thread/executor-interface.ts';
 import { encodeWant, type FileEntry, objectsOf } from '../../packs/manifest-codec.ts';
 import type { Chunk } from '../../../protocol/sync/manifest.ts';
-import { folderOf, shownPath } from '../../../protocol/sync/tree-path.ts';
+import { folderOf, insideGit, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE, type WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
 import type { ServerContext } from '../../../sync/trees/tree-server.ts';
@@ -15,7 +15,7 @@ import { collisionIn, foldsNames, receivedManifest, Spool } from './object-spool
 import type { HashedManifest, Ledger } from './tree-state.ts';
 import { PlanPlacer } from './placing.ts';
 import { type Plan, type PlanContext, planOf } from './plan.ts';
-import { isGitFile, TreeReader } from './tree-reader.ts';
+import { TreeReader } from './tree-reader.ts';
 import type { ReportStep } from '../../thread-interface.ts';
 import { closingAsync } from '../../../platform/files/descriptors.ts';
 
@@ -197,7 +197,7 @@ function checkContents(files: readonly FileEntry[], spool: Spool): FillResult<nu
         message: `${path} has changed there while files were sent; nothing has run`,
       });
 
-    if (isGitFile(entry.path, 'config') && !isHarmlessConfig(entry, spool))
+    if (insideGit(entry.path) === 'config' && !isHarmlessConfig(entry, spool))
       return refused(`${path} has settings that do not travel`);
   }
   return ok(null);
@@ -216,7 +216,7 @@ async function refreshIndexes(
   { entries }: HashedManifest,
   env: FillContext['env'],
 ): Promise<void> {
-  const indexes = entries.filter(({ path }) => isGitFile(path, 'index'));
+  const indexes = entries.filter(({ path }) => insideGit(path) === 'index');
   const repositories = indexes.map(({ path }) => folderOf(folderOf(path)));
 
   const scratch = join(tree.meta, 'git');

@@ -6,7 +6,13 @@ import { MeshError } from '../../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../../platform/files/if-there.ts';
 import type { Entry } from '../../../protocol/sync/file-entry.ts';
 import type { Placing } from '../../../protocol/sync/tree-calls.ts';
-import { foldedPath, folderOf, isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
+import {
+  foldedPath,
+  folderOf,
+  insideGit,
+  isWithin,
+  shownPath,
+} from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
 import { bufferOf } from '../../../sync/files/byte-files.ts';
 import { setsNanoseconds } from '../../../sync/files/file-time.ts';
@@ -17,7 +23,7 @@ import { clearOn, placeOn, type WhyExpendable } from '../../../sync/endpoint/onl
 import type { Spool } from './object-spool.ts';
 import { ledgerFolderOf } from './tree-state.ts';
 import { type Plan, type PlanContext, rowOf, type Step, timesOf } from './plan.ts';
-import { type Found, insideGit, isDependency, isInGit, TreeReader } from './tree-reader.ts';
+import { type Found, isDependency, TreeReader } from './tree-reader.ts';
 import type { FileEntry, Manifest } from '../../packs/manifest-codec.ts';
 import { closingAsync } from '../../../platform/files/descriptors.ts';
 import { batchesOf } from '../../../sync/round/contents/pipeline.ts';
@@ -150,7 +156,7 @@ export class PlanPlacer {
     const { reader } = this.#planning;
     const ignoredRoot = reader.ignoredRootOf(path, false);
     const isRemakeable = ignoredRoot !== null && (isDependency(ignoredRoot) || COMPILED.test(path));
-    const isWorthKeeping = isInGit(path) ? insideGit(path).startsWith('refs/') : !isRemakeable;
+    const isWorthKeeping = insideGit(path)?.startsWith('refs/') ?? !isRemakeable;
 
     if (!overwritesChangeOfJob) return clearOn(this.#endpoint, [path], byOrigin);
     if (!isWorthKeeping) return clearOn(this.#endpoint, [path], () => 'remakeable');

@@ -7,7 +7,7 @@ import { ifThere, NO_ACCESS } from '../../../platform/files/if-there.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import { FOLDER_MODE_BITS } from '../../../protocol/sync/file-entry.ts';
 import { TREE_PATH_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
-import { childPath, folderOf } from '../../../protocol/sync/tree-path.ts';
+import { childPath, folderOf, insideGit } from '../../../protocol/sync/tree-path.ts';
 import {
   hashFileInSlices,
   hashOf,
@@ -30,19 +30,7 @@ const IGNORE_FILES_BYTES_MAX = 4 * MIB;
 /** Stands for the content of a file that was not read, because its size shows that it differs. */
 const OTHER = 'other';
 
-/**
- * @returns the position behind `.git/` (for `.git` itself, the path's length); -1 outside of `.git`
- *   folders
- */
-export function startInsideGit(path: string): number {
-  const start = `/${path}/`.indexOf('/.git/');
-  return start < 0 ? -1 : Math.min(start + '.git/'.length, path.length);
-}
-export const isInGit = (path: string): boolean => startInsideGit(path) >= 0;
-/** The rest of a path behind `.git/`. Call this only if `isInGit`. */
-export const insideGit = (path: string): string => path.slice(startInsideGit(path));
-export const isGitFile = (path: string, name: string): boolean =>
-  isInGit(path) && insideGit(path) === name;
+export const isInGit = (path: string): boolean => insideGit(path) !== null;
 export const isDependency = (path: string): boolean =>
   isDependencyFolder(path) && !isBuildFolder(path);
 
@@ -107,7 +95,7 @@ export class TreeReader {
    * other files.
    */
   indexAt(path: string, { mode }: Stats): Uint8Array | null {
-    const where = isGitFile(path, 'index') ? this.folders.find(path) : null;
+    const where = insideGit(path) === 'index' ? this.folders.find(path) : null;
     if (where === null) return null;
 
     const bytes = withReadable(where, mode, () => readRegular(where, GIT_INDEX_BYTES_MAX));
