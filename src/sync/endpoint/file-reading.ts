@@ -10,11 +10,11 @@ import { Chunker } from '../files/chunker.ts';
 import { hashOf, openRegular, withReadable } from '../files/file-content.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 
-export const READ_BYTES = MIB;
+const READ_BYTES = MIB;
 /**
  * A shared read buffer. Every user consumes its bytes before yielding, so one buffer serves all.
  */
-export const scratch = Buffer.allocUnsafeSlow(READ_BYTES);
+const scratch = Buffer.allocUnsafeSlow(READ_BYTES);
 
 /** What is written next into a staged file: so many bytes of a call's body, or a local piece. */
 export type Segment = number | Piece;
@@ -79,13 +79,24 @@ export function* hashesOf(
   return { hash: sum.digest('hex'), prefixHash };
 }
 
-export async function chunksOf({ fd, stat }: OpenFile): Promise<readonly Chunk[]> {
-  const chunker = new Chunker();
+/**
+ * Reads a file up to the size that it had when it was opened, with pauses for other work.
+ * @param use must use up the bytes at once, since they lie in a shared buffer
+ */
+export async function readInSlices(
+  { fd, stat }: Pick<OpenFile, 'fd' | 'stat'>,
+  use: (bytes: Buffer, offset: number) => void,
+): Promise<void> {
   const slice = new TimeSlice();
-  for (let done = 0; done < stat.size; done += READ_BYTES) {
-    chunker.add(readAt(fd, done, Math.min(READ_BYTES, stat.size - done), scratch));
+  for (let offset = 0; offset < stat.size; offset += READ_BYTES) {
+    use(readAt(fd, offset, Math.min(READ_BYTES, stat.size - offset), scratch), offset);
     if (slice.isOver()) await slice.pause();
   }
+}
+
+export async function chunksOf(file: OpenFile): Promise<readonly Chunk[]> {
+  const chunker = new Chunker();
+  await readInSlices(file, chunker.add);
   return chunker.finish();
 }
 

@@ -10,24 +10,22 @@ import {
   symlinkSync,
   unlinkSync,
 } from 'node:fs';
-import { closing, closingAsync, readAt } from '../../platform/files/descriptors.ts';
+import { closing, closingAsync } from '../../platform/files/descriptors.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import { contentOfLink } from '../../protocol/sync/agreed-update.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { MIB } from '../../util/index.ts';
 import type { Found, FoundPath } from '../check/fresh-walk.ts';
 import { bufferOf } from '../files/byte-files.ts';
 import { openRegular } from '../files/file-content.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
-import { TimeSlice } from '../files/time-slice.ts';
 import { pathIn, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { foldersAboveAll } from '../rules/round/path-states.ts';
 import type { CopiesBeside } from '../thread/executor-interface.ts';
 import { walkBelow } from './dependency-record.ts';
 import type { Tree } from './tree.ts';
+import { readInSlices } from '../endpoint/file-reading.ts';
 
 const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
-const PIECE_BYTES = MIB;
 const PERMISSION_BITS = 0o777;
 
 /** @throws the system's error, as for a full disk. No copy stays then, and no install may run */
@@ -75,18 +73,14 @@ async function copyContent(source: Buffer | null, target: Buffer, owner: TreeOwn
   const file = source === null ? null : openRegular(source);
   if (file === null) return;
 
-  await closingAsync(file, async ({ fd, stat }) => {
+  await closingAsync(file, async ({ stat }) => {
     // A job of another account could hard-link a file that it may not read, to get a copy that it
     // owns. Skipping such a file loses nothing, since it still has its first name.
     if (owner !== null && stat.uid !== owner.uid) return;
 
     await closingAsync(openSync(target, CREATE, stat.mode & PERMISSION_BITS), async (copyFd) => {
       if (owner !== null) fchownSync(copyFd, owner.uid, owner.gid);
-      const slice = new TimeSlice();
-      for (let at = 0; at < stat.size; at += PIECE_BYTES) {
-        writeWithHoles(copyFd, readAt(fd, at, Math.min(PIECE_BYTES, stat.size - at)), at);
-        if (slice.isOver()) await slice.pause();
-      }
+      await readInSlices(file, (bytes, offset) => writeWithHoles(copyFd, bytes, offset));
     });
   });
 }

@@ -10,11 +10,10 @@ import { OBJECT_BYTES } from '../../protocol/sync/git-calls.ts';
 import { BODY_BYTES_MAX, type Placing, type TreeCallOf } from '../../protocol/sync/tree-calls.ts';
 import { MIB } from '../../util/index.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
-import { isUnchanged, type OpenFile, READ_BYTES, scratch } from '../endpoint/file-reading.ts';
+import { isUnchanged, type OpenFile, readInSlices } from '../endpoint/file-reading.ts';
 import type { FolderEndpoint } from '../endpoint/folder-endpoint.ts';
 import { hashOf, openRegular } from '../files/file-content.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
-import { TimeSlice } from '../files/time-slice.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import type { PackSource } from '../repository/git-endpoint.ts';
 import { isSameStamp } from '../scan/disk-facts.ts';
@@ -197,20 +196,17 @@ async function stageIfWanted(
 
 /** @param hashedBytes the hasher gets only this many first bytes */
 function copyAndHash(
-  { fd, stat }: OpenFile,
+  file: OpenFile,
   to: string,
   hasher: Hash | null,
-  hashedBytes = stat.size,
+  hashedBytes = file.stat.size,
 ): Promise<void> {
-  return closingAsync(openSync(to, 'w', 0o600), async (copy) => {
-    const slice = new TimeSlice();
-    for (let offset = 0; offset < stat.size; offset += READ_BYTES) {
-      const bytes = readAt(fd, offset, Math.min(READ_BYTES, stat.size - offset), scratch);
+  return closingAsync(openSync(to, 'w', 0o600), (copy) =>
+    readInSlices(file, (bytes, offset) => {
       writeWithHoles(copy, bytes, offset);
       if (offset < hashedBytes) hasher?.update(bytes.subarray(0, hashedBytes - offset));
-      if (slice.isOver()) await slice.pause();
-    }
-  });
+    }),
+  );
 }
 
 /** Lets a new repository take its history from siblings. A job may have damaged theirs. */
