@@ -1,7 +1,7 @@
 // What the hooks of all agents share: how an event is read, and how it is answered.
 import { readFileSync, writeSync, appendFileSync } from 'node:fs';
 import { messageOf, KIB } from '../util/index.ts';
-import { ifThere, NO_ACCESS, textIn } from '../platform/files/if-there.ts';
+import { ifThere, textIn, UNWRITABLE } from '../platform/files/if-there.ts';
 import { resolveHome } from '../client/home-paths.ts';
 
 /**
@@ -48,7 +48,6 @@ export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise
 }
 
 const LOG_BYTES_MAX = 64 * KIB;
-const UNWRITABLE = [...NO_ACCESS, 'EROFS', 'ENOSPC', 'EDQUOT'];
 
 /**
  * Makes a function that logs to `file`, once per field, that an agent sent a field in an unknown

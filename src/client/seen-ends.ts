@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DAY_MS } from '../util/index.ts';
-import { ifThere, namesIn, NO_ACCESS } from '../platform/files/if-there.ts';
+import { ifThere, namesIn, NO_ACCESS, UNWRITABLE } from '../platform/files/if-there.ts';
 import type { Home } from './home-paths.ts';
 
 /**
@@ -11,7 +11,7 @@ import type { Home } from './home-paths.ts';
 export const SEEN_KEPT_MS = 7 * DAY_MS;
 /** Stands in place of a job's id in the marker for `isReading`. */
 const READING = 'reading';
-const CREATE_ERRORS = [...NO_ACCESS, 'EEXIST', 'ENOSPC', 'EDQUOT', 'EROFS'];
+const CREATE_ERRORS = [...UNWRITABLE, 'EEXIST'];
 
 /**
  * Records which job endings an agent's session has seen, as empty marker files shared by MCP server

@@ -6,7 +6,7 @@
 // one. A new file of a node needs its name here.
 import { existsSync, lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere, namesIn, textIn } from '../platform/files/if-there.ts';
+import { ifThere, MISSING, namesIn, textIn } from '../platform/files/if-there.ts';
 
 /**
  * Folders whose names the user may use, too. Each entry is judged by itself, and the folder goes
@@ -120,7 +120,6 @@ const AUDIT_SEGMENT = /^audit\.log\.([1-9]\d{0,2}|1000)$/;
 /** All that `saveName` writes into a new file. Any other line of the settings is the user's. */
 const ONLY_A_NAME = /^name = "[\w.-]+"\n$/;
 
-const MISSING = ['ENOENT', 'ENOTDIR'];
 const isFolder = (path: string): boolean =>
   ifThere(() => lstatSync(path).isDirectory(), MISSING) === true;
 const isNodeFile = (path: string): boolean => NODE_FILES.has(path.replace(DRAFT_ENDING, ''));

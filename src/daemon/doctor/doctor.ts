@@ -30,7 +30,7 @@ import {
 } from './stored-files.ts';
 import { TRIAL, trialChecks } from './trial.ts';
 import { platformChecks } from './platforms.ts';
-import { textIn } from '../../platform/files/if-there.ts';
+import { MISSING, textIn } from '../../platform/files/if-there.ts';
 import { holderOf } from '../../settings/daemon-lock.ts';
 import { programHash } from '../../platform/program-hash.ts';
 import { type ApiClient, connectDaemon } from '../../client/api-client.ts';
@@ -260,7 +260,7 @@ function connectFailure(home: Home, error: unknown): Finding {
 }
 
 function lastStartFailure(home: Home): string | null {
-  const text = textIn(home.startReport, ['ENOENT', 'ENOTDIR']);
+  const text = textIn(home.startReport, MISSING);
   const last = text?.trim().split('\n').at(-1);
   if (last === undefined || last === '') return null;
   const entry = parseJson(last);

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { countOf, formatSize, messageOf, MIB, cliCommand, quoteWord } from '../../util/index.ts';
 import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
 import { fileFault } from '../../platform/files/file-fault.ts';
-import { ifThere, NO_ACCESS, textIn } from '../../platform/files/if-there.ts';
+import { ifThere, MISSING, NO_ACCESS, textIn } from '../../platform/files/if-there.ts';
 import { checkProjectSettings, SETTINGS_REMEDY } from '../../sync/origin/project-settings.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { loadConfig } from '../../settings/load-config.ts';
@@ -26,7 +26,7 @@ export async function settingsFindings(
   try {
     // Access is checked first: an error about the settings would wrongly make the user correct
     // their content.
-    ifThere(() => accessSync(home.config, constants.R_OK), ['ENOENT', 'ENOTDIR']);
+    ifThere(() => accessSync(home.config, constants.R_OK), MISSING);
     const { config, warnings } = loadConfig(home.config, process.env);
     const problems = [...warnings.map((warning) => fault('settings', warning)), ...ofProject];
     return { config, findings: problems.length > 0 ? problems : [pass('settings', 'are valid')] };
@@ -85,7 +85,7 @@ function homeObstacle(path: string): string | null {
  * @param report null if no daemon gives one
  */
 export async function auditFinding(home: Home, report: DoctorReport | null): Promise<Finding> {
-  if (ifThere(() => statSync(home.identity), ['ENOENT', 'ENOTDIR']) === null)
+  if (ifThere(() => statSync(home.identity), MISSING) === null)
     return pass('audit log', 'begins with the first start of a daemon');
   const { faults, lines, more } = await verifyAudit(home, async () => report?.audit_last ?? null);
   const [first, ...others] = faults;

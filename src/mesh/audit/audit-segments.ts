@@ -2,7 +2,7 @@
 import { closeSync, fstatSync, openSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { KIB, MeshError, MIB, NEWLINE, cliCommand } from '../../util/index.ts';
-import { ifThere, namesIn } from '../../platform/files/if-there.ts';
+import { ifThere, MISSING, namesIn } from '../../platform/files/if-there.ts';
 import { explainingFaults } from '../../platform/files/file-fault.ts';
 import { readAt } from '../../platform/files/descriptors.ts';
 
@@ -12,8 +12,6 @@ const READ_BYTES = 64 * KIB;
  * verification.
  */
 export const LINE_BYTES_MAX = MIB;
-/** The error codes for a home that does not exist, or that is a file. */
-const MISSING = ['ENOENT', 'ENOTDIR'];
 /** How many times the segments are opened again because the daemon moved them meanwhile. */
 const OPEN_TRIES_MAX = 10;
 const SEGMENT_NUMBER = /^[1-9][0-9]*$/;

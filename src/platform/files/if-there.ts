@@ -4,6 +4,8 @@ import { systemCodeOf } from '../../util/index.ts';
 
 /** Error codes to tolerate for meshwork's own files: only that the file is missing. */
 export const ABSENT: readonly string[] = ['ENOENT'];
+/** The file is missing, or a file stands in place of a folder above it. */
+export const MISSING: readonly string[] = ['ENOENT', 'ENOTDIR'];
 /**
  * Error codes to tolerate for other people's files, where it does not matter why this process can't
  * see them.
@@ -31,6 +33,9 @@ export const UNREADABLE: readonly string[] = [
   'EOPNOTSUPP',
   'ESTALE',
 ];
+export const NO_ROOM: readonly string[] = ['ENOSPC', 'EDQUOT'];
+/** Error codes to tolerate for a write that this process can do without. */
+export const UNWRITABLE: readonly string[] = [...NO_ACCESS, ...NO_ROOM, 'EROFS'];
 
 /**
  * Runs `read`, and returns null if it fails with one of these system error codes, by default for a

@@ -13,7 +13,7 @@ import {
   unlinkSync,
 } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { ifThere, namesIn, NO_ACCESS, textIn } from './if-there.ts';
+import { ifThere, namesIn, NO_ACCESS, textIn, UNWRITABLE } from './if-there.ts';
 import { replaceFile } from './replace-file.ts';
 
 /** Makefiles break at spaces, and web servers refuse files below hidden folders. */
@@ -21,8 +21,6 @@ const AWKWARD = /\s|\/\./;
 const PLAIN_FOLDER = 'meshwork-projects';
 const NAME_CHARS = 8;
 const NAME = new RegExp(`^[0-9a-f]{${NAME_CHARS}}$`);
-/** A node starts even if it can't note that the trees are its own. */
-const NOT_WRITABLE = [...NO_ACCESS, 'ENOSPC', 'EDQUOT', 'EROFS'];
 
 /**
  * If the path of `folder` has a space or a hidden folder, at which many tools fail, moves it to
@@ -67,8 +65,9 @@ const ownerOf = (plain: string): string | null => textIn(ownerFileOf(plain), NO_
 
 function noteOwner(folder: string): void {
   const plain = plainPathOf(folder);
+  // A node starts even if it can't note that the trees are its own.
   if (plain !== null && ownerOf(plain) !== folder)
-    ifThere(() => replaceFile(ownerFileOf(plain), folder), NOT_WRITABLE);
+    ifThere(() => replaceFile(ownerFileOf(plain), folder), UNWRITABLE);
 }
 
 /**

@@ -16,7 +16,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { bytesOfText } from '../../util/index.ts';
-import { ifThere, namesIn, textIn } from '../../platform/files/if-there.ts';
+import { ifThere, namesIn, NO_ROOM, textIn } from '../../platform/files/if-there.ts';
 import { RECEIPT } from '../../protocol/sync/tree-calls.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { writeWhole } from '../../platform/files/descriptors.ts';
@@ -48,7 +48,7 @@ function markByWitness(before: string, now: string): string {
  */
 function beginReceipt(fd: number, count: number): boolean {
   const writeMarks = (): void => writeFileSync(fd, `${RECEIPT.unplaced.repeat(count)}\n`);
-  const hasRoom = ifThere(writeMarks, ['ENOSPC', 'EDQUOT']) !== null;
+  const hasRoom = ifThere(writeMarks, NO_ROOM) !== null;
   if (hasRoom) return true;
 
   ftruncateSync(fd, 0);

@@ -1,6 +1,6 @@
 import { rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere, namesIn } from '../../platform/files/if-there.ts';
+import { ifThere, namesIn, NO_ROOM } from '../../platform/files/if-there.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
 import { TREE_ANSWERS } from '../../protocol/sync/tree-calls.ts';
@@ -32,7 +32,7 @@ export class ChunkLists {
     this.#makeRoomForOne();
     const write = (): void =>
       writeJsonFile(join(this.#folder, hash), chunks, { makesFolder: true });
-    ifThere(write, ['ENOSPC', 'EDQUOT']);
+    ifThere(write, NO_ROOM);
   }
 
   #makeRoomForOne(): void {

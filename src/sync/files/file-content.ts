@@ -12,7 +12,7 @@ import {
 import { systemCodeOf } from '../../util/index.ts';
 import type { ObjectHash } from '../../protocol/sync/manifest.ts';
 import { closing, closingAsync, readAt } from '../../platform/files/descriptors.ts';
-import { ifThere } from '../../platform/files/if-there.ts';
+import { ifThere, NO_ROOM } from '../../platform/files/if-there.ts';
 import type { TimeSlice } from './time-slice.ts';
 
 /** O_NONBLOCK keeps a FIFO in a file's place from blocking the open. */
@@ -20,8 +20,7 @@ export const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.
 const READ_BYTES = 256 * 1024;
 const buffer = Buffer.allocUnsafe(READ_BYTES);
 
-export const isDiskFull = (error: unknown): boolean =>
-  ['ENOSPC', 'EDQUOT'].includes(systemCodeOf(error));
+export const isDiskFull = (error: unknown): boolean => NO_ROOM.includes(systemCodeOf(error));
 
 export const hashOf = (bytes: Uint8Array): ObjectHash =>
   digest('sha256', bytes, 'hex') as ObjectHash;

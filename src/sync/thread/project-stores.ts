@@ -1,7 +1,7 @@
 // The stores of this node's projects: which exist, which are in memory, and whose turn it is on
 // each.
 import { join } from 'node:path';
-import { namesIn, textIn } from '../../platform/files/if-there.ts';
+import { MISSING, namesIn, textIn } from '../../platform/files/if-there.ts';
 import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
 import { KeyedQueue } from '../../util/index.ts';
 import { ProjectStore, SHELF_FILE } from '../round/state/project-store.ts';
@@ -145,6 +145,6 @@ export class ProjectStores {
 
 /** Null if this folder is no store, or if the description of its project is not whole. */
 function readProject(folder: string): Project | null {
-  const text = textIn(join(folder, PROJECT_FILE), ['ENOENT', 'ENOTDIR']);
+  const text = textIn(join(folder, PROJECT_FILE), MISSING);
   return text?.endsWith('}') === true ? (JSON.parse(text) as Project) : null;
 }

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { z } from 'zod';
 import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
+import { ifThere, NO_ROOM } from '../../platform/files/if-there.ts';
 import { scanRequestSchema } from '../../protocol/sync/tree-calls.ts';
-import { isDiskFull } from '../files/file-content.ts';
 
 export type TreeScanRequest = z.infer<typeof scanRequestSchema>;
 
@@ -30,10 +30,6 @@ export class ScanRequestFile {
   save(request: TreeScanRequest): void {
     if (isDeepStrictEqual(request, this.#last)) return;
     this.#last = request;
-    try {
-      writeJsonFile(this.#path, request);
-    } catch (error) {
-      if (!isDiskFull(error)) throw error;
-    }
+    ifThere(() => writeJsonFile(this.#path, request), NO_ROOM);
   }
 }

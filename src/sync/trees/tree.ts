@@ -3,10 +3,9 @@ import { existsSync, mkdirSync, renameSync, rmSync, statSync, writeFileSync } fr
 import { join } from 'node:path';
 import { z } from 'zod';
 import { attemptName, isJobId, type NodeId, parseJson } from '../../util/index.ts';
-import { ifThere, namesIn, NO_ACCESS, textIn } from '../../platform/files/if-there.ts';
+import { ifThere, namesIn, NO_ACCESS, NO_ROOM, textIn } from '../../platform/files/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/files/replace-file.ts';
 import { onlyCopiesSchema } from '../../protocol/sync/only-copies.ts';
-import { isDiskFull } from '../files/file-content.ts';
 import { type RoundCounts, roundCountSchema } from '../../protocol/sync/tree-calls.ts';
 
 export const PRIVATE_FOLDER_MODE = 0o700;
@@ -153,11 +152,7 @@ export class Tree {
 
   /** Saves what is only worth knowing, so that a full disk is no reason to fail. */
   saveIfRoom(): void {
-    try {
-      this.save();
-    } catch (error) {
-      if (!isDiskFull(error)) throw error;
-    }
+    ifThere(() => this.save(), NO_ROOM);
   }
 
   get leases(): ReadonlyMap<string, Lease> {
@@ -316,6 +311,6 @@ export function countRound(meta: string, { last, next }: RoundCounts): string | 
   // All counts have one length, so one write in place replaces the last one whole.
   const write = (): void =>
     writeFileSync(file, next, { flag: existsSync(file) ? 'r+' : 'w', mode: 0o600 });
-  const isWritten = ifThere(write, ['ENOSPC', 'EDQUOT']) !== null;
+  const isWritten = ifThere(write, NO_ROOM) !== null;
   return isWritten ? next : own;
 }
