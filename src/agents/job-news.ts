@@ -2,7 +2,7 @@
 // in the background.
 import { readFileSync } from 'node:fs';
 import { append, hasCode, isTable, nullOn, parseJson } from '../util/index.ts';
-import { pause } from '../platform/pause.ts';
+import { pause, waitUntil } from '../platform/pause.ts';
 import { type ApiClient, connectNextDaemon } from '../client/api-client.ts';
 import { resolveHome, type Home } from '../client/home-paths.ts';
 import { jobTemplateOf, sessionOfAgent, withoutSubagent } from '../client/job-spec.ts';
@@ -101,8 +101,7 @@ async function waitForNews(api: ApiClient, home: Home, watch: Watch): Promise<Jo
   const ended = await firstCallToEnd(api, jobsByCall, performance.now() + watch.waitMsMax);
 
   const isBeingRead = (record: JobRecord): boolean => endsSeenBy(home, record).isReading;
-  const untilMs = performance.now() + READING_MS_MAX;
-  while (performance.now() < untilMs && ended.some(isBeingRead)) await pause(POLL_MS);
+  await waitUntil(() => !ended.some(isBeingRead), POLL_MS, READING_MS_MAX);
 
   const claimReport = (record: JobRecord): boolean => endsSeenBy(home, record).mark(record.job);
   return ended.filter(claimReport);

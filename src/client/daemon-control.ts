@@ -14,7 +14,7 @@ import {
   withoutShims,
 } from '../util/index.ts';
 import { environmentOf } from '../platform/system/linux.ts';
-import { pause, pollFor } from '../platform/pause.ts';
+import { pause, waitUntil } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
 import { type ApiClient, connectDaemon } from './api-client.ts';
 import type { ConfigFlags } from '../settings/load-config.ts';
@@ -321,8 +321,7 @@ export async function stopService(home: Home): Promise<'boot' | 'login' | null> 
  * @throws MeshError `timeout`
  */
 export async function waitForExit(pid: number): Promise<void> {
-  const hasExited = (): true | null => (isRunning(pid) ? null : true);
-  if ((await pollFor(hasExited, POLL_DOWN_MS, DOWN_TIMEOUT_MS)) !== null) return;
+  if (await waitUntil(() => !isRunning(pid), POLL_DOWN_MS, DOWN_TIMEOUT_MS)) return;
 
   const remedy = `\`${cliCommand('doctor')}\` says what to do`;
   throw new MeshError('timeout', `the daemon (pid ${pid}) is still going down: ${remedy}`);

@@ -20,7 +20,7 @@ import { daemonArguments, MALLOC_ARENAS } from '../settings/daemon-flags.ts';
 import { type Home, isDefaultHome } from '../settings/home-paths.ts';
 import { missingFolders, noteMadeFolders, tidyMadeFolders } from '../settings/made-folders.ts';
 import { writeJsonFile } from '../platform/files/json-file.ts';
-import { pollFor } from '../platform/pause.ts';
+import { waitUntil } from '../platform/pause.ts';
 
 /**
  * How long to wait until the service manager notices that the daemon has ended. Only then will it
@@ -208,11 +208,10 @@ export class SystemService {
    * stays as it is.
    */
   async start(start: ServiceStart): Promise<void> {
-    const hasNoticedExit = ({ pid }: ServiceState): true | null => {
-      const namesEndedProcess = pid !== null && system.process(pid) === null;
-      return namesEndedProcess ? null : true;
-    };
-    await pollFor(() => this.host.state().then(hasNoticedExit), RECHECK_MS, EXIT_SEEN_MS_MAX);
+    // Until then, the manager names a process that has ended.
+    const hasNoticedExit = ({ pid }: ServiceState): boolean =>
+      pid === null || system.process(pid) !== null;
+    await waitUntil(() => this.host.state().then(hasNoticedExit), RECHECK_MS, EXIT_SEEN_MS_MAX);
 
     await this.renew(start);
     await this.host.start();

@@ -11,7 +11,7 @@ import {
   cliCommand,
   quoteWord,
 } from '../util/index.ts';
-import { pollFor } from '../platform/pause.ts';
+import { waitUntil } from '../platform/pause.ts';
 import type { Address } from './transport/link-interface.ts';
 import type { InviteReport, JoinReport, LeaveReport } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
@@ -251,7 +251,7 @@ export class JoinAndLeave {
     return this.#oneAtATime(async () => {
       const { force, purge } = request;
       const old = this.mesh;
-      await waitUntil(() => this.#knowsItsPlace(), FIRST_LINK_MS_MAX);
+      await waitUntil(() => this.#knowsItsPlace(), LINK_POLL_MS, FIRST_LINK_MS_MAX);
       const hasDouble = old.doubles.ownRole !== null;
       if (hasDouble) return this.#leaveKeyToDouble(purge);
 
@@ -305,7 +305,7 @@ export class JoinAndLeave {
    */
   leaveAsCopy({ force, purge }: LeaveRequest): Promise<LeaveReport> {
     return this.#oneAtATime(async () => {
-      await waitUntil(() => this.#knowsItsPlace(), FIRST_LINK_MS_MAX);
+      await waitUntil(() => this.#knowsItsPlace(), LINK_POLL_MS, FIRST_LINK_MS_MAX);
       if (this.mesh.doubles.ownRole === 'original' && !force) {
         const remedy = `Run this on the copy, which \`${cliCommand('status')}\` names. With --force, the copy takes the place of this node`;
         throw refused(`this node is the original; nothing was changed. ${remedy}`);
@@ -404,11 +404,13 @@ export class JoinAndLeave {
 
   /** @throws MeshError `timeout`; the node is in the mesh nevertheless */
   async #waitForLink(inviter: NodeId): Promise<void> {
-    if (!(await waitUntil(() => this.mesh.links.get(inviter) !== null, LINK_MS_MAX))) {
+    if (
+      !(await waitUntil(() => this.mesh.links.get(inviter) !== null, LINK_POLL_MS, LINK_MS_MAX))
+    ) {
       const text = `the grant is stored, but the inviter could not be linked yet: the daemon keeps trying (see \`${cliCommand('status')}\`)`;
       throw new MeshError('timeout', text);
     }
-    await waitUntil(() => this.mesh.member(inviter) !== null, NAMES_MS_MAX);
+    await waitUntil(() => this.mesh.member(inviter) !== null, LINK_POLL_MS, NAMES_MS_MAX);
   }
 
   #whoMayRunHere(): string {
@@ -454,9 +456,6 @@ export class JoinAndLeave {
 }
 
 const refused = (text: string): MeshError => new MeshError('refused', text);
-
-const waitUntil = async (holds: () => boolean, msMax: number): Promise<boolean> =>
-  (await pollFor(() => holds() || null, LINK_POLL_MS, msMax)) !== null;
 
 /**
  * Names of the members that would have no admin without this node: all others if it is the only

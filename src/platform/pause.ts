@@ -29,6 +29,15 @@ export async function pollFor<T>(
   }
 }
 
+/** Like `pollFor`, for a condition. Returns whether it holds in the end. */
+export async function waitUntil(
+  holds: () => boolean | Promise<boolean>,
+  everyMs: number,
+  msMax: number,
+): Promise<boolean> {
+  return (await pollFor(async () => (await holds()) || null, everyMs, msMax)) !== null;
+}
+
 const DEADLINE_STEPS = 10;
 
 /**

@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { existsSync, renameSync, rmdirSync, rmSync, statSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import { countOf, hasCode, MeshError, messageOf, VERSION } from '../../util/index.ts';
-import { pollFor, waitUpTo } from '../../platform/pause.ts';
+import { waitUntil, waitUpTo } from '../../platform/pause.ts';
 import { type UpgradeResult, UPGRADE_MESSAGE_CHARS_MAX } from '../../protocol/mesh/upgrade.ts';
 import { connectDaemon } from '../../client/api-client.ts';
 import {
@@ -130,15 +130,15 @@ function exchange(root: string, next: string, aside: string): void {
  * cuts them off.
  */
 async function whenSocketIsClosed(home: Home): Promise<void> {
-  const isSettled = (): Promise<true | null> =>
+  const isSettled = (): Promise<boolean> =>
     connectDaemon(home.controlSocket, 'cli').then(
       (api) => {
         api.close();
         return true;
       },
-      (error: unknown) => hasCode(error, 'daemon_not_running') || null,
+      (error: unknown) => hasCode(error, 'daemon_not_running'),
     );
-  await pollFor(isSettled, RECHECK_MS, SOCKET_CLOSED_MS_MAX);
+  await waitUntil(isSettled, RECHECK_MS, SOCKET_CLOSED_MS_MAX);
 }
 
 /**

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { pause } from '../../platform/pause.ts';
+import { waitUntil } from '../../platform/pause.ts';
 import { endedByItself } from '../../protocol/jobs/jobs.ts';
 import {
   cappedChanges,
@@ -227,8 +227,7 @@ export class AllJobEnds extends JobEnds {
 
   override async catchUp(job: JobId): Promise<ReturnResult | null> {
     // A node that has reconnected reports the job's end unasked, so wait for that.
-    const untilMs = nowMs() + APPLY_TIMEOUT_MS;
-    while (this.#isEndAwaited(job) && nowMs() < untilMs) await pause(RETRY_MS);
+    await waitUntil(() => !this.#isEndAwaited(job), RETRY_MS, APPLY_TIMEOUT_MS);
 
     const shipped = this.#shipped.get(job);
     if (shipped === null || shipped.home !== undefined || !shipped.returns)

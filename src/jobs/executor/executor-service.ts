@@ -4,7 +4,7 @@
 import { loginNamesOf } from '../../commands/index.ts';
 import { AuditedRefusals } from '../../mesh/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { pause } from '../../platform/pause.ts';
+import { waitUntil } from '../../platform/pause.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 import { blockedPaths, blockedText } from '../../platform/files/user-files.ts';
 import type { JobTree } from '../../processes/index.ts';
@@ -187,7 +187,7 @@ export class ExecutorService implements ExecutorJobs {
     const isOfOrigin = ({ from }: AttemptFacts): boolean => from === origin;
 
     for (const { job } of records.running.filter(isOfOrigin)) this.post({ kind: 'cancel', job });
-    await waitWhile(() => records.running.some(isOfOrigin), FORGET_MS_MAX);
+    await waitUntil(() => !records.running.some(isOfOrigin), ENDS_CHECK_MS, FORGET_MS_MAX);
 
     const ended = records
       .find(ANY_JOB)
@@ -221,7 +221,7 @@ export class ExecutorService implements ExecutorJobs {
     const { attempts, jobLinks } = this.#options;
     const isOpen = ({ from, end }: AttemptFacts): boolean =>
       end === null || (!end.acked && jobLinks.origin(from) !== null);
-    await waitWhile(() => attempts.records.find(ANY_JOB).some(isOpen), waitMsMax);
+    await waitUntil(() => !attempts.records.find(ANY_JOB).some(isOpen), ENDS_CHECK_MS, waitMsMax);
   }
 
   /**
@@ -338,9 +338,4 @@ export class ExecutorService implements ExecutorJobs {
       this.#refusals.append(from, refusalEntry(from, reserve, reasonsText(checkResult.reasons)));
     this.post({ kind: 'checked', ...attemptKey(reserve), from, checkResult });
   }
-}
-
-async function waitWhile(holds: () => boolean, waitMsMax: number): Promise<void> {
-  const untilMs = nowMs() + waitMsMax;
-  while (holds() && nowMs() < untilMs) await pause(ENDS_CHECK_MS);
 }

@@ -2,7 +2,7 @@ import { existsSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { outputOnSuccess, type ProgramEnd } from '../run-program.ts';
-import { pause } from '../pause.ts';
+import { waitUntil } from '../pause.ts';
 import {
   type ServiceCommand,
   type ServiceHost,
@@ -79,8 +79,7 @@ export class Launchd implements ServiceHost {
    */
   async stop(): Promise<void> {
     await launchctl('bootout', this.#target);
-    const deadlineMs = performance.now() + UNLOAD_MS_MAX;
-    while ((await this.#isLoaded()) && performance.now() < deadlineMs) await pause(RECHECK_MS);
+    await waitUntil(async () => !(await this.#isLoaded()), RECHECK_MS, UNLOAD_MS_MAX);
   }
 
   async remove(): Promise<void> {

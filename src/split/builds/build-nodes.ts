@@ -1,7 +1,7 @@
 // The nodes that may compile for a build, and their free slots.
 import { MS_PER_SECOND } from '../../util/index.ts';
 import { reasonsText } from '../../protocol/jobs/refusal-reasons.ts';
-import { pollFor } from '../../platform/pause.ts';
+import { waitUntil } from '../../platform/pause.ts';
 import { requireNode } from '../../client/nodes.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import type { ApiClient, JobSpec, NodeReport } from '../../client/types.ts';
@@ -76,11 +76,11 @@ export class BuildNodes {
 
   /** A node that seems full may only not have told yet that the build before this one has ended. */
   async waitForFreshLoad(): Promise<void> {
-    const isNoneFull = async (): Promise<true | null> => {
+    const isNoneFull = async (): Promise<boolean> => {
       await this.updateLoad();
-      return this.others.every((node) => this.#freeSlotsOf(node) > 0) || null;
+      return this.others.every((node) => this.#freeSlotsOf(node) > 0);
     };
-    this.#freshLoad ??= pollFor(isNoneFull, LOAD_POLL_MS, LOAD_AGE_MS_MAX);
+    this.#freshLoad ??= waitUntil(isNoneFull, LOAD_POLL_MS, LOAD_AGE_MS_MAX);
     await this.#freshLoad;
   }
 

@@ -1,8 +1,7 @@
 // Forgets a project that existed only for a trial, and has the node that ran it delete its tree.
 import { MeshError, messageOf, type NodeId } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
-import { nowMs } from '../../platform/machine-loop.ts';
-import { pause } from '../../platform/pause.ts';
+import { pause, waitUntil } from '../../platform/pause.ts';
 import type { ApiResults } from '../../protocol/control-reports.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
 import { GONE_PROJECTS_MAX } from '../../protocol/sync/tree-session.ts';
@@ -86,8 +85,7 @@ export class TemporaryProjects {
     this.#open.delete(root);
     const { key } = project;
 
-    const untilMs = nowMs() + JOBS_END_MS_MAX;
-    while (projects.countJobsOf(project) > 0 && nowMs() < untilMs) await pause(POLL_MS);
+    await waitUntil(() => projects.countJobsOf(project) === 0, POLL_MS, JOBS_END_MS_MAX);
 
     for (const job of jobs.all) if (projectKeyOf(job) === key) jobs.forget(job);
     await files.forgetProject(project);

@@ -6,7 +6,7 @@ import { type NodeId, type Random, RecentMap } from '../../../util/index.ts';
 import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
-import { pollFor } from '../../../platform/pause.ts';
+import { waitUntil } from '../../../platform/pause.ts';
 import { TOOLS_QUESTION_PROTOCOL } from '../../../protocol/jobs/job-query.ts';
 import { type Reason, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs/jobs.ts';
 import { requiredTools } from '../../executor/tools-here.ts';
@@ -97,6 +97,6 @@ export class ToolSearch {
 
     const haveFactsArrived = (): boolean =>
       isDeepStrictEqual(factsOfNode(node)?.tools, answer.tools);
-    await pollFor(() => (haveFactsArrived() ? 'arrived' : null), FACTS_POLL_MS, FACTS_MS_MAX);
+    await waitUntil(haveFactsArrived, FACTS_POLL_MS, FACTS_MS_MAX);
   }
 }
