@@ -42,7 +42,7 @@ export function keepFlagsOfSharedStreams(mayWait: boolean): void {
   }
 }
 
-function isPipeOrSocket(fd: number): boolean {
+export function isPipeOrSocket(fd: number): boolean {
   const stats = fs.fstatSync(fd);
   return stats.isFIFO() || stats.isSocket();
 }

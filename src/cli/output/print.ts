@@ -1,6 +1,6 @@
 // Writes to stdout and stderr for the command line: text and JSON, with escaping and detection of
 // write errors.
-import { fstatSync, writeSync } from 'node:fs';
+import { writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import {
   escapeControls,
@@ -11,6 +11,7 @@ import {
 } from '../../util/index.ts';
 import { asOwnLines, beforeOutput, type OutStream } from './screen.ts';
 import { painter } from './text-table.ts';
+import { isPipeOrSocket } from '../../platform/shared-streams.ts';
 
 const FULL_PIPE_WAIT_MS = 2;
 
@@ -45,11 +46,6 @@ export async function writeTo(stream: OutStream, bytes: Uint8Array): Promise<voi
       error === null || error === undefined ? resolve() : reject(error),
     );
   }).catch(writeFailed);
-}
-
-function isPipeOrSocket(fd: number): boolean {
-  const stats = fstatSync(fd);
-  return stats.isFIFO() || stats.isSocket();
 }
 
 /**

@@ -3,7 +3,7 @@
 // meshwork's begins on a row of its own. Nothing is added to a command's output itself: what ends
 // its last line is written only along with a line of meshwork's.
 import { fstatSync } from 'node:fs';
-import { isNullDevice } from '../../platform/shared-streams.ts';
+import { isNullDevice, isPipeOrSocket } from '../../platform/shared-streams.ts';
 import { NEWLINE } from '../../util/index.ts';
 import { CursorRow } from './cursor-row.ts';
 import { cutToWidth, displayWidth } from './text-table.ts';
@@ -93,8 +93,7 @@ function kindOfStdout(): StdoutKind {
 
 function inspectStdout(): StdoutKind {
   if (hasOneOutput()) return 'stderr';
-  const stats = fstatSync(1);
-  return stats.isFIFO() || stats.isSocket() ? 'pipe' : 'file';
+  return isPipeOrSocket(1) ? 'pipe' : 'file';
 }
 
 /** Whether stdout and stderr are one file, as after `2>&1`, other than /dev/null. */

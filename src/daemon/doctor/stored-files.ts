@@ -2,10 +2,19 @@
 // limits.
 import { accessSync, constants, existsSync, realpathSync, statfsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { countOf, formatSize, messageOf, MIB, cliCommand, quoteWord } from '../../util/index.ts';
+import {
+  countOf,
+  formatSize,
+  messageOf,
+  MIB,
+  cliCommand,
+  quoteWord,
+  UNLIMITED,
+} from '../../util/index.ts';
 import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
 import { fileFault } from '../../platform/files/file-fault.ts';
-import { ifThere, MISSING, NO_ACCESS, textIn } from '../../platform/files/if-there.ts';
+import { ifThere, MISSING } from '../../platform/files/if-there.ts';
+import { limitsOf } from '../../platform/system/limits.ts';
 import { checkProjectSettings, SETTINGS_REMEDY } from '../../sync/origin/project-settings.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { loadConfig } from '../../settings/load-config.ts';
@@ -150,14 +159,10 @@ function diskFinding(place: string): Finding {
  * tell.
  */
 export function limitsFinding(pid: number): Finding {
-  const text = textIn(`/proc/${pid}/limits`, NO_ACCESS);
-  if (text === null) return pass('limits', 'are not told by this system');
-  const limitOf = (name: string): number => {
-    const soft = new RegExp(`^${name} +(\\S+)`, 'm').exec(text)?.[1];
-    return soft === undefined || soft === 'unlimited' ? Infinity : Number(soft);
-  };
-  const files = limitOf('Max open files');
-  const processes = limitOf('Max processes');
+  const limits = limitsOf(pid);
+  if (limits === null) return pass('limits', 'are not told by this system');
+  const files = limits['n']?.soft ?? UNLIMITED;
+  const processes = limits['u']?.soft ?? UNLIMITED;
   const restart = cliCommand('restart');
   if (files < OPEN_FILES_MIN) {
     const found = `let the daemon open ${files} files, ${OPEN_FILES_MIN} are needed for links and commands`;
@@ -167,6 +172,6 @@ export function limitsFinding(pid: number): Finding {
     const found = `let this account have ${processes} processes, ${PROCESSES_MIN} are needed for commands`;
     return fault('limits', found, `ulimit -u ${PROCESSES_ADVISED} && ${restart}`);
   }
-  const shown = (limit: number): string => (limit === Infinity ? 'any number of' : String(limit));
+  const shown = (limit: number): string => (limit === UNLIMITED ? 'any number of' : String(limit));
   return pass('limits', `${shown(files)} open files, ${shown(processes)} processes`);
 }

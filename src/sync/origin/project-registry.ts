@@ -4,10 +4,10 @@ import { z } from 'zod';
 import {
   holdsPath,
   type Logger,
-  messageOf,
   namesOf,
   type NodeId,
   RecentMap,
+  tryOrWarn,
 } from '../../util/index.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
 import { PATH_CHARS_MAX } from '../../protocol/jobs/job-spec.ts';
@@ -216,10 +216,8 @@ export class ProjectRegistry {
 
   /** If the file can't be written, the facts stay in memory, and a warning is logged. */
   #write(): void {
-    try {
-      writeJsonFile(this.#path, [...this.#projects.values()], { indent: 1, makesFolder: true });
-    } catch (error) {
-      this.#log.warn('what is known of projects cannot be written', { error: messageOf(error) });
-    }
+    tryOrWarn(this.#log, 'what is known of projects cannot be written', {}, () =>
+      writeJsonFile(this.#path, [...this.#projects.values()], { indent: 1, makesFolder: true }),
+    );
   }
 }
