@@ -98,17 +98,18 @@ class CaughtProject {
   }
 }
 
-describe.skipIf(lacks('Linux', 'make'))("what a build takes from a compiler's path", () => {
+describe.skipIf(lacks('make'))("what a build takes from a compiler's path", () => {
+  // Without the semicolon, Apple's make takes `command` for a program.
   it.each([
     { found: '$(shell which arm-gcc)', recipe: '$(dir $(FOUND))arm-objcopy a' },
     { found: '$(shell which arm-gcc)', recipe: '$(dir $(FOUND))flash a' },
     { found: '$(shell which arm-gcc)', recipe: 'cat $(FOUND:%/bin/arm-gcc=%)/lib/start.ld' },
     { found: '$(shell which arm-gcc)', recipe: '$$(readlink -f $(FOUND)) -c a.c' },
     { found: '$(realpath $(shell which avr-gcc))', recipe: 'cat $(dir $(FOUND))../lib/start.ld' },
-    { found: '$(shell command -v arm-gcc)', recipe: '$(FOUND:gcc=objcopy) a' },
-    { found: '$(shell command -v arm-gcc)', recipe: 'cat $(dir $(FOUND))../lib/start.ld' },
-    { found: '$(realpath $(shell command -v avr-gcc))', recipe: '$(FOUND) -c a.c' },
-    { found: '$(realpath $(shell command -v avr-gcc))', recipe: '$(dir $(FOUND))avr-size a' },
+    { found: '$(shell command -v arm-gcc;)', recipe: '$(FOUND:gcc=objcopy) a' },
+    { found: '$(shell command -v arm-gcc;)', recipe: 'cat $(dir $(FOUND))../lib/start.ld' },
+    { found: '$(realpath $(shell command -v avr-gcc;))', recipe: '$(FOUND) -c a.c' },
+    { found: '$(realpath $(shell command -v avr-gcc;))', recipe: '$(dir $(FOUND))avr-size a' },
     { found: '$(shell which arm-objcopy)', recipe: 'echo $(FOUND)' },
     { found: '$(shell which arm-gcc)', recipe: 'echo $(FOUND)' },
     { found: '$(shell which meson)', recipe: '$(dir $(FOUND))flash a' },
@@ -192,40 +193,54 @@ describe.skipIf(lacks('Linux', 'make'))("what a build takes from a compiler's pa
   );
 });
 
-describe.skipIf(lacks('Linux')).each([
+describe.each([
   { name: 'arm-gcc', args: '-c a.c' },
   { name: 'arm-gcc', args: '--version' },
   { name: 'meson', args: 'compile' },
   { name: 'cargo', args: 'build' },
 ])('`$name $args` behind its catcher', ({ name, args }) => {
-  const TELL = `#!/bin/bash -p
-tr '\\0' '\\n' </proc/$$/environ | grep -E '^(CFLAGS_a|BASH_FUNC|SHELLOPTS|DYLD)' | sort
-grep SigIgn /proc/$$/status; umask; ulimit -Sn; cat; cat <&3\n`;
-  const projectThatTells = (): CaughtProject => {
+  // A shell would change its variables, and macOS takes DYLD_* from its own programs.
+  const TELL_VARIABLES = `#!${process.execPath}
+for (const [name, value] of Object.entries(process.env).sort())
+  if (/^(CFLAGS_a|SHELLOPTS|DYLD)|greet/.test(name)) console.log(name + '=' + value);\n`;
+  const TELL_STATE = `#!/bin/sh
+ulimit -c 0
+for signal in HUP INT QUIT PIPE TERM; do sh -c "kill -$signal \\$\\$ && echo ignores $signal"; done 2>/dev/null
+umask; ulimit -Sn; cat; cat <&3\n`;
+  const projectWith = (program: string): CaughtProject => {
     const project = new CaughtProject();
     writeScript(join(project.sdk, 'bin', name));
-    writeTree(project.sdk, { [`bin/${name}`]: TELL });
+    writeTree(project.sdk, { [`bin/${name}`]: program });
     return project;
   };
 
-  it(`\`${name} ${args}\` inherits through its catcher all that it inherits without it`, async () => {
-    const project = projectThatTells();
-    const before = `greet() { echo; }; export -f greet; set -u; export SHELLOPTS; umask 027; ulimit -Sn 99; trap '' TERM`;
-    const line = `${before}; echo input | ${name} ${args} 3<<<third`;
+  it(`\`${name} ${args}\` inherits through its catcher the variables that it has without it`, async () => {
+    const project = projectWith(TELL_VARIABLES);
+    const line = `greet() { echo; }; export -f greet; set -u; export SHELLOPTS; ${name} ${args}`;
     const env = { 'CFLAGS_a.o': '-O0' };
     const plain = await project.plain(line, env);
-    expect(plain.output).toMatch(/greet[^]*CFLAGS_a\.o[^]*0027\n99\ninput\nthird\n$/);
-    expect(await project.caught(line, env)).toEqual(plain);
+    expect(plain.output).toMatch(/^(?=[^]*greet)(?=[^]*CFLAGS_a\.o)[^]*SHELLOPTS=.*nounset/);
+    // The sh of macOS adds its own option, as it does in any script.
+    const { output } = await project.caught(line, env);
+    expect(output.replace(':posix', '')).toBe(plain.output);
+  });
+
+  it(`\`${name} ${args}\` inherits through its catcher ignored signals, limits and descriptors`, async () => {
+    const project = projectWith(TELL_STATE);
+    const line = `umask 027; ulimit -Sn 99; trap '' TERM; echo input | ${name} ${args} 3<<<third`;
+    const plain = await project.plain(line);
+    expect(plain.output).toMatch(/ignores TERM\n0027\n99\ninput\nthird\n$/);
+    expect(await project.caught(line)).toEqual(plain);
   });
 
   it(`\`${name} ${args}\` gets back the DYLD_* that macOS has taken from its catcher`, async () => {
     const copy = copyOfLoaderVariables({ DYLD_LIBRARY_PATH: "/it's a/lib" });
-    const { output } = await projectThatTells().caught(`${name} ${args} </dev/null 3<&0`, copy);
+    const { output } = await projectWith(TELL_VARIABLES).caught(`${name} ${args}`, copy);
     expect(output).toContain("DYLD_LIBRARY_PATH=/it's a/lib\n");
   });
 });
 
-describe.skipIf(lacks('Linux', 'ninja', 'cmake', 'make', 'gcc'))('a build without -j', () => {
+describe.skipIf(lacks('ninja', 'cmake', 'make', 'gcc'))('a build without -j', () => {
   const NAMES = ['a', 'b', 'c'];
   const STEP = 'mkdir busy || exit 9; sleep 0.1; rmdir busy';
   const RULES = `cc = arm-gcc
