@@ -129,7 +129,7 @@ const MAY_USE: Record<string, RegExp> = {
   compat: /^zod$/,
   daemon: /^(zod|pino)$/,
   client: /^zod$/,
-  split: /^(zod|@rgrove\/parse-xml)$/,
+  split: /^(fflate|zod|@rgrove\/parse-xml)$/,
   agents: /^(diff|execa|jsonc-parser|smol-toml|zod)$/,
   cli: /^(commander|diff|execa|get-east-asian-width|zod)$/,
   mcp: /^(zod|@modelcontextprotocol\/sdk.*)$/,
@@ -255,7 +255,7 @@ describe('the subjects', () => {
     expect(wrong).toEqual([]);
   });
 
-  it("the CLI's way to the daemon loads no packages but commander and env-paths", () => {
+  it("the CLI's way to the daemon loads only three small packages", () => {
     const loaded = new Set(['main.ts', 'cli/program.ts']);
     for (const path of loaded) {
       const source = sources.find((one) => one.path === path);
@@ -266,7 +266,7 @@ describe('the subjects', () => {
     const packages = [...loaded].filter(
       (name) => !/\.(ts|sh|fish)$/.test(name) && !name.startsWith('node:'),
     );
-    expect(packages).toEqual(['commander', 'env-paths']);
+    expect(packages.sort()).toEqual(['commander', 'env-paths', 'get-east-asian-width']);
   });
 
   it('the subjects of the source have no import cycles, not even of types', () => {
