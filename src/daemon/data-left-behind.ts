@@ -9,15 +9,15 @@ import {
   type NodeId,
   cliCommand,
 } from '../util/index.ts';
-import type { ExecutorJobs, MeshJobs, OriginJobs } from '../jobs/index.ts';
+import type { ExecutorService, MeshJobs, OriginService } from '../jobs/index.ts';
 import { heldChangesTexts, onlyCopiesText } from '../protocol/sync/only-copies.ts';
 import type { LocalProjects } from './local-projects.ts';
 import type { ThisNode } from '../mesh/index.ts';
 import type { ExecutorFiles, ProjectFiles } from '../sync/index.ts';
 
 export interface DataLeftBehindOptions extends ThisNode {
-  readonly originJobs: Pick<OriginJobs, 'records'>;
-  readonly executorJobs: Pick<ExecutorJobs, 'records'>;
+  readonly originJobs: Pick<OriginService, 'records'>;
+  readonly executorJobs: Pick<ExecutorService, 'records'>;
   readonly jobs: Pick<MeshJobs, 'askToForget'>;
   readonly projects: Pick<LocalProjects, 'sentTo'>;
   readonly files: Pick<ExecutorFiles, 'list'>;

@@ -42,7 +42,7 @@ import {
   OldStarts,
   ShippedJobs,
 } from '../compat/index.ts';
-import type { ExecutorService, OriginForSync, OriginRecords, ProjectSync } from '../jobs/index.ts';
+import type { ExecutorService, OriginService, ProjectSync } from '../jobs/index.ts';
 import type { Executor } from '../jobs/rules/executor/executor.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import type { JobSpec } from '../protocol/jobs/job-spec.ts';
@@ -61,7 +61,10 @@ export interface LocalProjectsOptions extends ThisNode {
   readonly files: CompatFiles & ProjectFiles & ExecutorFiles;
   readonly views: PathViews;
   readonly executor: Pick<Executor, 'holdsLease'>;
-  readonly originJobs: () => OriginForSync & Pick<OriginRecords, 'parentOf'>;
+  readonly originJobs: () => Pick<
+    OriginService,
+    'post' | 'isOpen' | 'isAboutToStart' | 'noteSync' | 'announce' | 'showNotice' | 'parentOf'
+  >;
   readonly executorJobs: () => Pick<ExecutorService, 'runningJobs' | 'post'>;
 }
 

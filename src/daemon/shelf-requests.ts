@@ -1,7 +1,7 @@
 import { join, relative } from 'node:path';
 import { cliCommand, hasCode, type JobId, MeshError, messageOf } from '../util/index.ts';
 import { changeCounts } from '../client/run-reports.ts';
-import type { OriginRecords } from '../jobs/index.ts';
+import type { OriginService } from '../jobs/index.ts';
 import { userFiles, whenResponsive } from '../platform/files/user-files.ts';
 import type { ApiResults } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
@@ -19,7 +19,7 @@ import { pathInProject, projectAt, unchangedError } from './project-paths.ts';
 export interface ShelfRequestsOptions {
   readonly files: ProjectFiles;
   readonly projects: LocalProjects;
-  readonly originJobs: Pick<OriginRecords, 'find' | 'noteApplied' | 'records'>;
+  readonly originJobs: Pick<OriginService, 'find' | 'noteApplied' | 'records'>;
 }
 
 /** The result of a round for a job that has ended already; null if none was needed. */

@@ -13,19 +13,12 @@
 export { clusterNotices } from './cluster/notices.ts';
 export { openLauncher } from './cluster/open-launcher.ts';
 export { AttemptJournal } from './executor/attempt-journal.ts';
-export type { ExecutorJobs } from './executor/executor-options.ts';
 export { ExecutorService } from './executor/executor-service.ts';
 export { checkJob } from './executor/job-check.ts';
 export { shownCommand } from './executor/job-end.ts';
 export { steeringRefusal } from './executor/peer-access.ts';
 export { RunnerHost } from './executor/runner-host.ts';
 export { isForExecutor, JobLinks } from './job-links.ts';
-export type {
-  OriginForSync,
-  OriginJobs,
-  OriginRecords,
-  SubmittedJob,
-} from './origin/origin-interfaces.ts';
 export type { OriginServiceOptions, ProjectSync } from './origin/shared-state.ts';
 export type { ParentJob } from './origin/journal/entry-conversion.ts';
 export type { PreparationContext } from './origin/preparation/examine-command.ts';
@@ -35,7 +28,7 @@ export { TriesByHand } from './origin/history/tries-by-hand.ts';
 export { TrackStore } from './origin/history/track-store.ts';
 export { HistoryStore } from './origin/history/history-store.ts';
 export { JobStore } from './origin/journal/job-store.ts';
-export { newJobId, OriginService } from './origin/origin-service.ts';
+export { newJobId, OriginService, type SubmittedJob } from './origin/origin-service.ts';
 export type { ClientStreams } from './origin/origin-streams.ts';
 export { EnvironmentFilter } from './origin/sent-environment.ts';
 export { ToolSearch } from './origin/preparation/tool-search.ts';

@@ -27,7 +27,7 @@ import { AttemptStarter } from './attempt-starter.ts';
 import { refusalEntry } from './audit-entries.ts';
 import { CallerContexts } from './caller-contexts.ts';
 import { CommandDeadlines } from './command-deadlines.ts';
-import type { ExecutorJobs, ExecutorServiceOptions } from './executor-options.ts';
+import type { ExecutorServiceOptions } from './executor-options.ts';
 import { recordsOfAttempts } from './executor-records.ts';
 import { ExecutorStreams } from './executor-streams.ts';
 import { GroupItems } from './group-items.ts';
@@ -55,7 +55,7 @@ const needsTree = (message: JobMessage) =>
 const runnerSilentNotice = (): string =>
   `the process that runs commands here does not answer: it is stopped, or waits for a disk. Commands wait, or go to other nodes; \`${cliCommand('restart')}\` makes it go on, or ends it`;
 
-export class ExecutorService implements ExecutorJobs {
+export class ExecutorService {
   readonly memory: MemoryWatch;
   readonly items: GroupItems;
   readonly post: (input: ExecutorInput) => void;
@@ -139,6 +139,10 @@ export class ExecutorService implements ExecutorJobs {
     return blocked === undefined ? null : `this node ${blockedText(blocked)}`;
   }
 
+  /**
+   * The jobs whose ids begin with `prefix`. Each record is built from the job's newest attempt
+   * here.
+   */
   records(prefix: string, endedSinceMs = 0): readonly JobRecord[] {
     const isListed = ({ job, end }: AttemptFacts): boolean => {
       if (end === null) return true;
@@ -151,15 +155,24 @@ export class ExecutorService implements ExecutorJobs {
     return recordsOfAttempts(found.filter(isListed), this.#options);
   }
 
+  /**
+   * The only node that may read the output of a `--no-record` attempt: its origin. Null if every
+   * member may.
+   */
   soleReaderOf(key: AttemptKey): NodeId | null {
     const facts = this.#options.attempts.records.get(key);
     return facts?.unrecorded === true ? facts.from : null;
   }
 
+  /** When the record of a job with this id prefix was deleted; null if that is not known. */
   droppedAt(prefix: string, onlyInMesh: MeshId | null = null): number | null {
     return this.#options.attempts.records.droppedAt(prefix, onlyInMesh);
   }
 
+  /**
+   * Ends the job's processes, whoever its origin is.
+   * @returns false if no attempt of it runs here
+   */
   cancel(job: JobId): boolean {
     if (!this.isRunning(job)) return false;
     this.post({ kind: 'cancel', job });

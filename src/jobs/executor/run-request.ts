@@ -73,7 +73,7 @@ function sparesLeftoverProcesses(
   node: ExecutorServiceOptions,
   { from, start }: RunEffect,
 ): boolean {
-  return from === node.self() && node.originJobs.keepsLeftovers?.(start.job) === true;
+  return from === node.self() && node.originJobs.keepsLeftovers(start.job);
 }
 
 /**

@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
+import type { ApiResults } from '../../protocol/control-reports.ts';
 import { groupIdOf, isListed, itemIndexOf } from '../../protocol/jobs/groups.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import {
@@ -46,7 +47,6 @@ import { asReported } from './late-ends.ts';
 import { outlastsClient } from './long-waits.ts';
 import { carryOutEffect } from './origin-effects.ts';
 import { OriginEnds, type SharedStateWithEnds } from './origin-ends.ts';
-import type { OriginForSync, OriginRecords, SubmittedJob } from './origin-interfaces.ts';
 import { isUnfinished, type SharedState, type OriginServiceOptions } from './shared-state.ts';
 import { type ClientStreams, OriginStreams, type OutputBytes } from './origin-streams.ts';
 import { sendToExecutor } from './outgoing-messages.ts';
@@ -55,14 +55,20 @@ import { StepTimes } from './records/job-trace.ts';
 import { withoutApplyAdvice } from './records/record-notices.ts';
 import { OriginRestore } from './restore-jobs.ts';
 
+export interface SubmittedJob {
+  readonly job: JobId;
+  readonly result: Promise<ApiResults['submit']>;
+}
+
 /**
  * Manages the jobs that were submitted at this node, from the client's request to the record that
- * is kept. The members for records and for sync are explained in their interfaces.
+ * is kept.
  */
-export class OriginService implements OriginRecords, OriginForSync {
+export class OriginService {
   readonly #jobs = new Map<JobId, ActiveJob>();
   readonly #waits = new JobWaits((job) => this.record(job));
   readonly #idleCallbacks: (() => void)[] = [];
+  /** Gives an input to the scheduler. */
   readonly post: (input: OriginInput) => void;
   readonly #shared: SharedStateWithEnds;
   readonly #restore: OriginRestore;
@@ -310,7 +316,7 @@ export class OriginService implements OriginRecords, OriginForSync {
     return active !== undefined;
   }
 
-  // Records of jobs.
+  // Records of jobs, including ended ones that are still kept.
 
   record(job: JobId): JobRecord | null {
     const active = this.#jobs.get(job);
@@ -325,6 +331,10 @@ export class OriginService implements OriginRecords, OriginForSync {
     return this.#restore.record(job);
   }
 
+  /**
+   * Newest first.
+   * @param isWanted by default, groups that have ended are left out
+   */
   records(isWanted: (record: JobRecord) => boolean = isListed): readonly JobRecord[] {
     const atMs = nowMs();
     const resumed = this.#shared.origin.resumedJobs;
@@ -349,6 +359,7 @@ export class OriginService implements OriginRecords, OriginForSync {
     return isResumed ? resumedRecordOf(record, Date.now()) : record;
   }
 
+  /** The jobs whose ids begin like this. A group that has ended is found only by its whole id. */
   find(prefix: string): readonly JobRecord[] {
     if (isJobId(prefix)) {
       const record = this.record(prefix);
@@ -360,20 +371,27 @@ export class OriginService implements OriginRecords, OriginForSync {
     return ids.flatMap((job) => this.record(job) ?? []).filter(isListed);
   }
 
+  /** When the record of a job with this id prefix was deleted (wall clock), if that is known. */
   droppedAt(prefix: string, onlyInMesh: MeshId | null = null): number | null {
     return droppedAt(this.#shared.store.dropped, prefix, onlyInMesh);
   }
 
+  /** Resolves with the job's record once it has finished, and after `waitMs` at the latest. */
   wait(job: JobId, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
     return this.#waits.wait(job, waitMs, signal);
   }
 
+  /**
+   * Removes the advice to run `meshwork apply` from the job's record, since all held changes were
+   * applied.
+   */
   noteApplied(job: JobId): void {
     const { store } = this.#shared;
     const record = store.finished.get(job);
     if (record !== undefined) store.replaceRecord(asReported(withoutApplyAdvice(record)));
   }
 
+  /** The nesting depth of an unfinished job; null if the job is unknown or has finished. */
   nestingOf(job: JobId): number | null {
     return this.#shared.store.open.get(job)?.nesting ?? null;
   }
@@ -382,6 +400,7 @@ export class OriginService implements OriginRecords, OriginForSync {
     return this.#shared.store.parents.get(job) ?? null;
   }
 
+  /** Whether an id, or the beginning of one, means a job that `parent` itself has submitted. */
   isChildOf(idOrPrefix: string, parent: string): boolean {
     const prefix = idOrPrefix.toUpperCase();
     for (const [job, parentOfJob] of this.#shared.store.parents) {
@@ -421,16 +440,22 @@ export class OriginService implements OriginRecords, OriginForSync {
 
   // News and questions of sync.
 
+  /** Whether the job is unfinished, or has ended as "unknown" and still runs. */
   isOpen(job: JobId): boolean {
     // Most open jobs are active, and need no list to be built.
     return this.#jobs.has(job) || this.openJobs.includes(job);
   }
 
+  /** Whether the job has its slot, and waits only for its files or for its start. */
   isAboutToStart(job: JobId): boolean {
     const state = this.#shared.origin.statusOf(job, nowMs())?.state;
     return state === 'syncing' || state === 'starting';
   }
 
+  /**
+   * Sets the notices about the files that were sent for an attempt, and notes how many these were.
+   * @param onPackages those of the notices which say that the packages there differ
+   */
   noteSync(
     job: JobId,
     notices: readonly string[],
@@ -444,6 +469,7 @@ export class OriginService implements OriginRecords, OriginForSync {
     active.stepTimes?.addSent(sent);
   }
 
+  /** Like `showNotice`, but only once for each text, and the job's result has the notice, too. */
   announce(job: JobId, notice: string): void {
     const active = this.#jobs.get(job);
     if (active === undefined || active.resultNotices.includes(notice)) return;
@@ -452,6 +478,10 @@ export class OriginService implements OriginRecords, OriginForSync {
     this.showNotice(job, notice);
   }
 
+  /**
+   * Tells all who follow the job at once, see `notifyFollowers`. Does nothing if the job has
+   * finished.
+   */
   showNotice(job: JobId, notice: string): void {
     const active = this.#jobs.get(job);
     if (active !== undefined) notifyFollowers(this.#shared, active, notice);

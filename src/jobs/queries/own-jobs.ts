@@ -24,20 +24,30 @@ import {
   withinBytes,
 } from './merge-lists.ts';
 import type { OutputSink } from './output-sink.ts';
-import type { ExecutorJobs } from '../executor/executor-options.ts';
-import type { OriginJobs } from '../origin/origin-interfaces.ts';
+import type { ExecutorService } from '../executor/executor-service.ts';
+import type { GroupItems } from '../executor/group-items.ts';
+import type { OriginService } from '../origin/origin-service.ts';
 import { isListed } from '../../protocol/jobs/groups.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
 /** The id of every job begins with this. */
 const ANY_PREFIX = '';
 
+/** What queries about the mesh's jobs need of those that were submitted at this node. */
+export type OriginJobs = Pick<OriginService, 'records' | 'find' | 'droppedAt' | 'wait' | 'cancel'>;
+
+/** Jobs of which an attempt runs here, or ran here and is still kept. */
+export type ExecutorJobs = Pick<
+  ExecutorService,
+  'records' | 'droppedAt' | 'cancel' | 'soleReaderOf'
+> & { readonly items: Pick<GroupItems, 'outputOf'> };
+
 export interface LocalJobsOptions extends ThisNode {
   readonly originJobs: OriginJobs;
   readonly executorJobs: ExecutorJobs;
   readonly output: LocalOutput;
-  readonly localSteering?: { isStopped(attempt: AttemptKey): boolean };
-  readonly loadReporter?: { loadOfDay(seconds: number): Promise<LoadHistoryReport> };
+  readonly localSteering: { isStopped(attempt: AttemptKey): boolean };
+  readonly loadReporter: { loadOfDay(seconds: number): Promise<LoadHistoryReport> };
   /**
    * Only jobs of this mesh are reported, so that members learn nothing about earlier meshes. Null:
    * all jobs.
@@ -66,7 +76,7 @@ export class LocalJobs {
       case 'watch': {
         const { since_ms: sinceMs, samples_s: seconds } = question;
         const load =
-          seconds === undefined ? undefined : await this.#options.loadReporter?.loadOfDay(seconds);
+          seconds === undefined ? undefined : await this.#options.loadReporter.loadOfDay(seconds);
         // `list` hides ended groups (`isListed`), but a watcher must also learn that a group has
         // ended.
         const changed = origin.records(({ finished_ms: atMs }) => atMs === null || atMs >= sinceMs);
@@ -104,7 +114,7 @@ export class LocalJobs {
     const { job, attempt, stream, offset, follow } = question;
     if (!this.#isVisible(job))
       return this.#readFailure({ ok: false, kind: 'unknown', end: 0, message: '' }, question);
-    const soleReader = this.#options.executorJobs.soleReaderOf?.({ job, attempt }) ?? null;
+    const soleReader = this.#options.executorJobs.soleReaderOf({ job, attempt });
     // An unrecorded job can be read only as `attach` does it: the origin follows the output from
     // its current end.
     const readsAsAttachDoes = reader === soleReader && follow && offset !== 0;
@@ -115,7 +125,7 @@ export class LocalJobs {
     // An item of a group has no log of its own: its output is a byte range of the group's log.
     const wholeLog = { job, from: 0, until: undefined };
     const { from: itemStart, ...logPart } =
-      this.#options.executorJobs.items?.outputOf(job, stream) ?? wholeLog;
+      this.#options.executorJobs.items.outputOf(job, stream) ?? wholeLog;
     const itemEnd = logPart.until ?? Number.POSITIVE_INFINITY;
     if (itemStart + offset > itemEnd)
       return this.#readFailure(
@@ -182,9 +192,7 @@ export class LocalJobs {
   #merged(asOrigin: readonly JobRecord[], prefix: string, sinceMs = 0): JobRecord[] {
     const { executorJobs, localSteering } = this.#options;
     const withStop = (one: JobRecord): JobRecord =>
-      one.state === 'running' && localSteering?.isStopped(one) === true
-        ? { ...one, stopped: true }
-        : one;
+      one.state === 'running' && localSteering.isStopped(one) ? { ...one, stopped: true } : one;
     const asExecutor = executorJobs.records(prefix, sinceMs).map(withStop);
     const onlyMesh = this.#options.only();
     const reported = [...asOrigin, ...asExecutor].filter(

@@ -1,8 +1,7 @@
 import { type AttemptKey, attemptName, type NodeId, RecentMap } from '../../util/index.ts';
 import type { JobAnswer, SteerQuestion } from '../../protocol/jobs/job-query.ts';
 import { steeringRefusal } from '../executor/peer-access.ts';
-import type { ExecutorJobs } from '../executor/executor-options.ts';
-import { errorAnswer } from './own-jobs.ts';
+import { errorAnswer, type ExecutorJobs } from './own-jobs.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
 /**

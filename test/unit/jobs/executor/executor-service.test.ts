@@ -173,7 +173,7 @@ class Rig {
       },
       jobLinks: { origin: () => this.#end() },
       projects: { placeOfParent: () => null, preparer: { environmentAt: (_, env) => env } },
-      originJobs: { environmentOf: () => null },
+      originJobs: { environmentOf: () => null, keepsLeftovers: () => false },
       check: () => Promise.resolve({ ok: true, cwd: '/work', toolsFound: [] }),
       accessRefusal: () => null,
       attempts: this.attempts,

@@ -5,11 +5,11 @@ import { PeerAnswers } from '../../../../src/jobs/queries/peer-answers.ts';
 import { JobDirectory } from '../../../../src/jobs/queries/job-directory.ts';
 import { JobOutput } from '../../../../src/jobs/queries/job-output.ts';
 import { PeerQuestions } from '../../../../src/jobs/queries/peer-questions.ts';
-import type { ExecutorJobs } from '../../../../src/jobs/executor/executor-options.ts';
-import type { OriginJobs } from '../../../../src/jobs/origin/origin-interfaces.ts';
 import { returningRecordOf } from '../../../../src/jobs/origin/records/job-records.ts';
 import { OutputSink } from '../../../../src/jobs/queries/output-sink.ts';
 import {
+  type ExecutorJobs,
+  type OriginJobs,
   LocalJobs,
   type OutputRequest,
   type LocalOutput,
@@ -37,7 +37,7 @@ function muxPair(): [StreamMux, StreamMux] {
 }
 
 /** A node that knows the jobs and the output that a test gives it. */
-class FakeNode implements OriginJobs, ExecutorJobs, LocalOutput {
+class FakeNode implements OriginJobs, LocalOutput {
   readonly id: NodeId;
   readonly cancelled: JobId[] = [];
   readonly asked: string[] = [];
@@ -74,6 +74,8 @@ class FakeNode implements OriginJobs, ExecutorJobs, LocalOutput {
     const executor: ExecutorJobs = {
       ...jobs,
       droppedAt: () => null,
+      soleReaderOf: () => null,
+      items: { outputOf: () => null },
       cancel: (job) => this.#cancelAttempt(job),
     };
     const own = new LocalJobs({
@@ -81,6 +83,8 @@ class FakeNode implements OriginJobs, ExecutorJobs, LocalOutput {
       originJobs: this,
       executorJobs: executor,
       output: this,
+      localSteering: { isStopped: () => false },
+      loadReporter: { loadOfDay: () => Promise.reject(new Error('no test asks for the load')) },
       only: () => null,
     });
     this.questions = new PeerQuestions(node, RELINK_MS);

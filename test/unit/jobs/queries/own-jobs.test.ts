@@ -39,7 +39,15 @@ function jobsTold(only: MeshId | null) {
       cancel,
       wait: async (job) => of(submitted)(job)[0] ?? null,
     },
-    executorJobs: { records: of(ran), droppedAt, cancel },
+    executorJobs: {
+      records: of(ran),
+      droppedAt,
+      cancel,
+      soleReaderOf: () => null,
+      items: { outputOf: () => null },
+    },
+    localSteering: { isStopped: () => false },
+    loadReporter: { loadOfDay: () => Promise.reject(new Error('no test asks for the load')) },
     output: { read: async () => ({ ok: true, from: 0, next_offset: 1, ended: true }) },
   });
   const ask = (question: PlainQuestion) => jobs.answer(question, new AbortController().signal);
