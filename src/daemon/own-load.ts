@@ -192,7 +192,7 @@ export class OwnLoad {
       Math.max(wallMs - this.#lastWallMs, monotonicMs - this.#lastMonotonicMs) - SAMPLE_MS;
     this.#lastWallMs = wallMs;
     this.#lastMonotonicMs = monotonicMs;
-    if (gapMs > SLEPT_MS) mesh().woke(gapMs);
+    if (gapMs > SLEPT_MS) mesh().woke();
 
     this.reportLoad();
     this.#history.note(this.load(), wallMs);

@@ -339,8 +339,8 @@ export class Mesh {
   /**
    * Called when this machine has slept: sockets may be dead, and the network may be another one.
    */
-  woke(gapMs: number): void {
-    this.#membershipLoop.post({ kind: 'woke', gapMs });
+  woke(): void {
+    this.#membershipLoop.post({ kind: 'woke' });
     this.#networkChanged();
   }
 

@@ -76,11 +76,7 @@ export interface RunHandlers {
 
 /** An attempt that an earlier daemon started and the runner still has. */
 export type KeptAttempt =
-  | (AttemptKey & {
-      readonly kind: 'running';
-      readonly isBackground: boolean;
-      readonly stdinBytes: number;
-    })
+  | (AttemptKey & { readonly kind: 'running' })
   | (AttemptKey & { readonly kind: 'ended'; readonly result: RunResult });
 
 /**
@@ -552,8 +548,7 @@ function keptAttemptOf(message: FromRunnerOf<'runner.kept' | 'runner.ended'>): K
   const key = attemptKey(message);
   if (message.t === 'runner.ended')
     return { ...key, kind: 'ended', result: runResultSchema.parse(message) };
-  const { durable: isBackground, stdin_bytes: stdinBytes } = message;
-  return { ...key, kind: 'running', isBackground, stdinBytes };
+  return { ...key, kind: 'running' };
 }
 
 /** Reports an attempt that was not run, and ends its streams. Both happen asynchronously. */

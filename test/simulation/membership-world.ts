@@ -204,7 +204,7 @@ export class World {
       if (ms > FREEZE_NOTICED_MS) process.thawedAtMs = this.nowMs;
       // Either the late timer or the waiting packets come first, as the event loop pleases.
       if (this.chance(0.5)) this.step(node, { kind: 'timer' });
-      if (asleep) this.step(node, { kind: 'woke', gapMs: ms });
+      if (asleep) this.step(node, { kind: 'woke' });
       for (const run of waiting) if (node.process === process) run();
       if (node.process === process) this.step(node, { kind: 'timer' });
       // A real process dials late what fell due while it was frozen; here those events found it

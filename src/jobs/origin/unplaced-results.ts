@@ -16,7 +16,7 @@ export const NOT_PLACED = {
 export const CANCELLED_BEFORE_PLACEMENT: JobResult = { kind: 'cancelled', ...NOT_PLACED };
 
 export function refusedResult(code: ErrorCode, message: string): JobResult {
-  return { kind: 'refused', code, message, rejected: [], ...NOT_PLACED };
+  return { kind: 'refused', code, message, ...NOT_PLACED };
 }
 
 export const JOURNAL_DAMAGED =

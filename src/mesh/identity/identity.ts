@@ -41,7 +41,6 @@ export interface LoadedIdentity {
   /** PKCS #8, for TLS only. */
   readonly keyPem: string;
   readonly certPem: string;
-  readonly created: boolean;
 }
 
 /**
@@ -126,7 +125,7 @@ async function createIdentity(
     if (wasAnotherFaster) return null;
     throw notWritable(directory, error);
   }
-  return { identity, keyPem, certPem, created: true };
+  return { identity, keyPem, certPem };
 }
 
 function loadIdentity(directory: string): LoadedIdentity {
@@ -149,7 +148,7 @@ function loadIdentity(directory: string): LoadedIdentity {
   if (!certificate.verify(certificate.publicKey)) throw corrupt(certPath, 'has a wrong signature');
 
   const identity = identityOf(privateKey, createPublicKey(privateKey));
-  return { identity, keyPem, certPem, created: false };
+  return { identity, keyPem, certPem };
 }
 
 function requireProtectedFolder(directory: string): void {

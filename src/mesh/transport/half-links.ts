@@ -188,11 +188,7 @@ export class HalfLinks {
     else if (fault.code === 'wrong_mesh')
       refusals.note(fault.code, { ...from, theirs: fault.theirs });
     else refusals.note(fault.code, { ...from, theirs: protocolsText(fault.theirs) });
-    onRefused?.({
-      peer: key.peer,
-      remoteAddress: inbound.remoteAddress,
-      fault: publicFault(fault),
-    });
+    onRefused?.({ peer: key.peer, fault: publicFault(fault) });
   }
 }
 

@@ -14,8 +14,6 @@ import type { LinkSpeed } from '../rules/link-meter.ts';
  */
 export interface PeerLink {
   readonly peer: NodeId;
-  /** The public key in the peer's certificate (SubjectPublicKeyInfo, DER). */
-  readonly peerSpki: Uint8Array;
   /**
    * The incarnation with which the peer's process started. A link to a newer process replaces one
    * to an older.
@@ -27,7 +25,6 @@ export interface PeerLink {
   /** Whether commands at the peer see projects at the projects' own paths. */
   readonly ownPaths: boolean;
   readonly homes?: Homes | undefined;
-  readonly peerName: string;
   readonly dialledByUs: boolean;
   /**
    * The `host:port` from which the packets come, `[host]:port` for IPv6; `ssh://…` if this node
@@ -112,6 +109,7 @@ export type Trust = 'trusted' | 'unknown' | 'revoked';
 /** The sender of a pairing request. TLS proves its key, but it may be a stranger. */
 export interface PairContext {
   readonly peer: NodeId;
+  /** The public key in the peer's certificate (SubjectPublicKeyInfo, DER). */
   readonly peerSpki: Uint8Array;
   /**
    * 32 bytes that only the two ends of this TLS connection know (RFC 8446 §7.5). Proofs over them
@@ -126,7 +124,6 @@ export interface PairContext {
 /** A trusted peer whose hello was refused. `status` shows a notice of it. */
 export interface PeerRefusal {
   readonly peer: NodeId;
-  readonly remoteAddress: string;
   readonly fault:
     | { readonly kind: 'protocol_mismatch'; readonly theirs: ProtocolRange }
     | { readonly kind: 'wrong_mesh' | 'bad_hello' };

@@ -71,13 +71,11 @@ type LinkMessage = string | Uint8Array;
  */
 export class PeerSocketLink implements PeerLink {
   readonly peer: PeerLink['peer'];
-  readonly peerSpki: Uint8Array;
   readonly peerIncarnation: number;
   readonly peerDaemon: PeerLink['peerDaemon'];
   readonly protocol: number;
   readonly ownPaths: boolean;
   readonly homes: Hello['homes'];
-  readonly peerName: string;
   readonly dialledByUs: boolean;
   readonly remoteAddress: string;
   readonly #facts: LinkFacts;
@@ -110,14 +108,12 @@ export class PeerSocketLink implements PeerLink {
   constructor(control: WebSocket, facts: LinkFacts) {
     this.#facts = facts;
     this.peer = facts.key.peer;
-    this.peerSpki = facts.key.spki;
     this.peerIncarnation = facts.hello.incarnation;
     const { daemon } = facts.hello;
     this.peerDaemon = daemon?.node === this.peer ? daemon : null;
     this.protocol = facts.hello.protocol;
     this.ownPaths = facts.hello.own_paths === true;
     this.homes = facts.hello.homes;
-    this.peerName = facts.hello.name;
     this.dialledByUs = facts.dialledByUs;
     this.remoteAddress = facts.remoteAddress;
     this.#control = control;

@@ -12,7 +12,6 @@ import { findExecutable } from './path-scan.ts';
  * ignored ones.
  */
 interface GitCheckout {
-  readonly workTreeRoot: string;
   /** The directory's path within the work tree. */
   readonly prefix: string;
   /** Null if the files differ from the commit, or might; `why` gives the reason. */
@@ -93,9 +92,9 @@ export class GitCheckouts {
     if (prefix === '.git' || prefix.startsWith('.git/')) return null;
 
     const state = await this.#inspectWorkTree(workTreeRoot);
-    if (state.commit === null) return { workTreeRoot, prefix, commit: null, why: state.why };
-    if (state.holdsTracked(prefix)) return { workTreeRoot, prefix, commit: state.commit, why: '' };
-    return { workTreeRoot, prefix, commit: null, why: 'git tracks no file in this directory' };
+    if (state.commit === null) return { prefix, commit: null, why: state.why };
+    if (state.holdsTracked(prefix)) return { prefix, commit: state.commit, why: '' };
+    return { prefix, commit: null, why: 'git tracks no file in this directory' };
   }
 }
 

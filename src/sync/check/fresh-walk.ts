@@ -33,7 +33,7 @@ export type Found = { readonly path: string } & (
    * Something lies at or below this path, but the system does not say what. A folder may be found
    * as both.
    */
-  | { readonly kind: 'unreadable'; readonly code: string }
+  | { readonly kind: 'unreadable' }
 );
 
 /** What a walk has found, and could read. */
@@ -104,8 +104,7 @@ class FreshWalk {
 
   #examine(path: string): Found | null {
     // This bounds the depth, and so the number of folders that are open at once.
-    if (path.length > TREE_PATH_BYTES_MAX)
-      return { path, kind: 'unreadable', code: 'ENAMETOOLONG' };
+    if (path.length > TREE_PATH_BYTES_MAX) return { path, kind: 'unreadable' };
     try {
       const where = this.#folders.find(path);
       const stat = where === null ? undefined : freshStat(where);
@@ -132,7 +131,6 @@ class FreshWalk {
 
 /** @throws the error itself if it is not the system's */
 function unreadable(path: string, error: unknown): Found {
-  const code = systemCodeOf(error);
-  if (code === '') throw error;
-  return { path, kind: 'unreadable', code };
+  if (systemCodeOf(error) === '') throw error;
+  return { path, kind: 'unreadable' };
 }

@@ -24,8 +24,6 @@ const AT_B_TOO: Address = { host: '10.9.9.3', port: 2 };
  * One end of a link that exists in memory only; what it does reaches the other end in a later turn.
  */
 class FakeLink implements PeerLink {
-  readonly peerSpki = new Uint8Array(44);
-  readonly peerName = 'fake';
   readonly protocol = PROTOCOLS.newest;
   readonly ownPaths = true;
   readonly remoteAddress = '10.9.9.2:40000';

@@ -391,11 +391,8 @@ export class AttemptWatch {
     const { place: at } = state;
     if (isCancelled(state)) return this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
     if (job.attempt >= ATTEMPTS_MAX) {
-      const rejected = [
-        { id: at.node, name: at.name, reasons: [reason], fitsWithAnyOs: false, isTemporary: false },
-      ];
       const message = `it was not started in ${job.attempt} attempts, last on ${at.name}: ${reason.text}; nothing ran`;
-      return this.#shared.refuse(job, 'refused', message, rejected, nowMs);
+      return this.#shared.refuse(job, 'refused', message, nowMs);
     }
     const updated = isPermanent(reason) ? withRefusal(job, at.node, [reason]) : job;
     this.#shared.emit({ kind: 'requeued', job: job.submission.job, attempt: job.attempt });

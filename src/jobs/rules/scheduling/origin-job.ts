@@ -4,7 +4,6 @@ import type { AttemptKey, ErrorCode, JobId, LeaseId, NodeId } from '../../../uti
 import type { NodeAway } from '../../../protocol/jobs/job-record.ts';
 import type { JobEnded, JobMessage, JobMessageOf, Reason } from '../../../protocol/jobs/jobs.ts';
 import type { Command, CwdEvidence } from '../../../protocol/jobs/job-spec.ts';
-import type { Rejection } from './candidate.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 
 export interface JobTerms {
@@ -205,12 +204,7 @@ export type OriginInput =
   | { readonly kind: 'timer' };
 
 export type JobEnd =
-  | {
-      readonly kind: 'refused';
-      readonly code: ErrorCode;
-      readonly message: string;
-      readonly rejected: readonly Rejection[];
-    }
+  | { readonly kind: 'refused'; readonly code: ErrorCode; readonly message: string }
   | { readonly kind: 'ended'; readonly place: AttemptPlace; readonly ended: JobEnded }
   | { readonly kind: 'unknown'; readonly place: AttemptPlace; readonly message: string }
   /** The job was cancelled before it ran. */

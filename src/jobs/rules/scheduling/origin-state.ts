@@ -5,7 +5,7 @@ import {
   ordinal,
   type Random,
 } from '../../../util/index.ts';
-import type { Candidate, NodeView, Rejection, UnseenMember } from './candidate.ts';
+import type { Candidate, NodeView, UnseenMember } from './candidate.ts';
 import { JobTable, type OriginJob } from './job-table.ts';
 import { isAutomatic } from './node-objections.ts';
 import { NodeReplies } from './node-replies.ts';
@@ -164,19 +164,13 @@ export class OriginState {
    * Finishes a job that no node takes. If an earlier attempt was lost, it may have run, so the
    * outcome is unknown.
    */
-  refuse(
-    job: OriginJob,
-    code: ErrorCode,
-    message: string,
-    rejected: readonly Rejection[],
-    nowMs: number,
-  ): void {
+  refuse(job: OriginJob, code: ErrorCode, message: string, nowMs: number): void {
     const { lostPlace } = job;
     if (lostPlace !== null) {
       const text = `${job.reruns.at(-1) ?? ''}; it was not run again: ${message}`;
       return this.finish(job, { kind: 'unknown', place: lostPlace, message: text }, nowMs);
     }
-    this.finish(job, { kind: 'refused', code, message, rejected }, nowMs);
+    this.finish(job, { kind: 'refused', code, message }, nowMs);
   }
 
   /** Removes the job and reports its result. Throws if it was finished before. */

@@ -47,7 +47,7 @@ export class QueueWatch {
     const job = this.enqueue(submission, {}, nowMs);
     if (isFull) {
       const message = `${queuedCount} jobs wait for a slot already, more are not taken; nothing ran`;
-      return this.#shared.refuse(job, 'queue_full', message, [], nowMs);
+      return this.#shared.refuse(job, 'queue_full', message, nowMs);
     }
 
     const placement = placementOf(this.#shared, job, this.#shared.candidates());
@@ -187,13 +187,13 @@ export class QueueWatch {
     return job;
   }
 
-  #refuse(job: OriginJob, { code, message, rejected }: Impossible, nowMs: number): void {
-    this.#shared.refuse(job, code, message, rejected, nowMs);
+  #refuse(job: OriginJob, { code, message }: Impossible, nowMs: number): void {
+    this.#shared.refuse(job, code, message, nowMs);
   }
 
   #refuseGroup(group: OriginJob, nowMs: number): void {
     const message = 'no node that takes this group has a slot; nothing ran';
-    this.#shared.refuse(group, 'refused', message, [], nowMs);
+    this.#shared.refuse(group, 'refused', message, nowMs);
   }
 }
 

@@ -53,7 +53,7 @@ export type MembershipInput =
   /** Announces that this node leaves, for good. The effect `left_announced` follows. */
   | { readonly kind: 'leave' }
   | { readonly kind: 'timer' }
-  | { readonly kind: 'woke'; readonly gapMs: number };
+  | { readonly kind: 'woke' };
 
 export type ChangeCause =
   | 'record'

@@ -447,7 +447,7 @@ async function homeAfterCrash(): Promise<string> {
 describe('a daemon that starts again', () => {
   test('a daemon that starts again takes up what runs, with its slot, before anybody is served', async () => {
     const home = await homeAfterCrash();
-    const runner = new StubRunner([{ ...key, kind: 'running', isBackground: true, stdinBytes: 0 }]);
+    const runner = new StubRunner([{ ...key, kind: 'running' }]);
     const second = new Rig(home, runner);
     expect(runner.calls).toEqual(['adopt']);
     expect(second.executors.runningJobs).toEqual([JOB]);
@@ -483,7 +483,7 @@ describe('a daemon that starts again', () => {
   );
 
   test.each([
-    ['runs on', [{ ...key, kind: 'running', isBackground: true, stdinBytes: 0 } as const]],
+    ['runs on', [{ ...key, kind: 'running' } as const]],
     ['ended meanwhile', [{ ...key, kind: 'ended', result: RESULT } as const]],
     ['nobody knows', []],
   ])(
@@ -519,7 +519,7 @@ describe('a daemon that starts again', () => {
   );
 
   test('a daemon that starts again ends what the runner has and its journal has not', async () => {
-    const runner = new StubRunner([{ ...key, kind: 'running', isBackground: true, stdinBytes: 0 }]);
+    const runner = new StubRunner([{ ...key, kind: 'running' }]);
     const rig = new Rig(folder(), runner);
     expect(runner.calls).toEqual(['adopt', 'cancel']);
     rig.end();

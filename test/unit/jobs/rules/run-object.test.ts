@@ -151,7 +151,7 @@ test.each<[string, JobResult, object]>([
   ],
   [
     'a refusal',
-    { ...COMMON, kind: 'refused', code: 'no_capable_node', message: 'none', rejected: [] },
+    { ...COMMON, kind: 'refused', code: 'no_capable_node', message: 'none' },
     {
       return_code: null,
       success: false,

@@ -46,7 +46,6 @@ async function refusal(): Promise<MeshError> {
 describe('identity', () => {
   it('an identity is made where there is none', async () => {
     const made = await loadOrCreateIdentity(directory, NOW_WALL_MS);
-    expect(made.created).toBe(true);
     expect(isNodeId(made.identity.nodeId)).toBe(true);
     expect(readdirSync(home)).toEqual(['identity']);
   });
@@ -60,7 +59,6 @@ describe('identity', () => {
   it('an identity is the same when it is loaded again', async () => {
     const made = await loadOrCreateIdentity(directory, NOW_WALL_MS);
     const loaded = await loadOrCreateIdentity(directory, NOW_WALL_MS);
-    expect(loaded.created).toBe(false);
     expect(loaded.identity.nodeId).toBe(made.identity.nodeId);
     expect(loaded).toMatchObject({ keyPem: made.keyPem, certPem: made.certPem });
   });
@@ -80,7 +78,6 @@ describe('identity', () => {
   it('two daemons that start at once make one identity', async () => {
     const both = await Promise.all([1, 2].map(() => loadOrCreateIdentity(directory, NOW_WALL_MS)));
     expect(both[0]?.identity.nodeId).toBe(both[1]?.identity.nodeId);
-    expect(both.filter(({ created }) => created)).toHaveLength(1);
     expect(readdirSync(home)).toEqual(['identity']);
   });
 

@@ -76,19 +76,15 @@ describe('a link', () => {
     expect(ours).toMatchObject({
       peer: b.identity.nodeId,
       peerIncarnation: 9,
-      peerName: 'bert',
       dialledByUs: true,
       remoteAddress: `127.0.0.1:${b.listening.port}`,
     });
     expect(theirs).toMatchObject({
       peer: a.identity.nodeId,
       peerIncarnation: 7,
-      peerName: 'anna',
       dialledByUs: false,
     });
     expect(theirs.remoteAddress).toMatch(/^127\.0\.0\.1:\d+$/);
-    expect(Buffer.from(ours.peerSpki)).toEqual(Buffer.from(b.identity.spki));
-    expect(Buffer.from(theirs.peerSpki)).toEqual(Buffer.from(a.identity.spki));
   });
 
   test.skipIf(lacksIpv6())(

@@ -96,8 +96,6 @@ describe('a runner that outlives its daemon', () => {
       expect(kept(rig.runner)).toEqual({
         ...firstAttemptOf(daemon.job),
         kind: 'running',
-        isBackground: false,
-        stdinBytes: 0,
       });
       expect(alive(daemon.job).length).toBeGreaterThan(0);
       const ended = adopted(rig.runner, kept(rig.runner));
@@ -121,7 +119,7 @@ describe('a runner that outlives its daemon', () => {
         patience: { ...DEFAULT_TIMEOUTS, reconnectMs: 500 },
       });
       expect(one.runner.pid).toBe(daemon.runnerPid);
-      expect(kept(one.runner)).toMatchObject({ kind: 'running', isBackground: true });
+      expect(kept(one.runner)).toMatchObject({ kind: 'running' });
       one.runner.release();
       writeFileSync(go, '');
       await until('the command has ended', () => alive(daemon.job).length === 0, GONE_MS);

@@ -531,19 +531,19 @@ describe('a process that did not run', () => {
 
   test('after sleep, links are closed', () => {
     const { rig } = linkedRig();
-    rig.step({ kind: 'woke', gapMs: 3_600_000 });
+    rig.step({ kind: 'woke' });
     expect(rig.kinds('close_link')).toHaveLength(1);
   });
 
   test('after sleep, the incarnation is raised', () => {
     const { rig } = linkedRig();
-    rig.step({ kind: 'woke', gapMs: 3_600_000 });
+    rig.step({ kind: 'woke' });
     expect(rig.core.selfRecord()?.record.incarnation).toBe(2);
   });
 
   test('after sleep, nobody is accused for 10 s if no digest comes', () => {
     const { rig, link } = linkedRig();
-    rig.step({ kind: 'woke', gapMs: 3_600_000 });
+    rig.step({ kind: 'woke' });
     rig.step({ kind: 'link_down', peer: B, link });
     rig.step({ kind: 'dial_refused', peer: B });
     rig.pass(9999);
@@ -554,7 +554,7 @@ describe('a process that did not run', () => {
 
   test('after sleep and a freeze longer than the wait, a node still catches up before a refused dial accuses', () => {
     const { rig, link } = linkedRig();
-    rig.step({ kind: 'woke', gapMs: 20_000 });
+    rig.step({ kind: 'woke' });
     rig.step({ kind: 'link_down', peer: B, link });
     rig.pass(300);
     rig.nowMs += 12_000;
@@ -569,7 +569,7 @@ describe('a process that did not run', () => {
 
   test('after sleep a digest ends the wait', () => {
     const { rig, link } = linkedRig();
-    rig.step({ kind: 'woke', gapMs: 20_000 });
+    rig.step({ kind: 'woke' });
     rig.step({ kind: 'link_down', peer: B, link });
     rig.link(C);
     rig.from(C, { t: 'member.digest', reply: false, entries: [] });
