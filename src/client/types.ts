@@ -6,7 +6,7 @@ export type { Changes, LeftThere } from '../protocol/sync/changes.ts';
 export type * from '../protocol/control-reports.ts';
 export type * from '../protocol/control-requests.ts';
 export type { Check } from '../protocol/doctor.ts';
-export type { LoadSample, LogRead, LogStream } from '../protocol/jobs/job-query.ts';
+export type { LoadSample, LogStream } from '../protocol/jobs/job-query.ts';
 export type { NodeAway, JobRecord, JobTrace } from '../protocol/jobs/job-record.ts';
 export type { Steered, Steering } from '../protocol/jobs/steering.ts';
 export type { StopSignal } from '../protocol/jobs/jobs.ts';
@@ -21,7 +21,6 @@ export type {
 export type { ApiClient } from './api-client.ts';
 export type { PlainMethod } from './connection.ts';
 export type { JobHandle } from './job-session.ts';
-export type { LogsIo } from './logs.ts';
 export type { RunReport } from './run-reports.ts';
 export type { OutputHandler } from './streams.ts';
 export type { Home } from './home-paths.ts';

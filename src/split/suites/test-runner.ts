@@ -26,7 +26,6 @@ export interface Answer {
 export interface ProgramOptions {
   /** These are set in addition to the call's own variables. Undefined removes one. */
   readonly env?: Variables;
-  readonly cwd?: string;
 }
 
 /** Runs programs on this machine for an adapter, in the call's folder and environment. */

@@ -117,7 +117,7 @@ export class ChildPrograms implements ThisMachine {
 
   #run(
     argv: readonly string[],
-    { env: addedEnv, cwd = this.#call.cwd }: ProgramOptions,
+    { env: addedEnv }: ProgramOptions,
     stdio: StdioOptions,
     onStart?: (child: ChildProcess) => void,
   ): Promise<ProgramEnd> {
@@ -128,7 +128,7 @@ export class ChildPrograms implements ThisMachine {
     const [program = '', ...args] = wordsThatInherit(argv, env, this.inheritance);
 
     return new Promise((resolve) => {
-      const child = spawn(program, args, { cwd, env, stdio });
+      const child = spawn(program, args, { cwd: this.#call.cwd, env, stdio });
       this.#running.add(child);
       onStart?.(child);
       child.once('error', (error) => {

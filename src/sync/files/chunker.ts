@@ -24,16 +24,16 @@ const mayEnd = (gear: number): boolean => (gear & MASK_AFTER) === 0;
 /**
  * Finds the end of a file's next chunk by its content, so that an insertion changes only the chunks
  * around it. The method is FastCDC (Xia et al., USENIX ATC 2016).
- * @param to where `bytes` end: at least CHUNK_BYTES_MAX behind `from`, or at the file's end
+ * @param bytes begin with the chunk, and are at least CHUNK_BYTES_MAX long or end with the file
  */
-export function chunkEnd(bytes: Uint8Array, from: number, to: number): number {
-  const end = Math.min(to, from + CHUNK_BYTES_MAX);
-  if (end - from <= CHUNK_BYTES_MIN) return end;
+export function chunkEnd(bytes: Uint8Array): number {
+  const end = Math.min(bytes.length, CHUNK_BYTES_MAX);
+  if (end <= CHUNK_BYTES_MIN) return end;
 
-  const middle = Math.min(end, from + CHUNK_BYTES_AVERAGE);
+  const middle = Math.min(end, CHUNK_BYTES_AVERAGE);
   const words = new DataView(bytes.buffer, bytes.byteOffset);
   let gear = 0;
-  for (let at = from + CHUNK_BYTES_MIN; at < end; at++) {
+  for (let at = CHUNK_BYTES_MIN; at < end; at++) {
     // Four bytes at a time take less than half as long. They are passed over while none of them can
     // end the chunk.
     for (; at + 4 < end; at += 4) {
@@ -113,7 +113,7 @@ export class Chunker {
     const guess = this.#following.get(lastHash);
     const isGuessRight =
       guess !== undefined && guess.size <= rest.length && chunkOf(guess.size).hash === guess.hash;
-    const chunk = isGuessRight ? guess : chunkOf(chunkEnd(rest, 0, rest.length));
+    const chunk = isGuessRight ? guess : chunkOf(chunkEnd(rest));
 
     // A long run of zeros yields the same chunk again and again, so guess that this chunk repeats.
     if (chunk.hash === lastHash) this.#following.set(lastHash, chunk);

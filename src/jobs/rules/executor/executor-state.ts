@@ -110,29 +110,17 @@ export interface FinishedCheck extends AttemptKey {
 export type ExecutorInput =
   | { readonly kind: 'message'; readonly from: NodeId; readonly message: JobMessage }
   | (FinishedCheck & { readonly kind: 'checked' })
-  | { readonly kind: 'started'; readonly job: JobId; readonly attempt: number }
-  | {
-      readonly kind: 'ended';
-      readonly job: JobId;
-      readonly attempt: number;
-      readonly result: AttemptResult;
-    }
-  | {
-      readonly kind: 'not_run';
-      readonly job: JobId;
-      readonly attempt: number;
-      readonly reason: Reason;
-    }
+  | (AttemptKey & { readonly kind: 'started' })
+  | (AttemptKey & { readonly kind: 'ended'; readonly result: AttemptResult })
+  | (AttemptKey & { readonly kind: 'not_run'; readonly reason: Reason })
   /**
    * Answers an `attach` effect: the streams are connected.
    */
-  | {
+  | (AttemptKey & {
       readonly kind: 'attach_ready';
-      readonly job: JobId;
-      readonly attempt: number;
       /** How many bytes of stdin had arrived. */
       readonly stdinOffset: number;
-    }
+    })
   | {
       readonly kind: 'link_down';
       readonly peer: NodeId;
@@ -152,7 +140,7 @@ export type ExecutorInput =
    */
   | { readonly kind: 'cancel'; readonly job: JobId }
   /** The stored result of an ended attempt was deleted to free space. */
-  | { readonly kind: 'dropped'; readonly job: JobId; readonly attempt: number }
+  | (AttemptKey & { readonly kind: 'dropped' })
   | { readonly kind: 'timer' };
 
 export type ExecutorEffect =
@@ -184,20 +172,15 @@ export type ExecutorEffect =
    * The attempt runs in the background from now on. Close its streams without any effect on the
    * command.
    */
-  | { readonly kind: 'detach'; readonly job: JobId; readonly attempt: number }
-  | {
-      readonly kind: 'resize';
-      readonly job: JobId;
-      readonly attempt: number;
-      readonly size: TerminalSize;
-    }
+  | (AttemptKey & { readonly kind: 'detach' })
+  | (AttemptKey & { readonly kind: 'resize'; readonly size: TerminalSize })
   /**
    * A lease for which files are sent ended without a start. End the session that sends them, if
    * there is one.
    */
   | (LeaseKey & { readonly kind: 'lease_ended' })
   /** The origin has the outcome on its disk. */
-  | { readonly kind: 'acked'; readonly job: JobId; readonly attempt: number }
+  | (AttemptKey & { readonly kind: 'acked' })
   /**
    * End the whole process tree, then answer `ended`. `awayMs` is set if the reason is that its
    * origin stays away.

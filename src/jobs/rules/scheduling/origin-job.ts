@@ -194,12 +194,7 @@ export type OriginInput =
   | { readonly kind: 'nodes_changed' }
   | { readonly kind: 'cancel'; readonly job: JobId }
   /** No byte of `job.start` was written to the link, so the job may be placed elsewhere. */
-  | {
-      readonly kind: 'start_not_written';
-      readonly job: JobId;
-      readonly attempt: number;
-      readonly reason: string;
-    }
+  | (AttemptKey & { readonly kind: 'start_not_written'; readonly reason: string })
   | SyncInput
   | { readonly kind: 'timer' };
 
@@ -238,22 +233,12 @@ export type OriginEffect =
    * Send the project's files to the node, then answer `synced` or `sync_failed`. `place.cwd` is not
    * valid yet.
    */
-  | {
-      readonly kind: 'sync';
-      readonly job: JobId;
-      readonly attempt: number;
-      readonly place: AttemptPlace;
-    }
+  | (AttemptKey & { readonly kind: 'sync'; readonly place: AttemptPlace })
   | (LeaseKey & { readonly kind: 'sync_abort'; readonly node: NodeId })
   /** The job starts here. Send its project to one of these nodes meanwhile; the best comes first. */
   | { readonly kind: 'send_ahead'; readonly job: JobId; readonly copies: readonly CopyRequest[] }
   /** Write the attempt to the journal, open the streams and send `job.start`. */
-  | {
-      readonly kind: 'start';
-      readonly job: JobId;
-      readonly attempt: number;
-      readonly place: AttemptPlace;
-    }
+  | (AttemptKey & { readonly kind: 'start'; readonly place: AttemptPlace })
   /**
    * Send `job.attach`: with streams if a client reads the job, without them for an unresolved or
    * background one.
@@ -264,7 +249,7 @@ export type OriginEffect =
       readonly unresolved: boolean;
     })
   /** The attempt's node is out of reach, so its streams are closed. */
-  | { readonly kind: 'detached'; readonly job: JobId; readonly attempt: number }
+  | (AttemptKey & { readonly kind: 'detached' })
   /** Ping the node, or dial it at once if it has no link. */
   | { readonly kind: 'probe'; readonly node: NodeId }
   /** Tell the job's client that the node `name` is out of reach or, with null, back. */
@@ -275,7 +260,7 @@ export type OriginEffect =
       readonly away: NodeAway | null;
     }
   /** The attempt was not started, and the job waits for the next one. Journal it. */
-  | { readonly kind: 'requeued'; readonly job: JobId; readonly attempt: number }
+  | (AttemptKey & { readonly kind: 'requeued' })
   /** The attempt's outcome is unknown, and the job waits for the next one. Journal it. */
   | {
       readonly kind: 'rerun';

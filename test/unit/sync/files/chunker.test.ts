@@ -26,7 +26,7 @@ function noise(size: number, seed: number): Buffer {
 function sizesOf(bytes: Uint8Array): number[] {
   const sizes: number[] = [];
   for (let from = 0; from < bytes.length;) {
-    const to = chunkEnd(bytes, from, bytes.length);
+    const to = from + chunkEnd(bytes.subarray(from));
     sizes.push(to - from);
     from = to;
   }
