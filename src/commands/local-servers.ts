@@ -3,7 +3,6 @@
 // machine. Nothing leads back to a server behind a Unix socket.
 import { relative, resolve } from 'node:path';
 import { SmallFileReader } from '../platform/files/small-file-reader.ts';
-import { system } from '../platform/system/this-system.ts';
 import {
   type ClientEnvironment,
   type JobContext,
@@ -189,7 +188,7 @@ async function stayForSocket(
 async function mayUse(
   variable: string,
   { spec, calls, sent, isNamed }: OutgoingJob,
-  access: ServerAccess | undefined,
+  access: ServerAccess,
 ): Promise<boolean> {
   const provider = providerOf(variable);
   if (provider === null || Object.hasOwn(spec.env, variable)) return true;
@@ -201,14 +200,11 @@ async function mayUse(
 
   // Without a project there is nothing to search. On a named node, a needless port costs a notice.
   if (sent === null) return isNamed;
-  return (await access?.mayMention(sent.root, provider)) ?? true;
+  return access.mayMention(sent.root, provider);
 }
 
 /** The ports that the submitter's variables name, as far as the command may use them. */
-async function inheritedPorts(
-  outgoing: OutgoingJob,
-  access: ServerAccess | undefined,
-): Promise<NamedPort[]> {
+async function inheritedPorts(outgoing: OutgoingJob, access: ServerAccess): Promise<NamedPort[]> {
   const named = addressesInVariables(outgoing.variables).ports;
   const isUsed = await Promise.all(named.map(({ by }) => mayUse(by, outgoing, access)));
   return named.filter((_, at) => isUsed[at]);
@@ -220,7 +216,7 @@ async function inheritedPorts(
  */
 export async function findLocalServers(
   outgoing: OutgoingJob,
-  access: ServerAccess | undefined,
+  access: ServerAccess,
 ): Promise<ServerNeeds> {
   const inFiles = await addressesInFiles(outgoing);
   const ofPorts = await findListeners(outgoing, inFiles, access);
@@ -239,7 +235,7 @@ export async function findLocalServers(
 async function findListeners(
   outgoing: OutgoingJob,
   inFiles: readonly Addresses[],
-  access: ServerAccess | undefined,
+  access: ServerAccess,
 ): Promise<ServerNeeds> {
   const { terms, isNamed } = outgoing;
   const inherited = await inheritedPorts(outgoing, access);
@@ -247,17 +243,15 @@ async function findListeners(
   const named = [...inherited, ...ofCommand];
 
   const numbers = named.map(({ port }) => port);
-  const listening =
-    (await access?.serversAmong(numbers, outgoing)) ?? (await system.listeningPorts(numbers));
+  const listening = await access.serversAmong(numbers, outgoing);
   const needed = named.filter(({ port }) => listening.has(port));
   const silentPorts = named.filter(({ port }) => !listening.has(port));
   const [firstNeeded] = needed;
   if (firstNeeded === undefined) return { ...NO_SERVERS, workspace: terms, silentPorts };
 
-  const { back, unreachableServer } =
-    access !== undefined && mayLeadBack(outgoing)
-      ? chooseTunnels(needed, [...localPortsNamedBy(access.sentToAnyNode(outgoing)), ...ofCommand])
-      : { back: [], unreachableServer: stayForListener(firstNeeded) };
+  const { back, unreachableServer } = mayLeadBack(outgoing)
+    ? chooseTunnels(needed, [...localPortsNamedBy(access.sentToAnyNode(outgoing)), ...ofCommand])
+    : { back: [], unreachableServer: stayForListener(firstNeeded) };
   return {
     unreachableServer,
     silentPorts,
@@ -317,12 +311,8 @@ const stayForListener = (listener: NamedPort, remedy = ''): StaysHere => ({
   text: `${listenerText(listener)}${remedy}`,
 });
 
-function whyTooOld(
-  node: NodeId,
-  needed: NamedPort,
-  access: ServerAccess | undefined,
-): WhyAvoided | null {
-  if (access?.isOlder(node) !== true) return null;
+function whyTooOld(node: NodeId, needed: NamedPort, access: ServerAccess): WhyAvoided | null {
+  if (!access.isOlder(node)) return null;
   const text = `runs an older meshwork, which leads no port back here, and ${listenerText(needed)}`;
   return { text, grammar: 'predicate' };
 }

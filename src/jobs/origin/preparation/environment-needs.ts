@@ -27,7 +27,7 @@ export async function environmentNeedsOf(
   const mayStartUnseen = async (programs: readonly string[]): Promise<boolean> => {
     if (classified.class === 'light') return false;
     if (sentRoot === null || callsUnknownProgram()) return true;
-    return (await environments?.mayStart(sentRoot, programs)) ?? true;
+    return environments.mayStart(sentRoot, programs);
   };
   return findOutsideEnvironments({ roots, cwd: caller.cwd }, caller, {
     isNamed: routing.isPlacedByUser,
@@ -74,7 +74,7 @@ function toolsBroughtBy(
   { login }: PreparationContext,
 ): string[] {
   const home = (): string => caller.env['HOME'] ?? homedir();
-  const loginPath = login?.env['PATH']?.split(':') ?? [];
+  const loginPath = login.env['PATH']?.split(':') ?? [];
   const isFoundByLogin = (folder: string): boolean =>
     loginPath.includes(join(folder.replace(/^~/, home), 'bin'));
 
@@ -90,7 +90,7 @@ function toolsBroughtBy(
 function needToCompareEnvironments(used: EnvironmentNeeds['used'], { link }: PreparationContext) {
   return {
     isOlder: (node: NodeId): boolean =>
-      (link?.(node)?.protocol ?? ENVIRONMENTS_PROTOCOL) < ENVIRONMENTS_PROTOCOL,
+      (link(node)?.protocol ?? ENVIRONMENTS_PROTOCOL) < ENVIRONMENTS_PROTOCOL,
     lack: `can't compare your environment ${namesOf(used.map(({ folder }) => folder))}`,
   };
 }

@@ -33,14 +33,13 @@ import { classifyInProject, whyItMustLeave } from './job-class.ts';
 import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
 
 export interface PreparationContext
-  extends Partial<Pick<ThisNode, 'link'>>, Pick<ShortCommandContext, 'ownLoad'> {
+  extends Pick<ThisNode, 'link'>, Pick<ShortCommandContext, 'ownLoad'> {
   readonly directories: LocalDirectories;
-  readonly login?: Pick<LoginEnvironment, 'env'>;
+  readonly login: Pick<LoginEnvironment, 'env'>;
   /** The account that commands run as; null: the daemon's own. */
-  readonly user?: object | null;
+  readonly user: object | null;
   readonly lists: ClassLists;
   readonly probe: NodeProbe;
-  /** Null: projects' files are not sent. */
   readonly projects: Pick<
     ProjectService,
     | 'scanForPlacement'
@@ -49,16 +48,15 @@ export interface PreparationContext
     | 'placeOf'
     | 'noteVersions'
     | 'hasProductsElsewhere'
-  > | null;
-  readonly history?: Pick<HistoryStore, 'loadProject' | 'memoryOf' | 'estimate' | 'longestS'>;
-  readonly track?: Pick<
+  >;
+  readonly history: Pick<HistoryStore, 'loadProject' | 'memoryOf' | 'estimate' | 'longestS'>;
+  readonly track: Pick<
     TrackStore,
     'whyHere' | 'leftOutNodes' | 'nodesUnfitForFirstTry' | 'nodesUnfitForGroup'
   >;
-  readonly origin?: Pick<Origin, 'canRunHere'>;
-  /** Without this, the command gets no tunnels back to servers on this machine. */
-  readonly servers?: ServerAccess;
-  readonly environments?: Pick<EnvironmentFilter, 'mayStart' | 'whyStay'>;
+  readonly origin: Pick<Origin, 'canRunHere'>;
+  readonly servers: ServerAccess;
+  readonly environments: Pick<EnvironmentFilter, 'mayStart' | 'whyStay'>;
 }
 
 export interface SubmittedCommand {
@@ -118,7 +116,7 @@ export async function examineCommand(
   const [classified] = await Promise.all([
     classifyInProject(spec, context.lists, environment, reader),
     // The history answers for the right project only once it has found that project.
-    context.history?.loadProject(spec.cwd),
+    context.history.loadProject(spec.cwd),
   ]);
   const routing = await decideRouting(submitted, classified, context);
 

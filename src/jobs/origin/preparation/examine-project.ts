@@ -57,7 +57,7 @@ export async function examineProject(
   context: PreparationContext,
 ): Promise<ExaminedProject> {
   const scan = await scanProject(command, context);
-  const sentProject = context.projects?.placeOf(command.job) ?? null;
+  const sentProject = context.projects.placeOf(command.job);
 
   const { routing, caller } = command;
   const outgoing = {
@@ -94,7 +94,7 @@ async function scanProject(
 ): Promise<{ readonly terms: WorkspaceTerms | null; readonly files: FileFindings }> {
   const { job, spec, classified, routing, viewNeeds, caller } = command;
   let files: FileFindings = { scope: { kind: 'not examined' }, reasonToStay: null };
-  if (routing.isTooShortToSend || projects === null) return { terms: null, files };
+  if (routing.isTooShortToSend) return { terms: null, files };
 
   let stayForVariables: Promise<StaysHere | null> | undefined;
   // `scanForPlacement` may call this once it has found the project, so that it need not scan for a
@@ -103,7 +103,7 @@ async function scanProject(
     files = await examineFiles(command, { kind: 'synced', roots });
     // The search for variables runs beside the scan.
     if (files.reasonToStay === null)
-      stayForVariables = environments?.whyStay(command, roots, onlyChecks(classified));
+      stayForVariables = environments.whyStay(command, roots, onlyChecks(classified));
     return files.reasonToStay?.reason ?? null;
   };
   const needs = {
@@ -126,7 +126,6 @@ function mayGoToSomeNode(
   { projects }: PreparationContext,
 ): boolean {
   if (routing.isTooShortToSend) return false;
-  if (projects === null) return routing.mayLeaveAutomatically;
   return projects.mayLeave(spec, { ...classified, mustLeave: routing.mustLeave });
 }
 

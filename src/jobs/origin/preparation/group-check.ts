@@ -43,9 +43,9 @@ export function nodesUnfitForGroup(
   checks: readonly Command[],
   { track }: PreparationContext,
 ): Refusals {
-  const unfit = track?.nodesUnfitForGroup(checks.map((command) => ({ cwd, command })));
+  const unfit = track.nodesUnfitForGroup(checks.map((command) => ({ cwd, command })));
   if (unfit === null) throw notAlike();
-  return unfit ?? new Map();
+  return unfit;
 }
 
 async function isLikeGroup(

@@ -111,10 +111,10 @@ async function requestForPlacement(
     whyMarkedToStay(command, context) ?? (await whyUnsyncedJobStays({ command, project }));
 
   const toolNeeds = await toolNeedsOf(command, project.sentRoot, context);
-  context.projects?.noteVersions(job, toolNeeds.versionsHere);
+  context.projects.noteVersions(job, toolNeeds.versionsHere);
 
   const memoryPeakBytes =
-    spec.requires.memory_bytes === null ? context.history?.memoryOf(spec.cwd, spec.command) : null;
+    spec.requires.memory_bytes === null ? context.history.memoryOf(spec.cwd, spec.command) : null;
   const { locks, settingsFault } = await locksOf(spec, caller.reader, (item) =>
     classifyInProject({ ...spec, command: item }, context.lists, environment),
   );
@@ -151,7 +151,7 @@ function whyMarkedToStay(
   { track }: PreparationContext,
 ): StaysHere | null {
   if (!routing.mayLeaveAutomatically || routing.mustLeave !== undefined) return null;
-  return track?.whyHere(spec, trackedSpecOf(spec, checks)) ?? null;
+  return track.whyHere(spec, trackedSpecOf(spec, checks));
 }
 
 /** The nodes that earlier runs speak against. Only automatic routing heeds that. */
@@ -168,11 +168,10 @@ async function leftOutNodes(
 
   if (spec.group !== undefined) return nodesUnfitForGroup(command, checksOfGroup, context);
 
-  const mayRunHere =
-    mayGetSecondTry(spec, placement, classified) && origin?.canRunHere(placement) === true;
-  const unfit = mayRunHere && checks ? track?.nodesUnfitForFirstTry(spec, checks) : undefined;
-  const failedWrongly = await track?.leftOutNodes(trackedSpecOf(spec, checks));
-  return new Map([...(unfit ?? []), ...(failedWrongly ?? [])]);
+  const mayRunHere = mayGetSecondTry(spec, placement, classified) && origin.canRunHere(placement);
+  const unfit = mayRunHere && checks ? track.nodesUnfitForFirstTry(spec, checks) : [];
+  const failedWrongly = await track.leftOutNodes(trackedSpecOf(spec, checks));
+  return new Map([...unfit, ...failedWrongly]);
 }
 
 /** Null for a job whose files are sent: its reasons to stay are part of its `syncTerms`. */
@@ -205,13 +204,12 @@ function newerReleaseNeed(
   { servers, link }: PreparationContext,
 ): PlacementRequest['needsNewer'] {
   const { locks = [], unrecorded, group, terminal } = spec;
-  const isOlder = (id: NodeId): boolean => isBeforeProtocol4(link?.(id) ?? null);
+  const isOlder = (id: NodeId): boolean => isBeforeProtocol4(link(id));
   if (locks.length > 0) return { isOlder, lack: 'knows no locks' };
   if (unrecorded === true) return { isOlder, lack: 'records every shell' };
 
   // `servers.isOlder` finds the releases without tunnels to local servers. The same releases lack
   // groups, and terminals for background jobs.
-  if (servers === undefined) return undefined;
   if (group !== undefined) return { isOlder: servers.isOlder, lack: 'takes no groups of commands' };
   if (runsInBackground(spec) && terminal !== null)
     return { isOlder: servers.isOlder, lack: 'keeps no terminal for `attach`' };
@@ -249,12 +247,12 @@ function placementNotices(
     return noticesThere(reasonToStay, classified, node);
   }
 
-  const notice = projects?.staleNotice(spec, {
+  const notice = projects.staleNotice(spec, {
     ...classified,
     class: reasonToStay === null ? classified.class : 'bound',
     mustLeave: routing.mustLeave,
   });
-  return notice == null ? [] : [notice];
+  return notice === null ? [] : [notice];
 }
 
 const faultNotices = (settingsFault: string | null): string[] =>
@@ -263,7 +261,7 @@ const faultNotices = (settingsFault: string | null): string[] =>
 /** The parts of the submitter's context that are sent with the request for a slot. */
 async function sentContextOf(
   { command, project, environments: { used } }: Findings,
-  { login, user = null }: PreparationContext,
+  { login, user }: PreparationContext,
 ): Promise<Pick<Submission, 'settings' | 'variables' | 'context'>> {
   const { spec, caller, routing } = command;
   const namedVariables = Object.keys(spec.env).filter(
@@ -273,7 +271,7 @@ async function sentContextOf(
   const source = {
     spec,
     env: caller.env,
-    login: login?.env ?? {},
+    login: login.env,
     reader: caller.reader,
     ports: project.tunnelledPorts,
     environments:

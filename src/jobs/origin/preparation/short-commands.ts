@@ -12,9 +12,9 @@ import type { HistoryStore } from '../history/history-store.ts';
 
 export interface ShortCommandContext {
   readonly probe: NodeProbe;
-  readonly projects: Pick<ProjectService, 'hasProductsElsewhere'> | null;
-  readonly history?: Pick<HistoryStore, 'estimate' | 'longestS'>;
-  readonly ownLoad?: () => Pick<Load, 'slots_free' | 'overloaded'>;
+  readonly projects: Pick<ProjectService, 'hasProductsElsewhere'>;
+  readonly history: Pick<HistoryStore, 'estimate' | 'longestS'>;
+  readonly ownLoad: () => Pick<Load, 'slots_free' | 'overloaded'>;
 }
 
 /** Whether automatic routing keeps the command here, whatever a scan of its project would show. */
@@ -23,12 +23,11 @@ export async function isTooShortToSend(
   classified: Pick<Classification, 'class' | 'tools'>,
   { probe, projects, history, ownLoad }: ShortCommandContext,
 ): Promise<boolean> {
-  if (history === undefined || ownLoad === undefined) return false;
   if (!mayStayIfShort(spec, classified)) return false;
 
   const usualS = history.estimate(spec.cwd, spec.command);
   if (usualS === null || usualS >= SHORT_COMMAND_S) return false;
-  if (projects?.hasProductsElsewhere(spec.cwd) === true) return false;
+  if (projects.hasProductsElsewhere(spec.cwd)) return false;
 
   const load = ownLoad();
   if (load.slots_free <= 0) return false;

@@ -16,6 +16,7 @@ import { COMMAND_TABLE } from '../../commands/rules/command-table.ts';
 import { LINE_TABLE, SCRIPTS, VARIABLES } from '../../commands/rules/line-table.ts';
 import { FACTS } from '../rules/scheduling/nodes.ts';
 import type { PreparationContext } from '../../../../src/jobs/origin/preparation/examine-command.ts';
+import { NEW_NODE } from './new-node.ts';
 
 const folder = temporaryFolders();
 /** A row takes 10 ms, and the tables have more than a thousand. */
@@ -41,7 +42,7 @@ function project(files: Readonly<Record<string, string>> = {}): string {
 
 /** What decides where these commands run. Null if they are refused as a group. */
 async function verdictOn(root: string, commands: readonly [...Command[], Command]) {
-  const scanForPlacement: NonNullable<PreparationContext['projects']>['scanForPlacement'] = async (
+  const scanForPlacement: PreparationContext['projects']['scanForPlacement'] = async (
     _job,
     _spec,
     judged,
@@ -49,16 +50,11 @@ async function verdictOn(root: string, commands: readonly [...Command[], Command
   ) => (judged.class === 'bound' ? null : ({ staysHere: await outside?.([root]) } as never));
   const mayLeave = (_spec: JobSpec, judged: { class: string }): boolean => judged.class !== 'bound';
   const context = {
+    ...NEW_NODE,
     lists: defaultClassLists,
     directories: { evidence: async () => ({}) },
     probe: { hasTool: async () => true, toolsOf: async () => new Map(), facts: () => FACTS },
-    projects: {
-      scanForPlacement,
-      mayLeave,
-      staleNotice: () => null,
-      placeOf: () => null,
-      noteVersions: () => undefined,
-    },
+    projects: { ...NEW_NODE.projects, scanForPlacement, mayLeave },
   } as unknown as PreparationContext;
   const { spec } = asSubmitted(JOB, {
     ...PLAIN_JOB,

@@ -22,6 +22,7 @@ import {
 } from '../../../../src/jobs/origin/preparation/examine-command.ts';
 import { toolNeedsOf } from '../../../../src/jobs/origin/preparation/tool-needs.ts';
 import { reserveMessage } from '../../../../src/jobs/rules/scheduling/reserve-message.ts';
+import { NEW_NODE } from './new-node.ts';
 
 const folder = temporaryFolders();
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
@@ -107,7 +108,7 @@ function preparation(nodeProbe: PreparationContext['probe'] = probe) {
       return Promise.resolve(evidence(cwd));
     },
   } as unknown as LocalDirectories;
-  return { asked, context: { directories, lists: LISTS, probe: nodeProbe, projects: null } };
+  return { asked, context: { ...NEW_NODE, directories, lists: LISTS, probe: nodeProbe } };
 }
 
 test.each([

@@ -1,0 +1,37 @@
+import type { PreparationContext } from '../../../../src/jobs/origin/preparation/examine-command.ts';
+
+/** The services of a node that has run nothing yet, and has no links, projects or servers. */
+export const NEW_NODE: Omit<PreparationContext, 'directories' | 'lists' | 'probe'> = {
+  link: () => null,
+  ownLoad: () => ({ slots_free: 1, overloaded: false }),
+  login: { env: {} },
+  user: null,
+  projects: {
+    scanForPlacement: async () => null,
+    mayLeave: () => false,
+    staleNotice: () => null,
+    placeOf: () => null,
+    noteVersions: () => undefined,
+    hasProductsElsewhere: () => false,
+  },
+  history: {
+    loadProject: async () => undefined,
+    memoryOf: () => null,
+    estimate: () => null,
+    longestS: () => null,
+  },
+  track: {
+    whyHere: () => null,
+    leftOutNodes: async () => new Map(),
+    nodesUnfitForFirstTry: () => new Map(),
+    nodesUnfitForGroup: () => new Map(),
+  },
+  origin: { canRunHere: () => false },
+  servers: {
+    sentToAnyNode: () => ({}),
+    mayMention: async () => true,
+    serversAmong: async () => new Set(),
+    isOlder: () => false,
+  },
+  environments: { mayStart: async () => true, whyStay: async () => null },
+};
