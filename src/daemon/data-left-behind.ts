@@ -8,6 +8,7 @@ import {
   namesOf,
   type NodeId,
   cliCommand,
+  sumOf,
 } from '../util/index.ts';
 import type { ExecutorService, MeshJobs, OriginService } from '../jobs/index.ts';
 import { heldChangesTexts, onlyCopiesText } from '../protocol/sync/only-copies.ts';
@@ -133,7 +134,7 @@ async function treesKeptHere(here: DataLeftBehindOptions): Promise<string[]> {
   const { workspaces } = await here.files.list();
   if (workspaces.length === 0) return [];
 
-  const size = formatSize(workspaces.reduce((sum, one) => sum + one.bytes, 0));
+  const size = formatSize(sumOf(workspaces, (one) => one.bytes));
   const projects = workspaces.length === 1 ? 'a project' : `${workspaces.length} projects`;
   const whose = namesOfNodes(here, [...new Set(workspaces.map(({ origin }) => origin))]);
   return [

@@ -5,7 +5,7 @@ import type { ApiResults } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import { type OnlyCopies, onlyCopiesText } from '../protocol/sync/only-copies.ts';
 import type { ExecutorFiles, ProjectFiles } from '../sync/index.ts';
-import type { NodeId } from '../util/index.ts';
+import { type NodeId, sumOf } from '../util/index.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { onlyCopiesAtStake, type OnlyCopiesOptions } from './data-left-behind.ts';
 import { answerSecrets } from './secret-requests.ts';
@@ -85,7 +85,7 @@ async function listWorkspaces(
     workspaces,
     projects,
     unfetched: unfetchedJobsOf(origins, options),
-    store_bytes: projects.reduce((sum, one) => sum + one.bytes, 0),
+    store_bytes: sumOf(projects, (one) => one.bytes),
     ...lossesIfAsked,
   };
 }

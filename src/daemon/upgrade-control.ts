@@ -6,6 +6,7 @@ import {
   messageOf,
   type NodeId,
   parseJson,
+  sumOf,
   VERSION,
 } from '../util/index.ts';
 import { nowMs } from '../platform/machine-loop.ts';
@@ -180,7 +181,7 @@ export class UpgradeControl {
   #addChunk({ chunks, expiry }: Transfer, chunk: Buffer): UpgradeResult {
     expiry.refresh();
     chunks.push(chunk);
-    const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
+    const bytes = sumOf(chunks, ({ length }) => length);
     if (bytes <= program.PACKAGE_BYTES_MAX) return PENDING;
 
     this.#dropTransfer();

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
-import type { JobId, Logger, NodeId } from '../util/index.ts';
+import { addCount, type JobId, type Logger, type NodeId } from '../util/index.ts';
 import { STREAMS_MAX } from '../protocol/streams/stream-mux.ts';
 import {
   type TunnelMessageOf,
@@ -189,7 +189,7 @@ export class Tunnels {
 function mostExpendable(entries: readonly Entry[]): Entry | undefined {
   const halfClosed = entries.filter(({ tunnel }) => tunnel.halfClosedQuietSinceMs !== null);
   const counts = new Map<number, number>();
-  for (const { port } of halfClosed) counts.set(port, (counts.get(port) ?? 0) + 1);
+  for (const { port } of halfClosed) addCount(counts, port);
 
   const countAt = ({ port }: Entry): number => counts.get(port) ?? 0;
   const sinceMs = ({ tunnel }: Entry): number => tunnel.halfClosedQuietSinceMs ?? 0;

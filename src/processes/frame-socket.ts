@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { messageOf } from '../util/index.ts';
+import { messageOf, sumOf } from '../util/index.ts';
 import {
   type Channel,
   CHANNEL_CONTROL,
@@ -83,7 +83,7 @@ export class FrameSocket {
 
   #write(channel: Channel, pieces: readonly Uint8Array[]): void {
     if (!this.#socket.writable) return;
-    const bytes = pieces.reduce((sum, piece) => sum + piece.byteLength, 0);
+    const bytes = sumOf(pieces, (piece) => piece.byteLength);
     this.#socket.cork();
     for (const piece of [encodeFramePrefix(channel, bytes), ...pieces]) this.#socket.write(piece);
     this.#socket.uncork();

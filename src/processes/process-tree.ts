@@ -1,6 +1,13 @@
 // Finds and ends all processes that a command has started. "Tree" here means a process tree, not a
 // project's copy.
-import { append, type AttemptKey, attemptName, type Logger, tryOrWarn } from '../util/index.ts';
+import {
+  append,
+  type AttemptKey,
+  attemptName,
+  type Logger,
+  totalOf,
+  tryOrWarn,
+} from '../util/index.ts';
 import { SERVER_MARKERS, VIEW_VARIABLE } from '../commands/rules/environment/server-tools.ts';
 import { pause } from '../platform/pause.ts';
 import { DEFAULT_TIMEOUTS } from '../protocol/timings.ts';
@@ -245,5 +252,5 @@ export async function killTrees(
       return count;
     }),
   );
-  return survivors.reduce((sum, count) => sum + count, 0);
+  return totalOf(survivors);
 }

@@ -5,7 +5,7 @@ import { nullIfRefused } from '../client/run-reports.ts';
 import type { ApiResults, ExplainReport, Home, JobSpec, SplitOffer } from '../client/types.ts';
 import { type Facts, sharePlatform } from '../protocol/mesh/facts.ts';
 import { LONG_SUITE_MS } from '../protocol/timings.ts';
-import { cliCommand } from '../util/index.ts';
+import { cliCommand, sumOf } from '../util/index.ts';
 import { commandHistory, type CommandHistory } from './history.ts';
 import { type SplitSettings, splitSettingsAt } from './project-split.ts';
 import { lineOf, shellWords, typedWordsOf } from './shell-lines.ts';
@@ -80,7 +80,7 @@ async function offerAfterRun(
 
 /** How long the command takes on one node, as its split runs have shown; 0 if it has had none. */
 const aloneMsIn = (history: CommandHistory): number =>
-  history.alone_ms ?? history.costs_ms.reduce((sum, [, ms]) => sum + ms, 0);
+  history.alone_ms ?? sumOf(history.costs_ms, ([, ms]) => ms);
 
 /** Invalid settings are ignored here, because the job itself reports them. */
 async function validSettingsOf(spec: JobSpec): Promise<SplitSettings | null> {

@@ -14,6 +14,7 @@ export * from './head-and-tail.ts';
 export * from './ids.ts';
 export * from './json.ts';
 export * from './keyed-queue.ts';
+export * from './lists.ts';
 export * from './log.ts';
 export * from './managed-tools.ts';
 export * from './median.ts';

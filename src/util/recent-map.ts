@@ -34,9 +34,13 @@ export function append<K, V>(lists: Map<K, V[]>, key: K, value: V): void {
   else list.push(value);
 }
 
+export function addCount<K>(counts: Map<K, number>, key: K, count = 1): void {
+  counts.set(key, (counts.get(key) ?? 0) + count);
+}
+
 /** Adds up the counts of equal names. */
 export function summedCounts(counts: Iterable<readonly [string, number]>): Record<string, number> {
   const sums = new Map<string, number>();
-  for (const [name, count] of counts) sums.set(name, (sums.get(name) ?? 0) + count);
+  for (const [name, count] of counts) addCount(sums, name, count);
   return Object.fromEntries(sums);
 }

@@ -1,4 +1,5 @@
 // Lays out tables and wrapped text for a terminal, by the display width of their characters.
+import { firstThatFit } from '../../util/index.ts';
 import { eastAsianWidth } from 'get-east-asian-width';
 
 /** The numbers of the terminal's SGR sequence. */
@@ -141,17 +142,8 @@ export function displayWidth(text: string): number {
  */
 export function cutToWidth(text: string, cells: number, kept: 'start' | 'end'): string {
   const characters = charactersOf(text);
-  if (kept === 'start') return firstThatFit(characters, cells).join('');
-  return firstThatFit(characters.toReversed(), cells).toReversed().join('');
-}
-
-function firstThatFit(characters: readonly string[], cells: number): readonly string[] {
-  let cellsLeft = cells;
-  for (const [at, character] of characters.entries()) {
-    cellsLeft -= cellsOf(character);
-    if (cellsLeft < 0) return characters.slice(0, at);
-  }
-  return characters;
+  if (kept === 'start') return firstThatFit(characters, cells, cellsOf).join('');
+  return firstThatFit(characters.toReversed(), cells, cellsOf).toReversed().join('');
 }
 
 /** Splits a text into characters as people see them, such as a letter with its accents. */

@@ -1,6 +1,6 @@
 // `meshwork diff --stat`: sums up a job's patches with a line for each file, as `git diff --stat`
 // does.
-import { countOf, escapeControls } from '../../util/index.ts';
+import { countOf, escapeControls, largestOf, sumOf } from '../../util/index.ts';
 import type { DiffFile } from '../../client/types.ts';
 import { cutCell, displayWidth, type Paint } from '../output/text-table.ts';
 
@@ -40,13 +40,11 @@ export function statOf({ path, state, patch }: DiffFile): FileStat {
 
 const changedLines = ({ insertions, deletions }: FileStat): number => insertions + deletions;
 const countText = (stat: FileStat): string => (stat.binary ? BINARY : String(changedLines(stat)));
-const largest = (numbers: readonly number[]): number =>
-  numbers.reduce((most, one) => Math.max(most, one), 0);
 
 /** @param columns the terminal's width. Without a terminal it is null, and no name is cut */
 export function statView(stats: readonly FileStat[], columns: number | null, paint: Paint): string {
-  const countCells = largest(stats.map((stat) => countText(stat).length));
-  const remarkCells = largest(stats.map(({ state }) => REMARKS[state].length));
+  const countCells = largestOf(stats.map((stat) => countText(stat).length));
+  const remarkCells = largestOf(stats.map(({ state }) => REMARKS[state].length));
   const fixedCells = ' '.length + ' | '.length + countCells + ' '.length + remarkCells;
   const freeCells = (columns ?? USUAL_COLUMNS) - fixedCells;
 
@@ -56,9 +54,9 @@ export function statView(stats: readonly FileStat[], columns: number | null, pai
   const names = stats.map(
     ({ path }) => cutCell({ text: escapeControls(path) }, nameCellsMax, 'end').text,
   );
-  const nameCells = largest(names.map((name) => displayWidth(name)));
+  const nameCells = largestOf(names.map((name) => displayWidth(name)));
   const barCells = Math.max(BAR_CELLS_MIN, freeCells - nameCells);
-  const cellsPerLine = Math.min(1, barCells / largest(stats.map(changedLines)));
+  const cellsPerLine = Math.min(1, barCells / largestOf(stats.map(changedLines)));
 
   const rows = stats.map((stat, at) => {
     const name = names[at] ?? '';
@@ -78,8 +76,8 @@ function barOf(stat: FileStat, cellsPerLine: number, paint: Paint): string {
 }
 
 function totalsLine(stats: readonly FileStat[]): string {
-  const insertions = stats.reduce((sum, stat) => sum + stat.insertions, 0);
-  const deletions = stats.reduce((sum, stat) => sum + stat.deletions, 0);
+  const insertions = sumOf(stats, (stat) => stat.insertions);
+  const deletions = sumOf(stats, (stat) => stat.deletions);
 
   const totals = [` ${countOf(stats.length, 'file')} changed`];
   if (insertions > 0 || deletions === 0) totals.push(`${countOf(insertions, 'insertion')}(+)`);

@@ -5,6 +5,7 @@ import {
   formatSize,
   cliCommand,
   groupedCountOf,
+  sumOf,
 } from '../../util/index.ts';
 import { changeCounts, nullIfRefused } from '../../client/run-reports.ts';
 import type { ApiClient, JobTrace, RunObject } from '../../client/types.ts';
@@ -39,7 +40,7 @@ export async function traceOf(
 export function traceView(trace: JobTrace, result: RunObject, wholeMs: number): string {
   // The daemon's steps cover the time from when it receives the job until it has recorded the end.
   const inDaemon = stepsInDaemon(trace, result);
-  const inDaemonMs = inDaemon.reduce((sum, { ms = 0 }) => sum + ms, 0);
+  const inDaemonMs = sumOf(inDaemon, ({ ms = 0 }) => ms);
   const steps: readonly Step[] = [
     { what: 'starting meshwork and asking its daemon', ms: Math.max(0, wholeMs - inDaemonMs) },
     ...inDaemon,

@@ -1,5 +1,5 @@
 // Formats the table of nodes that `meshwork status` prints.
-import { escapeControls, cliCommand, ID_CHARS_SHOWN } from '../../util/index.ts';
+import { escapeControls, cliCommand, ID_CHARS_SHOWN, sumOf } from '../../util/index.ts';
 import type { JobRecord, NodeReport, StatusReport } from '../../client/types.ts';
 import { listedCommand } from '../../jobs/rules/part-title.ts';
 import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../../protocol/mesh/load-fields.ts';
@@ -260,13 +260,10 @@ function shortStatusOfNode(node: NodeReport): string {
 }
 
 function usedSlotsText(nodes: readonly NodeReport[]): string {
-  return `${sumOf(nodes.map(slotsInUse))}/${sumOf(nodes.map(({ slots }) => slots))}`;
+  return `${sumOf(nodes, slotsInUse)}/${sumOf(nodes, ({ slots }) => slots ?? 0)}`;
 }
 
 function waitingText(nodes: readonly NodeReport[]): string {
-  const waiting = sumOf(nodes.map((node) => node.jobs_queued));
+  const waiting = sumOf(nodes, (node) => node.jobs_queued ?? 0);
   return waiting > 0 ? `, ${waiting} wait` : '';
 }
-
-const sumOf = (counts: readonly (number | null)[]): number =>
-  counts.reduce<number>((sum, count) => sum + (count ?? 0), 0);

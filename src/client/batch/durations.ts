@@ -1,3 +1,5 @@
+import { sumOf, totalOf } from '../../util/index.ts';
+
 /**
  * A job that has run longer than expected is assumed to need this fraction of its run time so far
  * to finish.
@@ -67,9 +69,9 @@ export class Durations {
       return Math.max(expectedMs - ranMs, OVERDUE_SHARE * ranMs);
     });
     const aheadMs = aheadKnownMs * this.#calibration + aheadUnknown * averageMs;
-    const workLeftMs = aheadMs + sumOf(runningLeftMs);
+    const workLeftMs = aheadMs + totalOf(runningLeftMs);
 
-    const workDoneMs = this.#sumMs + sumOf(running.map(({ ranMs }) => ranMs));
+    const workDoneMs = this.#sumMs + sumOf(running, ({ ranMs }) => ranMs);
     const concurrency = Math.max(1, workDoneMs / Math.max(1, elapsedMs));
     return Math.max(workLeftMs / concurrency, ...runningLeftMs);
   }
@@ -87,5 +89,3 @@ export class Durations {
     return Math.max(TAIL_AGE_MS_MIN, TAIL_FACTOR * usualMs);
   }
 }
-
-const sumOf = (values: readonly number[]): number => values.reduce((sum, each) => sum + each, 0);

@@ -1,4 +1,4 @@
-import { median } from '../../util/index.ts';
+import { median, sumOf } from '../../util/index.ts';
 import { GROUP_ITEMS_MAX, ITEM_MS_MAX } from '../../protocol/jobs/groups.ts';
 
 /**
@@ -66,7 +66,7 @@ export class GroupSizes {
   }
 
   get meanMs(): number {
-    const sumMs = this.#samples.reduce((sum, { itemMs }) => sum + itemMs, 0);
+    const sumMs = sumOf(this.#samples, ({ itemMs }) => itemMs);
     return Math.max(1, sumMs / this.#samples.length);
   }
 

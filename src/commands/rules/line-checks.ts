@@ -2,7 +2,7 @@
 // command. This finds the checks and builds of a line, and has them write their own codes to a file.
 import { type Command as SimpleCommand, forEachChild, type SyntaxNode } from 'unbash';
 import type { Command } from '../../protocol/jobs/job-spec.ts';
-import { durationMs, quoted } from '../../util/index.ts';
+import { durationMs, quoted, sumOf } from '../../util/index.ts';
 import { defaultClassLists } from './classes/class-lists.ts';
 import { workingCommandsOf } from './classes/invocation-class.ts';
 import { type Invocation, type Walk, walkCommand } from './shell/command-walk.ts';
@@ -48,7 +48,7 @@ const AT_TOP: Surroundings = { isHidden: false, mustStayBare: false, isInLoop: f
 export function lineChecksOf(command: Command): LineChecks {
   const checks = checksIn(lineOf(command));
   const count = checks.length;
-  const limitMs = count === 0 ? Infinity : checks.reduce((sum, one) => sum + limitMsOf(one), 0);
+  const limitMs = count === 0 ? Infinity : sumOf(checks, limitMsOf);
   const whole = { command, count, limitMs };
 
   if (checks.some(hidesCodeWithin)) return { ...whole, codes: 'lost' };

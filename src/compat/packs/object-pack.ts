@@ -1,5 +1,5 @@
 import { brotliDecompressSync } from 'node:zlib';
-import { messageOf, type Result } from '../../util/index.ts';
+import { messageOf, type Result, sumOf } from '../../util/index.ts';
 import { WHOLE_FILE_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { PACK_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
 import { hashOf } from '../../sync/files/file-content.ts';
@@ -77,7 +77,7 @@ function readBlock(reader: ByteReader, bytesMax: number): PackedObject[] {
     hash: reader.hash(),
     size: reader.raw(4).readUInt32LE(),
   }));
-  const bytesInAll = heads.reduce((sum, { size }) => sum + size, 0);
+  const bytesInAll = sumOf(heads, ({ size }) => size);
   if (bytesInAll > bytesMax || heads.some(({ size }) => size > WHOLE_FILE_BYTES_MAX))
     throw new Malformed('its objects are too large');
 

@@ -7,7 +7,7 @@ import { captureLoginEnvironment } from '../../platform/machine/login-environmen
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { cgroupsProblem } from '../../processes/control-groups.ts';
 import { PathViews } from '../../processes/views/path-views.ts';
-import { cliCommand, silentLogger } from '../../util/index.ts';
+import { cliCommand, silentLogger, sumOf } from '../../util/index.ts';
 import { NO_ACCESS, textIn } from '../../platform/files/if-there.ts';
 import { outputOf } from '../../platform/run-program.ts';
 import { system } from '../../platform/system/this-system.ts';
@@ -189,7 +189,7 @@ export async function slurmFinding(slurm: SlurmClient, home: string): Promise<Fi
   if (!survey.ok) return fault(CLUSTER, `a tiny job did not run: ${survey.error}`);
   if (!survey.value.seesFolder)
     return fault(CLUSTER, notSharedText(home), commandIn(notSharedText(home)));
-  const cpus = machines.value.reduce((sum, machine) => sum + machine.cpus, 0);
+  const cpus = sumOf(machines.value, (machine) => machine.cpus);
   const { whyNoViews } = survey.value;
   const paths =
     whyNoViews === null ? 'projects at their own paths' : `projects at other paths (${whyNoViews})`;

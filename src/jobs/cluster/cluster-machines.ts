@@ -2,16 +2,11 @@
 import type { DetectedFacts } from '../../platform/machine/machine-interface.ts';
 import { CORES_MAX, GPUS_MAX, LABEL_KEY, LABELS_MAX } from '../../protocol/mesh/facts.ts';
 import type { Requirements } from '../../protocol/jobs/job-spec.ts';
-import { formatSize } from '../../util/index.ts';
+import { formatSize, sumOf } from '../../util/index.ts';
 import type { Machine } from './slurm-answers.ts';
 import type { JobNeeds } from './srun-words.ts';
 
 const GPU_NAME_CHARS_MAX = 128;
-
-export const totalOf = (
-  machines: readonly Machine[],
-  field: 'cpus' | 'taken' | 'idle' | 'memoryBytes',
-): number => machines.reduce((sum, machine) => sum + machine[field], 0);
 
 /** The most CPUs that every machine has, and that one of them has idle; at least 1. */
 export function jobCpusOf(machines: readonly Machine[]): number {
@@ -33,11 +28,12 @@ export function clusterFacts(own: DetectedFacts, machines: readonly Machine[]): 
   const ofFeatures = featuresOf(machines).map((name) => [name, 'yes'] as const);
   const labels = [...Object.entries(own.labels), ...ofFeatures].slice(0, LABELS_MAX);
   const gpus = [...new Set(machines.flatMap((machine) => machine.gpus))].slice(0, GPUS_MAX);
+  const cpus = sumOf(machines, (one) => one.cpus);
 
   return {
     ...own,
-    cores: Math.max(1, Math.min(CORES_MAX, totalOf(machines, 'cpus'))),
-    memory_bytes: totalOf(machines, 'memoryBytes'),
+    cores: Math.max(1, Math.min(CORES_MAX, cpus)),
+    memory_bytes: sumOf(machines, (one) => one.memoryBytes),
     gpus: gpus.map((name) => name.slice(0, GPU_NAME_CHARS_MAX)),
     labels: { ...Object.fromEntries(labels), ...own.labels },
   };

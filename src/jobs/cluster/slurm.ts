@@ -15,15 +15,9 @@ import {
   attemptName,
   type Logger,
   RecentMap,
+  sumOf,
 } from '../../util/index.ts';
-import {
-  clusterFacts,
-  jobCpusOf,
-  meetsNeeds,
-  needsOf,
-  needsText,
-  totalOf,
-} from './cluster-machines.ts';
+import { clusterFacts, jobCpusOf, meetsNeeds, needsOf, needsText } from './cluster-machines.ts';
 import { withoutOwnLoad } from './idle-probe.ts';
 import { folderOf, genericLauncher, launchRequest } from './launcher.ts';
 import { SlurmClient } from './slurm-client.ts';
@@ -89,8 +83,8 @@ export class Slurm implements Launcher {
 
   load(own: Load): Load {
     const { machines, problem } = this.#watch;
-    const taken = totalOf(machines, 'taken');
-    const idle = totalOf(machines, 'idle');
+    const taken = sumOf(machines, (one) => one.taken);
+    const idle = sumOf(machines, (one) => one.idle);
     const note = problem ?? waitingText(this.#watch.waits, idle);
 
     return {
@@ -98,7 +92,7 @@ export class Slurm implements Launcher {
       cpu_percent: taken + idle === 0 ? 100 : (100 * taken) / (taken + idle),
       load_1m: Math.min(CORES_MAX, taken),
       // Slurm lets a command wait for memory, so none is refused for that.
-      memory_available_bytes: totalOf(machines, 'memoryBytes'),
+      memory_available_bytes: sumOf(machines, (one) => one.memoryBytes),
       overloaded: own.overloaded || problem !== null || idle === 0,
       cluster_job_cpus: jobCpusOf(machines),
       ...(note !== null && { cluster: note.slice(0, LOAD_TEXT_CHARS_MAX) }),

@@ -5,7 +5,7 @@ import { groupIdOf, itemIdOf, itemIndexOf } from '../../protocol/jobs/groups.ts'
 import type { LogStream } from '../../protocol/jobs/job-query.ts';
 import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { emptyResult, type ItemEnd, type RunResult } from '../../protocol/jobs/jobs.ts';
-import { type AttemptKey, attemptName, isJobId, type JobId } from '../../util/index.ts';
+import { type AttemptKey, attemptName, isJobId, type JobId, sumOf } from '../../util/index.ts';
 import type { AttemptFacts, AttemptRecords } from '../rules/executor/attempt-records.ts';
 import { type AuditedAttempt, auditedText, endEntry } from './audit-entries.ts';
 
@@ -95,7 +95,7 @@ export class GroupItems {
     if (item === null) return null;
 
     const { group, earlier, end, isLast } = item;
-    const from = earlier.reduce((sum, other) => sum + bytesIn(stream, other), 0);
+    const from = sumOf(earlier, (other) => bytesIn(stream, other));
     if (isLast || end === undefined) return { job: group.job, from };
     return { job: group.job, from, until: from + bytesIn(stream, end) };
   }

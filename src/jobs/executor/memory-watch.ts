@@ -7,6 +7,7 @@ import {
   type Logger,
   messageOf,
   RecentMap,
+  sumOf,
 } from '../../util/index.ts';
 import { environmentOf } from '../../platform/system/linux.ts';
 import type { ProcessTable } from '../../platform/system/system-interface.ts';
@@ -135,7 +136,7 @@ function measure(watched: Watched, table: ProcessTable): void {
   const noneKnownFromEarlier = new Map<number, string>();
   const recogniseNone = (): boolean => false;
   const members = membersOf(table.rows, watched.leaderPid, noneKnownFromEarlier, recogniseNone);
-  watched.currentBytes = members.reduce((sum, { pid }) => sum + table.bytesOf(pid), 0);
+  watched.currentBytes = sumOf(members, ({ pid }) => table.bytesOf(pid));
   watched.scans += 1;
   if (members.some(({ pid }) => table.isBusy(pid))) watched.busyScans += 1;
   if (watched.isWatchedFromStart)

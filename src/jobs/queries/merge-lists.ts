@@ -6,7 +6,7 @@ import {
   type WatchQuestion,
 } from '../../protocol/jobs/job-query.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
-import { append, compareTexts, type JobId, type NodeId } from '../../util/index.ts';
+import { append, compareTexts, firstThatFit, type JobId, type NodeId } from '../../util/index.ts';
 
 /**
  * Size of a list of records as JSON. It leaves room for the rest of the message in a frame of 1
@@ -120,13 +120,8 @@ export function withinBytes(
   records: readonly JobRecord[],
   bytesMax = RECORDS_BYTES_MAX,
 ): RecordList {
-  let bytes = 0;
-  const fitting: JobRecord[] = [];
-  for (const record of records) {
-    bytes += Buffer.byteLength(JSON.stringify(record)) + 1;
-    if (bytes > bytesMax) break;
-    fitting.push(record);
-  }
+  const bytesOf = (record: JobRecord): number => Buffer.byteLength(JSON.stringify(record)) + 1;
+  const fitting = firstThatFit(records, bytesMax, bytesOf);
   return { records: fitting, more: records.length - fitting.length };
 }
 

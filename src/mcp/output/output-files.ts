@@ -1,7 +1,7 @@
 // The files on this machine that hold all results of a batch, if a tool's result shows only some.
 import { mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { MIB } from '../../util/index.ts';
+import { MIB, sumOf } from '../../util/index.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 
 /** Size limit of one file. Further lines are left out. */
@@ -51,7 +51,7 @@ export class OutputFiles {
 
   #deleteOldestForSpace(): void {
     const files = this.#filesOldestFirst();
-    let bytes = files.reduce((sum, file) => sum + file.bytes, 0);
+    let bytes = sumOf(files, (file) => file.bytes);
     let count = files.length;
 
     for (const file of files) {

@@ -1,5 +1,5 @@
 // Builds the MCP result of a batch (`parallel_execute`) within the size that clients accept.
-import { messageOf } from '../../util/index.ts';
+import { addCount, messageOf, sumOf, totalOf } from '../../util/index.ts';
 import { shownRun } from '../../jobs/rules/run-object.ts';
 import { type BatchEntry, boundedRun, askingForEnd, type ResultTerms } from './run-report.ts';
 import { brief, briefChanges, briefError } from './brief-fields.ts';
@@ -92,8 +92,7 @@ function countsByNode(entries: readonly BatchEntry[]): Record<string, number> {
   for (const { outcome } of entries) {
     if (outcome.run.executed_on === null) continue;
     const name = escaped(outcome.run.executed_on);
-    if (counts.has(name) || counts.size < NODES_COUNTED_MAX)
-      counts.set(name, (counts.get(name) ?? 0) + 1);
+    if (counts.has(name) || counts.size < NODES_COUNTED_MAX) addCount(counts, name);
   }
   return Object.fromEntries(counts);
 }
@@ -132,7 +131,7 @@ function resultsWithin(
       withoutOutput: shorten(bareEntry(entry, form)),
     }));
     const bareChars = charsOf(drafts);
-    const outputChars = sum(outputsOf(drafts).map(({ neededChars }) => neededChars));
+    const outputChars = sumOf(outputsOf(drafts), ({ neededChars }) => neededChars);
 
     const fitsWhole = bareChars + outputChars <= charsMax;
     const leavesSpace = bareChars <= charsMax * BARE_SHARE_MAX[form];
@@ -162,12 +161,9 @@ function draftsThatFit(entries: readonly BatchEntry[], charsMax: number): Draft[
   return chosen.sort((a, b) => a.entry.index - b.entry.index);
 }
 
-const sum = (numbers: readonly number[]): number =>
-  numbers.reduce((total, number) => total + number, 0);
-
 /** The length of these entries in a list of JSON, each with its comma. */
 const charsOf = (drafts: readonly Draft[]): number =>
-  sum(drafts.map(({ withoutOutput }) => jsonChars(withoutOutput) + 1));
+  sumOf(drafts, ({ withoutOutput }) => jsonChars(withoutOutput) + 1);
 
 interface Output {
   readonly capture: OutputCapture;
@@ -201,7 +197,7 @@ function withOutputs(drafts: readonly Draft[], charsLeft: number): FittedResults
 
   const chars = Math.max(0, charsLeft);
   const ofFailures = shareOut(outputsOf(failures), chars);
-  const ofOthers = shareOut(outputsOf(others), chars - sum([...ofFailures.values()]));
+  const ofOthers = shareOut(outputsOf(others), chars - totalOf([...ofFailures.values()]));
   const shares = new Map([...ofFailures, ...ofOthers]);
 
   const filled = drafts.map((draft) => filledEntry(draft, shares));

@@ -1,6 +1,6 @@
 // Makes output safe and short enough for a model: escapes control characters, and cuts text to a
 // size within JSON.
-import { escapeControls } from '../../util/index.ts';
+import { escapeControls, firstThatFit } from '../../util/index.ts';
 
 export type JsonDocument = Readonly<Record<string, unknown>>;
 
@@ -108,21 +108,13 @@ export const suffixWithin = (text: string, charsMax: number): string =>
   textCharsUpTo(text, charsMax) <= charsMax ? text : takeLast(text, charsMax);
 
 const takeFirst = (text: string, charsMax: number): string =>
-  takeFrom(Array.from(text), charsMax).join('');
+  firstThatFit(Array.from(text), charsMax, widthInJson).join('');
 
 const takeLast = (text: string, charsMax: number): string =>
-  takeFrom(Array.from(text).toReversed(), charsMax).toReversed().join('');
+  firstThatFit(Array.from(text).toReversed(), charsMax, widthInJson).toReversed().join('');
 
-function takeFrom(characters: readonly string[], charsMax: number): string[] {
-  let chars = 0;
-  let count = 0;
-  for (const character of characters) {
-    chars += PLAIN.test(character) ? 1 : textChars(character);
-    if (chars > charsMax) break;
-    count += 1;
-  }
-  return characters.slice(0, count);
-}
+const widthInJson = (character: string): number =>
+  PLAIN.test(character) ? 1 : textChars(character);
 
 /**
  * Matches characters that take one character in JSON: printable ASCII except quote and backslash.

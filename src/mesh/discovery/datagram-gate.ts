@@ -1,4 +1,4 @@
-import { RecentMap, TokenBucket } from '../../util/index.ts';
+import { RecentMap, sumOf, TokenBucket } from '../../util/index.ts';
 
 /**
  * Our announcements have about 400 bytes. One packet should fit into an Ethernet frame (RFC 6762
@@ -77,7 +77,7 @@ export class DatagramGate {
 }
 
 function isOversized(datagram: Buffer): boolean {
-  const records = COUNTS_AT.reduce((sum, offset) => sum + datagram.readUInt16BE(offset), 0);
+  const records = sumOf(COUNTS_AT, (offset) => datagram.readUInt16BE(offset));
   return datagram.byteLength > DATAGRAM_BYTES_MAX || records > RECORDS_MAX;
 }
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { MemoryReading } from '../system/system-interface.ts';
 import type { MeasuredLoad } from './machine-interface.ts';
 import { type CgroupLimits, findCgroupLimits, readText } from './cgroup.ts';
-import { KIB } from '../../util/index.ts';
+import { KIB, sumOf, totalOf } from '../../util/index.ts';
 
 export interface LoadSamplerOptions {
   readonly hasProc: boolean;
@@ -232,7 +232,7 @@ function procTimes(stat: string, allowed: ReadonlySet<number> | null): BusyTime 
 
     const ticks = fields.slice(0, FIELDS_BEFORE_GUESTS).map(Number);
     const [, , , idle = 0, waitingForDisk = 0] = ticks;
-    const sum = ticks.reduce((a, b) => a + b, 0);
+    const sum = totalOf(ticks);
     total += sum;
     busy += sum - idle - waitingForDisk;
   }
@@ -243,7 +243,7 @@ const countCores = (stat: string): number => stat.match(/^cpu\d+ /gm)?.length ??
 
 function timesOfAllCores(): BusyTime {
   const all = cpus().map(({ times }) => times);
-  const busy = all.reduce((sum, { user, nice, sys, irq }) => sum + user + nice + sys + irq, 0);
+  const busy = sumOf(all, ({ user, nice, sys, irq }) => user + nice + sys + irq);
   return { busy, total: all.reduce((sum, { idle }) => sum + idle, busy) };
 }
 

@@ -1,4 +1,4 @@
-import { DURATION_MS_MAX, type Logger, messageOf } from '../../util/index.ts';
+import { DURATION_MS_MAX, type Logger, messageOf, sumOf } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { LogStream } from '../../protocol/jobs/job-query.ts';
 import type { TerminalSize } from '../../protocol/jobs/job-spec.ts';
@@ -306,7 +306,7 @@ export class CommandRun {
     const untilMs = Math.min(timeLimitAtMs, performance.now() + waitMsMax);
     const mayWait = (): boolean => this.#cause === null && performance.now() < untilMs;
     const output = {
-      writtenBytes: () => this.#pumps.reduce((sum, pump) => sum + pump.bytes, 0),
+      writtenBytes: () => sumOf(this.#pumps, (pump) => pump.bytes),
       isHeldBack: () => this.#pumps.some((pump) => pump.isHeldBack),
     };
     const leftovers = await waitWhileLeftoversWork(processTree, found, output, mayWait);

@@ -1,4 +1,4 @@
-import { assert, type JobId } from '../../util/index.ts';
+import { assert, type JobId, sumOf } from '../../util/index.ts';
 import { groupLimits, itemIdOf } from '../../protocol/jobs/groups.ts';
 import type { Command, Group } from '../../protocol/jobs/job-spec.ts';
 import type { ItemEnd, RunResult } from '../../protocol/jobs/jobs.ts';
@@ -81,7 +81,7 @@ export class GroupRun {
   get result(): RunResult {
     assert(this.#lastResult !== null, 'the first item of a group begins in any case');
     const sum = (field: 'stdout_bytes' | 'stderr_bytes' | 'duration_ms'): number =>
-      this.#ended.reduce((total, item) => total + item[field], 0);
+      sumOf(this.#ended, (item) => item[field]);
     const sums = { stdout_bytes: sum('stdout_bytes'), stderr_bytes: sum('stderr_bytes') };
     return { ...this.#lastResult, ...sums, duration_ms: sum('duration_ms'), items: this.#ended };
   }

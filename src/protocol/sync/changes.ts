@@ -1,6 +1,6 @@
 // The schemas for what a job changed in its project, as results and messages report it.
 import { z } from 'zod';
-import { summedCounts } from '../../util/index.ts';
+import { firstThatFit, summedCounts } from '../../util/index.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../limits.ts';
 import { manifestHashSchema } from './manifest.ts';
 
@@ -148,10 +148,8 @@ export function cappedChanges(all: Changes): Changes {
     items: readonly T[],
     itemsMax: number,
   ): T[] => {
-    let charsSoFar = 0;
-    const shown = items
-      .slice(0, itemsMax)
-      .filter((item) => (charsSoFar += pathOf(item).length) <= CHANGES_SHOWN_CHARS_MAX);
+    const first = items.slice(0, itemsMax);
+    const shown = firstThatFit(first, CHANGES_SHOWN_CHARS_MAX, (item) => pathOf(item).length);
     more[list] += items.length - shown.length;
     return shown;
   };

@@ -1,10 +1,12 @@
 // Counts what becomes of a build's files, and sums that up for the run object and for people.
 import {
+  addCount,
   groupedCountOf,
   escapeControls,
   formatDuration,
   isNodeId,
   namesOf,
+  sumOf,
 } from '../../util/index.ts';
 import type { NodeReport } from '../../client/types.ts';
 import { listOfNames, type SplitFacts } from '../split-facts.ts';
@@ -26,7 +28,7 @@ export class BuildLog {
   }
 
   countCompiled(node: NodeReport): void {
-    this.#compiled.set(node, (this.#compiled.get(node) ?? 0) + 1);
+    addCount(this.#compiled, node);
   }
 
   /** Counts a file that has to compile here. */
@@ -41,7 +43,7 @@ export class BuildLog {
     if (this.#compiled.size === 0) return { notices };
     const shares = [...this.#compiled].toSorted(([a], [b]) => a.name.localeCompare(b.name));
     const nodes = shares.map(([node]) => node);
-    const total = shares.reduce((sum, [, files]) => sum + files, 0);
+    const total = sumOf(shares, ([, files]) => files);
     const [onlyNode] = nodes.length === 1 ? nodes : [];
     const took = formatDuration(tookMs);
     return {

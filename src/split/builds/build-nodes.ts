@@ -1,5 +1,5 @@
 // The nodes that may compile for a build, and their free slots.
-import { MS_PER_SECOND } from '../../util/index.ts';
+import { MS_PER_SECOND, sumOf } from '../../util/index.ts';
 import { reasonsText } from '../../protocol/jobs/refusal-reasons.ts';
 import { waitUntil } from '../../platform/pause.ts';
 import { requireNode } from '../../client/nodes.ts';
@@ -61,7 +61,7 @@ export class BuildNodes {
 
   /** How many jobs wait for a slot, in the whole mesh. */
   get queuedCount(): number {
-    return this.#latest.reduce((sum, node) => sum + (node.jobs_queued ?? 0), 0);
+    return sumOf(this.#latest, (node) => node.jobs_queued ?? 0);
   }
 
   /** Other work comes and goes during a long build. Without a daemon, the last load stays. */

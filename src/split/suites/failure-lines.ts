@@ -1,5 +1,5 @@
 // Describes the failed tests of a split run for people. Those with one message are told once.
-import { append, namesOf } from '../../util/index.ts';
+import { append, namesOf, sumOf } from '../../util/index.ts';
 import type { Failure, Tests } from '../split-facts.ts';
 
 const MESSAGES_SHOWN_MAX = 20;
@@ -14,7 +14,7 @@ export function failureLinesOf({ failed, failures }: Tests): string[] {
   const lines = shown.flatMap(([gist, [first, ...alike]]) =>
     first === undefined ? [] : describeFailure(first, gist, alike),
   );
-  const notShown = failed - shown.reduce((sum, [, group]) => sum + group.length, 0);
+  const notShown = failed - sumOf(shown, ([, group]) => group.length);
   return notShown > 0 ? [...lines, `${notShown} more failed`] : lines;
 }
 

@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { parseXml, XmlElement } from '@rgrove/parse-xml';
-import { append, MS_PER_SECOND } from '../../util/index.ts';
+import { append, MS_PER_SECOND, sumOf } from '../../util/index.ts';
 import type { JudgedCase } from './call-result.ts';
 import type { TestCase } from './test-runner.ts';
 import { countsOf } from './verdict.ts';
@@ -116,7 +116,7 @@ const escaped = (text: string): string =>
 
 function totalsOf(cases: readonly JudgedCase[]): string {
   const { failed, skipped } = countsOf(cases);
-  const seconds = cases.reduce((sum, { ms }) => sum + ms, 0) / MS_PER_SECOND;
+  const seconds = sumOf(cases, ({ ms }) => ms) / MS_PER_SECOND;
   return `tests="${cases.length}" failures="${failed}" errors="0" skipped="${skipped}" time="${seconds.toFixed(3)}"`;
 }
 

@@ -2,7 +2,7 @@
 import { join, relative } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import { joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
-import { formatDuration, groupedCountOf } from '../../util/index.ts';
+import { formatDuration, groupedCountOf, sumOf } from '../../util/index.ts';
 import type { NotedCall } from '../session.ts';
 import { listOfNames, type SplitFacts, type Tests } from '../split-facts.ts';
 import type { CallResult, Place, ReportedCase } from './call-result.ts';
@@ -50,7 +50,7 @@ export function summaryOf(calls: readonly NotedCall[], cwd: string, tookMs: numb
     ...(tests === undefined ? {} : { tests }),
     parts: results.flatMap(({ parts }) => parts),
   };
-  const aloneMs = results.reduce((sum, result) => sum + (result.aloneMs ?? 0), 0);
+  const aloneMs = sumOf(results, (result) => result.aloneMs ?? 0);
   return { facts, cases: [...cases, ...calls.flatMap(onlyInJunit)], aloneMs };
 }
 
@@ -177,7 +177,7 @@ function testCountsText(tests: Tests, results: readonly CallResult[]): string {
 function unitsText(results: readonly CallResult[]): string {
   const withCounts = results.filter(({ cases }) => cases !== null);
   const [noun = 'unit', otherNoun] = new Set(withCounts.map((result) => result.noun));
-  const count = withCounts.reduce((sum, { units }) => sum + units, 0);
+  const count = sumOf(withCounts, ({ units }) => units);
   return groupedCountOf(count, otherNoun === undefined ? noun : 'unit');
 }
 

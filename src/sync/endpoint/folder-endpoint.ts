@@ -13,7 +13,7 @@ import {
   statSync,
 } from 'node:fs';
 import { basename, join } from 'node:path';
-import { bytesOfText, HOUR_MS, MeshError } from '../../util/index.ts';
+import { bytesOfText, HOUR_MS, MeshError, sumOf } from '../../util/index.ts';
 import { ifThere, namesIn, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { type Entry, FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
@@ -267,7 +267,7 @@ export class FolderEndpoint implements Endpoint {
   }
 
   async read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]> {
-    const bytes = pieces.reduce((sum, { size }) => sum + size, 0);
+    const bytes = sumOf(pieces, ({ size }) => size);
     if (bytes > BODY_BYTES_MAX)
       throw new MeshError('limit', `${bytes} bytes were asked for at once`);
     return this.withFiles((open) => pieces.map((piece) => readPiece(open, piece)));

@@ -1,6 +1,6 @@
 // Tells the scheduler what a job's files mean for its placement: what keeps the job here, how many
 // bytes each node needs, and which nodes are better avoided.
-import { formatSize, namesOf, type NodeId, textOfBytes } from '../../util/index.ts';
+import { formatSize, namesOf, type NodeId, sumOf, textOfBytes } from '../../util/index.ts';
 import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
 import {
   NEUTRAL_TERMS,
@@ -117,7 +117,7 @@ function dependencyBytesTo({ scanned, receiverOf }: PlacementFacts, node: NodeId
   if (lacked.length === 0) return 0;
 
   const staying = new Set(dependenciesTo(receiverOf(node), scanned).staying);
-  return lacked.reduce((sum, [folder, bytes]) => sum + (staying.has(folder) ? 0 : bytes), 0);
+  return sumOf(lacked, ([folder, bytes]) => (staying.has(folder) ? 0 : bytes));
 }
 
 /** Refuses a node that can neither install the dependencies nor be sent them. */

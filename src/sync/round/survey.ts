@@ -22,6 +22,7 @@ import {
   ok,
   RecentMap,
   type Result,
+  sumOf,
   textOfBytes,
 } from '../../util/index.ts';
 import { gitDirsOf } from '../git/git-folders.ts';
@@ -204,7 +205,7 @@ interface Missing {
 type MissingApart = Missing & Pick<SendCosts, 'installedBytes'>;
 
 const bytesAt = (entries: Entries, paths: readonly string[]): number =>
-  paths.reduce((sum, path) => sum + sizeOf(entries.get(path)), 0);
+  sumOf(paths, (path) => sizeOf(entries.get(path)));
 
 /** Makes the search for what a list costs in a project with these folders of dependencies. */
 function costSearch(folders: readonly string[]): (missing: Entries) => MissingApart {
@@ -272,7 +273,7 @@ function costOfPaths(
   );
   const overBudget = setsOverBudget(fileSets, budget);
 
-  const unsentBytes = overBudget.reduce((sum, fileSet) => sum + fileSet.bytes, 0);
+  const unsentBytes = sumOf(overBudget, (fileSet) => fileSet.bytes);
   const bytes = Math.max(0, sourceBytes + bytesAt(entries, products) - unsentBytes);
   if (budget === null) return { bytes, missed: [] };
 

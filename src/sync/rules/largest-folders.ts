@@ -1,6 +1,6 @@
 // Words the refusal of a project that is too large, with the folders that make it so.
 import { folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
-import { formatSize, MIB, formatCount } from '../../util/index.ts';
+import { addCount, formatSize, MIB, formatCount, sumOf } from '../../util/index.ts';
 
 const SHOWN_MAX = 10;
 /** Deeper folders count towards the one above them at this depth. */
@@ -18,7 +18,7 @@ export function largestFolders(files: Iterable<Weighed>): Weighed[] {
   const weights = new Map<string, number>();
   for (const { path, weight } of files) {
     const folder = folderOf(path).split('/', DEPTH_MAX).join('/');
-    weights.set(folder, (weights.get(folder) ?? 0) + weight);
+    addCount(weights, folder, weight);
   }
   const folders = [...weights].map(([path, weight]) => ({ path, weight }));
   return folders.toSorted(heaviestFirst).slice(0, SHOWN_MAX);
@@ -49,7 +49,7 @@ export function whyTooLarge(
   max: number,
 ): string {
   const { ofAll, ofMax, ofFolder } = LIMITS[limit];
-  const all = ofAll(files.reduce((sum, { weight }) => sum + weight, 0));
+  const all = ofAll(sumOf(files, ({ weight }) => weight));
   const shown = ({ path, weight }: Weighed): string =>
     `${shownPath(path) || 'the root itself'} (${ofFolder(weight)})`;
   const largest = largestFolders(files).map(shown);

@@ -1,6 +1,6 @@
 // Derives from a finished walk what others need: the refusal of a project that is too large, facts
 // and notices for the user, and the rules by which an executor scans its tree.
-import { escapeControls, textOfBytes } from '../../util/index.ts';
+import { escapeControls, firstThatFit, textOfBytes } from '../../util/index.ts';
 import { isDependencyFile } from '../rules/dependency-recipes.ts';
 import { whyTooLarge } from '../rules/largest-folders.ts';
 import { needsOwnPath, isBuildTreeFile } from '../rules/own-path.ts';
@@ -148,17 +148,6 @@ function recurringNotices(
   return [...new Set(recurring)].slice(0, NOTICES_MAX);
 }
 
-function firstThatFit<T>(items: readonly T[], charsMax: number, textOf: (item: T) => string): T[] {
-  const fitting: T[] = [];
-  let chars = 0;
-  for (const item of items) {
-    chars += charsOf([textOf(item)]);
-    if (chars > charsMax) break;
-    fitting.push(item);
-  }
-  return fitting;
-}
-
 interface Summary {
   readonly facts: Omit<ProjectFacts, keyof EntryFacts>;
   readonly treeRules: TreeRules;
@@ -209,11 +198,11 @@ function treeRulesWithinLimits(
 ): TreeRules {
   return {
     ...classifier.rules,
-    repositories: firstThatFit(repositories, RULES_CHARS_MAX, ({ excludes }) => excludes)
+    repositories: firstThatFit(repositories, RULES_CHARS_MAX, ({ excludes }) => charsOf([excludes]))
       .slice(0, RULE_REPOSITORIES_MAX)
       .map(({ folder, excludes, foldsCase }) => ({ folder, excludes, foldsCase })),
-    tracked: firstThatFit(tracked, RULE_PATHS_CHARS_MAX, (path) => path),
-    sent: firstThatFit(sent, RULE_PATHS_CHARS_MAX, (path) => path),
+    tracked: firstThatFit(tracked, RULE_PATHS_CHARS_MAX, (path) => charsOf([path])),
+    sent: firstThatFit(sent, RULE_PATHS_CHARS_MAX, (path) => charsOf([path])),
   };
 }
 

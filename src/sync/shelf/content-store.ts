@@ -9,7 +9,7 @@ import {
   writevSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { MIB } from '../../util/index.ts';
+import { addCount, MIB, sumOf, totalOf } from '../../util/index.ts';
 import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
@@ -73,7 +73,7 @@ export class ContentStore {
   /** The room that all contents take on the disk. */
   get bytes(): number {
     const sizes = [...this.#packBytes.values(), ...this.#largeBytes.values()];
-    return sizes.reduce((sum, bytes) => sum + bytes, 0);
+    return totalOf(sizes);
   }
 
   bytesOf(hash: string): number {
@@ -266,7 +266,7 @@ export class ContentStore {
   ): void {
     const neededBytes = new Map<number, number>();
     for (const [hash, [pack, , size]] of this.#index.all) {
-      if (isNeeded(hash)) neededBytes.set(pack, (neededBytes.get(pack) ?? 0) + size);
+      if (isNeeded(hash)) addCount(neededBytes, pack, size);
       else this.#index.delete(hash);
     }
 
@@ -301,7 +301,7 @@ export class ContentStore {
 }
 
 function writeAll(fd: number, contents: readonly Uint8Array[], offset: number): void {
-  const bytes = contents.reduce((sum, { length }) => sum + length, 0);
+  const bytes = sumOf(contents, ({ length }) => length);
   const written = writevSync(fd, contents, offset);
   // A second write throws the error that cut the first one short.
   if (written < bytes) writeWhole(fd, Buffer.concat(contents).subarray(written), offset + written);

@@ -9,6 +9,7 @@ import {
   messageOf,
   ok,
   sharedRuns,
+  sumOf,
 } from '../../util/index.ts';
 import type {
   CopiesBeside,
@@ -322,7 +323,7 @@ export class ExecutorOperations {
     for (const { origin, name, root, trees } of this.#projects()) {
       let bytes = 0;
       for (const tree of trees) bytes += await this.room.bytesOf(tree);
-      const inUse = trees.reduce((sum, { leases }) => sum + leases.size, 0);
+      const inUse = sumOf(trees, ({ leases }) => leases.size);
       const usedMs = Math.max(...trees.map(({ record }) => record.usedMs));
       const onlyCopies = trees.flatMap((tree) => onlyCopiesNotedIn(tree, name, root));
       workspaces.push({

@@ -5,12 +5,11 @@ import { posix } from 'node:path';
 import { closing } from '../../platform/files/descriptors.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { folderOf, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';
-import { MIB } from '../../util/index.ts';
+import { largestOf, MIB } from '../../util/index.ts';
 import type { FoundPath } from '../check/fresh-walk.ts';
 import { readRegular } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import { RECIPES } from '../rules/dependency-recipes.ts';
-import { largestOf } from '../rules/round/path-states.ts';
 import { PNPM_STATE } from '../rules/sent-dependencies.ts';
 
 const RECORD_BYTES_MAX = 16 * MIB;

@@ -23,6 +23,7 @@ import {
   KIB,
   ok,
   type Result,
+  sumOf,
   unreachable,
 } from '../../util/index.ts';
 import { readDiskStates } from '../check/disk-states.ts';
@@ -514,22 +515,20 @@ function rulesOf({ rules, outputs, prepared, installed }: TreeScanRequest): Rule
 function bytesWrittenBy(call: TreeCall, body: Uint8Array): number {
   switch (call.op) {
     case 'stage':
-      return sumOf(call.parts.map((piece) => (typeof piece === 'number' ? piece : piece.size)));
+      return sumOf(call.parts, (piece) => (typeof piece === 'number' ? piece : piece.size));
     case 'rename':
       return call.renames.length * ENTRY_BYTES;
     case 'uv':
-      return sumOf(call.records.map(({ text }) => text.length));
+      return sumOf(call.records, ({ text }) => text.length);
     case 'place': {
       const added = call.placings.filter(({ seen }) => seen === undefined);
-      const copiedFromSiblings = sumOf(added.map((placing) => sizeOf(offeredFileOf(placing))));
+      const copiedFromSiblings = sumOf(added, (placing) => sizeOf(offeredFileOf(placing)));
       return body.length + added.length * ENTRY_BYTES + copiedFromSiblings;
     }
     default:
       return body.length;
   }
 }
-
-const sumOf = (sizes: readonly number[]): number => sizes.reduce((sum, size) => sum + size, 0);
 
 function changedAfter(settledMs: number, root: string, entries: Entries): string[] {
   return pathsWhere(entries, (entry, path) => {

@@ -1,6 +1,6 @@
 // The facts of one job in its dialog: who asked for it, its figures, and where its time went.
 import type { JSX } from 'preact';
-import { formatDuration, formatSize } from '../../util/index.ts';
+import { formatDuration, formatSize, sumOf } from '../../util/index.ts';
 import type { JobPort, JobRecord } from '../../protocol/jobs/job-record.ts';
 import { mapFields, RESULT_FIELDS, type ResultType } from '../../protocol/jobs/result-fields.ts';
 import { clockText, Message } from './elements.tsx';
@@ -70,7 +70,7 @@ function factsOf(record: JobRecord): Fact[] {
 
 export function Facts({ record }: { readonly record: JobRecord }): JSX.Element {
   const steps = stepsOf(record);
-  const wholeMs = steps.reduce((sum, { ms }) => sum + ms, 0);
+  const wholeMs = sumOf(steps, ({ ms }) => ms);
 
   return (
     <>

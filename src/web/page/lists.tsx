@@ -1,7 +1,7 @@
 // The sections of the page that are short lists: the queue, the work done elsewhere, and health.
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { formatDuration, groupedCountOf } from '../../util/index.ts';
+import { formatDuration, groupedCountOf, sumOf } from '../../util/index.ts';
 import type { Row } from '../api-types.ts';
 import { blockersOf, type Mesh, offloadedTimesOf } from './mesh.ts';
 import {
@@ -78,7 +78,7 @@ const WaitingJob = ({ row, blockers, nowMs }: WaitingJobProps): JSX.Element => (
 export function OffloadedTimes({ rows }: { readonly rows: readonly Row[] }): JSX.Element {
   const times = useMemo(() => offloadedTimesOf(rows), [rows]);
   const longestMs = Math.max(1, ...times.map(({ ms }) => ms));
-  const totalMs = times.reduce((sum, { ms }) => sum + ms, 0);
+  const totalMs = sumOf(times, ({ ms }) => ms);
 
   return (
     <Section id="gains" title="What it brings">

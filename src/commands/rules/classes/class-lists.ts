@@ -9,7 +9,7 @@ import {
   parsePattern,
   patternMatches,
 } from '../../../settings/rules/command-pattern.ts';
-import { append, assert, err, ok, type Result } from '../../../util/index.ts';
+import { append, assert, err, ok, type Result, sumOf } from '../../../util/index.ts';
 import { goalsOf } from './build-goals.ts';
 import { defaultClassTexts } from './default-class-patterns.ts';
 
@@ -97,7 +97,7 @@ export const defaultClassLists: ClassLists = {
 };
 
 export function classListsWith(settings: Partial<ClassPatterns>): Result<ClassLists, string> {
-  const count = CLASS_ORDER.reduce((sum, name) => sum + (settings[name]?.length ?? 0), 0);
+  const count = sumOf(CLASS_ORDER, (name) => settings[name]?.length ?? 0);
   if (count > CLASS_PATTERNS_MAX) return err(`more than ${CLASS_PATTERNS_MAX} patterns`);
   const table = compilePatterns(settings);
   return table.ok ? ok({ settings: table.value, builtIn: defaultClassLists.builtIn }) : table;

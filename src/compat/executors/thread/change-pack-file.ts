@@ -6,7 +6,7 @@ import { shownPath } from '../../../protocol/sync/tree-path.ts';
 import { PACK_BYTES_MAX } from '../../../protocol/sync/tree-session.ts';
 import { hashSteps } from '../../../sync/files/file-content.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
-import { formatSize, MeshError, RecentMap, type Result } from '../../../util/index.ts';
+import { formatSize, MeshError, RecentMap, type Result, sumOf } from '../../../util/index.ts';
 import {
   CHANGE_HEAD_BYTES,
   type ChangeList,
@@ -54,7 +54,7 @@ export class ChangePackFile {
     const listBytes = valueOf(decodeChangeHead(readAt(fd, 0, CHANGE_HEAD_BYTES)));
     const list = valueOf(decodeChangeList(readAt(fd, CHANGE_HEAD_BYTES, listBytes)));
     const files = list.changed.filter((entry) => entry.kind === 'file');
-    const unpackedBytes = files.reduce((sum, { size }) => sum + size, 0);
+    const unpackedBytes = sumOf(files, ({ size }) => size);
     if (unpackedBytes > bytesMax)
       throw new MeshError(
         'io',

@@ -47,7 +47,7 @@ import { foldersAbove, isSame, seemsTheSame } from '../../../sync/rules/round/pa
 import { IGNORE_FILE } from '../../../sync/scan/folder-contents.ts';
 import type { Scan, ScanHere } from '../../../sync/scan/scan-types.ts';
 import type { RoundRequest } from '../../../sync/thread/origin-interface.ts';
-import { MeshError, normalisedText } from '../../../util/index.ts';
+import { firstThatFit, MeshError, normalisedText, sumOf } from '../../../util/index.ts';
 import { encodeManifest, type ManifestEntry, sortEntries } from '../../packs/manifest-codec.ts';
 import type { Offer } from '../../thread-interface.ts';
 import { GIT_FILE_MODE, isGitState, type Mirror, type SentStore } from './mirror.ts';
@@ -102,7 +102,7 @@ export async function offerOf(context: MirrorContext, protocol: number): Promise
     manifest: manifests.keep(encoded) as ManifestHash,
     encoded: brotliCompressSync(encoded, { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } }),
     files: entries.length,
-    bytes: entries.reduce((sum, entry) => sum + (entry.kind === 'file' ? entry.size : 0), 0),
+    bytes: sumOf(entries, (entry) => (entry.kind === 'file' ? entry.size : 0)),
     rules: ignoreRulesOf(rules, mirrorScan.value, mirror),
     apart: [...keptByExecutor].slice(0, IGNORED_APART_MAX),
   };
@@ -153,10 +153,8 @@ function ignoreRulesOf(rules: TreeRules, scan: Scan, mirror: Mirror): IgnoreRule
     source: 'exclude' as const,
   }));
 
-  let chars = 0;
-  return [...ofGit, ...ofProject.filter(({ text }) => text !== '')]
-    .slice(0, RULE_FILES_MAX)
-    .filter(({ text }) => (chars += text.length) <= RULES_CHARS_MAX);
+  const all = [...ofGit, ...ofProject.filter(({ text }) => text !== '')];
+  return firstThatFit(all.slice(0, RULE_FILES_MAX), RULES_CHARS_MAX, ({ text }) => text.length);
 }
 
 /** The rules that are not git's: the defaults without git, `.meshworkignore`, and the settings. */

@@ -1,6 +1,6 @@
 import type { Stats } from 'node:fs';
 import { foldersAboveAll } from '../../../sync/rules/round/path-states.ts';
-import { append, textOfBytes } from '../../../util/index.ts';
+import { append, sumOf, textOfBytes } from '../../../util/index.ts';
 import { isToolCache } from '../../../sync/rules/tool-caches.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
@@ -330,5 +330,5 @@ export class TreeChanges {
 
 function sizeOf(found: readonly Found[]): { readonly files: number; readonly bytes: number } {
   const files = found.filter(({ isEmptyFolder }) => !isEmptyFolder);
-  return { files: files.length, bytes: files.reduce((sum, { stat }) => sum + stat.size, 0) };
+  return { files: files.length, bytes: sumOf(files, ({ stat }) => stat.size) };
 }

@@ -1,6 +1,6 @@
 // Packs what a job has changed in a tree for an old origin, and notes it in the tree's ledger.
 import { readlinkSync, type Stats } from 'node:fs';
-import { bytesOfText, GIB, systemCodeOf, textOfBytes } from '../../../util/index.ts';
+import { bytesOfText, firstThatFit, GIB, systemCodeOf, textOfBytes } from '../../../util/index.ts';
 import { system } from '../../../platform/system/this-system.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import type { ChangeList } from '../../packs/change-pack.ts';
@@ -264,13 +264,17 @@ function summaryOf({ changed, deleted, earlier }: ChangeList, changes: TreeChang
   const own = changed.map(({ path }) => path).filter((path) => !changes.earlier.has(path));
   const named = [...own, ...deleted].slice(0, CHANGES_NAMED_MAX).map(textOfBytes);
   const left = changes.left.toSorted((one, other) => other.bytes - one.bytes);
-  const leftShown = fitting(left.slice(0, LEFT_THERE_MAX), ({ path }) => path);
+  const leftShown = firstThatFit(
+    left.slice(0, LEFT_THERE_MAX),
+    CHANGES_SHOWN_CHARS_MAX,
+    ({ path }) => path.length,
+  );
 
   return {
     ...NO_CHANGE_PACK,
     changed: changed.length - earlier.length,
     deleted: deleted.length,
-    named: fitting(named, (name) => name),
+    named: firstThatFit(named, CHANGES_SHOWN_CHARS_MAX, (name) => name.length),
     left_there: leftShown,
     left_more: left.length - leftShown.length,
     unmatched: changes.unmatched,
@@ -285,12 +289,6 @@ function problemText(problems: readonly string[]): string | null {
 
   const text = shown.join('; ').slice(0, CHANGE_PROBLEM_CHARS_MAX);
   return text === '' ? null : text;
-}
-
-/** The first items, as many as fit into a message. */
-function fitting<T>(items: readonly T[], textOf: (item: T) => string): T[] {
-  let chars = 0;
-  return items.filter((item) => (chars += textOf(item).length) <= CHANGES_SHOWN_CHARS_MAX);
 }
 
 function kindOf(stat: Found['stat']): 'folder' | 'file' | 'link' {

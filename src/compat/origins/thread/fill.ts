@@ -1,7 +1,7 @@
 // Fills a tree for an old origin (protocol 1 or 2): gets its manifest, asks for missing contents,
 // and places the files.
 import { join } from 'node:path';
-import { attemptName, err, KIB, ok, type Result } from '../../../util/index.ts';
+import { attemptName, err, KIB, ok, type Result, sumOf } from '../../../util/index.ts';
 import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
 import type { TreeRefusal } from '../../../sync/thread/executor-interface.ts';
 import { encodeWant, type FileEntry, objectsOf } from '../../packs/manifest-codec.ts';
@@ -112,7 +112,7 @@ async function reserveRoom(
   tree: Tree,
   plan: Plan,
 ): Promise<FillResult<null>> {
-  const contentBytes = writtenBy(plan).reduce((sum, { size }) => sum + size, 0);
+  const contentBytes = sumOf(writtenBy(plan), ({ size }) => size);
   const bytes = contentBytes + plan.steps.length * ENTRY_BYTES;
 
   const fault = bytes === 0 ? null : await room.reserve(tree, bytes);
@@ -144,7 +144,7 @@ async function receiveObjects(
   { objects, want }: MissingObjects,
   spool: Spool,
 ): Promise<FillResult<null>> {
-  const bytes = objects.reduce((sum, { size }) => sum + size, 0);
+  const bytes = sumOf(objects, ({ size }) => size);
 
   let frame = await report({ t: 'want', want, objects: objects.length, bytes });
   while (frame.ok && frame.value !== null) {

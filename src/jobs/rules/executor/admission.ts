@@ -1,4 +1,4 @@
-import { assert, type AttemptKey, type NodeId } from '../../../util/index.ts';
+import { assert, type AttemptKey, type NodeId, sumOf } from '../../../util/index.ts';
 import type { AttemptOf, AttemptTable } from './attempt-table.ts';
 import type { Grant, CheckResult } from './executor-state.ts';
 import { usableMemory, shortOfMemory } from './available-memory.ts';
@@ -271,7 +271,7 @@ export class OwnerShare {
     if (load.psi_cpu_some_avg10 !== null && load.psi_cpu_some_avg10 < OWNER_PSI_PERCENT_MIN)
       return slots;
     this.#ends = this.#ends.filter(({ atMs }) => atMs > nowMs - ENDED_SHOWS_MS);
-    const coresOfEndedJobs = this.#ends.reduce((sum, end) => sum + end.cores, 0);
+    const coresOfEndedJobs = sumOf(this.#ends, (end) => end.cores);
     const busyCores = Math.min((load.cpu_percent / 100) * cores, load.load_1m);
     const ownersCores = Math.max(0, busyCores - coresInUse - coresOfEndedJobs);
     const ownersSlots = Math.floor((ownersCores / cores) * slots);

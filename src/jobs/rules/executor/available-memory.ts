@@ -1,4 +1,4 @@
-import { formatSize } from '../../../util/index.ts';
+import { formatSize, totalOf } from '../../../util/index.ts';
 import { MEMORY_NOTED_BYTES_MIN } from '../history/memory-history.ts';
 
 export interface MemoryUse {
@@ -22,7 +22,7 @@ const NOTED_SHARE = 1 / 8;
  */
 export function usableMemory(availableBytes: number, others: readonly MemoryUse[]): number | null {
   const peaks = others.map(({ nowBytes, peakBytes }) => Math.max(nowBytes, peakBytes));
-  const totalBytes = peaks.reduce((sum, bytes) => sum + bytes, 0);
+  const totalBytes = totalOf(peaks);
   const areAllSmall = peaks.every((bytes) => bytes < MEMORY_NOTED_BYTES_MIN);
   if (areAllSmall || totalBytes < availableBytes * NOTED_SHARE) return null;
 

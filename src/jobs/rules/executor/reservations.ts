@@ -7,6 +7,7 @@ import {
   formatSize,
   type JobId,
   type NodeId,
+  sumOf,
 } from '../../../util/index.ts';
 import type { Facts } from '../../../protocol/mesh/facts.ts';
 import { NESTING_MAX } from '../../../protocol/jobs/job-spec.ts';
@@ -54,7 +55,7 @@ export class Reservations {
   /** Cores that the jobs in slots are assumed to use: one each, or what they reserved. */
   get coresInUse(): number {
     const inSlots = this.#table.all('running').filter(({ grant }) => ownsSlot(grant));
-    return inSlots.reduce((cores, { grant }) => cores + Math.max(1, grant.cpus), 0);
+    return sumOf(inSlots, ({ grant }) => Math.max(1, grant.cpus));
   }
 
   /**

@@ -2,7 +2,7 @@
 // listed files, the folders and links on their paths, and the headers whose mere existence counts.
 import { readFileSync } from 'node:fs';
 import { basename, dirname, isAbsolute } from 'node:path';
-import { err, MIB, ok, RecentMap, type Result } from '../../../util/index.ts';
+import { err, MIB, ok, RecentMap, type Result, sumOf } from '../../../util/index.ts';
 import {
   type Compilation,
   pathFrom,
@@ -88,7 +88,7 @@ function followFiles(
     files.add(entry);
   }
 
-  const totalBytes = [...files].reduce((sum, { bytes }) => sum + bytes, 0);
+  const totalBytes = sumOf([...files], ({ bytes }) => bytes);
   return totalBytes > SOURCES_BYTES_MAX ? err({ kind: 'too large' }) : ok([...files]);
 }
 

@@ -1,6 +1,6 @@
 // Shows the output of each part under a heading, and the progress of all. Output with failures
 // comes last, where the user looks for it.
-import { countOf, formatDuration } from '../../../util/index.ts';
+import { addCount, countOf, formatDuration } from '../../../util/index.ts';
 import type { Lanes } from '../planning/lanes.ts';
 import { type Piece, unitsOf } from '../planning/pieces.ts';
 import type { Part, SuiteNode } from '../planning/suite-nodes.ts';
@@ -54,7 +54,7 @@ export class PartPrinter {
 
     const busy = new Map<string, number>();
     for (const { name, part } of lanes.active)
-      if (part !== null) busy.set(name, (busy.get(name) ?? 0) + unitsOf(part.pieces).length);
+      if (part !== null) addCount(busy, name, unitsOf(part.pieces).length);
     for (const [name, count] of busy) texts.push(`${count} on ${name}`);
     this.#streams.showProgress(texts.join(', '));
   }

@@ -1,7 +1,8 @@
 // Follows the nodes of a split call while its parts run: which still get parts, how fast each has
 // turned out to be, and when it will be free.
+import { sumOf, totalOf } from '../../../util/index.ts';
 import type { CallHistory } from '../call-history.ts';
-import { costOf, idsOf, type Piece, sumOf } from './pieces.ts';
+import { costOf, idsOf, type Piece } from './pieces.ts';
 import { divide, type Lane, nextPart } from './shares.ts';
 import type { Part, SuiteNode } from './suite-nodes.ts';
 
@@ -192,7 +193,7 @@ function divideWork(
   width: number,
 ): Map<string, number> {
   const unitCount = reportedMs.size;
-  const allReportedMs = sumOf([...reportedMs.values()], (ms) => ms);
+  const allReportedMs = totalOf([...reportedMs.values()]);
   const loadMs = Math.max(0, workMs * Math.min(width, unitCount) - allReportedMs) / unitCount;
 
   const allMs = allReportedMs + loadMs * unitCount;

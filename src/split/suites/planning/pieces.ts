@@ -1,6 +1,6 @@
 // A piece is what the planner moves between nodes: one unit, or several that can't run apart. Its
 // cost is the time that it adds to a run on the first node, which is this one if it takes part.
-import { append } from '../../../util/index.ts';
+import { append, sumOf } from '../../../util/index.ts';
 import type { Unit } from '../test-runner.ts';
 
 export interface Piece {
@@ -11,9 +11,6 @@ export interface Piece {
   /** A result from another node would not count. */
   readonly staysHere: boolean;
 }
-
-export const sumOf = <T>(items: readonly T[], valueOf: (item: T) => number): number =>
-  items.reduce((sum, item) => sum + valueOf(item), 0);
 
 export const costOf = (pieces: readonly Piece[]): number => sumOf(pieces, ({ costMs }) => costMs);
 

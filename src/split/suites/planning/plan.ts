@@ -3,14 +3,14 @@ import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { sentenceOf } from '../../../jobs/rules/scheduling/route-text.ts';
 import { ifThere, NO_ACCESS } from '../../../platform/files/if-there.ts';
-import { formatDuration, MS_PER_SECOND } from '../../../util/index.ts';
+import { formatDuration, MS_PER_SECOND, sumOf, totalOf } from '../../../util/index.ts';
 import { listOfNames } from '../../split-facts.ts';
 import type { CallHistory } from '../call-history.ts';
 import type { KnownHere } from '../parts/known-here.ts';
 import type { UnitTries } from '../parts/unit-tries.ts';
 import type { Suite, Unit } from '../test-runner.ts';
 import { Lanes } from './lanes.ts';
-import { byPriority, costOf, groupsOf, idsOf, type Piece, sumOf } from './pieces.ts';
+import { byPriority, costOf, groupsOf, idsOf, type Piece } from './pieces.ts';
 import { type SuiteNode, UNKNOWN_SUITE_MS } from './suite-nodes.ts';
 
 /**
@@ -82,7 +82,7 @@ function costsOf(
 }
 
 const meanOf = (numbers: ReadonlyMap<string, number>): number =>
-  sumOf([...numbers.values()], (one) => one) / numbers.size;
+  totalOf([...numbers.values()]) / numbers.size;
 
 function piecesOf(
   { suite, nodes, history, known, tries }: PlanInputs,

@@ -1,6 +1,7 @@
 // Divides the pending pieces among the nodes, and decides how much of its share a node's next part
 // is.
-import { costOf, type Piece, sumOf, unitsOf } from './pieces.ts';
+import { sumOf } from '../../../util/index.ts';
+import { costOf, type Piece, unitsOf } from './pieces.ts';
 
 /**
  * A node's first part is this fraction of its planned work, so a node at half its speed still ends

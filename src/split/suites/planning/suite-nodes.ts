@@ -1,10 +1,10 @@
 // The nodes that may run the parts of a suite, and what each is expected to do and has done.
 import type { ExplainReport, StatusReport } from '../../../client/types.ts';
-import { MS_PER_SECOND } from '../../../util/index.ts';
+import { MS_PER_SECOND, sumOf } from '../../../util/index.ts';
 import type { CallHistory } from '../call-history.ts';
 import type { StartedPart } from '../parts/part-jobs.ts';
 import type { Suite } from '../test-runner.ts';
-import { type Piece, sumOf } from './pieces.ts';
+import type { Piece } from './pieces.ts';
 
 /** From this use of its processor on, a node is not expected to be as fast as in earlier runs. */
 const BUSY_PERCENT = 50;

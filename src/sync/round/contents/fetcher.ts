@@ -3,7 +3,7 @@
 import { readFileSync, rmSync, statfsSync } from 'node:fs';
 import { type Entries, isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import type { Piece, Placing } from '../../../protocol/sync/tree-calls.ts';
-import { formatSize } from '../../../util/index.ts';
+import { formatSize, sumOf } from '../../../util/index.ts';
 import { resumableName } from '../../endpoint/folder-endpoint.ts';
 import { hashOf } from '../../files/file-content.ts';
 import { writeFileWithHoles } from '../../files/sparse-files.ts';
@@ -184,7 +184,7 @@ export class Fetcher {
    * @returns whether they fit
    */
   #reserveRoom(files: readonly Wanted[]): boolean {
-    const bytes = files.reduce((sum, file) => sum + bytesToFetch(file), 0);
+    const bytes = sumOf(files, bytesToFetch);
     if (bytes === 0) return true;
 
     const whyNoRoom = this.#whyNoRoomFor(bytes);

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 import { readAt } from '../../../platform/files/descriptors.ts';
 import { type Chunk, CHUNK_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
 import { type Piece, PIECE_BYTES } from '../../../protocol/sync/tree-calls.ts';
-import { MIB } from '../../../util/index.ts';
+import { MIB, sumOf } from '../../../util/index.ts';
 import { NO_BYTES } from '../../endpoint/call-frame.ts';
 import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
 import type { ChunkLists } from '../../files/chunk-lists.ts';
@@ -116,7 +116,7 @@ async function planRuns({ from, to, path, offset, size, reusesOld }: LargeCopy):
 }
 
 function areValidChunks(chunks: readonly Chunk[], fileBytes: number): boolean {
-  const totalBytes = chunks.reduce((sum, { size }) => sum + size, 0);
+  const totalBytes = sumOf(chunks, ({ size }) => size);
   return totalBytes === fileBytes && chunks.every(({ size }) => size <= CHUNK_BYTES_MAX);
 }
 

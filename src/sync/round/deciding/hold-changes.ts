@@ -1,7 +1,7 @@
 // Gathers the facts by which `src/sync/rules/round/held-changes.ts` decides which changes of the
 // tree wait on the shelf.
 import { isProtected } from '../../../protocol/sync/tree-path.ts';
-import { bytesOfText } from '../../../util/index.ts';
+import { bytesOfText, sumOf } from '../../../util/index.ts';
 import { isLfsPointer, lfsMatcher, mayBeLfsPointer } from '../../git/filters.ts';
 import {
   changedThere,
@@ -130,7 +130,7 @@ export async function gatherHoldRules(
     pathsThatRun: await findPathsThatRun(store, scans.here, root),
     named: new Set(jobs.flatMap(({ named }) => named)),
     removed: new Set(jobs.flatMap(({ removed }) => removed)),
-    deletedBefore: deletionsSinceStart.reduce((sum, { count }) => sum + count, 0),
+    deletedBefore: sumOf(deletionsSinceStart, ({ count }) => count),
     isOfJobs: (path) => (store.provenance.get(path)?.atMs ?? 0) > startMs,
   };
 }

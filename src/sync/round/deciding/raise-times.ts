@@ -1,5 +1,6 @@
 // Gives sources in the plan later file times, so that build tools don't take outdated products for
 // up to date. `src/sync/rules/round/file-times.ts` has the rules.
+import { largestOf } from '../../../util/index.ts';
 import { mayHaveChangedSince } from '../../../platform/files/disk-clock.ts';
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { newestUnsyncedProduct } from '../../rules/round/carried-products.ts';
@@ -12,7 +13,6 @@ import {
 import { shareRaisedTimes } from '../../rules/round/hard-links.ts';
 import {
   fileOf,
-  largestOf,
   type MaybeEntry,
   pathsWhere,
   roleOf,

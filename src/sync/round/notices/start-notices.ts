@@ -1,7 +1,7 @@
 // Tells a starting job which files it does not get in their newest version. The outcome of the
 // round says which files these are; the causes that are known only choose the words.
 import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
-import { append, formatDuration } from '../../../util/index.ts';
+import { addCount, append, formatDuration } from '../../../util/index.ts';
 import { newestUnportable } from '../../rules/round/carried-products.ts';
 import {
   type EndpointName,
@@ -148,7 +148,7 @@ function namesToShow({ ignoredRootOf }: States, paths: readonly string[]): strin
       sources.push(path);
     } else {
       products.push({ path, root });
-      productsPerRoot.set(root, (productsPerRoot.get(root) ?? 0) + 1);
+      addCount(productsPerRoot, root);
     }
   }
 

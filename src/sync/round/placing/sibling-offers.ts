@@ -2,7 +2,7 @@
 // them from the trees of the repository's other work trees (`trees/sibling-files.ts`). A file that
 // the node lacks is then read twice here, so a sample has to show that it has many.
 import { SIBLINGS_PROTOCOL } from '../../../protocol/sync/tree-calls.ts';
-import { GIB, MIB } from '../../../util/index.ts';
+import { GIB, MIB, sumOf } from '../../../util/index.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { TreeClient } from '../tree-client.ts';
 import type { FileToSend } from './stage-there.ts';
@@ -23,7 +23,7 @@ export async function filesToOffer(
   if (request.isMirror === true || !tree.speaks(SIBLINGS_PROTOCOL)) return [];
 
   const newFiles = files.filter(({ seen, size }) => seen === undefined && size <= FILE_BYTES_MAX);
-  const bytes = newFiles.reduce((sum, { size }) => sum + size, 0);
+  const bytes = sumOf(newFiles, ({ size }) => size);
   if (bytes < OFFERED_BYTES_MIN) return [];
 
   const step = Math.ceil(newFiles.length / SAMPLE_FILES_MAX);

@@ -1,7 +1,7 @@
 // Keeps a project's stored contents within `workspaces.shelf_bytes_max`, by evicting sets of
 // changes from the shelf. A held set has the only copy of its files. So the user is warned first,
 // once held sets fill half of the shelf, and only a later command evicts it.
-import { formatSize, messageOf, systemCodeOf } from '../../../util/index.ts';
+import { addCount, formatSize, messageOf, systemCodeOf } from '../../../util/index.ts';
 import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
 import { fileOf } from '../../rules/round/path-states.ts';
 import {
@@ -244,8 +244,7 @@ function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): strin
 async function storeAsDifferences(store: ProjectStore): Promise<void> {
   const { shelf, contents } = store;
   const setsPerHash = new Map<string, number>();
-  for (const [, set] of shelf.all)
-    for (const hash of hashesOf(set)) setsPerHash.set(hash, (setsPerHash.get(hash) ?? 0) + 1);
+  for (const [, set] of shelf.all) for (const hash of hashesOf(set)) addCount(setsPerHash, hash);
 
   for (const [, { why, files, evictionWarning }] of shelf.all) {
     if (why !== 'came home' || evictionWarning !== undefined) continue;

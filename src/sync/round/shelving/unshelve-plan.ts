@@ -1,5 +1,6 @@
 // Plans what the commands `apply` and `undo` do to each file. Both are three-way merges, so edits
 // made since the job are merged or kept, as in a round.
+import { largestOf } from '../../../util/index.ts';
 import {
   type Entries,
   type Entry,
@@ -26,7 +27,6 @@ import {
   hasSameContent,
   isEquivalent,
   isFileOrLink,
-  largestOf,
   type MaybeEntry,
   pathsWhere,
   type States,

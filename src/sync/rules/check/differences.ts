@@ -1,5 +1,5 @@
 // Finds the paths in which two fresh walks differ, and sums them up for people.
-import { textOfBytes } from '../../../util/index.ts';
+import { firstThatFit, textOfBytes } from '../../../util/index.ts';
 import type {
   DifferenceReason,
   DiskState,
@@ -130,7 +130,11 @@ export function summaryOf(
     (one, other) => Number(isCache(one)) - Number(isCache(other)),
   );
 
-  const differences = firstThatFit([...unexplained, ...cachesLast]);
+  const differences = firstThatFit(
+    [...unexplained, ...cachesLast].slice(0, DIFFERENCES_LISTED_MAX),
+    PATH_CHARS_LISTED_MAX,
+    ({ path }) => path.length,
+  );
   return {
     files_alike: filesAlike,
     differences,
@@ -157,11 +161,4 @@ function addedTo(sum: ReportedDifference | undefined, one: ReportedDifference): 
   if (sum === undefined) return one;
   const side = sum.side === one.side ? one.side : 'both';
   return { ...one, side, files: sum.files + one.files, bytes: sum.bytes + one.bytes };
-}
-
-function firstThatFit(all: readonly ReportedDifference[]): ReportedDifference[] {
-  let chars = 0;
-  return all
-    .slice(0, DIFFERENCES_LISTED_MAX)
-    .filter(({ path }) => (chars += path.length) <= PATH_CHARS_LISTED_MAX);
 }

@@ -13,7 +13,7 @@ import {
   isProductEntry,
 } from '../../../protocol/sync/file-entry.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
-import { append } from '../../../util/index.ts';
+import { append, largestOf } from '../../../util/index.ts';
 import {
   type EndpointName,
   fileOf,
@@ -21,7 +21,6 @@ import {
   hasSameContent,
   isFileOrLink,
   isLog,
-  largestOf,
   type MaybeEntry,
   pathsWhere,
   type Plan,

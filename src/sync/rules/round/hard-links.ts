@@ -1,7 +1,7 @@
 // A round decides path by path, but the names of a hard link are one file. The first of them is
 // placed like any file. Each further one has the first as its `twin`, and is then linked to it.
 import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entry.ts';
-import { append } from '../../../util/index.ts';
+import { append, largestOf } from '../../../util/index.ts';
 import { pathSearch } from '../related-maps.ts';
 import {
   entryAfter,
@@ -9,7 +9,6 @@ import {
   filesOf,
   hasSameContent,
   isSame,
-  largestOf,
   type MaybeEntry,
   pathsWhere,
   seemsTheSame,

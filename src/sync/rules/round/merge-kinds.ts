@@ -1,6 +1,6 @@
 // Says which files may be merged when both endpoints changed them, and merges texts to which both
 // only appended, such as logs. The "base" is the agreed content from which both versions started.
-import { MIB, NEWLINE } from '../../../util/index.ts';
+import { addCount, MIB, NEWLINE, totalOf } from '../../../util/index.ts';
 import { fileOf, hasSameContent, roleOf, sizeOf, type States, timeOf } from './path-states.ts';
 
 export const TEXT_BYTES_MAX = MIB;
@@ -118,7 +118,7 @@ function countLines(text: Uint8Array): Map<string, number> {
   for (const [at, byte] of text.entries()) {
     if (byte !== NEWLINE) line += String.fromCharCode(byte);
     if (byte !== NEWLINE && at < text.length - 1) continue;
-    counts.set(line, (counts.get(line) ?? 0) + 1);
+    addCount(counts, line);
     line = '';
   }
   return counts;
@@ -143,9 +143,7 @@ export function areVersionsOfOneText(one: Uint8Array, other: Uint8Array): boolea
   const first = countLines(one);
   const second = countLines(other);
   const shared = [...first].filter(([line, count]) => count === 1 && second.get(line) === 1).length;
-  const lineCounts = [first, second].map((counts) =>
-    [...counts.values()].reduce((sum, count) => sum + count, 0),
-  );
+  const lineCounts = [first, second].map((counts) => totalOf([...counts.values()]));
   return shared > 1 && 2 * shared > Math.min(...lineCounts);
 }
 

@@ -209,16 +209,6 @@ export function filesOf(side: ReadonlyMap<string, MaybeEntry>, paths: Iterable<s
   });
 }
 
-/**
- * Returns the largest number, or 0. `Math.max(...numbers)` would overflow the stack in a large
- * project.
- */
-export function largestOf(numbers: Iterable<number>): number {
-  let largest = 0;
-  for (const number of numbers) if (number > largest) largest = number;
-  return largest;
-}
-
 /** The endings of the files that SQLite keeps beside a database. */
 export const DATABASE_SUFFIXES = ['-wal', '-shm', '-journal'];
 

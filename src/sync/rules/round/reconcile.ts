@@ -1,3 +1,4 @@
+import { largestOf } from '../../../util/index.ts';
 import type { FileEntry } from '../../../protocol/sync/file-entry.ts';
 import { folderOf } from '../../../protocol/sync/tree-path.ts';
 import { isBuildState } from '../machine-code.ts';
@@ -13,7 +14,6 @@ import {
   hasSameContent,
   isFileOrLink,
   isSame,
-  largestOf,
   type MaybeEntry,
   pathsWhere,
   type Plan,

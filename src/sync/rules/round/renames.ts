@@ -3,7 +3,7 @@
 // deletion and a new file.
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
-import { append } from '../../../util/index.ts';
+import { addCount, append, largestOf } from '../../../util/index.ts';
 import {
   type EndpointName,
   type FileAt,
@@ -11,7 +11,6 @@ import {
   filesOf,
   foldersAbove,
   isSame,
-  largestOf,
   type MaybeEntry,
   pathsWhere,
   type States,
@@ -189,7 +188,7 @@ function votesForNewNames(
   const votesByFolder = new Map<string, Votes>();
   const vote = (from: string, to: string, count: number): void => {
     const votes: Votes = votesByFolder.get(from) ?? new Map();
-    votes.set(to, (votes.get(to) ?? 0) + count);
+    addCount(votes, to, count);
     votesByFolder.set(from, votes);
   };
 

@@ -1,7 +1,7 @@
 // Reads what meshwork's plugins for pytest have noted, and turns the notes of a run into a report.
 import { hash } from 'node:crypto';
 import { z } from 'zod';
-import { MS_PER_SECOND } from '../../../../util/index.ts';
+import { addCount, MS_PER_SECOND } from '../../../../util/index.ts';
 import { jsonLines } from '../../../shell-lines.ts';
 import { CannotSplit, type Report, type TestCase } from '../../test-runner.ts';
 
@@ -118,7 +118,7 @@ export function reportOf(notes: readonly Note[], { hasFailed }: { hasFailed: boo
 
   const ran = new Map<string, number>();
   for (const { unit, phase, seconds } of results)
-    ran.set(unit, (ran.get(unit) ?? 0) + (phase === 'subtest' ? 0 : seconds * MS_PER_SECOND));
+    addCount(ran, unit, phase === 'subtest' ? 0 : seconds * MS_PER_SECOND);
 
   const cases = results.flatMap((result) => caseOf(result, options) ?? []);
   const crashed = ended === undefined && hasFailed ? crashedCaseOf(results, options) : [];

@@ -2,7 +2,7 @@
 // pytest's own reporters.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { append, MS_PER_SECOND } from '../../../../util/index.ts';
+import { append, MS_PER_SECOND, sumOf } from '../../../../util/index.ts';
 import { linesOf } from '../../../shell-lines.ts';
 import {
   CannotSplit,
@@ -25,7 +25,7 @@ export function replayOf(call: TestRunnerCall, here: ThisMachine, listing: Listi
     async run(parts, partsExitCode) {
       const run = prepareRun(call, here, 'meshwork_replay', {
         reports: reportsOf(parts, listing, partsExitCode),
-        tests: listing.units.reduce((sum, { functions }) => sum + functions.length, 0),
+        tests: sumOf(listing.units, ({ functions }) => functions.length),
         deselected: listing.deselected,
         coverage_files: listing.has_coverage ? coverageFilesOf(parts, here.scratch) : [],
         seconds: (performance.now() - beganMs) / MS_PER_SECOND,
