@@ -19,6 +19,7 @@ export * from './log.ts';
 export * from './managed-tools.ts';
 export * from './median.ts';
 export * from './meshwork-command.ts';
+export * from './option-words.ts';
 export * from './package-stores.ts';
 export * from './paths.ts';
 export * from './platform-alias.ts';

@@ -6,12 +6,13 @@ import {
   MS_PER_SECOND,
   ok,
   cliCommand,
+  optionIn,
   type Result,
 } from '../../util/index.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { withoutClusterVariables } from './launcher.ts';
 import { type Machine, machinesOf, reasonsOf, SINFO_WORDS, SQUEUE_WORDS } from './slurm-answers.ts';
-import { optionIn, withLoginOptions } from './srun-options.ts';
+import { withLoginOptions } from './srun-options.ts';
 
 const ANSWER_MS_MAX = 15_000;
 const ANSWER_BYTES_MAX = 16 * MIB;
@@ -61,7 +62,8 @@ export class SlurmClient {
     const partitions = optionIn(this.options, '--partition', '-p');
     const machines = machinesOf(answer.value, partitions?.split(',') ?? null);
     if (machines.length > 0) return ok(machines);
-    const missing = partitions === null ? 'no default partition' : `no partition ${partitions}`;
+    const missing =
+      partitions === undefined ? 'no default partition' : `no partition ${partitions}`;
     return err(
       `Slurm has ${missing} with machines: name one that \`sinfo\` lists in exec.launcher_options`,
     );
@@ -122,8 +124,8 @@ export class SlurmClient {
     const abortOnStop = file === 'scancel' ? {} : { signal: this.#stopped.signal };
     const bounds = { timeoutMs, outputBytesMax: ANSWER_BYTES_MAX, ...abortOnStop };
     // The arguments of srun have all options already. The other programs need only the cluster.
-    const clusters = file === 'srun' ? null : optionIn(this.options, '--clusters', '-M');
-    const words = clusters === null ? args : [`--clusters=${clusters}`, ...args];
+    const clusters = file === 'srun' ? undefined : optionIn(this.options, '--clusters', '-M');
+    const words = clusters === undefined ? args : [`--clusters=${clusters}`, ...args];
     const end = await runProgram({ file, args: words, env: this.#env, isUrgent: true, ...bounds });
     if (end.kind === 'not_started') return err(notStarted(file));
     if (end.kind !== 'exited')

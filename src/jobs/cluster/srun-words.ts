@@ -1,12 +1,10 @@
 // Builds the `srun` command line for a job from the job's requirements and the cluster's settings.
 import { join } from 'node:path';
 import { LAUNCH_FILES } from '../../protocol/jobs/launch-files.ts';
-import { MIB } from '../../util/index.ts';
+import { MIB, MINUTE_MS, optionIn, withoutOptions } from '../../util/index.ts';
 import type { Launchable } from '../../processes/index.ts';
 import { ONE_TASK } from './slurm-client.ts';
-import { optionIn, withoutOptions } from './srun-options.ts';
 
-const MS_PER_MINUTE = 60_000;
 /**
  * The runner enforces time limits exactly. Slurm's limit is in whole minutes and must not expire
  * first.
@@ -14,7 +12,7 @@ const MS_PER_MINUTE = 60_000;
 const SPARE_MINUTES = 1;
 const GPU_OPTION = /^(-G|--gpus|--tres-per-task=.*gpu)/;
 /** Options that srun refuses together with `--mem`. */
-const OTHER_MEMORY = ['--mem-per-cpu', '--mem-per-gpu'];
+const OTHER_MEMORY = /^--mem-per-(?:cpu|gpu)$/;
 /**
  * Keeps srun's own messages out of the output: they go to the file $0, and the real stderr becomes
  * descriptor 3.
@@ -63,11 +61,11 @@ export function srunWords(
   const { cpus, memoryBytes, needsGpu, features } = needs;
   const { job, timeout_ms: timeoutMs, terminal } = request;
   const constraint = [optionIn(options, '--constraint', '-C') ?? [], features].flat().join('&');
-  const siteSetsTime = optionIn(options, '--time', '-t') !== null;
+  const siteSetsTime = optionIn(options, '--time', '-t') !== undefined;
   // With a longer limit than its partition allows, or than the settings name, the job would wait
   // for ever.
   const minutesFor = (ms: number): number =>
-    Math.min(minutesMax, Math.ceil(ms / MS_PER_MINUTE) + SPARE_MINUTES);
+    Math.min(minutesMax, Math.ceil(ms / MINUTE_MS) + SPARE_MINUTES);
   const shell = ['/bin/sh', '-c', SPLIT_STDERR, join(folder, LAUNCH_FILES.said)];
   return [
     ...shell,

@@ -1,7 +1,6 @@
 import { strFromU8, unzipSync, zipSync } from 'fflate';
 import { describe, expect, it } from 'vitest';
 import { blobForMerge } from '../../../src/split/suites/test-runners/playwright/blob.ts';
-import { valueOf } from '../../../src/split/suites/test-runners/playwright/call.ts';
 import {
   type PlaywrightReport,
   type ReportedTest,
@@ -9,6 +8,7 @@ import {
   unitsOf,
 } from '../../../src/split/suites/test-runners/playwright/report.ts';
 import { jsonLines } from '../../../src/split/shell-lines.ts';
+import { optionIn } from '../../../src/util/index.ts';
 
 const testOf = (id: string, more: Partial<ReportedTest> = {}): ReportedTest => ({
   id,
@@ -45,7 +45,7 @@ describe('the arguments of Playwright Test', () => {
     { args: ['test', '--workers=2'], workers: '2' },
     { args: ['test'], workers: undefined },
   ])('in the arguments $args of Playwright Test, --workers is $workers', ({ args, workers }) => {
-    expect(valueOf(args, '--workers', '-j')).toBe(workers);
+    expect(optionIn(args, '--workers', '-j')).toBe(workers);
   });
 });
 

@@ -61,16 +61,6 @@ export async function askPreload(
 }
 
 /**
- * Leaves out options, each with its value.
- * @param names matches the name of an option that takes a value
- */
-export function withoutOptions(words: readonly string[], names: RegExp): string[] {
-  return words.filter(
-    (word, at) => !names.test(word.replace(/=.*/s, '')) && !names.test(words[at - 1] ?? ''),
-  );
-}
-
-/**
  * Whether some word has an absolute path or a file's URL in it, which another node may know by
  * another name.
  */

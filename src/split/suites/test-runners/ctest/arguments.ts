@@ -1,5 +1,6 @@
 // What meshwork has to know of ctest's options. Parts get all of them; of two equal options, ctest
 // heeds the last.
+import { divideArguments, optionIn } from '../../../../util/index.ts';
 import { line, shellWords } from '../../../shell-lines.ts';
 import type { TestRunnerCall } from '../../test-runner.ts';
 
@@ -22,10 +23,10 @@ export class CtestArguments {
   readonly #forTests: readonly string[];
 
   constructor({ program, args }: Pick<TestRunnerCall, 'program' | 'args'>) {
-    const end = args.includes('--') ? args.indexOf('--') : args.length;
+    const { own, rest } = divideArguments(args);
     this.#program = program;
-    this.#forCtest = args.slice(0, end);
-    this.#forTests = args.slice(end);
+    this.#forCtest = own;
+    this.#forTests = rest;
   }
 
   get runsTests(): boolean {
@@ -52,11 +53,7 @@ export class CtestArguments {
 
   /** The last value of a long option. */
   valueOf(option: string): string | undefined {
-    const at = this.#forCtest.findLastIndex(
-      (word) => word === option || word.startsWith(`${option}=`),
-    );
-    const word = this.#forCtest[at];
-    return word === option ? this.#forCtest[at + 1] : word?.slice(option.length + 1);
+    return optionIn(this.#forCtest, option);
   }
 
   without({

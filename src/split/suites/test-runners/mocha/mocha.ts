@@ -2,7 +2,7 @@
 // for its settings and tests. Each part prints its own report, since mocha can't replay results,
 // and the counts of all parts follow.
 import { z } from 'zod';
-import { MS_PER_SECOND } from '../../../../util/index.ts';
+import { MS_PER_SECOND, withoutOptions } from '../../../../util/index.ts';
 import { line, literalPattern, shellWords } from '../../../shell-lines.ts';
 import { findInPath } from '../../../variables.ts';
 import {
@@ -27,7 +27,6 @@ import {
   preloadHere,
   preloadInPart,
   reportedCase,
-  withoutOptions,
 } from '../preload.ts';
 import PROGRAM from './mocha.program.cjs' with { type: 'text' };
 

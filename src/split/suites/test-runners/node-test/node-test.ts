@@ -3,6 +3,7 @@
 // test runner's own. See node-test.program.cjs. The catcher passes the options of Node.js as the
 // call's program, and only the operands as its arguments.
 import { z } from 'zod';
+import { withoutOptions } from '../../../../util/index.ts';
 import { asOperand, line, literalPattern, shellWords } from '../../../shell-lines.ts';
 import {
   CannotSplit,
@@ -23,7 +24,6 @@ import {
   preloadHere,
   preloadInPart,
   reportedCase,
-  withoutOptions,
 } from '../preload.ts';
 import PROGRAM from './node-test.program.cjs' with { type: 'text' };
 

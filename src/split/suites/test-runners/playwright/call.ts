@@ -1,5 +1,4 @@
-// What the steps of a split call of Playwright Test share: its arguments, its settings and
-// meshwork's reporter.
+// What the steps of a split call of Playwright Test share: its settings and meshwork's reporter.
 import { z } from 'zod';
 import type { ThisMachine } from '../../test-runner.ts';
 import { placeHere, type PlacedFiles, type ProgramFiles } from '../program-files.ts';
@@ -35,32 +34,4 @@ export const reporterFiles = (task: Task): ProgramFiles => ({
 export function placeReporter(here: ThisMachine, task: Task): PlacedFiles & { path: string } {
   const placed = placeHere(here, reporterFiles(task));
   return { ...placed, path: placed.pathOf(REPORTER_FILE) };
-}
-
-/**
- * Playwright leaves what follows `--` to the config file. Of two equal options before it, the later
- * one counts.
- */
-export function divideArguments(args: readonly string[]): {
-  own: readonly string[];
-  rest: readonly string[];
-} {
-  const end = args.includes('--') ? args.indexOf('--') : args.length;
-  return { own: args.slice(0, end), rest: args.slice(end) };
-}
-
-/**
- * The value of an option that takes one.
- * @param names its long name, and its letter if it has one
- */
-export function valueOf(args: readonly string[], ...names: readonly string[]): string | undefined {
-  const { own } = divideArguments(args);
-  const values = own.flatMap((word, at) => {
-    if (names.includes(word)) return own[at + 1] ?? [];
-    const prefix = names
-      .map((name) => (name.startsWith('--') ? `${name}=` : name))
-      .find((one) => word.startsWith(one));
-    return prefix === undefined ? [] : word.slice(prefix.length);
-  });
-  return values.at(-1);
 }

@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join, relative, sep } from 'node:path';
-import { holdsPath } from '../../../../util/index.ts';
+import { holdsPath, optionIn } from '../../../../util/index.ts';
 import {
   CannotSplit,
   type EndedPart,
@@ -18,7 +18,7 @@ import {
   type ThisMachine,
 } from '../../test-runner.ts';
 import { blobForMerge } from './blob.ts';
-import { placeReporter, type Settings, valueOf } from './call.ts';
+import { placeReporter, type Settings } from './call.ts';
 import { parseReport, type PlaywrightReport, type ReportedTest } from './report.ts';
 
 export interface MergeInputs {
@@ -146,7 +146,7 @@ async function replay({ call, here, settings, outputDir }: MergeInputs): Promise
     return here.show(argv, { env: { PW_TEST_REPORTER: reporter.path } });
   };
 
-  const reporterOption = valueOf(call.args, '--reporter');
+  const reporterOption = optionIn(call.args, '--reporter');
   const reporters =
     reporterOption?.split(',').map((name) => ({ name, hasFile: false })) ?? settings.reporters;
   // A run adds this reporter by itself if no other prints, but a merge does not.

@@ -3,7 +3,7 @@
 // server that runs only here, so only this machine decides that a test has failed, and only it
 // writes snapshots.
 import { relative, resolve as resolvePath } from 'node:path';
-import { quoteWord } from '../../../../util/index.ts';
+import { divideArguments, optionIn, quoteWord } from '../../../../util/index.ts';
 import { line, literalPattern, shellWords } from '../../../shell-lines.ts';
 import {
   CannotSplit,
@@ -18,13 +18,11 @@ import {
 import { installedScriptOf, typedScriptOf } from '../installed-script.ts';
 import { placeInPart } from '../program-files.ts';
 import {
-  divideArguments,
   placeReporter,
   REPORTER_FILE,
   reporterFiles,
   type Settings,
   settingsSchema,
-  valueOf,
 } from './call.ts';
 import FREE_PORTS from './free-ports.program.cjs' with { type: 'text' };
 import {
@@ -76,9 +74,9 @@ async function runWhole(
 function wordsToRunAlone(call: TestRunnerCall, { unit, selector = [] }: TestCase): string[] {
   const [lineNumber, project = '', title = ''] = selector;
   const optionValues = {
-    config: valueOf(call.args, '--config', '-c'),
-    tsconfig: valueOf(call.args, '--tsconfig'),
-    browser: valueOf(call.args, '--browser'),
+    config: optionIn(call.args, '--config', '-c'),
+    tsconfig: optionIn(call.args, '--tsconfig'),
+    browser: optionIn(call.args, '--browser'),
     project,
     grep: literalPattern(title),
   };
@@ -133,7 +131,7 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
 function whyFailureMayBeOfSplit({ args }: TestRunnerCall, settings: Settings): string | null {
   if (settings.hasGlobalHooks) return 'each part ran globalSetup and globalTeardown';
 
-  const hasOneWorker = settings.asksForOneWorker || valueOf(args, '--workers', '-j') === '1';
+  const hasOneWorker = settings.asksForOneWorker || optionIn(args, '--workers', '-j') === '1';
   return hasOneWorker ? 'one worker was to run all files in their order' : null;
 }
 
