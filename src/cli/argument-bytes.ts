@@ -1,6 +1,6 @@
 // Preserves command-line arguments that are not valid UTF-8, which Node.js would otherwise corrupt.
 import { readFileSync } from 'node:fs';
-import { losslessText, MeshError, quoteArgument as quote } from '../util/index.ts';
+import { losslessText, nothingRun, quoteArgument as quote } from '../util/index.ts';
 import { ifThere } from '../platform/files/if-there.ts';
 
 export { quote };
@@ -16,8 +16,8 @@ export function wordsAsTyped(words: readonly string[]): readonly string[] {
 
   const commandLine = ifThere(() => readFileSync('/proc/self/cmdline', 'latin1'));
   if (commandLine === null) {
-    const text = `${garbled} is not UTF-8, and this system does not show its original bytes; nothing was run`;
-    throw new MeshError('bad_argument', text);
+    const text = `${garbled} is not UTF-8, and this system does not show its original bytes`;
+    throw nothingRun('bad_argument', text);
   }
 
   // Each argument ends with a null byte, so nothing follows the last one.

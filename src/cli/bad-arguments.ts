@@ -1,11 +1,9 @@
 // The errors for a command line that is refused before anything runs.
-import { MeshError } from '../util/index.ts';
+import { type MeshError, nothingRun } from '../util/index.ts';
 
-export const badArgument = (message: string): MeshError =>
-  new MeshError('bad_argument', `${message}; nothing was run`);
+export const badArgument = (message: string): MeshError => nothingRun('bad_argument', message);
 
-export const badCommand = (message: string): MeshError =>
-  new MeshError('bad_command', `${message}; nothing was run`);
+export const badCommand = (message: string): MeshError => nothingRun('bad_command', message);
 
 export const clash = (one: string, other: string, why?: string): MeshError =>
   badArgument(`${one} and ${other} exclude each other${why === undefined ? '' : `: ${why}`}`);

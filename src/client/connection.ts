@@ -5,6 +5,7 @@ import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
 import {
   type ErrorCode,
+  nothingRun,
   type Result,
   err,
   KIB,
@@ -201,7 +202,7 @@ const refusalOf = ({ code, message, log_bytes: logBytes }: ApiErrorBody): MeshEr
     : new PastEndError(message, logBytes);
 
 const requestTooLarge = (): MeshError =>
-  new MeshError('bad_argument', 'the request is larger than 1 MiB; nothing was run');
+  nothingRun('bad_argument', 'the request is larger than 1 MiB');
 
 export const connectionLost = (reason: string): MeshError =>
   new MeshError(
@@ -214,7 +215,7 @@ export const connectionLost = (reason: string): MeshError =>
  * sent again.
  */
 export const daemonRestarting = (): MeshError =>
-  new MeshError('daemon_restarting', "this machine's daemon is being restarted; nothing was run");
+  nothingRun('daemon_restarting', "this machine's daemon is being restarted");
 
 export function olderDaemonError(
   { version, pid }: ApiConnection['daemon'],

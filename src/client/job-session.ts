@@ -1,6 +1,14 @@
 import type { Readable } from 'node:stream';
 import { once } from 'node:events';
-import { hasCode, type JobId, MeshError, messageOf, cliCommand, nullOn } from '../util/index.ts';
+import {
+  hasCode,
+  type JobId,
+  MeshError,
+  messageOf,
+  cliCommand,
+  nothingRun,
+  nullOn,
+} from '../util/index.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../protocol/control-reports.ts';
 import type { JobSpec, TerminalSize } from '../protocol/jobs/job-spec.ts';
 import type { StopSignal } from '../protocol/jobs/jobs.ts';
@@ -301,12 +309,11 @@ export class JobSession {
     if (next !== null) return next;
 
     if (this.#cancelled.signal.aborted) {
-      const text =
-        "its end was asked for while this machine's daemon was being restarted; nothing was run";
-      throw new MeshError('cancelled', text);
+      const text = "its end was asked for while this machine's daemon was being restarted";
+      throw nothingRun('cancelled', text);
     }
-    const text = `this machine's daemon went away and did not come back: start it with \`${cliCommand('up')}\`; nothing was run`;
-    throw new MeshError('refused', text);
+    const text = `this machine's daemon went away and did not come back: start it with \`${cliCommand('up')}\``;
+    throw nothingRun('refused', text);
   }
 
   /**

@@ -1,7 +1,7 @@
 // Makes what a job's specification has in every client: defaults, variables, locks, and
 // the name of the submitter.
 import { availableParallelism, getPriority } from 'node:os';
-import { MeshError, splitAtEquals, withoutShims } from '../util/index.ts';
+import { type MeshError, nothingRun, splitAtEquals, withoutShims } from '../util/index.ts';
 import {
   inheritedVariables,
   isInheritedVariable,
@@ -85,8 +85,7 @@ export function environmentOf(
   option: string,
 ): Pick<JobSpec, 'env' | 'named_env'> {
   const entries = Array.isArray(named) ? named.map(splitAtEquals) : Object.entries(named);
-  const refusal = (fault: string): MeshError =>
-    new MeshError('bad_argument', `${option}: ${fault}; nothing was run`);
+  const refusal = (fault: string): MeshError => nothingRun('bad_argument', `${option}: ${fault}`);
 
   const env = inheritedVariables(callersEnv);
   const namedAndInherited = new Set<string>();
@@ -114,13 +113,14 @@ export function checkedLocks(
   names: readonly string[] = [],
   option: string,
 ): Pick<JobSpec, 'locks'> {
-  const refusal = (text: string): MeshError =>
-    new MeshError('bad_argument', `${text}; nothing was run`);
-
   const badName = names.find((name) => !LOCK_NAME.test(name));
   if (badName !== undefined)
-    throw refusal(`${option} ${JSON.stringify(badName)}: give ${LOCK_NAME_TEXT}`);
-  if (names.length > LOCKS_MAX) throw refusal(`${option}: give at most ${LOCKS_MAX}`);
+    throw nothingRun(
+      'bad_argument',
+      `${option} ${JSON.stringify(badName)}: give ${LOCK_NAME_TEXT}`,
+    );
+  if (names.length > LOCKS_MAX)
+    throw nothingRun('bad_argument', `${option}: give at most ${LOCKS_MAX}`);
 
   return names.length === 0 ? {} : { locks: [...names] };
 }

@@ -1,5 +1,5 @@
 import { offerFor } from '../split/offer.ts';
-import { isJobId, MeshError, MS_PER_SECOND, type NodeId } from '../util/index.ts';
+import { isJobId, MS_PER_SECOND, type NodeId, nothingRun } from '../util/index.ts';
 import { waitUpTo } from '../platform/pause.ts';
 import { forgetCopiedRunner } from '../processes/index.ts';
 import { moveToPlainPath } from '../platform/files/plain-path.ts';
@@ -246,14 +246,13 @@ export class LocalNode {
   /** @throws MeshError if this node takes no job now */
   #requireRoomForJob(): void {
     if (this.#isRestarting) throw daemonRestarting();
-    if (this.isGoingDown)
-      throw new MeshError('refused', 'this node is going down; nothing was run');
+    if (this.isGoingDown) throw nothingRun('refused', 'this node is going down');
 
     const { config, origin } = this.#services;
     const { jobs_max: jobsMax } = config.queue;
     if (origin.jobsQueued < jobsMax) return;
-    const text = `${jobsMax} jobs wait here already (queue.jobs_max); nothing was run`;
-    throw new MeshError('queue_full', text);
+    const text = `${jobsMax} jobs wait here already (queue.jobs_max)`;
+    throw nothingRun('queue_full', text);
   }
 
   async #offerSplit(

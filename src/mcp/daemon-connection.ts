@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { hasCode, MeshError } from '../util/index.ts';
+import { hasCode, nothingRun } from '../util/index.ts';
 import type { ApiClient, SettingsReport } from '../client/types.ts';
 
 export type DaemonApi = Pick<
@@ -82,7 +82,7 @@ export class DaemonConnection {
     const api = await this.#open();
     if (this.#ended) {
       api.close();
-      throw new MeshError('cancelled', 'the MCP server is ending; nothing was run');
+      throw nothingRun('cancelled', 'the MCP server is ending');
     }
 
     const { mcp, name } = await api.call('settings', {});

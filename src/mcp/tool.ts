@@ -1,6 +1,6 @@
 // How an MCP tool is declared, and how its arguments are checked.
 import { z } from 'zod';
-import { err, isTable, MeshError, ok, type Result } from '../util/index.ts';
+import { err, isTable, type MeshError, nothingRun, ok, type Result } from '../util/index.ts';
 import type { OwnProgram } from '../split/split-job.ts';
 import type { SeenEnds } from '../client/seen-ends.ts';
 import { refusalReport } from '../client/run-reports.ts';
@@ -163,7 +163,7 @@ export function parseArguments<S extends z.ZodType>(
   const shown = parsed.error.issues.slice(0, ISSUES_SHOWN_MAX).map(issueText);
   const more = parsed.error.issues.length - shown.length;
   const text = more > 0 ? `${shown.join('; ')}; and ${more} more` : shown.join('; ');
-  return err(new MeshError('bad_argument', `${text}; nothing was run`));
+  return err(nothingRun('bad_argument', text));
 }
 
 function issueText(issue: z.core.$ZodIssue): string {

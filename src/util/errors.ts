@@ -107,6 +107,10 @@ export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
+/** The error for a command that is refused before any of it has begun. */
+export const nothingRun = (code: ErrorCode, why: string, cause?: unknown): MeshError =>
+  new MeshError(code, `${why}; nothing was run`, cause);
+
 /** The error with a further sentence, such as one about the state that it leaves. */
 export const withSequel = (error: unknown, sequel: string): MeshError =>
   new MeshError(errorCodeOf(error), `${messageOf(error).replace(/\.$/, '')}. ${sequel}`, error);

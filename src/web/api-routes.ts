@@ -1,7 +1,7 @@
 // The requests that the page of `meshwork ui` sends, and how its server answers them.
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
-import { KIB, MeshError, namesOf, sharedRuns, withoutShims } from '../util/index.ts';
+import { KIB, MeshError, namesOf, nothingRun, sharedRuns, withoutShims } from '../util/index.ts';
 import type { ApiClient, ApplyReport, Check, JobRecord, Target } from '../client/types.ts';
 import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
 import { NO_IO } from '../client/job-session.ts';
@@ -170,16 +170,10 @@ async function runAgain(api: ApiClient, id: string, seen: string): Promise<strin
 
   if (own?.again === undefined) {
     const why = 'it was submitted at another node, or with input or options that are not kept';
-    throw new MeshError(
-      'refused',
-      `job ${id} can't be run again from here: ${why}; nothing was run`,
-    );
+    throw nothingRun('refused', `job ${id} can't be run again from here: ${why}`);
   }
   if (digestOf(own) !== seen)
-    throw new MeshError(
-      'refused',
-      `job ${id} is not what this page shows: reload the page; nothing was run`,
-    );
+    throw nothingRun('refused', `job ${id} is not what this page shows: reload the page`);
 
   const { command, again } = own;
   const template = jobTemplateOf({

@@ -1,7 +1,7 @@
 // `meshwork run --on all`: runs a command on every node, and prints the output of one node after
 // the other.
 import { homedir } from 'node:os';
-import { escapeControls, MeshError, NEWLINE } from '../../util/index.ts';
+import { escapeControls, NEWLINE, nothingRun } from '../../util/index.ts';
 import type {
   ApiClient,
   JobSpec,
@@ -55,8 +55,7 @@ export async function runOnEveryNode(call: JobCall, status: StatusReport): Promi
   const spec = jobSpecOf(words, options, sendsStdin);
 
   const { nodes, leftOut } = eligibleNodes(status);
-  if (nodes.length === 0)
-    throw new MeshError('no_capable_node', `${leftOut.join('; ')}; nothing was run`);
+  if (nodes.length === 0) throw nothingRun('no_capable_node', leftOut.join('; '));
 
   const { notices, exitCode, runs } = await withApi(connect, async (api) => {
     const nodesWithoutCwd =

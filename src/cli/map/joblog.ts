@@ -7,6 +7,7 @@ import {
   messageOf,
   MIB,
   MS_PER_SECOND,
+  nothingRun,
   withoutBom,
 } from '../../util/index.ts';
 import type { RunReport } from '../../client/run-reports.ts';
@@ -164,7 +165,7 @@ export class Joblog {
     } catch (error) {
       if (fd !== null) closeSync(fd);
       if (error instanceof MeshError) throw error;
-      throw new MeshError('io', `--joblog ${path}: ${messageOf(error)}; nothing was run`, error);
+      throw nothingRun('io', `--joblog ${path}: ${messageOf(error)}`, error);
     }
   }
 

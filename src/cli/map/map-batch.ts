@@ -8,7 +8,7 @@ import { printDimError, printError, printJson, writeTo } from '../output/print.t
 import { type ProgressBar, progressLine } from '../output/progress-bar.ts';
 import { beginRow, type OutStream } from '../output/screen.ts';
 import { SpooledJob, type Spool } from './spool.ts';
-import { MeshError, NEWLINE, shortened } from '../../util/index.ts';
+import { MeshError, NEWLINE, nothingRun, shortened } from '../../util/index.ts';
 import type { JobSpec, OutputHandler, RunReport, StopSignal } from '../../client/types.ts';
 import { Batch } from '../../client/batch/batch.ts';
 import type { BatchApi, BatchJob } from '../../client/batch/batch-job.ts';
@@ -279,8 +279,8 @@ function requireUsableArgument(item: Argument, command: CommandTemplate): void {
     throw new MeshError('limit', text);
   }
   if (item.arg.includes('\0')) {
-    const text = 'the arguments end with null bytes: give `-0`; nothing was run';
-    throw new MeshError('bad_argument', text);
+    const text = 'the arguments end with null bytes: give `-0`';
+    throw nothingRun('bad_argument', text);
   }
 
   const fault = command.faultOf(item);

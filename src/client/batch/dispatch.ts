@@ -1,4 +1,4 @@
-import { MeshError } from '../../util/index.ts';
+import { nothingRun } from '../../util/index.ts';
 import type { ApiClient } from '../api-client.ts';
 import { refusalReport, type RunReport } from '../run-reports.ts';
 import type { GroupEvent, JobEvent, JobSpec, StopSignal } from '../types.ts';
@@ -337,6 +337,6 @@ export class Dispatch {
 }
 
 function endUnsent({ end, spec }: Item): void {
-  const error = new MeshError('cancelled', 'it was cancelled before it began; nothing was run');
+  const error = nothingRun('cancelled', 'it was cancelled before it began');
   end(refusalReport(error, spec.cwd));
 }

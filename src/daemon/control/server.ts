@@ -12,6 +12,7 @@ import {
   type Logger,
   MeshError,
   messageOf,
+  nothingRun,
   PastEndError,
   stackOf,
   systemCodeOf,
@@ -370,10 +371,7 @@ class ControlSession {
 
   #requireFreeStreams(ids: readonly number[]): void {
     if (this.#channel.mux.canOpen(ids)) return;
-    throw new MeshError(
-      'limit',
-      'the streams of this request are in use or too many; nothing was run',
-    );
+    throw nothingRun('limit', 'the streams of this request are in use or too many');
   }
 
   #answerError(id: number, error: ApiErrorBody): void {

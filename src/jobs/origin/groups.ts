@@ -18,7 +18,7 @@ import {
   type JobEnded,
   type Outcome,
 } from '../../protocol/jobs/jobs.ts';
-import { type JobId, MeshError } from '../../util/index.ts';
+import { type JobId, nothingRun } from '../../util/index.ts';
 import { runObjectOf } from '../rules/run-object.ts';
 import type { AttemptPlace, JobResult, JobStatus } from '../rules/scheduling/origin-job.ts';
 import type { ActiveJob } from './active-job.ts';
@@ -37,7 +37,7 @@ export function asSubmitted(
 
   const line = groupLine(spec.group.commands);
   if (!optionsAllowGroup(spec) || line.length > COMMAND_CHARS_MAX)
-    throw new MeshError('bad_argument', 'these commands cannot run as a group; nothing was run');
+    throw nothingRun('bad_argument', 'these commands cannot run as a group');
   return { job: groupIdOf(job), spec: { ...spec, command: { kind: 'line', line } } };
 }
 

@@ -18,10 +18,10 @@ import {
   isJobId,
   type JobId,
   makeJobId,
-  MeshError,
   type MeshId,
   messageOf,
   type NodeId,
+  nothingRun,
 } from '../../util/index.ts';
 import { droppedAt } from '../rules/executor/attempt-records.ts';
 import type { OriginEffect, OriginInput, WatchedJob } from '../rules/scheduling/origin-job.ts';
@@ -174,7 +174,7 @@ export class OriginService {
     const { job, spec } = asSubmitted(newJobId(), requestedSpec);
     const isBackground = runsInBackground(spec);
     if (isBackground && spec.stdin)
-      throw new MeshError('bad_argument', 'a job in the background has no stdin; nothing was run');
+      throw nothingRun('bad_argument', 'a job in the background has no stdin');
 
     const entry = {
       ...openEntryOf(job, spec, parent, Date.now()),

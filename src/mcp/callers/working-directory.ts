@@ -2,7 +2,7 @@ import { realpath, stat } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { isAbsolute, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { holdsPath, MeshError, type ErrorCode } from '../../util/index.ts';
+import { holdsPath, type MeshError, nothingRun } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
 import type { Caller, CallersPlace } from './callers.ts';
 import type { Client } from './clients.ts';
@@ -62,12 +62,15 @@ export class WorkingDirectory {
     const callersDir = await this.#directoryAt(asker.caller.place);
     if (cwd === undefined) return defaultFolder(callersDir ?? project, asker);
     if (!isAbsolute(cwd))
-      throw refusal('bad_argument', `cwd "${cwd}" is not absolute: give a path such as ${project}`);
+      throw nothingRun(
+        'bad_argument',
+        `cwd "${cwd}" is not absolute: give a path such as ${project}`,
+      );
 
     const path = resolve(cwd);
     const real = await realFolderAt(path);
     if (real === null)
-      throw refusal('cwd_missing', `cwd ${path} is not a directory of this machine`);
+      throw nothingRun('cwd_missing', `cwd ${path} is not a directory of this machine`);
 
     const ownFolders = await realFolders([
       this.#serverDir,
@@ -122,14 +125,17 @@ function outsideProject(path: string, project: string, allowed: readonly string[
       ? `${project} is no project of its own`
       : `commands run in ${allowed.join(', ')}`;
   const remedy = 'add a folder to `roots` under [mcp] in config.toml to allow it';
-  return refusal('cwd_not_allowed', `cwd ${path} lies outside the project (${where}): ${remedy}`);
+  return nothingRun(
+    'cwd_not_allowed',
+    `cwd ${path} lies outside the project (${where}): ${remedy}`,
+  );
 }
 
 /** The project's folder, or a refusal if the caller may work in another of its work trees. */
 async function defaultFolder(project: string, { client, caller }: Asker): Promise<string> {
   const real = await realFolderAt(project);
   if (real === null)
-    throw refusal('cwd_missing', `the project directory ${project} does not exist`);
+    throw nothingRun('cwd_missing', `the project directory ${project} does not exist`);
   if (caller.place !== null || client.worksInOneFolder) return project;
 
   const worktrees = (await repositoryAround(real))?.worktrees ?? [];
@@ -138,7 +144,7 @@ async function defaultFolder(project: string, { client, caller }: Asker): Promis
   const shown = worktrees.slice(0, WORKTREES_SHOWN_MAX).join(', ');
   const more = worktrees.length - WORKTREES_SHOWN_MAX;
   const remedy = `give cwd, in one of ${shown}${more > 0 ? ` and ${more} more` : ''}`;
-  throw refusal('worktree_ambiguous', `this repository has several work trees: ${remedy}`);
+  throw nothingRun('worktree_ambiguous', `this repository has several work trees: ${remedy}`);
 }
 
 /** The path of a `file://` URI; empty if it names no path of this machine. */
@@ -149,9 +155,6 @@ function pathOf(uri: string): string[] {
     return [];
   }
 }
-
-const refusal = (code: ErrorCode, message: string): MeshError =>
-  new MeshError(code, `${message}; nothing was run`);
 
 async function realFolders(paths: readonly string[]): Promise<string[]> {
   const real = await Promise.all(paths.map(realFolderAt));

@@ -5,6 +5,7 @@ import {
   MeshError,
   MIB,
   MS_PER_SECOND,
+  nothingRun,
   OS_ALIASES,
   parseSize,
 } from '../../util/index.ts';
@@ -23,12 +24,10 @@ import type { ToolCall } from '../tool.ts';
 /** As `cwd`, this names the home folder on the node that runs the command. */
 const HOME_THERE = '~';
 
-const badArgument = (what: string): MeshError =>
-  new MeshError('bad_argument', `${what}; nothing was run`);
+const badArgument = (what: string): MeshError => nothingRun('bad_argument', what);
 
 export function shellLineOf(line: unknown): Extract<Command, { kind: 'line' }> {
-  const refusal = (what: string): MeshError =>
-    new MeshError('bad_command', `${what}; nothing was run`);
+  const refusal = (what: string): MeshError => nothingRun('bad_command', what);
   if (typeof line !== 'string') throw refusal('the command is not a string');
   if (line.trim() === '') throw refusal('the command is empty');
   if (line.includes('\0'))

@@ -1,5 +1,5 @@
 // Forgets a project that existed only for a trial, and has the node that ran it delete its tree.
-import { MeshError, messageOf, type NodeId } from '../../util/index.ts';
+import { MeshError, messageOf, type NodeId, nothingRun } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { pause, waitUntil } from '../../platform/pause.ts';
 import type { ApiResults } from '../../protocol/control-reports.ts';
@@ -57,8 +57,7 @@ export class TemporaryProjects {
     const { files, log } = this.#options;
     const { root, node } = params;
     if (params.is_over) return this.#end(root, node).then(() => ({}));
-    if (this.#open.size >= OPEN_MAX)
-      throw new MeshError('limit', `${OPEN_MAX} trials are under way; nothing was run`);
+    if (this.#open.size >= OPEN_MAX) throw nothingRun('limit', `${OPEN_MAX} trials are under way`);
 
     const found = await files.findProject(root, root);
     if (!found.ok) throw new MeshError('no_project', found.error.message);

@@ -1,6 +1,6 @@
 // Checks the globs of `--include`, `--exclude` and `--out`, and relates them to the project's root.
 import { posix } from 'node:path';
-import { holdsPath, literalGlob, MeshError } from '../../util/index.ts';
+import { holdsPath, literalGlob, nothingRun } from '../../util/index.ts';
 import type { SyncSpec } from '../../protocol/jobs/job-spec.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/limits.ts';
 import type { Project } from '../thread/executor-interface.ts';
@@ -19,7 +19,7 @@ export function checkSyncGlobs(project: Project, sync: SyncSpec): void {
   const astray = [...sync.include, ...sync.exclude].find(hasDotDot);
   if (astray !== undefined) {
     const remedy = `globs of --include and --exclude are relative to the project's root, ${project.root}, without ".."`;
-    throw new MeshError('bad_argument', `${astray}: ${remedy}; nothing was run`);
+    throw nothingRun('bad_argument', `${astray}: ${remedy}`);
   }
 }
 
@@ -34,7 +34,7 @@ export function outputGlobsOf(
 ): string[] {
   const outputs = [...settings.outputs, ...sync.outputs.map((glob) => globBelow(place, glob))];
   if (outputs.length <= OUTPUT_GLOBS_MAX) return outputs;
-  throw new MeshError('limit', `more than ${OUTPUT_GLOBS_MAX} globs of outputs; nothing was run`);
+  throw nothingRun('limit', `more than ${OUTPUT_GLOBS_MAX} globs of outputs`);
 }
 
 /**
@@ -49,16 +49,13 @@ function globBelow(place: JobPlace, glob: string): string {
   const path = isRoot ? '**' : joined;
   const leadsOut = path === '..' || path.startsWith('../') || /^\/+$/.test(path);
   if (leadsOut) {
-    throw new MeshError(
-      'bad_argument',
-      `the output ${glob} lies outside of the project; nothing was run`,
-    );
+    throw nothingRun('bad_argument', `the output ${glob} lies outside of the project`);
   }
 
   const fromRoot = `${isNegated ? '!' : ''}${path}`;
   if (fromRoot.length > GLOB_CHARS_MAX) {
     const size = `has ${fromRoot.length} characters from the project's root on, more than ${GLOB_CHARS_MAX}`;
-    throw new MeshError('bad_argument', `the output ${glob} ${size}; nothing was run`);
+    throw nothingRun('bad_argument', `the output ${glob} ${size}`);
   }
   return fromRoot;
 }

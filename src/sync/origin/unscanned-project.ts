@@ -1,7 +1,7 @@
 // Works out what a job asks of its project, from its options, its command and the settings. None of
 // that needs a scan.
 import { relative } from 'node:path';
-import { bytesOfText, holdsPath, MeshError, messageOf, type Variables } from '../../util/index.ts';
+import { bytesOfText, holdsPath, messageOf, nothingRun, type Variables } from '../../util/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import { isLive } from '../../commands/rules/lasting-jobs.ts';
 import type { PlacementRequest } from '../../commands/rules/placement-request.ts';
@@ -114,14 +114,11 @@ async function folderBelow(project: Project, cwd: string): Promise<string> {
     const why = cwd.includes('\uFFFD')
       ? 'its name is not UTF-8: meshwork passes paths on as text'
       : messageOf(error);
-    throw new MeshError('cwd_missing', `${cwd} cannot be found (${why}); nothing was run`, error);
+    throw nothingRun('cwd_missing', `${cwd} cannot be found (${why})`, error);
   });
 
   if (!holdsPath(project.root, real)) {
-    throw new MeshError(
-      'no_project',
-      `${cwd} does not lie in ${project.root}, which --sync names; nothing was run`,
-    );
+    throw nothingRun('no_project', `${cwd} does not lie in ${project.root}, which --sync names`);
   }
   return bytesOfText(relative(project.root, real));
 }

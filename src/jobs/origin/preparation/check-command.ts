@@ -1,6 +1,6 @@
 // Refuses commands that no shell could run.
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
-import { MeshError } from '../../../util/index.ts';
+import { nothingRun } from '../../../util/index.ts';
 
 /**
  * Linux takes at most 128 KiB in one argument (MAX_ARG_STRLEN, execve(2)), including the closing
@@ -12,7 +12,7 @@ const SHOWN_START_CHARS_MAX = 40;
 /** @throws MeshError `bad_command` if the command is empty, looks like an option or is too long */
 export function checkCommand({ command }: JobSpec): void {
   const fault = command.kind === 'line' ? faultOfLine(command.line) : faultOfWords(command.argv);
-  if (fault !== null) throw new MeshError('bad_command', `${fault}; nothing was run`);
+  if (fault !== null) throw nothingRun('bad_command', fault);
 }
 
 function faultOfLine(line: string): string | null {
