@@ -1,5 +1,6 @@
 // Foresees whether Claude Code would ask the user before it runs a shell line. A hook that rewrites a
 // line also allows it, so it must leave every line alone about which Claude Code would ask.
+import { literalPattern } from '../util/index.ts';
 import type { ClaudeRules } from './claude-settings.ts';
 import type { PlainCommand, ShellCall } from './shell-call.ts';
 import { defaultClassPatterns } from '../commands/rules/classes/default-class-patterns.ts';
@@ -115,9 +116,7 @@ function allows(rule: string, { text }: PlainCommand): boolean {
 const globRegExpSource = (glob: string): string =>
   glob
     .split('*')
-    .map((text) =>
-      text.replaceAll(/[\\^$.+?()[\]{}|]/g, String.raw`\$&`).replaceAll(/\s+/g, String.raw`\s+`),
-    )
+    .map((text) => literalPattern(text).replaceAll(/\s+/g, String.raw`\s+`))
     .join('.*');
 
 /**

@@ -21,10 +21,6 @@ export const typedWordsOf = (command: Command): readonly string[] =>
 /** Keeps a program from taking a file's name for an option. */
 export const asOperand = (path: string): string => (path.startsWith('-') ? `./${path}` : path);
 
-/** A regular expression that matches this very text. */
-export const literalPattern = (text: string): string =>
-  text.replaceAll(/[\\^$.*+?()[\]{}|]/g, String.raw`\$&`);
-
 export const linesOf = (text: string): string[] =>
   text.split(/\r?\n/).filter((one) => one.trim() !== '');
 

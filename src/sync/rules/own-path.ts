@@ -1,5 +1,6 @@
 // Rules for showing a tree at the path that its project has at the origin, and for the commands
 // and files that name this path.
+import { literalPattern } from '../../util/index.ts';
 import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
 
 /**
@@ -93,8 +94,7 @@ const AFTER = String.raw`(?=$|/|[^\w.-])`;
 export function replaceRoot(text: string, root: string, tree: string): string {
   if (!text.includes(root)) return text;
 
-  const escapedRoot = root.replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`);
-  const named = new RegExp(`${BEFORE}${escapedRoot}${AFTER}`, 'g');
+  const named = new RegExp(`${BEFORE}${literalPattern(root)}${AFTER}`, 'g');
   return text.replaceAll(named, (_, before: string) => before + tree);
 }
 

@@ -8,7 +8,15 @@ import {
   PREPARE_STEPS_MAX,
   type PrepareStep,
 } from '../../protocol/sync/tree-session.ts';
-import { err, holdsPath, namesOf, ok, type Result, textOfBytes } from '../../util/index.ts';
+import {
+  compareTexts,
+  err,
+  holdsPath,
+  namesOf,
+  ok,
+  type Result,
+  textOfBytes,
+} from '../../util/index.ts';
 import {
   type DependencyRecipe,
   matchedSuffix,
@@ -312,7 +320,5 @@ function refuseFoldersWithoutLock(
 
 function outerFirst(a: string, b: string): number {
   const depth = a.split('/').length - b.split('/').length;
-  if (depth !== 0) return depth;
-  if (a === b) return 0;
-  return a < b ? -1 : 1;
+  return depth || compareTexts(a, b);
 }

@@ -1,5 +1,6 @@
 // Finds paths in the values of environment variables, and translates those in the project for
 // another node.
+import { literalPattern } from '../../../util/index.ts';
 import { isSystemPath } from '../system-paths.ts';
 
 /**
@@ -49,9 +50,7 @@ const hasDotDot = (path: string): boolean => /\/\.\.(?:\/|$)/.test(path);
 
 /** Replaces the project's root by that of its tree, wherever a path in a value begins with it. */
 export function translatePaths(value: string, roots: readonly string[], tree: string): string {
-  const escapedRoots = roots
-    .filter((root) => root !== tree)
-    .map((root) => root.replaceAll(/[\\^$.*+?()[\]{}|/]/g, String.raw`\$&`));
+  const escapedRoots = roots.filter((root) => root !== tree).map(literalPattern);
   if (escapedRoots.length === 0) return value;
   // The longer root comes first, because it may begin with the shorter one.
   const anyRoot = escapedRoots.toSorted((one, other) => other.length - one.length).join('|');

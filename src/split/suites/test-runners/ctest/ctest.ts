@@ -4,8 +4,8 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { ifThere, UNREADABLE } from '../../../../platform/files/if-there.ts';
 import { withParents } from '../../../../platform/files/with-parents.ts';
-import { fillScript, quoted } from '../../../../util/index.ts';
-import { literalPattern, REPORT } from '../../../shell-lines.ts';
+import { fillScript, literalPattern, quoted } from '../../../../util/index.ts';
+import { REPORT } from '../../../shell-lines.ts';
 import {
   CannotSplit,
   type Report,

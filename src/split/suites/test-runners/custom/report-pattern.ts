@@ -3,13 +3,19 @@
 // left them.
 import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
-import { append, holdsPath, literalGlob, quoteWord } from '../../../../util/index.ts';
+import {
+  append,
+  holdsPath,
+  literalGlob,
+  literalPattern,
+  quoteWord,
+} from '../../../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../../../platform/files/if-there.ts';
 import { withParents } from '../../../../platform/files/with-parents.ts';
 import { SYNC_GLOBS_MAX } from '../../../../protocol/jobs/job-spec.ts';
 import { junitOf } from '../../junit.ts';
 import { CannotSplit, type TestCase, type ThisMachine } from '../../test-runner.ts';
-import { linesOf, literalPattern } from '../../../shell-lines.ts';
+import { linesOf } from '../../../shell-lines.ts';
 import type { JunitFile } from './results.ts';
 
 /** The user's own globs need room, too. */

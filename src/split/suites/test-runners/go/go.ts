@@ -3,7 +3,8 @@
 import { writeFileSync } from 'node:fs';
 import { join, posix, resolve } from 'node:path';
 import { z } from 'zod';
-import { line, linesOf, literalPattern, REPORT, shellWords } from '../../../shell-lines.ts';
+import { literalPattern } from '../../../../util/index.ts';
+import { line, linesOf, REPORT, shellWords } from '../../../shell-lines.ts';
 import {
   CannotSplit,
   type EndedPart,

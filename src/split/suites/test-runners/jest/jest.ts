@@ -4,7 +4,8 @@
 import { writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { z } from 'zod';
-import { asOperand, line, linesOf, literalPattern, shellWords } from '../../../shell-lines.ts';
+import { literalPattern } from '../../../../util/index.ts';
+import { asOperand, line, linesOf, shellWords } from '../../../shell-lines.ts';
 import {
   CannotSplit,
   type EndedPart,

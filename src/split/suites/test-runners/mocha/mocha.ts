@@ -2,8 +2,8 @@
 // for its settings and tests. Each part prints its own report, since mocha can't replay results,
 // and the counts of all parts follow.
 import { z } from 'zod';
-import { MS_PER_SECOND, withoutOptions } from '../../../../util/index.ts';
-import { line, literalPattern, shellWords } from '../../../shell-lines.ts';
+import { literalPattern, MS_PER_SECOND, withoutOptions } from '../../../../util/index.ts';
+import { line, shellWords } from '../../../shell-lines.ts';
 import { findInPath } from '../../../variables.ts';
 import {
   CannotSplit,

@@ -3,8 +3,8 @@
 // test runner's own. See node-test.program.cjs. The catcher passes the options of Node.js as the
 // call's program, and only the operands as its arguments.
 import { z } from 'zod';
-import { withoutOptions } from '../../../../util/index.ts';
-import { asOperand, line, literalPattern, shellWords } from '../../../shell-lines.ts';
+import { literalPattern, withoutOptions } from '../../../../util/index.ts';
+import { asOperand, line, shellWords } from '../../../shell-lines.ts';
 import {
   CannotSplit,
   type EndedPart,

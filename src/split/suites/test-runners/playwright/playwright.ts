@@ -3,8 +3,8 @@
 // server that runs only here, so only this machine decides that a test has failed, and only it
 // writes snapshots.
 import { relative, resolve as resolvePath } from 'node:path';
-import { divideArguments, optionIn, quoteWord } from '../../../../util/index.ts';
-import { line, literalPattern, shellWords } from '../../../shell-lines.ts';
+import { divideArguments, literalPattern, optionIn, quoteWord } from '../../../../util/index.ts';
+import { line, shellWords } from '../../../shell-lines.ts';
 import {
   CannotSplit,
   type Merge,

@@ -1,6 +1,6 @@
 // Reads what the driver has seen of a run of vitest: a tree of suites and tests for each file.
 import { z } from 'zod';
-import { literalPattern } from '../../../shell-lines.ts';
+import { literalPattern } from '../../../../util/index.ts';
 import type { Report, TestCase } from '../../test-runner.ts';
 
 /**
