@@ -154,6 +154,7 @@ export function buildServices(
   const joinAndLeave = newJoinAndLeave(node, later);
   const runnerHost = new RunnerHost({
     ...node,
+    isUpgrading: () => later().upgrades.isBusy,
     onLost: (message) => later().executorJobs.runnerLost(message),
   });
   const jobLinks = new JobLinks(node, (from, message) => receiveJobMessage(later(), from, message));
@@ -376,13 +377,13 @@ function newOrigin(node: Shared, basis: PlacementBasis, later: Later): Origin {
 }
 
 function newExecutor(node: Shared, later: Later): Executor {
-  const { config, timings, runner } = node;
+  const { config, timings } = node;
   return new Executor({
     ...node,
     // `slots_changed` brings the number once the machine has been probed.
     slots: 0,
     load: () => later().loadReporter.load(),
-    instance: () => runner()?.instance ?? 'none',
+    instance: () => later().runnerHost.instance,
     reconnectMs: timings.reconnectMs,
     share: { onBattery: config.share.on_battery, yieldToOwner: config.share.yield_to_owner },
     memoryOf: (attempt) => later().executorJobs.memory.currentBytes(attempt),

@@ -156,7 +156,7 @@ export class UpgradeControl {
    * The lock also shows an installation that the last daemon began, or another node that runs from
    * the same folder.
    */
-  get #isBusy(): boolean {
+  get isBusy(): boolean {
     return this.#isInstalling || holderOf(program.upgradePaths(this.#programFolder).lock) !== null;
   }
 
@@ -172,7 +172,7 @@ export class UpgradeControl {
   }
 
   #resultOf(id: string): UpgradeResult {
-    if (this.#isBusy) return PENDING;
+    if (this.isBusy) return PENDING;
     const message =
       'does not know how the upgrade ended: `meshwork status` shows its version. Try again';
     return this.#lastEnd?.id === id ? this.#lastEnd : { outcome: 'failed', message };
@@ -196,7 +196,7 @@ export class UpgradeControl {
     by: NodeId,
     { id, version, build }: Extract<UpgradeStep, { step: 'offer' }>,
   ): UpgradeResult {
-    if (this.#isBusy) return refused('is being upgraded already. Try again in a minute');
+    if (this.isBusy) return refused('is being upgraded already. Try again in a minute');
 
     // The folder may have been installed anew since this daemon started.
     const newer = [VERSION, program.manifestOf(this.#programFolder).version].find((own) =>

@@ -23,13 +23,16 @@ export function cookieOf({ job, attempt }: AttemptKey): Readonly<Record<string, 
   return attempt === 1 ? cookie : { ...cookie, [ATTEMPT_VARIABLE]: attemptName({ job, attempt }) };
 }
 
+/** The id of the job or item in a process's environment; '' if it has none. */
+export const jobIn = (environment: string): string => JOB_ENTRY.exec(environment)?.[1] ?? '';
+
 /** @param environment that of a process, with a NUL before and after each entry */
 export function carriesCookie(environment: string, { job, attempt }: AttemptKey): boolean {
   if (attempt > 1)
     return environment.includes(`\0${ATTEMPT_VARIABLE}=${attemptName({ job, attempt })}\0`);
 
   // In a group (batch items that travel as one job), each item has its own id in the cookie.
-  const [, id = ''] = JOB_ENTRY.exec(environment) ?? [];
+  const id = jobIn(environment);
   const isOfJob = id === job || (isJobId(id) && groupIdOf(id) === job);
   const signOfLaterAttempt = `\0${ATTEMPT_VARIABLE}=${job}.`;
   return isOfJob && !environment.includes(signOfLaterAttempt);

@@ -20,7 +20,13 @@ export {
   type Launcher,
   type OtherMachines,
 } from './launcher-interface.ts';
-export { isServerOfView, type JobTree, killTrees, membersOf } from './process-tree.ts';
+export {
+  isServerOfView,
+  type JobTree,
+  findProcessOf,
+  killTrees,
+  membersOf,
+} from './process-tree.ts';
 export { lookUpCommand } from './program-search.ts';
 export type { RunHandlers, Runner, RunnerClient, RunRequest } from './runner-client.ts';
 export { startRunner } from './runner-start.ts';

@@ -11,7 +11,7 @@ import {
 import { SERVER_MARKERS, VIEW_VARIABLE } from '../commands/rules/environment/server-tools.ts';
 import { pause } from '../platform/pause.ts';
 import { DEFAULT_TIMEOUTS } from '../protocol/timings.ts';
-import { carriesCookie, COOKIE_DESCRIPTOR } from './attempt-cookie.ts';
+import { carriesCookie, COOKIE_DESCRIPTOR, jobIn } from './attempt-cookie.ts';
 import type { ControlGroup } from './control-group.ts';
 import type { ProcessRow } from '../platform/system/system-interface.ts';
 import { system } from '../platform/system/this-system.ts';
@@ -230,6 +230,13 @@ function withRowsOf(
   const listed = new Set(table.map((row) => row.pid));
   const more = [...pids].filter((pid) => !listed.has(pid)).map((pid) => system.process(pid));
   return [...table, ...more.filter((row) => row !== null)];
+}
+
+/** Finds a living process whose cookie names one of these jobs. */
+export async function findProcessOf(jobs: ReadonlySet<string>): Promise<ProcessRow | undefined> {
+  const environmentOf = await system.environments();
+  const { rows } = await system.processes();
+  return rows.find(({ pid }) => jobs.has(jobIn(environmentOf(pid))));
 }
 
 /**

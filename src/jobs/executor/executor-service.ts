@@ -278,8 +278,9 @@ export class ExecutorService {
 
   /** Has an idle runner of another release replaced, and waits until there is a runner again. */
   async #renewRunner(): Promise<void> {
-    const { executor, runnerHost } = this.#options;
-    if (executor.isIdle) runnerHost.replaceIfOutdated();
+    const { executor, runnerHost, attempts } = this.#options;
+    const jobs = (): Set<JobId> => new Set(attempts.records.find(ANY_JOB).map(({ job }) => job));
+    if (executor.isIdle) runnerHost.replaceIfOutdated(jobs);
     await runnerHost.settledRunner();
   }
 

@@ -1,4 +1,11 @@
-import { type Runner, type RunnerClient, startRunner } from '../../processes/index.ts';
+import type { ProcessRow } from '../../platform/system/system-interface.ts';
+import { system } from '../../platform/system/this-system.ts';
+import {
+  findProcessOf,
+  type Runner,
+  type RunnerClient,
+  startRunner,
+} from '../../processes/index.ts';
 import { messageOf } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
@@ -9,6 +16,7 @@ const STABLE_MS = 60_000;
 
 export interface RunnerHostOptions extends ThisNode {
   readonly runnerPath: string;
+  readonly isUpgrading: () => boolean;
   /** Called when the runner has died by itself. The outcome of its commands is unknown. */
   readonly onLost: (message: string) => void;
 }
@@ -24,6 +32,10 @@ export class RunnerHost {
   #failuresInRow = 0;
   #restartTimer: NodeJS.Timeout | undefined;
   #replacement: Promise<void> = Promise.resolve();
+  /** The runner that `#replacement` is about. */
+  #outgoing: RunnerClient | null = null;
+  /** A process that a job has left running. Without the runner, its next output would end it. */
+  #leftover: ProcessRow | undefined;
 
   constructor(options: RunnerHostOptions) {
     this.#options = options;
@@ -31,6 +43,11 @@ export class RunnerHost {
 
   get runner(): Runner | null {
     return this.#runner;
+  }
+
+  /** A replacement does not change this, not even for a moment. */
+  get instance(): string {
+    return (this.#runner ?? this.#outgoing)?.instance ?? 'none';
   }
 
   /**
@@ -48,14 +65,33 @@ export class RunnerHost {
     return this.#runner;
   }
 
-  /** Call this only while no slot is granted, and grant none before `settledRunner` resolves. */
-  replaceIfOutdated(): void {
+  /**
+   * Call this only while no slot is granted, and grant none before `settledRunner` resolves.
+   * @param jobs gives the jobs that have run here
+   */
+  replaceIfOutdated(jobs: () => ReadonlySet<string>): void {
     const runner = this.#runner;
-    if (runner === null || !runner.isOutdated || !runner.isIdle) return;
+    if (runner?.isOutdated !== true || !runner.isIdle || this.#outgoing !== null) return;
+    // An upgrade that fails its proof goes back, and needs the old runner then.
+    if (this.#options.isUpgrading()) return;
+    if (this.#leftover !== undefined && system.mayBeAlive(this.#leftover)) return;
+
+    this.#outgoing = runner;
+    this.#replacement = this.#replaceUnlessNeeded(runner, jobs())
+      .catch((error: unknown) =>
+        this.#options.log.warn('the old runner stays', { error: messageOf(error) }),
+      )
+      .finally(() => (this.#outgoing = null));
+  }
+
+  async #replaceUnlessNeeded(runner: RunnerClient, jobs: ReadonlySet<string>): Promise<void> {
+    this.#leftover = await findProcessOf(jobs);
+    if (this.#leftover !== undefined || runner !== this.#runner || !runner.isIdle) return;
 
     this.#options.log.info('the idle runner of another release is replaced', { pid: runner.pid });
     this.#runner = null;
-    this.#replacement = runner.close().then(() => this.#replaceRunner(runner.instance));
+    await runner.close();
+    await this.#replaceRunner(runner.instance);
   }
 
   /** Ends every process tree, then the runner. */

@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { RunnerHost } from '../../../../src/jobs/executor/runner-host.ts';
+import type { RunnerClient } from '../../../../src/processes/runner-client.ts';
 import { DEFAULT_TIMINGS } from '../../../../src/protocol/timings.ts';
 import { homeAt } from '../../../../src/settings/home-paths.ts';
 import { BUILD } from '../../../../src/util/index.ts';
@@ -10,8 +11,11 @@ import { lacks } from '../../../fixtures/needs.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 import { makeRig, run } from '../../processes/runner/rig.ts';
 
-/** @param line what the runner is running when the host finds it */
-async function hostAfter(build: string, line?: string) {
+/** @param use does something with the runner before the host finds it, and may return a job */
+async function hostAfter(
+  build: string,
+  { use = async (_: RunnerClient) => '', isUpgrading = false } = {},
+) {
   const usual = await makeRig();
   await usual.runner.close();
   const runnerPath = join(usual.home, 'earlier.mjs');
@@ -19,17 +23,18 @@ async function hostAfter(build: string, line?: string) {
   writeFileSync(runnerPath, code.replace(/\bBUILD = .*/, `BUILD = '${build}';`));
 
   const { home, runner: earlier } = await makeRig(usual.home, { runnerPath });
-  if (line !== undefined) await run(earlier, line).started;
+  const job = await use(earlier);
   earlier.release();
 
   const host = new RunnerHost({
     ...fakeNode({ home: homeAt(home), timings: DEFAULT_TIMINGS }),
     runnerPath: usual.runnerPath,
+    isUpgrading: () => isUpgrading,
     onLost: (message) => expect.fail(message),
   });
   onTestFinished(() => host.stop().finally(usual.close));
   await host.start();
-  host.replaceIfOutdated();
+  host.replaceIfOutdated(() => new Set([job || 'none']));
   return { earlier, runner: await host.settledRunner() };
 }
 
@@ -41,8 +46,27 @@ describe.skipIf(lacks('Linux'))('the runner of an earlier daemon', () => {
   });
 
   it('a runner of another release stays while it has an attempt', async () => {
-    const { earlier, runner } = await hostAfter('0.9.0+abc', 'exec sleep 600');
+    const { earlier, runner } = await hostAfter('0.9.0+abc', {
+      use: (runner) => run(runner, 'exec sleep 600').started.then(() => ''),
+    });
     expect(runner).toMatchObject({ pid: earlier.pid, isOutdated: true });
+  });
+
+  it('a runner of another release stays while a process lives that a job has left', async () => {
+    const use = async (runner: RunnerClient): Promise<string> => {
+      const { job, result } = run(runner, 'sleep 600 & echo $!', { keeps_leftovers: true });
+      const { stdout } = await result;
+      onTestFinished(() => void process.kill(Number(stdout)));
+      runner.acknowledge({ job, attempt: 1 });
+      return job;
+    };
+    const { earlier, runner } = await hostAfter('0.9.0+abc', { use });
+    expect(runner).toMatchObject({ pid: earlier.pid, isIdle: true });
+  });
+
+  it('a runner of another release stays while the upgrade may still go back', async () => {
+    const { earlier, runner } = await hostAfter('0.9.0+abc', { isUpgrading: true });
+    expect(runner).toMatchObject({ pid: earlier.pid });
   });
 
   it('an idle runner of this build stays', async () => {
