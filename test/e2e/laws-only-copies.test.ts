@@ -425,25 +425,60 @@ describe.runIf(hasCommit(FOURTH_RELEASE))('a tree without a record of what was a
     return release.remove;
   });
 
-  const afterCleanUps = sharedRun(async () => {
-    const nodes = await TwoNodes.forThisTest({ builds: { here: release.cli } });
-    const root = nodes.project();
-    await nodes.run(root, 'true');
-    const beforeUpgrade = await nodes.cleanUp(root);
+  const WRITES_LARGE_RESULT =
+    'mkdir results; head -c 2000000 /dev/urandom > results/large; sleep 0.1';
+  const WRITES_NATIVE_BUILD =
+    'mkdir dist build node_modules; echo 1 | tee dist/a build/a.d node_modules/a; printf "\\177ELF" > build/a';
 
-    await nodes.here.down();
-    nodes.here.install(null);
-    await nodes.here.up();
-    await nodes.mesh.linked();
-    await nodes.run(root, 'true');
-    return { beforeUpgrade, afterUpgrade: await nodes.cleanUp(root) };
-  });
+  describe.each(['here', 'there'])('made while %s ran 1.0.0', (nodeOnRelease) => {
+    const afterCleanUp = sharedRun(async () => {
+      // With another architecture, the native build does not come home.
+      const nodes = await TwoNodes.forThisTest({
+        builds: { [nodeOnRelease]: release.cli },
+        facts: { there: { arch: OTHER_ARCH } },
+      });
+      const withLog = nodes.project(LEAVES_OUT_LOGS);
+      const withHandCommit = nodes.project();
+      const withBuilds = nodes.project('printf "dist\\nbuild\\nnode_modules\\n" > .gitignore');
+      const withLink = nodes.project('echo results > .gitignore; ln -s /tmp results');
+      await nodes.run(withLog, WRITES_LOG);
+      await nodes.run(withHandCommit, 'true');
+      await nodes.run(withLink, WRITES_LARGE_RESULT);
+      await nodes.run(
+        withBuilds,
+        `${WRITES_NATIVE_BUILD}; echo two > source; ${GIT} commit -qam job`,
+      );
 
-  it('a tree of an origin with release 1.0.0 stays, since nothing proves its files to be copies', async () => {
-    expect((await afterCleanUps()).beforeUpgrade).toEqual(['.git', 'source']);
-  });
+      await nodes.there.down();
+      shell(nodes.treeOf(withHandCommit), `echo two > source; ${GIT} commit -qam hand`);
+      nodes.there.install(null);
+      await nodes.there.up();
 
-  it('a tree of release 1.0.0 goes once a command of the upgraded origin has run in it', async () => {
-    expect((await afterCleanUps()).afterUpgrade).toBe('gone');
+      const found = {
+        withBuilds: await nodes.cleanUp(withBuilds),
+        withLog: await nodes.cleanUp(withLog),
+        withLink: await nodes.cleanUp(withLink),
+        withHandCommit: await nodes.cleanUp(withHandCommit),
+      };
+      takeBackEdit(nodes.treeOf(withHandCommit));
+      return found;
+    });
+    const tree = `a tree that was made while ${nodeOnRelease} ran 1.0.0`;
+
+    it(`${tree} goes if it has only builds and what came home`, async () => {
+      expect((await afterCleanUp()).withBuilds).toBe('gone');
+    });
+
+    it(`${tree} stays for a log that was left there`, async () => {
+      expect((await afterCleanUp()).withLog).toContain('logs');
+    });
+
+    it(`${tree} stays for a folder in the place of an ignored link`, async () => {
+      expect((await afterCleanUp()).withLink).toEqual(['results']);
+    });
+
+    it(`${tree} stays for a commit that no job has made`, async () => {
+      expect((await afterCleanUp()).withHandCommit).toEqual(['.git', 'source']);
+    });
   });
 });

@@ -285,7 +285,7 @@ it.skipIf(mvn === null)('routing keeps Maven with a snapshot that is installed h
   const cwd = project({
     'app/pom.xml': pom(`<parent>${named}</parent><artifactId>a</artifactId>`),
   });
-  const reason = 'mvn needs org.x:up as it is installed in';
+  const reason = 'mvn needs org.x:up:1-SNAPSHOT as it is installed in';
   expect(await run(cwd, 'mvn -o -B validate')).toMatchObject(
     ranOn('here', 'BUILD SUCCESS', reason),
   );
@@ -334,9 +334,20 @@ describe.skipIf(lfs === null)('files of git-lfs', () => {
 
   it('routing keeps a checkout of git-lfs here', async () => {
     const { routed, contentAtEnd } = await checkouts();
-    expect(routed).toMatchObject(ranOn('here', '', '`git` is bound'));
+    expect(routed).toMatchObject(ranOn('here', '', 'git-lfs'));
     expect(contentAtEnd).toBe('one\n');
   });
+});
+
+it('routing keeps a command with a git dependency by ssh where the agent is', async () => {
+  const manifest = {
+    scripts: { test: 'echo ok' },
+    dependencies: { x: 'git+ssh://git@example.test/x.git' },
+  };
+  const cwd = project({ 'app/package.json': JSON.stringify(manifest) });
+  const agent = { SSH_AUTH_SOCK: join(homes.here, 'agent') };
+  expect(await run(cwd, 'npm test', [], agent)).toMatchObject(ranOn('here', 'ok', 'ssh agent'));
+  expect((await run(cwd, 'npm test', ON_PEER, agent)).notices).toEqual(noticeWith('ssh agent'));
 });
 
 /**

@@ -4,7 +4,7 @@ import { filesOutside, isInProject } from '../outside-files.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import { pathsIn } from '../rules/tools/setting-values.ts';
 import type { Manifest, ToolReads } from '../rules/tools/tool-entry.ts';
-import type { NeedSearch, OutsideNeed } from './outside-needs.ts';
+import { hasSshAgent, type NeedSearch, type OutsideNeed } from './outside-needs.ts';
 
 const MANIFESTS_MAX = 256;
 const LEADS_OUT = /^\/|(?:^|\/)\.\.(?:\/|$)/;
@@ -48,6 +48,8 @@ export class ManifestWalk {
     const paths = pathsIn(manifest.form, text).slice(0, MANIFESTS_MAX);
     const outside = await this.#pathsOutside(manifest, paths);
     if (outside.length > 0) return { kind: 'named paths', manifest: file, paths: outside };
+    if (hasSshAgent(this.#search) && manifest.form.ssh?.test(text) === true)
+      return { kind: 'ssh in manifest', manifest: file };
 
     const further = await Promise.all(paths.map((path) => this.#checkAt(path, manifest, ofTool)));
     return further.flat().find((need) => need !== null) ?? null;

@@ -1,8 +1,5 @@
 // Checks whether a build with Maven or Gradle needs an artefact that was installed into Maven's local
 // repository on this machine. Another node would lack it, or have an older one.
-//
-// Dependencies are not resolved. Any two words of the build's files may be the group and the name of
-// an artefact, and that counts in whatever version it was installed.
 import { dirname, join, resolve } from 'node:path';
 import { ownAccount } from '../../platform/own-account.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
@@ -12,6 +9,14 @@ import { type NeedSearch, type OutsideNeed, projectFoldersFrom } from './outside
 import type { ToolCall } from './tool-calls.ts';
 
 const MODULES_MAX = 128;
+const ARTEFACTS_MAX = 512;
+
+interface Artefact {
+  readonly group: string;
+  readonly name: string;
+  /** Empty if it is not known. */
+  readonly version: string;
+}
 
 const readXml = async (file: string, reader: SmallFileReader): Promise<string> =>
   withoutComments((await reader.text(file)) ?? '');
@@ -20,7 +25,6 @@ const readXml = async (file: string, reader: SmallFileReader): Promise<string> =
 const tagIn = (xml: string, tag: string): string =>
   new RegExp(`<${tag}>\\s*([^<\\s]*)`).exec(xml)?.[1] ?? '';
 
-const TEXT_OF_ELEMENT = /(?<=>\s{0,64})[\w.-]+(?=\s*<\/)/g;
 const PARENT = /<parent>[^]*?(?:<\/parent>|$)/;
 const ownNameIn = (pom: string): string => tagIn(pom.replace(PARENT, ''), 'artifactId');
 
@@ -56,9 +60,10 @@ export async function mavenArtefacts(
     namesAtHand.add(parent.name);
   }
 
-  const words = poms.join('').match(TEXT_OF_ELEMENT) ?? [];
-  const needed = words.filter((word) => !namesAtHand.has(word));
-  return firstInstalledHere({ groups: words, names: needed }, call, search);
+  const allPoms = poms.join('');
+  const artefacts = poms.flatMap((pom) => artefactsIn(pom, allPoms));
+  const needed = artefacts.filter(({ name }) => !namesAtHand.has(name));
+  return firstInstalledHere(needed, call, search);
 }
 
 /** The paths of a POM and of those of its modules, and of theirs in turn. */
@@ -94,9 +99,35 @@ async function parentOnDisk(
   return ownNameIn(await readXml(parentFile, reader)) === name ? { file: parentFile, name } : null;
 }
 
+const ARTEFACT_BEGINS = /<(?:dependency|parent|plugin|extension|path)>/;
+/** The elements within an artefact's own may name other artefacts. */
+const ARTEFACT_ENDS =
+  /<\/(?:dependency|parent|plugin|extension|path)>|<(?:exclusions|configuration)>/;
+
+/** @param allPoms the text of the project's POMs, any of which may set a property */
+function artefactsIn(pom: string, allPoms: string): Artefact[] {
+  const propertyValue = (name: string): string =>
+    name.startsWith('project.')
+      ? tagIn(pom, name.slice(name.lastIndexOf('.') + 1))
+      : tagIn(pom, name) || tagIn(allPoms, name);
+  const valueIn = (element: string, tag: string): string =>
+    tagIn(element, tag).replaceAll(/\$\{([\w.-]+)\}/g, (_, name: string) => propertyValue(name));
+
+  const elements = pom
+    .split(ARTEFACT_BEGINS)
+    .slice(1)
+    .map((rest) => rest.split(ARTEFACT_ENDS)[0] ?? '');
+  return elements.map((element) => ({
+    group: valueIn(element, 'groupId'),
+    name: valueIn(element, 'artifactId'),
+    version: valueIn(element, 'version'),
+  }));
+}
+
 const USES_MAVEN_LOCAL = /^(?:(?!\/\/).)*\bmavenLocal\b/m;
-/** The parts of `"group:name:version"`, or of `"group", name = "name"`. */
-const QUOTED_WORD = /(?<=["':])[\w.-]+(?=["':])/g;
+/** `"group:name:version"`, or `"group", name = "name"`. */
+const GRADLE_DEPENDENCY =
+  /["']([\w.-]+)(?::|["'],\s*name\s*[:=]\s*["'])([\w.-]+)(?::([\w.-]+)(?=["']))?/g;
 
 /** Gradle looks into Maven's repository only if its files say `mavenLocal`. */
 export async function gradleArtefacts(
@@ -118,8 +149,10 @@ export async function gradleArtefacts(
   if (!USES_MAVEN_LOCAL.test(`${settings}\n${builds}`)) return null;
 
   const catalogue = await readAll(folders, ['gradle/libs.versions.toml']);
-  const words = (builds + catalogue).match(QUOTED_WORD) ?? [];
-  return firstInstalledHere({ groups: words, names: words }, call, search);
+  const needed = [...(builds + catalogue).matchAll(GRADLE_DEPENDENCY)].map(
+    ([, group = '', name = '', version = '']) => ({ group, name, version }),
+  );
+  return firstInstalledHere(needed, call, search);
 }
 
 /** The names after `include`, such as `app:core`. */
@@ -130,32 +163,42 @@ function subprojectsIn(settings: string): string[] {
 }
 
 async function firstInstalledHere(
-  words: Readonly<Record<'groups' | 'names', readonly string[]>>,
+  artefacts: readonly Artefact[],
   call: ToolCall,
   search: NeedSearch,
 ): Promise<OutsideNeed | null> {
-  const { reader } = search;
-  const names = new Set(words.names);
+  const named = artefacts
+    .filter(({ group, name }) => group !== '' && name !== '')
+    .slice(0, ARTEFACTS_MAX);
+
   for (const repository of await repositoriesOutside(call, search)) {
-    for (const group of new Set(words.groups)) {
-      const folder = join(repository, ...group.split('.'));
-      for (const name of (await reader.names(folder)).filter((one) => names.has(one))) {
-        if (!(await reader.names(join(folder, name))).some(showsInstall)) continue;
-        return {
-          kind: 'installed artefact',
-          tool: call.name,
-          artefact: `${group}:${name}`,
-          repository,
-        };
-      }
-    }
+    const areInstalled = await Promise.all(
+      named.map((one) => isInstalled(one, repository, search.reader)),
+    );
+    const found = named.find((_, at) => areInstalled[at]);
+    if (found === undefined) continue;
+
+    const artefact = [found.group, found.name, found.version].filter((one) => one !== '').join(':');
+    return { kind: 'installed artefact', tool: call.name, artefact, repository };
   }
   return null;
 }
 
-/** Whether an entry of an artefact's folder shows an install. A downloaded snapshot counts, too. */
-const showsInstall = (entry: string): boolean =>
-  entry === 'maven-metadata-local.xml' || entry.endsWith('SNAPSHOT');
+/** Whether an artefact was installed locally, and not downloaded. A snapshot counts in any case. */
+async function isInstalled(
+  { group, name, version }: Artefact,
+  repository: string,
+  reader: SmallFileReader,
+): Promise<boolean> {
+  const folder = join(repository, ...group.split('.'), name);
+  if (version.endsWith('SNAPSHOT')) return reader.exists(join(folder, version));
+
+  const localVersions = await reader.text(join(folder, 'maven-metadata-local.xml'));
+  if (localVersions === null) return false;
+
+  const isExactVersion = /^\d[\w.-]*$/.test(version);
+  return !isExactVersion || localVersions.includes(`<version>${version}<`);
+}
 
 /** The folders outside the project that may be the local repository of a call. */
 async function repositoriesOutside(call: ToolCall, search: NeedSearch): Promise<Set<string>> {

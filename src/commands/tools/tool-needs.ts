@@ -8,10 +8,11 @@ import { filesOutside, isInProject, type JobFolders } from '../outside-files.ts'
 import type { NamedFile } from '../rules/line-needs.ts';
 import type { StaysHere } from '../rules/placement-request.ts';
 import type { Files, Search, ToolReads } from '../rules/tools/tool-entry.ts';
-import { readsOf } from '../rules/tools/tool-reads.ts';
+import { readsOf, SSH_ADDRESS } from '../rules/tools/tool-reads.ts';
 import { ManifestWalk } from './manifest-walk.ts';
 import {
   describeNeed,
+  hasSshAgent,
   type NeedSearch,
   type OutsideNeed,
   projectFoldersFrom,
@@ -61,6 +62,8 @@ async function needsOfTools(
   const checkedCalls = new Set<string>();
   const checks: Check[] = [];
   for (const call of calls) {
+    checks.push(Promise.resolve(sshAddressOf(call, search)));
+
     const key = `${call.name} ${call.operands[0]} ${call.folder}`;
     if (checkedCalls.has(key) || !isInProject(search.job, call.folder)) continue;
     checkedCalls.add(key);
@@ -70,6 +73,12 @@ async function needsOfTools(
 
   const needs = (await Promise.all(checks)).filter((need) => need !== null);
   return distinct(needs).slice(0, NEEDS_SHOWN_MAX);
+}
+
+function sshAddressOf({ program, operands }: ToolCall, search: NeedSearch): OutsideNeed | null {
+  if (program !== 'git' || !hasSshAgent(search)) return null;
+  const address = operands.find((word) => SSH_ADDRESS.test(word));
+  return address === undefined ? null : { kind: 'ssh in words', address };
 }
 
 /** Begins all checks that one entry of TOOL_READS asks for. */

@@ -1,40 +1,138 @@
 // Checks whether a command depends on what tools have stored on this machine, such as Maven's local
 // repository.
 import { join } from 'node:path';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { isInProject } from '../outside-files.ts';
 import type { ToolReads } from '../rules/tools/tool-entry.ts';
+import { GO_SETTINGS } from '../rules/tools/tool-settings.ts';
 import { gradleArtefacts, mavenArtefacts } from './maven-repository.ts';
-import type { NeedSearch, OutsideNeed } from './outside-needs.ts';
+import {
+  hasSshAgent,
+  type NeedSearch,
+  type OutsideNeed,
+  projectFoldersFrom,
+} from './outside-needs.ts';
 import type { ToolCall } from './tool-calls.ts';
+import { settingsPaths } from './user-settings.ts';
 
 type StoreCheck = (call: ToolCall, search: NeedSearch) => Promise<OutsideNeed | null>;
+
+const DEPENDENCIES_MAX = 512;
 
 /** For each store in TOOL_READS, a check for content that a call needs and only this machine has. */
 export const STORES: Readonly<Record<NonNullable<ToolReads['store']>, StoreCheck>> = {
   node_modules: packagesAbove,
   maven: mavenArtefacts,
   mavenLocal: gradleArtefacts,
+  lfs: largeFilesOfGit,
+  'go by ssh': modulesBySsh,
 };
 
-/**
- * A `node_modules` above the project counts if the project has no packages of its own, or if the
- * call's program comes from there.
- */
-async function packagesAbove(
-  { folder, name }: ToolCall,
+const LFS_FILTER = /^[^#\n]*\sfilter=lfs\b/m;
+
+async function largeFilesOfGit(
+  { folder, program, operands }: ToolCall,
   { job, reader }: NeedSearch,
 ): Promise<OutsideNeed | null> {
-  let hasOwnPackages = false;
-  for (const store of withParents(folder).map((above) => join(above, 'node_modules'))) {
-    const hasPackages = (await reader.names(store)).some((entry) => !entry.startsWith('.'));
-    const hasProgram = await reader.exists(join(store, '.bin', name));
-    if (isInProject(job, store)) {
-      if (hasProgram) return null;
-      hasOwnPackages ||= hasPackages;
-    } else if (hasProgram || (hasPackages && !hasOwnPackages)) {
-      return { kind: 'file above', tool: name, path: store };
+  for (const above of projectFoldersFrom(folder, job)) {
+    const attributes = (await reader.text(join(above, '.gitattributes'))) ?? '';
+    const isUsed =
+      LFS_FILTER.test(attributes) ||
+      (await reader.names(join(above, '.git/lfs/objects'))).length > 0;
+    if (isUsed) return { kind: 'git-lfs', program, subcommand: operands[0] ?? '' };
+  }
+  return null;
+}
+
+const FETCHED_BY_SSH = /\[url "(?:ssh:|[\w.-]+@)[^[]*?\binsteadOf\s*=\s*"?https:\/\/([^\s"]+)/gi;
+const REQUIRED_MODULE = /(?<!\S)\S+(?= v\d)/g;
+
+/**
+ * Git may be told to fetch `https://host/…` by ssh. That counts only for modules that come from no
+ * proxy.
+ */
+async function modulesBySsh({ folder }: ToolCall, search: NeedSearch): Promise<OutsideNeed | null> {
+  const { job, reader, env } = search;
+  if (!hasSshAgent(search)) return null;
+
+  const gitSettings = (await reader.text(`${env['HOME']}/.gitconfig`)) ?? '';
+  const startsBySsh = [...gitSettings.matchAll(FETCHED_BY_SSH)].map(([, start = '']) => start);
+  if (startsBySsh.length === 0) return null;
+
+  const startsWithoutProxy = await modulesWithoutProxy(search);
+  const manifests = await Promise.all(
+    projectFoldersFrom(folder, job).map((above) => reader.text(join(above, 'go.mod'))),
+  );
+  const required = manifests.join('\n').match(REQUIRED_MODULE) ?? [];
+
+  const isNeeded = required.some(
+    (one) => beginsWithAny(one, startsBySsh) && beginsWithAny(one, startsWithoutProxy),
+  );
+  return isNeeded ? { kind: 'ssh for go modules' } : null;
+}
+
+const beginsWithAny = (text: string, starts: readonly string[]): boolean =>
+  starts.some((start) => text.startsWith(start));
+
+/** The beginnings of the paths of those modules that Go fetches from their own repositories. */
+async function modulesWithoutProxy({ reader, env }: NeedSearch): Promise<string[]> {
+  const texts = await Promise.all(settingsPaths(GO_SETTINGS, env).map((path) => reader.text(path)));
+  const goSettings = texts.find((text) => text !== null) ?? '';
+  const valueOf = (name: string): string =>
+    env[name] ?? new RegExp(`^${name}=(.*)`, 'm').exec(goSettings)?.[1] ?? '';
+  const startOfAnyModule = '';
+  if (valueOf('GOPROXY').startsWith('direct')) return [startOfAnyModule];
+
+  const patterns = (valueOf('GONOPROXY') || valueOf('GOPRIVATE')).match(/[^,]+/g) ?? [];
+  return patterns.map((pattern) => pattern.replace(/\*.*/, ''));
+}
+
+/**
+ * A `node_modules` above the project counts if the project has none, or if it supplies a missing
+ * dependency.
+ */
+async function packagesAbove(call: ToolCall, search: NeedSearch): Promise<OutsideNeed | null> {
+  const { job, reader } = search;
+  const candidates = withParents(call.folder).map((folder) => join(folder, 'node_modules'));
+  const stores = await existingAmong(candidates, reader);
+  const ownStores = stores.filter((store) => isInProject(job, store));
+  const storesAbove = stores.filter((store) => !isInProject(job, store));
+  if (storesAbove.length === 0) return null;
+
+  const wanted = [...(await dependenciesOf(call.folder, search)), `.bin/${call.name}`];
+  const needOf = (path: string): OutsideNeed => ({ kind: 'file above', tool: call.name, path });
+  for (const store of storesAbove) {
+    if (ownStores.length === 0 && (await hasPackages(store, reader))) return needOf(store);
+
+    for (const name of wanted) {
+      const inProject = await existingAmong(
+        ownStores.map((one) => join(one, name)),
+        reader,
+      );
+      const path = join(store, name);
+      if (inProject.length === 0 && (await reader.exists(path))) return needOf(path);
     }
   }
   return null;
+}
+
+async function existingAmong(paths: readonly string[], reader: SmallFileReader): Promise<string[]> {
+  const exist = await Promise.all(paths.map((path) => reader.exists(path)));
+  return paths.filter((_, at) => exist[at]);
+}
+
+const hasPackages = async (store: string, reader: SmallFileReader): Promise<boolean> =>
+  (await reader.names(store)).some((name) => !name.startsWith('.'));
+
+const DEPENDENCY_LIST = /(?<="\w*[dD]ependencies"\s*:\s*\{)[^}]*/g;
+const JSON_KEY = /(?<=")[^"]+(?="\s*:)/g;
+
+/** The packages that the project's package.json files at and above a folder depend on. */
+async function dependenciesOf(folder: string, { job, reader }: NeedSearch): Promise<string[]> {
+  const manifests = await Promise.all(
+    projectFoldersFrom(folder, job).map((one) => reader.text(join(one, 'package.json'))),
+  );
+  const lists = manifests.join('').match(DEPENDENCY_LIST) ?? [];
+  return (lists.join('').match(JSON_KEY) ?? []).slice(0, DEPENDENCIES_MAX);
 }

@@ -98,8 +98,14 @@ export class ExecutorOperations {
     this.settings = settings;
     this.trees = new TreeRegistry(settings.folder, settings.user);
     this.trees.onRemove = (tree) => this.#closeServer(tree);
-    this.spare = new SpareTrees(this.trees, settings.env);
+    const contentsOfOldOrigin = (tree: Tree) => this.contentsOfOldOrigin(tree);
+    this.spare = new SpareTrees(this.trees, { env: settings.env, contentsOfOldOrigin });
     this.room = new TreeQuota(this.trees, this.spare, settings.quotaBytes);
+  }
+
+  /** See `EvidenceSources`. Only `src/compat` knows such origins. */
+  protected contentsOfOldOrigin(_tree: Tree): ReadonlyMap<string, string> | null {
+    return null;
   }
 
   /**

@@ -1,20 +1,29 @@
 // What an executor knows, without asking the origin, about which files of a tree are copies. That
-// is the tree's record of what was agreed. Origins up to release 1.0.0 send none, so no file of
-// their trees counts as a copy.
-import type { Variables } from '../../util/index.ts';
+// is the tree's record of what was agreed. A tree that an earlier release made or that serves an
+// older origin has none, and less is known.
+import { join } from 'node:path';
+import { bytesOfText } from '../../util/index.ts';
 import { type AgreedRepository, contentOfLink } from '../../protocol/sync/agreed-update.ts';
+import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
+import { AHEAD_FILE_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
+import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 import type { Found } from '../check/fresh-walk.ts';
+import { lstatOrNull } from '../files/byte-files.ts';
 import { ignoreGitOrDiskFailure } from '../repository/failure.ts';
 import type { Repository } from '../repository/repository.ts';
 import { tipsOf } from '../rules/git-state.ts';
+import { remakeableLeftOut } from '../rules/remakeable.ts';
 import { foldersAboveAll } from '../rules/round/path-states.ts';
+import { isSameStamp } from '../scan/disk-facts.ts';
+import { HashCache } from '../scan/hash-cache.ts';
+import { scannerThere } from '../scan/scanners.ts';
 import { AgreedRecord } from './agreed-record.ts';
 import { DependencyRecord } from './dependency-record.ts';
 import type { Tree } from './tree.ts';
 import { Repositories } from '../repository/repositories.ts';
 
-type FoundContent = Extract<Found, { readonly kind: 'file' | 'link' }>;
+export type FoundContent = Extract<Found, { readonly kind: 'file' | 'link' }>;
 
 export interface Evidence {
   /** Whether this path, with all below it, is the work of an install, a cache or a build. */
@@ -23,33 +32,33 @@ export interface Evidence {
   isCopy(found: FoundContent): Promise<boolean>;
   /** Whether the origin has the repository in this folder, as far as git can tell. */
   isCopiedRepository(folder: string): Promise<boolean>;
+  /** For a file in which such a repository names commits: whether the origin has these. */
+  isCopiedRef(found: FoundContent): Promise<boolean>;
 }
 
-/** @param env the environment for git */
-export function evidenceOf(tree: Tree, env: Variables): Evidence {
+export interface EvidenceSources {
+  /** The environment for git. */
+  readonly env: Readonly<Record<string, string>>;
+  /**
+   * For a tree of an origin of protocol 1 or 2: the contents that this origin has, by path. Null
+   * for other trees.
+   */
+  readonly contentsOfOldOrigin: (tree: Tree) => ReadonlyMap<string, string> | null;
+}
+
+export async function evidenceOf(
+  tree: Tree,
+  { env, contentsOfOldOrigin }: EvidenceSources,
+): Promise<Evidence> {
+  const ofOldOrigin = contentsOfOldOrigin(tree);
+  if (ofOldOrigin !== null) return evidenceOfOldOrigin(tree, ofOldOrigin);
   const record = new AgreedRecord(tree.meta);
-  const repositories = new Repositories({
-    root: tree.root,
-    scratch: tree.meta,
-    env,
-    side: 'there',
-  });
-  const agreedRepositories = new Map(record.repositories.map((agreed) => [agreed.folder, agreed]));
-  return {
-    ...evidenceOfFiles(record, new DependencyRecord(tree)),
-    isCopiedRepository: async (folder) => {
-      const agreed = agreedRepositories.get(folder);
-      const repository = repositories.find(folder);
-      if (agreed === undefined || repository === null) return false;
-      try {
-        return await holdsNothingNew(repository, agreed);
-      } catch (error) {
-        // What git can't read is not proved to be a copy.
-        ignoreGitOrDiskFailure(error);
-        return false;
-      }
-    },
-  };
+  if (record.version === null) return evidenceOfHashCache(tree);
+  return evidenceOfRecord(
+    record,
+    new DependencyRecord(tree),
+    new Repositories({ root: tree.root, scratch: tree.meta, env, side: 'there' }),
+  );
 }
 
 async function hasOneOf(contents: readonly string[], found: FoundContent): Promise<boolean> {
@@ -74,6 +83,31 @@ export function evidenceOfFiles(
   };
 }
 
+function evidenceOfRecord(
+  record: AgreedRecord,
+  dependencies: DependencyRecord,
+  repositories: Repositories,
+): Evidence {
+  const agreedRepositories = new Map(record.repositories.map((agreed) => [agreed.folder, agreed]));
+  return {
+    ...evidenceOfFiles(record, dependencies),
+    isCopiedRepository: async (folder) => {
+      const agreed = agreedRepositories.get(folder);
+      const repository = repositories.find(folder);
+      if (agreed === undefined || repository === null) return false;
+      try {
+        return await holdsNothingNew(repository, agreed);
+      } catch (error) {
+        // What git can't read is not proved to be a copy.
+        ignoreGitOrDiskFailure(error);
+        return false;
+      }
+    },
+    // Only a copied repository is entered, and `holdsNothingNew` has covered all its refs.
+    isCopiedRef: () => Promise.resolve(true),
+  };
+}
+
 /**
  * Asks git for commits and staged changes that the origin lacks. `--all` covers every ref and every
  * work tree.
@@ -89,4 +123,103 @@ async function holdsNothingNew(repository: Repository, agreed: AgreedRepository)
   if (fingerprint === agreed.mark) return true;
   const staged = await repository.run(['diff-index', '--cached', '--name-only', 'HEAD', '--']);
   return staged === '';
+}
+
+/**
+ * Rounds of protocols 3 and 4 leave no record, but the cache of hashes lists each file that one has
+ * placed or read. If that was before the tree was last settled, the origin has got that version,
+ * unless a rule that only the origin knows kept out a small file which was read to be sent ahead.
+ */
+async function evidenceOfHashCache(tree: Tree): Promise<Evidence> {
+  const cacheOfRounds = new HashCache(tree.hashFile);
+  const { settledMs } = tree;
+  const { remakeable, repositories } = await scanByOwnRules(tree);
+  return {
+    isRemakeable: ({ path }) => isWithin(path, remakeable),
+    isCopy: (found) => wasCachedBefore(settledMs, cacheOfRounds, found),
+    isCopiedRepository: (folder) => Promise.resolve(repositories.includes(folder)),
+    isCopiedRef: ({ stat }) => Promise.resolve(stat.ctimeMs <= settledMs),
+  };
+}
+
+async function wasCachedBefore(
+  settledMs: number,
+  cache: HashCache,
+  found: FoundContent,
+): Promise<boolean> {
+  if (found.kind === 'link') return found.stat.ctimeMs <= settledMs;
+
+  const cached = cache.get(found.path);
+  if (cached === null || cached.ctimeMs > settledMs) return false;
+  // A scan also notes ignored files of which it has read only the head, to see whether they are
+  // machine code. Only a small file may lack its hash although it came home.
+  if (cached.hash === null && cached.size > AHEAD_FILE_BYTES_MAX) return false;
+
+  if (isSameStamp(cached, found.stat)) return true;
+  return cached.hash !== null && hasOneOf([cached.hash], found);
+}
+
+const REFLOG_EXCEPT_STASH = /\/logs\/(?!refs\/stash$)/;
+
+/** An origin of protocol 1 or 2 sends the files of `.git` like any others. */
+async function evidenceOfOldOrigin(
+  tree: Tree,
+  contents: ReadonlyMap<string, string>,
+): Promise<Evidence> {
+  const { remakeable } = await scanByOwnRules(tree);
+  const isCopy = (found: FoundContent): Promise<boolean> => {
+    const content = contents.get(found.path);
+    return hasOneOf(content === undefined ? [] : [content], found);
+  };
+  return {
+    isRemakeable: ({ path }) => isWithin(path, remakeable),
+    isCopy,
+    isCopiedRepository: () => Promise.resolve(true),
+    // Reflogs were not sent. Of them, only that of the stashes keeps commits that no ref names.
+    isCopiedRef: async (found) => REFLOG_EXCEPT_STASH.test(found.path) || isCopy(found),
+  };
+}
+
+/**
+ * Finds dependencies, caches, builds and repositories by the ignore files in the tree, without the
+ * origin's rules. The scanner is never flushed, so it adds nothing to the cache of hashes, where a
+ * file that it has read would pass for a copy.
+ */
+async function scanByOwnRules({
+  root,
+  hashFile,
+}: Tree): Promise<{ remakeable: ReadonlySet<string>; repositories: readonly string[] }> {
+  const request = {
+    rules: defaultRulesFor(root),
+    outputs: [],
+    prepared: [],
+    filesMax: MANIFEST_ENTRIES_MAX,
+  };
+  const scanner = scannerThere({ root, hashFile });
+  const scanned = await scanner.scan(request, 'thorough');
+  if (!scanned.ok) return { remakeable: new Set(), repositories: [] };
+
+  const { entries, repositories } = scanned.value;
+  const remakeable = new Set(remakeableLeftOut(scanned.value, request.prepared));
+  for (const entry of entries.values())
+    if (entry.kind === 'file' && entry.isBuilt === true && entry.top !== undefined)
+      remakeable.add(entry.top);
+  return { remakeable, repositories };
+}
+
+/** The rules of a project whose user has set nothing. */
+function defaultRulesFor(root: string): TreeRules {
+  const isGit = lstatOrNull(bytesOfText(join(root, '.git'))) !== null;
+  return {
+    parts: [{ folder: '', kind: isGit ? 'git' : 'plain' }],
+    git: true,
+    include: [],
+    asIs: [],
+    exclude: [],
+    typedExclude: [],
+    repositories: isGit ? [{ folder: '', excludes: '', foldsCase: false }] : [],
+    tracked: [],
+    sent: [],
+    sendsCaches: true,
+  };
 }

@@ -3,7 +3,7 @@
 // copy.
 import { lstatSync } from 'node:fs';
 import { basename } from 'node:path';
-import { bytesOfText, type Variables } from '../../util/index.ts';
+import { bytesOfText } from '../../util/index.ts';
 import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
@@ -11,7 +11,7 @@ import { type Found, type NextStep, walkAfresh } from '../check/fresh-walk.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
 import { PNPM_STATE } from '../rules/sent-dependencies.ts';
 import { isSelfChecking, recordOf } from '../rules/tool-caches.ts';
-import { type Evidence, evidenceOf } from './evidence.ts';
+import { type Evidence, evidenceOf, type EvidenceSources } from './evidence.ts';
 import type { Tree } from './tree.ts';
 
 /** The walk ends when it has found this many only copies. */
@@ -26,18 +26,18 @@ const IN_GIT = /(?:^|\/)\.git\/(.+)$/s;
 const OWN_GIT_FOLDER =
   /^(?:objects|refs|reftable|logs|info|branches|modules|worktrees|rr-cache)(?:\/|$)/;
 const SAMPLE_HOOK = /^hooks\/.*\.sample$/;
+const NAMES_COMMITS = /(?:^|\/)(?:HEAD|packed-refs|(?:refs|reftable)\/.+)$/s;
 
 /**
  * Lists what would be lost with this tree. It needs no link to the origin, and changes nothing.
  * Paths are bytes, relative to the tree's root. A folder that holds no copy is summed up, and
  * `.git` stands for commits, stashes or staged changes that never came home.
- * @param env the environment for git
  */
-export async function onlyCopiesIn(tree: Tree, env: Variables): Promise<LeftThere[]> {
+export async function onlyCopiesIn(tree: Tree, sources: EvidenceSources): Promise<LeftThere[]> {
   if (tree.record.isThrowaway === true) return [];
   // A job may have put a link in the place of this folder. Removing that link removes nothing else.
   if (lstatSync(tree.parentFolder, { throwIfNoEntry: false })?.isDirectory() !== true) return [];
-  const proof = new Proof(evidenceOf(tree, env));
+  const proof = new Proof(await evidenceOf(tree, sources));
   await walkAfresh(tree.root, 'tree', (found) => proof.visit(found));
   return [...proof.sums(), ...(await besideRoot(tree))];
 }
@@ -57,6 +57,7 @@ const NO_EVIDENCE: Evidence = {
   isRemakeable: () => false,
   isCopy: isNever,
   isCopiedRepository: isNever,
+  isCopiedRef: isNever,
 };
 
 class Proof {
@@ -115,8 +116,14 @@ class Proof {
     if (found.kind === 'unreadable') return this.#visitContent(found);
     const isGitsOwn = !inGit.includes('/') || OWN_GIT_FOLDER.test(inGit) || SAMPLE_HOOK.test(inGit);
     if (!isGitsOwn) return this.#visitContent(found);
-    // Only a copied repository is entered, so git has answered for all its refs.
-    return inGit === 'objects' ? 'skip' : 'go on';
+    if (inGit === 'objects') return 'skip';
+
+    const namesCommits = found.kind === 'file' && NAMES_COMMITS.test(inGit);
+    if (namesCommits && !(await this.#evidence.isCopiedRef(found))) {
+      const gitFolder = found.path.slice(0, -`/${inGit}`.length);
+      this.#onlyCopies.set(gitFolder, 0);
+    }
+    return 'go on';
   }
 
   #noteCopy(path: string): void {

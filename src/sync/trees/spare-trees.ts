@@ -1,9 +1,10 @@
 // The one gate through which trees are removed or overwritten. A tree is spare if it is idle, and a
 // fresh proof finds no only copy in it. Any other tree goes only if its user has given it up.
-import { DAY_MS, systemCodeOf, type Variables } from '../../util/index.ts';
+import { DAY_MS, systemCodeOf } from '../../util/index.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import { ONLY_COPY_PATHS_MAX } from '../../protocol/sync/only-copies.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
+import type { EvidenceSources } from './evidence.ts';
 import { onlyCopiesIn } from './only-copies.ts';
 import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
@@ -17,12 +18,11 @@ const WHOLE_TREE: LeftThere = { path: '.', files: 0, bytes: 0 };
 
 export class SpareTrees {
   readonly #trees: TreeRegistry;
-  readonly #env: Variables;
+  readonly #sources: EvidenceSources;
 
-  /** @param env the environment for git */
-  constructor(trees: TreeRegistry, env: Variables) {
+  constructor(trees: TreeRegistry, sources: EvidenceSources) {
     this.#trees = trees;
-    this.#env = env;
+    this.#sources = sources;
   }
 
   /**
@@ -30,7 +30,7 @@ export class SpareTrees {
    * @returns whether it has none
    */
   async prove(tree: Tree): Promise<boolean> {
-    const found = await onlyCopiesIn(tree, this.#env).catch((error: unknown) => {
+    const found = await onlyCopiesIn(tree, this.#sources).catch((error: unknown) => {
       if (systemCodeOf(error) === '') throw error;
       // A tree that can't be read stays, and must not stop the cleanup of the others.
       return [WHOLE_TREE];

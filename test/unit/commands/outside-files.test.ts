@@ -38,6 +38,7 @@ async function reasonFor(root: string, line: string, cwd = root): Promise<string
   const env = {
     HOME: join(root, '../home'),
     MAVEN_OPTS: `-Duser.home=${root}/../home`,
+    SSH_AUTH_SOCK: '/agent',
   };
   const calls = await callsOf(classified.invocations, cwd, reader);
   const changed = await whatItChanges({ roots: [root], cwd }, classified);
@@ -299,6 +300,7 @@ const FLAGS = '[build]\nrustflags = [\n  "-C", "target-cpu=native",\n]\n';
 const CRATE = { 'app/Cargo.toml': '[package]\nname = "a"' };
 const FLAGGED = { ...CRATE, '.cargo/config.toml': FLAGS };
 const READS_FLAGS = 'cargo reads ../.cargo/config.toml';
+const LFS = { 'app/.gitattributes': '*.bin filter=lfs diff=lfs -text' };
 const REPOSITORY = 'home/.m2/repository/org/x/lib';
 const SNAPSHOT = { [`${REPOSITORY}/1-SNAPSHOT/lib-1-SNAPSHOT.jar`]: '' };
 const INSTALLED = {
@@ -403,13 +405,12 @@ const TIED: readonly (readonly [line: string, reason: string, files: Files])[] =
   ['node a.js', 'node reads ../node_modules', { 'node_modules/x/index.js': '' }],
   [
     'npm test',
-    'npm reads ../node_modules',
-    { 'app/node_modules/.vite/a': '', 'node_modules/x/a': '' },
-  ],
-  [
-    'npx tsc',
-    'tsc reads ../node_modules',
-    { 'app/node_modules/y/a': '', 'node_modules/.bin/tsc': '' },
+    'npm reads ../node_modules/x',
+    {
+      'app/package.json': '{"devDependencies": {"y": "1", "x": "1"}}',
+      'app/node_modules/y/a': '',
+      'node_modules/x/a': '',
+    },
   ],
   [
     'npm test',
@@ -437,24 +438,58 @@ const TIED: readonly (readonly [line: string, reason: string, files: Files])[] =
   ],
   [
     'mvn -o verify',
-    'needs org.x:lib',
+    'needs org.x:lib:1-SNAPSHOT',
     { ...SNAPSHOT, 'app/pom.xml': pom('a', needsLib('1-SNAPSHOT')) },
   ],
   [
     './mvnw test',
-    'needs org.x:lib',
+    'needs org.x:lib:2.0',
     { ...INSTALLED, 'app/pom.xml': pom('a', `<v>2.0</v>${needsLib('${v}')}`) },
   ],
-  ['mvn test', 'needs org.x:lib', { ...INSTALLED, 'app/pom.xml': pom('a', needsLib('1.0')) }],
-  ['mvn test -pl sub', 'needs org.x:lib', REACTOR],
-  ['cd sub && mvn test', 'needs org.x:lib', REACTOR],
+  ['mvn test -pl sub', 'needs org.x:lib:1-SNAPSHOT', REACTOR],
+  ['cd sub && mvn test', 'needs org.x:lib:1-SNAPSHOT', REACTOR],
   [
     './gradlew test',
-    'needs org.x:lib',
+    'needs org.x:lib:2.0',
     {
       ...INSTALLED,
       'app/settings.gradle': "include ':sub'",
       'app/sub/build.gradle': "mavenLocal()\napi 'org.x:lib:2.0'",
+    },
+  ],
+  [
+    'make old',
+    '`git checkout` needs what git-lfs keeps',
+    { ...LFS, 'app/Makefile': 'a:\nold:\n\tgit checkout HEAD~1 -- a.bin' },
+  ],
+  ['cargo test', 'ssh agent', { 'app/Cargo.toml': 'x = { git = "ssh://git@example.test/x" }' }],
+  [
+    'npm test',
+    'ssh agent',
+    { 'app/package.json': '{"dependencies": {"a": "1", "x": "git@example.test:x.git"}}' },
+  ],
+  [
+    'uv run pytest',
+    'ssh agent',
+    { 'app/pyproject.toml': 'dependencies = ["x @ git+ssh://example.test/x"]' },
+  ],
+  ['make', 'ssh agent', { 'app/Makefile': 'a:\n\tgit clone git@example.test:x.git' }],
+  [
+    'go build',
+    'ssh agent',
+    {
+      'app/go.mod': 'require example.test/x v1.0.0',
+      'home/.config/go/env': 'GOPRIVATE=example.test/*',
+      'home/.gitconfig': '[url "git@example.test:"]\n\tinsteadOf = https://example.test/',
+    },
+  ],
+  [
+    'go vet',
+    'ssh agent',
+    {
+      'app/go.mod': 'require example.test/x v1.0.0',
+      'home/Library/Application Support/go/env': 'GOPRIVATE=example.test/*',
+      'home/.gitconfig': '[url "git@example.test:"]\n\tinsteadOf = https://example.test/',
     },
   ],
 ];
@@ -487,12 +522,21 @@ const FREE: readonly (readonly [line: string, why: string, files: Files])[] = [
     },
   ],
   ['cargo test', 'settings of another subcommand', { ...CRATE, 'rustfmt.toml': '' }],
-  ['make', 'a tool of another goal', { ...FLAGGED, 'app/Makefile': 'a:\n\tcc a.c\nb:\n\tcargo b' }],
+  [
+    'make',
+    'a tool of another goal',
+    { ...FLAGGED, ...LFS, 'app/Makefile': 'a:\n\tcc a.c\nb:\n\tcargo b; git checkout x' },
+  ],
+  [
+    'make',
+    'git that only reads',
+    { ...LFS, 'app/Makefile': 'V := $(shell git describe)\na:\n\tgit status' },
+  ],
   [
     'npm test',
     'stray files above',
     {
-      'app/package.json': '{"dependencies": {"x": "1"}}',
+      'app/package.json': '{"repository": "git@example.test:x.git", "dependencies": {"x": "1"}}',
       'app/node_modules/x/a': '',
       'node_modules/x/a': '',
       'package.json': '{}',
@@ -512,7 +556,7 @@ const FREE: readonly (readonly [line: string, why: string, files: Files])[] = [
     'mvn test',
     'a downloaded version, and another pom above',
     {
-      [`${REPOSITORY}/1.0/lib-1.0.jar`]: '',
+      ...INSTALLED,
       'pom.xml': pom('other'),
       'app/pom.xml': `<parent>${named('up', '1')}</parent>${needsLib('1.0')}`,
     },

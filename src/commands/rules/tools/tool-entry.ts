@@ -23,7 +23,7 @@ export interface ToolReads {
   /**
    * Which of the tool's stores on this machine to check; see `src/commands/tools/tool-stores.ts`.
    */
-  readonly store?: 'node_modules' | 'maven' | 'mavenLocal';
+  readonly store?: 'node_modules' | 'maven' | 'mavenLocal' | 'lfs' | 'go by ssh';
   /** The places to which the tool writes its products. Installs need no entry: they are bound. */
   readonly outputs?: readonly ToolChoice[];
   /** The compilers and wrappers of compilers that the tool runs. */

@@ -23,8 +23,12 @@ const nearest = (names: string, more: Files = {}): Search => ({
 const endings = (stem: string, all: string): string => all.replaceAll(/\S+/g, `${stem}.$&`);
 const SCRIPTS = 'js mjs cjs ts mts cts';
 
+const SSH = String.raw`(?:(?:git\+)?ssh:\/\/|[\w.-]+@[\w.-]+:[\w~/])`;
+export const SSH_ADDRESS = new RegExp(`^${SSH}`);
+const sshAfter = (before: RegExp): RegExp => new RegExp(`${before.source}${SSH}`, 'm');
 const TOML_PATH = /^[^#\n]*\bpath[ \t]*=[ \t]*["']([^"'\n]+)["']/gm;
 const TOML_MEMBERS = /^members[ \t]*=[ \t]*\[([^[\]]*)\]/gm;
+const TOML_SSH = sshAfter(/^[^#\n]*(?:\bgit[ \t]*=[ \t]*["']|@ *(?=git\+))/);
 
 const CARGO_CONFIG: Manifest = {
   paths: [
@@ -104,6 +108,8 @@ function outputsOfVite(text: string): string[] {
 
 const DOTNET_FILES =
   'global.json Directory.Build.props Directory.Build.targets Directory.Packages.props';
+const GIT_FILTERS =
+  'lfs checkout restore switch reset stash merge pull rebase cherry-pick revert worktree archive add commit';
 
 export const TOOL_READS: readonly ToolReads[] = [
   ...Object.entries(OTHER_SETTINGS).map(([readBy, settings]) => ({ readBy, settings })),
@@ -117,7 +123,9 @@ export const TOOL_READS: readonly ToolReads[] = [
     manifests: {
       'Cargo.toml': {
         paths: [TOML_PATH, TOML_MEMBERS, /^workspace[ \t]*=[ \t]*"([^"\n]+)"/gm],
+        ssh: TOML_SSH,
       },
+      'Cargo.lock': { ssh: /^source = "git\+ssh:/m },
       '.cargo/config.toml': CARGO_CONFIG,
       '.cargo/config': CARGO_CONFIG,
     },
@@ -142,6 +150,7 @@ export const TOOL_READS: readonly ToolReads[] = [
       },
     },
     settings: [GO_SETTINGS],
+    store: 'go by ssh',
   },
   { readBy: 'go:build go:test go:run go:install go:vet', programs: eachVariable('CC') },
   { readBy: 'golangci-lint', above: [nearest(endings('.golangci', 'yml yaml toml json'))] },
@@ -158,6 +167,7 @@ export const TOOL_READS: readonly ToolReads[] = [
           /"(?:(?:file|link|portal):|(?=\.\.\/))([^"\n]+)"/g,
           /"workspaces"\s*:\s*\[([^[\]]*)\]/g,
         ],
+        ssh: sshAfter(/"\w*[dD]ependencies"\s*:\s*\{[^{}]*:\s*"/),
       },
     },
     store: 'node_modules',
@@ -251,8 +261,9 @@ export const TOOL_READS: readonly ToolReads[] = [
           /^-[rc][ \t]*(\S+)/gm,
         ],
         namesFiles: true,
+        ssh: /^[^#\n]*git\+ssh:/m,
       },
-      'pyproject.toml': { paths: [TOML_PATH, TOML_MEMBERS] },
+      'pyproject.toml': { paths: [TOML_PATH, TOML_MEMBERS], ssh: TOML_SSH },
     },
   },
   {
@@ -287,6 +298,7 @@ export const TOOL_READS: readonly ToolReads[] = [
         paths: [
           /^[ \t]*(?:add_subdirectory|include|include_directories)[ \t]*\([ \t]*"?([^\s")]+)/gim,
         ],
+        ssh: sshAfter(/^[^#\n]*GIT_REPOSITORY\s+"?/),
       },
     },
   },
@@ -367,10 +379,13 @@ export const TOOL_READS: readonly ToolReads[] = [
     manifests: {
       Gemfile: {
         paths: [/^[^#\n]*\bpath:[ \t]*["']([^"'\n]+)/gm],
+        ssh: sshAfter(/^[^#\n]*\bgit:\s*["']/),
       },
     },
   },
   { readBy: 'rubocop', above: [nearest('.rubocop.yml')] },
+  { readBy: 'git:submodule', manifests: { '.gitmodules': { ssh: sshAfter(/^[ \t]*url\s*=\s*/) } } },
+  { readBy: `${GIT_FILTERS.replaceAll(/\S+/g, 'git:$&')} git-lfs`, store: 'lfs' },
 ];
 
 const BY_PROGRAM = new Map<string, ToolReads[]>();

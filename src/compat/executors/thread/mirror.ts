@@ -77,7 +77,7 @@ export class Mirror {
     // Without an agreed state no file in a mirror counts as changed: a job's pack is kept until a
     // round has applied it.
     const earlier = { newerIn: () => Promise.resolve([]), forget: () => undefined };
-    const spare = new SpareTrees(trees, env);
+    const spare = new SpareTrees(trees, { env, contentsOfOldOrigin: () => null });
     const room = new TreeQuota(trees, spare, Number.POSITIVE_INFINITY);
     this.server = new TreeServer(tree, { earlier, trees, room, env });
     this.git = new GitEndpoint({

@@ -168,6 +168,15 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     rmSync(join(this.settings.folder, 'store'), { recursive: true, force: true });
   }
 
+  protected override contentsOfOldOrigin(tree: Tree): ReadonlyMap<string, string> | null {
+    if (readFacts(tree) === null && !hasEarlierRecords(tree)) return null;
+    const ledger = this.#ledgerOf(tree);
+    if (ledger.facts.manifest === null) return null;
+
+    const fetched = [...ledger.rows.all].filter(([, row]) => !ledger.isPending(row.by));
+    return new Map(fetched.map(([path, { content }]) => [path, content]));
+  }
+
   /**
    * Lets trees be removed again once their origin has fetched all the change packs that waited for
    * it.

@@ -40,8 +40,9 @@ interface TreeRecord {
 
 /**
  * A starting job does not wait for a tree's first record if that has more paths. The round after the
- * job tells them. No round follows a start that fails, and files that a record lacks count as only
- * copies. So a later update is never put off, nor is one before an install, which may well fail.
+ * job tells them. A later update is never put off, since no round follows a start that fails. Files
+ * that a record lacks count as only copies, while a tree without a record is judged by its cache of
+ * hashes.
  */
 const PATHS_BEFORE_START_MAX = 1024;
 
@@ -87,11 +88,9 @@ async function takeNextUpdate(
 
   const agreed = syncState.agreed.all;
   const replaced = findReplacedEntries(told.agreed, agreed);
-  const { starting, prepared } = round.request;
   const isFirstRecord = situation.scans.there.agreedVersion === null;
   // Only this round knows what `--out` has fetched.
-  const startsWithoutInstall = starting.length > 0 && prepared.length === 0;
-  const mayBePutOff = isFirstRecord && startsWithoutInstall && fetched.length === 0;
+  const mayBePutOff = isFirstRecord && round.request.starting.length > 0 && fetched.length === 0;
   if (mayBePutOff && replaced.length > PATHS_BEFORE_START_MAX) return undefined;
 
   const hasRemakeableChanged = !isDeepStrictEqual(remakeable, told.remakeable);
