@@ -46,6 +46,12 @@ describe('a place of output outside the project', () => {
     expect(await existenceOf('/opt/go-bin/app')).toEqual(HERE_AND_NOT_THERE);
   });
 
+  it('a named node says that what a recipe installs stays there', async () => {
+    const root = machines.project({ Makefile: 'tools:\n\tgo install .\n' });
+    const ran = await machines.run(root, 'make tools', '--on tower --env GOBIN=/opt/other-bin');
+    expect(ran.notices.join()).toContain('what go installs outside the project stays there');
+  });
+
   const builtHereAndThere = sharedRun(async () => {
     const root = machines.project({
       'tsconfig.json': '{"extends": "./base"}',

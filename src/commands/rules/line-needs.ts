@@ -53,10 +53,13 @@ export function needsOf(walk: Walk): LineNeeds {
   return {
     files: [...distinct.values()].filter(({ path }) => !STREAM.test(path)),
     tools: toolsOf(walk.invocations),
-    installer: walk.invocations.find(installs)?.name ?? null,
+    installer: installerAmong(walk.invocations),
     doubt: doubtOf(walk),
   };
 }
+
+export const installerAmong = (invocations: readonly Invocation[]): string | null =>
+  invocations.find(installs)?.name ?? null;
 
 const installs = ({ name, args }: Invocation): boolean =>
   INSTALLS.test([name, ...args.map(({ text }) => text)].join(' '));

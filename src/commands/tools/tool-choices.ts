@@ -3,7 +3,7 @@
 import { dirname, join, resolve } from 'node:path';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { valuesIn } from '../rules/tools/setting-values.ts';
-import type { ToolChoice } from '../rules/tools/tool-entry.ts';
+import type { Files, ToolChoice } from '../rules/tools/tool-entry.ts';
 import { withoutComments } from '../rules/tools/tool-settings.ts';
 import { wordsIn } from '../rules/word-lists.ts';
 import { projectFoldersFrom } from './outside-needs.ts';
@@ -27,9 +27,18 @@ export async function chosenFor(
   { words, folder }: ToolCall,
   { roots, env, reader }: Pick<Caller, 'env' | 'reader'> & { readonly roots: readonly string[] },
 ): Promise<Chosen[]> {
-  const { onlyForWords, variables = '', files = '', fileOption, userSettings } = choice;
+  const {
+    onlyForWords,
+    onlyWithFiles,
+    variables = '',
+    files = '',
+    fileOption,
+    userSettings,
+  } = choice;
   const line = words.join(' ');
+  const folders = projectFoldersFrom(folder, { roots });
   if (onlyForWords?.test(line) === false) return [];
+  if (onlyWithFiles !== undefined && !(await hasAnyOf(onlyWithFiles, folders, reader))) return [];
 
   const variable = wordsIn(variables).find((name) => env[name]);
   if (variable !== undefined)
@@ -39,11 +48,25 @@ export async function chosenFor(
   const namedFile = fileOption?.exec(line)?.[1];
   const ofProject =
     namedFile === undefined
-      ? projectFoldersFrom(folder, { roots }).flatMap((above) => filesIn(above, choice))
+      ? folders.flatMap((above) => filesIn(above, choice))
       : filesAt(resolve(folder, namedFile), choice);
   const chosen = await valuesInFiles(ofProject, choice, reader);
   if (chosen.length > 0 || userSettings === undefined) return chosen;
   return valuesInFiles(settingsPaths(userSettings, env), choice, reader);
+}
+
+async function hasAnyOf(
+  files: Files,
+  folders: readonly string[],
+  reader: SmallFileReader,
+): Promise<boolean> {
+  for (const folder of folders) {
+    for (const [name, pattern] of Object.entries(files)) {
+      const text = await reader.text(join(folder, name));
+      if (text !== null && pattern.test(text)) return true;
+    }
+  }
+  return false;
 }
 
 const filesIn = (folder: string, { files = '' }: ToolChoice): string[] =>

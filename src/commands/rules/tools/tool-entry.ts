@@ -34,6 +34,8 @@ export interface ToolReads {
 export interface ToolChoice {
   /** They count only if the words of the call, joined by spaces, match. */
   readonly onlyForWords?: RegExp;
+  /** They count only if the project has one of these files, in the tool's folder or above. */
+  readonly onlyWithFiles?: Files;
   /** Names of variables, with spaces between them. The first that is set gives the value. */
   readonly variables?: string;
   /** Settings files, relative to the tool's folder or a folder of the project above it. */
@@ -82,4 +84,6 @@ export interface Manifest {
   readonly leadsTo?: string;
   /** A path that is found may name the next manifest itself, rather than its folder. */
   readonly namesFiles?: true;
+  /** Finds a dependency that git fetches by ssh. */
+  readonly ssh?: RegExp;
 }

@@ -79,9 +79,10 @@ export const COMPILERS: readonly ToolChoice[] = eachVariable(
   'CC CXX CPP FC AS AR LD OBJCOPY RANLIB STRIP PKG_CONFIG',
 );
 
+const CARGO_BUILDS =
+  /^(?!(?:\+\S+ )?(?:fmt|tree|metadata|update|fetch|add|remove|new|init|search|help|version|-V|--version)\b)/;
 const CARGO_FILES: ToolChoice = {
-  onlyForWords:
-    /^(?!(?:\+\S+ )?(?:fmt|tree|metadata|update|fetch|add|remove|new|init|search|help|version|-V|--version)\b)/,
+  onlyForWords: CARGO_BUILDS,
   files: '.cargo/config.toml .cargo/config',
   userSettings: CARGO_SETTINGS,
 };
@@ -97,6 +98,14 @@ const CARGO_PROGRAMS = ['rustc', 'rustc-wrapper', 'rustc-workspace-wrapper'].map
   const name = key.toUpperCase().replaceAll('-', '_');
   return { ...CARGO_FILES, variables: `${name} CARGO_BUILD_${name}`, finds: [quotedValueOf(key)] };
 });
+const CARGO_COMPILERS = eachVariable('CC CXX', {
+  onlyForWords: CARGO_BUILDS,
+  onlyWithFiles: { 'Cargo.lock': /^name = "cc"$/m, 'build.rs': ANY_TEXT },
+});
+
+const MAVEN_OUTPUT = /<(?:directory|outputDirectory|testOutputDirectory)>\s*([^<]+)/g;
+/** Folders named in this element lie within an archive or an image. */
+const MAVEN_ARCHIVE = /<assembly>[^]*?(?:<\/assembly>|$)/g;
 
 /** A plain path begins at `root`, and one in a call such as `resolve(__dirname, …)` at the file. */
 function outputsOfVite(text: string): string[] {
@@ -131,7 +140,7 @@ export const TOOL_READS: readonly ToolReads[] = [
     },
     settings: [CARGO_SETTINGS],
     outputs: CARGO_OUTPUTS,
-    programs: CARGO_PROGRAMS,
+    programs: [...CARGO_PROGRAMS, ...CARGO_COMPILERS],
   },
   {
     readBy: 'cargo rustc',
@@ -338,7 +347,7 @@ export const TOOL_READS: readonly ToolReads[] = [
     outputs: [
       {
         files: 'pom.xml',
-        finds: [/<(?:directory|outputDirectory|testOutputDirectory)>\s*([^<]+)/g],
+        finds: (text) => valuesIn([MAVEN_OUTPUT], text.replaceAll(MAVEN_ARCHIVE, '')),
         leadsTo: [/<module>\s*([^<\s]+)/g],
       },
     ],

@@ -7,6 +7,7 @@ import {
   stayForMissing,
   toolSettings,
 } from '../../../commands/index.ts';
+import { installerAmong } from '../../../commands/rules/line-needs.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
 import { isSlotless } from '../../../commands/rules/lasting-jobs.ts';
 import {
@@ -244,7 +245,8 @@ function placementNotices(
 
   if (routing.isPlacedByUser && project.hasNodeToGoTo) {
     const node = spec.target.kind === 'node' ? spec.target.node : 'another node';
-    return noticesThere(reasonToStay, classified, node);
+    const installer = installerAmong(command.caller.calls.map(({ invocation }) => invocation));
+    return noticesThere(reasonToStay, { installer: classified.installer ?? installer }, node);
   }
 
   const notice = projects.staleNotice(spec, {

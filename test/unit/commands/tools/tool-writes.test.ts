@@ -183,6 +183,7 @@ describe('a place of output', () => {
     ['tsc --noEmit; vitest run', { 'tsconfig.json': '{"outDir": "../dist"}' }],
     ['vite build', { 'vite.config.ts': "root: 'sub', build: { outDir: '../dist' }" }],
     ['mvn test', { 'pom.xml': '<!-- <directory>/a</directory> -->' }],
+    ['mvn test', { 'pom.xml': '<assembly><outputDirectory>/</outputDirectory></assembly>' }],
     ['cmake -S .', PRESETS],
     ['tsc', { 'tsconfig.json': ` "${'\\" /* '.repeat(150_000)}` }],
   ])('`%s` has no place of output outside the project, case %#', async (line, given) => {
@@ -271,6 +272,7 @@ describe('programs that variables and settings name', () => {
     ['cmake -B b -DCMAKE_C_COMPILER_LAUNCHER:STRING=ccache', 'ccache', {}],
     ['cmake -B b', 'sccache', { CMAKE_CXX_COMPILER_LAUNCHER: 'sccache' }],
     ['cargo test', 'sccache', CACHED],
+    ['cargo test', 'sccache ccache gcc', { ...CACHED, 'Cargo.lock': 'name = "cc"' }],
     ['cargo test', 'sccache', { [CARGO]: '[build]\nrustc-wrapper = "sccache"' }],
     ['RUSTC_WRAPPER= cargo test', '', { [CARGO]: '[build]\nrustc-wrapper = "sccache"' }],
     ['cargo test', '', { [`../home/${CARGO}`]: '[build]\nrustc-wrapper = "sccache"' }],
