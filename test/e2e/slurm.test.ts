@@ -166,7 +166,7 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
   });
 
   it('a Slurm node begins a line of its own for what Slurm says of the end', async () => {
-    const saidBySrun = `${mesh.node('hpc').home}/launches/*/${LAUNCH_FILES.said}`;
+    const saidBySrun = `${slurm.uncachedNodeHome}/launches/*/${LAUNCH_FILES.said}`;
     const line = `scontrol notify $SLURM_JOB_ID farewell
       until grep -q farewell ${saidBySrun}; do sleep 0.1; done; printf unfinished >&2; exit 3`;
     expect((await record(line))['stderr']).toMatch(/unfinished\nmeshwork: Slurm says: .*farewell/);
