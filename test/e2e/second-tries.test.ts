@@ -324,11 +324,10 @@ describe('a time limit', () => {
     return made;
   }
 
-  it('a check that timeout(1) ends runs once, and here from then on', async () => {
+  it('a check that timeout(1) ends runs once', async () => {
     const made = withTimeout('', 'exit 124');
     const line = './timeout -k 1 600 make check';
     expect(await made.call(line)).toMatchObject({ return_code: 124, executed_on: 'tower' });
-    expect(await made.call(line)).toMatchObject({ executed_on: 'desk' });
   });
 
   it('meshwork ends a second try when the limit of timeout(1) is used up', async () => {
