@@ -208,7 +208,11 @@ it("in Volta's folder for packages, `upgrade` and `uninstall` name Volta's comma
     '../package.json',
   ]) {
     const path = join(dist, file);
-    writeFileSync(path, readFileSync(path, 'utf8').replaceAll(`"${VERSION}"`, '"0.9.0"'));
+    // The build may wrap a line within a string.
+    const text = readFileSync(path, 'utf8').replaceAll(/"[\d.]*\\\n[\d.]*"/g, (wrapped) =>
+      wrapped.replace('\\\n', ''),
+    );
+    writeFileSync(path, text.replaceAll(`"${VERSION}"`, '"0.9.0"'));
   }
   expect(await user.must('meshwork --version')).toMatch(/^0\.9\.0/);
   await user.must(UP);
