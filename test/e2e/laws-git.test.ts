@@ -185,16 +185,19 @@ describe('`git gc`', () => {
     expect(here(SHOW_COMMIT)).toBe(WHOLE_COMMIT);
   });
 
-  it('the ref of an earlier release keeps its commits beside those of a later job', async () => {
-    await useNodesInProcess();
-    newProject();
-    const kept = here('git commit-tree -m kept HEAD^{tree}').trim();
-    here(
-      `for id in ${kept} HEAD^{tree}; do git update-ref --create-reflog refs/meshwork/shelf $id; done`,
-    );
-    await run(COMMIT);
-    expect(here(`git gc -q --prune=now 2>/dev/null; git log --format=%s ${kept}`)).toBe('kept\n');
-  });
+  it.each(['true', 'git pack-refs --all'])(
+    '`git gc` has no complaint after `%s` with the ref of an earlier release',
+    async (line) => {
+      await useNodesInProcess();
+      newProject();
+      const kept = here('git commit-tree -m kept HEAD^{tree}').trim();
+      here(
+        `for id in ${kept} HEAD^{tree}; do git update-ref --create-reflog refs/meshwork/shelf $id; done; ${line}`,
+      );
+      await run('true');
+      expect(here(`${GC}; git log --format=%s ${kept}`)).toBe('kept\n');
+    },
+  );
 });
 
 describe('a daemon that is killed while it moves git', () => {

@@ -10,12 +10,13 @@ import { AgreedStates, type Agreement, type GitAgreed } from './agreed-states.ts
 import type { CommittedFile } from './committed-files.ts';
 import type { Destination, ExchangeContext, ScannedRepository } from './exchange-context.ts';
 import { Exchange } from './exchange.ts';
-import { describeFailure, MissingGit } from './failure.ts';
+import { describeFailure, ignoreGitOrDiskFailure, MissingGit } from './failure.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { type GitCall, GitLink, LinkLost } from './git-link.ts';
 import { beforeOf, type GitChange, shownGit } from './git-shelf.ts';
 import { NodeRepository } from './node-repository.ts';
 import { matchingUserCommits } from './own-commits.ts';
+import { removeShelfRef } from './pinned-objects.ts';
 
 export type { GitAgreed } from './agreed-states.ts';
 
@@ -80,6 +81,8 @@ export class GitRound {
    * no process.
    */
   static async open(options: GitRoundOptions): Promise<GitRound> {
+    await removeOldShelfRefs(options.here, Object.keys(options.fingerprints.here));
+
     const round = new GitRound(options);
     await round.#forEachRunning((exchange) => exchange.open());
     return round;
@@ -317,6 +320,18 @@ export class GitRound {
 
 /** The key under which a failure is remembered from its second time on. */
 const repeatedFailureOf = (failureKey: string): string => `${failureKey}\0again`;
+
+/** Removes a ref that earlier releases made. If git is busy, the next round tries again. */
+async function removeOldShelfRefs(
+  { repositories, withoutOldShelfRef }: GitEndpoint,
+  folders: readonly string[],
+): Promise<void> {
+  for (const repository of repositories.among(folders)) {
+    if (withoutOldShelfRef.has(repository)) continue;
+    const noteRemoved = () => withoutOldShelfRef.add(repository);
+    await removeShelfRef(repository).then(noteRemoved, ignoreGitOrDiskFailure);
+  }
+}
 
 interface ChangedRepository extends ScannedRepository, Pick<ExchangeContext, 'mode' | 'isClone'> {
   readonly folder: string;

@@ -1,8 +1,11 @@
 // Keeps `git gc` from deleting the objects that changes on the shelf need.
+import { MIB } from '../../util/index.ts';
 import { type GitDelta, objectsOf, textOf } from '../rules/git-state.ts';
 import type { Repository } from './repository.ts';
 
 const SHELF_REF = 'refs/meshwork/shelf';
+
+const PACKED_REFS_BYTES_MAX = 64 * MIB;
 
 /**
  * Protects the objects of these values from `git gc` by listing them in a reflog, which
@@ -42,8 +45,31 @@ async function logInFile(
   await repository.inTurn(() => Promise.resolve(appendToShelfLog(repository, textOf(lines))));
 }
 
-function appendToShelfLog({ files, gitDirs }: Repository, lines: string): void {
-  const file = `${gitDirs.shared}/logs/${SHELF_REF}`;
-  const log = files.read(file, Infinity)?.toString('latin1') ?? '';
-  files.replace(file, log, log + lines);
+/**
+ * Removes the shelf's ref of an earlier release. It points to a git tree object, so `git gc` before
+ * 2.47 complains.
+ */
+export async function removeShelfRef(repository: Repository): Promise<void> {
+  const { files, gitDirs } = repository;
+  if (repository.hasReftables) return;
+  files.remove(`${gitDirs.shared}/${SHELF_REF}`);
+  const packedRefs = files.read(`${gitDirs.shared}/packed-refs`, PACKED_REFS_BYTES_MAX);
+  if (packedRefs?.includes(` ${SHELF_REF}\n`) !== true) return;
+
+  await repository.inTurn(async () => {
+    // Git deletes the log along with the ref.
+    const log = readShelfLog(repository);
+    await repository.run(['update-ref', '--no-deref', '-d', SHELF_REF]);
+    if (log !== '') appendToShelfLog(repository, log);
+  });
 }
+
+function appendToShelfLog(repository: Repository, lines: string): void {
+  const log = readShelfLog(repository);
+  repository.files.replace(shelfLogOf(repository), log, log + lines);
+}
+
+const shelfLogOf = ({ gitDirs }: Repository): string => `${gitDirs.shared}/logs/${SHELF_REF}`;
+
+const readShelfLog = (repository: Repository): string =>
+  repository.files.read(shelfLogOf(repository), Infinity)?.toString('latin1') ?? '';
