@@ -11,10 +11,12 @@ import { lacks } from '../../../fixtures/needs.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 import { makeRig, run } from '../../processes/runner/rig.ts';
 
-/** @param use does something with the runner before the host finds it, and may return a job */
+/** Does something with the runner before the host finds it, and returns the id of its job. */
+type Use = (old: RunnerClient) => Promise<string>;
+
 async function hostAfter(
   build: string,
-  { use = async (_: RunnerClient) => '', isUpgrading = false } = {},
+  { use, isUpgrading = false }: { use?: Use; isUpgrading?: boolean } = {},
 ) {
   const usual = await makeRig();
   await usual.runner.close();
@@ -23,7 +25,7 @@ async function hostAfter(
   writeFileSync(runnerPath, code.replace(/\bBUILD = .*/, `BUILD = '${build}';`));
 
   const { home, runner: earlier } = await makeRig(usual.home, { runnerPath });
-  const job = await use(earlier);
+  const jobs = new Set(use === undefined ? [] : [await use(earlier)]);
   earlier.release();
 
   const host = new RunnerHost({
@@ -34,7 +36,7 @@ async function hostAfter(
   });
   onTestFinished(() => host.stop().finally(usual.close));
   await host.start();
-  host.replaceIfOutdated(() => new Set([job || 'none']));
+  host.replaceIfOutdated(() => jobs);
   return { earlier, runner: await host.settledRunner() };
 }
 
@@ -46,18 +48,21 @@ describe.skipIf(lacks('Linux'))('the runner of an earlier daemon', () => {
   });
 
   it('a runner of another release stays while it has an attempt', async () => {
-    const { earlier, runner } = await hostAfter('0.9.0+abc', {
-      use: (runner) => run(runner, 'exec sleep 600').started.then(() => ''),
-    });
+    const use: Use = async (old) => {
+      const { job, started } = run(old, 'exec sleep 600');
+      await started;
+      return job;
+    };
+    const { earlier, runner } = await hostAfter('0.9.0+abc', { use });
     expect(runner).toMatchObject({ pid: earlier.pid, isOutdated: true });
   });
 
   it('a runner of another release stays while a process lives that a job has left', async () => {
-    const use = async (runner: RunnerClient): Promise<string> => {
-      const { job, result } = run(runner, 'sleep 600 & echo $!', { keeps_leftovers: true });
+    const use: Use = async (old) => {
+      const { job, result } = run(old, 'sleep 600 & echo $!', { keeps_leftovers: true });
       const { stdout } = await result;
       onTestFinished(() => void process.kill(Number(stdout)));
-      runner.acknowledge({ job, attempt: 1 });
+      old.acknowledge({ job, attempt: 1 });
       return job;
     };
     const { earlier, runner } = await hostAfter('0.9.0+abc', { use });
