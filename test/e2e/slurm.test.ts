@@ -244,7 +244,7 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
     }
   });
 
-  it('a Slurm node builds each edit, although its hosts cache attributes', async () => {
+  it.concurrent('a Slurm node builds each edit, although its hosts cache attributes', async () => {
     const { root } = new TypedLine(mesh, 'built', {
       '.gitignore': 'product\n',
       // A read of the source ends its time in this cache, so the test looks at it once more.
@@ -288,7 +288,7 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
     return { views: { ofDesk, ofInstall, ofHost, unscanned, returned }, right, dep };
   });
 
-  it.each([
+  it.concurrent.each([
     ['a command sees what the round has changed', 'ofDesk'],
     ['a command sees what an install has changed', 'ofInstall'],
     ['a command sees what another host has changed', 'ofHost'],
@@ -297,6 +297,28 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
   ] as const)('on a Slurm node whose hosts cache names, %s', async (_, view) => {
     const { views, right } = await changedByAll();
     expect(views[view]).toBe(right);
+  });
+
+  it.concurrent('a Slurm node prepares dependencies on the login machine', async () => {
+    expect((await changedByAll()).dep).toBe('prepared\n');
+  });
+
+  it.concurrent('a Slurm node serves the MCP tools', async () => {
+    const mcp = await McpSession.start(desk().home, project.root);
+    const call = async (name: string, args: object) =>
+      (await mcp.call(name, { cwd: project.root, ...args })).text;
+    const command = 'echo on $(uname -n)';
+    expect((await mcp.call('cluster_status', {})).text).toContain('hpc');
+    const commands = [`${command} 1`, `${command} 2`];
+    const [named, routed, all] = await Promise.all([
+      call('offload_to', { node_id: 'hpc', command }),
+      call('cluster_bash', { command, requires: ['gpu'] }),
+      call('parallel_execute', { commands, requires: ['label:slow'] }),
+    ]);
+    expect(named).toMatch(/on c[12]/);
+    expect(routed).toContain('on c1');
+    for (const at of [1, 2]) expect(all).toContain(`on c2 ${at}`);
+    await mcp.close();
   });
 
   it('a split suite has several parts in Slurm at once, each with a worker for each of its CPUs', async () => {
@@ -315,28 +337,6 @@ describe.skipIf(lacks(...SLURM_NEEDS))('a Slurm cluster as one node', () => {
 
     const places = readdirSync(marks).map((name) => readFileSync(join(marks, name), 'utf8'));
     expect(places.sort()).toEqual(['c1 2', 'c1 2', 'c2 2', 'c2 2']);
-  });
-
-  it('a Slurm node prepares dependencies on the login machine', async () => {
-    expect((await changedByAll()).dep).toBe('prepared\n');
-  });
-
-  it('a Slurm node serves the MCP tools', async () => {
-    const mcp = await McpSession.start(desk().home, project.root);
-    const call = async (name: string, args: object) =>
-      (await mcp.call(name, { cwd: project.root, ...args })).text;
-    const command = 'echo on $(uname -n)';
-    expect((await mcp.call('cluster_status', {})).text).toContain('hpc');
-    const commands = [`${command} 1`, `${command} 2`];
-    const [named, routed, all] = await Promise.all([
-      call('offload_to', { node_id: 'hpc', command }),
-      call('cluster_bash', { command, requires: ['gpu'] }),
-      call('parallel_execute', { commands, requires: ['label:slow'] }),
-    ]);
-    expect(named).toMatch(/on c[12]/);
-    expect(routed).toContain('on c1');
-    for (const at of [1, 2]) expect(all).toContain(`on c2 ${at}`);
-    await mcp.close();
   });
 
   const cancelled = sharedRun(async () => {
