@@ -26,6 +26,7 @@ import { failureLinesOf } from './suites/failure-lines.ts';
 import { writeJunit } from './suites/junit.ts';
 import { type Summary, summaryOf } from './suites/summary.ts';
 import { uncaughtCtestNotice } from './suites/test-runners/ctest/uncaught.ts';
+import { installCustomCatchers } from './suites/test-runners/custom/custom-catchers.ts';
 import {
   CUSTOM_TEST_RUNNER,
   listingNoticeOf,
@@ -151,7 +152,11 @@ function withCatchers(
 ): JobSpec {
   const catchers = wouldLoseLoaderVariables(spec.command)
     ? []
-    : [...buildCatchers, ...installTestRunnerCatchers(home, process.env, session.folder, cliPath)];
+    : [
+        ...installCustomCatchers(session.folder, orders, process.env),
+        ...buildCatchers,
+        ...installTestRunnerCatchers(home, process.env, session.folder, cliPath),
+      ];
   const catching = catchingVariables(process.env, session.folder, cliPath, catchers);
   const loaderCopy = system.protectsOwnPrograms
     ? copyOfLoaderVariables({ ...process.env, ...spec.env })

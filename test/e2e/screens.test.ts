@@ -6,7 +6,6 @@ import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { lacks } from '../fixtures/needs.ts';
 import { CLI, cleanEnv, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 import { Tmux } from '../fixtures/tmux.ts';
@@ -217,16 +216,16 @@ describe('the summary of a split run without a terminal', () => {
   });
 });
 
-it.skipIf(lacks('ctest')).each(['printf before', 'printf before >&2'])(
+it.each(['printf before', 'printf before >&2'])(
   'without a terminal, the first line about a split call is not joined to `%s`',
   async (before) => {
-    // Each call is to be split, and the next one would know that the tests are too short for that.
-    const root = mesh.folder(`ctest-${before.length}`);
+    // Only a test runner that the PATH finds is caught in the midst of a line.
+    const root = mesh.folder('own-runner');
     writeTree(root, {
-      '.meshworkignore': '',
-      'CTestTestfile.cmake': 'add_test(a true)\nadd_test(b true)\n',
+      '.meshwork.toml': '[split]\nlist = "echo a; echo b"\nrun = "own-tests {}"\n',
     });
-    const { stdout } = await shell(`cd ${root}; mw run --split -- '${before}; ctest' 2>&1`);
-    expect(stdout.toString()).toMatch(/^before\nmeshwork: 1 test on /);
+    writeScript(join(mesh.folder('bin'), 'own-tests'), 'echo "unit $1"');
+    const { stdout } = await shell(`cd ${root}; mw run --split -- '${before}; own-tests' 2>&1`);
+    expect(stdout.toString()).toMatch(/^before\nmeshwork: the units are listed by /);
   },
 );

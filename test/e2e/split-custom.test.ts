@@ -107,10 +107,37 @@ describe("a project's own test runner", LONG, () => {
     expect(nodesOf(await project.split('make check'))).toEqual(BOTH);
   });
 
-  it("a project's own test runner runs whole in a line with other commands, which still run", async () => {
-    const project = ownProject('junit = "report.xml"');
-    const { split } = await project.compare('./test.sh && echo linted >lint.txt');
-    expect(split.notices).toEqual([expect.stringMatching(/^the suite runs whole: .*`command`/)]);
+  it("a project's own test runner is caught by its name in a shell line, whose other commands still run", async () => {
+    const project = ownProject('junit = "report.xml"', 'own-tests {}');
+    const bin = mesh.project({ 'own-tests': SCRIPT }).root;
+    // Only the first call is the suite. The one for `e` simply runs, and is not counted.
+    const command = 'own-tests && own-tests e && echo linted >lint.txt';
+    const { split } = await project.compare(command, {
+      env: { PATH: `${bin}:${mesh.path}` },
+      differing: /^report/,
+    });
+    expect(split.tests.passed).toBe(4);
+    expect(project.namesThatRan).toEqual(['a', 'b', 'c', 'd', 'e']);
+    expect(project.text('lint.txt')).toBe('linted\n');
+  });
+
+  it("a project's own test runner is caught in node_modules behind `npm test`, which still runs its other commands", async () => {
+    const project = ownProject(
+      'junit = "report.xml"\n[ship]\nignored = ["node_modules"]',
+      'npx own-tests {}',
+    );
+    const scripts = { pretest: 'own-tests e', test: 'own-tests && echo linted >lint.txt' };
+    project.write({
+      '.gitignore': 'node_modules\n',
+      'package.json': JSON.stringify({ scripts }),
+      'node_modules/.bin/own-tests': `#!/usr/bin/env node
+        const ran = require('node:child_process').spawnSync('./test.sh', process.argv.slice(2), { stdio: 'inherit' });
+        process.exitCode = ran.status;\n`,
+    });
+    const { split } = await project.compare('npm test', { differing: /^report/ });
+    expect(split.tests.passed).toBe(4);
+    expect(project.namesThatRan).toEqual(['a', 'b', 'c', 'd', 'e']);
+    expect(nodesOf(split)).toEqual(BOTH);
     expect(project.text('lint.txt')).toBe('linted\n');
   });
 

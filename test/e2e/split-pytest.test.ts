@@ -198,12 +198,6 @@ describe.skipIf(NEWEST === null)('a split run of the newest pytest', LONG, () =>
   const mesh = new SplitMesh({ path: [NEWEST ?? [], UV ?? []].flat(), tools });
   testAnyVersion(mesh);
 
-  it('the parts of a suite ignore the signals that its caller ignores', async () => {
-    const test = 'import os, signal\ndef test_it(): os.kill(os.getpid(), signal.SIGUSR2)\n';
-    const project = mesh.project({ 'test_a.py': test, 'test_b.py': test });
-    expectSplit(await project.split("trap '' USR2; pytest"), { passed: 2 });
-  });
-
   it('a split run of pytest heeds pytest.toml in a parent folder and PYTEST_ADDOPTS, behind make', async () => {
     const project = mesh.project({
       ...Object.fromEntries(Object.entries(HALVES).map(([path, text]) => [`app/${path}`, text])),

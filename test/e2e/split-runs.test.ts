@@ -81,6 +81,19 @@ describe('what a caught test runner inherits', LONG, () => {
     expect(run).toMatchObject({ code: 0, tests: { passed: 2 }, executed_on: 'here, there' });
   });
 
+  it('the parts of a suite ignore the signals that its caller ignores', async () => {
+    const settings = '[split]\nlist = "echo a; echo b"\nrun = "suite {}"\n';
+    const project = mesh.project({
+      'bin/suite': '#!/bin/sh\nkill -USR2 $$\n',
+      script: "#!/bin/sh\ntrap '' USR2\nsuite\n",
+      '.meshwork.toml': settings,
+    });
+    const run = await project.split('./script', {
+      env: { PATH: `${project.root}/bin:${mesh.path}` },
+    });
+    expect(run).toMatchObject({ code: 0, tests: { passed: 2 } });
+  });
+
   it('a suite whose test runner has a further descriptor runs whole, and with that descriptor', async () => {
     const project = mesh.project({ 'a.test.js': "require('node:test')('t', () => {});" });
     const line = 'node --test --test-reporter=tap --test-reporter-destination=/dev/fd/7 7>report';

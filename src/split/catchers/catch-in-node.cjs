@@ -3,7 +3,7 @@
 // tools such as turbo drop other variables.
 'use strict';
 const { existsSync, readFileSync, realpathSync, statSync } = require('node:fs');
-const { basename, delimiter, isAbsolute, join } = require('node:path');
+const { basename, delimiter, dirname, isAbsolute, join } = require('node:path');
 
 const TEST_RUNNER_SCRIPTS = {
   vitest: /\/vitest\/vitest\.mjs$/,
@@ -24,6 +24,18 @@ function testRunnerOf(script = '') {
   if (file === undefined || !statSync(file).isFile()) return undefined;
   const real = realpathSync(file);
   return Object.keys(TEST_RUNNER_SCRIPTS).find((name) => TEST_RUNNER_SCRIPTS[name].test(real));
+}
+
+/**
+ * Whether the lines of the project's [split] stand for this process. Package managers put
+ * node_modules/.bin first in the PATH, so catch-custom.sh never sees a test runner from there.
+ */
+function isCustomTestRunner(session, [script = '', ...args]) {
+  const file = join(session, 'own-calls.json');
+  if (basename(dirname(script)) !== '.bin' || !existsSync(file)) return false;
+  const { root, calls } = JSON.parse(readFileSync(file, 'utf8'));
+  const words = [basename(script), ...args].join('\0');
+  return process.cwd() === root && calls.some((call) => call.join('\0') === words);
 }
 
 /** The descriptors beyond stderr that the catcher `node` has seen in this very process. */
@@ -85,7 +97,9 @@ function main() {
   if (session === undefined || !existsSync(join(session, 'call'))) return;
   if (!require('node:worker_threads').isMainThread) return;
   const descriptors = takeOpenDescriptors();
-  const testRunner = testRunnerOf(process.argv[1]);
+  const testRunner =
+    testRunnerOf(process.argv[1]) ??
+    (isCustomTestRunner(session, process.argv.slice(1)) ? 'custom' : undefined);
   if (testRunner === undefined) restoreNodeCatcher(session, folders);
   // Without the run in the PATH, the test runners that this one's tests start are left alone.
   else if (isBoundToProcess())

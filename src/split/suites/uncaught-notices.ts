@@ -3,7 +3,7 @@ import type { SplitSettings } from '../project-split.ts';
 
 const NONE_STARTED = 'no runner that meshwork knows was started here';
 const WHEN_CUSTOM_LINES_APPLY =
-  "the lines of [split] replace only a command that is their runner alone, or what `command` there names, typed in the project's root";
+  "the lines of [split] replace only their runner alone, or what `command` there names, typed in the project's root";
 
 /**
  * For a command whose build tool has compiled nothing. That may as well have run the project's own

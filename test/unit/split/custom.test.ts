@@ -11,7 +11,10 @@ import type { SplitSettings } from '../../../src/split/project-split.ts';
 import type { ResultFiles, Suite } from '../../../src/split/suites/test-runner.ts';
 import { customTestRunner } from '../../../src/split/suites/test-runners/custom/custom.ts';
 import { ReportPattern } from '../../../src/split/suites/test-runners/custom/report-pattern.ts';
-import { standsFor } from '../../../src/split/suites/test-runners/custom/stands-for.ts';
+import {
+  callsInScripts,
+  standsFor,
+} from '../../../src/split/suites/test-runners/custom/stands-for.ts';
 import { ChildPrograms } from '../../../src/split/suites/this-machine.ts';
 import { readTree, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
@@ -83,6 +86,19 @@ describe('the lines of [split]', () => {
   it('the lines of [split] do not stand for more than `command` names', () => {
     expect(standsFor(WITH_COMMAND, { kind: 'line', line: 'make check lint' })).toBe(false);
   });
+
+  it('the lines of [split] are looked for in scripts if they are one program that does nothing but test', () => {
+    expect(callsInScripts(settingsOf(RSPEC))).toEqual(
+      expect.arrayContaining([['bundle', 'exec', 'rspec'], ['rspec']]),
+    );
+  });
+
+  it.each([IN_FOLDERS, 'cat {} | ./t', 'make test FILE={}'])(
+    'the lines of [split] with run = `%s` are not looked for in scripts',
+    (run) => {
+      expect(callsInScripts(settingsOf(run))).toEqual([]);
+    },
+  );
 });
 
 class Project {

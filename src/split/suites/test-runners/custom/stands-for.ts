@@ -29,6 +29,23 @@ export function standsFor({ run, command: named }: SplitSettings, command: Comma
 }
 
 /**
+ * The calls by which a script starts the test runner alone, such as `bats` and `bundle exec rspec`.
+ * There are none if `run` does more than that, or if its program has other tasks, as in
+ * `make test`: a build may note where it has found that.
+ */
+export function callsInScripts({ run }: SplitSettings): string[][] {
+  const inRun = commandsIn(withAnyUnit(run ?? ''));
+  const [program, ...others] = inRun.filter(({ onlyRunsOthers }) => !onlyRunsOthers);
+  if (program === undefined || others.length > 0 || neededWordsOf(program).length > 1) return [];
+
+  const starts = inRun.filter((command) => command === program || isBareLauncher(command));
+  return starts.flatMap((command) => [
+    neededWordsOf(command),
+    wordsOf(command).filter((word) => word !== ANY_UNIT),
+  ]);
+}
+
+/**
  * The command of a line that is one command without shell features, and then those that it wraps;
  * else nothing.
  */
@@ -83,6 +100,9 @@ function mayBeMissing(words: readonly string[], at: number): boolean {
   if (isOptionOrUnit(words[at] ?? '')) return true;
   return OPTION_WITHOUT_VALUE.test(words[at - 1] ?? '') && isOptionOrUnit(words[at + 1] ?? '');
 }
+
+const neededWordsOf = (command: Invocation): string[] =>
+  wordsOf(command).filter((_, at, words) => !mayBeMissing(words, at));
 
 /**
  * Whether a command of the `run` line has all typed words in their order, and no other word that
