@@ -362,14 +362,12 @@ describe('a background job whose outcome was called unknown', () => {
       world.heal(0, 1);
       clock.run(clock.nowMs + 40_000);
       expect(resumed(), `seed ${seed}`).toEqual(new Set([kept, cancelled]));
-      // They are unknown again for as long as the link is lost once more.
+      // A lost link is waited for as that of any other job.
       world.cut(0, 1);
-      clock.run(clock.nowMs + 30_000 + random.next() * 10_000);
-      expect(resumed(), `seed ${seed}`).toEqual(new Set());
-      world.heal(0, 1);
-      clock.run(clock.nowMs + 40_000);
+      clock.run(clock.nowMs + random.next() * 40_000);
       expect(resumed(), `seed ${seed}`).toEqual(new Set([kept, cancelled]));
       world.cancel(cancelled);
+      world.heal(0, 1);
       clock.run(600_000);
       expect(ledger.outcomes.get(kept), `seed ${seed}`).toMatchObject({
         kind: 'ended',

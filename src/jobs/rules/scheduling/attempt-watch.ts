@@ -195,13 +195,11 @@ export class AttemptWatch {
     for (const unresolved of this.#unresolved.at(node)) this.#reattachUnresolved(unresolved);
   }
 
-  /** The node's resumed attempts are unknown again, until it reports them over its next link. */
-  forgetLink(node: NodeId): void {
+  forgetLink(node: NodeId, nowMs: number): void {
     this.#linked.delete(node);
-    for (const unresolved of this.#unresolved.resumed) {
-      if (unresolved.place.node !== node) continue;
-      this.#unresolved.suspend(unresolved);
-      this.#shared.emit({ kind: 'lost_again', unresolved });
+    for (const resumed of this.#unresolved.resumed) {
+      if (resumed.unresolved.place.node !== node || resumed.away !== null) continue;
+      this.#unresolved.setAway(resumed, nowMs, nowMs + this.#shared.timings.refusedMs);
     }
   }
 
@@ -224,6 +222,7 @@ export class AttemptWatch {
   onNodesChanged(nowMs: number): void {
     for (const job of this.#shared.table.inState('detached'))
       this.#giveUpIfLost(job.submission.job, nowMs);
+    this.checkResumed(nowMs);
   }
 
   forecastOf(job: OriginJob): AwayForecast | null {
@@ -231,15 +230,50 @@ export class AttemptWatch {
   }
 
   get resumed(): readonly JobId[] {
-    return this.#unresolved.resumed.map(({ job }) => job);
+    return this.#unresolved.resumed.map(({ unresolved }) => unresolved.job);
   }
 
-  /** Ends a resumed attempt. */
+  nextDeadlineMs(): number {
+    return Math.min(
+      ...this.#unresolved.resumed.map(({ away }) => away?.deadlineMs ?? Number.POSITIVE_INFINITY),
+    );
+  }
+
+  /**
+   * Reports resumed attempts whose nodes are lost again. They stay unresolved, so their outcome may
+   * still arrive.
+   */
+  checkResumed(nowMs: number): void {
+    for (const resumed of this.#unresolved.resumed) {
+      const { unresolved, away } = resumed;
+      if (away === null) continue;
+      const endsAtMs = away.sinceMs + this.#shared.timings.reconnectMs;
+      const asDetached: DetachedState = {
+        kind: 'detached',
+        place: unresolved.place,
+        endsAtMs,
+        startedAtMs: null,
+        cancelDeadlineMs: null,
+        isAttachSent: false,
+        sinceMs: away.sinceMs,
+        deadlineMs: away.deadlineMs,
+      };
+      const overdueAtMs = Number.POSITIVE_INFINITY;
+      if (this.#limits.whyLost(unresolved.job, asDetached, overdueAtMs, nowMs) !== null) {
+        this.#unresolved.suspend(unresolved);
+        this.#shared.emit({ kind: 'lost_again', unresolved });
+      } else if (nowMs >= away.deadlineMs) {
+        this.#unresolved.setAway(resumed, away.sinceMs, endsAtMs);
+      }
+    }
+  }
+
+  /** Ends a resumed attempt, at once or when its node is back. */
   onCancelResumed(job: JobId): void {
-    const resumed = this.#unresolved.resumed.find((unresolved) => unresolved.job === job);
-    if (resumed === undefined || resumed.mustBeEnded) return;
-    this.#unresolved.markUnwanted(resumed);
-    this.#sendCancel(resumed, resumed.place.node);
+    const resumed = this.#unresolved.resumed.find(({ unresolved }) => unresolved.job === job);
+    if (resumed === undefined || resumed.unresolved.mustBeEnded) return;
+    this.#unresolved.markUnwanted(resumed.unresolved);
+    this.#sendCancel(resumed.unresolved, resumed.unresolved.place.node);
   }
 
   /**

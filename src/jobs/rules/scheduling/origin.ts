@@ -118,6 +118,7 @@ export class Origin {
     const deadlineMs = Math.min(
       this.#shared.table.nextDeadlineMs(),
       this.#search.retryAtMs ?? Number.POSITIVE_INFINITY,
+      this.#attempts.nextDeadlineMs(),
       this.#reach.nextDeadlineMs(),
     );
     return Number.isFinite(deadlineMs) ? deadlineMs : null;
@@ -231,7 +232,7 @@ export class Origin {
   #onLinkDown(node: NodeId, nowMs: number): void {
     this.#shared.replies.forget(node);
     this.#queue.noteLinkLost(node, nowMs);
-    this.#attempts.forgetLink(node);
+    this.#attempts.forgetLink(node, nowMs);
     for (const job of this.#shared.table.at(node)) {
       const { state } = job;
       if (state.kind === 'reserving') this.#search.tryNext(job, state, nowMs);
@@ -262,6 +263,7 @@ export class Origin {
       else if (state.kind === 'syncing') this.#sync.onDeadline(job, state, nowMs);
       else if (state.kind !== 'queued') this.#attempts.onDeadline(job, state, nowMs);
     }
+    this.#attempts.checkResumed(nowMs);
     this.#search.onTimer(nowMs);
     this.#reach.onTimer(nowMs);
   }

@@ -3,13 +3,22 @@ import type { UnresolvedAttempt } from './origin-job.ts';
 
 const UNRESOLVED_MAX = 4096;
 
+export interface ResumedAttempt {
+  readonly unresolved: UnresolvedAttempt;
+  /**
+   * When the node became unreachable again, and when to check whether it is lost; null while it has
+   * a link.
+   */
+  readonly away: { readonly sinceMs: number; readonly deadlineMs: number } | null;
+}
+
 /**
  * Tracks attempts with an unknown outcome, the oldest first, to ask their nodes when these return.
  */
 export class UnresolvedAttempts {
   readonly #attempts = new Map<string, UnresolvedAttempt>();
   /** The unresolved attempts that their nodes have since reported as still running. */
-  readonly #resumed = new Set<string>();
+  readonly #resumed = new Map<string, ResumedAttempt>();
 
   /** @returns the oldest attempt, if it was dropped to make room */
   add(unresolved: UnresolvedAttempt): UnresolvedAttempt | null {
@@ -32,19 +41,21 @@ export class UnresolvedAttempts {
     return unresolved;
   }
 
-  get resumed(): readonly UnresolvedAttempt[] {
-    return [...this.#resumed].flatMap((name) => this.#attempts.get(name) ?? []);
+  get resumed(): readonly ResumedAttempt[] {
+    return [...this.#resumed.values()];
   }
 
   /**
-   * Marks an attempt that its node reports running as resumed, unless it is unwanted.
+   * Marks an attempt that its node reports running as resumed. An unwanted one is marked only if
+   * it was resumed before.
    * @returns false if not tracked
    */
   resume(key: AttemptKey, from: NodeId): boolean {
     const name = attemptName(key);
     const unresolved = this.#attempts.get(name);
     if (unresolved === undefined || unresolved.place.node !== from) return false;
-    if (!unresolved.mustBeEnded) this.#resumed.add(name);
+    if (!unresolved.mustBeEnded || this.#resumed.has(name))
+      this.#resumed.set(name, { unresolved, away: null });
     return true;
   }
 
@@ -53,11 +64,20 @@ export class UnresolvedAttempts {
     this.#resumed.delete(attemptName(unresolved));
   }
 
+  /** Notes when to recheck a resumed attempt whose node is out of reach. */
+  setAway({ unresolved }: ResumedAttempt, sinceMs: number, deadlineMs: number): void {
+    this.#resumed.set(attemptName(unresolved), { unresolved, away: { sinceMs, deadlineMs } });
+  }
+
   /**
    * Notes that the attempt is to be cancelled: from now on its node is told to end it whenever it
    * reconnects.
    */
   markUnwanted(unresolved: UnresolvedAttempt): void {
-    this.#attempts.set(attemptName(unresolved), { ...unresolved, mustBeEnded: true });
+    const name = attemptName(unresolved);
+    const resumed = this.#resumed.get(name);
+    const updated = { ...unresolved, mustBeEnded: true };
+    this.#attempts.set(name, updated);
+    if (resumed !== undefined) this.#resumed.set(name, { ...resumed, unresolved: updated });
   }
 }

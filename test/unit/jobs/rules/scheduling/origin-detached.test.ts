@@ -208,21 +208,43 @@ describe('a job of unknown outcome whose node says that it runs', () => {
     expect(world.asked()).toEqual(['1@beta']);
   });
 
-  test('a resumed job is unknown again as soon as the link to its node is lost', () => {
-    const { world } = resumedWorld();
-    expect(world.link('beta', 'link_down')).toMatchObject([{ kind: 'lost_again' }]);
+  test.each([
+    { awayMs: DEFAULT_TIMINGS.reconnectMs - 1, isLost: false },
+    { awayMs: DEFAULT_TIMINGS.reconnectMs, isLost: true },
+  ])(
+    'a resumed job whose node is away again for $awayMs ms is lost meanwhile: $isLost',
+    ({ awayMs, isLost }) => {
+      const { world, job } = resumedWorld();
+      world.set('beta', AWAY);
+      world.link('beta', 'link_down');
+      world.waitFor(world.nowMs + awayMs);
+      expect(world.effects.filter(({ kind }) => kind === 'lost_again')).toHaveLength(
+        isLost ? 1 : 0,
+      );
+      expect(world.origin.resumedJobs).toEqual(isLost ? [] : [job]);
+
+      world.set('beta', { reachable: true, state: 'alive' });
+      expect(world.sent(world.link('beta', 'link_up'))).toEqual(['attach beta #1']);
+      world.receive('beta', attached(job));
+      expect(world.origin.resumedJobs).toEqual([job]);
+      expect(world.end('beta', job)).toMatchObject([{ kind: 'late' }]);
+    },
+  );
+
+  test('a job of unknown outcome whose node says that it runs is lost again once nobody listens at its node', () => {
+    const { world, job } = resumedWorld();
+    const sinceMs = world.nowMs;
+    world.set('beta', { ...AWAY, refusedSinceMs: sinceMs });
+    world.link('beta', 'link_down');
+    world.nowMs = sinceMs + DEFAULT_TIMINGS.refusedMs - 1;
+    world.set('beta', { state: 'dead' });
+    expect(world.origin.resumedJobs).toEqual([job]);
+    world.waitFor(sinceMs + DEFAULT_TIMINGS.refusedMs);
+    expect(world.effects.at(-1)).toMatchObject({ kind: 'lost_again' });
     expect(world.origin.resumedJobs).toEqual([]);
   });
 
-  test('a job that has become unknown again is resumed over the next link', () => {
-    const { world, job } = resumedWorld();
-    world.link('beta', 'link_down');
-    expect(world.sent(world.link('beta', 'link_up'))).toEqual(['attach beta #1']);
-    world.receive('beta', attached(job));
-    expect(world.origin.resumedJobs).toEqual([job]);
-  });
-
-  test('a job of unknown outcome whose node says that it runs can be cancelled, which is repeated over the next link', () => {
+  test('a job of unknown outcome whose node says that it runs can be cancelled, also while its node is away once more', () => {
     const { world, job } = resumedWorld();
     expect(world.sent(world.step({ kind: 'cancel', job }))).toEqual(['job.cancel beta']);
     expect(world.step({ kind: 'cancel', job })).toEqual([]);
@@ -232,6 +254,7 @@ describe('a job of unknown outcome whose node says that it runs', () => {
       'attach beta #1',
     ]);
     world.receive('beta', attached(job));
+    expect(world.origin.resumedJobs).toEqual([job]);
     const outcome = { kind: 'cancelled', code: null, signal: 'SIGTERM' } as const;
     expect(world.end('beta', job, 1, outcome)).toMatchObject([
       { kind: 'late', unresolved: { mustBeEnded: true } },
