@@ -164,7 +164,7 @@ export class OwnLoad {
       notify: config.notify,
       slots: this.facts().slots,
       labels: config.labels,
-      mcp: config.mcp,
+      mcp: { ...config.mcp, output_max_bytes: config.jobs.output_max_bytes },
     };
   }
 

@@ -3,8 +3,8 @@
 // An agent starts `meshwork mcp`, and talks to it on stdin and stdout. This file lists the tools.
 // They lie in `tools`, and ask the daemon through `src/client`. `tool.ts` checks what a model sends,
 // and `callers` knows which agent calls, where it works, and how large a result it accepts. A model
-// pays for every word, so `results` cuts and shortens what it gets, and `output` reads long output
-// in pieces. `sdk-server.ts` is the only file that knows the MCP library.
+// pays for every word, so `results` cuts and shortens what it gets, and `output` keeps long output
+// in files and reads it in pieces. `sdk-server.ts` is the only file that knows the MCP library.
 // docs/reference/mcp.md is the contract.
 
 import { Console } from 'node:console';

@@ -329,6 +329,7 @@ export interface SettingsReport {
     readonly timeout_s: number;
     readonly wait_s: number;
     readonly roots: readonly string[];
+    readonly output_max_bytes?: number;
     /** Absent from a daemon of release 1.1, which counts as false. */
     readonly allow_destructive?: boolean;
   };

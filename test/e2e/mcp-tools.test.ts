@@ -158,10 +158,13 @@ describe('cluster_bash', () => {
       expect(long.document[stream]).toMatch(/\n59999\n60000\n$/);
     });
 
-    it.each(STREAMS)('job_output finds the middle of a long %s', async (stream) => {
-      const search = { job_id: long.document['job_id'], stream, grep: '^30000$', context: 0 };
-      const { document } = await session.call('job_output', search);
-      expect(document['output']).toMatch(/^\d+:30000\n$/);
+    it.each(STREAMS)('cluster_bash puts all of a long %s into a file', (stream) => {
+      const whole = Array.from({ length: 60_000 }, (_, at) => `${at + 1}\n`).join('');
+      const notice =
+        (long.document['notices'] as string[]).find((line) => line.startsWith(stream)) ?? '';
+      const path = fileNamedIn(notice);
+      expect(path.startsWith(join(mesh.node('origin').home, 'jobs'))).toBe(true);
+      expect(readFileSync(path, 'utf8')).toBe(whole);
     });
   });
 

@@ -4,6 +4,7 @@ import type { NodeAway, JobEvent } from '../../client/types.ts';
 import type { JobOutput } from '../../client/batch/batch-job.ts';
 import { CountingOutput } from '../../client/counting-output.ts';
 import { OutputCapture } from './output-capture.ts';
+import type { OutputFile } from './output-files.ts';
 
 type Output = CountingOutput<OutputCapture>;
 type StateEvent = Extract<JobEvent, { kind: 'state' }>;
@@ -20,9 +21,11 @@ export class CommandOutput implements JobOutput {
   #doing = 'submitted';
   #outOfReach: { readonly away: NodeAway; readonly sinceMs: number } | null = null;
 
-  constructor(keptBytesMax: number) {
-    this.#stdout = new CountingOutput(() => new OutputCapture(keptBytesMax));
-    this.#stderr = new CountingOutput(() => new OutputCapture(keptBytesMax));
+  constructor(keptBytesMax: number, openFile: (name: string) => OutputFile | null) {
+    const captureOf = (stream: 'stdout' | 'stderr'): OutputCapture =>
+      new OutputCapture(keptBytesMax, () => openFile(`${this.job ?? 'job'}.${stream}`));
+    this.#stdout = new CountingOutput(() => captureOf('stdout'));
+    this.#stderr = new CountingOutput(() => captureOf('stderr'));
     this.#lastWritten = this.#stdout;
   }
 
@@ -65,6 +68,8 @@ export class CommandOutput implements JobOutput {
   }
 
   #startOver(earlierBytes: { readonly stdout: number; readonly stderr: number }): void {
+    const isWhole = false;
+    for (const capture of [this.stdout, this.stderr]) capture.close(isWhole);
     this.#stdout.startOver(earlierBytes.stdout);
     this.#stderr.startOver(earlierBytes.stderr);
   }

@@ -1,20 +1,36 @@
-import { HeadAndTail, KIB } from '../../util/index.ts';
+import { HeadAndTail, KIB, messageOf } from '../../util/index.ts';
 import { bytesOfText, escaped, textCharsUpTo, decode } from '../results/shown-text.ts';
+import type { OutputFile } from './output-files.ts';
 
 /** How much of one output stream stays in memory: a little more than one result can show. */
 export const KEPT_BYTES_MAX = 64 * KIB;
 const LAST_LINE_BYTES_MAX = 512;
 
-/** Keeps the beginning and the end of one output stream. The job's log has the rest. */
+/**
+ * Captures one output stream: its beginning and end stay in memory, and a long one may also go to a
+ * file.
+ */
 export class OutputCapture {
+  /**
+   * The message of the system error that left the output file missing or incomplete; null if there
+   * was none.
+   */
+  fileError: string | null = null;
   readonly #kept: HeadAndTail;
+  readonly #keptBytesMax: number;
+  readonly #openFile: () => OutputFile | null;
+  #file: OutputFile | null = null;
+  #fileTried = false;
   /** The last answer of `escapedChars`, which a batch asks for many times. */
   #measured: { readonly bytes: number; readonly enough: number; readonly chars: number } | null =
     null;
   #lastBytes: Uint8Array = new Uint8Array(0);
 
-  constructor(keptBytesMax: number) {
+  /** `openFile` returns null if this stream gets no file. */
+  constructor(keptBytesMax: number, openFile: () => OutputFile | null) {
+    this.#keptBytesMax = keptBytesMax;
     this.#kept = new HeadAndTail(Math.floor(keptBytesMax / 2), Math.ceil(keptBytesMax / 2));
+    this.#openFile = openFile;
   }
 
   get totalBytes(): number {
@@ -23,6 +39,10 @@ export class OutputCapture {
 
   push(bytes: Uint8Array): void {
     if (bytes.byteLength === 0) return;
+    if (this.#kept.totalBytes + bytes.byteLength > this.#keptBytesMax) {
+      this.#ensureFile();
+      this.#write(bytes);
+    }
     this.#kept.push(bytes);
 
     const before = bytes.byteLength < LAST_LINE_BYTES_MAX ? [this.#lastBytes] : [];
@@ -63,6 +83,50 @@ export class OutputCapture {
   lastLine(): string {
     const lines = new TextDecoder().decode(withoutPartialStart(this.#lastBytes)).split(/[\r\n]+/);
     return escaped(lines.findLast((line) => line.trim() !== '')?.trim() ?? '');
+  }
+
+  /**
+   * Makes sure that the output is in a file, up to its limit.
+   * @returns null if there is none: see `fileError`
+   */
+  saveToFile(): Pick<OutputFile, 'path' | 'truncated' | 'bytesMax'> | null {
+    this.#ensureFile();
+    return this.#file;
+  }
+
+  /**
+   * @param isWhole if false, the file is removed: nobody could tell that it holds only a part of
+   *   the output
+   */
+  close(isWhole = true): void {
+    this.#fileTried = true;
+    if (isWhole) this.#file?.close();
+    else this.#file?.remove();
+    this.#file = null;
+  }
+
+  #ensureFile(): void {
+    if (this.#fileTried) return;
+    this.#fileTried = true;
+    try {
+      this.#file = this.#openFile();
+    } catch (error) {
+      this.fileError = messageOf(error);
+    }
+    this.#write(this.#kept.kept().head);
+  }
+
+  /**
+   * Keeps an error in `fileError`: the command goes on, and its result says that the file is
+   * incomplete.
+   */
+  #write(bytes: Uint8Array): void {
+    if (this.fileError !== null) return;
+    try {
+      this.#file?.write(bytes);
+    } catch (error) {
+      this.fileError = messageOf(error);
+    }
   }
 }
 

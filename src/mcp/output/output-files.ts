@@ -1,21 +1,54 @@
-// The files on this machine that hold all results of a batch, if a tool's result shows only some.
-import { mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+// The files on this machine that hold a whole output, of which a result shows only the ends.
+import { closeSync, mkdirSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { MIB, sumOf } from '../../util/index.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
+import { writeWhole } from '../../platform/files/descriptors.ts';
 
-/** Size limit of one file. Further lines are left out. */
+/** Size limit of one file. The result still shows the end of a longer output. */
 export const OUTPUT_FILE_BYTES_MAX = 64 * MIB;
 /** Limits of the folder: the oldest files are removed before a new one is made. */
 export const OUTPUT_FILES_MAX = 100;
 export const OUTPUT_FOLDER_BYTES_MAX = 512 * MIB;
 
-export interface OutputFile {
+/** A file of one whole output, or of a batch's results, up to `bytesMax`. */
+export class OutputFile {
   readonly path: string;
-  readonly truncated: boolean;
+  readonly bytesMax: number;
+  truncated = false;
+  readonly #descriptor: number;
+  #bytes = 0;
+
+  constructor(path: string, bytesMax: number) {
+    this.path = path;
+    this.bytesMax = bytesMax;
+    this.#descriptor = openSync(path, 'wx', 0o600);
+  }
+
+  /**
+   * Leaves out bytes beyond the limit, see `truncated`.
+   * @throws system errors such as ENOSPC
+   */
+  write(bytes: Uint8Array): void {
+    const kept = bytes.subarray(0, this.bytesMax - this.#bytes);
+    this.truncated ||= kept.byteLength < bytes.byteLength;
+    this.#bytes += writeWhole(this.#descriptor, kept);
+  }
+
+  close(): void {
+    closeSync(this.#descriptor);
+  }
+
+  remove(): void {
+    this.close();
+    rmSync(this.path, { force: true });
+  }
 }
 
-/** MCP servers may share the folder. */
+/**
+ * Keeps outputs of which a result shows only a part, in files of this machine. MCP servers may
+ * share the folder.
+ */
 export class OutputFiles {
   readonly #folder: string;
 
@@ -28,25 +61,12 @@ export class OutputFiles {
   }
 
   /**
-   * Removes the oldest files first if the folder is full.
-   * @param name one that no file has yet
-   * @throws system errors such as ENOSPC
+   * Removes the oldest files first if the folder is full. `name` is unique, such as `JOB.stdout`.
    */
-  save(name: string, lines: Iterable<string>): OutputFile {
+  create(name: string, bytesMax = OUTPUT_FILE_BYTES_MAX): OutputFile {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     this.#deleteOldestForSpace();
-
-    const kept: string[] = [];
-    let bytes = 0;
-    for (const line of lines) {
-      bytes += Buffer.byteLength(line);
-      if (bytes > OUTPUT_FILE_BYTES_MAX) break;
-      kept.push(line);
-    }
-
-    const path = join(this.#folder, name);
-    writeFileSync(path, kept.join(''), { flag: 'wx', mode: 0o600 });
-    return { path, truncated: bytes > OUTPUT_FILE_BYTES_MAX };
+    return new OutputFile(join(this.#folder, name), Math.min(bytesMax, OUTPUT_FILE_BYTES_MAX));
   }
 
   #deleteOldestForSpace(): void {

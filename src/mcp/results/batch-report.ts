@@ -39,8 +39,8 @@ type Shorten = (entry: JsonDocument) => JsonDocument;
 
 interface BatchOptions extends ResultTerms {
   readonly wallMs: number;
-  /** Writes the file of all results if some are not shown completely. */
-  readonly saveFile: (lines: Iterable<string>) => OutputFile;
+  /** Makes the file for all results if some are not shown completely. */
+  readonly openFile: () => OutputFile;
   readonly notices?: readonly string[];
 }
 
@@ -56,7 +56,7 @@ export function batchDocument(entries: readonly BatchEntry[], options: BatchOpti
   let resultsCharsMax = options.charsMax - jsonChars(summary);
   for (let tries = 1; ; tries++) {
     const { results, isCut } = resultsWithin(entries, resultsCharsMax, options.shorten);
-    if (isCut) fileNotice ??= saveResults(entries, options.saveFile);
+    if (isCut) fileNotice ??= saveResults(entries, options.openFile);
 
     const leftOut = entries.length - results.length;
     const document = {
@@ -255,10 +255,17 @@ function shownOutput(capture: OutputCapture, shares: Shares): { text: string; cu
  * Writes the results to a file, a JSON line each, up to its limit.
  * @returns a notice: its path, or why it failed
  */
-function saveResults(entries: readonly BatchEntry[], saveFile: BatchOptions['saveFile']): string {
+function saveResults(entries: readonly BatchEntry[], openFile: () => OutputFile): string {
   const what = 'not everything is shown here (what an entry does not name, it may still have)';
   try {
-    const file = saveFile(linesOf(entries));
+    const file = openFile();
+    try {
+      for (const entry of entries)
+        file.write(Buffer.from(`${JSON.stringify(wholeEntry(entry))}\n`));
+    } finally {
+      file.close();
+    }
+
     const whichResults = file.truncated ? 'the first results are' : 'all results are';
     return escaped(
       `${what}: ${whichResults} in ${file.path} on this machine, one JSON object a line, in order`,
@@ -268,18 +275,22 @@ function saveResults(entries: readonly BatchEntry[], saveFile: BatchOptions['sav
   }
 }
 
-function* linesOf(entries: readonly BatchEntry[]): Generator<string> {
-  for (const entry of entries) yield `${JSON.stringify(wholeEntry(entry))}\n`;
-}
-
-/** An entry for the file of all results. A very long output is given as its two ends. */
+/**
+ * An entry for the file of all results. A very long output is given as its two ends and its file's
+ * path, if any.
+ */
 function wholeEntry({ index, command, outcome }: BatchEntry): JsonDocument {
-  const textOf = (capture: OutputCapture): string => {
-    const { head, tail } = capture.text();
-    return tail === null ? head : `${head}${CUT_MARKER}${tail}`;
+  const whole = (stream: 'stdout' | 'stderr'): Record<string, string> => {
+    const { head, tail } = outcome[stream].text();
+    if (tail === null) return { [stream]: head };
+
+    const file = outcome.run.state === 'finished' ? outcome[stream].saveToFile() : null;
+    return {
+      [stream]: `${head}${CUT_MARKER}${tail}`,
+      ...(file === null ? {} : { [`${stream}_file`]: file.path }),
+    };
   };
-  const { run, stdout, stderr } = outcome;
-  return { index, command, ...shownRun(run), stdout: textOf(stdout), stderr: textOf(stderr) };
+  return { index, command, ...shownRun(outcome.run), ...whole('stdout'), ...whole('stderr') };
 }
 
 /** An entry in one of the forms, without its outputs. */

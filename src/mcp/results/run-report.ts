@@ -155,10 +155,27 @@ export const askingForEnd = (waitS: number): string =>
 
 function cutNotice(stream: 'stdout' | 'stderr', outcome: JobOutcome, headChars: number): string {
   const capture = outcome[stream];
-  const { job_id } = outcome.run;
+  const { job_id, state } = outcome.run;
   const size = `${stream} is cut here (${capture.totalBytes} bytes in all)`;
-  if (job_id === null) return size;
-  return `${size}; job_output with job_id "${job_id}", stream "${stream}" and offset ${capture.offsetAt(headChars)} reads on, and its grep searches`;
+  const howToReadOn =
+    job_id === null
+      ? null
+      : `job_output with job_id "${job_id}", stream "${stream}" and offset ${capture.offsetAt(headChars)} reads on, and its grep searches`;
+  const whereWhole = state === 'finished' ? saveWhole(capture) : null;
+  return [size, howToReadOn, whereWhole].filter((clause) => clause !== null).join('; ');
+}
+
+/**
+ * Keeps an output in a file.
+ * @returns where that is, or why it has failed; null if this output gets no file
+ */
+function saveWhole(capture: OutputCapture): string | null {
+  const file = capture.saveToFile();
+  if (capture.fileError !== null) return `the whole could not be kept here: ${capture.fileError}`;
+  if (file === null) return null;
+
+  const what = file.truncated ? `its first ${formatSize(file.bytesMax)} are` : 'all of it is';
+  return `${what} also in ${file.path} on this machine, to read or search`;
 }
 
 const LEFT_NAMED_MAX = 3;

@@ -9,6 +9,7 @@ import type { JobSpec } from '../../client/types.ts';
 import { CommandOutput } from '../output/command-output.ts';
 import type { Daemon } from '../daemon-connection.ts';
 import { KEPT_BYTES_MAX } from '../output/output-capture.ts';
+import type { OutputFile } from '../output/output-files.ts';
 import type { BatchEntry } from '../results/run-report.ts';
 import { isOutOfTime, type ToolCall } from '../tool.ts';
 
@@ -23,6 +24,11 @@ const BATCH_KEPT_BYTES_MAX = 64 * MIB;
  * each has an id.
  */
 const SUBMIT_EACH_MS = 5;
+/**
+ * How many streams of one batch get their own file. Other long streams keep only their beginning
+ * and end.
+ */
+const STREAM_FILES_MAX = 16;
 
 /** What a call has settled before it looks at its commands. */
 export interface CallPlan {
@@ -47,6 +53,8 @@ export interface CommandsRun {
   /** The ids of the jobs that go on. */
   readonly unfinished: readonly string[];
   readonly progress: Progress;
+  /** To be called once the result is made. */
+  readonly closeOutputs: () => void;
 }
 
 interface Numbered {
@@ -62,11 +70,12 @@ interface Numbered {
 export async function runCommands(plan: CommandsPlan, call: ToolCall): Promise<CommandsRun> {
   const { entries, progress } = await new CallRun(plan, call).run();
   const unfinished = unfinishedJobsOf(entries);
+  const closeOutputs = (): void => entries.forEach(closeOutputsOf);
 
   // The client cancelled the call, so nobody will learn these ids or want the jobs.
   const isCancelled = call.signal.aborted && !isOutOfTime(call.signal);
   if (isCancelled) await Promise.all(unfinished.map((job) => endJob(plan.daemon.api, job)));
-  return { entries, unfinished: isCancelled ? [] : unfinished, progress };
+  return { entries, unfinished: isCancelled ? [] : unfinished, progress, closeOutputs };
 }
 
 function unfinishedJobsOf(entries: readonly BatchEntry[]): string[] {
@@ -74,6 +83,12 @@ function unfinishedJobsOf(entries: readonly BatchEntry[]): string[] {
     .map(({ outcome }) => outcome.run)
     .filter(({ state }) => state !== 'finished')
     .flatMap(({ job_id: job }) => job ?? []);
+}
+
+function closeOutputsOf({ outcome: { run, stdout, stderr } }: BatchEntry): void {
+  const isWhole = run.state === 'finished';
+  stdout.close(isWhole);
+  stderr.close(isWhole);
 }
 
 /** Runs a call's commands as a batch, and leaves that in the background when the wait is over. */
@@ -85,6 +100,7 @@ class CallRun {
   readonly #entriesByIndex: BatchEntry[] = [];
   #latestOutput: CommandOutput | undefined;
   #begunCount = 0;
+  #streamFileCount = 0;
   #waitTimer: NodeJS.Timeout | undefined;
   #isInBackground = false;
   #whyNotStarted = new MeshError(
@@ -173,9 +189,16 @@ class CallRun {
   }
 
   #newOutput(): CommandOutput {
-    const streams = 2 * this.#plan.commands.length;
+    const { commands, daemon } = this.#plan;
+    const streams = 2 * commands.length;
     const shareBytes = Math.floor(BATCH_KEPT_BYTES_MAX / streams);
-    this.#latestOutput = new CommandOutput(Math.min(KEPT_BYTES_MAX, shareBytes));
+    const openFile = (name: string): OutputFile | null => {
+      this.#streamFileCount += 1;
+      if (this.#streamFileCount > STREAM_FILES_MAX) return null;
+      return this.#call.files.create(name, daemon.settings.output_max_bytes);
+    };
+
+    this.#latestOutput = new CommandOutput(Math.min(KEPT_BYTES_MAX, shareBytes), openFile);
     return this.#latestOutput;
   }
 
@@ -188,7 +211,7 @@ class CallRun {
       why = error;
     }
     const refusal = refusalReport(why, this.#plan.template.cwd);
-    return entryOf(item, refusal, new CommandOutput(0));
+    return entryOf(item, refusal, new CommandOutput(0, () => null));
   }
 }
 

@@ -83,9 +83,13 @@ async function runOne(
 
   const commands = [args.command];
   const ran = await runCommands({ ...plan, commands, halt: null, specOf: () => job.spec }, call);
-  const [entry] = ran.entries;
-  assert(entry !== undefined, 'every command has an entry');
-  return resultOfOne(entry, job, plan, call);
+  try {
+    const [entry] = ran.entries;
+    assert(entry !== undefined, 'every command has an entry');
+    return await resultOfOne(entry, job, plan, call);
+  } finally {
+    ran.closeOutputs();
+  }
 }
 
 async function resultOfOne(
@@ -126,9 +130,13 @@ async function runBatch(
     { ...plan, commands, halt, specOf: (command) => specInBatch(command, plan) },
     call,
   );
-  const haltNotices = keepHalting(plan.daemon.api, halt, ran, call);
-  const variableNotices = await lackingVariableNotices(ran.entries, plan, call);
-  return resultOfBatch(ran.entries, [...haltNotices, ...variableNotices], plan, call);
+  try {
+    const haltNotices = keepHalting(plan.daemon.api, halt, ran, call);
+    const variableNotices = await lackingVariableNotices(ran.entries, plan, call);
+    return resultOfBatch(ran.entries, [...haltNotices, ...variableNotices], plan, call);
+  } finally {
+    ran.closeOutputs();
+  }
 }
 
 function resultOfBatch(
@@ -142,7 +150,7 @@ function resultOfBatch(
     notices,
     wallMs: performance.now() - startedMs,
     shorten: client.showsResultsToModel ? entryForModels : undefined,
-    saveFile: (lines) => files.save(newBatchFileName(), lines),
+    openFile: () => files.create(newBatchFileName()),
   });
   return { document, isError: entries.every(({ outcome }) => meshworkFailed(outcome.run)) };
 }

@@ -30,7 +30,7 @@ function report(entries: readonly BatchEntry[]): {
   const document = batchDocument(entries, {
     ...TERMS,
     wallMs: 12.3,
-    saveFile: (lines) => new OutputFiles(folder).save('batch', lines),
+    openFile: () => new OutputFiles(folder).create('batch'),
   });
   return {
     batch: document as unknown as Batch,
@@ -175,7 +175,7 @@ describe('the document of a batch', () => {
     const document = batchDocument([passed(0, 'x'.repeat(60_000))], {
       ...TERMS,
       wallMs: 1,
-      saveFile: () => {
+      openFile: () => {
         throw new Error('read-only file system');
       },
     });

@@ -83,11 +83,11 @@ describe('changes for a model', () => {
         { stdout: 'x'.repeat(2000) },
       ),
     }));
-    const saveFile = () => {
+    const openFile = () => {
       throw new Error('a full disk');
     };
     expect(
-      jsonChars(batchDocument(entries, { ...TERMS, wallMs: 1, saveFile })),
+      jsonChars(batchDocument(entries, { ...TERMS, wallMs: 1, openFile })),
     ).toBeLessThanOrEqual(RESULT_CHARS_MAX);
   });
 

@@ -1,6 +1,7 @@
 import { realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { OutputCapture } from '../../../src/mcp/output/output-capture.ts';
+import type { OutputFile } from '../../../src/mcp/output/output-files.ts';
 import { RESULT_CHARS_MAX } from '../../../src/mcp/callers/clients.ts';
 import { type JobOutcome, runDocument } from '../../../src/mcp/results/run-report.ts';
 import { refusalReport, type RunReport } from '../../../src/client/run-reports.ts';
@@ -15,6 +16,7 @@ export const documentOf = (outcome: JobOutcome) => runDocument(outcome, TERMS);
 export function outcomeOf(
   fields: Partial<RunReport> = {},
   outputs: { readonly stdout?: string; readonly stderr?: string } = {},
+  openFile: (name: string) => OutputFile | null = () => null,
 ): JobOutcome {
   const { error: _none, ...bare } = refusalReport(null, '/work');
   const run: RunReport = {
@@ -29,13 +31,20 @@ export function outcomeOf(
   };
   return {
     run,
-    stdout: captured(outputs.stdout),
-    stderr: captured(outputs.stderr),
+    stdout: captured(outputs.stdout, openFile),
+    stderr: captured(outputs.stderr, openFile),
   };
 }
 
-export function captured(text = ''): OutputCapture {
-  const capture = new OutputCapture(64 * 1024);
+let captures = 0;
+
+export function captured(
+  text = '',
+  openFile: (name: string) => OutputFile | null = () => null,
+): OutputCapture {
+  captures += 1;
+  const name = `job-${captures}`;
+  const capture = new OutputCapture(64 * 1024, () => openFile(name));
   const bytes = Buffer.from(text);
   for (let at = 0; at < bytes.byteLength; at += 16_384)
     capture.push(bytes.subarray(at, at + 16_384));

@@ -1,18 +1,27 @@
+import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { refusalReport } from '../../../src/client/run-reports.ts';
+import { OutputFiles } from '../../../src/mcp/output/output-files.ts';
 import { RESULT_CHARS_MAX } from '../../../src/mcp/callers/clients.ts';
 import { meshworkFailed } from '../../../src/mcp/results/run-report.ts';
 import { escapeDeep } from '../../../src/mcp/results/shown-text.ts';
 import { MeshError } from '../../../src/util/errors.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 import { RUN_KEYS } from '../../fixtures/job-record.ts';
 import { documentOf, outcomeOf } from './fixtures.ts';
 import { sized, thorough } from '../../fixtures/soak.ts';
 
+const temporary = temporaryFolders();
+
 function reportLongOutput() {
+  const files = new OutputFiles(temporary());
   const text = Array.from({ length: 50_000 }, (_, at) => `line ${at}\n`).join('');
-  return documentOf(outcomeOf({}, { stdout: text, stderr: 'short\n' }));
+  const outcome = outcomeOf({}, { stdout: text, stderr: 'short\n' }, (name) => files.create(name));
+  const document = documentOf(outcome);
+  outcome.stdout.close();
+  return { document, text };
 }
 
 describe('the run object of a tool', () => {
@@ -28,7 +37,7 @@ describe('the run object of a tool', () => {
   });
 
   it('the run object of a tool fills its room with both ends of a long output', () => {
-    const document = reportLongOutput();
+    const { document } = reportLongOutput();
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     expect(JSON.stringify(document).length).toBeGreaterThan(RESULT_CHARS_MAX - 2000);
     expect(document['stdout']).toMatch(/^line 0\n/);
@@ -37,10 +46,11 @@ describe('the run object of a tool', () => {
     expect(document['truncated']).toBe(true);
   });
 
-  it('the run object of a tool says how to read all of a long output', () => {
-    expect(reportLongOutput()['notices']).toEqual([
-      expect.stringMatching(/job_output with job_id "01JOB", stream "stdout" and offset \d+ reads/),
-    ]);
+  it('the run object of a tool names the file that holds all of a long output', () => {
+    const { document, text } = reportLongOutput();
+    const notice = String((document['notices'] as string[])[0]);
+    const path = / in (\S+) on this machine/.exec(notice)?.[1] ?? '';
+    expect(readFileSync(path, 'utf8')).toBe(text);
   });
 
   it('the run object of a tool shares its room between two long streams', () => {

@@ -137,6 +137,11 @@ describe('a call that waits no longer', () => {
       `job_output with job_id "JOB1", stream "stdout" and offset ${shownFirst} reads on`,
     );
   });
+
+  it('a call that waits no longer names no file that holds only the output so far', async () => {
+    const { notice } = await outlastWaitWithLongOutput();
+    expect(notice).not.toContain('on this machine');
+  });
 });
 
 describe('background', () => {
