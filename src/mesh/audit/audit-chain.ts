@@ -8,6 +8,7 @@ import {
   openSegments,
   type Segment,
 } from './audit-segments.ts';
+import { type ChainBreak, explainBreaks, type Fault, type LinePosition } from './audit-breaks.ts';
 
 /** The value of `prev` in the first line of the log. */
 export const NO_HASH = '0'.repeat(64);
@@ -57,29 +58,6 @@ export const gapEntry = (at: string, { entries, since }: Gap) => ({
   entries,
   since,
 });
-
-/** The position of a line in the audit log. A segment is one of the log's files. */
-interface LinePosition {
-  readonly segment: string;
-  readonly line: number;
-  /** Counts the lines of all segments, from 0. */
-  readonly index: number;
-}
-
-/** A line whose `prev` is not the hash of the line that stands before it. */
-interface ChainBreak {
-  readonly at: LinePosition;
-  readonly prev: string;
-  /** Whether the previous line has a valid `sum`, which proves that it was not changed. */
-  readonly isBeforeSound: boolean;
-}
-
-interface Fault {
-  readonly at: LinePosition;
-  readonly kind: 'changed' | 'missing' | 'moved';
-  /** What is wrong, as a phrase to follow the line's position: "audit.log, line 7 …". */
-  readonly what: string;
-}
 
 export interface AuditFault {
   readonly segment: string;
@@ -165,7 +143,7 @@ function* parsedLines(segments: readonly Segment[]): Generator<Line> {
 /** What a walk through the lines has found. */
 interface Findings {
   readonly faults: readonly Fault[];
-  /** `faultOfBreak` has yet to make faults of these. */
+  /** `explainBreaks` has yet to make faults of these. */
   readonly breaks: readonly ChainBreak[];
   readonly cut: readonly LinePosition[];
   readonly gaps: readonly AuditGap[];
@@ -187,10 +165,8 @@ function checkChain(
   const { breaks, cut, gaps, last } = found;
 
   // Only a damaged log is read a second time.
-  const hashes = new Set(
-    Array.from(breaks.length > 0 ? parsedLines(segments) : [], ({ hash }) => hash),
-  );
-  const faults = [...found.faults, ...breaks.map((broken) => faultOfBreak(broken, hashes))];
+  const ofBreaks = breaks.length > 0 ? explainBreaks(breaks, [...parsedLines(segments)]) : [];
+  const faults = [...found.faults, ...ofBreaks];
   if (last !== undefined && !found.hasLastWritten && faults.length === 0)
     faults.push({ at: last.at, kind: 'missing', what: END_MISSING });
 
@@ -254,16 +230,6 @@ function breakBetween(before: Line, line: Line): ChainBreak | null {
   const { at, prev } = line;
   if (!isIntact(before) || !isIntact(line) || prev === null || prev === before.hash) return null;
   return { at, prev, isBeforeSound: before.state === 'sound' };
-}
-
-/** @param hashes those of all lines of the log */
-function faultOfBreak({ at, prev, isBeforeSound }: ChainBreak, hashes: ReadonlySet<string>): Fault {
-  const start = 'does not follow the line before it';
-  if (hashes.has(prev))
-    return { at, kind: 'moved', what: `${start}: lines were inserted, or put into another order` };
-
-  const cause = isBeforeSound ? 'it was inserted' : 'that one was changed';
-  return { at, kind: 'missing', what: `${start}: ${cause}, or lines between them are missing` };
 }
 
 /** If the line before has a `sum`, the last line was written with one, too. */

@@ -52,8 +52,6 @@ function edit(path: string, change: (lines: string[]) => readonly string[]): voi
 const changed = (line = ''): string => line.replace('job', 'jOb');
 const forged = `{"at":"2026-01-01T00:00:00.000Z","event":"start","job":"forged","prev":"${'1'.repeat(64)}"}\n`;
 
-const movedAt = (...lines: number[]) => lines.map((line) => ({ line, kind: 'moved' }));
-
 const TAMPERED: readonly [
   string,
   (lines: string[]) => readonly string[],
@@ -80,22 +78,26 @@ const TAMPERED: readonly [
   ['a line missing', (lines) => lines.toSpliced(3, 1), [{ line: 4, kind: 'missing' }]],
   ['three lines missing', (lines) => lines.toSpliced(3, 3), [{ line: 4, kind: 'missing' }]],
   ['the first line missing', (lines) => lines.slice(1), [{ line: 1, kind: 'missing' }]],
+  ['a line inserted', (lines) => lines.toSpliced(3, 0, forged), [{ line: 4, kind: 'inserted' }]],
   [
-    'a line inserted',
-    (lines) => lines.toSpliced(3, 0, forged),
-    [{ line: 4, kind: 'missing' }, ...movedAt(5)],
+    'a line repeated',
+    (lines) => lines.toSpliced(3, 0, lines[2] ?? ''),
+    [{ line: 3, kind: 'inserted' }],
   ],
-  ['a line repeated', (lines) => lines.toSpliced(3, 0, lines[2] ?? ''), movedAt(4)],
-  ['a copy elsewhere', (lines) => lines.toSpliced(5, 0, lines[2] ?? ''), movedAt(6, 7)],
+  [
+    'a copy elsewhere',
+    (lines) => lines.toSpliced(5, 0, lines[2] ?? ''),
+    [{ line: 6, kind: 'moved' }],
+  ],
   [
     'two lines swapped',
     (lines) => lines.with(3, lines[4] ?? '').with(4, lines[3] ?? ''),
-    movedAt(4, 5, 6),
+    [{ line: 4, kind: 'moved' }],
   ],
   [
     'a line moved on',
     (lines) => lines.toSpliced(6, 0, lines[2] ?? '').toSpliced(2, 1),
-    movedAt(3, 6, 7),
+    [{ line: 3, kind: 'moved' }],
   ],
   [
     'two faults',
