@@ -9,7 +9,15 @@ export const USUAL_CONTEXT_LINES = 2;
 /** A longer line is searched as several lines of this length. */
 const LINE_BYTES_MAX = 64 * KIB;
 /**
- * How long a pattern may take for one piece of output. Patterns such as `(a+)+$` take years for a
+ * A long line is searched in windows that overlap, since the time of an everyday pattern such as
+ * `.*error` grows with the square of a text's length.
+ */
+const WINDOW_CHARS = 2000;
+const OVERLAP_CHARS = 200;
+/** So much text is searched under one time limit. */
+const STRETCH_CHARS = 16_000;
+/**
+ * How long a pattern may take for one stretch of text. Patterns such as `(a+)+$` take years for a
  * single line, and others need a millisecond.
  */
 const MATCHING_MS_MAX = 3000;
@@ -37,6 +45,14 @@ export interface FoundLine {
 }
 
 type Line = Pick<FoundLine, 'offset' | 'bytes'>;
+
+/** A part of a line's text, which is searched by itself. */
+interface Window {
+  readonly line: Line;
+  /** Where it begins in the line's text. */
+  readonly from: number;
+  readonly text: string;
+}
 
 /** A line as a terminal shows it: without its end, and without the codes of colours. */
 export const textOfLine = ({ bytes }: Line): string =>
@@ -124,11 +140,11 @@ export class LogSearch {
   }
 
   #search(lines: readonly Line[]): FoundLine[] {
-    const positions = this.#positionsIn(lines);
+    const matchesAt = this.#matchesIn(lines);
     const found: FoundLine[] = [];
-    for (const [index, line] of lines.entries()) {
-      const matchAt = positions[index] ?? -1;
-      if (matchAt >= 0) {
+    for (const line of lines) {
+      const matchAt = matchesAt.get(line);
+      if (matchAt !== undefined) {
         found.push(...this.#contextBefore.splice(0).map((before) => this.#giveOut(before, null)));
         found.push(this.#giveOut(line, matchAt));
         this.#contextAfterLeft = this.#contextLines;
@@ -149,16 +165,50 @@ export class LogSearch {
     return { ...line, matchAt, followsBreak: isApart && this.#contextLines > 0 };
   }
 
-  /** Where the pattern first matches in each line; -1 if it does not. */
-  #positionsIn(lines: readonly Line[]): readonly number[] {
-    this.#globals.texts = lines.map(textOfLine);
+  /** Where the pattern first matches, for each line in which it does. */
+  #matchesIn(lines: readonly Line[]): Map<Line, number> {
+    const matchesAt = new Map<Line, number>();
+    for (const stretch of stretchesOf(lines.flatMap(windowsOf))) {
+      const positions = this.#positionsIn(stretch);
+      for (const [index, { line, from }] of stretch.entries()) {
+        const position = positions[index] ?? -1;
+        if (position >= 0 && !matchesAt.has(line)) matchesAt.set(line, from + position);
+      }
+    }
+    return matchesAt;
+  }
+
+  #positionsIn(stretch: readonly Window[]): readonly number[] {
+    this.#globals.texts = stretch.map(({ text }) => text);
     try {
       return runInContext(MATCHING, this.#globals, { timeout: MATCHING_MS_MAX }) as number[];
     } catch (error) {
       if (systemCodeOf(error) !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error;
-      const text = `the pattern takes too long for the lines from offset ${lines[0]?.offset} on, so the search was given up. Give one with fewer repetitions such as + and *`;
+      const text = `the pattern takes too long for the lines from offset ${stretch[0]?.line.offset} on, so the search was given up. Give one with fewer repetitions such as + and *`;
       throw new MeshError('bad_argument', text);
     }
+  }
+}
+
+function windowsOf(line: Line): Window[] {
+  const text = textOfLine(line);
+  const step = WINDOW_CHARS - OVERLAP_CHARS;
+  const count = Math.max(1, Math.ceil((text.length - OVERLAP_CHARS) / step));
+  return Array.from({ length: count }, (_, index) => {
+    const from = index * step;
+    return { line, from, text: text.slice(from, from + WINDOW_CHARS) };
+  });
+}
+
+function* stretchesOf(windows: readonly Window[]): Generator<readonly Window[]> {
+  let start = 0;
+  let chars = 0;
+  for (const [index, { text }] of windows.entries()) {
+    chars += text.length;
+    if (chars < STRETCH_CHARS && index < windows.length - 1) continue;
+    yield windows.slice(start, index + 1);
+    start = index + 1;
+    chars = 0;
   }
 }
 

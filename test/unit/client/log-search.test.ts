@@ -54,11 +54,15 @@ it('a search goes on behind a gap, at the offsets of the output', () => {
   expect(search.take(Buffer.from('x\n')).map(prefixOf)).toEqual(['100:']);
 });
 
-it('a long line is searched as a whole', () => {
-  const search = new LogSearch({ pattern: /needle.*end$/, contextLines: 0 }, 0);
-  const line = Buffer.from(`${'a'.repeat(3000)}needle${'a'.repeat(3000)}end\n`);
-  expect(search.take(line).map(({ matchAt }) => matchAt)).toEqual([3000]);
-});
+// A long line is searched in windows of 2000 characters, which overlap by 200.
+it.each([0, 1799, 1998, 3599, 5000])(
+  'a match at character %i of a long line is found there',
+  (at) => {
+    const search = new LogSearch({ pattern: /needle/, contextLines: 0 }, 0);
+    const line = Buffer.from(`${'a'.repeat(at)}needle${'a'.repeat(5000 - at)}\n`);
+    expect(search.take(line).map(({ matchAt }) => matchAt)).toEqual([at]);
+  },
+);
 
 it('a search takes an endless line in parts of 64 KiB, and does not wait for its end', () => {
   const search = new LogSearch({ pattern: /x/, contextLines: 0 }, 0);
