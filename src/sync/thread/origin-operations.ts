@@ -41,6 +41,7 @@ import { ProjectStores, type StoreWork } from './project-stores.ts';
 import type { LoadedProject } from './projects-in-use.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { folderBytes } from '../trees/tree-quota.ts';
+import { inheritedSecretDecisions } from '../trees/sent-secrets.ts';
 import { WriteLogs } from '../writes/write-logs.ts';
 import { removeConflictCopies } from '../round/shelving/conflict-copies.ts';
 import { PROJECT_FILE } from '../round/state/store-paths.ts';
@@ -86,7 +87,9 @@ export class OriginOperations {
 
   /** Scans a project, for the choice of a node. No content is read or sent. */
   survey(request: SurveyRequest): Promise<Result<Survey, ScanRefusal>> {
-    return this.#stores.read(request.scan.project, (store) => survey(store, request));
+    return this.#stores.read(request.scan.project, (store) =>
+      survey(store, { ...request, scan: this.#withInheritedSecrets(request.scan) }),
+    );
   }
 
   /**
@@ -102,7 +105,8 @@ export class OriginOperations {
       if (request.isRetry === true) store.git.lastEventMs.clear();
 
       const onCounted = (count: string | null): void => this.#confirmCount(request, count);
-      const { rewrites, ...outcome } = await runRound(store, request, ask, onCounted);
+      const scan = this.#withInheritedSecrets(request.scan);
+      const { rewrites, ...outcome } = await runRound(store, { ...request, scan }, ask, onCounted);
 
       const jobs = request.jobs.map(({ job }) => job);
       await this.#writeLogs.afterRound(store, { jobs, changes: outcome.changes, rewrites });
@@ -115,7 +119,8 @@ export class OriginOperations {
    * @returns as `checkTree`
    */
   check(request: CheckRequest, ask: CallTree): Promise<Result<TreeCheck | null, string>> {
-    return this.enqueue(request.scan.project, (store) => checkTree(store, request, ask));
+    const scan = this.#withInheritedSecrets(request.scan);
+    return this.enqueue(scan.project, (store) => checkTree(store, { ...request, scan }, ask));
   }
 
   /**
@@ -144,7 +149,7 @@ export class OriginOperations {
    */
   openWriteLog(id: string, scan: ScanRequest, folderOfCall: string): Promise<void> {
     return this.enqueue(scan.project, (store) =>
-      this.#writeLogs.open(store, id, scan, folderOfCall),
+      this.#writeLogs.open(store, id, this.#withInheritedSecrets(scan), folderOfCall),
     );
   }
 
@@ -333,6 +338,15 @@ export class OriginOperations {
 
   loaded(): LoadedProject[] {
     return this.#stores.idle();
+  }
+
+  /**
+   * If a command from another node itself runs `meshwork run`, secrets that were sent with it may
+   * travel on.
+   */
+  #withInheritedSecrets(scan: ScanRequest): ScanRequest {
+    const inherited = inheritedSecretDecisions(this.#settings.folder, scan.project.root);
+    return { ...scan, secrets: { ...inherited, ...scan.secrets } };
   }
 }
 

@@ -48,6 +48,7 @@ import {
   type ScanWithDifference,
 } from './files-ahead.ts';
 import { ScanRequestFile, type TreeScanRequest } from './scan-request-file.ts';
+import { noteSentSecrets } from './sent-secrets.ts';
 import { offeredFileOf, packsOfSiblings, SiblingFiles } from './sibling-files.ts';
 import { TreeDependencies } from './tree-dependencies.ts';
 import type { TreeQuota } from './tree-quota.ts';
@@ -61,6 +62,7 @@ const ENTRY_BYTES = KIB;
  * A scan's answer has the fingerprints of this many clones, besides those that the origin asks for.
  */
 const UNASKED_CLONES_MAX = 256;
+const SECRET_MODE = 0o600;
 
 export interface Served {
   readonly value: unknown;
@@ -291,6 +293,11 @@ export class TreeServer {
 
   async #place(call: TreeCallOf<'place'>, body: Uint8Array): Promise<readonly PlacingResult[]> {
     const { placings, areClocksApart, id } = call;
+    const possibleSecrets = placings
+      .filter(({ entry }) => entry?.kind === 'file' && entry.mode === SECRET_MODE)
+      .map(({ path }) => path);
+    noteSentSecrets(this.#tree, possibleSecrets);
+
     const bringsNoContent = placings.every(({ content }) => content === undefined);
     const siblings = bringsNoContent ? this.#siblings : null;
     const filled = (await siblings?.fillIn(placings, this.endpoint)) ?? { placings, body };

@@ -11,6 +11,8 @@ import {
 import { dirname, join, relative } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ExecutorOperations } from '../../../src/sync/thread/executor-operations.ts';
+import { noteSentSecrets, inheritedSecretDecisions } from '../../../src/sync/trees/sent-secrets.ts';
+import { TreeRegistry } from '../../../src/sync/trees/tree-registry.ts';
 import type { JobId, NodeId } from '../../../src/util/ids.ts';
 import type { OpenedTree } from '../../../src/sync/thread/executor-interface.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
@@ -133,6 +135,17 @@ describe('the paths of trees', () => {
     expect(realpathSync(join(longPath(), '1/app'))).toBe(realpathSync(tree));
   });
 
+  /** Notes a secret as sent, and asks what a command in a folder of the tree may send on. */
+  async function secretsToSendOn(): Promise<unknown> {
+    const root = realpathSync(await treeOf());
+    for (const tree of new TreeRegistry(folder, null).all()) noteSentSecrets(tree, ['web/.env']);
+    return inheritedSecretDecisions(folder, join(root, 'web'));
+  }
+
+  it('a command in a new tree may send on the secrets that were sent there', async () => {
+    expect(await secretsToSendOn()).toEqual({ '.env': 'send' });
+  });
+
   it('a tree that is made again has its old path', async () => {
     const tree = await treeOf();
     await sweepAsIfAllHadExpired();
@@ -165,6 +178,10 @@ describe('the paths of trees', () => {
 
     it('a tree with a long path stays in use', async () => {
       expect(await treeOf()).toBe(join(longPath(), '1/app'));
+    });
+
+    it('a command in a tree with a long path may send on the secrets that were sent there', async () => {
+      expect(await secretsToSendOn()).toEqual({ '.env': 'send' });
     });
 
     it('a tree with a long path is removed whole', async () => {

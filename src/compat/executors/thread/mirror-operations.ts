@@ -11,6 +11,7 @@ import type { ManifestHash } from '../../../protocol/sync/manifest.ts';
 import type { ProjectStore } from '../../../sync/round/state/project-store.ts';
 import { runRound } from '../../../sync/round/round.ts';
 import { keepWithinLimit } from '../../../sync/round/shelving/shelf-limit.ts';
+import { inheritedSecretDecisions } from '../../../sync/trees/sent-secrets.ts';
 import { ChangePackFile, MalformedPack } from './change-pack-file.ts';
 import { PackApplier } from './unpack.ts';
 import { isGitState, Mirror, type MirrorSettings, removeOlder, SentStore } from './mirror.ts';
@@ -144,10 +145,14 @@ export class MirrorOperations {
   }
 
   #withMirror<T>(request: RoundRequest, work: (context: MirrorContext) => Promise<T>): Promise<T> {
-    return this.#enqueue(request.scan.project, async (store) => {
+    const { project, secrets } = request.scan;
+    const inherited = inheritedSecretDecisions(this.#settings.folder, project.root);
+    const scan = { ...request.scan, secrets: { ...inherited, ...secrets } };
+
+    return this.#enqueue(project, async (store) => {
       const mirror = new Mirror(this.#settings, request);
       const stores = { manifests: this.#manifests, gitStates: this.#gitStates };
-      const context = { request, store, mirror, ...stores };
+      const context = { request: { ...request, scan }, store, mirror, ...stores };
       return work(context).finally(() => mirror.close());
     });
   }

@@ -9,6 +9,7 @@ import type { Chunk } from '../../../protocol/sync/manifest.ts';
 import { folderOf, insideGit, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE, type WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
+import { noteSentSecrets } from '../../../sync/trees/sent-secrets.ts';
 import type { ServerContext } from '../../../sync/trees/tree-server.ts';
 import type { Tree } from '../../../sync/trees/tree.ts';
 import { collisionIn, foldsNames, receivedManifest, Spool } from './object-spool.ts';
@@ -169,6 +170,8 @@ async function place(
   const checked = checkContents(written, spool);
   if (!checked.ok) return checked;
 
+  const paths = written.map(({ path }) => path);
+  noteSentSecrets(ledger.tree, paths);
   // At a first fill no facts are stored yet. They mark the tree as an old origin's, even if placing
   // is interrupted.
   ledger.save();
