@@ -9,9 +9,10 @@ import {
   type GitStates,
   INDEX,
   linesOf,
-  namesOfKeys,
+  objectsOf,
   plainEntry,
   shortId,
+  shortName,
   stagesOf,
   TAGS,
 } from '../rules/git-state.ts';
@@ -38,7 +39,7 @@ export async function reconcile(
   isOnOtherBranch: boolean,
 ): Promise<{ delta: GitDelta; notices: string[] }> {
   const notices: string[] = [];
-  const replays: Replays = { repository, notices, hasReplayed: false };
+  const replays: Replays = { repository, notices, newIds: new Map() };
   const takenBranches = new Set(await repository.branchesOfOthers());
   if (isOnOtherBranch) takenBranches.add(branchOf(states.here) ?? '');
 
@@ -51,11 +52,7 @@ export async function reconcile(
     merge: (agreed, here, there) => mergeEntries(repository, [agreed, here, there]),
     notify: (notice) => notices.push(notice),
   });
-
-  const tags = delta.flatMap(([key, value]) => (key.startsWith(TAGS) && value !== null ? key : []));
-  if (replays.hasReplayed && tags.length > 0)
-    notices.push(`as in a rebase, no tag follows its commit: ${namesOfKeys(tags).join(', ')}`);
-  return { delta, notices };
+  return { delta: await withTagsMoved(replays, delta), notices };
 }
 
 /** Lists the files of a commit, as the keys and values of an index. */
@@ -129,7 +126,8 @@ async function mergeTexts(
 interface Replays {
   readonly repository: Repository;
   readonly notices: string[];
-  hasReplayed: boolean;
+  /** The new id of each commit, by its old one. */
+  readonly newIds: Map<string, string>;
 }
 
 /**
@@ -181,34 +179,76 @@ function parseListedCommit(line: string): ListedCommit {
  * @returns the new tip; null if a commit is signed or conflicts
  */
 async function pickAll(
-  replays: Replays,
+  { repository, notices, newIds }: Replays,
   commits: readonly ListedCommit[],
   onto: string,
 ): Promise<string | null> {
-  const { repository, notices } = replays;
   const contents = await repository.contentsOf(commits.map(({ id }) => id));
 
-  const noticesOfIds: string[] = [];
+  const picked: { oldId: string; newId: string; isNewCommit: boolean }[] = [];
   let tip = onto;
   for (const { id, parents } of commits) {
     const text = contents.get(id) ?? '';
     if (isSignedCommit(text)) return null;
     const changes = await changesOnTop(repository, parents[0] ?? '', tip, id);
     if (changes === 'conflict') return null;
-    if (changes === 'already there') continue;
 
-    tip = await commitLike(repository, text, tip, changes);
-    noticesOfIds.push(`commit ${shortId(id)} is now ${shortId(tip)}`);
+    const isNewCommit = changes !== 'already there';
+    if (isNewCommit) tip = await commitLike(repository, text, tip, changes);
+    picked.push({ oldId: id, newId: tip, isNewCommit });
   }
 
-  notices.push(...noticesOfIds);
-  replays.hasReplayed = true;
+  for (const { oldId, newId, isNewCommit } of picked) {
+    newIds.set(oldId, newId);
+    if (isNewCommit) notices.push(`commit ${shortId(oldId)} is now ${shortId(newId)}`);
+  }
   return tip;
 }
 
 function isSignedCommit(text: string): boolean {
   const [header = ''] = text.split('\n\n', 1);
   return /^gpgsig/m.test(header);
+}
+
+/**
+ * Points the node's tags at the replayed commits. A signed tag stays, since its signature covers
+ * the old commit.
+ */
+async function withTagsMoved(
+  { repository, notices, newIds }: Replays,
+  delta: GitDelta,
+): Promise<GitDelta> {
+  if (newIds.size === 0) return delta;
+
+  const tags = delta.flatMap(([key, value]) =>
+    key.startsWith(TAGS) ? objectsOf(key, value).map((id) => ({ key, id })) : [],
+  );
+  const contents = await repository.contentsOf(tags.map(({ id }) => id));
+
+  const moved = new Map(delta);
+  for (const { key, id } of tags) {
+    // An annotated tag is an object that names its commit. Any other tag is the commit itself.
+    const text = contents.get(id) ?? '';
+    const oldCommit = /^object (\w+)\ntype commit\n/.exec(text)?.[1] ?? id;
+    const isAnnotated = oldCommit !== id;
+    const newCommit = newIds.get(oldCommit);
+    if (newCommit === undefined) continue;
+
+    const tag = `the tag ${shortName(key)}`;
+    const isSigned = isAnnotated && /^-----BEGIN /m.test(text);
+    if (isSigned) {
+      const remedy = `make it anew on ${shortId(newCommit)}`;
+      notices.push(`${tag} stays on ${shortId(oldCommit)}, since it is signed: ${remedy}`);
+      continue;
+    }
+
+    const target = isAnnotated
+      ? await repository.writeObject('tag', text.replace(oldCommit, newCommit))
+      : newCommit;
+    moved.set(key, target);
+    notices.push(`${tag} is now on ${shortId(newCommit)}`);
+  }
+  return [...moved];
 }
 
 /**

@@ -199,7 +199,7 @@ export class Repository {
     return this.#git.run(allArgs.map(textOfBytes), variables, { ...streams, input: stdin });
   }
 
-  async writeObject(type: 'blob' | 'commit', input: string | Uint8Array): Promise<string> {
+  async writeObject(type: 'blob' | 'commit' | 'tag', input: string | Uint8Array): Promise<string> {
     const args = ['hash-object', '-w', '-t', type, '--no-filters', '--stdin'];
     const id = await this.run(args, { input });
     return id.trim();

@@ -286,13 +286,23 @@ describe('work on both sides', () => {
   );
 
   it.runIf(thorough)(
-    'a round names a tag that stays on the commit as it was made there',
+    'a round moves a tag made there along with its commit, unless it is signed',
     async () => {
       const two = await TwoFolders.after();
       two.here('git commit -q --allow-empty -m here');
-      await two.job('echo 2 > b; git commit -qam there; git tag -a -m words v1');
-      expect(two.log('v1')).toEqual(['there', 'start']);
-      await two.expectAlike([/^commit \w{7} is now/, /no tag follows its commit: tag v1$/]);
+      await two.job(`git tag before; echo 2 > b; git commit -qam there; git tag plain; git tag -a -m words told
+      git tag signed $( (git cat-file tag told | sed s/told/signed/; echo '-----BEGIN PGP SIGNATURE-----') | git mktag)`);
+      expect(two.log('before')).toEqual(['start']);
+      expect(two.log('signed')).toEqual(['there', 'start']);
+      expect(two.here('git tag --points-at HEAD; git describe; git tag -n -l told')).toMatch(
+        /^plain\ntold\ntold\ntold +words\n$/,
+      );
+      await two.expectAlike([
+        /^commit \w{7} is now/,
+        /tag plain is now on/,
+        /tag signed stays on \w{7}/,
+        /tag told is now on/,
+      ]);
     },
   );
 
