@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { isLacking } from '../fixtures/needs.ts';
+import { isLacking, lacks } from '../fixtures/needs.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import {
   BOTH,
@@ -94,12 +94,14 @@ describe.skipIf(lacksJest)('a split run of jest', LONG, () => {
     expect(alone.stderr).toMatch(/Tests: +1 failed, (?:2 skipped|1 skipped, 1 todo), 3 total/);
   });
 
-  it.each([
-    { what: 'the newest jest', script: NEWEST },
-    { what: 'the oldest jest', script: OLDEST },
+  it.for([
+    { what: 'the newest jest', script: NEWEST, provider: 'babel' },
+    { what: 'the oldest jest', script: OLDEST, provider: 'babel' },
+    { what: 'V8', script: NEWEST, provider: 'v8' },
   ])(
     'a split run of jest gives reporters, processor and thresholds the results of all parts, with $what',
-    async ({ script }) => {
+    async ({ script, provider }, { skip }) => {
+      skip(provider === 'v8' && lacks('views'));
       const reporter = `module.exports = class {
       cases = 0;
       onTestCaseResult() { this.cases += 1; }
@@ -109,7 +111,7 @@ describe.skipIf(lacksJest)('a split run of jest', LONG, () => {
       require('node:fs').appendFileSync('processed', JSON.stringify(all.coverageMap.getCoverageSummary()));
       return all;
     };`;
-      const settings = `collectCoverage: !!process.env.COVER, collectCoverageFrom: ['lib/*'],
+      const settings = `collectCoverage: !!process.env.COVER, coverageProvider: '${provider}', collectCoverageFrom: ['lib/*'],
       coverageReporters: ['lcovonly'], coverageThreshold: { global: { functions: 60 } },
       reporters: ['default', './reporter.js'], testResultsProcessor: './processor.js'`;
       const project = jestProject(
@@ -124,13 +126,6 @@ describe.skipIf(lacksJest)('a split run of jest', LONG, () => {
       expect(nodesOf(split)).toEqual(BOTH);
     },
   );
-
-  it('a suite of jest runs whole if V8 measures its coverage', async () => {
-    const project = jestProject(COVERED, "coverageProvider: 'v8', coverageReporters: ['none']");
-    const split = await project.split('./jest --coverage');
-    expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
-    expect(split.notices).toEqual([expect.stringMatching(/^the suite runs whole: .*`babel`/)]);
-  });
 
   it('a split run of jest fails if a reporter sets the exit code although all tests pass', async () => {
     const reporter =

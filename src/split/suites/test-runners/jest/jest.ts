@@ -114,6 +114,8 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
     units: units.map((id) => ({ id })),
     workers: settings.workers,
     settings: `${settings.version} ${settings.resolved}`,
+    // V8 counts by offsets in transformed code, which may contain the file's absolute path.
+    needsOwnPath: settings.coversByV8,
     partLine: (ids, _, workers) => partLine(call, { task: 'record', units: ids, seed, workers }),
     read: (files) => ({ ...readJestReport(files.report(), bail), teardown }),
     merge: { name: "jest's coverage or reporters", run: merge },
@@ -147,7 +149,6 @@ function whyWhole({
   onlyCollects,
   hasOwnSequencer,
   hasOwnRunner,
-  coversByV8,
 }: Settings): string | null {
   if (Number.parseInt(version, 10) < OLDEST_MAJOR_VERSION)
     return `jest is older than version ${OLDEST_MAJOR_VERSION}`;
@@ -156,7 +157,6 @@ function whyWhole({
   if (hasOwnSequencer)
     return 'its testSequencer orders the files, so they may depend on each other';
   if (hasOwnRunner) return "its `runner` is not jest's own, so its files may depend on each other";
-  if (coversByV8) return "only the coverage of jest's provider `babel` can be merged";
   return null;
 }
 

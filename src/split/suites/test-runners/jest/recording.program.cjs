@@ -2,7 +2,7 @@
 // recording has one line of JSON for each result. What many results share, such as the map of a
 // covered file, has a line of its own.
 'use strict';
-const { appendFileSync, readFileSync, writeFileSync } = require('node:fs');
+const { appendFileSync, existsSync, readFileSync, writeFileSync } = require('node:fs');
 const { isAbsolute, relative, resolve } = require('node:path');
 
 const NEWLINE = 0x0a;
@@ -41,13 +41,14 @@ class Recorder {
     writeFileSync(file, '');
   }
 
-  onTestFileResult({ path, context }, { coverage, ...result }) {
+  onTestFileResult({ path, context }, { coverage, v8Coverage, ...result }) {
     this.#write({
       unit: relative(this.#folder, path),
       project: this.#configs.indexOf(context.config),
       folder: this.#folder,
       result: toJson(result),
       coverage: coverage && Object.values(coverage).map((file) => this.#packCoverage(file)),
+      v8Coverage: v8Coverage?.map((script) => this.#packV8Coverage(script)),
     });
   }
 
@@ -62,6 +63,15 @@ class Recorder {
   #packCoverage(file) {
     const { s, f, b, ...maps } = file.data ?? file;
     return { counts: { s, f, b }, maps: this.#share(maps) };
+  }
+
+  /** The source map lies in this node's cache, so it has to travel. */
+  #packV8Coverage({ result, codeTransformResult }) {
+    if (!codeTransformResult) return { result };
+    const { sourceMapPath, ...code } = codeTransformResult;
+    const sourceMap =
+      sourceMapPath && existsSync(sourceMapPath) ? readFileSync(sourceMapPath, 'utf8') : null;
+    return { result, transformed: this.#share({ code, sourceMap }) };
   }
 
   #share(value) {
@@ -81,10 +91,12 @@ class Recorder {
 /** The recording of one part, whose paths are moved to the call's folder on this node. */
 class Recording {
   entries = [];
+  #file;
   #folder;
   #shared = [];
 
   constructor(file, folder) {
+    this.#file = file;
     this.#folder = folder;
     const bytes = readFileSync(file);
     for (let start = 0, end; (end = bytes.indexOf(NEWLINE, start)) >= 0; start = end + 1) {
@@ -94,7 +106,7 @@ class Recording {
     }
   }
 
-  resultOf({ unit, folder, result, coverage }) {
+  resultOf({ unit, folder, result, coverage, v8Coverage }) {
     const moveInText = (_key, value) =>
       typeof value === 'string' ? value.replaceAll(`${folder}/`, () => `${this.#folder}/`) : value;
     return {
@@ -102,6 +114,7 @@ class Recording {
       testFilePath: resolve(this.#folder, unit),
       coverage:
         coverage && Object.fromEntries(coverage.map((file) => this.#unpackCoverage(file, folder))),
+      v8Coverage: v8Coverage?.map((script) => this.#unpackV8Coverage(script)),
     };
   }
 
@@ -118,6 +131,15 @@ class Recording {
         sources: map.sources.map(move),
       };
     return [file.path, file];
+  }
+
+  #unpackV8Coverage({ result, transformed }) {
+    if (transformed === undefined) return { result };
+    const { code, sourceMap } = JSON.parse(this.#shared[transformed]);
+    const sourceMapPath = sourceMap === null ? null : `${this.#file}-${transformed}.map`;
+    if (sourceMapPath !== null && !existsSync(sourceMapPath))
+      writeFileSync(sourceMapPath, sourceMap);
+    return { result, codeTransformResult: { ...code, sourceMapPath } };
   }
 }
 
