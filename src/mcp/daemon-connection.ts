@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { hasCode, nothingRun } from '../util/index.ts';
+import { hasCode, messageOf, nothingRun } from '../util/index.ts';
 import type { ApiClient, SettingsReport } from '../client/types.ts';
 
 export type DaemonApi = Pick<
@@ -27,18 +27,32 @@ const TRIES_MAX = 5;
 const TRY_AGAIN_MS = 200;
 
 /**
+ * How long to wait before starting a daemon that crashed while calls wait for it. Someone else (a
+ * person, a service manager, `meshwork restart`) may start it with the right flags first. Must be
+ * shorter than ApiClient's RECONNECT_MS.
+ */
+const START_AFTER_MS = 9000;
+
+/**
  * The MCP server's only connection to the daemon, opened when first needed and again after it was
  * lost.
  */
 export class DaemonConnection {
   readonly #open: () => Promise<DaemonApi>;
+  readonly #warn: (text: string) => void;
+  readonly #startAfterMs: number;
   #daemon: Daemon | null = null;
   #connecting: Promise<Daemon> | null = null;
   #ended = false;
 
   /** @param open connects, and starts the daemon if none runs */
-  constructor(open: () => Promise<DaemonApi>) {
+  constructor(
+    open: () => Promise<DaemonApi>,
+    options: { readonly warn?: (text: string) => void; readonly startAfterMs?: number } = {},
+  ) {
     this.#open = open;
+    this.#warn = options.warn ?? (() => undefined);
+    this.#startAfterMs = options.startAfterMs ?? START_AFTER_MS;
   }
 
   /** @throws MeshError if the daemon cannot be reached or started; the next call tries again */
@@ -87,6 +101,32 @@ export class DaemonConnection {
 
     const { mcp, name } = await api.call('settings', {});
     this.#daemon = { api, settings: mcp, ownName: name };
+    void this.#restartIfLost(api);
     return this.#daemon;
+  }
+
+  /**
+   * Restarts a daemon that went away while ApiClient waits for jobs or logs, since ApiClient does
+   * not start it.
+   */
+  async #restartIfLost(api: DaemonApi): Promise<void> {
+    for (;;) {
+      const watchedClose = api.whenClosed;
+      await watchedClose;
+      await delay(this.#startAfterMs, undefined, { ref: false });
+      if (this.#ended || api.closed) return;
+      // Somebody else has started a daemon, so that one is watched now.
+      if (api.whenClosed !== watchedClose) continue;
+
+      try {
+        // Opening starts the daemon. The calls that wait find it through their own connection.
+        const starter = await this.#open();
+        starter.close();
+      } catch (error) {
+        this.#warn(`the daemon went away and could not be started again: ${messageOf(error)}`);
+        return;
+      }
+      await delay(this.#startAfterMs, undefined, { ref: false });
+    }
   }
 }

@@ -94,7 +94,7 @@ const warn = (text: string): void => void process.stderr.write(`meshwork: ${text
 
 function serverContextOf(program: OwnProgram, ownDirectory: string): ServerContext {
   return {
-    connection: new DaemonConnection(() => connectOrStart(program)),
+    connection: new DaemonConnection(() => connectOrStart(program), { warn }),
     directory: new WorkingDirectory(ownDirectory),
     files: new OutputFiles(join(program.home.jobs, 'mcp-output')),
     program,

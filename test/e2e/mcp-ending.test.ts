@@ -1,3 +1,5 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Called, McpSession, RawMcp } from '../fixtures/mcp-client.ts';
 import { processesNamed, sleepWords, TestMesh, TREE_GONE_MS_MAX } from '../fixtures/nodes.ts';
@@ -121,8 +123,41 @@ async function startAlone() {
     await session.close();
     await mine.stop();
   };
-  return { alone, session, stop };
+  return { alone, cwd, session, stop };
 }
+
+describe('a daemon that crashes during a call, and that nobody else starts', () => {
+  let during: Called;
+  let next: Called;
+
+  beforeAll(async () => {
+    const { alone, cwd, session, stop } = await startAlone();
+    const words = sleepWords();
+    const go = join(cwd, 'go');
+    const command = `echo half; ${words} & until [ -e ${go} ]; do sleep 0.1; done; echo whole; exit 3`;
+    const call = session.call('cluster_bash', { command, wait_s: CALL_S });
+    await until('it runs', () => countRunning(words) === 1);
+
+    await alone.crash();
+    writeFileSync(go, '');
+    during = await call;
+    next = await session.call('cluster_bash', { command: 'echo again' });
+
+    await untilGone(words);
+    await stop();
+  });
+
+  it('a call goes on, since the MCP server starts a crashed daemon again', () => {
+    expect(during).toMatchObject({
+      isError: false,
+      document: { return_code: 3, stdout: 'half\nwhole\n', reason: 'exited' },
+    });
+  });
+
+  it('the daemon that the MCP server has started after a crash serves the next call', () => {
+    expect(next).toMatchObject({ isError: false, document: { stdout: 'again\n' } });
+  });
+});
 
 describe('`down` during a call', () => {
   let during: Called;
