@@ -1,5 +1,5 @@
 // Makes the folders of catchers. They outlast the run, so that a build goes on working if it has
-// noted the path of a program, as by `command -v gcc`.
+// noted the path of a program, as by `which gcc`.
 import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

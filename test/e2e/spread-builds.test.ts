@@ -290,8 +290,8 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     expect(run).toMatchObject(onlyHere(/had to compile here, because of `ulimit -t`$/));
   });
 
-  it('a build is spread although its makefile finds the tools beside its compiler by `which`', async () => {
-    const head = 'BIN := $(dir $(shell which gcc))\n';
+  it('a build is spread although its makefile finds the compiler and the tools beside it by `which`', async () => {
+    const head = 'CC := $(realpath $(shell which gcc))\nBIN := $(dir $(shell which gcc))\n';
     const project = mesh.project({
       ...filesWith(),
       Makefile: `${head}${MAKEFILE}image: all\n\t$(BIN)objcopy out/unit1.o image\n`,

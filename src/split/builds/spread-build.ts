@@ -32,7 +32,7 @@ import { CompilerSurveys } from './compilers/compiler-surveys.ts';
 import type { KeptCause } from './kept-causes.ts';
 import { LocalSteps } from './tools/local-steps.ts';
 import { NodeProofs } from './compilers/node-proof.ts';
-import { answerToWhich } from './catching/program-lookups.ts';
+import { ProgramLookups } from './catching/program-lookups.ts';
 
 /** A compiler that is a link to one of these is already spread as the user wants it. */
 const OTHER_SPREADERS: readonly string[] = ['distcc', 'icecc', 'sccache'];
@@ -62,6 +62,7 @@ export class SpreadBuild {
   readonly #catchers: BuildCatchers;
   readonly #programs: CaughtPrograms;
   readonly #localSteps: LocalSteps;
+  readonly #lookups: ProgramLookups;
   readonly #log = new BuildLog();
   readonly #advice = new BuildAdvice();
   #api: ApiClient | null = null;
@@ -78,6 +79,7 @@ export class SpreadBuild {
     this.#project = project;
     this.#catchers = installBuildCatchers(home, withoutCatchers(process.env));
     this.#localSteps = new LocalSteps(session, this.#catchers.stepShell);
+    this.#lookups = new ProgramLookups(this.#catchers.lookups);
     this.#programs = new CaughtPrograms(session, (program) => {
       this.#onCall(program).catch((error: unknown) => {
         this.#log.note(`${basename(program.call.program)} ran uncaught: ${messageOf(error)}`);
@@ -163,8 +165,7 @@ export class SpreadBuild {
   }
 
   #onWhich(which: CaughtProgram): void {
-    const { args, env } = which.call;
-    const path = answerToWhich(args[0] ?? '', env, this.#catchers.lookups);
+    const path = this.#lookups.answer(which.call.args[0] ?? '', which.call.env);
     if (path === null) which.runUncaught();
     else which.printPath(path);
   }

@@ -10,7 +10,7 @@ import {
   CaughtPrograms,
 } from '../../../src/split/builds/catching/caught-programs.ts';
 import { LocalSteps } from '../../../src/split/builds/tools/local-steps.ts';
-import { answerToWhich } from '../../../src/split/builds/catching/program-lookups.ts';
+import { ProgramLookups } from '../../../src/split/builds/catching/program-lookups.ts';
 import { installTestRunnerCatchers } from '../../../src/split/catching.ts';
 import { copyOfLoaderVariables } from '../../../src/split/loader-variables.ts';
 import { SESSION_PREFIX } from '../../../src/split/session.ts';
@@ -38,7 +38,7 @@ class CaughtProject {
   constructor(files: Texts = {}) {
     writeTree(this.root, files);
     writeTree(this.sdk, { 'lib/start.ld': 'of the sdk\n', 'real/lib/start.ld': 'behind it\n' });
-    for (const name of ['arm-gcc', 'arm-ld', 'arm-nm', 'arm-objcopy', 'flash', 'meson'])
+    for (const name of ['arm-gcc', 'arm-ld', 'arm-nm', 'arm-objcopy', 'flash'])
       writeScript(join(this.sdk, 'bin', name), `echo ${name} "$@"`);
     for (const name of ['avr-gcc-9', 'avr-size'])
       writeScript(join(this.sdk, 'real/bin', name), `echo ${name} "$@"`);
@@ -58,12 +58,13 @@ class CaughtProject {
     const given = { PATH: this.#plainPath };
     const catchers = installBuildCatchers(home, given);
     const steps = new LocalSteps(session, catchers.stepShell);
+    const lookups = new ProgramLookups(catchers.lookups);
 
     const answer = async (program: CaughtProgram): Promise<void> => {
       const { call } = program;
       if (call.kind === 'step') return steps.run(program);
       if (call.kind === 'which') {
-        const path = answerToWhich(call.args[0] ?? '', call.env, catchers.lookups);
+        const path = lookups.answer(call.args[0] ?? '', call.env);
         return path === null ? program.runUncaught() : program.printPath(path);
       }
       if (call.kind !== 'tool') return this.#compile(program);
@@ -105,17 +106,18 @@ describe.skipIf(lacks('make'))("what a build takes from a compiler's path", () =
     { found: '$(shell which arm-gcc)', recipe: '$(dir $(FOUND))flash a' },
     { found: '$(shell which arm-gcc)', recipe: 'cat $(FOUND:%/bin/arm-gcc=%)/lib/start.ld' },
     { found: '$(shell which arm-gcc)', recipe: '$$(readlink -f $(FOUND)) -c a.c' },
+    { found: '$(shell which arm-gcc)', recipe: 'env -i $(FOUND) -c a.c' },
+    { found: '$(shell which arm-gcc)', recipe: 'ln -fs $(FOUND) mine && ./mine -c a.c' },
     { found: '$(realpath $(shell which avr-gcc))', recipe: 'cat $(dir $(FOUND))../lib/start.ld' },
+    { found: '$(realpath $(shell which avr-gcc))', recipe: '$(FOUND:gcc-9=size) a' },
+    { found: '$(realpath $(shell which arm-cc))', recipe: 'echo $(notdir $(FOUND))' },
+    { found: '$(realpath $(shell which arm-cc))', recipe: '$(FOUND:gcc=objcopy) a' },
     { found: '$(shell command -v arm-gcc;)', recipe: '$(FOUND:gcc=objcopy) a' },
     { found: '$(shell command -v arm-gcc;)', recipe: 'cat $(dir $(FOUND))../lib/start.ld' },
     { found: '$(realpath $(shell command -v avr-gcc;))', recipe: '$(FOUND) -c a.c' },
     { found: '$(realpath $(shell command -v avr-gcc;))', recipe: '$(dir $(FOUND))avr-size a' },
     { found: '$(shell which arm-objcopy)', recipe: 'echo $(FOUND)' },
-    { found: '$(shell which arm-gcc)', recipe: 'echo $(FOUND)' },
-    { found: '$(shell which meson)', recipe: '$(dir $(FOUND))flash a' },
-    { found: '$(shell which meson)', recipe: 'cat $(dir $(FOUND))../lib/start.ld' },
-    { found: '$(shell which meson)', recipe: 'env -i $(FOUND) setup' },
-    { found: '$(shell which meson)', recipe: 'arm-gcc -DTOOL=$(FOUND)' },
+    { found: '$(shell which node)', recipe: 'echo $(FOUND)' },
   ])('`$recipe` with $found does as it does without catchers', async ({ found, recipe }) => {
     const project = new CaughtProject({ Makefile: `FOUND := ${found}\nall:\n\t@${recipe}\n` });
     const plain = await project.plain('make');
@@ -124,12 +126,12 @@ describe.skipIf(lacks('make'))("what a build takes from a compiler's path", () =
   });
 
   it.each([
-    { found: 'command -v arm-gcc', call: 'arm-gcc a.o -Wl,-rpath,$root/lib:$root/lib64' },
-    { found: 'command -v arm-gcc', call: 'arm-gcc -c a.c "-DROOT=\\"$root\\"" "" "a  *"' },
-    { found: 'command -v arm-gcc', call: 'arm-gcc -c a.c -I$(dirname $found)/../include' },
-    { found: 'command -v avr-gcc', call: 'arm-gcc -L$(dirname $(readlink -f $found))' },
+    { found: 'which arm-gcc', call: 'arm-gcc a.o -Wl,-rpath,$root/lib:$root/lib64' },
+    { found: 'which arm-gcc', call: 'arm-gcc -c a.c "-DROOT=\\"$root\\"" "" "a  *"' },
+    { found: 'which arm-gcc', call: 'arm-gcc -c a.c -I$(dirname $found)/../include' },
+    { found: 'which avr-gcc', call: 'arm-gcc -L$(dirname $(readlink -f $found))' },
     { found: 'command -v arm-gcc', call: 'arm-gcc a.o -L$root/lib $found' },
-    { found: 'which meson', call: 'meson setup -Dsdk=$root' },
+    { found: 'which arm-gcc', call: 'meson setup -Dsdk=$root' },
   ])('`$call` gets the real paths for those from `$found`', async ({ found, call }) => {
     const project = new CaughtProject();
     for (const name of ['arm-gcc', 'meson'])
@@ -144,11 +146,11 @@ describe.skipIf(lacks('make'))("what a build takes from a compiler's path", () =
     const project = new CaughtProject();
     project.home = join(newFolder(), 'link');
     symlinkSync(newFolder(), project.home);
-    const line = 'arm-gcc $(command -v arm-gcc) $(realpath $(command -v arm-gcc))';
+    const line = 'arm-gcc $(which arm-gcc) $(realpath $(which arm-gcc))';
     expect(await project.caught(line)).toEqual(await project.plain(line));
   });
 
-  it.each(['which meson', 'command -v arm-gcc'])(
+  it.each(['which arm-gcc', 'command -v arm-gcc', 'realpath $(which arm-gcc)'])(
     'a compiler gets the path from `%s` as a plain run spells it, so that a tree sees no change',
     async (lookup) => {
       const project = new CaughtProject();
@@ -165,17 +167,30 @@ describe.skipIf(lacks('make'))("what a build takes from a compiler's path", () =
     expect(await project.caught(line)).toEqual(await project.plain(line));
   });
 
-  it("a compiler that `command -v` has found for make's command line is still caught", async () => {
+  it("a compiler that `which` has found for make's command line is still caught", async () => {
     const project = new CaughtProject({ Makefile: 'all:\n\t$(CC) -c a.c\n' });
-    await project.caught('make CC=$(command -v arm-gcc)');
+    await project.caught('make CC=$(which arm-gcc)');
     expect(project.compilations).toHaveLength(1);
   });
 
-  it('a build tool that `which` has found configures with the real compiler', async () => {
+  it('a compiler that `which` has found is still caught', async () => {
     const project = new CaughtProject();
-    writeScript(join(project.sdk, 'bin/meson'), 'command -v arm-gcc');
-    const line = '$(which meson) setup';
-    expect(await project.caught(line)).toEqual(await project.plain(line));
+    await project.caught('$(readlink -f $(which avr-gcc)) -c a.c');
+    expect(project.compilations).toHaveLength(1);
+  });
+
+  it('a compiler beside the file that a link leads to is still caught', async () => {
+    const project = new CaughtProject();
+    writeScript(join(project.sdk, 'bin/arm-g++'));
+    await project.caught('$(dirname $(readlink -f $(which arm-cc)))/arm-g++ -c a.cc');
+    expect(project.compilations).toHaveLength(1);
+  });
+
+  it('a compiler that acts by its name, as clang does, is called by the same names as without catchers', async () => {
+    const project = new CaughtProject();
+    writeScript(join(project.sdk, 'bin/arm-gcc'), 'basename "$0"');
+    const line = '$(which arm-cc) && $(readlink -f $(which arm-cc))';
+    expect(await project.caught(line)).toEqual({ code: 0, output: 'arm-cc\narm-gcc\n' });
   });
 
   it('a script outside of make finds objcopy beside the compiler that `command -v` names', async () => {

@@ -1,8 +1,9 @@
 // Makes the folders that put catch-build.sh into a PATH, under the names of compilers and build
 // tools.
 import { realpathSync, symlinkSync } from 'node:fs';
-import { dirname, isAbsolute, join } from 'node:path';
-import { fillScript, quoted } from '../../../util/index.ts';
+import { basename, dirname, isAbsolute, join } from 'node:path';
+import { fillScript, isPlainPath, quoted } from '../../../util/index.ts';
+import { namesIn, UNREADABLE } from '../../../platform/files/if-there.ts';
 import {
   passThroughScript,
   starterScript,
@@ -16,13 +17,12 @@ import { SESSION_PREFIX } from '../../session.ts';
 import CATCH_BUILD from './catch-build.sh' with { type: 'text' };
 import { type CallKind, CALLS_FOLDER, TOLD_VARIABLES } from './caught-programs.ts';
 import {
+  addLinks,
   makeShadow,
   NOTE_ENDING,
   noteProgram,
   PROGRAMS_ENDING,
-  shadowIn,
 } from './shadow-folders.ts';
-import { namesIn, UNREADABLE } from '../../../platform/files/if-there.ts';
 
 /** Also matches names such as `g++-12` and `aarch64-linux-gnu-gcc`. */
 export const COMPILER_NAME = /^(?:[\w.]+-)*(?:g?cc|[cg]\+\+|clang(?:\+\+)?)(?:-[\d.]+)?$/;
@@ -130,36 +130,47 @@ const toolchainShadow = (root: string, { path }: CompilerFolder, at: number): st
 const resolvedShadow = (root: string, compiler: string, targetFolder: string): string =>
   shadowIn(root, `resolved-${compiler}`, targetFolder);
 
+const shadowIn = (root: string, top: string, real: string): string =>
+  join(root, top, isPlainPath(real) ? basename(real) || 'bin' : 'bin');
+
+function makeShadowWithLinks(shadow: string, real: string, links: readonly string[]): void {
+  const parentCount = 1;
+  makeShadow(shadow, real, parentCount);
+  addLinks(shadow, real, links);
+}
+
 function addCompilers(draft: string, final: string, folder: CompilerFolder, at: number): void {
   const compilers = compilersShadow(draft, folder, at);
   const toolchain = toolchainShadow(draft, folder, at);
   const notedByName = folder.toolchain.filter((name) => NOTED_BY_NAME.test(name));
-  makeShadow(compilers, folder.path, notedByName);
-  makeShadow(toolchain, folder.path, folder.toolchain);
+  makeShadowWithLinks(compilers, folder.path, notedByName);
+  makeShadowWithLinks(toolchain, folder.path, folder.toolchain);
 
   for (const [name, target] of Object.entries(folder.compilers)) {
     const targetFolder = dirname(target);
     const resolved = resolvedShadow(draft, name, targetFolder);
-    makeShadow(resolved, targetFolder, namesIn(targetFolder, UNREADABLE).filter(isOfToolchain));
+    makeShadowWithLinks(
+      resolved,
+      targetFolder,
+      namesIn(targetFolder, UNREADABLE).filter(isOfToolchain),
+    );
     writeIfChanged(join(resolved, LINKED_FILE), starterOf(final, 'compiler', name));
-    noteProgram(resolved, LINKED_FILE, target);
+    noteProgram(dirname(resolved), join(resolved, LINKED_FILE), target);
 
     const linked = join(resolvedShadow(final, name, targetFolder), LINKED_FILE);
     for (const shadow of [compilers, toolchain]) {
       symlinkSync(linked, join(shadow, name));
-      noteProgram(shadow, name, join(folder.spelledPath, name));
+      noteProgram(dirname(shadow), join(shadow, name), join(folder.spelledPath, name));
     }
   }
 }
 
-/** @param program binds the catcher to this very program, whichever the PATH has */
-export const starterOf = (folder: string, kind: CallKind, name: string, program = ''): string =>
+const starterOf = (folder: string, kind: CallKind, name: string): string =>
   starterScript({
     script: `"$mw_folder/${SCRIPT}"`,
     mw_folder: quoted(folder),
     mw_kind: kind,
     mw_name: quoted(name),
-    mw_stands_for: quoted(program),
   });
 
 function scriptsByName(): Record<string, string> {

@@ -3,7 +3,7 @@
 # Stands first in the PATH of a split run, under the names of compilers and build tools, as `which`,
 # and as the launcher `env`. It tells the run's first process of the call, and does what that answers
 # (see caught-programs.ts). Outside of a split run it only starts the real program.
-# Its starter has set mw_folder, mw_kind, mw_name and mw_stands_for, which is empty unless it is bound to one program.
+# Its starter has set mw_folder, mw_kind and mw_name, and mw_stands_for if it is bound to one program.
 @pass_through@
 mw_restore_loader_variables
 

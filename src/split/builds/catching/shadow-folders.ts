@@ -2,8 +2,7 @@
 // or `../lib`. So a catcher lies in a shadow of its program's folder, where links lead to what lies
 // beside and above the real program.
 import { mkdirSync, symlinkSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
-import { isPlainPath } from '../../../util/index.ts';
+import { basename, dirname, join, relative } from 'node:path';
 import { ifThere, namesIn, UNREADABLE } from '../../../platform/files/if-there.ts';
 import { writeIfChanged } from '../../../platform/pass-through.ts';
 
@@ -20,33 +19,31 @@ export const PROGRAMS_ENDING = '.programs';
 /**
  * Notes the path that a plain run has in place of a catcher's. It may lead through links, and CMake
  * discards a tree's settings if its compiler's path is spelled in another way.
+ * @param top the top folder of the catcher's shadow
  */
-export function noteProgram(shadow: string, name: string, program: string): void {
-  writeIfChanged(join(dirname(shadow) + PROGRAMS_ENDING, basename(shadow), name), `${program}\n`);
+export function noteProgram(top: string, catcher: string, program: string): void {
+  writeIfChanged(join(top + PROGRAMS_ENDING, relative(top, catcher)), `${program}\n`);
 }
 
-/**
- * The path for a shadow of the folder `real`.
- * @param root the folder of catchers
- * @param top names the shadow's top folder, which stands for the one above `real`. No other shadow
- *   may have that name, or it could be made through a link
- */
-export const shadowIn = (root: string, top: string, real: string): string =>
-  join(root, top, isPlainPath(real) ? basename(real) || 'bin' : 'bin');
-
 /** Adds the links that a shadow lacks. Other runs may do the same meanwhile. */
-function addLinks(shadow: string, real: string, names: readonly string[]): void {
+export function addLinks(shadow: string, real: string, names: readonly string[]): void {
   const present = new Set(namesIn(shadow, UNREADABLE));
   for (const name of names.filter((one) => !present.has(one)))
     ifThere(() => symlinkSync(join(real, name), join(shadow, name)), ['EEXIST']);
 }
 
-/** Makes a shadow with links of these names, and fills its top folder with links, too. */
-export function makeShadow(shadow: string, real: string, links: readonly string[]): void {
+/**
+ * Makes an empty shadow of a folder, and fills the folders above it with links.
+ * @param shadow must be the only shadow in its top folder, or it could be made through a link.
+ *   That top folder must lie right in the folder of catchers
+ * @param parentCount how many folders above it stand for those above the real one
+ */
+export function makeShadow(shadow: string, real: string, parentCount: number): void {
   mkdirSync(shadow, { recursive: true, mode: 0o700 });
-  writeIfChanged(dirname(shadow) + NOTE_ENDING, `${dirname(real).replace(/\/$/, '')}\n`);
-  addLinks(shadow, real, links);
+  if (parentCount === 0)
+    return writeIfChanged(shadow + NOTE_ENDING, `${real.replace(/\/$/, '')}\n`);
 
+  makeShadow(dirname(shadow), dirname(real), parentCount - 1);
   const others = namesIn(dirname(real), UNREADABLE).filter((name) => name !== basename(shadow));
   if (others.length <= LINKS_MAX) addLinks(dirname(shadow), dirname(real), others);
 }
