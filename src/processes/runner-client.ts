@@ -157,7 +157,7 @@ export class RunnerClient {
     });
   }
 
-  /** Identifies this runner process. A later runner knows nothing of its attempts. */
+  /** Changes whenever attempts may have been lost, so not when an idle runner is replaced. */
   get instance(): string {
     return this.#hello?.instance ?? '';
   }

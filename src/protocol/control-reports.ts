@@ -39,7 +39,7 @@ export type ApiDaemonMessage =
       readonly locks?: true;
       /**
        * The daemon supports `paths` of `apply` and `sync.live` of a job. Earlier releases ignore
-       * both.
+       * both, so clients up to 1.2.0 require this field.
        */
       readonly rounds?: true;
       /** Its answers have fields for what only the wording of earlier releases tells. */
