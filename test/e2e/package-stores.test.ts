@@ -127,7 +127,7 @@ class User {
 
 describe.each(['pnpm', 'pnpm-11', 'pnpm-12'])('installed by %s', (name) => {
   // pnpm 11 does not run on Node.js 20.
-  const tools = [toolFolder(name), ...(name === 'pnpm-11' ? [toolFolder('newest-node')] : [])];
+  const tools = [toolFolder(name), ...(name === 'pnpm-11' ? [toolFolder('node-26')] : [])];
   const found = tools.filter((folder) => folder !== null);
   const isLacking = found.length < tools.length;
   const newUser = async (): Promise<User> =>

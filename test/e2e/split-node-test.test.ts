@@ -15,7 +15,7 @@ import { BOTH, type Files, LONG, SplitMesh, type SplitRan } from '../fixtures/sp
 import { splitOver } from '../fixtures/split-outcome.ts';
 
 const tsx = toolFolder('tsx');
-const newest = toolFolder('newest-node');
+const newest = toolFolder('node-26');
 
 const testFile = (
   body: string,

@@ -18,7 +18,7 @@ import {
 const TOOLS = process.env['TEST_TOOLS'] ?? '';
 const OWN_VITEST = resolve('node_modules/vitest/vitest.mjs');
 const COVERAGE_FROM_VITEST = '../../@vitest/coverage-v8/dist/index.js';
-const NEWEST_NODE = toolFolder('newest-node');
+const NEWEST_NODE = toolFolder('node-26');
 const PNPM = toolFolder('pnpm');
 const FAILING = `says "no" & 'never' (1)`;
 /** Tests that are not about the way to the test runner spare themselves the start of npm. */
