@@ -237,12 +237,21 @@ describe('a split suite of vitest', LONG, () => {
     expect(project.namesThatRan).toEqual(['a', 'b']);
   });
 
-  it('a split suite of vitest counts no file as failed that --bail kept from running', async () => {
-    const test = "test('fails', () => { throw new Error('boom'); });\ntest('next', () => {});";
+  const runThatBailsAtTimeout = sharedRun(() => {
+    const test = "test('fails', () => new Promise(() => {}), 1);\ntest('next', () => {});";
     const project = projectOf(
       Object.fromEntries(['a', 'b', 'c', 'd', 'e', 'f'].map((at) => [`${at}.test.js`, test])),
     );
-    const split = await project.split(`${VITEST} run --bail 1 --maxWorkers 1`);
+    return project.split(`${VITEST} run --bail 1 --maxWorkers 1`);
+  });
+
+  it('a split suite of vitest says that a failed test has timed out', async () => {
+    const split = await runThatBailsAtTimeout();
+    expect(split.tests.failures[0]?.message).toMatch(/^Test timed out in 1ms/);
+  });
+
+  it('a split suite of vitest counts no file as failed that --bail kept from running', async () => {
+    const split = await runThatBailsAtTimeout();
     // On each of the two nodes, only the first test of one file has run.
     expect(split).toMatchObject({ code: 1, notices: [], tests: { passed: 0, failed: 2 } });
     expect(split.tests.failures.map(({ name }) => name)).toEqual(['fails', 'fails']);

@@ -168,10 +168,14 @@ async function list(vitest, start) {
   return start();
 }
 
+/** A stack may lack the message: for a timeout, vitest takes it from the test's definition. */
+function describeError(error) {
+  const stack = String(error.stack || error.message || error);
+  return stack.includes(error.message ?? '') ? stack : `${error.message}\n${stack}`;
+}
+
 function describeTask({ name, type, mode, result, tasks }) {
-  const errors = (result?.errors ?? []).map((error) =>
-    String(error.stack || error.message || error),
-  );
+  const errors = (result?.errors ?? []).map(describeError);
   const state = result?.state ?? mode;
   const described = {
     name: String(name),
