@@ -21,9 +21,11 @@ const SETTLE_MS = 2200;
 const TARGETS = { first: 0.65, later: 0.56, halfSpeed: 0.74 };
 /** The package ships neither what these tests import nor the files of its repository. */
 const NEEDS_MORE = /from "(?:@|recheck|ts-morph|esbuild|node:(?:fs|path|url|v8|vm)|path)/;
+/** On a slowed node, one of zod's tests can outlast the five seconds that vitest allows. */
+const TEST_TIMEOUT_MS = 60_000;
 const CONFIG = `import { resolve } from 'node:path';
 const entry = (find, replacement) => ({ find, replacement: resolve('src', replacement) });
-export default { resolve: { alias: [entry(/^zod$/, 'index.ts'), entry(/^zod\\/(.*)$/, '$1/index.ts')] }, test: { include: FILES } };
+export default { resolve: { alias: [entry(/^zod$/, 'index.ts'), entry(/^zod\\/(.*)$/, '$1/index.ts')] }, test: { include: FILES, testTimeout: ${TEST_TIMEOUT_MS} } };
 `;
 
 async function installSuite(programs, cwd, scale) {
