@@ -168,7 +168,10 @@ async function list(vitest, start) {
   return start();
 }
 
-/** A stack may lack the message: for a timeout, vitest takes it from the test's definition. */
+/**
+ * Returns the text of a test's error, with both its message and its stack. The stack alone is not
+ * enough, since the stack of vitest's timeout error does not say that the test has timed out.
+ */
 function describeError(error) {
   const stack = String(error.stack || error.message || error);
   return stack.includes(error.message ?? '') ? stack : `${error.message}\n${stack}`;
