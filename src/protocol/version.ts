@@ -29,8 +29,9 @@ export interface ProtocolRange {
  *   Daemons tell of doubles.
  * - 7: an executor tells the exit codes of the checks in a line. A cluster tells how many CPUs
  *   suit one job, and withdraws a job that has not begun.
+ * - 8: an executor tells which containers an attempt has left, and lists their ports.
  */
-export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 7 };
+export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 8 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */
 export const isBeforeProtocol4 = (link: { readonly protocol?: number } | null): boolean =>
   (link?.protocol ?? 4) < 4;
@@ -171,6 +172,7 @@ export const LATER_FIELDS: LaterFields = {
     'job.start': ['spec.notes_codes'],
     'job.ended': ['check_codes'],
   },
+  8: {},
 };
 
 /** The message without fields that a node of that version does not know. */
