@@ -16,13 +16,14 @@ import { parseOptions, USAGE, UsageError } from './options.mjs';
 import { printSkipped } from './skipped.mjs';
 import { runStaticChecks } from './static-checks.mjs';
 import { Steps, workersFor } from './steps.mjs';
-import { installPackages, missingPackages } from './system-packages.mjs';
+import { canUseApt, installPackages, missingPackages } from './system-packages.mjs';
 import { makeTestSurroundings } from './test-surroundings.mjs';
 import { ToolCache, toolsFrom } from './tool-cache.mjs';
 import {
   ARM64_NODE,
   CODING_AGENTS,
   CONDA_TOOLS,
+  DEBIAN_TOOLS,
   NEWEST_NODE,
   NEWEST_NODE_PACKAGE,
   NODE_NEWEST,
@@ -66,7 +67,8 @@ function toolsOfSuites() {
   if (process.platform !== 'linux') return fromNpm;
   const hasMicromamba = spawnSync('micromamba', ['--version']).status === 0;
   const fromConda = hasMicromamba ? toolsFrom('conda-forge', CONDA_TOOLS) : [];
-  return [...fromNpm, ...toolsFrom('npm', NEWEST_NODE), ...fromConda];
+  const fromDebian = canUseApt() ? toolsFrom('Debian', DEBIAN_TOOLS) : [];
+  return [...fromNpm, ...toolsFrom('npm', NEWEST_NODE), ...fromConda, ...fromDebian];
 }
 
 function announce(packages, tools, cache) {
@@ -83,7 +85,12 @@ async function install({ steps, toolsFolder }, tools, packages = []) {
   const cache = new ToolCache(`${toolsFolder}-cache`);
   const toFetch = tools.filter((tool) => !cache.has(tool));
   announce(packages, toFetch, cache);
-  await Promise.all([installPackages(steps, packages), cache.provide(steps, tools, toolsFolder)]);
+
+  const fromDebian = tools.filter((tool) => tool.source === 'Debian');
+  const others = tools.filter((tool) => !fromDebian.includes(tool));
+  await Promise.all([installPackages(steps, packages), cache.provide(steps, others, toolsFolder)]);
+  // Only one apt can work at a time.
+  await cache.provide(steps, fromDebian, toolsFolder);
 }
 
 const shardOf = ({ index, count }) => (count === 1 ? [] : [`--shard=${index}/${count}`]);

@@ -24,10 +24,12 @@ async function checkShellScripts(steps, skippedList) {
     noteSkipped(skippedList, 'shellcheck', remedy, 'the check of shell scripts');
     return;
   }
-  const ofSources = readdirSync('src', { recursive: true })
-    .filter((file) => file.endsWith('.sh'))
-    .map((file) => join('src', file));
-  const ofScripts = ['scripts/test', 'scripts/demo', 'scripts/require-node.sh'];
+  const ofSources = ['src', 'scripts', 'test/fixtures'].flatMap((folder) =>
+    readdirSync(folder, { recursive: true })
+      .filter((file) => file.endsWith('.sh'))
+      .map((file) => join(folder, file)),
+  );
+  const ofScripts = ['scripts/test', 'scripts/demo'];
   await steps.check('shell scripts', ['shellcheck', ...ofScripts, ...ofSources]);
 }
 

@@ -34,9 +34,12 @@ const APT_ENVIRONMENT = { ...process.env, DEBIAN_FRONTEND: 'noninteractive', LC_
 const outputOf = (program, ...words) =>
   spawnSync(program, words, { encoding: 'utf8', env: APT_ENVIRONMENT }).stdout;
 
+export const canUseApt = () =>
+  process.geteuid() === 0 && spawnSync('apt-get', ['--version']).status === 0;
+
 /** The packages that this run is to install. Only root on a system with apt installs any. */
 export function missingPackages() {
-  if (process.geteuid() !== 0 || spawnSync('apt-get', ['--version']).status !== 0) return [];
+  if (!canUseApt()) return [];
   const wanted = Object.values(PACKAGES).flat();
   const states = outputOf('dpkg-query', '-W', '-f=${Package} ${db:Status-Status}\n', ...wanted);
   return wanted.filter((name) => !states.split('\n').includes(`${name} installed`));

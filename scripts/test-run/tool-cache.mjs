@@ -26,6 +26,7 @@ const INSTALLERS = {
     `--prefix=${folder}`,
     ...packages,
   ],
+  Debian: (folder, packages) => ['sh', 'scripts/test-run/unpack-packages.sh', folder, ...packages],
 };
 
 function usersCacheFolder() {
@@ -61,21 +62,21 @@ export class ToolCache {
    * can't be fetched counts as a failed test.
    */
   async provide(steps, tools, folder) {
-    mkdirSync(folder);
+    mkdirSync(folder, { recursive: true });
     const provideOne = async (tool) => {
       if (this.has(tool) || (await this.#fetch(steps, tool)))
         symlinkSync(this.#linkOf(tool), join(folder, tool.name));
     };
-    // Each source gets one request after the other, and the two sources work at once.
+    // Each source gets one request after the other, and the sources work at once.
     const provideAllOf = async (source) => {
       for (const tool of tools) if (tool.source === source) await provideOne(tool);
     };
     await Promise.all(Object.keys(INSTALLERS).map(provideAllOf));
   }
 
-  /** Its name has the version of the first package, and a hash of all packages and the machine. */
+  /** Its name has any version of the first package, and a hash of all packages and the machine. */
   #linkOf({ name, packages }) {
-    const version = packages[0].split(/[@=]/).at(-1);
+    const version = /.[@=]([^@=]+)$/.exec(packages[0])?.[1] ?? 'any';
     const hash = createHash('sha256').update(`${process.arch} ${packages.join(' ')}`);
     return join(this.folder, `${name}-${version}-${hash.digest('hex').slice(0, 8)}`);
   }

@@ -1,5 +1,5 @@
-// The programs that the longer runs fetch from npm and conda-forge. Each table maps the folder in
-// which test/fixtures/real-tools.ts looks for a tool to the packages that it holds.
+// The programs that the longer runs fetch from npm, conda-forge and Debian. Each table maps the
+// folder in which test/fixtures/real-tools.ts looks for a tool to the packages that it holds.
 
 export const NODE_NEWEST = '26.15.1';
 
@@ -56,4 +56,25 @@ export const CONDA_TOOLS = {
   rust: ['rust=1.94.0', 'rust-std-aarch64-unknown-linux-gnu=1.94.0'],
   'cmake-321': ['cmake=3.21.3'],
   'cmake-4': ['cmake=4.4.4'],
+  // Debian 12 has only version 1, which is no plugin of docker.
+  compose: ['docker-compose=2.40.1'],
+};
+
+/**
+ * These are unpacked, not installed: with an engine in its PATH, the machine would be another one for
+ * its user and for the other tests. Only test/fixtures/container-builder.ts sees them.
+ */
+export const DEBIAN_TOOLS = {
+  engines: [
+    'docker.io',
+    'iptables',
+    'podman',
+    'podman-compose',
+    'uidmap',
+    'slirp4netns',
+    'catatonit',
+    'busybox-static',
+    'sudo',
+    'curl',
+  ],
 };
