@@ -1,0 +1,21 @@
+/** Work with real container engines. All these tests share one start of them, and so one file. */
+import { afterAll, beforeAll, describe } from 'vitest';
+import { findEngines } from '../fixtures/container-builder.ts';
+import { ContainerRig } from '../fixtures/container-rig.ts';
+import { declareLasting } from './containers/lasting.ts';
+import { declareOwners } from './containers/owners.ts';
+import { declareRouting } from './containers/routing.ts';
+
+const engines = findEngines();
+
+describe.skipIf(engines === null)('a Mac with a builder that has docker and podman', () => {
+  const rig = new ContainerRig();
+  beforeAll(async () => {
+    if (engines !== null) await rig.start(engines);
+  });
+  afterAll(() => rig.stop());
+
+  describe('containers that last', () => declareLasting(rig));
+  describe('files of other users', () => declareOwners(rig));
+  describe('the way to the engine', () => declareRouting(rig));
+});
