@@ -14,10 +14,10 @@ download() {
 # The lists of packages may be missing, or name versions that are gone.
 download "$@" 2>/dev/null || { apt-get -qq update && download "$@"; }
 
-# Some programs are set-user-ID, and no update will ever reach these copies.
-chmod 700 "$folder"
 for package in "$folder"/debs/*.deb; do dpkg-deb --extract "$package" "$folder"; done
 rm -r "$folder/debs"
+# Some programs are set-user-ID, and no update will ever reach these copies.
+chmod 700 "$folder"
 
 # On the machine these folders are links into /usr, so one overlay of /usr is to bring everything.
 for name in bin sbin lib; do
